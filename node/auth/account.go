@@ -13,7 +13,10 @@ type Account struct {
 	// Claims are the signed claims. They are read-only.
 	Claims *jwt.AccountClaims
 
+	text        string
 	permissions *Permissions // of users without their own
+	// activations are the tokens of the imports, decoded once because that verifies a signature.
+	activations map[string]*jwt.ActivationClaims
 }
 
 // DecodeAccount parses an account JWT and validates everything but its issuer and validity period.
@@ -30,11 +33,27 @@ func DecodeAccount(text string) (*Account, error) {
 	if results.IsBlocking(false) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, errors.Join(results.Errors()...))
 	}
-	a := &Account{Claims: claims}
+	a := &Account{Claims: claims, text: text, activations: map[string]*jwt.ActivationClaims{}}
+	for _, i := range claims.Imports {
+		if token, err := jwt.DecodeActivationClaims(i.Token); err == nil {
+			a.activations[i.Token] = token
+		}
+	}
 	if a.permissions, err = permissionsOf(&claims.DefaultPermissions); err != nil {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
 	return a, nil
+}
+
+// Text returns the JWT that was decoded.
+func (a *Account) Text() string { return a.text }
+
+// Activation decodes the token of one of the account's imports. The result is read-only.
+func (a *Account) Activation(token string) (*jwt.ActivationClaims, error) {
+	if decoded := a.activations[token]; decoded != nil {
+		return decoded, nil
+	}
+	return jwt.DecodeActivationClaims(token)
 }
 
 // tag returns the display name.

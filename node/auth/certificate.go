@@ -175,3 +175,9 @@ func sameAttributes(a, b []Attribute) bool {
 	}
 	return len(a) == len(b) && within(a, b) && within(b, a)
 }
+
+// Identifies reports whether the certificate would be mapped to a user of that name. A nil certificate identifies nobody.
+func (c *Certificate) Identifies(user string) bool {
+	users := map[string]*account{user: {}}
+	return holder(c, users, distinguish(users)) != nil
+}

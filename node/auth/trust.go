@@ -39,6 +39,17 @@ func (t *TrustConfig) Has(account string) bool {
 	return slices.ContainsFunc(t.Accounts, func(a *Account) bool { return a.Claims.Subject == account })
 }
 
+// AccountNames returns a function that gives the display name of an account: the name in its JWT, or else its key. t may be nil.
+func (t *TrustConfig) AccountNames() func(account string) string {
+	names := map[string]string{}
+	if t != nil {
+		for _, a := range t.Accounts {
+			names[a.Claims.Subject] = a.Claims.Name
+		}
+	}
+	return func(account string) string { return cmp.Or(names[account], account) }
+}
+
 // trust authenticates users in operator mode.
 type trust struct {
 	TrustConfig

@@ -24,7 +24,7 @@ func (b *backlog) waits() bool { return b.fanout != nil || len(b.inputs) > 0 }
 const routingMax = 2 * subs.FanoutMax
 
 // handle carries out operations of a client, and returns how many: the others have to wait.
-func (b *Broker) handle(c *client, ops []wire.Op, result *auth.Judgement) int {
+func (b *Broker) handle(c *client, ops []wire.Op, result *auth.AuthResult) int {
 	c.session.Login().SetAuthResult(result)
 	n := c.handle(ops)
 	if !c.reported && c.session.Connected() {

@@ -33,21 +33,26 @@ type client struct {
 
 // connect greets a new connection.
 func (b *Broker) connect(in *event.Input) {
-	address, port := in.Text, 0
-	if ap, err := netip.ParseAddrPort(in.Text); err == nil {
-		address, port = ap.Addr().Unmap().String(), int(ap.Port())
-	}
+	address, port := splitAddress(in.Text)
 	c := &client{}
 	b.clients[in.Conn] = c
 	c.session = session.New(session.Params{
 		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
-		Uplink: in.Uplink,
+		Proxied: in.Proxied, Uplink: in.Uplink,
 	}, &b.config.Sessions, b.step, (*sessionHost)(b))
 	b.handlers.Monitor.Opened()
 	if len(b.clients) > b.config.Connections {
 		c.session.Close(wire.MaxConnectionsExceeded, "maximum connections exceeded")
 	}
 	b.arm(in.Conn, c)
+}
+
+// splitAddress splits "ip:port". Any other text is an address without a port.
+func splitAddress(text string) (address string, port int) {
+	if ap, err := netip.ParseAddrPort(text); err == nil {
+		return ap.Addr().Unmap().String(), int(ap.Port())
+	}
+	return text, 0
 }
 
 // greet sends the deferred INFO of a TLS-first connection.
@@ -63,6 +68,7 @@ func (b *Broker) secured(in *event.Input) {
 		if in.ConnType == auth.LeafWebSocket {
 			c.session.BecomeLeaf()
 		}
+		c.session.Locate(splitAddress(in.Text))
 		c.session.Secured(in.TLS, in.Cookies)
 		b.arm(in.Conn, c)
 	}

@@ -32,6 +32,8 @@ func (b *Broker) serveClaims(a *Account) {
 	}
 	if b.config.Claims {
 		patterns = append(patterns, "$SYS.REQ.CLAIMS.*", "$SYS.REQ.ACCOUNT.*.CLAIMS.*", "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
+	} else if b.config.Sessions.Auth.HasOperators() { // the set of accounts is fixed, but each can be updated
+		patterns = append(patterns, "$SYS.REQ.ACCOUNT.*.CLAIMS.UPDATE", "$SYS.ACCOUNT.*.CLAIMS.UPDATE")
 	}
 	for _, pattern := range patterns {
 		a.routes.Subscribe(&subs.Sub{Receiver: (*claimRequests)(b), Pattern: pattern, Handler: a.number})

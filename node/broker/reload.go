@@ -30,8 +30,13 @@ func (b *Broker) configure(r *event.Reload) (infoChanged bool) {
 		s.Auth = r.Users
 	}
 	b.config.Connections, s.SubscriptionsMax, s.SubTokensMax = r.Connections, r.Subscriptions, r.SubTokens
+	webURLs := s.WebURLs
+	if a := r.Advertised; a != nil {
+		b.config.ClientURLs, b.config.WebURLs = a.ClientURLs, a.WebURLs
+	}
 	b.updateURLs()
-	return payload != r.PayloadBytes || before.Host != s.Info.Host || before.Port != s.Info.Port
+	urlsChanged := !slices.Equal(before.ConnectURLs, s.Info.ConnectURLs) || !slices.Equal(webURLs, s.WebURLs)
+	return urlsChanged || payload != r.PayloadBytes || before.Host != s.Info.Host || before.Port != s.Info.Port
 }
 
 // Reload applies reloaded settings and closes the clients that they no longer allow.
@@ -64,23 +69,23 @@ func (b *Broker) Reload(r *event.Reload) {
 
 // Consider starts authenticating a CONNECT, or returns nil if that is unnecessary. The caller runs Decide outside the lock and passes the
 // result in with the operation.
-func (b *Broker) Consider(id ident.Conn, args []byte) *auth.Judgement {
+func (b *Broker) Consider(id ident.Conn, args []byte) *auth.AuthResult {
 	if c := b.clients[id]; c != nil {
 		return c.session.Login().Consider(args)
 	}
 	return nil
 }
 
-// Reconsider starts reauthenticating connected clients against new users. It adds the costly judgements that begun lacks and returns their
+// Reconsider starts reauthenticating connected clients against new users. It adds the costly results that begun lacks and returns their
 // connections in order.
-func (b *Broker) Reconsider(users *auth.Authenticator, begun map[ident.Conn]*auth.Judgement) (added []ident.Conn) {
+func (b *Broker) Reconsider(users *auth.Authenticator, begun map[ident.Conn]*auth.AuthResult) (added []ident.Conn) {
 	users.Inherit(b.config.Sessions.Auth)
 	for _, id := range b.ids() {
 		if begun[id] != nil {
 			continue
 		}
-		if j := b.clients[id].session.Login().Reconsider(users); j != nil && j.Costly() {
-			begun[id] = j
+		if result := b.clients[id].session.Login().Reconsider(users); result != nil && result.Costly() {
+			begun[id] = result
 			added = append(added, id)
 		}
 	}

@@ -46,7 +46,7 @@ func takeCallout(v value) *Callout {
 	return c
 }
 
-// checkCallout verifies that the callout's account and users exist: a service that cannot connect would lock out all clients.
+// checkCallout verifies that the callout's account and one of its users exist: a service that cannot connect would lock out all clients.
 func (c *Config) checkCallout(add func(string, ...any)) {
 	o := c.Authorization.Callout
 	if o == nil {
@@ -69,13 +69,22 @@ func (c *Config) checkCallout(add func(string, ...any)) {
 			add("auth_callout account %q not found in configured accounts", name)
 		}
 	}
-	var missing []string
-	for _, user := range o.Users {
-		if c.AccountOf(user) == "" {
+	if missing := c.missingCalloutUsers(); len(missing) == len(o.Users) {
+		add(calloutUsersMissing, strings.Join(missing, ", "))
+	}
+}
+
+const calloutUsersMissing = "auth_callout users not found among the configured users: %s"
+
+// missingCalloutUsers returns the auth_users that are not configured.
+func (c *Config) missingCalloutUsers() (missing []string) {
+	if c.Authorization.Callout == nil {
+		return nil
+	}
+	for _, user := range c.Authorization.Callout.Users {
+		if c.AccountOf(user) == "" && user != c.WebSocket.User {
 			missing = append(missing, user)
 		}
 	}
-	if len(missing) > 0 {
-		add("auth_callout users not found among the configured users: %s", strings.Join(missing, ", "))
-	}
+	return missing
 }

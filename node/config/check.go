@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -34,7 +35,10 @@ func (c *Config) Check() error {
 	if c.Monitoring.BasePath != "" && !strings.HasPrefix(c.Monitoring.BasePath, "/") {
 		add("http_base_path %q does not start with a slash", c.Monitoring.BasePath)
 	}
-	if c.Monitoring.TLS && c.TLS == nil {
+	if l := &c.Log; l.File == "" && l.RemoteSyslog != "" && !isSyslogURL(l.RemoteSyslog) {
+		add("remote_syslog is %q; use udp://HOST:PORT, tcp://HOST:PORT or unix:///PATH", l.RemoteSyslog)
+	}
+	if c.Monitoring.TLS && (c.TLS == nil || c.TLS.CertFile == "") {
 		add("TLS cert and key required for HTTPS")
 	}
 	a := &c.Authorization
@@ -50,6 +54,27 @@ func (c *Config) Check() error {
 	c.checkWebSocket(add)
 	c.checkLeafNodes(add)
 	return p.err()
+}
+
+// Notices returns the advice about the combination of all options, after Check has accepted it.
+func (c *Config) Notices() Problems {
+	var p Problems
+	add := func(text string, args ...any) { p = append(p, Problem{Text: fmt.Sprintf(text, args...), Advice: true}) }
+	for _, name := range c.Trust.unusedOptions() {
+		add("option %q has no effect without \"operator\" or \"trusted_keys\"", name)
+	}
+	if missing := c.missingCalloutUsers(); len(missing) > 0 {
+		add(calloutUsersMissing, strings.Join(missing, ", "))
+	}
+	if c.Cluster.HashIsPassword() {
+		add("no route has a password in its URL, so the bcrypt hash of the cluster is itself the password")
+	}
+	return p
+}
+
+func isSyslogURL(text string) bool {
+	u, err := url.Parse(text)
+	return err == nil && slices.Contains([]string{"udp", "tcp", "unix"}, u.Scheme)
 }
 
 func (c *Config) checkAccounts(add func(string, ...any)) {

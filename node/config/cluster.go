@@ -25,7 +25,7 @@ type Cluster struct {
 	NoAdvertise bool
 	// Routes are the servers to connect to.
 	Routes []Route
-	// User and Password authenticate incoming routes.
+	// User and Password authenticate incoming routes. The password may be a bcrypt hash.
 	User, Password string
 	// TimeoutNanos bounds the handshake of a route.
 	TimeoutNanos int64
@@ -33,6 +33,8 @@ type Cluster struct {
 	ConnectRetries int
 	// WriteDeadlineNanos bounds a write to a route; 0 uses Config.WriteDeadlineNanos.
 	WriteDeadlineNanos int64
+	// WriteTimeout says what happens when that time is up.
+	WriteTimeout WriteTimeout `json:",omitempty"`
 	// TLS enables TLS on routes if it is not nil.
 	TLS *TLS
 }
@@ -56,36 +58,40 @@ func (c *Cluster) take(v value) {
 		{"tls", func(v value) { c.TLS = takePeerTLS(v) }},
 		{"cluster_advertise advertise", func(v value) { v.text(&c.Advertise) }},
 		{"no_advertise", func(v value) { v.boolean(&c.NoAdvertise) }},
-		{"connect_retries", func(v value) { v.integer(&c.ConnectRetries, 0, math.MaxInt32) }},
+		{"connect_retries", func(v value) {
+			v.integer(&c.ConnectRetries, math.MinInt32, math.MaxInt32)
+			c.ConnectRetries = max(c.ConnectRetries, 0)
+		}},
 		{"write_deadline", func(v value) { v.duration(&c.WriteDeadlineNanos) }},
-		// These tune the routes of nats-server. Weir uses one connection per server, with constant heartbeats and reconnect backoff.
-		{"pool_size", func(v value) { v.number(-1, math.MaxInt32) }},
-		{"ping_interval", func(v value) { var n int64; v.duration(&n) }},
-		{"ping_max", func(v value) { v.number(0, math.MaxInt32) }},
-		{"connect_backoff", func(v value) { var b bool; v.boolean(&b) }},
+		{"write_timeout", func(v value) { c.WriteTimeout = takeWriteTimeout(v) }},
+		ignored("pool_size", "two servers share one connection", anyNumber),
+		ignored("accounts", "two servers share one connection", anyTexts),
+		ignored("ping_interval", "servers exchange a heartbeat every second", anyDuration),
+		ignored("ping_max", "a route is closed after five silent seconds", anyNumber),
+		ignored("connect_backoff", "attempts to connect always back off, up to two seconds", anySwitch),
 		{"compression", takeCompression},
-		unsupported("permissions accounts write_timeout"),
+		unsupportedUnless("permissions", isOff),
 	})
 }
 
 // takeCompression accepts the modes of nats-server. Routes are never compressed, which affects only their speed.
 func takeCompression(v value) {
 	mode := ""
-	switch v.raw.(type) {
+	switch raw := v.raw.(type) {
 	case bool:
-		return
+		mode = strconv.FormatBool(raw)
 	case map[string]any:
 		v.block([]field{
 			{"mode", func(v value) { v.text(&mode) }},
-			{"rtt_thresholds thresholds rtts rtt", func(v value) { v.texts() }},
+			ignored("rtt_thresholds thresholds rtts rtt", "connections between servers are not compressed", anyTexts),
 		})
 	default:
 		v.text(&mode)
 	}
 	switch strings.ToLower(mode) {
-	case "", "off", "disabled", "none", "accept":
-	case "on", "enabled", "s2_fast", "fast", "s2_better", "better", "s2_best", "best", "s2_auto", "auto", "s2_uncompressed":
-		v.advise("connections between servers are not compressed by this version of weir")
+	case "", "false", "off", "disabled", "none", "accept":
+	case "true", "on", "enabled", "s2_fast", "fast", "s2_better", "better", "s2_best", "best", "s2_auto", "auto", "s2_uncompressed":
+		v.ignore("connections between servers are not compressed")
 	default:
 		v.problem("unsupported compression mode %q", mode)
 	}
@@ -94,16 +100,12 @@ func takeCompression(v value) {
 func (c *Cluster) takeAuthorization(v value) {
 	v.block([]field{
 		{"user username", func(v value) { v.text(&c.User) }},
-		{"password pass", func(v value) {
-			if v.secret(&c.Password); auth.IsBcrypt(c.Password) {
-				v.advise("the password of the cluster is compared as plain text: this bcrypt hash is itself the password")
-			}
-		}},
+		{"password pass", func(v value) { v.secret(&c.Password) }},
 		{"timeout", func(v value) { v.seconds(&c.TimeoutNanos) }},
 		{"users", func(v value) { v.problem("Cluster authorization does not allow multiple users") }},
 		{"token", func(v value) { v.problem("Cluster authorization does not support tokens") }},
-		{"auth_callout", func(v value) { v.problem("Cluster authorization does not support callouts") }},
-		unsupported("permissions default_permissions proxy_required"),
+		{"auth_callout auth_hook", func(v value) { v.problem("Cluster authorization does not support callouts") }},
+		unsupportedUnless("permissions default_permission default_permissions proxy_required", isOff),
 	})
 }
 
@@ -216,6 +218,12 @@ func (c *Config) checkCluster(add func(string, ...any)) {
 	if len(k.Routes) > 0 && k.Port == 0 {
 		add("solicited routes require cluster capabilities, e.g. --cluster")
 	}
+	if k.Port != 0 {
+		k.TLS.checkCertificate("cluster", add)
+	}
+	if k.Port != 0 && k.TLS != nil && k.TLS.VerifyAndMap && !k.TLS.CheckKnownURLs && k.User == "" {
+		add("cluster: verify_and_map needs the user of the cluster's authorization, which certificates have to name")
+	}
 	if k.Port == 0 || !c.JetStream.Enabled {
 		return
 	}
@@ -225,4 +233,24 @@ func (c *Config) checkCluster(add func(string, ...any)) {
 	if k.Name == "" {
 		add("jetstream cluster requires `cluster.name` to be set")
 	}
+}
+
+// PasswordForRoutes returns the password that this server presents on a route without credentials of its own. A bcrypt hash cannot be
+// presented, so the password in the URL of another route stands in for it.
+func (c *Cluster) PasswordForRoutes() string {
+	if !auth.IsBcrypt(c.Password) {
+		return c.Password
+	}
+	for _, r := range c.Routes {
+		if r.User == c.User && r.Password != "" {
+			return r.Password
+		}
+	}
+	return c.Password
+}
+
+// HashIsPassword reports whether the routes present the bcrypt hash itself, for want of a password in their URLs. Such a cluster shares the
+// hash as its secret.
+func (c *Cluster) HashIsPassword() bool {
+	return auth.IsBcrypt(c.Password) && len(c.Routes) > 0 && c.PasswordForRoutes() == c.Password
 }

@@ -1,7 +1,7 @@
 // Package config defines the options of a server and their defaults, reads them from a parsed configuration file, and validates them.
 //
-// Unknown and unsupported options are rejected with file, line and column. The package fetch no files, environment or command line; the
-// caller parses the file and passes the tree.
+// Unknown and unsupported options are rejected with file, line and column, and each option without effect gives a notice. The package
+// reads no files, environment or command line; the caller parses the file and passes the tree.
 package config
 
 import (
@@ -78,6 +78,10 @@ type Config struct {
 	PingMax           int
 	// WriteDeadlineNanos bounds a write to a client.
 	WriteDeadlineNanos int64
+	// WriteTimeout says what happens when that time is up.
+	WriteTimeout WriteTimeout `json:",omitempty"`
+	// ProxyProtocol takes the addresses of clients from a header of the PROXY protocol.
+	ProxyProtocol bool `json:",omitempty"`
 	// In lame duck mode, clients are closed over LameDuckDurationNanos, starting after LameDuckGraceNanos.
 	LameDuckDurationNanos int64
 	LameDuckGraceNanos    int64
@@ -113,6 +117,16 @@ type Config struct {
 	// LeafNodes is the leafnodes block.
 	LeafNodes LeafNodes
 }
+
+// WriteTimeout is the option write_timeout, the policy for a connection that reads slowly.
+type WriteTimeout string
+
+// The policies, which tcp.WritePolicy describes.
+const (
+	WriteTimeoutDefault WriteTimeout = ""
+	WriteTimeoutClose   WriteTimeout = "close"
+	WriteTimeoutRetry   WriteTimeout = "retry"
+)
 
 // Monitoring holds the options of the monitoring and profiling listeners. Port 0 disables a listener, -1 picks a free port.
 type Monitoring struct {
@@ -242,7 +256,7 @@ type Permissions struct {
 
 // Rule allows and denies subjects.
 type Rule struct {
-	// Allow lists the permitted patterns. Nil permits everything, an empty list nothing.
+	// Allow lists the permitted patterns. Without any, everything is permitted, or only replies if there are Responses.
 	Allow []string
 	// Deny lists forbidden patterns, and overrides Allow.
 	Deny []string

@@ -57,10 +57,13 @@ func (v value) warn(text string, args ...any) {
 	v.d.warnings = append(v.d.warnings, v.report(text, args...))
 }
 
-// advise adds a warning that does not fail "weir -t".
+// advise adds a notice, which does not fail "weir -t". One that has been given already, as for another account, is not repeated.
 func (v value) advise(text string, args ...any) {
 	advice := v.report(text, args...)
 	advice.Advice = true
+	if slices.ContainsFunc(v.d.warnings, func(p Problem) bool { return p.Text == advice.Text }) {
+		return
+	}
 	v.d.warnings = append(v.d.warnings, advice)
 }
 
@@ -290,7 +293,7 @@ func (v value) block(fields []field) {
 		case f != nil && f.take != nil:
 			f.take(pair)
 		case f != nil:
-			pair.problem("option %q is not supported by this version of weir", pair.key)
+			pair.refuse()
 		case !pair.variable:
 			pair.problem("unknown field %q", pair.key)
 		}
@@ -306,12 +309,4 @@ func find(fields []field, key string) *field {
 		}
 	}
 	return nil
-}
-
-// unsupported lists options of nats-server that are rejected.
-func unsupported(names string) field { return field{names: names} }
-
-// noEffect lists options that tune mechanisms which only nats-server has. They are accepted with a warning.
-func noEffect(names string) field {
-	return field{names, func(v value) { v.advise("option %q has no effect in weir", v.key) }}
 }

@@ -46,19 +46,21 @@ func (j *JetStream) take(v value) {
 		{"read_lease", func(v value) { v.boolean(&j.ReadLease) }},
 		{"unique_tag", func(v value) { v.text(&j.UniqueTag) }},
 		{"limits", func(v value) { j.Limits.take(v) }},
-		// These size internal queues of nats-server. Weir's queues have fixed bounds.
-		{"max_outstanding_catchup max_buffered_size", func(v value) { var n int64; v.size(&n) }},
-		{"max_buffered_msgs request_queue_limit info_queue_limit", func(v value) { v.number(0, math.MaxInt32) }},
+		ignored("max_outstanding_catchup", "replicas catch up within a fixed window", anySize),
+		ignored("max_buffered_size", "publishers wait while the log is behind", anySize),
+		ignored("max_buffered_msgs", "publishers wait while the log is behind", anyNumber),
+		ignored("request_queue_limit info_queue_limit", "the queue of requests has a fixed bound", anyNumber),
 		{"extension_hint", func(v value) {
-			if hint, _ := v.raw.(string); !strings.EqualFold(hint, "no_extend") {
+			if hint, _ := v.raw.(string); v.raw != "" && !strings.EqualFold(hint, "no_extend") {
 				v.problem("a leaf node cannot join the JetStream cluster of its hub; give it a domain and set no_extend, or remove extension_hint")
 			}
 		}},
 		{"key ek encryption_key", func(v value) { v.secret(&j.Key) }},
 		{"prev_key prev_ek prev_encryption_key", func(v value) { v.text(&j.PreviousKey) }},
 		{"cipher", func(v value) { j.takeCipher(v) }},
-		unsupported("tpm"),
-		noEffect("meta_compact meta_compact_size meta_compact_sync max_concurrent_io"),
+		unsupportedUnless("tpm", isOff),
+		ignored("meta_compact meta_compact_size meta_compact_sync", "the catalog is checkpointed like a stream", anyValue),
+		ignored("max_concurrent_io", "the number of disk workers is fixed", anyValue),
 	})
 	if j.PreviousKey != "" && j.Key == "" {
 		v.problem("prev_key needs a key to replace it with; encryption of a data directory cannot be turned off")
@@ -147,7 +149,7 @@ func (a *Account) takeJetStream(v value) {
 			{"max_bytes_required max_stream_bytes max_bytes", func(v value) { v.boolean(&limits.MaxBytesRequired) }},
 			{"mem_max_stream_bytes memory_max_stream_bytes", func(v value) { v.size(&limits.MemoryMaxStreamBytes) }},
 			{"disk_max_stream_bytes store_max_stream_bytes", func(v value) { v.size(&limits.FileMaxStreamBytes) }},
-			noEffect("cluster_traffic"),
+			ignored("cluster_traffic", "replication does not travel in an account", anyValue),
 		})
 	} else if on {
 		limits := Unlimited()

@@ -41,6 +41,8 @@ type LeafNodes struct {
 	Isolate bool
 	// AuthTimeoutNanos and WriteDeadlineNanos override the settings for clients unless they are 0.
 	AuthTimeoutNanos, WriteDeadlineNanos int64
+	// WriteTimeout says what happens when the write deadline is up.
+	WriteTimeout WriteTimeout `json:",omitempty"`
 
 	Remotes []LeafRemote
 	// ReconnectNanos is the pause between attempts to reach a remote, DialTimeoutNanos the default for LeafRemote.DialTimeoutNanos.
@@ -133,7 +135,7 @@ func (l *LeafNodes) take(v value) {
 				v.problem("the minimum version should be at least 2.8.0") // older servers do not send theirs
 			}
 		}},
-		unsupported("write_timeout"),
+		{"write_timeout", func(v value) { l.WriteTimeout = takeWriteTimeout(v) }},
 	})
 }
 
@@ -149,7 +151,8 @@ func (l *LeafNodes) takeAuthorization(v value) {
 		{"account", func(v value) { v.text(&l.Account) }},
 		{"timeout", func(v value) { v.seconds(&l.AuthTimeoutNanos) }},
 		{"users", l.takeUsers},
-		unsupported("token proxy_required"),
+		unsupported("token"),
+		unsupportedUnless("proxy_required", isOff),
 	})
 	switch {
 	case l.User != "" && len(l.Users) > 0:
@@ -170,6 +173,7 @@ func (l *LeafNodes) takeUsers(v value) {
 			{"user username", func(v value) { v.text(&u.Name) }},
 			{"password pass", func(v value) { v.secret(&u.Password) }},
 			{"account", func(v value) { v.text(&u.Account) }},
+			unsupportedUnless("proxy_required", isOff),
 		})
 		if u.Name == "" {
 			item.problem("User entry requires a user")
@@ -345,6 +349,9 @@ func (c *Config) checkLeafNodes(add func(string, ...any)) {
 	l := &c.LeafNodes
 	if c.Trust.Enabled() && (l.User != "" || l.Nkey != "" || l.Account != "" || len(l.Users) > 0) {
 		add("leafnodes: operators do not allow users to be configured directly")
+	}
+	if l.Port != 0 {
+		l.TLS.checkCertificate("leafnodes", add)
 	}
 	known := func(name string) bool {
 		return c.Trust.Enabled() || name == "" || name == GlobalAccount || name == c.SystemAccount ||

@@ -37,10 +37,12 @@ func (c *Config) options() []field {
 		field{"cluster", func(v value) { c.Cluster.take(v) }},
 		field{"websocket ws", func(v value) { c.WebSocket.take(v) }},
 		field{"leafnodes leaf", func(v value) { c.LeafNodes.take(v) }},
-		unsupported("gateway mqtt"),
+		unsupportedUnless("gateway", hasPortZero),
+		unsupportedUnless("mqtt", listensNowhere),
 		field{"tls", func(v value) { c.TLS = takeClientTLS(v) }},
 		field{"allow_non_tls", func(v value) { v.boolean(&c.AllowNonTLS) }},
-		unsupported("ocsp ocsp_cache"),
+		unsupportedUnless("ocsp", offWhen("mode", "never")),
+		unsupportedUnless("ocsp_cache", offWhen("type", "none")),
 		field{"operator operators roots root root_operators root_operator", func(v value) { c.Trust.Operators = v.texts() }},
 		field{"trusted trusted_keys", func(v value) { c.Trust.takeKeys(v) }},
 		field{"resolver account_resolver accounts_resolver", func(v value) { c.Trust.takeResolver(v) }},
@@ -50,7 +52,8 @@ func (c *Config) options() []field {
 		field{"resolver_tls", func(v value) { c.Trust.TLS = takeRemoteTLS(v) }},
 		field{"default_js_domain", c.JetStream.takeDefaultDomains},
 		field{"feature_flags", c.JetStream.takeFeatureFlags},
-		unsupported("proxies proxy_protocol write_timeout"),
+		unsupportedUnless("proxies", isOff),
+		field{"proxy_protocol", func(v value) { v.boolean(&c.ProxyProtocol) }},
 	)
 }
 
@@ -101,8 +104,7 @@ func (c *Config) logOptions() []field {
 		{"log_size_limit logfile_size_limit", func(v value) { v.integer64(&c.Log.SizeLimitBytes, 0, sizeMax) }},
 		{"log_max_num logfile_max_num", func(v value) { v.integer(&c.Log.FilesMax, 0, math.MaxInt32) }},
 		{"max_traced_msg_len", func(v value) { v.integer(&c.Log.MaxTracedBytes, -1, math.MaxInt32) }},
-		// Weir always logs the first failed attempt to connect, and later ones at debug level.
-		{"connect_error_reports reconnect_error_reports", func(v value) { v.number(0, math.MaxInt32) }},
+		ignored("connect_error_reports reconnect_error_reports", "the first failed attempt is logged, and later ones at debug level", anyNumber),
 	}
 }
 
@@ -119,10 +121,17 @@ func (c *Config) limitOptions() []field {
 		{"max_connections max_conn", func(v value) { v.integer(&c.MaxConnections, math.MinInt32, math.MaxInt32) }},
 		{"max_subscriptions max_subs", func(v value) { v.integer(&c.MaxSubscriptions, -1, math.MaxInt32) }},
 		{"max_subscription_tokens max_sub_tokens", func(v value) { v.integer(&c.MaxSubTokens, 1, math.MaxUint8) }},
-		{"max_closed_clients", func(v value) { v.integer(&c.MaxClosedClients, 0, DefaultMaxClosedClients) }},
+		{"max_closed_clients", func(v value) {
+			v.integer(&c.MaxClosedClients, 0, math.MaxInt32)
+			if c.MaxClosedClients > DefaultMaxClosedClients {
+				c.MaxClosedClients = DefaultMaxClosedClients
+				v.advise("option %q is lowered to %d, the most that weir remembers", v.key, DefaultMaxClosedClients)
+			}
+		}},
 		{"ping_interval", func(v value) { v.duration(&c.PingIntervalNanos) }},
 		{"ping_max", func(v value) { v.integer(&c.PingMax, 0, math.MaxInt32) }},
 		{"write_deadline", func(v value) { v.duration(&c.WriteDeadlineNanos) }},
+		{"write_timeout", func(v value) { c.WriteTimeout = takeWriteTimeout(v) }},
 		{"lame_duck_duration", func(v value) {
 			v.duration(&c.LameDuckDurationNanos)
 			if c.LameDuckDurationNanos < LameDuckDurationMinNanos {
@@ -132,17 +141,36 @@ func (c *Config) limitOptions() []field {
 		{"lame_duck_grace_period", func(v value) { v.duration(&c.LameDuckGraceNanos) }},
 		{"hold_version", func(v value) { v.integer(&c.HoldVersion, 0, math.MaxInt32) }},
 		{"no_header_support", func(v value) { v.boolean(&c.NoHeaderSupport) }},
-		noEffect("no_fast_producer_stall disable_sublist_cache no_sublist_cache"),
+		ignored("no_fast_producer_stall", "publishers are always slowed down for a subscriber that falls behind", anyValue),
+		ignored("disable_sublist_cache no_sublist_cache", "the cache of matches is bounded and always on", anyValue),
 	}
+}
+
+// takeWriteTimeout reads write_timeout.
+func takeWriteTimeout(v value) WriteTimeout {
+	text := ""
+	v.text(&text)
+	switch policy := WriteTimeout(text); policy {
+	case WriteTimeoutClose, WriteTimeoutRetry:
+		return policy
+	case "default", "":
+	default:
+		v.problem("write_timeout must be 'default', 'close' or 'retry'")
+	}
+	return WriteTimeoutDefault
 }
 
 // takeAddress reads the address of the monitoring listener.
 func (m *Monitoring) takeAddress(v value, tls bool) {
-	if m.Port != 0 && m.TLS != tls {
+	host, port := m.Host, 0
+	v.listen(&host, &port)
+	switch {
+	case m.Port == 0 || m.TLS == tls:
+		m.Host, m.Port = host, port
+		m.TLS = tls && port != 0
+	case port != 0:
 		v.problem("monitoring listens on either an HTTP or an HTTPS port; remove one of them")
 	}
-	v.listen(&m.Host, &m.Port)
-	m.TLS = tls && m.Port != 0
 }
 
 // listen reads a port, or "host:port".

@@ -43,6 +43,11 @@ func (p Problems) WithoutAdvice() Problems {
 	return slices.DeleteFunc(slices.Clone(p), func(one Problem) bool { return one.Advice })
 }
 
+// Advice returns the problems that are advice only.
+func (p Problems) Advice() Problems {
+	return slices.DeleteFunc(slices.Clone(p), func(one Problem) bool { return !one.Advice })
+}
+
 // err returns the problems as an error, nil for none.
 func (p Problems) err() error {
 	if len(p) == 0 {

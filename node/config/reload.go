@@ -83,6 +83,7 @@ func limitReload(was, next *Config) []option {
 		{name: "PingInterval", was: was.PingIntervalNanos, next: next.PingIntervalNanos, line: reloaded("ping_interval = %v", time.Duration(next.PingIntervalNanos))},
 		{name: "MaxPingsOut", was: was.PingMax, next: next.PingMax, line: reloaded("ping_max = %d", next.PingMax)},
 		{name: "WriteDeadline", was: was.WriteDeadlineNanos, next: next.WriteDeadlineNanos, line: reloaded("write_deadline = %v", time.Duration(next.WriteDeadlineNanos))},
+		{name: "WriteTimeout", was: was.WriteTimeout, next: next.WriteTimeout, line: reloaded("write_timeout")},
 		{name: "AuthTimeout", was: was.Authorization.TimeoutNanos, next: next.Authorization.TimeoutNanos,
 			line: reloaded("authorization timeout = %v", time.Duration(next.Authorization.TimeoutNanos))},
 		{name: "HoldVersion", was: was.HoldVersion, next: next.HoldVersion, line: reloaded("hold_version = %d", next.HoldVersion)},
@@ -157,19 +158,14 @@ func fixed(was, next *Config) []option {
 	if port <= 0 {
 		port = was.Port
 	}
-	advertise := option{name: "ClientAdvertise", was: was.ClientAdvertise, next: next.ClientAdvertise,
-		line: "Reload: client_advertise = " + next.ClientAdvertise}
 	tags := option{name: "Tags", was: was.ServerTags, next: next.ServerTags, line: reloaded("tags")}
-	if was.Cluster.Port != 0 {
-		advertise.line = "" // the other servers have passed it on to their clients
-	}
 	peerTLS := option{name: "Cluster TLS", was: was.Cluster.TLS, next: next.Cluster.TLS, line: reloaded("cluster"), secret: true}
 	if was.Cluster.TLS == nil || next.Cluster.TLS == nil {
 		peerTLS.line = "" // servers with and without TLS cannot connect to each other
 	}
 	return []option{
 		tags,
-		advertise,
+		{name: "ClientAdvertise", was: was.ClientAdvertise, next: next.ClientAdvertise, line: "Reload: client_advertise = " + next.ClientAdvertise},
 		{name: "Host", was: was.Host, next: next.Host},
 		{name: "Port", was: was.Port, next: port},
 		{name: "ServerName", was: was.ServerName, next: next.ServerName},
@@ -181,6 +177,7 @@ func fixed(was, next *Config) []option {
 		{name: "MaxClosedClients", was: was.MaxClosedClients, next: next.MaxClosedClients},
 		{name: "LameDuckDuration", was: time.Duration(was.LameDuckDurationNanos), next: time.Duration(next.LameDuckDurationNanos)},
 		{name: "LameDuckGracePeriod", was: time.Duration(was.LameDuckGraceNanos), next: time.Duration(next.LameDuckGraceNanos)},
+		{name: "ProxyProtocol", was: was.ProxyProtocol, next: next.ProxyProtocol},
 		{name: "NoHeaderSupport", was: was.NoHeaderSupport, next: next.NoHeaderSupport},
 		{name: "SystemAccount", was: was.SystemAccount, next: next.SystemAccount},
 		{name: "the type of the resolver", was: was.Trust.resolverType(), next: next.Trust.resolverType(), secret: true},
@@ -195,7 +192,8 @@ func fixed(was, next *Config) []option {
 		{name: "LeafNode address", was: was.LeafNodes.address(), next: next.LeafNodes.address()},
 		{name: "LeafNodes", was: was.LeafNodes, next: next.LeafNodes, line: reloaded("leafnodes")},
 		{name: "Websocket", was: restOfWeb(was), next: restOfWeb(next), secret: true},
-		{name: "Cluster", was: restOfCluster(was), next: restOfCluster(next), secret: true},
+		{name: "cluster name", was: was.Cluster.Name, next: next.Cluster.Name},
+		{name: "Cluster", was: restOfCluster(was), next: restOfCluster(next), line: reloaded("cluster")},
 	}
 }
 
@@ -219,7 +217,7 @@ func restOfWeb(c *Config) WebSocket {
 	return w
 }
 
-// restOfCluster is the cluster block without its reloadable options.
+// restOfCluster is the cluster block without the options that are compared by themselves.
 func restOfCluster(c *Config) Cluster {
 	k := c.Cluster
 	k.Routes, k.TLS = nil, nil

@@ -2,6 +2,8 @@ package config
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"strings"
 	"time"
 )
@@ -19,10 +21,13 @@ type TLS struct {
 	// TimeoutNanos is how long a handshake may take.
 	TimeoutNanos int64
 
-	// The remaining options apply to clients only. Routes always use mutual TLS.
+	// Pinned, unless empty, lists the only public keys that the other side may have, as SHA-256 in lower-case hexadecimal.
+	Pinned []string `json:",omitempty"`
 
-	// Verify requires a client certificate. VerifyAndMap also derives the user from it.
+	// Verify requires a client certificate, which routes always do. VerifyAndMap also derives the user from it.
 	Verify, VerifyAndMap bool
+	// CheckKnownURLs admits a route if its certificate is valid for the host of a configured route.
+	CheckKnownURLs bool `json:",omitempty"`
 	// CipherSuites and CurvePreferences use the names of crypto/tls; empty selects the secure defaults.
 	CipherSuites, CurvePreferences []string
 	// InsecureCiphers permits insecure CipherSuites.
@@ -64,8 +69,39 @@ func (t *TLS) common() []field {
 				v.problem("min_version is %q, not \"1.2\" or \"1.3\"", t.MinVersion)
 			}
 		}},
-		unsupported("verify_cert_and_check_known_urls pinned_certs ocsp_peer"),
-		unsupported("cert_store cert_match cert_match_by cert_match_skip_invalid ca_certs_match"),
+		{"cipher_suites", func(v value) { t.CipherSuites = v.names() }},
+		{"curve_preferences", func(v value) { t.CurvePreferences = v.names() }},
+		{"allow_insecure_cipher_suites", func(v value) { v.boolean(&t.InsecureCiphers) }},
+		{"pinned_certs", t.takePinned},
+		{"verify_cert_and_check_known_urls", func(v value) {
+			if !isOff(v) {
+				v.problem("verify_cert_and_check_known_urls not supported in this context: it applies to the tls block of a cluster")
+			}
+		}},
+		unsupportedUnless("ocsp_peer", func(v value) bool { return isOff(v) || v.entry("verify") == false }),
+		unsupportedUnless("cert_store cert_match cert_match_by cert_match_skip_invalid ca_certs_match", isOff),
+	}
+}
+
+// take reads a tls block. The options in own add to the common ones, or replace them.
+func (t *TLS) take(v value, own ...field) {
+	v.block(append(own, t.common()...))
+	switch {
+	case t.CertFile == "" && t.KeyFile != "":
+		v.problem("missing 'cert_file' in TLS configuration")
+	case t.CertFile != "" && t.KeyFile == "":
+		v.problem("missing 'key_file' in TLS configuration")
+	}
+}
+
+// takePinned reads the digests of public keys.
+func (t *TLS) takePinned(v value) {
+	t.Pinned = nil
+	for _, text := range v.texts() {
+		if sum, err := hex.DecodeString(text); err != nil || len(sum) != sha256.Size {
+			v.problem("'pinned_certs' key %s does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo", text)
+		}
+		t.Pinned = append(t.Pinned, strings.ToLower(text))
 	}
 }
 
@@ -92,21 +128,20 @@ func NewTLS() *TLS { return &TLS{TimeoutNanos: DefaultTLSTimeoutNanos, MinVersio
 // takePeerTLS reads the tls block of a cluster.
 func takePeerTLS(v value) *TLS {
 	t := NewTLS()
-	v.block(append(t.common(),
+	t.take(v,
 		field{"verify", func(v value) {
 			verify := true
 			v.boolean(&verify)
 			if !verify {
-				v.advise("certificates of other servers are verified always")
+				v.ignore("certificates of other servers are always verified")
 			}
 		}},
+		field{"verify_and_map", func(v value) { v.boolean(&t.VerifyAndMap) }},
+		field{"verify_cert_and_check_known_urls", func(v value) { v.boolean(&t.CheckKnownURLs) }},
 		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
-		unsupported("verify_and_map cipher_suites curve_preferences allow_insecure_cipher_suites"),
-		unsupported("handshake_first first immediate connection_rate_limit"),
-	))
-	if t.CertFile == "" || t.KeyFile == "" {
-		v.problem("missing 'cert_file' or 'key_file' in TLS configuration")
-	}
+		// A route begins with the handshake whatever this says: nothing is sent in the clear.
+		field{"handshake_first first immediate", t.takeFirst},
+		ignoredIfOn("connection_rate_limit", "only the ports for clients and leaf nodes limit the rate of handshakes"))
 	return t
 }
 
@@ -119,49 +154,34 @@ func takeClientTLS(v value) *TLS {
 	return t
 }
 
-// takeRemoteTLS reads the tls block of a hub, which this server dials.
+// takeRemoteTLS reads the tls block of a hub, proxy or resolver, which this server dials.
 func takeRemoteTLS(v value) *TLS {
 	t := NewTLS()
-	v.block(append(t.common(),
+	t.take(v,
 		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
-		field{"handshake_first first immediate", func(v value) { v.boolean(&t.HandshakeFirst) }},
-		// Common in existing files, and without effect: the dialed server is verified unless insecure is set.
-		field{"verify", func(v value) { v.boolean(&t.Verify) }},
-		field{"cipher_suites", func(v value) { t.CipherSuites = v.names() }},
-		field{"curve_preferences", func(v value) { t.CurvePreferences = v.names() }},
-		field{"allow_insecure_cipher_suites", func(v value) { v.boolean(&t.InsecureCiphers) }},
-		unsupported("verify_and_map connection_rate_limit"),
-	))
+		field{"handshake_first first immediate", t.takeFirst},
+		ignoredIfOn("verify verify_and_map", "a dialed server is verified unless insecure is set"),
+		ignoredIfOn("connection_rate_limit", "only the ports for clients and leaf nodes limit the rate of handshakes"))
 	return t
 }
 
 // takeWebTLS reads the tls block of the WebSocket listener, where the handshake always comes first.
 func takeWebTLS(v value) *TLS {
 	t := NewTLS()
-	t.takeAccepting(v, unsupported("handshake_first first immediate connection_rate_limit"))
+	t.takeAccepting(v,
+		field{"handshake_first first immediate", NewTLS().takeFirst},
+		ignoredIfOn("connection_rate_limit", "only the ports for clients and leaf nodes limit the rate of handshakes"))
 	return t
 }
 
 // takeAccepting reads the tls block of a listener, with the additional options in more.
 func (t *TLS) takeAccepting(v value, more ...field) {
-	v.block(append(append(t.common(), more...),
+	t.take(v, append(more,
 		field{"verify", func(v value) { v.boolean(&t.Verify) }},
 		field{"verify_and_map", func(v value) { v.boolean(&t.VerifyAndMap) }},
-		field{"cipher_suites", func(v value) { t.CipherSuites = v.names() }},
-		field{"curve_preferences", func(v value) { t.CurvePreferences = v.names() }},
-		field{"allow_insecure_cipher_suites", func(v value) { v.boolean(&t.InsecureCiphers) }},
-		// It has no effect on a listener.
-		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
-	))
+		ignoredIfOn("insecure", "it applies to servers that are dialed"),
+	)...)
 	t.Verify = t.Verify || t.VerifyAndMap
-	switch {
-	case t.CertFile == "" && t.KeyFile == "":
-		v.problem("missing 'cert_file' and 'key_file' in TLS configuration")
-	case t.CertFile == "":
-		v.problem("missing 'cert_file' in TLS configuration")
-	case t.KeyFile == "":
-		v.problem("missing 'key_file' in TLS configuration")
-	}
 }
 
 // names reads a non-empty list of names.
@@ -200,12 +220,20 @@ func (t *TLS) takeFirst(v value) {
 
 // checkTLS validates the TLS options of clients.
 func (c *Config) checkTLS(add func(string, ...any)) {
-	switch {
-	case c.TLS == nil:
-		return
-	case c.TLS.CertFile == "":
-		add("TLS Server certificate must be present and valid")
-	case c.TLS.KeyFile == "":
+	switch t := c.TLS; {
+	case t == nil:
+	case t.CertFile == "" && t.KeyFile == "" && c.AllowNonTLS:
+		// A proxy in front ends TLS, and the block only announces to clients that they may use it.
+	case t.CertFile == "":
+		add("TLS Server certificate must be present and valid: set cert_file and key_file, or allow_non_tls behind a proxy that ends TLS")
+	case t.KeyFile == "":
 		add("TLS Server private key must be present and valid")
+	}
+}
+
+// checkCertificate reports the tls block, which may be nil, of an open port if it has no certificate.
+func (t *TLS) checkCertificate(block string, add func(string, ...any)) {
+	if t != nil && t.CertFile == "" {
+		add("%s: missing 'cert_file' and 'key_file' in TLS configuration", block)
 	}
 }

@@ -141,10 +141,7 @@ func (c *Config) checkTrust(add func(string, ...any)) {
 		}
 	}
 	if !t.Enabled() {
-		switch {
-		case t.Resolver || len(t.Preload) > 0 || len(t.Pinned) > 0:
-			add("resolver requires operators or trusted_keys")
-		case c.WebSocket.JWTCookie != "" && c.WebSocket.Port != 0:
+		if c.WebSocket.JWTCookie != "" && c.WebSocket.Port != 0 {
 			add("trusted operators or trusted keys configuration is required for JWT authentication via cookie %q", c.WebSocket.JWTCookie)
 		}
 		return
@@ -166,4 +163,23 @@ func (c *Config) checkTrust(add func(string, ...any)) {
 	case c.TLS != nil && c.TLS.VerifyAndMap || c.WebSocket.TLS != nil && c.WebSocket.TLS.VerifyAndMap:
 		add("verify_and_map is not compatible with Trusted Operator")
 	}
+}
+
+// unusedOptions returns the names of the options that are set and have no effect, because there is no operator.
+func (t *Trust) unusedOptions() (names []string) {
+	if t.Enabled() {
+		return nil
+	}
+	for _, o := range []struct {
+		name string
+		set  bool
+	}{
+		{"resolver", t.Resolver}, {"resolver_preload", len(t.Preload) > 0}, {"resolver_pinned_accounts", len(t.Pinned) > 0},
+		{"resolver_tls", t.TLS != nil}, {"default_sentinel", t.Sentinel != ""},
+	} {
+		if o.set {
+			names = append(names, o.name)
+		}
+	}
+	return names
 }

@@ -52,7 +52,7 @@ func (a *Authorization) take(v value) {
 		}},
 		{"default_permission default_permissions permissions", func(v value) { a.Permissions = takePermissions(v) }},
 		{"auth_callout auth_hook", func(v value) { a.Callout = takeCallout(v) }},
-		unsupported("proxy_required"),
+		unsupportedUnless("proxy_required", isOff),
 	})
 	if (a.User != "" || a.Password != "") && a.Token != "" {
 		v.problem("Cannot have a user/pass and token")
@@ -92,7 +92,7 @@ func takeUsers(v value) []User {
 			{"permission permissions authorization", func(v value) { u.Permissions = takePermissions(v) }},
 			{"allowed_connection_types connection_types clients", func(v value) { u.ConnectionTypes = takeTypes(v) }},
 			{"nkey", func(v value) { v.text(&key) }},
-			unsupported("proxy_required"),
+			unsupportedUnless("proxy_required", isOff),
 		})
 		switch {
 		case len(v.d.problems) > before:
@@ -141,16 +141,25 @@ func takePermissions(v value) *Permissions {
 		{"subscribe sub export", func(v value) { p.Subscribe = takeRule(v, true) }},
 		{"allow_responses allow_response publish_allow_responses", func(v value) { p.Responses = takeResponses(v) }},
 	})
-	if p.Publish.Allow != nil && len(p.Publish.Allow) == 0 && p.Responses == nil {
-		v.problem("the list of what may be published is empty, which would permit everything; deny \">\" to permit nothing")
+	if p.Responses == nil {
+		p.Publish.checkEmptyAllow(v, "published")
 	}
-	if p.Subscribe.Allow != nil && len(p.Subscribe.Allow) == 0 {
-		v.problem("the list of what may be subscribed to is empty, which would permit everything; deny \">\" to permit nothing")
-	}
+	p.Subscribe.checkEmptyAllow(v, "subscribed to")
 	if p.Responses != nil && p.Publish.Allow == nil {
 		p.Publish.Allow = []string{}
 	}
 	return p
+}
+
+// checkEmptyAllow guards against an empty allow list, which reads as if it permitted nothing but restricts nothing.
+func (r *Rule) checkEmptyAllow(v value, action string) {
+	switch {
+	case r.Allow == nil, len(r.Allow) > 0, slices.Contains(r.Deny, ">"):
+	case len(r.Deny) > 0:
+		v.advise("the list of what may be %s is empty, which permits everything that is not denied", action)
+	default:
+		v.problem("the list of what may be %s is empty, which would permit everything; deny \">\" to permit nothing", action)
+	}
 }
 
 // takeRule reads a pattern or a list of patterns to allow, or a block with allow and deny.
@@ -242,12 +251,11 @@ func (c *Config) takeAccounts(v value) {
 			{"imports", func(v value) { a.takeImports(v) }},
 			{"mappings maps", func(v value) { a.Mappings = takeMappings(v, a.Name) }},
 			{"msg_trace trace_dest", func(v value) { a.Trace = takeTrace(v) }},
-			// The key has no effect without an operator, in nats-server too.
-			{"nkey", func(v value) {
+			ignored("nkey", "only the accounts of an operator are known by their keys", func(v value) {
 				if key, _ := v.raw.(string); !nkeys.IsValidPublicAccountKey(key) {
 					v.problem("Not a valid public nkey for an account")
 				}
-			}},
+			}),
 		})
 		for i := range a.Users {
 			if a.Users[i].Permissions == nil {

@@ -127,6 +127,7 @@ func (c *Config) checkWebSocket(add func(string, ...any)) {
 	if w.TLS == nil && !w.NoTLS {
 		add("websocket requires TLS configuration, or no_tls: true")
 	}
+	w.TLS.checkCertificate("websocket", add)
 	if w.NoAuthUser != "" && c.AccountOf(w.NoAuthUser) == "" {
 		add("websocket no_auth_user: %q not present as user or nkey in authorization block or account configuration", w.NoAuthUser)
 	}

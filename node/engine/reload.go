@@ -5,6 +5,10 @@ import "weir/node/event"
 // reload applies reloaded client settings.
 func (e *Engine) reload(r *event.Reload) {
 	e.config.Cluster.Tags, e.config.Metadata = r.Tags, r.Metadata
+	if a := r.Advertised; a != nil {
+		e.config.Cluster.Address = a.Address
+		e.config.Cluster.ClientURLs, e.config.Cluster.WebURLs = a.ClientURLs, a.WebURLs
+	}
 	e.limitStorage(r.Storage)
 	e.jetstream.SetPendingBytes(r.PendingBytes)
 	e.broker.Reload(r)

@@ -51,6 +51,14 @@ type Endpoint struct {
 	PingIntervalNanos int64
 }
 
+// Advertised holds the addresses, "host:port", that a server announces to its cluster.
+type Advertised struct {
+	// Address is for other servers.
+	Address string
+	// ClientURLs and WebURLs are for clients.
+	ClientURLs, WebURLs []string
+}
+
 // Reload holds the client settings that a configuration reload can change. They take effect immediately.
 type Reload struct {
 	// Users authenticates clients; nil keeps the current authenticator. Connected clients are checked again, using their original CONNECT.
@@ -72,6 +80,8 @@ type Reload struct {
 	// AdvertiseHost and AdvertisePort are the address in INFO, as in the configuration of the engine.
 	AdvertiseHost string
 	AdvertisePort int
+	// Advertised replaces what the server announces to its cluster; nil keeps it.
+	Advertised *Advertised
 	// Tags are the server's placement tags.
 	Tags []string
 	// HoldVersion is as in the configuration of the engine.

@@ -88,6 +88,8 @@ type Input struct {
 	Start Start
 	// ConnType is the connection type.
 	ConnType auth.ConnType
+	// Proxied is set if the address in Text may be that of a proxy. The Secured input then has the client's.
+	Proxied bool
 	// Nonce is the unpredictable text that the client signs to prove possession of an nkey.
 	Nonce string
 	// TLS describes the TLS session. The engine retains it.

@@ -2,6 +2,7 @@ package host
 
 import (
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -96,4 +97,26 @@ func clientURLs(listen string, port int) []string {
 		return []string{format("127.0.0.1")}
 	}
 	return list
+}
+
+// completeAdvertised adds the addresses of the ports to the configured ones. mu is held.
+func (h *Host) completeAdvertised(a event.Advertised, noAdvertise bool) *event.Advertised {
+	e := &h.options.Node.Engine
+	a.Address = h.mesh.Advertised()
+	if len(a.ClientURLs) == 0 && !noAdvertise {
+		a.ClientURLs = clientURLs(h.options.Listen, e.Port)
+	}
+	if len(a.WebURLs) == 0 && !noAdvertise && h.web != nil {
+		a.WebURLs = clientURLs(h.options.Web.Listen, e.WebSockets.Port)
+	}
+	return &a
+}
+
+// advertise records the announced addresses, and reports whether the other servers hold outdated ones. mu is held.
+func (h *Host) advertise(a *event.Advertised) (changed bool) {
+	c := &h.options.Node.Engine.Cluster
+	changed = c.Address != a.Address || !slices.Equal(c.ClientURLs, a.ClientURLs) || !slices.Equal(c.WebURLs, a.WebURLs)
+	c.Address = a.Address
+	c.ClientURLs, c.WebURLs = a.ClientURLs, a.WebURLs
+	return changed
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"weir/node/auth"
 	"weir/node/broker/fastpath"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -22,6 +23,8 @@ type connection struct {
 	host *Host
 	// feedback passes orders to the dialer of a remote; nil for accepted connections.
 	feedback func(*event.LeafOrder)
+	// port is the type of the port that has accepted the connection.
+	port auth.ConnType
 	// tls is the state after the TLS handshake of an accepted connection, or nil. Host.mu guards it.
 	tls *tls.ConnectionState
 
@@ -43,7 +46,11 @@ type connection struct {
 func (h *Host) newConnection(id ident.Conn, sock *net.TCPConn) (c *connection, err error) {
 	c = &connection{host: h}
 	c.Conn, err = tcp.NewConn(id, sock, c, h.options.WriteDeadline)
-	return c, err
+	if err != nil {
+		return nil, err
+	}
+	c.SetWritePolicy(h.options.WritePolicy)
+	return c, nil
 }
 
 // skipsMax bounds the backoff, in batches, after direct routing has failed. For a client that publishes to streams every attempt is wasted.

@@ -62,6 +62,10 @@ type Options struct {
 	Callout *callout.Server
 	// WriteDeadline bounds a write to a client that does not read.
 	WriteDeadline time.Duration
+	// WritePolicy says when a client has missed that deadline.
+	WritePolicy tcp.WritePolicy
+	// ProxyProtocol takes the addresses of connections to the client port from headers of the PROXY protocol.
+	ProxyProtocol bool
 	// SyncInterval, when not 0, makes the log durable in the background at this interval instead of before every
 	// acknowledgement: the reference server's lazy mode.
 	SyncInterval time.Duration
@@ -289,6 +293,14 @@ func (h *Host) accept(sock *net.TCPConn, way auth.ConnType) {
 	case guard != nil:
 		start = event.TLSAfterInfo
 	}
+	proxied := h.options.ProxyProtocol && way == auth.Standard
+	if proxied {
+		c.ExpectProxy()
+	}
+	if proxied && start == event.Plain {
+		start = event.TLSAfterInfo // the session waits for the address as it would for a handshake
+	}
+	c.port = way
 	c.Protect(guard)
 	nonce := newNonce()
 	h.conns[id] = c
@@ -298,7 +310,7 @@ func (h *Host) accept(sock *net.TCPConn, way auth.ConnType) {
 	} else {
 		h.tracer.Load().opened(clientName(id, address, way), id)
 	}
-	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: nonce})
+	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: start, ConnType: way, Nonce: nonce, Proxied: proxied})
 	go c.Serve()
 }
 

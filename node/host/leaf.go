@@ -23,7 +23,9 @@ type LeafNodes struct {
 	Guard *tcp.Guard
 	// WriteDeadline overrides Options.WriteDeadline unless it is 0.
 	WriteDeadline time.Duration
-	Remotes       []remotes.Remote
+	// WritePolicy says when a leaf node has missed that deadline.
+	WritePolicy tcp.WritePolicy
+	Remotes     []remotes.Remote
 }
 
 // openLeafNodes opens the leaf node port, if there is one, and completes the engine's configuration with the address to advertise.
@@ -91,6 +93,7 @@ func (h *Host) leafOpened(c *connection, detail string) {
 	if d := h.leafs.Load().WriteDeadline; d > 0 {
 		c.SetWriteTimeout(d)
 	}
+	c.SetWritePolicy(h.leafs.Load().WritePolicy)
 	h.options.Log.Info(connName(c) + " - Leafnode connection created" + detail)
 }
 

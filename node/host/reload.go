@@ -1,6 +1,7 @@
 package host
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,11 +11,12 @@ import (
 	"weir/node/host/cluster"
 	"weir/node/host/remotes"
 	"weir/transport/tcp"
+	"weir/transport/wire"
 )
 
 // Change holds the reloadable settings.
 type Change struct {
-	// Clients is passed to the node.
+	// Clients is passed to the node. The host completes its Advertised with the addresses of its ports.
 	Clients event.Reload
 	// Accounts lists all accounts, Shared their exports, imports and mappings.
 	Accounts []engine.Account
@@ -31,7 +33,9 @@ type Change struct {
 	Unlink []string
 	// WriteDeadline bounds writes to new clients.
 	WriteDeadline time.Duration
-	// Cluster replaces the routes and their certificates; nil keeps them.
+	// WritePolicy says when they have missed it.
+	WritePolicy tcp.WritePolicy
+	// Cluster replaces the routes, their credentials and certificates, and the advertised address; nil keeps them.
 	Cluster *cluster.Options
 	// Trace configures the protocol trace, which the level of the log enables.
 	Trace TraceOptions
@@ -45,6 +49,7 @@ func (h *Host) Reload(change Change) {
 	h.mu.Lock()
 	h.options.Guard, h.options.WriteDeadline, h.options.Trace = change.Guard, change.WriteDeadline, change.Trace
 	h.options.Node.Engine.Limits.AuthTimeoutNanos = change.Clients.AuthTimeoutNanos // for callouts
+	h.options.WritePolicy = change.WritePolicy
 	h.calloutTags = change.Clients.Tags
 	if web := h.options.Web; web != nil {
 		next := *web
@@ -56,6 +61,7 @@ func (h *Host) Reload(change Change) {
 	}
 	deleted := func(r remotes.Remote) bool { return slices.Contains(change.Unlink, r.Config.Account) }
 	h.remotes.Update(slices.DeleteFunc(slices.Clone(h.leafs.Load().Remotes), deleted)) // new links wait for the lock, and so find the new accounts
+	h.closeUnpinned()
 	t := newTracer(h.options.Log, change.Trace)
 	if t != nil {
 		for id, c := range h.conns {
@@ -69,9 +75,26 @@ func (h *Host) Reload(change Change) {
 		return
 	}
 	defer closeRemoved()
+	if a := change.Clients.Advertised; a != nil && change.Cluster != nil {
+		change.Clients.Advertised = h.completeAdvertised(*a, change.Cluster.NoAdvertise)
+		outdated := h.advertise(change.Clients.Advertised)
+		if outdated {
+			defer h.mesh.Reintroduce()
+		}
+	}
 	if change.JetStream != nil {
 		h.node.Engine().SetLimits(change.JetStream)
 	}
 	h.node.Engine().SetAccounts(change.Accounts, change.Shared)
 	h.stepLocked(0, event.Input{Kind: event.Reloaded, Reload: &change.Clients})
+}
+
+// closeUnpinned closes the connections whose certificates are no longer pinned. mu is held.
+func (h *Host) closeUnpinned() {
+	for _, c := range h.conns {
+		if err := h.checkPins(c); err != nil {
+			h.options.Log.Info(fmt.Sprintf("%s - Closed by the reload: %v", connName(c), err))
+			c.Abandon(wire.TLSHandshakeFailure)
+		}
+	}
 }

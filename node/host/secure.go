@@ -3,20 +3,16 @@ package host
 import (
 	"crypto/sha256"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/asn1"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 
 	"weir/node/auth"
 	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/tcp"
+	"weir/transport/wire"
 )
 
 // Greet asks the node to send the INFO that a client is waiting for.
@@ -31,7 +27,7 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 		host.logHandshakeError(conn, h.Err)
 		return
 	}
-	in := event.Input{Kind: event.Secured, Conn: conn, Cookies: cookies(h.Web)}
+	in := event.Input{Kind: event.Secured, Conn: conn, Text: c.Address().String(), Cookies: cookies(h.Web)}
 	if c.Web() && c.Leaf() {
 		in.ConnType = auth.LeafWebSocket
 		host.leafOpened(c, " over WebSocket")
@@ -39,14 +35,35 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 	if h.State != nil {
 		in.TLS = &event.TLS{Version: versionName(h.State.Version), Cipher: tls.CipherSuiteName(h.State.CipherSuite), First: h.First}
 		if len(h.State.VerifiedChains) > 0 {
-			in.TLS.Certificate = certificate(h.State.PeerCertificates)
+			in.TLS.Certificate = auth.NewCertificate(h.State.PeerCertificates)
 		}
 		host.options.Log.Debug(fmt.Sprintf("%s - TLS handshake complete: version %s, cipher suite %s", host.clientName(conn),
 			in.TLS.Version, in.TLS.Cipher))
 	}
 	host.mu.Lock()
 	c.tls = h.State
+	if err := host.checkPins(c); err != nil { // a reload has overtaken the handshake
+		host.mu.Unlock()
+		host.logHandshakeError(conn, err)
+		c.Close(wire.TLSHandshakeFailure, true)
+		return
+	}
 	host.stepLocked(0, in)
+}
+
+// checkPins checks an accepted TLS connection against the current pins of its port. mu is held.
+func (h *Host) checkPins(c *connection) error {
+	guard := h.options.Guard
+	switch c.port {
+	case auth.WebSocket:
+		guard = h.options.Web.Guard
+	case auth.LeafNode:
+		guard = h.leafs.Load().Guard
+	}
+	if guard == nil || c.tls == nil {
+		return nil
+	}
+	return guard.Pins.Check(c.tls)
 }
 
 // versionName returns a TLS version in the form "1.3".
@@ -74,6 +91,11 @@ func connName(c *connection) string {
 
 // logHandshakeError logs a failed handshake. Failures typical of port probes are logged at debug level.
 func (h *Host) logHandshakeError(id ident.Conn, err error) {
+	var header *tcp.ProxyError
+	if errors.As(err, &header) {
+		h.options.Log.Warn(fmt.Sprintf("%s - %v", h.clientName(id), err))
+		return
+	}
 	var early *tcp.UpgradeError
 	if errors.As(err, &early) {
 		h.options.Log.Error(fmt.Sprintf("%s - websocket handshake error: %v", h.clientName(id), early.Reason))
@@ -97,75 +119,7 @@ func unverified(err error) string {
 	}
 	var subjects []string
 	for _, c := range refused.UnverifiedCertificates {
-		subjects = append(subjects, fmt.Sprintf("%s SHA-256: %s", c.Subject, sum(c.Raw)))
+		subjects = append(subjects, fmt.Sprintf("%s SHA-256: %x", c.Subject, sha256.Sum256(c.Raw)))
 	}
 	return " (" + strings.Join(subjects, "; ") + ")"
-}
-
-func sum(data []byte) string {
-	s := sha256.Sum256(data)
-	return hex.EncodeToString(s[:])
-}
-
-// certificate extracts the client's identity from its certificate chain.
-func certificate(sent []*x509.Certificate) *auth.Certificate {
-	own := sent[0]
-	c := &auth.Certificate{Names: slices.Concat(own.EmailAddresses, own.DNSNames)}
-	for _, u := range own.URIs {
-		c.Names = append(c.Names, u.String())
-	}
-	text := own.Subject.ToRDNSequence().String()
-	var parts pkix.RDNSequence
-	if _, err := asn1.Unmarshal(own.RawSubject, &parts); err == nil {
-		c.Subject = distinguishedName(parts)
-		if domain := domainOf(parts); domain != "" {
-			c.Texts = append(c.Texts, text+","+domain)
-		}
-	}
-	c.Texts = append(c.Texts, text)
-	for _, s := range sent {
-		c.Peers = append(c.Peers, auth.PeerCertificate{Subject: s.Subject.String(), KeySum: sum(s.RawSubjectPublicKeyInfo), Sum: sum(s.Raw)})
-	}
-	return c
-}
-
-// domainComponent is the OID of the DC attribute.
-const domainComponent = "0.9.2342.19200300.100.1.25"
-
-// attributeNames are the short names of the attributes that users can be named by.
-var attributeNames = map[string]string{
-	"2.5.4.3": "CN", "2.5.4.5": "SERIALNUMBER", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O",
-	"2.5.4.11": "OU", "2.5.4.17": "POSTALCODE", domainComponent: "DC",
-}
-
-// distinguishedName converts a subject to string order, the reverse of the certificate's. It returns nil for unknown attributes.
-func distinguishedName(parts pkix.RDNSequence) (name auth.Name) {
-	for _, part := range slices.Backward(parts) {
-		var attributes []auth.Attribute
-		for _, a := range part {
-			value, ok := a.Value.(string)
-			short := attributeNames[a.Type.String()]
-			if !ok || short == "" {
-				return nil
-			}
-			attributes = append(attributes, auth.Attribute{Type: short, Value: value})
-		}
-		if len(attributes) > 0 {
-			name = append(name, attributes)
-		}
-	}
-	return name
-}
-
-// domainOf formats the DC attributes in certificate order.
-func domainOf(parts pkix.RDNSequence) string {
-	var list []string
-	for _, part := range parts {
-		for _, a := range part {
-			if value, ok := a.Value.(string); ok && a.Type.String() == domainComponent {
-				list = append(list, "DC="+value)
-			}
-		}
-	}
-	return strings.Join(list, ",")
 }

@@ -104,13 +104,17 @@ func (r *request) accstatz() (*accstatz, error) {
 		return nil, q.err
 	}
 	snapshot := r.source.Snapshot(Want{})
-	doc := &accstatz{ServerID: r.source.Server().ID, Now: jsapi.Time(snapshot.NowNanos), Accounts: []AccountStats{}}
+	server := r.source.Server()
+	name := server.Trust.AccountNames()
+	doc := &accstatz{ServerID: server.ID, Now: jsapi.Time(snapshot.NowNanos), Accounts: []AccountStats{}}
 	for i := range snapshot.Tenants {
 		t := &snapshot.Tenants[i]
 		if !unused && t.Connections+t.Leafs == 0 || len(asked) > 0 && !slices.Contains(asked, t.Name) {
 			continue
 		}
-		doc.Accounts = append(doc.Accounts, t.Stats())
+		stats := t.Stats()
+		stats.Name = name(t.Name)
+		doc.Accounts = append(doc.Accounts, stats)
 	}
 	return doc, nil
 }

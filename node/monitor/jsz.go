@@ -81,7 +81,8 @@ func (r *request) jsz() (*jsz, error) {
 	if q.leaderOnly && !snapshot.leads() {
 		return nil, errNotLeader
 	}
-	doc := &jsz{ServerID: r.source.Server().ID, Now: jsapi.Time(snapshot.NowNanos)}
+	server := r.source.Server()
+	doc := &jsz{ServerID: server.ID, Now: jsapi.Time(snapshot.NowNanos)}
 	j := snapshot.JetStream
 	if j == nil {
 		doc.Disabled = true
@@ -95,24 +96,25 @@ func (r *request) jsz() (*jsz, error) {
 	if q.raft {
 		doc.StreamsLeader, doc.ConsumersLeader = j.StreamsLed, j.ConsumersLed
 	}
+	name := server.Trust.AccountNames()
 	switch {
 	case q.account != "":
 		for i := range j.Accounts {
 			if j.Accounts[i].Name == q.account {
-				doc.Accounts = []accountDetail{q.detail(&j.Accounts[i])}
+				doc.Accounts = []accountDetail{q.detail(&j.Accounts[i], name)}
 			}
 		}
 	case q.accounts:
 		page := cut(j.Accounts, q.offset, q.limit)
 		for i := range page {
-			doc.Accounts = append(doc.Accounts, q.detail(&page[i]))
+			doc.Accounts = append(doc.Accounts, q.detail(&page[i], name))
 		}
 	}
 	return doc, nil
 }
 
-func (q *jszQuery) detail(a *Account) accountDetail {
-	d := accountDetail{Name: a.Name, ID: a.Name}
+func (q *jszQuery) detail(a *Account, name func(account string) string) accountDetail {
+	d := accountDetail{Name: name(a.Name), ID: a.Name}
 	d.jetStreamStats = jetStreamStats{
 		Memory: a.Memory, Storage: a.Storage, ReservedMemory: reserved(a.ReservedMemory), ReservedStorage: reserved(a.ReservedStorage),
 		API: apiStats{Total: a.APITotal, Errors: a.APIErrors},

@@ -124,7 +124,7 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	if err := s.refuseForeign(); err != nil {
 		return nil, nil, err
 	}
-	lock, err := fsys.Lock(path.Join(dir, "lock"))
+	lock, err := fsys.Lock(path.Join(dir, LockFile))
 	if err != nil {
 		return nil, nil, fmt.Errorf("another server uses it: %w", err)
 	}
@@ -386,3 +386,6 @@ func (s *Storage) Close() error {
 	}
 	return errors.Join(err, s.lock.Close())
 }
+
+// LockFile is the file in the data directory that an open Storage keeps locked.
+const LockFile = "lock"

@@ -87,49 +87,43 @@ func (p *process) mergeAccounts(packed []string) error {
 	}
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
-	return p.merge(packed)
+	return p.merge(packed, false)
 }
 
-// merge is mergeAccounts while reloading is held.
-func (p *process) merge(packed []string) error {
-	now, changed := p.current.Load(), false
+// merge is mergeAccounts while reloading is held. fetched says that the JWTs are the answers to lookups, which replace others of the same
+// age. Between equal servers that would never end.
+func (p *process) merge(packed []string, fetched bool) error {
+	now := p.current.Load()
 	var problems []error
-	issued := map[string]int64{} // several servers may send different versions of one account
+	changed := resolver.Accounts{}
 	for _, entry := range packed {
 		key, text, _ := strings.Cut(entry, "|")
-		a, err := auth.DecodeAccount(text)
+		a, err := now.accounts.Decode(key, text)
 		switch {
 		case err != nil:
 			problems = append(problems, err)
-			continue
 		case a.Claims.Subject != key || !slices.Contains(now.trust.Keys, a.Claims.Issuer):
 			problems = append(problems, fmt.Errorf("%s: %w", key, errNotTrusted))
-			continue
-		case !newer(a, now), a.Claims.IssuedAt < issued[key]:
-			continue
+		case changed[key] != nil && !resolver.Supersedes(a, changed[key], false): // several servers may send different versions
+		case now.isNews(a, fetched):
+			changed[key] = a
 		}
-		if err := p.keep(key, text); err != nil {
-			return err
-		}
-		changed, issued[key] = true, a.Claims.IssuedAt
 	}
-	if changed {
-		problems = append(problems, p.retrust())
+	if len(changed) > 0 {
+		problems = append(problems, p.updateAccounts(changed, nil))
 	}
 	return errors.Join(problems...)
 }
 
-// newer reports whether the account was signed after what this server has of it, or after it was deleted here.
-func newer(a *auth.Account, now *settings) bool {
-	for _, known := range now.trust.Accounts {
-		if known.Claims.Subject == a.Claims.Subject {
-			return a.Claims.IssuedAt > known.Claims.IssuedAt
-		}
+// isNews reports whether the account supersedes what this server has of it, or was signed after it was deleted here.
+func (s *settings) isNews(a *auth.Account, winsTie bool) bool {
+	if known := s.accounts[a.Claims.Subject]; known != nil {
+		return resolver.Supersedes(a, known, winsTie)
 	}
-	if now.Trust.Dir == "" {
+	if s.Trust.Dir == "" {
 		return true
 	}
-	text, err := resolver.Deleted(now.Trust.Dir, a.Claims.Subject)
+	text, err := resolver.Deleted(s.Trust.Dir, a.Claims.Subject)
 	if err != nil {
 		return errors.Is(err, os.ErrNotExist)
 	}

@@ -23,7 +23,7 @@ func (p *process) expireActivations(end <-chan struct{}) {
 			}
 		}
 		p.reloading.Lock()
-		err := p.retrust()
+		err := p.updateAccounts(nil, nil)
 		p.reloading.Unlock()
 		if err != nil {
 			p.log.Error("Resolver: cannot remove imports with expired activation tokens: " + err.Error())

@@ -69,9 +69,8 @@ func announce(log *slog.Logger, s *settings, self identity) {
 // announceJetStream logs the JetStream settings.
 func announceJetStream(log *slog.Logger, s *settings) {
 	j := &s.JetStream
-	dir, temporary := storeDir(j)
 	log.Info("Starting JetStream")
-	if temporary {
+	if j.StoreDir == "" {
 		log.Warn("Temporary storage directory used, data could be lost on system reboot")
 	}
 	durability := "acknowledged after sync"
@@ -82,7 +81,7 @@ func announceJetStream(log *slog.Logger, s *settings) {
 	log.Info(fmt.Sprintf("  Strict:          %v", j.Strict))
 	log.Info("  Max Memory:      " + sizeText(j.MaxMemoryBytes))
 	log.Info("  Max Storage:     " + sizeText(j.MaxFileBytes))
-	log.Info(fmt.Sprintf("  Store Directory: %q", dir))
+	log.Info(fmt.Sprintf("  Store Directory: %q", s.dataDir))
 	log.Info("  Durability:      " + durability)
 	if j.Key != "" {
 		log.Info("  Encryption:      " + j.Cipher.String())

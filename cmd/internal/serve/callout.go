@@ -20,6 +20,9 @@ func calloutConfig(c *config.Config) *auth.Callout {
 		Account: o.Account, Issuer: o.Issuer, Key: o.Key, Users: o.Users, Delegated: o.Allowed,
 		Accounts: map[string]*auth.Limits{config.GlobalAccount: nil}, Defaults: map[string]*auth.Permissions{},
 	}
+	if c.SystemAccount != "" {
+		made.Accounts[c.SystemAccount] = nil // it exists even if it is not configured
+	}
 	for _, a := range c.Accounts {
 		made.Accounts[a.Name], made.Defaults[a.Name] = memberLimits(a.Limits), permissions(a.Permissions)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -20,8 +21,7 @@ import (
 	"weir/node/event"
 )
 
-// A full resolver stores account JWTs in a directory, one file each. Operator tools push them with requests in the system account, and they
-// take effect immediately.
+// Operator tools push account JWTs with requests in the system account, and they take effect immediately.
 
 // sharedByOperators computes what operator-signed accounts share. Imports that their exporter does not permit are dropped and reported.
 func sharedByOperators(t *auth.TrustConfig) (shared []exports.Account, refused []string) {
@@ -117,10 +117,10 @@ func (p *process) answerClaims(r event.Claims) {
 		}
 		value = keys
 	case "UPDATE":
-		account, err = p.pushAccount(tokens, strings.TrimSpace(string(r.Body)))
-		value = claimsStatus{Account: account, Code: 200, Message: "jwt updated"}
+		account, message, err = p.pushAccount(tokens, strings.TrimSpace(string(r.Body)))
+		value = claimsStatus{Account: account, Code: 200, Message: message}
 	case "MERGE":
-		err = p.merge([]string{string(r.Body)})
+		err = p.merge([]string{string(r.Body)}, false)
 	case "DELETE":
 		message, err = p.deleteAccounts(strings.TrimSpace(string(r.Body)))
 		value = claimsStatus{Code: 200, Message: message}
@@ -158,16 +158,16 @@ func (p *process) answerReload(reply string) {
 // lookUp returns the JWT of one account, or all JWTs, each prefixed with its key and with an empty string as terminator. If the body shows
 // that the requester has the same accounts, it returns only the terminator.
 func (p *process) lookUp(what string, tokens []string, body []byte) (texts []string) {
-	trust := p.current.Load().trust
-	if sum := accountsSum(trust); what == "PACK" && bytes.Equal(body, sum[:]) {
+	now := p.current.Load()
+	if what == "LOOKUP" {
+		if a := now.accounts[tokens[3]]; a != nil {
+			return []string{a.Text()}
+		}
 		return []string{""}
 	}
-	for i, text := range trust.Texts {
-		switch account := trust.Accounts[i].Claims.Subject; {
-		case what == "PACK":
-			texts = append(texts, account+"|"+text)
-		case account == tokens[3]:
-			return []string{text}
+	if sum := accountsSum(now.trust); !bytes.Equal(body, sum[:]) {
+		for _, a := range now.trust.Accounts {
+			texts = append(texts, a.Claims.Subject+"|"+a.Text())
 		}
 	}
 	return append(texts, "")
@@ -176,30 +176,40 @@ func (p *process) lookUp(what string, tokens []string, body []byte) (texts []str
 var errNotTrusted = errors.New("jwt update resulted in error - it is not signed by a trusted operator")
 
 // pushAccount stores and activates the JWT of an account.
-func (p *process) pushAccount(tokens []string, text string) (account string, err error) {
+func (p *process) pushAccount(tokens []string, text string) (account, message string, err error) {
 	a, err := auth.DecodeAccount(text)
 	if err != nil {
-		return "n/a", fmt.Errorf("jwt update resulted in error - %w", err)
+		return "n/a", "", fmt.Errorf("jwt update resulted in error - %w", err)
 	}
 	account = a.Claims.Subject
-	trust := p.current.Load().trust
+	now := p.current.Load()
+	t, known := &now.Trust, now.accounts[account]
 	switch {
-	case !slices.Contains(trust.Keys, a.Claims.Issuer):
-		return account, errNotTrusted
+	case !slices.Contains(now.trust.Keys, a.Claims.Issuer):
+		return account, "", errNotTrusted
 	case slices.Contains(tokens, "ACCOUNT") && tokens[len(tokens)-3] != account:
-		return account, errors.New("jwt update resulted in error - subject does not match jwt content")
+		return account, "", errors.New("jwt update resulted in error - subject does not match jwt content")
+	case known == nil && !resolves(&now.Config):
+		return account, "jwt update skipped", nil
+	case known == nil && t.Limit > 0 && len(now.accounts) >= t.Limit && account != now.SystemAccount:
+		return account, "", fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", t.Limit)
+	case known != nil && known.Text() == text && (t.Dir == "" || resolver.Holds(t.Dir, account, text)):
+		return account, "jwt updated", nil
 	}
-	r := &p.current.Load().Trust
-	if r.Limit > 0 && len(trust.Accounts) >= r.Limit && !slices.ContainsFunc(trust.Accounts, func(o *auth.Account) bool { return o.Claims.Subject == account }) {
-		return account, fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", r.Limit)
+	// The other resolvers only hear of what has been accepted elsewhere, and must not miss the revocations in it.
+	if err := checkMappings(a); err != nil && t.Dir != "" && t.URL == "" {
+		return account, "", fmt.Errorf("jwt validation failed - %w", err)
 	}
-	if r.Dir != "" && resolver.Holds(r.Dir, account, text) {
-		return account, nil
+	if err := p.updateAccounts(resolver.Accounts{account: a}, nil); err != nil {
+		return account, "", fmt.Errorf("jwt update resulted in error - %w", err)
 	}
-	if err := p.keep(account, text); err != nil {
-		return account, fmt.Errorf("jwt update resulted in error - %w", err)
-	}
-	return account, p.retrust()
+	return account, "jwt updated", nil
+}
+
+// checkMappings returns an error if an account has a subject mapping that cannot be applied.
+func checkMappings(a *auth.Account) error {
+	_, err := exports.NewMappings(exports.FromJWT(a, nil, 0).Mappings, "")
+	return err
 }
 
 // deleteAccounts removes the accounts that an operator names in a request that it has signed.
@@ -214,7 +224,7 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 	}
 	list, ok := request.Data["accounts"].([]any)
 	switch {
-	case !now.Trust.AllowDelete:
+	case !now.Trust.AllowDelete && !now.Trust.Cache: // a cache must follow the servers that have deleted the account
 		return refused("delete must be enabled in server config")
 	case request.Subject != request.Issuer:
 		return refused("not self signed")
@@ -223,6 +233,7 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 	case !ok:
 		return refused("malformed request")
 	}
+	var keys []string
 	for _, entry := range list {
 		key, ok := entry.(string)
 		if !ok || !nkeys.IsValidPublicAccountKey(key) {
@@ -231,57 +242,59 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 		if key == now.SystemAccount {
 			return refused("not allowed to delete system account")
 		}
+		keys = append(keys, key)
 	}
-	for _, entry := range list {
-		err := resolver.Delete(now.Trust.Dir, entry.(string))
-		if err == nil && now.Trust.HardDelete {
-			err = resolver.Purge(now.Trust.Dir, entry.(string))
-		}
-		if err != nil {
-			return refused(err.Error())
-		}
+	if err := p.updateAccounts(nil, keys); err != nil {
+		return refused(err.Error())
 	}
-	return fmt.Sprintf("deleted %d accounts", len(list)), p.retrust()
+	return fmt.Sprintf("deleted %d accounts", len(list)), nil
 }
 
-// retrust activates the currently stored accounts. The caller holds reloading.
-func (p *process) retrust() error {
+// updateAccounts stores and activates accounts, and deletes others. What could be stored takes effect even after an error. Without arguments
+// it only evaluates the imports again. The caller holds reloading.
+func (p *process) updateAccounts(changed resolver.Accounts, deleted []string) error {
 	next := *p.current.Load()
-	trust, unusable, err := loadAccounts(&next.Config, next.trust.Keys, next.kept)
-	if err != nil {
-		return err
-	}
-	for _, line := range unusable {
-		p.log.Warn(line)
-	}
-	next.trust = trust
+	failed := next.storeAccounts(changed, deleted)
 	refused := next.share()
 	change, err := p.change(&next, true)
 	if err != nil {
 		return err
-	}
-	for _, r := range next.LeafNodes.Remotes {
-		if !trust.Has(r.Account) {
-			change.Unlink = append(change.Unlink, r.Account)
-		}
 	}
 	if len(refused) > 0 {
 		p.log.Warn("Resolver: left out: " + strings.Join(refused, "; "))
 	}
 	p.current.Store(&next)
 	p.host.Reload(change)
-	return nil
+	return failed
 }
 
-// keep keeps the JWT of an account, in a file if there is a directory. reloading is held.
-func (p *process) keep(account, text string) error {
-	now := p.current.Load()
-	if now.Trust.Dir != "" {
-		return resolver.Store(now.Trust.Dir, account, text)
+// storeAccounts changes the accounts of s, and their files if there is a directory. It stops at the first error.
+func (s *settings) storeAccounts(changed resolver.Accounts, deleted []string) error {
+	all, t := maps.Clone(s.accounts), &s.Trust
+	defer s.setAccounts(all)
+	s.learned = maps.Clone(s.learned)
+	for key, a := range changed {
+		if t.Dir == "" {
+			s.learned[key] = a
+		} else if err := resolver.Store(t.Dir, key, a.Text()); err != nil {
+			return err
+		}
+		all[key] = a
 	}
-	next := *now
-	next.kept = append(slices.DeleteFunc(slices.Clone(now.kept), isOf(account)), text)
-	p.current.Store(&next)
+	for _, key := range deleted {
+		delete(all, key)
+		delete(s.learned, key)
+		if t.Dir == "" {
+			continue
+		}
+		err := resolver.Delete(t.Dir, key)
+		if err == nil && (t.HardDelete || findsOnly(&s.Config)) { // a copy leaves it to the source whether the account comes back
+			err = resolver.Purge(t.Dir, key)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -9,8 +9,10 @@ import (
 
 	"weir/node/config"
 	"weir/node/engine"
+	"weir/node/event"
 	"weir/node/host/cluster"
 	"weir/node/monitor"
+	"weir/transport/tcp"
 )
 
 // unnamedCluster is the default cluster name. Only servers without streams may omit the name.
@@ -36,13 +38,21 @@ func clusterConfig(c *config.Config) engine.Cluster {
 			made.Expected++
 		}
 	}
-	if c.ClientAdvertise != "" && !k.NoAdvertise {
-		made.ClientURLs = []string{advertised(c.ClientAdvertise, c.Port)}
-	}
-	if c.WebSocket.Advertise != "" && !k.NoAdvertise {
-		made.WebURLs = []string{advertised(c.WebSocket.Advertise, c.WebSocket.Port)}
-	}
+	urls := configuredURLs(c)
+	made.ClientURLs, made.WebURLs = urls.ClientURLs, urls.WebURLs
 	return made
+}
+
+// configuredURLs returns the addresses for clients that the configuration announces in place of those of the ports.
+func configuredURLs(c *config.Config) *event.Advertised {
+	a := &event.Advertised{}
+	if c.ClientAdvertise != "" && !c.Cluster.NoAdvertise {
+		a.ClientURLs = []string{advertised(c.ClientAdvertise, c.Port)}
+	}
+	if c.WebSocket.Advertise != "" && !c.Cluster.NoAdvertise {
+		a.WebURLs = []string{advertised(c.WebSocket.Advertise, c.WebSocket.Port)}
+	}
+	return a
 }
 
 // leadsHere reports whether a route leads to this very server and no other: configurations commonly list all servers. In doubt it does
@@ -82,6 +92,7 @@ func hostCluster(c *config.Config) (*cluster.Options, error) {
 	made := &cluster.Options{
 		Listen: net.JoinHostPort(address, strconv.Itoa(max(k.Port, 0))), NoAdvertise: k.NoAdvertise, User: k.User, Password: k.Password,
 		Timeout: time.Duration(k.TimeoutNanos), WriteDeadline: time.Duration(k.WriteDeadlineNanos), Retries: k.ConnectRetries,
+		DialPassword: k.PasswordForRoutes(), HashIsPassword: k.HashIsPassword(), WritePolicy: tcp.WritePolicy(k.WriteTimeout),
 	}
 	if k.Advertise != "" {
 		made.Advertise = advertised(k.Advertise, k.Port)
@@ -93,6 +104,8 @@ func hostCluster(c *config.Config) (*cluster.Options, error) {
 		return made, nil
 	}
 	made.Timeout += time.Duration(k.TLS.TimeoutNanos)
+	made.MapCertificates, made.KnownHosts = k.TLS.VerifyAndMap, k.TLS.CheckKnownURLs
+	made.Pins = k.TLS.Pinned
 	var err error
 	made.ServerTLS, made.ClientTLS, err = clusterTLS(k.TLS)
 	return made, err

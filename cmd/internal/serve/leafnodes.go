@@ -4,8 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
+
+	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
 	"weir/node/config"
@@ -62,34 +68,76 @@ func leafUsers(c *config.Config) *auth.LeafNodes {
 	return users
 }
 
-// leafHostConfig returns the settings of the port and the remotes, and checks the files that they name. trust is nil without operators.
-func leafHostConfig(c *config.Config, guard *tcp.Guard, trust *auth.TrustConfig) (*host.LeafNodes, error) {
-	l := &c.LeafNodes
-	h := &host.LeafNodes{Guard: guard, NoAdvertise: l.NoAdvertise, WriteDeadline: time.Duration(l.WriteDeadlineNanos)}
+// loadLeafNodes sets the host's settings of the port and the remotes. What a remote needs and may come later gives a notice.
+func (s *settings) loadLeafNodes() (err error) {
+	l := &s.LeafNodes
+	h := &host.LeafNodes{
+		NoAdvertise: l.NoAdvertise, WriteDeadline: time.Duration(l.WriteDeadlineNanos),
+		WritePolicy: tcp.WritePolicy(cmp.Or(l.WriteTimeout, config.WriteTimeoutRetry)),
+	}
 	if l.Port != 0 {
-		h.Listen = net.JoinHostPort(leafListenHost(c), strconv.Itoa(max(l.Port, 0)))
+		h.Listen = net.JoinHostPort(leafListenHost(&s.Config), strconv.Itoa(max(l.Port, 0)))
+	}
+	if h.Guard, err = listenerTLS(l.TLS); err != nil {
+		return err
 	}
 	for _, entry := range l.Remotes {
-		if trust != nil && !trust.Has(entry.Account) {
-			return nil, fmt.Errorf("leafnodes: account %q of a remote is unknown; add its JWT to resolver_preload", entry.Account)
-		}
-		r, err := remote(c, entry)
+		name := "remote " + entry.URLs[0].Address
+		r, err := remote(&s.Config, entry)
 		if err != nil {
-			return nil, fmt.Errorf("leafnodes: remote %s: %w", entry.URLs[0].Address, err)
+			return fmt.Errorf("%s: %w", name, err)
 		}
 		h.Remotes = append(h.Remotes, r)
+		switch {
+		case s.trust != nil && !nkeys.IsValidPublicAccountKey(entry.Account):
+			return fmt.Errorf("%s: with operators, its account has to be the public key of one, not %q", name, entry.Account)
+		case entry.Disabled:
+			continue
+		case s.trust != nil && s.accounts[entry.Account] == nil:
+			s.notice(fmt.Sprintf("leafnodes: %s is dialed once the resolver has its account %s", name, entry.Account))
+		}
+		if entry.Credentials == "" {
+			continue
+		}
+		if _, _, err := remotes.ReadCredentials(r.Config.Credentials); err != nil {
+			s.notice(fmt.Sprintf("leafnodes: %s connects once its credentials can be read: %v", name, err))
+		}
 	}
-	return h, nil
+	s.leafNodes = h
+	return nil
+}
+
+// linkedLeafNodes returns the host's settings without the remotes of accounts that are unknown or deleted.
+func (s *settings) linkedLeafNodes() *host.LeafNodes {
+	linked := *s.leafNodes
+	linked.Remotes = slices.DeleteFunc(slices.Clone(linked.Remotes), func(r remotes.Remote) bool {
+		return s.trust != nil && s.accounts[r.Config.Account] == nil
+	})
+	return &linked
+}
+
+// expandPath replaces variables of the environment and a leading ~ in the name of a file, unless a file has that very name.
+func expandPath(name string) string {
+	if _, err := os.Stat(name); err == nil {
+		return name
+	}
+	name = os.ExpandEnv(name)
+	rest, inHome := strings.CutPrefix(name, "~")
+	if home, err := os.UserHomeDir(); inHome && err == nil {
+		return filepath.Join(home, rest)
+	}
+	return name
 }
 
 func remote(c *config.Config, entry config.LeafRemote) (r remotes.Remote, err error) {
 	entry.Account = localAccount(c, &entry)
 	entry.DialTimeoutNanos = cmp.Or(entry.DialTimeoutNanos, c.LeafNodes.DialTimeoutNanos)
+	entry.Credentials = expandPath(entry.Credentials)
 	r = remotes.Remote{Config: entry, Reconnect: time.Duration(c.LeafNodes.ReconnectNanos)}
-	if entry.Credentials != "" && !entry.Disabled {
-		_, _, err = remotes.ReadCredentials(entry.Credentials)
+	if c.LeafNodes.TLS != nil {
+		r.Pins = c.LeafNodes.TLS.Pinned // they apply to the hubs that are dialed too
 	}
-	if err == nil && entry.TLS != nil {
+	if entry.TLS != nil {
 		r.TLS, err = clientTLS(entry.TLS)
 	}
 	if err == nil && entry.Proxy != nil && entry.Proxy.TLS != nil {

@@ -17,9 +17,9 @@ func TestFlagsOverrideTheFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, warnings, err := load(f, nil)
-	if err != nil || len(warnings) > 0 {
-		t.Fatal(err, warnings)
+	s, err := load(f, nil)
+	if err != nil || len(s.warnings) > 0 {
+		t.Fatal(err, s.warnings)
 	}
 	if s.Port != -1 || s.ServerName != "from_file" || s.JetStream.StoreDir != "/flag" || s.Monitoring.Port != 8222 || s.MaxPayloadBytes != 1000 {
 		t.Errorf("got %+v", s.Config)
@@ -27,8 +27,8 @@ func TestFlagsOverrideTheFile(t *testing.T) {
 	if !strings.HasPrefix(s.digest, "sha256:") {
 		t.Errorf("digest is %q", s.digest)
 	}
-	if dir, temporary := storeDir(&s.JetStream); dir != "/flag/jetstream" || temporary {
-		t.Errorf("data goes to %s, temporary %v", dir, temporary)
+	if s.dataDir != "/flag/jetstream" {
+		t.Errorf("data goes to %s", s.dataDir)
 	}
 }
 

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"cmp"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,7 +13,6 @@ import (
 
 	"weir/cmd/internal/serve/resolver"
 	"weir/node/auth"
-	"weir/node/config"
 	"weir/node/event"
 )
 
@@ -76,7 +74,7 @@ func (l *lookups) end(account string) {
 func (p *process) accountFinder() func(account string) {
 	switch t := &p.Trust; {
 	case t.URL != "":
-		return func(account string) { p.findWithExporters(account, fetchFrom) }
+		return func(account string) { p.findWithExporters(account, (*settings).fetch) }
 	case t.Dir != "": // even on a single server, a client of the system account may answer
 		return func(account string) { p.findWithExporters(account, p.askServers) }
 	}
@@ -87,11 +85,11 @@ func (p *process) accountFinder() func(account string) {
 const exportersMax = 64
 
 // findWithExporters looks up an account and, if it was fetched, the accounts from which it imports, directly or in turn.
-func (p *process) findWithExporters(account string, look func(*config.Trust, string) (string, error)) {
+func (p *process) findWithExporters(account string, look func(*settings, string) (string, error)) {
 	queue := []string{account}
 	for i := 0; i < min(len(queue), exportersMax); i++ {
-		p.findAccount(queue[i], func(t *config.Trust, key string) (string, error) {
-			text, err := look(t, key)
+		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
+			text, err := look(s, key)
 			if err != nil {
 				return "", err
 			}
@@ -113,15 +111,18 @@ func (p *process) findWithExporters(account string, look func(*config.Trust, str
 }
 
 // findAccount looks up and activates an unknown account. Accounts found concurrently share one reload.
-func (p *process) findAccount(account string, look func(*config.Trust, string) (string, error)) {
+func (p *process) findAccount(account string, look func(*settings, string) (string, error)) {
 	now := p.current.Load()
 	if !p.lookups.begin(account, func(asked time.Time) bool { return lookupDue(now, account, asked) }) {
 		return
 	}
 	defer p.lookups.end(account)
-	text, err := look(&now.Trust, account)
+	text, err := look(now, account)
 	if err != nil {
 		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v", account, err))
+		if errors.Is(err, resolver.ErrUnknown) && now.accounts[account] != nil && account != now.SystemAccount {
+			p.forgetAccount(account)
+		}
 		return
 	}
 	p.lookups.mu.Lock()
@@ -136,36 +137,67 @@ func (p *process) findAccount(account string, look func(*config.Trust, string) (
 	if len(found) == 0 {
 		return // a concurrent lookup has already activated it
 	}
-	if err := p.merge(found); err != nil {
+	if err := p.merge(found, true); err != nil {
 		p.log.Error("Resolver: " + err.Error())
 	}
 }
 
-// keepSystemAccount stores the system account fetched at startup, so that the next start does not need the web server.
-func (p *process) keepSystemAccount() error {
-	if p.Trust.URL == "" || p.Trust.Dir == "" {
+// forgetAccount drops the copy of an account that the web server no longer has. Its streams stay.
+func (p *process) forgetAccount(account string) {
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	if err := p.updateAccounts(nil, []string{account}); err != nil {
+		p.log.Error("Resolver: " + err.Error())
+	}
+}
+
+// fetchSystemAccount gets the system account from the web server before the start, unless it is known. With a directory, the next start
+// does not need the web server.
+func (s *settings) fetchSystemAccount() error {
+	if s.Trust.URL == "" || s.hasSystemAccount() {
 		return nil
 	}
-	for i, a := range p.trust.Accounts {
-		text := p.trust.Texts[i]
-		if a.Claims.Subject != p.SystemAccount || resolver.Holds(p.Trust.Dir, a.Claims.Subject, text) {
-			continue
+	text, err := s.fetch(s.SystemAccount)
+	if err != nil {
+		return err
+	}
+	a, err := auth.DecodeAccount(text)
+	if err != nil {
+		return err
+	}
+	if a.Claims.Subject != s.SystemAccount || !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+		return errors.New("the account server has sent another account, or one that is not signed by a trusted operator")
+	}
+	if err := s.storeAccounts(resolver.Accounts{s.SystemAccount: a}, nil); err != nil {
+		return err
+	}
+	s.share() // what it leaves out is logged with the next update
+	return nil
+}
+
+// remoteAccountsInterval is how often the unknown accounts of leaf remotes are looked up.
+const remoteAccountsInterval = 5 * time.Second
+
+// findRemoteAccounts looks up the accounts of leaf remotes, which may have no client that would, until end is closed.
+func (p *process) findRemoteAccounts(find func(account string), end <-chan struct{}) {
+	for {
+		now := p.current.Load()
+		for _, r := range now.LeafNodes.Remotes {
+			if !r.Disabled && now.accounts[r.Account] == nil {
+				find(r.Account)
+			}
 		}
-		if err := resolver.Store(p.Trust.Dir, a.Claims.Subject, text); err != nil {
-			return fmt.Errorf("resolver: %w", err)
+		select {
+		case <-end:
+			return
+		case <-time.After(remoteAccountsInterval):
 		}
 	}
-	return nil
 }
 
 // lookupDue reports whether an account needs a lookup, given the time of the last one (zero: never).
 func lookupDue(now *settings, account string, asked time.Time) bool {
-	var known *auth.Account
-	for _, a := range now.trust.Accounts {
-		if a.Claims.Subject == account {
-			known = a
-		}
-	}
+	known := now.accounts[account]
 	since := time.Since(asked)
 	switch t := &now.Trust; {
 	case known == nil, known.Claims.Expires != 0 && known.Claims.Expires <= time.Now().Unix():
@@ -178,25 +210,17 @@ func lookupDue(now *settings, account string, asked time.Time) bool {
 	return false
 }
 
-// fetchFrom asks the web server for an account.
-func fetchFrom(t *config.Trust, account string) (string, error) {
-	var protection *tls.Config
-	if t.TLS != nil {
-		made, err := clientTLS(t.TLS)
-		if err != nil {
-			return "", fmt.Errorf("resolver_tls: %w", err)
-		}
-		protection = made
-	}
-	return resolver.NewServer(t.URL, protection).Fetch(account)
+// fetch asks the web server for an account.
+func (s *settings) fetch(account string) (string, error) {
+	return resolver.NewServer(s.Trust.URL, s.resolverTLS).Fetch(account)
 }
 
 var errNoServerKnows = errors.New("no other server knows it")
 
 // askServers asks the other servers for an account.
-func (p *process) askServers(t *config.Trust, account string) (text string, err error) {
-	request := event.Request{Account: p.current.Load().SystemAccount, Subject: fmt.Sprintf(lookupSubject, account)}
-	p.host.Gather(request, cmp.Or(time.Duration(t.TimeoutNanos), lookupWithin), func(answer []byte) bool {
+func (p *process) askServers(s *settings, account string) (text string, err error) {
+	request := event.Request{Account: s.SystemAccount, Subject: fmt.Sprintf(lookupSubject, account)}
+	p.host.Gather(request, cmp.Or(time.Duration(s.Trust.TimeoutNanos), lookupWithin), func(answer []byte) bool {
 		text = strings.TrimSpace(string(answer))
 		return text == ""
 	})

@@ -88,6 +88,7 @@ func listenHTTP(host string, port int) (net.Listener, error) {
 func (m *monitoring) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
 	c := m.process.current.Load().guard.Config.Clone()
 	c.ClientAuth = tls.NoClientCert
+	c.VerifyConnection = nil // pinned_certs
 	return c, nil
 }
 
@@ -211,7 +212,7 @@ func (m *monitoring) Server() monitor.Server {
 		if a, ok := h.Addr().(*net.TCPAddr); ok {
 			s.Port = a.Port
 		}
-		s.Cluster, s.Routes = clusterOptions(&p.Config, h.ClusterAddr()), h.Routes()
+		s.Cluster, s.Routes = clusterOptions(&c.Config, h.ClusterAddr()), h.Routes()
 		s.Excluded = h.Excluded()
 	}
 	return s

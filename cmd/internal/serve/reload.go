@@ -13,6 +13,7 @@ import (
 	"weir/node/config"
 	"weir/node/event"
 	"weir/node/host"
+	"weir/transport/tcp"
 )
 
 // reload rereads the configuration file and applies the reloadable settings. It changes nothing if the file is invalid or any other setting
@@ -23,36 +24,37 @@ func (p *process) reload() error {
 	if p.flags.File == "" {
 		return errors.New("can only reload config when a file is provided using -c or --config")
 	}
-	next, warnings, err := load(p.flags, p.current.Load().kept)
+	was := p.current.Load()
+	next, err := load(p.flags, was)
 	if err != nil {
 		return err
 	}
-	for _, w := range warnings {
+	for _, w := range next.warnings {
 		p.log.Warn(w.Error())
 	}
-	was := p.current.Load()
-	keepResolved(&next, p.settings)
+	keepResolved(next, p.settings)
 	difference, err := config.Compare(&was.Config, &next.Config)
 	if err != nil {
 		return err
 	}
-	change, err := p.change(&next, difference.Users || admissionDiffers(was, &next))
+	change, err := p.change(next, difference.Users || admissionDiffers(was, next))
 	if err != nil {
 		return err
 	}
-	if change.LeafNodes, err = leafHostConfig(&next.Config, next.leafs, next.trust); err != nil {
-		return err
+	if next.routes != nil {
+		change.Cluster = next.routes
+		change.Clients.Advertised = configuredURLs(&next.Config)
 	}
-	if change.Cluster, err = hostCluster(&next.Config); err != nil {
+	if err := next.storeSuperseding(); err != nil {
 		return err
 	}
 	if err := p.sink.Reload(&next.Config); err != nil {
 		return err
 	}
-	p.current.Store(&next)
+	p.current.Store(next)
 	profiling.SetBlockRate(next.Monitoring.ProfBlockRate)
 	p.host.Reload(change)
-	p.renameFiles(was, &next)
+	p.renameFiles(was, next)
 	for _, line := range difference.Lines {
 		p.log.Info(line)
 	}
@@ -65,7 +67,8 @@ func admissionDiffers(was, next *settings) bool {
 	if was.trust == nil || next.trust == nil {
 		return onlySystem(&was.Config) != onlySystem(&next.Config)
 	}
-	return !slices.Equal(was.trust.Keys, next.trust.Keys) || accountsSum(was.trust) != accountsSum(next.trust)
+	return !slices.Equal(was.trust.Keys, next.trust.Keys) || !slices.Equal(was.trust.StrictKeys, next.trust.StrictKeys) ||
+		!slices.Equal(was.trust.Texts, next.trust.Texts)
 }
 
 // keepResolved replaces automatic settings with the values resolved at startup.
@@ -81,11 +84,11 @@ func keepResolved(next, started *settings) {
 	}
 }
 
-// change returns the reloaded settings for the host, except those of routes and remotes. It reads no files, so that a missing one cannot
-// hold up a pushed account.
+// change returns the reloaded settings for the host, except those of routes.
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
-		Guard: next.guard, WebGuard: next.web, WriteDeadline: time.Duration(next.WriteDeadlineNanos), Trace: traceOptions(&next.Log),
+		Guard: next.guard, WebGuard: next.webGuard(), LeafNodes: next.linkedLeafNodes(), Trace: traceOptions(&next.Log),
+		WriteDeadline: time.Duration(next.WriteDeadlineNanos), WritePolicy: tcp.WritePolicy(next.WriteTimeout),
 	}
 	limits := clientLimits(&next.Config)
 	c.Clients = event.Reload{
@@ -104,8 +107,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c.Clients.Tags, c.Clients.Metadata, c.Clients.Subscriptions = next.ServerTags, next.ServerMetadata, limits.Subscriptions
 	c.Clients.HoldVersion = rules.Version(next.HoldVersion)
 	if next.JetStream.Enabled {
-		dir, _ := storeDir(&next.JetStream)
-		c.JetStream = new(jetStream(&next.JetStream, dir))
+		c.JetStream = new(jetStream(&next.JetStream, next.dataDir))
 	}
 	c.Clients.LeafNodes = leafEngineConfig(&next.Config)
 	if !users {

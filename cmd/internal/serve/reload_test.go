@@ -38,17 +38,23 @@ func writeFile(t *testing.T, name, text string) {
 func startServer(t *testing.T, text string, caught chan os.Signal) *process {
 	t.Helper()
 	writeFile(t, "server.conf", text)
-	flags := must(ParseFlags([]string{"-c", "server.conf", "-a", "127.0.0.1", "-p", "-1"}))
-	s, _, err := load(flags, nil)
+	p := startProcess(t, must(ParseFlags([]string{"-c", "server.conf", "-a", "127.0.0.1", "-p", "-1"})), caught)
+	t.Cleanup(func() { p.shutdown() })
+	return p
+}
+
+// startProcess starts a server that the caller has to shut down.
+func startProcess(t *testing.T, flags *Flags, caught chan os.Signal) *process {
+	t.Helper()
+	s, err := load(flags, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &process{settings: &s, flags: flags, sink: must(logfile.New(&s.Config)), log: slog.New(slog.DiscardHandler)}
-	p.current.Store(&s)
+	p := &process{settings: s, flags: flags, sink: must(logfile.New(&s.Config)), log: slog.New(slog.DiscardHandler)}
+	p.current.Store(s)
 	if err := p.start(caught); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { p.shutdown() })
 	return p
 }
 

@@ -30,6 +30,7 @@ import (
 	"weir/node/event"
 	"weir/node/host"
 	"weir/node/replica"
+	"weir/transport/tcp"
 )
 
 // Run is the server command: it reads the command line and serves until a signal ends it. The result is the exit code.
@@ -59,19 +60,33 @@ func Run(args []string) int {
 		}
 		return 0
 	}
-	s, warnings, err := load(f, nil)
-	for _, w := range warnings {
-		fmt.Fprintf(os.Stderr, "weir: %v\n", w)
-	}
+	s, release, err := loadForStart(f)
 	if err != nil {
+		printWarnings(s.warnings)
 		return failed(err)
 	}
+	defer release()
 	stopProfile, err := startProfile(f)
 	if err != nil {
 		return failed(err)
 	}
 	defer stopProfile()
-	return run(&s, f)
+	return run(s, f)
+}
+
+// loadForStart is like load, and also claims a data directory until release is called.
+func loadForStart(f *Flags) (s *settings, release func(), err error) {
+	if s, err = readOptions(f); err != nil {
+		return s, nil, err
+	}
+	if release, err = s.claimDataDir(); err != nil {
+		return s, nil, err
+	}
+	if err := s.loadFiles(&settings{}); err != nil {
+		release()
+		return s, nil, err
+	}
+	return s, release, nil
 }
 
 func failed(err error) int {
@@ -134,13 +149,21 @@ func (p *process) start(caught chan os.Signal) (err error) {
 		return err
 	}
 	if p.JetStream.Enabled {
-		dir, _ := storeDir(&p.JetStream)
-		if p.self.server, err = serverID(dir, p.self.server); err != nil {
+		if p.self.server, err = serverID(p.dataDir, p.self.server); err != nil {
 			return err
 		}
 	}
 	announce(p.log, p.settings, p.self)
+	for _, w := range p.warnings {
+		p.log.Warn(w.Error())
+	}
 	warnOpen(p.log, p.settings)
+	if err := p.fetchSystemAccount(); err != nil {
+		return fmt.Errorf("error resolving system account %s: %w", p.SystemAccount, err)
+	}
+	if err := p.storeSuperseding(); err != nil {
+		return err
+	}
 	options, err := p.options()
 	if err != nil {
 		return err
@@ -167,9 +190,6 @@ func (p *process) start(caught chan os.Signal) (err error) {
 	}
 	p.monitor.attach(p.host)
 	p.announceCluster()
-	if err := p.keepSystemAccount(); err != nil {
-		return errors.Join(err, p.host.Shutdown(), p.monitor.close())
-	}
 	if p.JetStream.Enabled {
 		if err := p.recover(caught); err != nil {
 			return errors.Join(err, p.host.Shutdown(), p.monitor.close())
@@ -182,6 +202,9 @@ func (p *process) start(caught chan os.Signal) (err error) {
 	p.served = make(chan error, 1)
 	go func() { p.served <- p.host.Run() }()
 	p.log.Info("Listening for client connections on " + listening(p.Host, p.host.Addr()))
+	if p.ProxyProtocol {
+		p.log.Info("PROXY protocol enabled for client connections")
+	}
 	p.announceTLS()
 	p.announceWeb()
 	p.announceLeafNodes()
@@ -268,6 +291,11 @@ func (p *process) options() (host.Options, error) {
 		Node:          c,
 		Listen:        net.JoinHostPort(p.Host, strconv.Itoa(max(p.Port, 0))),
 		Guard:         p.guard,
+		Web:           p.web,
+		LeafNodes:     p.linkedLeafNodes(),
+		Cluster:       p.routes,
+		ProxyProtocol: p.ProxyProtocol,
+		WritePolicy:   tcp.WritePolicy(p.WriteTimeout),
 		WriteDeadline: time.Duration(p.WriteDeadlineNanos),
 		SyncInterval:  time.Duration(p.JetStream.SyncIntervalNanos),
 		Log:           p.log,
@@ -276,20 +304,10 @@ func (p *process) options() (host.Options, error) {
 		Callout:       p.calloutServer(),
 		Trace:         traceOptions(&p.Log),
 	}
-	if o.Web, err = hostWeb(p.settings); err != nil {
-		return o, err
-	}
-	if o.LeafNodes, err = leafHostConfig(&p.Config, p.leafs, p.trust); err != nil {
-		return o, err
-	}
-	if o.Cluster, err = hostCluster(&p.Config); err != nil {
-		return o, err
-	}
 	if !p.JetStream.Enabled {
 		return o, nil
 	}
-	dir, _ := storeDir(&p.JetStream)
-	base, name := filepath.Split(dir)
+	base, name := filepath.Split(p.dataDir)
 	o.Node.Dir = name
 	if o.Disk, err = osfs.New(base); err != nil {
 		return o, fmt.Errorf("could not create storage directory - %w", err)

@@ -38,6 +38,9 @@ func (p *process) wait(caught <-chan os.Signal) int {
 	if resolves(&p.Config) && (p.hasNeighbours() && !findsOnly(&p.Config) || p.replicates()) {
 		go p.syncAccounts(end)
 	}
+	if find := p.accountFinder(); find != nil {
+		go p.findRemoteAccounts(find, end)
+	}
 	quit := make(chan struct{}) // closed when lame duck mode is over
 	ducking := false
 	for {

@@ -1,10 +1,10 @@
 package serve
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -21,45 +21,71 @@ func listenerTLS(t *config.TLS) (*tcp.Guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	settings.ClientAuth = tls.NoClientCert
 	if t.Verify {
 		settings.ClientAuth = tls.RequireAndVerifyClientCert
 	}
-	if settings.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
-		return nil, err
-	}
-	if settings.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
-		return nil, err
-	}
 	return &tcp.Guard{
 		Config: settings, Timeout: time.Duration(t.TimeoutNanos), First: t.HandshakeFirst, Fallback: time.Duration(t.FallbackNanos),
-		PerSecond: t.RateLimit,
+		PerSecond: t.RateLimit, Pins: t.Pinned,
 	}, nil
 }
 
-// serverTLS reads the files of a tls block for the side that accepts.
+// serverTLS returns the settings of the side that accepts, which asks for no certificate yet.
 func serverTLS(t *config.TLS) (*tls.Config, error) {
-	pairs, err := certificates(t)
+	made, authorities, err := commonTLS(t)
 	if err != nil {
 		return nil, err
 	}
-	made := &tls.Config{Certificates: pairs, ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS12}
+	made.ClientCAs = authorities
+	return made, nil
+}
+
+// clientTLS returns the settings of the side that dials. The client certificate is optional.
+func clientTLS(t *config.TLS) (*tls.Config, error) {
+	made, authorities, err := commonTLS(t)
+	if err != nil {
+		return nil, err
+	}
+	made.RootCAs = authorities
+	made.InsecureSkipVerify = t.Insecure
+	return made, nil
+}
+
+// commonTLS reads the files of a tls block and returns the settings that both sides of a connection have. authorities is nil for those of
+// the machine.
+func commonTLS(t *config.TLS) (made *tls.Config, authorities *x509.CertPool, err error) {
+	made = &tls.Config{MinVersion: tls.VersionTLS12}
 	if t.MinVersion == "1.3" {
 		made.MinVersion = tls.VersionTLS13
 	}
-	if t.CAFile == "" {
-		return made, nil // the authorities of the machine
+	tcp.Pins(t.Pinned).Enforce(made)
+	if made.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
+		return nil, nil, err
 	}
-	made.ClientCAs, err = certificatePool(t.CAFile)
-	return made, err
+	if made.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
+		return nil, nil, err
+	}
+	if made.Certificates, err = certificates(t); err != nil || t.CAFile == "" {
+		return made, nil, err
+	}
+	authorities, err = certificatePool(t.CAFile)
+	return made, authorities, err
 }
 
-// certificates loads the server's own certificates, the default first.
+// certificates loads the server's own certificates, if it has any, the default first.
 func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
+	if t.CertFile == "" {
+		return nil, nil
+	}
 	for _, files := range append([]config.KeyPair{{CertFile: t.CertFile, KeyFile: t.KeyFile}}, t.MoreCerts...) {
-		pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
-		if err != nil {
+		certificate, certificateErr := readText(files.CertFile)
+		key, keyErr := readText(files.KeyFile)
+		if err := cmp.Or(certificateErr, keyErr); err != nil {
 			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
+		}
+		pair, err := tls.X509KeyPair(certificate, key)
+		if err != nil {
+			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %s and %s: %w", files.CertFile, files.KeyFile, err)
 		}
 		pairs = append(pairs, pair)
 	}
@@ -68,7 +94,7 @@ func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
 
 // certificatePool reads the authorities of certificates from a file.
 func certificatePool(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
+	text, err := readText(file)
 	if err != nil {
 		return nil, fmt.Errorf("authorities of certificates: %w", err)
 	}
@@ -115,7 +141,7 @@ func curves(names []string) (ids []tls.CurveID, err error) {
 
 // certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
 func certificateExpiry(g *tcp.Guard) int64 {
-	if g == nil {
+	if g == nil || len(g.Config.Certificates) == 0 {
 		return 0
 	}
 	leaf, err := x509.ParseCertificate(g.Config.Certificates[0].Certificate[0])
@@ -125,42 +151,13 @@ func certificateExpiry(g *tcp.Guard) int64 {
 	return leaf.NotAfter.UnixNano()
 }
 
-// clientTLS returns the TLS settings of an outgoing connection. The client certificate is optional.
-func clientTLS(t *config.TLS) (*tls.Config, error) {
-	made := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.Insecure}
-	if t.MinVersion == "1.3" {
-		made.MinVersion = tls.VersionTLS13
-	}
-	var err error
-	if made.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
-		return nil, err
-	}
-	if made.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
-		return nil, err
-	}
-	if t.CertFile != "" {
-		if made.Certificates, err = certificates(t); err != nil {
-			return nil, err
-		}
-	}
-	if t.CAFile != "" {
-		pool, err := certificatePool(t.CAFile)
-		if err != nil {
-			return nil, err
-		}
-		made.RootCAs = pool
-	}
-	return made, nil
-}
-
 // clusterTLS makes the two sides of connections between servers. Each server is both, so both show a certificate and
 // check the other's.
 func clusterTLS(t *config.TLS) (server, client *tls.Config, err error) {
 	if server, err = serverTLS(t); err != nil {
-		return nil, nil, fmt.Errorf("cluster: %w", err)
+		return nil, nil, err
 	}
-	client = &tls.Config{
-		Certificates: server.Certificates, RootCAs: server.ClientCAs, MinVersion: server.MinVersion, InsecureSkipVerify: t.Insecure,
-	}
-	return server, client, nil
+	server.ClientAuth = tls.RequireAndVerifyClientCert
+	client, err = clientTLS(t)
+	return server, client, err
 }

@@ -66,8 +66,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 	}}
 	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = config.SplitAdvertised(s.ClientAdvertise)
 	if s.JetStream.Enabled {
-		dir, _ := storeDir(&s.JetStream)
-		c.Engine.JetStream = jetStream(&s.JetStream, dir)
+		c.Engine.JetStream = jetStream(&s.JetStream, s.dataDir)
 		c.Storage.ReserveBytes, c.Storage.LogReserveBytes = storage.ReserveBytesDefault, storage.LogReserveBytesDefault
 		c.Storage.Encryption = storage.Encryption{Key: s.JetStream.Key, PreviousKey: s.JetStream.PreviousKey, Cipher: s.JetStream.Cipher}
 	}

@@ -1,11 +1,15 @@
 package serve
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
+	_ "time/tzdata" // user JWTs name time zones, and an image may have no files for them
 
 	"github.com/nats-io/jwt/v2"
 
@@ -19,72 +23,166 @@ import (
 // operatorFileMax bounds a file with the JWT of an operator.
 const operatorFileMax = 1 << 20
 
-// loadTrust loads the operator configuration; nil without operators. The first operator may name the system account. kept are account JWTs
-// that no file holds; unusable describes the stored accounts that were skipped.
-func loadTrust(c *config.Config, kept []string) (t *auth.TrustConfig, unusable []string, err error) {
-	if !c.Trust.Enabled() {
-		return nil, nil, nil
+// loadTrust loads the operators and their accounts. It dials nobody. The notices describe the accounts that were skipped.
+func (s *settings) loadTrust(previous *settings) (notices []string, err error) {
+	if !s.Trust.Enabled() {
+		s.Trust = config.Trust{} // a resolver has nothing to resolve
+		return nil, nil
 	}
-	keys := slices.Clone(c.Trust.Keys)
-	for i, text := range c.Trust.Operators {
-		o, err := operator(text)
-		if err != nil {
-			return nil, nil, fmt.Errorf("error parsing operator JWT: %w", err)
-		}
-		if !o.StrictSigningKeyUsage {
-			keys = append(keys, o.Subject)
-		}
-		keys = append(keys, o.SigningKeys...)
-		switch {
-		case o.SystemAccount == "" || o.SystemAccount == c.SystemAccount:
-		case c.SystemAccount != config.DefaultSystemAccount:
-			return nil, nil, fmt.Errorf("system_account in config and operator JWT must be identical")
-		case i == 0:
-			c.SystemAccount = o.SystemAccount
+	if s.Trust.URL != "" && s.JetStream.Enabled {
+		// The accounts of streams have to be known before the first user connects, also when the web server is away.
+		s.Trust.Dir = filepath.Join(s.dataDir, "accounts")
+	}
+	if s.Trust.TLS != nil {
+		if s.resolverTLS, err = clientTLS(s.Trust.TLS); err != nil {
+			return nil, fmt.Errorf("resolver_tls: %w", err)
 		}
 	}
-	return loadAccounts(c, keys, kept)
+	if err := s.loadOperators(); err != nil {
+		return nil, err
+	}
+	if notices, err = s.loadAccounts(previous); err != nil || s.hasSystemAccount() {
+		return notices, err
+	}
+	const missing = "system account %s: it is not among the accounts that the resolver has, nor in resolver_preload"
+	switch {
+	case s.Trust.URL != "": // the start fetches it
+	case s.Trust.Dir != "":
+		notices = append(notices, fmt.Sprintf(missing+"; its users can log in once another server has supplied it", s.SystemAccount))
+	default:
+		return notices, fmt.Errorf("error resolving "+missing, s.SystemAccount)
+	}
+	return notices, nil
 }
 
-// loadAccounts is like loadTrust, given the keys of the operators. It does not read their files.
-func loadAccounts(c *config.Config, keys, kept []string) (t *auth.TrustConfig, unusable []string, err error) {
-	t = &auth.TrustConfig{Keys: keys, Pinned: c.Trust.Pinned, Sentinel: c.Trust.Sentinel, Zone: zone}
-	named := c.SystemAccount == config.DefaultSystemAccount || c.SystemAccount == ""
-	stored, left, err := resolver.Read(c.Trust.Dir, t.Keys)
+// loadOperators sets s.trust, still without accounts. The first operator may name the system account.
+func (s *settings) loadOperators() error {
+	t := &auth.TrustConfig{Keys: slices.Clone(s.Trust.Keys), Sentinel: s.Trust.Sentinel, Zone: zone}
+	var systemAccounts []string
+	for i, text := range s.Trust.Operators {
+		o, err := operator(text)
+		if err != nil {
+			return fmt.Errorf("error parsing operator JWT: %w", err)
+		}
+		if o.StrictSigningKeyUsage {
+			t.StrictKeys = append(t.StrictKeys, o.SigningKeys...)
+		} else {
+			t.Keys = append(t.Keys, o.Subject)
+		}
+		t.Keys = append(t.Keys, o.SigningKeys...)
+		if o.SystemAccount == "" {
+			continue
+		}
+		systemAccounts = append(systemAccounts, o.SystemAccount)
+		if i == 0 && s.SystemAccount == config.DefaultSystemAccount {
+			s.SystemAccount = o.SystemAccount
+		}
+	}
+	if s.SystemAccount != config.DefaultSystemAccount && len(systemAccounts) > 0 && !slices.Contains(systemAccounts, s.SystemAccount) {
+		return errors.New("system_account in config and operator JWT must be identical")
+	}
+	if len(s.Trust.Pinned) > 0 {
+		// Without the system account nobody could update the others.
+		t.Pinned = append(slices.Clip(s.Trust.Pinned), s.SystemAccount)
+	}
+	s.trust = t
+	return nil
+}
+
+// loadAccounts combines the stored accounts, those learned under the previous settings, and the preloaded ones. Of two JWTs of an account
+// the newer one counts, wherever it comes from: the older one may grant what has been revoked since.
+func (s *settings) loadAccounts(previous *settings) (notices []string, err error) {
+	all, unusable, err := resolver.Read(s.Trust.Dir, s.trust.Keys, previous.accounts)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	known := map[string]bool{}
-	for _, a := range left {
-		known[a.Key] = true // a preloaded JWT may be older and grant rights that were since revoked
-		unusable = append(unusable, a.Why)
+	preloaded, err := s.preloaded(previous.accounts)
+	if err != nil {
+		return nil, err
 	}
-	if c.Trust.URL != "" && !named && !slices.ContainsFunc(append(stored, kept...), isOf(c.SystemAccount)) {
-		text, err := fetchFrom(&c.Trust, c.SystemAccount)
-		if err != nil {
-			return nil, nil, fmt.Errorf("error resolving system account %s: %w", c.SystemAccount, err)
+	for _, u := range unusable {
+		if a := preloaded[u.Key]; a != nil && u.Account != nil && resolver.Supersedes(a, u.Account, true) {
+			s.superseding = append(s.superseding, a)
+			continue
 		}
-		stored = append(stored, text)
+		delete(preloaded, u.Key)
+		notices = append(notices, u.Why)
 	}
-	for _, text := range slices.Concat(kept, stored, c.Trust.Preload) {
-		a, err := auth.DecodeAccount(text)
-		if err != nil {
-			return nil, nil, err
+	for key, a := range previous.learned {
+		listed := s.Trust.URL != "" || preloaded[key] != nil
+		if listed && slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+			all[key] = a
 		}
-		if known[a.Claims.Subject] {
-			continue // a pushed JWT takes precedence over a preloaded one
-		}
-		known[a.Claims.Subject] = true
-		if !slices.Contains(t.Keys, a.Claims.Issuer) {
-			return nil, nil, fmt.Errorf("account %s is not signed by a trusted operator", a.Claims.Subject)
-		}
-		named = named || a.Claims.Subject == c.SystemAccount
-		t.Accounts, t.Texts = append(t.Accounts, a), append(t.Texts, text)
 	}
-	if !named {
-		return nil, nil, fmt.Errorf("error resolving system account %s: it is not among the accounts that the resolver has, nor in resolver_preload", c.SystemAccount)
+	if s.Trust.Dir == "" {
+		s.learned = maps.Clone(all)
 	}
-	return t, unusable, nil
+	for key, a := range preloaded {
+		switch other := all[key]; {
+		case other == nil:
+			all[key] = a
+		case resolver.Supersedes(a, other, true):
+			all[key] = a
+			delete(s.learned, key)
+			s.superseding = append(s.superseding, a)
+		}
+	}
+	s.setAccounts(all)
+	return notices, nil
+}
+
+// preloaded decodes resolver_preload.
+func (s *settings) preloaded(known resolver.Accounts) (resolver.Accounts, error) {
+	byText := make(map[string]*auth.Account, len(known))
+	for _, a := range known {
+		byText[a.Text()] = a
+	}
+	preloaded := resolver.Accounts{}
+	for _, text := range s.Trust.Preload {
+		a := byText[text]
+		if a == nil {
+			var err error
+			if a, err = auth.DecodeAccount(text); err != nil {
+				return nil, err
+			}
+		}
+		if !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+			return nil, fmt.Errorf("account %s is not signed by a trusted operator", a.Claims.Subject)
+		}
+		preloaded[a.Claims.Subject] = a
+	}
+	return preloaded, nil
+}
+
+// setAccounts replaces the accounts. It modifies nothing that s shares with other settings.
+func (s *settings) setAccounts(all resolver.Accounts) {
+	t := *s.trust
+	t.Accounts, t.Texts = nil, nil
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		t.Accounts = append(t.Accounts, all[key])
+		t.Texts = append(t.Texts, all[key].Text())
+	}
+	s.accounts = all
+	s.trust = &t
+}
+
+// hasSystemAccount reports whether the JWT of the system account is known, or none is needed.
+func (s *settings) hasSystemAccount() bool {
+	return s.SystemAccount == config.DefaultSystemAccount || s.SystemAccount == "" || s.accounts[s.SystemAccount] != nil
+}
+
+// storeSuperseding overwrites the files that preloaded JWTs replace, which would otherwise count again once those are taken out of the
+// configuration.
+func (s *settings) storeSuperseding() error {
+	if s.Trust.Dir == "" {
+		return nil
+	}
+	for _, a := range s.superseding {
+		if err := resolver.Store(s.Trust.Dir, a.Claims.Subject, a.Text()); err != nil {
+			return fmt.Errorf("resolver: %w", err)
+		}
+	}
+	return nil
 }
 
 // defaultResolver uses the operator's account server if the configuration names no resolver.
@@ -98,32 +196,34 @@ func defaultResolver(t *config.Trust) {
 	}
 }
 
-// isOf matches the JWT of the given account.
-func isOf(account string) func(text string) bool {
-	return func(text string) bool {
-		a, err := auth.DecodeAccount(text)
-		return err == nil && a.Claims.Subject == account
-	}
-}
-
 // operator reads the JWT of an operator, or a file that holds one.
 func operator(text string) (*jwt.OperatorClaims, error) {
-	if !strings.HasPrefix(text, "eyJ") {
-		info, err := os.Stat(text)
-		if err != nil {
-			return nil, err
-		}
-		if info.Size() > operatorFileMax {
-			return nil, fmt.Errorf("%s is too large", text)
-		}
-		content, err := os.ReadFile(text)
-		if err != nil {
-			return nil, err
-		}
-		if text, err = jwt.ParseDecoratedJWT(content); err != nil {
-			return nil, err
-		}
+	if strings.HasPrefix(text, "eyJ") {
+		return decodeOperator(text)
 	}
+	info, err := os.Stat(text)
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > operatorFileMax {
+		return nil, fmt.Errorf("%s is too large", text)
+	}
+	content, err := readText(text)
+	if err != nil {
+		return nil, err
+	}
+	bare, err := jwt.ParseDecoratedJWT(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", text, err)
+	}
+	claims, err := decodeOperator(bare)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", text, err)
+	}
+	return claims, nil
+}
+
+func decodeOperator(text string) (*jwt.OperatorClaims, error) {
 	claims, err := jwt.DecodeOperatorClaims(strings.TrimSpace(text))
 	if err != nil {
 		return nil, err

@@ -31,14 +31,21 @@ func webSocketEndpoint(c *config.Config) event.Endpoint {
 }
 
 // hostWeb returns the host's WebSocket settings, or nil if WebSockets are disabled.
-func hostWeb(s *settings) (*host.Web, error) {
-	w := &s.WebSocket
+func hostWeb(c *config.Config) (*host.Web, error) {
+	w := &c.WebSocket
 	if w.Port == 0 {
 		return nil, nil
 	}
+	guard, err := listenerTLS(w.TLS)
+	if err != nil {
+		return nil, err
+	}
+	if guard != nil {
+		guard.First = true
+	}
 	sockets := &tcp.WebSockets{
 		Timeout: time.Duration(w.HandshakeTimeoutNanos), SameOrigin: w.SameOrigin, Compression: w.Compression,
-		LeafNodes: s.LeafNodes.Port != 0,
+		LeafNodes: c.LeafNodes.Port != 0,
 		Cookies:   tcp.Credentials{JWT: w.JWTCookie, User: w.UserCookie, Password: w.PasswordCookie, Token: w.TokenCookie},
 	}
 	for _, text := range w.AllowedOrigins {
@@ -52,9 +59,17 @@ func hostWeb(s *settings) (*host.Web, error) {
 		sockets.Headers = append(sockets.Headers, tcp.Header{Name: name, Value: w.Headers[name]})
 	}
 	return &host.Web{
-		Listen: net.JoinHostPort(webHost(&s.Config), strconv.Itoa(max(w.Port, 0))), Guard: s.web, Sockets: sockets,
-		NoAdvertise: s.Cluster.NoAdvertise,
+		Listen: net.JoinHostPort(webHost(c), strconv.Itoa(max(w.Port, 0))), Guard: guard, Sockets: sockets,
+		NoAdvertise: c.Cluster.NoAdvertise,
 	}, nil
+}
+
+// webGuard returns the TLS settings of the WebSocket port, or nil.
+func (s *settings) webGuard() *tcp.Guard {
+	if s.web == nil {
+		return nil
+	}
+	return s.web.Guard
 }
 
 // announceWeb writes where WebSockets are accepted.
@@ -63,8 +78,8 @@ func (p *process) announceWeb() {
 	if addr == nil {
 		return
 	}
-	p.log.Info("Listening for websocket clients on " + webScheme(p.web != nil) + "://" + listening(webHost(&p.Config), addr))
-	if p.web == nil {
+	p.log.Info("Listening for websocket clients on " + webScheme(p.webGuard() != nil) + "://" + listening(webHost(&p.Config), addr))
+	if p.webGuard() == nil {
 		p.log.Warn("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!")
 	}
 }
@@ -86,7 +101,7 @@ func shownWeb(s *settings, h *host.Host) monitor.WebSocket {
 	if h != nil {
 		shown.Port = h.WebAddr().(*net.TCPAddr).Port
 	}
-	if end := certificateExpiry(s.web); end != 0 {
+	if end := certificateExpiry(s.webGuard()); end != 0 {
 		at := jsapi.Time(end)
 		shown.CertificateEnd = &at
 	}

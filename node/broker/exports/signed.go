@@ -52,7 +52,7 @@ func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acc
 		default:
 			made.Subject, made.To = old, made.Subject // JWT version 1: To is the exporter's subject
 		}
-		token, err := jwt.DecodeActivationClaims(i.Token)
+		token, err := a.Activation(i.Token)
 		if err == nil && (token.Subject == c.Subject || token.Subject == "public") && activates(token, &made, accounts[i.Account], wall) {
 			made.Activated, made.ExpiresAt = true, token.Expires
 		}

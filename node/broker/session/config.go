@@ -58,6 +58,8 @@ type Params struct {
 	Way auth.ConnType
 	// Nonce is the challenge for nkey authentication.
 	Nonce string
+	// Proxied is set until Address is known to be the client's and not that of a proxy.
+	Proxied bool
 	// Uplink is set if this server dialed the connection.
 	Uplink *event.Uplink
 }

@@ -83,7 +83,7 @@ func (s *Session) handleConnect(args []byte) {
 	s.timers.connected(now.Mono, s.config.pingInterval(&s.params), s.params.Random)
 	s.dropSubs()
 	s.headers = s.config.Info.Headers && s.connect.Headers
-	identity, ok, _ := s.login.authenticate()
+	identity, ok := s.login.authenticate()
 	if !ok || s.connect.Account != "" || s.connect.NewAccount {
 		s.Fail(wire.FailureAuthorization)
 		return

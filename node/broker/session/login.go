@@ -2,19 +2,20 @@ package session
 
 import (
 	"cmp"
+	"errors"
 
 	"weir/node/auth"
 	"weir/transport/wire"
 )
 
-// Login authenticates a connection. Password hashes, signatures and callouts are too slow for the engine, so the edge obtains a judgement
+// Login authenticates a connection. Password hashes, signatures and callouts are too slow for the engine, so the edge obtains a result
 // from Consider, decides it without the lock, and returns it through SetAuthResult.
 type Login struct {
 	session *Session
 	// cookies holds the credentials from a WebSocket request, or nil.
 	cookies *auth.Cookies
 	// result is the edge's decision until it is used, or nil.
-	result         *auth.Judgement
+	result         *auth.AuthResult
 	calloutAccount string
 	// ahead holds the options after the last CONNECT that was considered, until that is handled; otherwise nil.
 	ahead *wire.Connect
@@ -24,26 +25,28 @@ type Login struct {
 func (s *Session) Login() *Login { return &s.login }
 
 // SetAuthResult supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
-func (l *Login) SetAuthResult(j *auth.Judgement) { l.result = j }
+func (l *Login) SetAuthResult(result *auth.AuthResult) { l.result = result }
 
 // CalloutAccount returns the account of the callout service that was asked about the client, or "".
 func (l *Login) CalloutAccount() string { return l.calloutAccount }
 
-// authenticate determines the client's identity. It uses the edge's judgement if that was made for the same credentials and users.
-func (l *Login) authenticate() (identity auth.Identity, ok, revoked bool) {
+// authenticate determines the client's identity. It uses the edge's result if that was made for the same credentials and users.
+func (l *Login) authenticate() (identity auth.Identity, ok bool) {
 	s := l.session
 	if l.ahead != nil && *l.ahead == s.connect {
 		l.ahead = nil
 	}
-	proof, j := l.proof(), l.result
+	proof, result := l.proof(), l.result
 	l.result = nil
-	if !j.By(s.config.Auth, &s.connect, &proof) {
-		j = s.config.Auth.Consider(&s.connect, &proof)
-		j.Decide()
+	if !result.By(s.config.Auth, &s.connect, &proof) {
+		outdated := result
+		result = s.config.Auth.Consider(&s.connect, &proof)
+		result.Decide()
+		result.Reuse(outdated)
 	}
-	identity, ok, proof.Refusal = j.Conclude()
-	s.refusal, l.calloutAccount = proof.Refusal, j.CalloutAccount()
-	return identity, ok, proof.Revoked()
+	identity, ok, s.refusal = result.Conclude()
+	l.calloutAccount = result.CalloutAccount()
+	return identity, ok
 }
 
 func (l *Login) proof() auth.Proof {
@@ -55,11 +58,11 @@ func (l *Login) proof() auth.Proof {
 	return proof
 }
 
-// Consider returns an undecided judgement for a CONNECT that is about to be handled, or nil if it is malformed or the session is closed. It
+// Consider returns an undecided result for a CONNECT that is about to be handled, or nil if it is malformed or the session is closed. It
 // stops the authentication timer, since the wait for the decision is not the client's fault.
-func (l *Login) Consider(args []byte) *auth.Judgement {
+func (l *Login) Consider(args []byte) *auth.AuthResult {
 	s := l.session
-	// An earlier CONNECT may still wait in a backlog. Without its options the judgement would not fit, and the engine would decide again.
+	// An earlier CONNECT may still wait in a backlog. Without its options the result would not fit, and the engine would decide again.
 	connect, err := l.decode(*cmp.Or(l.ahead, &s.connect), args)
 	if s.reason != 0 || err != nil {
 		return nil
@@ -69,16 +72,16 @@ func (l *Login) Consider(args []byte) *auth.Judgement {
 	return s.config.Auth.Consider(&connect, &proof)
 }
 
-// Reconsider returns an undecided judgement of the client's CONNECT against reloaded users, or nil if none is needed.
-func (l *Login) Reconsider(users *auth.Authenticator) *auth.Judgement {
+// Reconsider returns an undecided result of the client's CONNECT against reloaded users, or nil if none is needed.
+func (l *Login) Reconsider(users *auth.Authenticator) *auth.AuthResult {
 	s := l.session
-	if s.reason != 0 || !s.connected || s.params.Uplink != nil || users.Keeps(&s.identity) {
+	if s.reason != 0 || !s.connected || s.params.Uplink != nil {
 		return nil
 	}
-	if s.identity.Delegated && users.HasOperators() {
-		return nil // Reauthenticate closes it
-	}
 	proof := l.proof()
+	if _, err := users.Renew(&s.identity, proof.Wall); !errors.Is(err, auth.ErrNotRenewable) {
+		return nil
+	}
 	return users.Consider(&s.connect, &proof)
 }
 

@@ -30,17 +30,17 @@ func TestJudgementsFitConnectsInABacklog(t *testing.T) {
 	b, config := newBroker(), testConfig()
 	s := b.open(1, config).session
 	backlog := [][]byte{[]byte(`{"name":"n"}`), []byte(`{"user":"admin","pass":"guess"}`)}
-	var judgements []*auth.Judgement
+	var judgements []*auth.AuthResult
 	for _, args := range backlog {
-		j := s.Login().Consider(args)
-		j.Decide()
-		judgements = append(judgements, j)
+		result := s.Login().Consider(args)
+		result.Decide()
+		judgements = append(judgements, result)
 	}
 	for i, args := range backlog {
 		s.Login().SetAuthResult(judgements[i])
 		s.Handle(&wire.Op{Kind: wire.KindConnect, Args: args})
 		if proof := s.Login().proof(); !judgements[i].By(config.Auth, s.Connect(), &proof) {
-			t.Errorf("the judgement of %s was of no use", args)
+			t.Errorf("the result of %s was of no use", args)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -8,39 +9,57 @@ import (
 	"weir/transport/wire"
 )
 
-// Reauthenticate checks the client's credentials again after the users have changed. It closes a client that is no longer authorized or has
-// moved to another account. It removes subscriptions that are no longer permitted and returns a log line for each.
+// Reauthenticate checks the client again after the users have changed. It closes a client that is no longer authorized, has moved to another
+// account or role, or has reached a lowered limit of subscriptions. It removes subscriptions that are no longer permitted and returns a log
+// line for each.
 func (s *Session) Reauthenticate() (removed []string) {
 	if s.reason != 0 || !s.connected && !s.admitted {
 		return nil
 	}
-	if s.params.Uplink != nil || s.config.Auth.Keeps(&s.identity) { // on a dialed connection the other server authenticates this one
-		return nil
+	if s.params.Uplink != nil {
+		return nil // on a dialed connection the other server authenticates this one
 	}
-	if s.identity.Delegated && s.config.Auth.HasOperators() {
-		// The service is asked when the client returns. To ask it now would let a slow one hold up the update of the account.
-		s.Fail(wire.FailureAuthorization)
-		return nil
-	}
-	identity, ok := s.config.Auth.Anonymous(s.params.Way)
-	revoked := false
-	if s.connected {
-		identity, ok, revoked = s.login.authenticate()
-	}
+	identity, ok := s.currentIdentity()
 	switch {
-	case !ok && revoked:
+	case !ok && errors.Is(s.refusal, auth.ErrRevoked):
 		s.Close(wire.CredentialsRevoked, "User Authentication Revoked")
-		return nil
+	case !ok && errors.Is(s.refusal, auth.ErrRoleChanged):
+		s.Close(wire.AuthenticationFailure, "") // without an error, so that the client comes back
 	case !ok:
 		s.Fail(wire.FailureAuthorization)
-		return nil
 	case identity.Account != s.identity.Account, s.leaf != nil && !identity.Permissions.SameRules(s.identity.Permissions):
 		// A leaf node learns its permissions only in the handshake.
 		s.Close(wire.ClientClosed, "")
-		return nil
+	case s.reachesLoweredLimit(identity.Limits):
+		s.Close(wire.MaxSubscriptionsExceeded, "maximum subscriptions exceeded")
+	default:
+		s.updateIdentity(identity)
+		return s.removeForbiddenSubs()
 	}
-	s.updateIdentity(identity)
-	return s.removeForbiddenSubs()
+	return nil
+}
+
+// currentIdentity returns who the client is under the current users. After false, s.refusal may say why it is nobody.
+func (s *Session) currentIdentity() (auth.Identity, bool) {
+	if !s.connected {
+		return s.config.Auth.Anonymous(s.params.Way)
+	}
+	identity, err := s.config.Auth.Renew(&s.identity, s.step.Now().Wall)
+	if errors.Is(err, auth.ErrNotRenewable) {
+		return s.login.authenticate()
+	}
+	s.refusal = err
+	return identity, err == nil
+}
+
+// reachesLoweredLimit reports whether new limits of the account or user are lower than the old ones, and leave the client no subscription
+// to spare.
+func (s *Session) reachesLoweredLimit(next *auth.Limits) bool {
+	if next == nil || next.Subscriptions < 0 || int64(len(s.subs)) < next.Subscriptions {
+		return false
+	}
+	was := s.identity.Limits
+	return was == nil || was.Subscriptions < 0 || next.Subscriptions < was.Subscriptions
 }
 
 // updateIdentity replaces the client's identity within the same account.

@@ -16,6 +16,14 @@ func (s *Session) Greet() {
 	s.appendInfo(&info)
 }
 
+// Locate replaces the address of a proxy with that of its client. It does nothing for other connections.
+func (s *Session) Locate(address string, port int) {
+	if s.params.Proxied {
+		s.params.Address, s.params.Port = address, port
+		s.params.Proxied = false
+	}
+}
+
 // Secured records the outcome of the TLS and WebSocket handshakes; either argument may be nil. It starts the authentication timer and sends
 // a delayed INFO.
 func (s *Session) Secured(protection *event.TLS, cookies *auth.Cookies) {

@@ -312,7 +312,9 @@ func (s *Session) checkPending() {
 func (s *Session) info() wire.Info {
 	info := s.config.Info
 	info.ClientID = s.params.ID
-	info.ClientIP = s.params.Address
+	if !s.params.Proxied {
+		info.ClientIP = s.params.Address
+	}
 	info.MaxPayload = s.limits.PayloadBytes
 	if s.config.Auth.Signs() && !s.connected {
 		info.Nonce = s.params.Nonce

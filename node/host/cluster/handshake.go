@@ -1,8 +1,8 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"crypto/subtle"
 	"errors"
 	"fmt"
 	"net"
@@ -62,17 +62,20 @@ func (m *Mesh) introduction(r *route) *peerwire.Greeting {
 	defer m.server.Unlock()
 	hello := m.server.Hello()
 	hello.Server = m.self.ServerID
-	switch {
+	switch o := m.options.Load(); {
 	case r == nil:
 		hello.User, hello.Password = "", ""
 	case r.User != "":
 		hello.User, hello.Password = r.User, r.Password
+	case o.User != "" || o.Password != "":
+		hello.User, hello.Password = o.User, cmp.Or(o.DialPassword, o.Password)
 	}
 	return &peerwire.Greeting{Hello: &hello, Boot: m.self.Boot}
 }
 
 // dialHandshake performs the handshake on a dialed connection.
 func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
+	s := &session{conn: conn, solicited: true, route: r, options: m.options.Load()}
 	if err := conn.Greet(m.introduction(r)); err != nil {
 		return nil, err
 	}
@@ -80,7 +83,6 @@ func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &session{conn: conn, solicited: true, route: r}
 	if wrong := m.checkHello(s, answer); wrong != nil {
 		return nil, m.reject(conn, wrong)
 	}
@@ -142,8 +144,8 @@ func (m *Mesh) acceptHandshake(conn *tcp.PeerConn, pending *handshake) (*session
 	if err != nil {
 		return nil, err
 	}
-	s := &session{conn: conn}
-	wrong := m.authorize(first.Hello)
+	s := &session{conn: conn, options: m.options.Load()}
+	wrong := m.authorize(s, first.Hello)
 	if wrong == nil {
 		wrong = m.checkHello(s, first)
 	}
@@ -223,19 +225,6 @@ func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 func (m *Mesh) authenticatesPeers() bool {
 	o := m.options.Load()
 	return o.User != "" || o.Password != "" || o.ServerTLS != nil
-}
-
-// authorize checks user and password in constant time.
-func (m *Mesh) authorize(hello *peerwire.Hello) *refusal {
-	if m.options.Load().User == "" && m.options.Load().Password == "" || hello == nil {
-		return nil // checkHello rejects a missing introduction
-	}
-	right := subtle.ConstantTimeCompare([]byte(hello.User), []byte(m.options.Load().User)) &
-		subtle.ConstantTimeCompare([]byte(hello.Password), []byte(m.options.Load().Password))
-	if right == 1 {
-		return nil
-	}
-	return refuse(peerwire.RefusedUser, "authorization violation: user or password of the cluster are wrong")
 }
 
 // decides reports whether this server picks the pair's connection. The lower ID does.

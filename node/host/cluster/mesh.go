@@ -32,12 +32,23 @@ type Options struct {
 	NoAdvertise bool
 	// Routes are the seed servers. Further ones are discovered through them.
 	Routes []Route
-	// User and Password are required from other servers unless both are empty.
+	// User and Password are required from other servers unless both are empty. Password may be a bcrypt hash.
 	User, Password string
+	// DialPassword, unless empty, is presented in place of Password on routes without credentials of their own.
+	DialPassword string
+	// HashIsPassword also accepts a bcrypt hash in Password as the password itself.
+	HashIsPassword bool
+	// MapCertificates admits the servers whose certificates name User, and KnownHosts those whose certificates are valid for the host of one
+	// of Routes. With either, passwords are not checked.
+	MapCertificates, KnownHosts bool
+	// Pins are the keys that ServerTLS and ClientTLS enforce. A reload applies them to the sessions.
+	Pins tcp.Pins
 	// Timeout bounds a handshake; 0 means TimeoutDefault.
 	Timeout time.Duration
 	// WriteDeadline bounds a write to another server; 0 selects the one for clients.
 	WriteDeadline time.Duration
+	// WritePolicy says when that deadline is missed.
+	WritePolicy tcp.WritePolicy
 	// ServerTLS and ClientTLS apply to accepted and to dialed connections; nil without TLS.
 	ServerTLS, ClientTLS *tls.Config
 	// Retries bounds the consecutive failed attempts to reach a discovered server; 0 means no limit.
@@ -107,7 +118,7 @@ type Identity struct {
 type Mesh struct {
 	server   Server
 	self     Identity
-	address  string // where other servers reach this one
+	address  string // where other servers reach this one; the engine lock guards it
 	log      *slog.Logger
 	options  atomic.Pointer[Options] // replaced by Reload
 	listener net.Listener
@@ -119,6 +130,7 @@ type Mesh struct {
 	context   context.Context
 	cancel    context.CancelFunc
 	pending   handshakes
+	hashing   sync.Mutex // held while a password is checked against a bcrypt hash
 
 	// The remaining fields are guarded by the engine lock.
 	sessions map[ident.Server]*session
@@ -138,6 +150,8 @@ type session struct {
 	started   time.Time
 	solicited bool // this server dialed
 	route     *route
+	// options were in effect when the handshake began.
+	options *Options
 }
 
 // name returns the prefix of log lines about the session.
@@ -309,7 +323,7 @@ func (m *Mesh) TakeTouched() []*tcp.PeerConn {
 func (m *Mesh) peerOptions(tls *tls.Config) tcp.PeerOptions {
 	o := m.options.Load()
 	return tcp.PeerOptions{
-		TLS: tls, Timeout: o.Timeout, WriteDeadline: o.WriteDeadline, Silence: SilenceMax,
+		TLS: tls, Timeout: o.Timeout, WriteDeadline: o.WriteDeadline, WritePolicy: o.WritePolicy, Silence: SilenceMax,
 		Release: m.server.Release,
 	}
 }

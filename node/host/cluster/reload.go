@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 )
@@ -8,28 +9,45 @@ import (
 // errRouteRemoved uses the text of nats-server.
 var errRouteRemoved = errors.New("Route Removed")
 
-// Reload starts dialing added routes and stops dialing removed ones. The engine lock is held; after releasing it the caller must call
-// closeRemoved, which closes the sessions of removed routes.
+// Reload applies new options: it starts dialing added routes, stops dialing removed ones, and checks the sessions again. The engine lock is
+// held; after releasing it the caller must call closeRemoved, which closes the sessions that may not go on.
 func (m *Mesh) Reload(next *Options) (closeRemoved func()) {
 	if m == nil || next == nil {
 		return func() {}
 	}
-	var ended []*session
-	was := m.options.Swap(next.withDefaults(m.options.Load().WriteDeadline))
-	for _, r := range was.Routes {
-		kept := m.routes[r.Address]
-		if slices.Contains(next.Routes, r) || kept == nil {
-			continue
-		}
-		m.drop(kept)
-		for _, s := range m.sessions {
-			if s.route == kept {
-				ended = append(ended, s)
-			}
+	next = next.withDefaults(m.options.Load().WriteDeadline)
+	was := m.options.Swap(next)
+	m.address = cmp.Or(next.Advertise, reachable(next.Listen, m.listener.Addr()))
+	m.replaceRoutes(was.Routes, next.Routes)
+	ended := map[*session]error{}
+	for _, s := range m.sessions {
+		if s.route != nil && s.route.configured && s.route.removed {
+			ended[s] = errRouteRemoved
+		} else if err := next.recheck(s); err != nil {
+			ended[s] = err
 		}
 	}
-	for _, r := range next.Routes {
-		if slices.Contains(was.Routes, r) {
+	close(m.changed)
+	m.changed = make(chan struct{})
+	return func() {
+		for s, why := range ended {
+			if why == errRouteRemoved {
+				m.log.Info("Removed route " + s.route.Address)
+			}
+			s.conn.Close(why)
+		}
+	}
+}
+
+// replaceRoutes stops and starts the dialing of configured routes. The engine lock is held.
+func (m *Mesh) replaceRoutes(was, next []Route) {
+	for _, r := range was {
+		if dialed := m.routes[r.Address]; dialed != nil && !slices.Contains(next, r) {
+			m.drop(dialed)
+		}
+	}
+	for _, r := range next {
+		if slices.Contains(was, r) {
 			continue
 		}
 		if learned := m.routes[r.Address]; learned != nil {
@@ -37,13 +55,17 @@ func (m *Mesh) Reload(next *Options) (closeRemoved func()) {
 		}
 		m.addRoute(&route{Route: r, configured: true})
 	}
-	close(m.changed)
-	m.changed = make(chan struct{})
-	return func() {
-		for _, s := range ended {
-			m.log.Info("Removed route " + s.route.Address)
-			s.conn.Close(errRouteRemoved)
-		}
+}
+
+var errReintroduced = errors.New("connecting again to announce new addresses")
+
+// Reintroduce closes all sessions, since only a handshake tells the other servers this one's addresses. They are dialed again at once.
+func (m *Mesh) Reintroduce() {
+	if m == nil || m.published.Load() == nil {
+		return
+	}
+	for _, s := range *m.published.Load() {
+		s.conn.Close(errReintroduced)
 	}
 }
 

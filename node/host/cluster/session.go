@@ -21,7 +21,11 @@ var errReplaced = errors.New("replaced by a newer connection")
 // begin installs s, replacing any session with the same server, and notifies the engine. last, if not nil, is the final greeting and is
 // sent first. begin is called with the engine lock held and releases it.
 func (m *Mesh) begin(s *session, last *peerwire.Greeting) error {
-	if err := s.conn.Start(last); err != nil {
+	err := m.options.Load().recheck(s) // a reload may have overtaken the handshake
+	if err == nil {
+		err = s.conn.Start(last)
+	}
+	if err != nil {
 		m.server.Unlock()
 		return err
 	}

@@ -84,6 +84,7 @@ func ReadCredentials(file string) (jwt, seed string, err error) {
 	if err != nil {
 		return "", "", err
 	}
+	text = bytes.TrimPrefix(text, []byte("\uFEFF")) // the byte order mark of some editors
 	// The parser returns the whole file if it finds no JWT, and that would send the seed to the remote.
 	if jwt, err = nkeys.ParseDecoratedJWT(text); err != nil || !strings.HasPrefix(jwt, "eyJ") || strings.Contains(jwt, "\n") {
 		return "", "", fmt.Errorf("%s holds no user JWT", file)
@@ -107,7 +108,7 @@ func (r *Remote) handshake(link *Link, target config.LeafURL, roundTrip time.Dur
 	wantsTLS := c.Protected || c.TLS != nil
 	tlsFirst := c.WebSocket || c.TLS != nil && c.TLS.HandshakeFirst
 	if wantsTLS && tlsFirst {
-		if err := link.startTLS(r.TLS, c.TLS, r.serverName(target)); err != nil {
+		if err := r.secure(link, target); err != nil {
 			return err
 		}
 	}
@@ -116,7 +117,7 @@ func (r *Remote) handshake(link *Link, target config.LeafURL, roundTrip time.Dur
 		return err
 	}
 	if !tlsFirst && (wantsTLS || info.TLSRequired) {
-		if err := link.startTLS(r.TLS, c.TLS, r.serverName(target)); err != nil {
+		if err := r.secure(link, target); err != nil {
 			return err
 		}
 	}
@@ -173,6 +174,14 @@ func (r *Remote) tunnel(link *Link, address string) error {
 		return err
 	}
 	return tcp.RequestTunnel(link.Conn, address, p.User, p.Password)
+}
+
+// secure performs the TLS handshake with a server of the remote.
+func (r *Remote) secure(link *Link, target config.LeafURL) error {
+	if err := link.startTLS(r.TLS, r.Config.TLS, r.serverName(target)); err != nil {
+		return err
+	}
+	return r.Pins.Check(new(link.Conn.(*tls.Conn).ConnectionState()))
 }
 
 // startTLS performs a client handshake. settings and block are nil if the configuration has no tls block.

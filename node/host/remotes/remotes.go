@@ -23,6 +23,7 @@ import (
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/event"
+	"weir/transport/tcp"
 )
 
 // DiscoveredMax bounds the addresses that are learned from one remote.
@@ -34,6 +35,8 @@ type Remote struct {
 	Config config.LeafRemote
 	// TLS and ProxyTLS are loaded from the tls blocks in Config; nil without such a block.
 	TLS, ProxyTLS *tls.Config
+	// Pins are enforced besides those in TLS, also if that is nil.
+	Pins tcp.Pins
 	// Reconnect is the pause between attempts. It must be positive.
 	Reconnect time.Duration
 }
@@ -74,7 +77,7 @@ func (s *Set) Update(remotes []Remote) {
 	old := s.dialers
 	s.dialers = nil
 	for _, r := range remotes {
-		if at := slices.IndexFunc(old, func(d *dialer) bool { return sameConnection(d.remote.Load().Config, r.Config) }); at >= 0 {
+		if at := slices.IndexFunc(old, func(d *dialer) bool { return d.remote.Load().staysFor(&r) }); at >= 0 {
 			old[at].remote.Store(&r)
 			s.dialers = append(s.dialers, old[at])
 			old = slices.Delete(old, at, at+1)
@@ -90,9 +93,17 @@ func (s *Set) Update(remotes []Remote) {
 	}
 }
 
+// staysFor reports whether the connection to r can stay open for next.
+func (r *Remote) staysFor(next *Remote) bool {
+	return slices.Equal(r.Pins, next.Pins) && sameConnection(r.Config, next.Config)
+}
+
 // sameConnection reports whether a connection made for a can stay open for b.
 func sameConnection(a, b config.LeafRemote) bool {
 	if a.TLS != nil && b.TLS != nil {
+		if !slices.Equal(a.TLS.Pinned, b.TLS.Pinned) {
+			return false
+		}
 		a.TLS = b.TLS
 	}
 	return reflect.DeepEqual(a, b)

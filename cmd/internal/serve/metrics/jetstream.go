@@ -106,9 +106,10 @@ func (j jetStream) collect() {
 	labels := []string{j.server.ID, j.server.Name, cluster, stored.Domain, leader, truth(leads)}
 	disabled.emit(j.out, off, labels...)
 	emitAll(j.out, serverMeasures, stored, labels)
+	name := j.server.Trust.AccountNames()
 	for i := range stored.Accounts {
 		a := &stored.Accounts[i]
-		labels := append(slices.Clip(labels), a.Name, a.Name, a.Name)
+		labels := append(slices.Clip(labels), name(a.Name), name(a.Name), a.Name)
 		emitAll(j.out, accountMeasures, a, labels)
 		for k := range a.Streams {
 			j.stream(a.Name, &a.Streams[k], labels)

@@ -26,14 +26,22 @@ const (
 )
 
 // Unusable is an account that is left out, and the line that says why.
-type Unusable struct{ Key, Why string }
+type Unusable struct {
+	Key, Why string
+	// Account is nil if the file is damaged.
+	Account *auth.Account
+}
 
-// Read returns the JWTs in a directory, in the order of the keys. An account whose JWT is damaged, or not signed by one of the operators any
+// byteOrderMark is put at the start of text files by some editors.
+const byteOrderMark = "\uFEFF"
+
+// Read returns the accounts in a directory; known spares it decoding. An account whose JWT is damaged, or not signed by one of the operators any
 // more, is left out: the server has to start for all others.
-func Read(dir string, operators []string) (texts []string, unusable []Unusable, err error) {
+func Read(dir string, operators []string, known Accounts) (stored Accounts, unusable []Unusable, err error) {
+	stored = Accounts{}
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil, nil
+		return stored, nil, nil
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("resolver: %w", err)
@@ -44,32 +52,32 @@ func Read(dir string, operators []string) (texts []string, unusable []Unusable, 
 			continue
 		}
 		name := filepath.Join(dir, e.Name())
-		text, err := readOne(name, key, operators)
+		a, err := readOne(name, key, operators, known)
 		if err != nil {
-			unusable = append(unusable, Unusable{key, fmt.Sprintf("resolver: account %s is left out: %s: %v", key, name, err)})
+			unusable = append(unusable, Unusable{key, fmt.Sprintf("resolver: account %s is left out: %s: %v", key, name, err), a})
 			continue
 		}
-		texts = append(texts, text)
+		stored[key] = a
 	}
-	return texts, unusable, nil
+	return stored, unusable, nil
 }
 
-func readOne(name, key string, operators []string) (string, error) {
+// readOne returns the account in a file. It is also returned with the error that no trusted operator has signed it.
+func readOne(name, key string, operators []string, known Accounts) (*auth.Account, error) {
 	data, err := os.ReadFile(name)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	text := strings.TrimSpace(string(data))
-	a, err := auth.DecodeAccount(text)
+	a, err := known.Decode(key, strings.TrimSpace(strings.TrimPrefix(string(data), byteOrderMark)))
 	switch {
 	case err != nil:
-		return "", err
+		return nil, err
 	case a.Claims.Subject != key:
-		return "", errors.New("it is the JWT of another account than the one that it is named after")
+		return nil, errors.New("it is the JWT of another account than the one that it is named after")
 	case !slices.Contains(operators, a.Claims.Issuer):
-		return "", errors.New("it is not signed by a trusted operator")
+		return a, errors.New("it is not signed by a trusted operator")
 	}
-	return text, nil
+	return a, nil
 }
 
 // Holds reports whether the file of an account has just that JWT.

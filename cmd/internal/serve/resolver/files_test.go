@@ -12,8 +12,8 @@ import (
 
 func TestStoredAccountsAreReadAgain(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "jwt")
-	if texts, _, err := Read(dir, nil); err != nil || len(texts) != 0 {
-		t.Fatalf("a directory that is not there: %v, %v", texts, err)
+	if stored, _, err := Read(dir, nil, nil); err != nil || len(stored) != 0 {
+		t.Fatalf("a directory that is not there: %v, %v", stored, err)
 	}
 	operator, err := nkeys.CreateOperator()
 	if err != nil {
@@ -43,16 +43,16 @@ func TestStoredAccountsAreReadAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if texts, unusable, err := Read(dir, []string{issuer}); err != nil || len(texts) != 1 || texts[0] != text || len(unusable) != 0 {
-		t.Fatalf("read again: %v, %v, %v", texts, unusable, err)
+	if stored, unusable, err := Read(dir, []string{issuer}, nil); err != nil || len(stored) != 1 || stored[key].Text() != text || len(unusable) != 0 {
+		t.Fatalf("read again: %v, %v, %v", stored, unusable, err)
 	}
-	if texts, unusable, err := Read(dir, nil); err != nil || len(texts) != 0 || len(unusable) != 1 {
-		t.Errorf("signed by nobody who counts: %v, %v, %v", texts, unusable, err)
+	if stored, unusable, err := Read(dir, nil, nil); err != nil || len(stored) != 0 || len(unusable) != 1 {
+		t.Errorf("signed by nobody who counts: %v, %v, %v", stored, unusable, err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, key+jwtSuffix), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if texts, unusable, err := Read(dir, []string{issuer}); err != nil || len(texts) != 0 || len(unusable) != 1 || !strings.Contains(unusable[0].Why, key) {
-		t.Errorf("a damaged account: %v, %v, %v", texts, unusable, err)
+	if stored, unusable, err := Read(dir, []string{issuer}, nil); err != nil || len(stored) != 0 || len(unusable) != 1 || !strings.Contains(unusable[0].Why, key) {
+		t.Errorf("a damaged account: %v, %v, %v", stored, unusable, err)
 	}
 }

@@ -1,0 +1,88 @@
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"weir/disk/osfs"
+	"weir/disk/vfs"
+	"weir/node/storage"
+)
+
+// dataDirName is the server's own directory below the one that the operator names.
+const dataDirName = "jetstream"
+
+// temporaryBase is the store_dir of a server whose operator has named none.
+func temporaryBase() string { return filepath.Join(os.TempDir(), "nats") }
+
+// dataDirIn returns the absolute path of the data for a store_dir, which may be "".
+func dataDirIn(base string) string {
+	if base == "" {
+		base = temporaryBase()
+	}
+	if absolute, err := filepath.Abs(base); err == nil {
+		base = absolute
+	}
+	if filepath.Base(base) == dataDirName {
+		return base
+	}
+	return filepath.Join(base, dataDirName)
+}
+
+// claimDataDir chooses the data directory of a server with JetStream and without a store_dir, so that several of them can run on one machine.
+// The first takes the usual temporary directory, the others one that is named after their port. The claim lasts until release is called.
+func (s *settings) claimDataDir() (release func(), err error) {
+	if !s.JetStream.Enabled || s.JetStream.StoreDir != "" {
+		return func() {}, nil
+	}
+	own := filepath.Join(temporaryBase(), "port-"+strconv.Itoa(s.Port))
+	if s.Port < 0 {
+		own = filepath.Join(temporaryBase(), "port-any")
+	}
+	candidates := []string{temporaryBase(), own}
+	if _, err := os.Stat(filepath.Join(dataDirIn(own), storage.IdentityFile)); err == nil && s.Port > 0 {
+		candidates = candidates[1:] // it has been here before, whether or not the usual directory is free now
+	}
+	for i := 0; ; i++ {
+		if i == len(candidates) { // servers on different addresses may have the same port
+			candidates = append(candidates, fmt.Sprintf("%s-%d", own, i))
+		}
+		claim, err := claimBase(candidates[i])
+		if errors.Is(err, vfs.ErrLocked) {
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("could not create storage directory - %w", err)
+		}
+		s.dataDir = dataDirIn(candidates[i])
+		if candidates[i] != temporaryBase() {
+			s.notice(fmt.Sprintf("No store_dir is set and %s is left to another server: this one uses %s", dataDirIn(""), s.dataDir))
+		}
+		return func() { _ = claim.Close() }, nil // the lock ends with the process anyway
+	}
+}
+
+// claimBase locks a store_dir. The storage locks the data directory in it only later, and two servers may start at once.
+func claimBase(base string) (io.Closer, error) {
+	disk, err := osfs.New(base)
+	if err != nil {
+		return nil, err
+	}
+	claim, err := disk.Lock("weir.lock")
+	if err != nil {
+		return nil, err
+	}
+	// A server that names this directory makes no claim. Any other failure is for the storage to report.
+	probe, err := disk.Lock(dataDirName + "/" + storage.LockFile)
+	if errors.Is(err, vfs.ErrLocked) {
+		return nil, errors.Join(err, claim.Close())
+	}
+	if err == nil {
+		_ = probe.Close() // nothing was written
+	}
+	return claim, nil
+}
