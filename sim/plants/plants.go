@@ -8,7 +8,8 @@
 //	                                                enumerator of power losses, package sim/crash; "test": tests of packages)
 //	nodes: 3                                       (servers that it takes to show; default 1)
 //	seed: 17                                       (a seed that has caught it, tried before a search; optional)
-//	plans: ordinary                                (runs are those of the same seeds without a fault; optional)
+//	plans: directed                                (the generator leaves out what the plant does not need, and adds what its
+//	                                                name asks for; default "ordinary": the plans of the same seeds without a plant)
 //	scope: propose,timeout                         (a scope in which "weir sim --exhaust" finds it; optional)
 //	missing: partial writes                        (what the simulator lacks to catch it; only for survivors)
 //	test: disk/wal TestTornEnd                     (an ordinary test that fails with it; only for survivors)
@@ -104,7 +105,7 @@ func (p *Plant) Patched() bool { return len(p.edits)+len(p.files)+len(p.With) > 
 
 // parse reads the text of a plant.
 func parse(name, text string) (Plant, error) {
-	p := Plant{Name: name, Nodes: 1, Seed: -1}
+	p := Plant{Name: name, Nodes: 1, Seed: -1, Ordinary: true}
 	head, body, _ := strings.Cut(text, "\n\n")
 	lines := strings.Split(strings.TrimSpace(head), "\n")
 	p.What = lines[0]
@@ -138,8 +139,9 @@ func (p *Plant) setting(line string) error {
 	case "seed":
 		p.Seed, err = strconv.ParseInt(value, 10, 64)
 	case "plans":
-		if p.Ordinary = value == "ordinary"; !p.Ordinary {
-			return fmt.Errorf("plans can be %q only", "ordinary")
+		p.Ordinary = value == "ordinary"
+		if !p.Ordinary && value != "directed" {
+			return fmt.Errorf("plans can be %q or %q", "ordinary", "directed")
 		}
 	case "scope":
 		p.Scope = value

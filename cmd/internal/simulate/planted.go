@@ -183,7 +183,8 @@ func surveyPlants(o *Options, stdout io.Writer) int {
 			row.tested, row.testErr = true, failsOnlyWith(&p)
 		}
 		fmt.Fprintln(stdout, row.text(&p))
-		if all.add(&row); p.Ordinary {
+		all.add(&row)
+		if p.Ordinary && p.Checker != byCrashes {
 			ordinary.add(&row)
 		}
 	}
