@@ -165,9 +165,9 @@ func (e *entries) take(data []byte, b *Batch) (int, error) {
 }
 
 func (e *entries) takeMessage(head *entryHead, b *Batch, m Message) error {
-	if head.seq <= e.last || head.seq < e.state.FirstSeq || head.seq > e.state.LastSeq {
-		return fmt.Errorf("%w: message %d follows %d in a stream with [%d, %d]", ErrMalformed,
-			head.seq, e.last, e.state.FirstSeq, e.state.LastSeq)
+	// The state's last sequence is no limit: a tool that edits an archive writes the state before it knows which messages it keeps.
+	if head.seq <= e.last || head.seq < e.state.FirstSeq {
+		return fmt.Errorf("%w: message %d follows %d in a stream that begins at %d", ErrMalformed, head.seq, e.last, e.state.FirstSeq)
 	}
 	m.Seq, m.Time = head.seq, head.time
 	e.last = head.seq
