@@ -261,6 +261,44 @@ func (at *level[V]) dropLiteral(child *level[V]) {
 	}
 }
 
+// AppendOverlapping appends the values of all patterns that have a subject in common with a valid pattern, in no order. It also returns
+// the number of levels that it has visited.
+func (s *Sublist[V]) AppendOverlapping(dst []V, pattern []byte) (_ []V, visited int) {
+	dst = s.root.appendOverlapping(dst, pattern, &visited)
+	return dst, visited
+}
+
+// appendOverlapping is AppendOverlapping for the part of a pattern that follows this level, which may be nil.
+func (at *level[V]) appendOverlapping(dst []V, pattern []byte, visited *int) []V {
+	if at == nil {
+		return dst
+	}
+	*visited++
+	token, next, _ := bytes.Cut(pattern, []byte{separator})
+	if len(token) == 0 {
+		return at.values.appendTo(dst, math.MaxInt)
+	}
+	if at.tail != nil {
+		dst = at.tail.values.appendTo(dst, math.MaxInt)
+	}
+	descend := func(child *level[V]) {
+		dst = child.appendOverlapping(dst, next, visited)
+		if string(token) == ">" { // it may stand for further tokens, too
+			dst = child.appendOverlapping(dst, token, visited)
+		}
+	}
+	descend(at.star)
+	if !HasWildcard(token) {
+		descend(at.literal(token))
+		return dst
+	}
+	descend(at.only)
+	for _, child := range at.literals { // order-free: the contract says so
+		descend(child)
+	}
+	return dst
+}
+
 // All returns every value, in an order that depends only on the patterns and the order of insertion.
 func (s *Sublist[V]) All() []V {
 	all := make([]V, 0, s.count)

@@ -100,3 +100,29 @@ func BenchmarkSublistMatch(b *testing.B) {
 		list.Match(subject, room)
 	}
 }
+
+func TestOverlappingEqualsComparingEachPattern(t *testing.T) {
+	r := rand.New(rand.NewSource(3))
+	tokens := []string{"a", "b", "c", "*", ">"}
+	list := NewSublist[int]()
+	var patterns []string
+	for len(patterns) < 150 {
+		pattern := randomSubject(r, tokens)
+		if !Valid(pattern) {
+			continue
+		}
+		var want []int
+		for i, other := range patterns {
+			if Overlaps(pattern, other) {
+				want = append(want, i)
+			}
+		}
+		got, _ := list.AppendOverlapping(nil, []byte(pattern))
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
+			t.Fatalf("%s overlaps %v of %q, want %v", pattern, got, patterns, want)
+		}
+		list.Insert(pattern, len(patterns))
+		patterns = append(patterns, pattern)
+	}
+}

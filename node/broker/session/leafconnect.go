@@ -282,6 +282,7 @@ func (l *leaf) establish() {
 		l.denyOut = append(slices.Clip(l.denyOut), "$JS."+own.Domain+".API.>")
 	}
 	l.linked, l.origin = true, []byte(l.link.Origin)
+	s.policy.origin = l.link.Origin
 	l.announce(l.loopSubject, "", 1)
 	s.table.Leafs.Link(&l.link)
 	l.announceInitial()

@@ -74,6 +74,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	}
 	if refused := s.policy.checkIndirect(m.To, m.Reply, op.Header, op.Payload); refused != "" {
 		s.publisher.reject(t, refused)
+		s.publisher.refuseRequest(m.To, m.Reply, refused)
 		return
 	}
 	if bytes.HasPrefix(m.Reply, ackPrefix) && !s.policy.mayCause(m.Reply) && s.table.Captured(m.To) {

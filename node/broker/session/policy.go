@@ -19,13 +19,16 @@ import (
 )
 
 // A publish can make the server publish in turn: a response, a consumer's deliveries, a stream's republished messages. That is only allowed
-// on subjects that the client may publish to, or on inboxes that it may subscribe to. Unrestricted clients skip these checks.
+// on subjects that the client may publish to, on inboxes that it may subscribe to, and on other subjects that it may subscribe to as long
+// as no stream or service receives them. Unrestricted clients skip these checks.
 
 // policy enforces the permissions of one connection.
 type policy struct {
 	step  *step.Context
 	conn  ident.Conn
 	table *subs.Table
+	// user is the name of the identity; origin is the subs.Link.Origin of a leaf connection.
+	user, origin string
 	// permissions is nil if everything is allowed.
 	permissions *auth.Permissions
 	// system is set for connections of the system account.
@@ -68,9 +71,26 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if bytes.HasPrefix(reply, ackPrefix) && !p.isAPIRequest(to) && !bytes.HasPrefix(to, ackPrefix) {
 		reply = nil // a delivery from a consumer behind a leaf connection
 	}
-	if len(reply) > 0 && !p.mayBeSent(reply) && p.guardsReply(to, reply) && !p.table.OnlyOf(p.conn, reply) {
+	if len(reply) > 0 && !p.mayReply(to, reply) {
 		return "Permissions Violation for Publish with Reply of " + strconv.Quote(string(reply))
 	}
+	if refused := p.checkHeader(hdr); refused != "" {
+		return refused
+	}
+	return p.checkUses(usesOf(to, payload))
+}
+
+// mayReply reports whether a request may name a reply subject.
+func (p *policy) mayReply(to, reply []byte) bool {
+	if p.mayBeSent(reply) || !p.guardsReply(to, reply) || p.table.OnlyOf(p.conn, reply) {
+		return true
+	}
+	// With allow_responses the client could answer its own request, and so publish what it likes to all that it may subscribe to.
+	return p.replies == nil && subject.ValidLiteral(reply) && p.mayReceive(reply, nil)
+}
+
+// checkHeader is checkIndirect for the subjects that header fields name.
+func (p *policy) checkHeader(hdr []byte) string {
 	for _, name := range [...]string{header.ScheduleTarget, header.Scheduler} { // Scheduler cancels the named schedule
 		if target := header.Get(hdr, name); len(target) > 0 && !p.mayCause(target) {
 			return violation(target)
@@ -83,7 +103,7 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 	if source := header.Get(hdr, header.ScheduleSource); len(source) > 0 && !p.permissions.MaySubscribe(source, nil) {
 		return "Permissions Violation for Subscription to " + strconv.Quote(string(source))
 	}
-	return p.checkUses(usesOf(to, payload))
+	return ""
 }
 
 // guardsReply reports whether a request needs permission for its reply subject. Requests between clients usually do not, as responders
@@ -102,9 +122,19 @@ func (p *policy) guardsReply(to, reply []byte) bool {
 }
 
 // uses lists the subjects that the body of an API request makes the server publish and subscribe to.
-type uses struct{ publish, subscribe []string }
+type uses struct {
+	// deliver are subjects for subscribers, who may be in the queue group; publish those for streams and services.
+	deliver, publish []string
+	group            string
+	subscribe        []string
+}
 
 func (p *policy) checkUses(u uses) string {
+	for _, target := range u.deliver {
+		if to := []byte(target); !p.mayBeSent(to) && !p.mayReceive(to, []byte(u.group)) {
+			return violation(to)
+		}
+	}
 	for _, target := range u.publish {
 		if !p.mayBeSent([]byte(target)) {
 			return violation([]byte(target))
@@ -134,6 +164,28 @@ func violation(to []byte) string {
 // mayBeSent reports whether the server may publish to a subject or pattern at the client's request.
 func (p *policy) mayBeSent(to []byte) bool {
 	return bytes.HasPrefix(to, inboxPrefix) && p.permissions.MaySubscribe(to, nil) || p.mayCause(to)
+}
+
+// mayReceive reports whether the server may send to a subject or pattern that the client may not publish to, because it is one on which
+// the client receives, such as an inbox with a prefix of its own. Deny rules hold, and what is sent must not reach a stream or a service.
+func (p *policy) mayReceive(to, queue []byte) bool {
+	if !subject.Valid(to) || subject.TokenCount(to) > subject.TokensMax || strings.IndexByte("$*>", to[0]) >= 0 || reservedReply(to) {
+		return false // also what other servers and systems may serve
+	}
+	if !p.permissions.MaySubscribe(to, queue) || subject.HasWildcard(to) && p.permissions.Filters(to) {
+		return false
+	}
+	if slices.ContainsFunc(p.permissions.Config().Publish.Deny, func(denied string) bool { return subject.Overlaps(to, denied) }) {
+		return false
+	}
+	return !p.table.AnyOverlapping(to, func(sub *subs.Sub) bool { return sub.MayBeService(p.origin) || p.ofOtherUser(sub) })
+}
+
+// ofOtherUser reports whether another user's client has subscribed to exactly one subject, as a service does. Patterns and queue groups do
+// not count: observers use the former, and the instances of an application, which may have a user each, the latter.
+func (p *policy) ofOtherUser(sub *subs.Sub) bool {
+	other, isClient := sub.Receiver.(*Session)
+	return isClient && other.identity.User != p.user && sub.Queue == "" && !subject.HasWildcard(sub.Pattern)
 }
 
 // mayCause reports whether the client may publish to a subject or a whole pattern, including its form without a domain.
@@ -181,6 +233,7 @@ func usesOf(to, body []byte) (u uses) {
 		Deliver string `json:"deliver_subject"` // of a snapshot
 		Config  struct {
 			Deliver  string            `json:"deliver_subject"`
+			Group    string            `json:"deliver_group"`
 			Metadata map[string]string `json:"metadata"`
 			publishing
 		} `json:"config"`
@@ -194,10 +247,16 @@ func usesOf(to, body []byte) (u uses) {
 			break
 		}
 	}
-	for _, target := range [...]string{request.Deliver, request.Config.Deliver, request.Config.Metadata[jsapi.MetadataDeadLetter]} {
+	for _, target := range [...]string{request.Deliver, request.Config.Deliver} {
 		if target != "" {
-			u.publish = append(u.publish, target)
+			u.deliver = append(u.deliver, target)
 		}
+	}
+	if target := request.Config.Metadata[jsapi.MetadataDeadLetter]; target != "" {
+		u.publish = append(u.publish, target)
+	}
+	if bytes.HasPrefix(call, []byte("CONSUMER.")) {
+		u.group = request.Config.Group
 	}
 	u.add(&request.publishing)
 	u.add(&request.Config.publishing)
@@ -229,7 +288,7 @@ type origin struct {
 
 func (u *uses) add(p *publishing) {
 	if to := p.Republish.Destination; to != "" {
-		u.publish = append(u.publish, subject.DestinationPattern(to))
+		u.deliver = append(u.deliver, subject.DestinationPattern(to))
 	}
 	for _, o := range append(p.Sources, p.Mirror) {
 		if o == nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"strconv"
 
+	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
@@ -75,6 +76,7 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	}
 	if refused := s.policy.checkIndirect(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
 		p.reject(t, refused)
+		p.refuseRequest(op.Subject, op.Reply, refused)
 		return
 	}
 	s.acknowledge()
@@ -94,6 +96,31 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 		}
 	default:
 		p.sendNoResponders(op.Subject, op.Reply)
+	}
+}
+
+// refuseRequest answers a request to the JetStream API that checkIndirect has refused. Clients do not connect an -ERR with a request, and
+// would wait for its response.
+func (p *publisher) refuseRequest(to, reply []byte, violation string) {
+	s := p.session
+	if len(reply) == 0 || !s.policy.isAPIRequest(to) {
+		return
+	}
+	response := jsapi.Response{Error: &jsapi.Error{Code: 403, ErrCode: jsapi.CodeBadRequest, Description: violation +
+		": the user must be allowed to publish to it, or to subscribe to it while no stream, service or other user receives it"}}
+	for _, r := range [...]struct{ call, kind string }{
+		{".API.CONSUMER.CREATE.", jsapi.TypeConsumerCreate}, {".API.CONSUMER.DURABLE.CREATE.", jsapi.TypeConsumerCreate},
+		{".API.STREAM.CREATE.", jsapi.TypeStreamCreate}, {".API.STREAM.UPDATE.", jsapi.TypeStreamUpdate},
+		{".API.STREAM.SNAPSHOT.", jsapi.TypeStreamSnapshot}, {".API.STREAM.RESTORE.", jsapi.TypeStreamRestore},
+	} {
+		if bytes.Contains(to, []byte(r.call)) {
+			response.Type = r.kind
+		}
+	}
+	// Only the requester gets the response, since the reply subject may be what was refused.
+	if sub := s.table.PlainOf(s.params.ID, reply); sub != nil && response.Type != "" {
+		m := &subs.Message{To: reply, Subject: reply, Payload: jsapi.AppendJSON(nil, &response)}
+		m.DeliverTo(sub)
 	}
 }
 

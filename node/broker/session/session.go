@@ -271,7 +271,10 @@ func (s *Session) bind(identity auth.Identity) {
 	s.identity = identity
 	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account)
 	s.timers.expireWith(&identity, s.step.Now())
-	s.policy = policy{step: s.step, conn: s.params.ID, table: s.table, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount}
+	s.policy = policy{
+		step: s.step, conn: s.params.ID, table: s.table,
+		user: identity.User, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount,
+	}
 	s.policy.setPermissions(identity.Permissions, nil)
 	s.admitted = true
 }

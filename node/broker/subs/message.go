@@ -114,3 +114,10 @@ func (m *Message) finish(outer *Deferred) {
 		d.Run()
 	}
 }
+
+// DeliverTo hands the message to one local subscription, without routing it.
+func (m *Message) DeliverTo(s *Sub) {
+	outer := m.deferred
+	s.Receiver.Deliver(s, m)
+	m.finish(outer)
+}

@@ -3,7 +3,6 @@ package subs
 import (
 	"math"
 	"slices"
-	"strings"
 
 	"weir/model/subject"
 	"weir/spec/ident"
@@ -86,13 +85,21 @@ func (x *index) OnlyOf(conn ident.Conn, to []byte) (own bool) {
 		case s.Conn == conn && s.remote == nil:
 			own = true
 		case s.Pattern == observer:
-		case strings.Trim(s.Pattern, "*.>") != "":
+		case !s.observes():
 			return false
 		default:
 			observer = s.Pattern
 		}
 	}
 	return own
+}
+
+// AnyOverlapping reports whether is holds for a subscription that has a subject in common with a valid pattern. is must have no effects.
+func (x *index) AnyOverlapping(pattern []byte, is func(*Sub) bool) bool {
+	var visited int
+	x.matched, visited = x.subs.AppendOverlapping(x.matched[:0], pattern)
+	x.searched += uint64(len(x.matched) + visited)
+	return slices.ContainsFunc(x.matched, func(s *Sub) bool { return !s.gone() && is(s) })
 }
 
 // HasInterest reports whether any subscription matches the subject, here or at another server. It may err towards true for a subject that

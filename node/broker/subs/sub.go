@@ -1,6 +1,10 @@
 package subs
 
-import "weir/spec/ident"
+import (
+	"strings"
+
+	"weir/spec/ident"
+)
 
 // Receiver takes messages for subscriptions: a client's session, or a part of the server.
 type Receiver interface {
@@ -110,4 +114,16 @@ func (s *Sub) weight() int {
 	default:
 		return max(int(min(s.Members, WeightMax)), 1)
 	}
+}
+
+// observes reports whether the pattern has nothing but wildcards.
+func (s *Sub) observes() bool { return strings.Trim(s.Pattern, "*.>") == "" }
+
+// MayBeService reports whether a stream, the API or another service of a server may be behind the subscription, also in another account.
+// Interest from a leaf connection does not show that, so it counts unless it observes everything or comes from the given origin.
+func (s *Sub) MayBeService(exceptOrigin string) bool {
+	if h, imported := s.Receiver.(*shadow); imported {
+		return h.of.MayBeService("")
+	}
+	return s.internal() || s.Origin != "" && s.Origin != exceptOrigin && !s.observes()
 }
