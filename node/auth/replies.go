@@ -35,15 +35,18 @@ func NewReplies(rights Responses) *Replies {
 // Len returns how many reply subjects are held.
 func (r *Replies) Len() int { return len(r.grants) }
 
-// Grant lets the client publish to the reply subject of a message that it is given now.
-func (r *Replies) Grant(reply []byte, now int64) {
+// Grant lets the client publish to the reply subject of a message that it is given now. It reports whether the oldest grant had to
+// go for that.
+func (r *Replies) Grant(reply []byte, now int64) (evicted bool) {
 	r.expire(now)
 	r.number++
 	subject := string(reply)
 	r.grants[subject] = grant{number: r.number, atNanos: now}
 	r.order = append(r.order, numbered{reply: subject, number: r.number})
 	if len(r.order)-r.head > RepliesMax {
+		held := len(r.grants)
 		r.dropOldest()
+		evicted = len(r.grants) < held // it may have been used up
 	}
 	if r.head > len(r.order)/2 {
 		n := copy(r.order, r.order[r.head:])
@@ -51,6 +54,7 @@ func (r *Replies) Grant(reply []byte, now int64) {
 		r.order, r.head = r.order[:n], 0
 	}
 	assert.True(len(r.grants) <= len(r.order)-r.head, "every grant has a place in the order", uint64(len(r.grants)))
+	return evicted
 }
 
 // Holds reports whether the client was sent a request with this reply subject. It does not count as a response.

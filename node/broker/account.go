@@ -7,6 +7,7 @@ import (
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/internal/buffers"
+	"weir/node/internal/limits"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -161,5 +162,8 @@ func (a *Account) reportTrace(t *msgtrace.Trace) {
 	}
 	if report := t.Report(b.handlers.Monitor.ServerInfo(), b.config.Sessions.Limits.PayloadBytes); report != nil {
 		a.Send(to, nil, report)
+	}
+	if t.Incomplete {
+		b.step.Reached(limits.TraceEvents, a.name)
 	}
 }

@@ -1,11 +1,9 @@
 package broker
 
 import (
-	"fmt"
 	"slices"
 
-	"weir/node/broker/subs"
-	"weir/node/event"
+	"weir/node/internal/limits"
 )
 
 // backlogOwner is an account as the subs.BacklogOwner of its table.
@@ -23,11 +21,8 @@ func (o *backlogOwner) Backlogged() {
 	}
 }
 
-// Overflowed implements subs.BacklogOwner.
-func (o *backlogOwner) Overflowed() {
-	o.broker.step.Log(event.Warn, fmt.Sprintf("Dropping messages of account %q: %d MiB wait to be handed to very many subscriptions",
-		o.name, subs.BacklogBytesMax>>20))
-}
+// Reached implements subs.BacklogOwner.
+func (o *backlogOwner) Reached(l limits.Limit) { o.broker.step.Reached(l, o.name) }
 
 // drainAccount hands out a slice of the messages that wait in one account's table. Accounts take turns.
 func (b *Broker) drainAccount() {

@@ -112,7 +112,7 @@ type Broker struct {
 
 // New returns a broker without accounts. Call Attach, Add for each account, and then Open.
 func New(ctx *step.Context, table *peers.Table, config Config) *Broker {
-	b := &Broker{config: config, step: ctx, peers: table, named: map[string]*Account{}, clients: clients{}}
+	b := &Broker{config: config, step: ctx, peers: table, named: map[string]*Account{}, clients: clients{}, mail: mailbox{step: ctx}}
 	b.jetStreamSubs = newJetStreamSubs(newExchange(ctx, table, b.clients))
 	b.services = exports.NewServices(ctx, config.Random, b.describeToService)
 	b.updateURLs()

@@ -3,6 +3,7 @@ package broker
 import (
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/limits"
 )
 
 // claimsMax bounds the requests about accounts within a step.
@@ -13,7 +14,11 @@ type claimRequests Broker
 
 // Deliver implements subs.Receiver.
 func (r *claimRequests) Deliver(_ *subs.Sub, m *subs.Message) bool {
-	if !m.FromClient() || len(r.claims) >= claimsMax {
+	if !m.FromClient() {
+		return false
+	}
+	if len(r.claims) >= claimsMax {
+		r.step.Reached(limits.SystemRequests)
 		return false
 	}
 	r.claims = append(r.claims, event.Claims{Subject: string(m.To), Reply: string(m.Reply), Body: append([]byte(nil), m.Payload...)})
@@ -48,7 +53,11 @@ type hostInbox Broker
 
 // Deliver implements subs.Receiver.
 func (r *hostInbox) Deliver(_ *subs.Sub, m *subs.Message) bool {
-	if !m.FromClient() || len(r.claims) >= claimsMax+responsesMax {
+	if !m.FromClient() {
+		return false
+	}
+	if len(r.claims) >= claimsMax+responsesMax {
+		r.step.Reached(limits.SystemRequests)
 		return false
 	}
 	r.claims = append(r.claims, event.Claims{Subject: string(m.To), Body: append([]byte(nil), m.Payload...)})

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/internal/peers"
 	"weir/spec/ident"
 )
@@ -64,7 +65,11 @@ func (x *exchange) learnConnections(from ident.Server, key connectionKey, count 
 	}
 	counts := x.connections[from]
 	delete(counts, key)
-	if count > 0 && len(counts) < connectionCountsMax {
+	switch {
+	case count == 0:
+	case len(counts) >= connectionCountsMax:
+		x.step.Reached(limits.PeerInterest, key.account)
+	default:
 		counts[key] = int(min(count, math.MaxInt32))
 	}
 }

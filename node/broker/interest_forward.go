@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/internal/peers"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -41,13 +42,21 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 // dropped, when too much is under way. The client is slowed down before that.
 func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool {
 	p := x.peers.Get(to)
-	if p == nil || !peerwire.Fits(f) {
+	if p == nil {
+		return false
+	}
+	if !peerwire.Fits(f) {
+		x.step.Reached(limits.PeerFrame, string(f.Account))
 		return false
 	}
 	if !p.KeepsUp() {
 		x.clients.stall(publisher)
 	}
-	return x.peers.Pass(p, f)
+	sent := x.peers.Pass(p, f)
+	if !sent {
+		x.step.Limits.Note(limits.PeerWindow)
+	}
+	return sent
 }
 
 // deliver delivers a message from another server to local subscriptions. Streams and the API receive it only if that server has no

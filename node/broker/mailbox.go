@@ -7,6 +7,8 @@ import (
 
 	"weir/model/subject"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -25,6 +27,7 @@ const (
 // until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
 // interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
 type mailbox struct {
+	step    *step.Context
 	inboxes []*inbox
 	kept    map[inboxKey]bool
 	held    []heldMessage
@@ -88,6 +91,7 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 		return len(msg.Reply) == 0 && m.send(&l)
 	}
 	if len(m.held) >= MailboxMessagesMax || m.bytes+l.bytes() > MailboxBytesMax {
+		m.step.Reached(limits.ShutdownReplies)
 		return false
 	}
 	l.to, l.message = bytes.Clone(to), copied(msg)

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/step"
 )
 
 func TestHeldBytesAroundTheirBound(t *testing.T) {
-	var m mailbox
+	m := mailbox{step: &step.Context{}}
 	var sent forwarded
 	table := subs.NewTable(nil)
 	table.Join(&sent)

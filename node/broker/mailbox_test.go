@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/step"
 	"weir/spec/ident"
 )
 
@@ -18,7 +19,7 @@ func (f *forwarded) Forward(ident.Server, *subs.Outgoing) bool {
 }
 
 func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
-	var m mailbox
+	m := mailbox{step: &step.Context{}}
 	var sent forwarded
 	table := subs.NewTable(nil)
 	table.Join(&sent)
@@ -41,7 +42,7 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 }
 
 func TestOnlyInboxesAreKept(t *testing.T) {
-	var m mailbox
+	m := mailbox{step: &step.Context{}}
 	table := subs.NewTable(nil)
 	if m.keep(table, "orders.>"); table.Len() != 0 || !m.allArrived() {
 		t.Error("an ordinary subscription was kept")
@@ -54,7 +55,7 @@ type refuser struct{}
 func (refuser) Deliver(*subs.Sub, *subs.Message) bool { return false }
 
 func TestRepeatedSubscriptionsAreOneInbox(t *testing.T) {
-	var m mailbox
+	m := mailbox{step: &step.Context{}}
 	var sent forwarded
 	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
 	table.Join(&sent)
@@ -71,7 +72,7 @@ func TestRepeatedSubscriptionsAreOneInbox(t *testing.T) {
 
 func TestWorkDoesNotGrowWithTheSubscriptionsOfASubject(t *testing.T) {
 	const replies, subscriptions = 100, 10_000
-	var m mailbox
+	m := mailbox{step: &step.Context{}}
 	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
 	table.Join(new(forwarded))
 	m.keep(table, string(reply))

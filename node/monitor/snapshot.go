@@ -154,6 +154,8 @@ type Snapshot struct {
 	Raft []RaftGroup
 	// Queues are the queues of the server.
 	Queues []Queue
+	// Limits says how often each limit of the server was reached.
+	Limits []LimitCount
 	// Commits measures the time from proposing an entry to applying it, in the groups led here. Syncs measures the time to write and sync
 	// the log.
 	Commits, Syncs Histogram
@@ -337,4 +339,10 @@ type Stream struct {
 	Behind string
 	// Consumers are its consumers in the order of their names, when asked for.
 	Consumers []jsapi.ConsumerInfo
+}
+
+// LimitCount is the number of times that a limit has refused, dropped or held back something since the start.
+type LimitCount struct {
+	Name  string
+	Count uint64
 }

@@ -10,6 +10,7 @@ import (
 
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/spec/assert"
 )
 
@@ -65,6 +66,7 @@ func (v *service) expect(from, to *subs.Table, reply []byte) *response {
 	now := s.step.Mono
 	v.expire(now)
 	if v.open.Len() >= ResponsesMax {
+		s.step.Reached(limits.ServiceResponses, v.Account, v.Export.Subject)
 		v.forget(v.oldest())
 	}
 	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, subject: s.prefix + s.token(12), reply: bytes.Clone(reply), usedAt: now}

@@ -11,6 +11,7 @@ import (
 	"weir/model/subject"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/spec/ident"
 )
@@ -97,7 +98,12 @@ func (s *Services) enter(v *service) bool {
 	if len(s.chain) == 0 {
 		s.crossings = 0
 	}
-	if s.crossings++; s.crossings > CrossingsMax || slices.Contains(s.chain, v) {
+	s.crossings++
+	if s.crossings > CrossingsMax {
+		s.step.Reached(limits.ServiceChain, v.Account)
+		return false
+	}
+	if slices.Contains(s.chain, v) {
 		return false
 	}
 	s.chain = append(s.chain, v)

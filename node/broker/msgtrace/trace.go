@@ -108,6 +108,8 @@ type report struct {
 
 // Trace collects the events of one message at one server. It copies what it is given.
 type Trace struct {
+	// Incomplete is set once an event has been left out for its size or number.
+	Incomplete bool
 	Request
 	// Pattern, if set, replaces the pattern of egress events. An importer's subscription is shown in the exporter's subjects.
 	Pattern string
@@ -152,9 +154,12 @@ func (t *Trace) add(e event) {
 	if e.Conn != nil {
 		t.textBytes += len(e.Name)
 	}
-	if e.Time = t.report.Events[0].Time; len(t.report.Events) < EventsMax && t.textBytes <= textBytesMax {
-		t.report.Events = append(t.report.Events, e)
+	if len(t.report.Events) >= EventsMax || t.textBytes > textBytesMax {
+		t.Incomplete = true
+		return
 	}
+	e.Time = t.report.Events[0].Time
+	t.report.Events = append(t.report.Events, e)
 }
 
 // Reject records why the server did not accept the message.
@@ -203,6 +208,7 @@ func (t *Trace) Report(server []byte, limit int) []byte {
 		case len(body) <= limit:
 			return body
 		case trimmed:
+			t.Incomplete = true
 			r.Events = r.Events[:len(r.Events)/2]
 		default:
 			maps.DeleteFunc(r.Request.Header, func(name string, _ []string) bool { return !strings.HasPrefix(name, "Nats-Trace-") })

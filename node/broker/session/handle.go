@@ -2,6 +2,7 @@ package session
 
 import (
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/spec/assert"
 	"weir/transport/wire"
 )
@@ -167,7 +168,10 @@ func (s *Session) sent(m *subs.Message, bytes int) {
 	now := s.step.Now()
 	s.stats.LastActivityWall = now.Wall
 	if s.policy.replies != nil && len(m.Reply) > 0 {
-		s.policy.replies.Grant(m.Reply, now.Mono)
+		evicted := s.policy.replies.Grant(m.Reply, now.Mono)
+		if evicted {
+			s.step.Reached(limits.ResponsePermissions, s.identity.Account, s.identity.User)
+		}
 	}
 	if s.checkPending(); s.reason == 0 {
 		s.slowDown(m.From)

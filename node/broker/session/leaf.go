@@ -10,6 +10,7 @@ import (
 	"weir/node/auth"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/transport/wire"
 )
 
@@ -78,6 +79,7 @@ type leaf struct {
 
 	// outgoing holds one reusable entry for each message that is being routed; routing can nest.
 	outgoing []*outgoing
+	gateway  gatewayReplies
 }
 
 // remoteServer is the other server's description of itself.
@@ -247,6 +249,7 @@ func (l *leaf) fits(what string, size, limit int) bool {
 	if size <= limit || limit < 0 {
 		return true
 	}
+	l.session.step.Limits.Note(limits.LeafSize)
 	if now := l.session.step.Mono; now >= l.nextWarning {
 		l.nextWarning = now + dropWarningNanos
 		l.order().Warning = fmt.Sprintf("Leafnode connection drops %s: %d bytes exceed the limit of %d", what, size, limit)

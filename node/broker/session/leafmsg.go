@@ -9,17 +9,19 @@ import (
 	"weir/model/subject"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/transport/wire"
 )
-
-// gatewayRouteBytes is the length of "_GR_.<cluster>.<server>.", which a supercluster puts before reply subjects.
-const gatewayRouteBytes = 19
 
 // publish handles a message from the other server.
 func (l *leaf) publish(op *wire.Op) {
 	s := l.session
 	s.stats.in(len(op.Header) + len(op.Payload))
-	if l.tooLong(len(op.Subject)+len(op.Reply)) || l.blocks(op.Subject, l.denyIn) {
+	if l.tooLong(len(op.Subject) + len(op.Reply)) {
+		s.step.Reached(limits.LeafSize, s.identity.Account)
+		return
+	}
+	if l.blocks(op.Subject, l.denyIn) {
 		return
 	}
 	s.traffic.in(len(op.Header) + len(op.Payload))
@@ -61,9 +63,8 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		m.To = to
 		m.Reroute()
 	}
-	if len(m.Reply) > gatewayRouteBytes && bytes.HasPrefix(m.Reply, gatewayReplyPrefix) {
-		m.Reply = m.Reply[gatewayRouteBytes:] // clients may not publish to the prefixed form; the hub announces the plain one as well
-	}
+	gatewayRoute, reply := cutGatewayRoute(m.Reply)
+	m.Reply = reply
 	m.Subject = m.To
 	if at := shownAt(m.Reply); at > 0 {
 		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
@@ -79,6 +80,9 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	}
 	if bytes.HasPrefix(m.Reply, ackPrefix) && !s.policy.mayCause(m.Reply) && s.table.Captured(m.To) {
 		m.Reply = nil // the response of a stream or an imported service could acknowledge a message in the leaf node's name
+	}
+	if gatewayRoute != nil {
+		l.expectGatewayReply(gatewayRoute, m.Reply)
 	}
 	m.Header = s.policy.markLimited(m.To, op.Header)
 	s.publisher.route(m)
@@ -192,7 +196,7 @@ func (l *leaf) outgoingFor(m *subs.Message) *outgoing {
 func (l *leaf) send(o *outgoing) {
 	s, m, t := l.session, o.message, o.trace
 	o.message, o.trace = nil, nil
-	msg := wire.Msg{Subject: o.to, Reply: o.reply, Payload: m.Payload}
+	msg := wire.Msg{Subject: l.gateway.routed(o.to), Reply: o.reply, Payload: m.Payload}
 	if s.headers {
 		msg.Header = m.Header
 	}
@@ -204,7 +208,7 @@ func (l *leaf) send(o *outgoing) {
 	}
 	// Header fields that this server has added can take a message beyond the limit, even if both sides have the same.
 	if !l.fits("a message beyond max_payload", len(msg.Header)+len(msg.Payload), cmp.Or(l.payloadBytesMax, s.config.Limits.PayloadBytes)) ||
-		!l.fits("a message with long subjects", len(o.to)+len(o.reply), leafSendLineBytes) {
+		!l.fits("a message with long subjects", len(msg.Subject)+len(o.reply), leafSendLineBytes) {
 		return
 	}
 	s.begin()

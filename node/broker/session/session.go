@@ -7,6 +7,8 @@
 package session
 
 import (
+	"math"
+
 	"weir/node/auth"
 	"weir/node/broker/subs"
 	"weir/node/event"
@@ -249,6 +251,7 @@ func (s *Session) end(reason wire.Reason) {
 	s.reason = reason
 	if s.leaf != nil && s.leaf.linked {
 		s.table.Leafs.Unlink(&s.leaf.link)
+		s.leaf.expireGatewayReplies(math.MaxInt64)
 	}
 	s.lastSubs = s.dropSubs()
 	s.leave()

@@ -99,6 +99,11 @@ func (s *Session) removeSub(sub *subs.Sub) {
 	moved.Slot = sub.Slot
 	s.subs = s.subs[:last]
 	delete(s.bySid, string(sub.Sid))
+	s.withdraw(sub)
+}
+
+// withdraw takes a subscription of this session out of its table.
+func (s *Session) withdraw(sub *subs.Sub) {
 	lagged := sub.Lag() != subs.KeepsUp
 	s.table.Unsubscribe(sub)
 	if lagged {

@@ -69,7 +69,11 @@ func (s *Session) Deadline() int64 {
 		return 0
 	}
 	at := s.timers.pingAt
-	for _, other := range [...]int64{s.timers.authAt, s.timers.endAt, s.timers.accountEndAt} {
+	var gatewayAt int64
+	if s.leaf != nil {
+		gatewayAt = s.leaf.gateway.deadline()
+	}
+	for _, other := range [...]int64{s.timers.authAt, s.timers.endAt, s.timers.accountEndAt, gatewayAt} {
 		if other != 0 {
 			at = min(at, other)
 		}
@@ -94,6 +98,9 @@ func (s *Session) Tick() {
 	if s.timers.accountEndAt != 0 && now >= s.timers.accountEndAt {
 		s.Close(wire.AuthenticationExpired, "Account Authentication Expired")
 		return
+	}
+	if s.leaf != nil {
+		s.leaf.expireGatewayReplies(now)
 	}
 	if now < s.timers.pingAt {
 		return

@@ -3,6 +3,8 @@ package subs
 import (
 	"bytes"
 	"slices"
+
+	"weir/node/internal/limits"
 )
 
 // A client whose messages are expensive to route is simply not read for a while. That is no option for the messages of the server itself
@@ -27,8 +29,8 @@ type BacklogOwner interface {
 	Step() uint64
 	// Backlogged reports that a message has begun to wait. Drain must be called in later steps until it returns false.
 	Backlogged()
-	// Overflowed reports the first message that a backlog drops.
-	Overflowed()
+	// Reached reports that a limit drops a message or holds back its sender.
+	Reached(limits.Limit)
 }
 
 // backlog holds the messages that wait, and what the others have cost.
@@ -37,8 +39,8 @@ type backlog struct {
 	step, spent uint64
 	waiting     []*Fanout
 	bytes       int
-	// crowded is set while the senders should hold back, overflowed from the first drop until then.
-	crowded, overflowed bool
+	// crowded is set while the senders should hold back.
+	crowded bool
 	// slowed are the local interests that are announced as slow while the backlog is crowded.
 	slowed []originKey
 }
@@ -51,7 +53,7 @@ func (r *router) Crowded() bool { return r.backlog.crowded }
 
 // Send is Route for a message of the server itself. A message that has to wait counts as taken once if it has any receiver.
 func (r *router) Send(to []byte, m *Message) int {
-	if r.index.tooDeep() {
+	if r.tooDeep() {
 		return 0
 	}
 	before, taken := r.Work(), 0
@@ -94,15 +96,15 @@ func (b *backlog) charge(work uint64) {
 func (b *backlog) postpone(f *Fanout, extra int) bool {
 	f.bytes = f.size() + extra
 	if b.bytes >= BacklogBytesMax {
-		if !b.overflowed {
-			b.overflowed = true
-			b.owner.Overflowed()
-		}
+		b.owner.Reached(limits.AccountBacklogFull)
 		return false
 	}
 	b.waiting = append(b.waiting, f)
 	b.bytes += f.bytes
-	b.crowded = b.crowded || b.bytes > crowdedBytes
+	if !b.crowded && b.bytes > crowdedBytes {
+		b.crowded = true
+		b.owner.Reached(limits.AccountBacklog)
+	}
 	if len(b.waiting) == 1 {
 		b.owner.Backlogged()
 	}
@@ -137,7 +139,7 @@ func (r *router) Drain() (more bool) {
 		for _, key := range b.slowed {
 			r.cluster.setCrowded(key, false)
 		}
-		b.crowded, b.overflowed = false, false
+		b.crowded = false
 		b.slowed = nil
 	}
 	return len(b.waiting) > 0

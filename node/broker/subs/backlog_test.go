@@ -5,17 +5,20 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+
+	"weir/node/internal/limits"
 )
 
 // stepper is a BacklogOwner.
 type stepper struct {
-	step                   uint64
-	backlogged, overflowed int
+	step       uint64
+	backlogged int
+	reached    [limits.Count]int
 }
 
-func (s *stepper) Step() uint64 { return s.step }
-func (s *stepper) Backlogged()  { s.backlogged++ }
-func (s *stepper) Overflowed()  { s.overflowed++ }
+func (s *stepper) Step() uint64           { return s.step }
+func (s *stepper) Backlogged()            { s.backlogged++ }
+func (s *stepper) Reached(l limits.Limit) { s.reached[l]++ }
 
 // ledger records the payloads that each plain subscription and each group gets.
 type ledger struct {
@@ -129,8 +132,9 @@ func TestCrowdedBacklogSlowsOtherServersAndIsBounded(t *testing.T) {
 	}
 	for there.table.Drain() {
 	}
-	if got := len(there.got) / (GroupsMax + 1); got != BacklogBytesMax/size || owner.overflowed != 1 {
-		t.Errorf("%d messages arrive, and %d overflows are reported", got, owner.overflowed)
+	got := len(there.got) / (GroupsMax + 1)
+	if got != BacklogBytesMax/size || owner.reached[limits.AccountBacklog] != 1 || owner.reached[limits.AccountBacklogFull] != 5 {
+		t.Errorf("%d messages arrive; the limits that are reported: %v", got, owner.reached)
 	}
 	if c.publish(0, "a"); c.slow[1] || there.table.Crowded() {
 		t.Error("the interest stays slow")

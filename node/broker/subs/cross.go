@@ -12,7 +12,7 @@ import "slices"
 // The server's own subscriptions always get the message at once, because their guards against cycles last only for the call.
 func (r *router) Cross(to []byte, m *Message) (taken int, remainder *Fanout) {
 	root := m.root
-	if root == nil || r.index.tooDeep() {
+	if root == nil || r.index.depth >= depthMax {
 		return r.Route(to, m), nil
 	}
 	before, base := r.Work(), len(root.remainders)

@@ -132,9 +132,6 @@ func (x *index) lookup(to []byte, limit int) *Result {
 // depthMax bounds nested routing by receivers. Deeper messages are dropped, because clients can build cycles out of reply subjects.
 const depthMax = 16
 
-// tooDeep reports whether depthMax is reached. Every delivery path checks it first.
-func (x *index) tooDeep() bool { return x.depth >= depthMax }
-
 // spare returns the result that lookups at the present depth may overwrite.
 func (x *index) spare() *Result {
 	assert.True(x.depth <= depthMax, "depth of routing <= depthMax", uint64(x.depth), depthMax)

@@ -3,6 +3,7 @@ package subs
 import (
 	"slices"
 
+	"weir/node/internal/limits"
 	"weir/spec/ident"
 )
 
@@ -31,10 +32,21 @@ func (r *router) Work() uint64 { return r.work + r.index.searched }
 // Charge adds the work of a receiver to Work.
 func (r *router) Charge(work int) { r.work += uint64(work) }
 
+// tooDeep reports whether depthMax is reached, and so the message is dropped. Every delivery path checks it first.
+func (r *router) tooDeep() bool {
+	if r.index.depth < depthMax {
+		return false
+	}
+	if r.backlog.owner != nil {
+		r.backlog.owner.Reached(limits.RoutingDepth)
+	}
+	return true
+}
+
 // Route hands m to everything that matches the subject to, and returns how many subscriptions and other servers took it.
 // Subscriptions that end on the way are left out.
 func (r *router) Route(to []byte, m *Message) int {
-	if r.index.tooDeep() {
+	if r.tooDeep() {
 		return 0
 	}
 	return r.deliver(r.index.Match(to), to, m)
@@ -106,7 +118,7 @@ func (r *router) forward(result *Result, base int, to []byte, m *Message) int {
 // RouteLocal hands a message that came from another server to subscriptions of this one, except those at home: to those
 // outside of groups when plain is set, and to one member of each of the groups. It returns how many took it, or 0 if it has to wait.
 func (r *router) RouteLocal(in *Outgoing) int {
-	if r.index.tooDeep() {
+	if r.tooDeep() {
 		return 0
 	}
 	before, taken := r.Work(), 0
@@ -147,7 +159,7 @@ func (r *router) deliverLocal(result *Result, in *Outgoing) int {
 // RouteHome delivers a message from another server to the Home subscriptions, as if it had been published here. It returns the number of
 // receivers.
 func (r *router) RouteHome(to []byte, m *Message) int {
-	if r.index.tooDeep() {
+	if r.tooDeep() {
 		return 0
 	}
 	result, root := r.index.matchInternal(to), m.root

@@ -4,6 +4,7 @@ package step
 
 import (
 	"weir/node/event"
+	"weir/node/internal/limits"
 )
 
 // Context is the context of the current step. It is not safe for concurrent use.
@@ -12,6 +13,8 @@ type Context struct {
 	Mono, Wall int64
 	Random     Random
 	Timers     Timers
+	// Limits counts the limits that were reached.
+	Limits limits.Recorder
 
 	localWall int64
 	logs      []event.LogLine
@@ -28,6 +31,13 @@ func (c *Context) Now() event.Time { return event.Time{Mono: c.Mono, Wall: c.loc
 // Log adds a line to the server log.
 func (c *Context) Log(level event.Level, text string) {
 	c.logs = append(c.logs, event.LogLine{Level: level, Text: text})
+}
+
+// Reached reports that a limit refuses, drops or holds back something. where names what is affected, from the account down.
+func (c *Context) Reached(l limits.Limit, where ...string) {
+	if line := c.Limits.Reached(l, c.Mono, where...); line != "" {
+		c.Log(event.Warn, line)
+	}
 }
 
 // Flush emits the log lines of the step.

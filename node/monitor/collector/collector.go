@@ -7,6 +7,7 @@ package collector
 import (
 	"weir/model/jsapi"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/monitor"
 )
@@ -85,6 +86,9 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 		s.Raft = v.raftGroups(want.Account)
 	}
 	s.Commits, s.Queues = v.commits, v.env.Queues()
+	for l := range limits.Limit(limits.Count) {
+		s.Limits = append(s.Limits, monitor.LimitCount{Name: l.String(), Count: v.step.Limits.Total(l)})
+	}
 	return s
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/monitor"
 	"weir/spec/assert"
 )
@@ -100,6 +101,9 @@ func (v *Collector) respond(account uint64, q Query) {
 	reply, answered := monitor.Busy(), false
 	if delegate := v.env.Self().Delegate; delegate != nil {
 		answered = !delegate(q)
+		if answered {
+			v.step.Reached(limits.SystemRequests, q.ReplyAccount)
+		}
 	} else {
 		reply, answered = monitor.Ask(q.Question, (*source)(v))
 	}

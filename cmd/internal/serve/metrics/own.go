@@ -10,6 +10,7 @@ import (
 var (
 	queuePending = newFamily("weir_queue_pending", "Entries that wait in a queue of the server", "server_id", "queue")
 	queueActive  = newFamily("weir_queue_in_progress", "Entries of the queue that are being worked on", "server_id", "queue")
+	limitReached = newFamily("weir_limit_reached_total", "Times that a limit has refused, dropped or held back something", "server_id", "limit")
 	recovering   = newFamily("weir_streams_recovering", "Streams that are not served yet after a start", "server_id")
 	writable     = newFamily("weir_storage_writable", "0 while the storage takes no changes, because it is full or has failed", "server_id")
 	syncs        = newFamily("weir_log_sync_seconds", "Time to write entries to the log and to sync it", "server_id")
@@ -21,6 +22,9 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 	for _, q := range s.Queues {
 		queuePending.emit(out, number(q.Pending), id, q.Name)
 		queueActive.emit(out, number(q.InProgress), id, q.Name)
+	}
+	for _, l := range s.Limits {
+		out <- prometheus.MustNewConstMetric(limitReached.desc, prometheus.CounterValue, number(l.Count), id, l.Name)
 	}
 	if s.JetStream == nil {
 		return

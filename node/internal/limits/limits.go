@@ -1,0 +1,109 @@
+// Package limits makes the bounds of a server visible. Wherever one refuses, drops or holds back something without the client being told
+// which, the code reports a Limit. Each report is counted for /metrics, and the log gets a line at most once a minute.
+//
+// The bounds themselves are constants or options of the packages that enforce them. docs/limits.md explains each Limit under its name.
+package limits
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// Limit identifies a bound.
+type Limit uint8
+
+// The limits of core NATS, and those of JetStream.
+const (
+	AccountBacklog Limit = iota
+	AccountBacklogFull
+	RoutingDepth
+	ServiceChain
+	ServiceResponses
+	ResponsePermissions
+	TraceEvents
+	PeerInterest
+	PeerWindow
+	PeerFrame
+	LeafSize
+	GatewayReplies
+	ShutdownReplies
+	SystemRequests
+
+	RequestQueue
+	RequestBytes
+	PendingWrites
+	PendingReads
+	DiskReads
+	ForwardedMessages
+	AckPending
+	DuplicateIDs
+	TerminatedAdvisories
+	DeletedDetails
+
+	// Count is the number of limits.
+	Count = iota
+)
+
+// descriptions say what happens at each limit, and what to do about it.
+var descriptions = [Count]struct{ name, effect string }{
+	AccountBacklog:      {"account_backlog", "consumers pause and publishers are slowed down while messages wait for very many subscriptions"},
+	AccountBacklogFull:  {"account_backlog_full", "messages are dropped because too many wait for very many subscriptions"},
+	RoutingDepth:        {"routing_depth", "a message is dropped because responses have caused further messages in a cycle; check the reply subjects"},
+	ServiceChain:        {"service_chain", "a request is dropped because it passes too many service imports; check imports and mappings"},
+	ServiceResponses:    {"service_responses", "the oldest open request to an imported service loses its response; lower response_threshold"},
+	ResponsePermissions: {"response_permissions", "a client with allow_responses may no longer answer its oldest open request"},
+	TraceEvents:         {"trace_events", "the report of a traced message is incomplete"},
+	PeerInterest:        {"peer_interest", "another server has too many subscriptions, and some get no messages from this one"},
+	PeerWindow:          {"peer_window", "messages to another server are dropped because it does not keep up"},
+	PeerFrame:           {"peer_frame", "a message is too large to be sent to another server"},
+	LeafSize:            {"leaf_size", "a message or subscription is too large for a leaf connection"},
+	GatewayReplies:      {"gateway_replies", "a response to a request from a supercluster may be lost because too many requests are open"},
+	ShutdownReplies:     {"shutdown_replies", "responses for clients that move to another server are dropped"},
+	SystemRequests:      {"system_requests", "requests on $SYS, or responses to those of the server, are refused because too many wait"},
+
+	RequestQueue:         {"request_queue", "JetStream requests are refused with error 10023 because too many wait; raise request_queue_limit"},
+	RequestBytes:         {"request_bytes", "JetStream requests are refused with error 10023 because too many wait for the disk or a majority"},
+	PendingWrites:        {"pending_writes", "publishes and requests are refused with error 10167, and acks ignored, because storing falls behind"},
+	PendingReads:         {"pending_reads", "reads are refused with error 10008 because too many wait for a majority"},
+	DiskReads:            {"disk_reads", "gets of messages fail, and copying and schedules pause, because too many reads wait for the disk"},
+	ForwardedMessages:    {"forwarded_messages", "publishes and requests are refused because too many wait for a leader, or wait too long"},
+	AckPending:           {"ack_pending", "a consumer delivers no new messages until some of its pending ones are acknowledged"},
+	DuplicateIDs:         {"duplicate_ids", "messages with an ID are refused with error 10023; shorten duplicate_window"},
+	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
+	DeletedDetails:       {"deleted_details", "a stream's info lists only the first of its deleted messages"},
+}
+
+// String returns the name that the log, /metrics and the manual use.
+func (l Limit) String() string { return descriptions[l].name }
+
+// logInterval is the shortest time between two lines about one limit.
+const logInterval = time.Minute
+
+// Recorder counts how often each limit was reached. The zero value is ready to use.
+type Recorder struct {
+	counts [Count]uint64
+	// quietUntil is the monotonic time before which a limit is not logged again.
+	quietUntil [Count]int64
+}
+
+// Reached counts an occurrence at a monotonic time, and returns the line for the log, or "" if the last one is too recent. where names
+// what is affected, from the account down. Nothing is allocated unless a line is due.
+func (r *Recorder) Reached(l Limit, now int64, where ...string) (line string) {
+	r.counts[l]++
+	if r.counts[l] > 1 && now < r.quietUntil[l] {
+		return ""
+	}
+	r.quietUntil[l] = now + int64(logInterval)
+	place := ""
+	if len(where) > 0 {
+		place = fmt.Sprintf(" for %.512q", strings.Join(where, " > ")) // clients choose names, so they are quoted
+	}
+	return fmt.Sprintf("Limit %s reached%s (count %d): %s; see `weir help limits`", l, place, r.counts[l], descriptions[l].effect)
+}
+
+// Note counts an occurrence that the caller logs in its own words.
+func (r *Recorder) Note(l Limit) { r.counts[l]++ }
+
+// Total returns how often a limit was reached.
+func (r *Recorder) Total(l Limit) uint64 { return r.counts[l] }
