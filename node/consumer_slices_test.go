@@ -243,7 +243,7 @@ func TestCumulativeAcksAreCutIntoSlices(t *testing.T) {
 		r.fill(1, `"ack_policy":"all"`)
 		before := r.machine.Applied()
 		r.runUntil(ofEach.String(), pendingAre(1))
-		if entries := r.machine.Applied() - before; entries > 5000*16/fairshare.ApplyBytes {
+		if entries := r.machine.Applied() - before; entries > 5000*16/fairshare.EntryBytes {
 			t.Errorf("%d entries", entries)
 		}
 	})

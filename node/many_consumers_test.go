@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
@@ -253,7 +254,7 @@ func TestDeliveriesOfManyStreamsAreSpreadOverSteps(t *testing.T) {
 	for range streams {
 		r.step(inputs)
 		sent := strings.Count(r.read(1), "MSG T")
-		if inputs, total = nil, total+sent; sent > fairshare.ApplySends+messages {
+		if inputs, total = nil, total+sent; sent > int(fairshare.ApplyAlone/cost.Send)+messages {
 			t.Fatalf("a step delivers %d messages", sent)
 		}
 	}

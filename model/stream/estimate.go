@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
@@ -37,28 +38,18 @@ type Estimator struct {
 	// incrDigits is the length of the longest increment so far. It stands in for increments that are proposed and not yet applied.
 	incrDigits int
 	// implied is the cost of the cumulative acknowledgements and rollups since the last one that started an entry.
-	implied int
+	implied cost.Work
 	// ticksBehind is the number of Ticks in a row that had a Span and left expired messages.
 	ticksBehind int
 }
 
-// impliedMax bounds the messages that the commands of one entry ack or remove without naming them: about a millisecond of work.
-const impliedMax = 4096
-
-// What other work counts against impliedMax.
-const (
-	impliedRemoval = 2  // a message that a rollup removes
-	impliedReport  = 16 // an advisory that it sends
-	impliedMember  = 4  // a message of an atomic batch
-)
-
-// overflows adds the cost of a command, and reports whether that has to start an entry.
-func (e *Estimator) overflows(cost int) bool {
-	e.implied += cost
-	if e.implied <= impliedMax {
+// overflows adds the work that a command implies without naming it, and reports whether the command has to start an entry.
+func (e *Estimator) overflows(work cost.Work) bool {
+	e.implied += work
+	if e.implied <= cost.Slice {
 		return false
 	}
-	e.implied = min(cost, impliedMax)
+	e.implied = min(work, cost.Slice)
 	return true
 }
 
@@ -78,7 +69,7 @@ func (e *Estimator) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 	}
 	gone := subjects.Seqs(id)
 	visits, reports := e.remover.ConsumerVisits(gone)
-	return e.overflows(int(gone.Len()-1)*impliedRemoval + visits + reports*impliedReport)
+	return e.overflows(cost.Of(gone.Len()-1, cost.RemoveMessage) + cost.Of(visits, cost.Visit) + cost.Of(reports, cost.Advisory))
 }
 
 // Costly reports whether a command, whose message if any has this subject and header, may visit many messages or subjects. It should
@@ -120,9 +111,6 @@ func (e *Estimator) largeRollup(to, hdr []byte) (filter string) {
 	return ""
 }
 
-// EntryWork is the sum of EstimateWork at which an entry should end.
-const EntryWork = consumerset.SliceLoad
-
 // Proposal describes a command that is about to be proposed.
 type Proposal struct {
 	Kind     command.Kind
@@ -133,7 +121,7 @@ type Proposal struct {
 
 // EstimateWork estimates the work that a command causes in the consumers. storing is the size of the messages that are proposed and not
 // yet applied.
-func (e *Estimator) EstimateWork(c Proposal, storing uint64) int {
+func (e *Estimator) EstimateWork(c Proposal, storing uint64) cost.Work {
 	if !e.consumers.Many() {
 		return 0
 	}
@@ -141,7 +129,7 @@ func (e *Estimator) EstimateWork(c Proposal, storing uint64) int {
 	switch c.Kind {
 	case command.Publish, command.PublishBatch, command.PublishFast, command.Copy, command.CopySource, command.Fire, command.DeadLetter:
 		count, evicts := max(c.Count, 1), e.mayEvict(coming, storing+c.Bytes)
-		work := int(count) * e.consumers.StoreLoad(evicts)
+		work := cost.Of(count, e.consumers.StoreLoad(evicts))
 		if evicts && e.head.config.MaxBytes > 0 { // a large message displaces many small ones
 			work += e.consumers.BulkLoad(max(c.Bytes/e.index.OldSize(), count) - count)
 		}
@@ -233,7 +221,7 @@ func (e *Estimator) NextTick(kind command.Kind, now int64) (tick command.Command
 	}
 	shortestLife := min(cmp.Or(e.head.config.MaxAge, time.Second), time.Second)
 	load := e.consumers.MarkerLoad(now - int64(shortestLife))
-	span := uint64(max(EntryWork/load*min(e.index.Slice, SliceDefault)/SliceDefault, 1))
+	span := uint64(max(int(cost.Slice/load)*min(e.index.Slice, SliceDefault)/SliceDefault, 1))
 	if e.index.Len() <= span/retention.PageSpan {
 		return tick, 1
 	}
@@ -250,15 +238,12 @@ func (e *Estimator) ticked(behind bool) {
 	}
 }
 
-// consumersPerVisit is how many consumers are asked about a message in the time that it takes to remove it.
-const consumersPerVisit = 32
-
-// ackCost is the cost of acknowledging one message. Before it is removed, every consumer may be asked whether it still owes it.
+// ackCost is the number of visits for acknowledging one message. Before it is removed, every consumer may be asked whether it still owes it.
 func (e *Estimator) ackCost() int {
 	if e.head.config.Retention != jsapi.InterestRetention {
 		return 1
 	}
-	return min(1+e.consumers.Len()/consumersPerVisit, impliedMax)
+	return min(1+int(cost.Of(e.consumers.Len(), cost.Notify)/cost.Visit), cost.SliceVisits)
 }
 
 // Proposer takes the commands of a leader.
@@ -274,8 +259,8 @@ type Proposer interface {
 func (e *Estimator) DivideAck(term uint64, c *command.Command, p Proposer) {
 	state, each := e.consumers.ByID(c.Consumer), e.ackCost()
 	for state != nil {
-		through, others := state.Claim(term, c, impliedMax/each)
-		if e.overflows(others * each) {
+		through, others := state.Claim(term, c, cost.SliceVisits/each)
+		if e.overflows(cost.Of(others*each, cost.Visit)) {
 			p.EndEntry()
 		}
 		if through == c.StreamSeq {

@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/seqset"
 	"weir/model/stream/internal/index"
@@ -11,22 +12,21 @@ import (
 	"weir/model/subject"
 )
 
-// The work of an atomic batch beyond storing its messages is counted in visits, each about a tenth of a microsecond. Examining a subject, a
-// message or a consumer is one visit.
+// The work of an atomic batch beyond storing its messages is counted in visits of one cost.Examine each, as searches count it.
 const (
 	// batchVisitsMax bounds the work of the searches and rollups of a batch, in the step that applies it.
 	batchVisitsMax = 4096 * reportVisits
 	// memberVisits is what each message adds to that bound, so that all may roll up a short history.
 	memberVisits = 2 * removalVisits
 
-	searchVisits  = 12 // starting a search for a pattern
-	removalVisits = 4  // removing a message
-	subjectVisits = 8  // removing a subject that a pattern matches
-	reportVisits  = 5  // terminating an unacknowledged message, if its advisory has no subscriber
+	searchVisits  = int(cost.Search / cost.Examine)
+	removalVisits = int(cost.RemoveMessage / cost.Examine)
+	subjectVisits = int(cost.RemoveSubject / cost.Examine)
+	reportVisits  = int(cost.Terminate / cost.Examine)
 )
 
 // batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch. Only
-// the first of them get an advisory, which is most of the cost.
+// the first of them get an advisory, which is most of the batch.
 const batchTerminationsMax = 32 << 10
 
 // unseenVisits is the work that messages may add to a batch if they are applied after it was estimated.
@@ -78,35 +78,35 @@ type BatchEstimate struct {
 }
 
 // EstimateBatch returns the cost of applying an atomic batch to the stream as it is now.
-func (e *Estimator) EstimateBatch(members command.Members) (cost BatchEstimate) {
+func (e *Estimator) EstimateBatch(members command.Members) (batch BatchEstimate) {
 	budget, dependent := batchVisitsMax, 0
 	own := ownSubjects{unread: members}
 	remaining := members
 	for to, hdr, _, ok := remaining.Next(); ok && budget >= 0; to, hdr, _, ok = remaining.Next() {
 		member := incoming{to, hdr}
-		cost.messages++
+		batch.messages++
 		budget += memberVisits
 		if !member.depends(e) {
 			continue
 		}
 		dependent++
-		if cost.prepared || !e.large() {
+		if batch.prepared || !e.large() {
 			budget -= member.searchCost(e, budget)
 		} else if costly, searched := member.costlyInBatch(e); costly {
-			cost.prepared, cost.Fragile, cost.Scanned = true, dependent > 1, e.ScanLength(to, hdr)
+			batch.prepared, batch.Fragile, batch.Scanned = true, dependent > 1, e.ScanLength(to, hdr)
 			continue
 		} else {
 			budget -= searched
 		}
 		if pattern := member.chargeRollup(e, &budget); pattern != "" {
-			own.read(e, cost.messages-1)
+			own.read(e, batch.messages-1)
 			own.chargeRollup(e, pattern, &budget)
 		}
 	}
-	cost.Evicts = budget >= 0 && e.consumers.Many() && e.consumers.AckPending() > batchTerminationsMax &&
+	batch.Evicts = budget >= 0 && e.consumers.Many() && e.consumers.AckPending() > batchTerminationsMax &&
 		e.remover.TerminatesMore(batchTerminationsMax, e.storedMembers(members), e.head.config)
-	cost.Fits, cost.Visits = budget >= 0 && !cost.Evicts, batchVisitsMax+cost.messages*memberVisits-budget
-	return cost
+	batch.Fits, batch.Visits = budget >= 0 && !batch.Evicts, batchVisitsMax+batch.messages*memberVisits-budget
+	return batch
 }
 
 // storedMembers yields the subjects under which the messages of a batch are stored, and their sizes.
@@ -121,8 +121,8 @@ func (e *Estimator) storedMembers(members command.Members) iter.Seq2[[]byte, uin
 }
 
 // BatchStartsEntry is StartsEntry for an atomic batch that fits.
-func (e *Estimator) BatchStartsEntry(cost BatchEstimate) bool {
-	return e.overflows(cost.messages*impliedMember+cost.Visits/removalVisits*impliedRemoval) || cost.prepared
+func (e *Estimator) BatchStartsEntry(batch BatchEstimate) bool {
+	return e.overflows(cost.Of(batch.messages, cost.Command)+cost.Of(batch.Visits, cost.Examine)) || batch.prepared
 }
 
 // ownSubjects holds the subjects of the first messages of a batch. They are stored by the time a later wildcard rollup searches the stream.

@@ -18,7 +18,7 @@ func (p *proposals) EndEntry()                                          {}
 
 // The first answer names the last message with the consumer sequence of the first. The second is proposed before it is applied.
 func TestContradictoryFlowControlAcksAreDivided(t *testing.T) {
-	const messages = 4 * impliedMax
+	const messages = 4 * SliceDefault
 	config := unlimited()
 	config.Name, config.Subjects = "S", []string{"s"}
 	m := New(Options{Config: config.Clone()})
@@ -40,7 +40,7 @@ func TestContradictoryFlowControlAcksAreDivided(t *testing.T) {
 	}
 	left := messages
 	for _, c := range proposed {
-		if apply(c); left-state.NumAckPending() > impliedMax+1 {
+		if apply(c); left-state.NumAckPending() > SliceDefault+1 {
 			t.Fatalf("one command settles %d messages", left-state.NumAckPending())
 		}
 		left = state.NumAckPending()

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
@@ -94,7 +95,7 @@ func (w *writer) publishAtomic(c *command.Command) {
 		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Atomic.ID)
 	}
 	// Several large batches may be committed together, and must not be applied in one step.
-	if after := w.index.Subjects.Visits() + uint64(len(w.staged)*impliedMember); after > before+w.index.Few() {
+	if after := w.index.Subjects.Visits() + uint64(cost.Of(len(w.staged), cost.Command)/cost.Visit); after > before+w.index.Few() {
 		w.entry.Implied += int(after - before)
 	}
 	clear(w.staged) // do not keep the entry alive

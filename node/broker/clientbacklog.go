@@ -48,7 +48,7 @@ func (c *client) handle(ops []wire.Op) int {
 		if now := c.session.Table(); now != table { // after CONNECT the client may be in another account
 			table, before = now, now.Work()
 		}
-		if c.backlog.fanout != nil || table != nil && (table.Work()-before > routingMax || table.Crowded()) {
+		if c.backlog.fanout != nil || table != nil && (table.Work()-before > uint64(routingMax) || table.Crowded()) {
 			return i + 1
 		}
 	}

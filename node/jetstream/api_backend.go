@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -161,6 +162,6 @@ func (b *apiBackend) Turn(account string) bool {
 	return ready
 }
 
-func (b *apiBackend) Charge(account string, nanos int64) {
-	b.accounts.Turns.Charge(account, b.step.Mono, nanos)
+func (b *apiBackend) Charge(account string, work cost.Work) {
+	b.accounts.Turns.Charge(account, b.step.Mono, work)
 }

@@ -4,11 +4,11 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/node/broker/bridge"
-	"weir/node/internal/fairshare"
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/mirror"
@@ -155,7 +155,7 @@ func (d *deliveries) Send(id ident.Group, subject []byte, m *bridge.Message) int
 	}
 	d.accounts.WorkFor(g.Account)
 	if d.accounts.Shared() {
-		d.accounts.Turns.Charge(g.Account.Name(), d.step.Mono, fairshare.DeliveryNanos)
+		d.accounts.Turns.Charge(g.Account.Name(), d.step.Mono, cost.Send)
 	}
 	m.Stream = id
 	return g.Account.Publish(subject, *m)

@@ -1,6 +1,7 @@
 package jetstream
 
 import (
+	"weir/model/cost"
 	"weir/model/jsapi/advisory"
 	"weir/node/multiraft"
 )
@@ -9,9 +10,8 @@ import (
 // the removals, so most are published in later steps.
 
 const (
-	// terminationsPerSlice advisories take about a millisecond.
-	terminationsPerSlice = 200
-	terminationNanos     = 5000
+	// terminationsPerSlice advisories are published in one step.
+	terminationsPerSlice = int(cost.Slice / cost.Advisory)
 	// terminationBytes is about the memory of an advisory that waits.
 	terminationBytes = 256
 )
@@ -46,7 +46,7 @@ func (o *observer) postponeHeld(a *multiraft.Account) {
 	held := o.held
 	o.held = nil
 	o.accounts.Defer(a.Name(), terminationsPerSlice*terminationBytes, func() {
-		o.accounts.Turns.Charge(a.Name(), o.step.Mono, int64(len(held))*terminationNanos)
+		o.accounts.Turns.Charge(a.Name(), o.step.Mono, cost.Of(len(held), cost.Advisory))
 		o.publishTerminations(a, held...)
 	})
 }

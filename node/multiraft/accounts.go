@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/node/internal/fairshare"
@@ -73,7 +74,7 @@ func (t *Accounts) ChargeGenerated(by *Group) {
 	if !t.Shared() || by == nil || by.Replica == nil {
 		return
 	}
-	t.Turns.Charge(by.Account.Name(), t.step.Mono, fairshare.DeliveryNanos)
+	t.Turns.Charge(by.Account.Name(), t.step.Mono, cost.Send)
 	if rest := t.Turns.Rest(by.Account.Name(), t.step.Mono); rest > 0 {
 		by.Replica.Proposals.Pause(t.step.Mono + rest)
 	}

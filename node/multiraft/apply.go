@@ -96,35 +96,37 @@ func (gs *Groups) ProposalDropped(r *replica.Replica, batch *replica.Batch) {
 
 // limitApplying bounds how much of a group's log one step applies while its account competes with others, or when an entry is costly.
 func (gs *Groups) limitApplying(g *Group, config *replica.Config) {
-	config.Prepares = func(entry []byte) bool { return gs.mustPrepare(g, entry) }
+	config.Postpones = func(entry []byte) bool { return gs.mustPostpone(g, entry) }
 	if g.Account == nil {
 		return
 	}
 	config.Shares = gs.accounts.Shared
-	config.BatchBytes = fairshare.ApplyBytes
-	config.Postpones = func(entry []byte) bool { return gs.mustPostpone(g, entry) }
+	config.BatchBytes = fairshare.EntryBytes
 	config.Estimator = func() replica.Estimator { return g.Stream.Estimator() }
 }
 
 // mustCatchUp reports whether no entry of the group may wait: a final checkpoint or a snapshot is about to replace its files.
 func (gs *Groups) mustCatchUp(g *Group) bool { return gs.status.stopping || gs.snapshots.Holds(g.ID) }
 
-// mustPostpone reports whether an entry exceeds the bytes that this step applies for its account.
+// mustPostpone reports whether an entry waits for background work, or because its account has done enough in this step.
 func (gs *Groups) mustPostpone(g *Group, entry []byte) bool {
-	if gs.mustCatchUp(g) || gs.accounts.Turns.Alone(g.Account.Name(), gs.step.Mono) {
-		return false
-	}
-	return gs.applyBudget.Postpones(&g.Account.applied, g.ID, len(entry))
-}
-
-// mustPrepare reports whether an entry waits for background work, or because its account has sent enough in this step.
-func (gs *Groups) mustPrepare(g *Group, entry []byte) bool {
 	if g.ID == CatalogID && !gs.status.catalogCurrent {
 		return false // clients may rely on these streams already
 	}
-	takingOver := g.Account != nil && g.Replica.IsLeader() && !g.Replica.Serving()
-	exhausted := g.Account != nil && !takingOver && gs.applyBudget.Exhausted(&g.Account.applied, g.ID)
-	return (exhausted || gs.background.prepares(g.Replica, entry)) && !gs.mustCatchUp(g)
+	return (gs.overBudget(g) || gs.background.prepares(g.Replica, entry)) && !gs.mustCatchUp(g)
+}
+
+// overBudget reports whether the group's account has used up what this step applies for it. The group then waits for its turn.
+func (gs *Groups) overBudget(g *Group) bool {
+	if g.Account == nil || g.Replica.IsLeader() && !g.Replica.Serving() {
+		return false // every client of the stream waits for a new leader to catch up
+	}
+	limit := fairshare.ApplyAlone
+	// A memory stream has no sync that would slow its publishers down, so its entries would pile up under the lower limit.
+	if gs.accounts.Shared() && !g.Replica.Volatile() && !gs.accounts.Turns.Alone(g.Account.Name(), gs.step.Mono) {
+		limit = fairshare.ApplyShared
+	}
+	return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, limit)
 }
 
 // applyPostponed does one slice of background work, and continues applying the entries that earlier steps deferred.

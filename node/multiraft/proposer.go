@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/event"
@@ -126,8 +127,8 @@ func (p *proposer) ProposeCopy(g *Group, c *command.Command, done func(*effect.E
 	}
 }
 
-// ScanPauseNanos is the pause for each subject that a command scans: about three times what the scan takes.
-const ScanPauseNanos = 300
+// ScanPauseNanos is the pause for each subject that a command scans: three times what the scan takes.
+const ScanPauseNanos = int64(3 * cost.Examine)
 
 // PaceScan leaves time for other accounts after the command proposed last, which scans that many subjects.
 func (p *proposer) PaceScan(g *Group, subjects int) {

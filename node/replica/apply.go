@@ -14,7 +14,7 @@ import (
 )
 
 // applier owns the state machine and the committed entries that it has yet to apply. Entries stay in the queue only if
-// Config.Postpones or Config.Prepares asks for that.
+// Config.Postpones asks for that.
 type applier struct {
 	machine   Machine
 	term      uint64      // of the machine's last entry, which the log may no longer have
@@ -42,13 +42,18 @@ func (a *applier) dequeue() {
 	a.next, a.raftIndex = 0, m.Entries[len(m.Entries)-1].GetIndex()
 }
 
+// commands returns what the state machine gets of an entry: nothing of a membership change.
+func commands(e *pb.Entry) []byte {
+	if e.GetType() == pb.EntryNormal {
+		return e.GetData()
+	}
+	assert.True(e.GetType() == pb.EntryConfChangeV2, "entries are commands or membership changes", uint64(e.GetType()))
+	return nil
+}
+
 // execute applies e to the machine. It turns a panic into a Fault, because the process serves other groups too.
 func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
-	data := e.GetData()
-	if e.GetType() != pb.EntryNormal {
-		assert.True(e.GetType() == pb.EntryConfChangeV2, "entries are commands or membership changes", uint64(e.GetType()))
-		data = nil
-	}
+	data := commands(e)
 	defer func() {
 		if cause := recover(); cause != nil {
 			fault = &Fault{Index: e.GetIndex(), Command: a.machine.Applying(), Cause: cause}
@@ -95,7 +100,7 @@ func (r *Replica) apply(sink Sink) {
 		m := a.queue[0]
 		for ; a.next < len(m.Entries); a.next++ {
 			e := m.Entries[a.next]
-			if r.prepares(e) || r.postpones(e) {
+			if r.postpones(e) {
 				return
 			}
 			if r.applyNext(e, sink); r.broken != nil {
@@ -108,12 +113,12 @@ func (r *Replica) apply(sink Sink) {
 	}
 }
 
-// prepares reports whether e must wait until the machine is prepared for it.
-func (r *Replica) prepares(e *pb.Entry) (waits bool) {
-	if r.config.Prepares == nil || !r.started || r.applier.urgent || e.GetType() != pb.EntryNormal || e.GetIndex() <= r.applier.index() {
+// postpones reports whether e must wait for a later step.
+func (r *Replica) postpones(e *pb.Entry) (waits bool) {
+	if r.config.Postpones == nil || !r.started || r.applier.urgent || e.GetIndex() <= r.applier.index() {
 		return false
 	}
-	r.Guard(func() { waits = r.config.Prepares(e.GetData()) })
+	r.Guard(func() { waits = r.config.Postpones(commands(e)) })
 	return waits || r.broken != nil
 }
 
@@ -129,14 +134,6 @@ func (r *Replica) Guard(work func()) {
 		}
 	}()
 	work()
-}
-
-// postpones reports whether e must wait for a later step. Entries that delay startup or a new leader never do.
-func (r *Replica) postpones(e *pb.Entry) bool {
-	if r.config.Postpones == nil || !r.config.throttled() || !r.started || r.applier.urgent || r.config.Volatile || r.leader && !r.serving {
-		return false
-	}
-	return r.config.Postpones(e.GetData())
 }
 
 // applyNext applies one entry and delivers its effects.

@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/replica/internal/groupcommit"
@@ -36,10 +37,10 @@ type Batch struct {
 	published  int  // number of Publish commands
 	stores     int  // number of commands from Publish and ProposeFor
 	publishers groupcommit.Publishers
-	storing    uint64 // sum of Published.Size
-	work       int    // sum of Estimator.EstimateWork
-	pause      int64  // see Proposals.MarkSlow
-	endedTerm  uint64 // term of the proposal, set when the proposer loses leadership
+	storing    uint64    // sum of Published.Size
+	work       cost.Work // sum of Estimator.EstimateWork
+	pause      int64     // see Proposals.MarkSlow
+	endedTerm  uint64    // term of the proposal, set when the proposer loses leadership
 
 	members int // number of messages in atomic batches
 	// admit is set until the entry has been admitted or refused, for which at most tolerated others may be unapplied; see Proposals.AdmitLater.

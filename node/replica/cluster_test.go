@@ -341,7 +341,7 @@ func (w *world) round() {
 // everything committed; replicas agree at each index; acknowledged commands are applied once, undone ones never; a read sees what was
 // acknowledged before it; and all members converge once the faults end.
 func TestGroupsKeepTheirPromises(t *testing.T) {
-	seeds, steps := uint64(72), 3000
+	seeds, steps := uint64(120), 3000
 	if testing.Short() {
 		seeds = 15
 	}

@@ -6,6 +6,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/rules"
 	"weir/model/stream"
@@ -55,8 +56,8 @@ type Sections interface {
 type Estimator interface {
 	// StartsEntry reports whether a command must be the first of its entry. It is not called for a Publish without a header.
 	StartsEntry(kind command.Kind, subject, header []byte) bool
-	// EstimateWork returns the work of a command, of which an entry holds up to stream.EntryWork. storing is Proposals.Storing.
-	EstimateWork(c stream.Proposal, storing uint64) int
+	// EstimateWork returns the work of a command, of which an entry holds up to a cost.Slice. storing is Proposals.Storing.
+	EstimateWork(c stream.Proposal, storing uint64) cost.Work
 }
 
 // Journal is the write-ahead log of a replica.
@@ -124,13 +125,11 @@ type Config struct {
 	// Postpones is called before a committed entry with this data is applied. If it returns true, the entry waits until the owner
 	// calls Advance again.
 	Postpones func(data []byte) bool
-	// Prepares is like Postpones for an entry that needs long preparation. It is in effect regardless of Shares.
-	Prepares func(data []byte) bool
 	// Estimator returns the cost model that decides where a leader ends a log entry.
 	Estimator func() Estimator
 	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.
 	BatchBytes int
-	// Shares reports whether accounts compete for the server at the moment. If not, Postpones and BatchBytes are ignored.
+	// Shares reports whether accounts compete for the server at the moment. If not, BatchBytes is ignored.
 	Shares func() bool
 	// ApartBytes is the size from which a message gets its own entry, so that a reference to its payload retains no other data.
 	// 0 means ApartBytesDefault.
@@ -144,7 +143,7 @@ type Config struct {
 // ElectionTicksDefault is the default of Config.ElectionTicks.
 const ElectionTicksDefault = 10
 
-// throttled reports whether Postpones and BatchBytes are in effect.
+// throttled reports whether BatchBytes is in effect.
 func (c *Config) throttled() bool { return c.Shares == nil || c.Shares() }
 
 // batchBytes returns the size at which a batch is closed at the moment.

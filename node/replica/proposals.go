@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/stream"
 	"weir/node/event"
@@ -307,11 +308,11 @@ func (p *Proposals) closeBefore(kind command.Kind, subject, header []byte) {
 }
 
 // makeRoom closes the open batch if the work of the next command would overfill it. It returns the work of the command.
-func (p *Proposals) makeRoom(c stream.Proposal) (work int) {
+func (p *Proposals) makeRoom(c stream.Proposal) (work cost.Work) {
 	if p.config.Estimator != nil {
 		work = p.config.Estimator().EstimateWork(c, p.storing)
 	}
-	if p.open != nil && work > 0 && p.open.work+work > stream.EntryWork {
+	if p.open != nil && work > 0 && p.open.work+work > cost.Slice {
 		p.EndEntry()
 	}
 	return work

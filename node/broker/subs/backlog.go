@@ -75,7 +75,7 @@ func (r *router) lookupNow(to []byte) *Result {
 	switch b := &r.backlog; {
 	case b.owner == nil:
 		return r.index.Match(to)
-	case len(b.waiting) > 0, b.spent > FanoutMax && b.step == b.owner.Step():
+	case len(b.waiting) > 0, b.spent > uint64(FanoutMax) && b.step == b.owner.Step():
 		return nil
 	}
 	return r.index.lookup(to, GroupsMax)
@@ -124,7 +124,7 @@ func (f *Fanout) size() int {
 // Drain hands out a slice of the backlog and reports whether messages still wait.
 func (r *router) Drain() (more bool) {
 	b, before := &r.backlog, r.Work()
-	for len(b.waiting) > 0 && r.Work()-before < FanoutMax {
+	for len(b.waiting) > 0 && r.Work()-before < uint64(FanoutMax) {
 		// The message stays at the head meanwhile, so that what its receivers send queues up behind it.
 		f := b.waiting[0]
 		r.work += ordinaryWork

@@ -43,7 +43,7 @@ func (r *router) Cross(to []byte, m *Message) (taken int, remainder *Fanout) {
 func (m *Message) allowRemainders(r *router) (base int) {
 	if r.backlog.owner != nil {
 		m.root = r
-		m.rootWorkMax = r.Work() + FanoutMax
+		m.rootWorkMax = r.Work() + uint64(FanoutMax)
 	}
 	return len(r.remainders)
 }

@@ -5,11 +5,12 @@ import (
 	"math"
 	"slices"
 
+	"weir/model/cost"
 	"weir/spec/assert"
 )
 
-// FanoutMax is the size of a slice, in subscriptions outside of groups that get a message: about two milliseconds of work.
-const FanoutMax = 16384
+// FanoutMax is the size of a slice, in subscriptions outside of groups that get a message.
+const FanoutMax = int(2 * cost.Slice / cost.Match)
 
 const (
 	// GroupsMax bounds the matches of a message that is handed out in one piece. Each may be a queue group, which costs twice as much as a
@@ -152,7 +153,7 @@ func (f *Fanout) continueHere() {
 func (f *Fanout) continuePlain() (looked int) {
 	r, m := f.router, &f.message
 	// Receivers that pass the message on to other accounts add to the work.
-	for end := r.Work() + FanoutMax; looked < len(f.left) && r.Work()+uint64(looked) < end; looked++ {
+	for end := r.Work() + uint64(FanoutMax); looked < len(f.left) && r.Work()+uint64(looked) < end; looked++ {
 		switch s := f.left[looked]; {
 		case s.gone() || f.crossed && s.ofServer() || f.arrival != nil && !f.arrival.reaches(s):
 		case s.Queue != "":

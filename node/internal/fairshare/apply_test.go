@@ -4,74 +4,64 @@ import (
 	"slices"
 	"testing"
 
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/spec/ident"
 )
 
-// TestEachAccountGetsItsPortion has one account with entries of two groups, and another one with a few.
-func TestEachAccountGetsItsPortion(t *testing.T) {
-	var p ApplyBudget
-	var greedy, modest ApplyAccount
-	left := map[ident.Group]int{1: 10, 2: 10}
-	for steps := 1; left[1]+left[2] > 0; steps++ {
-		before := left[1] + left[2]
-		groups := p.Take()
-		if steps == 1 {
-			groups = []ident.Group{1, 2}
-		}
-		for _, g := range groups {
-			for left[g] > 0 && !p.Postpones(&greedy, g, ApplyBytes/2) {
-				left[g]--
-			}
-		}
-		if applied := before - left[1] - left[2]; applied > 2 || applied == 0 {
-			t.Fatalf("step %d applied %d entries", steps, applied)
-		}
-		if p.Postpones(&modest, 3, 100) || slices.Contains(p.behind, 3) {
-			t.Fatalf("step %d has no time for the other account", steps)
-		}
-		p.EndStep()
+func TestEveryKindOfWorkUsesTheBudget(t *testing.T) {
+	many := func(kind effect.Kind, each cost.Work) []effect.Effect {
+		return slices.Repeat([]effect.Effect{{Kind: kind}}, int(ApplyShared/each)+1)
 	}
-	if p.Behind() {
-		t.Error("a group waits for nothing")
-	}
-}
-
-// TestLargeEntriesAreAppliedAlone has entries that are larger than a portion.
-func TestLargeEntriesAreAppliedAlone(t *testing.T) {
-	var p ApplyBudget
-	var a ApplyAccount
-	for range 3 {
-		if p.Postpones(&a, 1, 10*ApplyBytes) || !p.Postpones(&a, 1, 1) || !p.Behind() {
-			t.Fatal("a step applies one large entry, and nothing behind it")
+	for _, c := range []struct {
+		name                string
+		applied             effect.List
+		proposer, exhausted bool
+	}{
+		{"commands up to the budget", effect.List{Commands: int(ApplyShared / cost.Command)}, false, false},
+		{"one command more", effect.List{Commands: int(ApplyShared/cost.Command) + 1}, false, true},
+		{"a large payload", effect.List{Effects: []effect.Effect{{Kind: effect.Store, Payload: make([]byte, ApplyShared)}}}, false, true},
+		{"deliveries", effect.List{Effects: many(effect.Handoff, cost.Send)}, true, true},
+		{"deliveries on a follower", effect.List{Effects: many(effect.Handoff, cost.Send)}, false, false},
+		{"advisories", effect.List{Effects: many(effect.Terminated, cost.Advisory)}, true, true},
+	} {
+		var b ApplyBudget
+		var a ApplyAccount
+		a.Count(&c.applied, c.proposer)
+		if got := b.Exhausted(&a, 1, ApplyShared); got != c.exhausted || b.Behind() != c.exhausted {
+			t.Errorf("%s: exhausted is %t, want %t", c.name, got, c.exhausted)
 		}
-		p.Take()
-		p.EndStep()
+		b.EndStep()
+		b.Take()
+		if b.Exhausted(&a, 1, ApplyShared) || b.Behind() {
+			t.Errorf("%s: the next step has no budget", c.name)
+		}
 	}
 }
 
 // TestGroupsThatSendMuchTakeTurns has groups that never run out of entries, and one whose entries arrive before Take in every step.
 func TestGroupsThatSendMuchTakeTurns(t *testing.T) {
-	var p ApplyBudget
+	var b ApplyBudget
 	var busy, other ApplyAccount
+	large := effect.List{Effects: slices.Repeat([]effect.Effect{{Kind: effect.Handoff}}, int(ApplyAlone/cost.Send)+1)}
 	served, entries := map[ident.Group]int{}, 0
 	advance := func(g ident.Group) {
-		for ; !p.Exhausted(&busy, g); entries++ {
+		for ; !b.Exhausted(&busy, g, ApplyAlone); entries++ {
 			served[g]++
-			busy.Count(&effect.List{Effects: slices.Repeat([]effect.Effect{{Kind: effect.Handoff}}, ApplySends+1)}, true)
+			busy.Count(&large, true)
 		}
 	}
 	advance(1)
 	advance(2)
 	for step := 1; step <= 30; step++ {
 		advance(3)
-		for _, g := range p.Take() {
+		for _, g := range b.Take() {
 			advance(g)
 		}
-		if entries != step || len(p.queue) != 3 || !p.Behind() || p.Exhausted(&other, 4) {
-			t.Fatalf("after step %d, %d entries are applied and the groups %d wait", step, entries, p.queue)
+		if entries != step || len(b.queue) != 3 || !b.Behind() || b.Exhausted(&other, 4, ApplyAlone) {
+			t.Fatalf("after step %d, %d entries are applied and the groups %d wait", step, entries, b.queue)
 		}
-		p.EndStep()
+		b.EndStep()
 	}
 	if min(served[1], served[2], served[3]) < 9 {
 		t.Errorf("entries by group: %v, want about 10 each", served)

@@ -1,59 +1,56 @@
 package fairshare
 
-const (
-	// RunningMax bounds the requests of one account that have passed a Gate and not ended.
-	RunningMax = 16
-	// gateBytesMax bounds the size of the requests of one account that wait at a Gate. A single request may be larger.
-	gateBytesMax = 4 << 20
-)
+import "cmp"
 
-// Gate limits how many requests of each account are in progress, and starts the others in order of arrival. It is for requests that collect
-// much more than they were sent, such as pages of lists and batches of messages. The zero value is ready to use.
+// RunningMax is the default of Gate.Width.
+const RunningMax = 16
+
+// Gate limits how many requests of each account are in progress, and starts the others in order of arrival. It is for requests that hold
+// much more than they were sent, such as pages of lists, batches of messages and scans of subjects. The zero value is ready to use.
 type Gate struct {
-	lines map[string]*gateLine // only accounts with a request in progress
+	// Width bounds the requests of one account that have passed and not ended; 0 means RunningMax.
+	Width int
+
+	accounts map[string]*passage // only those with a request in progress
 }
 
-type gateLine struct {
+// passage is one account's use of a Gate.
+type passage struct {
+	line
 	running int
-	waiting []work
-	bytes   int // of the waiting requests
 }
 
-// Enter calls start, at once or from a later Leave, when the account has room for another request. bytes is the memory held until then.
+// Enter calls start, at once or from a later Leave, when the account may run another request. bytes is the memory held until then.
 // Enter returns false, and drops start, if too much is waiting.
 func (g *Gate) Enter(account string, bytes int, start func()) bool {
-	l := g.lines[account]
-	if l == nil {
-		if g.lines == nil {
-			g.lines = map[string]*gateLine{}
+	p := g.accounts[account]
+	if p == nil {
+		if g.accounts == nil {
+			g.accounts = map[string]*passage{}
 		}
-		l = &gateLine{}
-		g.lines[account] = l
+		p = &passage{}
+		g.accounts[account] = p
 	}
-	switch {
-	case l.running < RunningMax:
-		l.running++
-		start()
-	case len(l.waiting) >= WaitingMax || len(l.waiting) > 0 && l.bytes+bytes > gateBytesMax:
-		return false
-	default:
-		l.waiting = append(l.waiting, work{start, bytes})
-		l.bytes += bytes
+	if p.running == cmp.Or(g.Width, RunningMax) {
+		return p.push(bytes, start)
 	}
+	p.running++
+	start()
 	return true
 }
 
 // Leave ends a request and starts the next one of the account. Each request that was started calls it exactly once.
 func (g *Gate) Leave(account string) {
-	l := g.lines[account]
-	if len(l.waiting) == 0 {
-		if l.running--; l.running == 0 {
-			delete(g.lines, account)
-		}
+	p := g.accounts[account]
+	if !p.empty() {
+		p.pop()()
 		return
 	}
-	next := l.waiting[0]
-	l.waiting[0] = work{}
-	l.waiting, l.bytes = l.waiting[1:], l.bytes-next.bytes
-	next.do()
+	p.running--
+	if p.running == 0 {
+		delete(g.accounts, account)
+	}
 }
+
+// Busy returns the number of accounts that have a request in progress.
+func (g *Gate) Busy() int { return len(g.accounts) }

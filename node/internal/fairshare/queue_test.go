@@ -4,11 +4,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"weir/model/cost"
 )
 
 // TestOneAccountDoesNotDelayOthers has one account ask for much more than there is time, while another asks for little now and then.
 func TestOneAccountDoesNotDelayOthers(t *testing.T) {
-	const long, short, steps = int64(10e6), int64(1e5), 10_000
+	const long, short, steps = 10_000_000, 100_000, 10_000
 	var turns Queue
 	do := func(account string, now int64, f func()) bool {
 		if turns.Ready(account, now) {
@@ -40,14 +42,14 @@ func TestOneAccountDoesNotDelayOthers(t *testing.T) {
 	if greedy > now/10 || greedy < now/20 {
 		t.Errorf("the greedy account had %d of %d", greedy, now)
 	}
-	if refused == 0 || len(turns.queue("greedy").waiting) != WaitingMax {
-		t.Errorf("%d refused, %d wait", refused, len(turns.queue("greedy").waiting))
+	if refused == 0 || len(turns.turnOf("greedy").waiting) != WaitingMax {
+		t.Errorf("%d refused, %d wait", refused, len(turns.turnOf("greedy").waiting))
 	}
 }
 
 // TestNoStepDoesMuch also checks that the remaining work is done in the next steps without pauses, as no other account is served.
 func TestNoStepDoesMuch(t *testing.T) {
-	const piece = stepNanos / 10
+	const piece = cost.Slice / 10
 	var turns Queue
 	done, steps := 0, 0
 	for range 100 {
@@ -78,7 +80,7 @@ func TestAccountsThatWaitTakeTurns(t *testing.T) {
 	}
 	const long = int64(1e9)
 	turns.Serve("a", long-1)
-	turns.Charge("c", long, long)
+	turns.Charge("c", long, cost.Work(long))
 	for now := long; ; {
 		at, waits := turns.Next(now)
 		if !waits {

@@ -1,16 +1,3 @@
-// Package fairshare divides the time of an engine among accounts.
-//
-// The engine is single-threaded, so one busy account could starve the others. While several accounts are active, each may use half of the
-// time: beyond a burst allowance, it pauses for as long as it has worked. An account that is alone never pauses.
-//
-// A long piece of work delays more clients and delays each for longer, so it is charged at a multiple.
-//
-// Half of the time is still too much next to an account that needs the engine briefly but all the time: one replicated publish enters
-// several engines, and would wait at every other one. And what an account asks for also causes work outside the engine and on other servers,
-// which cannot refuse it. So while the others are that busy, an account that uses clearly more time than they do pauses longer (Yield).
-//
-// The caller measures the time per account and stops reading the connections of a paused account, so that backpressure reaches only its
-// clients.
 package fairshare
 
 import "weir/spec/assert"
@@ -28,6 +15,13 @@ const (
 )
 
 // Usage is the time that accounts have used. The zero value is ready to use.
+//
+// While several accounts are active, each may use half of the time: beyond a burst allowance, it pauses for as long as it has worked. An
+// account that is alone never pauses. A long piece of work delays more clients and delays each for longer, so it is charged at a multiple.
+//
+// Half of the time is still too much next to an account that needs the engine briefly but all the time: one replicated publish enters
+// several engines, and would wait at every other one. And what an account asks for also causes work outside the engine and on other servers,
+// which cannot refuse it. So while the others are that busy, an account that uses clearly more time than they do pauses longer (Yield).
 type Usage struct {
 	// Pause is the ratio of pause to work; 0 means 1.
 	Pause int64
@@ -80,6 +74,7 @@ func (s *Usage) charge(account string, now, nanos int64, admitted bool) {
 	if admitted && u.recent.dominates(&s.total) {
 		pause += s.Yield
 	}
+	// Idle time earns at most burstNanos of credit; earlier debt counts up to debtNanosMax.
 	owed := min(max(u.restUntil, now-nanos-burstNanos), now+debtNanosMax)
 	u.restUntil = max(u.restUntil, owed+nanos+pause*nanos)
 }

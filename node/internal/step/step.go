@@ -1,5 +1,5 @@
-// Package step holds the context in which all rooms of a server run: the time of the current step, the timers, the random numbers
-// and the log lines. Sharing it saves each room a call back into the engine.
+// Package step holds the context in which all subsystems of a server run: the time of the current step, the timers, the random numbers
+// and the log lines. Sharing it saves each of them a call back into the engine.
 package step
 
 import (

@@ -1,5 +1,7 @@
 package consumerset
 
+import "weir/model/cost"
+
 // batchReportsMax is the number of advisories after which the limits of a stream terminate the remaining messages for an atomic batch
 // without one.
 const batchReportsMax = 4096
@@ -32,7 +34,7 @@ func (s *Set) EndBatch() {
 func (s *Set) beforeRemoval() {
 	switch b := &s.batch; {
 	case !b.open || b.uncounted:
-	case b.visits < len(s.byID)*reportLoad:
+	case b.visits < len(s.byID)*visitsPerWake:
 		s.catchUp()
 	default:
 		b.uncounted = true
@@ -61,3 +63,6 @@ func (s *Set) catchUp() {
 		}
 	}
 }
+
+// visitsPerWake is how many notifications cost as much as waking a consumer.
+const visitsPerWake = int(cost.Wake / cost.Notify)

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream/internal/section"
@@ -37,7 +38,7 @@ func (s *Set) Apply(c *command.Command) {
 	case command.Deliver:
 		before := state.Delivered().Consumer
 		state.Deliver(s.entry, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes, Span: c.Span})
-		s.Views.load += int(state.Delivered().Consumer-before) * handoffLoad
+		s.Views.load += cost.Of(state.Delivered().Consumer-before, cost.Send)
 	case command.Ack:
 		state.Ack(s.entry, delivery)
 	case command.Nak:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/seqset"
 )
@@ -28,17 +29,18 @@ func (s *Set) Stored(seq uint64, text string) {
 			s.notifyStored(v, seq)
 		}
 	}
-	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
+	s.Views.load += cost.Of(len(s.entry.Out.Effects)-before, cost.Wake)
 	s.orderEffects(before)
 }
 
 // notifyStored notifies the consumers of a view of a new message.
 func (s *Set) notifyStored(v *View, seq uint64) {
-	if s.Views.load += viewLoad; v.counting {
+	s.Views.load += cost.View
+	if v.counting {
 		v.uncounted++
 		return
 	}
-	s.Views.load += len(v.members)
+	s.Views.load += cost.Of(len(v.members), cost.Notify)
 	counting := s.batch.open
 	for _, m := range v.members {
 		counting = s.modify(m).Stored(s.entry, seq) && counting
@@ -64,7 +66,7 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 	before := len(s.entry.Out.Effects)
 	for _, list := range [...][]*View{s.Views.whole, routed} {
 		for _, v := range list {
-			s.Views.load += viewLoad + len(v.members)
+			s.Views.load += cost.View + cost.Of(len(v.members), cost.Notify)
 			s.batch.visits += len(v.members)
 			for _, m := range v.members {
 				if m.held <= seq {
@@ -74,7 +76,7 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 		}
 	}
 	// A consumer whose filters changed may have the message pending although they no longer select it.
-	s.Views.load += len(s.refiltered)
+	s.Views.load += cost.Of(len(s.refiltered), cost.Notify)
 	for _, m := range s.refiltered {
 		if m.held <= seq && m.view.kind != wholeStream && !s.Views.wasRouted(m.view) {
 			s.modify(m).Removed(s.entry, seq, false, why)
@@ -83,7 +85,7 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 	if s.entry.Quiet = false; s.batch.open && why == consumer.Limited {
 		s.batch.reports += len(s.entry.Out.Effects) - before
 	}
-	s.Views.load += (len(s.entry.Out.Effects) - before) * reportLoad
+	s.Views.load += cost.Of(len(s.entry.Out.Effects)-before, cost.Wake)
 	s.orderEffects(before)
 }
 
@@ -98,7 +100,7 @@ func (s *Set) orderEffects(from int) {
 // RemovedAll is like Removed for many messages. It visits each consumer once.
 func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
 	s.beforeRemoval()
-	s.batch.visits += len(s.byID) * reportLoad
+	s.batch.visits += len(s.byID) * visitsPerWake
 	for _, v := range s.Views.byKey { // order-free: each view changes on its own
 		if v.kind == ownSet {
 			v.own.Subtract(gone)
@@ -112,7 +114,7 @@ func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
 			s.modify(m).RemovedAll(s.entry, gone, why)
 		}
 	}
-	s.Views.load += len(s.byID)*reportLoad + int(s.entry.Visits-before)*bulkLoad // each also counts its messages anew
+	s.Views.load += cost.Of(len(s.byID), cost.Wake) + cost.Of(s.entry.Visits-before, cost.Forget) // each also counts its messages anew
 }
 
 // Purged notifies the views and consumers that everything below the index's first sequence is gone.

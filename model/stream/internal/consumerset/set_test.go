@@ -11,6 +11,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/deadline"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -108,7 +109,7 @@ func TestBatchCountsMessagesByView(t *testing.T) {
 	if got.Digest() != want.Digest() || !reflect.DeepEqual(got.entry.Out.Effects, want.entry.Out.Effects) {
 		t.Error("the batch leaves another state or other effects")
 	}
-	if saved := want.Views.load - got.Views.load; saved < consumers*messages/2 {
+	if saved := want.Views.load - got.Views.load; saved < consumers*messages*cost.Notify/2 {
 		t.Errorf("the batch saves only %d visits", saved)
 	}
 }

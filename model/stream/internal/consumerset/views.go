@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/model/cost"
 	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
@@ -166,7 +167,7 @@ type Views struct {
 	scratch       []byte
 	marks         uint64 // counts lookups in routes, to drop duplicates from a result
 	// load is the work for the views and their consumers since the last Set.ResetLoad.
-	load int
+	load cost.Work
 }
 
 // retiredRoutes are the filters for which a view without users is still in Views.routes.
@@ -231,7 +232,7 @@ func (vs *Views) Observe(text []byte) {
 // Owed reports whether any consumer has yet to deliver or ack the message at seq, whose subject is text.
 func (vs *Views) Owed(seq uint64, text string) bool {
 	owes := func(v *View) bool {
-		vs.load += viewLoad
+		vs.load += cost.View
 		return v.owes(seq)
 	}
 	return slices.ContainsFunc(vs.whole, owes) || slices.ContainsFunc(vs.route(text), owes)

@@ -3,6 +3,7 @@ package index
 import (
 	"math"
 
+	"weir/model/cost"
 	"weir/model/seqset"
 	"weir/model/stream/internal/digest"
 	"weir/model/stream/internal/section"
@@ -19,8 +20,8 @@ import (
 // Only the second phase is observable: reads, digests and checkpoints are exact at all times. The other two are optional, so replicas need
 // not agree on them. RemoveAll does whatever planning is missing, and a subject is brought up to date when it is accessed.
 
-// SliceDefault is the default budget of one slice of long work, about a millisecond. The unit is a visit to a message or a subject.
-const SliceDefault = 4096
+// SliceDefault is the default budget of one slice of long work, in visits to a message or a subject.
+const SliceDefault = cost.SliceVisits
 
 // removeEachCost is how many single removals take about as long as subtracting a set from one subject.
 const removeEachCost = 16

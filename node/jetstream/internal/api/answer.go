@@ -1,6 +1,7 @@
 package api
 
 import (
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/node/jetstream/internal/api/msgget"
 )
@@ -63,7 +64,7 @@ func (c *call) build(build func() (any, *jsapi.Error)) {
 		c.refuse(refused)
 		return
 	}
-	c.backend.Charge(c.account, answerNanos+int64(len(body))*writeNanos)
+	c.backend.Charge(c.account, cost.Response+cost.Of(len(body), cost.EncodeByte))
 	c.api.stats(c.account).Total++
 	c.sendBody(body, c.audited)
 }

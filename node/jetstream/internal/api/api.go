@@ -13,6 +13,7 @@ package api
 import (
 	"weir/disk/msgstore"
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
@@ -64,7 +65,7 @@ type Groups interface {
 	// Turn reports whether long work for an account may be done now: it has not had more than its share of the server's time.
 	Turn(account string) bool
 	// Charge bills the account for about nanos nanoseconds of work in this step.
-	Charge(account string, nanos int64)
+	Charge(account string, work cost.Work)
 }
 
 // Broker carries messages to clients.
@@ -155,8 +156,8 @@ type API struct {
 	counters map[string]*jsapi.APIStats
 	// unconfirmed holds the deletions of each account that were reported to the client as unconfirmed, in the order of their last report.
 	unconfirmed map[string][]deletion
-	// scans holds the queue of each account that has a scan in progress.
-	scans map[string]*scanQueue
+	// scans lets each account run one scan of subjects at a time.
+	scans fairshare.Gate
 	// batches and lists limit the batched direct gets and the lists of streams in progress.
 	batches, lists fairshare.Gate
 }
@@ -164,7 +165,7 @@ type API struct {
 // New returns an API on the backend.
 func New(config Config, context *step.Context, backend Backend) *API {
 	a := &API{config: config, step: context, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[string][]deletion)}
-	a.scans = make(map[string]*scanQueue)
+	a.scans.Width = 1
 	a.Advisories = &Advisories{config: &a.config, step: context, backend: &a.backend, members: a.members}
 	return a
 }
@@ -199,15 +200,6 @@ func (a *API) Total() jsapi.APIStats {
 // largeBytes is the size at which a request is charged to its account and must wait for the account's turn.
 const largeBytes = 8 << 10
 
-// Estimated costs of decoding and validating one request byte, building a minimal response, encoding one response byte, and querying one
-// stream for a list.
-const (
-	listedNanos = 10_000
-	readNanos   = 100
-	answerNanos = 20_000
-	writeNanos  = 30
-)
-
 // Handle answers the request, now or later. In a cluster it should be called on the leader of the request's Target.
 func (a *API) Handle(r *Request) Outcome {
 	e, args, ok := a.endpoint(r)
@@ -225,14 +217,14 @@ func (a *API) Handle(r *Request) Outcome {
 	}
 	r = new(*r)
 	r.Body, c.bytes = body, len(r.Header)+len(body)
-	nanos := int64(len(body)) * readNanos
+	work := cost.Of(len(body), cost.DecodeByte)
 	if a.backend.Turn(r.Account) {
-		a.backend.Charge(r.Account, nanos)
+		a.backend.Charge(r.Account, work)
 		return a.handle(c, r)
 	}
 	kept := r.copied()
 	if !a.backend.Later(r.Account, c.bytes, func() {
-		a.backend.Charge(c.account, nanos)
+		a.backend.Charge(c.account, work)
 		if a.handle(c, kept) == NoResponders {
 			c.status("503")
 		}

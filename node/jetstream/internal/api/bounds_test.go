@@ -11,6 +11,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/node/internal/fairshare"
 )
 
 func TestQueuedScansAroundTheirBounds(t *testing.T) {
@@ -19,8 +20,8 @@ func TestQueuedScansAroundTheirBounds(t *testing.T) {
 		const start, end = "NATS/1.0\r\nA: ", "\r\n\r\n"
 		return []byte(start + strings.Repeat("x", n-len(start+end+body)) + end)
 	}
-	const part = scanBytesMax / 16
-	large := slices.Repeat([][]byte{sized(part)}, 15)
+	const part = fairshare.BytesMax / 16
+	large := slices.Repeat([][]byte{sized(part)}, 16) // the first one runs, and does not count
 	w := batchWorld(t, 1)
 	w.busy = true
 	for _, c := range []struct {
@@ -28,10 +29,10 @@ func TestQueuedScansAroundTheirBounds(t *testing.T) {
 		headers [][]byte
 		refused int
 	}{
-		{"one request more", make([][]byte, scansMax+1), 1},
-		{"one byte more", append(large[:15:15], sized(part+1)), 1},
-		{"all bytes", append(large[:15:15], sized(part)), 0},
-		{"one byte less", append(large[:15:15], sized(part-1)), 0},
+		{"one request more", make([][]byte, fairshare.WaitingMax+2), 1},
+		{"one byte more", append(large[:16:16], sized(part+1)), 1},
+		{"all bytes", append(large[:16:16], sized(part)), 0},
+		{"one byte less", append(large[:16:16], sized(part-1)), 0},
 	} {
 		w.replies = nil
 		for _, hdr := range c.headers {
@@ -43,8 +44,8 @@ func TestQueuedScansAroundTheirBounds(t *testing.T) {
 			answered += bytes.Count(reply.body, []byte(`"subjects":{"a.0":1}`))
 			refused += bytes.Count(reply.body, fmt.Appendf(nil, `"err_code":%d`, jsapi.CodeInsufficientResources))
 		}
-		if refused != c.refused || answered != len(c.headers)-refused || len(w.api.scans) > 0 {
-			t.Errorf("%s: %d answered, %d refused, %d queues left", c.name, answered, refused, len(w.api.scans))
+		if refused != c.refused || answered != len(c.headers)-refused || w.api.scans.Busy() > 0 {
+			t.Errorf("%s: %d answered, %d refused, %d queues left", c.name, answered, refused, w.api.scans.Busy())
 		}
 	}
 }

@@ -76,7 +76,7 @@ func TestBatchesInProgressAreBounded(t *testing.T) {
 }
 
 func TestLargeBatchRequestsDoNotPileUp(t *testing.T) {
-	const requests = 2 * fairshare.RunningMax
+	const requests = 2*fairshare.RunningMax + fairshare.BytesMax/500_000
 	w := batchWorld(t, 1)
 	w.directGets(requests, batchRequests[1]+strings.Repeat(" ", 500_000))
 	w.drain()

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/spec/assert"
 )
@@ -62,7 +63,7 @@ func (l *listing) encode() {
 		c.refuse(defect())
 		return
 	}
-	c.backend.Charge(c.account, answerNanos+int64(len(l.items)-before)*writeNanos)
+	c.backend.Charge(c.account, cost.Response+cost.Of(len(l.items)-before, cost.EncodeByte))
 	if l.next < l.count {
 		if len(l.items) < listBytesMax {
 			l.postpone()

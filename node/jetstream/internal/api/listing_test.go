@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/node/internal/fairshare"
 )
@@ -35,7 +36,7 @@ func TestLargeListsComeInTurnsAndShortPages(t *testing.T) {
 			for _, item := range append(got.Streams, got.Consumers...) {
 				seen[item.Config.Name] = true
 			}
-			if len(answers[0].body) > listBytesMax+2*size || w.mostCharged > 2*size*writeNanos || min(got.Offset+got.Limit, count) != len(seen) {
+			if len(answers[0].body) > listBytesMax+2*size || w.mostCharged > 2*cost.Of(size, cost.EncodeByte) || min(got.Offset+got.Limit, count) != len(seen) {
 				t.Errorf("%s: %d bytes, a turn of %d ns, page %+v ends at %d", request, len(answers[0].body), w.mostCharged, got.Page, len(seen))
 			}
 		}

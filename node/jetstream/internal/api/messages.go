@@ -3,6 +3,7 @@ package api
 import (
 	"weir/disk/msgstore"
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -37,14 +38,10 @@ func (c *call) streamPurge(body []byte) {
 	})
 }
 
-// purgeNanos is the estimated cost of a filtered purge of moderate size. Charging it keeps a burst of purges from being applied in one
-// step.
-const purgeNanos = int64(1e6)
-
 // purge proposes a purge. It calls ended once that is applied, has failed, or is left to another server.
 func (c *call) purge(entry *meta.Stream, request *jsapi.PurgeRequest, ended func()) {
 	if request.Filter != "" {
-		c.backend.Charge(c.account, purgeNanos)
+		c.backend.Charge(c.account, cost.Slice) // keeps a burst of purges from being applied in one step
 	}
 	purge := command.PurgeArgs{
 		Filter: request.Filter, Below: request.Sequence, Keep: request.Keep,
@@ -109,7 +106,7 @@ func (c *call) getOne(r *jsapi.MsgGetRequest) {
 				stored.Header = m.Header
 			}
 			if size := len(m.Header) + len(m.Payload); size >= largeBytes {
-				c.backend.Charge(c.account, int64(size)*writeNanos)
+				c.backend.Charge(c.account, cost.Of(size, cost.EncodeByte))
 			}
 			c.respondQuietly(jsapi.MsgGetResponse{Response: c.response(), Message: stored})
 		})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -86,7 +87,7 @@ func (a *API) handleInfoQuery(q *Query, done func([]byte)) {
 		}
 		reply(func(encoded []byte) {
 			if entry != nil {
-				a.backend.Charge(entry.Account, answerNanos+int64(len(encoded))*writeNanos)
+				a.backend.Charge(entry.Account, cost.Response+cost.Of(len(encoded), cost.EncodeByte))
 			}
 			done(encoded)
 		}, answer)
@@ -129,7 +130,7 @@ func (c *call) queryInfo(entry *meta.Stream, version uint64, wait int64, done fu
 	}
 	c.backend.Query(q, func(answer []byte) {
 		var got queryResult
-		c.backend.Charge(c.account, int64(len(answer))*readNanos)
+		c.backend.Charge(c.account, cost.Of(len(answer), cost.DecodeByte))
 		if answer == nil || json.Unmarshal(answer, &got) != nil || got.Info == nil && got.Error == nil {
 			got.Error = c.orGone(entry, jsapi.CodeClusterNotAvail.Err())
 		}

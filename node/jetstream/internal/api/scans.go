@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
@@ -15,18 +16,12 @@ import (
 // account. A scan holds memory and follows the changes of its stream, so an account runs one at a time.
 
 const (
-	// scanBudget is the number of subjects in a slice, and subjectNanos about how long each takes.
-	scanBudget   = 4096
-	subjectNanos = 200
+	// scanBudget is the number of subjects in a slice.
+	scanBudget = stream.SliceDefault
 	// fillBudget is the slice of a scan that encodes nothing. It takes about as long.
 	fillBudget = 3 * scanBudget
-	// checkNanos is the additional charge, per byte of the request, for each step of checking its configuration.
-	checkNanos = 4
 	// fewSubjects is the number of subjects up to which a command needs no preparation.
 	fewSubjects = 1024
-	// scansMax and scanBytesMax bound the requests in the queue of an account, and their size.
-	scansMax     = 4096
-	scanBytesMax = 16 << 20
 	// subjectsBytesMax is the size after which a page of subjects ends early.
 	subjectsBytesMax = 16 << 20
 )
@@ -39,65 +34,46 @@ type scanner interface {
 	abandon()
 }
 
-// scanQueue holds the scans of one account. The first one is in progress.
-type scanQueue struct {
-	api     *API
-	account string
-	scans   []queuedScan
-	bytes   int
+// scan runs s after the earlier scans of the account, or refuses the request.
+func (c *call) scan(s scanner) {
+	run := &scanRun{s, c}
+	if !c.api.scans.Enter(c.account, c.bytes, run.start) {
+		c.overloaded()
+	}
 }
 
-type queuedScan struct {
+// scanRun is a scanner that has passed the gate of its account, or waits there.
+type scanRun struct {
 	scanner
 	call *call
 }
 
-// scan runs s after the earlier scans of the account, or refuses the request.
-func (c *call) scan(s scanner) {
-	q, running := c.api.scans[c.account]
-	if !running {
-		q = &scanQueue{api: c.api, account: c.account}
-		c.api.scans[c.account] = q
-	} else if len(q.scans) >= scansMax || q.bytes+c.bytes > scanBytesMax {
-		c.overloaded()
+func (r *scanRun) start() {
+	if r.call.backend.Turn(r.call.account) {
+		r.slice()
+	} else {
+		r.schedule()
+	}
+}
+
+func (r *scanRun) slice() {
+	c := r.call
+	if r.step() {
+		c.api.scans.Leave(c.account)
 		return
 	}
-	q.scans, q.bytes = append(q.scans, queuedScan{s, c}), q.bytes+c.bytes
-	switch {
-	case running:
-	case c.backend.Turn(c.account):
-		q.step()
-	default:
-		q.schedule()
-	}
+	c.backend.Charge(c.account, cost.Slice)
+	r.schedule()
 }
 
-func (q *scanQueue) step() {
-	if q.scans[0].step() {
-		q.pop()
-	} else {
-		q.api.backend.Charge(q.account, scanBudget*subjectNanos)
+// schedule asks for the next turn. If the account has too much waiting, the scan fails.
+func (r *scanRun) schedule() {
+	c := r.call
+	if !c.backend.Later(c.account, 0, r.slice) {
+		r.abandon()
+		c.overloaded()
+		c.api.scans.Leave(c.account)
 	}
-	q.schedule()
-}
-
-// schedule asks for the next turn. If the account has too much waiting, the scans fail.
-func (q *scanQueue) schedule() {
-	for len(q.scans) > 0 {
-		if q.api.backend.Later(q.account, 0, q.step) {
-			return
-		}
-		q.scans[0].abandon()
-		q.scans[0].call.overloaded()
-		q.pop()
-	}
-	delete(q.api.scans, q.account)
-}
-
-func (q *scanQueue) pop() {
-	q.bytes -= q.scans[0].call.bytes
-	q.scans[0] = queuedScan{}
-	q.scans = q.scans[1:]
 }
 
 // subjectsInfo answers STREAM.INFO with a subjects filter. The state and the counts in the answer are those of its first step.
@@ -134,7 +110,7 @@ func (s *subjectsInfo) step() (done bool) {
 	if !done {
 		return false
 	}
-	c.backend.Charge(c.account, answerNanos+int64(s.listed-before+len(s.response.State.Deleted)+len(s.response.Config.Subjects))*subjectNanos)
+	c.backend.Charge(c.account, cost.Response+cost.Of(s.listed-before+len(s.response.State.Deleted)+len(s.response.Config.Subjects), cost.Visit))
 	if total := s.census.Total(); total > 0 {
 		s.response.Page = jsapi.Page{Total: total, Offset: max(s.request.Offset, 0), Limit: jsapi.SubjectsPageMax}
 	}
@@ -199,7 +175,7 @@ func (p *preparation) step() (done bool) {
 		return false
 	}
 	// The charge keeps a burst of such requests from being applied in one step.
-	c.backend.Charge(c.account, fewSubjects*subjectNanos)
+	c.backend.Charge(c.account, cost.Of(fewSubjects, cost.Visit))
 	p.propose(p.release)
 	return true
 }
@@ -227,7 +203,7 @@ func (c *call) check(fits bool, then func(), checks ...func(budget int) (done bo
 func (k *checking) abandon() {}
 
 func (k *checking) step() (done bool) {
-	k.call.backend.Charge(k.call.account, int64(k.call.bytes)*checkNanos)
+	k.call.backend.Charge(k.call.account, cost.Of(k.call.bytes, cost.CheckByte))
 	done = len(k.checks) == 0
 	if done {
 		k.then()

@@ -34,7 +34,7 @@ func TestScansOfManySubjectsTakeStepsAndStayExact(t *testing.T) {
 			w.deferring, w.deferred = true, w.deferred[1:]
 			next()
 		}
-		if err := json.Unmarshal(w.replies[0].body, answer); err != nil || steps <= subjects/fillBudget || len(w.api.scans) > 0 {
+		if err := json.Unmarshal(w.replies[0].body, answer); err != nil || steps <= subjects/fillBudget || w.api.scans.Busy() > 0 {
 			t.Fatalf("%s took %d steps: %v", request, steps, err)
 		}
 	}

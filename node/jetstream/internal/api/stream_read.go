@@ -3,6 +3,7 @@ package api
 import (
 	"slices"
 
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/subject"
@@ -152,7 +153,7 @@ func (c *call) endList() {
 
 // gather asks the leader of each stream and answers when all have answered or time is over.
 func (c *call) gather(streams []*meta.Stream, response *jsapi.StreamListResponse) {
-	c.backend.Charge(c.account, int64(len(streams))*listedNanos)
+	c.backend.Charge(c.account, cost.Of(len(streams), cost.Listed))
 	infos := make([]*jsapi.StreamInfo, len(streams))
 	waiting := len(streams) + 1
 	finish := func() {

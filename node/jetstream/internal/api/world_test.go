@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -38,7 +39,7 @@ type world struct {
 	defective bool
 	panics    []any
 
-	mostCharged int64 // the longest piece of work
+	mostCharged cost.Work // the longest piece of work
 
 	deferring bool
 	deferred  []func()
@@ -125,7 +126,7 @@ func (w *world) AwaitRouted(_ Routed, done func()) { done() }
 
 func (w *world) Turn(string) bool { return !w.busy }
 
-func (w *world) Charge(_ string, nanos int64) { w.mostCharged = max(w.mostCharged, nanos) }
+func (w *world) Charge(_ string, work cost.Work) { w.mostCharged = max(w.mostCharged, work) }
 
 func (w *world) ConfirmLeadership(_ ident.Group, done func(bool)) { done(true) }
 

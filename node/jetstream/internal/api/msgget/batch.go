@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"weir/disk/msgstore"
+	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/stream"
@@ -14,14 +15,10 @@ const (
 	// windowMessages and windowBytes bound the messages of a batch that are read at a time. The last one may exceed the bytes.
 	windowMessages = 64
 	windowBytes    = 1 << 20
-	// batchStepNanos is about how long one step sends messages of a batch.
-	batchStepNanos = int64(500e3)
-	// messageNanos is about how long it takes to send a message.
-	messageNanos = 2500
+	// stepWork is the work of one step for a batch.
+	stepWork = cost.Slice / 2
 	// StepMessagesMax bounds the messages that a batch sends in one step.
-	StepMessagesMax = int(batchStepNanos / messageNanos)
-	// copyNanos is about how long it takes to copy a byte into an answer, and out of it.
-	copyNanos = 2
+	StepMessagesMax = int(stepWork / cost.Send)
 )
 
 // batch is a direct get that answers with several messages and a final status. Messages are read in windows; the next
@@ -109,14 +106,14 @@ func (b *batch) pattern() string {
 
 // run continues the batch until it ends, has to wait for storage, or has done enough for one step.
 func (b *batch) run(s Stream) {
-	for spent := int64(0); ; {
+	for spent := cost.Work(0); ; {
 		for ; b.at < len(b.window); b.at++ {
-			if spent >= batchStepNanos {
+			if spent >= stepWork {
 				b.yield(spent)
 				return
 			}
 			at := &b.window[b.at]
-			spent += messageNanos + int64(len(at.msg.Header)+len(at.msg.Payload))*copyNanos
+			spent += cost.Send + cost.Of(len(at.msg.Header)+len(at.msg.Payload), cost.CopyByte)
 			if b.send(at) {
 				b.charge(spent)
 				b.end(s)
@@ -139,7 +136,7 @@ func (b *batch) run(s Stream) {
 	}
 }
 
-func (b *batch) charge(nanos int64) { b.get.Node.Charge(b.get.Entry.Account, nanos) }
+func (b *batch) charge(work cost.Work) { b.get.Node.Charge(b.get.Entry.Account, work) }
 
 // abandoned ends the batch if the reply subject has lost its subscribers, and reports whether it did.
 func (b *batch) abandoned() bool {
@@ -151,7 +148,7 @@ func (b *batch) abandoned() bool {
 }
 
 // yield yields and continues the batch in a later step.
-func (b *batch) yield(spent int64) {
+func (b *batch) yield(spent cost.Work) {
 	b.charge(spent)
 	b.get.later(func(s Stream) {
 		if !b.abandoned() {

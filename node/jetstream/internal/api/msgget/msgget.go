@@ -7,6 +7,7 @@ package msgget
 
 import (
 	"weir/disk/msgstore"
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
@@ -21,7 +22,7 @@ type Node interface {
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	Later(account string, bytes int, then func()) bool
 	Turn(account string) bool
-	Charge(account string, nanos int64)
+	Charge(account string, work cost.Work)
 	Reply(account, subject string, header, body []byte)
 	HasInterest(account, subject string) bool
 }
@@ -109,7 +110,7 @@ func (g *Get) guarded(read func()) (ok bool) {
 func (g *Get) enter(start func(Stream)) {
 	if !g.Batches.Enter(g.Entry.Account, g.RequestBytes, func() {
 		g.running = true
-		g.Node.Charge(g.Entry.Account, messageNanos) // or a backlog of empty batches would run in one step
+		g.Node.Charge(g.Entry.Account, cost.Send) // or a backlog of empty batches would run in one step
 		g.inTurn(start)
 	}) {
 		g.overloaded()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/disk/msgstore"
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/stream/query"
 	"weir/model/subject"
@@ -11,9 +12,6 @@ import (
 
 // SearchBudget is the number of subjects that a search looks at in one step: about a millisecond of work.
 const SearchBudget = 8192
-
-// foundNanos is about how long it takes to look at a subject, or to find the last message of one.
-const foundNanos = int64(300)
 
 // multi is a direct get of the last message of each of many subjects. The response reflects a single state of the stream, no older than the
 // request: if a message is replaced before it is read, the search is repeated. Messages already read are kept and new ones are usually in
@@ -64,14 +62,14 @@ func (m *multi) look(s Stream) {
 		return
 	}
 	if !found {
-		m.charge(SearchBudget * foundNanos)
+		m.charge(cost.Of(SearchBudget, cost.Visit))
 		m.get.later(m.look)
 		return
 	}
 	seqs, ok := m.search.Result()
-	m.charge(int64(max(len(seqs), len(m.request.MultiLast))) * foundNanos)
+	m.charge(cost.Of(max(len(seqs), len(m.request.MultiLast)), cost.Visit))
 	if !ok {
-		m.charge(jsapi.MultiLastSubjectsMax * foundNanos)
+		m.charge(cost.Of(jsapi.MultiLastSubjectsMax, cost.Visit))
 		m.get.status(jsapi.StatusTooManyResults)
 		return
 	}

@@ -2,6 +2,7 @@ package msgget
 
 import (
 	"weir/disk/msgstore"
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/model/stream/query"
@@ -73,7 +74,7 @@ func (p *pick) look(s Stream) {
 		return
 	}
 	if p.search != nil {
-		p.get.Node.Charge(p.get.Entry.Account, int64(p.search.Looked()-before)*foundNanos)
+		p.get.Node.Charge(p.get.Entry.Account, cost.Of(p.search.Looked()-before, cost.Visit))
 	}
 	switch {
 	case done && found:

@@ -98,7 +98,7 @@ func TestLargeMessagesReachNewMembers(t *testing.T) {
 	postponed := false
 	r, err := New(Config{
 		Group: 7, ID: 1, Members: []Member{{ID: 1, Server: 1}}, Machine: &idler{}, Boot: 1, Load: &Load{},
-		Postpones: func([]byte) bool { return postponed }, Shares: func() bool { return true },
+		Postpones: func([]byte) bool { return postponed },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -4,23 +4,27 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/internal/fairshare"
 	"weir/spec/ident"
 )
 
-// TestStepsApplyPortions has a client fill a stream as fast as it can while another account is served. Each step applies one small entry
-// for it, and in the end all messages are there.
-func TestStepsApplyPortions(t *testing.T) { stepsApplyPortions(t, false) }
+// TestStepsApplyWithinTheBudget has a client fill a stream as fast as it can while another account is served. Each step applies its budget
+// and the entry that exceeds it, and in the end all messages are there.
+func TestStepsApplyWithinTheBudget(t *testing.T) { stepsApplyWithinTheBudget(t, false) }
 
-// TestStepsApplyPortionsAfterAReload adds the other account while the server runs and has the stream already.
-func TestStepsApplyPortionsAfterAReload(t *testing.T) { stepsApplyPortions(t, true) }
+// TestStepsApplyWithinTheBudgetAfterAReload adds the other account while the server runs and has the stream already.
+func TestStepsApplyWithinTheBudgetAfterAReload(t *testing.T) { stepsApplyWithinTheBudget(t, true) }
 
-func stepsApplyPortions(t *testing.T, reloaded bool) {
-	entries := 0
+func stepsApplyWithinTheBudget(t *testing.T, reloaded bool) {
+	const payloadBytes = 100
+	const storedMax = int(fairshare.ApplyShared/cost.Command) + fairshare.EntryBytes/payloadBytes
+	stored := 0
 	unlimited := jsapi.Unlimited()
 	accounts := []engine.Account{{Name: "GREEDY", JetStream: &unlimited}, {Name: "OTHER", JetStream: &unlimited}}
 	r := newRig(t, func(c *engine.Config) {
@@ -28,7 +32,13 @@ func stepsApplyPortions(t *testing.T, reloaded bool) {
 		if reloaded {
 			c.Accounts = accounts[:1]
 		}
-		c.Observe = func(ident.Group, uint64, func() uint64, []effect.Effect) { entries++ }
+		c.Observe = func(_ ident.Group, _ uint64, _ func() uint64, effects []effect.Effect) {
+			for i := range effects {
+				if effects[i].Kind == effect.Store {
+					stored++
+				}
+			}
+		}
 		var err error
 		if c.Auth, err = auth.New(auth.Config{Users: []auth.User{{Name: "greedy", Account: "GREEDY"}, {Name: "other", Account: "OTHER"}}}); err != nil {
 			t.Fatal(err)
@@ -44,7 +54,7 @@ func stepsApplyPortions(t *testing.T, reloaded bool) {
 	r.now.Mono += 1e6
 	r.send(2, "PING\r\n")
 	const messages = 2000
-	body := strings.Repeat("x", 100)
+	body := strings.Repeat("x", payloadBytes)
 	r.read(1)
 	for range messages/400 - 1 {
 		r.send(1, strings.Repeat("PUB s 100\r\n"+body+"\r\n", 400))
@@ -55,11 +65,11 @@ func stepsApplyPortions(t *testing.T, reloaded bool) {
 		if steps == messages {
 			t.Fatal("the last message is not acknowledged")
 		}
-		entries = 0
+		stored = 0
 		r.now.Mono += 1e6
 		r.node.Step(event.Input{Kind: event.Woke})
-		if entries > 1 {
-			t.Fatalf("step %d applied %d entries", steps, entries)
+		if stored > storedMax {
+			t.Fatalf("step %d stored %d messages, want at most %d", steps, stored, storedMax)
 		}
 		r.settle()
 	}
