@@ -9,30 +9,30 @@ import (
 	"testing"
 )
 
-// rooms returns the rooms on the stack of c, outermost first.
-func (c *call) rooms() []string {
+// packages returns the packages on the stack of c, outermost first.
+func (c *call) packages() []string {
 	if c == nil {
 		return nil
 	}
-	return slices.Compact(append(c.caller.rooms(), c.room))
+	return slices.Compact(append(c.caller.packages(), c.pkg))
 }
 
-// traceLine matches a room, the indentation, and a list of methods.
+// traceLine matches a package, the indentation, and a list of methods.
 var traceLine = regexp.MustCompile(`(?m)^    (([a-z]+) +)(\w+\.\w+(?:, \w+\.\w+)*)`)
 
 // parseTrace returns the calls of all traces in a section of the document.
 func parseTrace(section string) (calls []*call) {
 	for _, m := range traceLine.FindAllStringSubmatch(section, -1) {
 		for name := range strings.SplitSeq(m[3], ", ") {
-			calls = append(calls, &call{depth: len(m[1]), room: m[2], name: name})
+			calls = append(calls, &call{depth: len(m[1]), pkg: m[2], name: name})
 		}
 	}
 	return link(calls)
 }
 
-// matches reports whether c is the documented call: it has the same name, the same rooms on its stack, and the documented callers.
+// matches reports whether c is the documented call: it has the same name, the same packages on its stack, and the documented callers.
 func (c *call) matches(documented *call) bool {
-	if c.name != documented.name || !slices.Equal(c.rooms(), documented.rooms()) {
+	if c.name != documented.name || !slices.Equal(c.packages(), documented.packages()) {
 		return false
 	}
 	for ; c != nil && documented != nil; c = c.caller {
@@ -64,7 +64,7 @@ func TestDocumentedTracesHappen(t *testing.T) {
 		t.Run(heading, func(t *testing.T) {
 			for _, c := range recorded {
 				if testing.Verbose() && !c.readOnly {
-					fmt.Fprintf(t.Output(), "%-*s%s\n", 10+2*c.depth, c.room, c.name)
+					fmt.Fprintf(t.Output(), "%-*s%s\n", 12+2*c.depth, c.pkg, c.name)
 				}
 			}
 			_, section, _ := strings.Cut(string(document), "\n## "+heading+"\n")
@@ -74,7 +74,7 @@ func TestDocumentedTracesHappen(t *testing.T) {
 				t.Fatal("ARCHITECTURE.md has no trace under this heading")
 			}
 			if d := firstMissing(documented, recorded); d != nil {
-				t.Errorf("ARCHITECTURE.md shows %s in %v, which is not called there; run with -v to see the calls", d.name, d.rooms())
+				t.Errorf("ARCHITECTURE.md shows %s in %v, which is not called there; run with -v to see the calls", d.name, d.packages())
 			}
 		})
 	}
@@ -90,7 +90,7 @@ func TestWrongTraceIsDetected(t *testing.T) {
 		ok          bool
 	}{
 		{"correct", "    b   B.Step\n    c     C.Put\n    b   B.Flush", true},
-		{"skipped room", "    c   C.Put", false},
+		{"skipped package", "    c   C.Put", false},
 		{"wrong order", "    b   B.Flush, B.Step", false},
 		{"renamed", "    b   B.Handle", false},
 	} {

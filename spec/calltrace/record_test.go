@@ -20,10 +20,10 @@ import (
 
 // call is one call of a function, recorded or documented.
 type call struct {
-	depth      int
-	room, name string
-	readOnly   bool
-	caller     *call
+	depth     int
+	pkg, name string
+	readOnly  bool
+	caller    *call
 }
 
 // link sets the callers of calls from their depths.
@@ -43,7 +43,7 @@ func parseCalls(t *testing.T, text string) (calls []*call) {
 	t.Helper()
 	for line := range strings.Lines(text) {
 		c := &call{}
-		if _, err := fmt.Sscan(line, &c.depth, &c.room, &c.name, &c.readOnly); err != nil {
+		if _, err := fmt.Sscan(line, &c.depth, &c.pkg, &c.name, &c.readOnly); err != nil {
 			t.Fatalf("%q: %v", line, err)
 		}
 		calls = append(calls, c)
@@ -51,14 +51,14 @@ func parseCalls(t *testing.T, text string) (calls []*call) {
 	return link(calls)
 }
 
-// record runs the scenario on instrumented rooms and returns the calls of the publish and of the delivery.
+// record runs the scenario on an instrumented node and returns the calls of the publish and of the delivery.
 func record(t *testing.T) (publish, delivery []*call) {
 	t.Helper()
 	const root = "../../node/"
 	dir, replace := t.TempDir(), map[string]string{}
 	err := fs.WalkDir(os.DirFS(root), ".", func(path string, _ fs.DirEntry, err error) error {
-		room, _, inRoom := strings.Cut(path, "/")
-		if err != nil || !inRoom || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+		pkg := filepath.Base(filepath.Dir(path))
+		if err != nil || pkg == "." || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		source, err := os.ReadFile(root + path)
@@ -66,14 +66,14 @@ func record(t *testing.T) (publish, delivery []*call) {
 			return err
 		}
 		replace[root+path] = filepath.Join(dir, strconv.Itoa(len(replace)))
-		return os.WriteFile(replace[root+path], instrument(t, room, source), 0o600)
+		return os.WriteFile(replace[root+path], instrument(t, pkg, source), 0o600)
 	})
 	overlay := filepath.Join(dir, "overlay.json")
 	data, jsonErr := json.Marshal(map[string]any{"Replace": replace})
 	if err := errors.Join(err, jsonErr, os.WriteFile(overlay, data, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	// Without optimization the rooms compile faster.
+	// Without optimization the packages compile faster.
 	run := exec.Command("go", "run", "-overlay", overlay, "-gcflags=weir/node/...=-N -l -dwarf=false", "./testdata/scenario")
 	run.Stderr = t.Output()
 	out, err := run.Output()
@@ -85,7 +85,7 @@ func record(t *testing.T) (publish, delivery []*call) {
 }
 
 // instrument inserts a probe at the start of every function, including function literals.
-func instrument(t *testing.T, room string, source []byte) (out []byte) {
+func instrument(t *testing.T, pkg string, source []byte) (out []byte) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
 	if err != nil {
@@ -97,7 +97,7 @@ func instrument(t *testing.T, room string, source []byte) (out []byte) {
 		out, copied = append(append(out, source[copied:end]...), text...), end
 	}
 	probe := func(name string, signature *ast.FuncType, body *ast.BlockStmt) {
-		insert(body.Lbrace+1, fmt.Sprintf(`_probe.Enter("%s %s %t"); defer _probe.Leave();`, room, name, readOnly(signature, body)))
+		insert(body.Lbrace+1, fmt.Sprintf(`_probe.Enter("%s %s %t"); defer _probe.Leave();`, pkg, name, readOnly(signature, body)))
 	}
 	insert(file.Name.End(), `; import _probe "weir/spec/calltrace/testdata/probe"`)
 	ast.Inspect(file, func(n ast.Node) bool {
