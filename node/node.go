@@ -104,6 +104,7 @@ func New(env Env, config Config) (*Node, error) {
 			return nil, errors.Join(fmt.Errorf("open data directory %q: %w; restore it from a copy", config.Dir, err), n.storage.Close())
 		}
 		config.Engine.Server = n.storage.Server()
+		config.Engine.Format = n.storage.Format()
 		config.Engine.BlockSecrets = record.NewSource(config.Storage.Seed.Derive("message blocks"))
 	}
 	var err error

@@ -90,6 +90,8 @@ type Config struct {
 	Delegate func(collector.Query) bool
 	// Server is the identity of the data directory; not 0 with JetStream.
 	Server ident.Server
+	// Format is the format of the data directory; node.New sets it.
+	Format rules.Version
 	// Hidden, if not nil, is log damage that may have destroyed whole groups; see multiraft.Config. A standalone server refuses to start then.
 	Hidden error
 	// Cluster configures clustering. The zero value means a standalone server.
@@ -213,7 +215,7 @@ func (c *Config) jetstream() jetstream.Config {
 // groups is the configuration of the groups.
 func (c *Config) groups() multiraft.Config {
 	return multiraft.Config{
-		Enabled: c.JetStream.Enabled, Server: c.Server, Name: c.ServerName, Boot: c.Boot,
+		Enabled: c.JetStream.Enabled, Server: c.Server, Name: c.ServerName, Boot: c.Boot, Format: c.Format, HoldVersion: c.HoldVersion,
 		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, UniqueTag: c.JetStream.UniqueTag,
 		TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
 		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,

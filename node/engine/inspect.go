@@ -42,7 +42,11 @@ func (e *Engine) Misled() (ident.Group, bool) {
 
 // Snapshot collects the monitoring data selected by want.
 func (e *Engine) Snapshot(now event.Time, want monitor.Want) monitor.Snapshot {
-	return e.collector.Snapshot(now, want)
+	s := e.collector.Snapshot(now, want)
+	if want.Usage {
+		s.Versions = e.versions()
+	}
+	return s
 }
 
 // View returns the collector, which observes the server for monitoring.

@@ -9,6 +9,7 @@ func (e *Engine) reload(r *event.Reload) {
 		e.config.Cluster.Address = a.Address
 		e.config.Cluster.ClientURLs, e.config.Cluster.WebURLs = a.ClientURLs, a.WebURLs
 	}
+	e.SetHoldVersion(r.HoldVersion)
 	e.limitStorage(r.Storage)
 	e.jetstream.SetPendingBytes(r.PendingBytes)
 	e.broker.Reload(r)

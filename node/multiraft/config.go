@@ -5,9 +5,11 @@ import (
 
 	"weir/disk/record"
 	"weir/model/effect"
+	"weir/model/rules"
 	"weir/node/multiraft/internal/fetch"
 	"weir/node/multiraft/internal/placement"
 	"weir/node/multiraft/internal/repair"
+	"weir/node/multiraft/internal/upgrade"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -21,6 +23,8 @@ type Config struct {
 	Name   string
 	// Boot distinguishes this run of the process from all earlier ones of the same data directory.
 	Boot uint64
+	// Format is the format of the data directory; 0 means rules.Base. HoldVersion, unless 0, is the highest version that this server allows.
+	Format, HoldVersion rules.Version
 
 	// Cluster is the cluster name, "" for a standalone server. Expected is the number of servers that bootstrap the catalog together.
 	Cluster  string
@@ -88,6 +92,15 @@ func (c *Config) placement() placement.Config {
 	return placement.Config{
 		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, JetStream: c.Enabled, UniqueTag: c.UniqueTag,
 	}
+}
+
+// upgrade derives the configuration of package upgrade.
+func (c *Config) upgrade() upgrade.Config {
+	config := upgrade.Config{Server: c.Server, Name: c.Name, Clustered: c.clustered(), Hold: c.HoldVersion}
+	if c.Enabled {
+		config.Format = max(c.Format, rules.Base)
+	}
+	return config
 }
 
 // electionNanos returns the election timeout.

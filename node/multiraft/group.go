@@ -5,6 +5,7 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/internal/step"
@@ -43,8 +44,9 @@ type Group struct {
 	serving  bool  // this server leads the group and has announced it
 	ledSince int64 // monotonic time at which this server became leader, or last tried to hand over
 
-	capturedVersion uint64 // the configuration version whose subjects are captured
-	proposedVersion uint64 // the configuration version that is proposed to the stream
+	capturedVersion uint64        // the configuration version whose subjects are captured
+	proposedVersion uint64        // the configuration version that is proposed to the stream
+	raising         rules.Version // the version of the rules that is proposed to the stream
 
 	kept      *event.Group // recovered state, retained while the account has no JetStream
 	stoppedID uint64       // Raft id of the stopped replica, valid while Health.Stopped

@@ -20,6 +20,7 @@
 //
 //	journal    the write-ahead log that all groups share
 //	placement  bootstrap of the catalog, and membership changes
+//	upgrade    raising the cluster version
 //	snap       sending and receiving snapshots; snapshot.go installs them
 //	repair     finding and replacing damaged replicas
 //	fetch      disk reads of messages
@@ -38,6 +39,7 @@ import (
 	"weir/node/multiraft/internal/placement"
 	"weir/node/multiraft/internal/repair"
 	"weir/node/multiraft/internal/snap"
+	"weir/node/multiraft/internal/upgrade"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -80,6 +82,7 @@ type Groups struct {
 
 	journal   *journal.Journal
 	placement *placement.Controller
+	upgrade   *upgrade.Controller
 	snapshots *snap.Transfers
 	repairs   *repair.Repairer
 	fetches   *fetch.Queue
@@ -125,6 +128,7 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos())
 	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
 	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers, uplinks)
+	gs.upgrade = upgrade.New(gs.step, upgradeEnv{gs}, c.upgrade(), gs.peers)
 
 	gs.usage = usage{step: gs.step, config: c, groups: &gs.registry, peers: gs.peers}
 	gs.proposer = proposer{
@@ -160,6 +164,9 @@ func (gs *Groups) Ready() bool {
 	}
 	if !gs.status.catalogCurrent {
 		return false
+	}
+	if gs.catalogGroup != nil && gs.CheckWritable(gs.catalogGroup) == nil && gs.upgrade.UnderWay() {
+		return false // the first request finds the new version, unless a full disk needs requests to make room
 	}
 	for _, g := range gs.running {
 		if gs.Leader(g.ID) == 0 && g.Replica.Broken() == nil {

@@ -67,6 +67,7 @@ func (gs *Groups) serve(g *Group) {
 	}
 	g.serving = true
 	g.ledSince = gs.step.Mono
+	gs.raiseStream(g) // ahead of all other commands
 	if g.Account != nil && g.Entry != nil {
 		g.Account.Lead(g.ID, g.Entry.Name)
 	}
@@ -101,6 +102,7 @@ func (gs *Groups) resign(g *Group) {
 	stalled := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
 	g.serving = false
 	g.proposedVersion = 0
+	g.raising = 0
 	gs.proposer.noteResigned(g)
 	gs.leaders.resigned(g.ID)
 	if g.ID != CatalogID {

@@ -17,8 +17,11 @@ func (gs *Groups) Bootstrapped(g *Group) bool {
 // Removed reports whether this server was removed from its cluster.
 func (gs *Groups) Removed() bool { return gs.placement.Removed() }
 
-// FillHello adds the catalog's fields to a handshake.
-func (gs *Groups) FillHello(h *peerwire.Hello) { gs.placement.FillHello(h) }
+// FillHello adds the catalog's fields and the versions to a handshake.
+func (gs *Groups) FillHello(h *peerwire.Hello) {
+	gs.placement.FillHello(h)
+	h.Versions = gs.upgrade.Versions()
+}
 
 // placementEnv adapts Groups to placement.Env.
 type placementEnv struct{ *Groups }
@@ -51,6 +54,8 @@ func (e placementEnv) Leads(id ident.Group) bool { return e.leads(id) }
 func (e placementEnv) CanChange(id ident.Group) bool {
 	return e.leads(id) && !e.byID[id].Health.Stopped() && e.journal.Full() == nil && e.journal.Failure() == nil
 }
+
+func (e placementEnv) RaiseExpected() bool { return e.upgrade.Expected() }
 
 func (e placementEnv) Wake(id ident.Group) { e.ticker.wake(e.byID[id], e.Groups) }
 

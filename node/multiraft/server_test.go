@@ -7,6 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
@@ -47,6 +48,7 @@ func serverID(at int) ident.Server { return ident.Server(100 + at) }
 
 // hear begins a session with another server.
 func (s *server) hear(hello peerwire.Hello) {
+	hello.Versions = peerwire.Versions{Oldest: peerwire.FirstClusterVersion, Newest: peerwire.ClusterVersion(rules.Latest)}
 	if old := s.peers.Get(hello.ID); old != nil {
 		s.peers.End(old)
 		s.ServerDown(hello.ID)
@@ -77,7 +79,7 @@ func (s *server) carryOut() (drops int) {
 			}
 			if ops[i].Kind == event.Persist {
 				s.journal.Persisted(&event.Completion{Ticket: ops[i].Ticket, Kind: event.Persist})
-			} else if ops[i].Kind == event.Drop {
+			} else if ops[i].Kind == event.Drop || ops[i].Kind == event.RaiseFormat {
 				s.HandleCompletion(&event.Completion{Ticket: ops[i].Ticket, Kind: ops[i].Kind, Group: ops[i].Group})
 			}
 		}

@@ -122,6 +122,7 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	}
 	g.Stream = gs.newMachine(g.Entry, initial.config, initial.version)
 	g.Index = gs.newIndex(g.Entry)
+	g.raising = 0
 	if found != nil {
 		g.Index.Restore(found.NextBlock, found.Blocks)
 	}
@@ -129,6 +130,7 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	if err := gs.startReplica(g, &start); err != nil {
 		return err
 	}
+	gs.raiseStream(g)
 	gs.capture(g)
 	gs.usage.update(g)
 	return nil

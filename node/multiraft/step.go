@@ -18,6 +18,9 @@ import (
 func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Raft:
+		if !gs.upgrade.CanStore(p) {
+			return nil // Raft sends it again
+		}
 		return gs.receiveMessage(p, f)
 	case peerwire.Beat:
 		return gs.receiveHeartbeats(p, f.Payload)
@@ -31,7 +34,10 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Propose:
 		return gs.receiveCatalogProposal(f)
 	case peerwire.Join:
-		return gs.placement.Introduced(p, f)
+		if err := gs.placement.Introduced(p, f); err != nil {
+			return err
+		}
+		gs.upgrade.Review(p)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:
 		if gs.withReplica(f.Group) != nil {
 			return gs.snapshots.Take(p, f)
@@ -53,6 +59,8 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 		gs.journal.Persisted(c)
 	case event.Probe:
 		gs.journal.NoteShort(c.Short)
+	case event.RaiseFormat:
+		gs.upgrade.Written(c.Err)
 	case event.Fetch:
 		gs.fetches.Done(c)
 	case event.Save:
@@ -125,6 +133,7 @@ func (gs *Groups) tick() {
 
 // ServerUp handles a new session with another server.
 func (gs *Groups) ServerUp(id ident.Server) {
+	gs.upgrade.ServerUp(gs.peers.Get(id))
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
 	gs.announceAll(id)
 	gs.usage.queueAllReports()
@@ -163,6 +172,7 @@ func (gs *Groups) Resume() {
 	gs.applyPostponed()
 	gs.repairs.FenceCondemned()
 	gs.fetches.AnswerMissing()
+	gs.upgrade.Advance()
 }
 
 // ProposeAll proposes the commands collected in this step and reports whether there were any.
@@ -191,6 +201,7 @@ func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
 
 // Flush emits the step's storage operations and reports whether another step is needed immediately.
 func (gs *Groups) Flush(out *event.Outputs) (again bool) {
+	gs.upgrade.Flush(out)
 	gs.journal.Flush(out, gs.status.stopping)
 	gs.checkpointer.flushBlocks(out)
 	out.Storage, again = gs.fetches.Flush(out.Storage)
@@ -216,7 +227,7 @@ func (gs *Groups) Deadline() int64 {
 	if gs.leaders.hasChanges() || gs.applyBudget.Behind() {
 		return gs.step.Mono
 	}
-	return step.Earliest(gs.snapshots.Deadline(), gs.journal.Deadline(), gs.background.deadline(gs.step.Mono))
+	return step.Earliest(gs.snapshots.Deadline(), gs.journal.Deadline(), gs.background.deadline(gs.step.Mono), gs.upgrade.Deadline())
 }
 
 // Asleep returns a group that is not ticked although it is not quiescent, and would therefore never make progress. The simulator checks

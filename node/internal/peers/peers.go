@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -45,7 +46,9 @@ type Peer struct {
 	pieces        peerwire.Joiner // reassembles a large frame
 	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
 	untrusted bool
-	ended     bool // the session is over
+	refused   bool          // untrusted, and it gets no more frames either
+	ended     bool          // the session is over
+	ownNewest rules.Version // Table.newest
 	flow      flow
 }
 
@@ -87,6 +90,7 @@ type Table struct {
 	ready  []*Peer // those with output of this step, each once
 	lost   []byte  // sink for frames to disconnected servers
 	frame  peerwire.Frame
+	newest rules.Version // see Speak
 	// heard holds the monotonic time of the last frame from each disconnected server.
 	heard map[ident.Server]int64
 }
@@ -106,7 +110,7 @@ func (t *Table) Get(id ident.Server) *Peer { return t.byID[id] }
 func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer {
 	p := &Peer{
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
-		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono,
+		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono, ownNewest: t.newest,
 		Interest: Interest{Unannounced: math.MaxInt},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
@@ -215,6 +219,9 @@ func (t *Table) Flush(out *event.Outputs) {
 			p.beats = p.beats[:0]
 		}
 		p.ready = false
+		if p.refused {
+			p.frames, p.filled = nil, nil
+		}
 		if (len(p.frames) > 0 || p.untrusted) && !p.ended {
 			for _, frames := range p.filled {
 				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: frames})

@@ -10,6 +10,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/event"
 	"weir/node/internal/peers"
@@ -51,8 +52,8 @@ func New(config jsapi.StreamConfig) *Server {
 	account := &multiraft.Account{Account: s.Clients}
 	account.SetLimits(&jsapi.Limits{Account: jsapi.Unlimited()})
 	s.Tenants.Add(account)
-	s.Groups = multiraft.New(multiraft.Config{Enabled: true, Server: ID, Boot: 1, CacheBytes: 1 << 20, CheckpointBytes: 1 << 20, ReadsMax: 16},
-		multiraft.Deps{Step: s.Step, Peers: s.Peers, Accounts: s.Tenants})
+	groups := multiraft.Config{Enabled: true, Server: ID, Boot: 1, Format: rules.Latest, CacheBytes: 1 << 20, CheckpointBytes: 1 << 20, ReadsMax: 16}
+	s.Groups = multiraft.New(groups, multiraft.Deps{Step: s.Step, Peers: s.Peers, Accounts: s.Tenants})
 	assert.True(s.Groups.Open(s, nil) == nil, "an empty server starts")
 	s.Sync()
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -64,6 +65,9 @@ func (c *Controller) Await(id uint64, damaged bool) { c.founder, c.replica, c.da
 func (c *Controller) Replacement(id uint64) *InitialState {
 	return &InitialState{Founder: c.founder, Replica: id, Members: c.first, Servers: c.servers}
 }
+
+// Founder returns the server that founded the catalog, or 0 as long as this server has no replica of it.
+func (c *Controller) Founder() ident.Server { return c.founder }
 
 // Damaged reports whether the disk has a replica of the catalog that is not usable.
 func (c *Controller) Damaged() bool { return c.damaged }
@@ -175,6 +179,9 @@ func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 	}
 	if hello.ID != p.ID {
 		return fmt.Errorf("%w: introduction of another server", peerwire.ErrMalformed)
+	}
+	if strings.HasPrefix(hello.Address, ":") {
+		hello.Address = p.Hello.Address // the handshake has completed it with the host that it came from
 	}
 	p.Hello = hello
 	if hello.Removed == c.config.Server && hello.Catalog == c.founder {

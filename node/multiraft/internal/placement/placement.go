@@ -42,6 +42,8 @@ type Env interface {
 	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
 	Leads(group ident.Group) bool
 	CanChange(group ident.Group) bool
+	// RaiseExpected reports whether the cluster version is about to rise.
+	RaiseExpected() bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
 	Wake(group ident.Group)
 	// ProposeTick appends an entry to the log of a stream that is led here. The entry only does what time has made due.

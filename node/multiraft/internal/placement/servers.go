@@ -94,10 +94,16 @@ func (c *Controller) Bootstrapped() bool {
 	return c.config.Cluster == "" || c.env.Replica(catalog) != nil && c.env.Catalog().Formed()
 }
 
-// form proposes FormCatalog once all founding servers have joined.
+// FoundersRegistered reports whether the catalog knows all founding servers.
+func (c *Controller) FoundersRegistered() bool {
+	return c.Bootstrapped() || c.env.Catalog().Registrations() >= uint64(c.founders())
+}
+
+// form proposes FormCatalog once all founding servers have joined. If they allow a newer cluster version, that comes first, so that no
+// request finds a new cluster at the old one.
 func (c *Controller) form() {
 	known := c.env.Catalog()
-	if c.Bootstrapped() || c.formsAt > c.step.Mono || !c.env.CanChange(catalog) || known.Registrations() < uint64(c.founders()) {
+	if c.Bootstrapped() || c.formsAt > c.step.Mono || !c.env.CanChange(catalog) || !c.FoundersRegistered() || c.env.RaiseExpected() {
 		return
 	}
 	voters := 0

@@ -1,0 +1,69 @@
+package multiraft
+
+import (
+	"fmt"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/spec/ident"
+)
+
+// Version returns the cluster version as this server knows it. It never falls. Commands of that version may be proposed to every group that
+// is led here, because the raise of the group's own version is ahead of them in its log.
+func (gs *Groups) Version() rules.Version { return gs.upgrade.Active() }
+
+// Require returns the error for a request that needs a change which is not in force yet, or nil. what names the feature to the client.
+func (gs *Groups) Require(change rules.Change, what string) *jsapi.Error {
+	if gs.Version().Has(change) {
+		return nil
+	}
+	return jsapi.CodeStreamGeneralError.With(fmt.Sprintf(
+		"%s needs cluster version %d, but %d is active: upgrade all servers and remove hold_version", what, rules.Version(change), gs.Version()))
+}
+
+// HoldVersion sets the highest version that this server allows; 0 allows all.
+func (gs *Groups) HoldVersion(at rules.Version) { gs.upgrade.Hold(at) }
+
+// raiseStream proposes the cluster version to a stream that is behind it and takes proposals here. On a single server it does from its
+// start, before it leads.
+func (gs *Groups) raiseStream(g *Group) {
+	to := gs.Version()
+	if g.Stream == nil || max(g.Stream.Version(), g.raising) >= to || g.Health.Stopped() || gs.config.clustered() && !g.Leads() {
+		return
+	}
+	g.raising = to
+	gs.Propose(g, new(command.RaiseVersionArgs{To: to}.Command()), func(*effect.Effect) { g.raising = 0 })
+}
+
+// upgradeEnv adapts Groups to upgrade.Env.
+type upgradeEnv struct{ *Groups }
+
+func (e upgradeEnv) Ticket() event.Ticket    { return e.journal.Ticket() }
+func (e upgradeEnv) CatalogID() ident.Server { return e.placement.Founder() }
+
+func (e upgradeEnv) Introduce() {
+	if e.config.clustered() {
+		e.placement.Introduce()
+	}
+}
+
+func (e upgradeEnv) KnowsMembers() bool {
+	if !(placementEnv{e.Groups}).CanChange(CatalogID) || !e.placement.FoundersRegistered() {
+		return false
+	}
+	r := e.catalogGroup.Replica
+	return !r.Dirty() && r.Applied().Index == r.LastIndex()
+}
+
+func (e upgradeEnv) RaiseCatalog(to rules.Version) {
+	e.Propose(e.catalogGroup, new(command.RaiseVersionArgs{To: to}.Command()), nil)
+}
+
+func (e upgradeEnv) RaiseStreams() {
+	for _, g := range e.running {
+		e.raiseStream(g)
+	}
+}
