@@ -69,7 +69,11 @@ func Generate(seed uint64, options Options) *Plan {
 		about.Plant = ""
 	}
 	g := &generator{Plan: &Plan{V: Version, Seed: seed, Plant: about.Plant}, options: about}
+	if about.Profile == mixed {
+		g.options.Profile = "" // it comes on top of any other
+	}
 	g.generate()
+	g.addUpgrade(about.Profile)
 	g.Plant = options.Plant
 	return g.Plan
 }

@@ -47,6 +47,8 @@ type Plan struct {
 	// join when a fault says so.
 	Nodes  int `json:"nodes,omitempty"`
 	Spares int `json:"spares,omitempty"`
+	// Binaries says what each machine runs at first; see Binary. It is empty in a plan without mixed versions.
+	Binaries []string `json:"binaries,omitempty"`
 	// Cluster, Node, Net and Disk are the knobs of the world.
 	Cluster Cluster `json:"cluster,omitzero"`
 	Node    Node    `json:"node"`
@@ -486,6 +488,6 @@ func (p *Plan) Validate() error {
 	return errors.Join(
 		validateQueues(p), validateBatches(p), validateTTLStream(p), validateSchedules(p), validateMove(p),
 		validateCounters(p), validateSingleClients(p), validateRandomConfig(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
-		p.Sourcing.validate(),
+		p.Sourcing.validate(), validateVersions(p),
 	)
 }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/node/replica"
 	"weir/sim/internal/keyed"
@@ -119,7 +120,8 @@ func (p *Plan) DisksMayStall() bool {
 // Faultless reports whether the plan has no faults. It may still request changes of leaders or replicas.
 func (p *Plan) Faultless() bool {
 	c := &p.Cluster
-	return len(p.Faults) == 0 && p.Gone == 0 && p.Spares == 0 && c.LossPerMille+c.ResetPerMille+c.LatePerMille == 0
+	harmful := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind != FaultRelease })
+	return !harmful && p.Gone == 0 && p.Spares == 0 && c.LossPerMille+c.ResetPerMille+c.LatePerMille == 0
 }
 
 func validateSingleClients(p *Plan) error {

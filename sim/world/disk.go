@@ -80,7 +80,7 @@ var opNames = map[event.OpKind]string{
 	event.Persist: "persist", event.Probe: "probe", event.Keep: "keep", event.Fetch: "fetch", event.Save: "save", event.Rewrite: "rewrite",
 	event.Erase: "erase", event.Drop: "drop", event.Pin: "pin", event.ReadPart: "read-part", event.Unpin: "unpin",
 	event.Stage: "stage", event.StagePart: "stage-part", event.Unstage: "unstage", event.Install: "install", event.Scrub: "scrub",
-	event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack",
+	event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack", event.RaiseFormat: "raise-format",
 }
 
 // describe names operations for the timeline.
@@ -119,6 +119,7 @@ func (m *machine) diskEnd(at int) {
 	} else {
 		done = m.Node.Storage().Do(k.batch, k.done[:0])
 		m.account(k.batch, done)
+		m.monitor.Stored(k.batch, done)
 		k.spare, k.done = k.batch[:0], done
 	}
 	k.batch, k.idling, k.slow = nil, false, false

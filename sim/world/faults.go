@@ -101,7 +101,12 @@ func (m *machine) beginFault(i int) bool {
 		}
 	case plan.FaultLeave:
 		m.retire()
+	case plan.FaultInstall:
+		m.install(f)
+	case plan.FaultRelease:
+		m.release()
 	case plan.FaultStray, plan.FaultLie:
+		m.Deceitful = true
 		m.active = append(m.active, i)
 		m.applyDiskFaults()
 		return true

@@ -42,6 +42,8 @@ type machine struct {
 	absent  bool // it has not joined yet, or is gone
 	admits  bool // clients have been let in
 
+	installed string // the binary of the next start
+
 	held []sched.Event
 
 	wallOffset int64
@@ -76,7 +78,7 @@ type machine struct {
 }
 
 func newMachine(w *World, index int) *machine {
-	m := &machine{w: w, slow: 1}
+	m := &machine{w: w, slow: 1, installed: w.plan.Binary(index)}
 	m.Index, m.Clock = index, (*clock)(m)
 	m.Name, m.monitor = m.name(), w.Invariants.Add(&m.Machine)
 	if clocks := w.plan.Cluster.ClocksMillis; index < len(clocks) {
@@ -122,6 +124,7 @@ func (m *machine) boot(again uint64) {
 	m.covered, m.saved = nil, map[ident.Group]savedUpdate{}
 	m.boots++
 	m.chooseKey()
+	m.chooseBinary()
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
 	m.workers = [2]worker{}
@@ -223,9 +226,9 @@ func (m *machine) config() node.Config {
 				BlockBytes: sizes.BlockBytes, DraftBytes: w.plan.Node.DraftBytes, ReadLease: w.plan.Cluster.ReadLease,
 				Slices: multiraft.SliceConfig{Budget: w.plan.Node.Slice << (m.Index % 3), PauseNanos: slicePauseNanos},
 			},
-			Seed:    w.key.Draw("node", m.Life()),
-			Boot:    uint64(m.Gen),
-			Server:  m.ID,
+			Seed:   w.key.Draw("node", m.Life()),
+			Boot:   uint64(m.Gen),
+			Server: m.ID, HoldVersion: m.hold(),
 			Observe: m.monitor.Applied,
 			Reads:   m.monitor.ReadStarted,
 			// A panic fails the run, even where production would contain it.

@@ -4,6 +4,7 @@ import (
 	"weir/node/event"
 	"weir/sim/internal/network"
 	"weir/sim/internal/sched"
+	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -46,6 +47,9 @@ func (w *World) left(m *machine) {
 // hello returns the server's handshake message.
 func (m *machine) hello() *peerwire.Hello {
 	h := m.Node.Engine().Hello()
+	if m.Binary == plan.BinaryOld {
+		return asPrevious(&h)
+	}
 	return &h
 }
 
@@ -82,7 +86,7 @@ func (p *peers) Hello(node int) *peerwire.Hello {
 func (p *peers) Up(node int, peer *peerwire.Hello) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerUp, m.Life(), uint64(p.servers[peer.ID]), nil)
-	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: peer})
+	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: m.meet(peer)})
 }
 
 // Down implements network.Host.

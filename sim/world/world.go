@@ -42,6 +42,7 @@ const (
 	evReaders
 	evFlap
 	evSync
+	evUpgrade
 )
 
 // Clients is the other end of the connections.
@@ -246,7 +247,7 @@ func (w *World) RunUntil(limit int64, done func() bool) bool {
 func (w *World) handle(e *sched.Event) {
 	m := w.machines[e.Node]
 	switch e.Kind {
-	case evOpened, evToNode, evHangup, evClosed, evWake, evDisk, evIdle, evReaders, evSync:
+	case evOpened, evToNode, evHangup, evClosed, evWake, evDisk, evIdle, evReaders, evSync, evUpgrade:
 		if e.Gen != m.Gen || m.Node == nil {
 			return
 		}
@@ -314,6 +315,8 @@ func (m *machine) handle(e *sched.Event) {
 		m.step()
 	case evSync:
 		m.syncLazily()
+	case evUpgrade:
+		m.upgradeRefused()
 	}
 }
 

@@ -15,8 +15,8 @@ var faultNames = map[string]string{
 	plan.FaultClock: "clock jumps", plan.FaultReset: "connections of clients break", plan.FaultPause: "pause", plan.FaultRot: "damaged disk",
 	plan.FaultWipe: "emptied disk", plan.FaultStray: "disk loses writes", plan.FaultLie: "disk lies about syncs", plan.FaultMemory: "wrong state in memory",
 	plan.FaultBlind: "damaged catalogs", plan.FaultLeave: "gone for good", plan.FaultJoin: "joins", plan.FaultPartition: "cut off",
-	plan.FaultRestore: "restored from a copy",
-	plan.FaultGray:    "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
+	plan.FaultRestore: "restored from a copy", plan.FaultInstall: "another binary", plan.FaultRelease: "version no longer held",
+	plan.FaultGray: "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
 }
 
 // shapes say in which direction servers are cut off.

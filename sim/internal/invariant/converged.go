@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"cmp"
 	"fmt"
 
 	"weir/model/meta"
@@ -46,7 +47,7 @@ func (ch *Checker) Unconverged() string {
 			return text
 		}
 	}
-	return ch.unconvergedCatalog(of)
+	return cmp.Or(ch.unconvergedCatalog(of), ch.unraised(groups, of))
 }
 
 func (ch *Checker) unconvergedGroup(group ident.Group, all []hosted) string {

@@ -102,6 +102,7 @@ func (m *Monitor) checkHiddenAppend(group ident.Group, data []byte) {
 
 // Receiving checks frames that are about to reach the server.
 func (m *Monitor) Receiving(frames []byte) {
+	m.checkFramesVersion(frames)
 	if m.checker.plan.Plant == reusedNumbers {
 		m.messages(frames, m.checkHiddenAppend)
 	}

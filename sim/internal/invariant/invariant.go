@@ -56,6 +56,10 @@ type Machine struct {
 	Paused, Gone, Rotten bool
 	// Standalone is set once the configuration no longer has a cluster.
 	Standalone bool
+	// Binary is what the current incarnation runs: plan.BinaryNew, BinaryHeld or BinaryOld.
+	Binary string
+	// Deceitful is set once the disk has begun to lose writes or to lie about syncs.
+	Deceitful bool
 }
 
 // Life identifies the current incarnation among those of all machines.
@@ -101,6 +105,7 @@ type Checker struct {
 	incarnations incarnations
 	decisions    decisions
 	elections    elections
+	versions     versions
 	catalogOf    ident.Server // founder of the catalog; 0 before it is founded
 
 	violation *Violation
@@ -116,6 +121,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 		ledgers: newLedgers(), raft: newRaftState(n),
 		digests: digests{seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}},
 		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
+		versions: versions{raisedAt: map[ident.Group]uint64{}},
 	}
 }
 
@@ -159,6 +165,9 @@ type Monitor struct {
 		ticket event.Ticket
 	}
 
+	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
+	lockedLife uint64
+
 	// Spoiled is a group whose state in memory a fault has corrupted, or 0. The monitor clears it when the state is repaired.
 	Spoiled ident.Group
 	// Forgot is set by a fault that silently loses synced data. The monitor clears it at the next start.
@@ -174,6 +183,7 @@ func (m *Monitor) Starting() {
 // Started checks the log and the identity of a server that has recovered its disk.
 func (m *Monitor) Started() {
 	ch := m.checker
+	m.checkStartedVersion()
 	if !ch.clustered() {
 		return
 	}

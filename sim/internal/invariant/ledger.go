@@ -119,6 +119,7 @@ func sumOf(e *wal.Entry) uint64 {
 
 // Submitted records a log operation that the server has handed to its disk.
 func (m *Monitor) Submitted(op *event.Op) {
+	m.checkSubmittedVersion(op)
 	// An append that is retried on a full disk was compared with its predecessor the first time. By now the ledger may hold later
 	// appends, which have failed too and are retried after it.
 	retried := m.newest.life == uint64(m.Gen) && op.Ticket <= m.newest.ticket

@@ -13,6 +13,7 @@ import (
 
 // Sending checks outgoing frames: granted votes and acknowledged entries must be durable according to the ledger.
 func (m *Monitor) Sending(frames []byte) {
+	m.checkFramesVersion(frames)
 	m.messages(frames, func(group ident.Group, data []byte) {
 		if m.checker.hidden(group) {
 			m.recordHiddenAppend(group, data)
