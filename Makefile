@@ -10,6 +10,7 @@
 #   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
+#   make upgrade [PREVIOUS=08de537e]                     build the previous release from git, upgrade its servers under load, and go back
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes a quarter of an hour
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
@@ -31,9 +32,10 @@ FUZZTIME ?= 60s
 WORKLOADS ?= 1000
 DURATION ?= 10m
 ARGS ?=
+PREVIOUS ?= 08de537e
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-.PHONY: run cluster build release test check race sim plants torture crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release test check race sim plants torture upgrade crash oracle sidebyside coverage isolation bench fuzz
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -77,6 +79,14 @@ plants: build
 
 torture: build
 	bin/weir torture --nodes $(NODES) --duration $(DURATION) $(ARGS)
+
+upgrade: build bin/weir-$(PREVIOUS)
+	bin/weir drill upgrade --previous bin/weir-$(PREVIOUS) $(ARGS)
+
+bin/weir-$(PREVIOUS):
+	@set -euo pipefail; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
+	git archive $(PREVIOUS) | tar -x -C "$$source"; \
+	$(GO) build -C "$$source" -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/weir
 
 crash:
 	CRASH_WORKLOADS=$(WORKLOADS) CRASH_FROM=0 $(GO) test ./sim/crash -run Crashes -timeout 2h -v

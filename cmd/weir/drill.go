@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -48,7 +49,34 @@ func drillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 10, "number of rounds")
 	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
-	c.AddCommand(leafDrillCommand())
+	c.AddCommand(leafDrillCommand(), upgradeDrillCommand())
+	return c
+}
+
+func upgradeDrillCommand() *cobra.Command {
+	o := drill.UpgradeOptions{Options: drill.Options{Out: os.Stdout}}
+	c := &cobra.Command{
+		Use:   "upgrade --previous BINARY",
+		Short: "Upgrade servers of the previous release under load, and go back",
+		Long: "Starts one and then three servers of the previous release, and replaces them one at a time: by this binary with the version\n" +
+			"held, by the previous release again, and by this binary for good. The exit code is 1 if a request fails, a message is lost, or a\n" +
+			"publish waits a second longer than in a rolling restart without an upgrade.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			if o.Previous == "" {
+				return errors.New("--previous has to name a binary of the previous release; \"make upgrade\" builds one")
+			}
+			if o.Binary, err = os.Executable(); err != nil {
+				return err
+			}
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			return printDrill(drill.Upgrade(ctx, o))
+		},
+	}
+	c.Flags().StringVar(&o.Previous, "previous", "", "binary of the previous release")
+	c.Flags().IntVar(&o.Clients, "clients", 8, "number of clients")
+	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	return c
 }
 

@@ -38,6 +38,8 @@ type load struct {
 	done sync.WaitGroup
 
 	acked sync.Map // uint64, the sequences of acknowledgements
+	// slowest is the longest time that a publish took, whatever its outcome. counter.mu guards it.
+	slowest time.Duration
 }
 
 // The names of successful outcomes.
@@ -118,7 +120,13 @@ func (w *worker) request(what string, f func(context.Context) error) {
 	ctx, cancel := context.WithTimeout(context.Background(), requestMax)
 	defer cancel()
 	before := w.nc.Stats().Reconnects
+	begin := time.Now()
 	err := f(ctx)
+	if took := time.Since(begin); what == published {
+		w.mu.Lock()
+		w.slowest = max(w.slowest, took)
+		w.mu.Unlock()
+	}
 	if err != nil && w.nc.Stats().Reconnects != before {
 		err = fmt.Errorf("%w%s", err, moving)
 	}
