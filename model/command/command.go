@@ -12,9 +12,10 @@ import (
 	"fmt"
 
 	"weir/model/fields"
+	"weir/model/rules"
 )
 
-// Version is the first byte of every batch. A change of the layout raises it and keeps a reader for the old form.
+// Version is the first byte of every batch. A change of the layout raises it and keeps a reader for the old form. See also Stamp.
 const Version = 1
 
 // HeaderSize is the number of bytes in front of the first command of a batch.
@@ -183,6 +184,17 @@ func AppendHeader(dst []byte, time int64, token uint64) []byte {
 	dst = append(dst, Version)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(time))
 	return binary.LittleEndian.AppendUint64(dst, token)
+}
+
+// stampMark distinguishes the first byte of a stamped batch from Version. The other bits are the version of the rules.
+const stampMark = 0x80
+
+// Stamp marks a batch as written under a version of the rules before rules.Base, whose logs do not name their version. State machines
+// then apply it by those rules, on whichever replica it arrives. An entry that is empty or already stamped stays as it is.
+func Stamp(batch []byte, v rules.Version) {
+	if len(batch) >= HeaderSize && batch[0] == Version && v < rules.Base {
+		batch[0] = stampMark | byte(v)
+	}
 }
 
 // SetTime overwrites the timestamp of a batch that AppendHeader started.

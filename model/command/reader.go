@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/model/fields"
+	"weir/model/rules"
 )
 
 // Reader decodes the commands of one batch. It allocates only for kinds that have Args. The zero Reader is empty.
@@ -12,22 +13,34 @@ type Reader struct {
 	rest    []byte
 	time    int64
 	token   uint64
+	stamp   rules.Version // or 0
 	ordinal int
 	err     error
 }
 
 // Read starts reading a batch. It fails with ErrMalformed when the header is short or of another version.
 func Read(batch []byte) (Reader, error) {
-	if len(batch) < HeaderSize || batch[0] != Version {
+	if len(batch) < HeaderSize {
 		return Reader{}, fmt.Errorf("%w: header of %d bytes", ErrMalformed, len(batch))
+	}
+	var stamp rules.Version
+	if batch[0] != Version {
+		stamp = rules.Version(batch[0] ^ stampMark)
+		if stamp < rules.V1 || stamp >= rules.Base {
+			return Reader{}, fmt.Errorf("%w: unknown version %d", ErrMalformed, batch[0])
+		}
 	}
 	return Reader{
 		rest:    batch[HeaderSize:],
 		time:    int64(binary.LittleEndian.Uint64(batch[1:9])),
 		token:   binary.LittleEndian.Uint64(batch[9:17]),
+		stamp:   stamp,
 		ordinal: -1,
 	}, nil
 }
+
+// Stamp returns the version of the rules that the batch was stamped with, or 0 if it goes by the version in force.
+func (r *Reader) Stamp() rules.Version { return r.stamp }
 
 // Time is the leader's timestamp of the batch in Unix nanoseconds.
 func (r *Reader) Time() int64 { return r.time }

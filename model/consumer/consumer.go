@@ -84,6 +84,10 @@ type Batch struct {
 type Options struct {
 	// Stream is the name of the stream.
 	Stream string
+	// FailedBlock is set while entries are applied that lack rules.FailedMessagesYield; see State.SetFailedBlock.
+	FailedBlock bool
+	// OnePerSubject is set if max_msgs_per_subject is 1. Only entries that lack rules.ResetAsksStream go by it.
+	OnePerSubject bool
 }
 
 // Position is a pair of a consumer sequence and a stream sequence.

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/header"
+	"weir/model/rules"
 )
 
 // A consumer with a dead-letter subject gives a message up only in the log entry that stores its copy. State machines have no payloads,
@@ -16,12 +17,23 @@ import (
 // place under max_ack_pending.
 
 // inFlight returns the number of messages that count against max_ack_pending.
-func (s *State) inFlight() int { return s.pending.live - int(min(s.pending.failed.Len(), FailedMax)) }
+func (s *State) inFlight() int {
+	if s.options.FailedBlock {
+		return s.pending.live
+	}
+	return s.pending.live - int(min(s.pending.failed.Len(), FailedMax))
+}
+
+// SetFailedBlock changes Options.FailedBlock. It costs O(pending).
+func (s *State) SetFailedBlock(block bool) {
+	s.options.FailedBlock = block
+	s.rebuildChains()
+}
 
 // fail moves an entry to a phase in which it waits for its dead letter.
 func (p *pendingSet) fail(e *entry, in phase) {
 	p.park(e, in)
-	if p.chains != nil {
+	if p.chains != nil && !p.chains.failedBlock {
 		p.unchain(e.seq)
 	}
 }
@@ -150,7 +162,7 @@ func (s *State) giveUp(b *Batch, e *entry, stored bool) {
 	}
 	if stored {
 		b.acked(e.seq)
-	} else {
+	} else if b.Rules.Has(rules.ExhaustedRemembered) {
 		s.exhausted.add(e.seq)
 	}
 	s.finish(e)

@@ -10,6 +10,8 @@ type subjectChains struct {
 	log    Log
 	links  map[uint64]link
 	newest map[string]uint64
+	// failedBlock is Options.FailedBlock: failed messages stay in their chains.
+	failedBlock bool
 }
 
 // link is the place of a message in its chain; 0 means that there is no neighbour. It keeps the subject because the log has
@@ -72,8 +74,13 @@ func (p *pendingSet) blocked(seq uint64) bool {
 
 // unchain takes a message out of its chain and queues its successor, if that was held for it.
 func (p *pendingSet) unchain(seq uint64) {
+	l := p.chains.links[seq]
 	if next := p.find(p.chains.remove(seq)); next != nil && next.phase == held {
 		p.park(next, queued)
+	}
+	// A failed message of earlier rules is chained only while another is held for it, as on a replica that rebuilds its chains.
+	if l.next == 0 && !p.chains.failedBlock && p.failed.Contains(l.prev) {
+		p.chains.remove(l.prev)
 	}
 }
 
@@ -84,11 +91,12 @@ func (s *State) rebuildChains() {
 		return
 	}
 	p.chains = newSubjectChains(s.log)
+	p.chains.failedBlock = s.options.FailedBlock
 	lastFailed := make(map[string]uint64)
 	for _, e := range p.entries[p.head:] {
 		switch meta, _ := s.log.Meta(e.seq); {
 		case e.phase == gone:
-		case e.phase.failed():
+		case e.phase.failed() && !s.options.FailedBlock:
 			lastFailed[meta.Subject] = e.seq
 		default:
 			// In checkpoints of earlier versions a message can be held for a failed one, whose end must still release it.

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Reset restarts delivery at seq, or after the ack floor if seq is 0, and returns that sequence. It clears the pending messages, delivery
@@ -18,7 +19,11 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 		seq = s.floor.Stream + 1
 	}
 	before := s.urgency()
-	if s.config.DeliverPolicy == jsapi.DeliverLastPerSubject && !s.log.OnePerSubject() {
+	onePerSubject := s.log.OnePerSubject()
+	if !b.Rules.Has(rules.ResetAsksStream) {
+		onePerSubject = s.options.OnePerSubject
+	}
+	if s.config.DeliverPolicy == jsapi.DeliverLastPerSubject && !onePerSubject {
 		// Messages that were skipped at creation stay skipped. Only the pending ones are delivered again.
 		s.skip = newSkipList(s.undelivered())
 	} else {

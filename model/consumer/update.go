@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 )
 
@@ -14,6 +15,7 @@ import (
 func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
 	before := s.urgency()
 	old, u := s.policy, s.newUpdate(config, b.Gradual)
+	u.redirected = u.redirected && b.Rules.Has(rules.RedirectRedelivers)
 	s.config, s.policy = config, u.policy
 	s.configJSON = ""
 	anticipated := u.takeRemainder(s)

@@ -6,6 +6,8 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/subject"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -26,7 +28,7 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group id
 	if refused := m.checkCreate(id, p); refused != nil {
 		return 0, false, refused
 	}
-	if refused := p.Config.CheckFilter(jsapi.CodeStreamCreate); refused != nil {
+	if refused := m.checkFilter(p.Config, jsapi.CodeStreamCreate); refused != nil {
 		return 0, false, refused
 	}
 	stream := &Stream{
@@ -59,7 +61,7 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 	if refused := m.checkUpdate(old, p); refused != nil {
 		return 0, refused
 	}
-	if refused := p.Config.CheckFilter(jsapi.CodeStreamUpdate); refused != nil {
+	if refused := m.checkFilter(p.Config, jsapi.CodeStreamUpdate); refused != nil {
 		return 0, refused
 	}
 	stream := *old
@@ -68,14 +70,25 @@ func (m *Machine) update(c command.UpdateStreamArgs, out *effect.List) (group id
 	if refused := m.planner.replan(&stream, old, p); refused != nil {
 		return 0, refused
 	}
+	if !m.rules.Has(rules.MoveCancellable) {
+		stream.Undo = nil
+	}
 	m.replace(old, &stream)
 	out.Add(effect.GroupUpdated).Group = stream.Group
 	if stream.Placement != old.Placement {
 		out.Add(effect.GroupPlaced).Group = stream.Group
-	} else if p.Limits.Clustered {
+	} else if p.Limits.Clustered && m.rules.Has(rules.UpdateRepairs) {
 		m.repair(&stream, &p.View, out) // a server may have become available for a missing replica
 	}
 	return stream.Group, nil
+}
+
+// checkFilter rejects an invalid filter of a mirror or source.
+func (m *Machine) checkFilter(config *jsapi.StreamConfig, code jsapi.Code) *jsapi.Error {
+	if !m.rules.Has(rules.PatternsBounded) && config.Mirror != nil && subject.Valid(config.Mirror.FilterSubject) {
+		return nil
+	}
+	return config.CheckFilter(code)
 }
 
 func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group ident.Group, refused *jsapi.Error) {
@@ -135,7 +148,9 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group i
 	}
 	next := *old
 	m.planner.setServers(&next, servers)
-	recordMove(&next, old)
+	if m.rules.Has(rules.MoveCancellable) {
+		recordMove(&next, old)
+	}
 	m.replace(old, &next)
 	out.Add(effect.GroupPlaced).Group = old.Group
 	return old.Group, nil
@@ -230,7 +245,7 @@ type succession struct {
 // handOver moves a replica to the successor of its server, if the stream's placement allows that. Otherwise the repair that follows looks for
 // another server.
 func (m *Machine) handOver(s *Stream, by *succession, out *effect.List) {
-	if _, ok := s.Member(by.from); !ok || !m.planner.canSucceed(s, by) {
+	if _, ok := s.Member(by.from); !ok || m.rules.Has(rules.SuccessorMustSuit) && !m.planner.canSucceed(s, by) {
 		return
 	}
 	servers := make([]ident.Server, 0, len(s.Replicas))

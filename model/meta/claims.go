@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -134,6 +135,12 @@ func (c *claims) taken(wanted *Wanted, self ident.Group) bool {
 	return search.overlap(wanted.root(), &c.root) || search.left <= 0
 }
 
+// overlaps is like taken, but searches as long as it takes.
+func (c *claims) overlaps(wanted *Wanted, self ident.Group) bool {
+	search := comparison{self: self, left: math.MaxInt}
+	return search.overlap(wanted.root(), &c.root)
+}
+
 // Wanted holds the subjects of a configuration for a comparison with those of other streams.
 type Wanted struct {
 	tree    claims
@@ -158,7 +165,11 @@ func (w *Wanted) root() *claim {
 
 // checkOverlap rejects subjects that overlap those of another stream in the account.
 func (m *Machine) checkOverlap(account string, group ident.Group, p *proposal) *jsapi.Error {
-	if m.updateClaims(math.MaxInt); p.taken == nil {
+	m.updateClaims(math.MaxInt)
+	if !m.rules.Has(rules.PatternsBounded) {
+		p.taken = new(m.claimsOf(account).overlaps(Want(p.Config.Subjects), group))
+	}
+	if p.taken == nil {
 		p.taken = new(m.claimsOf(account).taken(Want(p.Config.Subjects), group))
 	}
 	if *p.taken {

@@ -10,6 +10,8 @@
 package meta
 
 import (
+	"cmp"
+
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -107,7 +109,7 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	reader, err := command.Read(entry)
 	assert.True(err == nil, "a meta entry is a batch of commands", index)
 	m.lastTime = max(m.lastTime, reader.Time())
-	m.rules = m.version
+	m.rules = cmp.Or(reader.Stamp(), m.version)
 	for reader.Next(&m.cmd) {
 		m.ordinal = int32(reader.Ordinal())
 		m.applyOne(&m.cmd, m.ordinal, out)

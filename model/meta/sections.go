@@ -161,7 +161,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	if m.byGroup[ident.Group(id)] != nil || m.byName[key{s.Account, s.Name}] != nil {
 		return fmt.Errorf("%w: group %d is there twice", ErrSection, id)
 	}
-	if m.checkOverlap(s.Account, ident.Group(id), &proposal{Config: s.Config}) != nil {
+	m.updateClaims(math.MaxInt)
+	if m.claimsOf(s.Account).overlaps(Want(s.Config.Subjects), s.Group) { // the streams were admitted in another order, or without a bound
 		return fmt.Errorf("%w: group %d captures subjects of another stream", ErrSection, id)
 	}
 	m.insert(s)

@@ -2,6 +2,74 @@ package rules
 
 // Each constant says what holds from its version on, and what held before. A search for its name finds the code of both.
 
+// Version 2.
+const (
+	// DiscardNewKeepsSurplus: with discard_new_per_subject, a lower max_msgs_per_subject removes nothing. It removed the oldest messages.
+	DiscardNewKeepsSurplus Change = 2
+
+	// WildcardPublishIsFilter: a subject with wildcards acts as a filter for the rollup and the expected sequence of a message that is
+	// published to it. It was taken literally.
+	WildcardPublishIsFilter Change = 2
+
+	// RollupAlwaysMovesConsumers: a rollup of the whole stream moves the consumers even if limits had removed all earlier messages. They
+	// stayed behind then.
+	RollupAlwaysMovesConsumers Change = 2
+
+	// BlankFieldCounts: the first of repeated header fields counts even if it is blank. The first that was not blank counted.
+	BlankFieldCounts Change = 2
+
+	// TimeZoneChecked: a stream without schedules refuses an unknown Nats-Schedule-Time-Zone. It refused only a blank one.
+	TimeZoneChecked Change = 2
+
+	// TombstonesMarked: the index marks key-value purges and delete markers. It had no such mark.
+	TombstonesMarked Change = 2
+
+	// ExpiryHasCursor: the state holds how far max_age has been enforced. It held nothing of the kind.
+	ExpiryHasCursor Change = 2
+
+	// MirrorRestarts: a purged mirror that follows a recreated origin begins its sequences anew. It went on after its last one.
+	MirrorRestarts Change = 2
+
+	// RedirectRedelivers: a new deliver subject makes all pending messages due at once. They were left to their ack wait.
+	RedirectRedelivers Change = 2
+
+	// ExhaustedRemembered: a consumer remembers the messages that reached max_deliver. It forgot them.
+	ExhaustedRemembered Change = 2
+
+	// ResetAsksStream: a reset of a last_per_subject consumer goes by what the stream holds. It went by the max_msgs_per_subject at the
+	// time when the consumer was created or loaded.
+	ResetAsksStream Change = 2
+
+	// PatternsBounded: the catalog refuses a mirror's filter of too many tokens, also in an update, and subjects that take too long to
+	// compare with those of other streams. It had no such bounds.
+	PatternsBounded Change = 2
+
+	// UpdateRepairs: an update of a stream places its missing replicas. It left them missing.
+	UpdateRepairs Change = 2
+
+	// SuccessorMustSuit: a server that takes over a name gets only the replicas whose placement it suits. It got all.
+	SuccessorMustSuit Change = 2
+
+	// MoveCancellable: the catalog records where a moving stream was. It did not.
+	MoveCancellable Change = 2
+)
+
+// Version 3.
+const (
+	// FailedMessagesYield: a message that waits for its dead letter blocks neither its subject nor a place under max_ack_pending. It
+	// blocked both.
+	FailedMessagesYield Change = 3
+
+	// DeadLetterEndsTimeout: a DeadLetter also applies to a message whose last delivery has timed out. A Tick had to come first.
+	DeadLetterEndsTimeout Change = 3
+
+	// RestoreKeepsAllExhausted: a restored consumer remembers all exhausted messages. It forgot those outside its filters or beyond its
+	// last delivery.
+	RestoreKeepsAllExhausted Change = 3
+)
+
+// Versions 4 and 5 added fields to commands and terms to digests, and changed nothing that an earlier entry does.
+
 // Version 6.
 const (
 	// VersionInState: the command RaiseVersion exists, and checkpoints and digests hold the version in force.

@@ -32,16 +32,21 @@ func newMachine(config *jsapi.StreamConfig) machine {
 	return stream.New(stream.Options{Account: "A", Name: "S", Config: config, ConfigVersion: 1, Created: 1, Incarnation: 16})
 }
 
-// reload returns the machine that a checkpoint of m leads to. m must never have been marked clean.
+// reload returns the machine that a checkpoint of m leads to.
 func reload(t *testing.T, m machine, config *jsapi.StreamConfig) machine {
 	t.Helper()
+	return load(t, sectionsOf(m), config)
+}
+
+// sectionsOf returns the checkpoint of a machine that has never been loaded or marked clean.
+func sectionsOf(m machine) map[uint64][]byte {
 	sections := map[uint64][]byte{}
 	for _, id := range m.DirtySections(nil) {
 		if data, exists := m.AppendSection(nil, id); exists {
 			sections[id] = data
 		}
 	}
-	return load(t, sections, config)
+	return sections
 }
 
 func load(t *testing.T, sections map[uint64][]byte, config *jsapi.StreamConfig) machine {

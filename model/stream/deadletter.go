@@ -1,8 +1,11 @@
 package stream
 
 import (
+	"math"
+
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 )
 
@@ -37,7 +40,11 @@ func (w *writer) deadLetter(c *command.Command) {
 		w.entry.Reject(jsapi.CodeConsumerNotFound.Err())
 		return
 	}
-	failure, ok := state.Failures().Of(c.StreamSeq, w.entry.Time)
+	timedOutBy := w.entry.Time
+	if !w.entry.Rules.Has(rules.DeadLetterEndsTimeout) {
+		timedOutBy = math.MinInt64
+	}
+	failure, ok := state.Failures().Of(c.StreamSeq, timedOutBy)
 	if !ok { // proposed twice, or acknowledged or removed meanwhile
 		w.entry.Result()
 		return

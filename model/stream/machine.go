@@ -208,7 +208,9 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
-	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Rules: m.version, Out: out, Acked: m.entry.Acked, Visits: m.entry.Visits}
+	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Rules: cmp.Or(r.Stamp(), m.version), Out: out, Acked: m.entry.Acked, Visits: m.entry.Visits}
+	m.consumers.AdoptRules()
+	m.preparer.afterStamped = r.Stamp() != 0
 	for r.Next(&m.cmd) {
 		m.entry.Cmd = int32(r.Ordinal())
 		m.applyCommand()

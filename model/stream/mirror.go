@@ -3,6 +3,7 @@ package stream
 import (
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/source"
 )
 
@@ -42,7 +43,7 @@ func (m *Machine) follow(c command.FollowArgs) {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
 	}
-	if recreated { // the new origin reuses sequences that the mirror has already assigned
+	if recreated && m.entry.Rules.Has(rules.MirrorRestarts) { // the new origin reuses sequences that the mirror has already assigned
 		m.index.Restart(next.Through)
 		m.expiry.Restarted()
 		m.consumers.Restarted()

@@ -27,7 +27,9 @@ type Preparer struct {
 	next preparation
 	// spent is the cost of the implied messages (see consumer.Batch) since the last call of Work.
 	spent int
-	cmd   command.Command // scratch space
+	// afterStamped is set if the last batch went by earlier rules.
+	afterStamped bool
+	cmd          command.Command // scratch space
 }
 
 // SliceDefault is the default of Options.Slice.
@@ -68,6 +70,7 @@ func (p *Preparer) PrepareEntry(entry []byte) (ready bool) {
 		p.next.begun = true
 		switch r, err := command.Read(entry); {
 		case err != nil || !r.Next(&p.cmd):
+		case r.Stamp() != 0 || p.afterStamped: // what is prepared holds for today's rules alone
 		case p.cmd.HasLargeConfig():
 			c := p.cmd
 			p.next.tasks = []retention.Task{alone(func() { p.prepareCommand(&c, p.head.clock) })}

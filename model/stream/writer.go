@@ -47,6 +47,7 @@ func (w *writer) prepare(p *admit.Message, subject, hdr, payload []byte) {
 		subject, _ = w.transform(subject, w.transforms.published)
 	}
 	p.Subject, p.Payload, p.Now = subject, payload, w.entry.Time
+	p.Rules = w.entry.Rules
 	if len(hdr) > 0 {
 		p.SetHeader(hdr)
 	}

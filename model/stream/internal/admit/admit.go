@@ -12,6 +12,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/query"
@@ -233,7 +234,7 @@ func (c *Checker) expectedLast(p *Message) uint64 {
 	if len(p.Fields.expectedFilter) > 0 {
 		return c.searches.Last(c.index, string(p.Fields.expectedFilter))
 	}
-	if subject.HasWildcard(p.Subject) { // clients can publish to a wildcard subject, which then acts as a filter
+	if subject.HasWildcard(p.Subject) && p.Rules.Has(rules.WildcardPublishIsFilter) {
 		return c.searches.Last(c.index, string(p.Subject))
 	}
 	return c.index.Subjects.Last(p.Subject)

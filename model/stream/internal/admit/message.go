@@ -2,6 +2,7 @@ package admit
 
 import (
 	"weir/model/header"
+	"weir/model/rules"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
 )
@@ -13,6 +14,8 @@ type Message struct {
 	Fields Fields
 	// Now is the log time at which the message arrives, in Unix nanoseconds.
 	Now int64
+	// Rules is the version by which the message is checked. It must be set before the header.
+	Rules rules.Version
 	// Key is the message's key in the duplicate window. The checks set it, and Keyed, if the message has an ID and the stream
 	// deduplicates.
 	Key   dedup.Key
@@ -27,7 +30,7 @@ type Message struct {
 // SetHeader sets Header and Fields.
 func (p *Message) SetHeader(hdr []byte) {
 	if p.Header = hdr; len(hdr) > 0 {
-		p.Fields = parseFields(hdr)
+		p.Fields = parseFields(hdr, p.Rules)
 	}
 }
 
@@ -57,14 +60,14 @@ type Fields struct {
 }
 
 // parseFields extracts the fields from a header in one pass.
-func parseFields(hdr []byte) (f Fields) {
+func parseFields(hdr []byte, v rules.Version) (f Fields) {
 	for name, value := range header.Fields(hdr) {
 		if len(name) < len("Nats-") || string(name[:len("Nats-")]) != "Nats-" {
 			f.tombstone = f.tombstone || string(name) == header.KVOperation && string(value) == header.KVPurge
 			continue
 		}
 		if field := f.slot(name); field != nil {
-			if *field == nil {
+			if *field == nil || len(*field) == 0 && !v.Has(rules.BlankFieldCounts) {
 				*field = value
 			}
 			continue
@@ -75,9 +78,10 @@ func parseFields(hdr []byte) (f Fields) {
 		case header.RequestInfo:
 			f.requestInfo = true
 		case header.ScheduleTimeZone:
-			f.scheduleZone = true
+			f.scheduleZone = f.scheduleZone || len(value) == 0 || v.Has(rules.TimeZoneChecked)
 		}
 	}
+	f.tombstone = f.tombstone && v.Has(rules.TombstonesMarked)
 	return f
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/schedule"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
@@ -30,7 +31,7 @@ func (c *Checker) checkSchedule(p *Message, before *Batch) *jsapi.Error {
 func (c *Checker) checkTiming(p *Message) *jsapi.Error {
 	if !c.config.AllowMsgSchedules {
 		// Any publisher to any stream can get here, so do not load the time zone.
-		if len(p.Fields.Schedule) > 0 || !schedule.KnownZone(header.Get(p.Header, header.ScheduleTimeZone)) {
+		if len(p.Fields.Schedule) > 0 || !p.Rules.Has(rules.TimeZoneChecked) || !schedule.KnownZone(header.Get(p.Header, header.ScheduleTimeZone)) {
 			return jsapi.CodeMessageSchedulesDisabled.Err()
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/section"
 	"weir/spec/assert"
 )
@@ -98,7 +99,19 @@ func (s *Set) put(c command.PutConsumerArgs) {
 }
 
 func (s *Set) options() consumer.Options {
-	return consumer.Options{Stream: s.stream}
+	return consumer.Options{Stream: s.stream, FailedBlock: s.failedBlock, OnePerSubject: s.config.MaxMsgsPerSubject == 1}
+}
+
+// AdoptRules must be called before the commands of each entry. What consumers derive from their state depends on its rules.
+func (s *Set) AdoptRules() {
+	block := !s.entry.Rules.Has(rules.FailedMessagesYield)
+	if block == s.failedBlock {
+		return
+	}
+	s.failedBlock = block
+	for _, m := range s.byID {
+		m.state.SetFailedBlock(block)
+	}
 }
 
 // create adds a consumer if the limits allow it. The account's limit travels in the command, because concurrent requests would all
@@ -208,6 +221,11 @@ func (s *Set) restore(c command.RestoreConsumerArgs) {
 	before := len(s.entry.Out.Effects)
 	s.create(c.Name, config, 0)
 	if m := s.findName(c.Name); m != nil {
+		if !s.entry.Rules.Has(rules.RestoreKeepsAllExhausted) {
+			progress.Exhausted = slices.DeleteFunc(progress.Exhausted, func(o consumer.Outstanding) bool {
+				return o.Seq > progress.Delivered.Stream || !m.view.Seqs().Contains(o.Seq)
+			})
+		}
 		if s.modify(m).Resume(&progress) {
 			s.markRefiltered(m)
 		}

@@ -78,6 +78,8 @@ type Set struct {
 	decoded       decodedConfig
 	capturing     *Captures // nil unless they are incomplete
 	batch         batch
+	// failedBlock is the consumer.Options.FailedBlock of all members.
+	failedBlock bool
 	// acking is the number of members whose ack policy is not "none".
 	acking int
 	// lastID is the last consumer ID assigned. IDs are never reused.

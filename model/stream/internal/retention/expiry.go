@@ -11,6 +11,7 @@ import (
 	"weir/model/fields"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/digest"
 	"weir/model/stream/internal/index"
@@ -97,6 +98,9 @@ func (e *Expiry) expireAged(now int64) {
 			e.cursor = e.marked[len(e.marked)-1] + 1
 		}
 		e.removeExpired()
+	}
+	if !e.remover.entry.Rules.Has(rules.ExpiryHasCursor) {
+		e.cursor = 0
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/index"
 )
 
@@ -25,7 +26,7 @@ func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
 // shortened. With discard_new_per_subject it only rejects new messages; unlike nats-server, it then deletes nothing that was
 // acknowledged.
 func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
-	if limit := newSubjectLimit(old, config); limit > 0 {
+	if limit := r.newSubjectLimit(old, config); limit > 0 {
 		s := r.surplus
 		if s == nil || s.limit != limit || s.totals != totalLimits(config) || s.state != r.index.Digest(0) {
 			s = newSurplus(r.index, limit, totalLimits(config))
@@ -37,11 +38,12 @@ func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
 }
 
 // newSubjectLimit returns the per-subject limit that a change of the configuration has to enforce, or 0.
-func newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
+func (r *Remover) newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
 	limit := config.MaxMsgsPerSubject
+	keeps := config.DiscardNewPerSubject && r.entry.Rules.Has(rules.DiscardNewKeepsSurplus)
 	// Visiting every subject is expensive, and unnecessary if a limit that is at least as strict was enforced before.
 	enforced := old.MaxMsgsPerSubject > 0 && old.MaxMsgsPerSubject <= limit && !old.DiscardNewPerSubject
-	if limit > 0 && !config.DiscardNewPerSubject && !enforced {
+	if limit > 0 && !keeps && !enforced {
 		return uint64(limit)
 	}
 	return 0

@@ -34,7 +34,7 @@ func (r *Remover) PreparePurge(c command.PurgeArgs) Task {
 
 // PrepareLimits returns the work that can precede EnforceNewLimits, in order.
 func (r *Remover) PrepareLimits(old, config *jsapi.StreamConfig) (tasks []Task) {
-	if limit := newSubjectLimit(old, config); limit > 0 {
+	if limit := r.newSubjectLimit(old, config); limit > 0 {
 		r.surplus = newSurplus(r.index, limit, totalLimits(config))
 		tasks = append(tasks, r.surplus.step)
 	}

@@ -6,6 +6,7 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
@@ -105,7 +106,7 @@ func (r *Remover) selectFiltered(filter string, bound, keep uint64) *seqset.Set 
 
 // RollupSubject removes the messages on a subject that precede seq. A subject with wildcards acts as a filter.
 func (r *Remover) RollupSubject(text []byte, seq uint64) {
-	if subject.HasWildcard(text) {
+	if subject.HasWildcard(text) && r.entry.Rules.Has(rules.WildcardPublishIsFilter) {
 		r.PurgeFilter(string(text), seq, 0)
 		return
 	}
@@ -119,7 +120,7 @@ func (r *Remover) RollupSubject(text []byte, seq uint64) {
 // RollupAll removes all messages that precede seq. Consumers are notified even if limits have removed these already, so that their
 // state does not depend on which came first.
 func (r *Remover) RollupAll(seq uint64) {
-	if seq > r.index.First() {
+	if seq > r.index.First() || !r.entry.Rules.Has(rules.RollupAlwaysMovesConsumers) {
 		r.PurgeBelow(seq)
 		return
 	}
