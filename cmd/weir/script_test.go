@@ -55,7 +55,7 @@ func TestEveryExampleHasAScript(t *testing.T) {
 			used += string(archive.Comment)
 		}
 	}
-	examples, page := readExamples(t), must(os.ReadFile(examplesDir+"/../pages/examples.md"))(t)
+	examples, page := readExamples(t), must(os.ReadFile(examplesDir+"/../examples.md"))(t)
 	for _, f := range examples {
 		used += string(f.Data)
 	}

@@ -4,6 +4,7 @@ package serve
 
 import (
 	"bufio"
+	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -175,11 +176,20 @@ func open(t *testing.T, conn net.Conn) *rawClient {
 func (s *testServer) dial(way auth.ConnType, l login) *rawClient {
 	conn := must(net.Dial("tcp", s.addresses[way]))
 	if way == auth.WebSocket {
-		var err error
-		conn, _, err = tcp.RequestWebSocket(conn, &url.URL{Host: s.addresses[way], Path: "/"}, false, false)
-		must(0, err)
+		conn = must(s.upgrade(conn))
 	}
 	return open(s.t, conn).logIn(l)
+}
+
+func (s *testServer) upgrade(conn net.Conn) (net.Conn, error) {
+	conn, _, err := tcp.RequestWebSocket(conn, &url.URL{Host: s.addresses[auth.WebSocket], Path: "/"}, false, false)
+	return conn, err
+}
+
+// secure goes on with TLS.
+func (c *rawClient) secure(settings *tls.Config) {
+	c.conn = tls.Client(c.conn, settings)
+	c.lines = bufio.NewReader(c.conn)
 }
 
 // logIn returns c, or nil if the server refuses.

@@ -50,7 +50,7 @@ func startProcess(t *testing.T, flags *Flags, caught chan os.Signal) *process {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &process{settings: s, flags: flags, sink: must(logfile.New(&s.Config)), log: slog.New(slog.DiscardHandler)}
+	p := &process{settings: s, flags: flags, sink: must(logfile.New(&s.Config)), log: slog.New(newLogLines())}
 	p.current.Store(s)
 	if err := p.start(caught); err != nil {
 		t.Fatal(err)
