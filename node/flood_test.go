@@ -81,4 +81,7 @@ func TestPublishBeyondTheBacklogIsRefused(t *testing.T) {
 	if got := r.read(1); strings.Count(got, `"code":429,"err_code":10167`) != 1 {
 		t.Errorf("want error 10167 for the last publish, got %q", got)
 	}
+	if counts := r.reached(); counts["pending_writes"] != 1 {
+		t.Errorf("the limits that were reported: %v", counts)
+	}
 }

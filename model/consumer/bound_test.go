@@ -14,7 +14,7 @@ func saturated(t *testing.T) (*State, *Batch) {
 	config.MaxAckPending = -1
 	s, b := New(Params{ID: 1, Config: config}, denseLog{n: 2 * AckPendingMax}, 0), &Batch{Index: 1, Out: new(effect.List)}
 	for s.Deliverable() {
-		s.Deliver(b, Request{Count: 1000})
+		s.Deliver(b, Request{Count: DeliverMax})
 		b.Out.Effects = b.Out.Effects[:0]
 	}
 	if s.NumAckPending() != AckPendingMax {

@@ -158,10 +158,12 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 }
 
 func (b *Batch) reportInBulk(id uint64, e *entry, why Removal) {
-	if b.bulkReports < BulkReportsMax {
-		b.bulkReports++
-		b.reportRemoved(id, e, why)
+	if b.bulkReports >= BulkReportsMax {
+		b.Unadvised = true
+		return
 	}
+	b.bulkReports++
+	b.reportRemoved(id, e, why)
 }
 
 // BulkReportsMax bounds the Terminated effects that RemovedAll emits for one entry, over all consumers. Each becomes an advisory in the
@@ -171,6 +173,7 @@ const BulkReportsMax = 1000
 // reportRemoved emits the termination of a message that was pending at the consumer id and has left the stream.
 func (b *Batch) reportRemoved(id uint64, e *entry, why Removal) {
 	if b.Quiet {
+		b.Unadvised = true
 		return
 	}
 	out := b.Out.Add(effect.Terminated)

@@ -30,9 +30,9 @@ const (
 	// FailedMax bounds the messages that wait for their dead letters without counting against max_ack_pending.
 	FailedMax = 1 << 16
 	// AckPendingMax is the number of unacknowledged messages at which the leader stops proposing new deliveries, whatever max_ack_pending
-	// says, because checkpoints, updates and purges visit all of them in one step. Deliver does not enforce it: existing logs may exceed it,
-	// and so may the proposals in flight.
-	AckPendingMax = 200_000
+	// says, because each takes memory, and space in every checkpoint and backup. Deliver does not enforce it, so it is no part of the
+	// replicated rules: existing logs may exceed it, and so may the proposals in flight.
+	AckPendingMax = 1 << 21
 	// TickMax bounds the deadlines that one Tick acts on; the others follow in the next.
 	TickMax = 4096
 	// GiveUpMax bounds the messages that one Tick gives up after a gradual update. Each has an advisory, which costs more than a timeout. A
@@ -66,6 +66,8 @@ type Batch struct {
 	Gradual bool
 	// Quiet makes Removed terminate messages without advisories.
 	Quiet bool
+	// Unadvised is set when a message is terminated without an advisory, until the owner clears it. It may differ between replicas.
+	Unadvised bool
 	// Acked collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Acked []uint64
 	// Expected is the set of ExpectRemovals whose removal is being applied, or nil.
@@ -226,8 +228,11 @@ func (s *State) Outstanding(seq, deliveries uint64) bool {
 
 // AtMaxAckPending reports whether new messages wait for acknowledgements, because of max_ack_pending or AckPendingMax.
 func (s *State) AtMaxAckPending() bool {
-	return s.policy.full(s.inFlight()) || s.inFlight() >= AckPendingMax
+	return s.policy.full(s.inFlight()) || s.AtServerLimit()
 }
+
+// AtServerLimit reports whether AckPendingMax is reached.
+func (s *State) AtServerLimit() bool { return s.inFlight() >= AckPendingMax }
 
 // Deliverable reports whether the leader should propose a Deliver: it would hand out a message, or hold one whose subject is busy.
 func (s *State) Deliverable() bool {

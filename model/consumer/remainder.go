@@ -139,9 +139,13 @@ func (rs *Remainders) remove(p *pendingSet, e *entry) (wasFirst bool) {
 
 // replace makes the remainder the consumer's pending set. It has the effects of terminating the lost messages in ascending order.
 func (r *remainder) replace(s *State, b *Batch, why Removal) {
-	for seq, ok := r.lost.First(); ok && b.bulkReports < BulkReportsMax; seq, ok = r.lost.Next(seq + 1) {
+	for seq, ok := r.lost.First(); ok; seq, ok = r.lost.Next(seq + 1) {
 		if e := s.pending.find(seq); e != nil {
+			full := b.bulkReports >= BulkReportsMax
 			b.reportInBulk(s.id, e, why)
+			if full {
+				break
+			}
 		}
 	}
 	if first := s.pending.first(); first != nil {

@@ -208,7 +208,10 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
-	m.entry = consumer.Batch{Time: m.clock, Index: m.applied, Rules: cmp.Or(r.Stamp(), m.version), Out: out, Acked: m.entry.Acked, Visits: m.entry.Visits}
+	m.entry = consumer.Batch{
+		Time: m.clock, Index: m.applied, Rules: cmp.Or(r.Stamp(), m.version), Out: out,
+		Acked: m.entry.Acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised,
+	}
 	m.consumers.AdoptRules()
 	m.preparer.afterStamped = r.Stamp() != 0
 	for r.Next(&m.cmd) {
@@ -219,7 +222,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
 	m.preparer.spent += m.entry.Implied * m.estimator.ackCost()
 	acked := m.entry.Acked[:0]
-	m.entry, m.cmd = consumer.Batch{Acked: acked, Visits: m.entry.Visits}, command.Command{}
+	m.entry, m.cmd = consumer.Batch{Acked: acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised}, command.Command{}
 }
 
 func (m *Machine) applyCommand() {

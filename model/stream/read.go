@@ -143,3 +143,10 @@ func (m *Machine) Deliverable(id uint64) Deliverable {
 	}
 	return Deliverable{Redeliveries: uint64(s.NumQueued()), New: s.NumPending(), Blocked: s.AtMaxAckPending()}
 }
+
+// TakeUnadvised reports whether messages were terminated without an advisory since the last call.
+func (m *Machine) TakeUnadvised() bool {
+	unadvised := m.entry.Unadvised
+	m.entry.Unadvised = false
+	return unadvised
+}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/spec/ident"
 )
@@ -27,6 +28,9 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 	reply := []byte("_INBOX.a.1")
 	for range MailboxMessagesMax + 1 {
 		table.Route(reply, &subs.Message{Subject: reply})
+	}
+	if n := m.step.Limits.Total(limits.ShutdownReplies); n != 1 {
+		t.Errorf("the limit was reported %d times", n)
 	}
 	clear(reply) // the mailbox must have copied it
 	for _, step := range []struct {

@@ -10,6 +10,7 @@ import (
 	"weir/model/subject"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/internal/peers"
 	"weir/transport/peerwire"
 )
@@ -243,6 +244,9 @@ func TestPeerInterestIsBounded(t *testing.T) {
 	e.step.Flush(&out)
 	if len(out.Logs) != 1 {
 		t.Errorf("logs %v", out.Logs)
+	}
+	if n := e.step.Limits.Total(limits.PeerInterest); n != 2 {
+		t.Errorf("the limit was reported %d times", n)
 	}
 	f.Interest.Count, f.Subject = 0, []byte("x..y")
 	if err := e.broker.Learn(p, &f); err == nil {

@@ -177,6 +177,8 @@ type JetStream struct {
 	SyncIntervalNanos int64
 	// SyncAlways explicitly selects the default of syncing before each acknowledgement. It overrides SyncIntervalNanos.
 	SyncAlways bool
+	// RequestQueueLimit and InfoQueueLimit are the sizes of the two request queues of nats-server; see RequestQueue.
+	RequestQueueLimit, InfoQueueLimit int `json:",omitempty"`
 	// Strict refuses unknown fields in API requests.
 	Strict bool
 	// Domain is the JetStream domain, if any.

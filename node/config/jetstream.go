@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"strings"
 
@@ -49,7 +50,8 @@ func (j *JetStream) take(v value) {
 		ignored("max_outstanding_catchup", "replicas catch up within a fixed window", anySize),
 		ignored("max_buffered_size", "publishers wait while the log is behind", anySize),
 		ignored("max_buffered_msgs", "publishers wait while the log is behind", anyNumber),
-		ignored("request_queue_limit info_queue_limit", "the queue of requests has a fixed bound", anyNumber),
+		{"request_queue_limit", func(v value) { v.integer(&j.RequestQueueLimit, math.MinInt64, math.MaxInt64) }},
+		{"info_queue_limit", func(v value) { v.integer(&j.InfoQueueLimit, math.MinInt64, math.MaxInt64) }},
 		{"extension_hint", func(v value) {
 			if hint, _ := v.raw.(string); v.raw != "" && !strings.EqualFold(hint, "no_extend") {
 				v.problem("a leaf node cannot join the JetStream cluster of its hub; give it a domain and set no_extend, or remove extension_hint")
@@ -158,4 +160,12 @@ func (a *Account) takeJetStream(v value) {
 	if !on {
 		a.JetStream = nil
 	}
+}
+
+// RequestQueue returns how many API requests of an account may wait: as many as the two queues of nats-server would hold together. As
+// there, a limit that is not positive has its default.
+func (j *JetStream) RequestQueue() int {
+	const requestsDefault, most = 10_000, math.MaxInt32 / 2
+	requests := cmp.Or(min(max(j.RequestQueueLimit, 0), most), requestsDefault)
+	return requests + cmp.Or(min(max(j.InfoQueueLimit, 0), most), requests)
 }

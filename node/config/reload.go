@@ -114,6 +114,7 @@ func storageReload(was, next *Config) []option {
 	return []option{
 		{name: "JetStreamMaxMemory", was: a.MaxMemoryBytes, next: b.MaxMemoryBytes, line: reloaded("JetStream max_mem_store = %d", b.MaxMemoryBytes)},
 		{name: "JetStreamMaxStore", was: a.MaxFileBytes, next: b.MaxFileBytes, line: reloaded("JetStream max_file_store = %d", b.MaxFileBytes)},
+		{name: "JetStreamRequestQueueLimit", was: a.RequestQueue(), next: b.RequestQueue(), line: reloaded("JetStream request queue = %d", b.RequestQueue())},
 		{name: "JetStreamLimits", was: a.Limits, next: b.Limits, line: reloaded("JetStream limits")},
 		{name: "JetStream limits", was: accountStorage(was), next: accountStorage(next), line: reloaded("JetStream limits of accounts")},
 	}
@@ -204,6 +205,7 @@ func (t *Trust) resolverType() [3]bool { return [...]bool{t.Dir != "", t.URL != 
 func restOfJetStream(c *Config) JetStream {
 	j := c.JetStream
 	j.MaxMemoryBytes, j.MaxFileBytes, j.Limits = 0, 0, JetStreamLimits{}
+	j.RequestQueueLimit, j.InfoQueueLimit = 0, 0
 	j.PreviousKey = "" // only used at startup
 	return j
 }

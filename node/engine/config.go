@@ -168,6 +168,8 @@ type JetStream struct {
 	Limits jsapi.Limits
 	// Batches bound the batches of publishers.
 	Batches jetstream.BatchLimits
+	// RequestQueue bounds the API requests of one account that wait for their turn; 0 is the default.
+	RequestQueue int
 	// Strict refuses requests with unknown JSON fields.
 	Strict bool
 	// Domain is the name under which the API can be reached as well, "" for none: a subject token.

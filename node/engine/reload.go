@@ -21,7 +21,9 @@ func (e *Engine) SetLimits(next *JetStream) {
 	c := &e.config.JetStream
 	c.Limits, c.Batches = next.Limits, next.Batches
 	c.Limits.Clustered = e.clustered()
+	c.RequestQueue = next.RequestQueue
 	e.jetstream.SetBatchLimits(c.Batches)
+	e.jetstream.SetRequestQueue(c.RequestQueue)
 	for _, a := range e.accounts.All() {
 		if a.Limits() != nil {
 			a.SetLimits(e.storageLimits(a.Name(), &a.Limits().Account))

@@ -32,6 +32,7 @@ func (e *Engine) wire(now event.Time) {
 		Settings: server{e}, SystemAccount: c.SystemAccount, ClusterName: c.Cluster.Name,
 		Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker, Service: e.jetstream,
 	})
+	e.jetstream.SetRequestQueue(c.JetStream.RequestQueue)
 	e.broker.Attach(broker.Handlers{
 		JetStream: e.jetstream.Bridge(), Cluster: e.jetstream, Scheduler: e.accounts, Monitor: e.collector.ForBroker(),
 	})

@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
@@ -57,8 +58,8 @@ func (b *apiBackend) Unpin(id ident.Group, consumer uint64, priorityGroup string
 }
 
 func (b *apiBackend) Limits(account string) (*jsapi.Limits, bool) {
-	limits := b.accounts.Account(account).Limits()
-	return limits, limits != nil
+	own := b.accounts.Account(account).Limits()
+	return own, own != nil
 }
 
 func (b *apiBackend) Barrier(id ident.Group, account string, bytes int, then func(*jsapi.Error)) {
@@ -73,6 +74,7 @@ func (b *apiBackend) Barrier(id ident.Group, account string, bytes int, then fun
 	default:
 		held, size := b.heldBy(account), waitingSize(id, bytes)
 		if account != "" && *held > 0 && *held+size > WaitingBytesMax {
+			b.step.Reached(limits.RequestBytes, account)
 			then(jsapi.CodeInsufficientResources.Err())
 			return
 		}
@@ -151,7 +153,11 @@ func (b *apiBackend) Mirror(id ident.Group) *jsapi.StreamSourceInfo { return b.m
 func (b *apiBackend) Sources(id ident.Group) []*jsapi.StreamSourceInfo { return b.mirrors.Sources(id) }
 
 func (b *apiBackend) Later(account string, bytes int, then func()) bool {
-	return b.accounts.Defer(account, bytes, then)
+	queued := b.accounts.Defer(account, bytes, then)
+	if !queued {
+		b.step.Reached(limits.RequestQueue, account)
+	}
+	return queued
 }
 
 func (b *apiBackend) Turn(account string) bool {

@@ -18,7 +18,7 @@ const WaitingBytesMax = 32 << 20
 // one account must not be able to take them all.
 const (
 	streamReadBytes  = 512
-	catalogReadBytes = 4096
+	catalogReadBytes = 1024
 )
 
 // waitingSize returns how much a request of the given size counts while it waits for a group.

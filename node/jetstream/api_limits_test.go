@@ -7,6 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/internal/limits"
 	"weir/node/replica"
 )
 
@@ -27,6 +28,9 @@ func TestRequestsThatWaitAtABarrierAreBoundedInBytes(t *testing.T) {
 		}
 		if s.Sync(); answered != fit || refused != 1 {
 			t.Fatalf("%d requests were answered and %d refused, want %d and 1", answered, refused, fit)
+		}
+		if n := b.step.Limits.Total(limits.RequestBytes); n == 0 {
+			t.Errorf("the limit was reported %d times", n)
 		}
 	}
 }

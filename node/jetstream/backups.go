@@ -5,6 +5,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/backup"
 	"weir/spec/ident"
@@ -60,6 +61,7 @@ func (b *backups) CheckStorage(id ident.Group, bytes int) *jsapi.Error {
 		return refused
 	}
 	if g.Replica.Proposals.Full() {
+		g.Reached(b.step, limits.PendingWrites)
 		return jsapi.CodeStreamTooManyRequests.Err()
 	}
 	return b.groups.CheckStorageLimits(g, uint64(bytes))

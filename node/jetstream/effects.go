@@ -3,6 +3,7 @@ package jetstream
 import (
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/batch"
 	"weir/node/jetstream/internal/delivery"
@@ -56,8 +57,15 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
-		if ours {
-			o.dispatcher.Apply(o.step.Mono, g.ID, f)
+		if !ours {
+			return
+		}
+		o.dispatcher.Apply(o.step.Mono, g.ID, f)
+		if f.Kind != effect.Delivered {
+			return
+		}
+		if c := g.Stream.Consumer(f.Consumer); c != nil && c.AtServerLimit() {
+			o.step.Reached(limits.AckPending, g.Entry.Account, g.Entry.Name, c.Name())
 		}
 	default:
 		if !g.Serving() || g.Stream.Config().Restoring() {
@@ -82,6 +90,9 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	}
 	o.ingest.recountFast(g)
 	o.terminated = 0
+	if g.Stream != nil && g.Stream.TakeUnadvised() && g.Serving() {
+		g.Reached(o.step, limits.TerminatedAdvisories)
+	}
 	if o.held != nil {
 		o.postponeHeld(g.Account)
 	}

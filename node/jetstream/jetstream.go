@@ -164,5 +164,11 @@ func (s *Service) Observer() multiraft.Observer { return s.observer }
 // SetPendingBytes changes Config.PendingBytes for the requests that arrive from now on.
 func (s *Service) SetPendingBytes(n int) { s.api.SetPendingBytes(n) }
 
+// SetRequestQueue bounds the requests of one account that wait for their turn; 0 is the default. Those that wait already stay.
+func (s *Service) SetRequestQueue(capacity int) {
+	s.accounts.Turns.Capacity = capacity
+	s.api.SetRequestQueue(capacity)
+}
+
 // SetBatchLimits changes Config.Batches. The limits apply to open batches from their next message on.
 func (s *Service) SetBatchLimits(limits BatchLimits) { s.ingest.setLimits(limits) }

@@ -7,6 +7,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
+	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/batch"
 	"weir/node/multiraft"
 	"weir/node/replica"
@@ -14,6 +15,9 @@ import (
 
 // reportResult passes the result of a command to its callback, or sends it as a PubAck.
 func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result *effect.Effect) {
+	if g.Stream != nil && result.Err != nil && jsapi.CodeInsufficientResources.Is(result.Err) { // a stream has no other reason for it
+		g.Reached(in.step, limits.DuplicateIDs)
+	}
 	origin := batch.Origin(result.Cmd)
 	if origin.Done != nil {
 		origin.Done(result)

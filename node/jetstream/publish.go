@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
+	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/batch"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
@@ -101,6 +102,7 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		return true
 	}
 	if g.Replica.Proposals.Full() {
+		g.Reached(in.step, limits.PendingWrites)
 		in.sendPubAckError(g, m.Reply, jsapi.CodeStreamTooManyRequests.Err())
 		return true
 	}

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"weir/model/cost"
 	"weir/model/jsapi/advisory"
+	"weir/node/internal/limits"
 	"weir/node/multiraft"
 )
 
@@ -45,10 +46,13 @@ func (o *observer) adviseTerminated(a *multiraft.Account, t termination) {
 func (o *observer) postponeHeld(a *multiraft.Account) {
 	held := o.held
 	o.held = nil
-	o.accounts.Defer(a.Name(), terminationsPerSlice*terminationBytes, func() {
+	queued := o.accounts.Defer(a.Name(), terminationsPerSlice*terminationBytes, func() {
 		o.accounts.Turns.Charge(a.Name(), o.step.Mono, cost.Of(len(held), cost.Advisory))
 		o.publishTerminations(a, held...)
 	})
+	if !queued {
+		o.step.Reached(limits.TerminatedAdvisories, a.Name())
+	}
 }
 
 func (o *observer) publishTerminations(a *multiraft.Account, all ...termination) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"weir/disk/msgstore"
+	"weir/node/internal/limits"
 	"weir/node/multiraft/internal/fetch"
 	"weir/spec/ident"
 )
@@ -24,8 +25,14 @@ func (gs *Groups) Fetch(g *Group, seq uint64, done func(m *msgstore.Msg, err err
 	gs.fetches.Add(fetch.Request{Account: g.Account.Name(), Group: g.ID, Seq: seq, Bytes: int(loc.Size)}, done)
 }
 
-// CanFetch reports whether another message of a stream may be read from the disk.
-func (gs *Groups) CanFetch(g *Group) bool { return gs.fetches.Admits(g.Account.Name()) }
+// CanFetch reports whether another message of a stream may be read from the disk. If not, it reports the limit.
+func (gs *Groups) CanFetch(g *Group) bool {
+	admitted := gs.fetches.Admits(g.Account.Name())
+	if !admitted {
+		g.Reached(gs.step, limits.DiskReads)
+	}
+	return admitted
+}
 
 // PendingFetches returns the numbers of queued and running disk reads.
 func (gs *Groups) PendingFetches() (waiting, inFlight int) {

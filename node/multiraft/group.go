@@ -8,6 +8,7 @@ import (
 	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/clock"
 	"weir/node/multiraft/internal/repair"
@@ -78,6 +79,15 @@ func (g *Group) now(s *step.Context) int64 { return g.time.Time(s.Wall, s.Mono) 
 
 // replicated reports whether the group of a local replica has other members.
 func (g *Group) replicated() bool { return len(g.Replica.Members()) > 1 }
+
+// Reached reports that a limit affects the group.
+func (g *Group) Reached(s *step.Context, l limits.Limit) {
+	if g.Entry == nil {
+		s.Reached(l)
+		return
+	}
+	s.Reached(l, g.Entry.Account, g.Entry.Name)
+}
 
 // describe names the group for operators.
 func (g *Group) describe() string {

@@ -8,6 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/journal"
 	"weir/node/replica"
@@ -46,6 +47,7 @@ func (p *proposer) CheckWritable(g *Group) *jsapi.Error {
 	case p.journal.Failure() != nil || p.journal.Full() != nil:
 		return jsapi.CodeInsufficientResources.Err()
 	case g.Replica.Proposals.Overloaded():
+		g.Reached(p.step, limits.PendingWrites)
 		return jsapi.CodeStreamTooManyRequests.Err()
 	default:
 		return nil
@@ -149,6 +151,9 @@ func (p *proposer) ClientReadBarrier(g *Group, then func(ok bool)) {
 	if p.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1 {
 		then(true)
 		return
+	}
+	if g.Replica.Reads.Full() {
+		g.Reached(p.step, limits.PendingReads)
 	}
 	p.ReadBarrier(g, then)
 }

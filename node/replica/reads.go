@@ -10,7 +10,7 @@ import (
 )
 
 // ReadsMax bounds the pending reads of one group.
-const ReadsMax = 10_000
+const ReadsMax = 1 << 17
 
 // Reads queues linearizable reads until the state machine is recent enough for them.
 //
@@ -50,6 +50,9 @@ func (q *Reads) Read(done func(ok bool)) { q.add(read{done: done}) }
 // ReadQuorum is like Read but never uses the lease, so success proves that a quorum is reachable.
 func (q *Reads) ReadQuorum(done func(ok bool)) { q.add(read{done: done, needsQuorum: true}) }
 
+// Full reports whether ReadsMax reads are pending, so that the next one fails.
+func (q *Reads) Full() bool { return len(q.queue) >= ReadsMax }
+
 func (q *Reads) add(rd read) {
 	if q.observe != nil {
 		answered, done := q.observe(), rd.done
@@ -63,7 +66,7 @@ func (q *Reads) add(rd read) {
 	switch {
 	case q.members.soleVoter && q.status.serving && len(q.queue) == 0 && q.proposals.empty():
 		rd.done(true)
-	case len(q.queue) >= ReadsMax || !q.members.soleVoter && q.status.broken != nil:
+	case q.Full() || !q.members.soleVoter && q.status.broken != nil:
 		rd.done(false)
 	default:
 		rd.after = q.proposals.token

@@ -108,6 +108,9 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 			return text, nil
 		})
 	}
+	if len(queue) > exportersMax {
+		p.log.Warn(fmt.Sprintf("Resolver: account %s imports from more than %d accounts; the others are not fetched for it", account, exportersMax-1))
+	}
 }
 
 // findAccount looks up and activates an unknown account. Accounts found concurrently share one reload.

@@ -111,7 +111,7 @@ func jetStream(j *config.JetStream, dir string) engine.JetStream {
 		Strict:   j.Strict,
 		Domain:   j.Domain,
 
-		UniqueTag: j.UniqueTag, ReadLease: j.ReadLease, ScopedReplies: j.ScopedReplies,
+		UniqueTag: j.UniqueTag, ReadLease: j.ReadLease, ScopedReplies: j.ScopedReplies, RequestQueue: j.RequestQueue(),
 		Limits: jsapi.Limits{
 			DuplicateWindow:     time.Duration(j.Limits.DuplicateWindowNanos),
 			ServerMaxAckPending: int(max(j.Limits.MaxAckPending, 0)),

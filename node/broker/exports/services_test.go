@@ -8,6 +8,7 @@ import (
 
 	"weir/model/subject"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/spec/ident"
 )
@@ -103,6 +104,9 @@ func TestAnswersAreWaitedForWithinBounds(t *testing.T) {
 	}
 	if n := len(s.services.pending); n != ResponsesMax {
 		t.Errorf("%d answers are waited for", n)
+	}
+	if n := s.step.Limits.Total(limits.ServiceResponses); n != 1 {
+		t.Errorf("the limit was reported %d times", n)
 	}
 	publish(s.serves, replies[1], "", "the oldest")
 	publish(s.serves, replies[2], "", "the next")
@@ -204,6 +208,9 @@ func TestBranchingChainsAreBounded(t *testing.T) {
 	end := s.listen(last, "x", nil)
 	if publish(s.asks, "x", "", ""); len(end.got) == 0 || len(end.got) > 2*CrossingsMax {
 		t.Errorf("%d copies arrived", len(end.got))
+	}
+	if n := s.step.Limits.Total(limits.ServiceChain); n == 0 {
+		t.Errorf("the limit was reported %d times", n)
 	}
 }
 

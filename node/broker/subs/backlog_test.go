@@ -142,7 +142,7 @@ func TestCrowdedBacklogSlowsOtherServersAndIsBounded(t *testing.T) {
 }
 
 func TestCyclesEndAlthoughTheirMessagesWait(t *testing.T) {
-	table, _, l := pacedTable()
+	table, owner, l := pacedTable()
 	l.subscribe(table, GroupsMax, "a", "")
 	echo := &inbox{then: func(*Sub, *Message) { table.Send([]byte("a"), &Message{}) }}
 	echo.sub(table, "echo", "a", "")
@@ -151,6 +151,9 @@ func TestCyclesEndAlthoughTheirMessagesWait(t *testing.T) {
 	}
 	if len(echo.got) != depthMax {
 		t.Errorf("%d rounds, want %d", len(echo.got), depthMax)
+	}
+	if n := owner.reached[limits.RoutingDepth]; n != 1 {
+		t.Errorf("the limit was reported %d times", n)
 	}
 }
 

@@ -273,6 +273,7 @@ func (m *Mesh) accept() {
 		}
 		pending := m.pending.begin(sock)
 		if pending == nil {
+			m.logError(fmt.Sprintf("Route from %s: %v", hostOf(sock.RemoteAddr()), errCrowded))
 			_ = sock.Close() // a real server retries
 			continue
 		}

@@ -42,9 +42,11 @@ func (m *Mesh) learn(id ident.Server, address string) {
 	if !dialable(address) || id == own.Server || address == m.address || m.routes[address] != nil {
 		return
 	}
-	if len(m.routes)-len(m.options.Load().Routes) < LearnedMax {
-		m.addRoute(&route{Route: Route{Address: address}, id: id})
+	if len(m.routes)-len(m.options.Load().Routes) >= LearnedMax {
+		m.logError(fmt.Sprintf("More than %d addresses of servers were discovered; further ones are not dialed", LearnedMax))
+		return
 	}
+	m.addRoute(&route{Route: Route{Address: address}, id: id})
 }
 
 // dialable reports whether a discovered address is well-formed and safe to log.

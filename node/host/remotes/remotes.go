@@ -119,7 +119,13 @@ func (s *Set) run(ctx context.Context, d *dialer) {
 		target, known := d.next()
 		link, err := r.dial(ctx, target)
 		if err == nil {
-			failures, link.Feedback = 0, d.feedback
+			failures = 0
+			link.Feedback = func(order *event.LeafOrder) {
+				if len(order.URLs) > DiscoveredMax {
+					s.log.Warn(fmt.Sprintf("Remote server %q announces %d addresses; only %d are kept", target.Address, len(order.URLs), DiscoveredMax))
+				}
+				d.feedback(order)
+			}
 			s.serve(ctx, link)
 		} else {
 			level := slog.LevelError

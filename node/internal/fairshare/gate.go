@@ -10,6 +10,9 @@ const RunningMax = 16
 type Gate struct {
 	// Width bounds the requests of one account that have passed and not ended; 0 means RunningMax.
 	Width int
+	// Capacity bounds those that wait; 0 means WaitingMax. Overflowed, if not nil, is called for each request that is dropped.
+	Capacity   int
+	Overflowed func(account string)
 
 	accounts map[string]*passage // only those with a request in progress
 }
@@ -32,7 +35,11 @@ func (g *Gate) Enter(account string, bytes int, start func()) bool {
 		g.accounts[account] = p
 	}
 	if p.running == cmp.Or(g.Width, RunningMax) {
-		return p.push(bytes, start)
+		queued := p.push(g.Capacity, bytes, start)
+		if !queued && g.Overflowed != nil {
+			g.Overflowed(account)
+		}
+		return queued
 	}
 	p.running++
 	start()

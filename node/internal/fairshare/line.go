@@ -1,11 +1,14 @@
 package fairshare
 
+import "cmp"
+
 // The bounds of what one account may have waiting in one line.
 const (
-	// WaitingMax bounds the pieces of work.
-	WaitingMax = 4096
+	// WaitingMax bounds the pieces of work, unless the operator has set another capacity. It is what the two request queues of nats-server
+	// hold together: after a network failure all clients ask for their consumers at once.
+	WaitingMax = 20_000
 	// BytesMax bounds the memory that they hold, in bytes. One piece may hold more when no other waits.
-	BytesMax = 16 << 20
+	BytesMax = 32 << 20
 )
 
 // line is the work that waits for one account, in order of arrival. A Queue has one for turns, a Gate one for places.
@@ -22,9 +25,9 @@ type work struct {
 
 func (l *line) empty() bool { return len(l.waiting) == 0 }
 
-// push adds work at the end. It returns false, and drops the work, if the line is full.
-func (l *line) push(bytes int, do func()) bool {
-	if len(l.waiting) >= WaitingMax || !l.empty() && l.bytes+bytes > BytesMax {
+// push adds work at the end. It returns false, and drops the work, if the line is full. A capacity of 0 means WaitingMax.
+func (l *line) push(capacity, bytes int, do func()) bool {
+	if len(l.waiting) >= cmp.Or(capacity, WaitingMax) || !l.empty() && l.bytes+bytes > BytesMax {
 		return false
 	}
 	l.waiting = append(l.waiting, work{do, bytes})

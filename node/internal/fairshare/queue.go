@@ -16,6 +16,8 @@ type Queue struct {
 	// Measured, if not nil, returns how many nanoseconds an account has to pause according to the real clock. That catches what the
 	// estimates miss.
 	Measured func(account string) int64
+	// Capacity bounds the pieces of work that wait for one account; 0 means WaitingMax.
+	Capacity int
 
 	usage    Usage
 	accounts map[string]*turn
@@ -87,7 +89,7 @@ func (q *Queue) Add(account string, bytes int, do func()) bool {
 	if t.empty() {
 		q.turns = append(q.turns, t)
 	}
-	return t.push(bytes, do)
+	return t.push(q.Capacity, bytes, do)
 }
 
 // Next is the earliest time at which Run finds something to do; false when nothing waits.

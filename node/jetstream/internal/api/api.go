@@ -19,6 +19,7 @@ import (
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
 	"weir/node/internal/fairshare"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/backup"
 	"weir/spec/ident"
@@ -166,8 +167,20 @@ type API struct {
 func New(config Config, context *step.Context, backend Backend) *API {
 	a := &API{config: config, step: context, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[string][]deletion)}
 	a.scans.Width = 1
+	for _, gate := range a.gates() {
+		gate.Overflowed = func(account string) { context.Reached(limits.RequestQueue, account) }
+	}
 	a.Advisories = &Advisories{config: &a.config, step: context, backend: &a.backend, members: a.members}
 	return a
+}
+
+func (a *API) gates() []*fairshare.Gate { return []*fairshare.Gate{&a.scans, &a.batches, &a.lists} }
+
+// SetRequestQueue bounds the requests of one account that wait for others of their kind; 0 is the default.
+func (a *API) SetRequestQueue(capacity int) {
+	for _, gate := range a.gates() {
+		gate.Capacity = capacity
+	}
 }
 
 // SetPendingBytes changes Config.PendingBytes for batches that begin from now on.

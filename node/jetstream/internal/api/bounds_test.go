@@ -12,6 +12,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/node/internal/fairshare"
+	"weir/node/internal/limits"
 )
 
 func TestQueuedScansAroundTheirBounds(t *testing.T) {
@@ -117,6 +118,9 @@ func TestDeletedSequencesAroundTheirBound(t *testing.T) {
 		list, _, _ = strings.Cut(list, "]")
 		if got := strings.Count(list, ",") + 1; got != deletedMax || !strings.Contains(answer, fmt.Sprintf(`"num_deleted":%d,`, deleted)) {
 			t.Errorf("%d of %d deleted sequences are listed", got, deleted)
+		}
+		if n := w.step.Limits.Total(limits.DeletedDetails); n != deleted-deletedMax {
+			t.Errorf("the limit was reported %d times", n)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/subject"
+	"weir/node/internal/limits"
 	"weir/spec/ident"
 )
 
@@ -78,6 +79,9 @@ func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsapi.S
 	response.Alternates = c.api.alternates(entry)
 	if request.DeletedDetails {
 		response.State.Deleted = s.Deleted(deletedMax)
+		if len(response.State.Deleted) < int(response.State.NumDeleted) {
+			c.api.step.Reached(limits.DeletedDetails, c.account, c.stream)
+		}
 	}
 	return response
 }

@@ -19,13 +19,13 @@ func TestRedeliveriesBringNoNewMessagesBeyondAckPendingMax(t *testing.T) {
 		{"pull", "", `{"batch":100}`}, {"pull with max_bytes", "", `{"batch":100,"max_bytes":1000000}`}, {"push", "inbox", ""},
 	} {
 		w := newWorld()
-		w.stream.messages = slices.Repeat([]fakeMessage{{subject: "a"}}, 2*consumer.AckPendingMax)
+		w.stream.messages = slices.Repeat([]fakeMessage{{subject: "a"}}, consumer.AckPendingMax+1000)
 		w.createConsumer(1, &jsapi.ConsumerConfig{
 			Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, MaxAckPending: -1, DeliverSubject: c.deliverTo,
 		})
 		state := w.states[0]
 		for state.Deliverable() {
-			state.Deliver(w.batch(), consumer.Request{Count: 1000})
+			state.Deliver(w.batch(), consumer.Request{Count: consumer.DeliverMax})
 		}
 		w.listen("inbox", 1)
 		if c.pull != "" {

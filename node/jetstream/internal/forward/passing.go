@@ -6,6 +6,7 @@ import (
 
 	"weir/model/jsapi/advisory"
 	"weir/node/broker/bridge"
+	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/api"
 	"weir/node/multiraft"
 	"weir/spec/ident"
@@ -98,6 +99,7 @@ func (fw *Forwarder) Refuse(_ ident.Group, m *Message) {
 	if a == nil {
 		return
 	}
+	fw.Step.Reached(limits.ForwardedMessages, a.Name())
 	if m.Request && fw.JetStream {
 		r := api.Request{
 			Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: clientOf(m.Client),
