@@ -54,6 +54,8 @@ type Batch struct {
 	Index uint64
 	// Rules is the version by which the command is applied.
 	Rules rules.Version
+	// Scale is that of the stream. Unlike the other fields it is also valid between entries.
+	Scale Scale
 	// Cmd is the ordinal of the command in its batch.
 	Cmd int32
 	// Out collects the effects.

@@ -23,7 +23,7 @@ func (s *State) AckCopied(b *Batch, seq uint64) {
 
 // ackUndelivered acknowledges undelivered messages up to seq, and reports whether it got through all of them.
 func (s *State) ackUndelivered(b *Batch, seq uint64) (done bool) {
-	for budget := CopiedMax; budget > 0; budget-- {
+	for budget := b.Scale.Of(CopiedMax); budget > 0; budget-- {
 		at, found := s.skip.first()
 		if !found {
 			at, found = s.log.Next(s.policy.filters, s.cursor, ScanMax)

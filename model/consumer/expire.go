@@ -17,7 +17,7 @@ func (s *State) Deadline() (int64, bool) {
 func (s *State) Tick(b *Batch) (ran uint64) {
 	before := s.urgency()
 	s.resume(b)
-	for ; ran < TickMax; ran++ {
+	for ; ran < uint64(b.Scale.Of(TickMax)); ran++ {
 		e := s.pending.nextDue()
 		if e == nil || e.deadline > b.Time || b.ToFailure && s.policy.timedOutFinally(e, b.Time) {
 			break

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/header"
@@ -30,6 +31,7 @@ type Estimator struct {
 	expiry     *retention.Expiry
 	checker    *admit.Checker
 	transforms *transforms
+	scale      consumer.Scale
 
 	// Scratch space.
 	subject []byte
@@ -46,7 +48,7 @@ type Estimator struct {
 // overflows adds the work that a command implies without naming it, and reports whether the command has to start an entry.
 func (e *Estimator) overflows(work cost.Work) bool {
 	e.implied += work
-	if e.implied <= cost.Slice {
+	if e.implied <= cost.Slice>>e.scale {
 		return false
 	}
 	e.implied = min(work, cost.Slice)
@@ -259,7 +261,7 @@ type Proposer interface {
 func (e *Estimator) DivideAck(term uint64, c *command.Command, p Proposer) {
 	state, each := e.consumers.ByID(c.Consumer), e.ackCost()
 	for state != nil {
-		through, others := state.Claim(term, c, cost.SliceVisits/each)
+		through, others := state.Claim(term, c, e.scale.Of(cost.SliceVisits/each))
 		if e.overflows(cost.Of(others*each, cost.Visit)) {
 			p.EndEntry()
 		}

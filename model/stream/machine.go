@@ -62,6 +62,8 @@ type Options struct {
 	Incarnation uint64
 	// Slice is the budget of one call of Work; 0 means SliceDefault. Replicas may differ in it.
 	Slice int
+	// Scale lowers the thresholds of the stream in simulations.
+	Scale consumer.Scale
 	// Version is in force before the first entry; 0 means rules.Base, at which the log of every stream of a server begins.
 	Version rules.Version
 }
@@ -120,6 +122,7 @@ func New(o Options) *Machine {
 		head:  head{account: o.Account, name: o.Name, incarnation: o.Incarnation, created: o.Created, version: max(o.Version, rules.Base)},
 		dirty: section.NewDirty(),
 	}
+	m.entry.Scale = o.Scale
 	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
 	m.index.Slice = cmp.Or(o.Slice, SliceDefault)
 	m.Reader = query.NewReader(m.index)
@@ -136,7 +139,7 @@ func New(o Options) *Machine {
 	m.sources = source.NewSources(m.dirty)
 	m.estimator = Estimator{
 		head: &m.head, index: m.index, reader: m.Reader, consumers: m.consumers, remover: m.remover, expiry: m.expiry,
-		checker: m.writer.checker, transforms: &m.writer.transforms,
+		checker: m.writer.checker, transforms: &m.writer.transforms, scale: o.Scale,
 	}
 	m.preparer = Preparer{
 		head: &m.head, index: m.index, consumers: m.consumers, remover: m.remover, expiry: m.expiry,
@@ -209,7 +212,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
 	m.entry = consumer.Batch{
-		Time: m.clock, Index: m.applied, Rules: cmp.Or(r.Stamp(), m.version), Out: out,
+		Time: m.clock, Index: m.applied, Rules: cmp.Or(r.Stamp(), m.version), Scale: m.entry.Scale, Out: out,
 		Acked: m.entry.Acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised,
 	}
 	m.consumers.AdoptRules()
@@ -222,7 +225,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	assert.True(r.Err() == nil, "batch of commands is well-formed", m.applied, uint64(r.Ordinal()))
 	m.preparer.spent += m.entry.Implied * m.estimator.ackCost()
 	acked := m.entry.Acked[:0]
-	m.entry, m.cmd = consumer.Batch{Acked: acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised}, command.Command{}
+	m.entry, m.cmd = consumer.Batch{Scale: m.entry.Scale, Acked: acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised}, command.Command{}
 }
 
 func (m *Machine) applyCommand() {
@@ -314,7 +317,7 @@ func (m *Machine) tick(limit, span uint64) {
 		m.preparer.spent += m.index.Slice
 	}
 	if at := m.window.Deadline(); at != 0 && at <= now {
-		m.window.Evict(now, retention.ExpireMax)
+		m.window.Evict(now, m.Scale().Of(retention.ExpireMax))
 	}
 	m.interest.Sweep()
 	m.fast.Expire(now)

@@ -43,6 +43,9 @@ func (m *Machine) Account() string { return m.account }
 // Name returns the name of the stream.
 func (m *Machine) Name() string { return m.name }
 
+// Scale returns the scale of its thresholds.
+func (m *Machine) Scale() consumer.Scale { return m.entry.Scale }
+
 // Created returns when the stream was created, in Unix nanoseconds.
 func (m *Machine) Created() int64 { return m.created }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"weir/disk/record"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/rules"
@@ -194,6 +195,8 @@ type JetStream struct {
 	DraftBytes int
 	// Slices sets the size and pace of the slices of long work.
 	Slices multiraft.SliceConfig
+	// Scale lowers the thresholds of all streams, for simulations. All servers must have the same one for all of their data's life.
+	Scale consumer.Scale
 	// SyncIntervalNanos is shown by monitoring; 0: every acknowledgement waits for the disk.
 	SyncIntervalNanos int64
 }
@@ -224,7 +227,7 @@ func (c *Config) groups() multiraft.Config {
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
 		ReadsMax:        c.JetStream.Reads,
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
-		DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices,
+		DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
 		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"weir/disk/record"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/rules"
 	"weir/node/multiraft/internal/fetch"
@@ -50,6 +51,8 @@ type Config struct {
 	DraftBytes int
 	// Slices sets the size and pace of the slices of long work.
 	Slices SliceConfig
+	// Scale lowers the thresholds of all streams in simulations.
+	Scale consumer.Scale
 	// BlockSecrets supplies the checksum keys of message blocks; see msgstore.IndexOptions.
 	BlockSecrets *record.Source
 	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then

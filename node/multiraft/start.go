@@ -139,7 +139,7 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, version uint64) *stream.Machine {
 	return stream.New(stream.Options{
 		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version,
-		Created: entry.Created, Incarnation: uint64(entry.Group), Slice: gs.config.Slices.Budget,
+		Created: entry.Created, Incarnation: uint64(entry.Group), Slice: gs.config.Slices.Budget, Scale: gs.config.Scale,
 	})
 }
 

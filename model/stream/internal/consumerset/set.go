@@ -174,10 +174,11 @@ func (s *Set) Tick(now int64, limit uint64) {
 // TickLimit returns the Count for a leader's next Tick. It is 0 unless the consumers together can have more timeouts than one alone.
 func (s *Set) TickLimit() uint64 {
 	s.deadlines.refresh()
-	timers := 0
+	timers, most := 0, s.entry.Scale.Of(consumer.TickMax)
 	for _, m := range s.deadlines.armed {
-		if timers += min(m.state.NumAckPending(), consumer.TickMax); timers > consumer.TickMax {
-			return consumer.TickMax
+		timers += min(m.state.NumAckPending(), most)
+		if timers > most {
+			return uint64(most)
 		}
 	}
 	return 0

@@ -75,8 +75,11 @@ func (e *Expiry) Tick(now int64, span uint64) {
 	e.span = span
 	e.expireAged(now)
 	e.span = span
-	e.index.ExpireTTLs(now, ExpireMax, &e.expired, e.removePage)
+	e.index.ExpireTTLs(now, e.limit(), &e.expired, e.removePage)
 }
+
+// limit returns ExpireMax at the scale of the stream.
+func (e *Expiry) limit() int { return e.remover.entry.Scale.Of(ExpireMax) }
 
 // removePage removes the messages in e.expired, and reports whether the span allows for another page.
 func (e *Expiry) removePage() (more bool) {
@@ -109,7 +112,7 @@ func (e *Expiry) findAged(now int64) (cursor uint64) {
 	e.expired.Clear()
 	cursor = e.cursor
 	seq, ok := e.index.Live().Next(cursor)
-	for n := 0; n < ExpireMax && ok && deadline.After(e.index.Time(seq), int64(e.config.MaxAge)) <= now; n++ {
+	for n := 0; n < e.limit() && ok && deadline.After(e.index.Time(seq), int64(e.config.MaxAge)) <= now; n++ {
 		if e.index.TTL(seq) != index.NeverExpires {
 			e.expired.Add(seq)
 		}

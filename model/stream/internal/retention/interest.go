@@ -105,7 +105,7 @@ func (in *Interest) Abandoned(v *consumerset.View, from uint64) {
 	if s.from > s.to {
 		return
 	}
-	if len(in.sweeps) >= SweepsQueuedMax {
+	if len(in.sweeps) >= max(in.entry.Scale.Of(SweepsQueuedMax), 2) {
 		for _, queued := range in.sweeps {
 			s.from, s.to = min(s.from, queued.from), max(s.to, queued.to)
 		}
@@ -128,7 +128,7 @@ func (in *Interest) Sweep() {
 	}
 	gone := &in.orphans
 	gone.Clear()
-	for budget := SweepMax; budget > 0 && len(in.sweeps) > 0; budget-- {
+	for budget := in.entry.Scale.Of(SweepMax); budget > 0 && len(in.sweeps) > 0; budget-- {
 		s := &in.sweeps[0]
 		seq, ok := s.view.Seqs().Next(s.from)
 		if !ok || seq > s.to {

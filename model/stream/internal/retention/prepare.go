@@ -85,7 +85,7 @@ func (e *Expiry) PrepareTick(now int64, span uint64) Task {
 		}
 	}
 	e.span = span
-	limit := ExpireMax
+	limit := e.limit()
 	for _, page := range e.index.ExpiringPages(now, predictedPages) {
 		e.index.Expired(page, now, limit, &e.expired)
 		e.expired.Subtract(&aged)

@@ -191,7 +191,7 @@ func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
 			reset = &command.Command{Kind: command.Reset, Consumer: old.ID()}
 		}
 		// Any of the pending messages may have reached max_deliver, and each would have an advisory.
-		put.Gradual = old != nil && config.MaxDeliver > 0 && old.NumAckPending() > consumer.GiveUpMax
+		put.Gradual = old != nil && config.MaxDeliver > 0 && old.NumAckPending() > s.Scale().Of(consumer.GiveUpMax)
 	}
 	c.backend.Propose(entry.Group, new(put.Command()), func(r *effect.Effect) {
 		ended()

@@ -29,6 +29,8 @@ type Stream interface {
 	Consumers() []*consumer.State
 	// ConsumerByName returns the state of the consumer, nil when there is none.
 	ConsumerByName(name string) *consumer.State
+	// Scale is that of its thresholds.
+	Scale() consumer.Scale
 }
 
 var _ Stream = (*stream.Machine)(nil)

@@ -267,7 +267,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 	case f.proposed > 0:
 	case batch.Err() != nil:
 		c.retry(f)
-	case f.scanned-through > skipMax:
+	case f.scanned-through > uint64(c.env.Stream(f.group).Scale().Of(skipMax)):
 		// Nothing matches the filter for long: record the position, so that the next leader need not scan all that again.
 		kind := f.copyKind()
 		c.propose(f, &command.Command{

@@ -87,7 +87,7 @@ func (c *Copier) answer(q *request) (more bool) {
 			return false
 		}
 	}
-	r.through = origin.Scan(q.patterns, q.after+1, scanMax, r.add)
+	r.through = origin.Scan(q.patterns, q.after+1, origin.Scale().Of(scanMax), r.add)
 	switch {
 	case len(r.known) > 0:
 		c.read(r)

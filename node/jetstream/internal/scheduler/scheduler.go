@@ -112,7 +112,7 @@ func (s *Scheduler) Run(group ident.Group) {
 		return
 	}
 	machine, bytes := s.env.Stream(group), 0
-	schedules := machine.DueSchedules(now, CountMax)
+	schedules := machine.DueSchedules(now, machine.Scale().Of(CountMax))
 	if at := machine.ScheduleDeadline(); len(schedules) == 0 && at != 0 && at <= now {
 		// The deadline is that of a purged schedule. Each round skips a bounded number of these, so the next belongs in a later step.
 		current.failed, current.again = true, now+skipNanos
@@ -124,7 +124,7 @@ func (s *Scheduler) Run(group ident.Group) {
 		}
 		s.fire(current, due)
 	}
-	for i, failed := range machine.FailedMessages(now, CountMax) {
+	for i, failed := range machine.FailedMessages(now, machine.Scale().Of(CountMax)) {
 		bytes += failed.Size
 		if i > 0 && bytes > BytesMax {
 			break
