@@ -179,7 +179,25 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.trouble("everything", true); f != nil {
 		found = append(f, found...)
 	}
-	return append(found, verdict.Judge(r.plan, &r.load.Observations)...)
+	found = append(found, verdict.Judge(r.plan, &r.load.Observations)...)
+	if len(found) > 0 {
+		return found
+	}
+	return r.roundTrip()
+}
+
+// roundTrip comes after the verdict, because it deletes the streams.
+func (r *run) roundTrip() []verdict.Finding {
+	if r.plan.RoundTrip == nil || r.world.Rotten() || r.stopped() {
+		return nil
+	}
+	done := r.load.RoundTrip()
+	r.world.RunUntil(r.world.Now()+DrainMax, func() bool { return done() || len(r.load.Wrong) > 0 || r.stopped() })
+	if len(r.load.Wrong) > 0 {
+		w := r.load.Wrong[0]
+		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
+	}
+	return r.trouble("the round trip", done())
 }
 
 // repair lets the operator remove servers that left for good while others joined; without spares a quorum has to do

@@ -78,7 +78,9 @@ func (g *generator) addApps() {
 }
 
 func (g *generator) removeApps() {
-	g.Jobs, g.Backup, g.Sourcing, g.Objects, g.Async = nil, nil, nil, nil, nil
+
+	g.Jobs, g.Backup, g.Sourcing, g.Objects, g.Async, g.Graph = nil, nil, nil, nil, nil, nil
+
 }
 
 // drawApp reports whether a plan runs the named application, and returns a random source that only this application uses.

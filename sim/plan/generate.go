@@ -69,8 +69,9 @@ func Generate(seed uint64, options Options) *Plan {
 		about.Plant = ""
 	}
 	g := &generator{Plan: &Plan{V: Version, Seed: seed, Plant: about.Plant}, options: about}
-	if about.Profile == mixed {
-		g.options.Profile = "" // it comes on top of any other
+	if about.Profile == mixed || about.Profile == graphs {
+		g.onTop = about.Profile
+		g.options.Profile = ""
 	}
 	g.generate()
 	g.addUpgrade(about.Profile)
@@ -83,6 +84,8 @@ func Generate(seed uint64, options Options) *Plan {
 type generator struct {
 	*Plan
 	options Options
+	// onTop is the profile that was asked for, if it comes on top of the one that the seed draws.
+	onTop string
 }
 
 // rand returns the draws of one part of the plan. Each part has a domain of its own, so that a new part leaves the others as they were.
@@ -141,11 +144,14 @@ func (g *generator) generate() {
 	g.addMove()
 	g.addScripts()
 	g.addApps()
+	g.addGraph()
+	g.addRoundTrip()
 	if g.Nodes > 1 {
 		g.drawLazySync()
 		g.drawGrowth()
 		g.drawBlackout()
 	}
+	g.addQuiet()
 }
 
 func (g *generator) sortByTime() {

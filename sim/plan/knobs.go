@@ -10,6 +10,9 @@ func (g *generator) drawKnobs(r *keyed.Rand) {
 		g.Node.DraftBytes = keyed.Pick(g.rand("drafts"), 0, 0, 0, 0, 1, 100)
 		g.Node.Slice = keyed.Pick(g.rand("slices"), 0, 0, 0, 0, 2, 16)
 	}
+	if g.Plant == "" && g.onTop == graphs {
+		g.Node.Scale = keyed.Pick[uint8](g.rand("thresholds"), 0, 0, 0, 0, 0, 0, 10, 12, 13)
+	}
 	if r.Chance(300) {
 		g.Node.DriftPPM = int64(r.Between(-200_000, 200_000))
 	}

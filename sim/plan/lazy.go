@@ -40,6 +40,9 @@ func (g *generator) makeLazySync() {
 // replicateAll gives every stream three replicas, since data held by a single server would be lost with it.
 func (g *generator) replicateAll() {
 	g.Async = nil // it can have only one
+	if g.Graph != nil {
+		g.Graph.Replicas = 3
+	}
 	for i := range g.Streams {
 		g.Streams[i].Replicas = 3
 	}

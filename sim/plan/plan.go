@@ -86,6 +86,11 @@ type Plan struct {
 	Sourcing *Sourcing `json:"sourcing,omitempty"`
 	Objects  *Script   `json:"objects,omitempty"`
 	Async    *Script   `json:"async,omitempty"`
+	// Graph is a changing system of streams, and RoundTrip the backup and restore of all streams at the end. Each may be nil.
+	Graph     *Graph     `json:"graph,omitempty"`
+	RoundTrip *RoundTrip `json:"round_trip,omitempty"`
+	// Quiet is a stream that only a timer can wake; nil is none.
+	Quiet *Quiet `json:"quiet,omitempty"`
 	// Clients is the number of sequential clients, AnswerMillis how long each waits for an answer; 0 is four seconds.
 	Clients      int   `json:"clients"`
 	AnswerMillis int64 `json:"answer_ms,omitempty"`
@@ -111,6 +116,8 @@ type Node struct {
 	DraftBytes int `json:"draft_bytes,omitempty"`
 	// Slice is the budget of a slice of long work on the first server; others have multiples. 0 is the production default.
 	Slice int `json:"slice,omitempty"`
+	// Scale is how often the thresholds are halved at which streams divide their work; see consumer.Scale.
+	Scale uint8 `json:"scale,omitempty"`
 	// Reads is the number of concurrent message reads from disk; 0 is the production default.
 	Reads int `json:"reads,omitempty"`
 	// ReserveBytes is the space reserved against a full disk, once for the log and once for checkpoints.
@@ -488,6 +495,6 @@ func (p *Plan) Validate() error {
 	return errors.Join(
 		validateQueues(p), validateBatches(p), validateTTLStream(p), validateSchedules(p), validateMove(p),
 		validateCounters(p), validateSingleClients(p), validateRandomConfig(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
-		p.Sourcing.validate(), validateVersions(p),
+		p.Sourcing.validate(), validateVersions(p), p.Graph.validate(), p.Quiet.validate(),
 	)
 }

@@ -85,6 +85,7 @@ func (s *shrinker) knobs() {
 		func(p *plan.Plan) { p.Net.CutPerMille = 0 },
 		func(p *plan.Plan) { p.Node.DriftPPM, p.Cluster.DriftsPPM = 0, nil },
 		func(p *plan.Plan) { p.Gone = 0 },
+		func(p *plan.Plan) { p.Node.Scale = 0 },
 		func(p *plan.Plan) { p.Cluster.LossPerMille, p.Cluster.DupPerMille = 0, 0 },
 		func(p *plan.Plan) { p.Cluster.LatePerMille, p.Cluster.ResetPerMille = 0, 0 },
 		func(p *plan.Plan) { p.Cluster.Ordered = true },

@@ -25,6 +25,7 @@ type client struct {
 	parser    *wire.Parser
 	connected bool // the handshake is complete
 	down      bool // the connection is lost, and the next dial is scheduled
+	dismissed bool // it dials no more
 	dials     uint64
 	waiting   []func() // to be run once connected
 	out       []byte
@@ -56,7 +57,17 @@ type call struct {
 // inbox is the subject that answers of a token are sent to.
 func (c *client) inbox(token uint64) string { return fmt.Sprintf("_I.%d.%d", c.index, token) }
 
+// dismiss closes the connection for good. Calls that are open get no answer, and later ones never begin.
+func (c *client) dismiss() {
+	c.dismissed = true
+	c.load.world.Hangup(c.link)
+	c.lost()
+}
+
 func (c *client) dial() {
+	if c.dismissed {
+		return
+	}
 	c.dials, c.down = c.dials+1, false
 	c.out = c.out[:0] // what was meant for the last connection must not precede CONNECT
 	c.parser = wire.NewClientParser(wire.Limits{

@@ -1,8 +1,10 @@
 package workload
 
 import (
+	"weir/sim/internal/graph"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/scenario"
+	"weir/sim/world"
 	"weir/transport/wire"
 )
 
@@ -37,9 +39,36 @@ func (l *Workload) startSideStreams() {
 	if l.plan.Objects != nil {
 		l.awaited = append(l.awaited, scenario.StartObjects(l.connect(), l.plan))
 	}
+	if l.plan.Quiet != nil {
+		l.awaited = append(l.awaited, scenario.StartQuiet(l.connect(), l.plan.Quiet))
+	}
+	if l.plan.Graph != nil {
+		l.awaited = append(l.awaited, graph.Start(l.graphEnv(), l.plan))
+	}
 	if l.plan.Async != nil {
 		l.awaited = append(l.awaited, scenario.StartAsync(l.connect(), l.plan.Async, l.world.Crashes))
 	}
+}
+
+func (l *Workload) graphEnv() graph.Env {
+	env := graph.Env{Connect: func(account string) graph.Client { return l.connectAs(account) }, LastRestart: l.world.LastRestart}
+	if l.plan.Nodes > 1 && l.plan.Graph.Replicas == 1 {
+		for node := range l.plan.Nodes {
+			if node+1 != l.plan.Cluster.Bare {
+				env.Tags = append(env.Tags, world.Name(node))
+			}
+		}
+	}
+	return env
+}
+
+// RoundTrip dismisses all clients, and then backs up, deletes and restores the streams. It returns a function that reports whether that
+// has ended.
+func (l *Workload) RoundTrip() (done func() bool) {
+	for _, c := range l.clients {
+		c.dismiss()
+	}
+	return scenario.StartRoundTrip(l.connect(), l.plan.RoundTrip.Without).Done
 }
 
 // connect adds a client for a side stream that needs a connection of its own.
@@ -104,7 +133,7 @@ func (s sideClient) Ask(r scenario.Request, done func(*scenario.Answer)) {
 
 func (s sideClient) Once(r scenario.Request, done func(*scenario.Answer)) {
 	s.whenReady(func() {
-		s.request(request{subject: r.Subject, header: r.Header, body: r.Body}, func(m *message) { done(answerOf(m)) })
+		s.request(request{subject: r.Subject, header: r.Header, body: r.Body, wait: r.Wait}, func(m *message) { done(answerOf(m)) })
 	})
 }
 

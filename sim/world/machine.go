@@ -9,6 +9,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/node"
 	"weir/node/auth"
@@ -225,6 +226,7 @@ func (m *machine) config() node.Config {
 				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes,
 				BlockBytes: sizes.BlockBytes, DraftBytes: w.plan.Node.DraftBytes, ReadLease: w.plan.Cluster.ReadLease,
 				Slices: multiraft.SliceConfig{Budget: w.plan.Node.Slice << (m.Index % 3), PauseNanos: slicePauseNanos},
+				Scale:  consumer.Scale(w.plan.Node.Scale),
 			},
 			Seed:   w.key.Draw("node", m.Life()),
 			Boot:   uint64(m.Gen),
@@ -285,7 +287,7 @@ func (w *World) tenants() []engine.Account {
 			accounts = append(accounts, engine.Account{Name: s.Account, JetStream: &limits})
 		}
 	}
-	if name := w.plan.Sourcing.Account(); name != "" {
+	if name := plan.Origin; w.plan.Via() == plan.ViaAccount {
 		accounts = append(accounts, engine.Account{Name: name, JetStream: new(jsapi.Unlimited())})
 	}
 	return accounts
@@ -293,11 +295,10 @@ func (w *World) tenants() []engine.Account {
 
 // shareOrigin makes the origin of the plan's Sourcing reachable under plan.OriginAPI.
 func (w *World) shareOrigin(c *engine.Config) {
-	switch s := w.plan.Sourcing; {
-	case s == nil:
-	case s.Via == plan.ViaDomain:
+	switch w.plan.Via() {
+	case plan.ViaDomain:
 		c.JetStream.Domain = plan.Origin
-	case s.Via == plan.ViaAccount:
+	case plan.ViaAccount:
 		const api, flow, deliveries = "$JS.API.CONSUMER.>", "$JS.FC.>", plan.OriginDeliveries + ".>"
 		c.Shared = []exports.Account{
 			{Name: plan.Origin, Exports: []exports.Export{
@@ -320,6 +321,9 @@ func (m *machine) clustered(c *node.Config) {
 		ClientURLs: []string{fmt.Sprintf("10.0.0.%d:4222", m.Index+1)},
 		TickNanos:  p.TickMillis * 1_000_000, ElectionTicks: p.ElectionTicks, LogTailBytes: p.LogTailBytes,
 		DigestEvery: p.DigestEvery,
+	}
+	if m.w.plan.Graph != nil {
+		c.Engine.Cluster.Tags = []string{m.Name}
 	}
 	life, ticks := m.Life(), uint64(p.ElectionTicks)
 	c.Engine.Pin = func(group ident.Group, term uint64, role uint8) int {

@@ -213,6 +213,14 @@ func (w *World) Boots() int {
 	return n
 }
 
+// LastRestart returns when a single server last started again, or 0 if it has not or is part of a cluster.
+func (w *World) LastRestart() int64 {
+	if len(w.machines) > 1 {
+		return 0
+	}
+	return w.machines[0].bootAt
+}
+
 // After asks for Clients.Timer at a virtual time, now at the earliest.
 func (w *World) After(at int64, owner, token uint64) {
 	w.queue.Push(sched.Event{At: max(at, w.now), Kind: evTimer, Conn: owner, N: token})

@@ -23,6 +23,7 @@ type digests struct {
 	consumers map[applied]uint64
 	// restored holds checksums of the states that a copy was restored from.
 	restored map[uint64]bool
+	twins    map[ident.Group]twin
 	scratch  []byte // holds the sections during restore
 	// spoiled is the set of machines on which a fault has ever corrupted the state of a stream.
 	spoiled uint64
@@ -41,6 +42,7 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 	}
 	m.appliedEntry(at)
 	ch.follow(m, at, effects)
+	ch.advanceTwin(m, at, digest)
 	if at.index%digestEvery != 0 {
 		return
 	}

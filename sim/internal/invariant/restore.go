@@ -29,9 +29,12 @@ func (ch *Checker) checkRestore(m *Monitor, at applied) {
 			ch.Violate("consumers-differ", "group %d at index %d: the consumers on node %d are not what they were elsewhere", at.group, at.index, m.Index)
 		}
 		ch.digests.consumers[at] = sum
-		if err := ch.digests.restore(s); err != nil {
+		restored, err := ch.digests.restore(s)
+		if err != nil {
 			ch.Violate("digest-of-twin", "group %d at index %d: a copy of the state on node %d is not what its digest says: %v",
 				at.group, at.index, m.Index, err)
+		} else if restored != nil {
+			ch.digests.twins[group] = twin{restored, m.Life()}
 		}
 	})
 }
@@ -59,8 +62,8 @@ const (
 	fnvPrime uint64 = 1099511628211
 )
 
-// restore restores a copy of a machine from its sections, unless another replica has produced the same bytes before.
-func (d *digests) restore(s *stream.Machine) error {
+// restore restores a copy of a machine from its sections. It returns nil if another replica has produced the same bytes before.
+func (d *digests) restore(s *stream.Machine) (*stream.Machine, error) {
 	ids := s.Sections(nil)
 	d.scratch = d.scratch[:0]
 	sections, sum := make([][]byte, len(ids)), s.Digest()
@@ -71,17 +74,17 @@ func (d *digests) restore(s *stream.Machine) error {
 		sum = (sum ^ id ^ uint64(crc32.ChecksumIEEE(sections[i]))) * fnvPrime
 	}
 	if d.restored[sum] {
-		return nil
+		return nil, nil
 	}
 	d.restored[sum] = true
-	twin := stream.New(stream.Options{
+	restored := stream.New(stream.Options{
 		Account: s.Account(), Name: s.Name(), Config: s.Config(), ConfigVersion: s.ConfigVersion(), Created: s.Created(),
-		Incarnation: s.Incarnation(),
+		Incarnation: s.Incarnation(), Scale: s.Scale(),
 	})
 	for i, id := range ids {
-		if err := twin.RestoreSection(id, sections[i]); err != nil {
-			return err
+		if err := restored.RestoreSection(id, sections[i]); err != nil {
+			return nil, err
 		}
 	}
-	return twin.Restored()
+	return restored, restored.Restored()
 }

@@ -95,6 +95,8 @@ type Request struct {
 	Header, Body []byte
 	// Reply is the reply subject for Client.Publish. Requests get an inbox instead.
 	Reply string
+	// Wait is how long Client.Once waits for the answer, in nanoseconds; 0 is the patience of the plan's clients.
+	Wait int64
 }
 
 // Answer is the answer to a request.

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"encoding/json"
+	"time"
 
 	"weir/sim/internal/response"
 )
@@ -33,7 +34,8 @@ type reply struct {
 	Seq   uint64          `json:"seq"`
 	State struct {
 		response.StreamState
-		Consumers uint64 `json:"consumer_count"`
+		Consumers uint64    `json:"consumer_count"`
+		LastTime  time.Time `json:"last_ts"`
 	} `json:"state"`
 	DeliverSubject string `json:"deliver_subject"`
 	AckPending     uint64 `json:"num_ack_pending"`

@@ -1,0 +1,101 @@
+package graph
+
+import "testing"
+
+// made is the period of something that was created at a time and still exists.
+func made(at int64) period { return period{mayBegin: at, begun: at + 1, mayEnd: never, ended: never} }
+
+// system is the history of an origin and its source, in which message m was acknowledged by the origin and is nowhere to be found.
+type system struct {
+	*Graph
+	origin, copy *stream
+	m            *message
+}
+
+func newSystem(retention, filter string) *system {
+	s := &system{Graph: newGraph("G0", "G1"), m: &message{subject: "G0.a.x", sentAt: 100}}
+	create := func(o *owner, v *streamVersion) *stream {
+		o.stream = &stream{period: v.period, owner: o, removed: map[*message]bool{}, clearedAt: -1}
+		o.incarnations = append(o.incarnations, o.stream)
+		o.stream.adopt(v)
+		return o.stream
+	}
+	s.origin = create(s.owners[0], &streamVersion{period: made(10), Retention: retention})
+	s.copy = create(s.owners[1], &streamVersion{period: made(20), Retention: limits, Sources: []*sourceConfig{{Name: "G0", Filter: filter}}})
+	s.origin.arrivals = []arrival{{message: s.m, seq: 1}}
+	s.origin.lastSeq = 1
+	if retention != limits {
+		s.listFeed(filter)
+	}
+	return s
+}
+
+func (s *system) listFeed(filter string) {
+	config := consumerVersion{AckPolicy: "flow_control", Filter: filter, Metadata: map[string]string{"_nats.src.stream": "G1"}}
+	s.origin.listed = append(s.origin.listed, listedConsumer{Name: "feed", Config: config})
+}
+
+func (s *system) addConsumer(at int64) *consumer {
+	c := &consumer{period: made(at), name: "c", acked: map[*message]bool{}}
+	c.configs = []*consumerVersion{{period: c.period, AckPolicy: "explicit", DeliverPolicy: "all"}}
+	s.origin.consumers = append(s.origin.consumers, c)
+	s.origin.listed = append(s.origin.listed, listedConsumer{Name: c.name})
+	return c
+}
+
+func (s *system) store(in *stream) {
+	in.messages = append(in.messages, stored{message: s.m, seq: 1, source: sourceField{origin: "G0", seq: 1}})
+}
+
+func TestVerdicts(t *testing.T) {
+	const selects, other, lost = "*.a.>", "*.b.>", "not-conserved"
+	for _, c := range []struct {
+		name, retention, filter string
+		then                    func(*system)
+		want                    string
+	}{
+		{"gone for no reason", limits, other, func(*system) {}, lost},
+		{"purged", limits, other, func(s *system) { s.origin.removed[s.m] = true }, ""},
+		{"a limit that was not reached", limits, other, func(s *system) { s.origin.config().MaxMsgs = 1 }, lost},
+		{"a limit that was reached", limits, other, func(s *system) {
+			s.origin.config().MaxMsgs = 1
+			s.origin.lastSeq = 2
+		}, ""},
+		{"not copied", limits, selects, func(s *system) { s.store(s.origin) }, lost},
+		{"copied", limits, selects, func(s *system) {
+			s.store(s.origin)
+			s.store(s.copy)
+		}, ""},
+		{"a job that no copy selects", workQueue, other, func(*system) {}, lost},
+		{"a job that the copy lacks", workQueue, selects, func(*system) {}, lost},
+		{"a job that the copy has", workQueue, selects, func(s *system) { s.store(s.copy) }, ""},
+		{"a job that a worker has done", workQueue, other, func(s *system) { s.addConsumer(30).acked[s.m] = true }, ""},
+		{"no interest", interest, other, func(*system) {}, ""},
+		{"interest of a consumer", interest, other, func(s *system) { s.addConsumer(30) }, lost},
+		{"a consumer that may have come too late", interest, other, func(s *system) { s.addConsumer(100) }, ""},
+		{"a consumer that was deleted", interest, other, func(s *system) { s.addConsumer(30).mayEnd = 200 }, ""},
+		{"interest of a copy", interest, selects, func(s *system) { s.links[0].fedSince = 50 }, lost},
+		{"a sourcing consumer with another filter", interest, other, func(s *system) { s.listFeed(selects) }, "orphan"},
+		{"a sourcing consumer without a copy", interest, other, func(s *system) { s.links[0].mayEnd = 200 }, "orphan"},
+		{"a copy without a sourcing consumer", interest, other, func(s *system) { s.origin.listed = nil }, "copy-cut-off"},
+	} {
+		s := newSystem(c.retention, c.filter)
+		c.then(s)
+		got := s.judge()
+		if got == nil && c.want != "" || got != nil && got.class != c.want {
+			t.Errorf("%s: the verdict is %v, want %q", c.name, got, c.want)
+		}
+	}
+}
+
+func TestASourceCopiesOnce(t *testing.T) {
+	s := newSystem(limits, "")
+	s.store(s.copy)
+	if v := s.copy.checkCopiedOnce(); v != nil {
+		t.Fatalf("one copy of a message gives %v", v)
+	}
+	s.store(s.copy)
+	if v := s.copy.checkCopiedOnce(); v == nil || v.class != "copied-twice" {
+		t.Fatalf("two copies of a message give %v", v)
+	}
+}

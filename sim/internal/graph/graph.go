@@ -1,0 +1,126 @@
+// Package graph runs a random system of streams that copy each other, changes everything that a user can change, and checks that no
+// message is lost or doubled on the way.
+//
+// Each stream has an owner: a sequential client that publishes to it, consumes from it, and updates, purges, deletes, recreates, backs up
+// and restores it. Owners run concurrently, so both ends of a copy change at once. They record what they asked for and what they were told
+// (history.go), and the verdict follows from that alone:
+//
+//   - Conservation: a message that a stream has taken is still there, unless a limit, a request or its retention policy let it go.
+//   - Copies: a mirror or source has each message that it should, once and in order.
+//   - No orphans: each sourcing consumer belongs to a living copy and has its filters, and each copy that needs one has one.
+//
+// The rules are sound: where the history leaves open what happened first, they allow both. Which message exactly a limit removes is left
+// to the oracle, which replays the log of every stream.
+package graph
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/plan"
+)
+
+// Env is what the graph needs of the simulation.
+type Env struct {
+	// Connect returns a new client in an account; "" is the global one.
+	Connect func(account string) Client
+	// LastRestart returns when a single server last started, in virtual nanoseconds. It is 0 in a cluster, where memory streams and
+	// consumers survive restarts.
+	LastRestart func() int64
+	// Tags are the placement tags of the servers that can hold a stream on their own.
+	Tags []string
+}
+
+// Graph is the workload of a plan.Graph.
+type Graph struct {
+	env  Env
+	spec *plan.Graph
+	// servers is the size of the cluster.
+	servers int
+	// owners are ordered so that a stream copies only earlier ones.
+	owners []*owner
+	// messages are all that were sent; a payload is an index into it.
+	messages []*message
+	// links are all that ever existed.
+	links []*link
+	// consumers counts the consumers, which all have different names. A late ack can therefore never reach a successor.
+	consumers int
+	working   int // owners with steps left
+	finished  bool
+}
+
+// Start runs p.Graph.
+func Start(env Env, p *plan.Plan) *Graph {
+	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), working: p.Graph.Streams}
+	for i := range g.spec.Streams {
+		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i)}
+		if i == 0 && g.spec.Via == plan.ViaAccount {
+			o.account = plan.Origin
+		}
+		o.client = env.Connect(o.account)
+		g.owners = append(g.owners, o)
+	}
+	for i, key := range g.spec.Steps {
+		o := g.owners[key%uint64(len(g.owners))]
+		o.steps = append(o.steps, step{key: key, at: int64(i) * g.spec.EveryMillis * int64(time.Millisecond)})
+	}
+	for _, o := range g.owners {
+		o.create(keyed.Key(g.spec.Config).Rand("graph stream", uint64(o.index)), o.nextStep)
+	}
+	return g
+}
+
+// Done reports whether the graph has been judged, or cannot be because a disk is damaged.
+func (g *Graph) Done() bool { return g.finished || g.client().Rotten() }
+
+func (g *Graph) client() Client { return g.owners[0].client }
+
+// uses reports whether the plan allows a kind of step, a field of a configuration or a feature.
+func (g *Graph) uses(kind string) bool { return !slices.Contains(g.spec.Without, kind) }
+
+// catchUpMax is how long copies and sourcing consumers may take to follow the last change once the faults have ended.
+const catchUpMax = time.Minute
+
+// ownerFinished begins the verdict after the last step of the last owner.
+func (g *Graph) ownerFinished() {
+	g.working--
+	if g.working == 0 {
+		g.conclude(g.client().Now()+int64(catchUpMax), time.Second/2)
+	}
+}
+
+// conclude reads all streams and judges them, again and again until all is well or the deadline has passed. Origins are read before their
+// copies, so a message that moves meanwhile is seen at least once.
+func (g *Graph) conclude(deadline int64, pause time.Duration) {
+	var reads []func(func())
+	for _, o := range g.owners {
+		reads = append(reads, o.audit)
+	}
+	client := g.client()
+	inTurn(reads, func() {
+		found := g.judge()
+		if found != nil && client.Now() < deadline {
+			client.At(client.Now()+int64(pause), func() { g.conclude(deadline, min(2*pause, catchUpMax/4)) })
+			return
+		}
+		g.finished = true
+		if found != nil {
+			g.report(found)
+		}
+	})
+}
+
+// violation is a broken rule.
+type violation struct{ class, detail string }
+
+func violated(class, format string, args ...any) *violation {
+	return &violation{class, fmt.Sprintf(format, args...)}
+}
+
+func (g *Graph) report(v *violation) {
+	if client := g.client(); !client.Rotten() {
+		client.Wrong(v.class, "%s", v.detail)
+	}
+}

@@ -1,0 +1,190 @@
+package graph
+
+import (
+	"reflect"
+	"slices"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+)
+
+// create creates a stream with a random configuration, and up to two consumers.
+func (o *owner) create(r *keyed.Rand, done func()) {
+	config := o.drawStream(r)
+	s := &stream{period: requested(o.client.Now()), owner: o, removed: map[*message]bool{}, clearedAt: -1}
+	o.incarnations = append(o.incarnations, s)
+	o.configure(s, "STREAM.CREATE.", config, func(refusal *response.Error) {
+		if refusal != nil {
+			s.unknown = true
+			done()
+			return
+		}
+		s.begun = o.client.Now()
+		o.stream = s
+		add := func(done func()) { o.addConsumer(r, done) }
+		inTurn(slices.Repeat([]func(func()){add}, r.Below(3)), done)
+	})
+}
+
+// updateAny changes a few of all the fields that a configuration has.
+func (o *owner) updateAny(r *keyed.Rand, done func()) {
+	o.update(r, drawFields(r, streamFieldNames), done)
+}
+
+func (o *owner) update(r *keyed.Rand, fields []string, done func()) {
+	d := &draft{owner: o, r: r, config: clone(o.config)}
+	d.change(streamFields(), fields)
+	if reflect.DeepEqual(d.config, o.config) { // these fields do not apply to the stream
+		o.publish(r, done)
+		return
+	}
+	o.put(d.config, done)
+}
+
+// put updates the stream.
+func (o *owner) put(config object, done func()) {
+	if config["retention"] != o.config["retention"] {
+		o.forgetFeeds()
+	}
+	o.configure(o.stream, "STREAM.UPDATE.", config, func(*response.Error) { done() })
+}
+
+// configure sends a configuration, and records it with the links that it begins and ends.
+func (o *owner) configure(s *stream, api string, config object, done func(refusal *response.Error)) {
+	v := convert[streamVersion](config)
+	v.period = requested(o.client.Now())
+	o.change(api+o.name, config, func(refusal *response.Error) {
+		if refusal == nil {
+			v.begun = o.client.Now()
+			o.config = config
+			s.adopt(v)
+		} else if o.doubtAt != 0 && refusal.ErrCode != streamInvalid {
+			// The reason may not have held for an earlier attempt, whose origins are then copied.
+			s.unknown = true
+			for _, source := range v.origins() {
+				s.addLink(source, v.period)
+			}
+		}
+		done(refusal)
+	})
+}
+
+// adopt records a configuration that was accepted.
+func (s *stream) adopt(v *streamVersion) {
+	if len(s.configs) > 0 {
+		s.config().mayEnd = v.mayBegin
+		s.config().ended = v.begun
+	}
+	s.configs = append(s.configs, v)
+	added := slices.Clone(v.origins())
+	for _, l := range s.links {
+		if !l.current() {
+			continue
+		}
+		at := slices.IndexFunc(added, l.config.sameSource)
+		if at < 0 {
+			l.mayEnd = v.mayBegin
+			l.ended = v.begun
+			continue
+		}
+		l.startSeq = max(l.startSeq, added[at].StartSeq)
+		added = slices.Delete(added, at, at+1)
+	}
+	for _, source := range added {
+		s.addLink(source, v.period)
+	}
+}
+
+func (s *stream) addLink(source *sourceConfig, p period) {
+	g := s.owner.graph
+	origin := g.owners[slices.IndexFunc(g.owners, func(o *owner) bool { return o.name == source.Name })]
+	l := &link{period: p, config: source, copy: s, origin: origin, startSeq: source.StartSeq, inheritedAt: -1, steadySince: p.begun, fedSince: never}
+	for _, earlier := range g.links {
+		if earlier.origin == origin && earlier.copy.owner == s.owner && earlier.mayBegin < p.mayBegin {
+			l.continues = l.continues || earlier.copy == s
+			l.inheritedAt = p.begun
+			l.startSeq = max(l.startSeq, earlier.startSeq)
+		}
+	}
+	s.links = append(s.links, l)
+	g.links = append(g.links, l)
+}
+
+// forgetFeeds is called before a change after which the copies of the stream may have to create their sourcing consumers anew.
+func (o *owner) forgetFeeds() {
+	for _, l := range o.copies() {
+		l.fedSince = never
+	}
+}
+
+// delete reads the stream a last time and deletes it. A later step may create another one.
+func (o *owner) delete(_ *keyed.Rand, done func()) {
+	s := o.stream
+	o.read(func() {
+		asked := o.client.Now()
+		o.remove(func() {
+			for _, l := range s.links {
+				if l.current() {
+					l.mayEnd = asked
+					l.ended = o.client.Now()
+				}
+			}
+			done()
+		})
+	})
+}
+
+// remove asks for the deletion of the stream.
+func (o *owner) remove(done func()) {
+	o.forgetFeeds()
+	for _, l := range o.stream.links {
+		l.steadySince = never
+		l.fedSince = never
+	}
+	o.change("STREAM.DELETE."+o.name, nil, func(refusal *response.Error) {
+		if refusal != nil && refusal.ErrCode != streamNotFound {
+			o.graph.report(violated("delete-refused", "%s cannot be deleted: %s", o.name, refusal.Description))
+		}
+		o.stream = nil
+		done()
+	})
+}
+
+// backUpAndDelete replaces the stream by its backup, which a later step restores.
+func (o *owner) backUpAndDelete(_ *keyed.Rand, done func()) {
+	s := o.stream
+	scenario.TakeBackup(o.client, o.name, true, func(archive *scenario.Archive) {
+		o.remove(func() {
+			o.archive = archive
+			for _, l := range s.links {
+				l.inheritedAt = o.client.Now() // what it has acknowledged since the backup is gone with it
+			}
+			done()
+		})
+	})
+}
+
+// restore restores the last incarnation, and lets its consumers go on.
+func (o *owner) restore(r *keyed.Rand, done func()) {
+	s, archive := o.incarnations[len(o.incarnations)-1], o.archive
+	archive.Restore(o.client, func(refusal string) {
+		o.archive = nil
+		if refusal != "" {
+			o.graph.report(violated("restore-refused", "the backup of %s cannot be restored: %s", o.name, refusal))
+			s.unknown = true
+			done()
+			return
+		}
+		o.stream = s
+		s.restoredAt = o.client.Now()
+		for _, l := range s.links {
+			l.steadySince = s.restoredAt
+		}
+		var fetches []func(func())
+		for _, c := range s.living() {
+			fetches = append(fetches, func(done func()) { o.fetchFrom(c, r, done) })
+		}
+		inTurn(fetches, done)
+	})
+}

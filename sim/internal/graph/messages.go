@@ -1,0 +1,229 @@
+package graph
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+	"weir/sim/world"
+)
+
+// keys are the second tokens of subjects.
+var keys = []string{"a", "b", "c"}
+
+// publish sends a few messages at once. None is repeated, so one without an acknowledgement is stored once or not at all.
+func (o *owner) publish(r *keyed.Rand, done func()) {
+	s := o.stream
+	config := s.config()
+	var sends []func(func())
+	for range r.Between(1, 4) * min(len(config.Subjects), 1) {
+		sends = append(sends, func(done func()) {
+			root := strings.TrimSuffix(keyed.Pick(r, config.Subjects...), ">")
+			m := &message{id: len(o.graph.messages), subject: root + keyed.Pick(r, keys...) + ".x", sentAt: o.client.Now()}
+			o.graph.messages = append(o.graph.messages, m)
+			o.send(request{Subject: m.subject, Body: fmt.Append(nil, m.id)}, func(seq uint64) {
+				if seq != 0 {
+					s.arrivals = append(s.arrivals, arrival{message: m, seq: seq, why: fmt.Sprint("it acknowledged it as sequence ", seq)})
+				}
+				done()
+			})
+		})
+	}
+	o.findFeeds(func() { scenario.Together(sends, done) })
+}
+
+// send publishes a message. done gets its sequence, or 0 without an acknowledgement.
+func (o *owner) send(r request, done func(seq uint64)) {
+	if o.stream.config().NoAck {
+		o.client.Publish(r)
+		done(0)
+		return
+	}
+	o.client.Once(r, func(a *answer) {
+		if ack := parse(a); ack != nil && ack.Error == nil {
+			done(ack.Seq)
+			return
+		}
+		done(0)
+	})
+}
+
+// schedule publishes a schedule that fires once, soon. Conservation does not apply to it: what it fires removes it.
+func (o *owner) schedule(r *keyed.Rand, done func()) {
+	if config := o.stream.config(); !config.Schedules || len(config.Subjects) == 0 {
+		o.publish(r, done)
+		return
+	}
+	now := o.client.Now()
+	due := time.Unix(0, world.Epoch+now).Add(time.Duration(r.Below(1000)) * time.Millisecond)
+	header := fmt.Sprintf("NATS/1.0\r\nNats-Schedule: @at %s\r\nNats-Schedule-Target: %s.fired.x\r\n\r\n", due.UTC().Format(time.RFC3339), o.name)
+	name := fmt.Sprint("at", now)
+	o.send(request{Subject: o.name + ".schedule." + name, Header: []byte(header), Body: []byte(name)}, func(uint64) { done() })
+}
+
+// findFeeds looks for the sourcing consumers that are not yet known to exist. From then on the stream must keep messages for their copies.
+func (o *owner) findFeeds(done func()) {
+	asked := o.client.Now()
+	wanted := slices.DeleteFunc(o.copies(), func(l *link) bool { return l.fedSince != never || l.steadySince > asked })
+	if len(wanted) == 0 || o.stream.config().Retention == limits {
+		done()
+		return
+	}
+	if o.graph.servers == 1 && o.stream.config().Retention == interest {
+		// A single server has made these consumers before it answers the request that calls for them.
+		for _, l := range wanted {
+			if l.config.External == nil {
+				l.fedSince = asked
+			}
+		}
+	}
+	o.once("CONSUMER.LIST."+o.name, nil, func(r *reply) {
+		for _, l := range wanted {
+			if r != nil && l.steadySince <= asked && slices.ContainsFunc(r.Consumers, func(c listedConsumer) bool { return c.feeds(l) }) {
+				l.fedSince = min(l.fedSince, o.client.Now())
+			}
+		}
+		done()
+	})
+}
+
+// read reads all messages of the stream, and checks what can be checked in a single stream.
+func (o *owner) read(done func()) {
+	s := o.stream
+	s.messages = nil
+	fired := map[string]bool{}
+	var next func(seq uint64)
+	next = func(seq uint64) {
+		o.query("STREAM.MSG.GET."+o.name, object{"seq": seq, "next_by_subj": ">"}, messageNotFound, func(r *reply) {
+			if r.Error != nil {
+				o.finishRead(done)
+				return
+			}
+			m := &r.Message
+			source := response.Field(m.Header, "Nats-Stream-Source")
+			if id, err := strconv.Atoi(string(m.Data)); err == nil {
+				s.messages = append(s.messages, stored{message: o.graph.messages[id], seq: m.Seq, source: parseSource(source)})
+			} else if response.Field(m.Header, "Nats-Scheduler") != "" && source == "" && !s.emptiedSince(s.mayBegin) {
+				if fired[string(m.Data)] {
+					o.graph.report(violated("fired-twice", "%s has two messages of the one-time schedule %s", o.name, m.Data))
+				}
+				fired[string(m.Data)] = true
+			}
+			next(m.Seq + 1)
+		})
+	}
+	next(1)
+}
+
+// finishRead records what read has found. The last sequence is asked for afterwards, so that it covers all that a limit has removed.
+func (o *owner) finishRead(done func()) {
+	s := o.stream
+	o.query("STREAM.INFO."+o.name, nil, 0, func(r *reply) {
+		s.lastSeq = r.State.Last
+		for _, m := range s.messages {
+			if !slices.ContainsFunc(s.arrivals, func(a arrival) bool { return a.message == m.message }) {
+				s.arrivals = append(s.arrivals, arrival{message: m.message, why: fmt.Sprint("it has shown it as sequence ", m.seq)})
+			}
+		}
+		// A memory stream may have begun anew in the middle of the read.
+		if !s.unknown && !s.emptiedSince(s.mayBegin) {
+			if v := s.checkCopiedOnce(); v != nil {
+				o.graph.report(v)
+			}
+		}
+		done()
+	})
+}
+
+// parseSource parses Nats-Stream-Source: the stream, its sequence, the filter, the transform, the subject and the identity.
+func parseSource(field string) sourceField {
+	parts := strings.Split(field, " ")
+	if len(parts) != 6 {
+		return sourceField{}
+	}
+	name, _, _ := strings.Cut(parts[0], ":")
+	seq, _ := strconv.ParseUint(parts[1], 10, 64) // 0 is reported as out of order
+	return sourceField{origin: name, selection: parts[0] + " " + parts[2] + " " + parts[3], identity: parts[5], seq: seq}
+}
+
+// purge removes the messages up to one of those stored, of one key or of all.
+func (o *owner) purge(r *keyed.Rand, done func()) {
+	o.removeStored(r, done, func(last stored) (string, object, func(stored) bool) {
+		filter := keyed.Pick(r, ">", keyFilter(keyed.Pick(r, keys...)))
+		return "STREAM.PURGE.", object{"seq": last.seq + 1, "filter": filter}, func(m stored) bool {
+			return m.seq <= last.seq && m.selectedBy([]string{filter})
+		}
+	})
+}
+
+func (o *owner) deleteMessage(r *keyed.Rand, done func()) {
+	o.removeStored(r, done, func(victim stored) (string, object, func(stored) bool) {
+		return "STREAM.MSG.DELETE.", object{"seq": victim.seq}, func(m stored) bool { return m.seq == victim.seq }
+	})
+}
+
+// removeStored reads the stream and sends the request that describe makes of one of its messages. The read tells exactly which messages
+// the request may remove.
+func (o *owner) removeStored(r *keyed.Rand, done func(), describe func(stored) (api string, body object, removes func(stored) bool)) {
+	s, began := o.stream, o.client.Now()
+	o.read(func() {
+		if len(s.messages) == 0 {
+			done()
+			return
+		}
+		api, body, removes := describe(keyed.Pick(r, s.messages...))
+		o.sendRemoval(api, body, began, removes, done)
+	})
+}
+
+// sendRemoval sends a request that removes some of the messages of the read that began at a time.
+func (o *owner) sendRemoval(api string, body object, began int64, removes func(stored) bool, done func()) {
+	s := o.stream
+	for _, m := range s.messages {
+		s.removed[m.message] = s.removed[m.message] || removes(m)
+	}
+	o.change(api+o.name, body, func(*response.Error) {
+		// The request hits other messages than those read if the sequences have begun again. Those of a mirror can when it is empty.
+		drains := s.removesAcked() || s.ever(0, func(v *streamVersion) bool { return v.MaxAge > 0 })
+		switch {
+		case s.wasMirror() && o.doubtAt != 0:
+			s.clearedAt = never
+		case s.wasMirror() && drains, s.emptiedSince(began):
+			s.clearedAt = max(s.clearedAt, o.client.Now())
+		}
+		done()
+	})
+}
+
+// inspect waits until the stream answers. It purges a mirror that reports that its origin was recreated, as the manual advises.
+func (o *owner) inspect(done func()) {
+	s, began := o.stream, o.client.Now()
+	o.query("STREAM.INFO."+o.name, nil, 0, func(r *reply) {
+		stopped := r.Mirror.Error != nil && strings.Contains(r.Mirror.Error.Description, "recreated") && r.State.Messages > 0
+		s.blocked = s.config().Sealed || stopped && s.config().DenyPurge
+		if !stopped || s.blocked {
+			done()
+			return
+		}
+		o.read(func() { o.sendRemoval("STREAM.PURGE.", nil, began, func(stored) bool { return true }, done) })
+	})
+}
+
+// audit reads all that the verdict needs of the stream.
+func (o *owner) audit(done func()) {
+	if o.stream == nil {
+		done()
+		return
+	}
+	inTurn([]func(func()){o.inspect, o.read}, func() {
+		o.query("CONSUMER.LIST."+o.name, nil, 0, func(r *reply) {
+			o.stream.listed = r.Consumers
+			done()
+		})
+	})
+}

@@ -1,0 +1,166 @@
+package graph
+
+import (
+	"slices"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/scenario"
+)
+
+// owner is the only client of the streams of one name.
+type owner struct {
+	graph         *Graph
+	client        Client
+	index         int
+	name, account string
+	steps         []step
+
+	// stream is the history of the stream that exists, or nil, and config its last accepted configuration.
+	stream       *stream
+	config       object
+	incarnations []*stream
+	// archive is the backup of the last incarnation while that is deleted and waits for its restore.
+	archive *scenario.Archive
+	// doubtAt is when a change was last left without a clear outcome, or 0; see change.
+	doubtAt int64
+}
+
+// step is an action that begins at a time, or when the one before has ended. Its key draws everything about it.
+type step struct {
+	key uint64
+	at  int64
+}
+
+// action is a kind of step.
+type action struct {
+	name   string
+	weight int
+	// changes is set unless a late repetition of its requests is harmless.
+	changes bool
+	run     func(o *owner, r *keyed.Rand, done func())
+}
+
+// Features that a plan can leave out, beside actions and fields of configurations.
+const (
+	memoryStreams   = "memory-streams"
+	memoryConsumers = "memory-consumers"
+	longNaks        = "long-naks"
+)
+
+func actions() []action {
+	// The fields that relate streams to each other have actions of their own, so that they change more often than the others.
+	update := func(field string) func(*owner, *keyed.Rand, func()) {
+		return func(o *owner, r *keyed.Rand, done func()) { o.update(r, []string{field}, done) }
+	}
+	return []action{
+		{"publish", 28, false, (*owner).publish},
+		{"schedule", 3, false, (*owner).schedule},
+		{"fetch", 12, false, (*owner).fetch},
+		{"step-down", 2, false, (*owner).stepDown},
+		{"move", 1, false, (*owner).move},
+		{"update", 8, true, (*owner).updateAny},
+		{"retention", 4, true, update("retention")},
+		{"sources", 6, true, update("sources")},
+		{"subjects", 3, true, update("subjects")},
+		{"mirror", 1, true, update("mirror")},
+		{"add-consumer", 5, true, (*owner).addConsumer},
+		{"update-consumer", 4, true, (*owner).updateConsumer},
+		{"delete-consumer", 3, true, (*owner).deleteConsumer},
+		{"purge", 2, true, (*owner).purge},
+		{"delete-message", 1, true, (*owner).deleteMessage},
+		{"delete", 3, true, (*owner).delete},
+		{"restore", 3, true, (*owner).backUpAndDelete},
+	}
+}
+
+// drawAction draws by weight. Each graph favours some actions, so that rare ones meet each other (swarm testing).
+func (g *Graph) drawAction(r *keyed.Rand) action {
+	all, total := actions(), 0
+	for i := range all {
+		if keyed.Key(g.spec.Config).Chance(200, all[i].name) {
+			all[i].weight += 8
+		}
+		total += all[i].weight
+	}
+	at := r.Below(total)
+	for _, a := range all {
+		at -= a.weight
+		if at < 0 {
+			return a
+		}
+	}
+	panic("graph: a draw below the sum of weights hits none")
+}
+
+func (o *owner) nextStep() {
+	if len(o.steps) == 0 {
+		o.whenCertain(o.finish)
+		return
+	}
+	next := o.steps[0]
+	o.steps = o.steps[1:]
+	o.client.At(next.at, func() { o.perform(keyed.Key(next.key).Rand("graph step")) })
+}
+
+func (o *owner) perform(r *keyed.Rand) {
+	a := o.graph.drawAction(r)
+	switch {
+	case o.stream == nil && (o.doubtAt != 0 || r.Chance(250)): // the others meet a stream that is missing
+		o.nextStep()
+	case o.archive != nil:
+		o.restore(r, o.nextStep)
+	case o.stream == nil:
+		o.create(r, o.nextStep)
+	case !o.graph.uses(a.name) || a.changes && o.doubtAt != 0:
+		o.publish(r, o.nextStep)
+	case a.changes:
+		// A change that is sent to a stream without a leader would leave the owner in doubt for the rest of the faults.
+		o.inspect(func() {
+			if o.doubtAt != 0 {
+				o.nextStep()
+				return
+			}
+			a.run(o, r, o.nextStep)
+		})
+	default:
+		a.run(o, r, o.nextStep)
+	}
+}
+
+// finish brings the stream into a state in which it can be judged.
+func (o *owner) finish() {
+	switch s := o.stream; {
+	case o.archive != nil:
+		o.restore(keyed.Key(o.graph.spec.Config).Rand("graph restore"), o.finish)
+	case s != nil && s.config().Discard == "new" && !s.config().Sealed && !s.unknown:
+		// A full copy waits for room.
+		config := clone(o.config)
+		config["discard"] = "old"
+		delete(config, "discard_new_per_subject")
+		o.put(config, o.graph.ownerFinished)
+	default:
+		o.graph.ownerFinished()
+	}
+}
+
+func (o *owner) stepDown(_ *keyed.Rand, done func()) {
+	if o.graph.servers == 1 {
+		done()
+		return
+	}
+	o.once("STREAM.LEADER.STEPDOWN."+o.name, nil, func(*reply) { done() })
+}
+
+// move asks for a replica on another server.
+func (o *owner) move(r *keyed.Rand, done func()) {
+	if len(o.graph.env.Tags) == 0 {
+		done()
+		return
+	}
+	o.once("STREAM.PEER.REMOVE."+o.name, object{"peer": keyed.Pick(r, o.graph.env.Tags...)}, func(*reply) { done() })
+}
+
+// copies returns the links that copy the owner's stream now.
+func (o *owner) copies() []*link {
+	return slices.DeleteFunc(slices.Clone(o.graph.links), func(l *link) bool { return l.origin != o || !l.current() })
+}

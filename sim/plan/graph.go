@@ -1,0 +1,84 @@
+package plan
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"weir/sim/internal/keyed"
+)
+
+// Graph is a random system of streams that copy each other, in which everything changes that a user can change.
+type Graph struct {
+	// Streams is the number of names of streams, and Replicas the least number of servers that hold one.
+	Streams  int `json:"streams"`
+	Replicas int `json:"replicas"`
+	// Via is ViaAccount if the first stream is in another account, and ViaDomain if origins may be named through their domain.
+	Via string `json:"via,omitempty"`
+	// Config is the random key of the first configurations.
+	Config uint64 `json:"config"`
+	// Steps are the random keys of the clients' actions, which begin EveryMillis apart.
+	Steps       []uint64 `json:"steps"`
+	EveryMillis int64    `json:"every_ms"`
+	// Without names the actions, fields of configurations and features that are left out.
+	Without []string `json:"without,omitempty"`
+}
+
+// RoundTrip ends a run with the backup, deletion and restore of its streams.
+type RoundTrip struct {
+	// Without names the checks that are left out.
+	Without []string `json:"without,omitempty"`
+}
+
+// graphStreamsMax bounds the streams of a Graph.
+const graphStreamsMax = 8
+
+// Via returns how the plan's streams reach external origins: ViaAccount, ViaDomain, or "" if they have none.
+func (p *Plan) Via() string {
+	switch {
+	case p.Sourcing != nil && p.Sourcing.Via != "":
+		return p.Sourcing.Via
+	case p.Graph != nil:
+		return p.Graph.Via
+	}
+	return ""
+}
+
+// graphs is the profile in which every seed that can has a Graph, on top of its usual operations and faults.
+const graphs = "graph"
+
+func (g *generator) addGraph() {
+	r, ok := g.drawApp("graph", 1000)
+	if !ok || g.onTop != graphs {
+		return
+	}
+	graph := &Graph{
+		Streams: r.Between(2, 4), Replicas: 1, Via: keyed.Pick(r, "", "", ViaAccount, ViaDomain), Config: r.Uint64() >> 32,
+	}
+	graph.Via = cmp.Or(g.Via(), graph.Via) // the servers have one way to an origin
+	if g.destroysData() {
+		graph.Replicas = g.SafeReplicas()
+	}
+	for range graph.Streams * r.Between(12, 30) {
+		graph.Steps = append(graph.Steps, r.Uint64()>>32)
+	}
+	graph.EveryMillis = g.HealMillis / int64(len(graph.Steps))
+	g.Graph = graph
+}
+
+func (g *generator) addRoundTrip() {
+	if g.Plant == "" && g.onTop == graphs {
+		g.RoundTrip = &RoundTrip{}
+	}
+}
+
+func (g *Graph) validate() error {
+	if g == nil {
+		return nil
+	}
+	known := slices.Contains([]string{"", ViaAccount, ViaDomain}, g.Via)
+	if !known || g.Streams < 1 || g.Streams > graphStreamsMax || g.Replicas < 1 || len(g.Steps) > scriptStepsMax || !inRun(g.EveryMillis) {
+		return fmt.Errorf("%w: a graph of %d streams with %d steps", ErrInvalid, g.Streams, len(g.Steps))
+	}
+	return nil
+}
