@@ -94,6 +94,9 @@ func NewIndex(options IndexOptions) *Index {
 	return &Index{options: options, next: 1, headSet: true}
 }
 
+// SetCompress changes IndexOptions.Compress for the messages that are added from now on. Each message records how it is stored.
+func (x *Index) SetCompress(on bool) { x.options.Compress = on }
+
 // Append adds a message, whose sequence must exceed that of every live message. The bytes are copied.
 func (x *Index) Append(m Msg) { x.append(&m, false) }
 

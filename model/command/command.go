@@ -117,6 +117,8 @@ const (
 	EndRestore Kind = 47
 	// RaiseVersion puts a later version of the rules in force, in a stream or in the catalog: RaiseVersionArgs.
 	RaiseVersion Kind = 48
+	// BeginEpoch records that a rescued stream may have lost its latest messages, and will use their sequences again: no fields.
+	BeginEpoch Kind = 49
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -279,7 +281,7 @@ func appendBody(b []byte, c *Command) []byte {
 			return appendUvarints(b, c.Count, c.Span)
 		}
 		return appendOptional(b, c.Count)
-	case FormCatalog:
+	case FormCatalog, BeginEpoch:
 		return b
 	case Reset, AckCopied:
 		return appendUvarints(b, c.Consumer, c.StreamSeq)

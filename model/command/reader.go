@@ -103,7 +103,7 @@ func (c *Command) readBody(f *fields.Reader) {
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
 	case Tick, TickToFailure:
 		c.Count, c.Span = readOptional(f), readOptional(f)
-	case FormCatalog:
+	case FormCatalog, BeginEpoch:
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()
 	case Copy, CopySource, Fire:

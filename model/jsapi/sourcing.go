@@ -3,6 +3,7 @@ package jsapi
 import (
 	"cmp"
 	"crypto/sha256"
+	"strings"
 	"time"
 
 	"weir/model/subject"
@@ -87,15 +88,30 @@ func (c *Copier) ConsumerAmong(origin *StreamSource, namesakes int) CopyConsumer
 	return CopyConsumer{Name: "JS_SRC_" + shortHash(id)}
 }
 
+// SourcingSubject returns the deliver subject in the ConsumerConfig of the named consumer of an origin.
+func SourcingSubject(consumer, origin string) string {
+	if strings.HasPrefix(consumer, "JS_MIRROR_") {
+		return "$JS.M." + shortHash(consumer+" "+origin)
+	}
+	return "$JS.S." + shortHash(consumer+" "+origin)
+}
+
+// MakeDurableForSourcing turns the ephemeral consumer that a copy in another account or domain asks for into the one that it gets from an
+// origin with interest or work-queue retention.
+func (c *ConsumerConfig) MakeDurableForSourcing() {
+	c.Direct, c.Durable, c.AckPolicy = false, c.Name, AckFlowControl
+	c.AckWait, c.MaxDeliver, c.InactiveThreshold = 0, 0, 0
+}
+
 // ConsumerConfig returns the configuration of the consumer to create on an origin. The caller must normalize it.
 func (c *Copier) ConsumerConfig(origin *StreamSource) *ConsumerConfig {
 	name := c.Consumer(origin).Name
-	kind, subject := "src", "$JS.S."
+	kind := "src"
 	if c.Config.Mirror != nil {
-		kind, subject = "mirror", "$JS.M."
+		kind = "mirror"
 	}
 	config := &ConsumerConfig{
-		Durable: name, Name: name, AckPolicy: AckFlowControl, DeliverSubject: subject + shortHash(name+" "+origin.Name), Sourcing: true,
+		Durable: name, Name: name, AckPolicy: AckFlowControl, DeliverSubject: SourcingSubject(name, origin.Name), Sourcing: true,
 		Metadata: map[string]string{"_nats." + kind + ".stream": c.Config.Name, "_nats." + kind + ".acc": c.Account},
 	}
 	if c.Domain != "" {

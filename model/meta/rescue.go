@@ -7,11 +7,12 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
-// rescueSkip is the number of replica IDs that a rescue skips. Entries that only the lost servers had may have assigned them, and the
-// groups of streams may remember them.
+// rescueSkip is the number of replica and group IDs that a rescue skips. Entries that only the lost servers had may have assigned them,
+// and streams may remember them: as their members, or as the origins that they have copied.
 const rescueSkip = 1 << 20
 
 // versionSkip is the number of configuration versions that are skipped for each lost server.
@@ -57,6 +58,9 @@ func (m *Machine) rescue(view *View, out *effect.List) *jsapi.Error {
 		m.putServer(&server)
 	}
 	m.planner.nextReplica += rescueSkip
+	if m.rules.Has(rules.RescueSkipsGroups) {
+		m.nextGroup += rescueSkip
+	}
 	for _, s := range slices.Clone(m.order) {
 		m.repair(s, view, out)
 	}

@@ -74,4 +74,15 @@ const (
 const (
 	// VersionInState: the command RaiseVersion exists, and checkpoints and digests hold the version in force.
 	VersionInState Change = 6
+
+	// SequenceEpochs: a stream begins a new epoch when it may use sequences again: as a mirror that starts over, or by the command
+	// BeginEpoch, after a rescue. Its copies could not tell.
+	SequenceEpochs Change = 6
+
+	// RescueSkipsGroups: a rescue of the catalog skips the group ids that the lost servers may have assigned. It used them again.
+	RescueSkipsGroups Change = 6
+
+	// CopiedSchedulesEnd: a message that ends or advances a schedule does so in the timetable of every stream that takes it, also if that
+	// stream allows no rollups, has no interest in the message or, as a mirror, transforms subjects. The schedule stayed due there.
+	CopiedSchedulesEnd Change = 6
 )

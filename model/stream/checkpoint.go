@@ -90,6 +90,9 @@ func (m *Machine) appendHead(dst []byte) []byte {
 	dst = m.mirror.Append(dst)
 	dst = m.interest.AppendHead(dst)
 	dst = m.expiry.AppendHead(dst)
+	if m.version.Has(rules.SequenceEpochs) {
+		dst = m.epoch.append(dst)
+	}
 	return binary.LittleEndian.AppendUint64(dst, m.Digest())
 }
 
@@ -174,6 +177,9 @@ func (m *Machine) readHead(r *fields.Reader, version byte) error {
 	}
 	if version >= section.VersionTTL {
 		m.expiry.ReadHead(r)
+	}
+	if m.version.Has(rules.SequenceEpochs) {
+		m.epoch = readEpoch(r)
 	}
 	l.version, l.digest, l.hasHead = version, r.Fixed64(), true
 	return nil

@@ -100,6 +100,7 @@ type Machine struct {
 	writer    writer
 	mirror    source.Position
 	sources   source.Sources
+	epoch     Epoch
 
 	// The remaining fields are not replicated.
 
@@ -261,6 +262,8 @@ func (m *Machine) applyCommand() {
 		m.followSource(c.Args.(command.FollowSourceArgs))
 	case command.CopySource:
 		m.copySource(c)
+	case command.BeginEpoch:
+		m.beginEpoch()
 	case command.RaiseVersion:
 		m.raiseVersion(c.Args.(command.RaiseVersionArgs).To)
 	default:
@@ -360,6 +363,7 @@ func (m *Machine) partialDigest() uint64 {
 		h = digest.Mix(h, m.mirror.Hash())
 	}
 	h = m.sources.Digest(h)
+	h = m.epoch.digest(h)
 	h = m.interest.Digest(h)
 	h = m.expiry.Digest(h)
 	h = m.fast.Digest(h)

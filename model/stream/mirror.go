@@ -47,6 +47,9 @@ func (m *Machine) follow(c command.FollowArgs) {
 		m.index.Restart(next.Through)
 		m.expiry.Restarted()
 		m.consumers.Restarted()
+		if m.entry.Rules.Has(rules.SequenceEpochs) {
+			m.epoch = Epoch{ID: m.nextEpochID()}
+		}
 	}
 	next.Through = max(next.Through, m.index.Last())
 	m.mirror = next

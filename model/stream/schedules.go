@@ -7,9 +7,11 @@ import (
 	"weir/model/deadline"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/schedule"
 	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/timetable"
+	"weir/model/subject"
 )
 
 // A schedule is a message that publishes copies of itself at certain times (ADR-51). The machine knows when it is due, but not its
@@ -96,10 +98,23 @@ func (w *writer) updateSchedules(p *admit.Message, subjectID uint32, seq uint64)
 		schedules.Remove(subjectID)
 	}
 	if next, ok := nextDue(f); ok {
-		scheduler := w.index.Subjects.Find(f.Scheduler)
-		if seq := schedules.SeqOf(scheduler); seq != 0 {
-			schedules.Set(scheduler, timetable.Entry{Seq: seq, Due: next})
-		}
+		w.setDue(f.Scheduler, next)
+	}
+}
+
+// setDue changes when the schedule on a subject is due, if there is one.
+func (w *writer) setDue(scheduler []byte, due int64) {
+	id := w.index.Subjects.Find(scheduler)
+	if seq := w.index.Schedules.SeqOf(id); seq != 0 {
+		w.index.Schedules.Set(id, timetable.Entry{Seq: seq, Due: due})
+	}
+}
+
+// transformScheduler makes a mirrored message name its schedule by the subject under which the mirror has stored that. The header stays.
+func (w *writer) transformScheduler(p *admit.Message) {
+	if f := &p.Fields; len(f.Scheduler) > 0 && w.entry.Rules.Has(rules.CopiedSchedulesEnd) && subject.ValidLiteral(f.Scheduler) {
+		f.Scheduler, _ = w.transform(f.Scheduler, w.transforms.mirrored...)
+		f.Scheduler, _ = w.transform(f.Scheduler, w.transforms.published)
 	}
 }
 
@@ -125,10 +140,23 @@ func (w *writer) firstDue(p *admit.Message) int64 {
 	return schedule.Nanos(next)
 }
 
-// cancelSchedule purges the schedule that a message declares finished, if the stream allows rollups.
-func (w *writer) cancelSchedule(p *admit.Message) {
+// endSchedule purges the schedule that a message declares finished. A copy that allows no rollups keeps the schedule's message, but
+// must not fire it once it runs schedules itself. The same goes for an occurrence that is over, if its message was not stored.
+func (w *writer) endSchedule(p *admit.Message) {
 	f := &p.Fields
-	if string(f.ScheduleNext) == header.ScheduleNextPurge && len(f.Scheduler) > 0 && w.config.AllowRollup && !w.config.DenyPurge {
+	if len(f.Scheduler) == 0 {
+		return
+	}
+	finished := string(f.ScheduleNext) == header.ScheduleNextPurge
+	switch {
+	case finished && w.config.AllowRollup && !w.config.DenyPurge:
 		w.remover.PurgeFilter(string(f.Scheduler), 0, 0)
+	case !w.entry.Rules.Has(rules.CopiedSchedulesEnd):
+	case finished:
+		w.setDue(f.Scheduler, deadline.Never)
+	case p.Unwanted:
+		if next, ok := nextDue(f); ok {
+			w.setDue(f.Scheduler, next)
+		}
 	}
 }

@@ -181,6 +181,7 @@ func (w *writer) storeMirrored(c *command.Command) *jsapi.Error {
 	var p admit.Message
 	subject, _ := w.transform(c.Subject, w.transforms.mirrored...)
 	w.prepare(&p, subject, c.Header, c.Payload)
+	w.transformScheduler(&p)
 	p.Unwanted = !w.interest.Wanted(p.Subject, c.Origin.Seq)
 	if err := w.checker.Copy(&p); err != nil {
 		return err
@@ -233,7 +234,7 @@ func (w *writer) storeAt(p *admit.Message, seq uint64, time int64) {
 	case p.Unwanted || w.index.Live().Contains(seq): // otherwise limits have removed the message and all before it
 		w.remover.RollupSubject(p.Subject, seq)
 	}
-	w.cancelSchedule(p)
+	w.endSchedule(p)
 }
 
 // insert adds a message to the index, emits it for storage, and returns the ID of its subject.

@@ -28,7 +28,7 @@ type copies struct {
 
 func newCopies(s *shared) *copies {
 	c := &copies{shared: s}
-	c.mirrors = mirror.New(c, s.step, mirror.Config{Server: s.config.Server, Boot: s.config.Boot})
+	c.mirrors = mirror.New(c, s.step, mirror.Config{Server: s.config.Server, Boot: s.config.Boot, Domain: s.config.Domain})
 	c.scheduler = scheduler.New(c)
 	return c
 }
@@ -51,11 +51,29 @@ func (c *copies) Term(id ident.Group) uint64 {
 
 func (c *copies) Time(id ident.Group) int64 { return c.groups.Time(c.group(id)) }
 
-func (c *copies) Incarnation(id uint64) uint64 {
-	if c.group(ident.Group(id)).Durable() {
-		return id
+func (c *copies) Incarnation(id ident.Group) uint64 {
+	g := c.group(id)
+	return c.incarnation(g, g.Stream.Epoch().ID)
+}
+
+func (c *copies) Predecessor(id ident.Group) (incarnation, shared uint64) {
+	g := c.group(id)
+	epoch := g.Stream.Epoch()
+	if !epoch.Rescued {
+		return 0, 0
 	}
-	return 1<<63 | (id<<24^c.config.Boot)&^(1<<63)
+	return c.incarnation(g, epoch.Previous), epoch.Shared
+}
+
+func (c *copies) Entry(id ident.Group) *meta.Stream { return c.groups.Catalog().ByGroup(id) }
+
+func (c *copies) Copiers(id ident.Group) []*meta.Stream {
+	origin := c.Entry(id)
+	return c.groups.Catalog().Copiers(origin.Account, origin.Name)
+}
+
+func (c *copies) HasInterest(id ident.Group, subject string) bool {
+	return c.group(id).Account.HasInterest([]byte(subject))
 }
 
 func (c *copies) Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server) {
@@ -71,26 +89,6 @@ func (c *copies) Identity(id ident.Group) string {
 		return jsapi.Identity(entry.Created)
 	}
 	return ""
-}
-
-func (c *copies) Copier(id ident.Group) *jsapi.Copier {
-	if entry := c.groups.Catalog().ByGroup(id); entry != nil {
-		return c.copier(entry)
-	}
-	return nil
-}
-
-func (c *copies) copier(entry *meta.Stream) *jsapi.Copier {
-	return &jsapi.Copier{Account: entry.Account, Domain: c.config.Domain, Config: entry.Config}
-}
-
-func (c *copies) Copiers(id ident.Group) (list []*jsapi.Copier) {
-	if origin := c.groups.Catalog().ByGroup(id); origin != nil {
-		for _, entry := range c.groups.Catalog().Copiers(origin.Account, origin.Name) {
-			list = append(list, c.copier(entry))
-		}
-	}
-	return list
 }
 
 func (c *copies) CatalogReadBarrier(then func(ok bool)) { c.groups.CatalogReadBarrier(then) }
@@ -175,25 +173,20 @@ func (c *copies) originFound(stream *meta.Stream) {
 	}
 }
 
-// configChanged removes the sourcing consumers that a stream no longer needs after an update. now is nil if the stream is deleted.
-func (c *copies) configChanged(g *multiraft.Group, now *meta.Stream) {
-	if g == nil || now != nil && now.Config == g.Entry.Config {
-		return
-	}
-	if now == nil {
-		c.mirrors.Deleted(g.ID)
-	}
-	copier, named := c.copier(g.Entry), make(map[string]int)
-	for _, source := range g.Entry.Config.Sources {
-		named[source.Name]++
-	}
-	for _, source := range g.Entry.Config.Origins() {
-		origin := c.groups.Catalog().Stream(g.Entry.Account, source.Name)
-		if origin == nil {
-			continue
+// reconcileOrigins makes the sourcing consumers at the origins of a stream follow the catalog. It leaves out the origins of except, which
+// may be nil.
+func (c *copies) reconcileOrigins(entry, except *meta.Stream) {
+	done := map[string]bool{}
+	if except != nil {
+		for _, source := range except.Config.Origins() {
+			done[source.Name] = true
 		}
-		if at := c.groups.Get(origin.Group); at != nil && at.Stream != nil {
-			c.mirrors.Abandoned(origin.Group, copier.ConsumerAmong(source, named[source.Name]))
+	}
+	for _, source := range entry.Config.Origins() {
+		origin := c.groups.Catalog().Stream(entry.Account, source.Name)
+		if origin != nil && !done[source.Name] {
+			done[source.Name] = true
+			c.mirrors.ReconcileFeeds(origin.Group)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func startCopies(s *multirafttest.Server, boot uint64) *copies {
 func TestOnlyAMemoryStreamIsNewAfterARestart(t *testing.T) {
 	for _, config := range []jsapi.StreamConfig{{Storage: jsapi.FileStorage}, {Storage: jsapi.MemoryStorage}} {
 		s := multirafttest.New(config)
-		before, after := startCopies(s, 1).Incarnation(uint64(s.Stream.ID)), startCopies(s, 2).Incarnation(uint64(s.Stream.ID))
+		before, after := startCopies(s, 1).Incarnation(s.Stream.ID), startCopies(s, 2).Incarnation(s.Stream.ID)
 		if (before != after) != (config.Storage == jsapi.MemoryStorage) {
 			t.Errorf("%v: incarnations %d and %d", config.Storage, before, after)
 		}

@@ -45,6 +45,7 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 			o.dispatcher.StreamLed(o.step.Mono, g.ID)
 		}
 		o.copies.mirrors.Configure(g.ID)
+		o.copies.mirrors.ReconcileFeeds(g.ID) // the new retention policy may need none
 	case effect.Republish:
 		o.republish(g, batch, f)
 	default:

@@ -20,6 +20,10 @@ func (o *observer) Elected(g *multiraft.Group) {
 			o.step.Log(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
 		}
 	}
+	if g.ID != multiraft.CatalogID {
+		o.beginEpochAfterRescue(g)
+		o.copies.mirrors.ReconcileFeeds(g.ID)
+	}
 	o.forwarder.Relay.LeaderChanged(g.ID)
 	if g.ID == multiraft.CatalogID {
 		o.api.RemoveUnfinished(o.backups.unfinished(0)) // the restores of the former leader cannot go on
@@ -50,12 +54,24 @@ func (o *observer) LeadershipLost(g *multiraft.Group, stalled bool) {
 	o.dispatcher.StreamLost(o.step.Mono, g.ID)
 }
 
-// StreamCreated resumes the stream's mirrors and sources.
-func (o *observer) StreamCreated(entry *meta.Stream) { o.copies.originFound(entry) }
-
-func (o *observer) StreamChanging(g *multiraft.Group, next *meta.Stream) {
-	o.copies.configChanged(g, next)
+// StreamCreated resumes the copies of a stream that was created or updated, and prepares its own origins for it.
+func (o *observer) StreamCreated(entry *meta.Stream) {
+	o.copies.reconcileOrigins(entry, nil)
+	o.copies.originFound(entry)
 }
+
+// StreamChanging gives up the sourcing consumers that a stream no longer needs. StreamCreated follows for the origins that it keeps.
+func (o *observer) StreamChanging(g *multiraft.Group, next *meta.Stream) {
+	if next == nil {
+		o.copies.mirrors.Deleted(g.ID)
+	}
+	if next == nil || next.Version != g.Entry.Version {
+		o.copies.reconcileOrigins(g.Entry, next)
+	}
+}
+
+// ProposingConfig gives the copies of a stream their consumers before a new retention policy can remove what they still need.
+func (o *observer) ProposingConfig(g *multiraft.Group) { o.copies.mirrors.ReconcileFeeds(g.ID) }
 
 func (o *observer) ReplicaDropped(g *multiraft.Group) { o.ingest.recountFast(g) }
 

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"weir/disk/msgstore"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/node/internal/fairshare"
 	"weir/node/replica"
 )
@@ -43,6 +44,7 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g.Index.StartEntry(r.Machine().Applied())
+	g.Index.SetCompress(g.Stream.Config().Compression != jsapi.NoCompression)
 	stored, changed := false, false
 	for i := range effects.Effects {
 		f := &effects.Effects[i]

@@ -230,21 +230,28 @@ func (gs *Groups) streamChanged(f *effect.Effect) {
 		gs.observer.StreamCreated(entry)
 	case f.Kind == effect.GroupUpdated:
 		g.Entry = entry
-		gs.usage.update(g)
-		gs.proposeConfig(g)
-		gs.observer.StreamCreated(entry) // the update may be the end of a restore
-		if g.Replica == nil && !g.Health.Stopped() {
-			gs.capture(g)
-		}
+		gs.streamUpdated(g)
 	default:
 		gs.applyPlacement(g, entry)
 	}
 }
 
-// catalogReplaced starts, updates and stops groups after a catalog snapshot, by comparing it with the old catalog.
+// streamUpdated reacts to a new configuration in a stream's catalog entry.
+func (gs *Groups) streamUpdated(g *Group) {
+	gs.usage.update(g)
+	gs.proposeConfig(g)
+	gs.observer.StreamCreated(g.Entry) // the update may be the end of a restore
+	if g.Replica == nil && !g.Health.Stopped() {
+		gs.capture(g)
+	}
+}
+
+// catalogReplaced does after a catalog snapshot what catalogChanged would have done for the entries that it replaces. It finds that out
+// by comparing it with the old catalog.
 func (gs *Groups) catalogReplaced(old *meta.Machine) {
 	for _, entry := range old.All() {
 		if g := gs.byID[entry.Group]; g != nil && gs.catalog.ByGroup(entry.Group) == nil {
+			gs.observer.StreamChanging(g, nil)
 			gs.deleteStream(g)
 		}
 	}
@@ -252,15 +259,19 @@ func (gs *Groups) catalogReplaced(old *meta.Machine) {
 		g := gs.byID[entry.Group]
 		if g == nil {
 			gs.openStream(entry)
+			gs.observer.StreamCreated(entry)
 			continue
 		}
 		updated := g.Entry.Version != entry.Version
+		gs.observer.StreamChanging(g, entry)
 		gs.applyPlacement(g, entry)
 		if updated {
-			gs.proposeConfig(g)
-			if g.Replica == nil {
-				gs.capture(g)
-			}
+			gs.streamUpdated(g)
+		}
+	}
+	for _, id := range gs.catalog.Removed() {
+		if before := old.Server(id); before == nil || !before.Removed {
+			gs.serverRemoved(id)
 		}
 	}
 }
@@ -303,6 +314,7 @@ func (gs *Groups) proposeConfig(g *Group) {
 		return
 	}
 	g.proposedVersion = g.Entry.Version
+	gs.observer.ProposingConfig(g)
 	gs.Propose(g, new(command.PutStreamArgs{Config: g.Entry.JSON, Version: g.Entry.Version}.Command()), nil)
 }
 

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"weir/model/command"
+	"weir/model/jsapi"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -80,16 +81,23 @@ func (gs *Groups) serve(g *Group) {
 	gs.proposeConfig(g)
 	gs.usage.queueReport(g)
 	if !gs.config.clustered() {
-		gs.deleteMemoryConsumers(g)
+		gs.forgetMemoryConsumers(g)
 	}
 	gs.observer.StreamServed(g)
 }
 
-// deleteMemoryConsumers deletes consumers with memory storage after a standalone server restarts. Clients expect that and recreate them.
-func (gs *Groups) deleteMemoryConsumers(g *Group) {
+// forgetMemoryConsumers deletes consumers with memory storage after a standalone server restarts. Clients expect that and recreate them.
+// On a stream with interest retention that would remove the messages that they are owed, which nobody has asked for. There they stay, and
+// only forget which messages they have delivered, like a consumer that is created again.
+func (gs *Groups) forgetMemoryConsumers(g *Group) {
+	interest := g.Stream.Config().Retention == jsapi.InterestRetention || g.Entry.Config.Retention == jsapi.InterestRetention
 	for _, c := range g.Stream.Consumers() {
-		if c.Config().MemoryStorage {
+		switch {
+		case !c.Config().MemoryStorage:
+		case !interest:
 			gs.Propose(g, new(command.DeleteConsumerArgs{Name: c.Name(), ID: c.ID()}.Command()), nil)
+		case c.NumAckPending() > 0:
+			gs.Propose(g, &command.Command{Kind: command.Reset, Consumer: c.ID()}, nil)
 		}
 	}
 }

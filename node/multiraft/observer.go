@@ -26,10 +26,12 @@ type Observer interface {
 	// LeadershipLost is called when this server stops leading the group. stalled means that there is no quorum.
 	LeadershipLost(g *Group, stalled bool)
 
-	// StreamCreated reports that a stream was created or restored.
+	// StreamCreated reports that a stream was created, restored or updated.
 	StreamCreated(entry *meta.Stream)
 	// StreamChanging is called before a stream's catalog entry is replaced by next, which is nil if the stream is deleted.
 	StreamChanging(g *Group, next *meta.Stream)
+	// ProposingConfig is called on a stream's leader before it proposes a new configuration. What the observer proposes precedes that.
+	ProposingConfig(g *Group)
 	// StreamDeleting is called just before a deleted stream is removed, while it can still be looked up.
 	StreamDeleting(g *Group)
 	// StreamDeleted is called after the local replica of a deleted stream is removed. waiting are the batches whose outcome is unknown.

@@ -117,6 +117,7 @@ func (s *server) LeadershipLost(*Group, bool)            {}
 func (s *server) StreamChanging(*Group, *meta.Stream)    {}
 func (s *server) StreamCreated(*meta.Stream)             {}
 func (s *server) ReplicaDropped(*Group)                  {}
+func (s *server) ProposingConfig(*Group)                 {}
 func (s *server) StreamDeleting(*Group)                  {}
 func (s *server) StreamDeleted(*Group, []*replica.Batch) {}
 func (s *server) ServerRemoved(*meta.Server)             {}

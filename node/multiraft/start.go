@@ -146,7 +146,6 @@ func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, ver
 func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
 	return msgstore.NewIndex(msgstore.IndexOptions{
 		BlockBytes: gs.config.BlockBytes, Volatile: gs.volatile(entry), Group: entry.Group, Secrets: gs.config.BlockSecrets,
-		Compress: entry.Config.Compression != jsapi.NoCompression,
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Copied is a mirror's progress in copying its origin.
@@ -45,6 +46,10 @@ func (s *Stream) Copy(incarnation, from uint64, m Message) *jsapi.Error {
 	m.Subject, _ = transformed(m.Subject, s.Config.Mirror.SubjectTransforms...)
 	m.Subject = s.rename(m.Subject)
 	fields := parseFields(m.Header)
+	if scheduler := fields["Nats-Scheduler"]; isLiteral(scheduler) && s.Version.Has(rules.CopiedSchedulesEnd) {
+		scheduler, _ = transformed(scheduler, s.Config.Mirror.SubjectTransforms...)
+		fields["Nats-Scheduler"] = s.rename(scheduler)
+	}
 	if err := s.checkCopy(m, fields); err != nil {
 		return err
 	}

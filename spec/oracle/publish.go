@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // PubAck is the answer to a publish that was not refused.
@@ -97,6 +98,9 @@ func (s *Stream) keep(m Message, fields map[string]string) {
 	}
 	if fields["Nats-Schedule-Next"] == "purge" && fields["Nats-Scheduler"] != "" && s.Config.AllowRollup && !s.Config.DenyPurge {
 		s.remove(func(old Message) bool { return matches(old.Subject, fields["Nats-Scheduler"]) })
+	}
+	if s.Version.Has(rules.CopiedSchedulesEnd) {
+		s.noteNextDue(fields)
 	}
 }
 

@@ -157,6 +157,21 @@ func (s *Stream) schedule(m *Message, fields map[string]string) {
 	}
 }
 
+// noteNextDue ends or advances the schedule that a message names, whether or not the message is stored.
+func (s *Stream) noteNextDue(fields map[string]string) {
+	due := int64(math.MaxInt64)
+	if next, err := time.Parse(time.RFC3339Nano, fields["Nats-Schedule-Next"]); err == nil {
+		due = next.UnixNano()
+	} else if fields["Nats-Schedule-Next"] != "purge" {
+		return
+	}
+	for i := range s.Messages {
+		if s.Messages[i].Scheduled && s.Messages[i].Subject == fields["Nats-Scheduler"] {
+			s.Messages[i].Due = due
+		}
+	}
+}
+
 // Due returns the schedules that fire at a time, in their order.
 func (s *Stream) Due(now int64) (due []Message) {
 	for _, m := range s.Messages {

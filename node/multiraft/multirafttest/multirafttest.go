@@ -150,6 +150,10 @@ func (defaultObserver) StreamServed(*multiraft.Group) {}
 
 func (defaultObserver) StreamCreated(*meta.Stream) {}
 
+func (defaultObserver) StreamChanging(*multiraft.Group, *meta.Stream) {}
+
+func (defaultObserver) ProposingConfig(*multiraft.Group) {}
+
 func (defaultObserver) Release(*multiraft.Group) {}
 
 func (defaultObserver) NextSchedule(*multiraft.Group) int64 { return 0 }

@@ -132,6 +132,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			o.DeleteConsumer(name)
 			s.forget(name)
 		}
+	case command.BeginEpoch: // only copies can tell
 	case command.RaiseVersion:
 		o.Version = max(o.Version, c.Args.(command.RaiseVersionArgs).To)
 	case command.RestoreConsumer, command.AckCopied:

@@ -37,6 +37,8 @@ type State interface {
 	// Pin returns a consumer's pinned client ("" for none) and when it was pinned. Unpin makes the consumer pin another one.
 	Pin(group ident.Group, consumer uint64) (pinID string, since jsapi.Time)
 	Unpin(group ident.Group, consumer uint64, priorityGroup string)
+	// Identity returns the id by which copies in other accounts and domains tell a stream led here from its other incarnations.
+	Identity(entry *meta.Stream) string
 	// Mirror returns the mirror status of the group's stream, or nil if it is not a mirror.
 	Mirror(group ident.Group) *jsapi.StreamSourceInfo
 	// Sources returns the status of each source of the group's stream.

@@ -36,7 +36,7 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 	config := &c.create.Config
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.adaptCopying(s.Config())
-		if identity := jsapi.Identity(entry.Created); copies(config) && c.expected != "" && c.expected != identity {
+		if identity := c.backend.Identity(entry); copies(config) && c.expected != "" && c.expected != identity {
 			c.refuse(jsapi.CodeConsumerStreamIdentityMismatch.With(identity))
 			return
 		}
@@ -94,8 +94,7 @@ func (c *call) adaptCopying(stream *jsapi.StreamConfig) {
 	case stream.Retention == jsapi.LimitsRetention:
 		config.Name += "-" + jsapi.ConsumerName(c.api.step.Random.Uint64())
 	default:
-		config.Direct, config.Durable, config.AckPolicy = false, config.Name, jsapi.AckFlowControl
-		config.AckWait, config.MaxDeliver, config.InactiveThreshold = 0, 0, 0
+		config.MakeDurableForSourcing()
 	}
 }
 
@@ -222,7 +221,7 @@ func (c *call) respondCreated(entry *meta.Stream) {
 	info := c.describeConsumer(entry, state)
 	info.Config = info.Config.ForResponse()
 	if copies(&c.create.Config) {
-		c.identity = jsapi.Identity(entry.Created)
+		c.identity = c.backend.Identity(entry)
 	}
 	c.respond(jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
 }

@@ -43,7 +43,7 @@ func (c *call) reset(r *Request) Outcome {
 		info := c.describeConsumer(entry, state)
 		info.Config = info.Config.ForResponse()
 		if asked {
-			c.identity = jsapi.Identity(entry.Created)
+			c.identity = c.backend.Identity(entry)
 		}
 		c.respondQuietly(jsapi.ResetResponse{Response: c.response(), ConsumerInfo: info, ResetSeq: result.Seq})
 	})

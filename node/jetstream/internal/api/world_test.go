@@ -79,6 +79,8 @@ func (w *world) Stream(group ident.Group) (Stream, bool) {
 	return s, ok
 }
 
+func (w *world) Identity(entry *meta.Stream) string { return jsapi.Identity(entry.Created) }
+
 func (w *world) Pin(ident.Group, uint64) (string, jsapi.Time) { return "", 0 }
 
 func (w *world) Unpin(ident.Group, uint64, string) {}

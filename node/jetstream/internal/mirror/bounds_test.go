@@ -1,12 +1,10 @@
 package mirror
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"weir/model/command"
-	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 )
 
@@ -44,49 +42,6 @@ func TestFlowSubjectsAroundTheirBound(t *testing.T) {
 			if newWorld().server(1).copier.handleStatus(a, m); (a.flowReply == to) != (n <= flowSubjectBytesMax) {
 				t.Errorf("of a subject of %d bytes, %d are kept for the response", n, len(a.flowReply))
 			}
-		}
-	}
-}
-
-// fedWorld has an interest stream O, and a stream M that copies it through the given number of feeds.
-func fedWorld(t *testing.T, feeds int) *fakeWorld {
-	w := newWorld()
-	w.create(&jsapi.StreamConfig{Name: "O", Subjects: []string{"*"}, Retention: jsapi.InterestRetention, MaxConsumers: -1}, 1)
-	config := &jsapi.StreamConfig{Name: "M"}
-	for i := range feeds {
-		config.Sources = append(config.Sources, &jsapi.StreamSource{Name: "O", FilterSubject: fmt.Sprint("s", i)})
-	}
-	w.create(config, 1)
-	if w.settle(); len(w.byName("O").machine.Consumers()) > 32 {
-		t.Errorf("%d sources have begun at once", len(w.byName("O").machine.Consumers()))
-	}
-	w.tick(1e8)
-	if w.settle(); len(w.byName("O").machine.Consumers()) != feeds {
-		t.Fatalf("the origin has %d of %d feeds", len(w.byName("O").machine.Consumers()), feeds)
-	}
-	return w
-}
-
-// A feed that is forgotten would keep the messages of its origin for ever. One stream can have more sources than abandonedMax.
-func TestAbandonedFeedsAroundTheirBound(t *testing.T) {
-	for _, c := range []struct{ stale, feeds int }{{0, abandonedMax}, {0, abandonedMax + 1}, {abandonedMax - 1, 2}, {abandonedMax + 1, 1}} {
-		w := fedWorld(t, c.feeds)
-		origin, next := w.byName("O"), w.server(2).copier
-		for i := range c.stale { // a follower also hears of feeds that the leader has removed, or never made
-			next.Abandoned(origin.group, jsapi.CopyConsumer{Name: fmt.Sprint("gone", i)})
-		}
-		if n := len(next.feeds.abandoned[origin.group]); n > abandonedMax {
-			t.Errorf("%+v: %d names are remembered", c, n)
-		}
-		w.lead("O", 0)
-		w.remove("M")
-		w.lead("O", 2)
-		if w.settle(); len(origin.machine.Consumers()) > 0 || len(next.feeds.abandoned) > 0 {
-			t.Errorf("%+v: %d feeds are left", c, len(origin.machine.Consumers()))
-		}
-		follower := w.server(3).copier
-		if follower.Deleted(origin.group); len(follower.feeds.abandoned) > 0 {
-			t.Errorf("%+v: a follower remembers the feeds of a deleted origin", c)
 		}
 	}
 }

@@ -11,7 +11,8 @@
 // A source differs from a mirror only in the proposed commands: its messages get new sequences and a Nats-Stream-Source header. Each source
 // is copied independently.
 //
-// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed and OriginFound on stream events; HandleRequest and
+// The engine drives a Copier: Configure and Lost on leadership changes; Stored, Changed, OriginFound and
+// ReconcileFeeds on stream events; HandleRequest and
 // HandleResponse for frames; Flush and Tick for due work.
 package mirror
 
@@ -24,7 +25,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/heap"
-	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
@@ -38,17 +39,22 @@ type Env interface {
 	Stream(group ident.Group) *stream.Machine
 	// Term is the term in which this server serves a stream as its leader; 0 when it does not.
 	Term(group ident.Group) uint64
-	// Incarnation returns a nonzero id for the sequence space of a stream led here. It changes when a restart empties a memory stream.
-	Incarnation(group uint64) uint64
+	// Incarnation returns a nonzero id for the sequence space of a stream led here. It changes whenever sequences may be used again.
+	Incarnation(group ident.Group) uint64
+	// Predecessor returns the incarnation before a rescue of a stream led here, and the last sequence that the two have in common. It
+	// returns zeros if the present incarnation did not begin with a rescue.
+	Predecessor(group ident.Group) (incarnation, shared uint64)
 	// Origin finds a stream by its name in the account of a mirror, and the server that leads it, 0 when that is not known.
 	// The group is 0 when there is no such stream.
 	Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server)
 	// Identity returns the client-visible id that distinguishes streams of the same name.
 	Identity(group ident.Group) string
-	// Copier describes a stream that copies others; nil when the catalog has none here.
-	Copier(group ident.Group) *jsapi.Copier
-	// Copiers describes the streams that copy the one of the group.
-	Copiers(group ident.Group) []*jsapi.Copier
+	// Entry returns a stream of the catalog here, or nil.
+	Entry(group ident.Group) *meta.Stream
+	// Copiers returns the streams of the catalog that copy the one of the group.
+	Copiers(group ident.Group) []*meta.Stream
+	// HasInterest reports whether a subject has a subscriber in the stream's account.
+	HasInterest(group ident.Group, subject string) bool
 	// CatalogReadBarrier calls then once the catalog here is as new as that of its leader, or with false when that can not be known.
 	CatalogReadBarrier(then func(ok bool))
 	// CanPropose reports whether commands can be proposed to a stream that is led here.
@@ -85,6 +91,8 @@ type Config struct {
 	Server ident.Server
 	// Boot distinguishes this run of the process from all earlier ones of the same data.
 	Boot uint64
+	// Domain is the JetStream domain, or "".
+	Domain string
 }
 
 // Copier serves the mirrors that are led here, and the requests for streams that are led here. It is not safe for
@@ -103,7 +111,11 @@ type Copier struct {
 	waiting map[ident.Group][]*request // requests that wait for new messages, by the group of the origin
 	reads   int                        // responses whose messages are being read
 	armed   bool                       // a timer is set for the requests that were postponed
-	feeds   feeds
+
+	feeds map[ident.Group]*feeds // by the group of the origin
+	// burst counts the origins whose feeds were found to need work at the time burstAt.
+	burst   int
+	burstAt int64
 }
 
 // New returns a Copier that serves no stream yet.
@@ -111,7 +123,7 @@ func New(env Env, context *step.Context, config Config) *Copier {
 	return &Copier{
 		env: env, step: context, config: config, lastToken: config.Boot << 24,
 		followers: map[ident.Group][]*follower{}, requests: map[uint64]*follower{}, waiting: map[ident.Group][]*request{},
-		feeds: feeds{used: map[feedKey]int64{}, abandoned: map[ident.Group][]string{}},
+		feeds: map[ident.Group]*feeds{},
 	}
 }
 
@@ -128,7 +140,7 @@ func (c *Copier) Configure(group ident.Group) {
 		c.unfollow(group)
 		return
 	}
-	c.removeFeeds(group)
+	c.Stored(group) // the requests for it may need feeds now
 	before := c.bySource(group)
 	var all, begin []*follower
 	seen := make(map[string]bool)
@@ -175,7 +187,7 @@ func (c *Copier) Configure(group ident.Group) {
 // Lost stops serving a stream that is deleted or no longer led here. Waiting mirrors are told to find the new leader.
 func (c *Copier) Lost(group ident.Group) {
 	c.unfollow(group)
-	maps.DeleteFunc(c.feeds.used, func(k feedKey, _ int64) bool { return k.group == group })
+	delete(c.feeds, group)
 	waiting := c.waiting[group]
 	delete(c.waiting, group)
 	for _, q := range waiting {
@@ -245,8 +257,8 @@ func (c *Copier) Tick() {
 		case postponed:
 			c.armed = false // Flush answers them
 		default:
-			if t.source == removal {
-				c.removeFeeds(t.group)
+			if t.source == reconciliation {
+				c.reconcileBehindBarrier(t.group)
 				continue
 			}
 			c.tick(t)

@@ -50,6 +50,8 @@ type external struct {
 	// consumer is the name of the consumer if it takes acknowledgements, otherwise "". userOwned is set if the user created it.
 	consumer  string
 	userOwned bool
+	// requested is the name that was asked for, unless the origin is legacy.
+	requested string
 
 	// The buffer covers the stream sequences (base, through]. Everything up to base is committed in the copy.
 	base, through uint64
@@ -60,6 +62,8 @@ type external struct {
 	// last is the last delivery since connecting. flowReply is the subject of an unanswered flow control request, which came after flowAt.
 	last, flowAt position
 	flowReply    string
+	// seen is the stream sequence of the last delivery or, before the first one, the ack floor of the consumer.
+	seen uint64
 }
 
 // position holds the sequences of a delivery.
@@ -125,7 +129,11 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 	case at.ConsumerSeq != a.last.consumer+1:
 		c.reconnect(a) // deliveries were lost, or the consumer was reset
 		return
+	case at.StreamSeq <= a.seen:
+		c.reconnect(a) // the origin may have started over under its consumers; if so, it has another identity
+		return
 	}
+	a.seen = at.StreamSeq
 	a.last, a.lag = position{at.ConsumerSeq, at.StreamSeq}, at.Pending
 	if at.StreamSeq <= a.through {
 		return // a durable consumer restarts at its ack floor

@@ -80,11 +80,11 @@ func (c *Copier) connect(a *external, q *request) {
 
 // copierOf describes a stream by its applied configuration, which its followers use. It returns nil if the catalog lacks the stream.
 func (c *Copier) copierOf(group ident.Group) *jsapi.Copier {
-	known := c.env.Copier(group)
-	if known == nil {
+	entry := c.env.Entry(group)
+	if entry == nil {
 		return nil
 	}
-	return &jsapi.Copier{Account: known.Account, Domain: known.Domain, Config: c.env.Stream(group).Config()}
+	return &jsapi.Copier{Account: entry.Account, Domain: c.config.Domain, Config: c.env.Stream(group).Config()}
 }
 
 // consumerConfig returns an ephemeral consumer with a stable name. The origin makes it durable if its retention needs that, and otherwise
@@ -122,9 +122,12 @@ func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) bri
 
 // consumerResponse is the response to a create or reset request.
 type consumerResponse struct {
-	Error   *jsapi.Error `json:"error"`
-	Pending uint64       `json:"num_pending"`
-	Config  struct {
+	Error    *jsapi.Error `json:"error"`
+	Pending  uint64       `json:"num_pending"`
+	AckFloor struct {
+		Stream uint64 `json:"stream_seq"`
+	} `json:"ack_floor"`
+	Config struct {
 		AckPolicy string `json:"ack_policy"`
 		Sourcing  bool   `json:"sourcing"`
 	} `json:"config"`
@@ -163,6 +166,11 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 			a.consumer, a.userOwned = try.consumer, f.config.Consumer != nil
 		}
 		a.legacy = f.config.Consumer == nil && !r.Config.Sourcing // the oldest servers ignore unknown fields
+		a.requested = ""
+		if r.Config.Sourcing && f.config.Consumer == nil {
+			a.requested = try.consumer
+		}
+		a.seen = r.AckFloor.Stream
 		a.ready, a.heard, a.lag = true, c.step.Mono, r.Pending
 		f.identity, f.err, f.heard = identity, nil, max(a.heard, 1)
 		a.unsubscribe = c.env.Listen(f.group, try.deliver, func(m *bridge.Message) { c.delivered(a, m) })
@@ -204,11 +212,8 @@ func (c *Copier) failExternal(a *external, reason string) {
 // Deleted removes the durable consumers that a stream has at external origins. Call it before Lost. Like nats-server it tries once; an
 // origin that is unreachable keeps the consumer.
 func (c *Copier) Deleted(group ident.Group) {
-	delete(c.feeds.abandoned, group) // its own feeds go with it
 	for _, f := range c.followers[group] {
-		if a := f.external; a != nil && a.consumer != "" {
-			c.deleteConsumer(f, a.consumer)
-		}
+		c.deleteConsumer(f, f.external.durableName())
 	}
 }
 
@@ -216,25 +221,35 @@ func (c *Copier) Deleted(group ident.Group) {
 // other sources, so this can also happen to a follower that stays.
 func (c *Copier) releaseConsumer(f *follower) {
 	a := f.external
-	if a == nil || a.consumer == "" {
+	name := a.durableName()
+	if name == "" {
 		return
 	}
 	copier := c.copierOf(f.group)
 	usesIt := func(s *jsapi.StreamSource) bool {
-		return s.Name == f.config.Name && s.External != nil && s.External.APIPrefix == f.config.External.APIPrefix && copier.Consumer(s).Name == a.consumer
+		return s.Name == f.config.Name && s.External != nil && s.External.APIPrefix == f.config.External.APIPrefix && copier.Consumer(s).Name == name
 	}
 	switch {
 	case copier == nil || slices.ContainsFunc(copier.Config.Copied(), usesIt):
 	case f.ended:
-		c.deleteConsumer(f, a.consumer)
+		c.deleteConsumer(f, name)
 	default:
 		c.reconnect(a)
 	}
 }
 
+// durableName returns the name of the durable consumer that the origin may have for the follower, or "". The origin also makes one by
+// itself, when its retention changes. a may be nil.
+func (a *external) durableName() string {
+	if a == nil {
+		return ""
+	}
+	return cmp.Or(a.consumer, a.requested)
+}
+
 // deleteConsumer deletes a consumer at an external origin, unless the user has created it.
 func (c *Copier) deleteConsumer(f *follower, name string) {
-	if !f.external.userOwned {
+	if name != "" && !f.external.userOwned {
 		c.env.Publish(f.group, &bridge.Message{Subject: consumerAPI(f.config, "DELETE", name)})
 	}
 }

@@ -26,6 +26,7 @@ const (
 // take queues a request for Flush, replacing any earlier one from the same follower.
 func (c *Copier) take(q *request) {
 	q.patterns = subject.NewPatterns(q.filters)
+	q.position = q.after
 	if c.env.Term(q.group) == 0 {
 		c.respond(q, &response{unknown: true})
 		return
@@ -69,17 +70,20 @@ func (c *Copier) answer(q *request) (more bool) {
 		c.respond(q, &response{unknown: true})
 		return false
 	}
-	origin, incarnation := c.env.Stream(q.group), c.env.Incarnation(uint64(q.group))
+	origin, incarnation := c.env.Stream(q.group), c.env.Incarnation(q.group)
 	feed, ready := c.feed(q, origin)
 	if !ready {
 		return false
 	}
 	if q.incarnation != incarnation {
 		begin := q.begin(origin, feed)
+		if previous, shared := c.env.Predecessor(q.group); previous != 0 && previous == q.incarnation && q.source != "" {
+			begin = min(q.position, shared) // the copy has the messages up to there already
+		}
 		c.respond(q, &response{incarnation: incarnation, through: begin, lag: origin.Behind(begin)})
 		return false
 	}
-	r := &reading{request: q, term: term, feed: feed}
+	r := &reading{request: q, term: term, incarnation: incarnation, feed: feed}
 	if feed != nil {
 		c.ackCopied(q, feed)
 		if feed.Paused() {
@@ -126,12 +130,14 @@ func (q *request) begin(origin *stream.Machine, feed *consumer.State) uint64 {
 type reading struct {
 	request *request
 	term    uint64 // in which the origin is led here
-	feed    *consumer.State
-	known   []stream.Meta
-	msgs    []read
-	bytes   int
-	open    int    // reads that have not ended
-	through uint64 // the sequence up to which the response is complete
+	// incarnation is the one to which known belongs.
+	incarnation uint64
+	feed        *consumer.State
+	known       []stream.Meta
+	msgs        []read
+	bytes       int
+	open        int    // reads that have not ended
+	through     uint64 // the sequence up to which the response is complete
 }
 
 // read is the result of reading one message. With neither a message nor an error, it has been removed.
@@ -183,12 +189,12 @@ func (c *Copier) wasRead(r *reading) {
 	}
 	c.reads--
 	group := r.request.group
-	if c.env.Term(group) != r.term {
-		// The stream has left this server meanwhile. What was not found here may well exist elsewhere.
+	if c.env.Term(group) != r.term || c.env.Incarnation(group) != r.incarnation {
+		// The stream has left this server meanwhile, or has started over. What was not found here may well exist elsewhere.
 		c.respond(r.request, &response{unknown: true})
 		return
 	}
-	out := response{incarnation: c.env.Incarnation(uint64(group)), through: r.through}
+	out := response{incarnation: r.incarnation, through: r.through}
 	out.batch = command.AppendHeader(make([]byte, 0, command.HeaderSize+r.bytes+len(r.known)*messageOverhead), 0, 0)
 	for i := range r.msgs {
 		read, known := &r.msgs[i], &r.known[i]

@@ -35,6 +35,8 @@ type request struct {
 	// responder.
 	feed  uint64
 	acked bool
+	// position is after as it was requested. The responder moves after over messages that are not selected.
+	position uint64
 }
 
 // response answers a request.

@@ -10,6 +10,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/internal/step"
 	"weir/spec/ident"
@@ -19,6 +20,7 @@ import (
 // fakeStream is a stream whose replicas are one machine, led by one of the servers.
 type fakeStream struct {
 	group   ident.Group
+	entry   *meta.Stream
 	machine *stream.Machine
 	leader  ident.Server // 0: no leader
 	term    uint64
@@ -51,6 +53,8 @@ type fakeServer struct {
 	copier *Copier
 	in     []sentFrame
 	down   bool
+	// stale holds the entries in which the catalog of this server lags behind. A read barrier fails while there are any.
+	stale map[ident.Group]*meta.Stream
 }
 
 type sentFrame struct {
@@ -102,8 +106,6 @@ func (s *fakeServer) Term(group ident.Group) uint64 {
 	return 0
 }
 
-func (s *fakeServer) Incarnation(group uint64) uint64 { return group }
-
 func (s *fakeServer) Origin(_ ident.Group, name string) (ident.Group, ident.Server) {
 	for _, o := range s.streams {
 		if o.machine.Name() == name {
@@ -115,18 +117,30 @@ func (s *fakeServer) Origin(_ ident.Group, name string) (ident.Group, ident.Serv
 
 func (s *fakeServer) Identity(group ident.Group) string { return fmt.Sprint("id", group) }
 
-func (s *fakeServer) Copier(group ident.Group) *jsapi.Copier {
-	if f := s.byGroup(group); f != nil {
-		return &jsapi.Copier{Account: "A", Config: f.machine.Config()}
-	}
-	return nil
+func (s *fakeServer) Incarnation(group ident.Group) uint64 {
+	return uint64(group) ^ s.byGroup(group).machine.Epoch().ID
 }
 
-func (s *fakeServer) Copiers(group ident.Group) (list []*jsapi.Copier) {
+func (s *fakeServer) Predecessor(ident.Group) (incarnation, shared uint64) { return 0, 0 }
+
+func (s *fakeServer) HasInterest(ident.Group, string) bool { return false }
+
+func (s *fakeServer) Entry(group ident.Group) *meta.Stream {
+	f := s.byGroup(group)
+	if f == nil {
+		return nil
+	}
+	if past := s.stale[group]; past != nil {
+		return past
+	}
+	return f.entry
+}
+
+func (s *fakeServer) Copiers(group ident.Group) (list []*meta.Stream) {
 	for _, f := range s.streams {
-		for _, copied := range f.machine.Config().Origins() {
+		for _, copied := range s.Entry(f.group).Config.Origins() {
 			if copied.Name == s.byGroup(group).machine.Name() {
-				list = append(list, s.Copier(f.group))
+				list = append(list, s.Entry(f.group))
 				break
 			}
 		}
@@ -134,7 +148,7 @@ func (s *fakeServer) Copiers(group ident.Group) (list []*jsapi.Copier) {
 	return list
 }
 
-func (s *fakeServer) CatalogReadBarrier(then func(ok bool)) { then(true) }
+func (s *fakeServer) CatalogReadBarrier(then func(ok bool)) { then(len(s.stale) == 0) }
 
 func (s *fakeServer) CanPropose(ident.Group) bool { return true }
 
@@ -218,6 +232,7 @@ func (w *fakeWorld) settle() {
 					panic(err)
 				}
 			}
+			s.copier.Tick()
 			busy = s.copier.Flush() || busy
 		}
 		for _, f := range slices.Clone(w.streams) {
@@ -275,10 +290,12 @@ func (w *fakeWorld) apply(f *fakeStream) bool {
 func (w *fakeWorld) create(config *jsapi.StreamConfig, leader ident.Server) {
 	w.groups++
 	w.streams = append(w.streams, &fakeStream{
+		entry: &meta.Stream{Account: "A", Name: config.Name, Group: w.groups, Version: 1, Config: config, InitialJSON: config.AppendJSON(nil)},
 		group: w.groups, stored: map[uint64]msgstore.Msg{},
 		machine: stream.New(stream.Options{Account: "A", Name: config.Name, Config: config, Incarnation: uint64(w.groups)}),
 	})
 	w.lead(config.Name, leader)
+	w.reconcile()
 }
 
 // lead moves the leadership of a stream; 0 leaves it without a leader.
@@ -290,6 +307,7 @@ func (w *fakeWorld) lead(name string, leader ident.Server) {
 		w.server(before).copier.Lost(f.group)
 	}
 	if leader != 0 {
+		w.server(leader).copier.ReconcileFeeds(f.group)
 		w.server(leader).copier.Configure(f.group)
 		w.originFound(name)
 	}
@@ -307,18 +325,22 @@ func (w *fakeWorld) originFound(name string) {
 // update changes the configuration of a stream, which has to have a leader.
 func (w *fakeWorld) update(name string, config *jsapi.StreamConfig) {
 	f := w.byName(name)
-	before := &jsapi.Copier{Account: "A", Config: f.machine.Config()}
+	next := *f.entry
+	next.Config = config
+	next.Version++
+	f.entry = &next
+	w.reconcile()
 	f.propose(new(command.PutStreamArgs{Config: config.AppendJSON(nil), Version: f.machine.ConfigVersion() + 1}.Command()), nil)
 	w.apply(f)
 	w.server(f.leader).copier.Configure(f.group)
-	w.abandon(before)
+	w.reconcile()
 }
 
-// abandon tells the servers that a stream may not copy any more what it copied before.
-func (w *fakeWorld) abandon(before *jsapi.Copier) {
-	for _, source := range before.Config.Origins() {
-		for _, s := range w.servers {
-			s.copier.Abandoned(w.byName(source.Name).group, before.Consumer(source))
+// reconcile tells the leaders of all streams that the catalog has changed.
+func (w *fakeWorld) reconcile() {
+	for _, f := range w.streams {
+		if f.leader != 0 {
+			w.server(f.leader).copier.ReconcileFeeds(f.group)
 		}
 	}
 }
@@ -326,7 +348,7 @@ func (w *fakeWorld) abandon(before *jsapi.Copier) {
 // remove deletes a stream.
 func (w *fakeWorld) remove(name string) {
 	f := w.byName(name)
-	defer w.abandon(&jsapi.Copier{Account: "A", Config: f.machine.Config()})
+	defer w.reconcile()
 	leader := f.leader
 	f.leader = 0
 	w.streams = slices.DeleteFunc(w.streams, func(o *fakeStream) bool { return o == f })

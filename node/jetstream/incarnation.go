@@ -1,0 +1,50 @@
+package jetstream
+
+import (
+	"weir/model/command"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/rules"
+	"weir/node/multiraft"
+)
+
+// A copy remembers its position in an origin as a sequence. That only means something as long as the origin does not use sequences again,
+// so the position includes an id of the origin's sequence space. Copies in the same account get it as a number, the incarnation, and others
+// as the identity in the API. Both change:
+//
+//   - with the group and the time of creation, when a stream is created again or restored;
+//   - with the boot id, when a restart empties a memory stream of a single server;
+//   - with stream.Epoch, when a mirror starts over or a stream is rescued.
+//
+// Positions are stored, so the values for a stream that none of this has happened to must stay what they are in all releases.
+
+// incarnation returns the incarnation of a stream with a replica here, in the given epoch. It is never 0.
+func (s *shared) incarnation(g *multiraft.Group, epoch uint64) uint64 {
+	id := uint64(g.ID)
+	if !g.Durable() {
+		id = 1<<63 | (id<<24 ^ s.config.Boot)
+	}
+	if epoch != 0 {
+		id = 1<<63 | (id ^ epoch)
+	}
+	return id
+}
+
+// Identity returns the identity of the present incarnation of a stream.
+func (b *apiBackend) Identity(entry *meta.Stream) string {
+	g := b.groups.Get(entry.Group)
+	if g == nil || g.Stream == nil || g.Replica == nil {
+		return jsapi.Identity(entry.Created)
+	}
+	// The identity is a hash, so any change of its argument will do.
+	change := b.incarnation(g, g.Stream.Epoch().ID) ^ uint64(g.ID)
+	return jsapi.Identity(entry.Created ^ int64(change))
+}
+
+// beginEpochAfterRescue ends the incarnation of a stream that this server has begun to lead by a rescue. The lost servers may have stored
+// messages under the sequences that come next, so it has to precede all publishes.
+func (o *observer) beginEpochAfterRescue(g *multiraft.Group) {
+	if g.Replica.Rescue.Active() && max(g.Stream.Version(), o.groups.Catalog().Version()).Has(rules.SequenceEpochs) {
+		o.groups.Propose(g, &command.Command{Kind: command.BeginEpoch}, nil)
+	}
+}

@@ -1,0 +1,310 @@
+package mirror
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/spec/ident"
+)
+
+// The leader of an origin keeps its feeds equal to what the catalog asks for. It compares the two whenever either may have changed, so
+// it does not matter how it learns of a change, or whether an earlier leader has missed one.
+//
+// Feeds are created and updated at once, ahead of the next publish: an interest stream drops what no consumer wants. The local catalog
+// may lag behind that of an earlier leader, so each feed has a stamp, and only moves to later ones. What could undo the work of an
+// earlier leader, such as a deletion, waits for a read barrier of the catalog.
+
+// stamp says for which configuration of which copy a feed was last set up. It is kept at the end of the feed's deliver subject, which
+// has no other use, together with the identity of the origin.
+type stamp struct {
+	copy    ident.Group
+	version uint64
+}
+
+// after reports whether s was made from a later catalog than o. Groups and versions only grow.
+func (s stamp) after(o stamp) bool {
+	return s.copy > o.copy || s.copy == o.copy && s.version > o.version
+}
+
+// stampPrefix returns what precedes the stamp in the deliver subject of a feed.
+func stampPrefix(origin *meta.Stream, feed string) string {
+	return jsapi.SourcingSubject(feed, origin.Name) + "_" + jsapi.Identity(origin.Created) + "_"
+}
+
+// stampOf returns the stamp of a consumer, or the zero stamp. A feed has none if an earlier release has made it, or if it came with the
+// archive of another stream.
+func stampOf(origin *meta.Stream, state *consumer.State) (s stamp) {
+	if !state.Config().Sourcing {
+		return stamp{}
+	}
+	text, ok := strings.CutPrefix(state.Config().DeliverSubject, stampPrefix(origin, state.Name()))
+	if _, err := fmt.Sscanf(text, "%d_%d", &s.copy, &s.version); !ok || err != nil {
+		return stamp{}
+	}
+	return s
+}
+
+// wantedFeed is a consumer through which a stream of the catalog copies an origin.
+type wantedFeed struct {
+	jsapi.CopyConsumer
+	copy   *meta.Stream
+	source *jsapi.StreamSource
+}
+
+func (w *wantedFeed) stamp() stamp { return stamp{w.copy.Group, w.copy.Version} }
+
+// selects reports whether a consumer has the filters of the source.
+func (w *wantedFeed) selects(state *consumer.State) bool {
+	filters := w.source.Filters()
+	if len(filters) == 1 && filters[0] == ">" {
+		filters = nil // as a consumer reports it
+	}
+	return slices.Equal(filters, state.Filters())
+}
+
+// wantedFeeds returns the consumers through which the streams of the catalog copy an origin.
+func (c *Copier) wantedFeeds(origin *meta.Stream) (all []wantedFeed) {
+	for _, entry := range c.env.Copiers(origin.Group) {
+		var namesakes []*jsapi.StreamSource
+		for _, source := range entry.Config.Copied() {
+			if source.Name == origin.Name {
+				namesakes = append(namesakes, source)
+			}
+		}
+		for _, source := range namesakes {
+			if source.External == nil {
+				all = append(all, wantedFeed{c.copier(entry).ConsumerAmong(source, len(namesakes)), entry, source})
+			}
+		}
+	}
+	return all
+}
+
+func (c *Copier) copier(entry *meta.Stream) *jsapi.Copier {
+	return &jsapi.Copier{Account: entry.Account, Domain: c.config.Domain, Config: entry.Config}
+}
+
+// ReconcileFeeds makes the feeds of a stream that is led here follow the catalog. Call it before the stream takes its first message or a
+// new configuration, and when a stream that copies it is created, updated or deleted.
+func (c *Copier) ReconcileFeeds(group ident.Group) {
+	c.Stored(group) // the requests of a copy that has changed or gone end
+	c.reconcile(group, false)
+}
+
+// reconcile proposes the changes of an origin's feeds. current says that the catalog has just passed a read barrier.
+func (c *Copier) reconcile(group ident.Group, current bool) {
+	entry := c.env.Entry(group)
+	if c.env.Term(group) == 0 || entry == nil || entry.Config.Restoring() {
+		return
+	}
+	origin := c.env.Stream(group)
+	// The catalog and the stream differ while an update is on its way. Feeds are needed before it applies, and until it does.
+	has := func(r jsapi.RetentionPolicy) bool {
+		return entry.Config.Retention == r || origin.Config().Retention == r
+	}
+	interest, workQueue := has(jsapi.InterestRetention), has(jsapi.WorkQueueRetention)
+	if interest && origin.Config().Retention == jsapi.LimitsRetention {
+		c.makeExternalFeedsDurable(group)
+	}
+
+	used, incomplete := map[string]bool{}, map[ident.Group]bool{}
+	needsBarrier := false
+	for _, w := range c.wantedFeeds(entry) {
+		if !w.Own && !interest && !workQueue {
+			continue
+		}
+		used[w.Name] = true
+		state := origin.ConsumerByName(w.Name)
+		switch {
+		case w.Own:
+		case state == nil:
+			incomplete[w.copy.Group] = true
+			// A work queue keeps its messages without a feed. There the first request creates it, which knows the copy's position.
+			if interest {
+				c.createFeed(entry, &w, w.source.OptStartSeq, nil)
+			}
+		case !state.Config().Sourcing: // a user's consumer has the name
+		case stampOf(entry, state) == w.stamp() && w.selects(state) && c.feedsOf(group).deleting == 0:
+		case stampOf(entry, state).after(w.stamp()) && !current:
+			needsBarrier = true
+		default:
+			c.updateFeed(entry, &w, state, nil)
+		}
+	}
+
+	for _, state := range origin.Consumers() {
+		if used[state.Name()] || !isFeed(entry, state) {
+			continue
+		}
+		// The name of a feed depends on the other sources of its copy. Its successor must exist first, or messages would be missed.
+		if of := stampOf(entry, state).copy; incomplete[of] || of == 0 && len(incomplete) > 0 {
+			continue
+		}
+		if current {
+			c.deleteFeed(group, state)
+		} else {
+			needsBarrier = true
+		}
+	}
+	if f := c.feeds[group]; f != nil {
+		maps.DeleteFunc(f.uses, func(id uint64, _ feedUse) bool {
+			return origin.Consumer(id) == nil || !used[origin.Consumer(id).Name()]
+		})
+	}
+	if needsBarrier {
+		c.reconcileLater(group, 0)
+	}
+}
+
+// isFeed reports whether this stream has made a consumer for a copy in its own catalog. A feed that came with an archive does not count
+// until a copy has claimed it: that copy may be restored later, and the feed holds its messages until then.
+func isFeed(origin *meta.Stream, state *consumer.State) bool {
+	config := state.Config()
+	if !config.Sourcing || config.DeliverSubject != jsapi.SourcingSubject(state.Name(), origin.Name) {
+		return stampOf(origin, state) != stamp{}
+	}
+	first, err := jsapi.ParseStreamConfig(origin.InitialJSON)
+	return err == nil && !first.Restoring()
+}
+
+// reconcileLater reconciles the feeds of an origin behind a read barrier of the catalog, after at least the given delay.
+func (c *Copier) reconcileLater(group ident.Group, nanos int64) {
+	f := c.feedsOf(group)
+	if f.scheduled {
+		return
+	}
+	f.scheduled = true
+	// A copy with many sources concerns as many origins at once.
+	if now := c.step.Mono; now != c.burstAt {
+		c.burst, c.burstAt = 0, now
+	}
+	c.timers.Push(timer{at: c.step.Mono + nanos + stagger(c.burst), group: group, source: reconciliation})
+	c.burst++
+}
+
+// reconciliation is the source of the timer that reconcileLater sets: no source has the name.
+const reconciliation = "reconciliation"
+
+// reconcileBehindBarrier handles that timer.
+func (c *Copier) reconcileBehindBarrier(group ident.Group) {
+	f := c.feeds[group]
+	if f == nil || !f.scheduled {
+		return
+	}
+	f.scheduled = false
+	c.env.CatalogReadBarrier(func(ok bool) {
+		switch {
+		case c.feeds[group] != f || f.changing > 0: // the next leader does it, or the last change
+		case !ok || !c.env.CanPropose(group):
+			c.reconcileLater(group, retryMaxNanos)
+		default:
+			c.reconcile(group, true)
+		}
+	})
+}
+
+// createFeed creates a feed that starts at a sequence or, for 0, where the source says. failed may be nil.
+func (c *Copier) createFeed(origin *meta.Stream, w *wantedFeed, start uint64, failed func(*jsapi.Error)) {
+	config := c.copier(w.copy).ConsumerConfig(w.source)
+	switch {
+	case start > 1:
+		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, start
+	case start == 0 && w.source.OptStartTime != nil:
+		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, w.source.OptStartTime
+	}
+	c.putFeed(origin, w, config, failed)
+}
+
+// updateFeed gives a feed the stamp and the filters of its source. It goes on after what it has acknowledged. failed may be nil.
+func (c *Copier) updateFeed(origin *meta.Stream, w *wantedFeed, state *consumer.State, failed func(*jsapi.Error)) {
+	if of := stampOf(origin, state).copy; of != 0 && of != w.copy.Group {
+		// The copy was deleted and created again, and the new one has none of the messages.
+		c.deleteFeed(origin.Group, state)
+		if origin.Config.Retention == jsapi.InterestRetention {
+			c.createFeed(origin, w, w.source.OptStartSeq, failed)
+		}
+		return
+	}
+	config, wanted := state.Config().Clone(), c.copier(w.copy).ConsumerConfig(w.source)
+	config.FilterSubject, config.FilterSubjects = wanted.FilterSubject, wanted.FilterSubjects
+	c.putFeed(origin, w, config, failed)
+}
+
+// putFeed stamps the configuration of a feed and proposes it.
+func (c *Copier) putFeed(origin *meta.Stream, w *wantedFeed, config *jsapi.ConsumerConfig, failed func(*jsapi.Error)) {
+	config.DeliverSubject = fmt.Sprintf("%s%d_%d", stampPrefix(origin, w.Name), uint64(w.copy.Group), w.copy.Version)
+	c.putConsumer(origin, config, failed)
+}
+
+func (c *Copier) putConsumer(origin *meta.Stream, config *jsapi.ConsumerConfig, failed func(*jsapi.Error)) {
+	if failed == nil {
+		failed = func(*jsapi.Error) {} // the next request of the copy meets the error, and reports it
+	}
+	if err := config.Normalize(origin.Config, &jsapi.Limits{}, false); err != nil {
+		failed(err)
+		return
+	}
+	config.InactiveThreshold = 0 // its messages wait for the copy, however long that takes
+	put := command.PutConsumerArgs{Name: config.Name, Action: command.Upsert, Config: config.AppendJSON(nil)}.Command()
+	c.changeFeed(origin.Group, &put, func(result *effect.Effect) {
+		if result != nil && result.Err != nil {
+			failed(result.Err)
+		}
+	})
+}
+
+func (c *Copier) deleteFeed(group ident.Group, state *consumer.State) {
+	f := c.feedsOf(group)
+	f.deleting++
+	c.changeFeed(group, new(command.DeleteConsumerArgs{Name: state.Name(), ID: state.ID()}.Command()), func(*effect.Effect) { f.deleting-- })
+}
+
+// changeFeed proposes a command that changes a feed. The catalog may change before it is applied, so the two are compared again then.
+func (c *Copier) changeFeed(group ident.Group, change *command.Command, done func(*effect.Effect)) {
+	f := c.feedsOf(group)
+	f.changing++
+	c.env.Propose(group, change, func(result *effect.Effect) {
+		f.changing--
+		f.failed = f.failed || result == nil || result.Err != nil
+		done(result)
+		if f.changing > 0 || c.feeds[group] != f {
+			return
+		}
+		if f.failed {
+			f.failed = false
+			c.reconcileLater(group, retryMaxNanos)
+		} else {
+			c.reconcileLater(group, 0)
+		}
+	})
+}
+
+// makeExternalFeedsDurable prepares the change from limits to interest retention for the copies in other accounts and domains. Each
+// reads through an ephemeral consumer without acks, with which it would lose messages whenever it is cut off. The consumer gives way to
+// the durable one that the copy asks for when it connects again, which it does once the heartbeats have stopped.
+func (c *Copier) makeExternalFeedsDurable(group ident.Group) {
+	origin := c.env.Stream(group)
+	for _, state := range origin.Consumers() {
+		config := state.Config()
+		dash := strings.LastIndexByte(config.Name, '-') // the API has made the name unique
+		// Without a subscriber the copy may be gone, and would never delete a durable consumer.
+		if !config.Direct || !config.Sourcing || dash < 0 || !c.env.HasInterest(group, config.DeliverSubject) {
+			continue
+		}
+		durable := config.Clone()
+		durable.Name = config.Name[:dash]
+		durable.MakeDurableForSourcing()
+		durable.DeliverSubject += "_" // the copy subscribes to a new subject
+		if origin.ConsumerByName(durable.Name) == nil {
+			c.putConsumer(c.env.Entry(group), durable, nil)
+		}
+		c.deleteFeed(group, state)
+	}
+}
