@@ -159,7 +159,7 @@ func (l *LeafNodes) takeAuthorization(v value) {
 		v.problem("Can not have a single user/pass and a users array")
 	case l.Nkey != "" && (l.User != "" || len(l.Users) > 0):
 		v.problem("Can not have a single nkey and users")
-	case l.Password != "" && l.User == "":
+	case l.Password != "" && l.User == "" && len(l.Users) == 0: // beside users, it is a variable PASS for them
 		v.problem("a password for leaf nodes requires a user")
 	}
 }

@@ -60,6 +60,9 @@ func (a *Authorization) take(v value) {
 	if len(a.Users) > 0 && (a.User != "" || a.Token != "") {
 		v.problem("Can not have a single user/pass or token and a users array")
 	}
+	if len(a.Users) > 0 {
+		a.Password = "" // it is nobody's: files commonly define a variable PASS here for their users
+	}
 	for i := range a.Users {
 		if a.Users[i].Permissions == nil {
 			a.Users[i].Permissions = a.Permissions

@@ -28,6 +28,8 @@ func TestConfigurationsStartAsInTheReference(t *testing.T) {
 				complaints, _ := c.exchange("PUB a 0\r\n\r\nSUB a 1\r\n")
 				return strings.Count(complaints, "Permissions Violation") == 2
 			}},
+		"variable PASS": {`no_auth_user: u, authorization { PASS: p, users: [ {user: u, password: $PASS} ] }
+			leafnodes { authorization { PASS: p, users: [ {user: l, password: $PASS} ] } }`, nil},
 		"switched off": {`https_port: 0, ocsp: false, ocsp_cache: false, proxy_protocol: false, mqtt { port: 0 }, gateway { port: 0 }, proxies { trusted: [] }
 			authorization { proxy_required: false }, cluster { permissions {}, accounts: [] }, jetstream { enabled: false, tpm {} }
 			leafnodes { tls { ocsp_peer: false, pinned_certs: [], verify_cert_and_check_known_urls: false, cert_match_skip_invalid: false } }`, nil},
