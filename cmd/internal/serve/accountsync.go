@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -31,11 +32,10 @@ const packSubject = "$SYS.REQ.CLAIMS.PACK"
 
 // syncAccounts keeps this server's accounts in sync with the cluster until shutdown.
 func (p *process) syncAccounts(end <-chan struct{}) {
-	each := syncEachDefault
-	if nanos := p.Trust.IntervalNanos; nanos > 0 {
-		each = time.Duration(nanos)
+	interval := func() time.Duration {
+		return cmp.Or(time.Duration(p.current.Load().Trust.IntervalNanos), syncEachDefault)
 	}
-	wait := min(syncFirst, each)
+	wait := min(syncFirst, interval())
 	for {
 		select {
 		case <-end:
@@ -44,7 +44,7 @@ func (p *process) syncAccounts(end <-chan struct{}) {
 		}
 		packed, answered := p.askForAccounts()
 		if answered {
-			wait = each
+			wait = interval()
 		}
 		if err := p.mergeAccounts(packed); err != nil {
 			p.log.Error("Resolver: accounts of other servers: " + err.Error())

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -43,6 +44,7 @@ func (s *settings) claimDataDir() (release func(), err error) {
 	if s.Port < 0 {
 		own = filepath.Join(temporaryBase(), "port-any")
 	}
+	address := net.JoinHostPort(s.Host, strconv.Itoa(s.Port))
 	candidates := []string{temporaryBase(), own}
 	if _, err := os.Stat(filepath.Join(dataDirIn(own), storage.IdentityFile)); err == nil && s.Port > 0 {
 		candidates = candidates[1:] // it has been here before, whether or not the usual directory is free now
@@ -52,12 +54,18 @@ func (s *settings) claimDataDir() (release func(), err error) {
 			candidates = append(candidates, fmt.Sprintf("%s-%d", own, i))
 		}
 		claim, err := claimBase(candidates[i])
+		addressFile := filepath.Join(candidates[i], "weir.address")
 		if errors.Is(err, vfs.ErrLocked) {
+			// A restart that overtakes the shutdown before it must not leave its data behind for an empty directory.
+			if holder, _ := os.ReadFile(addressFile); s.Port > 0 && string(holder) == address {
+				return nil, fmt.Errorf("another server on %s is still running: %w", address, err)
+			}
 			continue
 		}
 		if err != nil {
 			return nil, fmt.Errorf("could not create storage directory - %w", err)
 		}
+		_ = os.WriteFile(addressFile, []byte(address), 0o600) // a server has to start on a full disk
 		s.dataDir = dataDirIn(candidates[i])
 		if candidates[i] != temporaryBase() {
 			s.notice(fmt.Sprintf("No store_dir is set and %s is left to another server: this one uses %s", dataDirIn(""), s.dataDir))

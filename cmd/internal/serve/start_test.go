@@ -103,7 +103,7 @@ func TestCheckDialsNobodyAndWritesNothing(t *testing.T) {
 func TestServersWithoutAStoreDirectoryFindTheirOwn(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	claim := func(port string) (dir string, release func()) {
-		s, release, err := loadForStart(must(ParseFlags([]string{"-js", "-p", port})))
+		s, release, err := loadForStart(must(ParseFlags(strings.Fields("-js -p " + port))))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +122,10 @@ func TestServersWithoutAStoreDirectoryFindTheirOwn(t *testing.T) {
 		return release
 	}
 	first, second := expect("4001", "jetstream"), expect("4002", "port-4002/jetstream")
-	expect("4002", "port-4002-2/jetstream")
+	expect("4002 -a 127.0.0.2", "port-4002-2/jetstream")
+	if _, _, err := loadForStart(must(ParseFlags([]string{"-js", "-p", "4001"}))); err == nil || !strings.Contains(err.Error(), "still running") {
+		t.Errorf("a second server on the same address: %v", err)
+	}
 	expect("-1", "port-any/jetstream")
 	first()
 	second()
@@ -130,7 +133,7 @@ func TestServersWithoutAStoreDirectoryFindTheirOwn(t *testing.T) {
 	newTestServer(t, true).start(fmt.Sprintf("jetstream { store_dir: %q }", filepath.Join(temporaryBase(), "port-4002"))).stop()
 	expect("4002", "port-4002/jetstream")
 	newTestServer(t, true).start(fmt.Sprintf("jetstream { store_dir: %q }", temporaryBase()))
-	expect("4001", "port-4001/jetstream")
+	expect("4003", "port-4003/jetstream")
 }
 
 func TestFilesMayBeginWithAByteOrderMark(t *testing.T) {

@@ -251,7 +251,7 @@ func TestEndOfAnAccountReachesEveryClient(t *testing.T) {
 		"deleted":              {fullResolver, (*operatorMatrix).deleteTarget},
 		"deleted from a cache": {`{ type: cache, dir: "@DIR@/jwt", timeout: "1ms" }`, (*operatorMatrix).deleteTarget},
 		"expires": {fullResolver, func(m *operatorMatrix, s *testServer) {
-			m.target.claims.Expires = time.Now().Unix() + 1
+			m.target.claims.Expires = time.Now().Unix() + 2 // nats-server closes nobody for a JWT that arrives expired
 			m.push(s, m.signer.signs(m.target.claims))
 		}},
 		"no longer preloaded": {memoryResolver, func(m *operatorMatrix, s *testServer) {
