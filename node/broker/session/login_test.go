@@ -24,22 +24,22 @@ func TestConnectionLimitHoldsWithoutConnect(t *testing.T) {
 	}
 }
 
-// TestJudgementsFitConnectsInABacklog judges two CONNECTs before either is handled. One that does not fit would be decided again, inside
+// TestAuthResultsFitConnectsInABacklog authenticates two CONNECTs before either is handled. One that does not fit would be decided again, inside
 // the engine.
-func TestJudgementsFitConnectsInABacklog(t *testing.T) {
+func TestAuthResultsFitConnectsInABacklog(t *testing.T) {
 	b, config := newBroker(), testConfig()
 	s := b.open(1, config).session
 	backlog := [][]byte{[]byte(`{"name":"n"}`), []byte(`{"user":"admin","pass":"guess"}`)}
-	var judgements []*auth.AuthResult
+	var results []*auth.AuthResult
 	for _, args := range backlog {
 		result := s.Login().Consider(args)
 		result.Decide()
-		judgements = append(judgements, result)
+		results = append(results, result)
 	}
 	for i, args := range backlog {
-		s.Login().SetAuthResult(judgements[i])
+		s.Login().SetAuthResult(results[i])
 		s.Handle(&wire.Op{Kind: wire.KindConnect, Args: args})
-		if proof := s.Login().proof(); !judgements[i].By(config.Auth, s.Connect(), &proof) {
+		if proof := s.Login().proof(); !results[i].By(config.Auth, s.Connect(), &proof) {
 			t.Errorf("the result of %s was of no use", args)
 		}
 	}
