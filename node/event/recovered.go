@@ -22,6 +22,18 @@ type Group struct {
 	// NextBlock and Blocks are the message blocks that the checkpoint refers to, for msgstore.Index.Restore.
 	NextBlock msgstore.BlockID
 	Blocks    []msgstore.BlockInfo
+	// AtStop is the state at the last orderly stop that recorded one, or zero.
+	AtStop StateDigest
 	// Damage is set if durable data is corrupt or missing, which makes the group unusable. The other fields hold what could be read.
 	Damage error
+}
+
+// StateDigest is the digest of a replica's state machine after one log entry.
+type StateDigest struct {
+	// Replica is the Raft id of the replica.
+	Replica uint64 `json:"replica"`
+	// Index and Term identify the entry.
+	Index  uint64 `json:"index"`
+	Term   uint64 `json:"term"`
+	Digest uint64 `json:"digest"`
 }

@@ -81,6 +81,8 @@ const (
 	// RaiseFormat durably raises the format of the data directory, after which releases that do not know it refuse to start: Ticket, Format.
 	// It is an operation on the log, so that it precedes later appends. After a failure either format may be in force.
 	RaiseFormat
+	// SaveDigests replaces the digests that the next start gets as Group.AtStop: Ticket, Digests.
+	SaveDigests
 )
 
 // PinsMax bounds the pins of a node.
@@ -129,6 +131,8 @@ type Op struct {
 	Reap bool
 	// Format is the version that a RaiseFormat writes.
 	Format rules.Version
+	// Digests are what a SaveDigests writes.
+	Digests map[ident.Group]StateDigest
 	// Blocks are the ranges that a Keep writes. The bytes are frozen: the engine does not change them any more.
 	Blocks []msgstore.BlockWrite
 	// Loc locates the message that a Fetch reads.

@@ -23,6 +23,7 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	} else {
 		gs.applyToStream(g, r, batch, effects)
 	}
+	gs.verifyReplay(g, r)
 }
 
 // applyToCatalog executes the effects of a catalog entry.

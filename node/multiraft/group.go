@@ -49,6 +49,9 @@ type Group struct {
 	proposedVersion uint64        // the configuration version that is proposed to the stream
 	raising         rules.Version // the version of the rules that is proposed to the stream
 
+	atStop    event.StateDigest // what the replay of the log has yet to reach, or zero
+	replayErr error             // set if it has reached something else
+
 	kept      *event.Group // recovered state, retained while the account has no JetStream
 	stoppedID uint64       // Raft id of the stopped replica, valid while Health.Stopped
 }

@@ -188,7 +188,7 @@ func (gs *Groups) Recovering() int {
 // server may have thousands of small streams.
 const ReplayBytesMin = 64 << 10
 
-// Shutdown checkpoints the groups with a long log, so that the next start has little to replay.
+// Shutdown checkpoints the groups with a long log, so that the next start has little to replay, and records what that must lead to.
 func (gs *Groups) Shutdown() {
 	gs.status.stopping = true
 	for _, g := range gs.running {
@@ -196,6 +196,7 @@ func (gs *Groups) Shutdown() {
 			gs.checkpointer.schedule(g)
 		}
 	}
+	gs.recordDigests()
 }
 
 // Drained reports whether no caller is waiting for a command or a read.

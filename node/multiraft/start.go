@@ -212,6 +212,7 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 			return err
 		}
 	}
+	g.expectDigest(&config, s.found)
 	r, err := replica.New(config)
 	if err != nil {
 		return err
@@ -227,6 +228,12 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 		}
 	}
 	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, journalEnv{gs}, gs.config.DraftBytes), gs)
+	if g.ID == CatalogID && g.replayErr != nil {
+		return fmt.Errorf("the catalog of streams is not usable: %w", g.replayErr)
+	}
+	if s.found != nil {
+		gs.repairs.Recovered(g.ID)
+	}
 	gs.ticker.wake(g, gs)
 	return nil
 }

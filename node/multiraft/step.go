@@ -71,6 +71,10 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 		gs.repairs.Scrubbed(c)
 	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Install:
 		gs.snapshots.Done(c)
+	case event.SaveDigests:
+		if c.Err != nil {
+			gs.step.Log(event.Warn, "The next start cannot verify its replay of the log: "+c.Err.Error())
+		}
 	case event.Drop:
 		if c.Err != nil {
 			gs.step.Log(event.Error, fmt.Sprintf("Failed to remove the files of deleted group %d: %v", c.Group, c.Err))
@@ -136,6 +140,7 @@ func (gs *Groups) ServerUp(id ident.Server) {
 	gs.upgrade.ServerUp(gs.peers.Get(id))
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
 	gs.announceAll(id)
+	gs.repairs.ServerUp(id)
 	gs.usage.queueAllReports()
 	gs.placement.BootstrapIfDue()
 }

@@ -75,6 +75,11 @@ func (s *Storage) openFormat() error {
 	if err != nil {
 		return err
 	}
+	if found.old() {
+		if err := s.noteOldEntries(&OldEntries{Format: found.version}); err != nil {
+			return err
+		}
+	}
 	s.format = format{version: max(found.version, rules.Base), encrypted: s.options.Encryption.Key != ""}
 	switch {
 	case s.format.encrypted:

@@ -8,6 +8,8 @@
 //
 //	identity            the server that owns this directory (Server)
 //	format              the version of the layout
+//	upgraded            which log entries are of a format before 5 (upgraded.go)
+//	digests             the state of each group at the last orderly stop (digests.go)
 //	keys, keys-copy     the data keys of an encrypted directory (encryption.go)
 //	lock                held by the running server
 //	reserve             space for a checkpoint on a full disk
@@ -143,9 +145,13 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	}
 	s.log = log
 	groups, err := s.recoverGroups(&found)
+	if err == nil {
+		err = s.stampOldEntries(groups)
+	}
 	if err != nil {
 		return nil, nil, errors.Join(err, s.Close())
 	}
+	s.loadDigests(groups)
 	s.saveReserve = reserve{fs: fsys, path: path.Join(dir, "reserve"), bytes: options.ReserveBytes}
 	s.saveReserve.open()
 	s.logReserve = reserve{fs: fsys, path: path.Join(dir, "log-reserve"), bytes: options.LogReserveBytes}
@@ -201,6 +207,8 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 		}
 	case event.Drop:
 		c.Err = s.drop(op.Group, op.Reap)
+	case event.SaveDigests:
+		c.Err = s.saveDigests(op.Digests)
 	case event.Unpin:
 		s.unpin(op.Snapshot.Pin)
 		return done

@@ -80,7 +80,7 @@ var opNames = map[event.OpKind]string{
 	event.Persist: "persist", event.Probe: "probe", event.Keep: "keep", event.Fetch: "fetch", event.Save: "save", event.Rewrite: "rewrite",
 	event.Erase: "erase", event.Drop: "drop", event.Pin: "pin", event.ReadPart: "read-part", event.Unpin: "unpin",
 	event.Stage: "stage", event.StagePart: "stage-part", event.Unstage: "unstage", event.Install: "install", event.Scrub: "scrub",
-	event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack", event.RaiseFormat: "raise-format",
+	event.SaveDigests: "save-digests", event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack", event.RaiseFormat: "raise-format",
 }
 
 // describe names operations for the timeline.

@@ -48,6 +48,7 @@ type Options struct {
 type look struct {
 	Options
 	fs      *shadow
+	old     *storage.OldEntries
 	catalog *meta.Machine
 	damaged map[ident.Group]error
 }
@@ -80,6 +81,10 @@ func Run(o Options) (err error) {
 		return err
 	}
 	fmt.Fprintf(o.Out, "data directory %s: %s\n", dir, strings.TrimSpace(string(format)))
+	l.old, err = storage.ReadOldEntries(real, ".")
+	if err != nil {
+		return err
+	}
 	log, found, err := wal.Open(l.fs, "wal", wal.Options{})
 	if err != nil {
 		return fmt.Errorf("read the log: %w", err)

@@ -71,6 +71,7 @@ func (l *look) showCatalog(g *wal.Group) {
 	l.raft(g)
 	state, err := l.checkpoint(g.ID)
 	if err == nil {
+		l.old.Stamp(g)
 		err = replay(l.catalog, &state, g)
 	}
 	l.Out = out
@@ -96,6 +97,7 @@ func (l *look) showStream(g *wal.Group) {
 		_, err = storage.ResolveReferences(l.fs, ".", g, state.Index)
 	}
 	if err == nil {
+		l.old.Stamp(g)
 		err = replay(m, &state, g)
 	}
 	if err != nil {

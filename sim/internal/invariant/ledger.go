@@ -188,6 +188,12 @@ func (m *Monitor) recovered() {
 		return // The disk is failing; keep the ledgers unchanged.
 	}
 	m.forget(&found)
+	old := new(storage.OldEntries)
+	if m.Disk.Size(Dir+"/upgraded") >= 0 { // the server stamps these entries as it recovers them
+		if old, err = storage.ReadOldEntries(m.Disk, Dir); err != nil {
+			return
+		}
+	}
 	for i := range found.Groups {
 		g := &found.Groups[i]
 		if m.checker.hidden(g.ID) {
@@ -209,6 +215,7 @@ func (m *Monitor) recovered() {
 		}
 		l.hard, l.meta = g.HardState, string(g.Meta)
 		l.resolveReferences(g.Entries)
+		old.Stamp(g)
 		l.base, l.entries = max(g.Compact, l.base), l.entries[:0]
 		for k := range g.Entries {
 			if e := &g.Entries[k]; e.Index > l.base {

@@ -51,10 +51,10 @@ func (r *Repairer) ReceiveDigest(group ident.Group, from ident.Server, index, di
 	}
 	before, known := h.digests.Of(index, from)
 	h.digests.Note(index, from, digest)
-	if group == catalog && index == own.Machine().Applied() {
-		// The sender may be verifying its own state. Reply unless it already has our digest and sent nothing new.
-		mine, told := h.digests.Of(index, r.config.Server)
-		if news := !known || before != digest; !told || news && mine != digest {
+	if index == own.Machine().Applied() && !h.Stopped() {
+		// The sender may be verifying its own state, and may have missed ours. What it repeats gets no reply, which ends the exchange.
+		_, told := h.digests.Of(index, r.config.Server)
+		if !told || !known || before != digest {
 			r.sendDigest(group)
 		}
 	}
@@ -71,6 +71,9 @@ func (r *Repairer) compareDigests(group ident.Group, index uint64) {
 		return known && told && other != digest
 	}
 	h.mismatch = verdict == tallyOpen && (h.mismatch || slices.ContainsFunc(own.Members(), differs))
+	if known && verdict != tallyOpen {
+		h.meeting.attemptsLeft = 0
+	}
 	switch {
 	case !known || h.Stopped() || group == catalog && h.Fetches() && h.state != Disputed:
 	case verdict == tallySplit:

@@ -96,6 +96,7 @@ type Health struct {
 	cause error
 
 	digests   digestTally // of the states that the servers of the group have
+	meeting   meeting
 	undecided error
 	mismatch  bool  // digests differ, and too few replicas have reported to decide
 	askAt     int64 // earliest monotonic time at which a replacement is requested again

@@ -91,6 +91,7 @@ type Repairer struct {
 	groups map[ident.Group]*Health
 	// fetching lists the groups under repair; stopped those waiting for a replacement.
 	fetching, stopped []ident.Group
+	meeting           []ident.Group // those that may have an open meeting
 	condemned         []condemned
 	scrub             scrub
 }
@@ -118,6 +119,7 @@ func (r *Repairer) Forget(group ident.Group) { delete(r.groups, group) }
 func (r *Repairer) Tick() {
 	r.replaceStopped()
 	r.fetchAll()
+	r.meetAll()
 }
 
 // ReadFailed handles a failed read. what names the data for the log.
