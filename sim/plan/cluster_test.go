@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 )
 
@@ -44,6 +45,7 @@ func TestPlansOfClustersAreEqualValidAndSurviveBeingWritten(t *testing.T) {
 func TestDurableDamageStaysWithinWhatStreamsCanLose(t *testing.T) {
 	for seed := range uint64(250) {
 		p := Generate(seed, Options{Swarm: true, Nodes: 3})
+		p.Faults = slices.DeleteFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultRelease }) // a reload harms no server
 		victims, left := p.Gone, int64(0)
 		for i := range p.Faults {
 			if f := &p.Faults[i]; f.Damages() || f.Kind == FaultLeave {

@@ -3,7 +3,6 @@ package plan
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"weir/disk/memfs"
 	"weir/sim/internal/keyed"
@@ -33,9 +32,6 @@ const (
 	mixedPerMille = 150
 )
 
-// versionPlants begins the names of the plants that need mixed versions.
-const versionPlants = "version-"
-
 // Binary returns what a machine runs at first.
 func (p *Plan) Binary(machine int) string {
 	if machine < len(p.Binaries) {
@@ -48,7 +44,7 @@ func (p *Plan) Binary(machine int) string {
 func (g *generator) addUpgrade(profile string) {
 	p, r := g.Plan, g.rand("versions")
 	drawn := r.Chance(mixedPerMille) && p.Plant == "" && profile == "" && g.options.Swarm
-	if !drawn && profile != mixed && !strings.HasPrefix(p.Plant, versionPlants) {
+	if !drawn && profile != mixed {
 		return
 	}
 	p.Graph, p.RoundTrip, p.Node.Scale = nil, nil, 0 // they find what only the latest rules do right
@@ -74,8 +70,9 @@ func (g *generator) addUpgrade(profile string) {
 // the sequence of their faults.
 func (p *Plan) toleratesRestarts() bool {
 	staged := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.On == Beyond || f.Kind == FaultBlind || f.Kind == FaultMemory })
+	shrunk := len(p.Faults) == 1 && p.Faults[0].Kind == FaultLeave
 	crowded := len(p.Faults) > FaultsMax/2
-	return !staged && !crowded && !p.Faultless() && !p.Porcupine && p.Cluster.LazyMillis == 0 && p.Cluster.AloneMillis == 0
+	return !staged && !shrunk && !crowded && !p.Faultless() && !p.Porcupine && p.Cluster.LazyMillis == 0 && p.Cluster.AloneMillis == 0
 }
 
 // upgrade writes the steps of an operator into a plan.
