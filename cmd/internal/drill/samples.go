@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"strings"
 	"time"
 
@@ -44,17 +45,40 @@ func withJetStream(ctx context.Context, url string, f func(context.Context, jets
 func (s *samples) add(ctx context.Context, url string) error {
 	name := sampleName(len(s.seen))
 	return withJetStream(ctx, url, func(ctx context.Context, js jetstream.JetStream) error {
-		if err := s.write(ctx, js, name); err != nil {
+		if err := writeSample(ctx, js, name); err != nil {
 			return fmt.Errorf("write %s: %w", name, err)
 		}
 		seen, err := readSample(ctx, js, name)
+		if err != nil {
+			return err
+		}
 		s.seen = append(s.seen, seen)
-		return err
+		return s.replicateEarlier(ctx, js)
 	})
 }
 
-// write begins with one replica, so that in a cluster the others get the history from a server that may be of another release.
-func (s *samples) write(ctx context.Context, js jetstream.JetStream, name string) error {
+// replicateEarlier adds replicas to the sample that was made s.replicas samples ago. In a rolling restart its server has stopped since and
+// written a checkpoint, so the new replicas need a snapshot, often from another release.
+func (s *samples) replicateEarlier(ctx context.Context, js jetstream.JetStream) error {
+	earlier := len(s.seen) - 1 - s.replicas
+	if earlier < 0 {
+		return nil
+	}
+	stream, err := js.Stream(ctx, sampleName(earlier))
+	if err != nil {
+		return err
+	}
+	config := stream.CachedInfo().Config
+	config.Replicas = s.replicas
+	_, err = js.UpdateStream(ctx, config)
+	return err
+}
+
+// samplePadding makes the log of a sample long enough for a checkpoint at shutdown.
+const samplePadding = 4 << 10
+
+// writeSample creates a sample with one replica.
+func writeSample(ctx context.Context, js jetstream.JetStream, name string) error {
 	config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}}
 	stream, err := js.CreateStream(ctx, config)
 	if err != nil {
@@ -62,7 +86,7 @@ func (s *samples) write(ctx context.Context, js jetstream.JetStream, name string
 	}
 	const messages, subjects, kept, fetched = 24, 3, 5, 6
 	for i := range messages {
-		if _, err := js.Publish(ctx, fmt.Sprintf("%s.%d", name, i%subjects), fmt.Append(nil, "message ", i)); err != nil {
+		if _, err := js.Publish(ctx, fmt.Sprintf("%s.%d", name, i%subjects), fmt.Appendf(nil, "%-*d", samplePadding, i)); err != nil {
 			return err
 		}
 	}
@@ -83,12 +107,7 @@ func (s *samples) write(ctx context.Context, js jetstream.JetStream, name string
 			return err
 		}
 	}
-	if err := stream.DeleteMsg(ctx, messages-1); err != nil {
-		return err
-	}
-	config.Replicas = s.replicas
-	_, err = js.UpdateStream(ctx, config)
-	return err
+	return stream.DeleteMsg(ctx, messages-1)
 }
 
 // verify checks that every sample is as it was.
@@ -122,7 +141,7 @@ func readSample(ctx context.Context, js jetstream.JetStream, name string) (strin
 		if err != nil {
 			return "", fmt.Errorf("read message %d of %s: %w", seq, name, err)
 		}
-		fmt.Fprintf(&text, "%d %s %q %d\n", seq, m.Subject, m.Data, m.Time.UnixNano())
+		fmt.Fprintf(&text, "%d %s %08x %d\n", seq, m.Subject, crc32.ChecksumIEEE(m.Data), m.Time.UnixNano())
 	}
 	consumer, err := stream.Consumer(ctx, "C")
 	if err != nil {

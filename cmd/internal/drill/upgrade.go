@@ -306,7 +306,7 @@ func checkLogs(c *testbed.Cluster) error {
 			return err
 		}
 		for line := range strings.Lines(string(log)) {
-			for _, sign := range []string{"differs from", "malformed", "panic", "damaged"} {
+			for _, sign := range []string{"differs from", "malformed", "panic", "damaged", "snapshot of"} {
 				if strings.Contains(line, sign) {
 					return fmt.Errorf("%s logged: %s", s.Name, strings.TrimSpace(line))
 				}
