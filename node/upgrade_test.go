@@ -192,6 +192,17 @@ func TestRaisedServerSaysNothingToAnOldOne(t *testing.T) {
 	}
 }
 
+func TestServersWithoutAnyJetStreamShowWhatAllAllow(t *testing.T) {
+	c := newClusterOf(t, 2, func(config *engine.Config) { config.JetStream.Enabled = false })
+	for _, hold := range []rules.Version{rules.Base, rules.Latest} {
+		c.rigs[1].setHold(hold)
+		c.settle()
+		if got := c.rigs[0].node.Engine().Snapshot(c.rigs[0].now, monitor.Want{Usage: true}).Versions.Active; got != hold {
+			t.Errorf("version %d is shown while another server is held at %d", got, hold)
+		}
+	}
+}
+
 func TestServerWithoutJetStreamHoldsTheVersionAndLearnsOfTheRaise(t *testing.T) {
 	c := heldCluster(t)
 	c.add(func(config *engine.Config) {

@@ -34,7 +34,12 @@ func (e *Engine) versions() monitor.Versions {
 		}
 	}
 	slices.SortStableFunc(servers[1:], func(a, b monitor.ServerVersions) int { return cmp.Compare(a.Name, b.Name) })
-	return monitor.Versions{Active: e.Version(), Servers: servers}
+	active := e.Version()
+	if !slices.ContainsFunc(servers, func(s monitor.ServerVersions) bool { return s.Format != 0 }) {
+		// Without JetStream nothing is stored, so nothing is raised: each session uses the newest version that both ends allow.
+		active = slices.MinFunc(servers, func(a, b monitor.ServerVersions) int { return cmp.Compare(a.Newest, b.Newest) }).Newest
+	}
+	return monitor.Versions{Active: active, Servers: servers}
 }
 
 func versionsOf(h *peerwire.Hello) monitor.ServerVersions {
