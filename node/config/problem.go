@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -20,10 +21,19 @@ type Problem struct {
 
 // Error implements error.
 func (p Problem) Error() string {
+	text := WithoutSeeds(p.Text)
 	if p.Line == 0 {
-		return p.Text
+		return text
 	}
-	return fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Column, p.Text)
+	return fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Column, text)
+}
+
+// seed matches the seed of an nkey.
+var seed = regexp.MustCompile(`\bS[OAUXNC][A-Z2-7]{56}\b`)
+
+// WithoutSeeds hides the seeds in a message. They are easily pasted where a public key belongs, which errors quote.
+func WithoutSeeds(text string) string {
+	return seed.ReplaceAllLiteralString(text, "(a seed, not shown)")
 }
 
 // Problems lists the problems of a configuration in file order.

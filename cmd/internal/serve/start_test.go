@@ -158,6 +158,15 @@ func TestSyntaxErrorsNameTheFileAndNoSecret(t *testing.T) {
 			t.Errorf("%s: %v", secret, err)
 		}
 	}
+	seed := string(must(newAccount().Seed()))
+	for _, text := range []string{
+		"authorization { auth_callout { issuer: SEED, xkey: SEED } }", "trusted_keys: SEED", "resolver_pinned_accounts: SEED",
+		"operator: SEED, resolver: MEMORY",
+	} {
+		if _, err := load(&Flags{File: s.write(strings.ReplaceAll(text, "SEED", seed))}, nil); err == nil || strings.Contains(err.Error(), seed) {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
 	if _, err := load(&Flags{File: s.write("port: $ABSENT")}, nil); err == nil || !strings.Contains(err.Error(), "ABSENT") {
 		t.Errorf("a variable that is not set: %v", err)
 	}

@@ -62,7 +62,7 @@ func (s *settings) loadOperators() error {
 	for i, text := range s.Trust.Operators {
 		o, err := operator(text)
 		if err != nil {
-			return fmt.Errorf("error parsing operator JWT: %w", err)
+			return errors.New("error parsing operator JWT: " + config.WithoutSeeds(err.Error()))
 		}
 		if o.StrictSigningKeyUsage {
 			t.StrictKeys = append(t.StrictKeys, o.SigningKeys...)
