@@ -8,6 +8,7 @@ import (
 
 	"weir/model/archive"
 	"weir/model/jsapi"
+	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/jetstream"
 	"weir/spec/hostile"
@@ -167,9 +168,10 @@ func TestPublishesThatScanAreAppliedOneByOne(t *testing.T) {
 }
 
 func TestRestoreKeepsTheLimitOfConsumers(t *testing.T) {
-	r := limitedRig(t, "x")
+	r := restoreRig{newRig(t, func(c *engine.Config) { c.JetStream.Limits.Account.MaxConsumers = 2 })}
+	r.connect()
 	for _, consumers := range []int{3, 2} {
-		answer := r.restore(`{"name":"S","max_consumers":2}`, archiveOf(consumers, archive.Message{Seq: 1, Subject: []byte("S")}))
+		answer := r.restore(`{"name":"S"}`, archiveOf(consumers, archive.Message{Seq: 1, Subject: []byte("S")}))
 		if (answer["error"] != nil) != (consumers > 2) {
 			t.Errorf("%d consumers: %.200v", consumers, answer["error"])
 		}

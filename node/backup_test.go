@@ -133,7 +133,7 @@ func subjects(t *testing.T, data []byte) (text string, state jsapi.StreamState) 
 			t.Fatal(err)
 		}
 		if b.State != nil {
-			state = *b.State
+			state = b.State.StreamState
 		}
 		for _, m := range b.Messages {
 			text += fmt.Sprintf("%d %s %d;", m.Seq, m.Subject, len(m.Payload))

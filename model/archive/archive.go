@@ -60,11 +60,27 @@ type Consumer struct {
 	Capture *consumer.Capture
 }
 
-// AppendStart appends Magic and the stream's state. state.Consumers must equal the number of consumers that follow. now is the time of the
-// backup in Unix nanoseconds.
-func AppendStart(dst []byte, state *jsapi.StreamState, now int64) []byte {
+// State is the first entry of an archive. Consumers must equal the number of consumers that follow.
+type State struct {
+	jsapi.StreamState
+	// Time is that of the backup in Unix nanoseconds.
+	Time int64 `json:"-"`
+	// SourceTimes has, for the positions in SourceSeqs, when the source stored the last message that was copied. 0 is not known.
+	SourceTimes map[string]int64 `json:"weir_gathered_times,omitempty"`
+	// Overtaking is the number of sequences at the end of the stream that are newer than SourceSeqs. It is 0 unless the positions were
+	// read apart from the messages.
+	Overtaking uint64 `json:"weir_overtaking,omitempty"`
+}
+
+// Append appends Magic and the state.
+func (s *State) Append(dst []byte) []byte {
 	dst = append(dst, Magic...)
-	return appendEntry(dst, &Message{Subject: []byte(stateName), Time: now, Payload: jsapi.AppendJSON(nil, state)})
+	return appendEntry(dst, &Message{Subject: []byte(stateName), Time: s.Time, Payload: jsapi.AppendJSON(nil, s)})
+}
+
+// AppendStart is State.Append for a state that has only a StreamState and a Time.
+func AppendStart(dst []byte, state *jsapi.StreamState, now int64) []byte {
+	return (&State{StreamState: *state, Time: now}).Append(dst)
 }
 
 // AppendConsumer appends a consumer.
@@ -166,19 +182,22 @@ func (s *setting[T]) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, &s.value)
 }
 
-func parseState(body []byte) (*jsapi.StreamState, error) {
+func parseState(body []byte, time int64) (*State, error) {
 	var document struct {
-		jsapi.StreamState
-		Subjects   skipped                    `json:"subjects"`
-		Deleted    skipped                    `json:"deleted"`
-		Lost       skipped                    `json:"lost"`
-		SourceSeqs setting[map[string]uint64] `json:"weir_gathered"`
+		State
+		Subjects    skipped                    `json:"subjects"`
+		Deleted     skipped                    `json:"deleted"`
+		Lost        skipped                    `json:"lost"`
+		SourceSeqs  setting[map[string]uint64] `json:"weir_gathered"`
+		SourceTimes setting[map[string]int64]  `json:"weir_gathered_times"`
 	}
 	if err := json.Unmarshal(body, &document); err != nil {
 		return nil, fmt.Errorf("%w: state of the stream: %w", ErrMalformed, err)
 	}
-	state := &document.StreamState
+	state := &document.State
+	state.Time = time
 	state.SourceSeqs = document.SourceSeqs.value
+	state.SourceTimes = document.SourceTimes.value
 	empty := state.FirstSeq == state.LastSeq+1 || state.FirstSeq == 0 && state.LastSeq == 0
 	switch {
 	case state.Consumers < 0:
@@ -195,7 +214,7 @@ type consumerDocument struct {
 	State  *progressDocument     `json:"state"`
 }
 
-func parseConsumer(name string, body []byte) (Consumer, error) {
+func parseConsumer(name string, body []byte, time int64) (Consumer, error) {
 	var document struct {
 		consumerDocument
 		Config setting[*jsapi.ConsumerConfig] `json:"config"`
@@ -209,5 +228,9 @@ func parseConsumer(name string, body []byte) (Consumer, error) {
 	if name == "" || strings.ContainsAny(name, " \t\r\n.*>/\\") {
 		return Consumer{}, fmt.Errorf("%w: %q names no consumer", ErrMalformed, name)
 	}
-	return Consumer{Name: name, Config: document.Config.value, Progress: document.State.progress()}, nil
+	c := Consumer{Name: name, Config: document.Config.value, Progress: document.State.progress()}
+	if time != 0 {
+		c.Progress.InferDelays(c.Config, time)
+	}
+	return c, nil
 }

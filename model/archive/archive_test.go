@@ -36,7 +36,7 @@ func draw(rng *rand.Rand) content {
 	for i := range rng.IntN(3) {
 		p := consumer.Progress{Delivered: consumer.Position{Consumer: 90, Stream: seq}, AckFloor: consumer.Position{Consumer: 3, Stream: 2}}
 		for at := range uint64(rng.IntN(20)) {
-			p.Pending = append(p.Pending, consumer.Outstanding{Seq: 3 + 2*at, ConsumerSeq: 4 + at, Time: int64(at), Deliveries: rng.Uint64N(4)})
+			p.Pending = append(p.Pending, consumer.Outstanding{Seq: 3 + 2*at, ConsumerSeq: 4 + at, Time: -int64(at), Due: rng.Int64N(2) * 99, Deliveries: rng.Uint64N(4)})
 		}
 		if rng.IntN(2) == 0 {
 			p.Exhausted = append(p.Exhausted, consumer.Outstanding{Seq: 2, Deliveries: 5})
@@ -69,7 +69,7 @@ func decode(data []byte, rng *rand.Rand) (c content, err error) {
 			return c, err
 		}
 		if b.State != nil {
-			c.state = *b.State
+			c.state = b.State.StreamState
 		}
 		c.consumers = append(c.consumers, b.Consumers...)
 		for _, m := range b.Messages {
@@ -168,9 +168,9 @@ func TestDocumentsTakeMemoryInProportion(t *testing.T) {
 		body := []byte(c.state + c.consumer)
 		runtime.ReadMemStats(&before)
 		if c.state != "" {
-			_, _ = parseState(body)
+			_, _ = parseState(body, 1)
 		} else {
-			_, _ = parseConsumer("c", body)
+			_, _ = parseConsumer("c", body, 1)
 		}
 		runtime.ReadMemStats(&after)
 		if took := after.TotalAlloc - before.TotalAlloc; took > uint64(2*len(body)) {

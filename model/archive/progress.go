@@ -20,6 +20,8 @@ type progressDocument struct {
 	Selected   []uint64 `json:"weir_selected,omitempty"`
 	Next       uint64   `json:"weir_next,omitempty"`
 	Terminated []uint64 `json:"weir_terminated,omitempty"`
+	// Due has that of consumer.Outstanding, by sequence.
+	Due map[uint64]int64 `json:"weir_due,omitempty"`
 }
 
 type pair struct {
@@ -36,10 +38,13 @@ func encodeProgress(p *consumer.Progress) *progressDocument {
 	d := &progressDocument{
 		Delivered: pair{p.Delivered.Consumer, p.Delivered.Stream}, AckFloor: pair{p.AckFloor.Consumer, p.AckFloor.Stream},
 		Pending: map[uint64]*pendingDocument{}, Redelivered: map[uint64]uint64{}, Selected: p.Selected, Next: p.Next,
-		Terminated: p.Terminated,
+		Terminated: p.Terminated, Due: map[uint64]int64{},
 	}
 	for _, o := range p.Pending {
 		d.Pending[o.Seq] = &pendingDocument{Sequence: o.ConsumerSeq, Timestamp: o.Time}
+		if o.Due != 0 {
+			d.Due[o.Seq] = o.Due
+		}
 		if o.Deliveries != 1 {
 			d.Redelivered[o.Seq] = max(o.Deliveries, 1) - 1
 		}
@@ -59,7 +64,7 @@ func (d *progressDocument) progress() consumer.Progress {
 	}
 	for seq, pending := range d.Pending { // order-free: sorted below
 		if pending != nil {
-			o := consumer.Outstanding{Seq: seq, ConsumerSeq: pending.Sequence, Time: pending.Timestamp, Deliveries: 1}
+			o := consumer.Outstanding{Seq: seq, ConsumerSeq: pending.Sequence, Time: pending.Timestamp, Due: d.Due[seq], Deliveries: 1}
 			if again, ok := d.Redelivered[seq]; ok && again > 0 {
 				o.Deliveries = again + 1
 			} else if ok {

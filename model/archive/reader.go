@@ -3,8 +3,6 @@ package archive
 import (
 	"fmt"
 	"strings"
-
-	"weir/model/jsapi"
 )
 
 // BatchBytesMax is about how many bytes of messages one Read returns; a larger message comes alone.
@@ -13,7 +11,7 @@ const BatchBytesMax = 1 << 20
 // Batch is a part of an archive.
 type Batch struct {
 	// State is the state of the stream; it comes once, before everything else.
-	State *jsapi.StreamState
+	State *State
 	// Consumers are further consumers.
 	Consumers []Consumer
 	// Messages are further messages, ascending. They are valid until the next Read.
@@ -124,7 +122,7 @@ func (r *Reader) takePart(b *Batch) (int, error) {
 
 // entries parses the format that starts with Magic.
 type entries struct {
-	state     *jsapi.StreamState
+	state     *State
 	consumers int    // number read so far
 	last      uint64 // sequence of the last message
 	complete  bool
@@ -144,7 +142,7 @@ func (e *entries) take(data []byte, b *Batch) (int, error) {
 		if string(name) != stateName {
 			return 0, fmt.Errorf("%w: the state of the stream is missing", ErrMalformed)
 		}
-		e.state, err = parseState(body)
+		e.state, err = parseState(body, head.time)
 		b.State = e.state
 	case e.consumers < e.state.Consumers:
 		consumer, ok := strings.CutPrefix(string(name), consumerPrefix)
@@ -153,7 +151,7 @@ func (e *entries) take(data []byte, b *Batch) (int, error) {
 		}
 		e.consumers++
 		var c Consumer
-		c, err = parseConsumer(consumer, body)
+		c, err = parseConsumer(consumer, body, head.time)
 		b.Consumers = append(b.Consumers, c)
 	case head == entryHead{}:
 		e.complete = true

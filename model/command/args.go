@@ -166,11 +166,14 @@ func (a FollowArgs) append(b []byte) []byte {
 
 // FollowSourceArgs are the arguments of FollowSource.
 type FollowSourceArgs struct {
-	// Source is the index name of the source. The other fields are those of FollowArgs. During a restore only After is used.
+	// Source is the index name of the source. The other fields are those of FollowArgs. During a restore only After and Time
+	// are used.
 	Source      string
 	Incarnation uint64
 	Previous    uint64
 	After       uint64
+	// Time is when the source stored the last message that the archive has copied, or 0. It needs rules.RestoreChecksOrigins.
+	Time int64
 }
 
 // Command implements Args.
@@ -180,7 +183,7 @@ func (a FollowSourceArgs) append(b []byte) []byte {
 	b = fields.AppendText(b, a.Source)
 	b = binary.AppendUvarint(b, a.Incarnation)
 	b = binary.AppendUvarint(b, a.Previous)
-	return binary.AppendUvarint(b, a.After)
+	return appendOptional(binary.AppendUvarint(b, a.After), uint64(a.Time))
 }
 
 // CreateStreamArgs are the arguments of CreateStream.
@@ -343,7 +346,9 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 	case Follow:
 		return FollowArgs{Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint()}
 	case FollowSource:
-		return FollowSourceArgs{Source: string(r.Bytes()), Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint()}
+		return FollowSourceArgs{
+			Source: string(r.Bytes()), Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint(), Time: int64(readOptional(r)),
+		}
 	case CreateStream:
 		return CreateStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
 	case UpdateStream:

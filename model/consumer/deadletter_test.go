@@ -5,6 +5,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // TestRepeatedTermKeepsAMessageWithoutDeadLetter retries a Term after the stream has refused the copy.
@@ -56,7 +57,7 @@ func TestProgressKeepsTerminatedMessages(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := New(params, &log, 2)
-	restored.Resume(&progress)
+	restored.Resume(&progress, rules.Latest)
 	if f, _ := restored.Failures().Next(0); f.Seq != waiting || !f.Terminated {
 		t.Errorf("the first failure is %+v", f)
 	}

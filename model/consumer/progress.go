@@ -8,6 +8,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/spec/assert"
 )
@@ -32,8 +33,11 @@ type Progress struct {
 type Outstanding struct {
 	// Seq is the message, ConsumerSeq its first delivery.
 	Seq, ConsumerSeq uint64
-	// Time is the time of the last delivery in Unix nanoseconds. For a message queued for redelivery it is backdated by the ack wait.
+	// Time is the time of the last delivery in Unix nanoseconds. For a message that was negatively acknowledged or has timed out it is
+	// moved, as in nats-server, so that the ack wait ends when the message is due.
 	Time int64
+	// Due, unless it is 0, is when a pending message is to be delivered again, whatever Time and the ack wait say.
+	Due int64
 	// Deliveries is the delivery count. It is 0 if the only delivery was released.
 	Deliveries uint64
 }
@@ -63,8 +67,16 @@ func (c *Capture) Progress() Progress {
 	p.Pending = slices.Grow(p.Pending, pending.live)
 	for _, e := range pending.entries {
 		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
-		if wait := c.policy.deadline(0, o.Deliveries); e.phase >= queued && wait != never {
+		wait := c.policy.wait(o.Deliveries)
+		switch {
+		case e.phase == delayed:
+			o.Due = e.deadline
+			o.Time = e.deadline - max(wait, 0)
+		case e.phase < queued:
+		case wait > 0 && wait != never:
 			o.Time -= wait
+		default:
+			o.Due = e.last // there is no ack wait that could end
 		}
 		p.Pending = append(p.Pending, o)
 		if e.phase == terminated {
@@ -121,7 +133,7 @@ func (c *Capture) Step(budget *int) (done bool) {
 // Resume gives a new consumer the Progress from an archive. That is untrusted: inconsistent values are dropped or clamped, erring towards
 // redelivery. It reports whether a pending message lies outside the filters, as after a change of filters. It costs O(pending) and one
 // Log.Count.
-func (s *State) Resume(p *Progress) (refiltered bool) {
+func (s *State) Resume(p *Progress, version rules.Version) (refiltered bool) {
 	end := s.log.Last()
 	if s.config.DeliverPolicy == jsapi.DeliverByStartSequence {
 		end = max(end, s.delivered.Stream) // a consumer may wait for a sequence beyond the end of the stream
@@ -142,6 +154,11 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 		// The clock of the other server may have been ahead.
 		e := entry{seq: o.Seq, cseq: o.ConsumerSeq, last: min(o.Time, s.created), deliveries: uint32(min(o.Deliveries, DeliveriesMax))}
 		e.deadline = s.policy.deadline(e.last, o.Deliveries)
+		if o.Due != 0 {
+			e.phase = delayed
+			e.deadline = o.Due
+			e.last = min(e.last, o.Due)
+		}
 		if _, found := slices.BinarySearch(p.Terminated, e.seq); found && s.policy.deadLetters {
 			e.phase, e.deadline = terminated, never
 		}
@@ -150,8 +167,8 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 		before = e
 	}
 	for _, o := range p.Exhausted {
-		// A terminated message whose dead letter was refused is exhausted at any delivery count.
-		failed := s.policy.exhausted(o.Deliveries) || s.policy.deadLetters
+		// The count says nothing if max_deliver was lifted since, or if the message was terminated and its dead letter refused.
+		failed := version.Has(rules.RestoreIgnoresMaxDeliver) || s.policy.exhausted(o.Deliveries) || s.policy.deadLetters
 		if _, exists := s.log.Meta(o.Seq); exists && failed && !s.Owes(o.Seq) {
 			s.exhausted.add(o.Seq)
 			refiltered = refiltered || !s.log.Matches(s.policy.filters, o.Seq)
@@ -166,6 +183,21 @@ func (s *State) Resume(p *Progress) (refiltered bool) {
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
 	s.check()
 	return refiltered
+}
+
+// InferDelays sets Due where only Time shows that a message was put off: a time after takenAt, when the Progress was recorded.
+func (p *Progress) InferDelays(config *jsapi.ConsumerConfig, takenAt int64) {
+	policy := policyOf(config)
+	for i := range p.Pending {
+		if o := &p.Pending[i]; o.Due == 0 && o.Time > takenAt {
+			o.Due = addNanos(o.Time, max(policy.wait(o.Deliveries), 0))
+		}
+	}
+}
+
+// HasDelays reports whether any pending message has a Due. That needs rules.RestoreKeepsDelays.
+func (p *Progress) HasDelays() bool {
+	return slices.ContainsFunc(p.Pending, func(o Outstanding) bool { return o.Due != 0 })
 }
 
 // selected returns those of seqs that are still deliverable and below next.
@@ -196,8 +228,8 @@ func (s *State) resumable(o *Outstanding, before *entry) bool {
 }
 
 // AppendBinary appends the encoding used in the log: the two positions; Pending and Exhausted, each as a count and per message the sequence
-// delta, consumer sequence, time and delivery count; Next; Selected as a count and deltas; and Terminated likewise, unless it is empty.
-// Numbers are varints.
+// delta, consumer sequence, time and delivery count; Next; Selected as a count and deltas; Terminated likewise; and the Due of each pending
+// message. The last two are left out as far as they are empty. Numbers are varints.
 func (p *Progress) AppendBinary(dst []byte) []byte {
 	dst = appendPosition(appendPosition(dst, p.Delivered), p.AckFloor)
 	for _, list := range [...][]Outstanding{p.Pending, p.Exhausted} {
@@ -213,8 +245,14 @@ func (p *Progress) AppendBinary(dst []byte) []byte {
 		}
 	}
 	dst = appendSequences(binary.AppendUvarint(dst, p.Next), p.Selected)
-	if len(p.Terminated) > 0 {
+	delays := p.HasDelays()
+	if len(p.Terminated) > 0 || delays {
 		dst = appendSequences(dst, p.Terminated)
+	}
+	if delays {
+		for i := range p.Pending {
+			dst = binary.AppendVarint(dst, p.Pending[i].Due)
+		}
 	}
 	return dst
 }
@@ -254,6 +292,11 @@ func ParseProgress(data []byte) (Progress, error) {
 	p.Selected = readSequences(&r)
 	if r.Len() > 0 {
 		p.Terminated = readSequences(&r)
+	}
+	if r.Len() > 0 {
+		for i := range p.Pending {
+			p.Pending[i].Due = r.Varint()
+		}
 	}
 	if !r.Done() {
 		return Progress{}, fmt.Errorf("%w: progress of %d bytes", ErrMalformed, len(data))

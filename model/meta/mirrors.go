@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/spec/ident"
 )
@@ -53,14 +54,16 @@ func (s *Stream) directOrigins() []*jsapi.StreamSource {
 
 // CheckOrigin applies jsapi.StreamConfig.CheckOrigin for each existing stream that config copies, and rejects cycles.
 func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, pedantic bool) *jsapi.Error {
+	// Updates of other streams may have given a restored one origins that a new one could not have.
+	restored := config.Restoring() && m.Version().Has(rules.RestoreAcceptsOrigins)
 	for _, copied := range config.Origins() {
 		if origin := m.byName[key{account, copied.Name}]; origin != nil {
-			if refused := config.CheckOrigin(origin.Config, pedantic); refused != nil {
+			if refused := config.CheckOrigin(origin.Config, pedantic); refused != nil && !restored {
 				return refused
 			}
 		}
 	}
-	if m.formsCycle(account, config) {
+	if m.formsCycle(account, config, restored) {
 		return jsapi.CodeStreamInvalidConfig.With("detected cycle")
 	}
 	return nil
@@ -68,7 +71,8 @@ func (m *Machine) CheckOrigin(account string, config *jsapi.StreamConfig, pedant
 
 // formsCycle follows mirrors and sources from config and reports whether it reaches a stream twice. That is either a loop or a stream whose
 // messages would arrive twice. As in nats-server, a source whose filter does not overlap the copying stream's subjects is exempt.
-func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig) bool {
+// With loopsOnly, only config itself counts.
+func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig, loopsOnly bool) bool {
 	passed := map[string]bool{}
 	for next := []*jsapi.StreamConfig{config}; len(next) > 0; next = next[1:] {
 		at := next[0]
@@ -79,7 +83,8 @@ func (m *Machine) formsCycle(account string, config *jsapi.StreamConfig) bool {
 		for _, copied := range at.Origins() {
 			selects := func(own string) bool { return subject.Overlaps(own, copied.FilterSubject) }
 			if passed[copied.Name] {
-				if at.Mirror != nil || copied.FilterSubject == "" || slices.ContainsFunc(at.Subjects, selects) {
+				counts := !loopsOnly || copied.Name == config.Name
+				if counts && (at.Mirror != nil || copied.FilterSubject == "" || slices.ContainsFunc(at.Subjects, selects)) {
 					return true
 				}
 				continue

@@ -85,4 +85,29 @@ const (
 	// CopiedSchedulesEnd: a message that ends or advances a schedule does so in the timetable of every stream that takes it, also if that
 	// stream allows no rollups, has no interest in the message or, as a mirror, transforms subjects. The schedule stayed due there.
 	CopiedSchedulesEnd Change = 6
+
+	// RestoreKeepsMessages: the end of a restore removes nothing from an interest stream. Before, it removed what no consumer owed.
+	RestoreKeepsMessages Change = 6
+
+	// RestoreIgnoresMaxDeliver: a restored consumer owes the messages that had reached max_deliver, whatever its limit is now. Before, it
+	// forgot them if the limit had been lifted.
+	RestoreIgnoresMaxDeliver Change = 6
+
+	// RestoreKeepsDelays: the progress in RestoreConsumer can say when a message is due. Before, the ack wait always ran.
+	RestoreKeepsDelays Change = 6
+
+	// RestoreSetsPositions: during a restore the last position that is named for a source holds. Before, the highest did.
+	RestoreSetsPositions Change = 6
+
+	// RestoreChecksOrigins: a stream records when the last message that it copied from each source was stored there, and FollowSource
+	// carries that time in a restore. A restored copy names it to its origin, and so learns whether that is still the same stream.
+	// Before, it went on after its sequence in any stream of that name.
+	RestoreChecksOrigins Change = 6
+
+	// RestoreAcceptsOrigins: the catalog refuses to restore a copy only if it would copy itself. Before, it was checked like a new one.
+	RestoreAcceptsOrigins Change = 6
+
+	// SourcingConsumersCountApart: direct and sourcing consumers do not use up the limit in PutConsumer, and have a bound of their own.
+	// Before, all consumers counted.
+	SourcingConsumersCountApart Change = 6
 )

@@ -4,6 +4,7 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/dedup"
 )
@@ -52,6 +53,16 @@ func (m *Machine) storeArchived(c *command.Command) {
 		m.window.Insert(dedup.KeyOf(p.Fields.MsgID), c.Origin.Seq, stored)
 	}
 	if name, seq, ok := header.ParseSource(p.Fields.StreamSource); ok && seq <= SeqMax {
-		m.sources.Resume(name, seq)
+		m.resumeSource(name, seq, 0)
 	}
+}
+
+// resumeSource records a position that the archive names for a source. It can be lower than an earlier one, if the source was recreated.
+func (m *Machine) resumeSource(name []byte, through uint64, time int64) {
+	if !m.Version().Has(rules.RestoreSetsPositions) {
+		earlier, _ := m.sources.Get(name)
+		through = max(through, earlier.Through)
+	}
+	m.sources.Resume(name, through)
+	m.noteSourceTime(name, time)
 }

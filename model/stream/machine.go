@@ -299,7 +299,9 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	if config.Mirror == nil { // a mirror can be promoted to an ordinary stream
 		m.mirror = source.Position{}
 	}
-	if config.Retention != old.Retention {
+	// While it is restored, an interest stream has limits retention. Its messages stay, as the archive may lack the consumers that owe them.
+	restored := old.Restoring() && m.Version().Has(rules.RestoreKeepsMessages)
+	if config.Retention != old.Retention && !restored {
 		m.interest.PolicyChanged()
 	}
 	m.remover.EnforceNewLimits(old, m.config)

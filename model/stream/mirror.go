@@ -20,18 +20,29 @@ func (m *Machine) Sourced(name string) Copied {
 	return position
 }
 
-// SourceSeqs returns the last copied sequence of each configured source by its index name. It is nil if nothing has been copied.
-func (m *Machine) SourceSeqs() map[string]uint64 {
-	var through map[string]uint64
+// SourceTime returns when a source stored the last message that was copied from it, in Unix nanoseconds, or 0 if that is not known.
+func (m *Machine) SourceTime(name string) int64 { return m.sources.Time([]byte(name)) }
+
+func (m *Machine) noteSourceTime(name []byte, time int64) {
+	if m.Version().Has(rules.RestoreChecksOrigins) {
+		m.sources.SetTime(name, time)
+	}
+}
+
+// SourcePositions returns, for an archive, the last copied sequence and the SourceTime of each configured source by its index name. A
+// source of which nothing has been copied has the sequence 0, and so starts as configured.
+func (m *Machine) SourcePositions() (seqs map[string]uint64, times map[string]int64) {
+	seqs = map[string]uint64{}
+	times = map[string]int64{}
 	for _, s := range m.config.Sources {
-		if copied := m.Sourced(s.IndexName()); copied.Through > 0 {
-			if through == nil {
-				through = make(map[string]uint64)
-			}
-			through[s.IndexName()] = copied.Through
+		name := s.IndexName()
+		seqs[name] = 0
+		if time := m.SourceTime(name); time != source.NothingCopied {
+			seqs[name] = m.Sourced(name).Through
+			times[name] = time
 		}
 	}
-	return through
+	return seqs, times
 }
 
 // follow points a mirror at an incarnation of its origin.
@@ -83,9 +94,12 @@ func (m *Machine) followSource(c command.FollowSourceArgs) {
 	next := source.Position{Incarnation: c.Incarnation, Through: c.After}
 	switch position, known := m.sources.Get([]byte(c.Source)); {
 	case m.config.Restoring():
-		m.sources.Resume([]byte(c.Source), next.Through)
+		m.resumeSource([]byte(c.Source), next.Through, c.Time)
 	case known && position.CanSwitch(c.Previous, next):
 		m.sources.Set([]byte(c.Source), next)
+		if position.Through == 0 {
+			m.noteSourceTime([]byte(c.Source), source.NothingCopied)
+		}
 	default:
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 		return
@@ -102,9 +116,12 @@ func (m *Machine) copySource(c *command.Command) {
 	}
 	if len(c.Subject) == 0 {
 		m.entry.Result().Seq = m.index.Last()
-	} else if err := m.writer.storeSourced(c); err != nil {
-		m.entry.Reject(err)
-		return
+	} else {
+		if err := m.writer.storeSourced(c); err != nil {
+			m.entry.Reject(err)
+			return
+		}
+		m.noteSourceTime(c.Origin.Source, c.Origin.Time)
 	}
 	position.Through = c.Origin.Seq
 	m.sources.Set(c.Origin.Source, position)

@@ -153,3 +153,8 @@ func (m *Machine) TakeUnadvised() bool {
 	m.entry.Unadvised = false
 	return unadvised
 }
+
+// ConsumersFull reports whether a limit on the number of consumers, 0 for none, keeps out a new one with this configuration.
+func (m *Machine) ConsumersFull(config *jsapi.ConsumerConfig, limit int) bool {
+	return m.consumers.Full(config, uint64(limit), m.Version())
+}

@@ -305,7 +305,7 @@ func (r *machineRun) compareState() {
 		r.fail("copied %+v, oracle has %+v", has, o.Copied)
 	}
 	for name, has := range o.Sourced { // order-free: each is compared by itself
-		r.compare("copied of "+name, fmt.Sprint(m.Sourced(name), m.SourceSeqs()[name]), fmt.Sprint(has, has.Through))
+		r.compare("copied of "+name, fmt.Sprint(m.Sourced(name)), fmt.Sprint(has))
 	}
 	if m.ScheduleDeadline() != o.NextDue() {
 		r.fail("the next schedule is due at %d, in the oracle at %d", m.ScheduleDeadline(), o.NextDue())

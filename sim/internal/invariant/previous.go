@@ -7,6 +7,7 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -40,6 +41,16 @@ func previousOpens(format string) bool {
 func tooNewCommand(c *command.Command) string {
 	if !slices.Contains(previousCommands, c.Kind) {
 		return fmt.Sprintf("the command %q", c.Kind)
+	}
+	switch args := c.Args.(type) {
+	case command.FollowSourceArgs:
+		if args.Time != 0 {
+			return "the time of a position in a source"
+		}
+	case command.RestoreConsumerArgs:
+		if progress, err := consumer.ParseProgress(args.Progress); err == nil && progress.HasDelays() {
+			return "the delays of a restored consumer"
+		}
 	}
 	return ""
 }

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream"
 )
 
@@ -61,14 +62,21 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 
 // full reports whether the stream, or its account, may have no further consumer.
 func (s *Shadow) full(c command.PutConsumerArgs, config *jsapi.ConsumerConfig) bool {
-	if c.AccountMax > 0 && uint64(len(s.stream.Consumers)) >= c.AccountMax {
-		return true
-	}
 	counted := 0
 	for _, other := range s.stream.Consumers {
 		if !other.Config.Direct && !other.Config.Sourcing {
 			counted++
 		}
+	}
+	alike, limit := len(s.stream.Consumers), int(c.AccountMax)
+	if s.stream.Version.Has(rules.SourcingConsumersCountApart) {
+		alike = counted
+		if config.Direct || config.Sourcing {
+			alike, limit = len(s.stream.Consumers)-counted, max(limit, jsapi.ConsumersDefaultMax)
+		}
+	}
+	if c.AccountMax > 0 && alike >= limit {
+		return true
 	}
 	most := s.stream.Config.MaxConsumers
 	return most > 0 && !config.Direct && !config.Sourcing && counted >= most

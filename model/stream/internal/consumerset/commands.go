@@ -114,10 +114,24 @@ func (s *Set) AdoptRules() {
 	}
 }
 
+// Full reports whether a limit on the number of consumers, 0 for none, keeps out a new one.
+func (s *Set) Full(config *jsapi.ConsumerConfig, limit uint64, version rules.Version) bool {
+	switch {
+	case limit == 0 || uint64(len(s.byID)) < limit:
+		return false
+	case !version.Has(rules.SourcingConsumersCountApart):
+		return true
+	case config.Direct || config.Sourcing:
+		// Any client can ask for such a consumer, so they need some bound.
+		return uint64(len(s.byID)-s.counted()) >= max(limit, jsapi.ConsumersDefaultMax)
+	}
+	return uint64(s.counted()) >= limit
+}
+
 // create adds a consumer if the limits allow it. The account's limit travels in the command, because concurrent requests would all
 // pass a check made before proposing.
 func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint64) {
-	if accountMax > 0 && uint64(len(s.byID)) >= accountMax {
+	if s.Full(config, accountMax, s.entry.Rules) {
 		s.entry.Reject(jsapi.CodeMaximumConsumersLimit.Err())
 		return
 	}
@@ -226,7 +240,7 @@ func (s *Set) restore(c command.RestoreConsumerArgs) {
 				return o.Seq > progress.Delivered.Stream || !m.view.Seqs().Contains(o.Seq)
 			})
 		}
-		if s.modify(m).Resume(&progress) {
+		if s.modify(m).Resume(&progress, s.entry.Rules) {
 			s.markRefiltered(m)
 		}
 		for i := range s.entry.Out.Effects[before:] {

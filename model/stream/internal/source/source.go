@@ -53,6 +53,7 @@ const retiredMax = 1024
 type source struct {
 	name string
 	Position
+	time int64 // see Sources.Time
 }
 
 // Sources holds the position in each source of a stream. Sources are identified by jsapi.StreamSource.IndexName.
@@ -81,6 +82,24 @@ func (t *Sources) Get(name []byte) (Position, bool) {
 // Set changes the position in a known source.
 func (t *Sources) Set(name []byte, p Position) {
 	t.find(name).Position = p
+	t.dirty.Add(section.Sources)
+}
+
+// NothingCopied is the time of a source from which no message has been copied yet.
+const NothingCopied = 1
+
+// Time returns when the source stored the last message that was copied from it, in Unix nanoseconds, or 0 if that is not known. Unlike
+// the incarnation, it keeps its meaning when either stream is restored from an archive.
+func (t *Sources) Time(name []byte) int64 {
+	if s := t.find(name); s != nil {
+		return s.time
+	}
+	return 0
+}
+
+// SetTime changes the Time of a known source.
+func (t *Sources) SetTime(name []byte, time int64) {
+	t.find(name).time = time
 	t.dirty.Add(section.Sources)
 }
 
@@ -139,7 +158,7 @@ func (t *Sources) Resume(name []byte, through uint64) {
 		}
 		s = &t.list[len(t.list)-1]
 	}
-	s.Through = max(s.Through, min(through, index.SeqMax))
+	s.Through = min(through, index.SeqMax)
 	t.dirty.Add(section.Sources)
 }
 
@@ -147,15 +166,24 @@ func (t *Sources) Resume(name []byte, through uint64) {
 func (t *Sources) Digest(h uint64) uint64 {
 	for _, s := range t.list {
 		h = digest.Mix(h, digest.Mix(digest.Text(s.name), s.Hash()))
+		if s.time != 0 {
+			h = digest.Mix(h, uint64(s.time))
+		}
 	}
 	return h
 }
 
-// AppendSection appends the checkpoint section and reports whether it exists. The layout is the count, and each name and position.
+// AppendSection appends the checkpoint section and reports whether it exists. The layout is the count, each name and position,
+// and each time unless all are 0.
 func (t *Sources) AppendSection(dst []byte) ([]byte, bool) {
 	dst = binary.AppendUvarint(dst, uint64(len(t.list)))
 	for _, s := range t.list {
 		dst = s.Append(fields.AppendText(dst, s.name))
+	}
+	if slices.ContainsFunc(t.list, func(s source) bool { return s.time != 0 }) {
+		for _, s := range t.list {
+			dst = binary.AppendVarint(dst, s.time)
+		}
 	}
 	return dst, len(t.list) > 0
 }
@@ -165,6 +193,11 @@ func (t *Sources) ReadSection(r *fields.Reader) {
 	t.list = nil
 	for range r.Count() {
 		t.list = append(t.list, source{name: string(r.Bytes()), Position: ReadPosition(r)})
+	}
+	if r.Len() > 0 {
+		for i := range t.list {
+			t.list[i].time = r.Varint()
+		}
 	}
 	t.reindex()
 }

@@ -29,24 +29,26 @@ func (c *call) snapshot(body []byte) {
 			return
 		}
 		order := &backup.Backup{
-			Account: c.account, Stream: entry.Name, Group: entry.Group, State: s.State(), Deliver: request.DeliverSubject,
-			ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
+			Account: c.account, Stream: entry.Name, Group: entry.Group, State: archive.State{StreamState: s.State()},
+			Deliver: request.DeliverSubject, ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
 		}
 		if !request.NoConsumers {
 			captures := s.Preparer().CaptureConsumers()
 			order.Capture = captures.Step
 			for i, state := range s.Consumers() {
-				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: state.Config(), Capture: captures.All[i]})
+				config := archive.FitReplicas(state.Config(), s.Config()) // or nats-server would refuse it
+				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: config, Capture: captures.All[i]})
 			}
 		}
-		order.State.Consumers, order.State.SourceSeqs = len(order.Consumers), s.SourceSeqs()
+		order.State.Consumers = len(order.Consumers)
+		order.State.SourceSeqs, order.State.SourceTimes = s.SourcePositions()
 		config, start := s.Config(), jsapi.Time(c.api.step.Wall)
 		order.Began = func(err error) {
 			if err != nil {
 				c.refuse(jsapi.CodeStreamSnapshot.With(err.Error()))
 				return
 			}
-			state := order.State
+			state := order.State.StreamState
 			state.SourceSeqs = nil
 			c.respond(jsapi.SnapshotResponse{Response: c.response(), Config: config, State: &state})
 			c.advise(advisory.SubjectSnapshotCreate, func(client *advisory.ClientInfo) any {

@@ -33,6 +33,8 @@ type call struct {
 	audited bool
 	// limited is set if the client has publish restrictions. Only restores use it.
 	limited bool
+	// restoring is set if the configuration of the request is that of a backup.
+	restoring bool
 	// expected is the stream identity that the request requires; identity is returned in the response header. Both are "" if unused.
 	expected, identity string
 	client             func() *advisory.ClientInfo

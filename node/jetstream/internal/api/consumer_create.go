@@ -152,7 +152,7 @@ func (c *call) checkLive(entry *meta.Stream, s Stream) *jsapi.Error {
 		}
 	}
 	if old == nil && c.create.Action != jsapi.ActionUpdate {
-		if limit := c.limits.ConsumersMax(s.Config()); limit > 0 && s.State().Consumers >= limit {
+		if s.ConsumersFull(config, c.limits.ConsumersMax(s.Config())) {
 			return jsapi.CodeMaximumConsumersLimit.Err()
 		}
 	}

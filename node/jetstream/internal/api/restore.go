@@ -3,13 +3,16 @@ package api
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 
+	"weir/model/archive"
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
+	"weir/node/event"
 	"weir/node/jetstream/internal/backup"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -36,8 +39,29 @@ func (c *call) restore(body []byte) {
 		c.refuse(jsapi.CodeStreamNameContainsPathSeparators.Err())
 		return
 	}
-	normalized := jsapi.StreamConfigRequest{StreamConfig: request.Config}
-	c.normalize(&normalized, func(err *jsapi.Error) { c.proposeRestore(&normalized.StreamConfig, err) })
+	if limit := c.limits.DuplicateWindow; limit > 0 && config.DuplicateWindow > limit {
+		c.logLowered(fmt.Sprintf("duplicate_window from %v to %v", config.DuplicateWindow, limit))
+		config.DuplicateWindow = limit
+	}
+	normalized := jsapi.StreamConfigRequest{StreamConfig: *config}
+	// Sealing overrides settings after they were checked, and the result need not be valid for a new stream.
+	if config.Sealed && !config.DiscardNewPerSubject {
+		normalized.Discard = jsapi.DiscardOld
+	}
+	c.restoring = true
+	c.normalize(&normalized, func(err *jsapi.Error) {
+		if config.Sealed {
+			normalized.Discard = config.Discard
+			normalized.AllowRollup = config.AllowRollup
+			normalized.DenyPurge = config.DenyPurge
+		}
+		c.proposeRestore(&normalized.StreamConfig, err)
+	})
+}
+
+// logLowered reports that a restore has lowered a setting to a limit of the server or the account.
+func (c *call) logLowered(change string) {
+	c.api.step.Log(event.Warn, fmt.Sprintf("Restore of stream '%s > %s' lowers %s, which is the limit here", c.account, c.stream, change))
 }
 
 // proposeRestore continues restore. err is the result of normalize.
@@ -62,10 +86,11 @@ func (c *call) proposeRestore(config *jsapi.StreamConfig, err *jsapi.Error) {
 
 // restoration is a restore whose stream has been created.
 type restoration struct {
-	call      *call
-	group     ident.Group
-	start     jsapi.Time
-	consumers int // read from the archive so far
+	call  *call
+	group ident.Group
+	start jsapi.Time
+	// consumers and sourcing count those read from the archive so far: ordinary ones, and those through which other streams copy.
+	consumers, sourcing int
 	// bytes is the size of the archive and reply the reply subject of its last chunk; both are set when the upload ends.
 	bytes int64
 	reply string
@@ -87,19 +112,10 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		}
 		r.start = jsapi.Time(c.api.step.Wall)
 		deliver, failed := c.backend.Restore(&backup.Restore{
-			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources,
-			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error {
-				r.consumers++
-				if most := c.limits.ConsumersMax(config); most > 0 && r.consumers > most {
-					return jsapi.CodeMaximumConsumersLimit.Err()
-				}
-				if c.limited && (consumer.Push() || consumer.DeadLetterSubject() != "") {
-					return jsapi.CodeStreamRestore.With("it delivers to a subject, and you may not publish to every subject")
-				}
-				return consumer.Normalize(config, c.limits, false)
-			},
-			Apply:  r.carry,
-			Refuse: func(why error, reply string) { r.answer(reply, nil, why) },
+			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources, Version: c.backend.Catalog().Version(),
+			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error { return r.admit(consumer, config) },
+			Apply:    r.carry,
+			Refuse:   func(why error, reply string) { r.answer(reply, nil, why) },
 			End: func(why error, bytes int64, reply string) {
 				r.bytes, r.reply = bytes, reply
 				r.complete(why)
@@ -117,6 +133,28 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 			}
 		})
 	})
+}
+
+// admit checks a consumer of the archive, and fills in its defaults.
+func (r *restoration) admit(consumer *jsapi.ConsumerConfig, stream *jsapi.StreamConfig) *jsapi.Error {
+	c := r.call
+	if consumer.Direct || consumer.Sourcing {
+		r.sourcing++
+	} else {
+		r.consumers++
+	}
+	// The stream's own max_consumers does not count: an update can lower it below the number of consumers.
+	if limit := c.limits.Account.MaxConsumers; limit > 0 && (r.consumers > limit || r.sourcing > max(limit, jsapi.ConsumersDefaultMax)) {
+		return jsapi.CodeMaximumConsumersLimit.Err()
+	}
+	if c.limited && (consumer.Push() || consumer.DeadLetterSubject() != "") {
+		return jsapi.CodeStreamRestore.With("it delivers to a subject, and you may not publish to every subject")
+	}
+	lowered, err := archive.NormalizeConsumer(consumer, stream, c.limits)
+	if err == nil && len(lowered) > 0 {
+		c.logLowered(fmt.Sprintf("for consumer %q %s", consumer.Name, strings.Join(lowered, " and ")))
+	}
+	return err
 }
 
 // giveUp removes an incomplete stream. If that fails, the catalog leader removes it later.
@@ -214,12 +252,12 @@ func (r *restoration) complete(why error) {
 func (r *restoration) ended(info *jsapi.StreamInfo, why error) {
 	c := r.call
 	c.advise(advisory.SubjectRestoreComplete, func(client *advisory.ClientInfo) any {
-		event := advisory.RestoreCompleteEvent{
+		advice := advisory.RestoreCompleteEvent{
 			Event: c.api.Advisories.Event(advisory.TypeRestoreComplete), Stream: c.stream, Start: r.start, Bytes: r.bytes, Client: client,
 			Domain: c.api.config.Domain,
 		}
-		event.End = event.Time
-		return event
+		advice.End = advice.Time
+		return advice
 	})
 	if r.reply != "" {
 		r.answer(r.reply, info, why)

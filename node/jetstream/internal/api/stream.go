@@ -23,10 +23,12 @@ type Stream interface {
 	BeginCensus(filter string, offset, limit int) *stream.Census
 	// Preparer does long work on the stream in slices.
 	Preparer() *stream.Preparer
-	// SourceSeqs returns the last sequence copied from each source, keyed by index name.
-	SourceSeqs() map[string]uint64
+	// SourcePositions returns how far each source has been copied, as an archive records it.
+	SourcePositions() (seqs map[string]uint64, times map[string]int64)
 	// Consumers returns the states of all consumers, ascending by name.
 	Consumers() []*consumer.State
+	// ConsumersFull reports whether a limit on the number of consumers keeps out a new one.
+	ConsumersFull(config *jsapi.ConsumerConfig, limit int) bool
 	// ConsumerByName returns the state of the consumer, nil when there is none.
 	ConsumerByName(name string) *consumer.State
 	// Scale is that of its thresholds.

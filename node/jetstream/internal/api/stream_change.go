@@ -60,8 +60,8 @@ func (c *call) normalize(request *jsapi.StreamConfigRequest, then func(*jsapi.Er
 		return true
 	}
 	others := func(config *jsapi.StreamConfig) *jsapi.Error {
-		if costly != nil {
-			return costly
+		if costly != nil || c.restoring {
+			return costly // the catalog checks a restored stream against its origins by rules of its own
 		}
 		return c.backend.Catalog().CheckOrigin(c.account, config, request.Pedantic)
 	}

@@ -8,6 +8,7 @@ import (
 	"weir/model/archive"
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -33,6 +34,8 @@ type Restore struct {
 	Group           ident.Group
 	// Sources are those of the stream. Positions that the archive has in others are ignored.
 	Sources []*jsapi.StreamSource
+	// Version is that of the cluster. It decides which commands the stream can take.
+	Version rules.Version
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
 	// Apply applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
@@ -61,7 +64,7 @@ type receiving struct {
 	unpacking, carrying bool
 	more                bool   // the reader has unread input
 	batch               []byte // commands queued behind the batch in flight
-	state               *jsapi.StreamState
+	state               *archive.State
 	last                uint64 // sequence up to which commands were made
 	consumers           [][]byte
 	consumerBytes       int
@@ -244,12 +247,6 @@ func (r *receiving) through(seq uint64, time int64) {
 func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
-		for _, source := range r.order.Sources {
-			name := source.IndexName()
-			if after, ok := b.State.SourceSeqs[name]; ok {
-				r.add(new(command.FollowSourceArgs{Source: name, After: after}.Command()))
-			}
-		}
 		switch {
 		case b.State.FirstSeq == 1 && b.State.LastSeq == 0: // a new stream would start at 0
 			r.add(&command.Command{Kind: command.Copy})
@@ -263,6 +260,9 @@ func (r *receiving) take(b *archive.Batch) error {
 		m := &b.Messages[i]
 		if err := check(m); err != nil {
 			return err
+		}
+		if r.state.Overtaking > r.state.LastSeq-m.Seq {
+			r.setPositions()
 		}
 		r.add(&command.Command{
 			Kind: command.Copy, Origin: command.Origin{After: r.last, Seq: m.Seq, Time: m.Time}, Subject: m.Subject,
@@ -278,6 +278,27 @@ func (r *receiving) take(b *archive.Batch) error {
 	return nil
 }
 
+// setPositions queues the positions that the archive has in the stream's sources, once. They follow the messages that they cover, and so
+// replace what the stream derives from the headers of these, which may stem from an earlier stream of the same name.
+func (r *receiving) setPositions() {
+	if len(r.state.SourceSeqs) == 0 {
+		return
+	}
+	for _, source := range r.order.Sources {
+		name := source.IndexName()
+		after, recorded := r.state.SourceSeqs[name]
+		if !recorded {
+			continue
+		}
+		position := command.FollowSourceArgs{Source: name, After: after}
+		if r.order.Version.Has(rules.RestoreChecksOrigins) {
+			position.Time = max(r.state.SourceTimes[name], 0)
+		}
+		r.add(new(position.Command()))
+	}
+	r.state.SourceSeqs = nil
+}
+
 // check rejects messages that could not have been published, since consumers would receive them verbatim. The stream bounds their size.
 func check(m *archive.Message) error {
 	if !subject.Storable(m.Subject) {
@@ -291,6 +312,11 @@ func (r *receiving) takeConsumer(c *archive.Consumer) error {
 	config.Name = c.Name
 	if refused := r.order.Consumer(config); refused != nil {
 		return fmt.Errorf("consumer %q: %s", c.Name, refused.Description)
+	}
+	if !r.order.Version.Has(rules.RestoreKeepsDelays) {
+		for i := range c.Progress.Pending {
+			c.Progress.Pending[i].Due = 0
+		}
 	}
 	restore := command.Append(nil, new(command.RestoreConsumerArgs{
 		Name: c.Name, Config: config.AppendJSON(nil), Progress: c.Progress.AppendBinary(nil),
@@ -309,6 +335,7 @@ func (r *receiving) complete() {
 		return
 	}
 	r.through(r.state.LastSeq, int64(r.state.LastTime))
+	r.setPositions()
 	r.closing = true
 	for _, c := range r.consumers {
 		if len(r.batch) == 0 {

@@ -8,7 +8,6 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/archive"
-	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -40,7 +39,7 @@ type Backup struct {
 	Group           ident.Group
 	// View locates the messages; State is the matching stream state.
 	View  *msgstore.View
-	State jsapi.StreamState
+	State archive.State
 	// Consumers are the consumers to include.
 	Consumers []archive.Consumer
 	// Capture, unless it is nil, does one slice of recording their progress, and reports whether that is complete.
@@ -193,7 +192,9 @@ func (s *sending) pack() {
 	}
 	order := &event.Packing{Pin: s.pin, First: s.first, Now: s.sessions.step.Wall}
 	if s.first {
-		order.Entries, order.Consumers = archive.AppendStart(nil, &s.order.State, order.Now), s.order.Consumers
+		s.order.State.Time = order.Now
+		order.Entries = s.order.State.Append(nil)
+		order.Consumers = s.order.Consumers
 		s.order.Consumers, s.order.Capture = nil, nil
 	}
 	taken, more := s.order.View.Take(pieceBytes)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/disk/msgstore"
+	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/internal/step"
@@ -108,7 +109,7 @@ func TestRestoreStopsAtAnImmediateRefusal(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.Received(d.last, &Message{Reply: "r", Payload: []byte("x")})
-	c.ordered.Unpack.Batch.State = &jsapi.StreamState{FirstSeq: 1}
+	c.ordered.Unpack.Batch.State = &archive.State{StreamState: jsapi.StreamState{FirstSeq: 1}}
 	if c.done(&event.Completion{}); ends != 1 || len(c.received) != 0 {
 		t.Errorf("ended %d times and acknowledged %d chunks, want 1 and 0", ends, len(c.received))
 	}

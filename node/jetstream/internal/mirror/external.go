@@ -64,6 +64,9 @@ type external struct {
 	flowReply    string
 	// seen is the stream sequence of the last delivery or, before the first one, the ack floor of the consumer.
 	seen uint64
+	// archivedThrough and archivedAt are the sequence and time up to which a restored copy has the messages already.
+	archivedThrough uint64
+	archivedAt      int64
 }
 
 // position holds the sequences of a delivery.
@@ -138,6 +141,12 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 	if at.StreamSeq <= a.through {
 		return // a durable consumer restarts at its ack floor
 	}
+	if len(a.kept) == 0 && at.StreamSeq <= a.archivedThrough && at.TimeNanos <= a.archivedAt {
+		a.base = at.StreamSeq
+		a.through = at.StreamSeq
+		return
+	}
+	a.archivedThrough = 0
 	if !subject.Storable(m.Subject) {
 		// Skipping the message would lose it silently, and a backup that holds it could not be restored.
 		c.failExternal(a, "message "+strconv.FormatUint(at.StreamSeq, 10)+" of the origin has a malformed subject; delete it there to continue")

@@ -18,6 +18,8 @@ import (
 const (
 	// sourcingAPILevel is the first JetStream API level with ADR-60.
 	sourcingAPILevel = "4"
+	// clockSkew is how far the timestamps of an external origin may go backwards. Those of nats-server do when its leader changes.
+	clockSkew = time.Minute
 	// identityBytes is the length of a stream identity. These bytes are the incarnation of an external origin.
 	identityBytes = 8
 )
@@ -51,6 +53,13 @@ func (c *Copier) connect(a *external, q *request) {
 	a.base = 0
 	if !a.recreated {
 		a.base, try.incarnation = q.after, q.incarnation
+	}
+	a.archivedThrough = 0
+	if q.copiedAt != 0 {
+		// The origin may have used the sequences again, so the consumer starts by time.
+		a.archivedThrough = q.after
+		a.archivedAt = q.copiedAt
+		a.base = 0
 	}
 	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.step.Mono
 	copier := c.copierOf(f.group)
@@ -98,6 +107,8 @@ func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string
 		config.Name, config.Sourcing = config.Name+"_"+token, false
 	}
 	switch {
+	case q.copiedAt > int64(clockSkew):
+		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(q.copiedAt-int64(clockSkew)))
 	case a.base > 0:
 		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, a.base+1
 	case q.start > 0:

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -117,7 +118,13 @@ func (c *Copier) request(f *follower) {
 		after: max(copied.Through, f.scanned), filters: config.Filters(),
 		behind: f.lag > 0 || f.err != nil,
 	}
-	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 { // start at the configured position
+	if copied.Incarnation == 0 {
+		q.copiedAt = f.copiedAt(mirror)
+	}
+	if q.copiedAt != 0 && f.source == "" {
+		q.after = mirror.State().LastSeq
+	}
+	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 || q.copiedAt != 0 { // start at the configured position
 		q.start = config.OptStartSeq
 		if config.OptStartTime != nil {
 			q.startTime = int64(*config.OptStartTime)
@@ -225,9 +232,14 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 
 // begin records that the follower copies another incarnation of its origin from now on.
 func (c *Copier) begin(f *follower, r *response) {
-	before := f.copied(c.env.Stream(f.group)).Incarnation
+	into := c.env.Stream(f.group)
+	before := f.copied(into).Incarnation
 	if before != 0 && c.stopAtRecreation(f) {
 		return
+	}
+	if before == 0 && f.source == "" && f.copiedAt(into) != 0 && r.through < into.State().LastSeq {
+		// The origin does not go on where the restored mirror ends. Under any other incarnation, the mirror takes it for recreated.
+		r.incarnation = cmp.Or(^r.incarnation, 1)
 	}
 	f.scanned = 0
 	c.propose(f, new(f.followCommand(r.incarnation, before, r.through)), c.applied(f))

@@ -115,7 +115,12 @@ func (q *request) begin(origin *stream.Machine, feed *consumer.State) uint64 {
 	switch {
 	case q.incarnation == 0 && q.after > 0:
 		// The copy was restored from an archive and already has messages up to there; the origin may come from an older archive.
-		first = max(min(q.after, state.LastSeq)+1, first)
+		next := min(q.after, state.LastSeq) + 1
+		if q.copiedAt != 0 {
+			// The origin may also have used these sequences again.
+			next = min(next, max(origin.SeqAtTime(q.copiedAt+1), q.start))
+		}
+		first = max(next, first)
 	case feed != nil:
 		first = feed.AckFloor().Stream + 1
 	case q.start > 0:

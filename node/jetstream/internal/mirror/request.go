@@ -3,6 +3,7 @@ package mirror
 import (
 	"encoding/binary"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"weir/model/fields"
@@ -30,6 +31,9 @@ type request struct {
 	// start and startTime say where a mirror begins that has copied nothing of this incarnation; 0, 0: with the first message.
 	start     uint64
 	startTime int64
+	// copiedAt is set by a copy that was restored, and has no incarnation yet. It is when the origin stored the last message that the copy
+	// has. Newer messages are none that it has, whatever their sequences.
+	copiedAt int64
 
 	// feed is the sourcing consumer at the origin (0: none); acked is set once this request has acknowledged it. Both are local to the
 	// responder.
@@ -64,6 +68,9 @@ func (q *request) frame() *peerwire.Frame {
 	if q.source != "" {
 		body = append(body, q.source...)
 	}
+	if q.copiedAt != 0 { // only once all servers have rules.RestoreChecksOrigins
+		body = strconv.AppendInt(append(body, '\n'), q.copiedAt, 10)
+	}
 	return &peerwire.Frame{
 		Kind: peerwire.Follow, Token: q.token, Group: q.group, Mirror: peerwire.MirrorPosition{Seq: q.after, NoWait: q.behind},
 		Payload: body, Filters: []byte(strings.Join(q.filters, " ")),
@@ -77,8 +84,13 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 		from: from, token: f.Token, group: f.Group, after: f.Mirror.Seq, filters: subject.SplitList(string(f.Filters)), behind: f.Mirror.NoWait,
 		mirror: ident.Group(r.Uvarint()), incarnation: r.Uvarint(), start: r.Uvarint(), startTime: r.Varint(),
 	}
-	q.source = string(r.Rest())
-	if !r.Done() {
+	var copiedAt string
+	var err error
+	q.source, copiedAt, _ = strings.Cut(string(r.Rest()), "\n")
+	if copiedAt != "" {
+		q.copiedAt, err = strconv.ParseInt(copiedAt, 10, 64)
+	}
+	if !r.Done() || err != nil {
 		return fmt.Errorf("%w: request of a mirror", peerwire.ErrMalformed)
 	}
 	c.take(&q)

@@ -8,6 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -42,6 +43,20 @@ func (f *follower) copied(into *stream.Machine) stream.Copied {
 		return into.Copied()
 	}
 	return into.Sourced(f.source)
+}
+
+// copiedAt returns when the origin stored the last message that a restored stream has copied, or 0 if that is not known.
+func (f *follower) copiedAt(into *stream.Machine) int64 {
+	switch {
+	case !into.Version().Has(rules.RestoreChecksOrigins):
+		return 0
+	case f.source != "" && f.copied(into).Through > 0:
+		return into.SourceTime(f.source)
+	case f.source == "" && f.config.External == nil:
+		// A mirror's time can be later than the origin's. That is harmless here, but an external consumer would start too late.
+		return into.LastTime()
+	}
+	return 0
 }
 
 // followCommand returns the command that switches from the incarnation previous to another one.
