@@ -19,10 +19,11 @@ func importCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import --from URL",
 		Short: "Copy the streams of a running server, Weir or nats-server, into another one",
-		Long: "Copies streams, buckets and object stores with their consumers and pending acks, by backups, from one account of a\n" +
-			"running server into one of another. Each stream arrives whole or not at all, is read back and compared message for\n" +
-			"message. Anything that cannot be copied is listed, and the exit code is 1. nats-server must be 2.15 or later.\n" +
-			"Stop publishers first: messages that arrive after a stream has been copied are not imported.",
+		Long: "Copies streams, buckets and object stores with their consumers, pending acks and positions in sources from one account\n" +
+			"of a running server into one of another. Each stream arrives whole or not at all. Its messages and consumers are then\n" +
+			"compared on both servers. If anything is not copied, differs or will be delivered twice, it is listed and the exit code is 1.\n" +
+			"It is safe to run again: streams that are there already are only compared. nats-server must be 2.15 or later.\n" +
+			"Stop publishers and consumers first: what happens to a stream after it has been copied is not imported.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -143,7 +142,7 @@ func (s *site) consumers(stream jetstream.Stream, publish func()) {
 		n := 0
 		for m := range must(consumer.FetchNoWait(15 + at))(t).Messages() {
 			if n++; at == 0 && n%3 == 0 || at == 1 && n == 6 {
-				if err := m.Ack(); err != nil {
+				if err := m.DoubleAck(ctx); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -226,24 +225,11 @@ func (s *site) again(name string, v *seen) {
 // TestImportEqualsItsOrigin imports an account of the reference server, and compares everything that clients see of both: each
 // message with its sequence, time and header, and each consumer with the acknowledgements that it waits for.
 func TestImportEqualsItsOrigin(t *testing.T) {
-	old, err := reference.NewServer(&reference.Options{
-		Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	old.Start()
-	t.Cleanup(func() { // after the connections are closed
-		old.Shutdown()
-		old.WaitForShutdown()
-	})
-	if !old.ReadyForConnections(patience) {
-		t.Fatal("the reference server does not get ready")
-	}
-	from := connectSite(t, old.ClientURL())
+	old := startReference(t, 1)
+	from := connectSite(t, old)
 	from.furnish()
 	target := startServer(t, t.TempDir())
-	out, code := command(t, "import", "--from", old.ClientURL(), "--to", target.url)
+	out, code := command(t, "import", "--from", old, "--to", target.url)
 	if code != 0 || !strings.Contains(out, "21 of 21 streams") {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}

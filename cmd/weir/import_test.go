@@ -7,26 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// TestImportTakesStreamsOfTheReferenceServer copies a stream with a consumer, and a bucket, and names what it can not take.
+// TestImportTakesStreamsOfTheReferenceServer copies a stream with a consumer, and a bucket.
 func TestImportTakesStreamsOfTheReferenceServer(t *testing.T) {
-	old, err := reference.NewServer(&reference.Options{
-		Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true,
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	old.Start()
-	defer old.WaitForShutdown()
-	defer old.Shutdown()
-	if !old.ReadyForConnections(patience) {
-		t.Fatal("the reference server does not get ready")
-	}
-	nc, err := nats.Connect(old.ClientURL())
+	old := startReference(t, 1)
+	nc, err := nats.Connect(old)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,16 +40,15 @@ func TestImportTakesStreamsOfTheReferenceServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := consumer.Fetch(3); err != nil {
-		t.Fatal(err)
+	for range must(consumer.Fetch(3))(t).Messages() {
 	}
 	target := startServer(t, t.TempDir())
-	out, code := command(t, "import", "--from", old.ClientURL(), "--to", target.url)
+	out, code := command(t, "import", "--from", old, "--to", target.url)
 	if code != 0 || !strings.Contains(out, "S: 20 messages and 1 consumers, compared") || !strings.Contains(out, "2 of 2 streams") {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
-	out, code = command(t, "import", "--from", old.ClientURL(), "--to", target.url, "--stream", "S")
-	if code != 1 || !strings.Contains(out, "S: NOT COPIED: there is a stream of that name already") {
+	out, code = command(t, "import", "--from", old, "--to", target.url, "--stream", "S")
+	if code != 0 || !strings.Contains(out, "S: was there already") || !strings.Contains(out, "1 of 1 streams") {
 		t.Fatalf("a stream that is there: exit code %d:\n%s", code, out)
 	}
 }

@@ -1,18 +1,19 @@
 // Package migrate copies the streams of a running server, Weir or nats-server, into another one.
 //
-// It promises that each stream arrives whole or not at all, with its consumers and their pending acks; that what arrived is
-// read back and compared with what was sent, message for message; and that everything which could not be taken is named
-// with the reason. Buckets and object stores are streams. The source is only read, and may be in use meanwhile.
+// Each stream arrives whole or not at all, with its consumers, their pending acks, and its positions in sources. What clients see of
+// it is then compared on both servers, and everything that was not copied, differs or will be delivered twice is named. Buckets and
+// object stores are streams.
+//
+// The source is only read, and may be in use meanwhile. A stream that the target has is never changed, only compared, so a run can be
+// repeated and goes on with the streams that are missing.
 package migrate
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -34,123 +35,108 @@ type Options struct {
 // ErrIncomplete means that something was not copied or differs from the source. The output has the details.
 var ErrIncomplete = errors.New("not everything was copied")
 
-// requestTimeout bounds the wait for an answer. The last one of a restore comes when the stream is whole.
-const requestTimeout = 30 * time.Second
-
-// source is a stream to be copied.
-type source struct {
-	name   string
-	config json.RawMessage
-	mirror bool
-}
-
 // Run copies the streams.
 func Run(ctx context.Context, o *Options) error {
-	sources, err := list(ctx, o)
+	all, err := api{o.From}.streams(ctx)
+	if err != nil {
+		return fmt.Errorf("list the streams: %w", err)
+	}
+	names, err := choose(all, o.Streams)
 	if err != nil {
 		return err
 	}
-	failed := 0
-	for i := range sources {
+	good := 0
+	for _, name := range names {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := o.copy(ctx, &sources[i]); err != nil {
-			failed++
-			fmt.Fprintf(o.Out, "%s: NOT COPIED: %v\n", sources[i].name, err)
+		m := migration{Options: o, name: name, source: api{o.From}, target: api{o.To}}
+		if m.run(ctx) {
+			good++
 		}
 	}
-	fmt.Fprintf(o.Out, "%d of %d streams copied and compared\n", len(sources)-failed, len(sources))
-	if failed > 0 {
+	fmt.Fprintf(o.Out, "%d of %d streams copied and compared\n", good, len(names))
+	if good < len(names) {
 		return ErrIncomplete
 	}
 	return nil
 }
 
-// list asks for the streams to be copied. Mirrors come last, behind the streams that they copy.
-func list(ctx context.Context, o *Options) ([]source, error) {
-	var sources []source
-	for offset := 0; ; {
-		var page struct {
-			Total   int `json:"total"`
-			Streams []struct {
-				Config json.RawMessage `json:"config"`
-			} `json:"streams"`
-			Missing []string `json:"missing"`
-		}
-		if err := on(o.From).call(ctx, "STREAM.LIST", map[string]int{"offset": offset}, &page); err != nil {
-			return nil, fmt.Errorf("list the streams: %w", err)
-		}
-		if len(page.Missing) > 0 {
-			return nil, fmt.Errorf("the source can not read the streams %v now", page.Missing)
-		}
-		for _, s := range page.Streams {
-			var config struct {
-				Name   string          `json:"name"`
-				Mirror json.RawMessage `json:"mirror"`
-			}
-			if err := json.Unmarshal(s.Config, &config); err != nil {
-				return nil, fmt.Errorf("configuration of a stream: %w", err)
-			}
-			if len(o.Streams) == 0 || slices.Contains(o.Streams, config.Name) {
-				sources = append(sources, source{config.Name, s.Config, len(config.Mirror) > 0})
-			}
-		}
-		if offset += len(page.Streams); offset >= page.Total || len(page.Streams) == 0 {
-			break
+// choose returns the names of the wanted streams, or of all, each behind those that it copies. In the other order, a message could leave
+// a work queue after the stream that it goes to was copied, and be in neither.
+func choose(all []*jsapi.StreamConfig, wanted []string) ([]string, error) {
+	left := map[string]*jsapi.StreamConfig{}
+	for _, config := range all {
+		if len(wanted) == 0 || slices.Contains(wanted, config.Name) {
+			left[config.Name] = config
 		}
 	}
-	for _, name := range o.Streams {
-		if !slices.ContainsFunc(sources, func(s source) bool { return s.name == name }) {
+	for _, name := range wanted {
+		if left[name] == nil {
 			return nil, fmt.Errorf("the source has no stream %q", name)
 		}
 	}
-	slices.SortStableFunc(sources, func(a, b source) int { return rank(a.mirror) - rank(b.mirror) })
-	return sources, nil
-}
-
-func rank(last bool) int {
-	if last {
-		return 1
+	var names []string
+	var add func(name string)
+	add = func(name string) {
+		config := left[name]
+		if config == nil {
+			return
+		}
+		delete(left, name)
+		for _, origin := range config.Origins() {
+			add(origin.Name)
+		}
+		names = append(names, name)
 	}
-	return 0
+	for _, config := range all {
+		add(config.Name)
+	}
+	return names, nil
 }
 
-// api is the JetStream API of a server.
-type api struct{ nc *nats.Conn }
+// migration is the work on one stream.
+type migration struct {
+	*Options
+	name           string
+	source, target api
+}
 
-func on(nc *nats.Conn) api { return api{nc} }
+func (m *migration) say(format string, args ...any) {
+	fmt.Fprintf(m.Out, "%s: %s\n", m.name, fmt.Sprintf(format, args...))
+}
 
-// call makes a request and decodes the answer into out. The error is that of the API, if it has one.
-func (a api) call(ctx context.Context, subject string, request, out any) error {
-	body, err := json.Marshal(request)
+// run copies the stream unless the target has it, compares, and reports whether all is well.
+func (m *migration) run(ctx context.Context) bool {
+	var sent *manifest
+	_, err := m.target.info(ctx, m.name)
+	if refused(err, jsapi.CodeStreamNotFound) {
+		sent, err = m.copy(ctx)
+	}
 	if err != nil {
-		return err
+		m.say("NOT COPIED: %v", err)
+		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	answer, err := a.nc.RequestWithContext(ctx, "$JS.API."+subject, body)
+	c, err := m.compare(ctx, sent)
 	if err != nil {
-		return err
+		m.say("NOT COMPARED: %v; run the import again", err)
+		return false
 	}
-	return decode(answer.Data, out)
+	for _, note := range c.notes {
+		m.say("%s", note)
+	}
+	for _, problem := range c.problems {
+		m.say("DIFFERS: %s", problem)
+	}
+	switch {
+	case len(c.problems) > 0 && sent == nil:
+		m.say("NOT COPIED: there is a stream of that name already; to copy it anew, delete it there")
+	case len(c.problems) > 0:
+		m.say("was copied with these differences; to copy it anew, delete it there")
+	case sent == nil:
+		m.say("was there already: %d messages and %d consumers, compared", c.equal, c.consumers)
+	default:
+		m.say("%d messages and %d consumers, compared", c.equal, c.consumers)
+	}
+	return len(c.problems) == 0
 }
-
-func decode(data []byte, out any) error {
-	var failed struct {
-		Error *jsapi.Error `json:"error"`
-	}
-	if err := json.Unmarshal(data, &failed); err != nil {
-		return fmt.Errorf("answer of %d bytes: %w", len(data), err)
-	}
-	if failed.Error != nil {
-		return &refusal{failed.Error}
-	}
-	return json.Unmarshal(data, out)
-}
-
-// refusal is an error of the API.
-type refusal struct{ err *jsapi.Error }
-
-// Error implements error.
-func (r *refusal) Error() string { return fmt.Sprintf("%s (%d)", r.err.Description, r.err.ErrCode) }

@@ -1,0 +1,157 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/model/jsapi"
+)
+
+// requestTimeout bounds the wait for an answer. The last one of a restore comes when the stream is whole.
+const requestTimeout = 30 * time.Second
+
+// api is the JetStream API of a server.
+type api struct{ nc *nats.Conn }
+
+// call makes a request and decodes the answer into out. The error is that of the API, if it has one.
+func (a api) call(ctx context.Context, subject string, request, out any) error {
+	body, err := json.Marshal(request)
+	if err != nil {
+		return err
+	}
+	answer, err := a.request(ctx, "$JS.API."+subject, body)
+	if err != nil {
+		return err
+	}
+	return decode(answer, out)
+}
+
+func (a api) request(ctx context.Context, subject string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	answer, err := a.nc.RequestWithContext(ctx, subject, body)
+	if err != nil {
+		return nil, err
+	}
+	return answer.Data, nil
+}
+
+func decode(data []byte, out any) error {
+	var failed struct {
+		Error *jsapi.Error `json:"error"`
+	}
+	if err := json.Unmarshal(data, &failed); err != nil {
+		return fmt.Errorf("answer of %d bytes: %w", len(data), err)
+	}
+	if failed.Error != nil {
+		return &refusal{failed.Error}
+	}
+	return json.Unmarshal(data, out)
+}
+
+// refusal is an error of the API.
+type refusal struct{ err *jsapi.Error }
+
+func (r *refusal) Error() string { return fmt.Sprintf("%s (%d)", r.err.Description, r.err.ErrCode) }
+
+// refused reports whether err is an error of the API with the code.
+func refused(err error, code jsapi.Code) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && code.Is(r.err)
+}
+
+// streamInfo is the info of a stream, with the configuration also as the server wrote it.
+type streamInfo struct {
+	jsapi.StreamInfo
+	rawConfig map[string]json.RawMessage
+}
+
+func (a api) info(ctx context.Context, stream string) (*streamInfo, error) {
+	var answer json.RawMessage
+	if err := a.call(ctx, "STREAM.INFO."+stream, struct{}{}, &answer); err != nil {
+		return nil, err
+	}
+	var raw struct {
+		Config map[string]json.RawMessage `json:"config"`
+	}
+	info := &streamInfo{}
+	err := errors.Join(json.Unmarshal(answer, &info.StreamInfo), json.Unmarshal(answer, &raw))
+	info.rawConfig = raw.Config
+	return info, err
+}
+
+// positions returns how far the stream has copied each source, by index name. Sources that the info does not tell apart are left out.
+func (info *streamInfo) positions() map[string]*jsapi.StreamSourceInfo {
+	// The info does not name the consumer of a source.
+	reported := map[string][]*jsapi.StreamSourceInfo{}
+	for _, s := range info.Sources {
+		source := jsapi.StreamSource{Name: s.Name, FilterSubject: s.FilterSubject, SubjectTransforms: s.SubjectTransforms, External: s.External}
+		reported[source.IndexName()] = append(reported[source.IndexName()], s)
+	}
+	positions := map[string]*jsapi.StreamSourceInfo{}
+	for _, source := range info.Config.Sources {
+		plain := *source
+		plain.Consumer = nil
+		if alike := reported[plain.IndexName()]; len(alike) == 1 {
+			positions[source.IndexName()] = alike[0]
+		}
+	}
+	return positions
+}
+
+// page is one answer to STREAM.LIST or CONSUMER.LIST.
+type page struct {
+	Total   int `json:"total"`
+	Streams []struct {
+		Config *jsapi.StreamConfig `json:"config"`
+	} `json:"streams"`
+	Consumers []*jsapi.ConsumerInfo `json:"consumers"`
+	Missing   []string              `json:"missing"`
+}
+
+// list calls take with each page of a list.
+func (a api) list(ctx context.Context, subject string, take func(*page)) error {
+	for offset := 0; ; {
+		var p page
+		if err := a.call(ctx, subject, map[string]int{"offset": offset}, &p); err != nil {
+			return err
+		}
+		if len(p.Missing) > 0 {
+			return fmt.Errorf("the server can not read %v now", p.Missing)
+		}
+		take(&p)
+		count := len(p.Streams) + len(p.Consumers)
+		offset += count
+		if offset >= p.Total || count == 0 {
+			return nil
+		}
+	}
+}
+
+func (a api) streams(ctx context.Context) (all []*jsapi.StreamConfig, err error) {
+	err = a.list(ctx, "STREAM.LIST", func(p *page) {
+		for _, s := range p.Streams {
+			if s.Config != nil {
+				all = append(all, s.Config)
+			}
+		}
+	})
+	return all, err
+}
+
+// consumers returns those of a stream by name, except the ones through which other streams copy it.
+func (a api) consumers(ctx context.Context, stream string) (map[string]*jsapi.ConsumerInfo, error) {
+	all := map[string]*jsapi.ConsumerInfo{}
+	return all, a.list(ctx, "CONSUMER.LIST."+stream, func(p *page) {
+		for _, c := range p.Consumers {
+			if c.Config != nil && !c.Config.Direct && !c.Config.Sourcing {
+				all[c.Name] = c
+			}
+		}
+	})
+}
