@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/engine"
 	"weir/node/event"
@@ -115,6 +116,16 @@ func (r *copyRig) holds(name, want string) {
 	if strings.Join(got, " ") != want {
 		r.t.Errorf("%s holds %q, want %q", name, got, want)
 	}
+}
+
+// sourceField returns the words of the Nats-Stream-Source field of a message.
+func (r *copyRig) sourceField(name string, seq uint64) []string {
+	r.t.Helper()
+	var response jsapi.MsgGetResponse
+	if err := json.Unmarshal([]byte(r.must("STREAM.MSG.GET."+name, fmt.Sprintf(`{"seq":%d}`, seq))), &response); err != nil {
+		r.t.Fatal(err)
+	}
+	return strings.Fields(string(header.Get(response.Message.Header, header.StreamSource)))
 }
 
 func (r *copyRig) hasConsumers(name string, want int) {
@@ -254,6 +265,9 @@ func TestCopiesNoticeThatAMemoryOriginHasRestarted(t *testing.T) {
 		r.publish("b1 b2 b3")
 		r.wait()
 		r.holds("T", "a1 a2 b1 b2 b3")
+		if before, after := r.sourceField("T", 1), r.sourceField("T", 3); before[1] != after[1] || before[5] == after[5] {
+			r.t.Errorf("want one sequence under two identities: %q, %q", before, after)
+		}
 		r.holds("M", "a1 a2")
 		if got := r.must("STREAM.INFO.M", ""); !strings.Contains(got, "recreated") {
 			r.t.Errorf("the mirror reports nothing: %s", got)

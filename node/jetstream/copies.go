@@ -4,7 +4,6 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/effect"
-	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/node/broker/bridge"
@@ -84,9 +83,9 @@ func (c *copies) Origin(mirror ident.Group, name string) (group ident.Group, lea
 	return entry.Group, c.groups.Leader(entry.Group)
 }
 
-func (c *copies) Identity(id ident.Group) string {
+func (c *copies) Identity(id ident.Group, incarnation uint64) string {
 	if entry := c.groups.Catalog().ByGroup(id); entry != nil {
-		return jsapi.Identity(entry.Created)
+		return identityOf(entry, incarnation)
 	}
 	return ""
 }

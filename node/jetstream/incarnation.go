@@ -36,9 +36,12 @@ func (b *apiBackend) Identity(entry *meta.Stream) string {
 	if g == nil || g.Stream == nil || g.Replica == nil {
 		return jsapi.Identity(entry.Created)
 	}
-	// The identity is a hash, so any change of its argument will do.
-	change := b.incarnation(g, g.Stream.Epoch().ID) ^ uint64(g.ID)
-	return jsapi.Identity(entry.Created ^ int64(change))
+	return identityOf(entry, b.incarnation(g, g.Stream.Epoch().ID))
+}
+
+// identityOf returns the identity of an incarnation. For the first one of a stream on disk, that is the hash of its time of creation.
+func identityOf(entry *meta.Stream, incarnation uint64) string {
+	return jsapi.Identity(entry.Created ^ int64(incarnation^uint64(entry.Group)))
 }
 
 // beginEpochAfterRescue ends the incarnation of a stream that this server has begun to lead by a rescue. The lost servers may have stored

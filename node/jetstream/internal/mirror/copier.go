@@ -47,8 +47,8 @@ type Env interface {
 	// Origin finds a stream by its name in the account of a mirror, and the server that leads it, 0 when that is not known.
 	// The group is 0 when there is no such stream.
 	Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server)
-	// Identity returns the client-visible id that distinguishes streams of the same name.
-	Identity(group ident.Group) string
+	// Identity returns the id under which clients see an incarnation of a stream.
+	Identity(group ident.Group, incarnation uint64) string
 	// Entry returns a stream of the catalog here, or nil.
 	Entry(group ident.Group) *meta.Stream
 	// Copiers returns the streams of the catalog that copy the one of the group.

@@ -79,9 +79,13 @@ func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State
 	}
 	wanted := &wantedFeed{c.copier(requester).Consumer(source), requester, source}
 	state = origin.ConsumerByName(wanted.Name)
+	// The feeds of a work queue are created side by side. That of an interest stream may be among the changes already.
+	creates := state == nil && origin.Config().Retention == jsapi.WorkQueueRetention
 	switch {
-	case c.feedsOf(q.group).changing > 0 || !c.env.CanPropose(q.group):
+	case !c.env.CanPropose(q.group):
 		c.postpone(q)
+	case c.feedsOf(q.group).changing > 0 && !creates:
+		c.wait(q)
 	case state == nil && wanted.Own:
 		c.respond(q, &response{failed: "consumer not found"})
 	case state == nil:
@@ -106,9 +110,9 @@ func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State
 
 // awaitFeed makes a change that a request needs, and looks at the request again afterwards. If it fails, the requester is told why.
 func (c *Copier) awaitFeed(q *request, change func(failed func(*jsapi.Error))) {
-	c.postpone(q)
+	c.wait(q)
 	change(func(err *jsapi.Error) {
-		c.due = slices.DeleteFunc(c.due, func(o *request) bool { return o == q })
+		c.forget(q.group, func(o *request) bool { return o == q })
 		c.respond(q, &response{failed: err.Description})
 	})
 }
@@ -141,7 +145,7 @@ func (c *Copier) useOwnConsumer(q *request, feed *consumer.State) (ready bool) {
 	}
 	// The copy has come this far with the former filters, and cannot go back. What it has left out must not be acknowledged.
 	c.changeFeed(q.group, &command.Command{Kind: command.Reset, Consumer: feed.ID(), StreamSeq: q.after + 1}, func(*effect.Effect) {})
-	c.postpone(q)
+	c.wait(q)
 	return false
 }
 

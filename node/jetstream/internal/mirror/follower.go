@@ -45,9 +45,10 @@ type follower struct {
 	// proposed counts the commands that are proposed and not applied; refused is the error of the first that was refused.
 	proposed int
 	refused  *jsapi.Error
-	// origin and identity are the group and the client-visible identity of the stream asked last.
-	origin   ident.Group
-	identity string
+	// origin, incarnation and identity are the group, the incarnation and the client-visible identity of the stream asked last.
+	incarnation uint64
+	origin      ident.Group
+	identity    string
 	// scanned is the sequence up to which the origin has no further message for the mirror.
 	scanned uint64
 	// stopped says that nothing can be copied before the mirror or its origin changes.
@@ -109,10 +110,11 @@ func (c *Copier) request(f *follower) {
 		c.retry(f)
 		return
 	}
-	if f.origin != origin && origin != 0 {
-		f.origin, f.identity = origin, c.env.Identity(origin)
-	}
 	copied := f.copied(mirror)
+	if origin != 0 && (f.origin != origin || f.incarnation != copied.Incarnation) {
+		f.origin, f.incarnation = origin, copied.Incarnation
+		f.identity = c.env.Identity(origin, copied.Incarnation)
+	}
 	q := request{
 		from: c.config.Server, mirror: f.group, source: f.source, group: origin, incarnation: copied.Incarnation,
 		after: max(copied.Through, f.scanned), filters: config.Filters(),

@@ -8,6 +8,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/spec/ident"
 )
 
 const (
@@ -31,12 +32,20 @@ func (c *Copier) take(q *request) {
 		c.respond(q, &response{unknown: true})
 		return
 	}
-	same := func(o *request) bool { return o.from == q.from && o.mirror == q.mirror && o.source == q.source }
-	if waiting, ok := c.waiting[q.group]; ok {
-		c.waiting[q.group] = slices.DeleteFunc(waiting, same)
-	}
-	c.due = append(slices.DeleteFunc(c.due, same), q)
+	c.forget(q.group, func(o *request) bool { return o.from == q.from && o.mirror == q.mirror && o.source == q.source })
+	c.due = append(c.due, q)
 }
+
+// forget drops the queued requests for an origin that match.
+func (c *Copier) forget(group ident.Group, matches func(*request) bool) {
+	if waiting, ok := c.waiting[group]; ok {
+		c.waiting[group] = slices.DeleteFunc(waiting, matches)
+	}
+	c.due = slices.DeleteFunc(c.due, matches)
+}
+
+// wait keeps a request until its origin has changed; see Stored.
+func (c *Copier) wait(q *request) { c.waiting[q.group] = append(c.waiting[q.group], q) }
 
 // Flush answers the requests that can be answered now. It reports whether there is more to do at once, in another step.
 func (c *Copier) Flush() (more bool) {
@@ -87,7 +96,7 @@ func (c *Copier) answer(q *request) (more bool) {
 	if feed != nil {
 		c.ackCopied(q, feed)
 		if feed.Paused() {
-			c.waiting[q.group] = append(c.waiting[q.group], q)
+			c.wait(q)
 			return false
 		}
 	}
@@ -103,7 +112,7 @@ func (c *Copier) answer(q *request) (more bool) {
 		c.respond(q, &response{incarnation: incarnation, through: max(q.after, r.through)})
 	default:
 		q.after = max(q.after, r.through)
-		c.waiting[q.group] = append(c.waiting[q.group], q)
+		c.wait(q)
 	}
 	return false
 }

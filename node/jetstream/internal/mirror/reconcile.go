@@ -277,6 +277,7 @@ func (c *Copier) changeFeed(group ident.Group, change *command.Command, done fun
 		if f.changing > 0 || c.feeds[group] != f {
 			return
 		}
+		c.Stored(group) // requests wait for the changes
 		if f.failed {
 			f.failed = false
 			c.reconcileLater(group, retryMaxNanos)

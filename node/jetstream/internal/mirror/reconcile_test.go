@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"weir/model/command"
@@ -52,6 +53,13 @@ func TestNextLeaderRemovesFeedsOfWhoseEndItNeverHeard(t *testing.T) {
 	w.tick(1e9)
 	if n := len(origin.machine.Consumers()); n > 0 {
 		t.Errorf("%d feeds are left", n)
+	}
+}
+
+func TestFeedsOfAWorkQueueAreCreatedSideBySide(t *testing.T) {
+	_, origin := fedWorld(jsapi.WorkQueueRetention, strings.Split("abcdefghijklmnopqrst", "")...)
+	if feeds, entries := len(origin.machine.Consumers()), origin.machine.Applied(); feeds != 20 || entries != 1 {
+		t.Errorf("%d feeds in %d entries, want 20 in 1", feeds, entries)
 	}
 }
 

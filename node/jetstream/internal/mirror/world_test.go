@@ -115,7 +115,7 @@ func (s *fakeServer) Origin(_ ident.Group, name string) (ident.Group, ident.Serv
 	return 0, 0
 }
 
-func (s *fakeServer) Identity(group ident.Group) string { return fmt.Sprint("id", group) }
+func (s *fakeServer) Identity(group ident.Group, _ uint64) string { return fmt.Sprint("id", group) }
 
 func (s *fakeServer) Incarnation(group ident.Group) uint64 {
 	return uint64(group) ^ s.byGroup(group).machine.Epoch().ID
