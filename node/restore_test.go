@@ -17,7 +17,10 @@ import (
 type restoreRig struct{ *rig }
 
 func newRestoreRig(t *testing.T) restoreRig {
-	r := restoreRig{newRig(t, func(c *engine.Config) { c.Limits.PingIntervalNanos = int64(time.Hour) })}
+	r := restoreRig{newRig(t, func(c *engine.Config) {
+		c.JetStream.Domain = "D"
+		c.Limits.PingIntervalNanos = int64(time.Hour)
+	})}
 	r.connect()
 	return r
 }
@@ -26,6 +29,13 @@ func newRestoreRig(t *testing.T) restoreRig {
 func (r restoreRig) sleep(nanos int64) {
 	r.rig.sleep(nanos)
 	r.read(1)
+}
+
+// idle gives copies the time for several attempts.
+func (r restoreRig) idle() {
+	for range 10 {
+		r.sleep(int64(time.Second))
+	}
 }
 
 func (r restoreRig) connect() {
@@ -300,11 +310,11 @@ func TestRestoredStreamGoesOnInASourceThatWasRecreatedBefore(t *testing.T) {
 				r.must("STREAM.DELETE.O", "")
 				r.stream("CREATE", "O", origin)
 				r.publish("o", copied...)
-				r.sleep(int64(5 * time.Second))
+				r.idle()
 				restore := r.takeOut("S")
 				r.publish("o", "y", "z")
 				restore()
-				r.sleep(int64(5 * time.Second))
+				r.idle()
 				r.expectPayloads("S", strings.Join(append(append([]string{"a b c"}, copied...), "y z"), " "))
 			})
 		}
@@ -312,6 +322,11 @@ func TestRestoredStreamGoesOnInASourceThatWasRecreatedBefore(t *testing.T) {
 }
 
 func TestRestoredStreamNoticesWhatBecameOfItsSource(t *testing.T) {
+	t.Run("local", func(t *testing.T) { testOriginsOfRestoredCopies(t, originKinds["local"]) })
+	t.Run("external", func(t *testing.T) { testOriginsOfRestoredCopies(t, originKinds["external"]) })
+}
+
+func testOriginsOfRestoredCopies(t *testing.T, via string) {
 	const origin = `"subjects":["o"]`
 	for _, test := range []struct {
 		name string
@@ -333,27 +348,29 @@ func TestRestoredStreamNoticesWhatBecameOfItsSource(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			r := newRestoreRig(t)
 			r.stream("CREATE", "O", origin)
-			r.stream("CREATE", "S", `"sources":[{"name":"O"}]`)
-			r.stream("CREATE", "M", `"mirror":{"name":"O"}`)
+			r.stream("CREATE", "S", `"sources":[{"name":"O"`+via+`}]`)
+			r.stream("CREATE", "M", `"mirror":{"name":"O"`+via+`}`)
 			r.publish("o", "a")
 			older, _ := r.backup("O", nil)
 			r.publish("o", "b")
+			r.idle()
 			restoreS, restoreM := r.takeOut("S"), r.takeOut("M")
 			r.sleep(int64(time.Second))
 			test.meanwhile(r, older)
 			r.publish("o", "x", "y", "z")
 			restoreS()
 			restoreM()
+			r.idle()
 			r.restart()
 			r.connect()
-			r.sleep(int64(5 * time.Second))
+			r.idle()
 			r.expectPayloads("S", "a b x y z")
 			if test.diverged {
 				if got := r.gathered("M"); !strings.HasPrefix(got, "2 ") || !strings.Contains(got, "recreated") {
 					t.Errorf("the mirror has %s", got)
 				}
 				r.must("STREAM.PURGE.M", "")
-				r.sleep(int64(5 * time.Second))
+				r.idle()
 			}
 			r.expectPayloads("M", r.payloads("O"))
 		})

@@ -67,6 +67,8 @@ type external struct {
 	// archivedThrough and archivedAt are the sequence and time up to which a restored copy has the messages already.
 	archivedThrough uint64
 	archivedAt      int64
+	// startsBySequence is set once the origin has shown that it has not used those sequences again.
+	startsBySequence bool
 }
 
 // position holds the sequences of a delivery.

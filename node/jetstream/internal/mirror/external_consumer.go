@@ -18,8 +18,6 @@ import (
 const (
 	// sourcingAPILevel is the first JetStream API level with ADR-60.
 	sourcingAPILevel = "4"
-	// clockSkew is how far the timestamps of an external origin may go backwards. Those of nats-server do when its leader changes.
-	clockSkew = time.Minute
 	// identityBytes is the length of a stream identity. These bytes are the incarnation of an external origin.
 	identityBytes = 8
 )
@@ -55,7 +53,7 @@ func (c *Copier) connect(a *external, q *request) {
 		a.base, try.incarnation = q.after, q.incarnation
 	}
 	a.archivedThrough = 0
-	if q.copiedAt != 0 {
+	if q.copiedAt != 0 && !a.startsBySequence {
 		// The origin may have used the sequences again, so the consumer starts by time.
 		a.archivedThrough = q.after
 		a.archivedAt = q.copiedAt
@@ -107,8 +105,8 @@ func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string
 		config.Name, config.Sourcing = config.Name+"_"+token, false
 	}
 	switch {
-	case q.copiedAt > int64(clockSkew):
-		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(q.copiedAt-int64(clockSkew)))
+	case a.archivedThrough != 0:
+		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(a.archivedAt))
 	case a.base > 0:
 		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, a.base+1
 	case q.start > 0:
@@ -133,8 +131,11 @@ func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) bri
 
 // consumerResponse is the response to a create or reset request.
 type consumerResponse struct {
-	Error    *jsapi.Error `json:"error"`
-	Pending  uint64       `json:"num_pending"`
+	Error     *jsapi.Error `json:"error"`
+	Pending   uint64       `json:"num_pending"`
+	Delivered struct {
+		Stream uint64 `json:"stream_seq"`
+	} `json:"delivered"`
 	AckFloor struct {
 		Stream uint64 `json:"stream_seq"`
 	} `json:"ack_floor"`
@@ -161,6 +162,10 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 		c.reconnect(a)
 	case r.Error != nil:
 		c.failExternal(a, r.Error.Description)
+	case a.archivedThrough != 0 && r.Delivered.Stream > a.archivedThrough:
+		// No message that the copy has is newer, and starting by time would skip some that it lacks.
+		a.startsBySequence = true
+		c.reconnect(a)
 	case f.config.Consumer != nil && !acked:
 		c.failExternal(a, reasonAckPolicy)
 	default:

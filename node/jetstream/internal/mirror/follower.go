@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -232,6 +231,10 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 	return true
 }
 
+// formerIncarnation stands for the origin that a restored mirror has copied, once that is known not to be the present one. The mirror then
+// takes its origin for recreated. As an identity it reads "restored".
+const formerIncarnation = 0x726573746f726564
+
 // begin records that the follower copies another incarnation of its origin from now on.
 func (c *Copier) begin(f *follower, r *response) {
 	into := c.env.Stream(f.group)
@@ -240,8 +243,8 @@ func (c *Copier) begin(f *follower, r *response) {
 		return
 	}
 	if before == 0 && f.source == "" && f.copiedAt(into) != 0 && r.through < into.State().LastSeq {
-		// The origin does not go on where the restored mirror ends. Under any other incarnation, the mirror takes it for recreated.
-		r.incarnation = cmp.Or(^r.incarnation, 1)
+		// The origin does not go on where the restored mirror ends.
+		r.incarnation = formerIncarnation
 	}
 	f.scanned = 0
 	c.propose(f, new(f.followCommand(r.incarnation, before, r.through)), c.applied(f))

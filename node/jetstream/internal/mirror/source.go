@@ -52,9 +52,8 @@ func (f *follower) copiedAt(into *stream.Machine) int64 {
 		return 0
 	case f.source != "" && f.copied(into).Through > 0:
 		return into.SourceTime(f.source)
-	case f.source == "" && f.config.External == nil:
-		// A mirror's time can be later than the origin's. That is harmless here, but an external consumer would start too late.
-		return into.LastTime()
+	case f.source == "":
+		return int64(into.State().LastTime) // a mirror keeps the timestamps
 	}
 	return 0
 }
