@@ -196,6 +196,9 @@ func (c *cluster) exchange(i int, send func(r *rig, id ident.Conn)) string {
 	send(r, id)
 	c.settle()
 	for range 60 {
+		if r.out[id].String() == "PING\r\n" {
+			r.out[id].Reset()
+		}
 		if r.out[id].Len() > 0 {
 			break
 		}

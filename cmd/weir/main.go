@@ -54,7 +54,7 @@ func rootCommand() *cobra.Command {
 		SilenceErrors: true,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), versionCommand())
+	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), canStopCommand(), versionCommand())
 	root.AddCommand(tools()...)
 	root.AddCommand(helpTopics()...)
 	return root

@@ -92,6 +92,15 @@ func (f *FS) path(name string) (string, error) {
 	return filepath.Join(f.root, filepath.FromSlash(name)), nil
 }
 
+// Gone reports whether a file is known not to exist. Unlike Open it needs no file descriptor.
+func (f *FS) Gone(name string) bool {
+	p, err := f.path(name)
+	if err == nil {
+		_, err = os.Stat(p)
+	}
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+}
+
 // Create implements vfs.FS.
 func (f *FS) Create(name string) (vfs.File, error) {
 	return f.open(name, os.O_RDWR|os.O_CREATE|os.O_EXCL)

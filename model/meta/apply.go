@@ -264,6 +264,9 @@ func (m *Machine) unregister(c command.RemoveServerArgs, out *effect.List) *jsap
 	if p.Rescue {
 		return m.rescue(&p.View, out)
 	}
+	if p.Ban && m.rules.Has(rules.BanRemovedServer) {
+		return m.ban(c.Server)
+	}
 	if m.Lost(c.Server) {
 		return nil // with nats-server, removing the lost servers is the second step of a rescue
 	}

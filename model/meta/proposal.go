@@ -35,6 +35,7 @@ type proposal struct {
 	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
 	Cancel  bool   `json:"cancel,omitempty"`  // PlaceStream: cancel the move in progress
 	Rescue  bool   `json:"rescue,omitempty"`  // RemoveServer: all servers that are offline are lost
+	Ban     bool   `json:"ban,omitempty"`     // RemoveServer: the server, which is removed already, is lost
 
 	// taken, if not nil, says whether the subjects of Config overlap those of another stream. See Machine.Work.
 	taken *bool
@@ -150,6 +151,12 @@ func CheckForwarded(c *command.Command) (err error) {
 		}
 	case command.PlaceStreamArgs:
 		err = json.Unmarshal(a.Proposal, new(proposal))
+	case command.RemoveServerArgs:
+		var p proposal
+		err = json.Unmarshal(a.Proposal, &p)
+		if err == nil && (!p.Ban || p.Rescue) {
+			err = errors.New("servers forward only bans")
+		}
 	default:
 		if c.Kind != command.FormCatalog {
 			err = errors.New("servers do not forward this kind")

@@ -66,3 +66,19 @@ func (m *Machine) rescue(view *View, out *effect.List) *jsapi.Error {
 	}
 	return nil
 }
+
+// Ban returns the command that marks a removed server as lost. It needs rules.BanRemovedServer.
+func Ban(server ident.Server) command.Command {
+	return command.RemoveServerArgs{Server: server, Proposal: jsapi.AppendJSON(nil, proposal{Ban: true})}.Command()
+}
+
+func (m *Machine) ban(id ident.Server) *jsapi.Error {
+	server := m.planner.servers[id]
+	if server == nil || !server.Removed {
+		return jsapi.CodeClusterRescue.With("only a server that was removed can be given up")
+	}
+	lost := *server
+	lost.Lost = true
+	m.putServer(&lost)
+	return nil
+}

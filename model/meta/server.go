@@ -69,6 +69,18 @@ func (m *Machine) Holds(server ident.Server) bool {
 	})
 }
 
+// Stranded reports whether an unreplicated stream has not arrived on its server, and all servers that had it before are gone for good: a
+// rescue has given them up, or others have taken their names.
+func (m *Machine) Stranded(s *Stream) bool {
+	if len(s.Former) == 0 || len(s.Replicas) != 1 {
+		return false
+	}
+	return !slices.ContainsFunc(s.Former, func(r Replica) bool {
+		server := m.Server(r.Server)
+		return !server.Removed || !server.Lost && m.ServerNamed(server.Name) == nil
+	})
+}
+
 // Servers returns the current members in order of registration. The slice is read-only and valid until the next Apply.
 func (m *Machine) Servers() []*Server { return m.planner.roster }
 

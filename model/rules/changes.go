@@ -110,4 +110,7 @@ const (
 	// SourcingConsumersCountApart: direct and sourcing consumers do not use up the limit in PutConsumer, and have a bound of their own.
 	// Before, all consumers counted.
 	SourcingConsumersCountApart Change = 6
+
+	// BanRemovedServer: RemoveServer can mark one removed server as lost, for the rescue of a stream. Before, only a rescue of the catalog did.
+	BanRemovedServer Change = 6
 )

@@ -145,7 +145,7 @@ func (b *Broker) Step(in *event.Input) {
 	case event.LameDuck:
 		b.lameDuck()
 	case event.Part:
-		b.part()
+		b.part(in.Conn)
 	default:
 		assert.Unreachable("kind of input about clients", uint64(in.Kind))
 	}

@@ -29,6 +29,7 @@ type client struct {
 	armed    int64 // monotone time of the deadline that is set; 0: none
 	backlog  backlog
 	reported bool // the monitor knows that it has connected
+	parted   bool // it was sent to another server
 }
 
 // connect greets a new connection.

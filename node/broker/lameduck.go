@@ -1,6 +1,11 @@
 package broker
 
-import "weir/node/event"
+import (
+	"time"
+
+	"weir/node/event"
+	"weir/spec/ident"
+)
 
 // quietNanos is how long a stopping server waits after its clients have reconnected, since other servers may still send replies here.
 const quietNanos = int64(30e6)
@@ -14,14 +19,27 @@ func (b *Broker) lameDuck() {
 	}
 }
 
-// part disconnects all clients. Pending replies are forwarded to their new servers.
-func (b *Broker) part() {
-	for _, id := range b.ids() {
-		s := b.clients[id].session
-		for _, sub := range s.Subs() {
-			b.mail.keep(s.Table(), sub.Pattern)
+// moveTimeout is how long replies are forwarded to a client that was disconnected in lame duck mode. That mode lasts minutes, in which
+// the client would get all replies to its new requests twice.
+const moveTimeout = time.Second
+
+// part disconnects a client, or with 0 all of them. Pending replies are forwarded to their new servers.
+func (b *Broker) part(conn ident.Conn) {
+	b.mail.expire(b.step.Mono - int64(moveTimeout))
+	ids := []ident.Conn{conn}
+	if conn == 0 {
+		ids = b.ids()
+	}
+	for _, id := range ids {
+		c := b.clients[id]
+		if c == nil || c.parted {
+			continue
 		}
-		s.Part()
+		c.parted = true
+		for _, sub := range c.session.Subs() {
+			b.mail.keep(c.session.Table(), sub.Pattern, b.step.Mono)
+		}
+		c.session.Part()
 	}
 	b.mail.interestChanged()
 }

@@ -43,3 +43,25 @@ func TestAnswersFollowAClientToItsNextServer(t *testing.T) {
 	}
 	a.expect(t, "")
 }
+
+// TestLameDuckPartsFromOneClientAtATime checks that answers follow that client, for a while, and that the others are served as before.
+func TestLameDuckPartsFromOneClientAtATime(t *testing.T) {
+	w := newNetwork(t, 2)
+	w.linkAll()
+	service := w.open(1, "a")
+	a, b := w.open(0, "a"), w.open(0, "a")
+	w.send(a, "SUB _INBOX.a.* 1\r\n")
+	w.send(b, "SUB _INBOX.b.* 1\r\n")
+	w.step(0, event.Input{Kind: event.Part, Conn: a.id})
+	w.step(0, event.Input{Kind: event.Closed, Conn: a.id, Reason: wire.ServerShutdown})
+	w.send(service, "PUB _INBOX.a.1 1\r\n1\r\nPUB _INBOX.b.1 1\r\n1\r\n")
+	b.expect(t, "MSG _INBOX.b.1 1 1\r\n1\r\n")
+	again := w.open(1, "a")
+	w.send(again, "SUB _INBOX.a.* 1\r\n")
+	again.expect(t, "MSG _INBOX.a.1 1 1\r\n1\r\n")
+
+	w.now.Mono += int64(moveTimeout) + 1
+	w.step(0, event.Input{Kind: event.Part, Conn: b.id})
+	w.send(service, "PUB _INBOX.a.2 1\r\n2\r\n")
+	again.expect(t, "MSG _INBOX.a.2 1 1\r\n2\r\n")
+}

@@ -49,17 +49,19 @@ type inbox struct {
 	sub     *subs.Sub
 	// arrived says that another server has interest in the pattern.
 	arrived bool
+	since   int64 // monotonic time at which its client left
 }
 
 // heldMessage is a message that waits for its client to reconnect.
 type heldMessage struct {
+	inbox   *inbox
 	table   *subs.Table
 	to      []byte
 	message subs.Message
 }
 
 // keep takes over a departing client's subscription if it is an inbox.
-func (m *mailbox) keep(table *subs.Table, pattern string) {
+func (m *mailbox) keep(table *subs.Table, pattern string, now int64) {
 	key := inboxKey{table, pattern}
 	if !strings.HasPrefix(pattern, inboxPrefix) || m.kept[key] {
 		return
@@ -68,10 +70,29 @@ func (m *mailbox) keep(table *subs.Table, pattern string) {
 		m.kept = map[inboxKey]bool{}
 	}
 	m.kept[key] = true
-	box := &inbox{mailbox: m, table: table}
+	box := &inbox{mailbox: m, table: table, since: now}
 	box.sub = &subs.Sub{Receiver: box, Pattern: pattern}
 	table.Subscribe(box.sub)
 	m.inboxes = append(m.inboxes, box)
+}
+
+// expire gives up the inboxes whose clients left before a monotonic time, with their messages.
+func (m *mailbox) expire(before int64) {
+	n := 0
+	for ; n < len(m.inboxes) && m.inboxes[n].since < before; n++ {
+		i := m.inboxes[n]
+		i.table.Unsubscribe(i.sub)
+		delete(m.kept, inboxKey{i.table, i.sub.Pattern})
+	}
+	if n == 0 {
+		return
+	}
+	m.inboxes = m.inboxes[n:]
+	m.held = slices.DeleteFunc(m.held, func(l heldMessage) bool { return l.inbox.since < before })
+	m.bytes = 0
+	for i := range m.held {
+		m.bytes += m.held[i].bytes()
+	}
 }
 
 // Deliver implements subs.Receiver.
@@ -86,7 +107,7 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 	} else if !subject.Matches(string(to), i.sub.Pattern) {
 		return false
 	}
-	l := heldMessage{i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
+	l := heldMessage{i, i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
 	if elsewhere(i.table, to) {
 		return len(msg.Reply) == 0 && m.send(&l)
 	}

@@ -12,7 +12,7 @@ func TestHeldBytesAroundTheirBound(t *testing.T) {
 	var sent forwarded
 	table := subs.NewTable(nil)
 	table.Join(&sent)
-	m.keep(table, "_INBOX.a.*")
+	m.keep(table, "_INBOX.a.*", 0)
 	to, payload := []byte("_INBOX.a.1"), make([]byte, MailboxBytesMax)
 	held := func(bytes int) bool {
 		return table.Route(to, &subs.Message{Subject: to, Payload: payload[:bytes-2*len(to)]}) > 0

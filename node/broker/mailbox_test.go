@@ -24,7 +24,7 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 	var sent forwarded
 	table := subs.NewTable(nil)
 	table.Join(&sent)
-	m.keep(table, "_INBOX.a.*")
+	m.keep(table, "_INBOX.a.*", 0)
 	reply := []byte("_INBOX.a.1")
 	for range MailboxMessagesMax + 1 {
 		table.Route(reply, &subs.Message{Subject: reply})
@@ -48,7 +48,7 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 func TestOnlyInboxesAreKept(t *testing.T) {
 	m := mailbox{step: &step.Context{}}
 	table := subs.NewTable(nil)
-	if m.keep(table, "orders.>"); table.Len() != 0 || !m.allArrived() {
+	if m.keep(table, "orders.>", 0); table.Len() != 0 || !m.allArrived() {
 		t.Error("an ordinary subscription was kept")
 	}
 }
@@ -64,7 +64,7 @@ func TestRepeatedSubscriptionsAreOneInbox(t *testing.T) {
 	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
 	table.Join(&sent)
 	for range 100 {
-		m.keep(table, string(reply))
+		m.keep(table, string(reply), 0)
 	}
 	table.Route(reply, &subs.Message{Subject: reply})
 	table.SetInterest(2, &subs.Interest{Pattern: string(reply), Count: 1})
@@ -79,7 +79,7 @@ func TestWorkDoesNotGrowWithTheSubscriptionsOfASubject(t *testing.T) {
 	m := mailbox{step: &step.Context{}}
 	table, reply := subs.NewTable(nil), []byte("_INBOX.a")
 	table.Join(new(forwarded))
-	m.keep(table, string(reply))
+	m.keep(table, string(reply), 0)
 	for range replies {
 		table.Route(reply, &subs.Message{Subject: reply})
 	}

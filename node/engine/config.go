@@ -110,6 +110,9 @@ type Cluster struct {
 	Address string
 	// Expected is the number of servers that bootstrap the catalog together, including this one.
 	Expected int
+	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment. No catalog is created while a founder
+	// has any.
+	Unreached func() []string
 	// ClientURLs are where clients reach this server, as others are to advertise it.
 	ClientURLs []string
 	// WebURLs are where clients reach this server by WebSocket.
@@ -221,7 +224,7 @@ func (c *Config) jetstream() jetstream.Config {
 func (c *Config) groups() multiraft.Config {
 	return multiraft.Config{
 		Enabled: c.JetStream.Enabled, Server: c.Server, Name: c.ServerName, Boot: c.Boot, Format: c.Format, HoldVersion: c.HoldVersion,
-		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, UniqueTag: c.JetStream.UniqueTag,
+		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, Unreached: c.Cluster.Unreached, UniqueTag: c.JetStream.UniqueTag,
 		TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
 		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),

@@ -76,6 +76,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.handleCompletion(&in.Done)
 	case event.LameDuck:
 		e.collector.AnnounceEnd("LAMEDUCK")
+		e.groups.Leave()
 		e.broker.Step(in)
 	case event.Answer:
 		r := in.Request

@@ -16,3 +16,7 @@ func (e *Engine) shutdown() {
 	e.jetstream.Shutdown()
 	e.groups.Shutdown()
 }
+
+// Obsolete reports whether the server has started on a data directory that its cluster has removed and needs no more. The owner may then
+// shut it down, call storage.SetAside, and start it again as a new server.
+func (e *Engine) Obsolete() bool { return e.groups.Obsolete() }

@@ -54,7 +54,8 @@ const (
 	LameDuck
 	// Leave starts a graceful shutdown by transferring all leaderships. Clients are served until Shutdown.
 	Leave
-	// Part disconnects all clients so that they move to other servers. Output no longer reaches them, but their Ops may still arrive.
+	// Part disconnects the client Conn, or with 0 all clients, so that they move to other servers. Output no longer reaches them, but their
+	// Ops may still arrive.
 	Part
 	// Shutdown ends waiting requests with a shutdown status. No Opened, Ops or PeerUp may follow.
 	Shutdown

@@ -25,6 +25,7 @@ func (h *Host) openCluster() (err error) {
 		return err
 	}
 	e.Cluster.Address = h.mesh.Advertised()
+	e.Cluster.Unreached = h.mesh.Unreached
 	if len(e.Cluster.ClientURLs) == 0 && !o.NoAdvertise {
 		e.Cluster.ClientURLs = clientURLs(h.options.Listen, e.Port)
 	}

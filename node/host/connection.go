@@ -27,6 +27,8 @@ type connection struct {
 	port auth.ConnType
 	// tls is the state after the TLS handshake of an accepted connection, or nil. Host.mu guards it.
 	tls *tls.ConnectionState
+	// parted is set once Host.Part has sent the client away. Host.mu guards it.
+	parted bool
 
 	// mu guards the client's session while several readers route messages to it, see route.
 	mu sync.Mutex

@@ -123,6 +123,7 @@ type Host struct {
 	unfinished unfinished
 
 	accepting sync.WaitGroup
+	closing   atomic.Bool
 	quit      chan struct{}
 }
 
@@ -376,13 +377,17 @@ func (h *Host) takeWritten(inputs []event.Input) []event.Input {
 
 func (h *Host) wake() { h.step(event.Input{Kind: event.Woke}) }
 
-// LameDuck tells clients to leave for other servers; the caller closes them later with Shutdown.
+// Closing reports whether the server accepts no more clients, after LameDuck or Shutdown. It does not take the engine lock.
+func (h *Host) Closing() bool { return h.closing.Load() }
+
+// LameDuck hands over the leaderships and tells clients to leave for other servers. The caller closes them later with Part or Shutdown.
 func (h *Host) LameDuck() {
+	h.closing.Store(true)
 	_ = h.closeListeners()
 	h.step(event.Input{Kind: event.LameDuck})
 }
 
-// Disconnect closes up to n connections and returns how many remain. Lame duck mode uses it to shed clients gradually.
+// Disconnect closes up to n connections at once, and returns how many remain.
 func (h *Host) Disconnect(n int) int {
 	h.mu.Lock()
 	var victims []*tcp.Conn

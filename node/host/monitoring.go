@@ -20,6 +20,12 @@ func (h *Host) Snapshot(want monitor.Want) (s monitor.Snapshot) {
 		want.Pacer = &pacer{host: h, since: time.Now()}
 		s = e.Snapshot(now, want)
 	})
+	if j := s.JetStream; j != nil && j.Failure == "" && want.Streams {
+		// The engine learns of this only with its next append.
+		if err := h.node.Storage().CheckDirectory(); err != nil {
+			j.Failure = err.Error() + "; put it back, or restart the server to begin with an empty one"
+		}
+	}
 	return s
 }
 

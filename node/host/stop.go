@@ -9,6 +9,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -48,6 +49,7 @@ func (h *Host) Shutdown() error {
 		return nil
 	}
 	h.ending = true
+	h.closing.Store(true)
 	close(h.quit)
 	h.mu.Unlock()
 	_ = h.closeListeners()
@@ -79,6 +81,33 @@ func (h *Host) leave() {
 		c.Part(wire.ServerShutdown)
 	}
 	h.awaitEngine(PartMax, func(e *engine.Engine, now event.Time) bool { return len(h.conns) == 0 && e.Broker().Parted(now) })
+}
+
+// Part sends up to n clients to other servers as Shutdown does, so that the replies to their requests follow them. It returns how many
+// remain. Lame duck mode uses it to shed clients gradually. Without other servers it is Disconnect.
+func (h *Host) Part(n int) int {
+	if len(h.Routes()) == 0 {
+		return h.Disconnect(n)
+	}
+	h.mu.Lock()
+	var leaving []*connection
+	left := 0
+	for _, c := range h.conns {
+		switch {
+		case c.parted:
+		case len(leaving) < n:
+			c.parted = true
+			leaving = append(leaving, c)
+		default:
+			left++
+		}
+	}
+	h.mu.Unlock()
+	for _, c := range leaving {
+		h.step(event.Input{Kind: event.Part, Conn: ident.Conn(c.ID())})
+		c.Part(wire.ServerShutdown)
+	}
+	return left
 }
 
 // clients returns all connections.

@@ -142,6 +142,17 @@ func (b *apiBackend) HandleRescueQuery(body []byte, done func([]byte)) {
 	b.rescuer().HandleQuery(body, done)
 }
 
+func (b *apiBackend) CheckLost(id ident.Group) *jsapi.Error {
+	if g := b.groups.Get(id); g != nil {
+		return b.groups.CheckLost(g)
+	}
+	return nil
+}
+
+func (b *apiBackend) ConfirmLost(entry *meta.Stream, done func(lost bool)) {
+	b.rescuer().ConfirmLost(entry, done)
+}
+
 func (b *apiBackend) rescuer() *rescue.Rescuer {
 	return &rescue.Rescuer{Step: b.step, Groups: b.groups, Awaits: &b.awaits, Cluster: b}
 }

@@ -73,6 +73,8 @@ func (o *observer) StreamChanging(g *multiraft.Group, next *meta.Stream) {
 // ProposingConfig gives the copies of a stream their consumers before a new retention policy can remove what they still need.
 func (o *observer) ProposingConfig(g *multiraft.Group) { o.copies.mirrors.ReconcileFeeds(g.ID) }
 
+func (o *observer) StreamLost(g *multiraft.Group) { o.api.Advisories.StreamLost(g.Entry) }
+
 func (o *observer) ReplicaDropped(g *multiraft.Group) { o.ingest.recountFast(g) }
 
 func (o *observer) StreamDeleting(g *multiraft.Group) {

@@ -89,6 +89,10 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 	if in.forwarder.Local(g) || g.Offline() {
 		return in.store(g, m)
 	}
+	if lost := in.groups.CheckLost(g); lost != nil {
+		in.sendPubAckError(g, m.Reply, lost)
+		return true
+	}
 	return in.forwarder.Publish(g, m)
 }
 

@@ -57,7 +57,11 @@ func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
 	}
-	if g := r.targetGroup(&request); g != nil && r.forwarder.Request(g, a, m, path) {
+	g := r.targetGroup(&request)
+	if g != nil && r.groups.Lost(g) {
+		return r.api.Unavailable(&request) != api.NoResponders // no leader will come
+	}
+	if g != nil && r.forwarder.Request(g, a, m, path) {
 		return true
 	}
 	return r.api.Handle(&request) != api.NoResponders

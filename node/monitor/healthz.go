@@ -53,15 +53,17 @@ func (r *request) healthz() Answer {
 		return text(statusBadRequest, q.err.Error())
 	}
 	doc := healthz{Status: "ok", code: statusOK}
-	excluded := r.source.Server().Excluded
+	server := r.source.Server()
 	switch {
 	case h.account == "" && h.stream != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoAccount.Error()})
 	case h.stream == "" && h.consumer != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoStream.Error()})
-	case excluded != "" && !h.enabledOnly:
+	case server.Closing:
+		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: "the server is shutting down and accepts no new clients"})
+	case server.Excluded != "" && !h.enabledOnly:
 		// Readiness probes must fail, or clients get a server whose messages reach no other. Liveness probes must not: no restart helps.
-		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: excluded})
+		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: server.Excluded})
 	case !h.serverOnly && !h.enabledOnly:
 		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""})
 		if snapshot.JetStream != nil {
@@ -83,6 +85,14 @@ func (d *healthz) check(s *Snapshot, q *healthQuery) {
 	}
 	if j.Recovering > 0 {
 		d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: "JetStream is still recovering meta layer"})
+	}
+	for _, o := range j.Orphans {
+		if q.stream == "" || q.stream == o.Stream {
+			d.fail(statusUnavailable, healthError{
+				Type: healthStream, Account: o.Account, Stream: o.Stream,
+				Error: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered: %s", o.Account, o.Stream, o.Failure),
+			})
+		}
 	}
 	if q.account != "" {
 		// Only now: without a current catalog, and during recovery, a stream that is not found may well exist.

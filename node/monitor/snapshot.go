@@ -38,6 +38,8 @@ type Want struct {
 	Account string
 	// UnhealthyOnly omits healthy streams.
 	UnhealthyOnly bool
+	// Needed asks for the groups that would lose their majority if the server stopped.
+	Needed bool
 	// Raft asks for the Raft groups of Account.
 	Raft bool
 	// Pacer, if not nil, lets the engine run while long lists are collected. They then do not show one moment.
@@ -58,6 +60,8 @@ type Server struct {
 	ID, Name, Version, GoVersion, GitCommit string
 	// Release is the version of Weir itself.
 	Release string
+	// Closing is set once the server accepts no more clients, in lame duck mode or during a shutdown.
+	Closing bool
 	// Excluded explains why the server cannot join its cluster because of its version; "" if it can.
 	Excluded string
 	// Host and Port are the address of the client listener.
@@ -296,6 +300,16 @@ type JetStream struct {
 	Failure string
 	// Accounts holds the accounts with JetStream, sorted by name.
 	Accounts []Account
+	// Orphans is collected with Want.Streams, Needed with Want.Needed.
+	Orphans []Orphan
+	Needed  []Needed
+}
+
+// Orphan is a stream that is placed on this server and not served, because its account is unknown here or has no JetStream.
+type Orphan struct {
+	Account, Stream string
+	// Failure includes the remedy.
+	Failure string
 }
 
 // JetStreamLimits is the limits block as /varz and /jsz show it.

@@ -45,15 +45,17 @@ func TestNoCatalogIsFoundedWhereOneWasLost(t *testing.T) {
 				}
 				servers = append(servers, s)
 			}
-			for at, s := range servers {
-				for other := range servers {
-					if other != at {
-						s.hear(servers[other].Hello())
+			for range 2 { // in the second round they hear whom the others back
+				for at, s := range servers {
+					for other := range servers {
+						if other != at {
+							s.hear(servers[other].Hello())
+						}
 					}
+					s.tick()
+					s.tick()
+					s.flush()
 				}
-				s.tick()
-				s.tick()
-				s.flush()
 			}
 			founded := 0
 			told := 0

@@ -168,6 +168,8 @@ func (gs *Groups) awaitCurrentCatalog() {
 		}
 		gs.dropUnclaimed()
 		gs.status.catalogCurrent = true
+		own := gs.catalog.Server(gs.config.Server)
+		gs.status.wasMember = own == nil || !own.Removed
 		for _, g := range slices.Clone(gs.running) {
 			if g.ID != CatalogID && g.Leads() {
 				gs.serve(g)

@@ -30,6 +30,8 @@ type Config struct {
 	// Cluster is the cluster name, "" for a standalone server. Expected is the number of servers that bootstrap the catalog together.
 	Cluster  string
 	Expected int
+	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment.
+	Unreached func() []string
 	// UniqueTag is the prefix of the server tag in which the servers of a stream have to differ, "" for no such rule.
 	UniqueTag string
 	// TickNanos is the time between two ticks of Raft, ElectionTicks how many without a leader make a follower campaign.
@@ -93,7 +95,8 @@ func (c *Config) repairs() repair.Config {
 // placement derives the configuration of package placement.
 func (c *Config) placement() placement.Config {
 	return placement.Config{
-		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, JetStream: c.Enabled, UniqueTag: c.UniqueTag,
+		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, Unreached: c.Unreached, JetStream: c.Enabled,
+		UniqueTag: c.UniqueTag,
 	}
 }
 

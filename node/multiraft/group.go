@@ -39,6 +39,7 @@ type Group struct {
 	checkpointer checkpointerState
 	ticker       tickerState
 	usage        usageState
+	readiness    readinessState
 
 	status   *status // for the streams of a cluster, which wait for a current catalog; else nil
 	time     clock.LogTime
@@ -54,6 +55,9 @@ type Group struct {
 
 	kept      *event.Group // recovered state, retained while the account has no JetStream
 	stoppedID uint64       // Raft id of the stopped replica, valid while Health.Stopped
+
+	listedStopped bool // in readiness.stopped
+	lossReported  bool
 }
 
 // Leads reports whether this server serves the group as leader. After a start, a clustered server serves no stream until its catalog has

@@ -13,6 +13,7 @@
 //	ticker          Raft ticks, early elections and quiescence
 //	leaderTable     which server leads each group
 //	usage           storage in use, per account and on this server
+//	readiness       in which groups the other servers can count on this one
 //	commitDelay     messages that only announce a commit index
 //	backgroundWork  long work, one slice per step
 //
@@ -68,9 +69,10 @@ type Groups struct {
 	hello    func() peerwire.Hello
 	observer Observer // nil without JetStream
 
-	status   status
-	recovery recovery
-	clock    clusterClock
+	status    status
+	recovery  recovery
+	readiness readiness
+	clock     clusterClock
 
 	checkpointer checkpointer
 	ticker       ticker
@@ -94,6 +96,7 @@ type Groups struct {
 // status is the phase of the server's life. The parts read it; only Groups changes it.
 type status struct {
 	catalogCurrent bool // the catalog has been up to date once since the start
+	wasMember      bool // and at that time it had not removed this server
 	leaving        bool // leaderships are being transferred for a shutdown
 	stopping       bool // the final checkpoints are being written
 }

@@ -164,6 +164,7 @@ func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
 // Leave starts transferring all leaderships to other servers.
 func (gs *Groups) Leave() {
 	gs.status.leaving = true
+	gs.placement.Introduce()
 	gs.handOverAll()
 }
 

@@ -36,6 +36,8 @@ type Observer interface {
 	StreamDeleting(g *Group)
 	// StreamDeleted is called after the local replica of a deleted stream is removed. waiting are the batches whose outcome is unknown.
 	StreamDeleted(g *Group, waiting []*replica.Batch)
+	// StreamLost reports that the only replica of a stream, which this server was to take over, is gone; see Groups.Lost.
+	StreamLost(g *Group)
 	// ReplicaDropped reports that the local replica was dropped while the stream lives on elsewhere.
 	ReplicaDropped(g *Group)
 	// ServerRemoved is called on the catalog leader when a server is removed from the cluster.

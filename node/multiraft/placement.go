@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"weir/model/command"
+	"weir/model/meta"
 	"weir/node/multiraft/internal/placement"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -14,12 +15,25 @@ func (gs *Groups) Bootstrapped(g *Group) bool {
 	return g != gs.catalogGroup || gs.placement.Bootstrapped()
 }
 
+// Awaited says what a clustered server without a catalog is waiting for, and is "" otherwise.
+func (gs *Groups) Awaited() string { return gs.placement.Awaited() }
+
+// Obsolete reports whether this server has started on a data directory that its cluster has removed and needs no more. It can then join
+// as a new server. One that is removed while it runs stays out, as the operator is about to stop it.
+func (gs *Groups) Obsolete() bool { return gs.placement.Released() && !gs.status.wasMember }
+
 // Removed reports whether this server was removed from its cluster.
 func (gs *Groups) Removed() bool { return gs.placement.Removed() }
 
-// FillHello adds the catalog's fields and the versions to a handshake.
+// Ban proposes to the catalog that a removed server must never be talked to again. The proposal may be lost; meta.Machine.Lost shows its
+// effect. It needs rules.BanRemovedServer.
+func (gs *Groups) Ban(server ident.Server) { gs.proposeToCatalog(new(meta.Ban(server))) }
+
+// FillHello adds the versions and the state of the groups to a handshake.
 func (gs *Groups) FillHello(h *peerwire.Hello) {
 	gs.placement.FillHello(h)
+	gs.readiness.fillHello(h)
+	h.Leaving = gs.status.leaving
 	h.Versions = gs.upgrade.Versions()
 }
 

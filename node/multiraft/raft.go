@@ -68,6 +68,7 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	}
 	needsSnapshot := g.Replica.Receive(p.ID, m, gs)
 	if needsSnapshot {
+		g.readiness.confirmed = false
 		gs.snapshots.Offered(g.ID, p.ID, m)
 	}
 	gs.proposer.markIfDirty(g)

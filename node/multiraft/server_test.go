@@ -112,6 +112,7 @@ func (s *server) Committed(int64)                        {}
 func (s *server) Applied(*Group, bool, bool)             {}
 func (s *server) ProposalDropped(*Group, *replica.Batch) {}
 func (s *server) Elected(*Group)                         {}
+func (s *server) StreamLost(*Group)                      {}
 func (s *server) StreamServed(*Group)                    {}
 func (s *server) LeadershipLost(*Group, bool)            {}
 func (s *server) StreamChanging(*Group, *meta.Stream)    {}

@@ -101,6 +101,10 @@ func (gs *Groups) noteStopped(g *Group) {
 	if mine, ok := g.Entry.On(gs.config.Server); ok {
 		g.stoppedID = mine.ID
 	}
+	if !g.listedStopped {
+		g.listedStopped = true
+		gs.readiness.stopped = append(gs.readiness.stopped, g)
+	}
 }
 
 // startStream creates the state machine and the message index of a stream, and starts its replica.
@@ -218,6 +222,7 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 		return err
 	}
 	g.Replica = r
+	g.readiness = gs.initialReadiness(g, s.found != nil)
 	gs.noteTime(g, false)
 	gs.replicaStarted(g)
 	gs.leaders.groupAppeared(g.ID)

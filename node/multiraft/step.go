@@ -122,7 +122,10 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 func (gs *Groups) tick() {
 	gs.ticker.tickPeers(gs)
 	gs.clock.logChange(gs.step)
-	gs.ticker.tickGroups(gs)
+	gs.ticker.tickGroups(gs, func(g *Group) {
+		gs.confirmCurrent(g)
+		gs.reportIfLost(g)
+	})
 	gs.placement.Tick()
 	if gs.status.leaving {
 		gs.handOverAll()
@@ -132,6 +135,9 @@ func (gs *Groups) tick() {
 	gs.awaitCurrentCatalog()
 	gs.snapshots.Tick()
 	gs.usage.broadcast(gs.ticker.ticks)
+	if gs.ticker.ticks%readinessTicks == 0 {
+		gs.announceReadiness()
+	}
 	gs.ticker.arm()
 }
 
@@ -141,8 +147,9 @@ func (gs *Groups) ServerUp(id ident.Server) {
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
 	gs.announceAll(id)
 	gs.repairs.ServerUp(id)
+	gs.readiness.stale = true
 	gs.usage.queueAllReports()
-	gs.placement.BootstrapIfDue()
+	gs.placement.ServerUp()
 }
 
 // ServerDown handles the end of a session. The groups led by that server start an election.

@@ -81,8 +81,8 @@ func (t *ticker) wakeGroupsOn(id ident.Server, sink replica.Sink) {
 	}
 }
 
-// tickGroups ticks the groups that are awake.
-func (t *ticker) tickGroups(sink replica.Sink) {
+// tickGroups ticks the groups that are awake, and passes those that still have a replica to ticked.
+func (t *ticker) tickGroups(sink replica.Sink, ticked func(*Group)) {
 	// Swap the lists: ticking one group can wake others.
 	awake := t.awake
 	t.awake = t.awakeSpare[:0]
@@ -90,6 +90,9 @@ func (t *ticker) tickGroups(sink replica.Sink) {
 		g.ticker.awake = false
 		if t.groups.has(g) && g.Replica != nil {
 			t.tickGroup(g, sink)
+		}
+		if t.groups.has(g) && g.Replica != nil {
+			ticked(g)
 		}
 	}
 	clear(awake)

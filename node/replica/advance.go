@@ -113,6 +113,7 @@ func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 	if !was && r.leader {
 		r.members.settledBy = r.last + 1 // the empty entry that starts the term
 		r.ledTerm = r.term
+		r.leaderCommit = 0
 	}
 	if was && !r.leader {
 		r.serving, r.transfer = false, leaderTransfer{}

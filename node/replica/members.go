@@ -81,6 +81,12 @@ func (r *Replica) Members() []Member { return r.members.list }
 // Member returns the member with the given Raft id.
 func (r *Replica) Member(id uint64) (Member, bool) { return r.members.find(id) }
 
+// Votes reports whether this replica is a voter, as of the applied index.
+func (r *Replica) Votes() bool {
+	m, ok := r.Member(r.config.ID)
+	return ok && !m.Learner
+}
+
 // MembersSettled reports whether this leader and a majority of the voters would know the current membership after a restart. Only
 // then may a removed replica be deleted; until then the others might need its vote.
 func (r *Replica) MembersSettled() bool {

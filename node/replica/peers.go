@@ -73,6 +73,10 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 		return false
 	}
 	switch m.GetType() {
+	case pb.MsgApp:
+		if m.GetTerm() >= r.term {
+			r.leaderCommit = m.GetCommit() // Raft lowers it to the end of this log
+		}
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
 		if r.Reads.mayHavePromised() {
 			return false

@@ -59,6 +59,7 @@ type Replica struct {
 	skippedTick     bool   // the last tick was withheld from Raft
 	electionTimeout *int   // inside node; nil without Config.Pin
 	recoveredIndex  uint64 // last index of the log at startup
+	leaderCommit    uint64 // commit index in the leader's latest append, which may be far beyond this log
 	snapshotTicks   int    // ticks since retrySnapshots last acted
 	staleLog        bool   // the recovered log does not lead up to the checkpoint
 	started         bool   // Start has applied the entries that were known to be committed
@@ -162,6 +163,12 @@ func (r *Replica) Term() uint64 { return r.term }
 
 // Commit returns the highest index that is known to be committed.
 func (r *Replica) Commit() uint64 { return r.commit }
+
+// Lag returns how many committed entries the replica has not applied, as far as it has heard of them.
+func (r *Replica) Lag() uint64 {
+	commit := max(r.commit, r.leaderCommit)
+	return commit - min(r.applier.index(), commit)
+}
 
 // LastIndex returns the index of the newest entry, which may not be durable yet.
 func (r *Replica) LastIndex() uint64 { return r.last }

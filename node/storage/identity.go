@@ -55,6 +55,19 @@ func (s *Storage) identify() error {
 	return s.writeDurably(name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
 }
 
+// ErrGone says that the data directory was removed, moved or unmounted under the running server.
+var ErrGone = errors.New("the data directory is gone, and what is written to its open files would be lost with the process")
+
+// CheckDirectory returns ErrGone if the data directory is no longer where it was opened. Open files keep working without it, so nothing else
+// would fail. It may run beside any other method.
+func (s *Storage) CheckDirectory() error {
+	// Only the file system of an operating system can change under a server.
+	if real, ok := s.plainFS.(interface{ Gone(name string) bool }); ok && real.Gone(path.Join(s.dir, IdentityFile)) {
+		return ErrGone
+	}
+	return nil
+}
+
 // ErrForeign says that the data directory is one of nats-server.
 var ErrForeign = errors.New("the data directory holds streams of nats-server, which Weir does not read in place: give Weir another " +
 	"store_dir, run nats-server on this one, and copy its streams with \"weir import --from nats://HOST:PORT\"")

@@ -41,6 +41,9 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			if err == nil && s.options.Log.Lazy && (holdsCatalog(ops[:n]) || holdsErasure(ops[:n])) {
 				err = s.log.Sync()
 			}
+			if err == nil && !s.options.Log.Lazy {
+				err = s.CheckDirectory() // after the sync, so that all that is acknowledged was in the directory
+			}
 			if err == nil && s.hasDraftsDir {
 				s.dropDrafts(ops[:n])
 			}

@@ -185,7 +185,7 @@ func (s *Storage) quarantine(id ident.Group, dir string) (string, error) {
 	if err := vfs.MakeDir(s.fs, quarantine); err != nil {
 		return dir, err
 	}
-	name, err := s.freeName(quarantine, strconv.FormatUint(uint64(id), 16))
+	name, err := freeName(s.fs, quarantine, strconv.FormatUint(uint64(id), 16))
 	if err != nil {
 		return dir, err
 	}
@@ -201,8 +201,8 @@ func (s *Storage) quarantine(id ident.Group, dir string) (string, error) {
 const quarantineDir = "dropped"
 
 // freeName returns the name of a directory that does not exist: a group may end, begin again and end again.
-func (s *Storage) freeName(dir, prefix string) (string, error) {
-	names, err := s.fs.List(dir)
+func freeName(fsys vfs.FS, dir, prefix string) (string, error) {
+	names, err := fsys.List(dir)
 	if err != nil {
 		return "", fmt.Errorf("list %s: %w", dir, err)
 	}

@@ -20,6 +20,7 @@
 //	groups/G/msgs       the message blocks of group G (package msgstore)
 //	groups/G/incoming-N a snapshot that group G receives from another server
 //	dropped/            groups that ended, until they are reaped
+//	removed-ID/         all of the above, of an earlier identity that its cluster has removed (SetAside)
 //
 // The log and the rest share nothing: Append and Sync may run beside Do.
 package storage
@@ -109,7 +110,11 @@ type groupFiles struct {
 	toErase []msgstore.Loc
 }
 
-const logDir = "wal"
+const (
+	logDir          = "wal"
+	saveReserveFile = "reserve"
+	logReserveFile  = "log-reserve"
+)
 
 // blocksDir is the directory of message blocks in that of a group.
 const blocksDir = "msgs"
@@ -152,9 +157,9 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 		return nil, nil, errors.Join(err, s.Close())
 	}
 	s.loadDigests(groups)
-	s.saveReserve = reserve{fs: fsys, path: path.Join(dir, "reserve"), bytes: options.ReserveBytes}
+	s.saveReserve = reserve{fs: fsys, path: path.Join(dir, saveReserveFile), bytes: options.ReserveBytes}
 	s.saveReserve.open()
-	s.logReserve = reserve{fs: fsys, path: path.Join(dir, "log-reserve"), bytes: options.LogReserveBytes}
+	s.logReserve = reserve{fs: fsys, path: path.Join(dir, logReserveFile), bytes: options.LogReserveBytes}
 	s.logReserve.open()
 	return s, groups, nil
 }

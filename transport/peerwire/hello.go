@@ -1,6 +1,7 @@
 package peerwire
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -57,14 +58,38 @@ type Hello struct {
 	Replica uint64 `json:"replica,string"`
 	// Expected is how many servers it was configured to found a catalog with, itself included.
 	Expected int `json:"expected,omitempty"`
+	// Bootstrap is set while it has no catalog, unless its release does not know the field.
+	Bootstrap *Bootstrap `json:"bootstrap,omitempty"`
 	// StoreMax and MemoryMax are the bytes that it has for streams; -1: no limit.
 	StoreMax  int64 `json:"store_max,omitempty"`
 	MemoryMax int64 `json:"memory_max,omitempty"`
+	// Impaired lists the groups in which it cannot be counted on for a majority at the moment. Unready says that of all groups.
+	Impaired []ident.Group `json:"impaired,omitempty"`
+	Unready  bool          `json:"unready,omitempty"`
+	// Leaving says that it is about to stop and wants no leaderships.
+	Leaving bool `json:"leaving,omitempty"`
 	// Removed is set to the receiver's id by the catalog leader if the receiver was removed from the catalog.
 	Removed ident.Server `json:"removed,string,omitempty"`
+	// Released is set with Removed once the cluster needs nothing more of the receiver, and its name is free.
+	Released bool `json:"released,omitempty"`
 	// User and Password are for a cluster with authorization. They never leave the handshake.
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`
+}
+
+// Bootstrap is a server's part in the agreement on who creates the catalog.
+type Bootstrap struct {
+	// Backs is the only server that may count this one among the founders; the zero value for none.
+	Backs Candidate `json:"backs"`
+	// Sees are the servers that it has sessions with, Unreached the routes that have not led to one yet.
+	Sees      []ident.Server `json:"sees,omitempty"`
+	Unreached []string       `json:"unreached,omitempty"`
+}
+
+// Candidate is one run of a server that might create the catalog: its Hello.Name and Hello.Replica.
+type Candidate struct {
+	Name    string `json:"name"`
+	Replica uint64 `json:"replica,string"`
 }
 
 // The bounds of an introduction, in bytes and in elements.
@@ -83,15 +108,19 @@ func (h *Hello) Check() error {
 	if v := h.Speaks(); v.Oldest == 0 || v.Oldest > v.Newest || v.Format > v.Newest {
 		return fmt.Errorf("%w: cluster versions %d to %d with data format %d", ErrMalformed, v.Oldest, v.Newest, v.Format)
 	}
+	if len(h.Impaired) > listMax {
+		return fmt.Errorf("%w: list of %d groups", ErrMalformed, len(h.Impaired))
+	}
 	if h.ID == 0 || h.Name == "" {
 		return fmt.Errorf("%w: introduction without id or name", ErrMalformed)
 	}
-	for _, name := range [...]string{h.Name, h.Cluster, h.Domain, h.Server, h.Release} {
+	b := cmp.Or(h.Bootstrap, &Bootstrap{})
+	for _, name := range [...]string{h.Name, h.Cluster, h.Domain, h.Server, h.Release, b.Backs.Name} {
 		if len(name) > nameBytesMax || strings.ContainsFunc(name, unicode.IsControl) {
 			return fmt.Errorf("%w: name of %d bytes", ErrMalformed, len(name))
 		}
 	}
-	for _, list := range [...][]string{{h.Address}, h.Addresses, h.ClientURLs, h.WebURLs, h.LeafURLs, h.Tags} {
+	for _, list := range [...][]string{{h.Address}, h.Addresses, h.ClientURLs, h.WebURLs, h.LeafURLs, h.Tags, b.Unreached} {
 		if len(list) > listMax {
 			return fmt.Errorf("%w: list of %d texts", ErrMalformed, len(list))
 		}

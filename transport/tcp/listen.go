@@ -1,6 +1,10 @@
 package tcp
 
-import "net"
+import (
+	"net"
+	"sync"
+	"sync/atomic"
+)
 
 // descriptorReserveMax covers the files that the storage keeps open, and the connections between servers.
 const descriptorReserveMax = 10 << 10
@@ -15,15 +19,41 @@ func Listen(address string, reserve int) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &listener{l.(*net.TCPListener), uint64(reserve)}, nil
+	return &listener{TCPListener: l.(*net.TCPListener), reserve: uint64(reserve)}, nil
+}
+
+// ListenPrivileged is Listen for a port that must answer when descriptors are short. The connections of all such ports may together use an
+// eighth of DescriptorReserve.
+func ListenPrivileged(address string) (net.Listener, error) {
+	l, err := net.Listen("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	return &listener{TCPListener: l.(*net.TCPListener), reserve: uint64(DescriptorReserve()), privileged: true}, nil
+}
+
+// privileged counts the open connections that use reserved descriptors. Like those, it belongs to the process. Their numbers would say
+// nothing, because files take reserved descriptors too.
+var privileged atomic.Int64
+
+// privilegedConn is a connection that privileged counts.
+type privilegedConn struct {
+	*net.TCPConn
+	closed sync.Once
+}
+
+func (c *privilegedConn) Close() error {
+	c.closed.Do(func() { privileged.Add(-1) })
+	return c.TCPConn.Close()
 }
 
 type listener struct {
 	*net.TCPListener
-	reserve uint64
+	reserve    uint64
+	privileged bool
 }
 
-// Accept implements net.Listener. The connection is a *net.TCPConn.
+// Accept implements net.Listener. Unless the port is privileged, the connection is a *net.TCPConn.
 func (l *listener) Accept() (net.Conn, error) {
 	sock, err := l.AcceptTCP()
 	if err != nil {
@@ -36,6 +66,12 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	if descriptor+l.reserve < descriptorLimit() {
 		return sock, nil
+	}
+	if l.privileged {
+		if privileged.Add(1) <= int64(l.reserve/8) {
+			return &privilegedConn{TCPConn: sock}, nil
+		}
+		privileged.Add(-1)
 	}
 	_ = sock.Close() // nothing was promised to the client
 	return nil, &net.OpError{Op: "accept", Net: "tcp", Addr: l.Addr(), Err: reserveError{}}

@@ -40,3 +40,35 @@ func TestConnectionsLeaveTheReservedDescriptors(t *testing.T) {
 	}
 	_ = sock.(*net.TCPConn).Close()
 }
+
+// TestPrivilegedPortHasItsShareOfTheReserve reserves all descriptors, as if files had taken the others.
+func TestPrivilegedPortHasItsShareOfTheReserve(t *testing.T) {
+	l, err := ListenPrivileged("127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	l.(*listener).reserve = descriptorLimit()
+	allButOne := int64(descriptorLimit()/8) - 1
+	privileged.Add(allButOne)
+	defer privileged.Add(-allButOne)
+	accept := func() (net.Conn, error) {
+		client, err := net.Dial("tcp", l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = client.Close() })
+		return l.Accept()
+	}
+	for range 2 {
+		last, err := accept()
+		if err != nil {
+			t.Fatalf("within the share: %v", err)
+		}
+		if _, err := accept(); err == nil {
+			t.Fatal("accepted beyond the share")
+		}
+		_ = last.Close()
+		_ = last.Close() // counts once
+	}
+}

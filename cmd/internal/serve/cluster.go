@@ -67,7 +67,11 @@ func leadsHere(address string, k *config.Cluster) bool {
 		return false
 	}
 	bound, err := net.ResolveIPAddr("ip", cmp.Or(k.Host, config.DefaultHost))
-	return err == nil && (bound.IP.IsUnspecified() || slices.ContainsFunc(ips, bound.IP.Equal))
+	if err != nil || bound.IP.IsUnspecified() {
+		return err == nil
+	}
+	// Other servers may listen on the other addresses of this machine.
+	return slices.ContainsFunc(ips, bound.IP.Equal) && cluster.SharedAddresses(ips) == nil
 }
 
 // isLocal reports whether an address is known to belong to this machine.

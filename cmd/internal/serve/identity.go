@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"weir/disk/osfs"
 	"weir/node/storage"
 	"weir/spec/ident"
 )
@@ -28,6 +29,17 @@ func serverID(dir string, fresh ident.Server) (ident.Server, error) {
 		return id, nil
 	}
 	return fresh, nil
+}
+
+// setAside empties a data directory into a subdirectory, whose path it returns.
+func setAside(dir string) (string, error) {
+	base, name := filepath.Split(dir)
+	disk, err := osfs.New(base)
+	if err != nil {
+		return "", err
+	}
+	aside, err := storage.SetAside(disk, name)
+	return filepath.Join(base, filepath.FromSlash(aside)), err
 }
 
 // randomID draws an identity that is not 0.

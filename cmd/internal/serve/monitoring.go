@@ -79,9 +79,9 @@ func startMonitoring(p *process) (*monitoring, error) {
 }
 
 // listenHTTP opens a port for monitoring or profiling. It may use an eighth of the reserved file descriptors, so that health probes are
-// answered while clients hold all the others.
+// answered while clients and files hold all the others.
 func listenHTTP(host string, port int) (net.Listener, error) {
-	return tcp.Listen(net.JoinHostPort(host, strconv.Itoa(max(port, 0))), tcp.DescriptorReserve()*7/8)
+	return tcp.ListenPrivileged(net.JoinHostPort(host, strconv.Itoa(max(port, 0))))
 }
 
 // tlsConfig returns the current TLS settings of the client port, without client certificates: health probes have none.
@@ -214,6 +214,7 @@ func (m *monitoring) Server() monitor.Server {
 		}
 		s.Cluster, s.Routes = clusterOptions(&c.Config, h.ClusterAddr()), h.Routes()
 		s.Excluded = h.Excluded()
+		s.Closing = h.Closing()
 	}
 	return s
 }

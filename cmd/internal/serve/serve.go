@@ -122,8 +122,18 @@ func run(s *settings, f *Flags) int {
 	defer func() { _ = sink.Close() }() // there is no log left for the error
 	caught := catch()
 	defer signal.Stop(caught)
-	p := &process{settings: s, flags: f, sink: sink, log: slog.New(sink), started: time.Now()}
-	p.current.Store(s)
+	for {
+		p := &process{settings: s, flags: f, sink: sink, log: slog.New(sink), started: time.Now()}
+		p.current.Store(s)
+		if code := p.serve(caught); code != startAgain {
+			return code
+		}
+		s = p.current.Load()
+	}
+}
+
+// serve runs the server from its start to its end, and returns the exit code, or startAgain.
+func (p *process) serve(caught chan os.Signal) int {
 	if err := p.start(caught); err != nil {
 		if errors.Is(err, errInterrupted) {
 			return 0

@@ -25,12 +25,13 @@ func catch() chan os.Signal {
 	return caught
 }
 
-// wait acts on signals until the server has ended, and returns the exit code.
+// wait acts on signals until the server has ended, and returns the exit code, or startAgain.
 func (p *process) wait(caught <-chan os.Signal) int {
 	end := make(chan struct{})
 	defer close(end)
+	obsolete := make(chan struct{})
 	if p.Cluster.Port != 0 && p.JetStream.Enabled {
-		go p.watchCluster(end)
+		go p.watchCluster(end, obsolete)
 	}
 	if p.trust != nil {
 		go p.expireActivations(end)
@@ -51,6 +52,11 @@ func (p *process) wait(caught <-chan os.Signal) int {
 				p.shutdown()
 				return 1
 			}
+		case <-obsolete:
+			if ducking {
+				return p.shutdown()
+			}
+			return p.retire()
 		case <-quit:
 			return p.shutdown()
 		case s := <-caught:
@@ -98,11 +104,30 @@ func (p *process) lameDuck(done chan<- struct{}) {
 		time.Sleep(grace)
 		p.log.Info(fmt.Sprintf("Closing existing clients, %d of them", left))
 		pace := min((whole-grace)/time.Duration(left), exitPace)
-		for left = p.host.Disconnect(1); left > 0; left = p.host.Disconnect(1) {
+		for left = p.host.Part(1); left > 0; left = p.host.Part(1) {
 			time.Sleep(pace)
 		}
 	}
 	close(done)
+}
+
+// startAgain stands in for the exit code of a server that starts anew in the same process.
+const startAgain = -1
+
+// retire stops a server whose data directory its cluster has removed, and sets the data aside, so that it can join as a new server.
+func (p *process) retire() int {
+	p.log.Warn("This data directory belongs to a server that was removed from the cluster; restarting to join as a new server")
+	if code := p.shutdown(); code != 0 {
+		return code
+	}
+	dir := p.dataDir
+	aside, err := setAside(dir)
+	if err != nil {
+		p.fatal(fmt.Errorf("set the data of the removed server aside: %w; empty %s to let it join again", err, dir))
+		return 1
+	}
+	p.log.Warn(fmt.Sprintf("The data of the removed server is now in %s; the cluster does not need it, delete it to free the space", aside))
+	return startAgain
 }
 
 // shutdown stops the server gracefully and returns the exit code.

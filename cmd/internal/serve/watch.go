@@ -22,16 +22,16 @@ const (
 
 // watch remembers the cluster state that was last logged.
 type watch struct {
-	cluster  string
-	expected int // servers, by the configuration
-	leader   string
-	since    time.Time // since when there is no leader; zero while there is one
-	told     bool      // the missing leader has been logged
+	cluster string
+	leader  string
+	since   time.Time // since when there is no leader; zero while there is one
+	told    bool      // the missing leader has been logged
+	awaited string    // what the log says that the server is waiting for
 }
 
 // look compares the cluster with the last logged state and returns a log message, or "" if there is nothing new.
 func (w *watch) look(now time.Time, m *collector.Majority) (level slog.Level, news string) {
-	if m.Leader != "" {
+	if m.Leader != "" && m.Awaited == "" {
 		changed := m.Leader != w.leader || w.told
 		w.leader, w.since, w.told = m.Leader, time.Time{}, false
 		if changed {
@@ -42,28 +42,37 @@ func (w *watch) look(now time.Time, m *collector.Majority) (level slog.Level, ne
 	if w.since.IsZero() {
 		w.since = now
 	}
-	if w.told || now.Sub(w.since) < leaderlessOK {
+	if w.told && m.Awaited == w.awaited || now.Sub(w.since) < leaderlessOK {
 		return slog.LevelInfo, ""
 	}
 	w.told = true
+	w.awaited = m.Awaited
+	if m.Awaited != "" {
+		return slog.LevelWarn, "JetStream cluster has no stream catalog on this server yet; waiting for " + m.Awaited
+	}
 	why := "an election is under way"
-	switch {
-	case m.Voters == 0:
-		why = fmt.Sprintf("%d of %d servers are reachable", m.There, max(w.expected, m.There))
-	case len(m.Away) > 0:
+	if len(m.Away) > 0 {
 		why = fmt.Sprintf("%d of %d servers are unreachable: %s", len(m.Away), m.Voters, strings.Join(m.Away, ", "))
 	}
 	return slog.LevelWarn, "JetStream cluster no metadata leader, changes of streams wait for a majority; " + why
 }
 
-// watchCluster logs changes of cluster leadership until shutdown.
-func (p *process) watchCluster(end <-chan struct{}) {
-	w := watch{cluster: clusterName(&p.Config), expected: clusterConfig(&p.Config).Expected}
+// watchCluster logs changes of cluster leadership until shutdown. It closes obsolete if the data directory turns out to be of no more use.
+func (p *process) watchCluster(end <-chan struct{}, obsolete chan<- struct{}) {
+	w := watch{cluster: clusterName(&p.Config)}
 	each := time.NewTicker(watchEach)
 	defer each.Stop()
 	for {
 		var m collector.Majority
-		p.host.View(func(e *engine.Engine, _ event.Time) { m = e.View().Majority() })
+		removed := false
+		p.host.View(func(e *engine.Engine, _ event.Time) {
+			m = e.View().Majority()
+			removed = e.Obsolete()
+		})
+		if removed {
+			close(obsolete)
+			return
+		}
 		if level, news := w.look(time.Now(), &m); news != "" {
 			p.log.Log(nilContext, level, news)
 		}

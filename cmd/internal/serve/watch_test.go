@@ -8,7 +8,7 @@ import (
 )
 
 func TestLostQuorumIsLoggedOnce(t *testing.T) {
-	w := watch{cluster: "C", expected: 3}
+	w := watch{cluster: "C"}
 	start := time.Unix(1_800_000_000, 0)
 	for _, step := range []struct {
 		second int
@@ -16,8 +16,9 @@ func TestLostQuorumIsLoggedOnce(t *testing.T) {
 		news   string
 	}{
 		{0, collector.Majority{There: 1}, ""},
-		{3, collector.Majority{There: 1}, "JetStream cluster no metadata leader, changes of streams wait for a majority; 1 of 3 servers are reachable"},
-		{4, collector.Majority{There: 2}, ""},
+		{3, collector.Majority{Awaited: "b and c"}, "JetStream cluster has no stream catalog on this server yet; waiting for b and c"},
+		{4, collector.Majority{Awaited: "b and c"}, ""},
+		{4, collector.Majority{Awaited: "b"}, "JetStream cluster has no stream catalog on this server yet; waiting for b"},
 		{5, collector.Majority{Leader: "b", Voters: 3, There: 3}, "JetStream cluster new metadata leader: b/C"},
 		{6, collector.Majority{Leader: "b", Voters: 3, There: 3}, ""},
 		{7, collector.Majority{Voters: 3, There: 2, Away: []string{"b"}}, ""},

@@ -6,6 +6,7 @@ import "weir/model/jsapi"
 const (
 	SubjectStreamLeaderElected   = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED."
 	SubjectStreamQuorumLost      = "$JS.EVENT.ADVISORY.STREAM.QUORUM_LOST."
+	SubjectStreamLost            = "$JS.EVENT.ADVISORY.STREAM.LOST."
 	SubjectConsumerLeaderElected = "$JS.EVENT.ADVISORY.CONSUMER.LEADER_ELECTED."
 	SubjectConsumerQuorumLost    = "$JS.EVENT.ADVISORY.CONSUMER.QUORUM_LOST."
 	SubjectDomainLeaderElected   = "$JS.EVENT.ADVISORY.DOMAIN.LEADER_ELECTED"
@@ -17,6 +18,7 @@ const (
 const (
 	TypeStreamLeaderElected   = "io.nats.jetstream.advisory.v1.stream_leader_elected"
 	TypeStreamQuorumLost      = "io.nats.jetstream.advisory.v1.stream_quorum_lost"
+	TypeStreamLost            = "io.nats.jetstream.advisory.v1.stream_lost"
 	TypeConsumerLeaderElected = "io.nats.jetstream.advisory.v1.consumer_leader_elected"
 	TypeConsumerQuorumLost    = "io.nats.jetstream.advisory.v1.consumer_quorum_lost"
 	TypeDomainLeaderElected   = "io.nats.jetstream.advisory.v1.domain_leader_elected"

@@ -135,6 +135,7 @@ type Mesh struct {
 	// The remaining fields are guarded by the engine lock.
 	sessions map[ident.Server]*session
 	routes   map[string]*route // by address
+	probes   []*route          // see founders.go
 	touched  []*tcp.PeerConn   // to be flushed after the lock is released
 	number   uint64            // of the newest session that this server decided on
 	changed  chan struct{}     // closed and replaced whenever sessions or routes change

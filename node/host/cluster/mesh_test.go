@@ -81,6 +81,8 @@ type who struct {
 	boot    uint64
 	cluster string
 	speaks  peerwire.Versions
+	// jetStream makes it a server that waits for a catalog.
+	jetStream bool
 }
 
 // link starts the links of a server without a node.
@@ -101,7 +103,7 @@ func link(t *testing.T, w who, c Options) *linked {
 	}
 	s.hello = peerwire.Hello{
 		Version: peerwire.Version, ID: w.id, Name: w.name, Cluster: w.cluster, Address: s.mesh.Advertised(), User: c.User, Password: c.Password,
-		Versions: w.speaks,
+		Versions: w.speaks, JetStream: w.jetStream,
 	}
 	s.mesh.Start()
 	t.Cleanup(s.mesh.Stop)

@@ -117,6 +117,9 @@ func (m *Mesh) dialLoop(r *route) {
 	defer m.forgetExclusion(r)
 	wait, failures := time.Duration(0), 0
 	for m.sleep(jitter(wait)) && m.awaitDisconnected(r) {
+		if r.configured {
+			m.probeName(r)
+		}
 		err := m.dial(r)
 		m.noteExclusion(r, err)
 		switch {

@@ -70,6 +70,8 @@ type Catalog struct {
 	Inviting bool
 	// ToldRemoved says that the peer was told that the catalog has removed it.
 	ToldRemoved bool
+	// Released says that it was also told that nothing of it is needed any more.
+	Released bool
 }
 
 // Config configures a Table.

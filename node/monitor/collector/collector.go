@@ -75,6 +75,9 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	}
 	if j := v.env.JetStream(); j != nil {
 		s.JetStream = v.jetStream(j, accounts)
+		if want.Needed {
+			s.JetStream.Needed = v.needed(accounts)
+		}
 	}
 	if c := v.env.Cluster(); c != nil {
 		s.Cluster = v.cluster(c)

@@ -56,6 +56,10 @@ type Streams interface {
 	Leader(group ident.Group) (server ident.Server, since int64)
 	// Contact says when this server heard from another one.
 	Contact(server ident.Server) Contact
+	// Dependable reports whether another server can be counted on for a majority of a group.
+	Dependable(server ident.Server, group ident.Group) bool
+	// Stopped returns the streams that are placed here, but whose replica is stopped.
+	Stopped() []*meta.Stream
 }
 
 // Self is how the server is configured.
@@ -116,6 +120,8 @@ type Group struct {
 	// Damaged stops the group on this server. ReadFailed affects some messages, SaveFailed the last checkpoint. Contradicted is a digest
 	// mismatch without a majority.
 	Damaged, ReadFailed, SaveFailed, Contradicted error
+	// Behind explains why the replica is not a current voter, and Lost how the stream has lost its only replica. Each may be "".
+	Behind, Lost string
 	// Repairing is set while damaged data is fetched from other servers.
 	Repairing bool
 	// LastSave is the time and the duration of the last checkpoint since the start, for monitoring.
@@ -128,6 +134,8 @@ type Cluster struct {
 	Known monitor.Cluster
 	// Removed says that the catalog has this server no more.
 	Removed bool
+	// Awaited says what a server without a catalog is waiting for.
+	Awaited string
 	// Undecided is how the catalogs of the servers differ, when no majority says which is right.
 	Undecided error
 }

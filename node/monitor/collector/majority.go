@@ -12,6 +12,8 @@ type Majority struct {
 	Away []string
 	// There counts the servers that can be reached, this one included.
 	There int
+	// Awaited says what this server is waiting for while it has no replica of the catalog.
+	Awaited string
 }
 
 // Majority returns the quorum state of the catalog. It is cheap.
@@ -24,6 +26,7 @@ func (v *Collector) Majority() (m Majority) {
 	leader, _ := v.env.Leader(meta.Group)
 	m.Leader = v.serverName(leader)
 	if g.Replica == nil {
+		m.Awaited = c.Awaited
 		return m
 	}
 	for _, member := range g.Replica.Members() {

@@ -9,12 +9,10 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/monitor"
+	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
-
-// lagMax is the lag in entries up to which a replica counts as current. It allows for entries in flight.
-const lagMax = 1024
 
 // Members describes the members of a group to clients, on a server without a cluster too.
 func (v *Collector) Members(id ident.Group) *jsapi.ClusterInfo {
@@ -80,8 +78,8 @@ func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, lea
 	switch {
 	case server == v.env.Self().ID:
 		if g != nil && g.Replica != nil && leader != 0 {
-			info.Lag = g.lag()
-			info.Current = !m.Learner && info.Lag <= lagMax
+			info.Lag = g.Replica.Lag()
+			info.Current = !m.Learner && g.Behind == ""
 		}
 		return info
 	default:
@@ -98,7 +96,7 @@ func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, lea
 		commit := g.Replica.Commit()
 		info.Lag = commit - min(p.Match, commit)
 		// A learner has no vote: to call it current would invite operators to stop a server that the majority needs.
-		info.Current = !m.Learner && !info.Offline && p.State == replica.Replicating && info.Lag <= lagMax
+		info.Current = !m.Learner && !info.Offline && p.State == replica.Replicating && info.Lag <= multiraft.LagMax
 	}
 	return info
 }
@@ -108,12 +106,6 @@ func (v *Collector) pendingMember(server ident.Server) *jsapi.PeerInfo {
 	return &jsapi.PeerInfo{Name: v.serverName(server), Peer: server.Short(), Pending: true, Offline: !v.env.Contact(server).Online}
 }
 
-// lag is how many committed entries the replica here has not applied.
-func (g *Group) lag() uint64 {
-	commit, applied := g.Replica.Commit(), g.Replica.Machine().Applied()
-	return commit - min(applied, commit)
-}
-
 // behind explains why the local replica is not current, or returns "".
 func (v *Collector) behind(g *Group) string {
 	switch {
@@ -121,21 +113,15 @@ func (v *Collector) behind(g *Group) string {
 		return "no replica is running"
 	case g.Replica.Broken() != nil:
 		return g.Replica.Broken().Error()
+	case g.Lost != "":
+		return g.Lost
 	case g.Replica.IsLeader() && g.Replica.Serving():
 		return ""
 	case v.leaderOf(g) == 0 || g.Replica.Leader() == 0:
 		// An old leadership announcement may be outdated; trust the replica, which hears no leader.
 		return v.leaderless(g)
 	}
-	if lag := g.lag(); lag > lagMax {
-		return fmt.Sprintf("%d entries behind the leader", lag)
-	}
-	for _, m := range g.Replica.Members() {
-		if m.Server == v.env.Self().ID && m.Learner {
-			return "catching up with the leader"
-		}
-	}
-	return ""
+	return g.Behind
 }
 
 // serverName is the name of a server by the catalog; its short id when the catalog does not know it, "" for none.
@@ -193,7 +179,7 @@ func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 		}
 	}
 	m.Quorum = m.Size/2 + 1
-	m.Pending, m.Behind, m.Unsaved = g.lag(), v.behind(g), g.unsaved()
+	m.Pending, m.Behind, m.Unsaved = g.Replica.Lag(), v.behind(g), g.unsaved()
 	if m.Behind == "" && g.ReadFailed != nil {
 		m.Behind = g.ReadFailed.Error()
 	} else if m.Behind == "" && c.Undecided != nil {

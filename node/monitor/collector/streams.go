@@ -1,9 +1,12 @@
 package collector
 
 import (
+	"time"
+
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/monitor"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 )
 
@@ -29,6 +32,9 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 		shown.ReservedStorage += storage
 		shown.Accounts = append(shown.Accounts, account)
 		v.yield()
+	}
+	if v.want.Streams {
+		shown.Orphans = v.orphans()
 	}
 	if self := v.env.Self(); self.Cluster != "" {
 		here := v.env.Catalog().Load(self.ID)
@@ -101,6 +107,18 @@ func (v *survey) streams(account string) []monitor.Stream {
 	return list
 }
 
+// orphans describes the streams that are placed here, but belong to no account with JetStream that this server knows.
+func (v *survey) orphans() (shown []monitor.Orphan) {
+	for _, entry := range v.env.Stopped() {
+		g := v.env.Group(entry.Group)
+		if g != nil && g.Orphan && g.Damaged != nil && (v.want.Account == "" || v.want.Account == entry.Account) {
+			shown = append(shown, monitor.Orphan{Account: entry.Account, Stream: entry.Name, Failure: v.notServed(g)})
+		}
+		v.yield()
+	}
+	return shown
+}
+
 // addUsage adds a stream to the totals.
 func (v *Collector) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Account) {
 	state := g.Stream.State()
@@ -123,13 +141,10 @@ func (v *Collector) addUsage(g *Group, shown *monitor.JetStream, account *monito
 	}
 }
 
-// firstElectionNanos is how long after its creation a stream may lack a leader without failing the health check of the whole server.
-const firstElectionNanos = 5e9
-
 // isNew reports whether a stream was just created, after this server had started. That it has no leader yet says nothing about the server,
 // and any client could otherwise make its probes fail.
 func (v *Collector) isNew(g *Group) bool {
-	return g.Entry.Created > v.env.Self().Server.StartNanos && v.step.Wall-g.Entry.Created < firstElectionNanos
+	return g.Entry.Created > v.env.Self().Server.StartNanos && time.Duration(v.step.Wall-g.Entry.Created) < multiraft.FirstElectionTimeout
 }
 
 // stream describes a served stream. It returns nil for a healthy one if only the others are wanted.
@@ -139,7 +154,9 @@ func (v *survey) stream(g *Group) *monitor.Stream {
 	if clustered {
 		behind = v.behind(g)
 	}
-	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && (behind == "" || behind == leaderUnknown && v.isNew(g)) {
+	// A lost stream says nothing about this server, and would stop a rollout for good.
+	harmless := behind == "" || g.Lost != "" || behind == leaderUnknown && g.Behind == "" && v.isNew(g)
+	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && harmless {
 		return nil
 	}
 	s := &monitor.Stream{Led: g.Leads, Damage: damage, Unsaved: unsaved, Behind: behind, Info: jsapi.StreamInfo{

@@ -128,6 +128,10 @@ func (s *subsystems) Group(id ident.Group) *Group {
 		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.CheckpointErr(),
 		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastCheckpoint(),
 	}
+	shown.Behind = s.Groups.Behind(g)
+	if s.Groups.Lost(g) {
+		shown.Lost = s.Groups.DescribeLoss(g)
+	}
 	if g.Health.Stopped() {
 		shown.Damaged = g.Health.Cause()
 	} else {
@@ -148,7 +152,7 @@ func (s *subsystems) Cluster() *Cluster {
 	for _, p := range s.Peers.All() {
 		peers[p.Hello.Name] = monitor.Peer{ID: p.ID, RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
 	}
-	return &Cluster{Removed: s.Groups.Removed(), Undecided: undecided, Known: monitor.Cluster{
+	return &Cluster{Removed: s.Groups.Removed(), Awaited: s.Groups.Awaited(), Undecided: undecided, Known: monitor.Cluster{
 		Name: s.ClusterName, ActiveServers: 1 + len(s.Peers.All()), Peers: peers,
 		ClientURLs: s.Broker.Sessions().Info.ConnectURLs, WebURLs: s.Broker.Sessions().WebURLs, Clock: s.Groups.ClockWarning(),
 	}}
@@ -161,4 +165,15 @@ func (s *subsystems) Leader(group ident.Group) (server ident.Server, since int64
 func (s *subsystems) Contact(server ident.Server) Contact {
 	heard, ever := s.Peers.Heard(server)
 	return Contact{Online: s.Groups.Online(server), HeardNanos: heard, Heard: ever}
+}
+
+func (s *subsystems) Dependable(server ident.Server, group ident.Group) bool {
+	return s.Groups.Dependable(server, group)
+}
+
+func (s *subsystems) Stopped() (entries []*meta.Stream) {
+	for _, g := range s.Groups.Stopped() {
+		entries = append(entries, g.Entry)
+	}
+	return entries
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"weir/disk/vfs"
+	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -34,7 +36,8 @@ func (v *Collector) notServed(g *Group) string {
 		// All replicas apply the same entry, so a replacement would help only if this server's memory were at fault.
 		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or delete the stream"
 	case g.Orphan:
-		return g.Damaged.Error()
+		return g.Damaged.Error() + "; its data is left untouched: add the account or wait for its JWT, or, if the account is gone for " +
+			"good, delete its streams with $JS.API.ACCOUNT.PURGE." + g.Entry.Account
 	case v.env.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
 		return g.Damaged.Error() + "; the replica will be rebuilt once a majority of the others is reachable"
 	}
@@ -76,19 +79,35 @@ func (v *Collector) leaderless(g *Group) string {
 	}
 	holders := v.holders(g)
 	var away []string
+	removed := true
 	for _, server := range holders {
 		if !v.env.Contact(server).Online {
 			away = append(away, v.nameOfLost(server))
+			known := v.env.Catalog().Server(server)
+			removed = removed && known != nil && known.Removed
 		}
 	}
 	if len(away) <= (len(holders)-1)/2 {
 		return leaderUnknown
 	}
-	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s): start them again with their data directories, "+
-		"or delete the stream if those are lost", leaderUnknown, len(away), len(holders), strings.Join(away, ", "))
+	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s): start them again with their data directories; "+
+		"if those are lost, %s", leaderUnknown, len(away), len(holders), strings.Join(away, ", "), remedy(g.Entry, len(away) < len(holders), removed))
 }
 
-// holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's current and initial
+// remedy says what to do about a stream whose majority is lost for good. It advises deletion only if nothing is left to rescue.
+func remedy(entry *meta.Stream, survives, removed bool) string {
+	if !survives {
+		return "no copy is left: delete the stream"
+	}
+	request := jsapi.AppendJSON(nil, jsapi.RescueRequest{QuorumNeeded: 1, Account: entry.Account, Stream: entry.Name})
+	rescue := fmt.Sprintf("continue from the remaining copy by sending %s to $JS.API.META.RESCUE in the system account", request)
+	if !removed {
+		return "remove the servers (nats server cluster peer-remove) and " + rescue
+	}
+	return rescue
+}
+
+// holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's former and current
 // placements.
 func (v *Collector) holders(g *Group) []ident.Server {
 	var servers []ident.Server
@@ -101,8 +120,9 @@ func (v *Collector) holders(g *Group) []ident.Server {
 		return servers
 	}
 	for _, r := range slices.Concat(g.Entry.Former, g.Entry.Replicas) {
-		if s := r.Server; s != v.env.Self().ID && !slices.Contains(servers, s) {
-			servers = append(servers, s)
+		// A server that has taken the name of a former holder is as empty as this one.
+		if r.Server != v.env.Self().ID && !slices.ContainsFunc(servers, func(s ident.Server) bool { return v.serverName(s) == v.serverName(r.Server) }) {
+			servers = append(servers, r.Server)
 		}
 	}
 	return servers

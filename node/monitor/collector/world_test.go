@@ -142,6 +142,10 @@ func (w *world) Leader(group ident.Group) (server ident.Server, since int64) {
 	return w.leaders[group], 0
 }
 
+func (w *world) Dependable(server ident.Server, _ ident.Group) bool { return w.Contact(server).Online }
+
+func (w *world) Stopped() []*meta.Stream { return nil }
+
 func (w *world) Contact(server ident.Server) Contact {
 	since, away := w.away[server]
 	if !away {

@@ -47,6 +47,12 @@ func (a *Advisories) QuorumLost(group ident.Group) {
 	}
 }
 
+// StreamLost announces that the only replica of a stream is gone for good.
+func (a *Advisories) StreamLost(entry *meta.Stream) {
+	a.adviseBoth(entry.Account, [2]string{advisory.SubjectStreamLost, advisory.TypeStreamLost},
+		advisory.GroupEvent{Stream: entry.Name, Replicas: []*jsapi.PeerInfo{}, Domain: a.config.Domain})
+}
+
 // ServerRemoved announces that the server was removed from the cluster. The catalog leader calls it.
 func (a *Advisories) ServerRemoved(name, id string) {
 	a.adviseSystem(advisory.SubjectServerRemoved, func() any {

@@ -32,6 +32,9 @@ type Cluster interface {
 	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. HandleRescueQuery answers QueryRescue.
 	Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsapi.RescueResponse))
 	HandleRescueQuery(body []byte, done func(answer []byte))
+	// CheckLost returns an error if the stream's only replica seems to be gone for good. ConfirmLost makes sure of that.
+	CheckLost(group ident.Group) *jsapi.Error
+	ConfirmLost(entry *meta.Stream, done func(lost bool))
 	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.
 	Forward(r *Request)
 }
@@ -123,6 +126,9 @@ func (c *call) unavailable() *jsapi.Error {
 	entry := c.backend.Catalog().Stream(c.account, c.stream)
 	if c.endpoint.catalog || entry == nil {
 		return jsapi.CodeClusterNotAvail.Err()
+	}
+	if lost := c.backend.CheckLost(entry.Group); lost != nil {
+		return lost
 	}
 	members := c.backend.Members(entry.Group)
 	for _, m := range members.Replicas {

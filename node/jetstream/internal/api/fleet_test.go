@@ -177,6 +177,10 @@ func (n *node) Rescue(_ ident.Group, _ *meta.View, _ int, done func(*jsapi.Rescu
 	done(&jsapi.RescueResponse{Response: jsapi.Response{Error: jsapi.CodeClusterRescue.With("raft: leader is known")}})
 }
 
+func (n *node) CheckLost(ident.Group) *jsapi.Error { return nil }
+
+func (n *node) ConfirmLost(_ *meta.Stream, done func(bool)) { done(false) }
+
 func (n *node) HandleRescueQuery(_ []byte, done func([]byte)) { done(nil) }
 
 func (n *node) AwaitDeleted(_ ident.Group, index uint64, done func(bool)) {

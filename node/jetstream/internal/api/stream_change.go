@@ -38,13 +38,40 @@ func (c *call) proposeCreate(config *jsapi.StreamConfig, err *jsapi.Error) {
 		c.refuse(err)
 		return
 	}
+	c.deleteIfLost(func(bool) { c.addToCatalog(config, c.created) })
+}
+
+// addToCatalog proposes a stream, and calls then unless the catalog refuses it.
+func (c *call) addToCatalog(config *jsapi.StreamConfig, then func(group ident.Group, isNew bool)) {
 	proposal := c.view(nil).Create(c.account, config, c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(r.Err)
 			return
 		}
-		c.created(r.Group, r.Changed)
+		then(r.Group, r.Changed)
+	})
+}
+
+// deleteIfLost deletes the request's stream if its only replica is gone for good, so that the request begins it anew.
+func (c *call) deleteIfLost(then func(deleted bool)) {
+	entry := c.backend.Catalog().Stream(c.account, c.stream)
+	if entry == nil || !c.api.clustered() || c.backend.CheckLost(entry.Group) == nil {
+		then(false)
+		return
+	}
+	c.backend.ConfirmLost(entry, func(lost bool) {
+		if !lost {
+			then(c.backend.Catalog().ByGroup(entry.Group) == nil) // a concurrent request may have been faster
+			return
+		}
+		c.propose(meta.Group, new(meta.Delete(entry)), func(r *effect.Effect) {
+			if r.Err != nil && !jsapi.CodeStreamNotFound.Is(r.Err) {
+				c.refuse(r.Err)
+				return
+			}
+			then(true)
+		})
 	})
 }
 
@@ -128,21 +155,44 @@ func (c *call) proposeUpdate(config *jsapi.StreamConfig, err *jsapi.Error) {
 			c.refuse(err)
 			return
 		}
-		c.checkLimits(entry, config, func(err *jsapi.Error) {
-			if err != nil {
-				c.refuse(err)
-				return
+		if config.CheckCreate() != nil { // such as a sealed stream, which cannot be begun anew
+			c.updateInCatalog(entry, config)
+			return
+		}
+		c.deleteIfLost(func(deleted bool) {
+			if deleted {
+				c.addToCatalog(config, c.recreated)
+			} else {
+				c.updateInCatalog(entry, config)
 			}
-			proposal := c.view(entry).Update(c.account, config, c.limits)
-			c.propose(meta.Group, &proposal, func(r *effect.Effect) {
-				if r.Err != nil {
-					c.refuse(r.Err)
-					return
-				}
-				c.updated(r.Group)
-			})
 		})
 	})
+}
+
+// updateInCatalog proposes a new configuration for a stream, unless its consumers exceed the new limits.
+func (c *call) updateInCatalog(entry *meta.Stream, config *jsapi.StreamConfig) {
+	c.checkLimits(entry, config, func(err *jsapi.Error) {
+		if err != nil {
+			c.refuse(err)
+			return
+		}
+		proposal := c.view(entry).Update(c.account, config, c.limits)
+		c.propose(meta.Group, &proposal, func(r *effect.Effect) {
+			if r.Err != nil {
+				c.refuse(r.Err)
+				return
+			}
+			c.updated(r.Group)
+		})
+	})
+}
+
+// recreated answers an update that has begun a lost stream anew.
+func (c *call) recreated(group ident.Group, isNew bool) {
+	if entry := c.backend.Catalog().ByGroup(group); entry != nil && isNew {
+		c.api.Advisories.Stream(entry, advisory.SubjectStreamCreated, advisory.AdvisoryCreate)
+	}
+	c.updated(group)
 }
 
 // updated answers an update once the stream's group has taken the configuration over.

@@ -4,8 +4,8 @@
 // recent log takes over: it stops counting the votes of the others (replica.Rescue), wins an election among the survivors, and removes the
 // lost members through the log. So every entry that a survivor has committed is kept. An interrupted rescue can be repeated.
 //
-// The lost servers still are a majority of the old membership. A rescue of the catalog therefore bans them from the cluster, and a stream
-// is rescued only from banned servers.
+// The lost servers still are a majority of the old membership. A rescue therefore bans them from the cluster. That of a stream does so
+// first, and only for servers that an operator has removed or replaced.
 package rescue
 
 import (
@@ -22,11 +22,12 @@ import (
 	"weir/spec/ident"
 )
 
-// Timeouts: for a leader without a majority to step down, and for the two phases.
+// Timeouts: for a leader without a majority to step down, for the two phases, and for ConfirmLost.
 const (
 	stepDownNanos = int64(5e9)
 	surveyNanos   = stepDownNanos + int64(2e9)
 	takeOverNanos = int64(30e9)
+	confirmNanos  = int64(2e9)
 )
 
 // Cluster gives access to the other servers. Package api documents the methods.
@@ -59,6 +60,8 @@ type report struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 	Votes int    `json:"votes"`
+	// Lost is set by the server that was to take over a stream whose only replica is gone; see multiraft.Groups.Lost.
+	Lost bool `json:"lost,omitempty"`
 
 	server ident.Server
 }
@@ -83,6 +86,15 @@ func (r *Rescuer) Coordinate(group ident.Group, view *meta.View, quorum int, don
 			}
 		})
 	}
+}
+
+// ConfirmLost asks the server on which a stranded stream is placed whether it really has no usable copy.
+func (r *Rescuer) ConfirmLost(entry *meta.Stream, done func(lost bool)) {
+	o := order{Group: entry.Group, View: meta.View{Online: r.Cluster.Servers()}, Quorum: 1}
+	r.query(entry.Replicas[0].Server, o, confirmNanos, func(answer []byte) {
+		var state report
+		done(json.Unmarshal(answer, &state) == nil && state.Lost)
+	})
 }
 
 // appoint orders the server with the most recent log to take over. Ties go to the first voter, so concurrent requests agree.

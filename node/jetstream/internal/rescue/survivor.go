@@ -8,9 +8,11 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/multiraft"
 	"weir/node/replica"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -68,7 +70,7 @@ func (r *Rescuer) survey(o *order) (state report) {
 	own := g.Replica
 	voters, _ := o.count(own)
 	switch {
-	case o.Quorum < 1 || o.Quorum > majority(voters):
+	case o.Quorum < 1 || own.Votes() && o.Quorum > majority(voters): // an empty replica knows only the first members
 		state.Objection = "raft: rescue quorum must be between 1 and current quorum"
 	case own.Rescue.Active():
 		state.Objection = "another rescue is in progress"
@@ -76,19 +78,15 @@ func (r *Rescuer) survey(o *order) (state report) {
 		state.Objection = "raft: leader is known"
 	}
 	state.Term, state.Index = own.Rescue.LastEntry()
-	if votes(own) {
+	state.Lost = r.Groups.Lost(g)
+	if own.Votes() {
 		state.Votes = 1
 	}
 	return state
 }
 
 // followsLeader reports whether a voter knows a leader. A learner never campaigns, so it would remember a lost one forever.
-func followsLeader(own *replica.Replica) bool { return votes(own) && own.Leader() != 0 }
-
-func votes(own *replica.Replica) bool {
-	m, ok := own.Member(own.ID())
-	return ok && !m.Learner
-}
+func followsLeader(own *replica.Replica) bool { return own.Votes() && own.Leader() != 0 }
 
 func majority(voters int) int { return voters/2 + 1 }
 
@@ -120,8 +118,10 @@ func (r *Rescuer) plan(own *replica.Replica, o *order) *jsapi.RescueResponse {
 		if slices.Contains(o.View.Online, m.Server) {
 			continue
 		}
-		if o.Group != meta.Group && !r.Groups.Catalog().Lost(m.Server) {
-			return refusal(fmt.Sprintf("server %s may return, as no rescue of the catalog has given it up", r.name(m.Server)))
+		if o.Group != meta.Group {
+			if refused := r.checkGone(m.Server); refused != nil {
+				return &jsapi.RescueResponse{Response: jsapi.Response{Error: refused}}
+			}
 		}
 		response.Lost = append(response.Lost, r.name(m.Server))
 	}
@@ -129,7 +129,19 @@ func (r *Rescuer) plan(own *replica.Replica, o *order) *jsapi.RescueResponse {
 	return response
 }
 
-// takeOver makes this server the leader of the survivors, and calls done once package placement has removed the lost members.
+// checkGone returns an error unless a stream may go on without its replica on a server.
+func (r *Rescuer) checkGone(id ident.Server) *jsapi.Error {
+	switch server := r.Groups.Catalog().Server(id); {
+	case server == nil || !server.Removed:
+		return jsapi.CodeClusterRescue.With(fmt.Sprintf("server %s may return: if it is lost for good, remove it first (nats server cluster "+
+			"peer-remove), or rescue the catalog first if that has no leader", r.name(id)))
+	case server.Lost:
+		return nil
+	}
+	return r.Groups.Require(rules.BanRemovedServer, "the rescue of a stream without one of the catalog")
+}
+
+// takeOver rescues the group on this server, once the lost members of a stream are banned.
 func (r *Rescuer) takeOver(g *multiraft.Group, o *order, done func(*jsapi.RescueResponse)) {
 	own, deadline := g.Replica, r.Step.Mono+takeOverNanos
 	response := r.plan(own, o)
@@ -137,17 +149,41 @@ func (r *Rescuer) takeOver(g *multiraft.Group, o *order, done func(*jsapi.Rescue
 		done(response)
 		return
 	}
+	unbanned := func(m replica.Member) bool {
+		return g.ID != meta.Group && !slices.Contains(o.View.Online, m.Server) && !r.Groups.Catalog().Lost(m.Server)
+	}
+	members := own.Members()
+	for _, m := range members {
+		if unbanned(m) {
+			r.Groups.Ban(m.Server)
+		}
+	}
+	r.Awaits.Add(r.Step.Mono+stepDownNanos, func() bool { return !slices.ContainsFunc(members, unbanned) }, func(banned bool) {
+		// While the catalog decided, a leader may have appeared or another rescue begun.
+		if !banned || g.Replica != own || r.survey(o).Objection != "" {
+			done(refusal(interrupted))
+			return
+		}
+		r.lead(g, o, deadline, response.Lost, func(ok bool) {
+			if !ok {
+				response = refusal(interrupted)
+			}
+			done(response)
+		})
+	})
+}
+
+// lead makes this server the leader of the survivors, and calls done once package placement has removed the lost members.
+func (r *Rescuer) lead(g *multiraft.Group, o *order, deadline int64, lost []string, done func(ok bool)) {
+	own := g.Replica
 	what := "the stream catalog"
 	if g.Entry != nil {
 		what = fmt.Sprintf("stream '%s > %s'", g.Entry.Account, g.Entry.Name)
 	}
-	r.Step.Log(event.Error, fmt.Sprintf("Rescuing %s without the servers %q; changes that only they had are lost", what, response.Lost))
+	r.Step.Log(event.Error, fmt.Sprintf("Rescuing %s without the servers %q; changes that only they had are lost", what, lost))
 	finish := func(ok bool) {
 		own.Rescue.End()
-		if !ok {
-			response = refusal(interrupted)
-		}
-		done(response)
+		done(ok)
 	}
 	removed := func() bool {
 		voters, surviving := o.count(own)

@@ -15,9 +15,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// The catalog is bootstrapped (founded) once, by the configured server whose name sorts first, when all are connected and none has a
-// catalog. It starts as the only member. The others join as any later server does: the leader invites them, registers them and adds them by
-// membership changes. Only the leader admits members, so one configuration cannot produce two catalogs.
+// The catalog is bootstrapped (founded) once, by the server that all others agree on (agreement.go). It starts as the only member. The others
+// join as any later server does: the leader invites them, registers them and adds them by membership changes.
 
 // InitialState is the metadata of the catalog's group in the log.
 type InitialState struct {
@@ -45,12 +44,8 @@ type bootstrapState struct {
 	toldLost bool  // the operator was told that no server has the catalog
 	formsAt  int64 // earliest monotonic time at which FormCatalog is proposed again
 	removed  bool  // this server has been removed from the catalog
-
-	recounted bool // fewer servers are expected than at the start
+	released bool  // and nothing of it is needed any more
 }
-
-// recountTicks is the interval at which a server without a catalog tells the others that it expects fewer of them.
-const recountTicks = 10
 
 // Begin notes that this server's replica of the catalog begins.
 func (c *Controller) Begin(b *InitialState) {
@@ -77,6 +72,7 @@ func (c *Controller) FillHello(h *peerwire.Hello) {
 	h.Catalog, h.Lost, h.Replica = c.founder, c.lost(), c.replica
 	if c.founder == 0 {
 		h.Unclaimed = c.env.Unclaimed()
+		h.Bootstrap = c.part()
 	}
 }
 
@@ -91,45 +87,55 @@ func (c *Controller) founders() int {
 	return c.config.Expected
 }
 
-// BootstrapIfDue bootstraps the catalog if this server is the designated founder.
-func (c *Controller) BootstrapIfDue() {
-	if !c.config.JetStream || c.config.Cluster == "" || c.env.Replica(catalog) != nil {
+// ServerUp handles a new session with another server.
+func (c *Controller) ServerUp() {
+	c.announced = nil // the handshake may have carried an earlier part
+	c.bootstrapIfAgreed()
+}
+
+// bootstrapIfAgreed does this server's part in the agreement, and creates the catalog if it is the founder.
+func (c *Controller) bootstrapIfAgreed() {
+	if c.config.Cluster == "" || c.env.Replica(catalog) != nil {
 		return
 	}
-	if expected := c.env.Hello().Expected; expected < c.config.Expected {
-		c.config.Expected, c.recounted = expected, true // a route has turned out to lead to this server
-	}
-	if c.recounted && c.ticks%recountTicks == 0 {
-		// The founder waits for as many servers as any other expects. This is repeated because a handshake under way has the old number.
-		c.Introduce()
-	}
-	others := c.peers.All()
-	if len(others)+1 < c.config.Expected {
+	c.chooseCandidate()
+	if !c.config.JetStream {
+		c.announcePart()
 		return
 	}
-	with, first, lost := 1, true, ""
+	c.config.Expected = min(c.config.Expected, c.env.Hello().Expected) // a route may have turned out to lead to this server
+	if c.Awaited() == "" {
+		c.bootstrap(min(c.withJetStream(), c.config.Expected))
+		return
+	}
+	c.announcePart()
+	if name := c.lostAt(); name != "" && c.catalogHolder() == nil && 1+len(c.peers.All()) >= c.config.Expected {
+		c.logLost(name)
+	}
+}
+
+// withJetStream counts the connected servers with JetStream, this one included.
+func (c *Controller) withJetStream() int {
+	n := 1
+	for _, p := range c.peers.All() {
+		if p.Hello.JetStream {
+			n++
+		}
+	}
+	return n
+}
+
+// lostAt returns the name of this or a connected server that has lost its catalog, or "".
+func (c *Controller) lostAt() string {
+	for _, p := range c.peers.All() {
+		if p.Hello.JetStream && p.Hello.Lost {
+			return p.Hello.Name
+		}
+	}
 	if c.lost() {
-		lost = c.config.Name
+		return c.config.Name
 	}
-	for _, p := range others {
-		if !p.Hello.JetStream {
-			continue
-		}
-		with++
-		if p.Hello.Catalog != 0 || p.Hello.Expected > len(others)+1 {
-			return // this server will be invited, or others are still expected
-		}
-		if p.Hello.Lost {
-			lost = p.Hello.Name
-		}
-		first = first && p.Hello.Name >= c.config.Name
-	}
-	switch {
-	case lost != "":
-		c.logLost(lost)
-	case first:
-		c.bootstrap(min(with, c.config.Expected))
-	}
+	return ""
 }
 
 // logLost logs once why no catalog is created.
@@ -186,8 +192,10 @@ func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
 	p.Hello = hello
 	if hello.Removed == c.config.Server && hello.Catalog == c.founder {
 		c.NoteRemoved()
+		c.released = hello.Released
 	}
 	if !f.Invitation.Offered || !c.config.JetStream || hello.Catalog == 0 {
+		c.bootstrapIfAgreed()
 		return nil
 	}
 	if c.env.Replica(catalog) != nil {

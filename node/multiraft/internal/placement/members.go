@@ -188,14 +188,17 @@ func (c *Controller) handOver(group ident.Group, among []replica.Member) {
 	}
 }
 
-// Successor returns the Raft id of the voter that is most up to date and whose server has a session; 0 without one. With preferred, it is
-// that server or none.
+// Successor returns the Raft id of the voter that is most up to date and whose server has a session and stays; 0 without one. With
+// preferred, it is that server or none.
 func (c *Controller) Successor(group ident.Group, preferred ident.Server) uint64 {
 	return c.successor(group, c.env.Replica(group).Members(), preferred)
 }
 
 func (c *Controller) successor(group ident.Group, among []replica.Member, preferred ident.Server) uint64 {
 	m := c.membership(group, among)
-	m.Online = func(server ident.Server) bool { return c.peers.Get(server) != nil }
+	m.Online = func(server ident.Server) bool {
+		p := c.peers.Get(server)
+		return p != nil && !p.Hello.Leaving // two servers that are leaving would hand a group back and forth
+	}
 	return m.Successor(preferred)
 }

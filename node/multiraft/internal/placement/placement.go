@@ -1,7 +1,7 @@
 // Package placement joins the servers of a cluster into one catalog and moves replicas to where the catalog places them.
 //
 // The catalog makes the decisions (model/meta); a Controller executes one server's part. It founds or joins the catalog, registers servers,
-// changes the members of the groups led here and rebalances leadership. One configuration never produces two catalogs, a lost catalog is
+// changes the members of the groups led here and rebalances leadership. Connected routes never produce two catalogs, a lost catalog is
 // never replaced by an empty one, and no membership change costs a group its quorum (node/multiraft/internal/placement).
 package placement
 
@@ -78,6 +78,8 @@ type Config struct {
 	Name, Cluster string
 	// Expected is how many servers the configuration names, this one included.
 	Expected int
+	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment.
+	Unreached func() []string
 	// JetStream says that this server takes part in the catalog.
 	JetStream bool
 	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ; "": no such rule.
@@ -97,6 +99,7 @@ type Controller struct {
 	unlinked map[ident.Group]int64
 
 	bootstrapState
+	agreement
 	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
 
 	reading     map[ident.Group]bool              // groups that wait for the catalog to be current
@@ -124,7 +127,10 @@ func (c *Controller) Tick() {
 	c.balance()
 	c.migrate()
 	c.placeMissing()
-	c.BootstrapIfDue()
+	if c.ticks%announceTicks == 0 {
+		c.announced = nil
+	}
+	c.bootstrapIfAgreed()
 	c.admitServers()
 }
 

@@ -7,6 +7,7 @@ import (
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/node/internal/peers"
+	"weir/node/replica"
 	"weir/transport/peerwire"
 )
 
@@ -28,7 +29,7 @@ func (c *Controller) admitServers() {
 		case p.Hello.Catalog != c.founder:
 			c.logForeign(p)
 		case known != nil && known.Removed:
-			c.announceRemoval(p)
+			c.announceRemoval(p, known)
 		default:
 			c.Register(p.Hello)
 		}
@@ -122,14 +123,25 @@ func (c *Controller) form() {
 // A removed or replaced server gets no more catalog entries and would keep serving stale state unnoticed. The catalog leader therefore
 // notifies it in every session.
 
-// announceRemoval tells another server that it was removed.
-func (c *Controller) announceRemoval(p *peers.Peer) {
-	if p.Catalog.ToldRemoved {
+// releaseTicks is the interval at which the leader looks whether a removed server is still needed, which takes a scan of all streams.
+const releaseTicks = 10
+
+// announceRemoval tells another server that it was removed, and later that it is no longer needed.
+func (c *Controller) announceRemoval(p *peers.Peer, removed *meta.Server) {
+	if p.Catalog.Released || p.Catalog.ToldRemoved && c.ticks%releaseTicks != 0 {
+		return
+	}
+	known := c.env.Catalog()
+	// Under a name that is taken, it would join as the successor of a server that may only be down.
+	p.Catalog.Released = !known.Holds(p.ID) && known.ServerNamed(p.Hello.Name) == nil &&
+		!replica.HasMember(c.env.Replica(catalog).Members(), removed.Replica)
+	if p.Catalog.ToldRemoved && !p.Catalog.Released {
 		return
 	}
 	p.Catalog.ToldRemoved = true
 	hello := c.env.Hello()
 	hello.Removed = p.ID
+	hello.Released = p.Catalog.Released
 	c.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Join, Payload: introduction(&hello)})
 	if !c.Converged(catalog) {
 		c.env.Wake(catalog) // it may hold the only replica of a stream and must learn where that goes
@@ -139,6 +151,9 @@ func (c *Controller) announceRemoval(p *peers.Peer) {
 // Removed reports whether this server has been removed from the cluster.
 func (c *Controller) Removed() bool { return c.removed }
 
+// Released reports whether the cluster, having removed this server, needs nothing more of it.
+func (c *Controller) Released() bool { return c.released }
+
 // NoteRemoved notes that this server was removed from the cluster.
 func (c *Controller) NoteRemoved() {
 	if c.removed || !c.config.JetStream {
@@ -146,5 +161,5 @@ func (c *Controller) NoteRemoved() {
 	}
 	c.removed = true
 	c.step.Log(event.Error, fmt.Sprintf("This server was removed from JetStream cluster %q, and no longer receives stream updates; "+
-		"to rejoin, wait until it holds no streams, stop it and remove its data directory", c.config.Cluster))
+		"once it holds no streams, a restart sets its data aside and lets it join as a new server, unless another has its name", c.config.Cluster))
 }

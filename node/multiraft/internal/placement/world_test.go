@@ -248,7 +248,7 @@ func (w *fakeWorld) meet() {
 	}
 	for _, s := range w.servers {
 		if !s.down {
-			s.controller.BootstrapIfDue()
+			s.controller.ServerUp()
 		}
 	}
 	w.deliver()

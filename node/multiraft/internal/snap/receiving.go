@@ -81,8 +81,8 @@ func (t *Transfers) Offered(group ident.Group, from ident.Server, offer *pb.Mess
 	}
 }
 
-// Repair begins to fetch the data of a group from the server that leads it, if the limit on transfers allows it and nothing of the group is being fetched yet.
-// Only what is damaged here, or missing, comes over the network.
+// Repair begins to fetch the data of a group from the server that leads it, if the limit on transfers allows it and nothing of the
+// group is being fetched yet. Only what is damaged here, or missing, comes over the network.
 func (t *Transfers) Repair(group ident.Group, from ident.Server) {
 	if t.receivingOf(group) == nil {
 		t.receive(&receiving{group: group, from: from, repair: true})
@@ -117,6 +117,12 @@ func (t *Transfers) suspendedFor(group ident.Group, from ident.Server) bool {
 		return false
 	}
 	return spared && (p.from == 0 || p.from == from)
+}
+
+// Receiving reports whether the replica has fallen so far behind that it is fetching a snapshot.
+func (t *Transfers) Receiving(group ident.Group) bool {
+	r := t.receivingOf(group)
+	return r != nil && !r.repair
 }
 
 // Holds reports whether Raft messages must be withheld from the replica because a snapshot is about to replace its state.

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"weir/cmd/internal/serve"
+	"weir/node/monitor"
+)
+
+// stopzPoll is the interval at which can-stop --wait asks again, stopzTimeout the time for one answer.
+const (
+	stopzPoll    = 500 * time.Millisecond
+	stopzTimeout = 10 * time.Second
+)
+
+func canStopCommand() *cobra.Command {
+	var (
+		ignoreUnreplicated bool
+		wait               time.Duration
+		signal             string
+	)
+	c := &cobra.Command{
+		Use:   "can-stop [URL]",
+		Short: "Tell whether a server may stop without costing a majority",
+		Long: "Asks the server whose monitoring port is at URL (default http://127.0.0.1:8222) whether the catalog and every stream\n" +
+			"would keep a majority of current replicas without it. If not, prints those that would not, and exits with 1.",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			base := "http://127.0.0.1:8222"
+			if len(args) > 0 {
+				base = strings.TrimSuffix(args[0], "/")
+			}
+			doc, err := awaitCanStop(c.Context(), fmt.Sprintf("%s/stopz?ignore-unreplicated=%t", base, ignoreUnreplicated), wait)
+			if err != nil {
+				return err
+			}
+			printStopz(os.Stdout, doc)
+			if !doc.CanStop {
+				return exitCode(1)
+			}
+			if signal != "" && serve.Run([]string{"--signal", signal}) != 0 {
+				return exitCode(1)
+			}
+			return nil
+		},
+	}
+	c.Flags().BoolVar(&ignoreUnreplicated, "ignore-unreplicated", false, "disregard groups with fewer than three replicas, which any stop interrupts")
+	c.Flags().DurationVar(&wait, "wait", 0, "keep asking for this long until the answer is yes")
+	c.Flags().StringVar(&signal, "signal", "", "if the answer is yes, send this signal, as in \"weir --signal ldm=PIDFILE\"")
+	return c
+}
+
+// awaitCanStop asks until the server may stop or the time is over, and returns the last answer.
+func awaitCanStop(ctx context.Context, url string, wait time.Duration) (*monitor.Stopz, error) {
+	for end := time.Now().Add(wait); ; time.Sleep(stopzPoll) {
+		doc, err := getStopz(ctx, url)
+		if err == nil && doc.CanStop || time.Now().After(end) {
+			return doc, err
+		}
+	}
+}
+
+func getStopz(ctx context.Context, url string) (*monitor.Stopz, error) {
+	ctx, cancel := context.WithTimeout(ctx, stopzTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return nil, fmt.Errorf("%w; give the address of the server's monitoring port, such as http://127.0.0.1:8222", err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusServiceUnavailable {
+		return nil, fmt.Errorf("%s answers %s; is it the monitoring port of a Weir server that has /stopz?", url, response.Status)
+	}
+	doc := new(monitor.Stopz)
+	if err := json.NewDecoder(response.Body).Decode(doc); err != nil {
+		return nil, fmt.Errorf("answer of %s: %w", url, err)
+	}
+	return doc, nil
+}
+
+func printStopz(w io.Writer, doc *monitor.Stopz) {
+	if doc.CanStop {
+		fmt.Fprintln(w, "yes")
+		return
+	}
+	fmt.Fprintln(w, "no: without this server there is no majority for")
+	if doc.Catalog != nil {
+		fmt.Fprintf(w, "  the catalog: %s\n", whyNeeded(doc.Catalog))
+	}
+	for i := range doc.Streams {
+		n := &doc.Streams[i]
+		fmt.Fprintf(w, "  stream '%s > %s': %s\n", n.Account, n.Stream, whyNeeded(n))
+	}
+	if more := doc.Total - len(doc.Streams); more > 0 {
+		fmt.Fprintf(w, "  and %d more streams\n", more)
+	}
+}
+
+func whyNeeded(n *monitor.Needed) string {
+	switch {
+	case n.Unreplicated:
+		return "it has fewer than three replicas (see --ignore-unreplicated)"
+	case len(n.Missing) == 0:
+		return fmt.Sprintf("only %d of its replicas vote so far", n.Voters)
+	}
+	return "waiting for " + strings.Join(n.Missing, ", ")
+}

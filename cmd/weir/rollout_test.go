@@ -1,0 +1,133 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/testbed"
+)
+
+// startTestbed returns a healthy cluster of processes with the stream S on all of them.
+func startTestbed(t *testing.T, nodes int) (context.Context, *testbed.Cluster, jetstream.JetStream) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), 4*patience)
+	t.Cleanup(cancel)
+	base := ports(t, 3*nodes)
+	addresses := make([]testbed.Addresses, nodes)
+	for i := range addresses {
+		port := base + 3*i
+		addresses[i] = testbed.Addresses{Client: testbed.Loopback(port), Route: testbed.Loopback(port + 1), Monitor: testbed.Loopback(port + 2)}
+	}
+	c, err := testbed.New(testbed.Options{
+		Nodes: nodes, Dir: t.TempDir(), Addresses: addresses, Command: []string{os.Args[0], "serve"}, Env: []string{asCommand + "=1"},
+	})
+	noError(t, err)
+	t.Cleanup(func() {
+		c.KillAll()
+		if t.Failed() {
+			t.Log(c.LogTails())
+		}
+	})
+	noError(t, c.StartAll())
+	noError(t, c.AwaitHealthy(ctx))
+	app, err := c.Admin(testbed.AppUser)
+	noError(t, err)
+	t.Cleanup(app.Conn.Close)
+	js, err := jetstream.New(app.Conn)
+	noError(t, err)
+	noError(t, testbed.Retry(ctx, func(ctx context.Context) error {
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: min(nodes, 3)})
+		return err
+	}))
+	return ctx, c, js
+}
+
+// awaitUnhealthy waits until a path of the monitoring port fails for a reason.
+func awaitUnhealthy(ctx context.Context, t *testing.T, s *testbed.Server, path, reason string) {
+	t.Helper()
+	noError(t, s.Await(ctx, testbed.RetryEvery, func(ctx context.Context) error {
+		err := s.Get(ctx, path, &struct{}{})
+		if err == nil || !strings.Contains(err.Error(), reason) {
+			return fmt.Errorf("%s says %v, want %q", path, err, reason)
+		}
+		return nil
+	}))
+}
+
+func TestLameDuckIsUnhealthy(t *testing.T) {
+	ctx, c, _ := startTestbed(t, 1) // its client keeps the server running
+	c.Servers[0].Signal(syscall.SIGUSR2)
+	for _, query := range []string{"", "?js-enabled-only=true", "?js-server-only=true"} {
+		awaitUnhealthy(ctx, t, c.Servers[0], "/healthz"+query, "accepts no new clients")
+	}
+}
+
+func TestNothingIsAcknowledgedWithoutTheDataDirectory(t *testing.T) {
+	ctx, c, js := startTestbed(t, 1)
+	s := c.Servers[0]
+	publish(t, js, "before")
+	noError(t, os.Rename(s.DataDir(), s.DataDir()+".moved"))
+	if err := s.Get(ctx, "/healthz", &struct{}{}); err == nil || !strings.Contains(err.Error(), "the data directory is gone") {
+		t.Errorf("/healthz: %v", err)
+	}
+	limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
+	defer cancel()
+	if ack, err := js.Publish(limit, "s.x", nil); err == nil {
+		t.Errorf("acknowledged as %d", ack.Sequence)
+	}
+}
+
+func TestCanStopNamesWhatWouldLoseItsMajority(t *testing.T) {
+	_, c, _ := startTestbed(t, 3)
+	url := "http://" + c.Servers[0].Monitor
+	if out, code := command(t, "can-stop", url, "--wait", patience.String()); code != 0 {
+		t.Fatalf("with all servers: exit code %d: %s", code, out)
+	}
+	noError(t, c.Servers[2].Stop())
+	if out, code := command(t, "can-stop", url); code != 1 || !strings.Contains(out, "stream 'APP > S': waiting for n3") {
+		t.Fatalf("without n3: exit code %d: %s", code, out)
+	}
+	noError(t, c.Servers[2].Start())
+	c.Servers[0].Signal(0) // its exit is no crash
+	if out, code := command(t, "can-stop", url, "--wait", patience.String(), "--signal", fmt.Sprint("term=", c.Servers[0].Pid())); code != 0 {
+		t.Fatalf("with n3 back: exit code %d: %s", code, out)
+	}
+	<-c.Servers[0].Done()
+}
+
+// TestRemovedServerJoinsAgainOnItsVolume scales down and up twice, as a StatefulSet does that keeps its volumes.
+func TestRemovedServerJoinsAgainOnItsVolume(t *testing.T) {
+	ctx, c, js := startTestbed(t, 4)
+	sys, err := c.Admin(testbed.SystemUser)
+	noError(t, err)
+	defer sys.Conn.Close()
+	s := c.Servers[3]
+	for round := 1; round <= 2; round++ {
+		publish(t, js, fmt.Sprint("round ", round))
+		noError(t, testbed.Retry(ctx, func(ctx context.Context) error {
+			_ = sys.Request(ctx, "SERVER.REMOVE", map[string]string{"peer": s.Name}, nil) // a repetition is refused
+			if err := s.Get(ctx, "/healthz", &struct{}{}); err == nil || !strings.Contains(err.Error(), "removed") {
+				return fmt.Errorf("not removed: %v", err)
+			}
+			return nil
+		}))
+		noError(t, s.Stop())
+		noError(t, s.Start())
+		noError(t, s.AwaitHealthy(ctx))
+		if aside, _ := filepath.Glob(filepath.Join(s.DataDir(), "jetstream", "removed-*", "identity")); len(aside) != round {
+			t.Fatalf("set aside after round %d: %q", round, aside)
+		}
+	}
+	if seq := publish(t, js, "after"); seq != 3 {
+		t.Errorf("the third message has the sequence %d", seq)
+	}
+}

@@ -1,0 +1,54 @@
+package multiraft
+
+import (
+	"fmt"
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/event"
+)
+
+// When a server with an empty disk takes the name of another, the catalog gives it that server's replicas. For an unreplicated stream there
+// is nothing to fetch them from. Such a stream is lost: it stays in the catalog and refuses all requests, until its owner creates it anew
+// or deletes it. It never continues empty by itself.
+
+// Lost reports whether a stream's only replica was on a server that is gone for good. Only the server that was to take the stream over
+// knows for sure; on others the result may be true while the last step of a move waits for an election.
+func (gs *Groups) Lost(g *Group) bool {
+	if g.Entry == nil || !gs.catalog.Stranded(g.Entry) || gs.Leader(g.ID) != 0 {
+		return false
+	}
+	if slices.ContainsFunc(g.Entry.Former, func(r meta.Replica) bool { return gs.Online(r.Server) }) {
+		return false
+	}
+	if gs.placedHere(g.Entry) {
+		return g.Replica != nil && g.Replica.Broken() == nil && !g.Replica.Votes()
+	}
+	return true
+}
+
+// CheckLost returns the error for requests to a lost stream, or nil.
+func (gs *Groups) CheckLost(g *Group) *jsapi.Error {
+	if !gs.Lost(g) {
+		return nil
+	}
+	return jsapi.CodeStreamOfflineReason.With(gs.DescribeLoss(g))
+}
+
+// DescribeLoss says of a lost stream what happened and what to do.
+func (gs *Groups) DescribeLoss(g *Group) string {
+	return fmt.Sprintf("its only replica was lost with the data directory of server %q; create or update the stream to begin it anew, "+
+		"without messages and consumers, or delete it", gs.catalog.Server(g.Entry.Former[0].Server).Name)
+}
+
+// reportIfLost logs and announces, once per process, that a stream which this server was to take over is lost. It is called for each group
+// that a tick has visited, and a group without a leader is always among them.
+func (gs *Groups) reportIfLost(g *Group) {
+	if g.lossReported || !gs.status.catalogCurrent || !gs.Lost(g) {
+		return
+	}
+	g.lossReported = true
+	gs.step.Log(event.Error, fmt.Sprintf("JetStream %s is lost: %s", g.describe(), gs.DescribeLoss(g)))
+	gs.observer.StreamLost(g)
+}

@@ -1,0 +1,76 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"weir/disk/vfs"
+)
+
+// asidePrefix begins the names of the directories that hold the data of earlier identities.
+const asidePrefix = "removed-"
+
+// SetAside moves the contents of a data directory that is not open into a subdirectory, whose path it returns. The next Open makes it the
+// directory of a new server. Nothing is deleted, and a call that was interrupted can be repeated.
+func SetAside(fsys vfs.FS, dir string) (aside string, err error) {
+	lock, err := fsys.Lock(path.Join(dir, LockFile))
+	if err != nil {
+		return "", fmt.Errorf("another server uses it: %w", err)
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	identity, err := vfs.ReadFile(fsys, path.Join(dir, IdentityFile))
+	if err != nil {
+		return "", err
+	}
+	server, err := ParseIdentity(identity)
+	if err != nil {
+		return "", err
+	}
+	names, err := fsys.List(dir)
+	if err != nil {
+		return "", err
+	}
+	aside = path.Join(dir, asidePrefix+server.Short())
+	if err := vfs.MakeDir(fsys, aside); err != nil {
+		return "", err
+	}
+	stays := []string{IdentityFile, LockFile, saveReserveFile, logReserveFile, "lost+found"}
+	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(stays, name) || strings.HasPrefix(name, asidePrefix) })
+	// The log goes first, and the identity last: until then a start is still the removed server, and is released again.
+	slices.SortStableFunc(names, func(a, b string) int { return asideOrder(a) - asideOrder(b) })
+	for _, name := range append(names, IdentityFile) {
+		if err := moveAside(fsys, dir, aside, name); err != nil {
+			return "", fmt.Errorf("move %s to %s: %w", name, aside, err)
+		}
+	}
+	return aside, nil
+}
+
+// asideOrder ranks the entries of a data directory, so that what remains after a crash can be opened: the format and the keys are needed
+// for all the rest.
+func asideOrder(name string) int {
+	switch name {
+	case logDir:
+		return 0
+	case "groups", draftsDir, quarantineDir:
+		return 1
+	case formatFile:
+		return 2
+	}
+	return 3
+}
+
+// moveAside moves one entry durably. A start after an interrupted SetAside creates some entries anew; those get a suffix.
+func moveAside(fsys vfs.FS, dir, aside, name string) error {
+	to, err := freeName(fsys, aside, name)
+	if err != nil {
+		return err
+	}
+	if err := fsys.Rename(path.Join(dir, name), to); err != nil {
+		return err
+	}
+	return errors.Join(fsys.SyncDir(aside), fsys.SyncDir(dir))
+}
