@@ -324,6 +324,9 @@ const (
 	FaultRot = "rot"
 	// FaultWipe ends the process and empties the disk; what starts after DurMillis is a new server of the same name.
 	FaultWipe = "wipe"
+	// FaultRollout wipes one server after another until the faults end, each as soon as the one before reports that it is healthy. Each is
+	// down for DurMillis. All streams need three replicas.
+	FaultRollout = "rollout"
 	// FaultRestore copies the data directory. After DurMillis the server is killed, and starts on a new disk with the files of that copy.
 	// If the other servers cannot compensate for what has been written in between, the copy is made after the kill instead.
 	FaultRestore = "restore"

@@ -43,6 +43,10 @@ func (w *World) beginFault(i int) {
 		w.cutLinks(i)
 		return
 	}
+	if f.Kind == plan.FaultRollout {
+		w.rollOut(i)
+		return
+	}
 	machines := w.targets(f)
 	w.struck[i] = machines
 	if f.Kind == plan.FaultBlind {

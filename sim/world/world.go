@@ -43,6 +43,7 @@ const (
 	evFlap
 	evSync
 	evUpgrade
+	evRollout
 )
 
 // Clients is the other end of the connections.
@@ -278,6 +279,8 @@ func (w *World) handle(e *sched.Event) {
 		w.clients.Timer(e.Conn, e.N)
 	case evFault:
 		w.beginFault(int(e.N))
+	case evRollout:
+		w.rollOut(int(e.N))
 	case evFlap:
 		w.flap(int(e.N))
 	case evFire:

@@ -1,0 +1,48 @@
+package world
+
+import (
+	"slices"
+
+	"weir/node/monitor"
+	"weir/sim/internal/sched"
+	"weir/sim/trace"
+)
+
+// probeNanos is the interval at which a rollout asks for health. A short one catches a server that is healthy only for a moment.
+const probeNanos = 5_000_000
+
+// rollOut takes the next step of a FaultRollout. Unlike other faults it does not ask the checker what the cluster can bear: like an
+// operator, it trusts /healthz alone.
+func (w *World) rollOut(fault int) {
+	if w.healed {
+		return
+	}
+	// The first server waits for all, each later one only for the one before it.
+	awaited := w.machines
+	if last := w.struck[fault]; len(last) > 0 {
+		awaited = last
+	}
+	if !slices.ContainsFunc(awaited, func(m *machine) bool { return !m.healthy() }) {
+		next := w.machines[(awaited[len(awaited)-1].Index+1)%len(w.machines)]
+		w.trace.Add(trace.Fault, uint64(fault), 0, nil)
+		w.trace.Note("rollout wipes " + next.Name)
+		w.struck[fault] = []*machine{next}
+		next.wipe()
+		next.restartAfter(max(w.plan.Faults[fault].DurMillis, 1)*1_000_000, 0)
+	}
+	w.queue.Push(sched.Event{At: w.now + probeNanos, Kind: evRollout, N: uint64(fault)})
+}
+
+// healthy reports whether the server answers /healthz with 200.
+func (m *machine) healthy() bool {
+	return m.Node != nil && !m.Paused && monitor.Handle("/healthz", nil, (*monitored)(m)).Status == 200
+}
+
+// monitored is a running machine as a monitor.Source.
+type monitored machine
+
+func (m *monitored) Server() monitor.Server { return monitor.Server{} }
+
+func (m *monitored) Snapshot(want monitor.Want) monitor.Snapshot {
+	return m.Node.Engine().Snapshot((*machine)(m).time(), want)
+}
