@@ -75,6 +75,10 @@ const (
 	// VersionInState: the command RaiseVersion exists, and checkpoints and digests hold the version in force.
 	VersionInState Change = 6
 
+	// SweepGoesByFilters: where a sweep ends depends only on the consumers with its filters or without any. It also depended on those whose
+	// filter was known to select the whole stream, which differs on a replica that has loaded a checkpoint.
+	SweepGoesByFilters Change = 6
+
 	// SequenceEpochs: a stream begins a new epoch when it may use sequences again: as a mirror that starts over, or by the command
 	// BeginEpoch, after a rescue. Its copies could not tell.
 	SequenceEpochs Change = 6

@@ -8,6 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/retention"
 )
 
@@ -189,5 +190,39 @@ func TestSweepWithUnicodeSpaceInItsFilterIsRestored(t *testing.T) {
 	q.apply(command.DeleteConsumerArgs{Name: "gone"}.Command())
 	if restored := copyOf(t, q.Machine); restored.interest.Sweeps() != 1 {
 		t.Fatalf("%d sweeps are queued", restored.interest.Sweeps())
+	}
+}
+
+// The filter of "slow" comes to cover the stream's subjects by an update, which only a replica that builds its view afterwards notices.
+func TestSweepIsTheSameOnAReplicaThatLoadedACheckpoint(t *testing.T) {
+	config := unlimited()
+	config.Name, config.Subjects, config.Retention = "S", []string{"S.>", "old.>"}, jsapi.InterestRetention
+	options := Options{Account: "A", Name: "S", Config: &config, Version: rules.Latest}
+	running := &queue{Machine: New(options)}
+	narrowed := config
+	narrowed.Subjects = []string{"S.>"}
+	running.apply(putConsumer("slow", "S.>"), putConsumer("other", ""), command.PutStreamArgs{Config: narrowed.AppendJSON(nil), Version: 1}.Command())
+	const messages = retention.SweepMax + 1
+	running.apply(slices.Repeat([]command.Command{{Kind: command.Publish, Subject: []byte("S.a")}}, messages)...)
+
+	restarted := &queue{Machine: New(options), index: running.index}
+	for _, id := range running.Sections(nil) {
+		data, _ := running.AppendSection(nil, id)
+		if err := restarted.RestoreSection(id, data); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := restarted.Restored(); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []command.Command{command.DeleteConsumerArgs{Name: "other"}.Command(), {Kind: command.Tick}} {
+		running.apply(c)
+		restarted.apply(c)
+		if running.Digest() != restarted.Digest() {
+			t.Fatalf("the replicas differ after %v", c.Kind)
+		}
+	}
+	if got := running.State().Msgs; got != messages || running.Deadline() != 0 {
+		t.Errorf("%d messages are left, want %d; the next tick is due at %d", got, messages, running.Deadline())
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"weir/model/cost"
+	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
@@ -238,16 +239,24 @@ func (vs *Views) Owed(seq uint64, text string) bool {
 	return slices.ContainsFunc(vs.whole, owes) || slices.ContainsFunc(vs.route(text), owes)
 }
 
-// LowestCursor returns the lowest cursor among the consumers of v and of the whole stream. The messages of v from there on are
-// certainly owed. Without such consumers it returns the sequence after the last.
-func (vs *Views) LowestCursor(v *View) uint64 {
+// LowestCursor returns the lowest cursor among the consumers of v and those that select every subject. The messages of v from there on
+// are certainly owed. Without such consumers it returns the sequence after the last.
+func (vs *Views) LowestCursor(v *View, version rules.Version) uint64 {
 	lowest := vs.index.Last() + 1
 	for _, other := range append([]*View{v}, vs.whole...) {
+		// Whether another view is of kind wholeStream depends on when it was built, unless its filters alone say so.
+		if other != v && !selectsEverySubject(other.filters) && version.Has(rules.SweepGoesByFilters) {
+			continue
+		}
 		for _, m := range other.members {
 			lowest = min(lowest, m.state.Cursor())
 		}
 	}
 	return lowest
+}
+
+func selectsEverySubject(filters []string) bool {
+	return len(filters) == 0 || slices.Contains(filters, ">")
 }
 
 // Intern returns a subject as a string, without allocating if the subject is known.
@@ -318,13 +327,8 @@ func (vs *Views) reclaim(budget *int) {
 }
 
 func (vs *Views) kindOf(filters []string) viewKind {
-	if len(filters) == 0 {
+	if selectsEverySubject(filters) || len(filters) == 1 && vs.index.Scope.SelectsAll(filters[0]) {
 		return wholeStream
-	}
-	for _, filter := range filters {
-		if filter == ">" || len(filters) == 1 && vs.index.Scope.SelectsAll(filter) {
-			return wholeStream
-		}
 	}
 	if len(filters) == 1 && !subject.HasWildcard(filters[0]) {
 		return oneSubject

@@ -101,7 +101,7 @@ func (in *Interest) Abandoned(v *consumerset.View, from uint64) {
 		in.remover.PurgeBelow(in.index.Last() + 1)
 		return
 	}
-	s := sweep{view: v, from: max(from, in.index.First()), to: in.views.LowestCursor(v) - 1}
+	s := sweep{view: v, from: max(from, in.index.First()), to: in.views.LowestCursor(v, in.entry.Rules) - 1}
 	if s.from > s.to {
 		return
 	}
