@@ -44,8 +44,11 @@ func TestRecordedLogsKeepTheirMeaning(t *testing.T) {
 		}
 		writeRecordings(t, recordingFile(rules.Latest), recordings)
 	}
-	for v := rules.V1; v <= rules.Base; v++ {
+	for v := rules.V1; v <= rules.Latest; v++ {
 		t.Run("version "+v.String(), func(t *testing.T) {
+			if _, err := os.Stat(recordingFile(v)); err != nil && v == rules.Latest {
+				t.Skip("its rules may change until it is recorded for a release")
+			}
 			for i, r := range readRecordings(t, recordingFile(v)) {
 				if err := r.check(t, v); err != nil {
 					t.Errorf("log %d: %v; put a new rule under a rules.Change of the version that is not released yet", i, err)
