@@ -282,8 +282,8 @@ func (a RemoveServerArgs) append(b []byte) []byte {
 	return fields.AppendBytes(b, a.Proposal)
 }
 
-// SettleArgs are the arguments of Settle.
-type SettleArgs struct {
+// ConvergeArgs are the arguments of Converge.
+type ConvergeArgs struct {
 	Group ident.Group
 	// Placement is the version of the membership that was reached.
 	Placement uint64
@@ -292,9 +292,9 @@ type SettleArgs struct {
 }
 
 // Command implements Args.
-func (a SettleArgs) Command() Command { return Command{Kind: Settle, Args: a} }
+func (a ConvergeArgs) Command() Command { return Command{Kind: Converge, Args: a} }
 
-func (a SettleArgs) append(b []byte) []byte {
+func (a ConvergeArgs) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(a.Group))
 	b = binary.AppendUvarint(b, a.Placement)
 	return append(b, a.View...)
@@ -361,8 +361,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return RegisterServerArgs{Registration: r.Bytes()}
 	case RemoveServer:
 		return RemoveServerArgs{Server: ident.Server(r.Uvarint()), Proposal: r.Bytes()}
-	case Settle:
-		return SettleArgs{Group: ident.Group(r.Uvarint()), Placement: r.Uvarint(), View: r.Rest()}
+	case Converge:
+		return ConvergeArgs{Group: ident.Group(r.Uvarint()), Placement: r.Uvarint(), View: r.Rest()}
 	case EndRestore:
 		return EndRestoreArgs{Group: ident.Group(r.Uvarint()), Complete: r.Bool()}
 	case RaiseVersion:

@@ -107,8 +107,8 @@ const (
 	RegisterServer Kind = 35
 	// RemoveServer removes a server from the cluster: RemoveServerArgs.
 	RemoveServer Kind = 36
-	// Settle reports that a stream's group has reached its desired membership: SettleArgs.
-	Settle Kind = 37
+	// Converge reports that a stream's group has reached its desired membership: ConvergeArgs.
+	Converge Kind = 37
 	// PlaceStream moves or replaces one replica of a stream: PlaceStreamArgs.
 	PlaceStream Kind = 38
 	// FormCatalog records that all founding servers have joined the catalog: no fields.

@@ -10,7 +10,7 @@ var kindNames = map[Kind]string{
 	Fire: "fire schedule", DeadLetter: "store dead letter", FollowSource: "follow source", CopySource: "copy message of source",
 	AckCopied: "acknowledge copied messages", PublishBatch: "publish batch", PublishFast: "publish in fast batch",
 	CreateStream: "create stream", UpdateStream: "update stream", DeleteStream: "delete stream",
-	RegisterServer: "register server", RemoveServer: "remove server", Settle: "settle placement", PlaceStream: "place stream",
+	RegisterServer: "register server", RemoveServer: "remove server", Converge: "settle placement", PlaceStream: "place stream",
 	FormCatalog: "form catalog", EndRestore: "end restore", RestoreConsumer: "restore consumer", TickToFailure: "tick to failure",
 	RaiseVersion: "raise version", BeginEpoch: "begin epoch",
 }

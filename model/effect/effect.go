@@ -75,8 +75,8 @@ const (
 	GroupDeleted Kind = 34
 	// GroupPlaced reports that a stream's desired replicas changed: Group.
 	GroupPlaced Kind = 35
-	// GroupSettled reports that a stream's former replicas can be deleted: Group.
-	GroupSettled Kind = 36
+	// GroupConverged reports that a stream's former replicas can be deleted: Group.
+	GroupConverged Kind = 36
 	// ServerRegistered reports a new or changed server: Server.
 	ServerRegistered Kind = 37
 	// ServerRemoved reports that a server left the cluster: Server.
@@ -91,7 +91,7 @@ var kindNames = map[Kind]string{
 	MaxDeliveries: "MaxDeliveries", Terminated: "Terminated", Naked: "Naked", Acked: "Acked", StreamUpdated: "StreamUpdated",
 	PauseChanged: "PauseChanged", FlowAck: "FlowAck", FlowGap: "FlowGap", FlowError: "FlowError", Republish: "Republish",
 	GroupCreated: "GroupCreated", GroupUpdated: "GroupUpdated", GroupDeleted: "GroupDeleted", GroupPlaced: "GroupPlaced",
-	GroupSettled: "GroupSettled", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved", ForgetSet: "ForgetSet",
+	GroupConverged: "GroupConverged", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved", ForgetSet: "ForgetSet",
 	VersionRaised: "VersionRaised",
 }
 

@@ -101,17 +101,17 @@ func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group id
 	return stream.Group, nil
 }
 
-// settle records that a group has reached its desired membership, so that former replicas can be deleted. A report about an older placement
+// converge records that a group has reached its desired membership, so that former replicas can be deleted. A report about an older placement
 // or a deleted group is ignored.
-func (m *Machine) settle(c command.SettleArgs, out *effect.List) (changed bool) {
+func (m *Machine) converge(c command.ConvergeArgs, out *effect.List) (changed bool) {
 	old := m.byGroup[c.Group]
-	if old == nil || old.IsSettled() || c.Placement != old.Placement {
+	if old == nil || old.IsConverged() || c.Placement != old.Placement {
 		return false
 	}
 	stream := *old
-	stream.Former, stream.Settled, stream.Moving, stream.Undo = nil, old.Placement, false, nil
+	stream.Former, stream.Converged, stream.Moving, stream.Undo = nil, old.Placement, false, nil
 	m.replace(old, &stream)
-	out.Add(effect.GroupSettled).Group = stream.Group
+	out.Add(effect.GroupConverged).Group = stream.Group
 	// The servers of the former replicas are eligible again. A view without online servers comes from a proposer that knows no peers, and
 	// must not place anything.
 	if view := parseView(c.View); len(c.View) == 0 || len(view.Online) > 0 {
@@ -231,7 +231,7 @@ func (m *Machine) adopt(s *Stream, server ident.Server, out *effect.List) {
 	assert.True(len(s.Replicas) == 0, "a stream of a catalog without servers has no replicas", uint64(s.Group))
 	next := *s
 	next.Replicas = []Replica{{ID: standaloneReplica, Server: server}}
-	next.InitialReplicas, next.Placement, next.Settled = next.Replicas, 1, 1
+	next.InitialReplicas, next.Placement, next.Converged = next.Replicas, 1, 1
 	m.replace(s, &next)
 	out.Add(effect.GroupPlaced).Group = s.Group
 }

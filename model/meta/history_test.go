@@ -83,7 +83,7 @@ func (j *judge) command(view *View) command.Command {
 		return view.MoveReplica(stream(), ident.Server(server()))
 	case 5, 6, 7:
 		s := stream()
-		return Settled(s.Group, s.Placement-uint64(rapid.IntRange(0, 4).Draw(j.t, "old")/4))
+		return Converged(s.Group, s.Placement-uint64(rapid.IntRange(0, 4).Draw(j.t, "old")/4))
 	case 8:
 		s := stream()
 		if len(s.Replicas) == 0 {
@@ -164,7 +164,7 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 		}
 		j.owners[r.ID], j.groups[r.ID] = r, uint64(s.Group)
 	}
-	if s.IsSettled() && (len(s.Former) > 0 || s.Moving) {
+	if s.IsConverged() && (len(s.Former) > 0 || s.Moving) {
 		j.t.Fatalf("settled with former replicas: %+v", s)
 	}
 	if old == nil {
@@ -172,7 +172,7 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 	}
 	for _, r := range slices.Concat(old.Replicas, old.Former) {
 		replaced := c.Kind == command.PlaceStream && parseProposal(c.Args.(command.PlaceStreamArgs).Proposal).Replica == r.ID && s.Placement == old.Placement+1
-		if on, ok := s.On(r.Server); c.Kind != command.Settle && (!ok || on != r && !replaced) {
+		if on, ok := s.On(r.Server); c.Kind != command.Converge && (!ok || on != r && !replaced) {
 			j.t.Fatalf("command %d dropped replica %+v of group %d without a report", c.Kind, r, s.Group)
 		}
 	}

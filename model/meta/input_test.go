@@ -59,7 +59,7 @@ func TestImpossibleConfigInACheckpointIsAnError(t *testing.T) {
 
 func TestForwardedCommandsAreValidated(t *testing.T) {
 	var v View
-	for _, c := range []command.Command{Form(), v.Register(&Server{ID: 1}), v.Settled(16, 1), v.Replace(&Stream{}, 2)} {
+	for _, c := range []command.Command{Form(), v.Register(&Server{ID: 1}), v.Converged(16, 1), v.Replace(&Stream{}, 2)} {
 		if err := CheckForwarded(&c); err != nil {
 			t.Errorf("%v: %v", &c, err)
 		}
@@ -67,7 +67,7 @@ func TestForwardedCommandsAreValidated(t *testing.T) {
 	junk := []byte("{")
 	for _, c := range []command.Command{
 		{Kind: command.Publish}, v.Register(&Server{}), command.CreateStreamArgs{Proposal: []byte("{}")}.Command(),
-		command.SettleArgs{View: junk}.Command(), command.PlaceStreamArgs{Proposal: junk}.Command(),
+		command.ConvergeArgs{View: junk}.Command(), command.PlaceStreamArgs{Proposal: junk}.Command(),
 	} {
 		if CheckForwarded(&c) == nil {
 			t.Errorf("%v is accepted", &c)

@@ -134,9 +134,9 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 	case command.PlaceStream:
 		group, refused = m.reassign(c.Args.(command.PlaceStreamArgs), out)
 		changed = refused == nil
-	case command.Settle:
-		args := c.Args.(command.SettleArgs)
-		group, changed = args.Group, m.settle(args, out)
+	case command.Converge:
+		args := c.Args.(command.ConvergeArgs)
+		group, changed = args.Group, m.converge(args, out)
 	case command.RegisterServer:
 		changed, refused = m.register(c.Args.(command.RegisterServerArgs), out)
 	case command.RemoveServer:

@@ -75,7 +75,7 @@ func (w *world) must(err *jsapi.Error) {
 func (w *world) settle(name string) {
 	w.t.Helper()
 	s := w.m.Stream("A", name)
-	if r := w.apply(Settled(s.Group, s.Placement)); !r.Changed || !w.m.Stream("A", name).IsSettled() {
+	if r := w.apply(Converged(s.Group, s.Placement)); !r.Changed || !w.m.Stream("A", name).IsConverged() {
 		w.t.Fatalf("placement %d of %q is not settled", s.Placement, name)
 	}
 }
@@ -162,7 +162,7 @@ func TestScalingKeepsMembersAndLeader(t *testing.T) {
 	w.must(w.create(jsapi.StreamConfig{Name: "S", Replicas: 1}))
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 3}))
 	s := w.m.Stream("A", "S")
-	if s.Replicas[0] != s.InitialReplicas[0] || len(s.Replicas) != 3 || s.IsSettled() || s.Placement != 2 {
+	if s.Replicas[0] != s.InitialReplicas[0] || len(s.Replicas) != 3 || s.IsConverged() || s.Placement != 2 {
 		t.Fatalf("grown to %+v", s)
 	}
 	w.settle("S")
@@ -222,7 +222,7 @@ func TestMoveKeepsWhatFitsAndExcludesOtherChanges(t *testing.T) {
 	}
 	w.settle("S")
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1})) // removing the placement is not a move
-	if !w.m.Stream("A", "S").IsSettled() {
+	if !w.m.Stream("A", "S").IsConverged() {
 		t.Fatal("giving up the placement moved the stream")
 	}
 }
@@ -268,7 +268,7 @@ func TestServerOfTheSameNameTakesTheReplicasOver(t *testing.T) {
 	}
 	w.want("S", []ident.Server{11, 13, 99}, []ident.Server{12})
 	s := w.m.Stream("A", "S")
-	if fresh, _ := s.Member(99); fresh.ID <= before.Replicas[2].ID || s.IsSettled() || !slices.Equal(s.InitialReplicas, before.InitialReplicas) {
+	if fresh, _ := s.Member(99); fresh.ID <= before.Replicas[2].ID || s.IsConverged() || !slices.Equal(s.InitialReplicas, before.InitialReplicas) {
 		t.Fatalf("replaced: %+v", s)
 	}
 	if !w.m.Server(12).Removed || w.m.ServerNamed("n12").ID != 99 || !slices.Equal(w.m.Removed(), []ident.Server{12}) {
@@ -325,13 +325,13 @@ func TestSettlingMakesRoomForWhatIsMissing(t *testing.T) {
 	w.must(w.apply(w.view.Remove(11)).Err)
 	w.want("S", []ident.Server{12, 13}, []ident.Server{11, 14})
 	s := w.m.Stream("A", "S")
-	effects := apply(w.m, 1, w.view.Settled(s.Group, s.Placement))
+	effects := apply(w.m, 1, w.view.Converged(s.Group, s.Placement))
 	w.want("S", []ident.Server{12, 13, 14}, nil)
 	var kinds []effect.Kind
 	for _, f := range effects {
 		kinds = append(kinds, f.Kind)
 	}
-	if want := []effect.Kind{effect.GroupSettled, effect.GroupPlaced, effect.Result}; !slices.Equal(kinds, want) {
+	if want := []effect.Kind{effect.GroupConverged, effect.GroupPlaced, effect.Result}; !slices.Equal(kinds, want) {
 		t.Fatalf("effects %v, want %v", kinds, want)
 	}
 	former, fresh := s.Former, w.m.Stream("A", "S").Replicas[2]
@@ -362,7 +362,7 @@ func TestDigestTellsCatalogsApart(t *testing.T) {
 		func(m *Machine, _ *Stream, _ *Server) { m.registrations++ },
 		func(m *Machine, _ *Stream, _ *Server) { m.nextGroup++ },
 		func(_ *Machine, s *Stream, _ *Server) { s.Placement++ },
-		func(_ *Machine, s *Stream, _ *Server) { s.Settled++ },
+		func(_ *Machine, s *Stream, _ *Server) { s.Converged++ },
 		func(_ *Machine, s *Stream, _ *Server) { s.Moving = true },
 		func(_ *Machine, s *Stream, _ *Server) { s.Replicas = s.Replicas[:2] },
 		func(_ *Machine, s *Stream, _ *Server) { s.InitialReplicas = s.InitialReplicas[:2] },
@@ -414,7 +414,7 @@ func TestDamagedReplicaIsReplacedWhereItIs(t *testing.T) {
 	damaged := s.Replicas[1]
 	w.must(w.apply(w.view.Replace(s, damaged.ID)).Err)
 	next := w.m.Stream("A", "R3")
-	if fresh := next.Replicas[1]; fresh.Server != damaged.Server || fresh.ID <= s.Replicas[2].ID || next.IsSettled() || len(next.Former) != 0 {
+	if fresh := next.Replicas[1]; fresh.Server != damaged.Server || fresh.ID <= s.Replicas[2].ID || next.IsConverged() || len(next.Former) != 0 {
 		t.Fatalf("replaced: %+v", next)
 	}
 	if err := w.apply(w.view.Replace(s, damaged.ID)).Err; !jsapi.CodeClusterPeerNotMember.Is(err) {
@@ -428,7 +428,7 @@ func TestOlderReportsSettleNothing(t *testing.T) {
 	s := w.m.Stream("A", "S")
 	w.view.Leader = 11
 	w.must(w.update(jsapi.StreamConfig{Name: "S", Replicas: 1}))
-	for _, c := range []command.Command{Settled(s.Group, s.Placement), Settled(s.Group+1, 2)} {
+	for _, c := range []command.Command{Converged(s.Group, s.Placement), Converged(s.Group+1, 2)} {
 		if r := w.apply(c); r.Err != nil || r.Changed {
 			t.Fatalf("%+v settled something: %+v", c, r)
 		}
@@ -444,13 +444,13 @@ func TestOlderReportsSettleNothing(t *testing.T) {
 func TestFirstServerAdoptsTheStreamsFromBefore(t *testing.T) {
 	m := New()
 	apply(m, 1, Create("A", normalised(t, jsapi.StreamConfig{Name: "S"}), limitsOf(jsapi.Unlimited())))
-	if s := m.Stream("A", "S"); len(s.Replicas) != 0 || !s.IsSettled() {
+	if s := m.Stream("A", "S"); len(s.Replicas) != 0 || !s.IsConverged() {
 		t.Fatalf("a catalog without servers placed %+v", s)
 	}
 	apply(m, 2, new(View).Register(&Server{ID: 5, Name: "n5"}))
 	s := m.Stream("A", "S")
 	want := []Replica{{ID: standaloneReplica, Server: 5}}
-	if !slices.Equal(s.Replicas, want) || !slices.Equal(s.InitialReplicas, want) || !s.IsSettled() {
+	if !slices.Equal(s.Replicas, want) || !slices.Equal(s.InitialReplicas, want) || !s.IsConverged() {
 		t.Fatalf("adopted: %+v", s)
 	}
 	elsewhere := jsapi.StreamConfig{Name: "T", Placement: &jsapi.Placement{Cluster: "nowhere"}}

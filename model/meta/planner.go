@@ -48,7 +48,7 @@ func (pl *planner) placeNew(s *Stream, p *proposal) *jsapi.Error {
 		s.Replicas = append(s.Replicas, pl.newReplica(server))
 	}
 	s.InitialReplicas = s.Replicas
-	s.Placement, s.Settled = 1, 1
+	s.Placement, s.Converged = 1, 1
 	return nil
 }
 
@@ -84,7 +84,7 @@ func (pl *planner) replan(next, old *Stream, p *proposal) *jsapi.Error {
 		return jsapi.CodeStreamMoveAndScale.Err()
 	case (moved || scaled) && old.Moving:
 		return jsapi.CodeStreamMoveInProgress.Err()
-	case moved && !old.IsSettled():
+	case moved && !old.IsConverged():
 		return jsapi.CodeStreamReconfigureInProgress.Err()
 	case moved:
 		refused := pl.move(next, p)
@@ -150,7 +150,7 @@ func (pl *planner) shrink(s *Stream, p *proposal) {
 	order := slices.Clone(s.Replicas)
 	slices.SortStableFunc(order, func(a, b Replica) int {
 		newest := 0
-		if !s.IsSettled() {
+		if !s.IsConverged() {
 			newest = cmp.Compare(a.ID, b.ID)
 		}
 		la, lb := pl.load(a.Server), pl.load(b.Server)

@@ -122,15 +122,15 @@ func Delete(s *Stream) command.Command {
 	}.Command()
 }
 
-// Settled returns the command with which a group's leader reports that the membership matches a placement version. The view is used to
+// Converged returns the command with which a group's leader reports that the membership matches a placement version. The view is used to
 // place replicas that are still missing.
-func (v *View) Settled(group ident.Group, placement uint64) command.Command {
-	return command.SettleArgs{Group: group, Placement: placement, View: jsapi.AppendJSON(nil, v)}.Command()
+func (v *View) Converged(group ident.Group, placement uint64) command.Command {
+	return command.ConvergeArgs{Group: group, Placement: placement, View: jsapi.AppendJSON(nil, v)}.Command()
 }
 
-// Settled is View.Settled for a server that knows no peers. It places nothing.
-func Settled(group ident.Group, placement uint64) command.Command {
-	return new(View).Settled(group, placement)
+// Converged is View.Converged for a server that knows no peers. It places nothing.
+func Converged(group ident.Group, placement uint64) command.Command {
+	return new(View).Converged(group, placement)
 }
 
 // Form returns the command with which the catalog's leader reports that all founding servers have joined.
@@ -145,7 +145,7 @@ func CheckForwarded(c *command.Command) (err error) {
 		if err = json.Unmarshal(a.Registration, &r); err == nil && r.Server.ID == 0 {
 			err = errors.New("the server has no ID")
 		}
-	case command.SettleArgs:
+	case command.ConvergeArgs:
 		if len(a.View) > 0 {
 			err = json.Unmarshal(a.View, new(View))
 		}
@@ -175,7 +175,7 @@ func parseProposal(data []byte) *proposal {
 	return &p
 }
 
-// parseView decodes the view of a Settle command. Older logs have none.
+// parseView decodes the view of a Converge command. Older logs have none.
 func parseView(data []byte) *View {
 	var v View
 	if len(data) > 0 {

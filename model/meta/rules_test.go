@@ -55,7 +55,7 @@ func TestEveryPlacementKeepsTheRules(t *testing.T) {
 			case kind < 7:
 				c = view.Update("A", clustered(t, config), clusterLimits())
 			default:
-				c = view.Settled(s.Group, s.Placement)
+				c = view.Converged(s.Group, s.Placement)
 			}
 			apply(m, int64(step), c)
 			for _, s := range m.All() {

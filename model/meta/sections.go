@@ -22,7 +22,7 @@ import (
 //	head:    version (1) | applied (8, LE) | last time (8, LE) | next group (8, LE) | next replica | registrations |
 //	         formed (1, not there before it is)
 //	servers: version (1) | count | servers in JSON, ascending by id
-//	stream:  version (1) | created (8, LE) | config version | placement | settled | moving (1) |
+//	stream:  version (1) | created (8, LE) | config version | placement | converged | moving (1) |
 //	         birth | replicas | former | first config JSON (empty: the same) | account | config JSON
 //
 // A replica is its ID and its server. Version 1 had no servers or replicas. A stream whose move can be cancelled has version 3,
@@ -103,7 +103,7 @@ func appendStream(dst []byte, s *Stream) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(s.Created))
 	dst = binary.AppendUvarint(dst, s.Version)
 	dst = binary.AppendUvarint(dst, s.Placement)
-	dst = binary.AppendUvarint(dst, s.Settled)
+	dst = binary.AppendUvarint(dst, s.Converged)
 	dst = fields.AppendBool(dst, s.Moving)
 	dst = appendReplicas(dst, s.InitialReplicas)
 	dst = appendReplicas(dst, s.Replicas)
@@ -225,7 +225,7 @@ func parseStream(data []byte) (*Stream, error) {
 	}
 	s.Created, s.Version = int64(r.Fixed64()), r.Uvarint()
 	if data[0] != versionStandalone {
-		s.Placement, s.Settled, s.Moving = r.Uvarint(), r.Uvarint(), r.Bool()
+		s.Placement, s.Converged, s.Moving = r.Uvarint(), r.Uvarint(), r.Bool()
 		s.InitialReplicas, s.Replicas, s.Former = readReplicas(&r), readReplicas(&r), readReplicas(&r)
 		s.InitialJSON = slices.Clone(r.Bytes())
 	}

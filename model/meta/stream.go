@@ -37,18 +37,18 @@ type Stream struct {
 	// Replicas are the desired members, on distinct servers; the first is the preferred leader. There are fewer than configured if servers
 	// are lacking, and none on a standalone server.
 	Replicas []Replica
-	// Former are the replicas that are leaving. Their servers keep them until the placement is settled.
+	// Former are the replicas that are leaving. Their servers keep them until the placement has converged.
 	Former []Replica
-	// Placement is the version of Replicas, from 1. Settled is the latest version that the group has reached.
-	Placement, Settled uint64
-	// Moving is set while a change of the configured placement is not settled.
+	// Placement is the version of Replicas, from 1. Converged is the latest version that the group has reached.
+	Placement, Converged uint64
+	// Moving is set while a change of the configured placement has not converged.
 	Moving bool
 	// Undo is set while the latest change of Replicas is a move that can be cancelled.
 	Undo *Undo
 }
 
-// IsSettled reports whether the group has reached its desired membership.
-func (s *Stream) IsSettled() bool { return s.Placement == s.Settled }
+// IsConverged reports whether the group has reached its desired membership.
+func (s *Stream) IsConverged() bool { return s.Placement == s.Converged }
 
 // Member returns the desired replica on a server.
 func (s *Stream) Member(server ident.Server) (Replica, bool) { return replicaOn(s.Replicas, server) }

@@ -14,9 +14,9 @@ type Undo struct {
 	Placement *jsapi.Placement `json:"placement,omitempty"`
 }
 
-// recordMove makes the move from old to next cancellable, provided that old was settled and so is a safe state to return to.
+// recordMove makes the move from old to next cancellable, provided that old had converged and so is a safe state to return to.
 func recordMove(next, old *Stream) {
-	if !old.IsSettled() || next.IsSettled() {
+	if !old.IsConverged() || next.IsConverged() {
 		return
 	}
 	next.Undo = &Undo{Placement: old.Config.Placement}
@@ -26,10 +26,10 @@ func recordMove(next, old *Stream) {
 }
 
 // cancelMove returns a stream to the servers and the configured placement that it had before its current move. Those servers have kept
-// their replicas, since the move is not settled.
+// their replicas, since the move has not converged.
 func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
 	switch {
-	case old.IsSettled():
+	case old.IsConverged():
 		return jsapi.CodeStreamReconfigureNotInProgress.Err()
 	case old.Undo == nil || len(old.Undo.Servers) > old.Config.Replicas:
 		return jsapi.CodeStreamGeneralError.With("the change in progress is not a move; to undo scaling, update the number of replicas")

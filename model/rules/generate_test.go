@@ -444,9 +444,9 @@ func (g *generator) catalogCommand() command.Command {
 	case n < 14:
 		return meta.Delete(s)
 	case n < 17 && g.version == rules.V1:
-		return command.SettleArgs{Group: s.Group, Placement: s.Placement}.Command()
+		return command.ConvergeArgs{Group: s.Group, Placement: s.Placement}.Command()
 	case n < 17:
-		return view.Settled(s.Group, s.Placement)
+		return view.Converged(s.Group, s.Placement)
 	case len(s.Replicas) == 0:
 		return command.Command{}
 	case n < 18 && g.version > rules.V1:

@@ -192,7 +192,7 @@ func (gs *Groups) catalogChanged(effects *effect.List) {
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
 		switch f.Kind {
-		case effect.GroupCreated, effect.GroupUpdated, effect.GroupPlaced, effect.GroupSettled, effect.GroupDeleted:
+		case effect.GroupCreated, effect.GroupUpdated, effect.GroupPlaced, effect.GroupConverged, effect.GroupDeleted:
 			gs.streamChanged(f)
 		case effect.ServerRegistered:
 			gs.ticker.wake(gs.catalogGroup, gs)

@@ -147,8 +147,8 @@ func (r *catalogRun) manage() {
 		r.apply(meta.CancelMove(s), r.oracle.CancelMove(s))
 	default:
 		placement := s.Placement - pick[uint64](r, 0, 0, 0, 1)
-		r.oracle.Settle(s, placement, &r.view)
-		r.forward(r.view.Settled(s.Group, placement), 0)
+		r.oracle.Converge(s, placement, &r.view)
+		r.forward(r.view.Converged(s.Group, placement), 0)
 	}
 }
 
@@ -211,7 +211,7 @@ func (r *catalogRun) apply(c command.Command, want jsapi.Code) {
 func describeStreams(streams []*meta.Stream) (lines []string) {
 	for _, s := range streams {
 		c := s.Config
-		lines = append(lines, fmt.Sprintln(s.Account, s.Name, s.Group, s.Version, s.Replicas, s.Former, s.Placement, s.Settled, s.Moving,
+		lines = append(lines, fmt.Sprintln(s.Account, s.Name, s.Group, s.Version, s.Replicas, s.Former, s.Placement, s.Converged, s.Moving,
 			s.Undo != nil, c.Subjects, c.Replicas, c.MaxBytes, c.Placement))
 	}
 	return lines

@@ -42,7 +42,7 @@ func (v *Collector) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 	info := &jsapi.ClusterInfo{Name: v.env.Self().Cluster, Leader: v.serverName(leader)}
 	entry := v.env.Catalog().ByGroup(id)
 	members := v.membersOf(id)
-	if entry != nil && len(members) == 1 && entry.IsSettled() && leader != 0 {
+	if entry != nil && len(members) == 1 && entry.IsConverged() && leader != 0 {
 		return info // as the reference server shows a stream with one replica
 	}
 	if since != 0 {

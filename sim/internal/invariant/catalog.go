@@ -117,11 +117,11 @@ func (ch *Checker) checkCatalog(m *Monitor) {
 				d.ids[group] = append(d.ids[group], r.ID)
 			}
 		}
-		if s.Settled > d.settled[group] {
-			if d.settled[group] > 0 && !d.reported[placementKey{s.Group, s.Settled}] {
-				ch.Violate("settled-early", "group %d: the catalog has settled placement %d, which no server has reported", group, s.Settled)
+		if s.Converged > d.settled[group] {
+			if d.settled[group] > 0 && !d.reported[placementKey{s.Group, s.Converged}] {
+				ch.Violate("settled-early", "group %d: the catalog has settled placement %d, which no server has reported", group, s.Converged)
 			}
-			d.settled[group] = s.Settled
+			d.settled[group] = s.Converged
 			ch.markRemoved(s)
 		}
 	}
@@ -138,7 +138,7 @@ func (ch *Checker) markRemoved(s *meta.Stream) {
 
 // proposed checks a catalog command that a server forwards to the leader or, as the leader, appends.
 func (m *Monitor) proposed(c *command.Command) {
-	report, ok := c.Args.(command.SettleArgs)
+	report, ok := c.Args.(command.ConvergeArgs)
 	if !ok || m.Node == nil || m.checker.hidden(report.Group) {
 		return
 	}

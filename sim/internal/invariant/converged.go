@@ -133,7 +133,7 @@ func (ch *Checker) unconvergedCatalog(of map[ident.Group][]hosted) string {
 		if len(of[group]) == 0 {
 			return fmt.Sprintf("no server has group %d of stream %s", group, s.Name)
 		}
-		if !s.IsSettled() && ch.plan.Gone == 0 {
+		if !s.IsConverged() && ch.plan.Gone == 0 {
 			return fmt.Sprintf("the placement of stream %s is not settled", s.Name)
 		}
 	}

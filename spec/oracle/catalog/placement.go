@@ -113,7 +113,7 @@ func (c *Catalog) placeNew(s *meta.Stream, view *meta.View) bool {
 	servers[slices.Index(servers, leader)] = servers[0]
 	servers[0] = leader
 	c.place(s, servers)
-	s.Settled = s.Placement
+	s.Converged = s.Placement
 	return true
 }
 
@@ -129,7 +129,7 @@ func (c *Catalog) replan(s, old *meta.Stream, view *meta.View) jsapi.Code {
 		return jsapi.CodeStreamMoveAndScale
 	case s.Moving && (moved || scaled):
 		return jsapi.CodeStreamMoveInProgress
-	case moved && s.Placement != s.Settled:
+	case moved && s.Placement != s.Converged:
 		return jsapi.CodeStreamReconfigureInProgress
 	case moved:
 		to = c.choose(s.Config, filter(on, func(id ident.Server) bool { return c.allowed(id, s.Config, view) }), holders, view)
@@ -155,7 +155,7 @@ func (c *Catalog) byImportance(s *meta.Stream, view *meta.View) []meta.Replica {
 		if r.Server == view.Leader {
 			return nil
 		}
-		if s.Placement == s.Settled {
+		if s.Placement == s.Converged {
 			r.ID = 0 // all have caught up, so their age does not matter
 		}
 		load := c.Load(r.Server)
@@ -163,12 +163,12 @@ func (c *Catalog) byImportance(s *meta.Stream, view *meta.View) []meta.Replica {
 	})
 }
 
-// Settle records that a stream's group has reached a version of its placement.
-func (c *Catalog) Settle(s *meta.Stream, placement uint64, view *meta.View) {
-	if placement != s.Placement || placement == s.Settled {
+// Converge records that a stream's group has reached a version of its placement.
+func (c *Catalog) Converge(s *meta.Stream, placement uint64, view *meta.View) {
+	if placement != s.Placement || placement == s.Converged {
 		return
 	}
-	if s.Settled, s.Former, s.Moving, s.Undo = placement, nil, false, nil; len(view.Online) > 0 {
+	if s.Converged, s.Former, s.Moving, s.Undo = placement, nil, false, nil; len(view.Online) > 0 {
 		c.repair(s, view)
 	}
 }
@@ -183,16 +183,16 @@ func (c *Catalog) MoveReplica(s *meta.Stream, from ident.Server, view *meta.View
 	if to == nil || !slices.Contains(on, from) {
 		return jsapi.CodePeerRemap
 	}
-	if c.place(s, to); s.Placement == s.Settled+1 {
+	if c.place(s, to); s.Placement == s.Converged+1 {
 		s.Undo = &meta.Undo{Servers: on, Placement: s.Config.Placement}
 	}
 	return 0
 }
 
-// CancelMove returns a stream to where it was last settled.
+// CancelMove returns a stream to its last converged placement.
 func (c *Catalog) CancelMove(s *meta.Stream) jsapi.Code {
 	switch {
-	case s.Placement == s.Settled:
+	case s.Placement == s.Converged:
 		return jsapi.CodeStreamReconfigureNotInProgress
 	case s.Undo == nil || len(s.Undo.Servers) > s.Config.Replicas || len(filter(s.Undo.Servers, c.isMember)) < len(s.Undo.Servers):
 		return jsapi.CodeStreamGeneralError

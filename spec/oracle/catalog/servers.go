@@ -43,7 +43,7 @@ func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 	}
 	for _, s := range c.Streams {
 		if len(s.Replicas) == 0 { // it was created while the server was standalone
-			s.Replicas, s.Placement, s.Settled = []meta.Replica{{ID: 1, Server: server.ID}}, 1, 1
+			s.Replicas, s.Placement, s.Converged = []meta.Replica{{ID: 1, Server: server.ID}}, 1, 1
 		}
 	}
 	c.repairAll(&view)

@@ -125,7 +125,7 @@ func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missin
 	servers, gone := a.holders(entry)
 	// A settled placement needs a majority to serve. During a membership change any single member may be a majority.
 	wanted := len(servers)
-	if entry.IsSettled() {
+	if entry.IsConverged() {
 		wanted -= (len(servers) + gone) / 2
 	}
 	open, unaware := len(servers), slices.Clone(servers)

@@ -26,7 +26,7 @@ func (c *Controller) balance() {
 	}
 	for _, entry := range streams {
 		group := entry.Group
-		if len(entry.Replicas) < 2 || !c.env.Leads(group) || !entry.IsSettled() || c.env.LedNanos(group) < balanceTenureNanos {
+		if len(entry.Replicas) < 2 || !c.env.Leads(group) || !entry.IsConverged() || c.env.LedNanos(group) < balanceTenureNanos {
 			continue
 		}
 		preferred := entry.Replicas[0]

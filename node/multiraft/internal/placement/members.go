@@ -20,7 +20,7 @@ type convergenceReport struct {
 func (c *Controller) Converged(group ident.Group) bool {
 	if group != catalog {
 		entry := c.env.Catalog().ByGroup(group)
-		if entry == nil || !entry.IsSettled() {
+		if entry == nil || !entry.IsConverged() {
 			return entry == nil // a stream that was deleted is not changed any more
 		}
 	}
@@ -155,7 +155,7 @@ func (c *Controller) membership(group ident.Group, want []replica.Member) Member
 // reportConverged tells the catalog that a stream's group has the members that it should have.
 func (c *Controller) reportConverged(group ident.Group) {
 	entry := c.env.Catalog().ByGroup(group)
-	if group == catalog || entry.IsSettled() || !c.env.Replica(group).MembersSettled() {
+	if group == catalog || entry.IsConverged() || !c.env.Replica(group).MembersSettled() {
 		return
 	}
 	if told := c.reported[group]; told.placement == entry.Placement && c.step.Mono < told.until {
@@ -163,7 +163,7 @@ func (c *Controller) reportConverged(group ident.Group) {
 	}
 	c.reported[group] = convergenceReport{entry.Placement, c.step.Mono + retryNanos}
 	view := c.View()
-	settled := view.Settled(entry.Group, entry.Placement)
+	settled := view.Converged(entry.Group, entry.Placement)
 	c.env.Propose(&settled)
 }
 

@@ -50,7 +50,7 @@ func (c *Controller) migrate() {
 
 // linkedSuccessor returns the Raft ID of a better linked voter of a stream that is led here, or 0.
 func (c *Controller) linkedSuccessor(entry *meta.Stream) uint64 {
-	if len(entry.Replicas) < 2 || !entry.IsSettled() || !c.env.Leads(entry.Group) {
+	if len(entry.Replicas) < 2 || !entry.IsConverged() || !c.env.Leads(entry.Group) {
 		return 0
 	}
 	for _, r := range entry.Replicas {
