@@ -30,8 +30,12 @@ const (
 const (
 	// NameBytesMax bounds the name of an entry, which is the subject of a message.
 	NameBytesMax = 64 << 10
-	// MessageBytesMax bounds header and payload of a message together, and likewise the state of the stream or of one consumer.
+	// MessageBytesMax bounds header and payload of a message together.
 	MessageBytesMax = 64 << 20
+	// DocumentBytesMax bounds the state of the stream or of one consumer, which has about a hundred bytes for each pending message.
+	DocumentBytesMax = 128 * consumer.AckPendingMax
+	// documentMembersMax bounds the members of a document that is larger than a message may be, since each takes memory when it is decoded.
+	documentMembersMax = 5 * consumer.AckPendingMax
 	// settingBytesMax bounds the configuration of a consumer, and the positions in sources. No request can create larger ones.
 	settingBytesMax = 8 << 20
 )
@@ -141,7 +145,11 @@ func parseHead(data []byte) (h entryHead, n int, err error) {
 	if err != nil || n < 0 {
 		return h, 0, err
 	}
-	if h.name > NameBytesMax || h.header > MessageBytesMax || h.payload > MessageBytesMax-h.header {
+	most := uint64(MessageBytesMax)
+	if h.seq == 0 {
+		most = DocumentBytesMax
+	}
+	if h.name > NameBytesMax || h.header > most || h.payload > most-h.header {
 		return h, 0, fmt.Errorf("%w: an entry of %d, %d and %d bytes is larger than any message", ErrMalformed, h.name, h.header, h.payload)
 	}
 	return h, n, nil

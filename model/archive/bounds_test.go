@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -74,6 +75,33 @@ func TestFramesAroundTheirBound(t *testing.T) {
 	for n := longest - 1; n <= longest+1; n++ {
 		if _, _, err := takeFrame(nil, binary.LittleEndian.AppendUint32(nil, uint32(n<<8)), false); (err == nil) != (n <= longest) {
 			t.Errorf("the head of a frame of %d bytes: %v", n, err)
+		}
+	}
+}
+
+// A consumer that has as many pending messages as a server allows must be restorable. Its document is larger than any message.
+func TestDocumentsAroundTheirBounds(t *testing.T) {
+	const start = `{"config":{},"state":{}`
+	for _, c := range []struct {
+		name, filler string
+		bytes        int
+		refusal      string
+	}{
+		{"larger than a message", " ", MessageBytesMax + 1, ""},
+		{"too large", " ", DocumentBytesMax + 1, "larger than"},
+		{"too many members", `,"":0 `, 7 * documentMembersMax, "members"},
+	} {
+		plain := AppendStart(nil, &jsapi.StreamState{Consumers: 1}, 0)
+		for _, n := range []int{len(consumerPrefix) + 1, 0, 0, 0, c.bytes} {
+			plain = binary.AppendUvarint(plain, uint64(n))
+		}
+		if c.bytes <= DocumentBytesMax {
+			filler := strings.Repeat(c.filler, (c.bytes-len(start)-1)/len(c.filler))
+			plain = fmt.Appendf(plain, "%sc%s%s}%s", consumerPrefix, start, filler, strings.Repeat(" ", c.bytes-len(start)-1-len(filler)))
+		}
+		b, err := (&Reader{plain: plain}).Read()
+		if restored := err == nil && len(b.Consumers) == 1; restored != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%s: %d consumers, %v", c.name, len(b.Consumers), err)
 		}
 	}
 }

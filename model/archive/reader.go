@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 )
@@ -138,6 +139,8 @@ func (e *entries) take(data []byte, b *Batch) (int, error) {
 	name, body := data[n:n+int(head.name)], data[n+int(head.name):n+int(head.size())]
 	n += int(head.size())
 	switch {
+	case len(body) > MessageBytesMax && bytes.Count(body, []byte(",")) >= documentMembersMax:
+		return 0, fmt.Errorf("%w: a document has more than %d members", ErrMalformed, documentMembersMax)
 	case e.state == nil:
 		if string(name) != stateName {
 			return 0, fmt.Errorf("%w: the state of the stream is missing", ErrMalformed)

@@ -3,11 +3,12 @@ package forward
 import (
 	"slices"
 
+	"weir/model/meta"
 	"weir/spec/ident"
 )
 
-// SenderGroupsMax bounds the groups whose senders are tracked.
-const SenderGroupsMax = 1 << 16
+// SenderGroupsMax bounds the groups whose senders are tracked. It is above the number of streams that a cluster can have.
+const SenderGroupsMax = 2 * meta.StreamsMax
 
 // sender is another server that has passed messages for a group to this one, and has sent no barrier since.
 type sender struct {

@@ -21,6 +21,8 @@ func CheckProposalSize(c *command.Command) *jsapi.Error {
 	switch c.Kind {
 	case command.PutStream:
 		return nil // the catalog has accepted it, and its canonical form may be slightly longer
+	case command.RestoreConsumer:
+		return nil // its size is that of its pending messages, which the restore bounds
 	case command.CreateStream, command.UpdateStream:
 		return jsapi.CodeStreamInvalidConfig.With(text)
 	case command.PutConsumer:
