@@ -67,7 +67,8 @@ func (c *Config) Notices() Problems {
 		add(calloutUsersMissing, strings.Join(missing, ", "))
 	}
 	if c.Cluster.HashIsPassword() {
-		add("no route has a password in its URL, so the bcrypt hash of the cluster is itself the password")
+		add("no route has a password in its URL, so the bcrypt hash of the cluster is itself the password too; " +
+			"to prevent that, list a route with the password, if need be to this server")
 	}
 	return p
 }

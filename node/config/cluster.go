@@ -242,15 +242,15 @@ func (c *Cluster) PasswordForRoutes() string {
 		return c.Password
 	}
 	for _, r := range c.Routes {
-		if r.User == c.User && r.Password != "" {
+		if r.User == c.User && r.Password != "" && !auth.IsBcrypt(r.Password) {
 			return r.Password
 		}
 	}
 	return c.Password
 }
 
-// HashIsPassword reports whether the routes present the bcrypt hash itself, for want of a password in their URLs. Such a cluster shares the
-// hash as its secret.
+// HashIsPassword reports whether the bcrypt hash itself counts as the password, for want of another in the URLs of the routes. The cluster
+// may share the hash as its secret, and a seed server that lists no routes cannot tell.
 func (c *Cluster) HashIsPassword() bool {
-	return auth.IsBcrypt(c.Password) && len(c.Routes) > 0 && c.PasswordForRoutes() == c.Password
+	return auth.IsBcrypt(c.Password) && c.PasswordForRoutes() == c.Password
 }

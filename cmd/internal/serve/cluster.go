@@ -55,6 +55,16 @@ func configuredURLs(c *config.Config) *event.Advertised {
 	return a
 }
 
+// changedURLs returns configuredURLs if a reload changes what is to be announced, and otherwise nil. An announcement closes all routes, so
+// a network interface that has come or gone since the start is no reason for one.
+func changedURLs(was, next *config.Config) *event.Advertised {
+	if was.ClientAdvertise == next.ClientAdvertise && was.WebSocket.Advertise == next.WebSocket.Advertise &&
+		was.Cluster.Advertise == next.Cluster.Advertise && was.Cluster.NoAdvertise == next.Cluster.NoAdvertise {
+		return nil
+	}
+	return configuredURLs(next)
+}
+
 // leadsHere reports whether a route leads to this very server and no other: configurations commonly list all servers. In doubt it does
 // not, since dialing the route reveals the truth, while a server that expects too few founds a catalog of its own.
 func leadsHere(address string, k *config.Cluster) bool {

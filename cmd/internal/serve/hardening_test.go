@@ -15,6 +15,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,6 +30,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"weir/node/auth"
+	"weir/node/config"
 )
 
 // authority signs certificates for loopback.
@@ -256,7 +260,7 @@ func TestRoutesAreAdmittedByPasswordOrCertificate(t *testing.T) {
 	with := func(c certificate, more string) string { return "tls { " + c.options + ", " + more + " }\n" }
 	const suite = "handshake_first: true, cipher_suites: [TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384], curve_preferences: "
 	for name, c := range map[string]struct{ seed, admitted, refused, reason string }{
-		"bcrypt": {password(hash), password("pw"), password(hash), "user or password"},
+		"bcrypt": {password(hash) + `, routes: ["nats://r:pw@127.0.0.1:0"]`, password("pw"), password(hash), "user or password"},
 		"pinned": {with(seed, "pinned_certs: ["+friend.pin+"]"), with(friend, ""), with(stranger, ""), "not pinned"},
 		"mapped": {with(seed, "verify_and_map: true") + `authorization { user: "CN=friend" }`, with(friend, ""), with(stranger, ""), "certificate names neither"},
 		"curves": {with(seed, suite+"[CurveP384]"), with(friend, suite+"[CurveP384]"), with(friend, suite+"[CurveP256]"), "TLS route handshake"},
@@ -280,11 +284,21 @@ func TestRoutesAreAdmittedByPasswordOrCertificate(t *testing.T) {
 
 // TestClusterThatSharesAHashAsItsPasswordStillForms has the configuration of a cluster from before hashes were checked.
 func TestClusterThatSharesAHashAsItsPasswordStillForms(t *testing.T) {
-	options := fmt.Sprintf("authorization { user: r, password: %q }", must(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)))
-	s := newTestServer(t, true).start(member("a", options, `"nats://127.0.0.1:0"`))
-	s.await("the bcrypt hash of the cluster is itself the password", 1)
-	newTestServer(t, true).start(member("b", options, s.route("")))
-	s.await(routeCreated, 1)
+	hash := func() []byte { return must(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost)) }
+	options := fmt.Sprintf("authorization { user: r, password: %q }", hash())
+	for name, routes := range map[string]string{
+		"seed without routes": "", "routes without passwords": `"nats://127.0.0.1:0"`,
+		"route with the hash of its server": fmt.Sprintf(`"nats://r:%s@127.0.0.1:0"`, url.QueryEscape(string(hash()))),
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newTestServer(t, true).start(member("a", options, routes))
+			s.await("the bcrypt hash of the cluster is itself the password", 1)
+			newTestServer(t, true).start(member("b", options, s.route("")))
+			s.await("Remote: b", 1)
+			newTestServer(t, true).start(member("c", options, s.route("r:pw@")))
+			s.await("Remote: c", 1)
+		})
+	}
 }
 
 func TestReloadChangesThePasswordAndPinsOfRoutes(t *testing.T) {
@@ -320,5 +334,37 @@ func TestReloadAnnouncesNewAddresses(t *testing.T) {
 		case <-late:
 			t.Fatal("the client of the other server does not learn the address")
 		}
+	}
+}
+
+// TestReloadAnnouncesOnlyChangedOptions matters because an announcement closes all routes, and interfaces come and go between reloads.
+func TestReloadAnnouncesOnlyChangedOptions(t *testing.T) {
+	for name, change := range map[string]func(*config.Config){
+		"":                    func(c *config.Config) { c.MaxPayloadBytes++ },
+		"client_advertise":    func(c *config.Config) { c.ClientAdvertise = "h:1" },
+		"websocket advertise": func(c *config.Config) { c.WebSocket.Advertise = "h:1" },
+		"cluster advertise":   func(c *config.Config) { c.Cluster.Advertise = "h:1" },
+		"no_advertise":        func(c *config.Config) { c.Cluster.NoAdvertise = true },
+	} {
+		was, next := config.Default(), config.Default()
+		change(&next)
+		if announced := changedURLs(&was, &next) != nil; announced != (name != "") {
+			t.Errorf("a change of %q is announced: %t", name, announced)
+		}
+	}
+}
+
+func TestResolverTakesRenewedCertificatesWithoutAReload(t *testing.T) {
+	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("jwt")) }))
+	old, renewed := newAuthority(t), newAuthority(t)
+	web.TLS = renewed.issue("web").settings
+	web.StartTLS()
+	defer web.Close()
+	file := filepath.Join(old.dir, "ca.pem")
+	text := newRealm().config("URL("+web.URL+"/)") + fmt.Sprintf("resolver_tls { ca_file: %q }", file)
+	s := must(load(&Flags{File: newTestServer(t, true).write(text)}, nil))
+	writeFile(t, file, string(must(readText(filepath.Join(renewed.dir, "ca.pem")))))
+	if got, err := s.fetch("A"); got != "jwt" {
+		t.Error(err)
 	}
 }

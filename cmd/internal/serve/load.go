@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -34,8 +33,7 @@ type settings struct {
 	leafNodes *host.LeafNodes
 	routes    *cluster.Options // nil without a cluster
 
-	trust       *auth.TrustConfig // nil without operators
-	resolverTLS *tls.Config
+	trust *auth.TrustConfig // nil without operators
 	// accounts are those of trust. learned are the ones among them that came while the server ran and that no file holds.
 	accounts, learned resolver.Accounts
 	// superseding are the preloaded accounts that are newer than their files.

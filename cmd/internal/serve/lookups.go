@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -215,7 +216,23 @@ func lookupDue(now *settings, account string, asked time.Time) bool {
 
 // fetch asks the web server for an account.
 func (s *settings) fetch(account string) (string, error) {
-	return resolver.NewServer(s.Trust.URL, s.resolverTLS).Fetch(account)
+	protection, err := s.resolverTLS()
+	if err != nil {
+		return "", err
+	}
+	return resolver.NewServer(s.Trust.URL, protection).Fetch(account)
+}
+
+// resolverTLS reads the files of resolver_tls, or returns nil without that block. Each fetch does, so renewed files need no reload.
+func (s *settings) resolverTLS() (*tls.Config, error) {
+	if s.Trust.TLS == nil {
+		return nil, nil
+	}
+	protection, err := clientTLS(s.Trust.TLS)
+	if err != nil {
+		return nil, fmt.Errorf("resolver_tls: %w", err)
+	}
+	return protection, nil
 }
 
 var errNoServerKnows = errors.New("no other server knows it")

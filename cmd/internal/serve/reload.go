@@ -43,7 +43,7 @@ func (p *process) reload() error {
 	}
 	if next.routes != nil {
 		change.Cluster = next.routes
-		change.Clients.Advertised = configuredURLs(&next.Config)
+		change.Clients.Advertised = changedURLs(&was.Config, &next.Config)
 	}
 	if err := next.storeSuperseding(); err != nil {
 		return err

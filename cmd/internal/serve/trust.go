@@ -33,10 +33,8 @@ func (s *settings) loadTrust(previous *settings) (notices []string, err error) {
 		// The accounts of streams have to be known before the first user connects, also when the web server is away.
 		s.Trust.Dir = filepath.Join(s.dataDir, "accounts")
 	}
-	if s.Trust.TLS != nil {
-		if s.resolverTLS, err = clientTLS(s.Trust.TLS); err != nil {
-			return nil, fmt.Errorf("resolver_tls: %w", err)
-		}
+	if _, err := s.resolverTLS(); err != nil {
+		return nil, err
 	}
 	if err := s.loadOperators(); err != nil {
 		return nil, err

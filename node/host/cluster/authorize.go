@@ -1,12 +1,16 @@
 package cluster
 
 import (
+	"crypto/sha256"
 	"crypto/subtle"
 	"crypto/tls"
 	"errors"
 	"net"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"golang.org/x/crypto/bcrypt"
 
@@ -23,23 +27,58 @@ func (m *Mesh) authorize(s *session, hello *peerwire.Hello) *refusal {
 			return refuse(peerwire.RefusedUser, "authorization violation: the certificate names neither the user of the cluster nor the host of a route")
 		}
 	case hello == nil, o.User == "" && o.Password == "":
-	case !m.admitsPassword(o, hello):
+	default:
+		return m.checkPassword(o, hello)
+	}
+	return nil
+}
+
+// checkPassword checks user and password. Plain ones are compared in constant time.
+func (m *Mesh) checkPassword(o *Options, hello *peerwire.Hello) *refusal {
+	user := subtle.ConstantTimeCompare([]byte(hello.User), []byte(o.User)) == 1
+	password := subtle.ConstantTimeCompare([]byte(hello.Password), []byte(o.Password)) == 1
+	// The release that announces no versions presents the hash to the servers that it discovers. A raised cluster version keeps it out.
+	knowsNoHashes := hello.Versions == peerwire.Versions{}
+	sharesHash := password && (o.HashIsPassword || knowsNoHashes)
+	if auth.IsBcrypt(o.Password) && !sharesHash {
+		err := m.hashes.compare(o.Password, hello.Password, time.Now().Add(o.Timeout))
+		if errors.Is(err, errHashesBusy) {
+			return refuse(peerwire.RefusedUser, "%v", err)
+		}
+		password = err == nil
+	}
+	if !user || !password {
 		return refuse(peerwire.RefusedUser, "authorization violation: user or password of the cluster are wrong")
 	}
 	return nil
 }
 
-// admitsPassword checks user and password. Plain ones are compared in constant time.
-func (m *Mesh) admitsPassword(o *Options, hello *peerwire.Hello) bool {
-	user := subtle.ConstantTimeCompare([]byte(hello.User), []byte(o.User)) == 1
-	literal := subtle.ConstantTimeCompare([]byte(hello.Password), []byte(o.Password)) == 1
-	if !auth.IsBcrypt(o.Password) || literal && o.HashIsPassword {
-		return user && literal
+// hashChecker compares passwords with bcrypt hashes. Whoever reaches the port can ask for that, and must neither take all processors nor
+// keep the servers out.
+type hashChecker struct {
+	running sync.Mutex // held during a comparison
+	// proven is the digest of the last hash and password that matched, or nil. That pair need not wait for its turn.
+	proven atomic.Pointer[[sha256.Size]byte]
+}
+
+var errHashesBusy = errors.New("too many passwords of routes wait to be checked")
+
+// compare returns nil if the password fits the hash, and errHashesBusy if its turn comes after the deadline.
+func (c *hashChecker) compare(hash, password string, deadline time.Time) error {
+	sum := sha256.Sum256([]byte(hash + "\x00" + password))
+	if proven := c.proven.Load(); proven != nil && *proven == sum {
+		return nil
 	}
-	// One hash at a time, so that whoever reaches the port cannot take all processors.
-	m.hashing.Lock()
-	defer m.hashing.Unlock()
-	return bcrypt.CompareHashAndPassword([]byte(o.Password), []byte(hello.Password)) == nil && user
+	c.running.Lock()
+	defer c.running.Unlock()
+	if time.Now().After(deadline) { // the handshake has failed already, and the line would grow without end
+		return errHashesBusy
+	}
+	if err := bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)); err != nil {
+		return err
+	}
+	c.proven.Store(&sum)
+	return nil
 }
 
 // admitsCertificate applies MapCertificates and KnownHosts to the certificate that the handshake has verified.

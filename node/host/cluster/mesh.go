@@ -130,7 +130,7 @@ type Mesh struct {
 	context   context.Context
 	cancel    context.CancelFunc
 	pending   handshakes
-	hashing   sync.Mutex // held while a password is checked against a bcrypt hash
+	hashes    hashChecker
 
 	// The remaining fields are guarded by the engine lock.
 	sessions map[ident.Server]*session
