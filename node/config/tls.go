@@ -86,6 +86,11 @@ func (t *TLS) common() []field {
 // take reads a tls block. The options in own add to the common ones, or replace them.
 func (t *TLS) take(v value, own ...field) {
 	v.block(append(own, t.common()...))
+	t.checkPair(v)
+}
+
+// checkPair reports a certificate without a key, and a key without a certificate.
+func (t *TLS) checkPair(v value) {
 	switch {
 	case t.CertFile == "" && t.KeyFile != "":
 		v.problem("missing 'cert_file' in TLS configuration")
@@ -157,11 +162,16 @@ func takeClientTLS(v value) *TLS {
 // takeRemoteTLS reads the tls block of a hub, proxy or resolver, which this server dials.
 func takeRemoteTLS(v value) *TLS {
 	t := NewTLS()
-	t.take(v,
+	v.block(append(t.common(),
 		field{"insecure", func(v value) { v.boolean(&t.Insecure) }},
 		field{"handshake_first first immediate", t.takeFirst},
 		ignoredIfOn("verify verify_and_map", "a dialed server is verified unless insecure is set"),
-		ignoredIfOn("connection_rate_limit", "only the ports for clients and leaf nodes limit the rate of handshakes"))
+		ignoredIfOn("connection_rate_limit", "only the ports for clients and leaf nodes limit the rate of handshakes")))
+	if t.CertFile == "" && t.KeyFile != "" {
+		v.advise(`option "key_file" has no effect without "cert_file"`)
+		t.KeyFile = ""
+	}
+	t.checkPair(v)
 	return t
 }
 

@@ -3,7 +3,6 @@ package serve
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -53,7 +52,7 @@ func (s *settings) claimDataDir() (release func(), err error) {
 		if i == len(candidates) { // servers on different addresses may have the same port
 			candidates = append(candidates, fmt.Sprintf("%s-%d", own, i))
 		}
-		claim, err := claimBase(candidates[i])
+		release, err := claimBase(candidates[i])
 		addressFile := filepath.Join(candidates[i], "weir.address")
 		if errors.Is(err, vfs.ErrLocked) {
 			// A restart that overtakes the shutdown before it must not leave its data behind for an empty directory.
@@ -70,27 +69,33 @@ func (s *settings) claimDataDir() (release func(), err error) {
 		if candidates[i] != temporaryBase() {
 			s.notice(fmt.Sprintf("No store_dir is set and %s is left to another server: this one uses %s", dataDirIn(""), s.dataDir))
 		}
-		return func() { _ = claim.Close() }, nil // the lock ends with the process anyway
+		return release, nil
 	}
 }
 
 // claimBase locks a store_dir. The storage locks the data directory in it only later, and two servers may start at once.
-func claimBase(base string) (io.Closer, error) {
+func claimBase(base string) (release func(), err error) {
 	disk, err := osfs.New(base)
 	if err != nil {
 		return nil, err
 	}
+	// Any other failure than a held lock is for the storage to report. Only the data directory has to be writable: it may be a volume.
+	release = func() {}
 	claim, err := disk.Lock("weir.lock")
-	if err != nil {
+	if errors.Is(err, vfs.ErrLocked) {
 		return nil, err
 	}
-	// A server that names this directory makes no claim. Any other failure is for the storage to report.
+	if err == nil {
+		release = func() { _ = claim.Close() } // the lock ends with the process anyway
+	}
+	// A server that names this directory makes no claim.
 	probe, err := disk.Lock(dataDirName + "/" + storage.LockFile)
 	if errors.Is(err, vfs.ErrLocked) {
-		return nil, errors.Join(err, claim.Close())
+		release()
+		return nil, err
 	}
 	if err == nil {
 		_ = probe.Close() // nothing was written
 	}
-	return claim, nil
+	return release, nil
 }

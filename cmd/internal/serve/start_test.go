@@ -136,6 +136,28 @@ func TestServersWithoutAStoreDirectoryFindTheirOwn(t *testing.T) {
 	expect("4003", "port-4003/jetstream")
 }
 
+// TestOnlyTheDataDirectoryHasToBeWritable is the case of a container with a volume at the usual path. A directory in the place of the lock
+// file stands for permissions, which do not bind root.
+func TestOnlyTheDataDirectoryHasToBeWritable(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	must(0, os.MkdirAll(filepath.Join(temporaryBase(), "weir.lock"), 0o700))
+	s, release, err := loadForStart(must(ParseFlags([]string{"-js"})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer release()
+	if s.dataDir != dataDirIn("") {
+		t.Errorf("the data is in %s", s.dataDir)
+	}
+}
+
+func TestKeyWithoutACertificateIsIgnoredWhereAServerIsDialed(t *testing.T) {
+	s, err := load(&Flags{File: newTestServer(t, true).write("leafnodes { remotes: [ { url: h, tls { key_file: absent.key } } ] }")}, nil)
+	if err != nil || !strings.Contains(s.warnings.Error(), "key_file") {
+		t.Errorf("the error is %v, the notices are %v", err, s.warnings)
+	}
+}
+
 func TestFilesMayBeginWithAByteOrderMark(t *testing.T) {
 	s, r, mark := newTestServer(t, true), newRealm(), string(byteOrderMark)
 	writeFile(t, filepath.Join(s.dir, "operator.jwt"), mark+r.operator.signs(r.claims))
