@@ -116,6 +116,7 @@ func (c *call) created(group ident.Group, isNew bool) {
 		}
 		if isNew {
 			c.api.Advisories.Stream(entry, advisory.SubjectStreamCreated, advisory.AdvisoryCreate)
+			forgetLags(info)
 		}
 		info.Config, info.Domain = info.Config.ForResponse(), ""
 		if !c.api.clustered() {
@@ -125,6 +126,17 @@ func (c *call) created(group ident.Group, isNew bool) {
 			c.respond(jsapi.StreamCreateResponse{Response: c.response(), StreamInfo: info, DidCreate: isNew})
 		})
 	})
+}
+
+// forgetLags removes the lags from the info of a new mirror or stream with sources. Whether an origin has answered by now is a race, and
+// nats-server responds before it asks.
+func forgetLags(info *jsapi.StreamInfo) {
+	if info.Mirror != nil {
+		info.Mirror.Lag = 0
+	}
+	for _, source := range info.Sources {
+		source.Lag = 0
+	}
 }
 
 // streamUpdate answers STREAM.UPDATE. The catalog decides, then the stream's group takes the configuration over.
