@@ -1,5 +1,5 @@
 // Package ident defines the identifiers that all layers share. Each is a distinct type, so the compiler rejects a server where a group is
-// meant, or a sequence where an identifier is meant. The package migrate nothing, and every package may import it.
+// meant, or a sequence where an identifier is meant. The package imports nothing, and every package may import it.
 package ident
 
 // Group identifies a Raft group: the catalog or one stream. The catalog assigns each new stream a new group, so a stream that is deleted and
