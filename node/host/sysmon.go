@@ -30,6 +30,17 @@ const (
 // addProcessor adds the extra P, once per process.
 var addProcessor = sync.OnceFunc(func() { runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1) })
 
+// RenewProcessors sets GOMAXPROCS to the runtime's present default, plus the P that a running Host keeps for itself. Adding that P has ended
+// the runtime's own tracking of a container's CPU limit, so a program that has not chosen GOMAXPROCS should call this now and then. It
+// stops the world briefly.
+func RenewProcessors() {
+	if hasRawSleep {
+		addProcessor()
+		runtime.SetDefaultGOMAXPROCS()
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
+	}
+}
+
 func (v *sysmonDamper) start() {
 	v.wakeup, v.quit = make(chan struct{}, 1), make(chan struct{})
 	if !hasRawSleep {

@@ -29,6 +29,7 @@ func catch() chan os.Signal {
 func (p *process) wait(caught <-chan os.Signal) int {
 	end := make(chan struct{})
 	defer close(end)
+	go followCPULimit(end)
 	obsolete := make(chan struct{})
 	if p.Cluster.Port != 0 && p.JetStream.Enabled {
 		go p.watchCluster(end, obsolete)

@@ -3,11 +3,11 @@ package sysinfo
 
 import (
 	"io/fs"
-	"os"
+	"math"
 	"path/filepath"
-	"strconv"
-	"strings"
+	"runtime/debug"
 
+	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/prometheus/procfs"
 
 	"weir/disk/osfs"
@@ -23,23 +23,20 @@ const (
 	diskUnknown   = 1 << 40
 )
 
-// MemoryLimit returns the default limit for memory streams: three quarters of the machine's memory or of the cgroup limit.
+// MemoryLimit returns the default limit for memory streams: three quarters of the least of the machine's memory, the limits of the
+// process's cgroup and of those above it, and GOMEMLIMIT.
 func MemoryLimit() int64 {
-	proc, err := procfs.NewDefaultFS()
-	if err != nil {
-		return memoryUnknown
-	}
-	memory, err := proc.Meminfo()
-	if err != nil || memory.MemTotalBytes == nil {
-		return memoryUnknown
-	}
-	total := int(*memory.MemTotalBytes)
-	if text, err := os.ReadFile("/sys/fs/cgroup/memory.max"); err == nil {
-		if limit, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
-			total = min(total, limit)
+	total := int64(math.MaxInt64)
+	for _, provider := range []memlimit.Provider{memlimit.FromSystem, memlimit.FromCgroup} {
+		if limit, err := provider(); err == nil && limit > 0 {
+			total = int64(min(uint64(total), limit))
 		}
 	}
-	return int64(total / machineShares * machineShare)
+	total = min(total, debug.SetMemoryLimit(-1))
+	if total == math.MaxInt64 {
+		return memoryUnknown
+	}
+	return total / machineShares * machineShare
 }
 
 // DiskLimit returns the default limit for file streams: three quarters of the sum of the free space where dir is, or will be, and the size

@@ -3,6 +3,7 @@ package sysinfo
 import (
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"testing"
 )
@@ -36,5 +37,12 @@ func TestLimitOfTheDiskCountsWhatIsStored(t *testing.T) {
 	}
 	if got := heldBytes(filepath.Join(dir, "none")); got != 0 {
 		t.Errorf("a directory that is not there holds %d bytes", got)
+	}
+}
+
+func TestMemoryLimitFollowsGOMEMLIMIT(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
+	if got := MemoryLimit(); got != 48<<20 {
+		t.Errorf("the limit is %d, want three quarters of 64 MiB", got)
 	}
 }

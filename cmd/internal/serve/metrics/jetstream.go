@@ -73,6 +73,8 @@ var (
 	mirrorActive = newFamily("jetstream_stream_mirror_active_duration_ns", "Nanoseconds since the origin was heard, -1 for never", mirrorLabels...)
 	replicaLag   = newFamily("weir_replica_lag_entries", "Entries of the log that a replica does not have yet, as its leader knows",
 		"server_id", "account", "stream_name", "replica")
+	replicasMissing = newFamily("weir_stream_replicas_missing", "Configured replicas of a stream that are not current, as its leader knows",
+		"server_id", "account", "stream_name")
 )
 
 // limit shows "no limit" as the documents of the monitoring port do.
@@ -138,6 +140,7 @@ func (j jetStream) stream(account string, s *monitor.Stream, labels []string) {
 	emitAll(j.out, streamMeasures, info, labels)
 	if s.Led && info.Cluster != nil {
 		j.lag(account, info.Config.Name, info.Cluster.Replicas)
+		replicasMissing.emit(j.out, number(missingReplicas(info)), j.server.ID, account, info.Config.Name)
 	}
 	origin := func(o *jsapi.StreamSourceInfo, lag, active family) {
 		labels := append(slices.Clip(labels), o.Name, "", "")
@@ -176,6 +179,17 @@ func (j jetStream) consumer(c *jsapi.ConsumerInfo, labels []string) {
 	if c.AckFloor.Last != nil {
 		lastAck.emit(j.out, float64(c.TimeStamp-*c.AckFloor.Last)/1e9, labels...)
 	}
+}
+
+// missingReplicas counts the replicas that a stream led here lacks: those that are offline, behind, or not placed at all.
+func missingReplicas(info *jsapi.StreamInfo) int {
+	current := 1 // the leader
+	for _, r := range info.Cluster.Replicas {
+		if r.Current {
+			current++
+		}
+	}
+	return max(info.Config.Replicas-current, 0)
 }
 
 // lag tells how far the replicas of a group are behind this server, which leads it. The catalog has neither account nor stream.

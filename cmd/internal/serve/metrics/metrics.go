@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"weir/node/monitor"
 )
@@ -34,15 +35,25 @@ func New(source monitor.Source) *Handler {
 // streams, or consumers, which is the default.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	own := prometheus.NewRegistry()
-	own.MustRegister(&scrape{source: h.source, detail: r.URL.Query().Get("jsz")})
-	gatherers := prometheus.Gatherers{h.process, own}
-	promhttp.HandlerFor(gatherers, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	s := &scrape{source: h.source, detail: r.URL.Query().Get("jsz")}
+	own.MustRegister(s)
+	gather := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		families, err := prometheus.Gatherers{h.process, own}.Gather()
+		if s.panicked {
+			return nil, err
+		}
+		return families, err
+	})
+	// One bad series, such as a duplicate after names were made valid UTF-8, is left out and counted; it must not cost all others.
+	promhttp.HandlerFor(gather, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError, Registry: h.process}).ServeHTTP(w, r)
 }
 
 // scrape collects the metrics of one request. It describes none beforehand: which ones there are depends on the server.
 type scrape struct {
 	source monitor.Source
 	detail string
+	// panicked is set if the collection broke off, so that an unknown part is missing.
+	panicked bool
 }
 
 // Describe implements prometheus.Collector.
@@ -53,6 +64,7 @@ func (*scrape) Describe(chan<- *prometheus.Desc) {}
 func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	defer func() {
 		if fault := recover(); fault != nil {
+			s.panicked = true
 			out <- prometheus.NewInvalidMetric(prometheus.NewDesc("weir", "", nil, nil), fmt.Errorf("internal error: %v", fault))
 		}
 	}()

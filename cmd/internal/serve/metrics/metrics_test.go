@@ -26,7 +26,7 @@ func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
 	}
 	last := jsapi.Time(now)
 	group := &jsapi.ClusterInfo{Leader: "a", Replicas: []*jsapi.PeerInfo{{Name: "b", Lag: 7}}}
-	config := jsapi.StreamConfig{Name: "S\xff", MaxMsgs: -1, MaxBytes: 9}
+	config := jsapi.StreamConfig{Name: "S\xff", MaxMsgs: -1, MaxBytes: 9, Replicas: 3}
 	s := monitor.Snapshot{
 		NowNanos: now, Links: []monitor.Connection{{ID: 4, Name: "leaf", Account: "A"}}, Tenants: []monitor.Tenant{{Name: "A", Connections: 1}},
 		Queues:  []monitor.Queue{{Name: "Writes", Pending: 3}},
@@ -73,6 +73,7 @@ func TestMetricsIncludeServerInternals(t *testing.T) {
 	_, body := scrapeOf(t, member{}, "")
 	for _, line := range []string{
 		`weir_replica_lag_entries{account="A",replica="b",server_id="NID",stream_name="S?"} 7`,
+		`weir_stream_replicas_missing{account="A",server_id="NID",stream_name="S?"} 2`,
 		`weir_replica_lag_entries{account="",replica="b",server_id="NID",stream_name=""} 7`,
 		`weir_queue_pending{queue="Writes",server_id="NID"} 3`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="0.0025"} 0`,
@@ -119,5 +120,22 @@ func (l limited) Snapshot(want monitor.Want) monitor.Snapshot {
 func TestPanicsCostOneScrape(t *testing.T) {
 	if status, body := scrapeOf(t, member{fails: true}, ""); status != 500 || !strings.Contains(body, "defect") {
 		t.Errorf("status %d: %s", status, body)
+	}
+}
+
+// twins has two streams whose names are equal once they are valid UTF-8.
+type twins struct{ member }
+
+func (m twins) Snapshot(want monitor.Want) monitor.Snapshot {
+	s := m.member.Snapshot(want)
+	a := &s.JetStream.Accounts[0]
+	a.Streams = append(a.Streams, a.Streams[0])
+	a.Streams[1].Info.Config.Name = "S\xfe"
+	return s
+}
+
+func TestABadSeriesCostsOnlyItself(t *testing.T) {
+	if status, body := scrapeOf(t, twins{}, ""); status != 200 || !strings.Contains(body, "\nweir_log_sync_seconds_count{") {
+		t.Errorf("status %d: %.300s", status, body)
 	}
 }
