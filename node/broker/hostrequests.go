@@ -31,7 +31,7 @@ func (b *Broker) serveClaims(a *Account) {
 		return
 	}
 	own := "$SYS.REQ.SERVER." + b.config.Sessions.Info.ServerID
-	patterns := []string{own + ".RELOAD"}
+	patterns := []string{own + ".RELOAD", own + ".CONSOLE"}
 	for _, what := range [...]string{".PROFILEZ", ".EXPVARZ"} {
 		patterns = append(patterns, own+what, "$SYS.REQ.SERVER.PING"+what)
 	}

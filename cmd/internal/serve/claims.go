@@ -93,6 +93,11 @@ func (p *process) answerClaims(r event.Claims) {
 	case "RELOAD":
 		p.answerReload(r.Reply)
 		return
+	case "CONSOLE":
+		if r.Reply != "" {
+			p.host.Answer(r.Reply, p.monitor.console.Answer(r.Body))
+		}
+		return
 	case "PROFILEZ", "EXPVARZ":
 		p.answerDiagnosis(&r)
 		return

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/serve/console"
 	"weir/cmd/internal/serve/metrics"
 	"weir/cmd/internal/serve/profiling"
 	"weir/cmd/internal/sysinfo"
@@ -38,6 +39,7 @@ const exchangeMax = time.Minute
 type monitoring struct {
 	process  *process
 	metrics  *metrics.Handler
+	console  *console.Console
 	listener net.Listener
 	server   *http.Server
 
@@ -51,6 +53,7 @@ type monitoring struct {
 func startMonitoring(p *process) (*monitoring, error) {
 	m := &monitoring{process: p, requests: map[string]uint64{}}
 	m.metrics = metrics.New(m)
+	m.console = m.newConsole()
 	if p.Monitoring.Port == 0 {
 		return m, nil
 	}
@@ -124,6 +127,10 @@ func (m *monitoring) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		path = "/"
 	}
 	m.count(path)
+	if console.Serves(path) {
+		m.console.ServePath(w, r, path)
+		return
+	}
 	switch path {
 	case "/metrics":
 		m.metrics.ServeHTTP(w, r)
