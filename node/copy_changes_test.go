@@ -327,7 +327,7 @@ func TestPromotedMirrorFiresOnlyWhatIsStillDue(t *testing.T) {
 
 // TestFeedOfADeletedCopyIsRemoved deletes the copy while the server of the origin is away.
 func TestFeedOfADeletedCopyIsRemoved(t *testing.T) {
-	for _, bySnapshot := range []bool{false, true} {
+	for _, away := range []struct{ bySnapshot, restarts bool }{{false, true}, {true, true}, {true, false}} {
 		c := newClusterOf(t, 3, func(config *engine.Config) { config.Cluster.Tags = []string{config.ServerName} })
 		const there = `"placement":{"tags":["n2"]}`
 		c.expect(1, "$JS.API.STREAM.CREATE.O", `{"name":"O","retention":"workqueue","placement":{"tags":["n1"]}}`, `"created"`)
@@ -337,7 +337,10 @@ func TestFeedOfADeletedCopyIsRemoved(t *testing.T) {
 		c.kill(0)
 		c.run(60)
 		c.expect(1, "$JS.API.STREAM.DELETE.M", "", `"success":true`)
-		if bySnapshot {
+		if away.bySnapshot {
+			for _, name := range []string{"A", "B", "C"} { // enough for a checkpoint of the catalog
+				c.expect(1, "$JS.API.STREAM.CREATE."+name, `{"name":"`+name+`","metadata":{"text":"`+strings.Repeat("x", 40_000)+`"},`+there+`}`, `"created"`)
+			}
 			for i := 1; i < 3; i++ {
 				c.rigs[i].node.Step(event.Input{Kind: event.Shutdown}) // takes a checkpoint
 				c.settle()
@@ -348,7 +351,13 @@ func TestFeedOfADeletedCopyIsRemoved(t *testing.T) {
 			clear(c.rigs[1].out) // its client has to connect again
 			c.run(60)
 		}
-		c.restart(0)
+		if away.restarts {
+			c.restart(0)
+		} else { // it has been cut off, and has led the origin all the time
+			c.down[0] = false
+			c.connect(0, 1)
+			c.connect(0, 2)
+		}
 		c.run(100)
 		c.expect(1, "$JS.API.CONSUMER.NAMES.O", "", `"total":0`)
 	}
