@@ -12,9 +12,10 @@ import (
 
 // TestRolloutThatTrustsHealthLosesNothing wipes one server after another under load, each as soon as the one before is healthy.
 func TestRolloutThatTrustsHealthLosesNothing(t *testing.T) {
-	for _, seed := range []uint64{0, 1} {
+	for _, seed := range []uint64{1, 6} {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
 		p.Faults = []plan.Fault{{AtMillis: p.HealMillis / 2, Kind: plan.FaultRollout, DurMillis: int64(1 + 100*seed)}}
+		p.HealMillis += 15_000 // time for three servers, whatever the load
 		p.Gone = 0
 		p.Spares = 0
 		p.Cluster.Bare = 0
