@@ -223,3 +223,35 @@ func TestServerWithoutJetStreamHoldsTheVersionAndLearnsOfTheRaise(t *testing.T) 
 		t.Errorf("the server without JetStream is at version %d", got)
 	}
 }
+
+// A rescue of the catalog may remove the last servers that held the version back, so the raise and the election in a rescued stream can
+// fall into one step.
+func TestStreamIsRescuedWhileTheVersionRises(t *testing.T) {
+	for singly := range 5 { // so many disk operations complete in steps of their own, and later ones together
+		c := newClusterOf(t, 3, func(config *engine.Config) {
+			systemUsers(t)(config)
+			holdAtBase(config)
+		})
+		sys, app, r := c.asker("sys", 0), c.asker("app", 0), c.rigs[0]
+		app("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"created"`)
+		app("S", "x", `"seq":1`)
+		c.kill(1)
+		c.kill(2)
+		c.run(60)
+		sys(rescueSubject, `{"quorum_needed":1}`, `"new_quorum":1`)
+
+		r.roundsMax = 1
+		r.setHold(0)
+		r.pub(902, rescueSubject, "_INBOX.q.1", `{"quorum_needed":1,"account":"APP","stream":"S"}`)
+		r.node.Step(event.Input{Kind: event.Woke})
+		for range min(singly, len(r.ops)) {
+			op := r.ops[0]
+			r.ops = r.ops[1:]
+			r.node.Step(event.Input{Kind: event.Done, Done: r.node.Storage().Do([]event.Op{op}, nil)[0]})
+		}
+		r.roundsMax = 0
+		c.run(20)
+		app("S", "x", `"seq":2`)
+		c.expectVersion(rules.Latest)
+	}
+}

@@ -47,7 +47,8 @@ func identityOf(entry *meta.Stream, incarnation uint64) string {
 // beginEpochAfterRescue ends the incarnation of a stream that this server has begun to lead by a rescue. The lost servers may have stored
 // messages under the sequences that come next, so it has to precede all publishes.
 func (o *observer) beginEpochAfterRescue(g *multiraft.Group) {
-	if g.Replica.Rescue.Active() && max(g.Stream.Version(), o.groups.Catalog().Version()).Has(rules.SequenceEpochs) {
+	// The catalog's own version would not do: it rises before the stream's raise is proposed.
+	if g.Replica.Rescue.Active() && max(g.Stream.Version(), o.groups.Version()).Has(rules.SequenceEpochs) {
 		o.groups.Propose(g, &command.Command{Kind: command.BeginEpoch}, nil)
 	}
 }
