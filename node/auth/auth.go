@@ -297,8 +297,8 @@ func (a *Authenticator) Secured(w ConnType) bool {
 	return a.trust != nil || a.callout != nil || a.policies[w].required
 }
 
-// HasOperators reports whether users are defined by JWTs.
-func (a *Authenticator) HasOperators() bool { return a.trust != nil }
+// HasOperators reports whether users are defined by JWTs. A nil Authenticator has none.
+func (a *Authenticator) HasOperators() bool { return a != nil && a.trust != nil }
 
 // Signs reports whether clients may be asked to sign a nonce.
 func (a *Authenticator) Signs() bool { return a.trust != nil || a.nkeys }

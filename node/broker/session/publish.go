@@ -107,7 +107,8 @@ func (p *publisher) refuseRequest(to, reply []byte, violation string) {
 		return
 	}
 	response := jsapi.Response{Error: &jsapi.Error{Code: 403, ErrCode: jsapi.CodeBadRequest, Description: violation +
-		": the user must be allowed to publish to it, or to subscribe to it while no stream, service or other user receives it"}}
+		": the user must be allowed to publish to it, or to subscribe to it while no publish deny rule names it " +
+		"and no stream, service or other user receives it"}}
 	for _, r := range [...]struct{ call, kind string }{
 		{".API.CONSUMER.CREATE.", jsapi.TypeConsumerCreate}, {".API.CONSUMER.DURABLE.CREATE.", jsapi.TypeConsumerCreate},
 		{".API.STREAM.CREATE.", jsapi.TypeStreamCreate}, {".API.STREAM.UPDATE.", jsapi.TypeStreamUpdate},
