@@ -48,12 +48,26 @@ func (q *requests) take(m *event.Claims) bool {
 	return true
 }
 
+// Request publishes a request and returns its first response, or nil if none comes in time.
+func (h *Host) Request(r event.Request, within time.Duration) (answer []byte) {
+	h.gather(&r, 1, within, func(first []byte) bool {
+		answer = first
+		return false
+	})
+	return answer
+}
+
 // gatherMax bounds the answers to one Gather.
 const gatherMax = 1 << 16
 
 // Gather publishes a request and calls take with each response, until take returns false or the time is up.
 func (h *Host) Gather(r event.Request, within time.Duration, take func(answer []byte) (more bool)) {
-	answers, end := h.request(&r, gatherMax)
+	h.gather(&r, gatherMax, within, take)
+}
+
+// gather is Gather with a buffer for most responses.
+func (h *Host) gather(r *event.Request, most int, within time.Duration, take func(answer []byte) (more bool)) {
+	answers, end := h.request(r, most)
 	defer end()
 	late := time.NewTimer(within)
 	defer late.Stop()

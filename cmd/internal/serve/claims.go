@@ -94,9 +94,7 @@ func (p *process) answerClaims(r event.Claims) {
 		p.answerReload(r.Reply)
 		return
 	case "CONSOLE":
-		if r.Reply != "" {
-			p.host.Answer(r.Reply, p.monitor.console.Answer(r.Body))
-		}
+		p.monitor.answerConsole(r)
 		return
 	case "PROFILEZ", "EXPVARZ":
 		p.answerDiagnosis(&r)

@@ -1,10 +1,12 @@
 package serve
 
 import (
+	"cmp"
 	"time"
 
 	"weir/cmd/internal/serve/console"
 	"weir/disk/osfs"
+	"weir/node/config"
 	"weir/node/event"
 )
 
@@ -17,10 +19,16 @@ func (m *monitoring) newConsole() *console.Console {
 
 // askConsole requests the report of another server in the system account.
 func (m *monitoring) askConsole(serverID string, body []byte) (report []byte) {
-	request := event.Request{Account: m.process.current.Load().SystemAccount, Subject: "$SYS.REQ.SERVER." + serverID + ".CONSOLE", Body: body}
-	m.attached().Gather(request, reportWithin, func(answer []byte) bool {
-		report = answer
-		return false
-	})
-	return report
+	// With no_sys_acc the engine still has the default one, without users.
+	account := cmp.Or(m.process.current.Load().SystemAccount, config.DefaultSystemAccount)
+	request := event.Request{Account: account, Subject: "$SYS.REQ.SERVER." + serverID + ".CONSOLE", Body: body}
+	return m.attached().Request(request, reportWithin)
+}
+
+// answerConsole sends this server's report to the console of another.
+func (m *monitoring) answerConsole(r event.Claims) {
+	// Routes connect before host.New returns, and an open page asks at once.
+	if h := m.attached(); h != nil && r.Reply != "" {
+		h.Answer(r.Reply, m.console.Answer(r.Body))
+	}
 }
