@@ -2,14 +2,14 @@ package jsapi
 
 import "bytes"
 
-// AckParser parses reply subjects like ParseReply. It remembers the names in the last one, so a run of acks for one consumer does not
+// AckParser parses reply subjects like ParseAckReply. It remembers the names in the last one, so a run of acks for one consumer does not
 // allocate. The zero value is ready to use.
 type AckParser struct {
 	prefix []byte   // the subject up to the end of the consumer's name
 	names  AckReply // the names in prefix
 }
 
-// Parse returns the same as ParseReply. The result does not alias subject.
+// Parse returns the same as ParseAckReply. The result does not alias subject.
 func (p *AckParser) Parse(subject []byte) (r AckReply, ok bool) {
 	var n [5]uint64
 	if rest, found := bytes.CutPrefix(subject, p.prefix); found && len(p.prefix) > 0 && parseNumbers(rest, n[:]) {

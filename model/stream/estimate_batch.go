@@ -26,7 +26,7 @@ const (
 )
 
 // batchTerminationsMax bounds the unacknowledged messages, over all consumers, that the limits of a stream terminate for one batch. Only
-// the first of them get an advisory, which is most of the batch.
+// the first of them get an advisory, which is most of the cost.
 const batchTerminationsMax = 32 << 10
 
 // unseenVisits is the work that messages may add to a batch if they are applied after it was estimated.

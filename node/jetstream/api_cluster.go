@@ -94,7 +94,7 @@ func (b *apiBackend) StepDown(id ident.Group, to string, done func(*jsapi.Error)
 }
 
 // routesBy reports whether this server routes by the given version of a stream's configuration or a later one. With a replica it routes by
-// the applied configuration, otherwise by the catalog (see capture in package groups).
+// the applied configuration, otherwise by the catalog (see capture in package multiraft).
 func (b *apiBackend) routesBy(r *api.Routed) bool {
 	if b.groups.Catalog().Applied() < r.Index {
 		return false

@@ -137,7 +137,7 @@ func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64) bool {
 	return true
 }
 
-// contradictsCommitted reports whether m shows that a majority has lost committed entries; see package replica. A follower that
+// contradictsCommitted reports whether m shows that a majority has lost committed entries; see ErrLogDiverged. A follower that
 // still has them stops, and a leader that lacks them does not count the follower's acknowledgement.
 func (r *Replica) contradictsCommitted(m *pb.Message, sink Sink) bool {
 	if m.GetTerm() < r.term {

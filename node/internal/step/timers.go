@@ -2,7 +2,8 @@ package step
 
 import "weir/model/heap"
 
-// This file keeps all deadlines of a server in one heap, so that simultaneous timers fire in a deterministic order.
+// This file keeps the timers of the groups, JetStream and the engine in one heap, so that simultaneous ones fire in a deterministic order.
+// The broker, consumers and mirrors have heaps of their own.
 //
 // Timers cannot be cancelled. An owner recognizes an obsolete timer when it fires and ignores it.
 

@@ -16,7 +16,7 @@ const fewConsumers = 4
 // Many reports whether there are so many consumers that their load is limited.
 func (s *Set) Many() bool { return len(s.byID) > fewConsumers }
 
-// Spent reports whether the entries since the last Rest have used up a slice.
+// Spent reports whether the entries since the last ResetLoad have used up a slice.
 func (s *Set) Spent() bool { return s.Views.load > cost.Slice/2 && s.Many() }
 
 // ResetLoad begins a new slice.

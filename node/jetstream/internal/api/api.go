@@ -67,7 +67,7 @@ type Groups interface {
 	Later(account string, bytes int, then func()) bool
 	// Turn reports whether long work for an account may be done now: it has not had more than its share of the server's time.
 	Turn(account string) bool
-	// Charge bills the account for about nanos nanoseconds of work in this step.
+	// Charge bills the account for work in this step.
 	Charge(account string, work cost.Work)
 }
 

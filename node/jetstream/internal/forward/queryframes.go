@@ -67,7 +67,7 @@ func (fw *Forwarder) Retry() {
 	}
 }
 
-// quorumNanos is the timeout of AskMajority.
+// quorumNanos is the timeout of QueryQuorum.
 const quorumNanos = int64(1e9)
 
 // QueryQuorum asks the leader of a stream whether a majority answers it. done gets false on timeout.

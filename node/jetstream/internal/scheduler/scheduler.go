@@ -54,7 +54,7 @@ type Env interface {
 type Scheduler struct {
 	env    Env
 	rounds map[ident.Group]*round // by group
-	// failing holds the messages whose last failure is being read or proposed. CanFetch and StoresMessages bound it.
+	// failing holds the messages whose last failure is being read or proposed. CanFetch and CanStore bound it.
 	failing map[failure]*lastFailure
 }
 

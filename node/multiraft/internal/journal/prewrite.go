@@ -22,7 +22,7 @@ const (
 )
 
 // planPrewrite returns a draft for entries that r is about to append, or nil. bytesMin is the size from which that pays; 0 means
-// BytesDefault.
+// PrewriteBytesDefault.
 //
 // Only a stream with one replica is drafted. A draft ends a block where an append ends, which differs between replicas, and a
 // follower that catches up can reuse only blocks that are equal to the leader's.

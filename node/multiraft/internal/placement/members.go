@@ -7,8 +7,8 @@ import (
 	"weir/spec/ident"
 )
 
-// The leader of each group reconciles its actual members with those in the catalog (see package placement). It then reports the placement
-// as settled, and the removed servers drop their files.
+// The leader of each group reconciles its actual members with those in the catalog. It then reports the placement
+// as converged, and the removed servers drop their files.
 
 // convergenceReport is a placement that was reported as reached, and the time before which the report is not repeated.
 type convergenceReport struct {

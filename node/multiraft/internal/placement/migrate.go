@@ -8,7 +8,8 @@ import (
 // With jetstream_cluster_migrate, a server that has lost its hub hands its streams to one that has not, so that their mirrors and sources
 // continue. Leadership only moves to a server with more links. It therefore stays where it is when the hub itself is down.
 
-// migrateTicks is the interval between checks, migrateMax bounds the transfers of one, and migrateRestNanos is the minimum tenure of a leader.
+// migrateTicks is the interval between checks, migrateMax bounds the transfers of one, and migrateTenureNanos is the minimum tenure
+// of a leader.
 const (
 	migrateTicks       = 10
 	migrateMax         = 64

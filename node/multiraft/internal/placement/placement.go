@@ -31,9 +31,9 @@ type Env interface {
 	Start(b *InitialState) error
 	// Catalog is the catalog as far as it is applied here, for reading.
 	Catalog() *meta.Machine
-	// ReadBarrier calls then once the catalog here is as new as that of its leader, or with false when that can not be known. Consult does
-	// so once a majority has answered the leader of the catalog, which is this server.
+	// ReadBarrier calls then once the catalog here is as new as that of its leader, or with false when that can not be known.
 	ReadBarrier(then func(ok bool))
+	// ConfirmLeadership calls then once a majority has answered the leader of the catalog, which is this server.
 	ConfirmLeadership(then func(ok bool))
 	// Propose proposes a command to the catalog, wherever it is led, and keeps nothing of c. The command may be lost.
 	Propose(c *command.Command)

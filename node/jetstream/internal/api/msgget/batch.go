@@ -147,7 +147,7 @@ func (b *batch) abandoned() bool {
 	return true
 }
 
-// yield yields and continues the batch in a later step.
+// yield charges the work so far, and continues the batch in a later step.
 func (b *batch) yield(spent cost.Work) {
 	b.charge(spent)
 	b.get.later(func(s Stream) {
