@@ -75,6 +75,10 @@ const (
 	// VersionInState: the command RaiseVersion exists, and checkpoints and digests hold the version in force.
 	VersionInState Change = 6
 
+	// OldEntriesStamped: entries of the formats before Base carry their version, and are applied by its rules. They were applied by the
+	// rules of the running release.
+	OldEntriesStamped Change = 6
+
 	// SweepGoesByFilters: where a sweep ends depends only on the consumers with its filters or without any. It also depended on those whose
 	// filter was known to select the whole stream, which differs on a replica that has loaded a checkpoint.
 	SweepGoesByFilters Change = 6

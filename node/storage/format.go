@@ -65,7 +65,7 @@ func readFormat(fsys vfs.FS, dir string) (format, error) {
 }
 
 // openFormat checks the format and the encryption key, and brings the directory to the format that the options ask for. It leaves the
-// version as it is, unless that is below rules.Base: the previous release can then still open the directory.
+// version as it is, so that the previous release can still open the directory, unless it is below rules.Base.
 func (s *Storage) openFormat() error {
 	found, err := readFormat(s.fs, s.dir)
 	if err != nil {
@@ -75,18 +75,22 @@ func (s *Storage) openFormat() error {
 	if err != nil {
 		return err
 	}
+	s.format = format{version: max(found.version, rules.Base), encrypted: s.options.Encryption.Key != ""}
 	if found.old() {
 		if err := s.noteOldEntries(&OldEntries{Format: found.version}); err != nil {
 			return err
 		}
+		// The release of rules.Base must not start here: it would ignore the note, and replay the old entries by its own rules.
+		s.format.version = rules.Version(rules.OldEntriesStamped)
 	}
-	s.format = format{version: max(found.version, rules.Base), encrypted: s.options.Encryption.Key != ""}
+	name, text := path.Join(s.dir, formatFile), []byte(s.format.text())
 	switch {
 	case s.format.encrypted:
 		return s.startEncryption(keys)
+	case found.old():
+		return s.spendingReserve(func() error { return replaceFile(s.plainFS, name, text) })
 	case s.format != found:
-		// Writing in place works on a full disk, and is atomic for an upgrade, which changes a single byte.
-		return s.writeDurably(path.Join(s.dir, formatFile), []byte(s.format.text()))
+		return s.writeDurably(name, text) // of a first start
 	}
 	return nil
 }

@@ -29,8 +29,8 @@ func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Those servers accept every prefix of their own text.
-		if text, err := vfs.ReadFile(fs.Crash(memfs.LoseAll, 0), "data/format"); err != nil || strings.HasPrefix(c.format, string(text)) {
+		// Those servers accept every prefix of their own text. That of format 5 is locked out too, since it knows no stamps.
+		if text, err := vfs.ReadFile(fs.Crash(memfs.LoseAll, 0), "data/format"); err != nil || !strings.HasPrefix(string(text), "weir data 6") {
 			t.Errorf("%+v: the format is %q (%v)", c, text, err)
 		}
 	}

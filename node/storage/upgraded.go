@@ -102,12 +102,16 @@ func (s *Storage) stampOldEntries(groups []event.Group) error {
 	return s.noteOldEntries(old)
 }
 
-// noteOldEntries makes the note durable. On a full disk it takes the space of the reserve for checkpoints.
+// noteOldEntries makes the note durable.
 func (s *Storage) noteOldEntries(old *OldEntries) error {
-	name := path.Join(s.dir, upgradedFile)
-	err := writeNote(s.plainFS, name, old)
-	if errors.Is(err, vfs.ErrNoSpace) && s.plainFS.Remove(path.Join(s.dir, "reserve")) == nil {
-		err = writeNote(s.plainFS, name, old)
+	return s.spendingReserve(func() error { return writeNote(s.plainFS, path.Join(s.dir, upgradedFile), old) })
+}
+
+// spendingReserve does a write of the first start. On a full disk it repeats it in the space of the reserve for checkpoints.
+func (s *Storage) spendingReserve(write func() error) error {
+	err := write()
+	if errors.Is(err, vfs.ErrNoSpace) && s.plainFS.Remove(path.Join(s.dir, saveReserveFile)) == nil {
+		err = write()
 	}
 	return err
 }
