@@ -16,6 +16,9 @@ import (
 func (s *sequence) compare() {
 	for _, client := range []int{caller, receiver, observer} {
 		want, got := deliveries(s.reference.t, s.reference.read(client)), deliveries(s.reference.t, s.weir.read(client))
+		if client == caller {
+			s.answers = want
+		}
 		for _, d := range want {
 			if name, ok := strings.CutPrefix(d.subject, "$JS.EVENT.ADVISORY.CONSUMER.DELETED."); ok {
 				s.deleted = append(s.deleted, name)
@@ -173,6 +176,12 @@ func (s *sequence) soften(said object) {
 			return text(list{of["name"], of["filter_subject"], of["subject_transforms"]})
 		}
 		slices.SortFunc(sources, func(a, b any) int { return strings.Compare(key(a), key(b)) })
+	}
+	if s.restored() {
+		softenRestored(said)
+	}
+	if s.copied && s.marks && said["lag"] != nil {
+		delete(said, "seq") // only in Weir does the position in a source pass messages that are gone
 	}
 	if s.pinsExpire && said["pinned_ts"] != nil {
 		said["pinned_ts"] = "TIME" // it follows from redeliveries, each of which is a millisecond late in the reference server

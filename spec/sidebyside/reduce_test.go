@@ -1,22 +1,28 @@
 package sidebyside
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 )
 
-// step is one action of a sequence: a client sends text, or time passes.
+// step is one action of a sequence: a client sends text, time passes, or a stream is restored.
 type step struct {
 	client int
 	text   string
 	wait   time.Duration
+	// restore makes text the name of a stream that is replaced by a backup. With crosswise, each server gets that of the other.
+	restore, crosswise bool
 }
 
 func (s step) String() string {
 	if s.wait > 0 {
 		return "wait " + s.wait.String()
+	}
+	if s.restore {
+		return fmt.Sprintf("restore %s (crosswise: %t)", s.text, s.crosswise)
 	}
 	return strings.ReplaceAll(strings.TrimSpace(s.text), "\r\n", "\n    ")
 }

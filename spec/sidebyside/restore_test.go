@@ -1,6 +1,7 @@
 package sidebyside
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -20,22 +21,62 @@ func (p *pair) ask(t *testing.T, to side, subject, header, body string) []delive
 	return deliveries(t, to.read(caller))
 }
 
-// restore replaces a small stream by its backup. The servers choose their own subjects for that, so each is asked by itself.
+// restore replaces a small stream by its backup.
 func (p *pair) restore(t *testing.T, stream string) {
+	if failure := p.replaceByBackup(t, stream, false); failure != "" {
+		t.Fatal(failure)
+	}
+}
+
+// replaceByBackup backs up a small stream, deletes it and restores it; with crosswise, from the other server's backup. The servers choose
+// their own subjects for that, so each is asked by itself, but at the same time. It describes a refusal.
+func (p *pair) replaceByBackup(t *testing.T, stream string, crosswise bool) (failure string) {
 	p.send(receiver, "SUB chunks chunks\r\n")
 	defer p.send(receiver, "UNSUB chunks\r\n")
-	for _, server := range []side{p.reference, p.weir} {
-		begun := decoded(p.ask(t, server, "$JS.API.STREAM.SNAPSHOT."+stream, "", `{"deliver_subject":"chunks"}`)[0].body).(object)
-		chunks := deliveries(t, server.read(receiver))
-		p.ask(t, server, "$JS.API.STREAM.DELETE."+stream, "", "")
-		request := encode(object{"config": begun["config"], "state": begun["state"]})
-		to := decoded(p.ask(t, server, "$JS.API.STREAM.RESTORE."+stream, "", request)[0].body).(object)["deliver_subject"].(string)
-		for _, chunk := range chunks {
-			if answer := p.ask(t, server, to, "", chunk.body); len(answer) != 1 || shows(answer, `"error"`) {
-				t.Fatalf("%T answers a chunk with %s", server, answer)
+	servers := [2]side{p.reference, p.weir}
+	// ask sends to each server what request returns for it, and returns the answers.
+	ask := func(request func(i int) (subject, body string)) (answers [2]object) {
+		for i, server := range servers {
+			subject, body := request(i)
+			server.send(caller, publication(subject, "reply.side", "", body))
+		}
+		p.sleep(pause)
+		for i, server := range servers {
+			got := deliveries(t, server.read(caller))
+			if len(got) == 1 {
+				answers[i], _ = decoded(got[0].body).(object)
+			}
+			if len(got) != 1 || answers[i]["error"] != nil {
+				failure += fmt.Sprintf("+%T answers %s\n", server, got)
+			}
+		}
+		return answers
+	}
+	begun := ask(func(int) (string, string) { return "$JS.API.STREAM.SNAPSHOT." + stream, `{"deliver_subject":"chunks"}` })
+	if begun[0]["error"] != nil && begun[1]["error"] != nil {
+		return "" // neither has the stream
+	}
+	var archives [2]string
+	for i, server := range servers {
+		for _, d := range deliveries(t, server.read(receiver)) {
+			if d.sid == "chunks" {
+				archives[i] += d.body
 			}
 		}
 	}
+	if crosswise {
+		slices.Reverse(archives[:])
+	}
+	ask(func(int) (string, string) { return "$JS.API.STREAM.DELETE." + stream, "" })
+	to := ask(func(i int) (string, string) {
+		return "$JS.API.STREAM.RESTORE." + stream, encode(object{"config": begun[i]["config"], "state": begun[i]["state"]})
+	})
+	for _, chunks := range [][2]string{archives, {}} {
+		if failure == "" {
+			ask(func(i int) (string, string) { return to[i]["deliver_subject"].(string), chunks[i] })
+		}
+	}
+	return failure
 }
 
 func TestBackupsAndRestoresAreReportedAlike(t *testing.T) {

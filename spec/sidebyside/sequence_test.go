@@ -119,6 +119,9 @@ type sequence struct {
 	deleted []string
 	// handed are the deliveries of consumers, to be acknowledged.
 	handed []delivery
+	// answers are the reference server's to the last step. beforeRestore is consumersIn of those just before the last restore.
+	answers       []delivery
+	beforeRestore string
 	leniency
 }
 
@@ -140,10 +143,16 @@ func (s *sequence) take(next step) {
 		return
 	}
 	s.steps, s.trace = append(s.steps, next), append(s.trace, next.String())
-	if next.wait > 0 {
+	switch {
+	case next.wait > 0:
 		s.idEpoch++
 		s.sleep(next.wait)
-	} else {
+	case next.restore:
+		s.difference = s.replaceByBackup(s.reference.t, next.text, next.crosswise)
+		// The advisories name times and sizes.
+		s.reference.read(observer)
+		s.weir.read(observer)
+	default:
 		s.send(next.client, next.text)
 		s.sleep(pause)
 	}

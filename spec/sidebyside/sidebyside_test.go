@@ -39,8 +39,13 @@ func number(t *testing.T, name string, otherwise int) int {
 
 // TestSequencesAreAnsweredAlike runs a few random sequences; SIDE_BY_SIDE=10000 and SIDE_BY_SIDE_FROM ask for others. The number of a
 // sequence is its seed.
-func TestSequencesAreAnsweredAlike(t *testing.T) {
-	from, count := number(t, "SIDE_BY_SIDE_FROM", 0), number(t, "SIDE_BY_SIDE", 20)
+func TestSequencesAreAnsweredAlike(t *testing.T) { runSequences(t, kinds, 20) }
+
+// TestChangesAreAnsweredAlike does the same with backups and restores, and updates of copies and retention.
+func TestChangesAreAnsweredAlike(t *testing.T) { runSequences(t, changingKinds, 12) }
+
+func runSequences(t *testing.T, kinds []kind, usual int) {
+	from, count := number(t, "SIDE_BY_SIDE_FROM", 0), number(t, "SIDE_BY_SIDE", usual)
 	for first := from; first < from+count; first += batch {
 		last := min(first+batch, from+count) - 1
 		t.Run(fmt.Sprintf("%d-%d", first, last), func(t *testing.T) {
@@ -48,7 +53,7 @@ func TestSequencesAreAnsweredAlike(t *testing.T) {
 				p := startPair(t)
 				defer p.reference.close()
 				for seed := first; seed <= last; seed++ {
-					if s := p.runSequence(seed); s.explanation != "" {
+					if s := p.runSequence(seed, &kinds[seed%len(kinds)]); s.explanation != "" {
 						t.Logf("sequence %d ends after %d steps at a known difference: %s", seed, len(s.steps), s.explanation)
 					} else if s.difference != "" {
 						t.Errorf("sequence %d: the servers differ for %s", seed, p.reduce(s))
@@ -68,7 +73,7 @@ func (p *pair) newSequence() *sequence {
 }
 
 // runSequence takes random steps until the servers differ, or stepsMax of them.
-func (p *pair) runSequence(seed int) *sequence {
+func (p *pair) runSequence(seed int, of *kind) *sequence {
 	s := p.newSequence()
 	defer p.clear(s)
 	s.random = rand.New(rand.NewPCG(uint64(seed), 0))
@@ -77,7 +82,8 @@ func (p *pair) runSequence(seed int) *sequence {
 	for _, tail := range pick(s, []string{".a", ".b"}, []string{".a.>", ".c"}, []string{".*.x", ".*"}, []string{".a.*", ".*"}) {
 		s.filters = append(s.filters, s.name+tail) // no two of them select one subject
 	}
-	s.kind, s.policy = &kinds[seed%len(kinds)], pick(s, "overflow", "pinned_client", "prioritized")
+	s.kind = of
+	s.policy = pick(s, "overflow", "pinned_client", "prioritized")
 	s.pinsExpire = pick(s, true, false)
 	if s.kind.name == "schedules" { // messages come by themselves, a little earlier in one of the servers
 		s.orderly, s.aging = false, true
