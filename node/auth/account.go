@@ -15,8 +15,8 @@ type Account struct {
 
 	text        string
 	permissions *Permissions // of users without their own
-	// activations are the tokens of the imports, decoded once because that verifies a signature.
-	activations map[string]*jwt.ActivationClaims
+	// activations are the tokens of the imports, decoded once because that verifies a signature. The pointer keeps Account comparable.
+	activations *map[string]*jwt.ActivationClaims
 }
 
 // DecodeAccount parses an account JWT and validates everything but its issuer and validity period.
@@ -33,10 +33,10 @@ func DecodeAccount(text string) (*Account, error) {
 	if results.IsBlocking(false) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, errors.Join(results.Errors()...))
 	}
-	a := &Account{Claims: claims, text: text, activations: map[string]*jwt.ActivationClaims{}}
+	a := &Account{Claims: claims, text: text, activations: &map[string]*jwt.ActivationClaims{}}
 	for _, i := range claims.Imports {
 		if token, err := jwt.DecodeActivationClaims(i.Token); err == nil {
-			a.activations[i.Token] = token
+			(*a.activations)[i.Token] = token
 		}
 	}
 	if a.permissions, err = permissionsOf(&claims.DefaultPermissions); err != nil {
@@ -50,8 +50,8 @@ func (a *Account) Text() string { return a.text }
 
 // Activation decodes the token of one of the account's imports. The result is read-only.
 func (a *Account) Activation(token string) (*jwt.ActivationClaims, error) {
-	if decoded := a.activations[token]; decoded != nil {
-		return decoded, nil
+	if a.activations != nil && (*a.activations)[token] != nil {
+		return (*a.activations)[token], nil
 	}
 	return jwt.DecodeActivationClaims(token)
 }

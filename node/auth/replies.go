@@ -35,9 +35,11 @@ func NewReplies(rights Responses) *Replies {
 // Len returns how many reply subjects are held.
 func (r *Replies) Len() int { return len(r.grants) }
 
-// Grant lets the client publish to the reply subject of a message that it is given now. It reports whether the oldest grant had to
-// go for that.
-func (r *Replies) Grant(reply []byte, now int64) (evicted bool) {
+// Grant lets the client publish to the reply subject of a message that it is given now.
+func (r *Replies) Grant(reply []byte, now int64) { r.Add(reply, now) }
+
+// Add is like Grant, and reports whether the oldest grant had to go for the new one.
+func (r *Replies) Add(reply []byte, now int64) (evicted bool) {
 	r.expire(now)
 	r.number++
 	subject := string(reply)

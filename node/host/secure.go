@@ -63,6 +63,9 @@ func (h *Host) checkPins(c *connection) error {
 	if guard == nil || c.tls == nil {
 		return nil
 	}
+	if guard.Pins == nil {
+		return nil
+	}
 	return guard.Pins.Check(c.tls)
 }
 

@@ -23,8 +23,8 @@ type Guard struct {
 	Fallback time.Duration
 	// Optional also accepts plain connections, except with First and no Fallback.
 	Optional bool
-	// Pins are the keys that Config enforces. They also apply to the open connections when the Guard replaces another.
-	Pins Pins
+	// Pins are the keys that Config enforces, or nil. They also apply to the open connections when the Guard replaces another.
+	Pins *Pins
 	// PerSecond bounds the handshakes per second; 0 means no limit.
 	PerSecond int64
 

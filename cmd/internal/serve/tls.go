@@ -26,7 +26,7 @@ func listenerTLS(t *config.TLS) (*tcp.Guard, error) {
 	}
 	return &tcp.Guard{
 		Config: settings, Timeout: time.Duration(t.TimeoutNanos), First: t.HandshakeFirst, Fallback: time.Duration(t.FallbackNanos),
-		PerSecond: t.RateLimit, Pins: t.Pinned,
+		PerSecond: t.RateLimit, Pins: new(tcp.Pins(t.Pinned)),
 	}, nil
 }
 

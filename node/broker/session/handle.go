@@ -168,7 +168,7 @@ func (s *Session) sent(m *subs.Message, bytes int) {
 	now := s.step.Now()
 	s.stats.LastActivityWall = now.Wall
 	if s.policy.replies != nil && len(m.Reply) > 0 {
-		evicted := s.policy.replies.Grant(m.Reply, now.Mono)
+		evicted := s.policy.replies.Add(m.Reply, now.Mono)
 		if evicted {
 			s.step.Reached(limits.ResponsePermissions, s.identity.Account, s.identity.User)
 		}
