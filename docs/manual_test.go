@@ -34,3 +34,12 @@ func TestPagesHaveTitlesAndReferToPagesThatExist(t *testing.T) {
 		}
 	}
 }
+
+func TestReadmeListsEveryPage(t *testing.T) {
+	_, table, _ := strings.Cut(readFile(t, "../README.md"), "\n## Manual\n")
+	for _, page := range Pages() {
+		if !strings.Contains(table, "(docs/"+page.Topic+".md)") {
+			t.Errorf("the table of pages in README.md lacks %s", page.Topic)
+		}
+	}
+}
