@@ -51,7 +51,7 @@ func (e upgradeEnv) Introduce() {
 }
 
 func (e upgradeEnv) KnowsMembers() bool {
-	if !(placementEnv{e.Groups}).CanChange(CatalogID) || !e.placement.FoundersRegistered() {
+	if !(placementEnv(e)).CanChange(CatalogID) || !e.placement.FoundersRegistered() {
 		return false
 	}
 	r := e.catalogGroup.Replica

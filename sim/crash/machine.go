@@ -10,6 +10,8 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
 	"weir/disk/record"
+	logged "weir/model/command"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -44,9 +46,18 @@ func (c *command) encode(filling []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32(data, record.Checksum(0, filling)), filling...)
 }
 
-// is reports whether data is an encoding of the command, with any padding.
+// is reports whether data is an encoding of the command, with any padding. On a disk of version 1, recovery stamps an entry that
+// happens to begin like a batch of real commands.
 func (c *command) is(data []byte) bool {
-	return len(data) >= commandBytes && bytes.Equal(data, c.encode(data[commandBytes:]))
+	if len(data) < commandBytes {
+		return false
+	}
+	want := c.encode(data[commandBytes:])
+	if bytes.Equal(data, want) {
+		return true
+	}
+	logged.Stamp(want, rules.V1)
+	return bytes.Equal(data, want)
 }
 
 const commandBytes = 12 // before the filling
