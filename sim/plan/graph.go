@@ -20,6 +20,10 @@ type Graph struct {
 	// Steps are the random keys of the clients' actions, which begin EveryMillis apart.
 	Steps       []uint64 `json:"steps"`
 	EveryMillis int64    `json:"every_ms"`
+	// Away is the number, from 1, of a server that holds the first stream alone and is away from about AwayMillis on. The second stream
+	// is deleted for good meanwhile. 0 is none.
+	Away       int   `json:"away,omitempty"`
+	AwayMillis int64 `json:"away_ms,omitempty"`
 	// Without names the actions, fields of configurations and features that are left out.
 	Without []string `json:"without,omitempty"`
 }
@@ -47,27 +51,55 @@ func (p *Plan) Via() string {
 // graphs is the profile in which every seed that can has a Graph, on top of its usual operations and faults.
 const graphs = "graph"
 
+// graphPerMille is the share of the other plans that have a Graph.
+const graphPerMille = 450
+
 func (g *generator) addGraph() {
-	r, ok := g.drawApp("graph", 1000)
-	if !ok || g.onTop != graphs {
+	share := graphPerMille
+	if g.onTop == graphs {
+		share = 1000
+	}
+	r, ok := g.drawApp("graph", share)
+	if !ok {
 		return
 	}
 	graph := &Graph{
-		Streams: r.Between(2, 4), Replicas: 1, Via: keyed.Pick(r, "", "", ViaAccount, ViaDomain), Config: r.Uint64() >> 32,
+		Streams: r.Between(3, 4), Replicas: 1, Via: keyed.Pick(r, "", "", ViaAccount, ViaDomain), Config: r.Uint64() >> 32,
 	}
 	graph.Via = cmp.Or(g.Via(), graph.Via) // the servers have one way to an origin
 	if g.destroysData() {
 		graph.Replicas = g.SafeReplicas()
 	}
-	for range graph.Streams * r.Between(12, 30) {
+	for range graph.Streams * r.Between(10, 24) {
 		graph.Steps = append(graph.Steps, r.Uint64()>>32)
 	}
 	graph.EveryMillis = g.HealMillis / int64(len(graph.Steps))
 	g.Graph = graph
+	g.drawAway()
+}
+
+// awayPerMille is the share of the suitable graphs in which a server is away.
+const awayPerMille = 300
+
+// drawAway keeps the server of an origin away until the others have dropped the log of the catalog, so that it learns from a snapshot what
+// has become of the copies. Independent draws rarely do that.
+func (g *generator) drawAway() {
+	r := g.rand("graph away")
+	isolatesOneFault := len(g.Faults) < 2
+	if g.Nodes < 3 || g.Graph.Replicas > 1 || g.Graph.Via == ViaAccount || g.Cluster.Bare > 0 || isolatesOneFault || !r.Chance(awayPerMille) {
+		return
+	}
+	node, at := r.Below(g.Nodes), g.HealMillis/3
+	g.Graph.Away = node + 1
+	g.Graph.AwayMillis = at
+	g.Node.CheckpointBytes = 2 << 10
+	g.Cluster.LogTailBytes = 1 << 10
+	g.Faults = append(g.Faults, Fault{AtMillis: at, DurMillis: g.HealMillis / 2, Kind: FaultPartition, Nodes: 1 << node})
+	g.sortByTime()
 }
 
 func (g *generator) addRoundTrip() {
-	if g.Plant == "" && g.onTop == graphs {
+	if g.Plant == "" {
 		g.RoundTrip = &RoundTrip{}
 	}
 }

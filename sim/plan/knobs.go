@@ -9,9 +9,7 @@ func (g *generator) drawKnobs(r *keyed.Rand) {
 	if g.Plant == "" { // plants of drafts are left to the crash enumerator
 		g.Node.DraftBytes = keyed.Pick(g.rand("drafts"), 0, 0, 0, 0, 1, 100)
 		g.Node.Slice = keyed.Pick(g.rand("slices"), 0, 0, 0, 0, 2, 16)
-	}
-	if g.Plant == "" && g.onTop == graphs {
-		g.Node.Scale = keyed.Pick[uint8](g.rand("thresholds"), 0, 0, 0, 0, 0, 0, 10, 12, 13)
+		g.Node.Scale = g.drawScale()
 	}
 	if r.Chance(300) {
 		g.Node.DriftPPM = int64(r.Between(-200_000, 200_000))
@@ -28,4 +26,16 @@ func (g *generator) drawKnobs(r *keyed.Rand) {
 		SectorBytes:    keyed.Pick(r, 512, 512, 4096),
 		Encrypted:      g.Plant == "" && g.rand("encryption").Chance(100),
 	}
+}
+
+// scaledPerMille is the share of plans with lower thresholds. The oracle cannot follow their streams.
+const scaledPerMille = 250
+
+// drawScale brings thresholds of some thousand messages down to between one and eight.
+func (g *generator) drawScale() uint8 {
+	r := g.rand("thresholds")
+	if !r.Chance(scaledPerMille) {
+		return 0
+	}
+	return keyed.Pick[uint8](r, 10, 12, 13, 13)
 }

@@ -34,8 +34,7 @@ const quietPerMille = 200
 func (g *generator) addQuiet() {
 	r, ok := g.drawApp("quiet", quietPerMille)
 	_, _, blackout := g.Forgiven()
-	wrongClocks := len(g.Cluster.ClocksMillis) > 0 || slices.ContainsFunc(g.Faults, func(f Fault) bool { return f.Kind == FaultClock })
-	if !ok || len(g.Faults) == 0 || wrongClocks || blackout || g.Cluster.AloneMillis > 0 {
+	if !ok || len(g.Faults) == 0 || g.WrongClocks() || blackout || g.Cluster.AloneMillis > 0 {
 		return
 	}
 	// The later the fault, the fewer follow that could wake the stream by making it elect a leader.

@@ -141,10 +141,19 @@ func (s *stream) takers(a arrival) (takers []*link) {
 // servedBy returns the stream with which the link has to catch up, or nil if there is none.
 func (l *link) servedBy() *stream {
 	origin := l.origin.stream
-	if !l.current() || l.copy.blocked || origin == nil || origin.unknown {
+	if !l.current() || l.copy.blocked || origin == nil || origin.unknown || l.mayMissRecreation() {
 		return nil
 	}
 	return origin
+}
+
+// mayMissRecreation reports whether the link is at a documented limit of restores. A restored copy tells by timestamps that its origin was
+// recreated, and those of a mirror, or of a clock that was set back, may be older than what it has copied.
+func (l *link) mayMissRecreation() bool {
+	oldTimestamps := l.origin.graph.wrongClocks || slices.ContainsFunc(l.origin.incarnations, func(s *stream) bool {
+		return len(s.configs) > 0 && s.wasMirror()
+	})
+	return l.copy.restoredAt != 0 && l.origin.mayRenumber() && oldTimestamps
 }
 
 // owed returns the messages that the link has to copy: those that the origin still has, and those that it had to keep for the copy.
@@ -196,7 +205,7 @@ func (s *stream) checkMirrored() *violation {
 
 // checkCopiedOnce checks that the sources of a stream have copied only what they select, once and in order.
 func (s *stream) checkCopiedOnce() *violation {
-	last := map[sourceField]uint64{} // by a field without its sequence
+	last := map[string]uint64{} // by selection
 	type copied struct {
 		selection string
 		message   *message
@@ -214,14 +223,13 @@ func (s *stream) checkCopiedOnce() *violation {
 		if own || s.wasMirror() {
 			continue
 		}
-		source := m.source
-		source.seq = 0
-		if m.source.seq <= last[source] {
-			return violated("copied-twice", "%s has sequence %d of %s after %d, under one identity", s.owner.name, m.source.seq, source.origin, last[source])
+		source, origin := m.source, s.links[at].origin
+		if source.seq <= last[source.selection] && !origin.mayRenumber() {
+			return violated("copied-twice", "%s has sequence %d of %s after %d", s.owner.name, source.seq, source.origin, last[source.selection])
 		}
-		last[source] = m.source.seq
+		last[source.selection] = source.seq
 		key := copied{source.selection, m.message}
-		if seen[key] && !s.links[at].origin.mayRepeat() {
+		if seen[key] && !origin.mayRepeat() {
 			return violated("copied-twice", "%s has copied message %d of %s twice", s.owner.name, m.id, source.origin)
 		}
 		seen[key] = true
@@ -229,9 +237,18 @@ func (s *stream) checkCopiedOnce() *violation {
 	return nil
 }
 
+// mayRenumber reports whether the sequences under the owner's name may have begun again.
+func (o *owner) mayRenumber() bool {
+	s := o.incarnations[0]
+	if len(o.incarnations) > 1 || s.unknown || len(s.configs) == 0 {
+		return true
+	}
+	return s.restoredAt != 0 || s.emptiedSince(s.mayBegin) || s.wasMirror() && s.links[0].origin.mayRenumber()
+}
+
 // mayRepeat reports whether streams of the owner's name may have offered one message twice to their copies.
 func (o *owner) mayRepeat() bool {
-	return slices.ContainsFunc(o.incarnations, func(s *stream) bool { return len(s.links) > 0 || s.restoredAt != 0 })
+	return slices.ContainsFunc(o.incarnations, func(s *stream) bool { return len(s.links) > 0 || len(s.configs) == 0 || s.restoredAt != 0 })
 }
 
 // checkConsumersExist checks that the server has deleted no consumer by itself, except those that live in memory.

@@ -148,7 +148,8 @@ func (o *owner) drawStream(r *keyed.Rand) object {
 	d := &draft{owner: o, r: r, config: object{
 		"name": o.name, "retention": keyed.Pick(r, limits, limits, interest, interest, workQueue), "num_replicas": o.graph.spec.Replicas,
 	}}
-	if r.Chance(300) && o.graph.uses(memoryStreams) {
+	// Memory matters most in an origin on a single server, whose sequences then begin again at each restart.
+	if (r.Chance(200) || o.index == 0 && o.graph.servers == 1 && r.Chance(300)) && o.graph.uses(memoryStreams) {
 		d.config["storage"] = "memory"
 	}
 	kind := r.Below(10)
@@ -168,6 +169,11 @@ func (o *owner) drawStream(r *keyed.Rand) object {
 		d.config["retention"] = limits // which shows most of what a copy has got
 	}
 	d.change(streamFields(), []string{"num_replicas", keyed.Pick(r, "max_consumers", "compression", "allow_direct", "duplicate_window")})
+	if o.isAway() {
+		d.config["retention"] = keyed.Pick(r, interest, workQueue)
+		d.config["num_replicas"] = 1
+		d.config["placement"] = object{"tags": []string{o.graph.env.Tags[o.graph.spec.Away-1]}}
+	}
 	return d.config
 }
 
@@ -213,7 +219,7 @@ func (d *draft) changePlacement(name string) {
 	}
 }
 
-// promote turns a mirror into an ordinary stream, which usually takes over the schedules that it has copied.
+// promote turns a mirror into an ordinary stream, which takes over the schedules that it has copied.
 func (d *draft) promote(name string) {
 	if d.config[name] == nil {
 		return
@@ -221,8 +227,8 @@ func (d *draft) promote(name string) {
 	delete(d.config, name)
 	delete(d.config, "mirror_direct")
 	d.config["subjects"] = d.drawSubjects()
-	if d.r.Chance(800) {
-		d.change(streamFields(), []string{"allow_msg_schedules"})
+	if d.owner.graph.uses("allow_msg_schedules") {
+		d.config["allow_msg_schedules"] = true
 	}
 }
 
@@ -260,8 +266,11 @@ func (d *draft) changeSources(name string) {
 func (d *draft) drawSource() object {
 	source := &draft{owner: d.owner, r: d.r, config: object{}}
 	source.changeOrigin("name")
-	if d.r.Chance(600) {
-		source.change(sourceFields(), []string{keyed.Pick(d.r, sourceFieldNames...), keyed.Pick(d.r, "filter_subject", "subject_transforms", "external")})
+	if d.r.Chance(400) {
+		source.change(sourceFields(), []string{keyed.Pick(d.r, sourceFieldNames...), keyed.Pick(d.r, "filter_subject", "subject_transforms")})
+	}
+	if d.r.Chance(500) {
+		source.change(sourceFields(), []string{"external"})
 	}
 	return source.config
 }

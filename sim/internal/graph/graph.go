@@ -39,6 +39,8 @@ type Graph struct {
 	spec *plan.Graph
 	// servers is the size of the cluster.
 	servers int
+	// wrongClocks is set if a clock steps, or is wrong from the start.
+	wrongClocks bool
 	// owners are ordered so that a stream copies only earlier ones.
 	owners []*owner
 	// messages are all that were sent; a payload is an index into it.
@@ -53,7 +55,7 @@ type Graph struct {
 
 // Start runs p.Graph.
 func Start(env Env, p *plan.Plan) *Graph {
-	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), working: p.Graph.Streams}
+	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), wrongClocks: p.WrongClocks(), working: p.Graph.Streams}
 	for i := range g.spec.Streams {
 		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i)}
 		if i == 0 && g.spec.Via == plan.ViaAccount {
@@ -105,11 +107,27 @@ func (g *Graph) conclude(deadline int64, pause time.Duration) {
 			client.At(client.Now()+int64(pause), func() { g.conclude(deadline, min(2*pause, catchUpMax/4)) })
 			return
 		}
-		g.finished = true
 		if found != nil {
 			g.report(found)
 		}
+		g.promoteMirrors()
 	})
+}
+
+// promoteMirrors ends the run with a failover: the mirrors of schedules take them over, and must not fire them again.
+func (g *Graph) promoteMirrors() {
+	var promotions []func(func())
+	for _, o := range g.owners {
+		if o.stream == nil || !o.stream.fired || o.stream.config().Mirror == nil {
+			continue
+		}
+		promotions = append(promotions, func(done func()) {
+			o.update(keyed.Key(g.spec.Config).Rand("graph promotion"), []string{"mirror"}, func() {
+				o.client.At(o.client.Now()+int64(time.Second), func() { o.read(done) })
+			})
+		})
+	}
+	inTurn(promotions, func() { g.finished = true })
 }
 
 // violation is a broken rule.

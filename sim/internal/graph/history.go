@@ -51,9 +51,7 @@ type stored struct {
 type sourceField struct {
 	// origin is the name of the stream, and selection identifies the source among those of that name.
 	origin, selection string
-	// identity distinguishes the stream from those whose sequences came before.
-	identity string
-	seq      uint64
+	seq               uint64
 }
 
 // arrival is a message that a stream has taken, or has to take.
@@ -82,7 +80,7 @@ type stream struct {
 	// removed as well, by a request whose reach is not known.
 	removed   map[*message]bool
 	clearedAt int64
-	// restoredAt is when its last restore was confirmed; 0 without one.
+	// restoredAt is when its last restore was confirmed; never while one is awaited, and 0 without one.
 	restoredAt int64
 	// unknown is set if the owner could not find out whether a change was made. No rule applies then.
 	unknown bool
@@ -91,6 +89,8 @@ type stream struct {
 	messages []stored
 	lastSeq  uint64
 	listed   []listedConsumer
+	// fired is set if it holds a message that a schedule has fired.
+	fired bool
 	// blocked is set if its own configuration keeps it from copying.
 	blocked bool
 }

@@ -157,6 +157,7 @@ func (o *owner) backUpAndDelete(_ *keyed.Rand, done func()) {
 	scenario.TakeBackup(o.client, o.name, true, func(archive *scenario.Archive) {
 		o.remove(func() {
 			o.archive = archive
+			s.restoredAt = never
 			for _, l := range s.links {
 				l.inheritedAt = o.client.Now() // what it has acknowledged since the backup is gone with it
 			}

@@ -113,6 +113,7 @@ func (o *owner) read(done func()) {
 					o.graph.report(violated("fired-twice", "%s has two messages of the one-time schedule %s", o.name, m.Data))
 				}
 				fired[string(m.Data)] = true
+				s.fired = true
 			}
 			next(m.Seq + 1)
 		})
@@ -148,7 +149,7 @@ func parseSource(field string) sourceField {
 	}
 	name, _, _ := strings.Cut(parts[0], ":")
 	seq, _ := strconv.ParseUint(parts[1], 10, 64) // 0 is reported as out of order
-	return sourceField{origin: name, selection: parts[0] + " " + parts[2] + " " + parts[3], identity: parts[5], seq: seq}
+	return sourceField{origin: name, selection: parts[0] + " " + parts[2] + " " + parts[3], seq: seq}
 }
 
 // purge removes the messages up to one of those stored, of one key or of all.

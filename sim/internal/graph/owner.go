@@ -2,6 +2,7 @@ package graph
 
 import (
 	"slices"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/scenario"
@@ -53,8 +54,8 @@ func actions() []action {
 		return func(o *owner, r *keyed.Rand, done func()) { o.update(r, []string{field}, done) }
 	}
 	return []action{
-		{"publish", 28, false, (*owner).publish},
-		{"schedule", 3, false, (*owner).schedule},
+		{"publish", 24, false, (*owner).publish},
+		{"schedule", 6, false, (*owner).schedule},
 		{"fetch", 12, false, (*owner).fetch},
 		{"step-down", 2, false, (*owner).stepDown},
 		{"move", 1, false, (*owner).move},
@@ -73,11 +74,15 @@ func actions() []action {
 	}
 }
 
-// drawAction draws by weight. Each graph favours some actions, so that rare ones meet each other (swarm testing).
-func (g *Graph) drawAction(r *keyed.Rand) action {
+// drawAction draws by weight. Each owner favours some actions and never makes some changes (swarm testing): rare actions then meet each
+// other, and some streams live long enough to show what the changes of their neighbours do to them.
+func (o *owner) drawAction(r *keyed.Rand) action {
 	all, total := actions(), 0
 	for i := range all {
-		if keyed.Key(g.spec.Config).Chance(200, all[i].name) {
+		switch taste := keyed.Key(o.graph.spec.Config).Below(10, all[i].name, uint64(o.index)); {
+		case all[i].changes && (taste < 4 || o.isAway()):
+			all[i].weight = 0
+		case taste >= 8, all[i].name == "restore" && o.hasOutlivedOrigin():
 			all[i].weight += 8
 		}
 		total += all[i].weight
@@ -92,7 +97,25 @@ func (g *Graph) drawAction(r *keyed.Rand) action {
 	panic("graph: a draw below the sum of weights hits none")
 }
 
+// hasOutlivedOrigin reports whether the stream copies one that has been deleted and created again.
+func (o *owner) hasOutlivedOrigin() bool {
+	return o.stream != nil && slices.ContainsFunc(o.stream.links, func(l *link) bool {
+		return l.current() && len(l.origin.incarnations) > 1 && l.origin.incarnations[len(l.origin.incarnations)-1].mayBegin > l.begun
+	})
+}
+
+// isAway reports whether the stream is placed on the server that the plan keeps away.
+func (o *owner) isAway() bool {
+	return o.index == 0 && o.graph.spec.Away > 0 && o.graph.spec.Away <= len(o.graph.env.Tags)
+}
+
 func (o *owner) nextStep() {
+	spec := o.graph.spec
+	if o.index == 1 && spec.Away > 0 && o.client.Now() > spec.AwayMillis*int64(time.Millisecond) && o.stream != nil && o.doubtAt == 0 {
+		o.steps = nil
+		o.delete(nil, o.nextStep)
+		return
+	}
 	if len(o.steps) == 0 {
 		o.whenCertain(o.finish)
 		return
@@ -103,9 +126,9 @@ func (o *owner) nextStep() {
 }
 
 func (o *owner) perform(r *keyed.Rand) {
-	a := o.graph.drawAction(r)
+	a := o.drawAction(r)
 	switch {
-	case o.stream == nil && (o.doubtAt != 0 || r.Chance(250)): // the others meet a stream that is missing
+	case o.stream == nil && (o.doubtAt != 0 || r.Chance(500)): // the others meet a stream that is missing
 		o.nextStep()
 	case o.archive != nil:
 		o.restore(r, o.nextStep)
@@ -153,7 +176,7 @@ func (o *owner) stepDown(_ *keyed.Rand, done func()) {
 
 // move asks for a replica on another server.
 func (o *owner) move(r *keyed.Rand, done func()) {
-	if len(o.graph.env.Tags) == 0 {
+	if len(o.graph.env.Tags) == 0 || o.isAway() {
 		done()
 		return
 	}

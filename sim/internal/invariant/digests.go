@@ -55,7 +55,7 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 		}
 		m.Spoiled = 0
 	}
-	if known && before != now && !m.forgets(at.group) {
+	if known && before != now && !m.forgets(at) {
 		ch.Violate("digest", "group %d at index %d has the digest %016x in incarnation %d of node %d, it had %016x",
 			at.group, at.index, now, m.Gen, m.Index, before)
 	}
@@ -79,13 +79,16 @@ func (m *Monitor) Logged(text string) {
 }
 
 // forgets reports whether the group is a memory stream of a single server, which is empty after each start: its indexes begin anew.
-func (m *Monitor) forgets(group ident.Group) bool {
+func (m *Monitor) forgets(at applied) bool {
 	memory := false
-	if len(m.checker.machines) > 1 || m.Node == nil {
+	if len(m.checker.machines) > 1 {
 		return false
 	}
+	if m.Node == nil { // it is still starting, and cannot be asked
+		return m.ledger(at.group).at(at.index) == nil
+	}
 	m.Node.Engine().EachReplica(func(id ident.Group, r *replica.Replica) {
-		if s, ok := r.Machine().(*stream.Machine); ok && id == group {
+		if s, ok := r.Machine().(*stream.Machine); ok && id == at.group {
 			memory = s.Config().Storage == jsapi.MemoryStorage
 		}
 	})

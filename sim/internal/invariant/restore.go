@@ -25,7 +25,7 @@ func (ch *Checker) checkRestore(m *Monitor, at applied) {
 			return
 		}
 		sum := consumersOf(s)
-		if known, seen := ch.digests.consumers[at]; seen && known != sum && !m.forgets(group) {
+		if known, seen := ch.digests.consumers[at]; seen && known != sum && !m.forgets(at) {
 			ch.Violate("consumers-differ", "group %d at index %d: the consumers on node %d are not what they were elsewhere", at.group, at.index, m.Index)
 		}
 		ch.digests.consumers[at] = sum

@@ -103,10 +103,12 @@ type consumerProgress struct {
 	Pending    uint64           `json:"num_pending"`
 }
 
-// continues reports whether p is the same progress as before. Its stream sequences may have passed messages that do not concern it.
+// continues reports whether p is the same progress as before. Its sequences may have passed messages that do not concern it, and
+// deliveries that were repeated.
 func (p consumerProgress) continues(before consumerProgress) bool {
 	before.Delivered.Stream = max(before.Delivered.Stream, p.Delivered.Stream)
 	before.AckFloor.Stream = max(before.AckFloor.Stream, p.AckFloor.Stream)
+	before.AckFloor.Consumer = max(before.AckFloor.Consumer, p.AckFloor.Consumer)
 	return p == before
 }
 

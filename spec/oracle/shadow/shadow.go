@@ -42,6 +42,8 @@ func New(m *stream.Machine) *Shadow {
 		s.lost = "it has a past"
 	} else if m.Config().Restoring() {
 		s.lost = "it is restored from an archive"
+	} else if m.Scale() > 0 {
+		s.lost = "it leaves work to later entries that the oracle does at once"
 	}
 	return s
 }
@@ -79,10 +81,6 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 	}
 	s.stream.Republished = nil
 	if diff := cmp.Or(s.compare(m), s.compareEffects(m, effects)); diff != "" {
-		if at := m.Deadline(); m.Scale() > 0 && at != 0 && at <= s.clock {
-			s.lost = "it has left work to later entries, which the oracle does at once"
-			return nil
-		}
 		return fmt.Errorf("after entry %d, which ends with %s: %s", s.applied, last.Describe(s.expected.ordinal), diff)
 	}
 	return nil
