@@ -3,6 +3,7 @@ package graph
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/sim/internal/response"
@@ -110,6 +111,11 @@ func (o *owner) change(subject string, body object, done func(refusal *response.
 			return
 		}
 		o.doubtAt = o.client.Now()
+		// The deletion of a stream that was moving is never confirmed if one of its servers is gone for good.
+		if r != nil && o.client.Steady() && strings.HasPrefix(r.Error.Description, "the stream is deleted") {
+			done(nil)
+			return
+		}
 		o.retry(func() { o.change(subject, body, done) })
 	})
 }
