@@ -4,12 +4,19 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 )
 
 var (
 	// link finds the file that a Markdown link leads to, unless it is on the web.
 	link = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
+	// sectionLink finds the page, which is empty for the same one, and the anchor of a link to a section.
+	sectionLink = regexp.MustCompile(`\]\(([a-z./]*)#([^)]+)\)`)
+	// heading finds the text of a heading.
+	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	// punctuation finds what the anchor of a heading leaves out.
+	punctuation = regexp.MustCompile(`[^a-z0-9 _-]`)
 	// sourcePath finds a file or directory of the module in backquotes.
 	sourcePath = regexp.MustCompile("`((?:cmd|disk|docs|linearizability|model|node|sim|spec|transport)/[a-z0-9_/-]+(?:\\.(?:go|md|txt))?)`")
 )
@@ -27,6 +34,7 @@ func TestLinksAndPathsInDocumentsExist(t *testing.T) {
 			}
 			checkTargets(t, file, filepath.Dir(file), link.FindAllSubmatch(text, -1))
 			checkTargets(t, file, "..", sourcePath.FindAllSubmatch(text, -1))
+			checkSections(t, file, string(text))
 		}
 	}
 }
@@ -38,4 +46,27 @@ func checkTargets(t *testing.T, file, base string, matches [][][]byte) {
 			t.Errorf("%s names %s, which does not exist", file, match[1])
 		}
 	}
+}
+
+func checkSections(t *testing.T, file, text string) {
+	t.Helper()
+	for _, match := range sectionLink.FindAllStringSubmatch(text, -1) {
+		page := text
+		if match[1] != "" {
+			page = readFile(t, filepath.Join(filepath.Dir(file), match[1]))
+		}
+		if !hasSection(page, match[2]) {
+			t.Errorf("%s links to %s#%s: there is no such section", file, match[1], match[2])
+		}
+	}
+}
+
+func hasSection(page, anchor string) bool {
+	for _, match := range heading.FindAllStringSubmatch(page, -1) {
+		words := punctuation.ReplaceAllString(strings.ToLower(match[1]), "")
+		if strings.ReplaceAll(words, " ", "-") == anchor {
+			return true
+		}
+	}
+	return false
 }
