@@ -36,6 +36,17 @@ func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
 	}
 }
 
+func TestNoteOfAnInterruptedUpgradeIsDroppedAfterThePreviousReleaseRan(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s, _ := open(t, fs)
+	must(t, errors.Join(s.noteOldEntries(&OldEntries{Format: rules.V1}), s.Close()))
+	s, _ = open(t, fs)
+	must(t, s.raiseFormat(rules.V6))
+	if old, err := ReadOldEntries(fs.Crash(memfs.LoseAll, 0), "data"); err != nil || old.Format != 0 {
+		t.Errorf("entries of format 5 count as old: %+v, %v", old, err)
+	}
+}
+
 // A file system may make the size of a new file durable before its content. Next to a log, zeros are damage and may hide any version.
 func TestFormatOfZerosIsAcceptedOnlyFromAFirstStart(t *testing.T) {
 	for _, first := range []bool{true, false} {

@@ -84,6 +84,10 @@ func (s *Storage) stampOldEntries(groups []event.Group) error {
 	if err != nil || old.Format == 0 {
 		return err
 	}
+	if s.format.version == rules.Base {
+		// A first start was interrupted after the note, and the release of rules.Base has run here since. Its replay is what clients saw.
+		return errors.Join(s.plainFS.Remove(path.Join(s.dir, upgradedFile)), s.plainFS.SyncDir(s.dir))
+	}
 	for i := range groups {
 		old.Stamp(&groups[i].Log)
 	}
