@@ -69,9 +69,11 @@ func (q *Quiet) publish() {
 
 // pull has the message delivered, and does not acknowledge it.
 func (q *Quiet) pull() {
-	q.client.Pull(Pull{Consumer: quietStream + ".c", Inbox: "_Q.quiet", Batch: 1, Each: func(*Answer) {}}, func(*Answer) {
+	received := false
+	q.client.Pull(Pull{Consumer: quietStream + ".c", Inbox: "_Q.quiet", Batch: 1, Each: func(*Answer) { received = true }}, func(*Answer) {
 		q.call(apiRequest("CONSUMER.INFO."+quietStream+".c", nil), 0, func(r *reply) {
-			if r.Pending > 0 {
+			// A delivery that the server could not send is taken back. It then waits for the next request, and no timer runs.
+			if r.Pending > 0 || !received && r.AckPending > 0 {
 				q.retry(q.pull)
 				return
 			}
