@@ -86,7 +86,7 @@ func TestLostMessagesAreFound(t *testing.T) {
 }
 
 // plantSeeds bounds the search for a plant. It shows only if a fault hits a request at the right moment, and the clients race on purpose.
-const plantSeeds = 10
+const plantSeeds = 20
 
 func TestPlantsAreFound(t *testing.T) {
 	for _, p := range []struct {
