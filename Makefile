@@ -68,7 +68,7 @@ test:
 
 race:
 	$(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
-	$(GO) test -race -run MonitoringWhile ./cmd/internal/serve
+	$(GO) test -race -run MonitoringWhile ./node/embedded
 
 sim: build
 	bin/weir sim --nodes $(NODES) --seeds $(SEEDS) --from $(FROM) $(ARGS)

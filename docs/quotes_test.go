@@ -44,7 +44,7 @@ func TestTroubleshootingQuotesWhatTheServerSays(t *testing.T) {
 
 func TestMetricsPageListsWeirsOwnMetrics(t *testing.T) {
 	listed := ownMetrics(readFile(t, "metrics.md"))
-	served := ownMetrics(readSource(t, "cmd/internal/serve/metrics"))
+	served := ownMetrics(readSource(t, "node/embedded/internal/metrics"))
 	if len(served) == 0 || !slices.Equal(listed, served) {
 		t.Errorf("metrics.md lists\n%v\nbut the server has\n%v", listed, served)
 	}

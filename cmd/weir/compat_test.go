@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"weir/cmd/internal/serve"
+	"weir/node/embedded/flags"
 	"weir/spec/compat"
 )
 
@@ -22,7 +22,7 @@ const releasesDir = "../../spec/compat/testdata"
 func commandLine(root *cobra.Command) compat.Facts {
 	facts := compat.Facts{}
 	describeCommand(facts, root.Name(), root)
-	serve.FlagSet().VisitAll(func(f *flag.Flag) {
+	flags.FlagSet().VisitAll(func(f *flag.Flag) {
 		kind := "value"
 		if b, ok := f.Value.(interface{ IsBoolFlag() bool }); ok && b.IsBoolFlag() {
 			kind = "bool"

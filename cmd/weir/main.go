@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/serve"
+	"weir/node/embedded/release"
 )
 
 // rootContext is the base context of all commands. Signals cancel it for commands that ask for that.
@@ -82,6 +83,6 @@ func versionCommand() *cobra.Command {
 		Use:   "version",
 		Short: "Print the version",
 		Args:  cobra.NoArgs,
-		Run:   func(*cobra.Command, []string) { fmt.Println(serve.VersionLine()) },
+		Run:   func(*cobra.Command, []string) { fmt.Println(release.Line()) },
 	}
 }

@@ -16,8 +16,6 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
-
-	"weir/cmd/internal/serve/resolver"
 )
 
 // TestPushedAccountsReachAllServers pushes an account to a cluster, and another one while a server of it is away.
@@ -161,7 +159,11 @@ func TestCacheAsksTheCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		if kind == "full" {
-			if err := resolver.Store(filepath.Join(dir, "jwt"), account.public, operator.signs(t, jwt.NewAccountClaims(account.public))); err != nil {
+			if err := os.MkdirAll(filepath.Join(dir, "jwt"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			text := operator.signs(t, jwt.NewAccountClaims(account.public))
+			if err := os.WriteFile(filepath.Join(dir, "jwt", account.public+".jwt"), []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 
 	"weir/cmd/internal/simulate"
 	"weir/cmd/internal/simulate/campaign"
-	"weir/cmd/internal/sysinfo"
+	"weir/node/host/sysinfo"
 )
 
 // Runs keep little and produce much garbage, so the heap may grow far between collections. The ballast counts as live but is never

@@ -2,7 +2,6 @@ package host
 
 import (
 	"net"
-	"runtime"
 	"sync"
 
 	"weir/node/auth"
@@ -24,7 +23,7 @@ func newAuthSlots(atOnce int) *authSlots {
 }
 
 // authSlotsMax returns the number of concurrent authentications, which leaves CPUs for other work.
-func authSlotsMax() int { return max(1, runtime.GOMAXPROCS(0)/2) }
+func authSlotsMax() int { return max(1, processors()/2) }
 
 // lookupsMax bounds concurrent account lookups.
 const lookupsMax = 32

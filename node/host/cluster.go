@@ -26,7 +26,7 @@ func (h *Host) openCluster() (err error) {
 	}
 	e.Cluster.Address = h.mesh.Advertised()
 	e.Cluster.Unreached = h.mesh.Unreached
-	if len(e.Cluster.ClientURLs) == 0 && !o.NoAdvertise {
+	if len(e.Cluster.ClientURLs) == 0 && !o.NoAdvertise && !h.options.DontListen {
 		e.Cluster.ClientURLs = clientURLs(h.options.Listen, e.Port)
 	}
 	return nil

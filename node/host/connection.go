@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"math/rand/v2"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -179,7 +178,7 @@ type router struct {
 type routers []*router
 
 func newRouters(buffer func() []byte) routers {
-	rs := make(routers, runtime.GOMAXPROCS(0))
+	rs := make(routers, processors())
 	for i := range rs {
 		rs[i] = &router{Router: fastpath.New(rand.NewPCG(rand.Uint64(), rand.Uint64()), buffer)}
 	}

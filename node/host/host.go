@@ -42,6 +42,8 @@ type Options struct {
 	Disk vfs.FS
 	// Listen is the address for clients, "host:port"; port 0 takes any free one.
 	Listen string
+	// DontListen leaves the port for clients closed; they come through Host.InProcessConn.
+	DontListen bool
 	// Cluster is nil for a standalone server.
 	Cluster *cluster.Options
 	// Guard holds the TLS settings for clients, or nil.
@@ -78,7 +80,7 @@ type Options struct {
 // Host is a running server. Its methods may be called from any goroutine.
 type Host struct {
 	options  Options
-	listener net.Listener
+	listener net.Listener // nil with DontListen
 	web      net.Listener // nil without WebSockets
 	// leafNodes is the leaf node port, or nil.
 	leafNodes net.Listener
@@ -154,13 +156,8 @@ func New(options Options) (*Host, error) {
 	h.store.init(h)
 	h.store.readsFirst = true
 	h.unpack.init(h)
-	listener, err := tcp.Listen(options.Listen, tcp.DescriptorReserve())
-	if err != nil {
-		return nil, fmt.Errorf("open the port for clients: %w", err)
-	}
-	h.listener = listener
-	if addr, ok := listener.Addr().(*net.TCPAddr); ok && h.options.Node.Engine.Port <= 0 {
-		h.options.Node.Engine.Port = addr.Port
+	if err := h.openClients(); err != nil {
+		return nil, err
 	}
 	if err := errors.Join(h.openWeb(), h.openLeafNodes(), h.openCluster()); err != nil {
 		h.mesh.Stop()
@@ -210,8 +207,35 @@ func (h *Host) openNode(env node.Env) (err error) {
 	return err
 }
 
-// Addr returns the address of the client port.
-func (h *Host) Addr() net.Addr { return h.listener.Addr() }
+// openClients opens the port for clients, if there is to be one.
+func (h *Host) openClients() (err error) {
+	if h.options.DontListen {
+		return nil
+	}
+	if h.listener, err = tcp.Listen(h.options.Listen, tcp.DescriptorReserve()); err != nil {
+		return fmt.Errorf("open the port for clients: %w", err)
+	}
+	if addr, ok := h.listener.Addr().(*net.TCPAddr); ok && h.options.Node.Engine.Port <= 0 {
+		h.options.Node.Engine.Port = addr.Port
+	}
+	return nil
+}
+
+// closeClients closes the port for clients.
+func (h *Host) closeClients() error {
+	if h.listener == nil {
+		return nil
+	}
+	return h.listener.Close()
+}
+
+// Addr returns the address of the client port, or nil with Options.DontListen.
+func (h *Host) Addr() net.Addr {
+	if h.listener == nil {
+		return nil
+	}
+	return h.listener.Addr()
+}
 
 // View runs f with the engine, which f may read and must not keep.
 func (h *Host) View(f func(e *engine.Engine, now event.Time)) {
@@ -231,13 +255,23 @@ func (h *Host) View(f func(e *engine.Engine, now event.Time)) {
 
 // Run accepts clients until Shutdown. It returns nil after an orderly end.
 func (h *Host) Run() error {
+	h.mu.Lock()
+	if h.ending { // Shutdown would not wait for what begins now
+		h.mu.Unlock()
+		return nil
+	}
 	h.accepting.Add(1)
+	h.mu.Unlock()
 	defer h.accepting.Done()
 	return h.runAll()
 }
 
 // acceptLoop runs the accept loop of one listener.
 func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
+	if listener == nil {
+		<-h.quit
+		return nil
+	}
 	failing := false
 	for {
 		sock, err := listener.Accept()

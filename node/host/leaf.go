@@ -57,7 +57,7 @@ func (h *Host) LeafAddr() net.Addr {
 // closeListeners stops accepting clients and leaf nodes, and dialing remotes.
 func (h *Host) closeListeners() error {
 	h.remotes.StopDialing()
-	errs := []error{h.listener.Close(), h.closeWeb()}
+	errs := []error{h.closeClients(), h.closeWeb()}
 	if h.leafNodes != nil {
 		errs = append(errs, h.leafNodes.Close())
 	}

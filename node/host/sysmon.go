@@ -27,15 +27,31 @@ const (
 	idleChecksMax = 20
 )
 
-// addProcessor adds the extra P, once per process.
-var addProcessor = sync.OnceFunc(func() { runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1) })
+// spareProcessor is set once the process has the extra P.
+var spareProcessor atomic.Bool
 
-// RenewProcessors sets GOMAXPROCS to the runtime's present default, plus the P that a running Host keeps for itself. Adding that P has ended
+// AddProcessor raises GOMAXPROCS by one, once per process. Hosts that start afterwards use that P to save CPU time at low load. It is for
+// programs that do little else than serve; a Host never changes GOMAXPROCS itself.
+func AddProcessor() {
+	if hasRawSleep && spareProcessor.CompareAndSwap(false, true) {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
+	}
+}
+
+// processors returns the number of Ps that do work.
+func processors() int {
+	if spareProcessor.Load() {
+		return max(1, runtime.GOMAXPROCS(0)-1)
+	}
+	return runtime.GOMAXPROCS(0)
+}
+
+// RenewProcessors sets GOMAXPROCS to the runtime's present default, plus the P of AddProcessor. Adding that P has ended
 // the runtime's own tracking of a container's CPU limit, so a program that has not chosen GOMAXPROCS should call this now and then. It
 // stops the world briefly.
 func RenewProcessors() {
 	if hasRawSleep {
-		addProcessor()
+		AddProcessor()
 		runtime.SetDefaultGOMAXPROCS()
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
 	}
@@ -43,10 +59,9 @@ func RenewProcessors() {
 
 func (v *sysmonDamper) start() {
 	v.wakeup, v.quit = make(chan struct{}, 1), make(chan struct{})
-	if !hasRawSleep {
+	if !spareProcessor.Load() {
 		return
 	}
-	addProcessor()
 	v.asleep.Store(true)
 	v.done.Go(v.run)
 }

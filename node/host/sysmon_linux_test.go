@@ -7,6 +7,7 @@ import (
 
 // A sysmonDamper that has gone to sleep is woken by the next use, any number of times, and use never blocks.
 func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
+	AddProcessor()
 	var v sysmonDamper
 	v.start()
 	for range 3 {

@@ -25,7 +25,12 @@ var layers = map[string][]string{
 var leaves = []string{"spec/assert", "spec/ident", "spec/splitmix"}
 
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
-var edges = []string{"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/remotes", "sim/weirtest", "sim/weirtest/faultgen"}
+var edges = []string{
+	"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/remotes", "node/host/sysinfo", "sim/weirtest", "sim/weirtest/faultgen",
+}
+
+// edgeTrees are edges with everything below them.
+var edgeTrees = []string{"cmd", "node/embedded"}
 
 // vagueNames are package names that name no concept.
 var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "misc", "types", "base", "shared"}
@@ -42,7 +47,7 @@ var dependencies = []string{
 var pureTops = []string{"model", "disk", "transport", "node"}
 
 func isEdge(dir string) bool {
-	return slices.Contains(edges, dir) || dir == "cmd" || strings.HasPrefix(dir, "cmd/")
+	return slices.Contains(edges, dir) || slices.ContainsFunc(edgeTrees, func(tree string) bool { return strings.HasPrefix(dir+"/", tree+"/") })
 }
 
 func top(dir string) string {

@@ -12,7 +12,7 @@ var offered = []string{
 	"disk/osfs",
 	"linearizability/check", "linearizability/history", "linearizability/models", "linearizability/seqlin", "linearizability/witness",
 	"model/jsapi",
-	"node", "node/auth", "node/engine", "node/host",
+	"node", "node/auth", "node/embedded", "node/engine", "node/host",
 	"sim", "sim/plan", "sim/weirtest", "sim/weirtest/faultgen",
 }
 

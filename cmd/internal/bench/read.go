@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/sysinfo"
+	"weir/node/host/sysinfo"
 )
 
 const (

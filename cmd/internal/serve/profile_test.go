@@ -3,11 +3,13 @@ package serve
 import (
 	"runtime"
 	"testing"
+
+	"weir/node/embedded/flags"
 )
 
 func TestMemoryProfilesTakeSamples(t *testing.T) {
 	for _, mode := range []string{"mem", "heap", "allocs"} {
-		stop, err := startProfile(&Flags{Profile: mode, ProfileDir: t.TempDir()})
+		stop, err := startProfile(&flags.Flags{Profile: mode, ProfileDir: t.TempDir()})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,375 +1,202 @@
 package serve
 
 import (
-	"crypto/rand"
-	"encoding/binary"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"runtime"
 	"runtime/debug"
 	"slices"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"syscall"
-	"time"
-
-	"github.com/nats-io/nkeys"
-	"github.com/pkg/profile"
 
 	"weir/cmd/internal/serve/logfile"
-	"weir/cmd/internal/sysinfo"
-	"weir/disk/osfs"
 	"weir/node/config"
-	"weir/node/engine"
-	"weir/node/event"
+	"weir/node/embedded"
+	"weir/node/embedded/flags"
+	"weir/node/embedded/release"
 	"weir/node/host"
-	"weir/node/replica"
-	"weir/transport/tcp"
+	"weir/node/host/sysinfo"
 )
 
 // Run is the server command: it reads the command line and serves until a signal ends it. The result is the exit code.
 func Run(args []string) int {
-	f, err := ParseFlags(args)
-	var wrong UsageError
+	f, err := flags.Parse(args)
+	var wrong flags.UsageError
 	switch {
 	case errors.As(err, &wrong):
 		fmt.Fprintf(os.Stderr, "weir: %v\n%s", wrong, Usage)
 		return 2
 	case err != nil:
-		return failed(err)
+		return exitCode(err)
 	case f.Help:
 		fmt.Print(Usage)
 		return 0
 	case f.Version:
-		fmt.Println(VersionLine())
+		fmt.Println(release.Line())
 		return 0
 	case f.Signal != "":
-		if err := sendSignal(f.Signal); err != nil {
-			return failed(err)
-		}
-		return 0
+		return exitCode(sendSignal(f.Signal))
 	case f.Check:
-		if err := checkOnly(f); err != nil {
-			return failed(err)
-		}
-		return 0
+		return exitCode(check(f.File, args))
 	}
-	s, release, err := loadForStart(f)
-	if err != nil {
-		printWarnings(s.warnings)
-		return failed(err)
-	}
-	defer release()
 	stopProfile, err := startProfile(f)
 	if err != nil {
-		return failed(err)
+		return exitCode(err)
 	}
 	defer stopProfile()
-	return run(s, f)
+	return serve(args)
 }
 
-// loadForStart is like load, and also claims a data directory until release is called.
-func loadForStart(f *Flags) (s *settings, release func(), err error) {
-	if s, err = readOptions(f); err != nil {
-		return s, nil, err
+// exitCode prints an error, if there is one, and returns the exit code for it.
+func exitCode(err error) int {
+	if err == nil {
+		return 0
 	}
-	if release, err = s.claimDataDir(); err != nil {
-		return s, nil, err
+	parts := []error{err}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		parts = joined.Unwrap()
 	}
-	if err := s.loadFiles(&settings{}); err != nil {
-		release()
-		return s, nil, err
+	for _, part := range parts {
+		fmt.Fprintf(os.Stderr, "weir: %v\n", part)
 	}
-	return s, release, nil
-}
-
-func failed(err error) int {
-	fmt.Fprintf(os.Stderr, "weir: %v\n", err)
 	return 1
 }
 
-// process is a running server.
-type process struct {
-	*settings // at the start
-	// current holds the settings in effect after reloads.
-	current atomic.Pointer[settings]
-	// reloading is held while current is replaced.
-	reloading sync.Mutex
-	lookups   lookups
-	flags     *Flags
-	self      identity
-	log       *slog.Logger
-	sink      *logfile.Logger
-	host      *host.Host
-	started   time.Time
-	served    chan error // the end of accepting clients
-	monitor   *monitoring
-	profiler  profiler
-	ports     string // name of the ports file
+// check is the -t flag: it says whether a configuration could be served, and prints its notices.
+func check(file string, args []string) error {
+	if file == "" {
+		return errors.New("must specify [-c, --config] option to check configuration file syntax")
+	}
+	digest, notices, err := embedded.Check(embedded.Options{Flags: args})
+	for _, notice := range notices {
+		fmt.Fprintf(os.Stderr, "weir: %s\n", notice)
+	}
+	if err == nil {
+		fmt.Fprintf(os.Stderr, "weir: configuration file %s is valid (%s)\n", file, digest)
+	}
+	return err
 }
 
-func run(s *settings, f *Flags) int {
-	sink, err := logfile.New(&s.Config)
-	if err != nil {
-		return failed(err)
+// command connects a server to the process.
+type command struct {
+	sink   *logfile.Logger
+	log    *slog.Logger
+	caught chan os.Signal
+}
+
+// serve runs a server from its start to its end, and returns the exit code.
+func serve(args []string) int {
+	if len(args) == 0 { // without flags an embedded server keeps to itself
+		args = []string{"--port", strconv.Itoa(config.DefaultPort)}
 	}
+	sink := logfile.Unconfigured()
 	defer func() { _ = sink.Close() }() // there is no log left for the error
-	caught := catch()
-	defer signal.Stop(caught)
-	for {
-		p := &process{settings: s, flags: f, sink: sink, log: slog.New(sink), started: time.Now()}
-		p.current.Store(s)
-		if code := p.serve(caught); code != startAgain {
-			return code
-		}
-		s = p.current.Load()
+	c := &command{sink: sink, log: slog.New(sink), caught: catch()}
+	defer signal.Stop(c.caught)
+	host.AddProcessor()
+	var server *embedded.Server
+	var err error
+	interrupted := c.interruptible(func(ctx context.Context) {
+		server, err = embedded.Start(ctx, embedded.Options{Flags: args, Logger: c.log})
+	})
+	switch {
+	case errors.Is(err, context.Canceled):
+		return 0
+	case err != nil:
+		return c.ended(err)
+	case interrupted:
+		return c.ended(server.Shutdown())
 	}
+	// Free the recovery buffers now; on an idle server the next collection may be far off.
+	debug.FreeOSMemory()
+	sysinfo.TuneGC()
+	return c.ended(c.obey(server))
 }
 
-// serve runs the server from its start to its end, and returns the exit code, or startAgain.
-func (p *process) serve(caught chan os.Signal) int {
-	if err := p.start(caught); err != nil {
-		if errors.Is(err, errInterrupted) {
-			return 0
-		}
-		p.fatal(err)
+// ended returns the exit code for the end of a server. Standard error is the first place where the user looks, so an error is printed
+// unless the server has logged it there.
+func (c *command) ended(err error) int {
+	if err != nil && c.sink.Configured() && c.sink.ToStderr() {
 		return 1
 	}
-	return p.wait(caught)
+	return exitCode(err)
 }
 
-func (p *process) fatal(err error) {
-	p.log.Log(nilContext, logfile.LevelFatal, err.Error())
-	if !p.sink.ToStderr() {
-		// Standard error is the first place where the user looks.
-		fmt.Fprintf(os.Stderr, "weir: %v\n", err)
-	}
-}
-
-// start brings the server up in the order that probes expect: monitoring answers while streams are still recovered,
-// clients are let in when everything is there.
-func (p *process) start(caught chan os.Signal) (err error) {
-	if p.self, err = newIdentity(); err != nil {
-		return err
-	}
-	if p.JetStream.Enabled {
-		if p.self.server, err = serverID(p.dataDir, p.self.server); err != nil {
-			return err
-		}
-	}
-	announce(p.log, p.settings, p.self)
-	for _, w := range p.warnings {
-		p.log.Warn(w.Error())
-	}
-	warnOpen(p.log, p.settings)
-	if err := p.fetchSystemAccount(); err != nil {
-		return fmt.Errorf("error resolving system account %s: %w", p.SystemAccount, err)
-	}
-	if err := p.storeSuperseding(); err != nil {
-		return err
-	}
-	options, err := p.options()
-	if err != nil {
-		return err
-	}
-	if p.monitor, err = startMonitoring(p); err != nil {
-		return err
-	}
-	if err = p.startProfiler(); err != nil {
-		return errors.Join(err, p.monitor.close())
-	}
-	options.Monitor = p.monitor
-	options.Node.Engine.Panicked = func(fault *replica.Fault) {
-		p.log.Error(fmt.Sprintf("A state machine has panicked: %v\n%s", fault, debug.Stack()))
-	}
-	options.Node.Engine.ReadPanicked = func(cause any) {
-		p.log.Error(fmt.Sprintf("A request has caused a panic: %v\n%s", cause, debug.Stack()))
-	}
-	if p.JetStream.Enabled {
-		announceJetStream(p.log, p.settings)
-	}
-	begin := time.Now()
-	if p.host, err = host.New(options); err != nil {
-		return errors.Join(err, p.monitor.close())
-	}
-	p.monitor.attach(p.host)
-	p.announceCluster()
-	if p.JetStream.Enabled {
-		if err := p.recover(caught); err != nil {
-			return errors.Join(err, p.host.Shutdown(), p.monitor.close())
-		}
-		// Free the recovery buffers now; on an idle server the next collection may be far off.
-		debug.FreeOSMemory()
-		p.log.Info(fmt.Sprintf("Took %v to start JetStream", time.Since(begin)))
-	}
-	sysinfo.TuneGC()
-	p.served = make(chan error, 1)
-	go func() { p.served <- p.host.Run() }()
-	p.log.Info("Listening for client connections on " + listening(p.Host, p.host.Addr()))
-	if p.ProxyProtocol {
-		p.log.Info("PROXY protocol enabled for client connections")
-	}
-	p.announceTLS()
-	p.announceWeb()
-	p.announceLeafNodes()
-	if err := writePid(p.PidFile); err != nil {
-		return errors.Join(err, p.host.Shutdown(), p.monitor.close())
-	}
-	if p.ports, err = writePorts(p.PortsFileDir, p.listeners(&p.Config)); err != nil {
-		return errors.Join(err, p.host.Shutdown(), p.monitor.close())
-	}
-	p.log.Info("Server is ready")
-	return nil
-}
-
-// listeners are where the server listens.
-func (p *process) listeners(c *config.Config) listeners {
-	return listeners{
-		client: p.host.Addr(), monitoring: p.monitor.addr(), cluster: p.host.ClusterAddr(), web: p.host.WebAddr(), leafs: p.host.LeafAddr(),
-		profile: p.profiler.addr(), monitoringTLS: c.Monitoring.TLS,
-		clientTLS: protection(c).Required, clusterTLS: c.Cluster.TLS != nil, webTLS: c.WebSocket.TLS != nil,
-	}
-}
-
-// recoverMax is how long a start waits for streams before it admits clients without them; the health check names the missing ones. A
-// cluster member waits less: the cause may be absent peers, which clients may want to find out.
-const (
-	recoverMax        = 10 * time.Minute
-	recoverClusterMax = 2 * time.Second
-)
-
-// recoverPoll is how often a start looks whether all streams are served.
-const recoverPoll = time.Millisecond
-
-// errInterrupted is returned when a signal aborts the start.
-var errInterrupted = errors.New("interrupted while starting")
-
-// recover waits until all streams are served. Signals that do not end the server are left in caught.
-func (p *process) recover(caught chan os.Signal) error {
-	var postponed []os.Signal
-	defer func() {
-		for _, s := range postponed {
-			select {
-			case caught <- s:
-			default: // signalsMax others have just arrived
-			}
-		}
+// interruptible runs start with a context that SIGINT and SIGTERM cancel, and reports whether one of them came. Other signals are left for
+// later. A second SIGINT ends the process, since a start may hang in reading a file.
+func (c *command) interruptible(start func(context.Context)) (interrupted bool) {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		start(ctx)
 	}()
-	most := recoverMax
-	if p.Cluster.Port != 0 {
-		most = recoverClusterMax
-	}
-	limit := time.After(most)
-	poll := time.NewTicker(recoverPoll)
-	defer poll.Stop()
+	var postponed []os.Signal
 	for {
-		ready := false
-		p.host.View(func(e *engine.Engine, _ event.Time) { ready = e.Ready() })
-		if ready {
-			return nil
-		}
 		select {
-		case <-poll.C:
-		case <-limit:
-			p.log.Warn(fmt.Sprintf("Not all streams are served after %v; accepting clients anyway", most))
-			return nil
-		case s := <-caught:
-			if s == syscall.SIGINT || s == syscall.SIGTERM {
-				p.log.Info(fmt.Sprintf("Trapped %q signal", s))
-				return errInterrupted
+		case <-done:
+			for _, s := range postponed {
+				select {
+				case c.caught <- s:
+				default: // signalsMax others have just arrived
+				}
 			}
-			if !slices.Contains(postponed, s) {
+			return interrupted
+		case s := <-c.caught:
+			if s == syscall.SIGINT || s == syscall.SIGTERM {
+				c.log.Info(fmt.Sprintf("Trapped %q signal", s))
+				signal.Reset(syscall.SIGINT)
+				interrupted = true
+				cancel()
+			} else if !slices.Contains(postponed, s) {
 				postponed = append(postponed, s)
 			}
 		}
 	}
 }
 
-// options returns the host's options.
-func (p *process) options() (host.Options, error) {
-	c, err := nodeConfig(p.settings, p.self)
-	if err != nil {
-		return host.Options{}, err
+// obey acts on signals until the server has ended.
+func (c *command) obey(server *embedded.Server) error {
+	end := make(chan struct{})
+	go func() {
+		defer close(end)
+		_ = server.Wait() // it is asked again below
+	}()
+	go followCPULimit(end)
+	ducking := false
+	for {
+		select {
+		case <-end:
+			return server.Wait()
+		case s := <-c.caught:
+			c.log.Info(fmt.Sprintf("Trapped %q signal", s))
+			switch s {
+			case syscall.SIGINT:
+				return server.Shutdown()
+			case syscall.SIGTERM:
+				if !ducking {
+					return server.Shutdown()
+				}
+			case signalReopen:
+				c.reopen()
+			case signalLameDuck:
+				ducking = true
+				server.LameDuck()
+			case syscall.SIGHUP:
+				_ = server.Reload() // it logs the outcome
+			}
+		}
 	}
-	o := host.Options{
-		Node:          c,
-		Listen:        net.JoinHostPort(p.Host, strconv.Itoa(max(p.Port, 0))),
-		Guard:         p.guard,
-		Web:           p.web,
-		LeafNodes:     p.linkedLeafNodes(),
-		Cluster:       p.routes,
-		ProxyProtocol: p.ProxyProtocol,
-		WritePolicy:   tcp.WritePolicy(p.WriteTimeout),
-		WriteDeadline: time.Duration(p.WriteDeadlineNanos),
-		SyncInterval:  time.Duration(p.JetStream.SyncIntervalNanos),
-		Log:           p.log,
-		Claims:        p.answerClaims,
-		FindAccount:   p.accountFinder(),
-		Callout:       p.calloutServer(),
-		Trace:         traceOptions(&p.Log),
-	}
-	if !p.JetStream.Enabled {
-		return o, nil
-	}
-	base, name := filepath.Split(p.dataDir)
-	o.Node.Dir = name
-	if o.Disk, err = osfs.New(base); err != nil {
-		return o, fmt.Errorf("could not create storage directory - %w", err)
-	}
-	return o, nil
 }
 
-// newIdentity generates a unique identity for this process.
-func newIdentity() (identity, error) {
-	pair, err := nkeys.CreateServer()
-	if err != nil {
-		return identity{}, err
+func (c *command) reopen() {
+	if err := c.sink.Reopen(); err != nil {
+		c.log.Error("Reopening the log file: " + err.Error())
+		return
 	}
-	id, err := pair.PublicKey()
-	if err != nil {
-		return identity{}, err
-	}
-	var random [8]byte
-	if _, err := rand.Read(random[:]); err != nil {
-		return identity{}, err
-	}
-	server, err := randomID()
-	if err != nil {
-		return identity{}, err
-	}
-	return identity{server: server, id: id, key: pair, boot: binary.LittleEndian.Uint64(random[:])}, nil
-}
-
-// profiles are the modes of the --profile flag.
-var profiles = map[string]func(*profile.Profile){
-	"cpu": profile.CPUProfile, "mem": profile.MemProfile, "heap": profile.MemProfileHeap, "allocs": profile.MemProfileAllocs,
-	"block": profile.BlockProfile, "mutex": profile.MutexProfile, "goroutine": profile.GoroutineProfile,
-	"trace": profile.TraceProfile, "clock": profile.ClockProfile, "thread": profile.ThreadcreationProfile,
-}
-
-// startProfile starts profiling and returns a function that stops it and writes the profile.
-func startProfile(f *Flags) (func(), error) {
-	if _, err := strconv.Atoi(f.Profile); f.Profile == "" || err == nil { // a number is the port where profiles are served
-		return func() {}, nil
-	}
-	mode, known := profiles[f.Profile]
-	if !known {
-		return nil, fmt.Errorf("--profile %s: it takes a port, or cpu, mem, heap, allocs, block, mutex, "+
-			"goroutine, trace, clock or thread", f.Profile)
-	}
-	if err := os.MkdirAll(f.ProfileDir, 0o755); err != nil {
-		return nil, err
-	}
-	// Only MemProfile sets a sampling rate, which heap and allocs need too. The mode that comes last wins.
-	running := profile.Start(profile.MemProfile, mode, profile.ProfilePath(f.ProfileDir), profile.NoShutdownHook, profile.Quiet)
-	return func() {
-		runtime.GC() // memory profiles lag behind by up to two collections
-		running.Stop()
-	}, nil
+	c.log.Info("File log re-opened")
 }

@@ -39,9 +39,10 @@ type Logger struct {
 
 // sink is where the lines of all loggers of a process go.
 type sink struct {
-	prefix string
-	debug  atomic.Bool
-	trace  atomic.Bool
+	prefix     string
+	debug      atomic.Bool
+	trace      atomic.Bool
+	configured atomic.Bool
 
 	mu        sync.Mutex // guards the rest
 	withTime  bool
@@ -63,14 +64,22 @@ type systemLog interface {
 	io.Closer
 }
 
+// Unconfigured returns a log to standard error, for use until Reload is called.
+func Unconfigured() *Logger {
+	return &Logger{sink: &sink{prefix: fmt.Sprintf("[%d] ", os.Getpid()), out: os.Stderr, withTime: true}}
+}
+
 // New opens the log that the configuration names.
 func New(c *config.Config) (*Logger, error) {
-	s := &sink{prefix: fmt.Sprintf("[%d] ", os.Getpid()), out: os.Stderr}
-	if err := s.Reload(c); err != nil {
+	l := Unconfigured()
+	if err := l.Reload(c); err != nil {
 		return nil, err
 	}
-	return &Logger{sink: s}, nil
+	return l, nil
 }
+
+// Configured reports whether a Reload has succeeded.
+func (s *sink) Configured() bool { return s.configured.Load() }
 
 // Reload takes what the configuration says of the log. After an error nothing has changed.
 func (s *sink) Reload(c *config.Config) (err error) {
@@ -105,6 +114,7 @@ func (s *sink) Reload(c *config.Config) (err error) {
 	s.withTime, s.utc, s.limit, s.filesMax = c.Log.Time, c.Log.TimeUTC, c.Log.SizeLimitBytes, c.Log.FilesMax
 	s.debug.Store(c.Log.Debug)
 	s.trace.Store(c.Log.Trace)
+	s.configured.Store(true)
 	return nil
 }
 

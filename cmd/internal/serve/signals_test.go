@@ -1,0 +1,31 @@
+package serve
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"syscall"
+	"testing"
+)
+
+func TestSignalNeedsAWordAndAProcess(t *testing.T) {
+	for _, order := range []string{"dance=1", "quit", "quit=/nonexistent", "quit=0", "quit=-1"} {
+		if err := sendSignal(order); err == nil {
+			t.Errorf("%q is no error", order)
+		}
+	}
+}
+
+// TestSignalsOutlastTheStart asks for a reload while a server is starting, and then for its end.
+func TestSignalsOutlastTheStart(t *testing.T) {
+	c := &command{log: slog.New(slog.DiscardHandler), caught: make(chan os.Signal, signalsMax)}
+	c.caught <- syscall.SIGHUP
+	c.caught <- syscall.SIGHUP
+	c.caught <- syscall.SIGTERM
+	if !c.interruptible(func(ctx context.Context) { <-ctx.Done() }) {
+		t.Error("the start is not interrupted")
+	}
+	if len(c.caught) != 1 || <-c.caught != syscall.SIGHUP {
+		t.Error("the request for a reload is lost")
+	}
+}

@@ -1,0 +1,308 @@
+package embedded
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nkeys"
+
+	"weir/node/auth"
+	"weir/node/broker/exports"
+	"weir/node/config"
+	"weir/node/embedded/internal/resolver"
+	"weir/node/engine"
+	"weir/node/event"
+)
+
+// Operator tools push account JWTs with requests in the system account, and they take effect immediately.
+
+// sharedByOperators computes what operator-signed accounts share. Imports that their exporter does not permit are dropped and reported.
+func sharedByOperators(t *auth.TrustConfig) (shared []exports.Account, refused []string) {
+	byKey := make(map[string]*auth.Account, len(t.Accounts))
+	for _, a := range t.Accounts {
+		byKey[a.Claims.Subject] = a
+	}
+	for _, a := range t.Accounts {
+		shared = append(shared, exports.FromJWT(a, byKey, time.Now().UnixNano()))
+	}
+	for {
+		problems := exports.Check(shared)
+		if len(problems) == 0 {
+			return shared, refused
+		}
+		for _, p := range slices.Backward(problems) {
+			refused = append(refused, fmt.Sprintf("account %s: %v", p.Account, p.Err))
+			a := &shared[slices.IndexFunc(shared, func(a exports.Account) bool { return a.Name == p.Account })]
+			switch {
+			case p.Import >= 0:
+				a.Imports = slices.Delete(a.Imports, p.Import, p.Import+1)
+			case p.Export >= 0:
+				a.Exports = slices.Delete(a.Exports, p.Export, p.Export+1)
+			default:
+				a.Mappings = slices.Delete(a.Mappings, p.Mapping, p.Mapping+1)
+			}
+		}
+	}
+}
+
+// share computes s.shared from the configuration or the account JWTs, and returns the imports that it had to drop.
+func (s *settings) share() (refused []string) {
+	if s.trust == nil {
+		s.shared = s.Config.Shared()
+	} else {
+		s.shared, refused = sharedByOperators(s.trust)
+	}
+	for i := range s.shared {
+		s.addDefaultDomain(&s.shared[i])
+	}
+	return refused
+}
+
+// addDefaultDomain adds the mappings of default_js_domain, unless the account has JetStream here or maps those subjects itself.
+func (s *settings) addDefaultDomain(a *exports.Account) {
+	mappings := s.JetStream.DefaultDomainMappings(a.Name)
+	storesHere := func(o engine.Account) bool { return o.Name == a.Name && o.JetStream != nil }
+	if len(mappings) == 0 || s.JetStream.Enabled && slices.ContainsFunc(accounts(s), storesHere) {
+		return
+	}
+	for _, m := range mappings {
+		if !slices.ContainsFunc(a.Mappings, func(o exports.Mapping) bool { return o.Subject == m.Subject }) {
+			a.Mappings = append(slices.Clip(a.Mappings), m)
+		}
+	}
+}
+
+// claimsStatus is the outcome of a request about accounts.
+type claimsStatus struct {
+	Account     string `json:"account,omitempty"`
+	Code        int    `json:"code"`
+	Message     string `json:"message,omitempty"`
+	Description string `json:"description,omitempty"`
+}
+
+// answerClaims carries out a request about accounts or about the process, and publishes the answer.
+func (p *process) answerClaims(r event.Claims) {
+	switch r.Subject[strings.LastIndexByte(r.Subject, '.')+1:] {
+	case "RELOAD":
+		p.answerReload(r.Reply)
+		return
+	case "CONSOLE":
+		p.monitor.answerConsole(r)
+		return
+	case "PROFILEZ", "EXPVARZ":
+		p.answerDiagnosis(&r)
+		return
+	}
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	tokens := strings.Split(r.Subject, ".")
+	what := tokens[len(tokens)-1]
+	if what == "LOOKUP" || what == "PACK" {
+		for _, text := range p.lookUp(what, tokens, r.Body) {
+			p.host.Answer(r.Reply, []byte(text))
+		}
+		return
+	}
+	account, message, err := "", "", error(nil)
+	name, value := "data", any(nil)
+	switch what {
+	case "LIST":
+		keys := []string{}
+		for _, a := range p.current.Load().trust.Accounts {
+			keys = append(keys, a.Claims.Subject)
+		}
+		value = keys
+	case "UPDATE":
+		account, message, err = p.pushAccount(tokens, strings.TrimSpace(string(r.Body)))
+		value = claimsStatus{Account: account, Code: 200, Message: message}
+	case "MERGE":
+		err = p.merge([]string{string(r.Body)}, false)
+	case "DELETE":
+		message, err = p.deleteAccounts(strings.TrimSpace(string(r.Body)))
+		value = claimsStatus{Code: 200, Message: message}
+	default:
+		return
+	}
+	if err != nil {
+		p.log.Error("Resolver: " + err.Error())
+		name, value = "error", claimsStatus{Account: account, Code: 500, Description: err.Error()}
+	}
+	if r.Reply == "" {
+		return
+	}
+	body, err := json.Marshal(value)
+	if err != nil {
+		p.log.Error("Resolver: " + err.Error())
+		return
+	}
+	p.host.AnswerSigned(r.Reply, name, body)
+}
+
+// answerReload reads the configuration again because a client of the system account asks for it.
+func (p *process) answerReload(reply string) {
+	name, body := "data", []byte("null")
+	if err := p.reload(); err != nil {
+		p.log.Error("Failed to reload server configuration: " + err.Error())
+		name = "error"
+		body, _ = json.Marshal(claimsStatus{Code: 500, Description: err.Error()}) // plain fields
+	}
+	if reply != "" {
+		p.host.AnswerSigned(reply, name, body)
+	}
+}
+
+// lookUp returns the JWT of one account, or all JWTs, each prefixed with its key and with an empty string as terminator. If the body shows
+// that the requester has the same accounts, it returns only the terminator.
+func (p *process) lookUp(what string, tokens []string, body []byte) (texts []string) {
+	now := p.current.Load()
+	if what == "LOOKUP" {
+		if a := now.accounts[tokens[3]]; a != nil {
+			return []string{a.Text()}
+		}
+		return []string{""}
+	}
+	if sum := accountsSum(now.trust); !bytes.Equal(body, sum[:]) {
+		for _, a := range now.trust.Accounts {
+			texts = append(texts, a.Claims.Subject+"|"+a.Text())
+		}
+	}
+	return append(texts, "")
+}
+
+var errNotTrusted = errors.New("jwt update resulted in error - it is not signed by a trusted operator")
+
+// pushAccount stores and activates the JWT of an account.
+func (p *process) pushAccount(tokens []string, text string) (account, message string, err error) {
+	a, err := auth.DecodeAccount(text)
+	if err != nil {
+		return "n/a", "", fmt.Errorf("jwt update resulted in error - %w", err)
+	}
+	account = a.Claims.Subject
+	now := p.current.Load()
+	t, known := &now.Trust, now.accounts[account]
+	switch {
+	case !slices.Contains(now.trust.Keys, a.Claims.Issuer):
+		return account, "", errNotTrusted
+	case slices.Contains(tokens, "ACCOUNT") && tokens[len(tokens)-3] != account:
+		return account, "", errors.New("jwt update resulted in error - subject does not match jwt content")
+	case known == nil && !resolves(&now.Config):
+		return account, "jwt update skipped", nil
+	case known == nil && t.Limit > 0 && len(now.accounts) >= t.Limit && account != now.SystemAccount:
+		return account, "", fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", t.Limit)
+	case known != nil && known.Text() == text && (t.Dir == "" || resolver.Holds(t.Dir, account, text)):
+		return account, "jwt updated", nil
+	}
+	// The other resolvers only hear of what has been accepted elsewhere, and must not miss the revocations in it.
+	if err := checkMappings(a); err != nil && t.Dir != "" && t.URL == "" {
+		return account, "", fmt.Errorf("jwt validation failed - %w", err)
+	}
+	if err := p.updateAccounts(resolver.Accounts{account: a}, nil); err != nil {
+		return account, "", fmt.Errorf("jwt update resulted in error - %w", err)
+	}
+	return account, "jwt updated", nil
+}
+
+// checkMappings returns an error if an account has a subject mapping that cannot be applied.
+func checkMappings(a *auth.Account) error {
+	_, err := exports.NewMappings(exports.FromJWT(a, nil, 0).Mappings, "")
+	return err
+}
+
+// deleteAccounts removes the accounts that an operator names in a request that it has signed.
+func (p *process) deleteAccounts(text string) (message string, err error) {
+	now := p.current.Load()
+	request, err := jwt.DecodeGeneric(text)
+	if err != nil {
+		return "", fmt.Errorf("delete accounts request failed - %w", err)
+	}
+	refused := func(why string) (string, error) {
+		return "", fmt.Errorf("delete accounts request by %s failed - %s", request.Subject, why)
+	}
+	list, ok := request.Data["accounts"].([]any)
+	switch {
+	case !now.Trust.AllowDelete && !now.Trust.Cache: // a cache must follow the servers that have deleted the account
+		return refused("delete must be enabled in server config")
+	case request.Subject != request.Issuer:
+		return refused("not self signed")
+	case !slices.Contains(now.trust.Keys, request.Issuer):
+		return refused("not trusted")
+	case !ok:
+		return refused("malformed request")
+	}
+	var keys []string
+	for _, entry := range list {
+		key, ok := entry.(string)
+		if !ok || !nkeys.IsValidPublicAccountKey(key) {
+			return refused("malformed request")
+		}
+		if key == now.SystemAccount {
+			return refused("not allowed to delete system account")
+		}
+		keys = append(keys, key)
+	}
+	if err := p.updateAccounts(nil, keys); err != nil {
+		return refused(err.Error())
+	}
+	return fmt.Sprintf("deleted %d accounts", len(list)), nil
+}
+
+// updateAccounts stores and activates accounts, and deletes others. What could be stored takes effect even after an error. Without arguments
+// it only evaluates the imports again. The caller holds reloading.
+func (p *process) updateAccounts(changed resolver.Accounts, deleted []string) error {
+	next := *p.current.Load()
+	failed := next.storeAccounts(changed, deleted)
+	refused := next.share()
+	change, err := p.change(&next, true)
+	if err != nil {
+		return err
+	}
+	if len(refused) > 0 {
+		p.log.Warn("Resolver: left out: " + strings.Join(refused, "; "))
+	}
+	p.current.Store(&next)
+	p.host.Reload(change)
+	return failed
+}
+
+// storeAccounts changes the accounts of s, and their files if there is a directory. It stops at the first error.
+func (s *settings) storeAccounts(changed resolver.Accounts, deleted []string) error {
+	all, t := maps.Clone(s.accounts), &s.Trust
+	defer s.setAccounts(all)
+	s.learned = maps.Clone(s.learned)
+	for key, a := range changed {
+		if t.Dir == "" {
+			s.learned[key] = a
+		} else if err := resolver.Store(t.Dir, key, a.Text()); err != nil {
+			return err
+		}
+		all[key] = a
+	}
+	for _, key := range deleted {
+		delete(all, key)
+		delete(s.learned, key)
+		if t.Dir == "" {
+			continue
+		}
+		err := resolver.Delete(t.Dir, key)
+		if err == nil && (t.HardDelete || findsOnly(&s.Config)) { // a copy leaves it to the source whether the account comes back
+			err = resolver.Purge(t.Dir, key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// resolves reports whether accounts can be added at run time.
+func resolves(c *config.Config) bool { return c.Trust.Dir != "" || c.Trust.URL != "" }
+
+// findsOnly reports whether the server has only the accounts whose users connect to it.
+func findsOnly(c *config.Config) bool { return c.Trust.Cache || c.Trust.URL != "" }

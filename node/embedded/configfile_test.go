@@ -1,0 +1,28 @@
+//go:build unix
+
+package embedded
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestIncludesMayNotFormACycle(t *testing.T) {
+	t.Chdir(t.TempDir())
+	p := startServer(t, "debug: false")
+	writeFile(t, "back.conf", "include server.conf")
+	writeFile(t, "plain.conf", "timeout: 3")
+	for text, cycle := range map[string]bool{
+		"include server.conf":                                     true,
+		"debug: false; INCLUDE './back.conf'":                     true,
+		`authorization { include "back.conf" }`:                   true,
+		"# include back.conf\ndebug: false":                       false,
+		`server_tags: ["include back.conf "]`:                     false,
+		"authorization { include plain.conf;include plain.conf }": false,
+	} {
+		writeFile(t, "server.conf", text)
+		if err := p.reload(); (err != nil) != cycle || cycle && !strings.Contains(err.Error(), "includes itself") {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

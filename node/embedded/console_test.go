@@ -1,0 +1,48 @@
+//go:build unix
+
+package embedded
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/node/embedded/internal/console"
+	"weir/node/event"
+)
+
+// TestConsolesExchangeReports lets a client stand in for the other server.
+func TestConsolesExchangeReports(t *testing.T) {
+	for name, text := range map[string]string{
+		"own system account": `accounts { S { users: [ {user: u, password: p} ] } }, system_account: S`,
+		"no system account":  `accounts { "$SYS" { users: [ {user: u, password: p} ] } }, no_sys_acc: true`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newTestServer(t, true).start("server_name: here\n" + text)
+			other := s.connect(nats.UserInfo("u", "p"))
+			must(other.Subscribe("$SYS.REQ.SERVER.OTHER.CONSOLE", func(m *nats.Msg) { _ = m.Respond(m.Data) }))
+
+			var report console.Report
+			answer := must(other.Request("$SYS.REQ.SERVER."+s.weir.self.id+".CONSOLE", nil, patience))
+			if err := json.Unmarshal(answer.Data, &report); err != nil || report.Server.Name != "here" {
+				t.Errorf("the server reports %s: %v", answer.Data, err)
+			}
+			if got := s.weir.monitor.askConsole("OTHER", []byte("rows")); string(got) != "rows" {
+				t.Errorf("the other server's report arrives as %q", got)
+			}
+		})
+	}
+}
+
+func TestConsoleIgnoresARequestBeforeTheHostIsAttached(t *testing.T) {
+	m := &monitoring{}
+	m.console = console.New(console.Env{})
+	p := &process{monitor: m}
+	defer func() {
+		if cause := recover(); cause != nil {
+			t.Errorf("the request ends the process: %v", cause)
+		}
+	}()
+	p.answerClaims(event.Claims{Subject: "$SYS.REQ.SERVER.ID.CONSOLE", Reply: "inbox"})
+}

@@ -1,0 +1,174 @@
+package embedded
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nkeys"
+
+	"weir/node/auth"
+	"weir/node/config"
+	"weir/node/event"
+	"weir/node/host"
+	"weir/node/host/remotes"
+	"weir/node/monitor"
+	"weir/transport/tcp"
+)
+
+// leafEnabled reports whether the server accepts or dials leaf connections.
+func leafEnabled(c *config.Config) bool { return c.LeafNodes.Port != 0 || len(c.LeafNodes.Remotes) > 0 }
+
+// leafListenHost returns the host of the leaf node port.
+func leafListenHost(c *config.Config) string { return cmp.Or(c.LeafNodes.Host, config.DefaultHost) }
+
+// leafEngineConfig returns the settings of leaf sessions.
+func leafEngineConfig(c *config.Config) event.LeafNodes {
+	l := &c.LeafNodes
+	e := event.LeafNodes{Compression: l.Compression, MinVersion: l.MinVersion, Isolate: l.Isolate, Limits: map[string]int64{}}
+	name, port := config.SplitAdvertised(l.Advertise)
+	e.Host, e.Port, e.AuthTimeoutNanos = cmp.Or(name, leafListenHost(c)), cmp.Or(port, max(l.Port, 0)), l.AuthTimeoutNanos
+	e.Protected, e.Verify = l.TLS != nil, l.TLS != nil && l.TLS.Verify
+	for _, a := range c.Accounts {
+		if a.Limits != nil && a.Limits.MaxLeafNodes >= 0 {
+			e.Limits[a.Name] = a.Limits.MaxLeafNodes
+		}
+	}
+	e.SharedAPI, e.MigrateAfterNanos = map[string]bool{}, map[string]int64{}
+	for _, r := range l.Remotes {
+		if r.Migrate {
+			e.MigrateAfterNanos[localAccount(c, &r)] = r.MigrateDelayNanos
+		}
+	}
+	for account, domain := range c.JetStream.DefaultDomains {
+		e.SharedAPI[account] = domain == ""
+	}
+	return e
+}
+
+// leafUsers returns the credentials of leaf nodes, or nil if those of clients apply.
+func leafUsers(c *config.Config) *auth.LeafNodes {
+	l := &c.LeafNodes
+	users := &auth.LeafNodes{Account: l.Account}
+	if name := cmp.Or(l.User, l.Nkey); name != "" {
+		users.Users = []auth.User{{Name: name, Password: l.Password, Account: l.Account, Nkey: l.Nkey != ""}}
+	}
+	for _, u := range l.Users {
+		users.Users = append(users.Users, auth.User{Name: u.Name, Password: u.Password, Account: u.Account})
+	}
+	if len(users.Users) == 0 && l.Account == "" {
+		return nil
+	}
+	return users
+}
+
+// loadLeafNodes sets the host's settings of the port and the remotes. What a remote needs and may come later gives a notice.
+func (s *settings) loadLeafNodes() (err error) {
+	l := &s.LeafNodes
+	h := &host.LeafNodes{
+		NoAdvertise: l.NoAdvertise, WriteDeadline: time.Duration(l.WriteDeadlineNanos),
+		WritePolicy: tcp.WritePolicy(cmp.Or(l.WriteTimeout, config.WriteTimeoutRetry)),
+	}
+	if l.Port != 0 {
+		h.Listen = net.JoinHostPort(leafListenHost(&s.Config), strconv.Itoa(max(l.Port, 0)))
+	}
+	if h.Guard, err = listenerTLS(l.TLS); err != nil {
+		return err
+	}
+	for _, entry := range l.Remotes {
+		name := "remote " + entry.URLs[0].Address
+		r, err := remote(&s.Config, entry)
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		h.Remotes = append(h.Remotes, r)
+		switch {
+		case s.trust != nil && !nkeys.IsValidPublicAccountKey(entry.Account):
+			return fmt.Errorf("%s: with operators, its account has to be the public key of one, not %q", name, config.WithoutSeeds(entry.Account))
+		case entry.Disabled:
+			continue
+		case s.trust != nil && s.accounts[entry.Account] == nil:
+			s.notice(fmt.Sprintf("leafnodes: %s is dialed once the resolver has its account %s", name, entry.Account))
+		}
+		if entry.Credentials == "" {
+			continue
+		}
+		if _, _, err := remotes.ReadCredentials(r.Config.Credentials); err != nil {
+			s.notice(fmt.Sprintf("leafnodes: %s connects once its credentials can be read: %v", name, err))
+		}
+	}
+	s.leafNodes = h
+	return nil
+}
+
+// linkedLeafNodes returns the host's settings without the remotes of accounts that are unknown or deleted.
+func (s *settings) linkedLeafNodes() *host.LeafNodes {
+	linked := *s.leafNodes
+	linked.Remotes = slices.DeleteFunc(slices.Clone(linked.Remotes), func(r remotes.Remote) bool {
+		return s.trust != nil && s.accounts[r.Config.Account] == nil
+	})
+	return &linked
+}
+
+// expandPath replaces variables of the environment and a leading ~ in the name of a file, unless a file has that very name.
+func expandPath(name string) string {
+	if _, err := os.Stat(name); err == nil {
+		return name
+	}
+	name = os.ExpandEnv(name)
+	rest, inHome := strings.CutPrefix(name, "~")
+	if home, err := os.UserHomeDir(); inHome && err == nil {
+		return filepath.Join(home, rest)
+	}
+	return name
+}
+
+func remote(c *config.Config, entry config.LeafRemote) (r remotes.Remote, err error) {
+	entry.Account = localAccount(c, &entry)
+	entry.DialTimeoutNanos = cmp.Or(entry.DialTimeoutNanos, c.LeafNodes.DialTimeoutNanos)
+	entry.Credentials = expandPath(entry.Credentials)
+	r = remotes.Remote{Config: entry, Reconnect: time.Duration(c.LeafNodes.ReconnectNanos)}
+	if c.LeafNodes.TLS != nil {
+		r.Pins = c.LeafNodes.TLS.Pinned // they apply to the hubs that are dialed too
+	}
+	if entry.TLS != nil {
+		r.TLS, err = clientTLS(entry.TLS)
+	}
+	if err == nil && entry.Proxy != nil && entry.Proxy.TLS != nil {
+		r.ProxyTLS, err = clientTLS(entry.Proxy.TLS)
+	}
+	return r, err
+}
+
+func localAccount(c *config.Config, r *config.LeafRemote) string {
+	if r.Account == "" && c.NoAuthUser != "" {
+		return c.AccountOf(c.NoAuthUser)
+	}
+	return cmp.Or(r.Account, config.GlobalAccount)
+}
+
+// leafMonitorConfig returns the leaf section of /varz. h is nil while the server starts.
+func leafMonitorConfig(c *config.Config, h *host.Host) (o monitor.LeafOptions) {
+	l := &c.LeafNodes
+	if h != nil && h.LeafAddr() != nil {
+		o.Host, o.Port = leafListenHost(c), h.LeafAddr().(*net.TCPAddr).Port
+		o.AuthTimeout = monitor.Seconds(cmp.Or(l.AuthTimeoutNanos, c.Authorization.TimeoutNanos))
+		o.TLSTimeout = monitor.Seconds(cmp.Or(l.TLS, config.NewTLS()).TimeoutNanos)
+		o.TLSRequired, o.TLSVerify, o.WriteDeadline = l.TLS != nil, l.TLS != nil && l.TLS.Verify, l.WriteDeadlineNanos
+	}
+	for _, r := range l.Remotes {
+		shown := monitor.LeafRemote{Account: localAccount(c, &r)}
+		for _, u := range r.URLs {
+			shown.URLs = append(shown.URLs, u.Address)
+		}
+		shown.Deny.Exports, shown.Deny.Imports = r.DenyExports, r.DenyImports
+		o.Remotes = append(o.Remotes, shown)
+	}
+	return o
+}

@@ -1,0 +1,173 @@
+package embedded
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"weir/node/auth"
+	"weir/node/broker/exports"
+	"weir/node/config"
+	"weir/node/embedded/flags"
+	"weir/node/embedded/internal/resolver"
+	"weir/node/host"
+	"weir/node/host/cluster"
+	"weir/transport/tcp"
+)
+
+// settings holds the server's configuration, its origin, and the content of the files that it names. Once in effect, settings do not change.
+type settings struct {
+	config.Config
+	file   string
+	digest string // of the file's content, as monitoring shows it
+	loaded time.Time
+	// private is set for a server with neither a file nor flags, whose defaults keep it to the program that embeds it.
+	private bool
+	// warnings, of which most are notices, do not prevent a start.
+	warnings config.Problems
+	// dataDir is where the server keeps its data, as an absolute path.
+	dataDir string
+
+	guard     *tcp.Guard // of the connections of clients; nil without TLS
+	web       *host.Web  // nil without WebSockets
+	leafNodes *host.LeafNodes
+	routes    *cluster.Options // nil without a cluster
+
+	trust *auth.TrustConfig // nil without operators
+	// accounts are those of trust. learned are the ones among them that came while the server ran and that no file holds.
+	accounts, learned resolver.Accounts
+	// superseding are the preloaded accounts that are newer than their files.
+	superseding []*auth.Account
+	// shared holds the exports, imports and mappings in effect.
+	shared []exports.Account
+}
+
+// load reads the configuration and the files that it names, as far as there is no error. It writes nothing and dials nobody. previous holds
+// the settings in effect, or is nil.
+func load(o *Options, previous *settings) (*settings, error) {
+	s, err := readOptions(o)
+	if err != nil {
+		return s, err
+	}
+	if previous == nil {
+		return s, s.loadFiles(&settings{})
+	}
+	s.dataDir = previous.dataDir
+	return s, s.loadFiles(previous)
+}
+
+// loadForStart is like load, and also claims a data directory until release is called.
+func loadForStart(o *Options) (s *settings, release func(), err error) {
+	if s, err = readOptions(o); err != nil {
+		return s, nil, err
+	}
+	if release, err = s.claimDataDir(); err != nil {
+		return s, nil, err
+	}
+	if err := s.loadFiles(&settings{}); err != nil {
+		release()
+		return s, nil, err
+	}
+	return s, release, nil
+}
+
+// readOptions reads the configuration, if any, and applies the flags and the other options on top. After an error only the warnings are of
+// use.
+func readOptions(o *Options) (*settings, error) {
+	s := &settings{Config: config.Default(), loaded: time.Now()}
+	f, err := flags.Parse(o.Flags)
+	if err != nil {
+		return s, fmt.Errorf("Options.Flags: %w", err)
+	}
+	s.file = cmp.Or(o.ConfigFile, f.File)
+	s.private = s.file == "" && len(o.Flags) == 0
+	if s.private {
+		s.Host = "127.0.0.1"
+		s.Port = anyPort
+		s.JetStream.Enabled = true
+	}
+	switch {
+	case s.file != "" && o.Config != "":
+		err = errors.New("both Options.Config and a configuration file are given; use one of them")
+	case s.file != "":
+		err = s.readFile()
+	case o.Config != "":
+		err = s.readConfigText(o.Config)
+	}
+	if err != nil {
+		return s, err
+	}
+	f.Apply(&s.Config)
+	o.apply(&s.Config)
+	s.Complete()
+	defaultResolver(&s.Trust)
+	if err := s.Check(); err != nil {
+		return s, err
+	}
+	s.warnings = append(s.warnings, s.Notices()...)
+	s.dataDir = dataDirIn(s.JetStream.StoreDir)
+	return s, nil
+}
+
+// loadFiles reads the certificates, operators and accounts, and makes the checks that need them.
+func (s *settings) loadFiles(previous *settings) error {
+	notices, err := s.loadTrust(previous)
+	s.notice(notices...)
+	if err != nil {
+		return err
+	}
+	for _, line := range s.share() {
+		s.notice("resolver: left out: " + line)
+	}
+	if s.guard, err = listenerTLS(s.TLS); err != nil {
+		return err
+	}
+	if s.guard != nil {
+		s.guard.Optional = s.AllowNonTLS
+	}
+	if s.web, err = hostWeb(&s.Config); err != nil {
+		return fmt.Errorf("websocket: %w", err)
+	}
+	if err := s.loadLeafNodes(); err != nil {
+		return fmt.Errorf("leafnodes: %w", err)
+	}
+	if s.routes, err = hostCluster(&s.Config); err != nil {
+		return fmt.Errorf("cluster: %w", err)
+	}
+	return nil
+}
+
+func (s *settings) notice(lines ...string) {
+	for _, line := range lines {
+		s.warnings = append(s.warnings, config.Problem{Text: line, Advice: true})
+	}
+}
+
+// Check reports whether a server could start with these options, as `weir -t` does. It writes nothing and dials nobody. It is stricter than
+// Start, which only logs some mistakes. The digest identifies the configuration as the log and /varz do. The notices name options that
+// have no effect or are unwise, and may come with an error.
+func Check(o Options) (digest string, notices []string, err error) {
+	s, err := load(&o, nil)
+	for _, n := range s.warnings.Advice() {
+		notices = append(notices, n.Error())
+	}
+	if err != nil {
+		return "", notices, err
+	}
+	if _, err := auth.New(authConfig(s)); err != nil {
+		return "", notices, err
+	}
+	if wrong := s.warnings.WithoutAdvice(); len(wrong) > 0 {
+		return "", notices, wrong
+	}
+	return s.digest, notices, nil
+}
+
+// executable is the name under which the process was started.
+func executable() string {
+	return strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
+}

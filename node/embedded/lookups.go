@@ -1,0 +1,251 @@
+package embedded
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nkeys"
+
+	"weir/node/auth"
+	"weir/node/embedded/internal/resolver"
+	"weir/node/event"
+)
+
+// An unknown account is looked up when its first user connects, at a web server or at the other servers of the cluster.
+
+const (
+	// lookupAgain is how long a failed lookup is cached, and lookupsMissing the size of that cache.
+	lookupAgain    = time.Second
+	lookupsMissing = 1 << 14
+	// lookupWithin bounds the time in which another server has to answer.
+	lookupWithin = time.Second
+)
+
+// lookupSubject is where servers ask each other for one account.
+const lookupSubject = "$SYS.REQ.ACCOUNT.%s.CLAIMS.LOOKUP"
+
+// lookups tracks account lookups.
+type lookups struct {
+	mu sync.Mutex
+	// asked is the time of the last lookup, by account key.
+	asked map[string]time.Time
+	// running are closed when the search for an account ends.
+	running map[string]chan struct{}
+	// found holds fetched accounts that are not active yet, as "key|JWT".
+	found []string
+}
+
+// begin reports whether the caller must look the account up and then call end. If a lookup is already running, begin waits for it.
+func (l *lookups) begin(account string, due func(asked time.Time) bool) bool {
+	l.mu.Lock()
+	if running := l.running[account]; running != nil {
+		l.mu.Unlock()
+		<-running
+		return false
+	}
+	defer l.mu.Unlock()
+	if !due(l.asked[account]) {
+		return false
+	}
+	if l.asked == nil || len(l.asked) >= lookupsMissing {
+		l.asked = map[string]time.Time{}
+	}
+	if l.running == nil {
+		l.running = map[string]chan struct{}{}
+	}
+	l.asked[account] = time.Now()
+	l.running[account] = make(chan struct{})
+	return true
+}
+
+func (l *lookups) end(account string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.running[account])
+	delete(l.running, account)
+}
+
+// accountFinder returns the account lookup function, or nil if all accounts are known at startup.
+func (p *process) accountFinder() func(account string) {
+	switch t := &p.Trust; {
+	case t.URL != "":
+		return func(account string) { p.findWithExporters(account, (*settings).fetch) }
+	case t.Dir != "": // even on a single server, a client of the system account may answer
+		return func(account string) { p.findWithExporters(account, p.askServers) }
+	}
+	return nil
+}
+
+// exportersMax bounds the accounts that are looked up for one connection.
+const exportersMax = 64
+
+// findWithExporters looks up an account and, if it was fetched, the accounts from which it imports, directly or in turn.
+func (p *process) findWithExporters(account string, look func(*settings, string) (string, error)) {
+	queue := []string{account}
+	for i := 0; i < min(len(queue), exportersMax); i++ {
+		p.findAccount(queue[i], func(s *settings, key string) (string, error) {
+			text, err := look(s, key)
+			if err != nil {
+				return "", err
+			}
+			a, err := auth.DecodeAccount(text)
+			if err != nil {
+				return "", err
+			}
+			for _, imported := range a.Claims.Imports {
+				if nkeys.IsValidPublicAccountKey(imported.Account) && !slices.Contains(queue, imported.Account) {
+					queue = append(queue, imported.Account)
+				}
+			}
+			if a.Claims.Limits.IsJSEnabled() {
+				p.spread(key, text)
+			}
+			return text, nil
+		})
+	}
+	if len(queue) > exportersMax {
+		p.log.Warn(fmt.Sprintf("Resolver: account %s imports from more than %d accounts; the others are not fetched for it", account, exportersMax-1))
+	}
+}
+
+// findAccount looks up and activates an unknown account. Accounts found concurrently share one reload.
+func (p *process) findAccount(account string, look func(*settings, string) (string, error)) {
+	now := p.current.Load()
+	if !p.lookups.begin(account, func(asked time.Time) bool { return lookupDue(now, account, asked) }) {
+		return
+	}
+	defer p.lookups.end(account)
+	text, err := look(now, account)
+	if err != nil {
+		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v", account, err))
+		if errors.Is(err, resolver.ErrUnknown) && now.accounts[account] != nil && account != now.SystemAccount {
+			p.forgetAccount(account)
+		}
+		return
+	}
+	p.lookups.mu.Lock()
+	p.lookups.found = append(p.lookups.found, account+"|"+text)
+	p.lookups.mu.Unlock()
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	p.lookups.mu.Lock()
+	found := p.lookups.found
+	p.lookups.found = nil
+	p.lookups.mu.Unlock()
+	if len(found) == 0 {
+		return // a concurrent lookup has already activated it
+	}
+	if err := p.merge(found, true); err != nil {
+		p.log.Error("Resolver: " + err.Error())
+	}
+}
+
+// forgetAccount drops the copy of an account that the web server no longer has. Its streams stay.
+func (p *process) forgetAccount(account string) {
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	if err := p.updateAccounts(nil, []string{account}); err != nil {
+		p.log.Error("Resolver: " + err.Error())
+	}
+}
+
+// fetchSystemAccount gets the system account from the web server before the start, unless it is known. With a directory, the next start
+// does not need the web server.
+func (s *settings) fetchSystemAccount() error {
+	if s.Trust.URL == "" || s.hasSystemAccount() {
+		return nil
+	}
+	text, err := s.fetch(s.SystemAccount)
+	if err != nil {
+		return err
+	}
+	a, err := auth.DecodeAccount(text)
+	if err != nil {
+		return err
+	}
+	if a.Claims.Subject != s.SystemAccount || !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+		return errors.New("the account server has sent another account, or one that is not signed by a trusted operator")
+	}
+	if err := s.storeAccounts(resolver.Accounts{s.SystemAccount: a}, nil); err != nil {
+		return err
+	}
+	s.share() // what it leaves out is logged with the next update
+	return nil
+}
+
+// remoteAccountsInterval is how often the unknown accounts of leaf remotes are looked up.
+const remoteAccountsInterval = 5 * time.Second
+
+// findRemoteAccounts looks up the accounts of leaf remotes, which may have no client that would, until end is closed.
+func (p *process) findRemoteAccounts(find func(account string), end <-chan struct{}) {
+	for {
+		now := p.current.Load()
+		for _, r := range now.LeafNodes.Remotes {
+			if !r.Disabled && now.accounts[r.Account] == nil {
+				find(r.Account)
+			}
+		}
+		select {
+		case <-end:
+			return
+		case <-time.After(remoteAccountsInterval):
+		}
+	}
+}
+
+// lookupDue reports whether an account needs a lookup, given the time of the last one (zero: never).
+func lookupDue(now *settings, account string, asked time.Time) bool {
+	known := now.accounts[account]
+	since := time.Since(asked)
+	switch t := &now.Trust; {
+	case known == nil, known.Claims.Expires != 0 && known.Claims.Expires <= time.Now().Unix():
+		return since >= lookupAgain
+	case t.URL != "":
+		return asked.IsZero() // it may have changed since the server ran before
+	case t.Cache && t.TTLNanos > 0:
+		return since >= time.Duration(t.TTLNanos)
+	}
+	return false
+}
+
+// fetch asks the web server for an account.
+func (s *settings) fetch(account string) (string, error) {
+	protection, err := s.resolverTLS()
+	if err != nil {
+		return "", err
+	}
+	return resolver.NewServer(s.Trust.URL, protection).Fetch(account)
+}
+
+// resolverTLS reads the files of resolver_tls, or returns nil without that block. Each fetch does, so renewed files need no reload.
+func (s *settings) resolverTLS() (*tls.Config, error) {
+	if s.Trust.TLS == nil {
+		return nil, nil
+	}
+	protection, err := clientTLS(s.Trust.TLS)
+	if err != nil {
+		return nil, fmt.Errorf("resolver_tls: %w", err)
+	}
+	return protection, nil
+}
+
+var errNoServerKnows = errors.New("no other server knows it")
+
+// askServers asks the other servers for an account.
+func (p *process) askServers(s *settings, account string) (text string, err error) {
+	request := event.Request{Account: s.SystemAccount, Subject: fmt.Sprintf(lookupSubject, account)}
+	p.host.Gather(request, cmp.Or(time.Duration(s.Trust.TimeoutNanos), lookupWithin), func(answer []byte) bool {
+		text = strings.TrimSpace(string(answer))
+		return text == ""
+	})
+	if text == "" {
+		return "", errNoServerKnows
+	}
+	return text, nil
+}

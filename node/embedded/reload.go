@@ -1,0 +1,146 @@
+package embedded
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/node/auth"
+	"weir/node/config"
+	"weir/node/embedded/internal/profiling"
+	"weir/node/event"
+	"weir/node/host"
+	"weir/transport/tcp"
+)
+
+// reload rereads the configuration file and applies the reloadable settings. It changes nothing if the file is invalid or any other setting
+// differs.
+func (p *process) reload() error {
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	if p.file == "" {
+		return errors.New("can only reload config when a file is provided using -c or --config")
+	}
+	was := p.current.Load()
+	next, err := load(p.given, was)
+	if err != nil {
+		return err
+	}
+	for _, w := range next.warnings {
+		p.log.Warn(w.Error())
+	}
+	keepResolved(next, p.settings)
+	difference, err := config.Compare(&was.Config, &next.Config)
+	if err != nil {
+		return err
+	}
+	change, err := p.change(next, difference.Users || admissionDiffers(was, next))
+	if err != nil {
+		return err
+	}
+	if next.routes != nil {
+		change.Cluster = next.routes
+		change.Clients.Advertised = changedURLs(&was.Config, &next.Config)
+	}
+	if err := next.storeSuperseding(); err != nil {
+		return err
+	}
+	if err := configureLog(p.log, &next.Config); err != nil {
+		return err
+	}
+	p.current.Store(next)
+	if rate := next.Monitoring.ProfBlockRate; rate != was.Monitoring.ProfBlockRate {
+		profiling.SetBlockRate(rate)
+	}
+	p.host.Reload(change)
+	p.renameFiles(was, next)
+	for _, line := range difference.Lines {
+		p.log.Info(line)
+	}
+	return nil
+}
+
+// admissionDiffers reports whether other clients are let in although the users in the configuration are the same: the files of
+// operators or accounts have changed, or the global account has been opened or closed.
+func admissionDiffers(was, next *settings) bool {
+	if was.trust == nil || next.trust == nil {
+		return onlySystem(&was.Config) != onlySystem(&next.Config)
+	}
+	return !slices.Equal(was.trust.Keys, next.trust.Keys) || !slices.Equal(was.trust.StrictKeys, next.trust.StrictKeys) ||
+		!slices.Equal(was.trust.Texts, next.trust.Texts)
+}
+
+// keepResolved replaces automatic settings with the values resolved at startup.
+func keepResolved(next, started *settings) {
+	if next.JetStream.MaxMemoryBytes == config.Dynamic {
+		next.JetStream.MaxMemoryBytes = started.JetStream.MaxMemoryBytes
+	}
+	if next.JetStream.MaxFileBytes == config.Dynamic {
+		next.JetStream.MaxFileBytes = started.JetStream.MaxFileBytes
+	}
+	if next.JetStream.SyncAlways {
+		next.JetStream.SyncIntervalNanos = started.JetStream.SyncIntervalNanos
+	}
+}
+
+// change returns the reloaded settings for the host, except those of routes.
+func (p *process) change(next *settings, users bool) (host.Change, error) {
+	c := host.Change{
+		Guard: next.guard, WebGuard: next.webGuard(), LeafNodes: next.linkedLeafNodes(), Trace: traceOptions(&next.Log),
+		WriteDeadline: time.Duration(next.WriteDeadlineNanos), WritePolicy: tcp.WritePolicy(next.WriteTimeout),
+	}
+	limits := clientLimits(&next.Config)
+	c.Clients = event.Reload{
+		ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
+		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, SubTokens: limits.SubTokens,
+		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: webSocketEndpoint(&next.Config),
+	}
+	c.Accounts, c.Shared = accounts(next), next.shared
+	c.Clients.Storage = map[string]*jsapi.AccountLimits{}
+	for _, a := range accounts(next) {
+		if a.JetStream != nil {
+			c.Clients.Storage[a.Name] = a.JetStream
+		}
+	}
+	c.Clients.AdvertiseHost, c.Clients.AdvertisePort = config.SplitAdvertised(next.ClientAdvertise)
+	c.Clients.Tags, c.Clients.Metadata, c.Clients.Subscriptions = next.ServerTags, next.ServerMetadata, limits.Subscriptions
+	c.Clients.HoldVersion = rules.Version(next.HoldVersion)
+	if next.JetStream.Enabled {
+		c.JetStream = new(jetStream(&next.JetStream, next.dataDir))
+	}
+	c.Clients.LeafNodes = leafEngineConfig(&next.Config)
+	if !users {
+		return c, nil
+	}
+	var err error
+	c.Clients.Users, err = auth.New(authConfig(next))
+	return c, err
+}
+
+// renameFiles writes the pid and ports files to their newly configured locations.
+func (p *process) renameFiles(was, next *settings) {
+	complain := func(err error) {
+		if err != nil {
+			p.log.Error("Failed to write the PID or ports file: " + err.Error())
+		}
+	}
+	if was.PidFile != next.PidFile {
+		complain(writePid(next.PidFile))
+	}
+	if was.PortsFileDir == next.PortsFileDir {
+		return
+	}
+	if p.ports != "" {
+		complain(os.Remove(p.ports))
+	}
+	var err error
+	p.ports, err = writePorts(next.PortsFileDir, p.listeners(&next.Config))
+	complain(err)
+}
+
+func traceOptions(l *config.Log) host.TraceOptions {
+	return host.TraceOptions{BytesMax: l.MaxTracedBytes, HeadersOnly: l.TraceHeaders}
+}

@@ -1,0 +1,199 @@
+// Package embedded runs a Weir server inside a Go program. It is the server of `weir serve`, with the same configuration, data directory
+// and promises.
+//
+// A server installs no signal handler, changes no setting of the runtime, and never exits the process. Several may run in one program.
+// docs/embedding.md compares the calls with those of nats-server.
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync/atomic"
+
+	"weir/node/config"
+)
+
+// Options configures a server. The zero value is a server with JetStream on a free port of the loopback interface, whose streams are
+// deleted when it shuts down.
+//
+// With ConfigFile or Flags the defaults are those of `weir serve` instead: port 4222 on all interfaces, and no JetStream. Flags override the
+// configuration, and the other fields override both unless they are zero.
+type Options struct {
+	// StoreDir enables JetStream and keeps its data in the subdirectory "jetstream", from one start to the next.
+	StoreDir string
+	// ServerName names the server to clients and in its cluster.
+	ServerName string
+	// Host is the address to listen on for clients.
+	Host string
+	// Port is the port for clients; -1 takes any free one.
+	Port int
+	// DontListen opens no port for clients, which then connect through Server.InProcessConn.
+	DontListen bool
+	// Config is text in the format of a configuration file, for all options without a field here. It excludes ConfigFile.
+	Config string
+	// ConfigFile is the path of a configuration file, which Server.Reload reads again.
+	ConfigFile string
+	// Flags is a command line of `weir serve`. The flags that do not configure a server, such as -t and --signal, have no effect.
+	Flags []string
+	// Logger receives the log; nil discards it. Its level decides what is logged, and the configuration's options for the log have no
+	// effect. The protocol is traced at levels below slog.LevelDebug.
+	Logger *slog.Logger
+}
+
+// anyPort asks for a free port.
+const anyPort = -1
+
+func (o *Options) apply(c *config.Config) {
+	c.ServerName = cmp.Or(o.ServerName, c.ServerName)
+	c.Host = cmp.Or(o.Host, c.Host)
+	c.Port = cmp.Or(o.Port, c.Port)
+	if o.StoreDir != "" {
+		c.JetStream.Enabled = true
+		c.JetStream.StoreDir = o.StoreDir
+	}
+}
+
+// configuredLog is a handler that follows the configuration's options for the log, as that of `weir serve` does.
+type configuredLog interface {
+	Reload(*config.Config) error
+}
+
+func configureLog(log *slog.Logger, c *config.Config) error {
+	if handler, ok := log.Handler().(configuredLog); ok {
+		return handler.Reload(c)
+	}
+	return nil
+}
+
+// ErrStopped is returned for a server that has shut down, or has begun to.
+var ErrStopped = errors.New("the server is shut down")
+
+// Server is a running server. Its methods may be called from any goroutine.
+type Server struct {
+	process atomic.Pointer[process]
+	// stop begins the shutdown, and duck the lame duck mode.
+	stop, duck context.CancelFunc
+	done       chan struct{}
+	err        error // set before done is closed
+}
+
+// Start starts a server and returns when it is ready: its streams are recovered and it accepts clients. A member of a cluster waits two
+// seconds at most for the others. Canceling ctx aborts the recovery; it has no effect on a server that is ready. After an error nothing
+// is left running.
+func Start(ctx context.Context, o Options) (*Server, error) {
+	o.Flags = slices.Clone(o.Flags)
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	settings, release, err := loadForStart(&o)
+	if err != nil {
+		return nil, withWarnings(settings.warnings, err)
+	}
+	if err := configureLog(o.Logger, &settings.Config); err != nil {
+		release()
+		return nil, err
+	}
+	s := &Server{done: make(chan struct{})}
+	if err := s.start(ctx, newProcess(settings, &o)); err != nil {
+		release()
+		return nil, err
+	}
+	stopping, stop := context.WithCancel(context.Background())
+	ducking, duck := context.WithCancel(context.Background())
+	s.stop, s.duck = stop, duck
+	go func() {
+		defer close(s.done)
+		defer release()
+		s.err = s.run(stopping, ducking.Done())
+	}()
+	return s, nil
+}
+
+// withWarnings puts the warnings, which may explain the error, on lines before it.
+func withWarnings(warnings config.Problems, err error) error {
+	var all []error
+	for _, w := range warnings {
+		all = append(all, w)
+	}
+	return errors.Join(append(all, err)...)
+}
+
+func (s *Server) start(ctx context.Context, p *process) error {
+	err := p.start(ctx)
+	switch {
+	case err == nil:
+		s.process.Store(p)
+		return nil
+	case errors.Is(err, ctx.Err()):
+		return err
+	}
+	return p.fatal(err)
+}
+
+// run serves until the end. A server that its cluster has removed starts again as a new one.
+func (s *Server) run(stopping context.Context, duck <-chan struct{}) error {
+	for {
+		p := s.process.Load()
+		if err := p.run(stopping.Done(), duck); !errors.Is(err, errRemoved) {
+			return err
+		}
+		err := s.start(stopping, newProcess(p.current.Load(), p.given))
+		if errors.Is(err, context.Canceled) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// ClientURL returns the URL for nats.Connect, or "" with Options.DontListen.
+func (s *Server) ClientURL() string {
+	p := s.process.Load()
+	addr := p.host.Addr()
+	if addr == nil {
+		return ""
+	}
+	host := p.Host
+	if addr.(*net.TCPAddr).IP.IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return scheme(protection(&p.current.Load().Config).Required) + "://" + listening(host, addr)
+}
+
+// Reload reads the configuration file again and applies it, as SIGHUP does for `weir serve`. After an error nothing has changed.
+func (s *Server) Reload() error {
+	p := s.process.Load()
+	select {
+	case <-s.done:
+		return ErrStopped
+	default:
+	}
+	if err := p.reload(); err != nil {
+		p.log.Error("Failed to reload server configuration: " + err.Error())
+		return err
+	}
+	p.log.Info(fmt.Sprintf("Reloaded server configuration (%s)", p.current.Load().digest))
+	return nil
+}
+
+// LameDuck begins a gradual shutdown and returns at once. The server hands its leaderships over, accepts no more clients, and sends the
+// others away one by one within lame_duck_duration.
+func (s *Server) LameDuck() { s.duck() }
+
+// Shutdown stops the server, which takes a few seconds at most, and returns what Wait does. It may be called more than once.
+func (s *Server) Shutdown() error {
+	s.stop()
+	return s.Wait()
+}
+
+// Wait blocks until the server has stopped and released its ports and its data directory. It returns nil after an orderly end.
+func (s *Server) Wait() error {
+	<-s.done
+	return s.err
+}

@@ -1,0 +1,163 @@
+package embedded
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/node/config"
+	"weir/transport/tcp"
+)
+
+// listenerTLS returns the TLS settings of a listener, or nil if t is nil.
+func listenerTLS(t *config.TLS) (*tcp.Guard, error) {
+	if t == nil {
+		return nil, nil
+	}
+	settings, err := serverTLS(t)
+	if err != nil {
+		return nil, err
+	}
+	if t.Verify {
+		settings.ClientAuth = tls.RequireAndVerifyClientCert
+	}
+	return &tcp.Guard{
+		Config: settings, Timeout: time.Duration(t.TimeoutNanos), First: t.HandshakeFirst, Fallback: time.Duration(t.FallbackNanos),
+		PerSecond: t.RateLimit, Pins: new(tcp.Pins(t.Pinned)),
+	}, nil
+}
+
+// serverTLS returns the settings of the side that accepts, which asks for no certificate yet.
+func serverTLS(t *config.TLS) (*tls.Config, error) {
+	made, authorities, err := commonTLS(t)
+	if err != nil {
+		return nil, err
+	}
+	made.ClientCAs = authorities
+	return made, nil
+}
+
+// clientTLS returns the settings of the side that dials. The client certificate is optional.
+func clientTLS(t *config.TLS) (*tls.Config, error) {
+	made, authorities, err := commonTLS(t)
+	if err != nil {
+		return nil, err
+	}
+	made.RootCAs = authorities
+	made.InsecureSkipVerify = t.Insecure
+	return made, nil
+}
+
+// commonTLS reads the files of a tls block and returns the settings that both sides of a connection have. authorities is nil for those of
+// the machine.
+func commonTLS(t *config.TLS) (made *tls.Config, authorities *x509.CertPool, err error) {
+	made = &tls.Config{MinVersion: tls.VersionTLS12}
+	if t.MinVersion == "1.3" {
+		made.MinVersion = tls.VersionTLS13
+	}
+	tcp.Pins(t.Pinned).Enforce(made)
+	if made.CipherSuites, err = cipherSuites(t.CipherSuites, t.InsecureCiphers); err != nil {
+		return nil, nil, err
+	}
+	if made.CurvePreferences, err = curves(t.CurvePreferences); err != nil {
+		return nil, nil, err
+	}
+	if made.Certificates, err = certificates(t); err != nil || t.CAFile == "" {
+		return made, nil, err
+	}
+	authorities, err = certificatePool(t.CAFile)
+	return made, authorities, err
+}
+
+// certificates loads the server's own certificates, if it has any, the default first.
+func certificates(t *config.TLS) (pairs []tls.Certificate, err error) {
+	if t.CertFile == "" {
+		return nil, nil
+	}
+	for _, files := range append([]config.KeyPair{{CertFile: t.CertFile, KeyFile: t.KeyFile}}, t.MoreCerts...) {
+		certificate, certificateErr := readText(files.CertFile)
+		key, keyErr := readText(files.KeyFile)
+		if err := cmp.Or(certificateErr, keyErr); err != nil {
+			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %w", err)
+		}
+		pair, err := tls.X509KeyPair(certificate, key)
+		if err != nil {
+			return nil, fmt.Errorf("error parsing X509 certificate/key pair: %s and %s: %w", files.CertFile, files.KeyFile, err)
+		}
+		pairs = append(pairs, pair)
+	}
+	return pairs, nil
+}
+
+// certificatePool reads the authorities of certificates from a file.
+func certificatePool(file string) (*x509.CertPool, error) {
+	text, err := readText(file)
+	if err != nil {
+		return nil, fmt.Errorf("authorities of certificates: %w", err)
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("failed to parse root certificate from %q", file)
+	}
+	return pool, nil
+}
+
+// cipherSuites finds cipher suites by their names; nil, all that are safe, without any.
+func cipherSuites(names []string, insecure bool) (ids []uint16, err error) {
+	for _, name := range names {
+		named := func(s *tls.CipherSuite) bool { return s.Name == name }
+		if i := slices.IndexFunc(tls.CipherSuites(), named); i >= 0 {
+			ids = append(ids, tls.CipherSuites()[i].ID)
+			continue
+		}
+		i := slices.IndexFunc(tls.InsecureCipherSuites(), named)
+		switch {
+		case i < 0:
+			return nil, fmt.Errorf("unrecognized cipher %s", name)
+		case !insecure:
+			return nil, fmt.Errorf("insecure cipher suites configured without 'allow_insecure_cipher_suites' option set: %s", name)
+		}
+		ids = append(ids, tls.InsecureCipherSuites()[i].ID)
+	}
+	return ids, nil
+}
+
+// curves finds key exchanges by their names; nil, those that package tls prefers, without any.
+func curves(names []string) (ids []tls.CurveID, err error) {
+	known := []tls.CurveID{tls.X25519MLKEM768, tls.SecP256r1MLKEM768, tls.SecP384r1MLKEM1024, tls.X25519, tls.CurveP256, tls.CurveP384,
+		tls.CurveP521}
+	for _, name := range names {
+		i := slices.IndexFunc(known, func(id tls.CurveID) bool { return id.String() == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unrecognized curve preference %s", name)
+		}
+		ids = append(ids, known[i])
+	}
+	return ids, nil
+}
+
+// certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
+func certificateExpiry(g *tcp.Guard) int64 {
+	if g == nil || len(g.Config.Certificates) == 0 {
+		return 0
+	}
+	leaf, err := x509.ParseCertificate(g.Config.Certificates[0].Certificate[0])
+	if err != nil {
+		return 0 // it was parsed when it was loaded
+	}
+	return leaf.NotAfter.UnixNano()
+}
+
+// clusterTLS makes the two sides of connections between servers. Each server is both, so both show a certificate and
+// check the other's.
+func clusterTLS(t *config.TLS) (server, client *tls.Config, err error) {
+	if server, err = serverTLS(t); err != nil {
+		return nil, nil, err
+	}
+	server.ClientAuth = tls.RequireAndVerifyClientCert
+	client, err = clientTLS(t)
+	return server, client, err
+}

@@ -1,0 +1,297 @@
+package embedded
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+	_ "time/tzdata" // user JWTs name time zones, and an image may have no files for them
+
+	"github.com/nats-io/jwt/v2"
+
+	"weir/model/jsapi"
+	"weir/node/auth"
+	"weir/node/config"
+	"weir/node/embedded/internal/resolver"
+	"weir/node/engine"
+)
+
+// operatorFileMax bounds a file with the JWT of an operator.
+const operatorFileMax = 1 << 20
+
+// loadTrust loads the operators and their accounts. It dials nobody. The notices describe the accounts that were skipped.
+func (s *settings) loadTrust(previous *settings) (notices []string, err error) {
+	if !s.Trust.Enabled() {
+		s.Trust = config.Trust{} // a resolver has nothing to resolve
+		return nil, nil
+	}
+	if s.Trust.URL != "" && s.JetStream.Enabled {
+		// The accounts of streams have to be known before the first user connects, also when the web server is away.
+		s.Trust.Dir = filepath.Join(s.dataDir, "accounts")
+	}
+	if _, err := s.resolverTLS(); err != nil {
+		return nil, err
+	}
+	if err := s.loadOperators(); err != nil {
+		return nil, err
+	}
+	if notices, err = s.loadAccounts(previous); err != nil || s.hasSystemAccount() {
+		return notices, err
+	}
+	const missing = "system account %s: it is not among the accounts that the resolver has, nor in resolver_preload"
+	switch {
+	case s.Trust.URL != "": // the start fetches it
+	case s.Trust.Dir != "":
+		notices = append(notices, fmt.Sprintf(missing+"; its users can log in once another server has supplied it", s.SystemAccount))
+	default:
+		return notices, fmt.Errorf("error resolving "+missing, s.SystemAccount)
+	}
+	return notices, nil
+}
+
+// loadOperators sets s.trust, still without accounts. The first operator may name the system account.
+func (s *settings) loadOperators() error {
+	t := &auth.TrustConfig{Keys: slices.Clone(s.Trust.Keys), Sentinel: s.Trust.Sentinel, Zone: zone}
+	var systemAccounts []string
+	for i, text := range s.Trust.Operators {
+		o, err := operator(text)
+		if err != nil {
+			return errors.New("error parsing operator JWT: " + config.WithoutSeeds(err.Error()))
+		}
+		if o.StrictSigningKeyUsage {
+			t.StrictKeys = append(t.StrictKeys, o.SigningKeys...)
+		} else {
+			t.Keys = append(t.Keys, o.Subject)
+		}
+		t.Keys = append(t.Keys, o.SigningKeys...)
+		if o.SystemAccount == "" {
+			continue
+		}
+		systemAccounts = append(systemAccounts, o.SystemAccount)
+		if i == 0 && s.SystemAccount == config.DefaultSystemAccount {
+			s.SystemAccount = o.SystemAccount
+		}
+	}
+	if s.SystemAccount != config.DefaultSystemAccount && len(systemAccounts) > 0 && !slices.Contains(systemAccounts, s.SystemAccount) {
+		return errors.New("system_account in config and operator JWT must be identical")
+	}
+	if len(s.Trust.Pinned) > 0 {
+		// Without the system account nobody could update the others.
+		t.Pinned = append(slices.Clip(s.Trust.Pinned), s.SystemAccount)
+	}
+	s.trust = t
+	return nil
+}
+
+// loadAccounts combines the stored accounts, those learned under the previous settings, and the preloaded ones. Of two JWTs of an account
+// the newer one counts, wherever it comes from: the older one may grant what has been revoked since.
+func (s *settings) loadAccounts(previous *settings) (notices []string, err error) {
+	all, unusable, err := resolver.Read(s.Trust.Dir, s.trust.Keys, previous.accounts)
+	if err != nil {
+		return nil, err
+	}
+	preloaded, err := s.preloaded(previous.accounts)
+	if err != nil {
+		return nil, err
+	}
+	for _, u := range unusable {
+		if a := preloaded[u.Key]; a != nil && u.Account != nil && resolver.Supersedes(a, u.Account, true) {
+			s.superseding = append(s.superseding, a)
+			continue
+		}
+		delete(preloaded, u.Key)
+		notices = append(notices, u.Why)
+	}
+	for key, a := range previous.learned {
+		listed := s.Trust.URL != "" || preloaded[key] != nil
+		if listed && slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+			all[key] = a
+		}
+	}
+	if s.Trust.Dir == "" {
+		s.learned = maps.Clone(all)
+	}
+	for key, a := range preloaded {
+		switch other := all[key]; {
+		case other == nil:
+			all[key] = a
+		case resolver.Supersedes(a, other, true):
+			all[key] = a
+			delete(s.learned, key)
+			s.superseding = append(s.superseding, a)
+		}
+	}
+	s.setAccounts(all)
+	return notices, nil
+}
+
+// preloaded decodes resolver_preload.
+func (s *settings) preloaded(known resolver.Accounts) (resolver.Accounts, error) {
+	byText := make(map[string]*auth.Account, len(known))
+	for _, a := range known {
+		byText[a.Text()] = a
+	}
+	preloaded := resolver.Accounts{}
+	for _, text := range s.Trust.Preload {
+		a := byText[text]
+		if a == nil {
+			var err error
+			if a, err = auth.DecodeAccount(text); err != nil {
+				return nil, err
+			}
+		}
+		if !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
+			return nil, fmt.Errorf("account %s is not signed by a trusted operator", a.Claims.Subject)
+		}
+		preloaded[a.Claims.Subject] = a
+	}
+	return preloaded, nil
+}
+
+// setAccounts replaces the accounts. It modifies nothing that s shares with other settings.
+func (s *settings) setAccounts(all resolver.Accounts) {
+	t := *s.trust
+	t.Accounts, t.Texts = nil, nil
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		t.Accounts = append(t.Accounts, all[key])
+		t.Texts = append(t.Texts, all[key].Text())
+	}
+	s.accounts = all
+	s.trust = &t
+}
+
+// hasSystemAccount reports whether the JWT of the system account is known, or none is needed.
+func (s *settings) hasSystemAccount() bool {
+	return s.SystemAccount == config.DefaultSystemAccount || s.SystemAccount == "" || s.accounts[s.SystemAccount] != nil
+}
+
+// storeSuperseding overwrites the files that preloaded JWTs replace, which would otherwise count again once those are taken out of the
+// configuration.
+func (s *settings) storeSuperseding() error {
+	if s.Trust.Dir == "" {
+		return nil
+	}
+	for _, a := range s.superseding {
+		if err := resolver.Store(s.Trust.Dir, a.Claims.Subject, a.Text()); err != nil {
+			return fmt.Errorf("resolver: %w", err)
+		}
+	}
+	return nil
+}
+
+// defaultResolver uses the operator's account server if the configuration names no resolver.
+func defaultResolver(t *config.Trust) {
+	if t.Resolver || len(t.Operators) != 1 {
+		return
+	}
+	// Without a usable operator, the check of the configuration reports the missing resolver.
+	if o, err := operator(t.Operators[0]); err == nil && strings.HasPrefix(o.AccountServerURL, "http") {
+		t.Resolver, t.URL = true, o.AccountServerURL+"/accounts"
+	}
+}
+
+// operator reads the JWT of an operator, or a file that holds one.
+func operator(text string) (*jwt.OperatorClaims, error) {
+	if strings.HasPrefix(text, "eyJ") {
+		return decodeOperator(text)
+	}
+	info, err := os.Stat(text)
+	if err != nil {
+		return nil, err
+	}
+	if info.Size() > operatorFileMax {
+		return nil, fmt.Errorf("%s is too large", text)
+	}
+	content, err := readText(text)
+	if err != nil {
+		return nil, err
+	}
+	bare, err := jwt.ParseDecoratedJWT(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", text, err)
+	}
+	claims, err := decodeOperator(bare)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", text, err)
+	}
+	return claims, nil
+}
+
+func decodeOperator(text string) (*jwt.OperatorClaims, error) {
+	claims, err := jwt.DecodeOperatorClaims(strings.TrimSpace(text))
+	if err != nil {
+		return nil, err
+	}
+	results := jwt.CreateValidationResults()
+	claims.Validate(results)
+	for _, issue := range results.Issues {
+		if issue.Blocking || issue.TimeCheck {
+			return nil, fmt.Errorf("operator %s: %s", claims.Subject, issue.Description)
+		}
+	}
+	return claims, checkVersion(claims)
+}
+
+// checkVersion returns an error if an operator requires a newer server.
+func checkVersion(o *jwt.OperatorClaims) error {
+	var wanted, own [3]int
+	var err error
+	if wanted[0], wanted[1], wanted[2], err = jwt.ParseServerVersion(o.AssertServerVersion); err != nil {
+		return fmt.Errorf("operator %s expects version %s: %w", o.Subject, o.AssertServerVersion, err)
+	}
+	if own[0], own[1], own[2], err = jwt.ParseServerVersion(jsapi.Version); err != nil {
+		return err
+	}
+	if slices.Compare(wanted[:], own[:]) > 0 {
+		return fmt.Errorf("operator %s expects version %s of the server, which is compatible with %s", o.Subject, o.AssertServerVersion, jsapi.Version)
+	}
+	return nil
+}
+
+// zone finds a time zone; "" is that of the machine.
+func zone(name string) (*time.Location, error) {
+	if name == "" {
+		return time.Local, nil
+	}
+	return time.LoadLocation(name)
+}
+
+// trustedAccounts are the accounts of operators, and what each may store.
+func trustedAccounts(t *auth.TrustConfig) []engine.Account {
+	var all []engine.Account
+	for _, a := range t.Accounts {
+		made := engine.Account{Name: a.Claims.Subject}
+		if l := &a.Claims.Limits; l.IsJSEnabled() {
+			storage := accountLimits(&l.JetStreamLimits)
+			for name, tier := range l.JetStreamTieredLimits {
+				if storage.Tiers == nil {
+					storage = jsapi.AccountLimits{Tiers: map[string]jsapi.AccountLimits{}}
+				}
+				storage.Tiers[name] = accountLimits(&tier)
+			}
+			made.JetStream = &storage
+		}
+		all = append(all, made)
+	}
+	return all
+}
+
+func accountLimits(l *jwt.JetStreamLimits) jsapi.AccountLimits {
+	return jsapi.AccountLimits{
+		MaxMemory: l.MemoryStorage, MaxStore: l.DiskStorage, MaxStreams: int(l.Streams), MaxConsumers: int(l.Consumer),
+		MaxAckPending: int(unlimited(l.MaxAckPending)), MaxBytesRequired: l.MaxBytesRequired,
+		MemoryMaxStreamBytes: unlimited(l.MemoryMaxStreamBytes), StoreMaxStreamBytes: unlimited(l.DiskMaxStreamBytes),
+	}
+}
+
+// unlimited converts a limit for which 0 means unlimited.
+func unlimited(n int64) int64 {
+	if n == 0 {
+		return -1
+	}
+	return n
+}

@@ -1,0 +1,109 @@
+package embedded
+
+import (
+	"cmp"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/node/config"
+	"weir/node/event"
+	"weir/node/host"
+	"weir/node/monitor"
+	"weir/transport/tcp"
+)
+
+// webHost is where WebSockets are accepted.
+func webHost(c *config.Config) string { return cmp.Or(c.WebSocket.Host, config.DefaultHost) }
+
+// webSocketEndpoint returns the information announced to WebSocket clients.
+func webSocketEndpoint(c *config.Config) event.Endpoint {
+	w := &c.WebSocket
+	d := event.Endpoint{
+		Host: webHost(c), Port: max(w.Port, 0), AuthTimeoutNanos: w.AuthTimeoutNanos, PingIntervalNanos: w.PingIntervalNanos,
+		Protected: w.TLS != nil,
+	}
+	d.Verify = w.TLS != nil && w.TLS.Verify
+	return d
+}
+
+// hostWeb returns the host's WebSocket settings, or nil if WebSockets are disabled.
+func hostWeb(c *config.Config) (*host.Web, error) {
+	w := &c.WebSocket
+	if w.Port == 0 {
+		return nil, nil
+	}
+	guard, err := listenerTLS(w.TLS)
+	if err != nil {
+		return nil, err
+	}
+	if guard != nil {
+		guard.First = true
+	}
+	sockets := &tcp.WebSockets{
+		Timeout: time.Duration(w.HandshakeTimeoutNanos), SameOrigin: w.SameOrigin, Compression: w.Compression,
+		LeafNodes: c.LeafNodes.Port != 0,
+		Cookies:   tcp.Credentials{JWT: w.JWTCookie, User: w.UserCookie, Password: w.PasswordCookie, Token: w.TokenCookie},
+	}
+	for _, text := range w.AllowedOrigins {
+		origin, err := tcp.ParseOrigin(text)
+		if err != nil {
+			return nil, err
+		}
+		sockets.Origins = append(sockets.Origins, origin)
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.Headers)) {
+		sockets.Headers = append(sockets.Headers, tcp.Header{Name: name, Value: w.Headers[name]})
+	}
+	return &host.Web{
+		Listen: net.JoinHostPort(webHost(c), strconv.Itoa(max(w.Port, 0))), Guard: guard, Sockets: sockets,
+		NoAdvertise: c.Cluster.NoAdvertise,
+	}, nil
+}
+
+// webGuard returns the TLS settings of the WebSocket port, or nil.
+func (s *settings) webGuard() *tcp.Guard {
+	if s.web == nil {
+		return nil
+	}
+	return s.web.Guard
+}
+
+// announceWeb writes where WebSockets are accepted.
+func (p *process) announceWeb() {
+	addr := p.host.WebAddr()
+	if addr == nil {
+		return
+	}
+	p.log.Info("Listening for websocket clients on " + webScheme(p.webGuard() != nil) + "://" + listening(webHost(&p.Config), addr))
+	if p.webGuard() == nil {
+		p.log.Warn("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!")
+	}
+}
+
+// shownWeb returns the WebSocket configuration as monitoring shows it.
+func shownWeb(s *settings, h *host.Host) monitor.WebSocket {
+	w := &s.WebSocket
+	if w.Port == 0 {
+		return monitor.WebSocket{}
+	}
+	shown := monitor.WebSocket{
+		Host: webHost(&s.Config), Port: w.Port, Advertise: w.Advertise, NoAuthUser: w.NoAuthUser, JWTCookie: w.JWTCookie,
+		HandshakeTimeout: w.HandshakeTimeoutNanos, NoTLS: w.NoTLS, TLSMap: w.TLS != nil && w.TLS.VerifyAndMap,
+		SameOrigin: w.SameOrigin, AllowedOrigins: w.AllowedOrigins, Compression: w.Compression,
+	}
+	if w.AuthTimeoutNanos != 0 {
+		shown.AuthTimeout = monitor.Seconds(w.AuthTimeoutNanos)
+	}
+	if h != nil {
+		shown.Port = h.WebAddr().(*net.TCPAddr).Port
+	}
+	if end := certificateExpiry(s.webGuard()); end != 0 {
+		at := jsapi.Time(end)
+		shown.CertificateEnd = &at
+	}
+	return shown
+}
