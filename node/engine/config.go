@@ -46,6 +46,8 @@ type Config struct {
 	// LeafNodes configures leaf connections. Linked is set if there are any in either direction.
 	LeafNodes event.LeafNodes
 	Linked    bool
+	// MQTT configures MQTT connections.
+	MQTT event.MQTT
 	// Accounts are the accounts; empty: all clients share one, "$G". SystemAccount is the name of the system account;
 	// empty means "$SYS".
 	Accounts      []Account

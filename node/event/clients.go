@@ -98,4 +98,6 @@ type Reload struct {
 	WebSockets Endpoint
 	// LeafNodes configures leaf connections; the address does not change.
 	LeafNodes LeafNodes
+	// MQTT configures MQTT connections. Those that are open keep the limits that they were told.
+	MQTT MQTT
 }

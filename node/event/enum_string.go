@@ -47,11 +47,13 @@ func _() {
 	_ = x[Answer-16]
 	_ = x[Ask-17]
 	_ = x[FromPeer-18]
+	_ = x[Packets-19]
+	_ = x[Malformed-20]
 }
 
-const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDuckLeavePartShutdownPeerUpPeerDownReloadedAnswerAskFromPeer"
+const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDuckLeavePartShutdownPeerUpPeerDownReloadedAnswerAskFromPeerPacketsMalformed"
 
-var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113}
+var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113, 120, 129}
 
 func (i InputKind) String() string {
 	idx := int(i) - 0

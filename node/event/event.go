@@ -10,6 +10,7 @@ package event
 import (
 	"weir/node/auth"
 	"weir/spec/ident"
+	"weir/transport/mqttwire"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
 )
@@ -72,6 +73,11 @@ const (
 	// FromPeer carries frames from another server: Peer, Frames. Except for datagram kinds, frames arrive in order and without gaps until
 	// PeerDown. The transport has verified their checksums.
 	FromPeer
+	// Packets carries parsed packets of an MQTT connection: Conn, Packets, Judgement. The slices belong to the parser and are valid only
+	// during the step.
+	Packets
+	// Malformed reports that an MQTT connection cannot be parsed any further: Conn, Malformed. The packets before have been delivered.
+	Malformed
 )
 
 // Input is one event that enters the engine.
@@ -82,8 +88,8 @@ type Input struct {
 	Conn ident.Conn
 	// Ops are the operations of an Ops input, in order.
 	Ops []wire.Op
-	// Judgement is the authentication result for a CONNECT at the start of Ops, computed outside the engine. If nil, the engine
-	// authenticates.
+	// Judgement is the authentication result for a CONNECT at the start of Ops or Packets, computed outside the engine. If nil, the
+	// engine authenticates.
 	Judgement *auth.AuthResult
 	// Start is how the connection begins.
 	Start Start
@@ -119,6 +125,10 @@ type Input struct {
 	Hello *peerwire.Hello
 	// Frames are whole frames (package peerwire), one after the other. They are valid during the step only.
 	Frames []byte
+	// Packets are the packets of a Packets input, in order.
+	Packets []mqttwire.Packet
+	// Malformed is why the MQTT parser refused the bytes. The engine may retain it.
+	Malformed *mqttwire.Failure
 }
 
 // Reading controls backpressure on a connection's reader.

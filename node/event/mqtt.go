@@ -1,0 +1,23 @@
+package event
+
+import "time"
+
+// MQTT configures the MQTT connections of a server. A field that is 0 selects its default.
+type MQTT struct {
+	// AuthTimeout is the time allowed for CONNECT. The default is the server's setting.
+	AuthTimeout time.Duration
+	// Timeout is how long clients wait for a leader of their sessions, or for a stream that captures their message, before they are
+	// disconnected. The default is five seconds.
+	Timeout time.Duration
+	// Replicas is the number of replicas with which an account's session stream is created. The default is that of the servers, up to three.
+	Replicas int
+	// MaxAckPending bounds the unacknowledged deliveries of a session, up to 65,535. The default is 1,024.
+	MaxAckPending int
+	// MaxQueued bounds the messages that wait for a session; the oldest gives way to a new one. The default is 1,000,000.
+	MaxQueued int
+	// InactiveThreshold ends a session of MQTT 3.1.1 that has had no connection for so long, and limits the session expiry interval of
+	// version 5. By default there is no limit.
+	InactiveThreshold time.Duration
+	// RejectQoS2 closes a client that publishes at QoS 2. DowngradeQoS2 grants QoS 1 to a subscription that asks for 2.
+	RejectQoS2, DowngradeQoS2 bool
+}
