@@ -101,6 +101,9 @@ type Config struct {
 	// WebSockets, if not nil, applies to WebSocket clients. MapWebSockets is their MapCertificates.
 	WebSockets    *Override
 	MapWebSockets bool
+	// MQTT, if not nil, applies to MQTT clients, also on the WebSocket port. MapMQTT is their MapCertificates.
+	MQTT    *Override
+	MapMQTT bool
 	// LeafNodes, if not nil, replaces the settings above for leaf nodes.
 	LeafNodes *LeafNodes
 	// MapLeafNodes is MapCertificates for leaf nodes.
@@ -163,7 +166,7 @@ func (a *account) mayUse(w ConnType) bool {
 func New(config Config) (*Authenticator, error) {
 	a := &Authenticator{users: make(map[string]*account, len(config.Users)), callout: config.Callout, zone: config.Zone}
 	if config.Trust != nil {
-		if len(config.Users) > 0 || config.Token != "" || config.NoAuthUser != "" || config.WebSockets != nil {
+		if len(config.Users) > 0 || config.Token != "" || config.NoAuthUser != "" || config.WebSockets != nil || config.MQTT != nil {
 			return nil, errors.New("operators do not allow users to be configured directly")
 		}
 		var err error
@@ -199,7 +202,7 @@ func New(config Config) (*Authenticator, error) {
 		standard.token = tokenAccount(config.Token, config.DefaultPermissions)
 	}
 	standard.required = len(config.Users) > 0 || standard.token != nil
-	if config.MapCertificates || config.MapWebSockets || config.MapLeafNodes {
+	if config.MapCertificates || config.MapWebSockets || config.MapLeafNodes || config.MapMQTT {
 		a.byCert = distinguish(a.users)
 	}
 	if !standard.required || config.Open {
@@ -211,12 +214,21 @@ func New(config Config) (*Authenticator, error) {
 	web := &a.policies[WebSocket]
 	*web = *standard
 	standard.maps, web.maps = config.MapCertificates, config.MapWebSockets
-	a.maps = standard.maps || web.maps || config.MapLeafNodes
+	a.maps = standard.maps || web.maps || config.MapLeafNodes || config.MapMQTT
 	if o := config.WebSockets; o != nil {
 		if err := a.override(web, o, config.DefaultPermissions); err != nil {
 			return nil, err
 		}
 	}
+	mqtt := &a.policies[MQTT]
+	*mqtt = *standard
+	mqtt.maps = config.MapMQTT
+	if o := config.MQTT; o != nil {
+		if err := a.override(mqtt, o, config.DefaultPermissions); err != nil {
+			return nil, err
+		}
+	}
+	a.policies[MQTTWebSocket] = *mqtt
 	a.policies[LeafNode] = leafPolicy(*standard, &config)
 	a.policies[LeafWebSocket] = leafWebPolicy(a.policies[LeafNode], *web, &config)
 	return a, nil

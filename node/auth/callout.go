@@ -120,6 +120,11 @@ func (a *Authenticator) delegate(result *AuthResult, identity Identity, ok bool)
 		return identity, true
 	}
 	result.request = &CalloutRequest{Callout: *c, Connect: result.connect, Proof: result.proof, Client: identity}
+	if password := result.connect.Password; result.proof.ConnType.MQTT() {
+		if _, err := jwt.DecodeUserClaims(password); err == nil {
+			result.request.Connect.JWT = password
+		}
+	}
 	// The service learns which user a certificate or no_auth_user stands for.
 	switch user := a.users[identity.User]; {
 	case user == nil:

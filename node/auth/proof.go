@@ -13,20 +13,29 @@ const (
 	LeafNode
 	// LeafWebSocket is a leaf connection over a WebSocket.
 	LeafWebSocket
+	// MQTT is an MQTT client on the MQTT port.
+	MQTT
+	// MQTTWebSocket is an MQTT client on the WebSocket port.
+	MQTTWebSocket
 
 	connTypes = iota
 )
 
 // String names the way as operators do in allowed_connection_types.
 func (w ConnType) String() string {
-	return [connTypes]string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS"}[w]
+	return [connTypes]string{"STANDARD", "WEBSOCKET", "LEAFNODE", "LEAFNODE_WS", "MQTT", "MQTT_WS"}[w]
 }
 
 // Short returns the label of connection ids in the log.
-func (w ConnType) Short() string { return [connTypes]string{"cid", "wid", "lid", "lid_ws"}[w] }
+func (w ConnType) Short() string {
+	return [connTypes]string{"cid", "wid", "lid", "lid_ws", "mid", "mid_ws"}[w]
+}
 
 // Leaf reports whether the other side is a leaf node or a hub.
 func (w ConnType) Leaf() bool { return w == LeafNode || w == LeafWebSocket }
+
+// MQTT reports whether the other side is an MQTT client.
+func (w ConnType) MQTT() bool { return w == MQTT || w == MQTTWebSocket }
 
 // Cookies are credentials from a WebSocket handshake. Each is the default for the corresponding CONNECT field.
 type Cookies struct {
@@ -41,6 +50,8 @@ type Proof struct {
 	Certificate *Certificate
 	// Nonce is the text that the client was asked to sign.
 	Nonce string
+	// ClientID is the id of an MQTT client, which a callout service is told.
+	ClientID string
 	// Address is its address without port.
 	Address string
 	// Wall is the time in unix nanoseconds.

@@ -43,3 +43,34 @@ func TestAccessDependsOnConnectionType(t *testing.T) {
 		}
 	}
 }
+
+// TestMQTTClientsPresentOnlyAPassword checks both MQTT connection types. Credentials are "user password".
+func TestMQTTClientsPresentOnlyAPassword(t *testing.T) {
+	users := []User{{Name: "any", Password: "x"}, {Name: "device", Password: "x", ConnTypes: []string{"MQTT"}}, {Name: "page", Password: "x", ConnTypes: []string{"MQTT_WS"}}}
+	for name, c := range map[string]struct {
+		config Config
+		want   map[[2]string][2]string // the user on the MQTT port and on the WebSocket port; "-" if refused, "" if anonymous
+	}{
+		"open":                           {Config{}, map[[2]string][2]string{{}: {"", ""}, {"u", "p"}: {"", ""}}},
+		"users":                          {Config{Users: users}, map[[2]string][2]string{{"any", "x"}: {"any", "any"}, {"device", "x"}: {"device", "-"}, {"page", "x"}: {"-", "page"}, {"any", "y"}: {"-", "-"}, {}: {"-", "-"}}},
+		"token":                          {Config{Token: "s"}, map[[2]string][2]string{{"ignored", "s"}: {redacted, redacted}, {"s", ""}: {"-", "-"}}},
+		"token, overridden":              {Config{Token: "s", MQTT: &Override{Token: "t"}}, map[[2]string][2]string{{"u", "s"}: {"-", "-"}, {"u", "t"}: {redacted, redacted}}},
+		"nobody, overridden":             {Config{Users: users, NoAuthUser: "any", MQTT: &Override{NoAuthUser: "device"}}, map[[2]string][2]string{{}: {"device", "-"}}},
+		"only WebSockets are overridden": {Config{Token: "s", WebSockets: &Override{Token: "t"}}, map[[2]string][2]string{{"u", "s"}: {redacted, redacted}, {"u", "t"}: {"-", "-"}}},
+	} {
+		a := mustNew(t, c.config)
+		for given, want := range c.want {
+			for i, way := range []ConnType{MQTT, MQTTWebSocket} {
+				connect, proof := wire.Connect{User: given[0], Password: given[1]}, Proof{ConnType: way, ClientID: "d"}
+				result := a.Consider(&connect, &proof)
+				result.Decide()
+				if identity, ok, _ := result.Conclude(); ok != (want[i] != "-") || ok && identity.User != want[i] {
+					t.Errorf("%s: %q by %v: %q, %v; want %q", name, given, way, identity.User, ok, want[i])
+				}
+				if !result.By(a, &connect, &proof) {
+					t.Errorf("%s: %q by %v: the result does not fit its own login", name, given, way)
+				}
+			}
+		}
+	}
+}

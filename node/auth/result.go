@@ -36,13 +36,26 @@ type AuthResult struct {
 
 // Consider starts authenticating a client.
 func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *AuthResult {
-	r := &AuthResult{by: a, connect: *c, proof: *p}
+	r := &AuthResult{by: a, connect: a.credentials(c, p), proof: *p}
 	if a.trust == nil {
-		if user, _ := a.claimed(&a.policies[p.ConnType], c); user != nil {
+		if user, _ := a.claimed(&a.policies[p.ConnType], &r.connect); user != nil {
 			r.proven = user.proven
 		}
 	}
 	return r
+}
+
+// credentials returns what the client presents. MQTT has only a user name and a password, so the password also counts as a token and, with
+// operators, as a user JWT.
+func (a *Authenticator) credentials(c *wire.Connect, p *Proof) wire.Connect {
+	presented := *c
+	if p.ConnType.MQTT() {
+		presented.Token = c.Password
+		if a.trust != nil {
+			presented.JWT = c.Password
+		}
+	}
+	return presented
 }
 
 // Costly reports whether Decide is slow enough that concurrent calls must be limited.
@@ -89,8 +102,8 @@ func (r *AuthResult) Decide() {
 
 // By reports whether r was made by a for the same credentials and connection properties.
 func (r *AuthResult) By(a *Authenticator, c *wire.Connect, p *Proof) bool {
-	return r != nil && r.decided && r.by == a && r.connect == *c && r.proof.ConnType == p.ConnType && r.proof.Nonce == p.Nonce &&
-		r.proof.Address == p.Address && r.proof.Certificate == p.Certificate
+	return r != nil && r.decided && r.by == a && r.connect == a.credentials(c, p) && r.proof.ConnType == p.ConnType && r.proof.Nonce == p.Nonce &&
+		r.proof.Address == p.Address && r.proof.Certificate == p.Certificate && r.proof.ClientID == p.ClientID
 }
 
 // Outdates reports whether r is made by other users than an earlier result, as it is after a reload.

@@ -63,6 +63,9 @@ func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest) (*jwt.UserC
 	switch q.Proof.ConnType {
 	case auth.WebSocket:
 		client.Type = "websocket"
+	case auth.MQTT, auth.MQTTWebSocket:
+		client.Type = "mqtt"
+		client.MQTT = q.Proof.ClientID
 	case auth.LeafNode, auth.LeafWebSocket:
 		client.Kind, client.Type = "Leafnode", ""
 	}
