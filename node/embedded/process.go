@@ -33,16 +33,18 @@ type process struct {
 	current atomic.Pointer[settings]
 	// reloading is held while current is replaced.
 	reloading sync.Mutex
-	lookups   lookups
-	given     *Options
-	self      identity
-	log       *slog.Logger
-	host      *host.Host
-	started   time.Time
-	served    chan error // the end of accepting clients
-	monitor   *monitoring
-	profiler  profiler
-	ports     string // name of the ports file
+	// stopped is set, with reloading held, when the shutdown begins. A later reload would dial remotes and write files again.
+	stopped  bool
+	lookups  lookups
+	given    *Options
+	self     identity
+	log      *slog.Logger
+	host     *host.Host
+	started  time.Time
+	served   chan error // the end of accepting clients
+	monitor  *monitoring
+	profiler profiler
+	ports    string // name of the ports file
 }
 
 // newProcess returns a server that has not started.
@@ -158,7 +160,7 @@ func (p *process) recover(ctx context.Context) error {
 	limit := time.After(most)
 	poll := time.NewTicker(recoverPoll)
 	defer poll.Stop()
-	for {
+	for ctx.Err() == nil {
 		ready := false
 		p.host.View(func(e *engine.Engine, _ event.Time) { ready = e.Ready() })
 		if ready {
@@ -170,9 +172,9 @@ func (p *process) recover(ctx context.Context) error {
 			p.log.Warn(fmt.Sprintf("Not all streams are served after %v; accepting clients anyway", most))
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("interrupted while recovering streams: %w", ctx.Err())
 		}
 	}
+	return fmt.Errorf("interrupted while recovering streams: %w", ctx.Err())
 }
 
 // options returns the host's options.

@@ -21,6 +21,9 @@ import (
 func (p *process) reload() error {
 	p.reloading.Lock()
 	defer p.reloading.Unlock()
+	if p.stopped {
+		return errors.New("the server is shut down")
+	}
 	if p.file == "" {
 		return errors.New("can only reload config when a file is provided using -c or --config")
 	}

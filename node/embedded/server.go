@@ -70,9 +70,6 @@ func configureLog(log *slog.Logger, c *config.Config) error {
 	return nil
 }
 
-// ErrStopped is returned for a server that has shut down, or has begun to.
-var ErrStopped = errors.New("the server is shut down")
-
 // Server is a running server. Its methods may be called from any goroutine.
 type Server struct {
 	process atomic.Pointer[process]
@@ -159,21 +156,34 @@ func (s *Server) ClientURL() string {
 	if addr == nil {
 		return ""
 	}
-	host := p.Host
+	return scheme(protection(&p.current.Load().Config).Required) + "://" + dialable(p.Host, addr)
+}
+
+// InProcessConn connects a client without a socket; pass the Server to nats.InProcessServer. The client authenticates like any other, and
+// does without TLS. It fails once the server accepts no more clients.
+func (s *Server) InProcessConn() (net.Conn, error) { return s.process.Load().host.InProcessConn() }
+
+// MonitorURL returns the URL below which /healthz, /varz, /metrics and the console are served, or "" without a monitoring port.
+func (s *Server) MonitorURL() string {
+	p := s.process.Load()
+	addr := p.monitor.addr()
+	if addr == nil {
+		return ""
+	}
+	return httpScheme(p.Monitoring.TLS) + "://" + dialable(cmp.Or(p.Monitoring.Host, p.Host), addr) + p.Monitoring.BasePath
+}
+
+// dialable is the address at which this machine reaches a listener.
+func dialable(host string, addr net.Addr) string {
 	if addr.(*net.TCPAddr).IP.IsUnspecified() {
 		host = "127.0.0.1"
 	}
-	return scheme(protection(&p.current.Load().Config).Required) + "://" + listening(host, addr)
+	return listening(host, addr)
 }
 
 // Reload reads the configuration file again and applies it, as SIGHUP does for `weir serve`. After an error nothing has changed.
 func (s *Server) Reload() error {
 	p := s.process.Load()
-	select {
-	case <-s.done:
-		return ErrStopped
-	default:
-	}
 	if err := p.reload(); err != nil {
 		p.log.Error("Failed to reload server configuration: " + err.Error())
 		return err

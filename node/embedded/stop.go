@@ -120,6 +120,9 @@ func (p *process) retire() error {
 // shutdown stops the server gracefully.
 func (p *process) shutdown() error {
 	p.log.Info("Initiating Shutdown...")
+	p.reloading.Lock()
+	p.stopped = true
+	p.reloading.Unlock()
 	failure := p.host.Shutdown()
 	if failure != nil {
 		p.log.Error("Shutdown: " + failure.Error())

@@ -69,7 +69,7 @@ type Conn struct {
 	control func(*wire.Parser) // applied by the reader before it parses more
 	stall   time.Duration      // delay before the next read
 	paused  chan struct{}      // if not nil, the reader waits until it is closed
-	// protected is set if sock is a TLS or WebSocket layer, which only supports blocking writes.
+	// protected is set if sock is a pipe, or a TLS or WebSocket layer, which only supports blocking writes.
 	protected bool
 
 	begun []byte // read before Serve and not parsed yet
@@ -212,7 +212,7 @@ func (c *Conn) readFailed(err error) {
 		c.end(wire.ProtocolViolation)
 	case errors.Is(err, io.EOF):
 		c.Close(wire.ClientClosed, false)
-	case errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF):
+	case errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe):
 		c.end(wire.ClientClosed)
 	default:
 		c.end(wire.ReadError)

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"fmt"
+	_ "net/http/pprof" // for prof_port
 	"os"
 	"runtime"
 	"strconv"

@@ -326,6 +326,11 @@ func (s *Session) info() wire.Info {
 		info.Nonce = s.params.Nonce
 	}
 	info.AuthRequired = s.config.Auth.Required(s.params.Way)
+	if s.params.Start == event.Plain { // on a server with TLS, only a client in the same process begins so
+		info.TLSRequired = false
+		info.TLSAvailable = false
+		info.TLSVerify = false
+	}
 	if s.params.Way == auth.WebSocket {
 		door := &s.config.WebSockets
 		info.Host, info.Port, info.ConnectURLs = door.Host, door.Port, s.config.WebURLs

@@ -8,7 +8,6 @@ import (
 	"expvar"
 	"fmt"
 	"net/http"
-	"net/http/pprof"
 	"os"
 	"runtime"
 	profiles "runtime/pprof"
@@ -17,14 +16,19 @@ import (
 	"time"
 )
 
-// Handler serves the profiles below /debug/pprof/, as "go tool pprof" fetches them.
+// Handler serves the profiles below /debug/pprof/, as "go tool pprof" fetches them, if the program imports net/http/pprof. Importing that
+// here would publish them on every port where an embedding program serves http.DefaultServeMux.
 func Handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
+	mux.HandleFunc("/debug/pprof/", func(w http.ResponseWriter, r *http.Request) {
+		handler, pattern := http.DefaultServeMux.Handler(r)
+		if !strings.Contains(pattern, "/debug/pprof/") {
+			http.Error(w, "this program serves no profiles; it has to import net/http/pprof", http.StatusNotFound)
+			return
+		}
+		handler.ServeHTTP(w, r)
+	})
 	mux.HandleFunc("/debug/pprof/cmdline", commandLine) // that of package pprof shows passwords
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	return mux
 }
 
