@@ -23,6 +23,7 @@ func inspectCommand() *cobra.Command {
 		Long: "Prints what a stopped server has stored in DIR (its store directory, or the jetstream directory in it): the\n" +
 			"segments of the log, and for each group its Raft state, log, checkpoint and message blocks, and the state that\n" +
 			"a start would rebuild from them. Every message is read and checked; damage is marked DAMAGE. Nothing is changed.\n" +
+			"The exit code is 1 if there is damage, or if the directory cannot be read.\n" +
 			"The key of an encrypted directory is read from the environment variable " + inspect.KeyVariable + ".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
@@ -103,6 +104,42 @@ func TestInspectNeedsTheKeyOfAnEncryptedDirectory(t *testing.T) {
 		t.Setenv("JS_KEY", key)
 		if out, _ := command(t, "inspect", data); !strings.Contains(out, want) || strings.Contains(out, "DAMAGE") {
 			t.Errorf("key %q: no %q in\n%s", key, want, out)
+		}
+	}
+}
+
+// TestInspectFailsWhereItReportsDamage damages each kind of file in turn.
+func TestInspectFailsWhereItReportsDamage(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	nc := s.connect()
+	for _, request := range [][2]string{{"$JS.API.STREAM.CREATE.S", `{"name":"S"}`}, {"S", "precious"}} {
+		if _, err := nc.Request(request[0], []byte(request[1]), patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// Enough to make the stream write blocks and a checkpoint.
+	for range 100 {
+		if _, err := nc.Request("S", bytes.Repeat([]byte("precious"), 100<<10), patience); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.end(syscall.SIGTERM)
+	data := filepath.Join(s.dir, "data", "jetstream")
+	if out, code := command(t, "inspect", data, "--group", "77"); code != 1 || !strings.Contains(out, "there is no group 77") {
+		t.Errorf("of an unknown group: exit code %d, %s", code, out)
+	}
+	for _, pattern := range []string{"groups/10/msgs/*", "groups/10/checkpoint/*"} {
+		files, _ := filepath.Glob(filepath.Join(data, pattern))
+		if len(files) == 0 {
+			t.Fatalf("there is no file %s", pattern)
+		}
+		for _, file := range files {
+			if err := os.WriteFile(file, bytes.Repeat([]byte{0x55}, 8<<10), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if out, code := command(t, "inspect", data); code != 1 || !strings.Contains(out, "DAMAGE: ") {
+			t.Errorf("with damage in %s: exit code %d, %s", pattern, code, out)
 		}
 	}
 }

@@ -51,9 +51,22 @@ type look struct {
 	old     *storage.OldEntries
 	catalog *meta.Machine
 	damaged map[ident.Group]error
+	// findings counts the lines that report damage.
+	findings int
+	// groupFound is set once the group of Options.Group has been seen.
+	groupFound bool
 }
 
-// Run prints. The error says that the directory could not be read at all; damage inside of it is part of the output.
+// ErrDamaged is returned when the output reports damage.
+var ErrDamaged = errors.New("the data directory is damaged")
+
+// damage prints a finding after a prefix, and counts it.
+func (l *look) damage(prefix string, what any) {
+	l.findings++
+	fmt.Fprintf(l.Out, "%sDAMAGE: %v\n", prefix, what)
+}
+
+// Run prints. It returns ErrDamaged if it has printed damage, and another error if the directory could not be read at all.
 func Run(o Options) (err error) {
 	dir, err := find(o.Dir)
 	if err != nil {
@@ -92,6 +105,12 @@ func Run(o Options) (err error) {
 	defer func() { err = errors.Join(err, log.Close()) }()
 	l.segments(&found)
 	l.groups(&found)
+	if l.findings > 0 {
+		return fmt.Errorf("%w: see the lines marked DAMAGE, and `weir help troubleshooting`", ErrDamaged)
+	}
+	if l.Group != 0 && !l.groupFound {
+		return fmt.Errorf("there is no group %x in %s; leave out --group to see all", l.Group, dir)
+	}
 	return nil
 }
 
@@ -116,11 +135,16 @@ func (l *look) segments(found *wal.Recovered) {
 	if err := w.Flush(); err != nil {
 		return // the reader of the output is gone
 	}
+	for _, s := range found.Segments {
+		if len(s.Damage) > 0 {
+			l.damage("", fmt.Sprintf("segment %016x has bad frames where it was synced", s.ID))
+		}
+	}
 	for _, note := range found.Notes {
 		fmt.Fprintln(l.Out, "note:", note)
 	}
 	if found.Incomplete {
-		fmt.Fprintln(l.Out, "DAMAGE: the log may have held groups that nothing else names")
+		l.damage("", "the log may have held groups that nothing else names")
 	}
 	for _, d := range found.Damaged {
 		l.damaged[d.Group] = d.Err
@@ -130,12 +154,14 @@ func (l *look) segments(found *wal.Recovered) {
 // groups prints every group, the catalog first: it names the others.
 func (l *look) groups(found *wal.Recovered) {
 	for i := range found.Groups {
+		l.groupFound = l.groupFound || found.Groups[i].ID == l.Group
 		if found.Groups[i].ID == meta.Group {
 			l.showCatalog(&found.Groups[i])
 		}
 	}
 	if err := l.damaged[meta.Group]; err != nil {
-		fmt.Fprintf(l.Out, "\ncatalog (group %x)\n  DAMAGE: %v\n", meta.Group, err)
+		fmt.Fprintf(l.Out, "\ncatalog (group %x)\n", meta.Group)
+		l.damage("  ", err)
 	}
 	for i := range found.Groups {
 		if g := &found.Groups[i]; g.ID != meta.Group && l.wanted(g.ID) {
@@ -145,7 +171,7 @@ func (l *look) groups(found *wal.Recovered) {
 	for _, d := range found.Damaged {
 		if d.Group != meta.Group && l.wanted(d.Group) {
 			l.title(d.Group)
-			fmt.Fprintf(l.Out, "  DAMAGE: %v\n", d.Err)
+			l.damage("  ", d.Err)
 			l.files(d.Group)
 		}
 	}
@@ -189,7 +215,7 @@ func (l *look) checkpoint(id ident.Group) (checkpoint.State, error) {
 	state, err := checkpoint.Load(l.fs, storage.GroupDir(id)+"/checkpoint", id)
 	switch {
 	case err != nil:
-		fmt.Fprintf(l.Out, "  checkpoint: DAMAGE: %v\n", err)
+		l.damage("  checkpoint: ", err)
 	case state.Index == 0:
 		fmt.Fprintln(l.Out, "  checkpoint: none")
 	default:
@@ -216,13 +242,13 @@ func (l *look) files(id ident.Group) (checkpoint.State, bool) {
 	}
 	states, next, err := msgstore.DecodeState(sections)
 	if err != nil {
-		fmt.Fprintf(l.Out, "  blocks: DAMAGE: %v\n", err)
+		l.damage("  blocks: ", err)
 		return state, false
 	}
 	files := msgstore.NewFiles(l.fs, storage.GroupDir(id)+"/msgs", id)
 	blocks, err := files.Load(states)
 	if err != nil {
-		fmt.Fprintf(l.Out, "  blocks: DAMAGE: %v\n", err)
+		l.damage("  blocks: ", err)
 		return state, false
 	}
 	fmt.Fprintf(l.Out, "  blocks: %d in the checkpoint, the next is %d\n", len(blocks), next)
@@ -245,7 +271,7 @@ func (l *look) block(files *msgstore.Files, b *msgstore.BlockInfo) bool {
 		m, err := files.Read(loc)
 		if err != nil {
 			sound = false
-			fmt.Fprintf(l.Out, "    DAMAGE: block %d, sequence %d: %v\n", b.State.ID, seq, err)
+			l.damage("    ", fmt.Errorf("block %d, sequence %d: %w", b.State.ID, seq, err))
 			continue
 		}
 		if l.Messages {

@@ -76,7 +76,7 @@ func (l *look) showCatalog(g *wal.Group) {
 	}
 	l.Out = out
 	if err != nil {
-		fmt.Fprintf(l.Out, "  DAMAGE: %v\n", err)
+		l.damage("  ", err)
 		return
 	}
 	if shown {
@@ -101,7 +101,7 @@ func (l *look) showStream(g *wal.Group) {
 		err = replay(m, &state, g)
 	}
 	if err != nil {
-		fmt.Fprintf(l.Out, "  DAMAGE: %v\n", err)
+		l.damage("  ", err)
 		return
 	}
 	s := m.State()
@@ -154,7 +154,7 @@ func (l *look) entry(e *wal.Entry) {
 	}
 	r, err := command.Read(e.Data)
 	if err != nil {
-		fmt.Fprintf(l.Out, ": DAMAGE: %v\n", err)
+		l.damage(": ", err)
 		return
 	}
 	fmt.Fprintf(l.Out, ", time %s\n", stamp(r.Time()))
@@ -163,6 +163,6 @@ func (l *look) entry(e *wal.Entry) {
 		fmt.Fprintf(l.Out, "      %s\n", &c)
 	}
 	if err := r.Err(); err != nil {
-		fmt.Fprintf(l.Out, "      DAMAGE: %v\n", err)
+		l.damage("      ", err)
 	}
 }
