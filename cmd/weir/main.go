@@ -55,7 +55,7 @@ func rootCommand() *cobra.Command {
 		SilenceErrors: true,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), canStopCommand(), versionCommand())
+	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), canStopCommand(), healthCommand(), versionCommand())
 	root.AddCommand(tools()...)
 	root.AddCommand(helpTopics()...)
 	return root

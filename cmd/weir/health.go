@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+func healthCommand() *cobra.Command {
+	var (
+		insecure bool
+		timeout  time.Duration
+	)
+	c := &cobra.Command{
+		Use:   "health [URL]",
+		Short: "Tell whether a server is healthy",
+		Long: "Asks /healthz of the server whose monitoring port is at URL (default http://127.0.0.1:8222), and exits with 0 if it is healthy.\n" +
+			"Otherwise prints the reason and exits with 1. A query is passed on, as in http://127.0.0.1:8222/healthz?js-server-only=true.\n" +
+			"It is the health check for a container without a shell.",
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			address := "http://127.0.0.1:8222"
+			if len(args) > 0 {
+				address = args[0]
+			}
+			ctx, cancel := context.WithTimeout(c.Context(), timeout)
+			defer cancel()
+			if err := askHealth(ctx, address, insecure); err != nil {
+				return err
+			}
+			fmt.Println("ok")
+			return nil
+		},
+	}
+	c.Flags().BoolVar(&insecure, "insecure", false, "do not verify the certificate of an https URL, which seldom names 127.0.0.1")
+	c.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "how long to wait for the answer")
+	return c
+}
+
+// askHealth returns nil if the server with this monitoring port says that it is healthy.
+func askHealth(ctx context.Context, address string, insecure bool) error {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
+		return errors.New("give the URL of the server's monitoring port, such as http://127.0.0.1:8222")
+	}
+	if !strings.HasSuffix(u.Path, "/healthz") {
+		u = u.JoinPath("healthz")
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
+	if err != nil {
+		return err
+	}
+	// No proxy of the environment: the answer has to be the server's own.
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: insecure}}}
+	response, err := client.Do(request)
+	if err != nil {
+		return fmt.Errorf("%w; the server needs a monitoring port (-m 8222)", err)
+	}
+	defer response.Body.Close()
+	var health struct {
+		Status, Error string
+		Errors        []struct{ Error string }
+	}
+	if err := json.NewDecoder(response.Body).Decode(&health); err != nil || health.Status == "" {
+		return fmt.Errorf("%s answers %s without a status; is it the monitoring port of a server?", u.Redacted(), response.Status)
+	}
+	if response.StatusCode == http.StatusOK && health.Status == "ok" {
+		return nil
+	}
+	reasons := health.Error
+	for _, e := range health.Errors {
+		reasons += "\n  " + e.Error
+	}
+	return fmt.Errorf("%s: %s", health.Status, reasons)
+}

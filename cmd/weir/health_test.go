@@ -1,0 +1,34 @@
+//go:build unix
+
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestHealthExitsWithTheAnswerOfTheServer(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	other := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }))
+	defer other.Close()
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{s.http, 0, "ok\n"},
+		{s.http + "/healthz?js-server-only=true", 0, "ok\n"},
+		{s.http + "?account=$G&stream=ABSENT", 1, "ABSENT"},
+		{s.http + "?account=$G&stream=ABSENT&details=1", 1, "ABSENT"},
+		{s.url, 1, "give the URL of the server's monitoring port"},
+		{other.URL, 1, "certificate"},
+		{other.URL + " --insecure", 1, "without a status"},
+	} {
+		if out, code := command(t, strings.Fields("health "+c.args)...); code != c.code || !strings.Contains(out, c.want) {
+			t.Errorf("weir health %s: exit code %d, %q; want %d, %q", c.args, code, out, c.code, c.want)
+		}
+	}
+}
