@@ -17,7 +17,10 @@
 #   make sidebyside [SEQUENCES=10000]                    compare Weir with nats-server on random requests
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
 #   make coverage                                        statement coverage of model: differential tests, then with unit tests
-#   make release [PLATFORMS="linux/amd64"]               static binaries for Linux, macOS and Windows with checksums, in dist
+#   make install [PREFIX=/usr/local] [DESTDIR=]          install binary, manual, completions and lessons; make uninstall removes them
+#   make release [PLATFORMS="linux/amd64"]               archives for Linux, macOS and Windows, .deb and .rpm, with checksums, in dist
+#   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
+#   make manual                                          run the manual's commands, with those of the nats tool
 #   make bench [ARGS="--quick"]                          benchmark against nats-server
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
 
@@ -34,7 +37,15 @@ DURATION ?= 10m
 ARGS ?=
 PREVIOUS ?= 08de537e
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
+PREFIX ?= /usr/local
+VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/embedded/release/release.go)
+# Tools that go.mod does without. Each may be the path of one that is installed.
+NFPM ?= bin/tools/nfpm
+NATS ?= bin/tools/nats
+# A directory that `weir sim --site` has written; by default it is built.
+SITE ?=
 
+.PHONY: stage install uninstall installcheck manual
 .PHONY: run cluster build release test check race sim plants torture upgrade crash oracle sidebyside coverage isolation bench fuzz
 
 build:
@@ -47,16 +58,46 @@ cluster: build
 	exec bin/weir cluster --nodes $(NODES) --dir "$(DIR)/cluster" --port $(PORT) --cluster-port $$(($(PORT)+2000)) \
 		--http-port $$(($(PORT)+4000)) $(if $(ARGS),-- $(ARGS))
 
-# Builds are reproducible.
-release:
+# Static builds are reproducible, and need nothing else on the machine.
+STATIC = CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w"
+
+stage:
+	$(STATIC) -o bin/stage/bin/weir ./cmd/weir
+	$(if $(SITE),,rm -rf bin/site && bin/stage/bin/weir sim --site bin/site)
+	cmd/weir/deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/site)" bin/stage
+
+# What an earlier installation has left goes first, but only once the build has succeeded.
+install: stage
+	$(MAKE) --no-print-directory uninstall
+	umask 022 && mkdir -p $(DESTDIR)$(PREFIX)/{bin,share} && cp -R bin/stage/share/* $(DESTDIR)$(PREFIX)/share
+	install -m 755 bin/stage/bin/weir $(DESTDIR)$(PREFIX)/bin
+
+uninstall:
+	rm -rf $(DESTDIR)$(PREFIX)/{bin/weir,share/weir/site,share/doc/weir}
+	rm -f $(DESTDIR)$(PREFIX)/share/{bash-completion/completions/weir,zsh/site-functions/_weir,fish/vendor_completions.d/weir.fish}
+
+release: stage $(if $(filter linux/%,$(PLATFORMS)),$(NFPM))
 	@set -euo pipefail; rm -rf dist; mkdir dist; \
+	export VERSION=$(VERSION) NFPM=$(NFPM) SOURCE_DATE_EPOCH=$${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || date +%s)}; \
 	for platform in $(PLATFORMS); do \
-		os=$${platform%/*} arch=$${platform#*/} suffix=; \
-		if [ $$os = windows ]; then suffix=.exe; fi; \
-		echo "dist/weir-$$os-$$arch$$suffix"; \
-		CGO_ENABLED=0 GOOS=$$os GOARCH=$$arch $(GO) build -trimpath -ldflags "-s -w" -o "dist/weir-$$os-$$arch$$suffix" ./cmd/weir; \
+		os=$${platform%/*} arch=$${platform#*/}; \
+		GOOS=$$os GOARCH=$$arch $(STATIC) -o bin/$$platform/weir ./cmd/weir; \
+		cmd/weir/deploy/package/pack $$os $$arch bin/$$platform/weir bin/stage dist; \
 	done; \
-	cd dist; sum=sha256sum; command -v sha256sum >/dev/null || sum="shasum -a 256"; $$sum weir-* > SHA256SUMS
+	cd dist; sum=sha256sum; command -v sha256sum >/dev/null || sum="shasum -a 256"; $$sum weir* | tee SHA256SUMS
+
+installcheck: $(NATS)
+	$(MAKE) release PLATFORMS=linux/$$($(GO) env GOARCH)
+	PATH="$(abspath $(dir $(NATS))):$$PATH" cmd/weir/deploy/installcheck $(ARGS)
+
+manual: $(NATS)
+	PATH="$(abspath $(dir $(NATS))):$$PATH" $(GO) test -count=1 -run Manual ./cmd/weir
+
+bin/tools/nfpm:
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+
+bin/tools/nats:
+	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/nats-io/natscli/nats@v0.5.0
 
 check:
 	$(GO) vet ./...
