@@ -25,13 +25,13 @@ func (s *BlockState) SealedAs(section StateSection) bool {
 		return false
 	}
 	o, err := decodeBlockState(section)
-	return err == nil && o.Sealed && o.old() == s.old() && o.ID == s.ID && o.First == s.First && o.Last == s.Last && o.Count == s.Count &&
-		o.Size == s.Size && o.Sparse == s.Sparse && o.seqs == s.seqs
+	return err == nil && o.old() == s.old() && o.Outline == s.Outline
 }
 
 // Suits reports whether a block's file has the same messages at the same offsets as s, which may come from another replica. If so, it syncs
 // the file. Within a group a sequence identifies a message, so equal tables imply equal messages, barring damage; whole also verifies each
-// live message. read is the number of bytes read. A missing, damaged or different file returns false; an error means that the device
+// live message. The table of a packed block does not show its messages, so without whole the caller must have checked SealedAs.
+// read is the number of bytes read. A missing, damaged or different file returns false; an error means that the device
 // failed.
 func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err error) {
 	if f.promoted(s.ID) != nil {
@@ -85,36 +85,29 @@ func (f *Files) compare(s *BlockState, file vfs.File, whole bool) (read int64, e
 	read = int64(len(data))
 	var t table
 	if s.Sealed {
-		t, err = form.decodeFooter(data[s.Size-from:], s)
+		t, err = form.decodeFooter(data[s.Size-from:], &s.Outline)
 	} else {
-		t, err = form.scanBlock(data, s)
+		t, err = form.scanBlock(data, &s.Outline)
 	}
 	if err != nil {
 		return read, err
 	}
-	if s.Sparse && (!s.listed || s.seqs != t.seqsSum()) {
+	if s.Sparse && !s.Packed && (!s.listed || s.seqsSum != t.seqsSum()) {
 		return read, fmt.Errorf("block %d has other messages: %w", s.ID, ErrCorrupt)
 	}
-	at, there := 0, true
-	for _, run := range s.runs {
-		for i := at; i < at+run && there; i++ {
-			if t.places[i] == 0 {
-				return read, fmt.Errorf("message %d is not in block %d: %w", t.seqAt(i), s.ID, ErrCorrupt)
-			}
-			if !whole {
-				continue
-			}
-			if err := form.checkPlace(data[:s.Size-from], &t, i, s.ID); err != nil {
-				return read, err
-			}
-		}
-		at += run
-		there = !there
-	}
+	live := s.liveSet(&t)
 	if whole {
-		_, err = parseBlockHeader(data, f.group, s.ID)
+		if _, err := parseBlockHeader(data, f.group, s.ID); err != nil {
+			return read, err
+		}
+		return read, form.walk(&s.Outline, t, &live, data[:s.Size], func(*stored) {})
 	}
-	return read, err
+	for i, place := range t.places {
+		if place == 0 && live.Contains(t.seqAt(i)) {
+			return read, errAbsent(t.seqAt(i), s.ID)
+		}
+	}
+	return read, nil
 }
 
 // readBuffer returns a reusable buffer for reading a block.

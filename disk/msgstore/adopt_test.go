@@ -14,8 +14,8 @@ import (
 func stateOf(t *testing.T, x *Index, id BlockID) BlockState {
 	t.Helper()
 	for _, b := range x.blocks {
-		if b.id == id {
-			s, err := decodeBlockState(StateSection{ID: uint64(id), Data: b.appendState(nil)})
+		if b.ID == id {
+			s, err := decodeBlockState(StateSection{ID: uint64(id), Data: b.appendState(nil, x.options.Summaries)})
 			must(t, err)
 			return s
 		}

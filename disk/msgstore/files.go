@@ -3,7 +3,6 @@ package msgstore
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 	"strconv"
@@ -37,6 +36,9 @@ type Files struct {
 	copies []BlockID
 	copied copying
 	looked []byte // read buffer of Suits
+	// doomed are packed blocks that hold an erased message.
+	doomed  map[BlockID]bool
+	scanned scanned
 	// pinned counts the pins of each block. spared holds the blocks that are kept only because of a pin.
 	pinned map[BlockID]int
 	spared map[BlockID]bool
@@ -52,7 +54,7 @@ type openFile struct {
 
 // NewFiles returns the block files of a group in the directory, which is made when the first block is written.
 func NewFiles(fsys vfs.FS, dir string, group ident.Group) *Files {
-	return &Files{fs: fsys, dir: dir, group: group, forms: map[BlockID]*form{}}
+	return &Files{fs: fsys, dir: dir, group: group, forms: map[BlockID]*form{}, doomed: map[BlockID]bool{}}
 }
 
 // FileName is the name of a block's file in its stream's directory.
@@ -245,103 +247,6 @@ func (f *Files) Sync() error {
 	return nil
 }
 
-// Read reads a message. The error wraps ErrCorrupt when the bytes are not those of the message.
-func (f *Files) Read(loc Loc) (Msg, error) {
-	form, err := f.form(loc.Block)
-	if err != nil {
-		return Msg{}, err
-	}
-	if data, ok := f.held(loc); ok {
-		return form.decodeMessage(data)
-	}
-	file, err := f.file(loc.Block)
-	if err != nil {
-		return Msg{}, missing(loc.Block, err)
-	}
-	data := make([]byte, loc.Size)
-	if err := readFull(file, data, int64(loc.Offset)); err != nil {
-		return Msg{}, fmt.Errorf("read message %d at offset %d of block %d: %w", loc.Seq, loc.Offset, loc.Block, err)
-	}
-	return form.messageAt(data, loc)
-}
-
-// messageAt verifies and reads the message whose bytes begin at data[0].
-func (f *form) messageAt(data []byte, loc Loc) (Msg, error) {
-	if err := f.checkMessage(data, loc.Block, int(loc.Offset)); err != nil {
-		return Msg{}, err
-	}
-	m, err := f.decodeMessage(data)
-	if err == nil && m.Seq != loc.Seq {
-		err = fmt.Errorf("message %d lies at the place of message %d in block %d: %w", m.Seq, loc.Seq, loc.Block, ErrCorrupt)
-	}
-	return m, err
-}
-
-// held returns the bytes of a message that a full disk refused.
-func (f *Files) held(loc Loc) ([]byte, bool) {
-	for i := range f.unwritten {
-		w := &f.unwritten[i]
-		from := int64(loc.Offset) - w.Offset
-		if w.Block != loc.Block || from < 0 || from+int64(loc.Size) > int64(w.Len()) {
-			continue
-		}
-		if from+int64(loc.Size) <= int64(len(w.Bytes)) {
-			return w.Bytes[from:], true
-		}
-		return append(w.Bytes[from:len(w.Bytes):len(w.Bytes)], w.Payload...), true
-	}
-	return nil, false
-}
-
-// readFull fills p from the offset. A short or unreadable file is reported as damaged.
-func readFull(file vfs.File, p []byte, off int64) error {
-	err := vfs.ReadFull(file, p, off)
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, vfs.ErrIO) {
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	return err
-}
-
-// Rewrite executes a rewrite. The new block is durable after the next Sync.
-func (f *Files) Rewrite(r *Rewrite) (Rewritten, error) {
-	if err := f.flush(); err != nil {
-		return Rewritten{}, err
-	}
-	done := Rewritten{To: r.To, form: formOf(r.secret, f.group, r.To)}
-	done.copied.first = r.From[0].living.first
-	out := appendBlockHeader(nil, f.group, r.To, done.form)
-	for i := range r.From {
-		from := &r.From[i]
-		file, err := f.file(from.Block)
-		if err != nil {
-			return Rewritten{}, missing(from.Block, err)
-		}
-		data := make([]byte, from.Size)
-		if err := readFull(file, data, 0); err != nil {
-			return Rewritten{}, fmt.Errorf("read block %d: %w", from.Block, err)
-		}
-		form, err := f.form(from.Block)
-		if err != nil {
-			return Rewritten{}, err
-		}
-		if out, err = done.copyBlock(out, data, from, form); err != nil {
-			return Rewritten{}, err
-		}
-		done.From = append(done.From, from.Block)
-	}
-	done.copied.pack()
-	done.Size = len(out)
-	out = done.form.appendFooter(out, r.To, done.Size, &done.copied)
-	if err := f.Write([]BlockWrite{{Block: r.To, Bytes: out}}); err != nil {
-		// Nothing will refer to the copy. On a full disk it would hold up every checkpoint, even one that frees space.
-		return Rewritten{}, errors.Join(err, f.Discard(r.To))
-	}
-	// The index has seen the result of the previous rewrite, so later lists include that block if it is in use.
-	f.copies = append(f.copies[:0], r.To)
-	f.copied.note(r, &done)
-	return done, nil
-}
-
 // missing distinguishes a missing block from other errors.
 func missing(id BlockID, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
@@ -381,15 +286,17 @@ func (f *Files) RemoveExcept(keep []BlockID) error {
 }
 
 func (f *Files) remove(id BlockID) error {
+	unerased := f.shred(id)
 	f.forget(id)
 	if err := f.fs.Remove(f.path(id)); err != nil {
 		return fmt.Errorf("remove block %d: %w", id, err)
 	}
-	return nil
+	return unerased
 }
 
 func (f *Files) forget(id BlockID) {
 	delete(f.forms, id)
+	delete(f.doomed, id)
 	f.dirty = slices.DeleteFunc(f.dirty, func(d BlockID) bool { return d == id })
 	f.open = slices.DeleteFunc(f.open, func(o openFile) bool {
 		if o.id == id {
@@ -419,5 +326,6 @@ func (f *Files) Close() error {
 		errs = append(errs, o.file.Close())
 	}
 	f.open = nil
+	f.scanned = scanned{}
 	return errors.Join(errs...)
 }

@@ -74,5 +74,5 @@ func anyContains(sets []forgetting, seq uint64) bool {
 // restartsAt reports whether a new message reuses the range of sequences of a block or of a waiting set.
 func (x *Index) restartsAt(seq uint64) bool {
 	n := len(x.blocks)
-	return n > 0 && seq <= x.blocks[n-1].last() || slices.ContainsFunc(x.forgetting, func(f forgetting) bool { return seq <= f.last })
+	return n > 0 && seq <= x.blocks[n-1].Last || slices.ContainsFunc(x.forgetting, func(f forgetting) bool { return seq <= f.last })
 }

@@ -5,6 +5,9 @@
 // syncs them and records the state of the index; later messages are rebuilt from the log. The state machine, not this package, decides
 // which messages exist.
 //
+// The index keeps the offsets of messages only for the last block and those in its cache. Of the other, cold blocks it has a summary and
+// the set of live sequences; Files finds a message there by reading its entry of the footer.
+//
 // Every message carries a checksum and a seal. A message that does not match them is damaged (ErrCorrupt), which is never
 // the same as absent.
 //
@@ -29,6 +32,13 @@
 //	0: none; or, with the highest bit of the count set, for each message its offset, then for each its sequence relative to
 //	the first (4 bytes each).
 //
+// In a stream with compression, a Rewrite turns sealed blocks into packed ones. These hold runs in the place of messages, and a footer of
+// the second kind. A run is framed like a message with the flag 2, the sequence of its first message, and no time, subject or header. Its
+// payload is the length of the following, and that as a zstd frame (all numbers are unsigned varints):
+//
+//	the length of the heads; for each message a head: its sequence and time less those of the message before, the lengths of subject
+//	and header, and twice the length of the payload, plus 1 if that is compressed by itself; then subject, header and payload of each.
+//
 // The seal is a 64-bit number derived from the block's secret, id and group, the offset, and whether a message or a footer starts there.
 // Clients never see one, so no part of a payload can pass as a message or footer, even after damage or a misdirected write, and a block of
 // one stream cannot pass as another's. The checksum covers the contents; it only has to detect accidental changes after the sync. The state
@@ -40,6 +50,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 
@@ -62,7 +73,9 @@ const (
 	versionOld        = 1
 	blockHeaderBytes  = 40
 	footerHeadBytes   = 16
-	flagCompressed    = 1
+	flagsAt           = 24
+	flagCompressed    = 1 // the payload is compressed with S2
+	flagRun           = 2
 	compressFromBytes = 256
 	payloadBytesMax   = 1 << 30 // more than any message has; bounds what a damaged length can ask for
 
@@ -86,10 +99,51 @@ type Msg struct {
 type Loc struct {
 	// Block is the block that holds it.
 	Block BlockID
-	// Offset and Size are in bytes.
+	// Offset and Size are in bytes. In a cold block Offset is 0, and Size is an upper bound.
 	Offset, Size uint32
 	// Seq is the expected sequence of the message.
 	Seq uint64
+
+	in    *Outline // the block, if it is cold
+	entry uint32   // then the message's entry of the footer, unless it is packed
+}
+
+func (l *Loc) end() uint32 { return l.Offset + l.Size }
+
+// Packed reports whether the message is compressed together with others, so that erasing it takes a Rewrite.
+func (l *Loc) Packed() bool { return l.in != nil && l.in.Packed }
+
+// stored is a message as a block holds it.
+type stored struct {
+	Msg
+	compressed bool // the payload
+}
+
+// clone returns a copy that has its own bytes.
+func (s *stored) clone() stored {
+	bytes := slices.Concat(s.Subject, s.Header, s.Payload)
+	subjectEnd, headerEnd := len(s.Subject), len(s.Subject)+len(s.Header)
+	c := *s
+	c.Subject = bytes[:subjectEnd:subjectEnd]
+	c.Header = bytes[subjectEnd:headerEnd:headerEnd]
+	c.Payload = bytes[headerEnd:]
+	return c
+}
+
+// expand returns the message as it was published.
+func (s stored) expand() (Msg, error) {
+	if !s.compressed {
+		return s.Msg, nil
+	}
+	if n, err := s2.DecodedLen(s.Payload); err != nil || n > payloadBytesMax {
+		return Msg{}, fmt.Errorf("compressed payload of message %d: %w", s.Seq, ErrCorrupt)
+	}
+	payload, err := s2.Decode(nil, s.Payload)
+	if err != nil {
+		return Msg{}, fmt.Errorf("compressed payload of message %d: %w: %w", s.Seq, ErrCorrupt, err)
+	}
+	s.Payload = payload
+	return s.Msg, nil
 }
 
 func seedOf(id BlockID, offset int) uint32 {
@@ -110,18 +164,35 @@ type layout struct {
 
 // appendMessage appends m.
 func appendMessage(dst []byte, l layout, m *Msg) []byte {
-	payload, flags := m.Payload, byte(0)
-	if l.compress && len(payload) >= compressFromBytes {
-		if smaller := s2.Encode(nil, payload); len(smaller) < len(payload) {
-			payload, flags = smaller, flagCompressed
+	if l.compress && len(m.Payload) >= compressFromBytes {
+		if smaller := s2.Encode(nil, m.Payload); len(smaller) < len(m.Payload) {
+			return l.appendFrame(dst, m, smaller, flagCompressed)
 		}
 	}
+	return l.appendFrame(dst, m, m.Payload, 0)
+}
+
+// appendStored appends a message of another block.
+func appendStored(dst []byte, l layout, m *stored) []byte {
+	if m.compressed {
+		return l.appendFrame(dst, &m.Msg, m.Payload, flagCompressed)
+	}
+	return l.appendFrame(dst, &m.Msg, m.Payload, 0)
+}
+
+// appendFrame appends m with the given payload in the place of its own.
+func (l *layout) appendFrame(dst []byte, m *Msg, payload []byte, flags byte) []byte {
 	at := len(dst)
 	dst = append(l.begin(dst, m, len(payload), flags), payload...)
 	if l.checked {
-		binary.LittleEndian.PutUint32(dst[at:], record.Checksum(seedOf(l.id, l.offset), dst[at+4:]))
+		l.sum(dst[at:])
 	}
 	return dst
+}
+
+// sum sets the checksum of a whole message or run.
+func (l *layout) sum(frame []byte) {
+	binary.LittleEndian.PutUint32(frame, record.Checksum(seedOf(l.id, l.offset), frame[4:]))
 }
 
 // appendHead appends m without its payload, which is to follow and is not compressed.
@@ -141,7 +212,7 @@ func (l *layout) begin(dst []byte, m *Msg, payload int, flags byte) []byte {
 	binary.LittleEndian.PutUint32(head[4:], uint32(l.form.headBytes()+len(m.Subject)+len(m.Header)+payload))
 	binary.LittleEndian.PutUint64(head[8:], m.Seq)
 	binary.LittleEndian.PutUint64(head[16:], uint64(m.Time))
-	head[24] = flags
+	head[flagsAt] = flags
 	binary.LittleEndian.PutUint16(head[25:], uint16(len(m.Subject)))
 	binary.LittleEndian.PutUint32(head[27:], uint32(len(m.Header)))
 	if !l.form.old {
@@ -187,13 +258,24 @@ func (f *form) checkMessage(data []byte, id BlockID, offset int) error {
 	return nil
 }
 
+// checkFrame verifies that the message or run at data[0] is the one at loc.
+func (f *form) checkFrame(data []byte, loc Loc) error {
+	if err := f.checkMessage(data, loc.Block, int(loc.Offset)); err != nil {
+		return err
+	}
+	if got := sequenceOf(data); got != loc.Seq {
+		return fmt.Errorf("message %d lies at the place of message %d in block %d: %w", got, loc.Seq, loc.Block, ErrCorrupt)
+	}
+	return nil
+}
+
 // eraseMessage returns the message at data[0], which has been checked, with zeros for its contents.
 func (f *form) eraseMessage(data []byte, loc Loc) []byte {
 	size, ok := f.frameSize(data)
 	assert.True(ok, "a checked message has its size", uint64(len(data)))
 	erased := append([]byte(nil), data[:size]...)
 	clear(erased[f.headBytes():])
-	erased[24] = 0 // no longer compressed
+	erased[flagsAt] = 0 // no longer compressed
 	binary.LittleEndian.PutUint32(erased, record.Checksum(seedOf(loc.Block, int(loc.Offset)), erased[4:]))
 	return erased
 }
@@ -201,25 +283,26 @@ func (f *form) eraseMessage(data []byte, loc Loc) []byte {
 // decodeMessage reads the message at data[0], which has been checked. The slices alias data unless the payload was
 // compressed.
 func (f *form) decodeMessage(data []byte) (Msg, error) {
+	m := f.split(data)
+	if data[flagsAt]&flagRun != 0 {
+		return Msg{}, fmt.Errorf("a run lies at the place of message %d: %w", m.Seq, ErrCorrupt)
+	}
+	return m.expand()
+}
+
+// split returns the fields of the message or run at data[0], which has been checked. They alias data.
+func (f *form) split(data []byte) (m stored) {
 	size, ok := f.frameSize(data)
 	assert.True(ok, "a checked message has its size", uint64(len(data)))
-	m := Msg{Seq: binary.LittleEndian.Uint64(data[8:]), Time: int64(binary.LittleEndian.Uint64(data[16:]))}
 	subjectEnd := f.headBytes() + int(binary.LittleEndian.Uint16(data[25:]))
 	headerEnd := subjectEnd + int(binary.LittleEndian.Uint32(data[27:]))
+	m.Seq = binary.LittleEndian.Uint64(data[8:])
+	m.Time = int64(binary.LittleEndian.Uint64(data[16:]))
 	m.Subject = data[f.headBytes():subjectEnd:subjectEnd]
 	m.Header = data[subjectEnd:headerEnd:headerEnd]
 	m.Payload = data[headerEnd:size:size]
-	if data[24]&flagCompressed != 0 {
-		if n, err := s2.DecodedLen(m.Payload); err != nil || n > payloadBytesMax {
-			return Msg{}, fmt.Errorf("compressed payload of message %d: %w", m.Seq, ErrCorrupt)
-		}
-		payload, err := s2.Decode(nil, m.Payload)
-		if err != nil {
-			return Msg{}, fmt.Errorf("compressed payload of message %d: %w: %w", m.Seq, ErrCorrupt, err)
-		}
-		m.Payload = payload
-	}
-	return m, nil
+	m.compressed = data[flagsAt]&flagCompressed != 0
+	return m
 }
 
 // decodeParts reads the message at data[0], which is whole, or continues with the payload in next.
@@ -260,7 +343,7 @@ func (f *form) appendFooter(dst []byte, id BlockID, at int, t *table) []byte {
 		dst = binary.LittleEndian.AppendUint64(dst, f.seal.At(footerPlace|uint64(at)))
 	}
 	for _, place := range t.places {
-		dst = binary.LittleEndian.AppendUint32(dst, place&^dead)
+		dst = binary.LittleEndian.AppendUint32(dst, place)
 	}
 	for _, seq := range t.seqs {
 		dst = binary.LittleEndian.AppendUint32(dst, seq)
@@ -270,7 +353,7 @@ func (f *form) appendFooter(dst []byte, id BlockID, at int, t *table) []byte {
 }
 
 // decodeFooter reads the table of a block from its footer.
-func (f *form) decodeFooter(data []byte, s *BlockState) (table, error) {
+func (f *form) decodeFooter(data []byte, s *Outline) (table, error) {
 	bad := fmt.Errorf("index of block %d at offset %d: %w", s.ID, s.Size, ErrCorrupt)
 	if len(data) != f.footerBytes(s.Count, s.Sparse) ||
 		record.Checksum(seedOf(s.ID, s.Size), data[4:]) != binary.LittleEndian.Uint32(data) {
@@ -306,7 +389,7 @@ func (f *form) decodeFooter(data []byte, s *BlockState) (table, error) {
 			}
 		}
 	}
-	if t.last() != s.Last {
+	if t.last() > s.Last || !s.Packed && t.last() != s.Last {
 		return table{}, bad
 	}
 	return t, nil

@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"testing"
 )
@@ -15,6 +16,9 @@ func FuzzDecodeState(f *testing.F) {
 	for _, s := range x.TakeState() {
 		f.Add(s.ID, s.Data)
 	}
+	for id, data := range packedStore(f, 60).sections {
+		f.Add(id, data)
+	}
 	f.Fuzz(func(t *testing.T, id uint64, data []byte) {
 		states, _, err := DecodeState([]StateSection{{0, []byte{100}}, {id, data}})
 		if err != nil || len(states) == 0 {
@@ -22,6 +26,10 @@ func FuzzDecodeState(f *testing.F) {
 		}
 		if s := states[0]; s.Count < 1 || s.Last-s.First+1 < uint64(s.Count) {
 			t.Fatalf("decoded %+v", s)
+		}
+		info := newBlockInfo(&states[0], oldForm, table{})
+		if last, ok := info.contents.live.Last(); ok && last > states[0].Last {
+			t.Fatalf("message %d lives in %+v", last, states[0])
 		}
 	})
 }
@@ -36,7 +44,7 @@ func FuzzScanBlock(f *testing.F) {
 	}
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s := BlockState{ID: 1, First: 1, Last: 100, Count: 100, Size: len(data)}
+		s := Outline{ID: 1, First: 1, Last: 100, Count: 100, Size: len(data)}
 		found, err := oldForm.scanBlock(data, &s)
 		if err != nil {
 			return
@@ -61,7 +69,7 @@ func FuzzDecodeFooter(f *testing.F) {
 		if count < 1 || count > 1000 {
 			return
 		}
-		s := BlockState{ID: 1, First: 5, Last: 7, Count: count, Sparse: sparse, Size: 200}
+		s := Outline{ID: 1, First: 5, Last: 7, Count: count, Sparse: sparse, Size: 200}
 		got, err := oldForm.decodeFooter(data, &s)
 		if err == nil && !bytes.Equal(oldForm.appendFooter(nil, 1, 200, &got), data) {
 			t.Fatalf("%+v does not encode to what it was read from", got)
@@ -79,6 +87,25 @@ func FuzzDecodeMessage(f *testing.F) {
 		}
 		if _, err := oldForm.decodeMessage(data); err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)
+		}
+	})
+}
+
+// FuzzDecodeRun takes the bytes both as a compressed run and as its contents, which a fuzzer would hardly get through the codec.
+func FuzzDecodeRun(f *testing.F) {
+	var w runWriter
+	w.add(&stored{Msg: Msg{Seq: 5, Time: 9, Subject: []byte("s"), Payload: []byte("first")}})
+	w.add(&stored{Msg: Msg{Seq: 8, Time: 7, Subject: []byte("t"), Header: []byte("h"), Payload: []byte{1, 0, 'x'}}, compressed: true})
+	f.Add(w.appendRun(nil, layout{form: oldForm})[headBytesOld:])
+	f.Add(w.plain)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, packed := range [][]byte{data, runEncoder.EncodeAll(data, binary.AppendUvarint(nil, uint64(len(data))))} {
+			r, ok := decodeRun(packed, 5, 1<<20)
+			for last := uint64(4); ok && r.next(); last = r.message.Seq {
+				if r.message.Seq <= last {
+					t.Fatalf("message %d follows %d", r.message.Seq, last)
+				}
+			}
 		}
 	})
 }

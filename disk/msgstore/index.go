@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"cmp"
 	"slices"
 
 	"weir/disk/record"
@@ -34,8 +35,11 @@ type IndexOptions struct {
 	Group ident.Group
 	// Secrets gives each block a secret; nil stands for a source without a seed, for tests.
 	Secrets *record.Source
-	// Compress compresses payloads where that makes them smaller.
+	// Compress compresses messages where that makes them smaller.
 	Compress bool
+	// Summaries and Runs allow forms that releases before cluster version 6 cannot read: the usage of a block in its state, and packed
+	// blocks.
+	Summaries, Runs bool
 	// LargeBytes is the size from which AppendShared keeps a payload as it is instead of copying it; 0 means LargeBytesDefault.
 	LargeBytes int
 }
@@ -59,8 +63,9 @@ type BlockWrite struct {
 // Len is the size of the range.
 func (w *BlockWrite) Len() int { return len(w.Bytes) + len(w.Payload) }
 
-// Index lays out the messages of one stream in blocks and knows where they are. It takes about 4 bytes a message besides
-// the bytes that are in memory. It is not safe for concurrent use.
+// Index lays out the messages of one stream in blocks and knows where they are. Besides the bytes that are in memory and their tables,
+// it takes some hundred bytes a block, a bit a message where messages were removed here and there, and up to 4 bytes a message where most
+// sequences are missing. It is not safe for concurrent use.
 type Index struct {
 	options IndexOptions
 	blocks  []*block // ascending by first; at most the last one is not sealed
@@ -70,6 +75,11 @@ type Index struct {
 	taken   []BlockID // ids in the TakeState whose outcome is open
 	headSet bool      // next differs from what the last TakeState gave
 	memory  int       // bytes of data of all blocks
+
+	blockBytes int    // options.BlockBytes, or less
+	warmFrom   uint64 // blocks that begin before this sequence have no bytes in memory
+	epoch      uint64 // counts the calls of TakeState, from 1
+	rewriting  rewriting
 
 	forgetting []forgetting // oldest first
 	stagings   int          // calls of StageState since the last TakeState
@@ -91,11 +101,30 @@ func NewIndex(options IndexOptions) *Index {
 	}
 	assert.True(options.BlockBytes > blockHeaderBytes, "a block holds more than its header", uint64(options.BlockBytes))
 	assert.True(options.BlockBytes <= blockBytesMax/2, "block size <= maximum", uint64(options.BlockBytes))
-	return &Index{options: options, next: 1, headSet: true}
+	return &Index{options: options, next: 1, headSet: true, blockBytes: options.BlockBytes, epoch: 1}
 }
 
 // SetCompress changes IndexOptions.Compress for the messages that are added from now on. Each message records how it is stored.
 func (x *Index) SetCompress(on bool) { x.options.Compress = on }
+
+// Allow changes IndexOptions.Summaries and Runs.
+func (x *Index) Allow(summaries, runs bool) {
+	x.options.Summaries = summaries
+	x.options.Runs = runs
+}
+
+// SetBlockBytes lowers the size from which blocks are sealed from now on. 0 restores IndexOptions.BlockBytes, which is never exceeded.
+func (x *Index) SetBlockBytes(bytes int) {
+	x.blockBytes = x.options.BlockBytes
+	if bytes > 0 {
+		x.blockBytes = min(x.blockBytes, bytes)
+	}
+}
+
+// packs reports whether sealed blocks are to be packed.
+func (x *Index) packs() bool {
+	return x.options.Compress && !x.options.Volatile && x.options.Runs
+}
 
 // Append adds a message, whose sequence must exceed that of every live message. The bytes are copied.
 func (x *Index) Append(m Msg) { x.append(&m, false) }
@@ -114,13 +143,13 @@ func (x *Index) append(m *Msg, shared bool) {
 		return
 	}
 	b := x.tail()
-	if b != nil && b.live == 0 && b.count() > 0 && m.Seq <= b.last() {
+	if b != nil && b.live.Len() == 0 && m.Seq <= b.Last {
 		x.seal(b) // the stream restarts with lower sequences
 		b = nil
 	}
-	if b != nil && b.count() > 0 {
-		assert.True(m.Seq > b.last(), "sequences ascend", m.Seq, b.last())
-		if b.size+messageBytes(m) > x.options.BlockBytes || m.Seq-b.last() > gapMax || m.Seq-b.first >= spanMax || b.form.old {
+	if b != nil {
+		assert.True(m.Seq > b.Last, "sequences ascend", m.Seq, b.Last)
+		if b.Size+messageBytes(m) > x.blockBytes || m.Seq-b.Last > gapMax || m.Seq-b.First >= spanMax || b.form.old {
 			x.seal(b)
 			b = nil
 		}
@@ -129,12 +158,14 @@ func (x *Index) append(m *Msg, shared bool) {
 		id, form := x.reserve()
 		b = x.begin(id, form, m.Seq, shared)
 	}
-	for b.first+uint64(b.count()) < m.Seq {
-		b.places = append(b.places, 0)
+	for b.First+uint64(b.table.count()) < m.Seq {
+		b.table.places = append(b.table.places, 0)
 	}
-	before, at := b.bytes(), b.size
+	before, at := b.bytes(), b.Size
 	assert.True(at == b.end(), "messages follow each other", uint64(at), uint64(b.end()))
-	l := layout{b.id, b.form, at, x.options.Compress, !x.options.Volatile}
+	// A message that will share a run with others shrinks more if it is left as it is until then.
+	compress := x.options.Compress && (len(m.Payload) >= runBytesMax || !x.packs())
+	l := layout{b.ID, b.form, at, compress, !x.options.Volatile}
 	if shared {
 		b.data = appendHead(b.data, l, m)
 		b.share(m.Payload)
@@ -146,18 +177,21 @@ func (x *Index) append(m *Msg, shared bool) {
 
 // noteAppended accounts for the message just added to the block, whose memory was before bytes until then.
 func (x *Index) noteAppended(b *block, before int) {
-	at := b.size
-	b.places = append(b.places, uint32(at))
-	b.size = b.end()
-	assert.True(b.size < blockBytesMax, "block size < maximum", uint64(b.size))
-	b.live++
-	b.liveBytes += b.size - at
+	at := b.Size
+	b.table.places = append(b.table.places, uint32(at))
+	b.Count = b.table.count()
+	b.Last = b.table.last()
+	b.Size = b.end()
+	assert.True(b.Size < blockBytesMax, "block size < maximum", uint64(b.Size))
+	b.live.Add(b.Last)
+	b.usage.add(b.Size - at)
 	b.dirty = true
 	x.memory += b.bytes() - before
+	x.warmFrom = min(x.warmFrom, b.First)
 }
 
 func (x *Index) tail() *block {
-	if n := len(x.blocks); n > 0 && !x.blocks[n-1].sealed {
+	if n := len(x.blocks); n > 0 && !x.blocks[n-1].Sealed {
 		return x.blocks[n-1]
 	}
 	return nil
@@ -173,13 +207,13 @@ func (x *Index) reserve() (BlockID, *form) {
 
 // begin begins a block whose first message has the sequence, and perhaps a payload that is shared.
 func (x *Index) begin(id BlockID, form *form, first uint64, shared bool) *block {
-	b := &block{table: table{first: first}, id: id, form: form, dirty: true}
+	b := &block{catalog: catalog{Outline: &Outline{ID: id, First: first}, table: table{first: first}}, form: form, dirty: true}
 	room := tailBytesMin
-	if n := len(x.blocks); !shared && n > 0 && 2*x.blocks[n-1].size > x.options.BlockBytes {
-		room = x.options.BlockBytes // a stream that filled its last block will fill this one
+	if n := len(x.blocks); !shared && n > 0 && 2*x.blocks[n-1].Size > x.blockBytes {
+		room = x.blockBytes // a stream that filled its last block will fill this one
 	}
-	b.data = appendBlockHeader(make([]byte, 0, room), x.options.Group, b.id, b.form)
-	b.size = len(b.data)
+	b.data = appendBlockHeader(make([]byte, 0, room), x.options.Group, id, form)
+	b.Size = len(b.data)
 	x.memory += b.bytes()
 	x.blocks = append(x.blocks, b)
 	return b
@@ -187,49 +221,69 @@ func (x *Index) begin(id BlockID, form *form, first uint64, shared bool) *block 
 
 // seal ends a block: its footer follows its messages.
 func (x *Index) seal(b *block) {
-	b.sealed, b.dirty = true, true
-	b.thin()
-	b.places = slices.Clip(b.places)
-	if b.live == 0 {
+	b.Sealed = true
+	b.dirty = true
+	if b.live.Len() == 0 {
 		x.remove(b)
 		return
 	}
+	b.table.thin()
+	b.setTable(b.table)
 	if x.options.Volatile {
 		return
 	}
-	b.footer = b.form.appendFooter(nil, b.id, b.size, &b.table)
+	b.listed = b.table.listed()
+	b.seqsSum = b.table.seqsSum()
+	b.footer = b.form.appendFooter(nil, b.ID, b.Size, &b.table)
 }
 
 // remove takes a block out of the index; the file goes once a checkpoint no longer refers to it.
 func (x *Index) remove(b *block) {
-	at, found := slices.BinarySearchFunc(x.blocks, b.first, compareFirst)
-	assert.True(found && x.blocks[at] == b, "a removed block is in the index", uint64(b.id))
+	at, found := slices.BinarySearchFunc(x.blocks, b.First, compareFirst)
+	assert.True(found && x.blocks[at] == b, "a removed block is in the index", uint64(b.ID))
 	x.blocks = slices.Delete(x.blocks, at, at+1)
 	x.memory -= b.bytes()
-	x.gone = append(x.gone, b.id)
+	x.gone = append(x.gone, b.ID)
 }
 
-func compareFirst(b *block, seq uint64) int {
-	switch {
-	case b.first < seq:
-		return -1
-	case b.first > seq:
-		return 1
-	default:
-		return 0
-	}
-}
+func compareFirst(b *block, seq uint64) int { return cmp.Compare(b.First, seq) }
 
 // find returns the block that may hold the sequence, or nil.
 func (x *Index) find(seq uint64) *block {
-	at, found := slices.BinarySearchFunc(x.blocks, seq, compareFirst)
-	if !found {
-		at--
+	at := len(x.blocks) - 1
+	if at >= 0 && seq < x.blocks[at].First {
+		at = x.search(seq)
 	}
-	if at < 0 || x.blocks[at].count() == 0 || seq > x.blocks[at].last() {
+	if at < 0 || seq < x.blocks[at].First || seq > x.blocks[at].Last {
 		return nil
 	}
 	return x.blocks[at]
+}
+
+// search returns the position of the last block that begins at or before a sequence, or else 0.
+func (x *Index) search(seq uint64) int {
+	at, found := slices.BinarySearchFunc(x.blocks, seq, compareFirst)
+	if !found && at > 0 {
+		at--
+	}
+	return at
+}
+
+// holder returns the block of a live message, or nil.
+func (x *Index) holder(seq uint64) *block {
+	if b := x.find(seq); b != nil && b.live.Contains(seq) && !x.forgotten(seq) {
+		return b
+	}
+	return nil
+}
+
+// Live returns the number of live messages in O(blocks).
+func (x *Index) Live() (live uint64) {
+	x.tidyAll()
+	for _, b := range x.blocks {
+		live += b.live.Len()
+	}
+	return live
 }
 
 // TakeWrites appends the block writes since the last call. Their bytes are immutable.
@@ -248,11 +302,12 @@ func (x *Index) TakeWrites(dst []BlockWrite) []BlockWrite {
 		at--
 	}
 	for _, b := range x.blocks[at:] {
-		dst = b.writes(dst, b.id, b.written)
+		dst = b.writes(dst, b.ID, b.written)
 		b.written = b.end()
 		if b.footer != nil {
-			dst = append(dst, BlockWrite{Block: b.id, Offset: int64(b.size), Bytes: b.footer})
+			dst = append(dst, BlockWrite{Block: b.ID, Offset: int64(b.Size), Bytes: b.footer})
 			b.footer = nil
+			b.coolDown()
 		}
 	}
 	return dst
@@ -270,32 +325,26 @@ func (x *Index) Unwritten() (bytes int) {
 	return bytes
 }
 
-func (b *block) unwritten() bool { return b.written < b.end() || b.footer != nil }
-
 // Lookup returns the place of a message; false when it is not there.
 func (x *Index) Lookup(seq uint64) (Loc, bool) {
-	b := x.find(seq)
-	if b == nil || x.forgotten(seq) {
+	b := x.holder(seq)
+	if b == nil {
 		return Loc{}, false
 	}
-	i, ok := b.living(seq)
-	if !ok {
-		return Loc{}, false
-	}
-	return Loc{Block: b.id, Offset: b.places[i], Size: uint32(b.sizeAt(i, b.size)), Seq: seq}, true
+	return b.locate(seq, b.largest), true
 }
 
 // Cached returns a message whose bytes are in memory. The slices alias the block's memory, which is not modified while it is referenced.
 func (x *Index) Cached(seq uint64) (Msg, bool) {
-	b := x.find(seq)
-	if b == nil || x.forgotten(seq) {
+	b := x.holder(seq)
+	if b == nil || b.cold() {
 		return Msg{}, false
 	}
-	i, ok := b.living(seq)
-	if !ok || int(b.places[i]) < b.base {
+	place := int(b.table.places[b.entry(seq)])
+	if place < b.base {
 		return Msg{}, false
 	}
-	m, err := b.form.decodeParts(b.at(int(b.places[i])))
+	m, err := b.form.decodeParts(b.at(place))
 	assert.True(err == nil && m.Seq == seq, "memory holds what was laid out", seq, m.Seq)
 	return m, true
 }
@@ -310,14 +359,14 @@ func (x *Index) Evict(budget int) int {
 	if x.options.Volatile {
 		return 0
 	}
-	for _, b := range x.blocks {
-		if x.memory <= budget {
+	for _, b := range x.blocks[x.search(x.warmFrom):] {
+		if x.memory <= budget || b.unwritten() {
 			break
 		}
-		if b.bytes() > 0 && !b.unwritten() {
-			x.memory -= b.bytes()
-			b.forget()
-		}
+		x.memory -= b.bytes()
+		b.drop()
+		b.coolDown()
+		x.warmFrom = b.First
 	}
 	// A tighter fit would copy the tail twice per message while other streams fill the cache.
 	if b := x.tail(); b != nil && budget == 0 && cap(b.data) > 2*len(b.data) {
@@ -333,58 +382,16 @@ func (x *Index) Forget(seq uint64) { x.ForgetRange(seq, seq) }
 
 // ForgetRange drops the messages in [first, last], ignoring missing ones. Its cost is proportional to the messages and blocks dropped.
 func (x *Index) ForgetRange(first, last uint64) {
-	at, found := slices.BinarySearchFunc(x.blocks, first, compareFirst)
-	if !found && at > 0 {
-		at--
-	}
-	for at < len(x.blocks) && x.blocks[at].first <= last {
+	for at := x.search(first); at < len(x.blocks) && x.blocks[at].First <= last; {
 		b := x.blocks[at]
-		if b.count() > 0 && b.last() >= first {
-			x.forgetIn(b, first, last)
-			if b.live == 0 && b.sealed {
-				x.remove(b)
-				continue
-			}
+		if b.forget(first, last) {
+			b.dirty = true
+			x.compact(b)
 		}
-		at++
-	}
-}
-
-func (x *Index) forgetIn(b *block, first, last uint64) {
-	if first <= b.first && last >= b.last() && b.sealed {
-		b.live, b.liveBytes = 0, 0
-		return
-	}
-	for i := b.from(first); i < b.count() && b.seqAt(i) <= last; i++ {
-		if b.places[i] == 0 || b.places[i]&dead != 0 {
-			continue
-		}
-		b.liveBytes -= b.sizeAt(i, b.size)
-		if b.shared {
-			b.places, b.shared = slices.Clone(b.places), false
-		}
-		b.places[i] |= dead
-		b.live--
-		b.dirty = true
-	}
-	x.compact(b)
-}
-
-// compact compacts a volatile block once more than half of it is dead.
-func (x *Index) compact(b *block) {
-	if !x.options.Volatile || !b.sealed || b.live == 0 || 2*b.liveBytes > b.size {
-		return
-	}
-	data := appendBlockHeader(make([]byte, 0, blockHeaderBytes+b.liveBytes), x.options.Group, b.id, b.form)
-	kept := table{first: b.first, places: make([]uint32, 0, b.live), seqs: make([]uint32, 0, b.live)}
-	for i := range b.places {
-		if place := b.places[i]; place != 0 && place&dead == 0 {
-			kept.put(b.seqAt(i), len(data))
-			data = append(data, b.data[place:int(place)+b.sizeAt(i, b.size)]...)
+		if b.Sealed && b.live.Len() == 0 {
+			x.remove(b)
+		} else {
+			at++
 		}
 	}
-	kept.pack()
-	x.memory += cap(data) - cap(b.data)
-	b.table, b.data, b.size = kept, data, len(data)
-	assert.True(b.liveBytes == b.size-blockHeaderBytes, "all of a compacted block lives", uint64(b.liveBytes), uint64(b.size))
 }

@@ -11,14 +11,15 @@ import (
 type BlockInfo struct {
 	// State is the block's state in the checkpoint.
 	State BlockState
-	// found says where the messages are.
-	found table
-	form  *form
+
+	contents catalog
+	usage    usage
+	form     *form
 }
 
-// Load locates the messages of a checkpoint's blocks. It reads the footers of sealed blocks, and scans a block that is unsealed or has a
-// damaged footer. The error wraps ErrCorrupt if a block is damaged or missing. A damaged message that can be skipped is still indexed, and
-// fails when it is read.
+// Load checks that the blocks of a checkpoint are there. Of a sealed block it reads the header, and the footer only if the header is not
+// as expected or the state lacks the sequences. It scans a block that is unsealed. The error wraps ErrCorrupt if it finds a block missing
+// or too damaged to use. Other damage shows when a message is read or scrubbed.
 func (f *Files) Load(states []BlockState) ([]BlockInfo, error) {
 	infos := make([]BlockInfo, 0, len(states))
 	for i := range states {
@@ -39,30 +40,76 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 	if err != nil {
 		return BlockInfo{}, missing(s.ID, err)
 	}
-	// Try both secrets. The state's is right if the header is damaged; the header's is right if the block was reused when another replica's
-	// state was installed.
-	info := BlockInfo{State: *s, form: formOf(s.secret, f.group, s.ID)}
+	var found table
+	form := formOf(s.secret, f.group, s.ID)
+	if !s.Sealed || s.Sparse && !s.Packed || !f.looksRight(file, s) {
+		found, form, err = f.loadTable(s, form)
+	}
+	if err != nil {
+		return BlockInfo{}, err
+	}
+	f.forms[s.ID] = form
+	if s.erased {
+		f.doomed[s.ID] = true
+	}
+	return newBlockInfo(s, form, found), nil
+}
+
+// looksRight reports whether a file has the header and the length that its state says.
+func (f *Files) looksRight(file vfs.File, s *BlockState) bool {
+	header, err := f.headerOf(s.ID)
+	if err != nil || header.secret != s.secret {
+		return false
+	}
+	size, err := file.Size()
+	return err == nil && size >= s.Length()
+}
+
+// loadTable finds the messages of a block. It tries both secrets. The state's is right if the header is damaged; the header's is right if
+// the block was reused when another replica's state was installed.
+func (f *Files) loadTable(s *BlockState, told *form) (table, *form, error) {
 	if s.Sealed {
-		if info.found, err = info.form.readFooter(file, s); errors.Is(err, ErrCorrupt) {
-			if header, headerErr := f.headerOf(s.ID); headerErr == nil && header.old == s.old() {
-				info.form = header
-				info.found, err = header.readFooter(file, s)
-			}
-		}
+		found, err := f.readFooter(&s.Outline, told)
 		if !errors.Is(err, ErrCorrupt) {
-			f.forms[s.ID] = info.form
-			return info, err
+			return found, told, err
+		}
+		if header, err := f.headerOf(s.ID); err == nil && header.old == s.old() {
+			if found, err := f.readFooter(&s.Outline, header); !errors.Is(err, ErrCorrupt) {
+				return found, header, err
+			}
 		}
 	}
 	data := make([]byte, s.Size)
-	if err = readFull(file, data, 0); err != nil {
-		err = fmt.Errorf("read block %d: %w", s.ID, err)
+	if err := f.ReadRange(s.ID, 0, data); err != nil {
+		return table{}, told, err
 	}
-	if err == nil {
-		info.found, info.form, err = f.scan(data, s)
+	return f.scan(data, s)
+}
+
+// newBlockInfo combines a state with the block's table, which is empty if it was not read.
+func newBlockInfo(s *BlockState, form *form, found table) BlockInfo {
+	info := BlockInfo{State: *s, form: form, usage: s.usage}
+	c := &info.contents
+	c.Outline = new(s.Outline)
+	c.live = s.liveSet(&found)
+	switch {
+	case s.Packed:
+	case found.places != nil:
+		for i, place := range found.places {
+			if place == 0 {
+				c.live.Remove(found.seqAt(i)) // the count of live messages then shows that the block lacks one
+			}
+		}
+		c.listed = found.listed()
+		c.seqsSum = found.seqsSum()
+		info.usage = found.measure(&c.live, s.Size)
+	case s.usage.largest == 0:
+		info.usage = usage{liveBytes: s.Size - form.headerBytes(), unmeasured: s.Count - int(c.live.Len())}
 	}
-	f.forms[s.ID] = info.form
-	return info, err
+	if !s.Sealed {
+		c.table = found
+	}
+	return info
 }
 
 // scan finds the messages in the bytes of a block, with the secret that its header has or, if that is damaged, the state.
@@ -73,26 +120,17 @@ func (f *Files) scan(data []byte, s *BlockState) (table, *form, error) {
 		return table{}, told, err
 	}
 	if err == nil {
-		found, err := header.scanBlock(data, s)
+		found, err := header.scanBlock(data, &s.Outline)
 		if err == nil || s.old() || header.secret == s.secret {
 			return found, header, err
 		}
 	}
-	found, err := told.scanBlock(data, s)
+	found, err := told.scanBlock(data, &s.Outline)
 	return found, told, err
 }
 
-// readFooter reads the table of a sealed block.
-func (f *form) readFooter(file vfs.File, s *BlockState) (table, error) {
-	data := make([]byte, f.footerBytes(s.Count, s.Sparse))
-	if err := readFull(file, data, int64(s.Size)); err != nil {
-		return table{}, err
-	}
-	return f.decodeFooter(data, s)
-}
-
 // scanBlock finds the messages in the bytes of a block.
-func (f *form) scanBlock(data []byte, s *BlockState) (table, error) {
+func (f *form) scanBlock(data []byte, s *Outline) (table, error) {
 	t := table{first: s.First}
 	for at := f.headerBytes(); at < len(data); {
 		size, ok := f.frameSize(data[at:])
@@ -122,12 +160,11 @@ func (f *form) scanBlock(data []byte, s *BlockState) (table, error) {
 
 // Locs appends the locations of the checkpoint's live messages in ascending order of sequence.
 func (b *BlockInfo) Locs(dst []Loc) []Loc {
-	t := table{first: b.found.first, seqs: b.found.seqs, places: append([]uint32(nil), b.found.places...)}
-	t.bury(b.State.runs)
-	for i, place := range t.places {
-		if place != 0 && place&dead == 0 {
-			dst = append(dst, Loc{Block: b.State.ID, Offset: place, Size: uint32(t.sizeAt(i, b.State.Size)), Seq: t.seqAt(i)})
+	b.contents.live.Ranges(func(first, last uint64) bool {
+		for n := range last - first + 1 {
+			dst = append(dst, b.contents.locate(first+n, b.usage.largest))
 		}
-	}
+		return true
+	})
 	return dst
 }

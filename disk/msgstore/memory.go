@@ -33,8 +33,8 @@ func (m *memory) end() int { return m.tail + len(m.data) }
 // bytes is how much memory it takes.
 func (m *memory) bytes() int { return m.held + cap(m.data) }
 
-// forget drops everything.
-func (m *memory) forget() { *m = memory{base: m.end(), tail: m.end()} }
+// drop drops everything.
+func (m *memory) drop() { *m = memory{base: m.end(), tail: m.end()} }
 
 // share appends bytes without copying them.
 func (m *memory) share(bytes []byte) {

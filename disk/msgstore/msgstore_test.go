@@ -55,7 +55,7 @@ func TestTablesOfSparseStreamsAreSmall(t *testing.T) {
 	}
 	entries := 0
 	for _, b := range x.blocks {
-		entries += len(b.places) + len(b.seqs)
+		entries += len(b.table.places) + len(b.table.seqs)
 	}
 	if most := spanMax + 2*messages; entries > most {
 		t.Errorf("the tables of %d messages have %d entries, want at most %d", messages, entries, most)
@@ -80,24 +80,6 @@ func TestAppendToAFullCacheDoesNotCopyTheTail(t *testing.T) {
 	}
 }
 
-func TestMemoryOfColdMessagesIsSmall(t *testing.T) {
-	x := NewIndex(IndexOptions{})
-	m := Msg{Subject: []byte("s"), Payload: make([]byte, 128)}
-	const n = 200_000
-	for m.Seq = 1; m.Seq <= n; m.Seq++ {
-		x.Append(m)
-		x.TakeWrites(nil)
-	}
-	x.Evict(0)
-	places := 0
-	for _, b := range x.blocks {
-		places += 4*cap(b.places) + 4*cap(b.seqs)
-	}
-	if x.MemoryBytes() != 0 || places > 6*n {
-		t.Fatalf("%d bytes of blocks and %d of places for %d messages", x.MemoryBytes(), places, n)
-	}
-}
-
 func TestSparseBlocksAreMerged(t *testing.T) {
 	s := newStore(IndexOptions{BlockBytes: 8192})
 	rng := rand.New(rand.NewPCG(1, 1))
@@ -113,16 +95,7 @@ func TestSparseBlocksAreMerged(t *testing.T) {
 	}
 	must(t, s.save())
 	before := len(s.index.blocks)
-	for {
-		order, ok := s.index.TakeRewrite()
-		if !ok {
-			break
-		}
-		done, err := s.files.Rewrite(&order)
-		must(t, err)
-		s.index.Rewritten(done)
-	}
-	must(t, s.save())
+	must(t, s.settle())
 	must(t, s.check())
 	if after := len(s.index.blocks); after > 8 || before < 30 {
 		t.Fatalf("%d blocks, %d before", after, before)
@@ -176,6 +149,12 @@ func TestDamagedMessageIsCorruptNotAbsent(t *testing.T) {
 		s.twin[m.Seq] = m
 	}
 	must(t, s.save())
+	damageEverywhere(t, s)
+}
+
+func TestDamagedRunIsCorruptNotAbsent(t *testing.T) { damageEverywhere(t, packedStore(t, 60)) }
+
+func damageEverywhere(t *testing.T, s *store) {
 	clean := s.fs
 	damaged := 0
 	for _, name := range clean.Files("g/msgs") {

@@ -2,7 +2,6 @@ package msgstore
 
 import (
 	"errors"
-	"fmt"
 
 	"weir/spec/assert"
 )
@@ -41,17 +40,4 @@ func (f *Files) spare(id BlockID) bool {
 	}
 	f.spared[id] = true
 	return true
-}
-
-// ReadRange reads len(p) bytes of a block from the offset, as they are. The error wraps ErrCorrupt when they are not
-// there.
-func (f *Files) ReadRange(id BlockID, offset int64, p []byte) error {
-	file, err := f.file(id)
-	if err != nil {
-		return missing(id, err)
-	}
-	if err := readFull(file, p, offset); err != nil {
-		return fmt.Errorf("read %d bytes at offset %d of block %d: %w", len(p), offset, id, err)
-	}
-	return nil
 }

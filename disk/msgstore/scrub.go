@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -11,8 +12,8 @@ type Scrub struct {
 	Block BlockID
 	// Size is the bytes of its header and messages.
 	Size int
-	// living says where the live messages are.
-	living table
+
+	contents catalog
 }
 
 // TakeScrub returns a request to verify the written part of the block with the next id after the given one (0 for the first), or false if
@@ -23,7 +24,7 @@ func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 	}
 	var next *block
 	for _, b := range x.blocks {
-		if b.id > after && b.written > 0 && (next == nil || b.id < next.id) {
+		if b.ID > after && b.written > 0 && (next == nil || b.ID < next.ID) {
 			next = b
 		}
 	}
@@ -31,9 +32,10 @@ func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 		return Scrub{}, false
 	}
 	// Writes contain whole messages and are executed before later requests.
-	order := Scrub{Block: next.id, Size: min(next.size, next.written), living: next.livingOnly()}
-	n, _ := slices.BinarySearch(order.living.places, uint32(order.Size))
-	order.living.places, order.living.seqs = order.living.places[:n], order.living.seqs[:n]
+	order := Scrub{Block: next.ID, Size: min(next.Size, next.written), contents: next.frozen()}
+	if i := slices.IndexFunc(next.table.places, func(place uint32) bool { return int(place) >= order.Size }); i >= 0 {
+		order.contents.live.RemoveRange(next.table.seqAt(i), math.MaxUint64)
+	}
 	return order, true
 }
 
@@ -43,13 +45,9 @@ func (f *Files) Scrub(s *Scrub) error {
 	if err := f.flush(); err != nil {
 		return err
 	}
-	file, err := f.file(s.Block)
-	if err != nil {
-		return missing(s.Block, err)
-	}
 	data := make([]byte, s.Size)
-	if err := readFull(file, data, 0); err != nil {
-		return fmt.Errorf("read block %d: %w", s.Block, err)
+	if err := f.ReadRange(s.Block, 0, data); err != nil {
+		return err
 	}
 	header, err := parseBlockHeader(data, f.group, s.Block)
 	if err != nil {
@@ -62,33 +60,5 @@ func (f *Files) Scrub(s *Scrub) error {
 	if header.secret != form.secret {
 		return fmt.Errorf("the header of block %d has another secret than its messages: %w", s.Block, ErrCorrupt)
 	}
-	damaged := 0
-	var first error
-	for i := range s.living.places {
-		if err := form.checkPlace(data, &s.living, i, s.Block); err != nil {
-			if damaged == 0 {
-				first = err
-			}
-			damaged++
-		}
-	}
-	if damaged > 1 {
-		first = fmt.Errorf("%d messages of block %d are damaged, the first: %w", damaged, s.Block, first)
-	}
-	return first
-}
-
-// checkPlace verifies the message of an entry of a table, in the bytes of its block.
-func (f *form) checkPlace(data []byte, t *table, i int, id BlockID) error {
-	place, seq := int(t.places[i]&^dead), t.seqAt(i)
-	if place >= len(data) {
-		return fmt.Errorf("message %d lies beyond the end of block %d: %w", seq, id, ErrCorrupt)
-	}
-	if err := f.checkMessage(data[place:], id, place); err != nil {
-		return err
-	}
-	if got := sequenceOf(data[place:]); got != seq {
-		return fmt.Errorf("message %d lies at the place of message %d in block %d: %w", got, seq, id, ErrCorrupt)
-	}
-	return nil
+	return f.walk(&s.contents, data, func(*stored) {})
 }

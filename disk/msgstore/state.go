@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"weir/disk/record"
+	"weir/model/seqset"
 	"weir/spec/assert"
 )
 
@@ -28,24 +29,16 @@ var errState = errors.New("malformed state of a message index")
 
 // BlockState is a checkpoint's record of a block.
 type BlockState struct {
-	// ID is the block.
-	ID BlockID
-	// First and Last are the sequences that it covers, Count the entries of its table: all from First to Last, or, when it
-	// is Sparse, only those that had a message when it was written.
-	First, Last uint64
-	Count       int
-	Sparse      bool
-	// Size is the bytes of header and messages; the footer of a sealed block follows them.
-	Size int
-	// Sealed reports whether the block has its footer.
-	Sealed bool
-	// listed says that seqs is the checksum of the sequences that a Sparse block lists.
+	Outline
+	// listed says that a Sparse block has its seqsSum.
 	listed bool
-	seqs   uint32
 	// secret is that of the block, should its header be damaged; zero for one of versionOld.
 	secret record.Secret
-	// runs are the alternating run lengths of live and dead entries.
-	runs []int
+	// usage is the zero value in a state without a summary.
+	usage  usage
+	erased bool
+	// spans are the alternating numbers of live and dead entries; in a packed block, of sequences.
+	spans []int
 }
 
 // The flags of a block's section.
@@ -54,6 +47,9 @@ const (
 	stateSparse
 	stateListed
 	stateSecret
+	stateUsage
+	statePacked
+	stateErased
 	stateFlagsEnd
 )
 
@@ -63,8 +59,8 @@ func (s *BlockState) old() bool { return s.secret == record.Secret{} }
 const (
 	// stagingsMax bounds the calls of StageState for one checkpoint, so that a run of removals cannot starve it.
 	stagingsMax = 1 << 12
-	// entriesPerMark is how many entries of a table are encoded in the time that Tidy takes for one message.
-	entriesPerMark = 16
+	// bytesPerMark is how many bytes of state are encoded in the time that Tidy takes for one message.
+	bytesPerMark = 4
 )
 
 // StageState does one slice of the work of TakeState ahead, and reports whether none is left. The budget is as for Tidy.
@@ -76,9 +72,9 @@ func (x *Index) StageState(budget int) (done bool) {
 		return false
 	}
 	for _, b := range x.blocks {
-		if b.dirty && b.sealed && b.staged == nil {
-			b.staged, b.dirty = b.appendState(nil), false
-			if budget -= b.count() / entriesPerMark; budget <= 0 {
+		if b.dirty && b.Sealed && b.staged == nil {
+			b.staged, b.dirty = b.appendState(nil, x.options.Summaries), false
+			if budget -= 1 + len(b.staged)/bytesPerMark; budget <= 0 {
 				return false
 			}
 		}
@@ -92,6 +88,7 @@ func (x *Index) TakeState() []StateSection {
 	var sections []StateSection
 	x.tidyAll()
 	x.taken, x.stagings = x.taken[:0], 0
+	x.epoch++
 	if x.headSet {
 		x.headSet = false
 		sections = append(sections, StateSection{ID: headSection, Data: binary.AppendUvarint(nil, uint64(x.next))})
@@ -102,11 +99,11 @@ func (x *Index) TakeState() []StateSection {
 	x.gone = x.gone[:0]
 	for _, b := range x.blocks {
 		if b.dirty {
-			b.staged, b.dirty = b.appendState(nil), false
+			b.staged, b.dirty = b.appendState(nil, x.options.Summaries), false
 		}
 		if b.staged != nil {
-			sections = append(sections, StateSection{ID: uint64(b.id), Data: b.staged})
-			x.taken, b.staged = append(x.taken, b.id), nil
+			sections = append(sections, StateSection{ID: uint64(b.ID), Data: b.staged})
+			x.taken, b.staged = append(x.taken, b.ID), nil
 		}
 	}
 	slices.SortFunc(sections, func(a, b StateSection) int { return cmp.Compare(a.ID, b.ID) })
@@ -118,7 +115,7 @@ func (x *Index) TakeState() []StateSection {
 func (x *Index) StateFailed(gone []uint64) {
 	x.headSet = true
 	for _, b := range x.blocks {
-		if slices.Contains(x.taken, b.id) {
+		if slices.Contains(x.taken, b.ID) {
 			b.dirty = true
 		}
 	}
@@ -141,44 +138,106 @@ func (x *Index) Gone() int { return len(x.gone) }
 // Blocks appends the ids of all blocks.
 func (x *Index) Blocks(dst []BlockID) []BlockID {
 	for _, b := range x.blocks {
-		dst = append(dst, b.id)
+		dst = append(dst, b.ID)
 	}
 	return dst
 }
 
-// appendState appends the section of a block: flags (1 byte), then unsigned varints: first sequence, span, count, size,
-// the checksum of the sequences if they are listed; then the secret (16 bytes) if there is one, and the runs.
-func (b *block) appendState(dst []byte) []byte {
-	flags := byte(0)
-	if b.sealed {
+// appendState appends the section of a block: flags (1 byte), then unsigned varints: first sequence, span, count, size, the checksum of the
+// sequences if they are listed, the usage if it is there (live bytes, unmeasured messages, largest message), the plain size if the block is
+// packed; then the secret (16 bytes) if there is one, and the spans.
+func (b *block) appendState(dst []byte, summary bool) []byte {
+	flags := b.stateFlags(summary)
+	dst = append(dst, flags)
+	dst = binary.AppendUvarint(dst, b.First)
+	dst = appendNumbers(dst, int(b.Last-b.First), b.Count, b.Size)
+	if flags&stateListed != 0 {
+		dst = binary.AppendUvarint(dst, uint64(b.seqsSum))
+	}
+	if flags&stateUsage != 0 {
+		dst = appendNumbers(dst, b.liveBytes, b.unmeasured, b.largest)
+	}
+	if b.Packed {
+		dst = appendNumbers(dst, b.PlainSize)
+	}
+	if !b.form.old {
+		dst = append(dst, b.form.secret[:]...)
+	}
+	return b.appendSpans(dst)
+}
+
+func appendNumbers(dst []byte, numbers ...int) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, uint64(n))
+	}
+	return dst
+}
+
+func (b *block) stateFlags(summary bool) (flags byte) {
+	if b.Sealed {
 		flags |= stateSealed
 	}
-	if b.seqs != nil {
+	if b.Sparse {
 		flags |= stateSparse | stateListed
 	}
 	if !b.form.old {
 		flags |= stateSecret
 	}
-	dst = append(dst, flags)
-	dst = binary.AppendUvarint(dst, b.first)
-	dst = binary.AppendUvarint(dst, b.last()-b.first)
-	dst = binary.AppendUvarint(dst, uint64(b.count()))
-	dst = binary.AppendUvarint(dst, uint64(b.size))
-	if b.seqs != nil {
-		dst = binary.AppendUvarint(dst, uint64(b.seqsSum()))
+	if b.Packed || b.Sealed && b.largest > 0 && summary {
+		flags |= stateUsage
 	}
-	if !b.form.old {
-		dst = append(dst, b.form.secret[:]...)
+	if b.Packed {
+		flags |= statePacked
 	}
-	there, run := true, 0
-	for _, place := range b.places {
-		if (place != 0 && place&dead == 0) != there {
-			dst = binary.AppendUvarint(dst, uint64(run))
-			there, run = !there, 0
+	if b.erased {
+		flags |= stateErased
+	}
+	return flags
+}
+
+// ranks is what the spans of a block add up to.
+func (o *Outline) ranks() int {
+	if o.Packed {
+		return int(o.Last-o.First) + 1
+	}
+	return o.Count
+}
+
+// appendSpans appends the alternating numbers of live and dead entries, from a live one on.
+func (c *catalog) appendSpans(dst []byte) []byte {
+	start, end := 0, 0 // of the live span that has not been appended yet
+	c.live.Ranges(func(first, last uint64) bool {
+		rank := c.rank(first)
+		if rank > end {
+			dst = appendNumbers(dst, end-start, rank-end)
+			start = rank
 		}
-		run++
+		end = rank + int(last-first) + 1
+		return true
+	})
+	dst = appendNumbers(dst, end-start)
+	if end < c.ranks() {
+		dst = appendNumbers(dst, c.ranks()-end)
 	}
-	return binary.AppendUvarint(dst, uint64(run))
+	return dst
+}
+
+// liveSet returns the live messages of a block. It needs the block's table only if that is Sparse and not Packed.
+func (s *BlockState) liveSet(t *table) (live seqset.Set) {
+	at := 0
+	for i, span := range s.spans {
+		switch {
+		case i%2 == 1 || span == 0:
+		case s.Sparse && !s.Packed:
+			for entry := at; entry < min(at+span, t.count()); entry++ {
+				live.Add(t.seqAt(entry))
+			}
+		default:
+			live.AddRange(s.First+uint64(at), s.First+uint64(at+span-1))
+		}
+		at += span
+	}
+	return live
 }
 
 // DecodeState reads the sections of a checkpoint into block states, ascending by first sequence, and the next block id.
@@ -213,56 +272,92 @@ func DecodeState(sections []StateSection) ([]BlockState, BlockID, error) {
 }
 
 func decodeBlockState(s StateSection) (BlockState, error) {
-	bad := fmt.Errorf("block %d: %w", s.ID, errState)
-	if len(s.Data) == 0 || s.Data[0] >= stateFlagsEnd {
-		return BlockState{}, bad
-	}
-	b := BlockState{ID: BlockID(s.ID), Sealed: s.Data[0]&stateSealed != 0, Sparse: s.Data[0]&stateSparse != 0}
-	b.listed = s.Data[0]&stateListed != 0
-	rest := s.Data[1:]
-	number := func() uint64 {
-		n, size := binary.Uvarint(rest)
-		if size <= 0 {
-			rest = nil
-			return 1 << 40 // out of every bound below
-		}
-		rest = rest[size:]
-		return n
-	}
-	b.First = number()
-	span, count, size := number(), number(), number()
-	if count == 0 || count > 1<<31 || size >= blockBytesMax || span >= 1<<32 || span+1 < count || !b.Sparse && span+1 != count {
-		return BlockState{}, bad
-	}
-	if count > (size/headBytesOld+1)*(gapMax+1) {
-		return BlockState{}, bad // more sequences than messages and the gaps between them can make
-	}
-	if b.listed {
-		sum := number()
-		if sum > 1<<32-1 || !b.Sparse {
-			return BlockState{}, bad
-		}
-		b.seqs = uint32(sum)
-	}
-	if s.Data[0]&stateSecret != 0 {
-		if rest = rest[copy(b.secret[:], rest):]; b.old() {
-			return BlockState{}, bad
-		}
-	}
-	b.Last, b.Count, b.Size = b.First+span, int(count), int(size)
-	covered := uint64(0)
-	for len(rest) > 0 {
-		run := number()
-		if covered+run > count {
-			return BlockState{}, bad
-		}
-		b.runs = append(b.runs, int(run))
-		covered += run
-	}
-	if covered != count {
-		return BlockState{}, bad
+	b := BlockState{Outline: Outline{ID: BlockID(s.ID)}}
+	if len(s.Data) == 0 || s.Data[0] >= stateFlagsEnd || !b.decode(s.Data[0], &numberReader{s.Data[1:]}) {
+		return BlockState{}, fmt.Errorf("block %d: %w", s.ID, errState)
 	}
 	return b, nil
+}
+
+// numberReader reads unsigned varints.
+type numberReader struct{ rest []byte }
+
+// numberInvalid stands for a number that is cut off or too long. It is out of the bounds of every count and size.
+const numberInvalid = 1 << 40
+
+func (r *numberReader) number() uint64 {
+	n, size := binary.Uvarint(r.rest)
+	if size <= 0 {
+		r.rest = nil
+		return numberInvalid
+	}
+	r.rest = r.rest[size:]
+	return n
+}
+
+// decode reads what follows the flags, and reports whether it is well-formed.
+func (s *BlockState) decode(flags byte, r *numberReader) bool {
+	s.Sealed = flags&stateSealed != 0
+	s.Sparse = flags&stateSparse != 0
+	s.listed = flags&stateListed != 0
+	s.Packed = flags&statePacked != 0
+	s.erased = flags&stateErased != 0
+	const packedHas = stateSealed | stateSparse | stateListed | stateSecret | stateUsage
+	if s.Packed && flags&packedHas != packedHas || s.erased && !s.Packed || !s.decodeOutline(r) {
+		return false
+	}
+	if flags&stateUsage != 0 && !s.decodeUsage(r) {
+		return false
+	}
+	if flags&stateSecret != 0 {
+		if r.rest = r.rest[copy(s.secret[:], r.rest):]; s.old() {
+			return false
+		}
+	}
+	covered, live := 0, 0
+	for len(r.rest) > 0 {
+		span := r.number()
+		if span > uint64(s.ranks()-covered) {
+			return false
+		}
+		if len(s.spans)%2 == 0 {
+			live += int(span)
+		}
+		s.spans = append(s.spans, int(span))
+		covered += int(span)
+	}
+	return covered == s.ranks() && live <= s.plainSize()/headBytesOld
+}
+
+func (s *BlockState) decodeOutline(r *numberReader) bool {
+	s.First = r.number()
+	span, count, size := r.number(), r.number(), r.number()
+	if count == 0 || count > 1<<31 || size >= blockBytesMax || span >= 1<<32 || span+1 < count || !s.Sparse && span+1 != count {
+		return false
+	}
+	if count > (size/headBytesOld+1)*(gapMax+1) || s.First+span < s.First {
+		return false // more sequences than messages and the gaps between them can make, or than there are
+	}
+	s.Last = s.First + span
+	s.Count = int(count)
+	s.Size = int(size)
+	if !s.listed {
+		return true
+	}
+	sum := r.number()
+	s.seqsSum = uint32(sum)
+	return sum < 1<<32 && s.Sparse
+}
+
+func (s *BlockState) decodeUsage(r *numberReader) bool {
+	liveBytes, unmeasured, largest := r.number(), r.number(), r.number()
+	size := uint64(s.Size)
+	if s.Packed {
+		size = r.number()
+		s.PlainSize = int(size)
+	}
+	s.usage = usage{liveBytes: int(liveBytes), unmeasured: int(unmeasured), largest: int(largest)}
+	return size < blockBytesMax && liveBytes <= size && unmeasured <= size && largest <= size && largest > 0
 }
 
 // Restore loads the state of a checkpoint into a fresh index. blocks is the result of Files.Load, in the same order.
@@ -270,26 +365,11 @@ func (x *Index) Restore(next BlockID, blocks []BlockInfo) {
 	assert.True(len(x.blocks) == 0, "an index is restored once", uint64(len(x.blocks)))
 	x.next, x.headSet = next, false
 	for i := range blocks {
-		s := &blocks[i].State
-		b := &block{table: blocks[i].found, id: s.ID, form: blocks[i].form, size: s.Size, written: s.Size, sealed: s.Sealed}
-		b.memory = memory{base: s.Size, tail: s.Size}
-		b.bury(s.runs)
-		b.recount()
-		b.dirty = b.form.secret != s.secret // the state is that of another replica
+		info := &blocks[i]
+		b := &block{catalog: info.contents.frozen(), usage: info.usage, form: info.form, erased: info.State.erased}
+		b.memory = memory{base: b.Size, tail: b.Size}
+		b.written = b.Size
+		b.dirty = b.form.secret != info.State.secret // the state is that of another replica
 		x.blocks = append(x.blocks, b)
-	}
-}
-
-// bury marks the entries of removed messages as dead.
-func (t *table) bury(runs []int) {
-	at, there := 0, true
-	for _, run := range runs {
-		for i := at; i < at+run && !there; i++ {
-			if t.places[i] != 0 {
-				t.places[i] |= dead
-			}
-		}
-		at += run
-		there = !there
 	}
 }

@@ -5,42 +5,22 @@ import (
 	"slices"
 
 	"weir/disk/record"
+	"weir/model/seqset"
 	"weir/spec/assert"
 )
 
-// dead marks the place of a message that was forgotten. The place itself stays, so that the sizes of its neighbours are
-// known.
-const dead = 1 << 31
-
 // blockBytesMax is the largest block size that places can address.
-const blockBytesMax = dead
+const blockBytesMax = 1 << 31
 
-// table says which sequences a block covers and where their messages lie. Entries ascend by sequence and by place.
+// table says which sequences a block covers and where their messages lie, removed ones included. Entries ascend by sequence and by place,
+// and never change once they are there. In a packed block an entry stands for a run, and has the sequence of its first message.
 type table struct {
 	first uint64
-	// places are the offsets of the messages, with the mark dead; 0 for a sequence that never had a message.
+	// places are the offsets of the messages; 0 for a sequence that never had a message.
 	places []uint32
 	// seqs are the sequences of the entries relative to first. nil means that entry i is the sequence first+i. It is used
 	// where few sequences of a range live on.
 	seqs []uint32
-}
-
-// block is one block. Invariant: live counts the entries that have a place without the mark dead, liveBytes sums their
-// sizes.
-type block struct {
-	table
-	id        BlockID
-	form      *form
-	live      int
-	liveBytes int
-	size      int // bytes of header and messages
-	sealed    bool
-	memory           // header and messages, as far as they are in memory
-	footer    []byte // of a sealed block, until it is handed out to be written
-	written   int    // bytes handed out to be written
-	dirty     bool   // the state differs from what was last staged or taken
-	staged    []byte // state that StageState has encoded for the next TakeState
-	shared    bool   // places belong to a View as well: they are copied before one is marked
 }
 
 func (t *table) count() int { return len(t.places) }
@@ -55,12 +35,28 @@ func (t *table) seqAt(i int) uint64 {
 // seqsSum is a checksum of the sequences that the table lists.
 func (t *table) seqsSum() uint32 {
 	sum := uint32(0)
-	var number [4]byte
 	for _, seq := range t.seqs {
-		binary.LittleEndian.PutUint32(number[:], seq)
-		sum = record.Checksum(sum, number[:])
+		sum = addToSum(sum, seq)
 	}
 	return sum
+}
+
+func addToSum(sum, relativeSeq uint32) uint32 {
+	var number [4]byte
+	binary.LittleEndian.PutUint32(number[:], relativeSeq)
+	return record.Checksum(sum, number[:])
+}
+
+// listed returns the sequences of a sparse table, and nil for a dense one.
+func (t *table) listed() *seqset.Set {
+	if t.seqs == nil {
+		return nil
+	}
+	set := new(seqset.Set)
+	for i := range t.seqs {
+		set.Add(t.seqAt(i))
+	}
+	return set
 }
 
 // last is the last sequence that the table covers. The table must not be empty.
@@ -81,27 +77,25 @@ func (t *table) from(seq uint64) int {
 	return i
 }
 
-// living returns the entry of a live message.
-func (t *table) living(seq uint64) (int, bool) {
-	if seq < t.first {
-		return 0, false
-	}
+// entryOf returns the entry of a message.
+func (t *table) entryOf(seq uint64) (int, bool) {
 	i := t.from(seq)
-	if i == t.count() || t.seqAt(i) != seq || t.places[i] == 0 || t.places[i]&dead != 0 {
-		return 0, false
-	}
-	return i, true
+	return i, i < t.count() && t.seqAt(i) == seq && t.places[i] != 0
 }
 
-// sizeAt returns the size of the message of an entry, dead or not, in a block whose messages end at size.
+// sizeAt returns the size of the message of an entry in a block whose messages end at size.
 func (t *table) sizeAt(i, size int) int {
-	place := int(t.places[i] &^ dead)
 	for _, next := range t.places[i+1:] {
 		if next != 0 {
-			return int(next&^dead) - place
+			return int(next - t.places[i])
 		}
 	}
-	return size - place
+	return size - int(t.places[i])
+}
+
+// locAt returns the place of the message of an entry.
+func (t *table) locAt(i int, id BlockID, size int) Loc {
+	return Loc{Block: id, Offset: t.places[i], Size: uint32(t.sizeAt(i, size)), Seq: t.seqAt(i)}
 }
 
 // put appends an entry; the sequence is higher than all before.
@@ -111,20 +105,10 @@ func (t *table) put(seq uint64, place int) {
 	t.places = append(t.places, uint32(place))
 }
 
-// pack makes a table built by put dense, if holes take less space than explicit sequences.
-func (t *table) pack() {
-	n := t.count()
-	if n == 0 {
-		return
-	}
-	if start := t.seqs[0]; start > 0 {
-		t.first += uint64(start)
-		for i := range t.seqs {
-			t.seqs[i] -= start
-		}
-	}
-	span := uint64(t.seqs[n-1]) + 1
-	if span > 2*uint64(n) {
+// shrink makes a table built by put dense, if holes take less space than explicit sequences. It must begin with its first sequence.
+func (t *table) shrink() {
+	span := t.last() - t.first + 1
+	if span > 2*uint64(t.count()) {
 		t.seqs, t.places = slices.Clip(t.seqs), slices.Clip(t.places)
 		return
 	}
@@ -155,19 +139,15 @@ func (t *table) thin() {
 	*t = kept
 }
 
-// recount computes live and liveBytes.
-func (b *block) recount() {
-	b.live, b.liveBytes = 0, 0
-	end := b.size
-	for i := b.count() - 1; i >= 0; i-- {
-		place := b.places[i]
-		if place == 0 {
-			continue
+// measure returns the usage of the live messages of a block whose messages end at size.
+func (t *table) measure(live *seqset.Set, size int) (u usage) {
+	live.Ranges(func(first, last uint64) bool {
+		for i := t.from(first); i < t.count() && t.seqAt(i) <= last; i++ {
+			if t.places[i] != 0 {
+				u.add(t.sizeAt(i, size))
+			}
 		}
-		if place&dead == 0 {
-			b.live++
-			b.liveBytes += end - int(place)
-		}
-		end = int(place &^ dead)
-	}
+		return true
+	})
+	return u
 }

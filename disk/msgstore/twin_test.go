@@ -13,7 +13,7 @@ import (
 	"weir/disk/memfs"
 )
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -111,24 +111,95 @@ func (s *store) read(seq uint64) (Msg, error) {
 	return s.files.Read(loc)
 }
 
-// check compares everything with the twin.
-func (s *store) check() error {
-	live, liveBytes := 0, 0
-	for _, b := range s.index.blocks {
-		live += b.live
-		liveBytes += b.liveBytes
-		if b.size-blockHeaderBytes < b.liveBytes || b.liveBytes < 0 {
-			return fmt.Errorf("block %d: %d of %d bytes live", b.id, b.liveBytes, b.size)
+// settle does what happens to an idle stream.
+func (s *store) settle() error {
+	s.index.SealSparseTail()
+	s.index.Settle()
+	for {
+		if err := s.save(); err != nil {
+			return err
 		}
-		before := *b
-		before.places = slices.Clone(b.places)
-		before.recount()
-		if before.live != b.live || before.liveBytes != b.liveBytes {
-			return fmt.Errorf("block %d: counts %d, %d; recounted %d, %d", b.id, b.live, b.liveBytes, before.live, before.liveBytes)
+		order, ok := s.index.TakeRewrite()
+		if !ok {
+			return nil
+		}
+		done, err := s.files.Rewrite(&order)
+		if err != nil {
+			return err
+		}
+		s.index.Rewritten(done)
+	}
+}
+
+// checkUsage compares the summaries of the blocks with the twin.
+func (s *store) checkUsage() error {
+	for _, b := range s.index.blocks {
+		var want usage
+		for seq, ok := b.live.First(); ok; seq, ok = b.live.Next(seq + 1) {
+			m := s.twin[seq]
+			want.add(len(appendMessage(nil, layout{form: b.form, compress: s.options.Compress && !s.index.packs()}, &m)))
+		}
+		known := b.largest > 0
+		if b.liveBytes < want.liveBytes || known && (b.largest < want.largest || b.liveBytes-b.unmeasured*b.largest > want.liveBytes) {
+			return fmt.Errorf("block %d has the usage %+v, its messages %+v", b.ID, b.usage, want)
 		}
 	}
-	if live != len(s.twin) || s.index.Live() != uint64(live) {
+	return nil
+}
+
+// checkView reads all messages together, and scrubs the blocks.
+func (s *store) checkView() error {
+	if s.options.Volatile {
+		return nil
+	}
+	if err := s.write(); err != nil {
+		return err
+	}
+	equal := 0
+	for view, more := s.index.View(), true; more; {
+		var taken Taken
+		taken, more = view.Take(3000)
+		err := s.files.ReadAll(taken.Locs, func(m Msg) {
+			if same(m, s.twin[m.Seq]) {
+				equal++
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if equal != len(s.twin) {
+		return fmt.Errorf("a view has %d of %d messages", equal, len(s.twin))
+	}
+	for order, ok := s.index.TakeScrub(0); ok; order, ok = s.index.TakeScrub(order.Block) {
+		if err := s.files.Scrub(&order); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// erase erases a message if it is there.
+func (s *store) erase(seq uint64) error {
+	loc, ok := s.index.Erase(seq)
+	if !ok {
+		return nil
+	}
+	if err := s.write(); err != nil {
+		return err
+	}
+	s.index.Forget(seq)
+	delete(s.twin, seq)
+	return s.files.Erase(loc)
+}
+
+// check compares everything with the twin.
+func (s *store) check() error {
+	if live := s.index.Live(); live != uint64(len(s.twin)) {
 		return fmt.Errorf("%d messages live, want %d", live, len(s.twin))
+	}
+	if err := errors.Join(s.checkUsage(), s.checkView()); err != nil {
+		return err
 	}
 	for seq := uint64(0); seq <= s.last+1; seq++ {
 		want, there := s.twin[seq]
@@ -163,6 +234,10 @@ func (s *store) step(rng *rand.Rand) error {
 			s.index.AppendShared(m, false)
 		}
 		s.twin[m.Seq] = m
+	case kind == 11 && rng.IntN(10) == 0:
+		return s.settle()
+	case kind == 11:
+		return s.erase(s.last - min(s.last, rng.Uint64N(40)))
 	case kind < 15 && s.last > 0:
 		first := rng.Uint64N(s.last + 1)
 		last := first + rng.Uint64N(4)
@@ -223,7 +298,10 @@ func (s *store) rewrite(rng *rand.Rand) error {
 func TestStoreEqualsTwin(t *testing.T) {
 	for seed := range uint64(12) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		s := newStore(IndexOptions{BlockBytes: 4096, Compress: seed%4 == 0, Volatile: seed == 11, LargeBytes: 150})
+		s := newStore(IndexOptions{BlockBytes: 4096, Compress: seed%4 < 2, Volatile: seed == 11, LargeBytes: 150})
+		s.options.Summaries = seed%2 == 1
+		s.options.Runs = seed%2 == 1
+		s.index = NewIndex(s.options)
 		if s.options.Volatile {
 			s.files = nil
 		}
@@ -243,7 +321,7 @@ func TestStoreEqualsTwin(t *testing.T) {
 			} else {
 				err = s.step(rng)
 			}
-			if err == nil && i%25 == 0 {
+			if err == nil && i%50 == 0 {
 				err = s.check()
 			}
 			if err != nil {

@@ -1,7 +1,6 @@
 package msgstore
 
 import (
-	"bytes"
 	"slices"
 
 	"weir/spec/assert"
@@ -11,44 +10,42 @@ import (
 type View struct {
 	volatile bool
 	blocks   []viewBlock
-	dropped  []forgetting // messages that the tables do not mark as dead yet
-	at       int          // the block and the entry at which Take continues
-	entry    int
+	dropped  []forgetting // messages that the blocks still count as live
+	at       int          // the block and the sequence at which Take continues
+	next     uint64
 }
 
 type viewBlock struct {
-	table
-	id   BlockID
+	catalog
+	usage
 	form *form
-	size int
 	data []byte // of a stream that is kept in memory only
 }
 
-// View returns a snapshot in O(blocks). The tables are copied on write.
+// View returns a snapshot. It copies the sets of live messages, and shares the rest.
 func (x *Index) View() *View {
 	v := &View{volatile: x.options.Volatile, blocks: make([]viewBlock, 0, len(x.blocks)), dropped: slices.Clone(x.forgetting)}
 	for _, b := range x.blocks {
-		if b.live == 0 {
+		if b.live.Len() == 0 {
 			continue
 		}
-		b.shared = true
-		block := viewBlock{table: b.table, id: b.id, form: b.form, size: b.size}
+		block := viewBlock{catalog: b.frozen(), usage: b.usage, form: b.form}
 		if v.volatile {
-			block.data = b.data[:b.size:b.size]
+			block.data = b.data[:b.Size:b.Size]
 		}
 		v.blocks = append(v.blocks, block)
 	}
 	return v
 }
 
-// Blocks returns the blocks that messages are to be read from; none for a stream in memory.
+// Blocks returns the blocks that messages are to be read from; none for a stream in memory. It must precede Take.
 func (v *View) Blocks() []BlockID {
 	if v.volatile {
 		return nil
 	}
 	ids := make([]BlockID, 0, len(v.blocks))
 	for i := range v.blocks {
-		ids = append(ids, v.blocks[i].id)
+		ids = append(ids, v.blocks[i].ID)
 	}
 	return ids
 }
@@ -61,89 +58,37 @@ type Taken struct {
 	Messages []Msg
 }
 
-// takeEntriesMax bounds the entries that one Take looks at, live or not.
+// takeEntriesMax bounds the messages that one Take looks at, dropped or not.
 const takeEntriesMax = 1 << 12
 
-// Take returns the next messages in ascending order, up to about the given size, and reports whether there may be more.
+// Take returns the next messages in ascending order, up to about the given size, and reports whether there may be more. Messages of a cold
+// block count with their average size, so a batch can be larger by up to a block.
 func (v *View) Take(bytes int) (t Taken, more bool) {
 	for looked := 0; v.at < len(v.blocks) && bytes > 0 && looked < takeEntriesMax; looked++ {
 		b := &v.blocks[v.at]
-		if v.entry == b.count() {
+		seq, ok := b.live.Next(v.next)
+		if !ok {
 			v.blocks[v.at] = viewBlock{}
-			v.at, v.entry = v.at+1, 0
+			v.at++
 			continue
 		}
-		i := v.entry
-		v.entry++
-		place := b.places[i]
-		if place == 0 || place&dead != 0 || anyContains(v.dropped, b.seqAt(i)) {
+		v.next = seq + 1
+		if anyContains(v.dropped, seq) {
 			continue
 		}
-		size := b.sizeAt(i, b.size)
-		bytes -= size
+		loc := b.locate(seq, b.largest)
+		if b.cold() {
+			bytes -= b.average(&b.live)
+		} else {
+			bytes -= int(loc.Size)
+		}
 		if !v.volatile {
-			t.Locs = append(t.Locs, Loc{Block: b.id, Offset: place, Size: uint32(size), Seq: b.seqAt(i)})
+			t.Locs = append(t.Locs, loc)
 			continue
 		}
-		m, err := b.form.decodeMessage(b.data[place : int(place)+size])
-		assert.True(err == nil && m.Seq == b.seqAt(i), "memory holds what was laid out", m.Seq)
+		m, err := b.form.decodeMessage(b.data[loc.Offset:loc.end()])
+		assert.True(err == nil && m.Seq == seq, "memory holds what was laid out", m.Seq)
 		t.Messages = append(t.Messages, m)
 	}
 	return t, v.at < len(v.blocks)
 }
-
-// readAheadBytes bounds the bytes that ReadAll reads at once, beyond those of one message.
-const readAheadBytes = 1 << 20
-
-// ReadAll reads messages in the order of their places, neighbours together, and hands each to visit, which may keep it. A
-// message that was erased since its place was taken is left out. The error wraps ErrCorrupt when the bytes are not those of
-// the messages.
-func (f *Files) ReadAll(locs []Loc, visit func(Msg)) error {
-	for len(locs) > 0 {
-		n, end := 1, locs[0].Offset+locs[0].Size
-		// Writes that a full disk refused are still in memory, so read the messages individually.
-		for n < len(locs) && len(f.unwritten) == 0 && locs[n].Block == locs[0].Block &&
-			locs[n].Offset+locs[n].Size-locs[0].Offset <= readAheadBytes {
-			end = locs[n].Offset + locs[n].Size
-			n++
-		}
-		if err := f.readNeighbours(locs[:n], end, visit); err != nil {
-			return err
-		}
-		locs = locs[n:]
-	}
-	return nil
-}
-
-// readNeighbours reads messages of one block that end at the offset end.
-func (f *Files) readNeighbours(locs []Loc, end uint32, visit func(Msg)) error {
-	if len(locs) == 1 {
-		m, err := f.Read(locs[0])
-		if err == nil && !m.erased() {
-			visit(m)
-		}
-		return err
-	}
-	form, err := f.form(locs[0].Block)
-	if err != nil {
-		return err
-	}
-	start := locs[0].Offset
-	data := make([]byte, end-start)
-	if err := f.ReadRange(locs[0].Block, int64(start), data); err != nil {
-		return err
-	}
-	for _, loc := range locs {
-		m, err := form.messageAt(data[loc.Offset-start:][:loc.Size], loc)
-		if err != nil {
-			return err
-		}
-		if !m.erased() {
-			visit(m)
-		}
-	}
-	return nil
-}
-
-// erased reports whether the message was overwritten: its subject is nothing but zeros.
-func (m *Msg) erased() bool { return len(m.Subject) > 0 && len(bytes.Trim(m.Subject, "\x00")) == 0 }

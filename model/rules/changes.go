@@ -87,6 +87,13 @@ const (
 	// BeginEpoch, after a rescue. Its copies could not tell.
 	SequenceEpochs Change = 6
 
+	// BlocksSummarized: the state of a sealed message block sums up the sizes of its messages. A start read every footer instead.
+	BlocksSummarized Change = 6
+
+	// BlocksPacked: sealed blocks of a stream with compression are rewritten as compressed runs of messages. Each payload was compressed by
+	// itself.
+	BlocksPacked Change = 6
+
 	// RescueSkipsGroups: a rescue of the catalog skips the group ids that the lost servers may have assigned. It used them again.
 	RescueSkipsGroups Change = 6
 

@@ -4,6 +4,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/internal/fairshare"
 	"weir/node/replica"
 )
@@ -45,7 +46,7 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g.Index.StartEntry(r.Machine().Applied())
-	g.Index.SetCompress(g.Stream.Config().Compression != jsapi.NoCompression)
+	gs.configureIndex(g.Index, g.Stream.Config())
 	stored, changed := false, false
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
@@ -88,6 +89,13 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 		gs.serve(g)
 		gs.proposer.armDeadline(g, gs.observer)
 	}
+}
+
+// configureIndex tells a message index how to store messages from now on.
+func (gs *Groups) configureIndex(index *msgstore.Index, config *jsapi.StreamConfig) {
+	version := gs.Version()
+	index.Allow(version.Has(rules.BlocksSummarized), version.Has(rules.BlocksPacked))
+	index.SetCompress(config.Compression != jsapi.NoCompression)
 }
 
 // ProposalDropped implements replica.Sink.

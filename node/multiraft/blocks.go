@@ -123,9 +123,26 @@ func (c *checkpointer) erase(g *Group, first, last uint64) {
 	g.checkpointer.blocks.writeDue = true // the bytes must be in the file before they can be overwritten
 	c.noteIndexChanged(g)
 	for seq := first; seq <= last; seq++ {
-		if loc, ok := g.Index.Lookup(seq); ok {
-			c.blocks.erases = append(c.blocks.erases, event.Op{Kind: event.Erase, Group: g.ID, Loc: loc})
+		loc, ok := g.Index.Erase(seq)
+		if !ok {
+			continue
 		}
+		c.blocks.erases = append(c.blocks.erases, event.Op{Kind: event.Erase, Group: g.ID, Loc: loc})
+		if loc.Packed() {
+			c.force(g) // a rewrite follows
+		}
+	}
+}
+
+// settleBlocks gives up the last block of an idle stream if it is mostly dead, and starts the rewrites that are left.
+func (c *checkpointer) settleBlocks(g *Group) {
+	if !c.ownsBlocks(g) {
+		return
+	}
+	gone := g.Index.Gone()
+	g.Index.SealSparseTail()
+	if g.Durable() && (g.Index.Settle() || g.Index.Gone() > gone) {
+		c.force(g)
 	}
 }
 
@@ -180,10 +197,15 @@ func (c *checkpointer) rewritten(done *event.Completion) {
 	}
 	g.checkpointer.blocks.rewrite = 0
 	switch {
+	case done.Err == nil && done.Rewritten.To == 0:
+		g.Index.Rewritten(done.Rewritten)
+		c.scheduleRewrite(g) // the blocks have only been measured
 	case done.Err == nil:
 		g.Index.Rewritten(done.Rewritten)
+		c.boundCache(g)
 		c.force(g)
 	case !errors.Is(done.Err, vfs.ErrNoSpace):
+		g.Index.RewriteFailed()
 		c.repairs.ReadFailed(g.ID, "A block", done.Err)
 	}
 }

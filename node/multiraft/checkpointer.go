@@ -279,6 +279,7 @@ func (c *checkpointer) sweepIdle() {
 
 // saveIdle checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
 func (c *checkpointer) saveIdle(g *Group) {
+	c.settleBlocks(g)
 	if g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin || g.checkpointer.err != nil || g.Index != nil && g.Index.Gone() > 0 {
 		c.schedule(g)
 	}

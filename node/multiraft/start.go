@@ -148,9 +148,11 @@ func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, ver
 }
 
 func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
-	return msgstore.NewIndex(msgstore.IndexOptions{
+	index := msgstore.NewIndex(msgstore.IndexOptions{
 		BlockBytes: gs.config.BlockBytes, Volatile: gs.volatile(entry), Group: entry.Group, Secrets: gs.config.BlockSecrets,
 	})
+	gs.configureIndex(index, entry.Config)
+	return index
 }
 
 // volatile reports whether a stream lives in memory only. In a cluster its log and its messages are kept on the disk: a

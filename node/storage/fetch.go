@@ -37,18 +37,14 @@ func ReadsFirst(ops []event.Op) (urgent int) {
 	return urgent
 }
 
-// fetchRunBytesMax bounds the bytes that neighbouring Fetch operations read with one call.
-const fetchRunBytesMax = 256 << 10
-
-// fetchRun returns how many operations at the start of ops fetch messages that lie back to back in one block.
-func fetchRun(ops []event.Op) (n int) {
-	first := &ops[0]
-	for end := first.Loc.Offset; n < len(ops) && end-first.Loc.Offset < fetchRunBytesMax; n++ {
-		op := &ops[n]
-		if op.Kind != event.Fetch || op.Group != first.Group || op.Loc.Block != first.Loc.Block || op.Loc.Offset != end {
-			break
-		}
-		end += op.Loc.Size
+// fetchRun returns how many operations at the start of ops fetch messages that follow each other in one block.
+func fetchRun(ops []event.Op) int {
+	if ops[0].Kind != event.Fetch {
+		return 0
+	}
+	n := 1
+	for n < len(ops) && ops[n].Kind == event.Fetch && ops[n].Group == ops[0].Group && ops[n].Loc.Follows(&ops[n-1].Loc) {
+		n++
 	}
 	return n
 }
@@ -59,18 +55,9 @@ func (s *Storage) fetchAll(ops []event.Op, done []event.Completion) []event.Comp
 	for i := range ops {
 		s.locs = append(s.locs, ops[i].Loc)
 	}
-	before := len(done)
-	err := s.files(ops[0].Group).blocks.ReadAll(s.locs, func(m msgstore.Msg) {
-		op := &ops[len(done)-before]
-		done = append(done, event.Completion{Ticket: op.Ticket, Kind: op.Kind, Group: op.Group, Message: m})
+	s.files(ops[0].Group).blocks.ReadEach(s.locs, func(m msgstore.Msg, err error) {
+		done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Fetch, Group: ops[0].Group, Message: m, Err: err})
+		ops = ops[1:]
 	})
-	if err == nil && len(done)-before == len(ops) {
-		return done
-	}
-	// A message is damaged or erased. Read them one by one, so that each operation gets its own outcome.
-	done = done[:before]
-	for i := range ops {
-		done = s.do(&ops[i], done)
-	}
 	return done
 }

@@ -7,7 +7,7 @@ import (
 	"weir/node/event"
 )
 
-// usesDrafts reports whether the workload with the given seed writes payloads once (msgstore.Draft) and erases removed messages.
+// usesDrafts reports whether the workload with the given seed writes payloads once (msgstore.Draft). The others compress.
 func usesDrafts(seed uint64) bool { return memfs.Hash(seed, "drafts")%2 == 0 }
 
 // draft puts the payloads of most writes into their entries and returns drafts of them. Some predictions are wrong on purpose.
@@ -40,16 +40,13 @@ func (s *script) draft(writes []wal.Write) []*msgstore.Draft {
 	return drafts
 }
 
-// apply applies the entries of a write. With drafts, it sometimes erases removed messages, or takes a checkpoint between two entries.
+// apply applies the entries of a write. It sometimes erases removed messages, or, with drafts, takes a checkpoint between two entries.
 func (s *script) apply(g *group, entries []wal.Entry) error {
 	n := s.node
 	for _, e := range entries {
 		removed := g.apply(e.Index)
-		if !n.drafts {
-			continue
-		}
 		switch key := memfs.Hash(s.key, "applied", uint64(g.id), e.Index); {
-		case key%16 == 0:
+		case key%16 == 0 && n.drafts:
 			if err := n.save(g); err != nil {
 				return err
 			}

@@ -43,7 +43,12 @@ type group struct {
 const blockBytes = 2048
 
 func (n *node) newIndex(id ident.Group) *msgstore.Index {
-	return msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: blockBytes, Compress: !n.drafts, Group: id, Secrets: n.secrets})
+	options := msgstore.IndexOptions{BlockBytes: blockBytes, Compress: !n.drafts, Group: id, Secrets: n.secrets}
+	if id%4 != 0 { // the others write the forms of the previous release
+		options.Summaries = true
+		options.Runs = true
+	}
+	return msgstore.NewIndex(options)
 }
 
 // errDamaged says that the storage reported damage of a group.
@@ -120,7 +125,7 @@ func (g *group) apply(index uint64) (removed []msgstore.Loc) {
 		g.index.Append(m)
 	}
 	for _, seq := range e.forget {
-		if loc, ok := g.index.Lookup(seq); ok {
+		if loc, ok := g.index.Erase(seq); ok {
 			removed = append(removed, loc)
 		}
 		g.index.Forget(seq)
@@ -186,6 +191,9 @@ func (n *node) save(g *group) error {
 
 // rewrite copies a block with little living data, if there is one.
 func (n *node) rewrite(g *group) error {
+	if g.machine.applied%2 == 0 {
+		g.index.Evict(0) // the blocks are then found through their footers
+	}
 	n.keep(g)
 	order, ok := g.index.TakeRewrite()
 	if !ok {
@@ -196,6 +204,9 @@ func (n *node) rewrite(g *group) error {
 			return c.Err
 		}
 		g.index.Rewritten(c.Rewritten)
+	}
+	if order.To == 0 {
+		return n.rewrite(g) // it was a measurement
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 )
@@ -86,6 +87,9 @@ func (l *Workload) streamConfig(i int, description string) []byte {
 	}
 	if s.WindowMillis > 0 {
 		config["duplicate_window"] = s.WindowMillis * 1_000_000
+	}
+	if keyed.Key(l.plan.Seed).Rand("compression", uint64(i)).Chance(300) {
+		config["compression"] = "s2"
 	}
 	if s.KV {
 		config["discard"], config["deny_delete"], config["allow_rollup_hdrs"] = "new", true, true

@@ -21,8 +21,8 @@ var layers = map[string][]string{
 	"docs":            {},
 }
 
-// leaves import nothing of this module, and every package may import them.
-var leaves = []string{"spec/assert", "spec/ident", "spec/splitmix"}
+// leaves import nothing of this module but other leaves, and every package may import them.
+var leaves = []string{"spec/assert", "spec/ident", "spec/splitmix", "model/seqset"}
 
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
 var edges = []string{
@@ -40,7 +40,7 @@ var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "misc"
 var dependencies = []string{
 	"go.etcd.io/raft/v3", "go.etcd.io/raft/v3/", "google.golang.org/protobuf/",
 	"github.com/nats-io/nkeys", "github.com/nats-io/jwt/v2", "golang.org/x/crypto/",
-	"github.com/klauspost/compress/s2",
+	"github.com/klauspost/compress/s2", "github.com/klauspost/compress/zstd",
 }
 
 // pureTops are the top-level directories whose code runs in the server below the edges.

@@ -264,23 +264,24 @@ func (l *look) files(id ident.Group) (checkpoint.State, bool) {
 
 // block prints a block, and its messages when they are asked for. Every message is read, so that damage shows.
 func (l *look) block(files *msgstore.Files, b *msgstore.BlockInfo) bool {
+	locs := b.Locs(nil)
 	messages, sound := 0, true
-	for _, loc := range b.Locs(nil) {
+	files.ReadEach(locs, func(m msgstore.Msg, err error) {
+		seq := locs[messages].Seq
 		messages++
-		seq := loc.Seq
-		m, err := files.Read(loc)
 		if err != nil {
 			sound = false
 			l.damage("    ", fmt.Errorf("block %d, sequence %d: %w", b.State.ID, seq, err))
-			continue
-		}
-		if l.Messages {
+		} else if l.Messages {
 			fmt.Fprintf(l.Out, "    %d %s %s header %d bytes, payload %d bytes\n", seq, stamp(m.Time), m.Subject, len(m.Header), len(m.Payload))
 		}
-	}
+	})
 	kind := "open"
 	if b.State.Sealed {
 		kind = "sealed"
+	}
+	if b.State.Packed {
+		kind = fmt.Sprintf("compressed from %d bytes", b.State.PlainSize)
 	}
 	fmt.Fprintf(l.Out, "    block %s: sequences [%d,%d], %d messages, %d bytes, %s\n", msgstore.FileName(b.State.ID), b.State.First,
 		b.State.Last, messages, b.State.Size, kind)

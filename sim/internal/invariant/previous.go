@@ -30,6 +30,7 @@ const (
 	previousStreamLayout  = 5
 	previousCatalogLayout = 3
 	previousLastFrame     = 24
+	previousBlockFlags    = 0x0f
 )
 
 // previousOpens reports whether it starts on a format file with this text. It takes the beginning of its own text, and zeros, for what an
@@ -77,6 +78,8 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 	for _, s := range sections {
 		kind, layoutMax := s.ID>>56, byte(previousStreamLayout)
 		switch {
+		case len(s.Data) > 0 && s.ID > event.IndexSections && s.Data[0]&^previousBlockFlags != 0:
+			return fmt.Sprintf("a message block with the flags %#x", s.Data[0])
 		case len(s.Data) == 0 || s.ID >= event.MembersSection:
 			continue
 		case group == CatalogGroup:
