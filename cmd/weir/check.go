@@ -16,8 +16,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"weir/cmd/internal/livecheck"
+	"weir/node/embedded/release"
 )
 
 const checkHelp = `Checks a running NATS server or cluster, of any make, for lost messages, stale reads, lost updates, duplicates and lost jobs.
@@ -58,7 +60,9 @@ func checkCommand() *cobra.Command {
 				fmt.Fprintln(os.Stderr, "weir check:", err)
 				return exitCode(2)
 			}
-			return concludeCheck(report, o.page)
+			report.Checker = release.Line()
+			report.Command = commandWithoutSecrets(c.Flags())
+			return concludeCheck(report, o.page, c.Flags().Changed("html"))
 		},
 	}
 	f := c.Flags()
@@ -69,7 +73,7 @@ func checkCommand() *cobra.Command {
 	f.StringVar(&o.cert, "tlscert", "", "file with the client certificate")
 	f.StringVar(&o.key, "tlskey", "", "file with the key of the client certificate")
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
-	f.StringVar(&o.page, "html", "weir-check.html", "file for the pictures, written if there are violations")
+	f.StringVar(&o.page, "html", "weir-check.html", "file for the report; the default one is written only if there are violations")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
 	f.StringSliceVar(&o.Load.Workloads, "workloads", livecheck.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
@@ -154,22 +158,53 @@ func (o *checkFlags) loadTLS() error {
 	return nil
 }
 
-// concludeCheck prints the report, draws its violations in the named page, and returns the exit code.
-func concludeCheck(report *livecheck.Report, page string) error {
-	fmt.Print(report)
-	if len(report.Violations) == 0 {
-		if report.Incomplete {
-			return exitCode(2)
+// commandWithoutSecrets returns the command line for a report that others will read. It leaves out credentials in URLs, and shell commands,
+// which may hold any.
+func commandWithoutSecrets(flags *pflag.FlagSet) string {
+	const hidden = "[hidden]"
+	command := "weir check"
+	flags.Visit(func(f *pflag.Flag) {
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = slices.Clone(list.GetSlice())
 		}
-		return nil
+		for i, value := range values {
+			at := strings.LastIndexByte(value, '@')
+			switch {
+			case f.Name == "fault" || f.Name == "heal":
+				values[i] = hidden
+			case f.Name == "server" && at >= 0:
+				values[i] = hidden + value[at:]
+			case f.Name == "container":
+				values[i] = strings.Trim(value, "[]")
+			}
+		}
+		command += " --" + f.Name
+		if value := strings.Join(values, ","); value != f.NoOptDefVal {
+			command += "=" + value
+		}
+	})
+	return command
+}
+
+// concludeCheck prints the report, writes it to the named page if there are violations or if it is wanted, and returns the exit code.
+func concludeCheck(report *livecheck.Report, page string, wanted bool) error {
+	fmt.Print(report)
+	if wanted && page != "" || len(report.Violations) > 0 {
+		file, err := os.Create(page)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(report.WriteHTML(file), file.Close()); err != nil {
+			return err
+		}
+		fmt.Println("Pictures:", page)
 	}
-	file, err := os.Create(page)
-	if err != nil {
-		return err
+	switch {
+	case len(report.Violations) > 0:
+		return exitCode(1)
+	case report.Incomplete:
+		return exitCode(2)
 	}
-	if err := errors.Join(report.WriteHTML(file), file.Close()); err != nil {
-		return err
-	}
-	fmt.Println("Pictures:", page)
-	return exitCode(1)
+	return nil
 }

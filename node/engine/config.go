@@ -247,6 +247,7 @@ func (e *Engine) clients() broker.Config {
 				Host: cmp.Or(c.AdvertiseHost, c.Host), Port: cmp.Or(c.AdvertisePort, c.Port), Headers: !c.Limits.NoHeaders,
 				JetStream: c.JetStream.Enabled, Domain: c.JetStream.Domain, APILevel: jsapi.APILevel, Cluster: c.Cluster.Name,
 				TLSRequired: c.Protection.Required, TLSAvailable: c.Protection.Available, TLSVerify: c.Protection.Verify,
+				WeirRelease: c.Release,
 			},
 			Auth:               c.Auth,
 			Limits:             wire.Limits{ControlLineBytes: c.Limits.ControlLineBytes, PayloadBytes: c.Limits.PayloadBytes},

@@ -62,6 +62,8 @@ type Info struct {
 	IsSystemAccount bool `json:"acc_is_sys,omitempty"`
 	// APILevel is the level of the JetStream API.
 	APILevel int `json:"api_lvl,omitempty"`
+	// WeirRelease is the release of Weir; Version is that of nats-server which it follows.
+	WeirRelease string `json:"weir_release,omitempty"`
 }
 
 // DecodeInfo decodes the JSON of an INFO. Unknown fields are ignored.

@@ -17,7 +17,8 @@ func TestLostMessageAndStaleRead(t *testing.T) {
 	read := write
 	read.Server, read.Client, read.Kind, read.Call, read.Return, read.Seq = "n2", 8, history.GetLast, 80*ms, 113*ms, 1
 	found := witness.Find([]*witness.Op{&write, &read}, witness.Stream{Final: &history.Final{Last: 1}})
-	groups := explain(found, time.Date(2026, 1, 1, 12, 3, 7, 0, time.UTC))
+	base := time.Date(2026, 1, 1, 12, 3, 7, 0, time.UTC)
+	groups := explain(found, base)
 	want := `lost message (1):
   At 12:03:07.040 client 7 (through n1) wrote key <a of bucket B as message 2. The message was acknowledged, and it is gone.
       12:03:07.030000 to 12:03:07.040000  client 7 (through n1): wrote key <a of bucket B as message 2
@@ -29,11 +30,21 @@ stale read (1):
 	if len(groups) != 2 || groups[0].String()+groups[1].String() != want {
 		t.Errorf("got\n%v\nwant\n%s", groups, want)
 	}
+	report := Report{
+		Violations: groups, Began: base, Ended: base.Add(200 * time.Millisecond), Command: "weir check --server <a>",
+		Servers: []Checked{{Name: "n1", Address: "10.0.0.1:4222", Software: "NATS 2.15.2"}},
+		Faults:  []Injected{{Name: "pause", Server: "n1", Began: base.Add(50 * time.Millisecond), Ended: base.Add(70 * time.Millisecond)}},
+	}
 	var page strings.Builder
-	if err := writePage(&page, "", groups, nil); err != nil {
+	if err := report.WriteHTML(&page); err != nil {
 		t.Fatal(err)
 	}
-	if want := `margin-left: 66%; width: 34%">read key &lt;a`; !strings.Contains(page.String(), want) {
-		t.Errorf("the page lacks %q:\n%s", want, &page)
+	for _, want := range []string{
+		`margin-left: 66%; width: 34%">read key &lt;a`, "2026-01-01 12:03:07", "--server &lt;a&gt;", "n1 at 10.0.0.1:4222: NATS 2.15.2",
+		`left: 25%; width: 10%">pause`, `left: 56.5%; width: 0%">`,
+	} {
+		if !strings.Contains(page.String(), want) {
+			t.Errorf("the page lacks %q:\n%s", want, &page)
+		}
 	}
 }

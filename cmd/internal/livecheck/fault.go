@@ -38,9 +38,8 @@ func (s *session) injectFaults(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		what := fmt.Sprintf("%s %s for %v", fault.Name, victim.Name, options.Hold)
-		s.say("%s", what)
-		s.report.Faults = append(s.report.Faults, time.Now().Format(clockLayout)+" "+what)
+		s.say("%s %s for %v", fault.Name, victim.Name, options.Hold)
+		began := time.Now()
 		heal, err := fault.Begin(victim)
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", fault.Name, victim.Name, err)
@@ -49,6 +48,7 @@ func (s *session) injectFaults(ctx context.Context) error {
 		if err := heal(); err != nil {
 			return fmt.Errorf("%s may still be broken: undo %s: %w", victim.Name, fault.Name, err)
 		}
+		s.report.Faults = append(s.report.Faults, Injected{Name: fault.Name, Server: victim.Name, Began: began, Ended: time.Now()})
 	}
 	<-ctx.Done()
 	return nil

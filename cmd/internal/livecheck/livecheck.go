@@ -104,6 +104,7 @@ func (s *session) addServer(address string) error {
 	u, err := url.Parse(nc.ConnectedUrl())
 	if name := nc.ConnectedServerName(); err == nil && name != "" && !slices.ContainsFunc(s.servers, func(o server) bool { return o.Name == name }) {
 		s.servers = append(s.servers, server{faults.Server{Name: name, Address: nc.ConnectedAddr()}, u})
+		s.report.Servers = append(s.report.Servers, identify(nc))
 	}
 	return err
 }
@@ -142,6 +143,7 @@ func (s *session) during(ctx context.Context, work func(context.Context) error) 
 	if s.options.Duration > 0 {
 		defer time.AfterFunc(s.options.Duration, stop).Stop()
 	}
+	s.report.Began = time.Now()
 	faultErr := make(chan error, 1)
 	go func() {
 		defer stop()
@@ -150,6 +152,7 @@ func (s *session) during(ctx context.Context, work func(context.Context) error) 
 	err := work(ctx)
 	stop()
 	err = errors.Join(err, <-faultErr)
+	s.report.Ended = time.Now()
 	if s.log.Full() {
 		s.note("Recording stopped at the limit of %d operations.", proxy.OpsMax)
 	}

@@ -2,8 +2,8 @@ package livecheck
 
 import (
 	"fmt"
-	"io"
 	"strings"
+	"time"
 
 	"weir/linearizability/history"
 	"weir/linearizability/witness"
@@ -15,11 +15,23 @@ type Report struct {
 	OK, Refused, Unknown int
 	// Violations is empty if nothing is wrong.
 	Violations []Explanation
-	// Faults has a line for each fault that was injected.
-	Faults []string
+	// Faults are those that were injected, in order.
+	Faults []Injected
+	// Servers are those that were checked.
+	Servers []Checked
+	// Began and Ended enclose the load and the faults.
+	Began, Ended time.Time
+	// Checker names this program and Command its command line, without secrets. They are for the caller to set.
+	Checker, Command string
 	// Incomplete says that a part of the check could not be carried out. Notes name it, and other limits of the verdict.
 	Incomplete bool
 	Notes      []string
+}
+
+// Injected is one fault.
+type Injected struct {
+	Name, Server string
+	Began, Ended time.Time
 }
 
 // String formats the report for a terminal.
@@ -29,11 +41,6 @@ func (r *Report) String() string {
 		fmt.Fprintln(&text, group)
 	}
 	return text.String() + r.summary() + "\n"
-}
-
-// WriteHTML writes the report as a self-contained page with a picture of each violation.
-func (r *Report) WriteHTML(w io.Writer) error {
-	return writePage(w, r.summary(), r.Violations, r.Faults)
 }
 
 func (r *Report) summary() string {
