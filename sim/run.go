@@ -126,16 +126,21 @@ func (r *run) phases() []verdict.Finding {
 	heal := r.plan.HealMillis * 1_000_000
 	r.world.Start(r.load)
 	r.load.Start()
-	r.world.RunUntil(heal, r.stopped)
+	r.world.RunUntil(heal, r.interrupted)
 	r.world.Heal()
 	r.world.Retire(r.plan.Gone)
 	r.phase(1)
-	r.world.RunUntil(heal+OperationsMax+r.load.FetchNanos(), func() bool { return r.load.Done() || r.stopped() })
+	r.world.RunUntil(heal+OperationsMax+r.load.FetchNanos(), func() bool { return r.load.Done() || r.interrupted() })
 	if f := r.trouble("operations", r.load.Done()); f != nil {
 		return f
 	}
 	if r.world.Refused() != nil {
 		return verdict.Judge(r.plan, &r.load.Observations)
+	}
+	if r.plan.RunsOn {
+		if f := verdict.Noticed(r.plan, &r.load.Observations, r.world.Now()); f != nil {
+			return f
+		}
 	}
 	r.load.Settle()
 	drained, read := false, false
@@ -261,12 +266,16 @@ func (r *run) phase(n uint64) { r.trace.Add(trace.Phase, n, 0, nil) }
 // stopped says that going on is pointless.
 func (r *run) stopped() bool { return r.world.Refused() != nil || r.world.Invariants.Violated() != nil }
 
+// interrupted says that the clients are not to finish their operations.
+func (r *run) interrupted() bool { return r.stopped() && (!r.plan.RunsOn || r.world.Refused() != nil) }
+
 // trouble returns what ended a phase early, or that it did not end in time.
 func (r *run) trouble(what string, done bool) []verdict.Finding {
 	finding := verdict.Finding{At: r.world.Now()}
 	switch {
 	case r.world.Invariants.Violated() != nil:
-		finding.Class, finding.Detail = r.world.Invariants.Violated().Class, r.world.Invariants.Violated().Detail
+		v := r.world.Invariants.Violated()
+		finding = verdict.Finding{Class: v.Class, Detail: v.Detail, At: v.At}
 	case r.world.Refused() != nil && !r.world.Rotten():
 		finding.Class, finding.Detail = "refuses-to-start", r.world.Refused().Error()
 	case r.world.Refused() != nil || done:

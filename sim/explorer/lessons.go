@@ -13,17 +13,19 @@ import (
 //go:embed lessons/*.lesson
 var lessonFiles embed.FS
 
-// Lesson is a rule with the smallest run that shows what happens without it.
+// Lesson is a rule with a small run in which a client comes to harm without it.
 //
 // It is a file lessons/NUMBER-NAME.lesson: the title, lines "key: value", an empty line, the text in paragraphs, and behind "=== plan" the
 // plan as JSON.
 type Lesson struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
-	// Part is the part of the course, Plant the planted fault that takes the rule away, Shows the class of the finding then.
+	// Part is the part of the course, Plant the planted fault that takes the rule away, Shows the class of the recording.Harm then.
 	Part  string `json:"part"`
 	Plant string `json:"plant"`
 	Shows string `json:"shows"`
+	// Harm is the sentence with which the lesson begins: what a client sees without the rule.
+	Harm string `json:"harm"`
 	// Code is where the rule is kept: a file and a word that stands in it.
 	Code string          `json:"code"`
 	Text []string        `json:"text"`
@@ -56,7 +58,7 @@ func parseLesson(name, text string) (Lesson, error) {
 	head, body, _ := strings.Cut(text, "\n\n")
 	lines := strings.Split(head, "\n")
 	l.Title = lines[0]
-	settings := map[string]*string{"part": &l.Part, "plant": &l.Plant, "shows": &l.Shows, "code": &l.Code}
+	settings := map[string]*string{"part": &l.Part, "plant": &l.Plant, "shows": &l.Shows, "harm": &l.Harm, "code": &l.Code}
 	for _, line := range lines[1:] {
 		key, value, _ := strings.Cut(line, ": ")
 		if settings[key] == nil {

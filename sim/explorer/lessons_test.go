@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"weir/linearizability/history"
 	"weir/sim"
+	"weir/sim/explorer/recording"
 	"weir/sim/plan"
 	"weir/sim/plants"
 )
@@ -25,10 +27,14 @@ func planOf(t *testing.T, l *Lesson) *plan.Plan {
 
 func TestLessonsPassWithTheirRuleAndNameTheCodeThatKeepsIt(t *testing.T) {
 	for _, l := range Lessons() {
-		if r := sim.Run(planOf(t, &l), sim.Options{}); r.Class() != "" || r.Events > eventsMax {
+		r := sim.Run(planOf(t, &l), sim.Options{})
+		if r.Class() != "" || r.Events > eventsMax {
 			t.Errorf("%s: %d events, %v", l.Name, r.Events, r.Findings)
 		}
-		if _, found := plants.Find(l.Plant); !found || l.Title == "" || l.Part == "" || l.Shows == "" || len(l.Text) < 2 {
+		if l.Shows == recording.Unserved && lastOfThePlan(r).Outcome != history.OK {
+			t.Errorf("%s: the client is not served with the rule either", l.Name)
+		}
+		if _, found := plants.Find(l.Plant); !found || l.Title == "" || l.Part == "" || l.Shows == "" || l.Harm == "" || len(l.Text) < 2 {
 			t.Errorf("%s is not complete", l.Name)
 		}
 		file, word, _ := strings.Cut(l.Code, " ")
@@ -39,15 +45,47 @@ func TestLessonsPassWithTheirRuleAndNameTheCodeThatKeepsIt(t *testing.T) {
 	}
 }
 
-func TestPlantsOfLessonsShowWhatTheySay(t *testing.T) {
+// lastOfThePlan returns the last operation that was begun before the faults ended.
+func lastOfThePlan(r *sim.Result) (last history.Record) {
+	for _, op := range r.Seen.History.Records {
+		if op.Call < r.Plan.HealMillis*1_000_000 {
+			last = op
+		}
+	}
+	return last
+}
+
+// seedsMax bounds the search for another seed for a lesson whose run has shifted.
+const seedsMax = 1000
+
+func TestPlantsOfLessonsHarmAClient(t *testing.T) {
 	for _, l := range Lessons() {
 		t.Run(l.Name, func(t *testing.T) {
 			plants.Put(t, l.Plant)
 			p := planOf(t, &l)
 			p.Plant = l.Plant
-			if r := sim.Run(p, sim.Options{}); r.Class() != l.Shows {
-				t.Errorf("the run shows %q, want %q", r.Class(), l.Shows)
+			got := harmOf(p)
+			if got == l.Shows {
+				return
 			}
+			for p.Seed = range seedsMax {
+				if harmOf(p) == l.Shows {
+					t.Fatalf("a client sees %q, want %q; give the lesson the seed %d, which shows that", got, l.Shows, p.Seed)
+				}
+			}
+			t.Errorf("a client sees %q, want %q, which none of %d seeds shows; change the plan", got, l.Shows, seedsMax)
 		})
 	}
+}
+
+// harmOf returns the class of what a client comes to see in a run.
+func harmOf(p *plan.Plan) string {
+	r, result := recording.Run(p, sim.Options{})
+	switch {
+	case result.Events > eventsMax:
+		return "too long a run"
+	case r.Harm == nil:
+		return "nothing wrong"
+	}
+	return r.Harm.Class
 }

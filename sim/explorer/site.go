@@ -20,7 +20,7 @@ type site struct {
 }
 
 // Site returns the files of a folder that any web server can publish, by name: a page in which the simulator runs, so that readers change a
-// plan and see what would have been. It begins with the recording, or with the first lesson when that is nil.
+// plan and see what would have been. It begins with the recording, or with the list of lessons when that is nil.
 func Site(r *recording.Recording) map[string][]byte {
 	data, err := json.Marshal(site{Lessons()})
 	assert.True(err == nil, "lessons can be encoded")

@@ -41,6 +41,9 @@ type Plan struct {
 	Plant string `json:"plant,omitempty"`
 	// Porcupine says that Porcupine is to search this history too: few clients, few operations.
 	Porcupine bool `json:"porcupine,omitempty"`
+	// RunsOn lets the clients finish their operations after an invariant is broken, so that the run shows what they come to see. It also
+	// lets a fault empty a disk that the cluster still needs.
+	RunsOn bool `json:"runs_on,omitempty"`
 	// Tie is how events of one instant are ordered: "fifo", "random" or "priorities".
 	Tie string `json:"tie"`
 	// Nodes is the number of servers that found the cluster; 0 or 1 is a single server. Spares are further machines, which

@@ -77,7 +77,7 @@ func (c *client) delivered(consumer int, asked int64, m *message) {
 		return
 	}
 	l.Deliveries = append(l.Deliveries, Delivery{
-		At: l.world.Now(), Asked: asked, Consumer: consumer, StreamSeq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq,
+		At: l.world.Now(), Asked: asked, Consumer: consumer, Client: c.index, StreamSeq: meta.StreamSeq, ConsumerSeq: meta.ConsumerSeq,
 		Count: meta.Count, Pending: meta.Pending, Time: meta.Time, Value: valueOf(m.payload), Subject: string(m.subject),
 		Boot: l.world.Boots(),
 	})

@@ -85,8 +85,8 @@ type Final struct {
 type Delivery struct {
 	// At is when it reached the client, Asked when the client asked for it.
 	At, Asked int64
-	// Consumer is the index of the consumer.
-	Consumer int
+	// Consumer is the index of the consumer, Client that of the client.
+	Consumer, Client int
 	// StreamSeq, ConsumerSeq, Count and Pending are parsed from the reply subject.
 	StreamSeq, ConsumerSeq, Count, Pending uint64
 	// Time is the server's timestamp of the message.

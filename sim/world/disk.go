@@ -130,6 +130,7 @@ func (m *machine) diskEnd(at int) {
 		m.pushLife(sched.Event{At: m.w.now + idleAfter, Kind: evIdle, N: k.ends})
 	}
 	m.diskStart(at)
+	done = m.withoutEarlyCompactions(done)
 	if len(done) == 0 {
 		return
 	}

@@ -72,7 +72,7 @@ func (w *World) endLater(i int) {
 // beginFault executes a fault on one machine and reports whether it lasts.
 func (m *machine) beginFault(i int) bool {
 	f := &m.w.plan.Faults[i]
-	if (f.Damages() || f.Kind == plan.FaultLeave) && m.w.mesh != nil && !m.monitor.Expendable() {
+	if (f.Damages() || f.Kind == plan.FaultLeave) && m.w.mesh != nil && !m.w.plan.RunsOn && !m.monitor.Expendable() {
 		m.w.trace.Note("not now: " + f.Kind)
 		return false
 	}

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -23,6 +24,14 @@ func (m *machine) orderedSave(op *event.Op) {
 	m.workers[logWorker].queue = append(m.workers[logWorker].queue, early)
 }
 
+// withoutEarlyCompactions leaves out the completions of what orderedSave submitted, which the server does not wait for.
+func (m *machine) withoutEarlyCompactions(done []event.Completion) []event.Completion {
+	if m.w.plan.Plant != compactsEarly {
+		return done
+	}
+	return slices.DeleteFunc(done, func(c event.Completion) bool { return c.Kind == event.Persist && c.Ticket == 0 })
+}
+
 // checkCompaction checks that a compaction mark is covered by a checkpoint that would survive a power loss now.
 func (m *machine) checkCompaction(write *wal.Write) {
 	if write.Compact <= m.covered[write.Group] || m.Rotten || m.monitor.Forgot || len(m.active) > 0 {
@@ -33,8 +42,12 @@ func (m *machine) checkCompaction(write *wal.Write) {
 		if m.Disk.Deceived(Dir + "/groups") {
 			return // the disk has silently lost a write, which the server cannot know yet
 		}
-		m.w.Invariants.Violate("compacted-before-durable", "node %d lets the log of group %d begin behind %d, its durable checkpoint is at %d (%v)",
-			m.Index, write.Group, write.Compact, state.Index, err)
+		durable := fmt.Sprintf("is at %d", state.Index)
+		if err != nil {
+			durable = fmt.Sprintf("cannot be read: %v", err)
+		}
+		m.w.Invariants.Violate("compacted-before-durable", "node %d lets the log of group %d begin behind %d, its durable checkpoint %s",
+			m.Index, write.Group, write.Compact, durable)
 		return
 	}
 	m.checkSaved(write.Group, &state)

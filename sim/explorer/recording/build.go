@@ -62,6 +62,9 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 	b.events()
 	b.travel()
 	b.calls(result.Seen)
+	if p.RunsOn && len(result.Findings) > 0 {
+		out.Harm = b.harm(result)
+	}
 	out.Groups, out.States, out.Logs, out.Texts = r.groups, r.states, r.logs, r.texts.list
 	return out
 }
@@ -122,16 +125,27 @@ func (b *builder) calls(seen *workload.Observations) {
 	out := &b.out.Calls
 	for i := range seen.History.Records {
 		r := &seen.History.Records[i]
-		end, known := r.Return, true
-		if r.Outcome == history.Unknown {
-			if end, known = b.gaveUp[r.ID]; !known {
-				end = None
-			}
-		}
 		out.Lane = append(out.Lane, b.client(b.numbers[uint64(r.Client)]))
-		out.Call, out.Return = append(out.Call, r.Call), append(out.Return, end)
+		out.Call, out.Return = append(out.Call, r.Call), append(out.Return, b.end(r))
 		out.Outcome, out.Text = append(out.Outcome, int(r.Outcome)), append(out.Text, b.texts.add(callText(r)))
 	}
+	for _, d := range seen.Deliveries {
+		out.Lane = append(out.Lane, b.client(d.Client))
+		out.Call, out.Return = append(out.Call, d.Asked), append(out.Return, d.At)
+		out.Outcome = append(out.Outcome, int(history.OK))
+		out.Text = append(out.Text, b.texts.addf("fetch: message %d, delivery %d", d.StreamSeq, d.Count))
+	}
+}
+
+// end returns when a client had its answer or stopped waiting for it, or None.
+func (b *builder) end(r *history.Record) int64 {
+	if r.Outcome != history.Unknown {
+		return r.Return
+	}
+	if at, known := b.gaveUp[r.ID]; known {
+		return at
+	}
+	return None
 }
 
 // callText says what a client asked for and was told.
@@ -154,6 +168,8 @@ func callText(r *history.Record) string {
 		return fmt.Sprintf("%s: %d messages, the last is %d", text, r.Messages, r.Seq)
 	case r.Seq != 0:
 		return fmt.Sprintf("%s: message %d", text, r.Seq)
+	case r.Reads():
+		return text + ": no message"
 	}
 	return text + ": done"
 }

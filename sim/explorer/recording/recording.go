@@ -28,6 +28,7 @@ type Recording struct {
 	Count    uint64     `json:"count"` // events of the run, of which a very long one has more than are here
 	End      int64      `json:"end"`   // virtual nanoseconds
 	Findings []Finding  `json:"findings"`
+	Harm     *Harm      `json:"harm,omitempty"`
 	Lanes    []Lane     `json:"lanes"`
 	Servers  int        `json:"servers"` // lanes that are servers; the others are clients
 	Groups   []Group    `json:"groups"`

@@ -46,6 +46,7 @@ class Diagram {
     this.chain();
     this.findings();
     this.cursor();
+    this.harm();
     c.restore();
     this.labels();
   }
@@ -322,7 +323,7 @@ class Diagram {
   findings() {
     const c = this.context, { view, colours } = this;
     for (const f of view.run.findings) {
-      if (!f.at) continue;
+      if (!f.at || view.run.harm) continue;
       const x = Math.round(view.x(f.at)) + 0.5;
       if (x < LANE.label || x > view.width) continue;
       this.mark(x, colours.wrong, 1.5);
@@ -332,6 +333,29 @@ class Diagram {
       c.lineTo(x, LANE.axis - 1);
       c.fill();
     }
+  }
+
+  // harm writes beside the operations of a proof what their clients were told. The wrong one is red.
+  harm() {
+    const c = this.context, { view, colours } = this, steps = view.run.harm?.steps ?? [];
+    c.font = "600 13px system-ui, sans-serif";
+    c.textAlign = "left";
+    steps.forEach((step, i) => {
+      const lane = view.lanes[step.lane], x = view.x(step.return), wrong = i === steps.length - 1;
+      if (x < LANE.label || x > view.width) return;
+      // The wrong one stands below its lane and the others above, so that those of one client do not cover each other.
+      const text = `${i + 1}. ${step.text}`, width = c.measureText(text).width + 16, y = lane.y + (wrong ? 24 : -24);
+      const left = Math.max(Math.min(x - width / 2, view.width - width - 4), LANE.label + 4);
+      c.fillStyle = wrong ? colours.wrong : colours.ok;
+      c.fillRect(x - 1, Math.min(y, lane.y), 2, 24);
+      c.beginPath();
+      c.arc(x, lane.y, 6, 0, 7);
+      c.roundRect(left, y - 11, width, 22, 5);
+      c.fill();
+      c.fillStyle = "#fff";
+      c.fillText(text, left + 8, y + 0.5);
+    });
+    c.font = "12px system-ui, sans-serif";
   }
 
   cursor() {

@@ -108,4 +108,4 @@ class Lab {
 }
 
 // outcome says how a run went.
-const outcome = run => run.findings.length ? run.findings[0].class.replaceAll("-", " ") : "all promises kept";
+const outcome = run => run.harm?.class ?? run.findings[0]?.class.replaceAll("-", " ") ?? "all promises kept";

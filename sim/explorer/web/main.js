@@ -2,6 +2,8 @@
 
 const $ = id => document.getElementById(id);
 
+const capital = text => text[0].toUpperCase() + text.slice(1);
+
 const TELLING = 6; // causes that explain what went wrong without what happened before them
 
 class Page {
@@ -28,22 +30,24 @@ class Page {
     this.seek(before.time);
   }
 
-  // firstGroup is the one that a finding names, else the first stream.
+  // firstGroup is the first stream, unless no client was harmed and a finding names another group.
   firstGroup() {
     const { run } = this, text = run.findings.map(f => f.detail).join(" ");
     const named = run.groups.findIndex(g => new RegExp(`\\bgroup ${g.id}\\b`).test(text) || g.id > 1 && new RegExp(`\\b${g.name}\\b`).test(text));
     const stream = run.groups.findIndex(g => g.name === run.plan.streams?.[0]?.name);
-    return Math.max(named >= 0 ? named : stream, 0);
+    return Math.max(named >= 0 && !run.harm ? named : stream, 0);
   }
 
   // tell says in one sentence how the run went.
   tell() {
     const { run } = this, plant = run.plan.plant ? `, planted fault ${run.plan.plant}` : "";
     const f = run.findings[0];
-    $("title").textContent = `Seed ${run.plan.seed}${plant}`;
+    let name = "All promises kept", text = `${run.count.toLocaleString("en")} events in ${clockText(run.end, 1)}, hash ${run.hash}`;
+    if (run.harm) [name, text] = [capital(run.harm.class), `${capital(run.harm.sentence)}.`];
+    else if (f) [name, text] = [capital(f.class.replaceAll("-", " ")), MEANINGS[f.class] ?? run.named(f.detail)];
+    $("title").textContent = current.title ?? `Seed ${run.plan.seed}${plant}`;
     $("verdict").className = f ? "verdict wrong" : "verdict";
-    $("verdict").replaceChildren(make("b", {}, f ? f.class.replaceAll("-", " ") : "All promises kept"),
-      f ? ` ${run.named(f.detail)}` : ` ${run.count.toLocaleString("en")} events in ${clockText(run.end, 1)}, hash ${run.hash}`);
+    $("verdict").replaceChildren(make("b", {}, name), ` ${text}`);
     $("verdict").title = $("verdict").textContent;
     $("jump").hidden = !run.findings.some(f => f.at);
   }
@@ -114,6 +118,7 @@ class Page {
   jump() {
     const { run, view } = this, finding = run.findings.find(f => f.at);
     if (!finding) return;
+    if (run.harm) return this.showHarm();
     let i = run.eventAt(finding.at);
     while (i > 0 && run.lane[i] < 0) i--;
     const chain = run.causes(i), began = chain.length >= TELLING || run.code[i] === CODE.boot ? run.at[chain[0]] : this.background(i);
@@ -124,6 +129,17 @@ class Page {
     if (next) view.look(began - (next.from - began) * 0.15, next.from + (next.from - began) * 0.2);
     else view.look(seen - span * 0.8, seen + span * 0.2);
     this.go(i, false);
+  }
+
+  // showHarm shows all operations that prove a harm, and the faults that led to it.
+  showHarm() {
+    const { run, view } = this, { steps } = run.harm, seen = steps.at(-1).return;
+    const began = Math.min(...steps.map(s => s.call), ...run.faults.map(f => f.at)), edge = (seen - began) * 0.12;
+    view.look(began - edge, seen + edge);
+    view.choose(-1);
+    this.detail();
+    view.time = seen;
+    this.draw();
   }
 
   // background is when the newest fault, crash or change of a leader began before an event, if that is not long ago.

@@ -32,7 +32,9 @@ function showReplicas(box, view) {
 // wrong says in full what was wrong, and what that means.
 function wrong(run) {
   const { class: name, detail } = run.findings[0];
-  return make("div", { class: "finding" }, make("strong", {}, name.replaceAll("-", " ")), MEANINGS[name] && make("p", {}, MEANINGS[name]), make("p", { class: "hint" }, run.named(detail)));
+  const report = make("p", { class: "hint" }, run.named(detail)), meaning = MEANINGS[name] && make("p", {}, MEANINGS[name]);
+  if (!run.harm) return make("div", { class: "finding" }, make("strong", {}, name.replaceAll("-", " ")), meaning, report);
+  return make("details", { class: "finding" }, make("summary", {}, "What the simulator's checker reports"), meaning, report);
 }
 
 function replica(view, lane, event, [from, to]) {

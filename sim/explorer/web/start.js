@@ -1,6 +1,7 @@
 // Start: a page from a file holds its run. A page of a site may have lessons instead, and a simulator that runs them.
 
-const current = { page: null };
+// title replaces the seed in the heading while a lesson is open.
+const current = { page: null, title: null };
 
 function show(raw) {
   const tab = document.querySelector("[role=tab][aria-selected=true]")?.getAttribute("aria-controls") ?? "now";
@@ -18,11 +19,11 @@ async function startSite(site, recorded) {
   $("tab-lab").hidden = false;
   if (recorded) lab.take(current.page.run);
   if (!site.lessons.length) return;
-  const course = new Course($("lesson"), site.lessons, lab), named = site.lessons.findIndex(l => `#${l.name}` === location.hash);
+  const course = new Course($("lesson"), $("start"), site.lessons, lab);
   $("tab-lesson").hidden = false;
-  if (recorded && named < 0) return course.draw();
-  $("tab-lesson").click();
-  await course.open(Math.max(named, 0));
+  addEventListener("hashchange", () => course.follow());
+  if (recorded && !location.hash) return course.draw();
+  await course.follow();
 }
 
 (async () => {

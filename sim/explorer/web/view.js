@@ -1,6 +1,6 @@
 // The window on time, and the place of each lane: what every part of the diagram shares.
 
-const LANE = { axis: 30, faults: 26, server: 74, client: 26, label: 132, edge: 14 };
+const LANE = { axis: 30, faults: 26, server: 74, client: 26, harmed: 72, label: 132, edge: 14 };
 
 class View {
   constructor(run) {
@@ -20,9 +20,10 @@ class View {
   place(available) {
     const { run } = this, used = new Set(run.calls.map(c => c.lane)), clients = run.lanes.filter((_, i) => i >= run.servers && used.has(i)).length;
     let y = LANE.axis + (run.faults.length ? LANE.faults : 4);
-    const wanted = run.servers * LANE.server + clients * LANE.client, wide = Math.min(Math.max((available - y - 10 - LANE.edge) / wanted, 1), 3);
+    const harmed = new Set(run.harm?.steps.map(s => s.lane)); // these need room for what they were told
+    const wanted = run.servers * LANE.server + (clients - harmed.size) * LANE.client + harmed.size * LANE.harmed, wide = Math.min(Math.max((available - y - 10 - LANE.edge) / wanted, run.harm ? 0.8 : 1), 3);
     this.lanes = run.lanes.map((lane, i) => {
-      const server = i < run.servers, height = Math.round((server ? LANE.server : LANE.client) * wide);
+      const server = i < run.servers, height = Math.round((server ? LANE.server : harmed.has(i) ? LANE.harmed : LANE.client) * wide);
       if (!server && !used.has(i)) return null;
       const placed = { y: y + (server ? 34 : height / 2), top: y, height, server, name: lane.name };
       y += height + (i === run.servers - 1 ? 10 : 0);
@@ -38,9 +39,9 @@ class View {
 
   // look moves the window; it stays inside of the run and shows at least 20 microseconds.
   look(from, to) {
-    const span = Math.min(Math.max(to - from, 20e3), this.run.end * 1.02);
+    const span = Math.min(Math.max(to - from, 20e3), this.run.end * 1.06);
     const middle = (from + to) / 2;
-    this.from = Math.min(Math.max(middle - span / 2, -this.run.end * 0.01), this.run.end * 1.01 - span);
+    this.from = Math.min(Math.max(middle - span / 2, -this.run.end * 0.01), this.run.end * 1.05 - span);
     this.to = this.from + span;
   }
 

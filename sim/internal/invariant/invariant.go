@@ -86,6 +86,8 @@ func (m *Machine) ScanLog(disk vfs.FS) (wal.Recovered, error) {
 type Violation struct {
 	// Class names the invariant, and Detail describes the case.
 	Class, Detail string
+	// At is the virtual time in nanoseconds.
+	At int64
 }
 
 // Checker checks the invariants of one run.
@@ -138,7 +140,7 @@ func (ch *Checker) Violated() *Violation { return ch.violation }
 // Violate records a violation. Only the first one is kept.
 func (ch *Checker) Violate(class, format string, args ...any) {
 	if ch.violation == nil && !ch.waived {
-		ch.violation = &Violation{class, fmt.Sprintf(format, args...)}
+		ch.violation = &Violation{Class: class, Detail: fmt.Sprintf(format, args...), At: ch.world.Now()}
 	}
 }
 

@@ -21,7 +21,7 @@ func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 		// be the better report.
 		if took := ch.world.Now() - at; needsQuorum && voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
 			detail := fmt.Sprintf("group %d: node %d answers a read of %d ms after %d ns, less than a round trip", group, m.Index, at/1_000_000, took)
-			ch.deferred = cmp.Or(ch.deferred, &Violation{"read-unconfirmed", detail})
+			ch.deferred = cmp.Or(ch.deferred, &Violation{Class: "read-unconfirmed", Detail: detail})
 		}
 		if persistsAsync(r) {
 			committed = min(committed, ch.raft.commits[group]) // the first election after a crash may have lowered it
