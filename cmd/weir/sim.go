@@ -71,8 +71,8 @@ func simCommand() *cobra.Command {
 	flags.BoolVar(&o.Hash, "hash", false, "print SEED HASH for each seed")
 	flags.BoolVar(&o.ListPlants, "list-plants", false, "list the planted faults, one per line")
 	flags.StringVar(&o.Replay, "replay", "", "run one plan again: a file, or a seed")
-	flags.StringVar(&o.Trace, "trace", "", "with --replay: write all events to this file")
-	flags.StringVar(&o.HTML, "html", "", "with --replay: write a page to this file that shows the run; see weir help explorer")
+	flags.StringVar(&o.Trace, "trace", "", "write all events of one run to this file: the replayed one, the first that fails, or the first")
+	flags.StringVar(&o.HTML, "html", "", "write a page that shows that run to this file; see weir help explorer")
 	flags.StringVar(&o.Serve, "serve", "", "serve the explorer, in which plans can be changed, at this address; see weir help explorer")
 	flags.Lookup("serve").NoOptDefVal = "127.0.0.1:8090"
 	flags.StringVar(&o.Site, "site", "", "write the explorer to this folder, for any web server to publish")

@@ -46,7 +46,8 @@ type Options struct {
 	Swarm bool
 	// Replay is a seed or the file of a plan to run alone, with its trace.
 	Replay string
-	// Trace and HTML are files that a replay writes: its records as lines of JSON, and its timeline.
+	// Trace and HTML are files for one run: its records as lines of JSON, and its timeline. Of a sweep they show the first seed that
+	// failed, or else the first.
 	Trace, HTML string
 	// Site is a folder that the explorer is written to, Serve an address at which it is served; "" is none. Both show the replayed run, or the
 	// lessons without one.
@@ -80,6 +81,10 @@ func Main(o Options, stdout io.Writer) int {
 	if o.ListPlants {
 		listPlants(stdout)
 		return 0
+	}
+	if o.writesRun() && (o.Exhaust != "" || o.Campaign != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
+		fmt.Fprintln(stdout, "weir sim: --html and --trace show one run, and write nothing for a search or a survey; add them to --replay")
+		o.HTML, o.Trace = "", ""
 	}
 	if o.Plant != "" {
 		return planted(&o, stdout)
@@ -238,6 +243,10 @@ func sweep(o *Options, stdout io.Writer) int {
 		}
 		return true
 	})
+	if err := writeShown(o, first, stdout); err != nil {
+		fmt.Fprintf(stdout, "weir sim: %v\n", err)
+		return 2
+	}
 	if o.Plant != "" {
 		if caught && o.Shrink {
 			keep(o, first, stdout)
@@ -334,13 +343,7 @@ func replay(o *Options, stdout io.Writer) int {
 		return planted(o, stdout)
 	}
 	result, recorded := runPlan(o, p)
-	if o.Trace != "" {
-		err = writeTrace(o.Trace, result)
-	}
-	if o.HTML != "" {
-		err = errors.Join(err, os.WriteFile(o.HTML, explorer.HTML(recorded), 0o644))
-	}
-	if err != nil {
+	if err := writeRun(o, result, recorded); err != nil {
 		fmt.Fprintf(stdout, "weir sim: %v\n", err)
 		return 2
 	}
@@ -378,13 +381,4 @@ func load(o *Options) (*plan.Plan, error) {
 		p.Plant = o.Plant
 	}
 	return p, err
-}
-
-func writeTrace(name string, result *sim.Result) error {
-	file, err := os.Create(name)
-	if err != nil {
-		return err
-	}
-	_, err = result.Trace.WriteTo(file)
-	return errors.Join(err, file.Close())
 }

@@ -1,7 +1,13 @@
 package simulate
 
 import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
 	"weir/sim"
+	"weir/sim/explorer"
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
 )
@@ -17,4 +23,44 @@ func runPlan(o *Options, p *plan.Plan) (*sim.Result, *recording.Recording) {
 	}
 	recorded, result := recording.Run(p, options)
 	return result, recorded
+}
+
+// writesRun says whether files are asked for that show a run.
+func (o *Options) writesRun() bool { return o.HTML != "" || o.Trace != "" }
+
+// writeShown writes those files for a sweep. failed is its first failure, or nil.
+func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
+	if !o.writesRun() {
+		return nil
+	}
+	seed := o.From
+	if failed != nil {
+		seed = failed.seed
+	}
+	result, recorded := runPlan(o, plan.Generate(seed, o.generate()))
+	if err := writeRun(o, result, recorded); err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "wrote the run of seed %d; --replay chooses another\n", seed)
+	return nil
+}
+
+// writeRun writes the files that are asked for.
+func writeRun(o *Options, result *sim.Result, recorded *recording.Recording) (err error) {
+	if o.Trace != "" {
+		err = writeTrace(o.Trace, result)
+	}
+	if o.HTML != "" {
+		err = errors.Join(err, os.WriteFile(o.HTML, explorer.HTML(recorded), 0o644))
+	}
+	return err
+}
+
+func writeTrace(name string, result *sim.Result) error {
+	file, err := os.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = result.Trace.WriteTo(file)
+	return errors.Join(err, file.Close())
 }

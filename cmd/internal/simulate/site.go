@@ -23,10 +23,9 @@ const readHeaderMax = 10 * time.Second
 
 // publish writes the explorer to the folder of the options, or serves it until the process ends. It shows the recording; nil: the lessons.
 func publish(o *Options, r *recording.Recording, stdout io.Writer) error {
-	fmt.Fprintln(stdout, "building the simulator for the browser")
-	code, starter, err := buildSimulator()
+	code, starter, err := simulator(stdout)
 	if err != nil {
-		return fmt.Errorf("building the simulator for the browser needs Go and a checkout of Weir: %w", err)
+		return err
 	}
 	files := explorer.Site(r)
 	files[explorer.SimulatorFile], files[explorer.StarterFile] = code, starter
@@ -70,6 +69,38 @@ func siteHandler(files map[string][]byte) http.Handler {
 		}
 		http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(data))
 	})
+}
+
+// simulator returns the simulator for browsers and the script that starts it: those that were installed with this binary, or new ones.
+func simulator(stdout io.Writer) (code, starter []byte, err error) {
+	if binary, err := os.Executable(); err == nil {
+		if code, starter, found := installedSimulator(binary); found {
+			return code, starter, nil
+		}
+	}
+	fmt.Fprintln(stdout, "building the simulator for the browser")
+	code, starter, err = buildSimulator()
+	if err != nil {
+		return nil, nil, fmt.Errorf("the simulator for the browser is neither in site beside this binary nor in ../share/weir/site, "+
+			"where releases have it, and building it needs Go and a checkout of Weir: %w", err)
+	}
+	return code, starter, nil
+}
+
+// installedSimulator looks for the site where an archive has it, and where packages and `make install` put it.
+func installedSimulator(binary string) (code, starter []byte, found bool) {
+	if target, err := filepath.EvalSymlinks(binary); err == nil {
+		binary = target
+	}
+	for _, place := range []string{"site", "../share/weir/site"} {
+		dir := filepath.Join(filepath.Dir(binary), filepath.FromSlash(place))
+		code, codeErr := os.ReadFile(filepath.Join(dir, explorer.SimulatorFile))
+		starter, starterErr := os.ReadFile(filepath.Join(dir, explorer.StarterFile))
+		if codeErr == nil && starterErr == nil {
+			return code, starter, true
+		}
+	}
+	return nil, nil, false
 }
 
 // buildSimulator builds the simulator with all planted faults for browsers, and returns it, compressed, with the script that starts it.
