@@ -41,7 +41,9 @@ func benchCommand() *cobra.Command {
 		Short: "Benchmark Weir against nats-server",
 		Long: "Starts this server and the reference server (nats-server, built from its Go module) in turn on fresh\n" +
 			"directories, drives both with the same client code, and prints a table with ratios. A ratio above 1\n" +
-			"means that this server is the better one. The figures are medians of several alternating rounds.\n\n" +
+			"means that this server is the better one. The figures are medians of several alternating rounds.\n" +
+			"\"always\" is the reference server with sync_interval: always, and \"lazy\" is Weir with the sync_interval\n" +
+			"that the reference server has by default: both pairs give equal guarantees.\n\n" +
 			"Workloads:\n  " + strings.Join(bench.Works(1), "\n  ") + "\n\nWorkloads with --replicas 3, on three servers:\n  " +
 			strings.Join(bench.Works(bench.ReplicasOfClusters), "\n  "),
 		Args: cobra.NoArgs,
@@ -58,7 +60,7 @@ func benchCommand() *cobra.Command {
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds per work and server (default: %d, with --replicas 3 %d)", rounds, clusterRounds))
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")
-	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row")
+	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk and replay follow it")
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
 	return c

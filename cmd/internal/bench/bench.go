@@ -38,7 +38,7 @@ type Options struct {
 	Rounds int
 	// Span is how long one measurement of an open-ended work lasts.
 	Span time.Duration
-	// Stored is the number of messages of the restart row.
+	// Stored is the number of messages of the restart row. The large stream has ten times as many, and the other sizes follow it.
 	Stored int
 	// Streams is the number of streams of the row about many streams, Missed that of the messages that a follower misses.
 	Streams, Missed int
@@ -60,6 +60,9 @@ type Row struct {
 	RatioAlways  *float64 `json:"ratio_always"`
 	// RatioBare is Weir's figure divided by that of the bare loop of write and fdatasync; only on the row it is for.
 	RatioBare *float64 `json:"ratio_bare,omitempty"`
+	// WeirLazy is Weir with the sync_interval that the reference server has by default, and RatioLazy compares it with that default.
+	WeirLazy  *float64 `json:"weir_lazy,omitempty"`
+	RatioLazy *float64 `json:"ratio_lazy,omitempty"`
 	// WeirCPU and PeerCPU are microseconds of processor time per operation that the server used, nil where unknown.
 	WeirCPU *float64 `json:"weir_cpu_us,omitempty"`
 	PeerCPU *float64 `json:"peer_cpu_us,omitempty"`
@@ -67,21 +70,29 @@ type Row struct {
 	target string
 }
 
-// The three servers of a run, in the order of the columns.
+// The servers of a run, in the order of their first round.
 const (
 	weirColumn = iota
+	lazyColumn
 	defaultColumn
 	alwaysColumn
 	columnCount
 )
 
-// sampleMax bounds one measurement, with everything that it takes to prepare.
-const sampleMax = 5 * time.Minute
+// Bounds of one measurement, with everything that it takes to prepare.
+const (
+	// sampleMax is for the first one of a work, which is Weir's.
+	sampleMax = 30 * time.Minute
+	// The later ones may take patienceMin, or patienceFactor times as long as the first.
+	patienceMin    = 50 * time.Second
+	patienceFactor = 4
+)
 
 // maxRounds bounds the rounds that a caller may ask for.
 const maxRounds = 99
 
-// Run measures and returns the rows in the order of the table. The data directories are removed at the end.
+// Run measures and returns the rows in the order of the table. A work that fails on Weir has no rows and is named in the error; one that
+// fails on the reference server lacks that figure. The data directories are removed at the end.
 func Run(ctx context.Context, o Options) ([]Row, error) {
 	if o.Rounds < 1 || o.Rounds > maxRounds {
 		return nil, fmt.Errorf("rounds: %d is not within 1 and %d", o.Rounds, maxRounds)
@@ -104,15 +115,19 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 	}
 	r := &run{Options: o, ctx: ctx, root: root, servers: servers}
 	var rows []Row
+	var failures []error
 	for _, w := range works {
-		row, err := r.measure(w)
+		row, err := r.measure(w, r.sample)
 		if err != nil {
-			return rows, fmt.Errorf("%s: %w", w.name, err)
+			failures = append(failures, fmt.Errorf("%s: %w", w.name, err))
 		}
 		rows = append(rows, row...)
+		if ctx.Err() != nil {
+			break
+		}
 	}
 	compareBare(rows)
-	return rows, nil
+	return rows, errors.Join(failures...)
 }
 
 // run is one benchmark under way.
@@ -124,35 +139,57 @@ type run struct {
 	count   int // directories made so far
 }
 
+// sampler measures a work once on a fresh server, and gives up after limit.
+type sampler func(w work, server *contender, round int, limit time.Duration) (sample, error)
+
 // measure runs all rounds of a work and returns its rows.
-func (r *run) measure(w work) ([]Row, error) {
+func (r *run) measure(w work, take sampler) ([]Row, error) {
 	rounds := r.Rounds
 	if w.once {
 		rounds = 1
 	}
+	servers := r.servers
+	if !w.always {
+		servers[alwaysColumn] = nil
+	}
+	if w.unsynced {
+		servers[lazyColumn] = nil
+	}
 	var samples [columnCount][]sample
+	limit := sampleMax
 	for round := range rounds {
 		for i := range columnCount {
 			column := (i + round) % columnCount
-			server := r.servers[column]
-			if server == nil || column == alwaysColumn && !w.always {
+			server := servers[column]
+			if server == nil {
 				continue
 			}
 			fmt.Fprintf(r.Progress, "%-24s round %d of %d, %s: ", w.name, round+1, rounds, server.name)
-			s, err := r.sample(w, server, round)
-			if err != nil {
+			began := time.Now()
+			s, err := take(w, server, round, limit)
+			switch {
+			case err == nil:
+				fmt.Fprintln(r.Progress, s.text())
+				samples[column] = append(samples[column], s)
+			case column == weirColumn || column == lazyColumn || r.ctx.Err() != nil:
 				fmt.Fprintln(r.Progress, "failed")
 				return nil, fmt.Errorf("%s: %w", server.name, err)
+			default:
+				fmt.Fprintf(r.Progress, "failed, and is left out of this work: %v\n", err)
+				servers[column] = nil
+				samples[column] = nil
+				servers[alwaysColumn] = nil // it would hang as well
 			}
-			fmt.Fprintln(r.Progress, s.text())
-			samples[column] = append(samples[column], s)
+			if round == 0 && column == weirColumn {
+				limit = max(patienceMin, patienceFactor*time.Since(began))
+			}
 		}
 	}
 	return rowsOf(w, samples), nil
 }
 
-// sample measures a work once on a fresh server.
-func (r *run) sample(w work, server *contender, round int) (s sample, err error) {
+// sample is the sampler of real servers.
+func (r *run) sample(w work, server *contender, round int, limit time.Duration) (s sample, err error) {
 	r.count++
 	dir := filepath.Join(r.root, fmt.Sprintf("%03d", r.count))
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -160,11 +197,16 @@ func (r *run) sample(w work, server *contender, round int) (s sample, err error)
 	}
 	defer os.RemoveAll(dir)
 	bounded := *r
-	ctx, cancel := context.WithTimeoutCause(r.ctx, sampleMax, fmt.Errorf("it takes longer than %v", sampleMax))
+	ctx, cancel := context.WithTimeoutCause(r.ctx, limit, fmt.Errorf("it takes longer than %v", limit.Round(time.Second)))
 	defer cancel()
 	bounded.ctx = ctx
 	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax}
-	defer func() { err = errors.Join(err, t.stop()) }()
+	defer func() {
+		if err != nil && ctx.Err() != nil {
+			err = context.Cause(ctx) // the servers were killed, and all else follows from that
+		}
+		err = errors.Join(err, t.stop())
+	}()
 	if err := t.start(); err != nil {
 		return nil, err
 	}
@@ -202,9 +244,11 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		row.PeerDefault = median(samples[defaultColumn], i, false)
 		row.PeerCPU = median(samples[defaultColumn], i, true)
 		row.PeerAlways = median(samples[alwaysColumn], i, false)
+		row.WeirLazy = median(samples[lazyColumn], i, false)
 		more := first.unit == "op/s" || first.unit == "MB/s"
 		row.RatioDefault = ratio(row.Weir, row.PeerDefault, more)
 		row.RatioAlways = ratio(row.Weir, row.PeerAlways, more)
+		row.RatioLazy = ratio(row.WeirLazy, row.PeerDefault, more)
 		rows = append(rows, row)
 	}
 	if w.worst {

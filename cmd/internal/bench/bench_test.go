@@ -3,6 +3,9 @@
 package bench
 
 import (
+	"context"
+	"errors"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -77,5 +80,43 @@ func TestFigureThatOneServerLacksIsNoRatio(t *testing.T) {
 	rows := rowsOf(work{}, samples)
 	if len(rows) != 2 || *rows[0].RatioDefault != 2 || rows[1].PeerDefault != nil || rows[1].RatioDefault != nil || *rows[1].Weir != 4 {
 		t.Errorf("rows are %+v", rows)
+	}
+}
+
+func TestFailureOfTheReferenceCostsOnlyItsFigures(t *testing.T) {
+	r := &run{Options: Options{Rounds: 3, Progress: io.Discard}, ctx: context.Background()}
+	for column := range r.servers {
+		r.servers[column] = &contender{}
+	}
+	for _, failing := range []int{defaultColumn, weirColumn} {
+		failures := 0
+		rows, err := r.measure(work{always: true}, func(_ work, server *contender, round int, limit time.Duration) (sample, error) {
+			if server != r.servers[failing] {
+				return sample{{unit: "op/s", value: 2}}, nil
+			}
+			failures++
+			if failing != weirColumn && limit > time.Minute {
+				t.Errorf("the reference may hang for %v", limit)
+			}
+			return nil, errors.New("it hangs")
+		})
+		switch {
+		case failures != 1:
+			t.Errorf("the server of column %d was tried %d times", failing, failures)
+		case failing == weirColumn && (err == nil || rows != nil):
+			t.Errorf("a failure of Weir gives %+v, %v", rows, err)
+		case failing == defaultColumn && (err != nil || len(rows) != 1 || *rows[0].Weir != 2 || *rows[0].WeirLazy != 2 || rows[0].PeerDefault != nil):
+			t.Errorf("a failure of the reference gives %+v, %v", rows, err)
+		}
+	}
+}
+
+func TestWithoutGoTheErrorSaysWhatToDo(t *testing.T) {
+	for _, name := range []string{"PATH", "XDG_CACHE_HOME", "HOME"} {
+		t.Setenv(name, t.TempDir())
+	}
+	_, err := contenders(context.Background(), Options{Peer: true, Progress: io.Discard})
+	if err == nil || !strings.Contains(err.Error(), "needs Go") || !strings.Contains(err.Error(), "--peer") {
+		t.Errorf("the error is %v", err)
 	}
 }

@@ -168,7 +168,7 @@ func publishSync(t *trial, name string, n int) (sample, error) {
 		return s, err
 	}
 	slices.Sort(latencies)
-	return append(s, figure{work: syncP99, unit: "us", value: float64(latencies[len(latencies)*99/100].Microseconds())}), nil
+	return append(s, percentile(syncP99, latencies, 99)), nil
 }
 
 // together times n clients that do the same again and again side by side.

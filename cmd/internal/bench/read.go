@@ -3,24 +3,19 @@
 package bench
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
-
-	"weir/node/host/sysinfo"
 )
 
 const (
-	consumed         = 40_000 // messages of the consume and fetch works
-	fetchBatch       = 100
-	keys             = 1_000
-	bucket           = "BENCH"
-	idleBeforeMemory = 500 * time.Millisecond
+	consumed   = 40_000 // messages of the consume and fetch works
+	fetchBatch = 100
+	keys       = 1_000
+	bucket     = "BENCH"
 )
 
 // loaded makes the stream and stores n messages in it.
@@ -69,23 +64,26 @@ func driveConsume(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.once(consume, func() (int, error) {
-		messages, err := consumer.Messages()
+	return t.once(consume, func() (int, error) { return consumed, t.consumeAll(consumer, consumed) })
+}
+
+// consumeAll receives and acknowledges count messages.
+func (t *trial) consumeAll(consumer jetstream.Consumer, count int) error {
+	messages, err := consumer.Messages()
+	if err != nil {
+		return err
+	}
+	defer messages.Stop()
+	for n := 1; n <= count; n++ {
+		m, err := messages.Next(jetstream.NextMaxWait(ackMax))
 		if err != nil {
-			return 0, err
+			return fmt.Errorf("message %d: %w", n, err)
 		}
-		defer messages.Stop()
-		for n := 1; n <= consumed; n++ {
-			m, err := messages.Next(jetstream.NextMaxWait(ackMax))
-			if err != nil {
-				return 0, fmt.Errorf("message %d: %w", n, err)
-			}
-			if err := t.acknowledge(m, n == consumed); err != nil {
-				return 0, fmt.Errorf("ack of message %d: %w", n, err)
-			}
+		if err := t.acknowledge(m, n == count); err != nil {
+			return fmt.Errorf("ack of message %d: %w", n, err)
 		}
-		return consumed, nil
-	})
+	}
+	return nil
 }
 
 func driveFetch(t *trial) (sample, error) {
@@ -206,58 +204,3 @@ func driveKVGet(t *trial) (sample, error) {
 		return n, nil
 	})
 }
-
-// driveRestart stores many messages, kills the server, starts it, stops it in order and starts it again. It yields the
-// times until the stream answers with all messages, and the memory per message that the last process holds beyond what
-// it held when it was empty.
-func driveRestart(t *trial) (sample, error) {
-	time.Sleep(idleBeforeMemory)
-	empty := sysinfo.ResidentBytes(t.nodes[0].Pid())
-	if _, err := t.loaded(t.Stored); err != nil {
-		return nil, err
-	}
-	killed, err := t.restart(syscall.SIGKILL)
-	if err != nil {
-		return nil, fmt.Errorf("after SIGKILL: %w", err)
-	}
-	stopped, err := t.restart(syscall.SIGTERM)
-	if err != nil {
-		return nil, fmt.Errorf("after SIGTERM: %w", err)
-	}
-	time.Sleep(idleBeforeMemory)
-	each := float64(max(sysinfo.ResidentBytes(t.nodes[0].Pid())-empty, 0)) / float64(t.Stored)
-	return sample{
-		{work: restartStopped, unit: "ms", value: stopped.Seconds() * 1e3},
-		{work: restartKilled, unit: "ms", value: killed.Seconds() * 1e3},
-		{work: memory, unit: "B", value: each},
-	}, nil
-}
-
-// restart ends the server by a signal and returns how long the next process takes to have all messages.
-func (t *trial) restart(signal syscall.Signal) (time.Duration, error) {
-	n := t.nodes[0]
-	for _, nc := range t.conns {
-		nc.Close()
-	}
-	t.conns = nil
-	if err := n.End(signal); err != nil {
-		return 0, err
-	}
-	begin := time.Now()
-	if err := n.Start(); err != nil {
-		return 0, err
-	}
-	err := t.await(n, func(js jetstream.JetStream) error {
-		stream, err := js.Stream(t.ctx, streamName)
-		if err != nil {
-			return err
-		}
-		if n := stream.CachedInfo().State.Msgs; n != uint64(t.Stored) {
-			return errors.Join(errLost, fmt.Errorf("%d of %d messages are there", n, t.Stored))
-		}
-		return nil
-	})
-	return time.Since(begin), err
-}
-
-var errLost = errors.New("acknowledged messages are missing")

@@ -35,13 +35,14 @@ type contender struct {
 
 func contenders(ctx context.Context, o Options) (servers [columnCount]*contender, err error) {
 	servers[weirColumn] = &contender{name: "weir", binary: o.Binary, args: []string{"serve"}, profile: o.Profile}
+	servers[lazyColumn] = &contender{name: "weir, sync every 2m", binary: o.Binary, args: []string{"serve"}, extra: "sync_interval: 2m"}
 	if !o.Peer {
 		return servers, nil
 	}
 	binary := o.PeerBinary
 	if binary == "" {
 		if binary, err = BuildPeer(ctx, o.Progress); err != nil {
-			return servers, fmt.Errorf("build the reference server: %w", err)
+			return servers, fmt.Errorf("%w; or give --peer the path of a nats-server, or none to measure Weir alone", err)
 		}
 	}
 	servers[defaultColumn] = &contender{name: "reference", binary: binary}
@@ -68,6 +69,9 @@ func BuildPeer(ctx context.Context, progress io.Writer) (string, error) {
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
+	if _, err := exec.LookPath("go"); err != nil {
+		return "", fmt.Errorf("nats-server %s is built from its source, which needs Go, and there is none on the PATH: install it from go.dev", version)
+	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
@@ -81,7 +85,7 @@ func BuildPeer(ctx context.Context, progress io.Writer) (string, error) {
 	cmd.Dir = work
 	cmd.Env = append(os.Environ(), "GOBIN="+work, "GOFLAGS=-mod=mod")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
+		return "", fmt.Errorf("build nats-server %s: %w: %s", version, err, out)
 	}
 	made := filepath.Join(work, "nats-server")
 	if os.Rename(made, binary) == nil {

@@ -6,21 +6,25 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 )
 
 // WriteTable prints rows for a person. Ratios above 1 mean that Weir is the better one; "bare" is the loop of write
-// and fdatasync of the same run.
+// and fdatasync of the same run. "always" compares servers that both sync before they acknowledge, "lazy" servers that both do not.
 func WriteTable(out io.Writer, rows []Row) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "work\tunit\tweir\treference\tref. always\tratio\tratio always\tweir CPU us\tref. CPU us\t  target\t")
+	fmt.Fprintln(w, "work\tunit\tweir\treference\tratio\tref. always\tratio always\tweir lazy\tratio lazy\tweir CPU us\tref. CPU us\t  target\t")
 	for _, row := range rows {
 		target := row.target
 		if row.RatioBare != nil {
 			target += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t  %s\t\n", row.Work, row.Unit, number(row.Weir), number(row.PeerDefault),
-			number(row.PeerAlways), times(row.RatioDefault), times(row.RatioAlways), times(row.WeirCPU), times(row.PeerCPU), target)
+		cells := []string{
+			row.Work, row.Unit, number(row.Weir), number(row.PeerDefault), times(row.RatioDefault), number(row.PeerAlways), times(row.RatioAlways),
+			number(row.WeirLazy), times(row.RatioLazy), times(row.WeirCPU), times(row.PeerCPU), "  " + target,
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t")+"\t")
 	}
 	return w.Flush()
 }

@@ -57,6 +57,22 @@ const (
 	archived       = "archive"
 	backupRow      = "backup"
 	restoreRow     = "restore"
+	restartMemory  = "restart-resident"
+	largeStream    = "large-stream"
+	largePeak      = "large-stream-peak"
+	largeRestart   = "large-stream-restart"
+	largeResident  = "large-stream-resident"
+	largeDisk      = "large-stream-disk"
+	diskUse        = "disk"
+	diskOne        = "disk-one-message"
+	diskPurged     = "disk-purged"
+	diskQueues     = "disk-work-queues"
+	diskLimited    = "disk-max-bytes"
+	diskCompressed = "disk-compressed"
+	replay         = "replay"
+	delivery       = "delivery"
+	deliveryMedian = "delivery-median"
+	deliveryP99    = "delivery-p99"
 )
 
 // work is one benchmark workload.
@@ -65,6 +81,7 @@ type work struct {
 	about      string
 	drive      func(*trial) (sample, error)
 	always     bool              // also on the reference with sync always
+	unsynced   bool              // syncs play no part in it, so it is not measured on Weir with sync_interval
 	once       bool              // one round is enough, and long
 	payloadMax int               // max_payload that it needs, if that is above the default
 	worst      bool              // also report the slowest round of Weir
@@ -73,13 +90,13 @@ type work struct {
 
 var works = []work{
 	{name: publishAsync, about: "asynchronous publish, 500 in flight, 128 B", drive: drivePublishAsync, always: true,
-		targets: map[string]string{publishAsync: ">= 1.3, always >= 30"}},
+		targets: map[string]string{publishAsync: ">= 1.6, always >= 30"}},
 	large4K.work(">= 1.2", "", ""),
 	large64K.work(">= 1.0, bare >= 0.8", "<= 1.2", ""),
 	large1M.work(">= 1.0, bare >= 0.8", "<= 1.2", ""),
 	large16M.work("", "<= 1.2", "< 4"),
 	{name: publishSync1, about: "synchronous publish, one client; and bare loops of write and fdatasync beside it", drive: drivePublishSync1, always: true,
-		targets: map[string]string{publishSync1: "always >= 1.3, bare >= 0.79"}},
+		targets: map[string]string{publishSync1: "always >= 1.3, bare >= 0.79", syncP99: "always >= 1.0"}},
 	{name: publishSync16, about: "synchronous publish, 16 clients", drive: drivePublishSync16, always: true,
 		targets: map[string]string{publishSync16: ">= 0.8, always >= 4"}},
 	{name: publishSync64, about: "synchronous publish, 64 clients", drive: drivePublishSync64, always: true,
@@ -91,13 +108,25 @@ var works = []work{
 	{name: fetch, about: "fetch by 100, each message acked", drive: driveFetch,
 		targets: map[string]string{fetch: ">= 1.0"}},
 	{name: kvGet, about: "KV get, one client", drive: driveKVGet, targets: map[string]string{kvGet: ">= 1.0"}},
-	{name: core0, about: "core publish, no subscriber", drive: driveCore0, targets: map[string]string{core0: ">= 0.7"}},
-	{name: core1, about: "core publish, one subscriber", drive: driveCore1, targets: map[string]string{core1: ">= 0.7"}},
-	{name: core8, about: "core publish, one client and eight subscribers", drive: driveCore8, targets: map[string]string{core8: ">= 1.0"}},
-	{name: core44, about: "core publish, four clients and a subscriber for each", drive: driveCore44, targets: map[string]string{core44: ">= 1.0"}},
-	{name: requests16, about: "request and reply, 16 clients", drive: driveRequests16, targets: map[string]string{requests16: ">= 1.0"}},
-	{name: restart, about: "start with many messages stored, and the memory they take", drive: driveRestart, once: true,
+	{name: core0, about: "core publish, no subscriber", drive: driveCore0, unsynced: true, targets: map[string]string{core0: ">= 0.7"}},
+	{name: core1, about: "core publish, one subscriber", drive: driveCore1, unsynced: true, targets: map[string]string{core1: ">= 0.7"}},
+	{name: core8, about: "core publish, one client and eight subscribers", drive: driveCore8, unsynced: true, targets: map[string]string{core8: ">= 1.0"}},
+	{name: core44, about: "core publish, four clients and a subscriber for each", drive: driveCore44, unsynced: true, targets: map[string]string{core44: ">= 1.0"}},
+	{name: requests16, about: "request and reply, 16 clients", drive: driveRequests16, unsynced: true, targets: map[string]string{requests16: ">= 1.0"}},
+	{name: restart, about: "start with many messages stored, and the memory they take", drive: driveRestart, unsynced: true, once: true,
 		targets: map[string]string{restartStopped: "< 1000 ms", restartKilled: "< 1000 ms", memory: "< 50 B"}},
+	{name: largeStream, about: "ten times as many messages, on 1,000 subjects: memory, disk and the start", drive: driveLargeStream, once: true, unsynced: true,
+		targets: map[string]string{largePeak: "<= 250 MB", largeResident: ">= 0.67"}},
+	{name: diskUse, about: "disk with one message, and a minute after 200 MB were published and purged", drive: driveDisk, once: true, unsynced: true,
+		targets: map[string]string{diskOne: "<= 16 MB", diskPurged: "<= 48 MB"}},
+	{name: diskQueues, about: "disk a minute after 200 MB have passed through 60 work queues", drive: driveDiskQueues, once: true, unsynced: true,
+		targets: map[string]string{diskQueues: "<= 48 MB"}},
+	{name: diskLimited, about: "the most disk that a stream with max_bytes of 128 MB takes, if it is free", drive: driveDiskLimited, once: true, unsynced: true},
+	{name: diskCompressed, about: "disk for 144 MB of JSON log lines with compression", drive: driveDiskCompressed, once: true, unsynced: true,
+		targets: map[string]string{diskCompressed: ">= 0.77"}},
+	{name: replay, about: "an ordered consumer reads a stream after a restart", drive: driveReplay, targets: map[string]string{replay: ">= 1.2"}},
+	{name: delivery, about: "time from publish to delivery at 5,000 messages a second", drive: driveDelivery,
+		targets: map[string]string{deliveryP99: ">= 0.67"}},
 	{name: publishBatch, about: "atomic batches of 500 messages, one client", drive: drivePublishBatch, always: true,
 		targets: map[string]string{publishBatch: ">= 1.5"}},
 	{name: workQueue, about: "messages through a work queue, from publish until they are acked and gone", drive: driveWorkQueue,
@@ -105,7 +134,7 @@ var works = []work{
 	{name: sourcing, about: "a stream gathers all messages of another one", drive: driveSourcing, once: true,
 		targets: map[string]string{sourcing: ">= 1.0"}},
 	{name: filters, about: "consumers with filters on many messages and a tenth as many subjects: to make them, and 100 messages of them", once: true,
-		drive: driveFilters,
+		drive: driveFilters, unsynced: true,
 		targets: map[string]string{
 			filterLiteral: "< 50 ms", filterWildcard: "< 50 ms", filterMany: "< 50 ms", deliverRare: ">= half of all",
 		}},
