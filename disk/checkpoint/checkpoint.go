@@ -77,7 +77,7 @@ type State struct {
 	Index, Term uint64
 	// Meta are the opaque bytes of the newest update.
 	Meta []byte
-	// Sections are all sections, ascending by id. Their data are slices of one buffer.
+	// Sections are all sections, ascending by id. The caller owns the data of each, and may keep one without the others.
 	Sections []Section
 }
 
@@ -131,6 +131,7 @@ func keyOf(secret record.Secret, group ident.Group, generation uint64) *record.K
 type change struct {
 	id uint64
 	place
+	data []byte // only while a state is loaded
 }
 
 // commit is the payload of a frameCommit.
@@ -168,15 +169,15 @@ type file struct {
 	live       int64 // bytes of the frames of the sections
 }
 
-// parse reads a checkpoint file of a group.
-func parse(data []byte, group ident.Group, generation uint64) (file, error) {
-	secret, ok := record.ParsePreamble(data)
+// parse reads a checkpoint file of a group. contents, if not nil, receives the data of its sections.
+func parse(r *reader, group ident.Group, generation uint64, contents map[uint64][]byte) (file, error) {
+	secret, ok := record.ParsePreamble(r.from(0, record.PreambleBytes))
 	f := file{generation: generation, key: keyOf(secret, group, generation), sections: map[uint64]place{}}
 	off, known := int64(0), uint16(versionOld)
 	if ok {
 		off, known = record.PreambleBytes, version
 	}
-	frame, err := f.key.Next(data[off:], off, 0)
+	frame, err := r.frame(f.key, off)
 	if err != nil || frame.Type != frameHeader || len(frame.Payload) < 2 {
 		return file{}, fmt.Errorf("header of group %d: %w", group, ErrCorrupt)
 	}
@@ -188,7 +189,7 @@ func parse(data []byte, group ident.Group, generation uint64) (file, error) {
 	var pending []change
 	frames := uint64(0)
 	for {
-		frame, err := f.key.Next(data[min(at, int64(len(data))):], at, 0)
+		frame, err := r.frame(f.key, at)
 		if err != nil {
 			break
 		}
@@ -198,7 +199,11 @@ func parse(data []byte, group ident.Group, generation uint64) (file, error) {
 		switch {
 		case frame.Type == frameSection && len(frame.Payload) >= 8:
 			section := place{off, uint32(len(frame.Payload) - 8), record.Checksum(0, frame.Payload)}
-			pending = append(pending, change{binary.LittleEndian.Uint64(frame.Payload), section})
+			put := change{id: binary.LittleEndian.Uint64(frame.Payload), place: section}
+			if contents != nil {
+				put.data = bytes.Clone(frame.Payload[8:])
+			}
+			pending = append(pending, put)
 			continue
 		case frame.Type == frameDelete && len(frame.Payload)%8 == 0:
 			for p := frame.Payload; len(p) > 0; p = p[8:] {
@@ -210,17 +215,32 @@ func parse(data []byte, group ident.Group, generation uint64) (file, error) {
 		if frame.Type != frameCommit || !ok || c.start != f.end || c.number != f.last.number+1 || c.frames != frames {
 			break
 		}
+		c.meta = slices.Clone(c.meta)
 		f.accept(c, frame.End, pending)
+		updateContents(contents, pending)
 		pending, frames = pending[:0], 0
 	}
 	if f.last.number == 0 {
 		return file{}, fmt.Errorf("no commit: %w", ErrCorrupt)
 	}
-	if later, ok := findLater(data, &f); ok {
+	if later, ok := findLater(r, &f); ok {
 		return file{}, fmt.Errorf("bad bytes between offset %d and the update at %d: %w", f.end, later, ErrCorrupt)
 	}
-	f.torn = int64(len(bytes.TrimRight(data, "\x00")))
+	f.torn = r.usedEnd(f.end)
 	return f, nil
+}
+
+func updateContents(contents map[uint64][]byte, changes []change) {
+	if contents == nil {
+		return
+	}
+	for _, ch := range changes {
+		if ch.off == 0 {
+			delete(contents, ch.id)
+		} else {
+			contents[ch.id] = ch.data
+		}
+	}
 }
 
 // accept makes a committed update part of the file.
@@ -238,13 +258,13 @@ func (f *file) accept(c commit, end int64, changes []change) {
 }
 
 // findLater returns the start of an update that was begun after one whose frames are bad.
-func findLater(data []byte, f *file) (int64, bool) {
-	for off := f.end; off < int64(len(data)); {
-		at, ok := f.key.Find(data[off:], off)
+func findLater(r *reader, f *file) (int64, bool) {
+	for off := f.end; off < r.size; {
+		at, ok := r.find(f.key, off)
 		if !ok {
 			return 0, false
 		}
-		frame, err := f.key.Next(data[at:], at, 0)
+		frame, err := r.frame(f.key, at)
 		off = at + record.Align
 		if err != nil {
 			continue
@@ -257,14 +277,12 @@ func findLater(data []byte, f *file) (int64, bool) {
 	return 0, false
 }
 
-// state returns the content of a file; the data are slices of data.
-func (f *file) state(data []byte) State {
+// state returns the state of a file whose sections have these contents.
+func (f *file) state(contents map[uint64][]byte) State {
 	s := State{Index: f.last.index, Term: f.last.term, Meta: slices.Clone(f.last.meta)}
 	s.Sections = make([]Section, 0, len(f.sections))
-	for id, p := range f.sections { // order-free: sorted below
-		start := p.off + int64(f.key.HeaderBytes()) + 8
-		end := start + int64(p.n)
-		s.Sections = append(s.Sections, Section{id, data[start:end:end]})
+	for id, data := range contents { // order-free: sorted below
+		s.Sections = append(s.Sections, Section{id, data})
 	}
 	slices.SortFunc(s.Sections, func(a, b Section) int { return cmp.Compare(a.ID, b.ID) })
 	return s
@@ -281,27 +299,14 @@ func (p place) section(frame []byte, id uint64, key *record.Key) ([]byte, error)
 	return got.Payload[8:len(got.Payload):len(got.Payload)], nil
 }
 
-// readFile reads the file of a generation.
-func readFile(fs vfs.FS, dir string, generation uint64) ([]byte, error) {
-	data, err := vfs.ReadFile(fs, dir+"/"+fileName(generation))
-	if errors.Is(err, vfs.ErrIO) {
-		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read checkpoint %d: %w", generation, err)
-	}
-	return data, nil
-}
-
-// readGeneration reads and parses the file of a generation.
-func readGeneration(fs vfs.FS, dir string, group ident.Group, generation uint64) (file, []byte, error) {
-	data, err := readFile(fs, dir, generation)
-	if err != nil {
-		return file{}, nil, err
-	}
-	f, err := parse(data, group, generation)
-	if err != nil {
-		return file{}, nil, fmt.Errorf("checkpoint %d: %w", generation, err)
-	}
-	return f, data, nil
+// readGeneration parses the file of a generation. contents is as for parse.
+func readGeneration(fs vfs.FS, dir string, group ident.Group, generation uint64, contents map[uint64][]byte) (f file, err error) {
+	err = read(fs, dir, generation, func(r *reader) error {
+		f, err = parse(r, group, generation, contents)
+		if err != nil {
+			return fmt.Errorf("checkpoint %d: %w", generation, err)
+		}
+		return nil
+	})
+	return f, err
 }

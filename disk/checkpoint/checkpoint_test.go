@@ -317,9 +317,10 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		got, err := parse(data, testGroup, 1)
+		contents := map[uint64][]byte{}
+		got, err := parse(&reader{size: int64(len(data)), buf: data}, testGroup, 1, contents)
 		if err == nil {
-			got.state(data)
+			got.state(contents)
 		}
 	})
 }

@@ -100,7 +100,7 @@ func (s *Store) Verify() error {
 	if s.generation == 0 {
 		return nil
 	}
-	f, _, err := readGeneration(s.fs, s.dir, s.group, s.generation)
+	f, err := readGeneration(s.fs, s.dir, s.group, s.generation, nil)
 	if err == nil && f.last.number < s.last.number {
 		err = fmt.Errorf("checkpoint %d ends at update %d of %d: %w", s.generation, f.last.number, s.last.number, ErrCorrupt)
 	}

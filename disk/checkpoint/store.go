@@ -1,10 +1,10 @@
 package checkpoint
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,12 +66,13 @@ func (s *Store) Load() (State, error) {
 		return State{}, nil
 	}
 	newest := generations[len(generations)-1]
-	f, data, err := readGeneration(s.fs, s.dir, s.group, newest)
+	contents := make(map[uint64][]byte)
+	f, err := readGeneration(s.fs, s.dir, s.group, newest, contents)
 	if err != nil {
 		return State{}, err
 	}
 	s.file, s.old, s.loaded = f, generations[:len(generations)-1], true
-	return f.state(data), nil
+	return f.state(contents), nil
 }
 
 // Load reads the newest checkpoint of a group in a directory without anything being written, as Store.Load does.
@@ -135,8 +136,8 @@ func (s *Store) write(u *Update) error {
 		return fmt.Errorf("zero the end of checkpoint %d: %w", s.generation, err)
 	}
 	w := writer{f: s.f, generation: s.generation, key: s.key, bufAt: s.end, buf: s.buf[:0]}
-	c := commit{number: s.last.number + 1}
-	if err := w.update(u, nil, &c); err != nil {
+	c := commit{number: s.last.number + 1, start: s.end}
+	if err := w.update(u, &c); err != nil {
 		s.torn = w.at(len(w.buf))
 		return fmt.Errorf("append to checkpoint %d: %w", s.generation, err)
 	}
@@ -239,18 +240,18 @@ func (s *Store) removeOld() error {
 
 // rewrite writes the live sections and the update into a file of the next generation and switches to it.
 func (s *Store) rewrite(u *Update) error {
-	kept, err := s.kept(u)
-	if err != nil {
-		return err
-	}
 	next := s.generation + 1
 	f, err := s.temporary()
 	if err != nil {
 		return fmt.Errorf("create checkpoint %d: %w", next, err)
 	}
 	w := s.newWriter(f, next)
-	c := commit{number: 1}
-	if err := w.whole(kept, u, &c); err != nil {
+	c := commit{number: 1, start: w.at(len(w.buf))}
+	err = s.copyKept(u, w, &c)
+	if err == nil {
+		err = w.update(&Update{Index: u.Index, Term: u.Term, Put: u.Put, Meta: u.Meta}, &c)
+	}
+	if err != nil {
 		err = errors.Join(fmt.Errorf("write checkpoint %d: %w", next, err), f.Close())
 		// Free the space of the partial file. If that fails too, the next attempt overwrites it.
 		_ = s.fs.Remove(s.path(temporaryName))
@@ -310,15 +311,11 @@ func (s *Store) Close() error {
 	return f.Close()
 }
 
-// kept reads the sections of the newest generation that the update leaves as they are. The error wraps ErrCorrupt when one
-// of them is not what was written: the device may have lost it or put it elsewhere.
-func (s *Store) kept(u *Update) ([]Section, error) {
+// copyKept appends the sections of the newest generation that the update leaves as they are, as frames of the commit c. The error wraps
+// ErrCorrupt when one of them is not what was written: the device may have lost it or put it elsewhere.
+func (s *Store) copyKept(u *Update, w *writer, c *commit) error {
 	if s.generation == 0 {
-		return nil, nil
-	}
-	old, err := readFile(s.fs, s.dir, s.generation)
-	if err != nil {
-		return nil, err
+		return nil
 	}
 	drop := make(map[uint64]bool, len(u.Put)+len(u.Delete))
 	for i := range u.Put {
@@ -327,20 +324,26 @@ func (s *Store) kept(u *Update) ([]Section, error) {
 	for _, id := range u.Delete {
 		drop[id] = true
 	}
-	var kept []Section
-	for _, id := range slices.Sorted(maps.Keys(s.sections)) {
-		if drop[id] {
-			continue
+	var kept []change
+	for id, p := range s.sections { // order-free: sorted below
+		if !drop[id] {
+			kept = append(kept, change{id: id, place: p})
 		}
-		p := s.sections[id]
-		end := min(p.off+int64(p.size(s.key)), int64(len(old)))
-		data, err := p.section(old[min(p.off, end):end], id, s.key)
-		if err != nil {
-			return nil, err
-		}
-		kept = append(kept, Section{id, data})
 	}
-	return kept, nil
+	slices.SortFunc(kept, func(a, b change) int { return cmp.Compare(a.off, b.off) })
+	return read(s.fs, s.dir, s.generation, func(r *reader) error {
+		for _, k := range kept {
+			data, err := k.section(r.from(k.off, int64(k.size(s.key))), k.id, s.key)
+			if err != nil {
+				return err
+			}
+			if err := w.section(&Section{k.id, data}); err != nil {
+				return err
+			}
+			c.frames++
+		}
+		return nil
+	})
 }
 
 // writer appends to a checkpoint file.
@@ -364,21 +367,14 @@ func (s *Store) newWriter(f vfs.File, generation uint64) *writer {
 	return w
 }
 
-// whole writes a new file: the sections kept and what the update puts.
-func (w *writer) whole(kept []Section, u *Update, c *commit) error {
-	return w.update(&Update{Index: u.Index, Term: u.Term, Put: u.Put, Meta: u.Meta}, kept, c)
-}
-
-// update appends the sections kept, the update and its commit, whose number is given, and syncs.
-func (w *writer) update(u *Update, kept []Section, c *commit) error {
-	c.start, c.index, c.term, c.meta = w.at(len(w.buf)), u.Index, u.Term, slices.Clone(u.Meta)
-	for _, sections := range [...][]Section{kept, u.Put} {
-		for i := range sections {
-			if err := w.section(&sections[i]); err != nil {
-				return err
-			}
-			c.frames++
+// update appends the update and its commit, whose number and start are given, and syncs.
+func (w *writer) update(u *Update, c *commit) error {
+	c.index, c.term, c.meta = u.Index, u.Term, slices.Clone(u.Meta)
+	for i := range u.Put {
+		if err := w.section(&u.Put[i]); err != nil {
+			return err
 		}
+		c.frames++
 	}
 	if len(u.Delete) > 0 {
 		start := len(w.buf)
@@ -414,7 +410,7 @@ func (w *writer) section(s *Section) error {
 	w.buf = append(w.buf, s.Data...)
 	sum := record.Checksum(0, w.buf[start+record.HeaderBytes:])
 	w.buf = w.key.Finish(w.buf, start, frameSection, w.at(start))
-	w.changes = append(w.changes, change{s.ID, place{w.at(start), uint32(len(s.Data)), sum}})
+	w.changes = append(w.changes, change{id: s.ID, place: place{w.at(start), uint32(len(s.Data)), sum}})
 	if len(w.buf) >= flushBytes {
 		return w.flush()
 	}
