@@ -75,6 +75,9 @@ const (
 	// VersionInState: the command RaiseVersion exists, and checkpoints and digests hold the version in force.
 	VersionInState Change = 6
 
+	// PackedIndex: a checkpoint holds the metadata of messages in packed pages, with summaries. It held rows that a start decoded one by one.
+	PackedIndex Change = 6
+
 	// OldEntriesStamped: entries of the formats before Base carry their version, and are applied by its rules. They were applied by the
 	// rules of the running release.
 	OldEntriesStamped Change = 6

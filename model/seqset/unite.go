@@ -1,6 +1,11 @@
 package seqset
 
-import "slices"
+import (
+	"math/bits"
+	"slices"
+
+	"weir/spec/assert"
+)
 
 // Unite adds the sequences of another set, working chunk by chunk if both are large.
 func (s *Set) Unite(other *Set) {
@@ -68,4 +73,34 @@ func (d *dense) unite(other *dense) {
 			d.release(b)
 		}
 	}
+}
+
+// UniteBits adds first+64*i+j for each bit j that is set in words[i]. first is a multiple of 64, and the words end before the next multiple
+// of 65536.
+func (s *Set) UniteBits(first uint64, words []uint64) {
+	start := int(offsetOf(first))
+	assert.True(start%wordBits == 0 && start+len(words)*wordBits <= offsetMax+1, "words lie in one chunk", first, uint64(len(words)))
+	count := 0
+	for _, word := range words {
+		count += bits.OnesCount64(word)
+	}
+	if count <= arrayMin {
+		for i, word := range words {
+			for ; word != 0; word &= word - 1 {
+				s.Add(first + uint64(i*wordBits+bits.TrailingZeros64(word)))
+			}
+		}
+		return
+	}
+	c := chunk{key: keyOf(first), dense: &dense{}, n: uint32(count)}
+	for i, word := range words {
+		if word != 0 {
+			b, at, _ := split(uint16(start + i*wordBits))
+			c.dense.open(b)[at] = word
+			c.dense.counts[b] += uint16(bits.OnesCount64(word))
+			c.dense.release(b)
+		}
+	}
+	c.normalize()
+	s.Unite(&Set{big: &body{chunks: []chunk{c}, count: uint64(count)}})
 }

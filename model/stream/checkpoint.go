@@ -49,10 +49,10 @@ func (m *Machine) Sections(dst []uint64) []uint64 {
 // AppendSection appends the content of a section. If the section no longer exists, it returns dst unchanged and false.
 func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
 	start := len(dst)
-	if id == section.Head && m.version.Has(rules.VersionInState) {
-		dst = append(dst, section.VersionRules, byte(m.version))
-	} else {
-		dst = append(dst, section.Version)
+	version := layoutOf(id, m.version)
+	dst = append(dst, version)
+	if version == section.VersionRules {
+		dst = append(dst, byte(m.version))
 	}
 	switch section.Kind(id) {
 	case section.Head:
@@ -66,12 +66,24 @@ func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
 	case section.FastBatches:
 		dst, exists = m.fast.AppendSection(dst)
 	default:
-		dst, exists = m.index.AppendSection(dst, id)
+		dst, exists = m.index.AppendSection(dst, id, version)
 	}
 	if !exists {
 		return dst[:start], false
 	}
 	return dst, true
+}
+
+// layoutOf returns the version of the format in which a section is written under a version of the rules.
+func layoutOf(id uint64, version rules.Version) byte {
+	switch kind := section.Kind(id); {
+	case id == section.Head && version.Has(rules.VersionInState):
+		return section.VersionRules
+	case (kind == section.Rows || kind == section.Live) && version.Has(rules.PackedIndex):
+		return section.VersionPacked
+	default:
+		return section.Version
+	}
 }
 
 func (m *Machine) appendHead(dst []byte) []byte {
@@ -106,17 +118,25 @@ type loader struct {
 	consumers consumerset.Loader
 }
 
+// KeepSections lets the machine keep the data that RestoreSection is given from now on, instead of a copy. Nobody may change it.
+func (m *Machine) KeepSections() { m.loading.Keep = true }
+
+// TrustSummaries declares that the sections which follow come from this server's own checkpoint. Restored then does not check the summaries of
+// messages against each of these, which is most of its work.
+func (m *Machine) TrustSummaries() { m.loading.Trust = true }
+
 // RestoreSection decodes a section into a machine that has applied nothing. Sections may arrive in any order, and Restored must follow
-// the last. data is not retained. After an error the machine is unusable.
+// the last. data is not retained, but see KeepSections. After an error the machine is unusable.
 func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	assert.True(m.applied == 0 || m.loader != nil, "sections are restored into a new machine", m.applied)
 	if m.loader == nil {
 		m.loader = &loader{index: index.NewLoader(m.index)}
+		m.loader.index.LoadOptions = m.loading
 		m.sources = source.NewSources(m.dirty) // New added those of a configuration that may be newer than the checkpoint
 	}
 	r := fields.NewReader(data)
 	version := r.Byte()
-	known := version >= section.VersionFirst && version <= section.Version || version == section.VersionRules && id == section.Head
+	known := version >= section.VersionFirst && version <= section.Version || version == layoutOf(id, rules.Latest)
 	if !known {
 		return fmt.Errorf("%w: section %#x has the unknown version %d", ErrMalformed, id, version)
 	}

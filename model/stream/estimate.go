@@ -69,7 +69,7 @@ func (e *Estimator) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 	if id == index.NoSubject {
 		return false
 	}
-	gone := subjects.Seqs(id)
+	gone := subjects.Seqs(id).Set()
 	visits, reports := e.remover.ConsumerVisits(gone)
 	return e.overflows(cost.Of(gone.Len()-1, cost.RemoveMessage) + cost.Of(visits, cost.Visit) + cost.Of(reports, cost.Advisory))
 }
@@ -186,7 +186,7 @@ func (e *Estimator) ScanLength(to, hdr []byte) int {
 	if to = e.storedSubject(to); !subject.HasWildcard(to) || len(header.Get(hdr, header.Rollup)) == 0 {
 		return 0
 	}
-	budget, everything := shortScan, func(string, *seqset.Set) bool { return true }
+	budget, everything := shortScan, func(string, *index.Messages) bool { return true }
 	if !subjects.Step(subject.NewScan([]string{string(to)}), &budget, everything) {
 		return subjects.Len()
 	}

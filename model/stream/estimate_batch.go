@@ -6,7 +6,6 @@ import (
 	"weir/model/command"
 	"weir/model/cost"
 	"weir/model/header"
-	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/query"
 	"weir/model/subject"
@@ -176,9 +175,9 @@ func (in incoming) chargeRollup(e *Estimator, budget *int) (pattern string) {
 	if to := e.storedSubject(in.to); subject.HasWildcard(to) {
 		defer gone.Clear()
 		pattern, *budget = string(to), *budget-searchVisits
-		collect := func(_ string, seqs *seqset.Set) bool {
+		collect := func(_ string, seqs *index.Messages) bool {
 			if *budget -= subjectVisits + int(seqs.Len())*removalVisits; *budget >= 0 {
-				gone.Unite(seqs)
+				gone.Unite(seqs.Set())
 			}
 			return true
 		}
@@ -186,8 +185,11 @@ func (in incoming) chargeRollup(e *Estimator, budget *int) (pattern string) {
 			*budget = -1
 		}
 	} else if id := subjects.Find(to); id != index.NoSubject {
-		gone = subjects.Seqs(id)
-		*budget -= int(gone.Len()) * removalVisits
+		seqs := subjects.Seqs(id)
+		*budget -= int(seqs.Len()) * removalVisits
+		if *budget >= 0 {
+			gone = seqs.Set()
+		}
 	}
 	if *budget >= 0 {
 		visits, reports := e.remover.ConsumerVisits(gone)

@@ -109,7 +109,8 @@ type Machine struct {
 
 	dirty *section.Dirty
 	// loader is set between the first RestoreSection and Restored.
-	loader *loader
+	loader  *loader
+	loading index.LoadOptions
 
 	// entry and cmd are the entry and the command being applied. The parts above hold a pointer to entry.
 	entry consumer.Batch
@@ -125,7 +126,7 @@ func New(o Options) *Machine {
 	}
 	m.entry.Scale = o.Scale
 	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
-	m.index.Slice = cmp.Or(o.Slice, SliceDefault)
+	m.index.SetSlice(cmp.Or(o.Slice, SliceDefault))
 	m.Reader = query.NewReader(m.index)
 	m.window = dedup.New(m.dirty)
 	m.consumers = consumerset.New(o.Name, m.index, &m.entry, m.dirty)
@@ -276,6 +277,9 @@ func (m *Machine) raiseVersion(to rules.Version) {
 	assert.True(to <= rules.Latest, "this server knows the version of the rules in the log", uint64(to))
 	rises := to > m.version
 	if rises {
+		if to.Has(rules.PackedIndex) && !m.version.Has(rules.PackedIndex) {
+			m.dirty.AddAll(m.index.Sections(nil)) // or every start would still decode the rows that are stored by now
+		}
 		m.version = to
 		m.entry.Rules = to
 		m.entry.Emit(effect.VersionRaised)

@@ -14,7 +14,6 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
-	"weir/model/seqset"
 	"weir/model/stream/internal/section"
 	"weir/model/subject"
 )
@@ -39,7 +38,7 @@ type world struct {
 }
 
 func options(config *jsapi.StreamConfig) Options {
-	return Options{Account: "ACC", Name: "S", Config: config.Clone(), Created: 5, Incarnation: 9}
+	return Options{Account: "ACC", Name: "S", Config: config.Clone(), Created: 5, Incarnation: 9, Slice: 2}
 }
 
 func drawConfig(t *rapid.T) jsapi.StreamConfig {
@@ -523,10 +522,9 @@ func (w *world) checkViews(t *rapid.T) {
 			continue
 		}
 		v := w.m.consumers.Views.Acquire(s.Filters())
-		var want seqset.Set
-		w.m.index.Subjects.MatchAny(s.Filters(), want.Unite)
+		want := w.m.index.Select(s.Filters())
 		seq, ok := want.First()
-		for got, there := v.Seqs().First(); ok || there; got, there = v.Seqs().Next(got + 1) {
+		for got, there := v.Seqs().Next(0); ok || there; got, there = v.Seqs().Next(got + 1) {
 			if ok != there || got != seq {
 				t.Fatalf("view %q holds %d (%v), a search finds %d (%v)", v.Key(), got, there, seq, ok)
 			}

@@ -66,9 +66,13 @@ func deletedBlocks(u checkpoint.Update) []uint64 {
 }
 
 // restoreMachine loads a checkpoint into a fresh state machine. It returns the group's members if they have changed since its creation.
+// The data of the sections must not be changed afterwards.
 func restoreMachine(machine replica.Machine, state *checkpoint.State) (checkpoint.Mark, []replica.Member, error) {
 	if state.Index == 0 {
 		return checkpoint.Mark{}, nil, nil
+	}
+	if m, ok := machine.(*stream.Machine); ok {
+		m.KeepSections() // a large index would be in memory twice
 	}
 	var members []replica.Member
 	for i := range state.Sections {

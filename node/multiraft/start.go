@@ -206,6 +206,9 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	if s.found != nil {
 		config.Log = s.found.Log
 		config.Meta = nil
+		if g.Stream != nil {
+			g.Stream.TrustSummaries()
+		}
 		mark, members, err := restoreMachine(s.machine, &s.found.Checkpoint)
 		if err != nil {
 			return err

@@ -3,7 +3,6 @@ package query
 import (
 	"slices"
 
-	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
@@ -36,7 +35,7 @@ func (s *LastSearch) step(x *index.Index, budget int) (done bool) {
 	if starting {
 		s.scan, s.last, s.seen, s.generation = subject.NewScan(s.patterns), map[string]uint64{}, x.Last(), x.Generation()
 	}
-	complete := x.Subjects.Step(s.scan, &budget, func(text string, seqs *seqset.Set) bool {
+	complete := x.Subjects.Step(s.scan, &budget, func(text string, seqs *index.Messages) bool {
 		if seq, ok := seqs.Prev(s.bound(x)); ok {
 			s.last[text] = seq
 		}

@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"weir/model/jsapi"
-	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
@@ -45,16 +44,10 @@ func (r Reader) Behind(seq uint64) uint64 {
 // CountFrom returns the number of messages at or after seq that match a pattern. Its cost is proportional to the number of matching
 // subjects.
 func (r Reader) CountFrom(pattern string, seq uint64) uint64 {
-	last := r.index.Last()
 	if r.index.Scope.SelectsAll(pattern) {
-		return r.index.Live().CountRange(seq, last)
+		return r.index.Live().CountRange(seq, r.index.Last())
 	}
-	var count uint64
-	r.index.Subjects.Match(pattern, func(_ string, seqs *seqset.Set) bool {
-		count += seqs.CountRange(seq, last)
-		return true
-	})
-	return count
+	return r.index.CountFrom(pattern, seq)
 }
 
 // Deleted returns, in ascending order, up to limit sequences between the first and the last that hold no message.

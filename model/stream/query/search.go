@@ -3,7 +3,6 @@ package query
 import (
 	"math"
 
-	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
@@ -165,7 +164,7 @@ func (s *Search) walkMessages(x *index.Index, count int) {
 
 // scanSubjects examines about count subjects.
 func (s *Search) scanSubjects(x *index.Index, count int) {
-	all := x.Subjects.Step(s.scan, &count, func(_ string, seqs *seqset.Set) bool {
+	all := x.Subjects.Step(s.scan, &count, func(_ string, seqs *index.Messages) bool {
 		if s.newest {
 			last, _ := seqs.Last()
 			s.best = max(s.best, last)

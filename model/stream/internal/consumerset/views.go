@@ -26,7 +26,7 @@ type View struct {
 	// unrouted are the last filters of a wide view, which Fill has yet to add to Views.routes. The search begins after that.
 	unrouted []string
 	// unscanned is the rest of the search for the sequences in own, or nil. Only a view from Prepare can be incomplete.
-	unscanned *subject.Scan
+	unscanned *index.Selection
 	// lasts is a search that StepLasts has begun, or nil. It is valid while the index has the digest lastsState.
 	lasts      *index.Lasts
 	lastsState uint64
@@ -55,8 +55,18 @@ const (
 // Key returns the view's filters, separated by spaces.
 func (v *View) Key() string { return v.key }
 
-// Seqs returns the messages of the view. The set is read-only, and valid until the index changes.
-func (v *View) Seqs() *seqset.Set {
+// Seqs is a read-only set of sequences; see seqset.Set.
+type Seqs interface {
+	Len() uint64
+	Contains(seq uint64) bool
+	Next(from uint64) (seq uint64, ok bool)
+	Last() (seq uint64, ok bool)
+	CountRange(first, last uint64) uint64
+	Clone() seqset.Set
+}
+
+// Seqs returns the messages of the view. The set is valid until the index changes.
+func (v *View) Seqs() Seqs {
 	switch v.kind {
 	case wholeStream:
 		return v.index.Live()
@@ -66,7 +76,7 @@ func (v *View) Seqs() *seqset.Set {
 		if id := v.index.Subjects.Find([]byte(v.filters[0])); id != index.NoSubject {
 			return v.index.Subjects.Seqs(id)
 		}
-		return new(seqset.Set)
+		return &v.own // empty
 	default:
 		assert.Unreachable("kind of a view", uint64(v.kind))
 		return nil
@@ -79,10 +89,7 @@ func (v *View) Fill(budget int) (done bool) {
 	if len(v.unrouted) > 0 && !v.addRoutes(&budget) {
 		return false
 	}
-	if v.unscanned != nil && v.index.Subjects.Step(v.unscanned, &budget, func(_ string, seqs *seqset.Set) bool {
-		v.own.Unite(seqs)
-		return true
-	}) {
+	if v.unscanned != nil && v.unscanned.Step(budget, &v.own) {
 		v.unscanned = nil
 	}
 	return v.unscanned == nil
@@ -103,7 +110,7 @@ func (v *View) addRoutes(budget *int) (done bool) {
 	if len(v.unrouted) > 0 {
 		return false
 	}
-	v.unscanned = subject.NewScan(v.filters)
+	v.unscanned = v.index.NewSelection(v.filters)
 	*budget -= len(v.filters)
 	return *budget > 0
 }
@@ -116,7 +123,8 @@ func (v *View) DropLasts() { v.lasts = nil }
 
 func (v *View) findLasts() *index.Lasts {
 	if state := v.index.Digest(0); v.lasts == nil || v.lastsState != state {
-		v.lasts, v.lastsState = v.index.NewLasts(v.filters, v.Seqs()), state
+		selected, _ := v.Seqs().(*seqset.Set) // nil for one subject
+		v.lasts, v.lastsState = v.index.NewLasts(v.filters, selected), state
 	}
 	return v.lasts
 }
@@ -204,7 +212,7 @@ func (vs *Views) Prepare(filters []string) *View {
 }
 
 // Indexed returns the read-only set of the messages that a filter selects, or nil if no complete view has it.
-func (vs *Views) Indexed(filter string) *seqset.Set {
+func (vs *Views) Indexed(filter string) Seqs {
 	if v := vs.byKey[filter]; v != nil && len(v.filters) == 1 && v.unscanned == nil {
 		return v.Seqs()
 	}
@@ -285,7 +293,7 @@ func (vs *Views) build(v *View) {
 		vs.routes.Insert(filter, v)
 	}
 	if v.kind == ownSet {
-		v.unscanned = subject.NewScan(v.filters)
+		v.unscanned = v.index.NewSelection(v.filters)
 	}
 }
 

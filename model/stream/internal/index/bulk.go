@@ -29,24 +29,39 @@ const removeEachCost = 16
 // removal is the plan for removing a set of messages.
 type removal struct {
 	gone seqset.Set
-	// pagesLeft and subjectsLeft hold the page numbers and subject IDs that have yet to be examined.
-	pagesLeft, subjectsLeft seqset.Set
+	// pagesLeft, chunksLeft and subjectsLeft hold the numbers and IDs that have yet to be examined.
+	pagesLeft, chunksLeft, subjectsLeft seqset.Set
 	// collects is set if the affected subjects are found by reading the rows of gone.
 	collects bool
 	// schedules is the digest of the schedules for which the cuts are valid.
 	schedules timetable.Sum
 
 	cuts map[uint64]*cut // by page number
+	// losses says what the tallies of a chunk lose, and deductions the same for those of a subject.
+	losses     map[uint64]loss
+	deductions map[uint32]deduction
 	// shrunk holds the IDs of the subjects that may lose messages, and emptied the IDs of those that lose all.
 	shrunk, emptied seqset.Set
 }
 
 // cut is the part of a page that a removal takes, with its shares of the totals and digests.
 type cut struct {
-	bits                 [pageRows / 64]uint64
+	bits                 bitmap
 	live                 int
 	bytes, sum, counters uint64
 	schedules            timetable.Sum
+}
+
+// loss is the part of a chunk that a removal takes: all of it, or so many tallied messages of each subject.
+type loss struct {
+	all    bool
+	counts map[uint32]uint32
+}
+
+// deduction holds the arguments of Messages.deduct.
+type deduction struct {
+	from   int
+	counts []uint32
 }
 
 // Few returns the number of messages up to which a removal leaves no work for later.
@@ -70,8 +85,10 @@ func (x *Index) DropPlan() { x.plan = nil }
 // newRemoval starts a plan, and chooses the cheapest way to find the affected subjects.
 func (x *Index) newRemoval(gone *seqset.Set) *removal {
 	r := &removal{gone: gone.Clone(), cuts: make(map[uint64]*cut), schedules: x.Schedules.Digest()}
+	r.losses, r.deductions = make(map[uint64]loss), make(map[uint32]deduction)
 	for seq, ok := gone.First(); ok; seq, ok = gone.Next((seq/pageRows + 1) * pageRows) {
 		r.pagesLeft.Add(seq / pageRows)
+		r.chunksLeft.Add(seq / chunkSeqs)
 	}
 	switch subjects, left := uint64(x.Subjects.Len()), x.Len()-gone.Len(); {
 	case left < min(subjects, uint64(x.Slice)): // all subjects end, except those of the few remaining messages
@@ -89,15 +106,17 @@ func (x *Index) newRemoval(gone *seqset.Set) *removal {
 	return r
 }
 
-// invalidate discards the findings about the page and the subject of a message.
+// invalidate discards the findings about the page, the chunk and the subject of a message.
 func (r *removal) invalidate(seq uint64, subjectID uint32) {
 	r.pagesLeft.Add(seq / pageRows)
+	r.chunksLeft.Add(seq / chunkSeqs)
 	r.subjectsLeft.Add(uint64(subjectID))
 }
 
 // examine continues a plan and reports whether it is complete.
 func (x *Index) examine(r *removal, budget int) (done bool) {
 	return r.pagesLeft.Drain(&budget, func(number uint64) int { return x.examinePage(r, number) }) &&
+		r.chunksLeft.Drain(&budget, func(chunk uint64) int { return x.examineChunk(r, chunk) }) &&
 		r.subjectsLeft.Drain(&budget, func(id uint64) int { return x.examineSubject(r, id) })
 }
 
@@ -128,7 +147,7 @@ func (x *Index) examinePage(r *removal, number uint64) (cost int) {
 		}
 		if !whole {
 			text := x.Subjects.Text(row.subject)
-			c.bits[i/64] |= 1 << (i % 64)
+			c.bits.set(i)
 			c.bytes += x.Accounted(len(text), row.size)
 			c.sum += hashMessage(seq, row, digest.Text(text)) + hashTTL(seq, p.ttl(i))
 		}
@@ -136,16 +155,49 @@ func (x *Index) examinePage(r *removal, number uint64) (cost int) {
 	return len(c.bits) + c.live
 }
 
+func (x *Index) examineChunk(r *removal, chunk uint64) (cost int) {
+	first, last := chunk*chunkSeqs, chunk*chunkSeqs+chunkSeqs-1
+	delete(r.losses, chunk)
+	if x.talliedIn[chunk] == nil {
+		return 1
+	}
+	gone := r.gone.CountRange(first, last)
+	if gone == x.live.CountRange(first, last) {
+		r.losses[chunk] = loss{all: true}
+		return 1
+	}
+	counts := make(map[uint32]uint32)
+	for seq, ok := r.gone.Next(first); ok && seq <= last; seq, ok = r.gone.Next(seq + 1) {
+		if p, index := x.pages.locate(seq); p.tallied != nil && p.tallied.has(index) {
+			counts[p.subject(index)]++
+		}
+	}
+	r.losses[chunk] = loss{counts: counts}
+	return 1 + int(gone)
+}
+
 func (x *Index) examineSubject(r *removal, id uint64) (cost int) {
 	seqs := x.Subjects.Seqs(uint32(id))
-	last, ok := seqs.Last()
-	emptied := ok && r.gone.Contains(last) && seqs.Len() <= r.gone.Len()
-	if cost = 1; seqs.Len() > 1 {
+	delete(r.deductions, uint32(id))
+	emptied, cost := seqs.Len() > 0, 1
+	if seqs.tallied != nil {
+		d, lost := r.deductionFor(seqs.tallied)
+		if lost > 0 {
+			r.deductions[uint32(id)] = d
+		}
+		emptied = lost == seqs.tallied.count
+		cost += len(d.counts) / talliesPerVisit
+	}
+	if last, ok := seqs.listed.Last(); ok {
+		emptied = emptied && r.gone.Contains(last) && seqs.Len() <= r.gone.Len()
+	}
+	if seqs.Len() > 1 && seqs.listed.Len() > 0 {
 		r.shrunk.Add(id)
 		if emptied {
-			rest := seqs.Clone()
+			rest := seqs.listed.Clone()
 			rest.Subtract(&r.gone)
-			emptied, cost = rest.Len() == 0, SetCost(seqs)
+			emptied = rest.Len() == 0
+			cost += SetCost(seqs.listed.Len())
 		}
 	}
 	if emptied {
@@ -156,8 +208,27 @@ func (x *Index) examineSubject(r *removal, id uint64) (cost int) {
 	return cost
 }
 
-// SetCost estimates the cost of changing the messages of one subject, in the unit of SliceDefault.
-func SetCost(seqs *seqset.Set) int { return 4 + int(seqs.Len()/8) }
+// deductionFor returns what the tallies of a subject lose, and the sum of that. All chunks must have been examined.
+func (r *removal) deductionFor(t *tallied) (d deduction, lost uint64) {
+	first, _ := r.gone.First()
+	last, _ := r.gone.Last()
+	d.from = t.from(first)
+	for _, tally := range t.tallies[d.from:] {
+		if tally.first > last {
+			break
+		}
+		count := tally.count
+		if l := r.losses[tally.chunk()]; !l.all {
+			count = l.counts[t.id]
+		}
+		d.counts = append(d.counts, count)
+		lost += uint64(count)
+	}
+	return d, lost
+}
+
+// SetCost estimates the cost of changing the set of a subject with so many messages, in the unit of SliceDefault.
+func SetCost(messages uint64) int { return 4 + int(messages/8) }
 
 // RemoveAll has the same outcome as calling Remove for each message in gone. It may leave work for Reclaim.
 func (x *Index) RemoveAll(gone *seqset.Set) {
@@ -211,19 +282,19 @@ func (x *Index) commit(r *removal) {
 		messages, schedules, counters = messages+uint64(c.live), schedules.Plus(c.schedules), counters+c.counters
 		p := x.pages.find(number)
 		x.addTotals(p, -c.bytes, -c.sum)
-		x.dirty.Add(section.Live | number/livePages)
-		for i := range p.bits {
-			p.bits[i] &^= c.bits[i]
-		}
+		x.dirty.Add(section.Live | number/chunkPages)
+		p.bits = p.bits.without(&c.bits)
 		if p.live -= c.live; p.live == 0 {
-			x.pages.free(number)
-			x.dirty.Add(section.Rows | number)
+			x.freePage(number)
 		}
 	}
 	assert.True(messages == r.gone.Len(), "a plan covers all removed messages", messages, r.gone.Len())
 	x.Schedules.RemoveAll(&r.gone, schedules)
 	x.Counters.RemoveAll(&r.gone, counters)
 	x.dirty.AddAll(section.AppendIDs(nil, section.Subjects, &r.emptied, subjectChunk))
+	for id, d := range r.deductions { // order-free: each subject changes on its own
+		x.Subjects.row(id).seqs.deduct(d.from, d.counts)
+	}
 	x.Subjects.removeAll(r)
 	if subjects := uint64(x.Subjects.Len()); subjects <= x.Few() && subjects < r.emptied.Len() {
 		x.Subjects.reindex() // much cheaper than deleting the others from the tree

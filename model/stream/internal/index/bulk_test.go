@@ -61,10 +61,10 @@ func observe(x *Index, subjects bool) []byte {
 	x.dirty.Reset()
 	seen := fmt.Append(x.AppendHead(nil), x.Digest(0), x.Subjects.Len(), x.Counters.Len(), x.Schedules.Due(50, math.MaxInt), dirty)
 	for _, id := range slices.Concat(x.Sections(nil), dirty) {
-		seen, _ = x.AppendSection(seen, id)
+		seen, _ = x.AppendSection(seen, id, section.Version)
 	}
 	if subjects {
-		x.Subjects.Match("s.*", func(text string, seqs *seqset.Set) bool {
+		x.Subjects.Match("s.*", func(text string, seqs *Messages) bool {
 			seen = fmt.Append(seen, text, seqs.Len(), x.Subjects.Last([]byte(text)), x.Schedules.SeqOf(x.Subjects.Find([]byte(text))))
 			return true
 		})
@@ -77,7 +77,8 @@ func TestPlanningAndTidyingAreInvisible(t *testing.T) {
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		w := twins{New(testConfig, section.NewDirty()), New(testConfig, section.NewDirty()), random, []int{2, 40, 2000}[seed%3], seed%2 == 0}
-		w.bulk.Slice = 4 << (seed % 5)
+		w.bulk.SetSlice(4 << (seed % 5))
+		w.each.SetSlice(w.bulk.Slice)
 		for round := range 20 {
 			w.add(random.IntN(200))
 			gone := w.pick([]int{10, 50, 97, 100}[random.IntN(4)])
@@ -113,7 +114,7 @@ func TestLastsInSteps(t *testing.T) {
 		}
 		w.add(500)
 		var want []uint64
-		w.each.Subjects.All(func(text string, _ *seqset.Set) bool {
+		w.each.Subjects.All(func(text string, _ *Messages) bool {
 			want = append(want, w.each.Subjects.Last([]byte(text)))
 			return true
 		})

@@ -6,7 +6,6 @@ import (
 
 	"weir/model/heap"
 	"weir/model/jsapi"
-	"weir/model/seqset"
 	"weir/model/subject"
 )
 
@@ -51,7 +50,7 @@ func (c *Census) Step(budget int) (done bool) {
 	if c.index == nil {
 		return true
 	}
-	done = c.index.Subjects.Step(c.scan, &budget, func(text string, seqs *seqset.Set) bool {
+	done = c.index.Subjects.Step(c.scan, &budget, func(text string, seqs *Messages) bool {
 		c.reached = text
 		_, changed := c.before[text]
 		for c.changed.Len() > 0 && string(c.changed.Top()) <= text {

@@ -8,7 +8,6 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
-	"weir/model/seqset"
 	"weir/model/stream/internal/section"
 )
 
@@ -36,7 +35,7 @@ func TestCensusCountsTheStateAtItsStart(t *testing.T) {
 		filter := []string{">", "s.*.3", "s.2.*", "s.*.*", "s.1.1"}[random.IntN(5)]
 		offset, limit := random.IntN(4), 1+random.IntN(40)
 		var all []jsapi.SubjectCount
-		x.Subjects.Match(filter, func(text string, seqs *seqset.Set) bool {
+		x.Subjects.Match(filter, func(text string, seqs *Messages) bool {
 			all = append(all, jsapi.SubjectCount{Subject: text, Msgs: seqs.Len()})
 			return true
 		})
@@ -64,7 +63,7 @@ func TestSkippedSequencesTakeNoMemory(t *testing.T) {
 	l := NewLoader(loaded)
 	l.ReadHead(new(fields.NewReader(x.AppendHead(nil))))
 	for _, id := range x.Sections(nil) {
-		data, _ := x.AppendSection(nil, id)
+		data, _ := x.AppendSection(nil, id, section.Version)
 		l.ReadSection(new(fields.NewReader(data)), id, section.VersionTTL)
 	}
 	if err := l.Finish(); err != nil || loaded.Digest(0) != x.Digest(0) {
@@ -72,8 +71,8 @@ func TestSkippedSequencesTakeNoMemory(t *testing.T) {
 	}
 	for _, x := range []*Index{x, loaded} {
 		for seq, ok := x.Live().First(); ok; seq, ok = x.Live().Next(seq + 1) {
-			if p := x.pages.find(seq / pageRows); max(cap(p.rows), cap(p.ttls)) > pageRowsMin || x.Time(seq) != int64(seq-1) || x.TTL(seq) != TTL(seq-1) {
-				t.Fatalf("message %d has time %d and TTL %d in a page of %d rows", seq, x.Time(seq), x.TTL(seq), cap(p.rows))
+			if p := x.pages.find(seq / pageRows); max(cap(p.plain.rows), cap(p.plain.ttls)) > pageRowsMin || x.Time(seq) != int64(seq-1) || x.TTL(seq) != TTL(seq-1) {
+				t.Fatalf("message %d has time %d and TTL %d in a page of %d rows", seq, x.Time(seq), x.TTL(seq), cap(p.plain.rows))
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package index
 
 import (
 	"encoding/binary"
-	"math/bits"
 
 	"weir/model/fields"
 	"weir/model/stream/internal/section"
@@ -10,21 +9,10 @@ import (
 )
 
 // Only the live sections say which messages exist; the rows of removed messages are ignored. A removal therefore rewrites at most
-// 8 KiB, and no rows.
-
-const (
-	// liveChunkSeqs and livePages are the numbers of sequences and pages in one live section.
-	liveChunkSeqs = 65536
-	livePages     = liveChunkSeqs / pageRows
-)
-
-// The encodings of one page in a live section.
-const (
-	liveNone byte = iota
-	liveAll
-	liveRun  // the rows [lo, hi], as two uvarints
-	liveBits // a bitmap of 16 little-endian words, lowest bit first
-)
+// 8 KiB for a chunk, and no rows.
+//
+// From section.VersionPacked on, a row section holds packedRows, and a live section goes on with a summary of its chunk: all that a start would
+// have to derive from the rows of tallied messages. That takes talliedBytes for each frequent subject.
 
 // The flags in the low bits of an encoded size.
 const (
@@ -37,7 +25,7 @@ const (
 // Sections appends the IDs of the index's checkpoint sections in ascending order.
 func (x *Index) Sections(dst []uint64) []uint64 {
 	dst = section.AppendIDs(dst, section.Rows, &x.live, pageRows)
-	dst = section.AppendIDs(dst, section.Live, &x.live, liveChunkSeqs)
+	dst = section.AppendIDs(dst, section.Live, &x.live, chunkSeqs)
 	for i := range uint64(len(x.Subjects.chunks)) {
 		if x.Subjects.used(i) {
 			dst = append(dst, section.Subjects|i)
@@ -56,13 +44,13 @@ func (x *Index) AppendHead(dst []byte) []byte {
 	return binary.AppendUvarint(dst, x.bytes)
 }
 
-// AppendSection appends one of the index's sections and reports whether it exists.
-func (x *Index) AppendSection(dst []byte, id uint64) ([]byte, bool) {
+// AppendSection appends one of the index's sections in a version of the format, and reports whether it exists.
+func (x *Index) AppendSection(dst []byte, id uint64, version byte) ([]byte, bool) {
 	switch chunk := section.Chunk(id); section.Kind(id) {
 	case section.Rows:
-		return x.appendRows(dst, chunk)
+		return x.appendRows(dst, chunk, version)
 	case section.Live:
-		return x.appendLive(dst, chunk)
+		return x.appendLive(dst, chunk, version)
 	case section.Subjects:
 		return x.appendSubjects(dst, chunk)
 	case section.Schedules:
@@ -75,12 +63,24 @@ func (x *Index) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	}
 }
 
-// appendRows appends the number of rows, and for each its time delta, subject ID, size with flags, and TTL if it has one.
-func (x *Index) appendRows(dst []byte, number uint64) ([]byte, bool) {
-	p := x.pages.find(number)
-	if p == nil {
+// appendRows appends a page. From section.VersionPacked on, a flag says whether it is packed.
+func (x *Index) appendRows(dst []byte, number uint64, version byte) ([]byte, bool) {
+	switch p := x.pages.pages[number]; {
+	case p == nil:
 		return dst, false
+	case version < section.VersionPacked:
+		return p.appendPlain(dst), true
+	case p.plain == nil:
+		return append(fields.AppendBool(dst, true), p.packed...), true
+	case p.packable():
+		return p.appendPacked(fields.AppendBool(dst, true)), true
+	default:
+		return p.appendPlain(fields.AppendBool(dst, false)), true
 	}
+}
+
+// appendPlain appends the number of rows, and for each its time delta, subject ID, size with flags, and TTL if it has one.
+func (p *page) appendPlain(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(p.end))
 	before := int64(0)
 	for i := range p.end {
@@ -102,50 +102,59 @@ func (x *Index) appendRows(dst []byte, number uint64) ([]byte, bool) {
 		}
 		before = r.time
 	}
-	return dst, true
-}
-
-// appendLive appends the encoding of each page of a chunk: 64 bytes if the chunk is full, at most 8,256 otherwise.
-func (x *Index) appendLive(dst []byte, chunk uint64) ([]byte, bool) {
-	exists := false
-	for number := chunk * livePages; number < (chunk+1)*livePages; number++ {
-		p := x.pages.pages[number]
-		if p == nil {
-			dst = append(dst, liveNone)
-			continue
-		}
-		exists = true
-		dst = p.appendLive(dst)
-	}
-	return dst, exists
-}
-
-func (p *page) appendLive(dst []byte) []byte {
-	if p.live == pageRows {
-		return append(dst, liveAll)
-	}
-	lo, hi := p.bounds()
-	if p.live == hi-lo+1 {
-		dst = binary.AppendUvarint(append(dst, liveRun), uint64(lo))
-		return binary.AppendUvarint(dst, uint64(hi))
-	}
-	dst = append(dst, liveBits)
-	for _, word := range p.bits {
-		dst = binary.LittleEndian.AppendUint64(dst, word)
-	}
 	return dst
 }
 
-// bounds returns the rows of the page's first and last message.
-func (p *page) bounds() (lo, hi int) {
-	i, j := 0, len(p.bits)-1
-	for p.bits[i] == 0 {
-		i++
+// appendLive appends the bitmap of each page of a chunk: 64 bytes if the chunk is full, at most 8,256 otherwise.
+func (x *Index) appendLive(dst []byte, chunk uint64, version byte) ([]byte, bool) {
+	pages := make([]*page, 0, chunkPages)
+	for number := chunk * chunkPages; number < (chunk+1)*chunkPages; number++ {
+		p := x.pages.pages[number]
+		if p == nil {
+			dst = append(dst, bitmapEmpty)
+			continue
+		}
+		pages = append(pages, p)
+		dst = p.bits.append(dst)
 	}
-	for p.bits[j] == 0 {
-		j--
+	if version >= section.VersionPacked {
+		dst = x.appendSummary(dst, chunk, pages)
 	}
-	return i*64 + bits.TrailingZeros64(p.bits[i]), j*64 + 63 - bits.LeadingZeros64(p.bits[j])
+	return dst, len(pages) > 0
+}
+
+// talliedBytes is the size of a tally in a summary: the subject's ID (4 bytes), the first and the last sequence within the chunk (2 each),
+// and the count less one (2).
+const talliedBytes = 10
+
+// appendSummary appends nothing for a chunk without tallies. Otherwise it appends for each of its pages the bitmap of the listed messages and
+// the totals, and then the tallies, ascending by subject.
+func (x *Index) appendSummary(dst []byte, chunk uint64, pages []*page) []byte {
+	ids := x.talliedIn[chunk]
+	if ids == nil {
+		return dst
+	}
+	start := len(dst)
+	for _, p := range pages {
+		listed := p.listed()
+		dst = binary.AppendUvarint(listed.append(dst), p.bytes)
+		dst = binary.LittleEndian.AppendUint64(dst, p.sum)
+	}
+	tallies := len(dst)
+	for id, ok := ids.First(); ok; id, ok = ids.Next(id + 1) {
+		t := x.Subjects.row(uint32(id)).seqs.tallyIn(chunk)
+		if t == nil || x.Subjects.ended(uint32(id)) {
+			continue
+		}
+		dst = binary.LittleEndian.AppendUint32(dst, uint32(id))
+		dst = binary.LittleEndian.AppendUint16(dst, uint16(t.first))
+		dst = binary.LittleEndian.AppendUint16(dst, uint16(t.last()))
+		dst = binary.LittleEndian.AppendUint16(dst, uint16(t.count-1))
+	}
+	if len(dst) == tallies {
+		return dst[:start]
+	}
+	return dst
 }
 
 // appendSubjects appends the number of subjects in a chunk, and for each its ID delta and text.

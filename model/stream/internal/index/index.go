@@ -1,6 +1,8 @@
 // Package index holds the metadata of a stream's messages: which sequences exist, and the time, subject, size and TTL of each.
 // Headers and payloads are stored elsewhere (disk/msgstore).
 //
+// All of it is in memory, most in a few bytes for each message; see tally.go.
+//
 // The index applies no policy. It adds and removes messages on request, and keeps its totals, its digest and its checkpoint sections
 // exact. Unless stated otherwise, a method that takes a sequence requires that the message exists.
 package index
@@ -36,7 +38,7 @@ type Index struct {
 	// Schedules and Counters annotate messages. The caller adds entries; they are removed together with their messages.
 	Schedules timetable.Table
 	Counters  counter.Table
-	// Slice is the budget of one slice of long work; see SliceDefault. It has no effect on the state.
+	// Slice is the budget of one slice of long work; see SliceDefault and SetSlice. It has no effect on the state.
 	Slice int
 
 	fileSizes   bool // account bytes as for file storage, not memory storage
@@ -51,12 +53,19 @@ type Index struct {
 	dirty       *section.Dirty
 	censuses    []*Census // in progress; not replicated
 	plan        *removal  // see PlanRemoval; not replicated
+
+	// These are not replicated either.
+	compaction compaction
+	newest     uint64 // the message that was added last; it may have been removed
+	// talliedIn holds for a chunk the IDs of the subjects that have or had a tally there.
+	talliedIn map[uint64]*seqset.Set
 }
 
 // New returns an empty index that starts at the configured first sequence.
 func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
 	x := &Index{Subjects: newSubjects(), Schedules: timetable.New(dirty), Counters: counter.NewTable(dirty), pages: newPageTable(), dirty: dirty}
-	x.Slice = SliceDefault
+	x.talliedIn = make(map[uint64]*seqset.Set)
+	x.SetSlice(SliceDefault)
 	if config.FirstSeq > 0 {
 		x.first, x.last = config.FirstSeq, config.FirstSeq-1
 	}
@@ -92,19 +101,31 @@ func (x *Index) Live() *seqset.Set { return &x.live }
 func (x *Index) Generation() uint64 { return x.generation }
 
 // SubjectID returns the ID of a message's subject.
-func (x *Index) SubjectID(seq uint64) uint32 { return x.pages.at(seq).subject }
+func (x *Index) SubjectID(seq uint64) uint32 {
+	p, index := x.pages.locate(seq)
+	return p.subject(index)
+}
 
 // Subject returns the subject of a message.
 func (x *Index) Subject(seq uint64) string { return x.Subjects.Text(x.SubjectID(seq)) }
 
 // Time returns the timestamp of a message in Unix nanoseconds.
-func (x *Index) Time(seq uint64) int64 { return x.pages.at(seq).time }
+func (x *Index) Time(seq uint64) int64 {
+	p, index := x.pages.locate(seq)
+	return p.time(index)
+}
 
 // Size returns the size of a message.
-func (x *Index) Size(seq uint64) Size { return x.pages.at(seq).size }
+func (x *Index) Size(seq uint64) Size {
+	p, index := x.pages.locate(seq)
+	return p.size(index)
+}
 
 // TTL returns the time to live of a message.
-func (x *Index) TTL(seq uint64) TTL { return x.pages.ttl(seq) }
+func (x *Index) TTL(seq uint64) TTL {
+	p, index := x.pages.locate(seq)
+	return p.ttl(index)
+}
 
 // Meta describes a stored message.
 type Meta struct {
@@ -121,7 +142,8 @@ func (x *Index) Get(seq uint64) (Meta, bool) {
 	if !x.live.Contains(seq) {
 		return Meta{}, false
 	}
-	r := x.pages.at(seq)
+	p, index := x.pages.locate(seq)
+	r := p.row(index)
 	return Meta{Seq: seq, Time: r.time, Subject: x.Subjects.row(r.subject).text, Size: int(r.size.Bytes())}, true
 }
 
@@ -137,7 +159,7 @@ func (x *Index) SeqAtTime(unixNanos int64) uint64 {
 			hi = mid
 			continue
 		}
-		if x.pages.at(seq).time >= unixNanos {
+		if x.Time(seq) >= unixNanos {
 			hi = mid
 		} else {
 			lo = seq + 1
@@ -171,6 +193,7 @@ type Attrs struct {
 // Add appends a message; seq must exceed Last(). It returns the ID of the subject and whether the subject is new.
 func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	assert.True(seq > x.last, "sequences ascend", seq, x.last)
+	spare := x.compactBefore(seq)
 	id = x.Subjects.Find(text)
 	isNew = id == NoSubject
 	if isNew {
@@ -178,7 +201,7 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 		x.dirty.Add(section.Subjects | uint64(id/subjectChunk))
 	}
 	r := row{time: a.Time, subject: id, size: a.Size}
-	p := x.pages.put(seq, r, a.TTL)
+	p := x.pages.put(seq, r, a.TTL, spare)
 	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(r.time, a.TTL))
 	subject := x.Subjects.current(id)
 	if len(x.censuses) > 0 {
@@ -187,7 +210,7 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	if x.plan != nil {
 		x.plan.invalidate(seq, id)
 	}
-	subject.seqs.Add(seq)
+	subject.seqs.listed.Add(seq)
 	added := x.live.Add(seq)
 	assert.True(added, "new sequence is new", seq)
 	if x.live.Len() == 1 {
@@ -197,7 +220,7 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	x.lastTime = r.time
 	x.addTotals(p, x.Accounted(len(text), r.size), hashMessage(seq, r, digest.Text(text))+hashTTL(seq, a.TTL))
 	x.dirty.Add(section.Rows | seq/pageRows)
-	x.dirty.Add(section.Live | seq/liveChunkSeqs)
+	x.dirty.Add(section.Live | seq/chunkSeqs)
 	return id, isNew
 }
 

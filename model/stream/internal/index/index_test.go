@@ -27,7 +27,7 @@ func TestIncrementalCheckpointsReproduceTheIndex(t *testing.T) {
 		change(random, x, step >= 100)
 		for _, id := range x.dirty.Append(nil) {
 			delete(saved, id)
-			if data, exists := x.AppendSection(nil, id); exists {
+			if data, exists := x.AppendSection(nil, id, section.Version); exists {
 				saved[id] = data
 			}
 		}
@@ -54,7 +54,7 @@ func TestIncrementalCheckpointsReproduceTheIndex(t *testing.T) {
 func change(random *rand.Rand, x *Index, annotated bool) {
 	switch at := x.First() + random.Uint64N(x.Len()+1); random.IntN(8) {
 	case 0:
-		x.Clear(x.Last() + random.Uint64N(liveChunkSeqs))
+		x.Clear(x.Last() + random.Uint64N(chunkSeqs))
 	case 1, 2:
 		x.RemoveAll(new(x.Below(at)))
 	case 3, 4:

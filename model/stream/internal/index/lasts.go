@@ -22,7 +22,7 @@ type Lasts struct {
 // rowsPerSubject is how many rows are read in the time that it takes to visit a subject.
 const rowsPerSubject = 16
 
-// NewLasts starts a search. selected holds the messages that the filters select; no filter selects all.
+// NewLasts starts a search. selected holds the messages that the filters select; no filter selects all. A single literal filter needs none.
 func (x *Index) NewLasts(filters []string, selected *seqset.Set) *Lasts {
 	l := &Lasts{index: x, candidates: selected, at: x.last}
 	if len(filters) == 0 {
@@ -37,7 +37,7 @@ func (x *Index) NewLasts(filters []string, selected *seqset.Set) *Lasts {
 // Step does one slice of the search and reports whether it is complete.
 func (l *Lasts) Step(budget int) (done bool) {
 	x := l.index
-	if l.scan != nil && !x.Subjects.Step(l.scan, &budget, func(_ string, seqs *seqset.Set) bool {
+	if l.scan != nil && !x.Subjects.Step(l.scan, &budget, func(_ string, seqs *Messages) bool {
 		last, _ := seqs.Last()
 		l.candidates.Add(last)
 		return true

@@ -2,27 +2,38 @@ package index
 
 import (
 	"fmt"
-	"math/bits"
 	"slices"
 
 	"weir/model/fields"
-	"weir/model/seqset"
-	"weir/model/stream/internal/digest"
 	"weir/model/stream/internal/section"
 	"weir/model/stream/internal/timetable"
 )
 
+// LoadOptions save a Loader work.
+type LoadOptions struct {
+	// Keep lets the index keep the bytes of the sections, instead of a copy.
+	Keep bool
+	// Trust lets it believe the summaries without reading the rows behind them.
+	Trust bool
+}
+
 // Loader fills a new Index from checkpoint sections, which may arrive in any order.
 type Loader struct {
+	LoadOptions
+
 	index *Index
 	// count and bytes are the totals in the head, which the other sections must add up to.
 	count, bytes uint64
 	// schedules wait here until the subjects of their messages are known.
 	schedules []timetable.Entry
+	// tallies holds the encoded tallies of each chunk that has a summary.
+	tallies map[uint64][]byte
+	// reserved is the number of tallies of each subject ID.
+	reserved []uint32
 }
 
 // NewLoader returns a loader for the new index x, which is unusable until Finish succeeds.
-func NewLoader(x *Index) *Loader { return &Loader{index: x} }
+func NewLoader(x *Index) *Loader { return &Loader{index: x, tallies: make(map[uint64][]byte)} }
 
 // ReadHead decodes the output of AppendHead. The index must already have the checkpoint's configuration.
 func (l *Loader) ReadHead(r *fields.Reader) {
@@ -37,9 +48,9 @@ func (l *Loader) ReadSection(r *fields.Reader, id uint64, version byte) {
 	x := l.index
 	switch chunk := section.Chunk(id); section.Kind(id) {
 	case section.Rows:
-		x.pages.read(r, chunk, version)
+		l.readRows(r, chunk, version)
 	case section.Live:
-		readLive(&x.live, r, chunk)
+		l.readLive(r, chunk, version)
 	case section.Subjects:
 		x.Subjects.read(r, chunk)
 	case section.Schedules:
@@ -51,13 +62,38 @@ func (l *Loader) ReadSection(r *fields.Reader, id uint64, version byte) {
 	}
 }
 
-func (t *pageTable) read(r *fields.Reader, number uint64, version byte) {
+// keepRest returns the unread bytes of a section in memory that the index may keep.
+func (l *Loader) keepRest(r *fields.Reader) []byte {
+	if l.Keep {
+		return r.Rest()
+	}
+	return slices.Clone(r.Rest())
+}
+
+func (l *Loader) readRows(r *fields.Reader, number uint64, version byte) {
+	p := l.index.pages.obtain(number)
+	switch {
+	case p.end != 0:
+		r.Fail()
+	case version < section.VersionPacked || !r.Bool():
+		p.readPlain(r, version)
+	default:
+		packed := packedRows(l.keepRest(r))
+		if !packed.valid() {
+			r.Fail()
+			return
+		}
+		p.adopt(packed)
+	}
+}
+
+func (p *page) readPlain(r *fields.Reader, version byte) {
 	count := r.Uvarint()
-	if r.Failed() || count == 0 || count > pageRows || t.pages[number] != nil {
+	if r.Failed() || count == 0 || count > pageRows {
 		r.Fail()
 		return
 	}
-	p := &page{rows: make([]row, 0, count)}
+	p.plain = &plainRows{rows: make([]row, 0, count)}
 	before := int64(0)
 	for i := range int(count) {
 		time := before + r.Varint()
@@ -89,52 +125,58 @@ func (t *pageTable) read(r *fields.Reader, number uint64, version byte) {
 		}
 		before = time
 	}
-	if p.end = int(count); len(p.rows) < p.end {
-		p.rows, p.ttls = slices.Clone(p.rows), slices.Clone(p.ttls) // frees the unused capacity
+	p.end = int(count)
+	if len(p.plain.rows) == p.end {
+		p.pack() // at once, or a start would need the memory of all plain rows
+		return
 	}
-	t.pages[number] = p
+	p.plain.rows, p.plain.ttls = slices.Clone(p.plain.rows), slices.Clone(p.plain.ttls) // frees the unused capacity
 }
 
-// readLive adds the messages of a live section to live.
-func readLive(live *seqset.Set, r *fields.Reader, chunk uint64) {
-	if chunk > SeqMax/liveChunkSeqs || live.CountRange(chunk*liveChunkSeqs, (chunk+1)*liveChunkSeqs-1) > 0 {
+// readLive adds the messages of a live section to the live set and to their pages.
+func (l *Loader) readLive(r *fields.Reader, chunk uint64, version byte) {
+	x := l.index
+	if chunk > SeqMax/chunkSeqs {
 		r.Fail()
 		return
 	}
-	for number := chunk * livePages; number < (chunk+1)*livePages && !r.Failed(); number++ {
-		first := number * pageRows
-		switch form := r.Byte(); form {
-		case liveNone:
-		case liveAll:
-			live.AddRange(first, first+pageRows-1)
-		case liveRun:
-			lo, hi := r.Uvarint(), r.Uvarint()
-			if lo > hi || hi >= pageRows {
-				r.Fail()
-				return
-			}
-			live.AddRange(first+lo, first+hi)
-		case liveBits:
-			for i := range uint64(pageRows / 64) {
-				addBits(live, r.Fixed64(), first+i*64)
-			}
-		default:
-			r.Fail()
+	var words [chunkPages * pageWords]uint64
+	pages := make([]*page, 0, chunkPages)
+	for i := range uint64(chunkPages) {
+		live := readBitmap(r)
+		if live == (bitmap{}) {
+			continue
 		}
+		p := x.pages.obtain(chunk*chunkPages + i)
+		p.bits, p.live = live, live.count()
+		pages = append(pages, p)
+		copy(words[i*pageWords:], live[:])
+	}
+	first := chunk * chunkSeqs
+	if x.live.CountRange(first, first+chunkSeqs-1) > 0 {
+		r.Fail()
+		return
+	}
+	x.live.UniteBits(first, words[:])
+	if version >= section.VersionPacked && r.Len() > 0 {
+		l.readSummary(r, chunk, pages)
 	}
 }
 
-// addBits adds the sequence first+i to live for each bit i that is set in word.
-func addBits(live *seqset.Set, word, first uint64) {
-	for word != 0 {
-		lo := bits.TrailingZeros64(word)
-		run := bits.TrailingZeros64(^(word >> lo))
-		live.AddRange(first+uint64(lo), first+uint64(lo+run-1))
-		if lo+run == 64 {
-			return
+func (l *Loader) readSummary(r *fields.Reader, chunk uint64, pages []*page) {
+	for _, p := range pages {
+		listed := readBitmap(r)
+		p.bytes, p.sum = r.Uvarint(), r.Fixed64()
+		p.tallied = fullBitmap // until rebuildPage knows whether the page can get more messages
+		if listed != (bitmap{}) {
+			p.tallied = new(p.bits.without(&listed))
 		}
-		word = word >> (lo + run) << (lo + run)
 	}
+	if len(pages) == 0 || r.Len() == 0 || r.Len()%talliedBytes != 0 {
+		r.Fail()
+		return
+	}
+	l.tallies[chunk] = l.keepRest(r)
 }
 
 func (t *Subjects) read(r *fields.Reader, chunk uint64) {
@@ -162,7 +204,7 @@ func (t *Subjects) read(r *fields.Reader, chunk uint64) {
 // Finish checks that the sections are consistent and derives the state that they omit.
 func (l *Loader) Finish() error {
 	x := l.index
-	if err := x.rebuild(l.count, l.bytes); err != nil {
+	if err := l.rebuild(); err != nil {
 		return err
 	}
 	for _, s := range l.schedules {
@@ -170,85 +212,6 @@ func (l *Loader) Finish() error {
 			return fmt.Errorf("%w: message %d is not the schedule of its subject", section.ErrMalformed, s.Seq)
 		}
 		x.Schedules.Set(x.SubjectID(s.Seq), s)
-	}
-	return nil
-}
-
-// rebuild derives the sequences per subject, the totals, the expiry queue and the free subject IDs from the rows and the live set.
-func (x *Index) rebuild(count, bytes uint64) error {
-	var err error
-	x.live.Ranges(func(first, last uint64) bool {
-		for err == nil && first <= last {
-			end := min(last, first/pageRows*pageRows+pageRows-1)
-			err = x.rebuildRange(first, end)
-			first = end + 1
-		}
-		return err == nil
-	})
-	if err != nil {
-		return err
-	}
-	for number, p := range x.pages.pages { // order-free: looks for any page without messages
-		if p.live == 0 {
-			return fmt.Errorf("%w: rows %d have no messages", section.ErrMalformed, number)
-		}
-		if number*pageRows+uint64(p.end) > x.last+1 {
-			return fmt.Errorf("%w: rows %d reach beyond the last sequence", section.ErrMalformed, number)
-		}
-		if p.ttls != nil {
-			p.due = p.firstExpiry()
-		}
-	}
-	x.expiries.rebuild(&x.pages)
-	for id := range x.Subjects.next {
-		if row := x.Subjects.row(id); row.text == "" {
-			x.Subjects.free.Add(uint64(id))
-		} else if row.seqs.Len() == 0 {
-			return fmt.Errorf("%w: subject %d has no messages", section.ErrMalformed, id)
-		}
-	}
-	lowest, ok := x.live.First()
-	highest, _ := x.live.Last()
-	if x.live.Len() != count || x.bytes != bytes || highest > x.last || ok && lowest != x.first {
-		return fmt.Errorf("%w: %d messages of %d bytes in [%d, %d], the head has %d of %d in [%d, %d]", section.ErrMalformed,
-			x.live.Len(), x.bytes, lowest, highest, count, bytes, x.first, x.last)
-	}
-	return nil
-}
-
-// rebuildRange adds the live messages [first, last], which share a page, to their subjects and to the totals.
-func (x *Index) rebuildRange(first, last uint64) error {
-	p := x.pages.find(first / pageRows)
-	if p == nil || last%pageRows >= uint64(p.end) {
-		return fmt.Errorf("%w: messages [%d, %d] have no rows", section.ErrMalformed, first, last)
-	}
-	p.live += int(last - first + 1)
-	for seq := first; seq <= last; seq++ {
-		p.bits[seq%pageRows/64] |= 1 << (seq % 64)
-	}
-	for first <= last {
-		id := p.row(int(first % pageRows)).subject
-		if !x.Subjects.taken(id) {
-			return fmt.Errorf("%w: message %d has subject id %d, which is free", section.ErrMalformed, first, id)
-		}
-		subject := x.Subjects.row(id)
-		hash := digest.Text(subject.text)
-		// Adding a run of messages with the same subject at once is much faster.
-		end := first
-		for ; end <= last && p.row(int(end%pageRows)).subject == id; end++ {
-			r := p.row(int(end % pageRows))
-			sum := hashMessage(end, r, hash)
-			if p.ttls != nil {
-				sum += hashTTL(end, p.ttl(int(end%pageRows)))
-			}
-			x.addTotals(p, x.Accounted(len(subject.text), r.size), sum)
-		}
-		if end-first == 1 {
-			subject.seqs.Add(first)
-		} else {
-			subject.seqs.AddRange(first, end-1)
-		}
-		first = end
 	}
 	return nil
 }

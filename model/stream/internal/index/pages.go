@@ -1,16 +1,14 @@
 package index
 
-import (
-	"math/bits"
-
-	"weir/spec/assert"
-)
+import "weir/spec/assert"
 
 const (
 	// pageRows is the number of sequences in one page, and in one row section.
 	pageRows = 1024
 	// pageRowsMin is the initial capacity of a page that does not follow a well-filled one. It keeps tiny and sparse streams small.
 	pageRowsMin = 4
+	// packedGapsRatio: a page is packed only if one of so many positions was written, as a gap takes the room of a row there.
+	packedGapsRatio = 4
 )
 
 // Size packs the combined length of a message's header and payload with two flags.
@@ -51,23 +49,167 @@ type row struct {
 }
 
 // page holds the rows of the sequences [number*pageRows, (number+1)*pageRows). Removing a message leaves its row unchanged.
+//
+// Rows are written to plain, and move to packed when the stream goes on to another page. That is not observable.
 type page struct {
-	// rows holds the rows that were written, in order. Sequences that the stream skipped take no room: a mirror with a filter or a forged
-	// archive may have a single message in each page.
-	rows []row
-	// written has bit i set if rows has an element for the sequence number*pageRows+i. end is the position after the last row.
-	written [pageRows / 64]uint64
-	end     int
-	// bits has bit i set if the message at position i exists. It duplicates Index.live in the form that checkpoints use.
-	bits [pageRows / 64]uint64
+	// packed holds the positions below packedEnd, and plain, if not nil, those from there to end.
+	packed packedRows
+	plain  *plainRows
+	// tallied, if not nil, marks the messages that their subjects count in a tally instead of listing them. It may mark removed ones.
+	tallied        *bitmap
+	packedEnd, end int
+	// bits has bit i set if the message at position i exists. It duplicates Index.live in the form that checkpoints and searches use.
+	bits bitmap
 	// live is the number of messages. A page without messages is freed.
 	live int
 	// bytes and sum are the page's shares of Index.bytes and Index.sum.
 	bytes, sum uint64
-	// ttls parallels rows. It is nil until a message of the page has a TTL.
-	ttls []TTL
 	// due is a lower bound on when a TTL in the page expires, or 0 if none does.
 	due int64
+}
+
+// plainRows holds rows in the order in which they were written. Sequences that the stream skipped take no room: a mirror with a filter or a
+// forged archive may have a single message in each page.
+type plainRows struct {
+	rows []row
+	// ttls parallels rows. It is nil until a message has a TTL.
+	ttls []TTL
+	// written marks the positions that rows has an element for. first is the lowest of them.
+	written bitmap
+	first   int
+}
+
+// write appends the row for a position at or after p.end.
+func (p *page) write(index int, r row, ttl TTL) {
+	assert.True(index >= p.end, "rows are written in order", uint64(index), uint64(p.end))
+	if p.plain == nil {
+		p.plain = &plainRows{}
+	}
+	plain := p.plain
+	if len(plain.rows) == 0 {
+		plain.first = index
+	}
+	if len(plain.rows) == cap(plain.rows) {
+		plain.rows = append(make([]row, 0, min(max(2*cap(plain.rows), pageRowsMin), pageRows)), plain.rows...)
+	}
+	if plain.ttls == nil && ttl != NoTTL {
+		plain.ttls = make([]TTL, len(plain.rows), cap(plain.rows))
+	}
+	plain.rows = append(plain.rows, r)
+	if plain.ttls != nil {
+		plain.ttls = append(plain.ttls, ttl)
+	}
+	plain.written.set(index)
+	p.end = index + 1
+}
+
+// slot returns where the plain rows hold a position in [p.packedEnd, p.end). It is negative if that was not written.
+func (p *page) slot(index int) int {
+	plain := p.plain
+	if len(plain.rows) == p.end-plain.first { // no gaps
+		return index - plain.first
+	}
+	if !plain.written.has(index) {
+		return -1
+	}
+	return plain.written.rank(index)
+}
+
+// row returns the row at a position below p.end. One that was not written is zero, or repeats another.
+func (p *page) row(index int) row {
+	if index < p.packedEnd {
+		return row{time: p.packed.time(index), subject: p.packed.subject(index), size: p.packed.size(index)}
+	}
+	if slot := p.slot(index); slot >= 0 {
+		return p.plain.rows[slot]
+	}
+	return row{}
+}
+
+// messages yields the position and the row of each message, in less time than row needs for them.
+func (p *page) messages(yield func(index int, r row) bool) {
+	for index, r := range p.packed.all {
+		if p.bits.has(index) && !yield(index, r) {
+			return
+		}
+	}
+	for index := p.packedEnd; index < p.end; index++ {
+		if p.bits.has(index) && !yield(index, p.row(index)) {
+			return
+		}
+	}
+}
+
+// time, subject and size return one field of a row. In packed rows, each has its own cost.
+
+func (p *page) time(index int) int64 {
+	if index < p.packedEnd {
+		return p.packed.time(index)
+	}
+	return p.row(index).time
+}
+
+func (p *page) subject(index int) uint32 {
+	if index < p.packedEnd {
+		return p.packed.subject(index)
+	}
+	return p.row(index).subject
+}
+
+func (p *page) size(index int) Size {
+	if index < p.packedEnd {
+		return p.packed.size(index)
+	}
+	return p.row(index).size
+}
+
+// ttl is like row for the TTL.
+func (p *page) ttl(index int) TTL {
+	if index < p.packedEnd {
+		return p.packed.ttl(index)
+	}
+	if p.plain.ttls == nil {
+		return NoTTL
+	}
+	if slot := p.slot(index); slot >= 0 {
+		return p.plain.ttls[slot]
+	}
+	return NoTTL
+}
+
+func (p *page) hasTTLs() bool {
+	return p.packed != nil && p.packed.hasTTLs() || p.plain != nil && p.plain.ttls != nil
+}
+
+// packable reports whether the page has plain rows that are worth packing.
+func (p *page) packable() bool {
+	if p.plain == nil || p.packed != nil {
+		return p.plain != nil
+	}
+	// A checkpoint with plain rows does not tell a row of zeros from one that was not written.
+	return len(p.plain.rows)*packedGapsRatio >= p.end && p.bits.without(&p.plain.written) == bitmap{}
+}
+
+// pack packs the rows of a packable page, and returns the memory of the plain ones.
+func (p *page) pack() (spare []row) {
+	spare = p.plain.rows[:0]
+	p.adopt(p.appendPacked(nil))
+	return spare
+}
+
+// adopt replaces all rows of the page.
+func (p *page) adopt(packed packedRows) {
+	p.packed, p.plain = packed, nil
+	p.end = packed.len()
+	p.packedEnd = p.end
+}
+
+// listed returns the messages of the page that are not tallied.
+func (p *page) listed() bitmap {
+	if p.tallied == nil {
+		return p.bits
+	}
+	return p.bits.without(p.tallied)
 }
 
 // pageTable maps page numbers to the pages that hold messages.
@@ -97,95 +239,31 @@ func (t *pageTable) find(number uint64) *page {
 	return p
 }
 
-// put writes the row and TTL of a new message and returns its page.
-func (t *pageTable) put(seq uint64, r row, ttl TTL) *page {
-	number, index := seq/pageRows, int(seq%pageRows)
+// locate returns the page of a message and its position there.
+func (t *pageTable) locate(seq uint64) (p *page, index int) {
+	return t.find(seq / pageRows), int(seq % pageRows)
+}
+
+// obtain returns a page, which it creates if necessary.
+func (t *pageTable) obtain(number uint64) *page {
 	p := t.find(number)
 	if p == nil {
 		p = &page{}
 		t.pages[number] = p
-		if before := t.pages[number-1]; before != nil && len(before.rows) > pageRows/2 {
-			p.rows = make([]row, 0, pageRows)
-		}
 	}
-	p.write(index, r, ttl)
-	p.bits[index/64] |= 1 << (index % 64)
-	p.live++
 	return p
 }
 
-// write appends the row for a position at or after p.end.
-func (p *page) write(index int, r row, ttl TTL) {
-	assert.True(index >= p.end, "rows are written in order", uint64(index), uint64(p.end))
-	if len(p.rows) == cap(p.rows) {
-		p.rows = append(make([]row, 0, min(max(2*cap(p.rows), pageRowsMin), pageRows)), p.rows...)
+// put writes the row and TTL of a new message and returns its page. spare, if not nil, is memory for the rows of a new page.
+func (t *pageTable) put(seq uint64, r row, ttl TTL, spare []row) *page {
+	p, index := t.obtain(seq/pageRows), int(seq%pageRows)
+	if p.plain == nil {
+		p.plain = &plainRows{rows: spare}
 	}
-	if p.ttls == nil && ttl != NoTTL {
-		p.ttls = make([]TTL, len(p.rows), cap(p.rows))
-	}
-	if p.rows = append(p.rows, r); p.ttls != nil {
-		p.ttls = append(p.ttls, ttl)
-	}
-	p.written[index/64] |= 1 << (index % 64)
-	p.end = index + 1
-}
-
-// slot returns where rows holds a position below p.end, or -1 if it was not written.
-func (p *page) slot(index int) int {
-	word, bit := p.written[index/64], uint64(1)<<(index%64)
-	if word&bit == 0 {
-		return -1
-	}
-	slot := bits.OnesCount64(word & (bit - 1))
-	for _, word := range p.written[:index/64] {
-		slot += bits.OnesCount64(word)
-	}
-	return slot
-}
-
-// row returns the row at a position below p.end. One that was not written is zero.
-func (p *page) row(index int) row {
-	if len(p.rows) == p.end { // no gaps
-		return p.rows[index]
-	}
-	if slot := p.slot(index); slot >= 0 {
-		return p.rows[slot]
-	}
-	return row{}
-}
-
-// ttl is like row for the TTL.
-func (p *page) ttl(index int) TTL {
-	if p.ttls == nil {
-		return NoTTL
-	}
-	if len(p.rows) == p.end {
-		return p.ttls[index]
-	}
-	if slot := p.slot(index); slot >= 0 {
-		return p.ttls[slot]
-	}
-	return NoTTL
-}
-
-func (t *pageTable) ttl(seq uint64) TTL { return t.find(seq / pageRows).ttl(int(seq % pageRows)) }
-
-func (t *pageTable) at(seq uint64) row {
-	return t.find(seq / pageRows).row(int(seq % pageRows))
-}
-
-// drop marks a message as removed and reports whether that freed its page.
-func (t *pageTable) drop(seq uint64) (freed bool) {
-	number := seq / pageRows
-	p := t.find(number)
-	index := seq % pageRows
-	p.bits[index/64] &^= 1 << (index % 64)
-	p.live--
-	if p.live > 0 {
-		return false
-	}
-	t.free(number)
-	return true
+	p.write(index, r, ttl)
+	p.bits.set(index)
+	p.live++
+	return p
 }
 
 func (t *pageTable) free(number uint64) {

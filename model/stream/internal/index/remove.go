@@ -14,7 +14,8 @@ func (x *Index) Remove(seq uint64) { x.remove(seq, false) }
 
 // remove implements Remove. If lazily is set, it leaves the memory of an emptied subject to Reclaim.
 func (x *Index) remove(seq uint64, lazily bool) {
-	r := x.pages.at(seq)
+	p, index := x.pages.locate(seq)
+	r := p.row(index)
 	subject := x.Subjects.current(r.subject)
 	if x.plan != nil {
 		x.plan.gone.Remove(seq)
@@ -25,9 +26,8 @@ func (x *Index) remove(seq uint64, lazily bool) {
 	}
 	removed := x.live.Remove(seq)
 	assert.True(removed, "removed message exists", seq)
-	removed = subject.seqs.Remove(seq)
-	assert.True(removed, "removed message is known to its subject", seq, uint64(r.subject))
-	x.addTotals(x.pages.find(seq/pageRows), -x.Accounted(len(subject.text), r.size), -hashMessage(seq, r, digest.Text(subject.text))-hashTTL(seq, x.pages.ttl(seq)))
+	subject.seqs.remove(seq)
+	x.addTotals(p, -x.Accounted(len(subject.text), r.size), -hashMessage(seq, r, digest.Text(subject.text))-hashTTL(seq, p.ttl(index)))
 	if x.Schedules.Len() > 0 && x.Schedules.SeqOf(r.subject) == seq {
 		x.Schedules.Remove(r.subject)
 	}
@@ -38,10 +38,12 @@ func (x *Index) remove(seq uint64, lazily bool) {
 		x.Subjects.remove(r.subject, lazily)
 		x.dirty.Add(section.Subjects | uint64(r.subject/subjectChunk))
 	}
-	if x.pages.drop(seq) {
-		x.dirty.Add(section.Rows | seq/pageRows)
+	p.bits.unset(index)
+	p.live--
+	if p.live == 0 {
+		x.freePage(seq / pageRows)
 	}
-	x.dirty.Add(section.Live | seq/liveChunkSeqs)
+	x.dirty.Add(section.Live | seq/chunkSeqs)
 	if seq == x.first {
 		x.findFirst()
 	}
@@ -65,6 +67,7 @@ func (x *Index) Clear(last uint64) {
 	}
 	x.live.Clear()
 	x.plan = nil
+	x.talliedIn = make(map[uint64]*seqset.Set)
 	x.pages, x.Subjects, x.expiries = newPageTable(), newSubjects(), expiryQueue{}
 	x.Schedules, x.Counters = timetable.New(x.dirty), counter.NewTable(x.dirty)
 	x.bytes, x.sum = 0, 0
@@ -114,8 +117,7 @@ func (x *Index) Excess(msgs, bytes uint64, into *seqset.Set) {
 		*into = x.Below(seq)
 	}
 	for left > 0 && (left > msgs || leftBytes > bytes) {
-		r := x.pages.at(seq)
-		left, leftBytes = left-1, leftBytes-x.Accounted(len(x.Subjects.Text(r.subject)), r.size)
+		left, leftBytes = left-1, leftBytes-x.Accounted(len(x.Subject(seq)), x.Size(seq))
 		into.Add(seq)
 		seq, _ = x.live.Next(seq + 1)
 	}

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"weir/model/seqset"
 	"weir/model/stream/internal/digest"
 	"weir/model/subject"
 )
@@ -46,7 +45,7 @@ func (s *Scope) configure(configured []string, stored *Subjects) {
 		s.patterns = &patternSet{list: configured, unindexed: configured}
 	}
 	if stored.Len() <= scopeScanMax {
-		stored.All(func(text string, _ *seqset.Set) bool { return !s.Observe([]byte(text)) })
+		stored.All(func(text string, _ *Messages) bool { return !s.Observe([]byte(text)) })
 		return
 	}
 	// Assuming strays is always correct; it only disables shortcuts.

@@ -1,8 +1,6 @@
 package index
 
 import (
-	"math"
-
 	"weir/model/seqset"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -17,13 +15,13 @@ const NoSubject = ^uint32(0)
 // subjectRow is a subject and its messages. Both are empty if the ID is free, unless the row is stale.
 type subjectRow struct {
 	text string
-	seqs seqset.Set
+	seqs Messages
 }
 
 // Subjects assigns an ID to each subject that has messages, and holds the sequences of these messages. A new subject gets the
 // lowest free ID, so future IDs depend only on the current state and not on its history.
 //
-// Callers must not modify the sets that they are given, or keep them while messages are added.
+// Callers must not keep the sets that they are given while messages are added.
 type Subjects struct {
 	index subject.Tree[uint32]
 	// The row of an ID is chunks[id/subjectChunk][id%subjectChunk]. The first chunk grows as needed, because most streams have
@@ -36,7 +34,7 @@ type Subjects struct {
 	// recent caches the last lookup, as publishers often repeat a subject.
 	recent uint32
 	// stale holds the IDs whose rows lag behind a bulk removal. If such an ID is free, its row and its entry in index are garbage.
-	// Otherwise its row may still list sequences of removed.
+	// Otherwise its row may still list sequences of removed; its tallies are exact.
 	stale, removed seqset.Set
 	// unindexed holds the stale IDs whose entries reindex has dropped.
 	unindexed seqset.Set
@@ -86,7 +84,7 @@ func (t *Subjects) Find(text []byte) uint32 {
 func (t *Subjects) Text(id uint32) string { return t.row(id).text }
 
 // Seqs returns the messages of the subject with an ID.
-func (t *Subjects) Seqs(id uint32) *seqset.Set { return &t.current(id).seqs }
+func (t *Subjects) Seqs(id uint32) *Messages { return &t.current(id).seqs }
 
 // Last returns the last message with exactly this subject, or 0 if there is none.
 func (t *Subjects) Last(text []byte) (last uint64) {
@@ -97,7 +95,7 @@ func (t *Subjects) Last(text []byte) (last uint64) {
 }
 
 // Visitor is called with a subject and its messages. It returns false to stop the iteration.
-type Visitor = func(text string, seqs *seqset.Set) bool
+type Visitor = func(text string, seqs *Messages) bool
 
 // All visits every subject in the order of IDs.
 func (t *Subjects) All(visit Visitor) {
@@ -130,16 +128,6 @@ func (t *Subjects) Match(pattern string, visit Visitor) {
 // Step continues a scan until the budget is spent, and reports whether the scan is complete.
 func (t *Subjects) Step(scan *subject.Scan, budget *int, visit Visitor) bool {
 	return t.index.Step(scan, budget, func(_ []byte, id *uint32) bool { return t.ended(*id) || visit(t.Text(*id), t.Seqs(*id)) })
-}
-
-// MatchAny visits the messages of each subject that matches any of the patterns, possibly more than once. Its cost is bounded by the
-// number of subjects, however many patterns there are.
-func (t *Subjects) MatchAny(patterns []string, visit func(seqs *seqset.Set)) {
-	unbounded := math.MaxInt
-	t.Step(subject.NewScan(patterns), &unbounded, func(_ string, seqs *seqset.Set) bool {
-		visit(seqs)
-		return true
-	})
 }
 
 // create assigns an ID to a new subject. The caller must add a sequence to it.
@@ -221,9 +209,9 @@ func (t *Subjects) reindex() {
 // refresh updates a stale row.
 func (t *Subjects) refresh(id uint32) (cost int) {
 	row := t.row(id)
-	cost = SetCost(&row.seqs)
+	cost = SetCost(row.seqs.listed.Len())
 	if !t.free.Contains(uint64(id)) {
-		row.seqs.Subtract(&t.removed)
+		row.seqs.listed.Subtract(&t.removed)
 		assert.True(row.seqs.Len() > 0, "a subject that outlives a removal has messages", uint64(id))
 		return cost
 	}

@@ -2,7 +2,6 @@ package index
 
 import (
 	"math"
-	"math/bits"
 	"slices"
 	"time"
 
@@ -121,24 +120,28 @@ func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
 
 func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {
 	expired.Clear()
-	for i := 0; i < p.end && expired.Len() < uint64(limit); i++ {
-		at := expiresAt(p.row(i).time, p.ttl(i))
-		if p.bits[i/64]&(1<<(i%64)) != 0 && at != 0 && at <= now {
-			expired.Add(number*pageRows + uint64(i))
+	for index := range p.bits.all {
+		if expired.Len() >= uint64(limit) {
+			return
+		}
+		if at := p.expiry(index); at != 0 && at <= now {
+			expired.Add(number*pageRows + uint64(index))
 		}
 	}
 }
 
+// expiry returns when the TTL of a message expires, or 0 if it does not.
+func (p *page) expiry(index int) int64 {
+	if ttl := p.ttl(index); ttl != NoTTL {
+		return expiresAt(p.time(index), ttl)
+	}
+	return 0
+}
+
 // firstExpiry returns when the first TTL in the page expires, or 0 if none does.
-func (p *page) firstExpiry() int64 {
-	first := int64(0)
-	for i, word := range p.bits {
-		for ; word != 0; word &= word - 1 {
-			index := i*64 + bits.TrailingZeros64(word)
-			if at := expiresAt(p.row(index).time, p.ttl(index)); at != 0 && (first == 0 || at < first) {
-				first = at
-			}
-		}
+func (p *page) firstExpiry() (first int64) {
+	for index := range p.bits.all {
+		first = deadline.Earliest(first, p.expiry(index))
 	}
 	return first
 }

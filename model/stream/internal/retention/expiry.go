@@ -177,7 +177,7 @@ func (e *Expiry) separateMarked() {
 }
 
 // sameSubject returns all messages on the subject of the message at seq.
-func (e *Expiry) sameSubject(seq uint64) *seqset.Set {
+func (e *Expiry) sameSubject(seq uint64) *index.Messages {
 	return e.index.Subjects.Seqs(e.index.SubjectID(seq))
 }
 

@@ -90,7 +90,7 @@ func (r *Remover) selectFiltered(filter string, bound, keep uint64) *seqset.Set 
 	if indexed := r.consumers.Views.Indexed(filter); indexed != nil {
 		matching = indexed.Clone()
 	} else {
-		r.index.Subjects.MatchAny([]string{filter}, matching.Unite)
+		matching = r.index.Select([]string{filter})
 	}
 	if keep >= matching.Len() {
 		return new(seqset.Set)

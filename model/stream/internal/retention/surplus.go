@@ -41,7 +41,7 @@ func (s *surplus) visitSubject(id uint64) (cost int) {
 		oldest := seqs.Clone()
 		oldest.RemoveRange(seqs.Select(seqs.Len()-s.limit+1), index.SeqMax)
 		s.seqs.Unite(&oldest)
-		return 2 * index.SetCost(seqs)
+		return 2 * index.SetCost(seqs.Len())
 	}
 	seq, _ := seqs.First()
 	for left := seqs.Len(); left > s.limit; left-- {

@@ -1,0 +1,162 @@
+package index
+
+import (
+	"math/bits"
+
+	"weir/model/seqset"
+	"weir/model/stream/internal/section"
+)
+
+// Messages that are no longer the newest are compacted in two ways, which nobody outside of the index can observe:
+//
+//   - When the stream leaves a page, its rows are packed (packedRows).
+//   - When it leaves a chunk, the subjects that are frequent there stop listing these messages, and keep a tally (Messages). The rows
+//     name the subject of each message anyway.
+//
+// Each is done once, when the first message beyond is added, and costs less than a tenth of what adding the messages did.
+
+const (
+	// chunkSeqs and chunkPages are the numbers of sequences and pages in one chunk, and in one live section.
+	chunkSeqs  = 65536
+	chunkPages = chunkSeqs / pageRows
+)
+
+// compaction says when messages are compacted.
+type compaction struct {
+	// every is a power of two, at most chunkSeqs. Messages are tallied whenever the sequence passes a multiple of it.
+	every uint64
+	// A subject gets a tally for at least inChunk messages, if it has at least inStream. For fewer a list is hardly larger, and the keys
+	// of a bucket, with a history of up to 64, never wait for a search.
+	inChunk, inStream uint64
+}
+
+var compactionDefault = compaction{every: chunkSeqs, inChunk: 4, inStream: 65}
+
+// SetSlice sets Slice. Below the default, messages are also compacted after about that many, so that the small streams of tests and
+// simulations meet packed pages and tallies everywhere.
+func (x *Index) SetSlice(budget int) {
+	x.Slice = budget
+	x.compaction = compactionDefault
+	if budget < SliceDefault {
+		x.compaction = compaction{every: 1 << bits.Len(uint(budget)), inChunk: 2, inStream: 2}
+	}
+}
+
+// compactBefore compacts what a new message at seq leaves behind. It returns memory for the rows of a new page, or nil.
+func (x *Index) compactBefore(seq uint64) (spare []row) {
+	before := x.newest
+	x.newest = seq
+	if before^seq < min(x.compaction.every, pageRows) {
+		return nil
+	}
+	if p := x.pages.find(before / pageRows); p != nil && p.packable() {
+		spare = p.pack()
+		x.dirty.Add(section.Rows | before/pageRows)
+	}
+	if before^seq >= x.compaction.every {
+		x.tally(before / chunkSeqs)
+	}
+	return spare
+}
+
+// tally turns the listed messages of a chunk into tallies, for the subjects that have enough. No later chunk may have tallies.
+func (x *Index) tally(chunk uint64) {
+	if x.live.Len() < x.compaction.inChunk*uint64(x.Subjects.Len()) {
+		return // most subjects have few messages, and take more memory than these do
+	}
+	first, last := chunk*chunkSeqs, chunk*chunkSeqs+chunkSeqs-1
+	verdicts := make(map[uint32]bool) // whether a subject is tallied
+	recent, tallied := NoSubject, false
+	x.pages.ascend(first, last, func(g group) bool {
+		if g.page.tallied != nil {
+			g.messages &^= g.page.tallied[g.word()]
+		}
+		marks := uint64(0)
+		for bit, id := range g.subjects {
+			if id != recent {
+				verdict, known := verdicts[id]
+				if !known {
+					verdict = x.tallySubject(id, g.first+uint64(bit), last)
+					verdicts[id] = verdict
+				}
+				recent, tallied = id, verdict
+			}
+			if tallied {
+				marks |= 1 << bit
+			}
+		}
+		if marks != 0 {
+			g.page.markTallied(g.word(), marks)
+		}
+		return true
+	})
+}
+
+// tallySubject tallies the listed messages of a subject from first, which is one of them, to the end of its chunk, and reports whether they
+// are enough for that.
+func (x *Index) tallySubject(id uint32, first, end uint64) bool {
+	m, chunk := x.Subjects.Seqs(id), first/chunkSeqs
+	count, t := m.listed.CountRange(first, end), m.tallyIn(chunk)
+	if t == nil && (count < x.compaction.inChunk || m.Len() < x.compaction.inStream) {
+		return false
+	}
+	if t == nil {
+		t = x.addTally(id, tally{first: first})
+	}
+	last, _ := m.listed.Prev(end)
+	t.span = uint32(last - t.first)
+	t.count += uint32(count)
+	m.tallied.count += count
+	m.listed.RemoveRange(first, last)
+	if x.plan != nil {
+		x.plan.invalidate(first, id)
+	}
+	x.dirty.Add(section.Live | chunk)
+	return true
+}
+
+// addTally appends a tally to those of a subject, and returns its place.
+func (x *Index) addTally(id uint32, t tally) *tally {
+	m := &x.Subjects.row(id).seqs
+	if m.tallied == nil {
+		m.tallied = &tallied{pages: &x.pages, id: id}
+	}
+	m.tallied.tallies = append(m.tallied.tallies, t)
+	m.tallied.count += uint64(t.count)
+	ids := x.talliedIn[t.chunk()]
+	if ids == nil {
+		ids = new(seqset.Set)
+		x.talliedIn[t.chunk()] = ids
+	}
+	ids.Add(uint64(id))
+	return &m.tallied.tallies[len(m.tallied.tallies)-1]
+}
+
+// markTallied marks messages in one word of the page.
+func (p *page) markTallied(word int, marks uint64) {
+	if p.tallied == nil {
+		p.tallied = new(bitmap)
+	}
+	p.tallied[word] |= marks
+	p.shareTallied()
+}
+
+// shareTallied saves the memory of the marks if they cover all messages that the page can ever have.
+func (p *page) shareTallied() {
+	if p.end == pageRows && p.listed() == (bitmap{}) {
+		p.tallied = fullBitmap
+	}
+}
+
+// freePage frees a page whose messages have all left x.live.
+func (x *Index) freePage(number uint64) {
+	x.pages.free(number)
+	x.dirty.Add(section.Rows | number)
+	chunk := number / chunkPages
+	if x.talliedIn[chunk] == nil {
+		return
+	}
+	if seq, ok := x.live.Next(chunk * chunkSeqs); !ok || seq/chunkSeqs != chunk {
+		delete(x.talliedIn, chunk)
+	}
+}
