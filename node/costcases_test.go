@@ -160,6 +160,8 @@ var adminCosts = []adminCost{
 	{"sys", "META.LEADER.STEPDOWN", ""},
 	{"sys", "META.RESCUE", `{"quorum_needed":1}`},
 	{"sys", "SERVER.EVACUATE", `{"peer":"n4"}`},
+	{"sys", "SERVER.DRAIN", `{"peer":"n4","max_moves":256}`},
+	{"sys", "META.PLACEMENT", ""},
 	{"sys", "SERVER.REMOVE", `{"peer":"n4"}`},
 }
 

@@ -282,6 +282,17 @@ func (a RemoveServerArgs) append(b []byte) []byte {
 	return fields.AppendBytes(b, a.Proposal)
 }
 
+// RedistributeArgs are the arguments of Redistribute.
+type RedistributeArgs struct {
+	// Proposal says what to do, encoded by package meta.
+	Proposal []byte
+}
+
+// Command implements Args.
+func (a RedistributeArgs) Command() Command { return Command{Kind: Redistribute, Args: a} }
+
+func (a RedistributeArgs) append(b []byte) []byte { return fields.AppendBytes(b, a.Proposal) }
+
 // ConvergeArgs are the arguments of Converge.
 type ConvergeArgs struct {
 	Group ident.Group
@@ -361,6 +372,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return RegisterServerArgs{Registration: r.Bytes()}
 	case RemoveServer:
 		return RemoveServerArgs{Server: ident.Server(r.Uvarint()), Proposal: r.Bytes()}
+	case Redistribute:
+		return RedistributeArgs{Proposal: r.Bytes()}
 	case Converge:
 		return ConvergeArgs{Group: ident.Group(r.Uvarint()), Placement: r.Uvarint(), View: r.Rest()}
 	case EndRestore:

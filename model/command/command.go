@@ -119,6 +119,8 @@ const (
 	RaiseVersion Kind = 48
 	// BeginEpoch records that a rescued stream may have lost its latest messages, and will use their sequences again: no fields.
 	BeginEpoch Kind = 49
+	// Redistribute drains a server, starts or ends a rebalance, or moves a replica for one of these: RedistributeArgs.
+	Redistribute Kind = 56
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind

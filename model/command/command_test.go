@@ -11,7 +11,7 @@ import (
 func drawCommand(t *rapid.T) Command {
 	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Converge, PlaceStream,
-		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer}
+		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, Redistribute}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
 	number := rapid.Uint64()
 	c := Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
@@ -80,6 +80,8 @@ func drawCommand(t *rapid.T) Command {
 		c.Args = rapid.Make[RegisterServerArgs]().Draw(t, "args")
 	case RemoveServer:
 		c.Args = rapid.Make[RemoveServerArgs]().Draw(t, "args")
+	case Redistribute:
+		c.Args = rapid.Make[RedistributeArgs]().Draw(t, "args")
 	case Converge:
 		c.Args = rapid.Make[ConvergeArgs]().Draw(t, "args")
 	case EndRestore:

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 
 	"weir/model/command"
@@ -108,6 +109,7 @@ func (m *Machine) converge(c command.ConvergeArgs, out *effect.List) (changed bo
 	if old == nil || old.IsConverged() || c.Placement != old.Placement {
 		return false
 	}
+	m.countMove(old)
 	stream := *old
 	stream.Former, stream.Converged, stream.Moving, stream.Undo = nil, old.Placement, false, nil
 	m.replace(old, &stream)
@@ -142,7 +144,11 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group i
 	}
 	p.Config, p.Limits.Clustered = old.Config, true
 	keep := without(old.Replicas, p.Server)
-	servers, failed := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving)).choose(max(old.Config.Replicas, len(keep)))
+	search := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving))
+	if m.rules.Has(rules.MoveHasTags) {
+		search.tags = p.Tags
+	}
+	servers, failed := search.choose(max(old.Config.Replicas, len(keep)))
 	if failed != nil {
 		return 0, jsapi.CodePeerRemap.Err()
 	}
@@ -202,6 +208,10 @@ func (m *Machine) register(c command.RegisterServerArgs, out *effect.List) (chan
 // enroll stores a new or changed server, and removes any other server with its name.
 func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
 	first, known, named := len(m.planner.servers) == 0, m.planner.servers[server.ID], m.ServerNamed(server.Name)
+	server.Drain = NotDraining
+	if before := cmp.Or(known, named); before != nil {
+		server.Drain = before.Drain
+	}
 	if known != nil {
 		server.Registered = known.Registered
 	} else {

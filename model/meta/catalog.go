@@ -103,6 +103,9 @@ func (m *Machine) track(s *Stream) {
 	if s.Config.Restoring() {
 		m.restoring++
 	}
+	if s.Undo != nil && s.Undo.Reason != "" {
+		m.throttled++
+	}
 	m.sum += hashStream(s)
 	m.quotas.count(s, 1)
 	m.planner.count(s, 1)
@@ -114,6 +117,9 @@ func (m *Machine) track(s *Stream) {
 func (m *Machine) untrack(s *Stream) {
 	if s.Config.Restoring() {
 		m.restoring--
+	}
+	if s.Undo != nil && s.Undo.Reason != "" {
+		m.throttled--
 	}
 	m.sum -= hashStream(s)
 	m.quotas.count(s, -1)

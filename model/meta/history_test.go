@@ -269,7 +269,7 @@ func TestRandomHistoryOfClusterKeepsTheRules(t *testing.T) {
 // restarted returns a machine restored from the sections of m, and checks that it is identical.
 func restarted(t *rapid.T, m *Machine) *Machine {
 	again := New()
-	ids := []ident.Group{ident.Group(headSection), ident.Group(serversSection)}
+	ids := []ident.Group{ident.Group(headSection), ident.Group(serversSection), ident.Group(moverSection)}
 	for _, s := range m.All() {
 		ids = append(ids, s.Group)
 	}

@@ -51,6 +51,7 @@ type Machine struct {
 	planner       planner
 	registrations uint64
 	formed        bool
+	mover         mover
 
 	// The remaining fields are derived from the streams.
 	quotas  quotas
@@ -60,6 +61,8 @@ type Machine struct {
 	directMirrors copiers
 	// restoring counts the streams that are being restored.
 	restoring int
+	// throttled counts the moves in progress that a drain or a rebalance has begun.
+	throttled int
 	// claiming holds the changes that claims still lacks, oldest first.
 	claiming []claimChange
 	prepared preparation
@@ -141,6 +144,9 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 		changed, refused = m.register(c.Args.(command.RegisterServerArgs), out)
 	case command.RemoveServer:
 		refused = m.unregister(c.Args.(command.RemoveServerArgs), out)
+		changed = refused == nil
+	case command.Redistribute:
+		refused = m.redistribute(c.Args.(command.RedistributeArgs), out)
 		changed = refused == nil
 	case command.EndRestore:
 		group, refused = m.endRestore(c.Args.(command.EndRestoreArgs), out)

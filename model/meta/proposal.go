@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"weir/model/command"
 	"weir/model/jsapi"
@@ -25,12 +26,18 @@ type View struct {
 	UniqueTag string `json:"unique_tag,omitempty"`
 }
 
+// reaches reports whether a server is online.
+func (v *View) reaches(server ident.Server) bool {
+	return len(v.Online) == 0 || slices.Contains(v.Online, server)
+}
+
 // proposal is the JSON argument of CreateStream, UpdateStream, PlaceStream and RemoveServer.
 type proposal struct {
 	Config *jsapi.StreamConfig `json:"config,omitempty"`
 	Limits jsapi.Limits        `json:"limits"`
 	View   View                `json:"view"`
 	Server ident.Server        `json:"server,omitempty"` // PlaceStream: the server to leave
+	Tags   []string            `json:"tags,omitempty"`   // PlaceStream: further tags of the server that takes its place
 
 	Replica uint64 `json:"replica,omitempty"` // PlaceStream: the replica to replace in place
 	Cancel  bool   `json:"cancel,omitempty"`  // PlaceStream: cancel the move in progress
@@ -86,7 +93,12 @@ func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.
 
 // MoveReplica returns the command that moves a stream's replica from a server to another one.
 func (v *View) MoveReplica(s *Stream, server ident.Server) command.Command {
-	p := proposal{View: *v, Server: server}
+	return v.MoveReplicaTo(s, server, nil)
+}
+
+// MoveReplicaTo is MoveReplica to a server that matches the tags, besides those of the stream's placement. Tags need rules.MoveHasTags.
+func (v *View) MoveReplicaTo(s *Stream, server ident.Server, tags []string) command.Command {
+	p := proposal{View: *v, Server: server, Tags: tags}
 	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 

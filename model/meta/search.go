@@ -25,6 +25,7 @@ type search struct {
 	keep      []Replica    // replicas that stay
 	skip      []Replica    // replicas on servers that must not be chosen
 	only      ident.Server // if not 0, the only server considered
+	tags      []string     // wanted besides those of the stream's placement
 	why       refusal
 }
 
@@ -38,8 +39,8 @@ type candidate struct {
 
 // refusal collects the reasons why servers did not qualify.
 type refusal struct {
-	offline, excluded, storage, unique, assets bool
-	missing, forbidden                         map[string]struct{} // tags
+	offline, excluded, storage, unique, assets, draining bool
+	missing, forbidden                                   map[string]struct{} // tags
 }
 
 // text returns the error description, worded as in nats-server.
@@ -50,7 +51,7 @@ func (r *refusal) text() string {
 		text  string
 	}{
 		{r.offline, "peer offline"}, {r.excluded, "exclude tag set"}, {r.storage, "insufficient storage"},
-		{r.unique, "server tag not unique"}, {r.assets, "miscellaneous issue"},
+		{r.unique, "server tag not unique"}, {r.assets, "miscellaneous issue"}, {r.draining, "server is draining"},
 	} {
 		if reason.given {
 			text += ", " + reason.text
@@ -89,7 +90,8 @@ func (s *search) isOnline(server ident.Server) bool {
 }
 
 // choose returns the servers for a replica count: first the kept ones in their order, then new ones. It prefers online servers, then those
-// with the fewest replicas, then those with the fewest reserved bytes. It fails if too few qualify, or if too few are online for a quorum.
+// that were not evacuated, then those with the fewest replicas, then those with the fewest reserved bytes. It fails if too few qualify, or
+// if too few are online for a quorum.
 func (s *search) choose(replicas int) ([]ident.Server, *jsapi.Error) {
 	wanted := replicas - len(s.keep)
 	assert.True(wanted >= 0, "a search does not take replicas away", uint64(replicas))
@@ -123,6 +125,11 @@ func (s *search) candidates() []candidate {
 		if s.only != 0 && server.ID != s.only || s.taken(server.ID) || !s.suits(server) {
 			continue
 		}
+		// A successor takes what its predecessor had, or a rolling restart on empty disks would cost streams their replicas.
+		if server.Drain == Draining && s.only == 0 {
+			s.why.draining = true
+			continue
+		}
 		limited := s.config.MaxBytes > 0 || server.capacity(s.config.Storage) == jsapi.NoCapacity
 		if s.clustered && limited && !s.planner.fits(server.ID, s.config.Storage, s.config.MaxBytes) {
 			s.why.storage = true
@@ -139,8 +146,9 @@ func (s *search) candidates() []candidate {
 		found = append(found, candidate{server: server, offline: !s.isOnline(server.ID), load: l, order: reserved})
 	}
 	slices.SortFunc(found, func(a, b candidate) int {
-		return cmp.Or(rank(a.offline, b.offline), cmp.Compare(a.load.Replicas, b.load.Replicas),
-			cmp.Compare(a.order, b.order), cmp.Compare(a.load.Preferred, b.load.Preferred), cmp.Compare(a.server.ID, b.server.ID))
+		return cmp.Or(rank(a.offline, b.offline), rank(a.server.Drain == Evacuated, b.server.Drain == Evacuated),
+			cmp.Compare(a.load.Replicas, b.load.Replicas), cmp.Compare(a.order, b.order),
+			cmp.Compare(a.load.Preferred, b.load.Preferred), cmp.Compare(a.server.ID, b.server.ID))
 	})
 	return s.distinctTags(found)
 }
@@ -175,9 +183,10 @@ func (s *search) suits(server *Server) bool {
 		return true
 	}
 	cluster := s.view.Cluster
-	var tags []string
+	tags := s.tags
 	if p := s.config.Placement; p != nil {
-		cluster, tags = cmp.Or(p.Cluster, cluster), p.Tags
+		cluster = cmp.Or(p.Cluster, cluster)
+		tags = append(slices.Clip(p.Tags), tags...)
 	}
 	if cluster != "" && server.Cluster != cluster {
 		return false

@@ -16,12 +16,13 @@ import (
 	"weir/spec/ident"
 )
 
-// A checkpoint consists of the head, the servers, and one section per stream, whose ID is the stream's group. Numbers without a size are
-// uvarints; strings and lists are prefixed with their length.
+// A checkpoint consists of the head, the servers, the mover once it was used, and one section per stream, whose ID is the stream's group.
+// Numbers without a size are uvarints; strings and lists are prefixed with their length.
 //
 //	head:    version (1) | applied (8, LE) | last time (8, LE) | next group (8, LE) | next replica | registrations |
 //	         formed (1, not there before it is)
 //	servers: version (1) | count | servers in JSON, ascending by id
+//	mover:   version (1), which is 5 | JSON
 //	stream:  version (1) | created (8, LE) | config version | placement | converged | moving (1) |
 //	         birth | replicas | former | first config JSON (empty: the same) | account | config JSON
 //
@@ -31,9 +32,11 @@ import (
 const (
 	headSection       uint64 = 0
 	serversSection    uint64 = 1
+	moverSection      uint64 = 2
 	sectionVersion           = 2
 	versionUndo              = 3
 	versionRules             = 4
+	versionMover             = 5
 	versionStandalone        = 1
 )
 
@@ -50,6 +53,9 @@ func (m *Machine) DirtySections(dst []uint64) []uint64 {
 // AllSections returns the ids of all sections.
 func (m *Machine) AllSections() []uint64 {
 	ids := []uint64{headSection, serversSection}
+	if m.mover != (mover{}) {
+		ids = append(ids, moverSection)
+	}
 	for _, s := range m.order {
 		ids = append(ids, uint64(s.Group))
 	}
@@ -86,6 +92,9 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	}
 	if id == serversSection {
 		return m.appendServers(dst), len(m.planner.servers) > 0
+	}
+	if id == moverSection {
+		return jsapi.AppendJSON(append(dst, versionMover), &m.mover), m.mover != mover{}
 	}
 	s := m.byGroup[ident.Group(id)]
 	if s == nil {
@@ -152,6 +161,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 		return m.restoreHead(data)
 	case serversSection:
 		return m.restoreServers(data)
+	case moverSection:
+		return m.restoreMover(data)
 	}
 	s, err := parseStream(data)
 	if err != nil {
@@ -171,6 +182,9 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 
 // knownVersion reports whether a section can have a version.
 func knownVersion(id uint64, version byte) bool {
+	if id == moverSection {
+		return version == versionMover
+	}
 	switch version {
 	case versionUndo:
 		return id > serversSection
@@ -213,6 +227,13 @@ func (m *Machine) restoreServers(data []byte) error {
 	}
 	if !r.Done() || len(m.planner.servers) == 0 {
 		return fmt.Errorf("%w: servers in %d bytes", ErrSection, len(data))
+	}
+	return nil
+}
+
+func (m *Machine) restoreMover(data []byte) error {
+	if err := json.Unmarshal(data[1:], &m.mover); err != nil || m.mover.MaxMoves < 0 {
+		return fmt.Errorf("%w: state of drains and rebalances in %d bytes", ErrSection, len(data))
 	}
 	return nil
 }
@@ -272,6 +293,9 @@ func (m *Machine) Digest() uint64 {
 	head, _ := m.AppendSection(nil, headSection)
 	if len(m.planner.servers) > 0 {
 		head = m.appendServers(head)
+	}
+	if m.mover != (mover{}) {
+		head, _ = m.AppendSection(head, moverSection)
 	}
 	hash := fnv.New64a()
 	hash.Write(binary.LittleEndian.AppendUint64(head, m.sum))

@@ -27,6 +27,8 @@ type Server struct {
 	MemoryMax int64 `json:"memory_max,omitempty"`
 	// Registered is its position in the order of registration, from 1. The catalog assigns it.
 	Registered uint64 `json:"registered,omitempty"`
+	// Drain is set by an operator. It outlasts restarts, and passes to a server that takes over the name.
+	Drain Drain `json:"drain,omitempty"`
 	// Removed is set once it has permanently left the cluster.
 	Removed bool `json:"removed,omitempty"`
 	// Lost is set if a rescue went ahead without it. Its logs may contradict those of the cluster, so no server may talk to it again.

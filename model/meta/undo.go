@@ -12,6 +12,8 @@ type Undo struct {
 	Servers []ident.Server `json:"servers"`
 	// Placement was the configured placement.
 	Placement *jsapi.Placement `json:"placement,omitempty"`
+	// Reason is jsapi.MoveForDrain or MoveForRebalance, or empty for a move that was requested by itself.
+	Reason string `json:"reason,omitempty"`
 }
 
 // recordMove makes the move from old to next cancellable, provided that old had converged and so is a safe state to return to.
@@ -25,9 +27,8 @@ func recordMove(next, old *Stream) {
 	}
 }
 
-// cancelMove returns a stream to the servers and the configured placement that it had before its current move. Those servers have kept
-// their replicas, since the move has not converged.
-func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
+// checkUndo refuses if a stream has no move that can be cancelled.
+func (m *Machine) checkUndo(old *Stream) *jsapi.Error {
 	switch {
 	case old.IsConverged():
 		return jsapi.CodeStreamReconfigureNotInProgress.Err()
@@ -38,6 +39,15 @@ func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
 		if _, held := old.On(server); !held || m.planner.servers[server].Removed {
 			return jsapi.CodeStreamGeneralError.With("the move can not be cancelled: a server that held the stream has left the cluster")
 		}
+	}
+	return nil
+}
+
+// cancelMove returns a stream to the servers and the configured placement that it had before its current move. Those servers have kept
+// their replicas, since the move has not converged.
+func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
+	if refused := m.checkUndo(old); refused != nil {
+		return refused
 	}
 	next, config := *old, *old.Config
 	config.Placement = old.Undo.Placement

@@ -129,6 +129,12 @@ const (
 	// Before, all consumers counted.
 	SourcingConsumersCountApart Change = 6
 
+	// Redistribution: the command Redistribute exists, and with it draining servers and rebalances. An evacuation left no trace.
+	Redistribution Change = 6
+
+	// MoveHasTags: PlaceStream can name tags that the new server must have. They were ignored.
+	MoveHasTags Change = 6
+
 	// BanRemovedServer: RemoveServer can mark one removed server as lost, for the rescue of a stream. Before, only a rescue of the catalog did.
 	BanRemovedServer Change = 6
 )

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/rescue"
 	"weir/spec/ident"
@@ -131,6 +132,10 @@ const (
 )
 
 func (b *apiBackend) Query(q *api.Query, done func([]byte)) { b.forwarder.Query(q, done) }
+
+func (b *apiBackend) Require(change rules.Change, what string) *jsapi.Error {
+	return b.groups.Require(change, what)
+}
 
 func (b *apiBackend) Forward(r *api.Request) { b.redispatch(r) }
 

@@ -49,7 +49,7 @@ type request struct {
 // Paths returns the monitoring endpoints, relative to the base path.
 func Paths() []string {
 	return []string{"/", "/varz", "/connz", "/subsz", "/subscriptionsz", "/jsz", "/healthz", "/routez", "/gatewayz",
-		"/leafz", "/accountz", "/accstatz", "/raftz", "/ipqueuesz", "/stopz"}
+		"/leafz", "/accountz", "/accstatz", "/raftz", "/ipqueuesz", "/stopz", "/placementz"}
 }
 
 // Handle serves one request. Unknown paths get status 404. A panic fails only this request, which is safe because monitoring changes no
@@ -84,6 +84,12 @@ func answer(path string, query url.Values, source Source, encode func(any) ([]by
 		return r.healthz()
 	case "/stopz":
 		return r.stopz(encode)
+	case "/placementz":
+		cluster := source.Snapshot(Want{Placement: true}).Cluster
+		if cluster == nil || cluster.Placement == nil {
+			return text(statusNotFound, "this server is not a member of a JetStream cluster\n")
+		}
+		body = cluster.Placement
 	case "/routez":
 		body = r.routez()
 	case "/gatewayz":

@@ -22,6 +22,8 @@ type Cluster struct {
 	Clock string
 	// Meta is the catalog's Raft group; nil without JetStream.
 	Meta *MetaGroup
+	// Placement is the spread of the replicas, with drains and rebalances; nil without JetStream or Want.Placement.
+	Placement *jsapi.PlacementReport
 }
 
 // MetaGroup is the Raft group of the catalog as one of its members sees it. Sizes are bytes, times unix nanoseconds.
@@ -74,10 +76,14 @@ func (s *Snapshot) meta() *metaCluster {
 		return nil
 	}
 	m := s.Cluster.Meta
-	return &metaCluster{
-		Name: s.Cluster.Name, Leader: m.Leader, Peer: m.Peer, Replicas: m.Replicas, Size: m.Size, Quorum: m.Quorum, Pending: m.Pending,
+	doc := &metaCluster{
+		Name: s.Cluster.Name, Leader: m.Leader, Peer: m.Peer, Size: m.Size, Quorum: m.Quorum, Pending: m.Pending,
 		Snapshot: &metaSnapshot{m.UnsavedEntries, m.UnsavedBytes, jsapi.Time(m.SavedNanos), m.SaveNanos},
 	}
+	if m.Leading {
+		doc.Replicas = m.Replicas // a follower does not know whether the others are current
+	}
+	return doc
 }
 
 // leads reports whether the server leads the catalog. A standalone server always does.

@@ -40,6 +40,8 @@ type Want struct {
 	UnhealthyOnly bool
 	// Needed asks for the groups that would lose their majority if the server stopped.
 	Needed bool
+	// Placement asks for Cluster.Placement.
+	Placement bool
 	// Raft asks for the Raft groups of Account.
 	Raft bool
 	// Pacer, if not nil, lets the engine run while long lists are collected. They then do not show one moment.

@@ -280,6 +280,9 @@ func (gs *Groups) catalogReplaced(old *meta.Machine) {
 
 // applyPlacement reacts to a new placement of a stream by starting, keeping or dropping the local replica.
 func (gs *Groups) applyPlacement(g *Group, entry *meta.Stream) {
+	if !entry.IsConverged() {
+		g.placedAt = gs.step.Wall
+	}
 	g.Entry = entry
 	mine, here := entry.On(gs.config.Server)
 	switch {

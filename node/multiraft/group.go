@@ -46,6 +46,8 @@ type Group struct {
 	serving  bool  // this server leads the group and has announced it
 	ledSince int64 // monotonic time at which this server became leader, or last tried to hand over
 
+	placedAt int64 // wall-clock time at which this server learned of the stream's latest placement; 0 if that was before its start
+
 	capturedVersion uint64        // the configuration version whose subjects are captured
 	proposedVersion uint64        // the configuration version that is proposed to the stream
 	raising         rules.Version // the version of the rules that is proposed to the stream
@@ -74,6 +76,9 @@ func (g *Group) Durable() bool { return g.Replica != nil && !g.Replica.Volatile(
 
 // Offline reports whether the stream can not be used through this server: its replica here is stopped, and no other server has one.
 func (g *Group) Offline() bool { return g.Health.Stopped() && len(g.Entry.Replicas) < 2 }
+
+// PlacedAt returns when this server learned of the stream's latest placement, in unix nanoseconds, or else when the stream was created.
+func (g *Group) PlacedAt() int64 { return max(g.placedAt, g.Entry.Created) }
 
 // CheckpointErr returns the error of the last checkpoint, or nil.
 func (g *Group) CheckpointErr() error { return g.checkpointer.err }

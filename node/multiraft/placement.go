@@ -18,6 +18,9 @@ func (gs *Groups) Bootstrapped(g *Group) bool {
 // Awaited says what a clustered server without a catalog is waiting for, and is "" otherwise.
 func (gs *Groups) Awaited() string { return gs.placement.Awaited() }
 
+// View returns the servers that this one reaches, and its rules of placement.
+func (gs *Groups) View() meta.View { return gs.placement.View() }
+
 // Obsolete reports whether this server has started on a data directory that its cluster has removed and needs no more. It can then join
 // as a new server. One that is removed while it runs stays out, as the operator is about to stop it.
 func (gs *Groups) Obsolete() bool { return gs.placement.Released() && !gs.status.wasMember }
@@ -67,6 +70,15 @@ func (e placementEnv) Leads(id ident.Group) bool { return e.leads(id) }
 
 func (e placementEnv) CanChange(id ident.Group) bool {
 	return e.leads(id) && !e.byID[id].Health.Stopped() && e.journal.Full() == nil && e.journal.Failure() == nil
+}
+
+func (e placementEnv) MaxHAAssets() int {
+	for _, a := range e.accounts.All() {
+		if limits := a.Limits(); limits != nil {
+			return limits.MaxHAAssets // it is the server's, and the same for all
+		}
+	}
+	return 0
 }
 
 func (e placementEnv) RaiseExpected() bool { return e.upgrade.Expected() }

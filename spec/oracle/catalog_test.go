@@ -11,6 +11,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/spec/ident"
 	"weir/spec/oracle/catalog"
 )
@@ -30,6 +31,7 @@ type catalogRun struct {
 func TestCatalogAgreesWithOracle(t *testing.T) {
 	forSeeds(t, 10, func(d *dice) {
 		r := &catalogRun{dice: d, machine: meta.New(), sections: map[uint64][]byte{}}
+		r.apply(command.RaiseVersionArgs{To: rules.Latest}.Command(), 0)
 		r.limits = jsapi.Limits{Account: r.drawLimits(), ServerMaxStore: pick[int64](d, 0, 500), ServerMaxMemory: pick[int64](d, 0, 300)}
 		if d.IntN(4) == 0 {
 			r.limits.Account.Tiers = map[string]jsapi.AccountLimits{"R1": r.drawLimits(), "R3": r.drawLimits()}
@@ -44,7 +46,8 @@ func TestCatalogAgreesWithOracle(t *testing.T) {
 			case step < standalone+5:
 				r.register()
 			default:
-				pick(d, r.create, r.create, r.update, r.update, r.update, r.manage, r.manage, r.manage, r.manage, r.register, r.administer, r.restart)()
+				pick(d, r.create, r.create, r.update, r.update, r.update, r.manage, r.manage, r.manage, r.manage, r.register, r.administer, r.restart,
+					r.redistribute, r.redistribute)()
 			}
 		}
 	})
@@ -142,7 +145,8 @@ func (r *catalogRun) manage() {
 	case 2:
 		r.forward(r.view.Replace(s, replica.ID), r.oracle.Replace(s, replica.ID))
 	case 3, 4:
-		r.forward(r.view.MoveReplica(s, replica.Server), r.oracle.MoveReplica(s, replica.Server, &r.view))
+		tags := pick(r, nil, nil, []string{"ssd"}, []string{"!az:1"})
+		r.forward(r.view.MoveReplicaTo(s, replica.Server, tags), r.oracle.MoveReplica(s, replica.Server, tags, &r.view))
 	case 5, 6:
 		r.apply(meta.CancelMove(s), r.oracle.CancelMove(s))
 	default:
@@ -173,7 +177,44 @@ func (r *catalogRun) administer() {
 		return
 	}
 	id := r.drawServer()
+	if r.IntN(3) == 0 {
+		r.forward(meta.Ban(id), r.oracle.Ban(id))
+		return
+	}
 	r.apply(r.view.Remove(id), r.oracle.Remove(id, &r.view))
+}
+
+// redistribute makes a request of a drain or rebalance, and then proposes every move, as a leader with a stale catalog might.
+func (r *catalogRun) redistribute() {
+	maxMoves := pick(r, 0, 0, 1, 2)
+	switch latest := r.machine.Rebalance(); r.IntN(6) {
+	case 0, 1:
+		id, to := r.drawServer(), pick(r, meta.NotDraining, meta.Draining, meta.Evacuated)
+		r.apply(meta.SetDrain(id, to, maxMoves), r.oracle.SetDrain(id, to, maxMoves))
+	case 2, 3:
+		r.oracle.StartRebalance(maxMoves)
+		r.apply(meta.StartRebalance(maxMoves), 0)
+	case 4:
+		r.oracle.CancelRebalance()
+		r.apply(meta.CancelRebalance(), 0)
+	default:
+		if latest != nil {
+			r.apply(meta.FinishRebalance(&meta.Rebalance{ID: latest.ID - 1}), 0)
+			r.oracle.FinishRebalance()
+			r.apply(meta.FinishRebalance(latest), 0)
+		}
+	}
+	view, possible := &meta.MoverView{View: r.view}, false
+	next, found := r.machine.NextMove(view, new(meta.Scan))
+	proposed := found && (r.machine.Rebalance() == nil || next.String() != new(meta.FinishRebalance(r.machine.Rebalance())).String())
+	for _, s := range r.oracle.Sorted() {
+		for _, replica := range slices.Clone(s.Replicas) {
+			code := r.oracle.Move(s, replica.Server, &r.view)
+			r.apply(view.Move(s, replica.Server), code)
+			possible = possible || code == 0
+		}
+	}
+	r.equal("the leader finds a move", proposed, possible)
 }
 
 // forward is apply for a command that another server sends to the leader. A copy that is cut off must not get through.
@@ -212,7 +253,7 @@ func describeStreams(streams []*meta.Stream) (lines []string) {
 	for _, s := range streams {
 		c := s.Config
 		lines = append(lines, fmt.Sprintln(s.Account, s.Name, s.Group, s.Version, s.Replicas, s.Former, s.Placement, s.Converged, s.Moving,
-			s.Undo != nil, c.Subjects, c.Replicas, c.MaxBytes, c.Placement))
+			s.Undo != nil, s.Undo != nil && s.Undo.Reason == jsapi.MoveForRebalance, c.Subjects, c.Replicas, c.MaxBytes, c.Placement))
 	}
 	return lines
 }
@@ -230,6 +271,13 @@ func (r *catalogRun) compareState() {
 		r.equal("server", []any{*m.Server(s.ID), m.Load(s.ID), m.Holds(s.ID), slices.Contains(m.Removed(), s.ID)},
 			[]any{*s, o.Load(s.ID), holds, s.Removed})
 	}
+	progress := func(of *meta.Rebalance) any {
+		if of == nil {
+			return nil
+		}
+		return fmt.Sprint(of.State, of.Moved)
+	}
+	r.equal("mover", []any{m.MaxMoves(), progress(m.Rebalance())}, []any{o.MaxMoves(), progress(o.Rebalance)})
 	repairable, _ := m.Repairable(&r.view, 0)
 	r.equal("repairable", repairable, o.Repairable(&r.view))
 }

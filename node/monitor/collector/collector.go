@@ -81,6 +81,9 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	}
 	if c := v.env.Cluster(); c != nil {
 		s.Cluster = v.cluster(c)
+		if want.Placement && s.JetStream != nil {
+			s.Cluster.Placement = v.env.Catalog().Report(new(c.View()))
+		}
 	}
 	if want.Remote {
 		s.Remote = remoteInterest(accounts)

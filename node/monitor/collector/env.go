@@ -122,6 +122,8 @@ type Group struct {
 	Damaged, ReadFailed, SaveFailed, Contradicted error
 	// Behind explains why the replica is not a current voter, and Lost how the stream has lost its only replica. Each may be "".
 	Behind, Lost string
+	// PlacedAt is when the stream's latest placement became known here, in unix nanoseconds.
+	PlacedAt int64
 	// Repairing is set while damaged data is fetched from other servers.
 	Repairing bool
 	// LastSave is the time and the duration of the last checkpoint since the start, for monitoring.
@@ -136,6 +138,8 @@ type Cluster struct {
 	Removed bool
 	// Awaited says what a server without a catalog is waiting for.
 	Awaited string
+	// View returns the servers that this one reaches, and its rules of placement.
+	View func() meta.View
 	// Undecided is how the catalogs of the servers differ, when no majority says which is right.
 	Undecided error
 }

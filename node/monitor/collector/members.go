@@ -61,6 +61,9 @@ func (v *Collector) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 			}
 		}
 	}
+	if entry != nil && !entry.IsConverged() {
+		info.Desired = v.desired(entry, members)
+	}
 	slices.SortFunc(info.Replicas, func(a, b *jsapi.PeerInfo) int { return cmp.Compare(a.Name, b.Name) })
 	return info
 }

@@ -129,6 +129,9 @@ func (s *subsystems) Group(id ident.Group) *Group {
 		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastCheckpoint(),
 	}
 	shown.Behind = s.Groups.Behind(g)
+	if g.Entry != nil {
+		shown.PlacedAt = g.PlacedAt()
+	}
 	if s.Groups.Lost(g) {
 		shown.Lost = s.Groups.DescribeLoss(g)
 	}
@@ -152,7 +155,7 @@ func (s *subsystems) Cluster() *Cluster {
 	for _, p := range s.Peers.All() {
 		peers[p.Hello.Name] = monitor.Peer{ID: p.ID, RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
 	}
-	return &Cluster{Removed: s.Groups.Removed(), Awaited: s.Groups.Awaited(), Undecided: undecided, Known: monitor.Cluster{
+	return &Cluster{Removed: s.Groups.Removed(), Awaited: s.Groups.Awaited(), Undecided: undecided, View: s.Groups.View, Known: monitor.Cluster{
 		Name: s.ClusterName, ActiveServers: 1 + len(s.Peers.All()), Peers: peers,
 		ClientURLs: s.Broker.Sessions().Info.ConnectURLs, WebURLs: s.Broker.Sessions().WebURLs, Clock: s.Groups.ClockWarning(),
 	}}

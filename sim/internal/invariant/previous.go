@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,6 +48,10 @@ func tooNewCommand(c *command.Command) string {
 	case command.FollowSourceArgs:
 		if args.Time != 0 {
 			return "the time of a position in a source"
+		}
+	case command.PlaceStreamArgs:
+		if bytes.Contains(args.Proposal, []byte(`"tags":`)) {
+			return "the tags of a move"
 		}
 	case command.RestoreConsumerArgs:
 		if progress, err := consumer.ParseProgress(args.Progress); err == nil && progress.HasDelays() {

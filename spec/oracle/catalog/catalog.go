@@ -21,7 +21,11 @@ type Catalog struct {
 	// Servers are in order of registration, and include the removed ones.
 	Servers []*meta.Server
 
+	// Rebalance is the latest one, or nil. Only its state and its count of moves are set.
+	Rebalance *meta.Rebalance
+
 	groups, replicas uint64 // IDs assigned so far
+	maxMoves         int
 }
 
 // Stream returns a stream, even if it is being restored, or nil.
@@ -63,7 +67,7 @@ func (c *Catalog) Update(account string, config *jsapi.StreamConfig, limits *jsa
 		return jsapi.CodeStreamNotFound
 	}
 	s, was := *old, old.Config
-	s.Config, s.Version = config, old.Version+1
+	s.Config, s.Version = config, c.nextVersion(old)
 	more := max(config.MaxBytes, 0) - max(was.MaxBytes, 0)
 	needsMore := more > 0 || config.Replicas > was.Replicas || limits.Tier != 0 && config.Replicas != was.Replicas
 	switch {
@@ -105,7 +109,7 @@ func (c *Catalog) EndRestore(s *meta.Stream, complete bool) jsapi.Code {
 	if !s.Config.Restoring() {
 		return jsapi.CodeStreamNotFound
 	}
-	if s.Config, s.Version = s.Config.Restored(), s.Version+1; !complete {
+	if s.Config, s.Version = s.Config.Restored(), c.nextVersion(s); !complete {
 		c.Streams = without(c.Streams, s)
 	}
 	return 0

@@ -52,7 +52,7 @@ func (c *Catalog) fill(config *jsapi.StreamConfig, keep, barred []ident.Server, 
 	for len(keep)+len(added) < config.Replicas {
 		var open []ident.Server
 		for _, server := range c.Servers {
-			if !slices.Contains(barred, server.ID) && c.qualifies(server.ID, config, slices.Concat(keep, added), view) {
+			if !slices.Contains(barred, server.ID) && server.Drain != meta.Draining && c.qualifies(server.ID, config, slices.Concat(keep, added), view) {
 				open = append(open, server.ID)
 			}
 		}
@@ -61,7 +61,8 @@ func (c *Catalog) fill(config *jsapi.StreamConfig, keep, barred []ident.Server, 
 		}
 		added = append(added, ranked(open, func(id ident.Server) []int64 {
 			reserved, _ := c.usage(id, config.Storage)
-			return []int64{-int64(len(online(view, id))), int64(c.Load(id).Replicas), reserved, int64(c.Load(id).Preferred), int64(id)}
+			evacuated := int64(len(c.Server(id).Drain))
+			return []int64{-int64(len(online(view, id))), evacuated, int64(c.Load(id).Replicas), reserved, int64(c.Load(id).Preferred), int64(id)}
 		})[0])
 	}
 	return added
@@ -109,12 +110,17 @@ func (c *Catalog) placeNew(s *meta.Stream, view *meta.View) bool {
 	if servers == nil {
 		return false
 	}
+	c.place(s, c.leaderFirst(servers))
+	s.Converged = s.Placement
+	return true
+}
+
+// leaderFirst exchanges the first of the servers with the one that is preferred least often.
+func (c *Catalog) leaderFirst(servers []ident.Server) []ident.Server {
 	leader := ranked(servers, func(id ident.Server) []int64 { return []int64{int64(c.Load(id).Preferred)} })[0]
 	servers[slices.Index(servers, leader)] = servers[0]
 	servers[0] = leader
-	c.place(s, servers)
-	s.Converged = s.Placement
-	return true
+	return servers
 }
 
 // replan moves or scales s, the updated copy of old.
@@ -168,16 +174,24 @@ func (c *Catalog) Converge(s *meta.Stream, placement uint64, view *meta.View) {
 	if placement != s.Placement || placement == s.Converged {
 		return
 	}
+	if slices.Contains(c.moving(jsapi.MoveForRebalance), s) && c.Rebalance.Running() {
+		c.Rebalance.Moved++
+	}
 	if s.Converged, s.Former, s.Moving, s.Undo = placement, nil, false, nil; len(view.Online) > 0 {
 		c.repair(s, view)
 	}
 }
 
-// MoveReplica moves a stream off a server.
-func (c *Catalog) MoveReplica(s *meta.Stream, from ident.Server, view *meta.View) jsapi.Code {
+// MoveReplica moves a stream off a server, to one that matches the tags.
+func (c *Catalog) MoveReplica(s *meta.Stream, from ident.Server, tags []string, view *meta.View) jsapi.Code {
 	on, holders := serversOf(s.Replicas), serversOf(s.Replicas, s.Former)
 	if !slices.Contains(holders, from) {
 		return jsapi.CodeClusterPeerNotMember
+	}
+	for _, server := range c.Servers {
+		if !c.allowed(server.ID, &jsapi.StreamConfig{Placement: &jsapi.Placement{Cluster: server.Cluster, Tags: tags}}, view) {
+			holders = append(holders, server.ID)
+		}
 	}
 	to := c.choose(s.Config, without(on, from), holders, view)
 	if to == nil || !slices.Contains(on, from) {
@@ -194,13 +208,17 @@ func (c *Catalog) CancelMove(s *meta.Stream) jsapi.Code {
 	switch {
 	case s.Placement == s.Converged:
 		return jsapi.CodeStreamReconfigureNotInProgress
-	case s.Undo == nil || len(s.Undo.Servers) > s.Config.Replicas || len(filter(s.Undo.Servers, c.isMember)) < len(s.Undo.Servers):
+	case !c.canUndo(s):
 		return jsapi.CodeStreamGeneralError
 	}
 	s.Config = s.Config.Clone()
-	s.Config.Placement, s.Version = s.Undo.Placement, s.Version+1
+	s.Config.Placement, s.Version = s.Undo.Placement, c.nextVersion(s)
 	c.place(s, s.Undo.Servers)
 	return 0
+}
+
+func (c *Catalog) canUndo(s *meta.Stream) bool {
+	return s.Undo != nil && len(s.Undo.Servers) <= s.Config.Replicas && len(filter(s.Undo.Servers, c.isMember)) == len(s.Undo.Servers)
 }
 
 // Replace gives a replica a new ID, unless it is the only one.

@@ -29,6 +29,7 @@ func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 		return jsapi.CodeRaftGeneral
 	case known != nil:
 		server.Registered = known.Registered
+		server.Drain = known.Drain
 		*known = server
 	default:
 		c.Servers = append(c.Servers, &server)
@@ -39,6 +40,7 @@ func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 	}
 	if namesake != nil {
 		namesake.Removed = true
+		server.Drain = namesake.Drain
 		c.succeed(namesake.ID, server.ID, &view)
 	}
 	for _, s := range c.Streams {
@@ -65,6 +67,8 @@ func (c *Catalog) succeed(from, to ident.Server, view *meta.View) {
 func (c *Catalog) Remove(id ident.Server, view *meta.View) jsapi.Code {
 	server := c.Server(id)
 	switch {
+	case server != nil && server.Lost:
+		return 0
 	case server == nil || server.Removed:
 		return jsapi.CodeClusterServerNotMember
 	case len(c.Members()) == 1:
@@ -73,6 +77,22 @@ func (c *Catalog) Remove(id ident.Server, view *meta.View) jsapi.Code {
 	server.Removed = true
 	c.repairAll(view)
 	return 0
+}
+
+// Ban marks a removed server as lost.
+func (c *Catalog) Ban(id ident.Server) jsapi.Code {
+	server := c.Server(id)
+	if server == nil || !server.Removed {
+		return jsapi.CodeClusterRescue
+	}
+	server.Lost = true
+	return 0
+}
+
+// nextVersion returns the version of a stream's next configuration. It lies beyond any that a lost server can have assigned.
+func (c *Catalog) nextVersion(s *meta.Stream) uint64 {
+	lost := filter(c.Servers, func(s *meta.Server) bool { return s.Lost })
+	return max(s.Version, uint64(len(lost))<<40) + 1
 }
 
 // Load sums up the replicas that are assigned to a server.

@@ -286,7 +286,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 	e, args, ok := find(r.Subject)
 	system := a.config.SystemAccount != "" && r.Account == a.config.SystemAccount
 	switch {
-	case ok && e.system && a.clustered():
+	case ok && e.system && (a.clustered() || !e.clustered):
 		return e, args, system
 	case system && (!ok || e.kind != jsapi.TypeAccountInfo):
 		return &systemEndpoint, arguments{}, true

@@ -3,6 +3,7 @@ package api
 import (
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -35,6 +36,8 @@ type Cluster interface {
 	// CheckLost returns an error if the stream's only replica seems to be gone for good. ConfirmLost makes sure of that.
 	CheckLost(group ident.Group) *jsapi.Error
 	ConfirmLost(entry *meta.Stream, done func(lost bool))
+	// Require returns an error for the client, which names what, unless the cluster version has the change.
+	Require(change rules.Change, what string) *jsapi.Error
 	// Forward dispatches a request as if it had just arrived here. It takes ownership of r.
 	Forward(r *Request)
 }

@@ -20,7 +20,7 @@ type endpoint struct {
 	form form
 	// catalog says that the leader of the catalog answers, not that of the stream's group.
 	catalog bool
-	// system restricts the endpoint to the system account of a cluster.
+	// system restricts the endpoint to the system account.
 	system bool
 	// clustered says that a standalone server refuses the request.
 	clustered bool
@@ -148,6 +148,11 @@ func systemEndpoints() []endpoint {
 		{words: "META.RESCUE", kind: jsapi.TypeMetaRescue, failed: bare, run: (*call).metaRescue},
 		{words: "SERVER.REMOVE", kind: jsapi.TypeMetaServerRemove, failed: success, run: (*call).serverRemove},
 		{words: "SERVER.EVACUATE", kind: jsapi.TypeMetaServerEvac, failed: success, run: (*call).serverEvacuate},
+		{words: "SERVER.DRAIN", kind: jsapi.TypePlacement, failed: bare, run: (*call).serverDrain},
+		{words: "SERVER.UNDRAIN", kind: jsapi.TypePlacement, failed: bare, run: (*call).serverUndrain},
+		{words: "META.REBALANCE.START", kind: jsapi.TypePlacement, failed: bare, run: (*call).rebalanceStart},
+		{words: "META.REBALANCE.CANCEL", kind: jsapi.TypePlacement, failed: bare, run: (*call).rebalanceCancel},
+		{words: "META.PLACEMENT", kind: jsapi.TypePlacement, failed: bare, run: (*call).placement},
 		{words: "ACCOUNT.PURGE.", form: streamArg, kind: jsapi.TypeAccountPurge, failed: failedPurgeAccount,
 			run: (*call).accountPurge},
 		{words: "ACCOUNT.STREAM.MOVE.", form: consumerArgs, kind: jsapi.TypeStreamUpdate, failed: bare,
@@ -163,7 +168,9 @@ var table = allEndpoints()
 func allEndpoints() []endpoint {
 	all := endpoints()
 	for _, e := range systemEndpoints() {
-		e.system, e.catalog, e.clustered = true, true, true
+		e.system = true
+		e.catalog = true
+		e.clustered = e.kind != jsapi.TypeAccountPurge
 		all = append(all, e)
 	}
 	return all

@@ -370,3 +370,58 @@ func TestAccountPurgeDeletesItsStreams(t *testing.T) {
 		t.Errorf("%d streams are left after %s", len(left), answer)
 	}
 }
+
+func TestEvacuatedServerIsTheLastResort(t *testing.T) {
+	f := newFleet(4)
+	f.raise()
+	f.ask("SYS", "SERVER.EVACUATE", `{"peer":"n4"}`)
+	for i := range 4 {
+		f.mustAsk(t, fmt.Sprint("STREAM.CREATE.S", i), fmt.Sprintf(`{"name":"S%d","num_replicas":3}`, i))
+	}
+	if got := f.catalog.Load(4).Replicas; got != 0 {
+		t.Errorf("it has got %d replicas", got)
+	}
+	f.mustAsk(t, "STREAM.CREATE.ALL", `{"name":"ALL","num_replicas":4}`)
+	f.ask("SYS", "SERVER.UNDRAIN", `{"peer":"n4"}`)
+	f.mustAsk(t, "STREAM.CREATE.T", `{"name":"T"}`)
+	if _, on := f.catalog.Stream("A", "T").Member(4); !on {
+		t.Error("it gets nothing after the evacuation was undone")
+	}
+}
+
+func TestMoveWithoutAServerLeavesTheBusiestForOneWithTheTags(t *testing.T) {
+	f := newFleet(5)
+	f.raise()
+	f.mustAsk(t, "STREAM.CREATE.S", `{"name":"S","num_replicas":3}`)
+	f.mustAsk(t, "STREAM.CREATE.P", `{"name":"P","placement":{"tags":["az:2"]}}`)
+	answer := f.ask("SYS", "ACCOUNT.STREAM.MOVE.A.S", `{"tags":["az:5"]}`)
+	s := f.catalog.Stream("A", "S")
+	_, left := s.FormerOn(2)
+	if _, arrived := s.Member(5); !left || !arrived {
+		t.Errorf("S moves from %v to %v: %s", s.Former, s.Replicas, answer)
+	}
+}
+
+func TestRequestsOfDrainsAndRebalances(t *testing.T) {
+	f := newFleet(3)
+	if got := f.ask("SYS", "SERVER.DRAIN", `{"peer":"n1"}`); !strings.Contains(got, "needs a later version") {
+		t.Errorf("before the version is raised: %s", got)
+	}
+	f.raise()
+	for _, c := range []struct{ subject, body, want string }{
+		{"SERVER.DRAIN", ``, `"err_code":10003`},
+		{"SERVER.DRAIN", `{"peer":"zz"}`, `"err_code":10044`},
+		{"SERVER.DRAIN", `{"peer":"n1","max_moves":-1}`, `max_moves must be between`},
+		{"SERVER.DRAIN", `{"peer":"n1","max_moves":7}`, `"drain":"draining"`},
+		{"META.PLACEMENT", ``, `"max_moves":7`},
+		{"META.REBALANCE.CANCEL", ``, `"max_moves":7,"moving":0`},
+		{"META.REBALANCE.START", `{"max_moves":1000}`, `max_moves must be between`},
+		{"META.REBALANCE.START", `now`, `"err_code":10025`},
+		{"META.REBALANCE.START", ``, `"state":"running"`},
+		{"META.REBALANCE.CANCEL", ``, `"state":"cancelled"`},
+	} {
+		if got := f.ask("SYS", c.subject, c.body); !strings.Contains(got, c.want) {
+			t.Errorf("%s %s: %s", c.subject, c.body, got)
+		}
+	}
+}

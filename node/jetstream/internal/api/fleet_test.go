@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -64,6 +65,18 @@ func (f *fleet) leads(group ident.Group) uint64 {
 		return 0
 	}
 	return uint64(f.leaders[group])
+}
+
+func (n *node) Require(change rules.Change, what string) *jsapi.Error {
+	if !n.catalog.Version().Has(change) {
+		return jsapi.CodeStreamGeneralError.With(what + " needs a later version")
+	}
+	return nil
+}
+
+// raise puts the latest version in force.
+func (f *fleet) raise() {
+	f.world.Propose(meta.Group, new(command.RaiseVersionArgs{To: rules.Latest}.Command()), func(*effect.Effect) {})
 }
 
 func (n *node) Catalog() *meta.Machine {

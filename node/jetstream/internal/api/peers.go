@@ -7,6 +7,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -127,12 +128,18 @@ func (c *call) streamCancelMove([]byte) {
 	c.lookup(c.cancelMove)
 }
 
-// decodeMember reads the body of a request about a server of the cluster: by its short id or, without one, its name.
+// decodeMember reads the body of a request about a server of the cluster.
 func (c *call) decodeMember(body []byte) (ident.Server, bool) {
 	var request jsapi.ServerRequest
-	switch {
-	case !c.decodeRequired(body, &request):
+	if !c.decodeRequired(body, &request) {
 		return 0, false
+	}
+	return c.member(request)
+}
+
+// member finds the server that a request names, by its short id or, without one, its name, or refuses.
+func (c *call) member(request jsapi.ServerRequest) (ident.Server, bool) {
+	switch {
 	case request.Peer != "":
 		request.Server = ""
 	case request.Server == "":
@@ -162,8 +169,8 @@ func (c *call) serverRemove(body []byte) {
 	})
 }
 
-// serverEvacuate answers SERVER.EVACUATE: it replaces the named server in every stream for which a replacement exists. Like the reference
-// server it does not wait for the moves; unlike it, it reports streams that cannot be moved.
+// serverEvacuate answers SERVER.EVACUATE: it replaces the named server in every stream for which a replacement exists, and keeps new
+// replicas away from it. Like the reference server it does not wait for the moves; unlike it, it reports streams that cannot be moved.
 func (c *call) serverEvacuate(body []byte) {
 	server, ok := c.decodeMember(body)
 	if !ok {
@@ -188,6 +195,15 @@ func (c *call) serverEvacuate(body []byte) {
 		}
 		c.succeed()
 	}
+	if c.backend.Require(rules.Redistribution, "") == nil && !c.backend.Catalog().Server(server).Removed {
+		open++
+		c.backend.Propose(meta.Group, new(meta.SetDrain(server, meta.Evacuated, 0)), func(r *effect.Effect) {
+			if r.Err != nil {
+				failed = new(*r.Err)
+			}
+			done()
+		})
+	}
 	for _, entry := range slices.Clone(c.backend.Catalog().All()) {
 		if _, member := entry.Member(server); !member {
 			continue
@@ -208,14 +224,29 @@ func (c *call) serverEvacuate(body []byte) {
 	done()
 }
 
-// accountPurge answers ACCOUNT.PURGE: the streams of the account are deleted.
+// accountPurge answers ACCOUNT.PURGE: the streams of the account are deleted, also if it is not configured any more.
 func (c *call) accountPurge([]byte) {
 	account, _ := c.systemArguments()
-	for _, entry := range c.backend.Catalog().Streams(account) {
-		del := meta.Delete(entry)
-		c.backend.Propose(meta.Group, &del, func(*effect.Effect) {})
+	streams := slices.Clone(c.backend.Catalog().Streams(account))
+	open := 1 + len(streams)
+	var failed *jsapi.Error
+	done := func(r *effect.Effect) {
+		if r.Err != nil && !jsapi.CodeStreamNotFound.Is(r.Err) {
+			failed = new(*r.Err)
+		}
+		open--
+		switch {
+		case open > 0:
+		case failed != nil:
+			c.refuse(failed)
+		default:
+			c.respond(purgeAccountResponse{Response: c.response(), Initiated: true})
+		}
 	}
-	c.respond(purgeAccountResponse{Response: c.response(), Initiated: true})
+	for _, entry := range streams {
+		c.backend.Propose(meta.Group, new(meta.Delete(entry)), done)
+	}
+	done(&effect.Effect{})
 }
 
 // purgeAccountResponse answers ACCOUNT.PURGE.
@@ -230,7 +261,7 @@ func failedPurgeAccount(r jsapi.Response) any { return purgeAccountResponse{Resp
 // and a consumer.
 func (c *call) systemArguments() (account, stream string) { return c.stream, c.consumer }
 
-// accountStreamMove answers ACCOUNT.STREAM.MOVE: the stream leaves the server that is named.
+// accountStreamMove answers ACCOUNT.STREAM.MOVE: the stream leaves the server that is named, or else its busiest one.
 func (c *call) accountStreamMove(body []byte) {
 	var request jsapi.MoveRequest
 	if !c.decode(body, &request) {
@@ -243,13 +274,15 @@ func (c *call) accountStreamMove(body []byte) {
 	server, known := c.findServer(request.Server, "")
 	switch {
 	case request.Server == "":
-		c.refuse(jsapi.CodeStreamGeneralError.With("a move has to name a server, or to be an update of the stream's placement"))
-		return
+		server = c.backend.Catalog().BusiestServer(entry)
 	case !known:
 		c.refuse(jsapi.CodeClusterServerNotMember.Err())
 		return
 	}
-	take := c.view(entry).MoveReplica(entry, server)
+	if c.backend.Require(rules.MoveHasTags, "") != nil {
+		request.Tags = nil // the previous release accepts and ignores them
+	}
+	take := c.view(entry).MoveReplicaTo(entry, server, request.Tags)
 	c.propose(meta.Group, &take, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(r.Err)

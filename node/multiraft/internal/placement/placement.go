@@ -1,8 +1,8 @@
 // Package placement joins the servers of a cluster into one catalog and moves replicas to where the catalog places them.
 //
 // The catalog makes the decisions (model/meta); a Controller executes one server's part. It founds or joins the catalog, registers servers,
-// changes the members of the groups led here and rebalances leadership. Connected routes never produce two catalogs, a lost catalog is
-// never replaced by an empty one, and no membership change costs a group its quorum (node/multiraft/internal/placement).
+// changes the members of the groups led here, paces drains and rebalances, and spreads leadership. Connected routes never produce two
+// catalogs, a lost catalog is never replaced by an empty one, and no membership change costs a group its quorum.
 package placement
 
 import (
@@ -42,6 +42,8 @@ type Env interface {
 	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
 	Leads(group ident.Group) bool
 	CanChange(group ident.Group) bool
+	// MaxHAAssets returns the configured max_ha_assets, or 0.
+	MaxHAAssets() int
 	// RaiseExpected reports whether the cluster version is about to rise.
 	RaiseExpected() bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
@@ -107,6 +109,7 @@ type Controller struct {
 	rolls       map[ident.Group]rollCall          // of the groups that are to lose a voter
 	spare       []replica.Member
 	missingFrom int // where the next search for streams that lack replicas begins
+	scan        meta.Scan
 }
 
 // New returns the Controller of a server that has no replica of the catalog yet. uplinks may be nil.
@@ -127,6 +130,7 @@ func (c *Controller) Tick() {
 	c.balance()
 	c.migrate()
 	c.placeMissing()
+	c.redistribute()
 	if c.ticks%announceTicks == 0 {
 		c.announced = nil
 	}

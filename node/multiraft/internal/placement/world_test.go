@@ -123,6 +123,8 @@ func (s *fakeServer) ReadBarrier(then func(ok bool)) { then(true) }
 
 func (s *fakeServer) ConfirmLeadership(then func(ok bool)) { then(!s.silent) }
 
+func (s *fakeServer) MaxHAAssets() int { return 0 }
+
 func (s *fakeServer) Propose(c *command.Command) { s.apply(c) }
 
 // apply applies a command to the catalog, and makes the groups of new streams.
