@@ -169,10 +169,8 @@ func answer(w http.ResponseWriter, a monitor.Answer) {
 func (m *monitoring) count(path string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, known := range monitor.Paths() {
-		if path == known {
-			m.requests[path]++
-		}
+	if path == "/" || slices.Contains(monitor.Paths(), path) {
+		m.requests[path]++
 	}
 }
 

@@ -48,7 +48,7 @@ type request struct {
 
 // Paths returns the monitoring endpoints, relative to the base path.
 func Paths() []string {
-	return []string{"/", "/varz", "/connz", "/subsz", "/subscriptionsz", "/jsz", "/healthz", "/routez", "/gatewayz",
+	return []string{"/varz", "/connz", "/subsz", "/subscriptionsz", "/jsz", "/healthz", "/routez", "/gatewayz",
 		"/leafz", "/accountz", "/accstatz", "/raftz", "/ipqueuesz", "/stopz", "/placementz"}
 }
 
@@ -70,8 +70,6 @@ func answer(path string, query url.Values, source Source, encode func(any) ([]by
 	var body any
 	var err error
 	switch path {
-	case "/", "":
-		return r.root()
 	case "/varz":
 		body = r.varz()
 	case "/connz":
@@ -225,18 +223,3 @@ var errStopSort = errors.New("sort by stop only valid on closed connections")
 var errSubjectAlone = errors.New("filter by subject only valid with account filtering")
 var errLongFilter = errors.New("filter by subject is too long")
 var errReasonSort = errors.New("sort by reason only valid on closed connections")
-
-// root returns the HTML index of the endpoints.
-func (r *request) root() Answer {
-	server := r.source.Server()
-	var b strings.Builder
-	fmt.Fprintf(&b, "<html lang=\"en\">\n<head><title>weir</title></head>\n<body>\n<h1>weir</h1>\n<p>compatible with %s</p>\n", server.Version)
-	for _, link := range []struct{ path, title string }{
-		{"varz", "General"}, {"jsz", "JetStream"}, {"connz", "Connections"}, {"routez", "Routes"}, {"subsz", "Subscriptions"},
-		{"accountz", "Accounts"}, {"accstatz", "Account Stats"}, {"healthz", "Health Probe"},
-	} {
-		fmt.Fprintf(&b, "<a href=.%s/%s>%s</a><br/>\n", server.HTTP.BasePath, link.path, link.title)
-	}
-	b.WriteString("</body>\n</html>\n")
-	return Answer{Status: statusOK, ContentType: "text/html; charset=utf-8", Body: []byte(b.String())}
-}

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 
@@ -11,6 +12,7 @@ import (
 type healthz struct {
 	Status string        `json:"status"`
 	Error  string        `json:"error,omitempty"`
+	Kind   ProblemKind   `json:"kind,omitempty"`
 	Errors []healthError `json:"errors,omitempty"`
 	code   int
 }
@@ -21,9 +23,11 @@ type healthError struct {
 	Stream   string `json:"stream,omitempty"`
 	Consumer string `json:"consumer,omitempty"`
 	Error    string `json:"error"`
+	// Kind is Weir's own. It is empty if the request is at fault, or names what does not exist.
+	Kind ProblemKind `json:"kind,omitempty"`
 }
 
-// The kinds of health errors.
+// The types of health errors, as in nats-server.
 const (
 	healthBadRequest = "BAD_REQUEST"
 	healthConnection = "CONNECTION"
@@ -60,10 +64,10 @@ func (r *request) healthz() Answer {
 	case h.stream == "" && h.consumer != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoStream.Error()})
 	case server.Closing:
-		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: "the server is shutting down and accepts no new clients"})
+		doc.unavailable(ProblemStopping, healthError{Type: healthConnection, Error: "the server is shutting down and accepts no new clients"})
 	case server.Excluded != "" && !h.enabledOnly:
 		// Readiness probes must fail, or clients get a server whose messages reach no other. Liveness probes must not: no restart helps.
-		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: server.Excluded})
+		doc.unavailable(ProblemExcluded, healthError{Type: healthConnection, Error: server.Excluded})
 	case !h.serverOnly && !h.enabledOnly:
 		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""})
 		if snapshot.JetStream != nil {
@@ -78,17 +82,17 @@ func (d *healthz) check(s *Snapshot, q *healthQuery) {
 	j := s.JetStream
 	switch {
 	case j.Failure != "":
-		d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: "JetStream meta layer write error: " + j.Failure})
+		d.unavailable(ProblemDiskFailed.unlessFull(j.DiskFull), healthError{Type: healthJetStream, Error: "JetStream meta layer write error: " + j.Failure})
 		return
 	case s.Cluster != nil && (!d.checkMeta(s.Cluster.Meta) || q.metaOnly):
 		return
 	}
 	if j.Recovering > 0 {
-		d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: "JetStream is still recovering meta layer"})
+		d.unavailable(ProblemCatchingUp, healthError{Type: healthJetStream, Error: "JetStream is still recovering meta layer"})
 	}
 	for _, o := range j.Orphans {
 		if q.stream == "" || q.stream == o.Stream {
-			d.fail(statusUnavailable, healthError{
+			d.unavailable(ProblemUnknownAccount, healthError{
 				Type: healthStream, Account: o.Account, Stream: o.Stream,
 				Error: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered: %s", o.Account, o.Stream, o.Failure),
 			})
@@ -107,46 +111,57 @@ func (d *healthz) check(s *Snapshot, q *healthQuery) {
 		}
 	}
 	if s.Cluster != nil && s.Cluster.Clock != "" {
-		d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: s.Cluster.Clock})
+		d.unavailable(ProblemClock, healthError{Type: healthJetStream, Error: s.Cluster.Clock})
 	}
 }
 
 // checkMeta checks the catalog's Raft group.
 func (d *healthz) checkMeta(m *MetaGroup) bool {
-	reason := ""
+	var kind ProblemKind
+	var reason string
 	switch {
 	case m == nil:
+		kind = ProblemNoLeader
 		reason = "JetStream meta layer is not running"
 	case m.Removed:
+		kind = ProblemRemoved
 		reason = "this server was removed from the JetStream cluster"
 	case m.Leader == "":
+		kind = ProblemNoLeader
 		reason = "JetStream has not established contact with a meta leader"
 	case m.Behind != "":
+		kind = cmp.Or(m.BehindKind, ProblemCatchingUp)
 		reason = "JetStream is not current with the meta leader: " + m.Behind
 	case m.Unsaved != "":
+		kind = ProblemCheckpointFailed.unlessFull(m.DiskFull)
 		reason = "JetStream meta layer write error: " + m.Unsaved
 	default:
 		return true
 	}
-	d.fail(statusUnavailable, healthError{Type: healthJetStream, Error: reason})
+	d.unavailable(kind, healthError{Type: healthJetStream, Error: reason})
 	return false
 }
 
 func (d *healthz) checkStream(account string, s *Stream) {
+	var kind ProblemKind
 	var text string
 	switch {
 	case s.Failure != "":
+		kind = ProblemDamaged
 		text = fmt.Sprintf("JetStream stream '%s > %s' could not be recovered: %s", account, s.Info.Config.Name, s.Failure)
 	case s.Damage != "":
+		kind = ProblemDamaged
 		text = fmt.Sprintf("JetStream stream '%s > %s' has damaged data: %s", account, s.Info.Config.Name, s.Damage)
 	case s.Unsaved != "":
+		kind = ProblemCheckpointFailed.unlessFull(s.DiskFull)
 		text = fmt.Sprintf("JetStream stream '%s > %s' write error: %s", account, s.Info.Config.Name, s.Unsaved)
 	case s.Behind != "":
+		kind = cmp.Or(s.BehindKind, ProblemCatchingUp)
 		text = fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", account, s.Info.Config.Name, s.Behind)
 	default:
 		return
 	}
-	d.fail(statusUnavailable, healthError{Type: healthStream, Account: account, Stream: s.Info.Config.Name, Error: text})
+	d.unavailable(kind, healthError{Type: healthStream, Account: account, Stream: s.Info.Config.Name, Error: text})
 }
 
 // checkNamed checks one account, stream or consumer.
@@ -195,6 +210,12 @@ func (s *Stream) has(consumer string) bool {
 	return false
 }
 
+// unavailable records a problem of the server.
+func (d *healthz) unavailable(kind ProblemKind, e healthError) {
+	e.Kind = kind
+	d.fail(statusUnavailable, e)
+}
+
 // fail records an error. The first one determines the HTTP status.
 func (d *healthz) fail(code int, e healthError) {
 	if len(d.Errors) == 0 {
@@ -211,7 +232,9 @@ func (d *healthz) answer(details bool) Answer {
 			d.Status = "error"
 		}
 		if !details {
-			d.Error, d.Errors = d.Errors[0].Error, nil
+			d.Error = d.Errors[0].Error
+			d.Kind = d.Errors[0].Kind
+			d.Errors = nil
 		}
 	}
 	body, err := json.Marshal(d)

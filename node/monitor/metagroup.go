@@ -41,10 +41,12 @@ type MetaGroup struct {
 	// UnsavedEntries and UnsavedBytes measure the log since the last checkpoint, which was written at SavedNanos and took SaveNanos.
 	UnsavedEntries, UnsavedBytes uint64
 	SavedNanos, SaveNanos        int64
-	// Behind explains why this replica is not current; "" if it is.
-	Behind string
-	// Unsaved explains why checkpoints fail; "" if they succeed.
-	Unsaved string
+	// Behind explains why this replica is not current; "" if it is. BehindKind classifies that.
+	Behind     string
+	BehindKind ProblemKind
+	// Unsaved explains why checkpoints fail; "" if they succeed. DiskFull is set if they do for lack of space.
+	Unsaved  string
+	DiskFull bool
 	// Removed reports that this server has been removed from the cluster.
 	Removed bool
 }

@@ -298,8 +298,9 @@ type JetStream struct {
 	StreamsLed, ConsumersLed int
 	// Recovering is how many streams are not served yet after a start.
 	Recovering int
-	// Failure explains why writes fail; "" if they succeed.
-	Failure string
+	// Failure explains why writes fail; "" if they succeed. DiskFull is set if they do for lack of space.
+	Failure  string
+	DiskFull bool
 	// Accounts holds the accounts with JetStream, sorted by name.
 	Accounts []Account
 	// Orphans is collected with Want.Streams, Needed with Want.Needed.
@@ -349,10 +350,13 @@ type Stream struct {
 	// Failure explains why the stream is not served here, Damage which data is unreadable, and Unsaved why checkpoints fail. Each includes
 	// the remedy, and is "" for a healthy stream.
 	Failure, Damage, Unsaved string
+	// DiskFull is set if checkpoints fail for lack of space.
+	DiskFull bool
 	// Led reports that this server is the leader.
 	Led bool
-	// Behind explains why this replica is not current; "" if it is.
-	Behind string
+	// Behind explains why this replica is not current; "" if it is. BehindKind classifies that.
+	Behind     string
+	BehindKind ProblemKind
 	// Consumers are its consumers in the order of their names, when asked for.
 	Consumers []jsapi.ConsumerInfo
 }

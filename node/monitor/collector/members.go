@@ -110,21 +110,21 @@ func (v *Collector) pendingMember(server ident.Server) *jsapi.PeerInfo {
 }
 
 // behind explains why the local replica is not current, or returns "".
-func (v *Collector) behind(g *Group) string {
+func (v *Collector) behind(g *Group) (string, monitor.ProblemKind) {
 	switch {
 	case g.Replica == nil:
-		return "no replica is running"
+		return "no replica is running", monitor.ProblemCatchingUp
 	case g.Replica.Broken() != nil:
-		return g.Replica.Broken().Error()
+		return g.Replica.Broken().Error(), monitor.ProblemDamaged
 	case g.Lost != "":
-		return g.Lost
+		return g.Lost, monitor.ProblemLost
 	case g.Replica.IsLeader() && g.Replica.Serving():
-		return ""
+		return "", ""
 	case v.leaderOf(g) == 0 || g.Replica.Leader() == 0:
 		// An old leadership announcement may be outdated; trust the replica, which hears no leader.
-		return v.leaderless(g)
+		return v.leaderless(g), monitor.ProblemNoLeader
 	}
-	return g.Behind
+	return g.Behind, monitor.ProblemCatchingUp
 }
 
 // serverName is the name of a server by the catalog; its short id when the catalog does not know it, "" for none.
@@ -182,11 +182,13 @@ func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 		}
 	}
 	m.Quorum = m.Size/2 + 1
-	m.Pending, m.Behind, m.Unsaved = g.Replica.Lag(), v.behind(g), g.unsaved()
-	if m.Behind == "" && g.ReadFailed != nil {
-		m.Behind = g.ReadFailed.Error()
-	} else if m.Behind == "" && c.Undecided != nil {
-		m.Behind = c.Undecided.Error()
+	m.Pending = g.Replica.Lag()
+	m.Unsaved = g.unsaved()
+	m.DiskFull = g.lacksSpace()
+	m.Behind, m.BehindKind = v.behind(g)
+	if damage := cmp.Or(g.ReadFailed, c.Undecided); m.Behind == "" && damage != nil {
+		m.Behind = damage.Error()
+		m.BehindKind = monitor.ProblemDamaged
 	}
 	m.UnsavedBytes = uint64(g.Replica.Checkpoints.UnsavedBytes())
 	return &shown

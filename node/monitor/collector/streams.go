@@ -16,6 +16,7 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 	shown := j.Configured
 	shown.APITotal, shown.APIErrors, shown.APILevel = total.Total, total.Errors, jsapi.APILevel
 	shown.Failure, shown.Recovering = j.trouble(), j.Recovering
+	shown.DiskFull = j.Failed == nil && shown.Failure != ""
 	if !v.want.Usage && !v.want.Streams {
 		return &shown
 	}
@@ -151,15 +152,16 @@ func (v *Collector) isNew(g *Group) bool {
 func (v *survey) stream(g *Group) *monitor.Stream {
 	id, damage, unsaved, behind := ident.Group(g.id()), g.damage(), g.unsaved(), ""
 	clustered := v.env.Self().Cluster != ""
+	var kind monitor.ProblemKind
 	if clustered {
-		behind = v.behind(g)
+		behind, kind = v.behind(g)
 	}
 	// A lost stream says nothing about this server, and would stop a rollout for good.
 	harmless := behind == "" || g.Lost != "" || behind == leaderUnknown && g.Behind == "" && v.isNew(g)
 	if v.want.UnhealthyOnly && damage == "" && unsaved == "" && harmless {
 		return nil
 	}
-	s := &monitor.Stream{Led: g.Leads, Damage: damage, Unsaved: unsaved, Behind: behind, Info: jsapi.StreamInfo{
+	s := &monitor.Stream{Led: g.Leads, Damage: damage, Unsaved: unsaved, DiskFull: g.lacksSpace(), Behind: behind, BehindKind: kind, Info: jsapi.StreamInfo{
 		Config: *g.Stream.Config(), Created: jsapi.Time(g.Entry.Created), State: g.Stream.State(), TimeStamp: v.now(), Cluster: v.Members(id),
 	}}
 	if clustered {

@@ -62,12 +62,15 @@ func (g *Group) unsaved() string {
 	switch {
 	case g.SaveFailed == nil:
 		return ""
-	case errors.Is(g.SaveFailed, vfs.ErrNoSpace):
+	case g.lacksSpace():
 		return fmt.Sprintf("there is no space for a checkpoint (%v); the data is safe in the log: free some disk space, "+
 			"the checkpoint will be retried", g.SaveFailed)
 	}
 	return fmt.Sprintf("a checkpoint could not be written (%v); the data is safe in the log, and the checkpoint will be retried", g.SaveFailed)
 }
+
+// lacksSpace reports whether the group's newest checkpoint failed on a full disk.
+func (g *Group) lacksSpace() bool { return errors.Is(g.SaveFailed, vfs.ErrNoSpace) }
 
 // leaderUnknown is all that can be said of a group without a leader while a majority of its servers is reachable.
 const leaderUnknown = "group leader unknown"

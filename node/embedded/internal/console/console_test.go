@@ -24,6 +24,7 @@ type server struct {
 	routes    []string
 	members   []monitor.ServerVersions
 	jetStream monitor.JetStream
+	placement *jsapi.PlacementReport
 	snapshots int
 }
 
@@ -40,6 +41,9 @@ func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
 	snapshot := monitor.Snapshot{NowNanos: int64(now), JetStream: &s.jetStream}
 	if want.Usage {
 		snapshot.Versions.Servers = s.members
+	}
+	if want.Placement {
+		snapshot.Cluster = &monitor.Cluster{Placement: s.placement}
 	}
 	return snapshot
 }

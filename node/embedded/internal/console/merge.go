@@ -11,7 +11,9 @@ type state struct {
 	Self     string    `json:"self"`
 	Cluster  string    `json:"cluster,omitempty"`
 	Problems []Problem `json:"problems,omitempty"`
-	Servers  []Server  `json:"servers"`
+	// Activities are changes that an operator has asked for, and that need no help.
+	Activities []string `json:"activities,omitempty"`
+	Servers    []Server `json:"servers"`
 	Rows
 }
 
@@ -46,6 +48,7 @@ func merge(own *Report, others []*Report, s selection) *state {
 	}
 	// An absent server is often the cause of the other problems, so it comes first.
 	all.Problems = append(all.Problems, problems...)
+	all.addPlacement(own.placement)
 	slices.SortStableFunc(all.Problems, func(a, b Problem) int { return trueFirst(a.Urgent, b.Urgent) })
 	slices.SortFunc(all.Servers, func(a, b Server) int { return cmp.Compare(a.Name, b.Name) })
 	all.keepFirst(s)

@@ -48,7 +48,12 @@ func bounded(all []Problem) []Problem {
 
 // healthProblems turns the answer of /healthz into problems, so that the page and the probes never disagree.
 func healthProblems(source monitor.Source, server string) (problems []Problem) {
-	var health struct{ Errors []struct{ Error string } }
+	var health struct {
+		Errors []struct {
+			Error string
+			Kind  monitor.ProblemKind
+		}
+	}
 	if err := json.Unmarshal(monitor.Handle("/healthz", url.Values{"details": {"true"}}, source).Body, &health); err != nil {
 		return []Problem{{Urgent: true, About: server, What: "its health check fails", Remedy: "See the log of the server."}}
 	}
@@ -56,22 +61,22 @@ func healthProblems(source monitor.Source, server string) (problems []Problem) {
 		// Health texts give their remedy after a semicolon.
 		what, remedy, _ := strings.Cut(e.Error, "; ")
 		p := Problem{Urgent: true, About: server, What: strings.TrimPrefix(what, "JetStream meta layer write error: "), Remedy: remedy}
-		if strings.Contains(what, "no space") {
+		switch e.Kind {
+		case monitor.ProblemDiskFull:
 			p.What = "its disk is full (" + p.What + ")"
 			p.Remedy = "Enlarge the volume, or purge or delete streams: " + remedy
-		}
-		if catchesUp(what) && remedy == "" {
+		case monitor.ProblemCatchingUp:
 			p.Urgent = false
 			p.Remedy = "It catches up by itself. Stop no other server until it has."
+		case monitor.ProblemStopping:
+			p.Urgent = false
+			p.Remedy = "Stop no other server until it is back and healthy."
+		default:
 		}
 		p.Remedy = cmp.Or(p.Remedy, "Check that a majority of the servers is running and connected, and see the log of this one.")
 		problems = append(problems, p)
 	}
 	return problems
-}
-
-func catchesUp(what string) bool {
-	return (strings.Contains(what, "is not current") || strings.Contains(what, "still recovering")) && !strings.Contains(what, "leader unknown")
 }
 
 func downProblem(server string, lacking int) Problem {

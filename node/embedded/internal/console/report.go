@@ -19,6 +19,9 @@ type Report struct {
 	// Lacking counts the streams led here that have no current replica on a server, by its name.
 	Lacking map[string]int `json:"lacking,omitempty"`
 	Rows
+
+	// placement is not sent: every server has the catalog.
+	placement *jsapi.PlacementReport
 }
 
 // Server describes one server. Counters run from its start.
@@ -88,7 +91,7 @@ type Consumer struct {
 // describe returns the Report of this server, with all its rows.
 func describe(env Env) *Report {
 	server := env.Source.Server()
-	snapshot := env.Source.Snapshot(monitor.Want{Usage: true, Streams: true, Consumers: true})
+	snapshot := env.Source.Snapshot(monitor.Want{Usage: true, Streams: true, Consumers: true, Placement: true})
 	r := &Report{
 		Cluster: server.Cluster.Name, Members: snapshot.Versions.Servers, Lacking: map[string]int{},
 		Server: Server{
@@ -106,6 +109,9 @@ func describe(env Env) *Report {
 	j := snapshot.JetStream
 	if j == nil {
 		return r
+	}
+	if snapshot.Cluster != nil {
+		r.placement = snapshot.Cluster.Placement
 	}
 	r.Server.Replicas = j.Streams
 	r.Server.Leaders = j.StreamsLed

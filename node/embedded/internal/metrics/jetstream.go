@@ -98,6 +98,7 @@ func (j jetStream) collect() {
 		cluster, leader, leads = c.Name, c.Meta.Leader, c.Meta.Leading
 		if leads {
 			j.lag("", "", c.Meta.Replicas)
+			j.placement(c.Placement)
 		}
 	}
 	stored := j.snapshot.JetStream

@@ -19,6 +19,10 @@ export function drawProblems(problems) {
   fill('problems', problems.map(p => html('li', p.urgent ? 'urgent' : '', html('strong', '', p.about), `: ${p.what}`, html('p', '', p.remedy))));
 }
 
+export function drawActivities(activities) {
+  fill('activities', activities.map(text => html('li', '', text)));
+}
+
 export function drawServers(servers) {
   fill('servers', servers.map(s => {
     const free = s.free_bytes < 0 ? '' : bytes(s.free_bytes);

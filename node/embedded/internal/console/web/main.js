@@ -1,6 +1,6 @@
 // Polls the state, and turns its counters into rates.
 
-import {SAMPLES, drawConsumers, drawPicture, drawPlot, drawProblems, drawServers, drawStreams, drawVerdict} from './draw.js';
+import {SAMPLES, drawActivities, drawConsumers, drawPicture, drawPlot, drawProblems, drawServers, drawStreams, drawVerdict} from './draw.js';
 import {fill, millis, whole} from './text.js';
 
 // The page asks every two seconds, but keeps a slow server busy for a fifth of the time at most.
@@ -42,6 +42,7 @@ function draw(state) {
   document.title = `Weir: ${title}`;
   fill('name', [title]);
   drawProblems(state.problems ?? []);
+  drawActivities(state.activities ?? []);
   drawServers(state.servers);
   drawPicture(state.servers);
   const grown = state.servers.map(s => change(seen, s.name, s, ['published', 'syncs', 'sync_ns'])).filter(Boolean);
