@@ -73,7 +73,7 @@ func (h *Host) requestCallout(id ident.Conn, q *auth.CalloutRequest) (*jwt.UserC
 	if err != nil {
 		return nil, fmt.Errorf("authorization callout: %w", err)
 	}
-	answer, end := h.request(&event.Request{Account: q.Account, Subject: auth.CalloutSubject, Header: request.Header, Body: request.Body}, 1)
+	answer, end := h.request(&event.Request{Account: q.Account, Subject: auth.CalloutSubject, Header: request.Header, Body: request.Body})
 	defer end()
 	late := time.NewTimer(timeout)
 	defer late.Stop()

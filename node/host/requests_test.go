@@ -11,7 +11,7 @@ func TestReplySubjectsCannotBeGuessed(t *testing.T) {
 	for range 2 { // servers of the same id
 		h := newHost(t, t.TempDir())
 		r := &event.Request{Account: "$G", Subject: "question"}
-		_, end := h.request(r, 1)
+		_, end := h.request(r)
 		end()
 		if seen[r.Reply] {
 			t.Errorf("both servers begin with %s", r.Reply)
