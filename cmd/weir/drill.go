@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -49,7 +50,7 @@ func drillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 10, "number of rounds")
 	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
-	c.AddCommand(leafDrillCommand(), upgradeDrillCommand())
+	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand())
 	return c
 }
 
@@ -76,6 +77,66 @@ func upgradeDrillCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&o.Previous, "previous", "", "binary of the previous release")
 	c.Flags().IntVar(&o.Clients, "clients", 8, "number of clients")
+	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
+	return c
+}
+
+func wipeDrillCommand() *cobra.Command {
+	o := drill.WipeOptions{Options: drill.Options{Out: os.Stdout}}
+	var operators []bool
+	c := &cobra.Command{
+		Use:   "wipe",
+		Short: "Wipe three servers in turn under load, trusting only /healthz",
+		Long: "Fills a stream on three servers. In each round it stops one after another, deletes its data, starts it, and goes on as soon\n" +
+			"as its /healthz is ok. It does so without an operator, and then with one, whose resolver directory is deleted too. The exit\n" +
+			"code is 1 if an acknowledged message is lost. The disk needs about five times the size of the stream.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			if o.Binary, err = os.Executable(); err != nil {
+				return err
+			}
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			dir := o.Dir
+			for _, o.Operator = range operators {
+				fmt.Println("with an operator:", o.Operator)
+				if dir != "" {
+					o.Dir = filepath.Join(dir, fmt.Sprint("operator-", o.Operator))
+				}
+				if err := printDrill(drill.Wipe(ctx, o)); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	c.Flags().IntVar(&o.Megabytes, "megabytes", 1024, "size of the stream before the first round")
+	c.Flags().IntVar(&o.Rounds, "rounds", 5, "how often each server is wiped")
+	c.Flags().IntVar(&o.Clients, "clients", 8, "number of clients")
+	c.Flags().BoolSliceVar(&operators, "operator", []bool{false, true}, "for each run, whether it has an operator")
+	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
+	return c
+}
+
+func foundDrillCommand() *cobra.Command {
+	o := drill.FoundOptions{Options: drill.Options{Out: os.Stdout}}
+	c := &cobra.Command{
+		Use:   "found",
+		Short: "Start new clusters from partial route lists, with random pauses",
+		Long: "Starts three new servers again and again. Each has one route: to the next in a ring, to a single seed, or to a name that has\n" +
+			"the addresses of all; the last needs Linux and unshare. The exit code is 1 unless they become one cluster every time.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			if o.Binary, err = os.Executable(); err != nil {
+				return err
+			}
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			return printDrill(drill.Found(ctx, o))
+		},
+	}
+	c.Flags().StringSliceVar(&o.Shapes, "routes", []string{drill.Ring, drill.Seed, drill.SharedName}, "shapes of the route lists")
+	c.Flags().IntVar(&o.Rounds, "rounds", 100, "foundings from each shape")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	return c
 }

@@ -30,3 +30,30 @@ func TestDrills(t *testing.T) {
 		})
 	}
 }
+
+// TestRolloutOnEmptyDisksWithAnOperator wipes the resolver directories too, so each server starts without the account of its streams.
+func TestRolloutOnEmptyDisksWithAnOperator(t *testing.T) {
+	t.Parallel() // it mostly waits for the account
+	options := drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Rounds: *drills, Clients: 1, Out: t.Output()}
+	report, err := drill.Wipe(t.Context(), drill.WipeOptions{Options: options, Megabytes: 16, Operator: true})
+	if err != nil || !report.OK() {
+		t.Fatal(report, err)
+	}
+}
+
+func TestPartialRoutesFoundOneCluster(t *testing.T) {
+	t.Parallel()
+	for _, shape := range []string{drill.Ring, drill.Seed, drill.SharedName} {
+		t.Run(shape, func(t *testing.T) {
+			if err := drill.CheckSharedName(); err != nil && shape == drill.SharedName {
+				t.Skip(err)
+			}
+			t.Parallel()
+			options := drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Rounds: *drills, Out: t.Output()}
+			report, err := drill.Found(t.Context(), drill.FoundOptions{Options: options, Shapes: []string{shape}})
+			if err != nil || !report.OK() {
+				t.Fatal(report, err)
+			}
+		})
+	}
+}

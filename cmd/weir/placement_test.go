@@ -5,7 +5,10 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"strings"
 	"testing"
@@ -75,6 +78,17 @@ func TestDrainHoldsUntilUndoneAndRebalanceFillsTheServer(t *testing.T) {
 		if s.Replicas != 4 && s.Replicas != 5 { // 19 in all
 			t.Errorf("after the rebalance: %+v", s)
 		}
+	}
+	var metrics string
+	for _, s := range c.Servers {
+		response, err := http.Get("http://" + s.Monitor + "/metrics")
+		noError(t, err)
+		text, err := io.ReadAll(response.Body)
+		noError(t, errors.Join(err, response.Body.Close()))
+		metrics += string(text)
+	}
+	if n := strings.Count(metrics, `weir_member_draining{member="n4"`); n != 1 {
+		t.Errorf("%d servers tell whether n4 drains, want the catalog's leader", n)
 	}
 	for i := range 8 {
 		name := fmt.Sprint("T", i)

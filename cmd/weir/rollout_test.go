@@ -4,13 +4,16 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/testbed"
@@ -69,6 +72,65 @@ func TestLameDuckIsUnhealthy(t *testing.T) {
 	for _, query := range []string{"", "?js-enabled-only=true", "?js-server-only=true"} {
 		awaitUnhealthy(ctx, t, c.Servers[0], "/healthz"+query, "accepts no new clients")
 	}
+}
+
+// TestReplyFollowsAClientThatLameDuckModeSendsAway answers a request while its client is connected to no server.
+func TestReplyFollowsAClientThatLameDuckModeSendsAway(t *testing.T) {
+	ctx, c, _ := startTestbed(t, 3)
+	duck, other := c.Servers[0], c.Servers[1]
+	noError(t, duck.Stop()) // a reload does not change the grace period
+	noError(t, duck.Configure(`lame_duck_grace_period: "1ms"`))
+	noError(t, duck.Start())
+	noError(t, duck.AwaitHealthy(ctx))
+
+	responder, err := nats.Connect(other.URL())
+	noError(t, err)
+	defer responder.Close()
+	questions, err := responder.SubscribeSync("question")
+	noError(t, errors.Join(err, responder.Flush()))
+	away, answered := make(chan struct{}), make(chan struct{})
+	client, err := nats.Connect(duck.URL()+","+other.URL(), nats.DontRandomize(), nats.SetCustomDialer(&secondDial{before: func() {
+		close(away)
+		<-answered
+	}}))
+	noError(t, err)
+	defer client.Close()
+	replies, err := client.SubscribeSync(client.NewInbox())
+	noError(t, err)
+	var question *nats.Msg
+	noError(t, testbed.Retry(ctx, func(ctx context.Context) (err error) { // until the responder's interest has arrived
+		if err = client.PublishRequest("question", replies.Subject, nil); err == nil {
+			question, err = questions.NextMsgWithContext(ctx)
+		}
+		return err
+	}))
+
+	duck.Signal(syscall.SIGUSR2)
+	<-away
+	err = errors.Join(question.Respond([]byte("answer")), responder.Flush())
+	close(answered)
+	noError(t, err)
+	reply, err := replies.NextMsg(patience)
+	for errors.Is(err, nats.ErrNoResponders) {
+		reply, err = replies.NextMsg(patience)
+	}
+	if err != nil || string(reply.Data) != "answer" {
+		t.Fatalf("the client gets %v: %v", reply, err)
+	}
+}
+
+// secondDial calls a function before a client's first reconnect.
+type secondDial struct {
+	before func()
+	dials  int
+}
+
+func (d *secondDial) Dial(network, address string) (net.Conn, error) {
+	d.dials++
+	if d.dials == 2 {
+		d.before()
+	}
+	return net.Dial(network, address)
 }
 
 func TestNothingIsAcknowledgedWithoutTheDataDirectory(t *testing.T) {

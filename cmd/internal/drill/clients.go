@@ -4,7 +4,6 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -57,7 +56,7 @@ func startLoad(ctx context.Context, o *Options, cluster *testbed.Cluster) (*load
 	c := &load{counter: counter{counts: map[string]int{}}}
 	ctx, c.stop = context.WithCancel(ctx)
 	for i := range o.Clients {
-		nc, err := nats.Connect(cluster.URLs(), nats.MaxReconnects(-1), nats.Name(fmt.Sprintf("client %d", i)))
+		nc, err := nats.Connect(cluster.URLs(), append([]nats.Option{nats.MaxReconnects(-1), nats.Name(fmt.Sprintf("client %d", i))}, o.login...)...)
 		if err != nil {
 			return c, err
 		}
@@ -140,9 +139,9 @@ func (c *load) finish() map[string]int {
 	return c.counts
 }
 
-// prepare makes the stream and the bucket on a cluster that has just been founded.
-func prepare(ctx context.Context, cluster *testbed.Cluster, replicas int) error {
-	nc, err := nats.Connect(cluster.URLs(), nats.MaxReconnects(-1))
+// withJetStream calls f with a new connection, and readyMax for its work.
+func withJetStream(ctx context.Context, url string, f func(context.Context, jetstream.JetStream) error, options ...nats.Option) error {
+	nc, err := nats.Connect(url, options...)
 	if err != nil {
 		return err
 	}
@@ -153,51 +152,46 @@ func prepare(ctx context.Context, cluster *testbed.Cluster, replicas int) error 
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyMax)
 	defer cancel()
-	for {
-		_, err = js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: replicas})
-		if err == nil {
-			_, err = js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas})
-		}
-		if err == nil || ctx.Err() != nil {
+	return f(ctx, js)
+}
+
+// prepare makes the stream and the bucket on a cluster that has just been founded.
+func prepare(ctx context.Context, cluster *testbed.Cluster, replicas int, options ...nats.Option) error {
+	return withJetStream(ctx, cluster.URLs(), func(ctx context.Context, js jetstream.JetStream) error {
+		return testbed.Retry(ctx, func(ctx context.Context) error { // a new cluster has no catalog yet
+			if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.>"}, Replicas: replicas}); err != nil {
+				return err
+			}
+			_, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "B", Replicas: replicas})
 			return err
-		}
-		time.Sleep(pollEvery) // a new cluster has no catalog yet
-	}
+		})
+	}, options...)
 }
 
 // lost counts the acknowledged messages that the stream does not hold.
-func (c *load) lost(ctx context.Context, cluster *testbed.Cluster) (int, error) {
-	nc, err := nats.Connect(cluster.URLs())
-	if err != nil {
-		return 0, err
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return 0, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, readyMax)
-	defer cancel()
-	stream, err := js.Stream(ctx, "S")
-	if err != nil {
-		return 0, err
-	}
-	info, err := stream.Info(ctx, jetstream.WithDeletedDetails(true))
-	if err != nil {
-		return 0, err
-	}
-	missing := map[uint64]bool{}
-	for _, seq := range info.State.Deleted {
-		missing[seq] = true
-	}
-	lost := 0
-	c.acked.Range(func(seq, _ any) bool {
-		if n := seq.(uint64); n > info.State.LastSeq || missing[n] {
-			lost++
+func (c *load) lost(ctx context.Context, cluster *testbed.Cluster) (lost int, err error) {
+	err = withJetStream(ctx, cluster.URLs(), func(ctx context.Context, js jetstream.JetStream) error {
+		stream, err := js.Stream(ctx, "S")
+		if err != nil {
+			return err
 		}
-		return true
+		info, err := stream.Info(ctx, jetstream.WithDeletedDetails(true))
+		if err != nil {
+			return err
+		}
+		missing := map[uint64]bool{}
+		for _, seq := range info.State.Deleted {
+			missing[seq] = true
+		}
+		c.acked.Range(func(seq, _ any) bool {
+			if n := seq.(uint64); n > info.State.LastSeq || missing[n] {
+				lost++
+			}
+			return true
+		})
+		return nil
 	})
-	return lost, errors.Join(ctx.Err())
+	return lost, err
 }
 
 // pollEvery is the time between two looks at whether something is ready.

@@ -4,7 +4,8 @@
 //
 // A run starts server processes on free ports, ends them in one of three ways (Restart, Kill, Stop), and counts the outcome of every
 // request. No other faults are injected: this package measures the cost of a planned outage, while package torture tests what a cluster
-// survives. Leaf and LeafSpeed do the same for the link between a hub and a leaf node.
+// survives. Leaf and LeafSpeed do the same for the link between a hub and a leaf node. Wipe and Found check a rollout on empty disks and the
+// first start of a cluster.
 package drill
 
 import (
@@ -17,6 +18,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"weir/cmd/internal/testbed"
 )
@@ -35,6 +38,8 @@ type Options struct {
 	Dir string
 	// Out receives a line for each round.
 	Out io.Writer
+
+	login []nats.Option // of the clients
 }
 
 // Bounds of the times that a drill accepts.

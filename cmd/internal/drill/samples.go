@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -24,22 +23,6 @@ type samples struct {
 const sampleAckWait = 24 * time.Hour
 
 func sampleName(i int) string { return fmt.Sprintf("SAMPLE%d", i) }
-
-// withJetStream calls f with a new connection.
-func withJetStream(ctx context.Context, url string, f func(context.Context, jetstream.JetStream) error) error {
-	nc, err := nats.Connect(url)
-	if err != nil {
-		return err
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, readyMax)
-	defer cancel()
-	return f(ctx, js)
-}
 
 // add makes another sample through a server.
 func (s *samples) add(ctx context.Context, url string) error {

@@ -41,6 +41,8 @@ type Options struct {
 
 	// Addresses, if set, has those of each server. The servers then dial each other directly, and the network cannot be broken.
 	Addresses []Addresses
+	// Routes, if not nil, returns the addresses that a server dials, in place of those of all servers.
+	Routes func(server int) []string
 	// Network is otherwise "on" for network namespaces, "off" for loopback with proxies, and "auto" or "" for namespaces if available.
 	Network string
 	// Port is the first of the ports used on loopback with proxies; see FreePorts.

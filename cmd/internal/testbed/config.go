@@ -36,6 +36,9 @@ func (s *Server) config() string {
 		if !at.advertise {
 			line("  connect_retries: 0\n  no_advertise: true")
 		}
+		if o.Routes != nil {
+			at.routes = o.Routes(s.index)
+		}
 		line("  routes: [")
 		for _, route := range at.routes {
 			line("    \"nats://%s\"", route)
