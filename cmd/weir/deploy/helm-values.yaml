@@ -31,6 +31,8 @@ config:
   jetstream:
     enabled: true
     fileStore:
+      # The chart would allow streams the whole volume, which also holds the log and checkpoints. Change both sizes together.
+      maxSize: 7Gi
       pvc:
         size: 10Gi
 
