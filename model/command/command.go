@@ -121,6 +121,8 @@ const (
 	BeginEpoch Kind = 49
 	// Redistribute drains a server, starts or ends a rebalance, or moves a replica for one of these: RedistributeArgs.
 	Redistribute Kind = 56
+	// MQTT applies operations of MQTT clients to the sessions that a stream holds: Header (an mqtt.Batch), Payload (the operations).
+	MQTT Kind = 64
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -231,6 +233,9 @@ func Append(dst []byte, c *Command) []byte {
 		return appendCopy(dst, c)
 	case PublishFast:
 		return appendFast(dst, c)
+	case MQTT:
+		dst = binary.AppendUvarint(append(dst, byte(MQTT)), uint64(uvarintLen(len(c.Header))+len(c.Header)+len(c.Payload)))
+		return append(fields.AppendBytes(dst, c.Header), c.Payload...)
 	case PublishBatch:
 		return AppendBatch(dst, c.Atomic.ID, c.Atomic.Members)
 	}

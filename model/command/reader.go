@@ -119,6 +119,8 @@ func (c *Command) readBody(f *fields.Reader) {
 		c.Payload = f.Rest()
 	case PublishBatch:
 		c.Atomic = Atomic{ID: f.Bytes(), Members: f.Rest()}
+	case MQTT:
+		c.Header, c.Payload = f.Bytes(), f.Rest()
 	case PublishFast:
 		c.readFast(f)
 	default:

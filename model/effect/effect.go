@@ -83,6 +83,14 @@ const (
 	ServerRemoved Kind = 38
 	// VersionRaised says that a later version of the rules is in force in the stream or catalog. It has no fields.
 	VersionRaised Kind = 48
+	// MQTTProgress reports that operations of a gateway have been applied, or that there are notices for it: Server.
+	MQTTProgress Kind = 56
+	// MQTTWake reports that the deliveries to an MQTT connection have changed, or that it has lost its session: Server, Token (the connection).
+	MQTTWake Kind = 57
+	// MQTTWill reports that a will has been published to the MQTT sessions: Subject, Header, Payload.
+	MQTTWill Kind = 58
+	// MQTTDropped reports that the full queue of an MQTT session has dropped messages: Name (the client id), Count.
+	MQTTDropped Kind = 59
 )
 
 var kindNames = map[Kind]string{
@@ -92,7 +100,7 @@ var kindNames = map[Kind]string{
 	PauseChanged: "PauseChanged", FlowAck: "FlowAck", FlowGap: "FlowGap", FlowError: "FlowError", Republish: "Republish",
 	GroupCreated: "GroupCreated", GroupUpdated: "GroupUpdated", GroupDeleted: "GroupDeleted", GroupPlaced: "GroupPlaced",
 	GroupConverged: "GroupConverged", ServerRegistered: "ServerRegistered", ServerRemoved: "ServerRemoved", ForgetSet: "ForgetSet",
-	VersionRaised: "VersionRaised",
+	VersionRaised: "VersionRaised", MQTTProgress: "MQTTProgress", MQTTWake: "MQTTWake", MQTTWill: "MQTTWill", MQTTDropped: "MQTTDropped",
 }
 
 // String implements fmt.Stringer.

@@ -78,6 +78,9 @@ const (
 	// PackedIndex: a checkpoint holds the metadata of messages in packed pages, with summaries. It held rows that a start decoded one by one.
 	PackedIndex Change = 6
 
+	// MQTTSessions: the command MQTT exists, with its checkpoint sections and its frame. MQTT clients were refused.
+	MQTTSessions Change = 6
+
 	// OldEntriesStamped: entries of the formats before Base carry their version, and are applied by its rules. They were applied by the
 	// rules of the running release.
 	OldEntriesStamped Change = 6

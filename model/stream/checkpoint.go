@@ -42,6 +42,9 @@ func (m *Machine) Sections(dst []uint64) []uint64 {
 	if m.sources.Len() > 0 {
 		dst = append(dst, section.Sources)
 	}
+	if m.sessions != nil {
+		dst = m.sessions.Sections(dst, section.MQTT)
+	}
 	slices.Sort(dst[start:])
 	return dst
 }
@@ -65,6 +68,10 @@ func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
 		dst, exists = m.sources.AppendSection(dst)
 	case section.FastBatches:
 		dst, exists = m.fast.AppendSection(dst)
+	case section.MQTT:
+		if m.sessions != nil {
+			dst, exists = m.sessions.AppendSection(dst, section.Chunk(id))
+		}
 	default:
 		dst, exists = m.index.AppendSection(dst, id, version)
 	}
@@ -149,6 +156,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 		m.sources.ReadSection(&r)
 	case id == section.FastBatches && m.fast.Len() == 0:
 		m.fast.ReadSection(&r)
+	case kind == section.MQTT:
+		m.sessionTable().ReadSection(&r, section.Chunk(id))
 	case kind == section.Dedup:
 		m.loader.window.ReadSection(&r, section.Chunk(id))
 	case kind == section.Consumer:
@@ -221,6 +230,9 @@ func (m *Machine) Restored() error {
 	}
 	if err := errors.Join(l.window.Finish(m.window), l.consumers.Finish(m.consumers), m.interest.FinishLoad()); err != nil {
 		return err
+	}
+	if m.sessions != nil && !m.sessions.Restored() {
+		return fmt.Errorf("%w: the MQTT sessions contradict each other", ErrMalformed)
 	}
 	m.loader = nil
 	m.dirty.Reset()

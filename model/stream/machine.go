@@ -17,6 +17,8 @@
 //	fastbatch    flow control of fast batches
 //	source       positions of a mirror and of sources
 //
+// The stream that holds an account's MQTT sessions also has a table of package model/mqtt.
+//
 // Package admit decides whether a message is accepted, and package query answers reads. What may differ between replicas belongs to the
 // Estimator and the Preparer.
 package stream
@@ -30,6 +32,7 @@ import (
 	"weir/model/deadline"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/consumerset"
@@ -101,6 +104,7 @@ type Machine struct {
 	mirror    source.Position
 	sources   source.Sources
 	epoch     Epoch
+	sessions  *mqtt.Table // nil in all but a few streams
 
 	// The remaining fields are not replicated.
 
@@ -265,6 +269,12 @@ func (m *Machine) applyCommand() {
 		m.copySource(c)
 	case command.BeginEpoch:
 		m.beginEpoch()
+		if m.sessions != nil {
+			m.sessions.ExpelAll()
+		}
+	case command.MQTT:
+		m.chargeSessions(m.sessionTable().Apply(c.Header, c.Payload))
+		m.entry.Result()
 	case command.RaiseVersion:
 		m.raiseVersion(c.Args.(command.RaiseVersionArgs).To)
 	default:
@@ -331,6 +341,9 @@ func (m *Machine) tick(limit, span uint64) {
 	m.interest.Sweep()
 	m.fast.Expire(now)
 	m.consumers.Tick(now, limit)
+	if m.sessions != nil {
+		m.chargeSessions(m.sessions.Tick())
+	}
 }
 
 // Deadline returns when the leader should propose a Tick, in Unix nanoseconds. It is in the past while work remains, and 0 if there is
@@ -342,6 +355,9 @@ func (m *Machine) Deadline() (earliest int64) {
 	for _, at := range [...]int64{m.expiry.Deadline(), m.window.Deadline(), m.fast.Deadline(), m.consumers.Deadline()} {
 		earliest = deadline.Earliest(earliest, at)
 	}
+	if m.sessions != nil {
+		earliest = deadline.Earliest(earliest, m.sessions.Deadline())
+	}
 	return earliest
 }
 
@@ -351,6 +367,9 @@ func (m *Machine) Digest() uint64 {
 	h := digest.Mix(m.partialDigest(), uint64(m.created)+m.index.Schedules.Digest().Entries)
 	if m.version.Has(rules.VersionInState) {
 		h = digest.Mix(h, uint64(m.version))
+	}
+	if m.sessions != nil {
+		h = digest.Mix(h, m.sessions.Digest())
 	}
 	return m.consumers.DigestAttributes(m.index.Scope.Digest(h))
 }

@@ -93,6 +93,8 @@ type ClientInfo struct {
 	Tags       []string `json:"tags,omitempty"`
 	Kind       string   `json:"kind,omitempty"`
 	ClientType string   `json:"client_type,omitempty"`
+	// MQTTClient is the client id of an MQTT client.
+	MQTTClient string `json:"client_id,omitempty"`
 }
 
 // StreamAction reports that a stream was created, changed or deleted.

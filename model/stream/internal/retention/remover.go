@@ -46,6 +46,13 @@ func (r *Remover) remove(seq uint64, why consumer.Removal) {
 	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
 }
 
+// Discard removes a message, if it is there, because the state machine itself has no more use for it.
+func (r *Remover) Discard(seq uint64) {
+	if r.index.Live().Contains(seq) {
+		r.remove(seq, consumer.Deleted)
+	}
+}
+
 // removeAll removes many messages. Its cost is the sum of the numbers of messages and consumers, not their product.
 func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 	if gone.Len() <= removeEachMax {

@@ -1,0 +1,210 @@
+package mqtt
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"weir/model/cost"
+	"weir/model/fields"
+	"weir/spec/assert"
+	"weir/spec/ident"
+	"weir/spec/splitmix"
+)
+
+// Gateway is what the table knows of a server that has had connections. Only the table changes it.
+type Gateway struct {
+	Server ident.Server
+	// Epoch names the gateway's sequence of operations, of which Applied are done.
+	Epoch, Applied uint64
+	// Expelled is set once the epoch has ended. Its operations are then ignored.
+	Expelled bool
+	// Noticed is the number of the last notice that the gateway has confirmed. Notices are those that follow.
+	Noticed uint64
+	Notices []Notice
+
+	sessions map[ident.Conn]*Session
+	// changed is set if the current command has news for the gateway.
+	changed bool
+}
+
+// Outcome is what a Notice reports. The values are part of the formats of checkpoints and frames.
+type Outcome uint8
+
+// The outcomes.
+const (
+	// Done is the outcome of an operation without a notice.
+	Done Outcome = iota
+	// Resumed means that a Connect has found a session.
+	Resumed
+	// Refused means that a Connect, Subscribe or Publish exceeds a limit, and has had no effect.
+	Refused
+	// Repeated means that a Publish at QoS 2 had arrived before. The notice has the Token of the original.
+	Repeated
+	// NotFound means that the filter of an Unsubscribe, or the packet id of a Release or Received, is unknown.
+	NotFound
+	// Fenced means that the connection owns no session, so the operation has had no effect.
+	Fenced
+	// TakenOver belongs to no operation: after the operation Op, another connection has taken the session of Conn.
+	TakenOver
+)
+
+// Notice tells a gateway of an outcome other than Done. It is kept until the gateway confirms it, so that a new leader can repeat it.
+type Notice struct {
+	Outcome Outcome
+	// Op is the number of the operation, and Conn its connection.
+	Op    uint64
+	Conn  ident.Conn
+	Token uint64
+}
+
+// Append appends the encoding of the notice.
+func (n *Notice) Append(dst []byte) []byte {
+	return appendUvarints(append(dst, byte(n.Outcome)), n.Op, uint64(n.Conn), n.Token)
+}
+
+// ReadNotice decodes the output of Notice.Append.
+func ReadNotice(r *fields.Reader) Notice {
+	n := Notice{Outcome: Outcome(r.Byte()), Op: r.Uvarint(), Conn: ident.Conn(r.Uvarint()), Token: r.Uvarint()}
+	if n.Outcome > TakenOver {
+		r.Fail()
+	}
+	return n
+}
+
+// Token identifies the message that an operation of a gateway publishes, also when the client repeats it at another.
+func Token(epoch, op uint64) uint64 { return splitmix.Mix(epoch) + op }
+
+// Session returns the session that a connection of the gateway owns, or nil.
+func (g *Gateway) Session(conn ident.Conn) *Session { return g.sessions[conn] }
+
+// Connected returns the number of connections that own a session.
+func (g *Gateway) Connected() int { return len(g.sessions) }
+
+// Conns returns the connections that own a session, in ascending order.
+func (g *Gateway) Conns() []ident.Conn { return slices.Sorted(maps.Keys(g.sessions)) }
+
+func (g *Gateway) notify(n Notice) {
+	g.Notices = append(g.Notices, n)
+	g.changed = true
+}
+
+// Gateways returns the gateways in ascending order. The caller must not modify them.
+func (t *Table) Gateways() []*Gateway { return t.gateways }
+
+// Gateway returns the gateway on a server, or nil. The caller must not modify it.
+func (t *Table) Gateway(server ident.Server) *Gateway {
+	if at, found := t.findGateway(server); found {
+		return t.gateways[at]
+	}
+	return nil
+}
+
+func (t *Table) findGateway(server ident.Server) (at int, found bool) {
+	return slices.BinarySearchFunc(t.gateways, server, func(g *Gateway, server ident.Server) int { return cmp.Compare(g.Server, server) })
+}
+
+// Apply applies a command.MQTT, given its header and payload, and returns the work done. Effects may alias ops.
+func (t *Table) Apply(header, ops []byte) cost.Work {
+	b, ok := ReadBatch(header)
+	assert.True(ok, "the header of MQTT operations in the log is well-formed", uint64(len(header)))
+	t.stream.Changed(headSection) // the first command makes it exist
+	if !b.Expel {
+		t.applyOps(t.gatewayFor(&b), &b, ops)
+	} else if g := t.Gateway(b.Server); g != nil && g.Epoch == b.Epoch {
+		t.expel(g)
+	}
+	return t.endCommand()
+}
+
+// ExpelAll ends the connections of all gateways, because the log has lost entries of which they may know.
+func (t *Table) ExpelAll() {
+	for _, g := range t.gateways {
+		t.expel(g)
+	}
+	t.endCommand()
+}
+
+// gatewayFor returns the gateway of a batch. A new epoch ends the one before: the server has restarted, or has given up its connections.
+func (t *Table) gatewayFor(b *Batch) *Gateway {
+	at, found := t.findGateway(b.Server)
+	if !found {
+		t.gateways = slices.Insert(t.gateways, at, &Gateway{Server: b.Server, Epoch: b.Epoch, sessions: map[ident.Conn]*Session{}})
+	}
+	g := t.gateways[at]
+	if g.Epoch != b.Epoch {
+		t.expel(g)
+		*g = Gateway{Server: b.Server, Epoch: b.Epoch, sessions: g.sessions}
+	}
+	g.changed = true
+	return g
+}
+
+// expel ends the epoch of a gateway. Its connections end as if they had broken.
+func (t *Table) expel(g *Gateway) {
+	g.Expelled = true
+	g.Notices = nil
+	g.changed = true
+	for _, conn := range g.Conns() {
+		t.disconnect(g.sessions[conn])
+	}
+}
+
+// applyOps applies the operations that are new.
+func (t *Table) applyOps(g *Gateway, b *Batch, ops []byte) {
+	if b.First > g.Applied+1 { // the gateway was confirmed what this log lacks
+		t.expel(g)
+	}
+	if g.Expelled {
+		return
+	}
+	if b.Noticed > g.Noticed {
+		confirmed := min(b.Noticed-g.Noticed, uint64(len(g.Notices)))
+		g.Notices = g.Notices[confirmed:]
+		g.Noticed += confirmed
+	}
+	r := fields.NewReader(ops)
+	for number := b.First; r.Len() > 0; number++ {
+		t.op.Read(&r)
+		assert.True(!r.Failed(), "MQTT operations in the log are well-formed", number)
+		if number <= g.Applied {
+			continue
+		}
+		t.work += cost.Command
+		if outcome, token := t.applyOp(g, &t.op, b.Full); outcome != Done {
+			g.notify(Notice{Outcome: outcome, Op: number, Conn: t.op.Conn, Token: token})
+		}
+		g.Applied = number
+	}
+	t.op = Op{} // do not keep the entry alive
+}
+
+// applyOp applies the next operation of a gateway.
+func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
+	if op.Kind == Connect {
+		return t.connect(g, op.Conn, op.Login), 0
+	}
+	s := g.sessions[op.Conn]
+	if s == nil {
+		return Fenced, 0
+	}
+	switch op.Kind {
+	case Publish:
+		return t.publishFrom(s, op, Token(g.Epoch, g.Applied+1), full)
+	case Release:
+		return t.releasePacketID(s, op.PacketID), 0
+	case Subscribe:
+		return t.subscribe(s, op), 0
+	case Unsubscribe:
+		return t.unsubscribe(s, op.Filter), 0
+	case Disconnect:
+		s.expiry = op.SessionExpiry
+		if op.DiscardWill {
+			t.setWill(s, nil)
+		}
+		t.disconnect(s)
+		return Done, 0
+	default:
+		return t.acknowledge(s, op.Kind, op.PacketID), 0
+	}
+}

@@ -1,0 +1,269 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"strings"
+
+	"weir/model/fields"
+	"weir/model/subject"
+	"weir/spec/ident"
+)
+
+//go:generate go tool stringer -type=OpKind,Outcome -output=enum_string.go
+
+// Batch describes the operations of one command.MQTT, which all come from one gateway.
+type Batch struct {
+	// Server is the gateway. Epoch names its sequence of operations, and is never used for another.
+	Server ident.Server
+	Epoch  uint64
+	// First is the number of the first operation. An epoch begins with 1.
+	First uint64
+	// Noticed is the number of the last Notice that the gateway has received.
+	Noticed uint64
+	// Full is set by the leader while a storage limit is reached. Messages that would have to be stored are then refused.
+	Full bool
+	// Expel is set by the leader, in a batch without operations, to end the epoch and all of its connections.
+	Expel bool
+}
+
+// Append appends the encoding of the batch.
+func (b *Batch) Append(dst []byte) []byte {
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.Server))
+	dst = binary.LittleEndian.AppendUint64(dst, b.Epoch)
+	dst = appendUvarints(dst, b.First, b.Noticed)
+	return fields.AppendBool(fields.AppendBool(dst, b.Full), b.Expel)
+}
+
+// ReadBatch decodes the output of Append, and reports whether it is well-formed.
+func ReadBatch(data []byte) (Batch, bool) {
+	r := fields.NewReader(data)
+	b := Batch{Server: ident.Server(r.Fixed64()), Epoch: r.Fixed64(), First: r.Uvarint(), Noticed: r.Uvarint(), Full: r.Bool(), Expel: r.Bool()}
+	return b, r.Done()
+}
+
+// OpKind is the type of an operation. The values are part of the log format.
+type OpKind uint8
+
+// The kinds of operations. Each comment lists the fields of Op that the kind uses besides Conn.
+const (
+	// Connect makes the connection the owner of a session: Login.
+	Connect OpKind = iota + 1
+	// Disconnect ends the connection: SessionExpiry, DiscardWill.
+	Disconnect
+	// Subscribe adds or replaces a subscription: Filter, Options, Retained.
+	Subscribe
+	// Unsubscribe removes a subscription: Filter.
+	Unsubscribe
+	// Publish hands a message to the subscriptions, and may retain it: Message, PacketID, CloseIfRefused.
+	Publish
+	// Release is the PUBREL of a publisher: PacketID.
+	Release
+	// Ack, Received and Complete are the PUBACK, PUBREC and PUBCOMP of a subscriber: PacketID.
+	Ack
+	Received
+	Complete
+	// Discard ends a delivery that the client will not acknowledge, because it has QoS 0 or was refused: PacketID.
+	Discard
+)
+
+// Op is one operation of a connection. After Read its slices alias the input.
+type Op struct {
+	Kind OpKind
+	// Conn is the connection at the gateway.
+	Conn     ident.Conn
+	PacketID uint16
+	Message  Message
+	// CloseIfRefused is set if the publisher cannot be told of a refusal. It then loses its connection, so that its later messages do not
+	// overtake this one.
+	CloseIfRefused bool
+	Login          *Login
+	// SessionExpiry is how many seconds the session outlives the connection.
+	SessionExpiry uint32
+	DiscardWill   bool
+	Filter        Filter
+	Options       Options
+	Retained      RetainedPolicy
+}
+
+// Message is an application message in the form in which NATS carries it.
+type Message struct {
+	// Subject has no empty token.
+	Subject, Header, Payload []byte
+	QoS                      uint8
+	Retain                   bool
+	// Expiry is the lifetime in seconds, or 0 for no limit.
+	Expiry uint32
+}
+
+// Login is what a connection asks of its session.
+type Login struct {
+	ClientID string
+	// Clean discards an existing session.
+	Clean bool
+	// SessionExpiry is how many seconds the session outlives the connection, or NeverExpires.
+	SessionExpiry uint32
+	// Window bounds the unacknowledged deliveries at QoS 1 and 2, and QueueMax the messages that wait behind them. Both are at least 1.
+	Window   uint16
+	QueueMax uint32
+	// Will is nil without one. It is published WillDelay seconds after the connection has ended, or when the session ends.
+	Will      *Message
+	WillDelay uint32
+}
+
+// NeverExpires is the expiry interval of a session that is kept for ever.
+const NeverExpires = 1<<32 - 1
+
+// Filter identifies a subscription within its session.
+type Filter struct {
+	// Pattern is a valid subject pattern. One that ends in ".>" also matches the subject before that.
+	Pattern string
+	// Group is the name of a shared subscription, or empty.
+	Group string
+}
+
+// Parent returns the second pattern of a filter that ends in ".>", and whether there is one.
+func (f Filter) Parent() (string, bool) { return strings.CutSuffix(f.Pattern, ".>") }
+
+// Hidden reports whether a subject that matches a pattern is withheld from it: wildcards do not match a "$" at the start of a topic.
+func Hidden(to []byte, pattern string) bool { return to[0] == '$' && pattern[0] != '$' }
+
+// Options say how a subscription receives messages.
+type Options struct {
+	// QoS is the highest at which it does.
+	QoS uint8
+	// NoLocal leaves out the messages of its own session. RetainAsPublished keeps the retain flag of the messages that are forwarded.
+	NoLocal, RetainAsPublished bool
+	// Identifier is returned with each delivery; 0 is none.
+	Identifier uint32
+}
+
+// RetainedPolicy says whether a Subscribe delivers the matching retained messages.
+type RetainedPolicy uint8
+
+// The policies, with the values of MQTT's retain handling.
+const (
+	RetainedAlways RetainedPolicy = iota
+	RetainedIfNew
+	RetainedNever
+)
+
+// Append appends the encoding of the operation.
+func (o *Op) Append(dst []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, byte(o.Kind)), uint64(o.Conn))
+	switch o.Kind {
+	case Connect:
+		return o.Login.append(dst)
+	case Disconnect:
+		return fields.AppendBool(binary.AppendUvarint(dst, uint64(o.SessionExpiry)), o.DiscardWill)
+	case Subscribe:
+		return append(o.Options.Append(o.Filter.Append(dst)), byte(o.Retained))
+	case Unsubscribe:
+		return o.Filter.Append(dst)
+	case Publish:
+		dst = fields.AppendBool(o.Message.append(dst), o.CloseIfRefused)
+	}
+	return binary.AppendUvarint(dst, uint64(o.PacketID))
+}
+
+// Read decodes the next operation, and fails r if that is malformed.
+func (o *Op) Read(r *fields.Reader) {
+	*o = Op{Kind: OpKind(r.Byte()), Conn: ident.Conn(r.Uvarint())}
+	switch o.Kind {
+	case Connect:
+		o.Login = readLogin(r)
+	case Disconnect:
+		o.SessionExpiry = uint32(r.Uvarint())
+		o.DiscardWill = r.Bool()
+	case Subscribe:
+		o.Filter = ReadFilter(r)
+		o.Options = ReadOptions(r)
+		o.Retained = RetainedPolicy(r.Byte())
+	case Unsubscribe:
+		o.Filter = ReadFilter(r)
+	case Publish:
+		o.Message = readMessage(r)
+		o.CloseIfRefused = r.Bool()
+		o.PacketID = uint16(r.Uvarint())
+	case Release, Ack, Received, Complete, Discard:
+		o.PacketID = uint16(r.Uvarint())
+	default:
+		r.Fail()
+	}
+}
+
+func (m *Message) append(dst []byte) []byte {
+	dst = fields.AppendBytes(fields.AppendBytes(fields.AppendBytes(dst, m.Subject), m.Header), m.Payload)
+	return binary.AppendUvarint(fields.AppendBool(append(dst, m.QoS), m.Retain), uint64(m.Expiry))
+}
+
+func readMessage(r *fields.Reader) Message {
+	m := Message{Subject: r.Bytes(), Header: r.Bytes(), Payload: r.Bytes(), QoS: readQoS(r), Retain: r.Bool(), Expiry: uint32(r.Uvarint())}
+	if !subject.Storable(m.Subject) {
+		r.Fail()
+	}
+	return m
+}
+
+func readQoS(r *fields.Reader) uint8 {
+	qos := r.Byte()
+	if qos > 2 {
+		r.Fail()
+	}
+	return qos
+}
+
+func (l *Login) append(dst []byte) []byte {
+	dst = fields.AppendBool(fields.AppendText(dst, l.ClientID), l.Clean)
+	dst = appendUvarints(dst, uint64(l.SessionExpiry), uint64(l.Window), uint64(l.QueueMax), uint64(l.WillDelay))
+	dst = fields.AppendBool(dst, l.Will != nil)
+	if l.Will != nil {
+		dst = l.Will.append(dst)
+	}
+	return dst
+}
+
+func readLogin(r *fields.Reader) *Login {
+	l := &Login{
+		ClientID: string(r.Bytes()), Clean: r.Bool(), SessionExpiry: uint32(r.Uvarint()), Window: uint16(r.Uvarint()),
+		QueueMax: uint32(r.Uvarint()), WillDelay: uint32(r.Uvarint()),
+	}
+	if r.Bool() {
+		l.Will = new(readMessage(r))
+	}
+	if l.Window == 0 || l.QueueMax == 0 {
+		r.Fail()
+	}
+	return l
+}
+
+// Append appends the encoding of the filter.
+func (f Filter) Append(dst []byte) []byte {
+	return fields.AppendText(fields.AppendText(dst, f.Pattern), f.Group)
+}
+
+// ReadFilter decodes the output of Filter.Append, and fails r if the pattern is not valid.
+func ReadFilter(r *fields.Reader) Filter {
+	f := Filter{Pattern: string(r.Bytes()), Group: string(r.Bytes())}
+	if !subject.Valid(f.Pattern) || subject.TokenCount(f.Pattern) > subject.TokensMax {
+		r.Fail()
+	}
+	return f
+}
+
+// Append appends the encoding of the options.
+func (o Options) Append(dst []byte) []byte {
+	dst = fields.AppendBool(fields.AppendBool(append(dst, o.QoS), o.NoLocal), o.RetainAsPublished)
+	return binary.AppendUvarint(dst, uint64(o.Identifier))
+}
+
+// ReadOptions decodes the output of Options.Append.
+func ReadOptions(r *fields.Reader) Options {
+	return Options{QoS: readQoS(r), NoLocal: r.Bool(), RetainAsPublished: r.Bool(), Identifier: uint32(r.Uvarint())}
+}
+
+func appendUvarints(dst []byte, values ...uint64) []byte {
+	for _, v := range values {
+		dst = binary.AppendUvarint(dst, v)
+	}
+	return dst
+}

@@ -1,0 +1,68 @@
+package mqtt
+
+import "weir/model/cost"
+
+// retained is the retained message of a topic.
+type retained struct {
+	subject string
+	seq     uint64
+	qos     uint8
+	// expiry has the end of its lifetime, if any.
+	expiry timer
+	slot   int
+}
+
+func (r *retained) timer() *timer { return &r.expiry }
+
+// mayRetain reports whether there is room for a message with the retain flag.
+func (t *Table) mayRetain(m *Message) bool {
+	return len(m.Payload) == 0 || t.fits(retainedBytes+2*len(m.Subject)) || t.byTopic.Get(m.Subject) != nil
+}
+
+// retain makes a stored message the retained one of a topic that has none.
+func (t *Table) retain(subject string, m Queued) {
+	r := &retained{subject: subject, seq: m.Seq, qos: m.QoS}
+	r.slot = t.retained.add(r)
+	t.indexRetained(r, m.Expires)
+	t.stream.Changed(retainedSection(r.slot))
+}
+
+func (t *Table) indexRetained(r *retained, expires int64) {
+	t.byTopic.Put([]byte(r.subject), r)
+	t.retainedTimers.set(r, expires, r.seq)
+	t.hold(r.seq)
+	t.bytes += retainedBytes + 2*len(r.subject)
+	t.sum += r.hash()
+}
+
+// clearRetained removes the retained message of a topic, if it has one.
+func (t *Table) clearRetained(to []byte) {
+	if r := t.byTopic.Get(to); r != nil {
+		t.dropRetained(*r)
+	}
+}
+
+func (t *Table) dropRetained(r *retained) {
+	t.sum -= r.hash()
+	t.bytes -= retainedBytes + 2*len(r.subject)
+	t.release(r.seq)
+	t.retainedTimers.set(r, 0, 0)
+	t.byTopic.Delete([]byte(r.subject))
+	t.retained.remove(r.slot)
+	t.stream.Changed(retainedSection(r.slot))
+}
+
+// sendRetained queues the retained messages that a subscription matches, in the order of their topics.
+func (t *Table) sendRetained(sub *Subscription) {
+	send := func(to []byte, found **retained) bool {
+		t.work += cost.Visit
+		if r := *found; !Hidden(to, sub.Filter.Pattern) {
+			t.enqueue(sub, Queued{Seq: r.seq, Expires: r.expiry.at, QoS: r.qos, Retain: true})
+		}
+		return true
+	}
+	if parent, ok := sub.Filter.Parent(); ok {
+		t.byTopic.Query([]byte(parent), send)
+	}
+	t.byTopic.Query([]byte(sub.Filter.Pattern), send)
+}

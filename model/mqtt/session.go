@@ -1,0 +1,226 @@
+package mqtt
+
+import (
+	"bytes"
+
+	"weir/model/deadline"
+	"weir/model/effect"
+	"weir/spec/ident"
+)
+
+// Session is the state that is kept for one client id. Only the table changes it.
+type Session struct {
+	clientID string
+	// serial orders the sessions by age.
+	serial uint64
+	// gateway and conn are its connection; gateway is nil without one.
+	gateway *Gateway
+	conn    ident.Conn
+	// expiry is how many seconds it outlives a connection, and endAt is when it ends, or 0.
+	expiry uint32
+	endAt  int64
+	// will is nil without one. willAt is when it is published, and 0 during the connection.
+	will      *Message
+	willDelay uint32
+	willAt    int64
+
+	// subscriptions are sorted by their filters. lastSubscription is the number of the newest.
+	subscriptions    []*Subscription
+	lastSubscription uint32
+	// unreleased has the Token for each packet id with which the client has published at QoS 2, until its PUBREL.
+	unreleased map[uint16]uint64
+	outbox
+
+	slot     int
+	deadline timer
+	// hash is its share of Table.sum. parts adds up the hashes of its will, subscriptions, packet ids and messages.
+	hash, parts uint64
+	ended       bool
+	// touched and dropped concern the current command.
+	touched bool
+	dropped uint64
+}
+
+func (s *Session) timer() *timer { return &s.deadline }
+
+// connect gives a connection the session of its client id, or a new one.
+func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login) Outcome {
+	s := t.byClientID[l.ClientID]
+	growth := willBytes(l.Will)
+	if s == nil {
+		growth += sessionBytes + len(l.ClientID)
+	} else {
+		growth -= willBytes(s.will)
+	}
+	if g.sessions[conn] != nil || !t.fits(growth) {
+		return Refused
+	}
+	if s != nil {
+		t.vacate(s, l.Clean)
+	}
+	outcome := Resumed
+	if s == nil || s.ended {
+		outcome = Done
+		t.serial++
+		s = &Session{clientID: l.ClientID, serial: t.serial}
+		s.slot = t.sessions.add(s)
+		t.byClientID[s.clientID] = s
+		t.bytes += sessionBytes + len(s.clientID)
+	}
+	t.touch(s)
+	s.gateway, s.conn = g, conn
+	g.sessions[conn] = s
+	s.expiry = l.SessionExpiry
+	s.endAt = 0
+	t.setWill(s, l.Will) // a will that still waits for its delay is dropped
+	s.willDelay = l.WillDelay
+	t.schedule(s)
+	s.window, s.queueMax = l.Window, l.QueueMax
+	s.resumedAt = s.lastNumber
+	t.advance(s)
+	return outcome
+}
+
+// vacate prepares a session for a new connection. The session may end by that.
+func (t *Table) vacate(s *Session, clean bool) {
+	if g := s.gateway; g != nil {
+		g.notify(Notice{Outcome: TakenOver, Op: g.Applied, Conn: s.conn})
+		t.disconnect(s)
+	} else {
+		t.runTimers(s) // their Tick may not have come yet
+	}
+	if clean && !s.ended {
+		t.end(s)
+	}
+}
+
+// disconnect takes its connection from a session, and starts the timers of its will and its expiry.
+func (t *Table) disconnect(s *Session) {
+	t.touch(s)
+	t.wake(s) // the leader forgets the connection
+	delete(s.gateway.sessions, s.conn)
+	s.gateway, s.conn = nil, 0
+	t.withdrawOffers(s)
+	if s.will != nil {
+		s.willAt = t.after(s.willDelay)
+	}
+	if s.expiry != NeverExpires {
+		s.endAt = t.after(s.expiry)
+	}
+	t.runTimers(s)
+}
+
+// runTimers does what is due for a session without a connection.
+func (t *Table) runTimers(s *Session) {
+	now := t.stream.Now()
+	if s.endAt != 0 && s.endAt <= now {
+		t.end(s)
+		return
+	}
+	if s.willAt != 0 && s.willAt <= now {
+		t.publishWill(s)
+	}
+	t.schedule(s)
+}
+
+func (t *Table) schedule(s *Session) {
+	t.sessionTimers.set(s, deadline.Earliest(s.willAt, s.endAt), s.serial)
+}
+
+// end removes a session that has no connection.
+func (t *Table) end(s *Session) {
+	t.touch(s)
+	for _, sub := range s.subscriptions {
+		t.routes.remove(sub)
+		t.bytes -= sub.bytes()
+	}
+	t.emptyOutbox(s)
+	if s.will != nil {
+		t.publishWill(s)
+	}
+	t.sessionTimers.set(s, 0, 0)
+	t.sessions.remove(s.slot)
+	delete(t.byClientID, s.clientID)
+	t.bytes -= sessionBytes + len(s.clientID) + packetIDBytes*len(s.unreleased)
+	s.ended = true
+}
+
+// setWill replaces the will of a session by a copy of another, or by none.
+func (t *Table) setWill(s *Session, will *Message) {
+	t.bytes += willBytes(will) - willBytes(s.will)
+	s.parts += t.hashWill(will) - t.hashWill(s.will)
+	s.will = nil
+	s.willAt = 0
+	if will != nil {
+		s.will = new(*will)
+		s.will.Subject = bytes.Clone(will.Subject)
+		s.will.Header = bytes.Clone(will.Header)
+		s.will.Payload = bytes.Clone(will.Payload)
+	}
+}
+
+func willBytes(will *Message) int {
+	if will == nil {
+		return 0
+	}
+	return len(will.Subject) + len(will.Header) + len(will.Payload)
+}
+
+// publishWill publishes the will of a session, and forgets it. Storage limits do not hold it back, since nobody could repeat it.
+func (t *Table) publishWill(s *Session) {
+	t.touch(s)
+	will := s.will
+	t.setWill(s, nil)
+	if t.stream.Writable() {
+		will.Retain = will.Retain && t.mayRetain(will)
+		t.publish(s, will, t.routes.match(will.Subject))
+	}
+	e := t.stream.Emit(effect.MQTTWill)
+	e.Subject, e.Header, e.Payload = will.Subject, will.Header, will.Payload
+}
+
+// publishFrom applies a Publish. token identifies its message.
+func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outcome, original uint64) {
+	m := &op.Message
+	if original, repeated := s.unreleased[op.PacketID]; repeated && m.QoS == 2 {
+		return Repeated, original
+	}
+	matches := t.routes.match(m.Subject)
+	keeps := m.Retain && len(m.Payload) > 0
+	// Clearing a retained message makes room, so that is allowed at a storage limit.
+	lacksRoom := full && (keeps || len(matches) > 0 && !m.Retain)
+	if lacksRoom || !t.stream.Writable() || m.Retain && !t.mayRetain(m) || m.QoS == 2 && !t.fits(packetIDBytes) {
+		if op.CloseIfRefused {
+			t.disconnect(s)
+		}
+		return Refused, 0
+	}
+	if m.QoS == 2 {
+		t.touch(s)
+		t.addPacketID(s, op.PacketID, token)
+	}
+	t.publish(s, m, matches)
+	return Done, 0
+}
+
+func (t *Table) addPacketID(s *Session, id uint16, token uint64) {
+	if s.unreleased == nil {
+		s.unreleased = map[uint16]uint64{}
+	}
+	s.unreleased[id] = token
+	s.parts += hashOf(uint64(id), token)
+	t.bytes += packetIDBytes
+}
+
+// releasePacketID lets a publisher use a packet id for a new message.
+func (t *Table) releasePacketID(s *Session, id uint16) Outcome {
+	token, found := s.unreleased[id]
+	if !found {
+		return NotFound
+	}
+	t.touch(s)
+	delete(s.unreleased, id)
+	s.parts -= hashOf(uint64(id), token)
+	t.bytes -= packetIDBytes
+	return Done
+}

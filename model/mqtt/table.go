@@ -1,0 +1,217 @@
+// Package mqtt is the replicated state of an account's MQTT clients: their sessions, subscriptions, queues and wills, and the retained
+// messages. It is a part of the state machine of one stream, which stores the messages that it refers to.
+//
+// A gateway is a server with client connections. It numbers their operations, and repeats those that were not confirmed; the Table applies
+// each exactly once and in order. Who owns a session, which packet id a delivery has and whether a will is published thus follow from the
+// order of the log. docs/internals/mqtt.md describes the whole.
+//
+//	op.go          the operations and their encoding
+//	gateway.go     applies a gateway's operations once, and keeps their outcomes for it
+//	session.go     connections, takeovers, wills, expiry
+//	routes.go      subscriptions, and the way of a message to them
+//	queue.go       what waits for a session, and what is in flight
+//	retained.go    retained messages
+//	checkpoint.go  sections and digest
+package mqtt
+
+import (
+	"time"
+
+	"weir/model/cost"
+	"weir/model/effect"
+	"weir/model/subject"
+)
+
+// Stream is the state machine that a Table is a part of.
+type Stream interface {
+	// Now returns the time of the entry being applied, in Unix nanoseconds.
+	Now() int64
+	// Emit adds an effect. The pointer is valid until the next is added.
+	Emit(kind effect.Kind) *effect.Effect
+	// Writable reports whether Store may be called. Store adds a message and returns its sequence.
+	Writable() bool
+	Store(m *Message) uint64
+	// Size returns the bytes of a stored message, and false if it is gone: an operator may remove any. Remove removes it, if it is there.
+	Size(seq uint64) (int, bool)
+	Remove(seq uint64)
+	// Changed notes that a section of the checkpoint has changed.
+	Changed(section uint64)
+}
+
+// StateBytesMax bounds the estimated memory of the sessions, subscriptions, wills, packet ids of publishers and topics of retained
+// messages of an account. What would exceed it is refused.
+const StateBytesMax = 2 << 30
+
+// The estimates behind StateBytesMax. They decide what is refused, so they are part of the rules.
+const (
+	sessionBytes      = 512
+	subscriptionBytes = 256
+	tokenBytes        = 128
+	packetIDBytes     = 32
+	retainedBytes     = 192
+)
+
+// Table holds the MQTT state of one account. It is not safe for concurrent use.
+type Table struct {
+	stream Stream
+	// bytesMax and queuedMax are StateBytesMax and QueuedMax, except in tests.
+	bytesMax, queuedMax int
+
+	// serial is the last number that was given to a session, or to a choice within a shared subscription.
+	serial   uint64
+	gateways []*Gateway // ascending by server
+	sessions slots[Session]
+	retained slots[retained]
+
+	// The following is derived from the above.
+
+	byClientID map[string]*Session
+	routes     routes
+	byTopic    subject.Tree[*retained]
+	// holders counts the queues, and the retained entry, that refer to each stored message.
+	holders        map[uint64]uint32
+	sessionTimers  timers[*Session]
+	retainedTimers timers[*retained]
+	bytes, queued  int
+	// sum adds up the hashes of the sessions and of the retained messages.
+	sum uint64
+
+	// touched are the sessions that the current command has changed, and work is what it has cost.
+	touched []*Session
+	work    cost.Work
+	op      Op
+	scratch []byte
+}
+
+// New returns an empty table.
+func New(stream Stream) *Table {
+	return &Table{
+		stream: stream, bytesMax: StateBytesMax, queuedMax: QueuedMax, byClientID: map[string]*Session{}, routes: newRoutes(),
+		holders: map[uint64]uint32{},
+	}
+}
+
+// Stats counts what a table holds.
+type Stats struct {
+	// Sessions includes the Connected ones.
+	Sessions, Connected     int
+	Subscriptions, Retained int
+	// Queued counts the messages that wait for sessions and are not in flight yet.
+	Queued int
+}
+
+// Stats returns the current counts.
+func (t *Table) Stats() Stats {
+	s := Stats{Sessions: len(t.byClientID), Subscriptions: t.routes.subscriptions, Retained: t.byTopic.Len(), Queued: t.queued}
+	for _, g := range t.gateways {
+		s.Connected += len(g.sessions)
+	}
+	return s
+}
+
+// Estimate returns roughly what applying an operation would cost now.
+func (t *Table) Estimate(op *Op) cost.Work {
+	const few = 16
+	receivers := 0
+	switch {
+	case op.Kind == Publish && t.routes.subscriptions > few:
+		for _, r := range t.routes.match(op.Message.Subject) {
+			receivers += len(r.members)
+		}
+	case op.Kind == Subscribe && subject.HasWildcard(op.Filter.Pattern):
+		t.byTopic.Query([]byte(op.Filter.Pattern), func([]byte, **retained) bool {
+			receivers++
+			return cost.Of(receivers, cost.Wake) < cost.Slice
+		})
+	}
+	return cost.Command + cost.Of(receivers, cost.Wake)
+}
+
+// timersMax bounds the timers of sessions, and those of retained messages, that one Tick runs.
+const timersMax = 1024
+
+// Deadline returns when Tick has something to do, in Unix nanoseconds, or 0.
+func (t *Table) Deadline() int64 {
+	sessions, messages := t.sessionTimers.next(), t.retainedTimers.next()
+	if sessions == 0 || messages != 0 && messages < sessions {
+		return messages
+	}
+	return sessions
+}
+
+// Tick publishes the wills, and ends the sessions and retained messages, that are due. It returns the work done.
+func (t *Table) Tick() cost.Work {
+	now := t.stream.Now()
+	for n := 0; n < timersMax && t.sessionTimers.due(now); n++ {
+		t.runTimers(t.sessionTimers.first())
+	}
+	for n := 0; n < timersMax && t.retainedTimers.due(now); n++ {
+		t.dropRetained(t.retainedTimers.first())
+	}
+	return t.endCommand()
+}
+
+// touch notes that a session is about to change.
+func (t *Table) touch(s *Session) {
+	if !s.touched {
+		s.touched = true
+		t.touched = append(t.touched, s)
+	}
+}
+
+// endCommand brings the digest and the checkpoint up to date with what a command has changed, reports that, and returns its cost.
+func (t *Table) endCommand() cost.Work {
+	for _, g := range t.gateways {
+		if g.changed {
+			g.changed = false
+			t.stream.Emit(effect.MQTTProgress).Server = g.Server
+			t.stream.Changed(headSection)
+		}
+	}
+	for _, s := range t.touched {
+		s.touched = false
+		t.rehash(s)
+		t.stream.Changed(sessionSection(s.slot))
+		if s.gateway != nil {
+			t.wake(s)
+		}
+		if s.dropped > 0 {
+			e := t.stream.Emit(effect.MQTTDropped)
+			e.Name, e.Count = s.clientID, s.dropped
+			s.dropped = 0
+		}
+	}
+	work := t.work + cost.Of(len(t.touched), cost.Wake)
+	clear(t.touched)
+	t.touched = t.touched[:0]
+	t.work = 0
+	return work
+}
+
+// wake reports that the deliveries of a connection have changed.
+func (t *Table) wake(s *Session) {
+	e := t.stream.Emit(effect.MQTTWake)
+	e.Server, e.Token = s.gateway.Server, uint64(s.conn)
+}
+
+// fits reports whether the state may grow by so many bytes.
+func (t *Table) fits(bytes int) bool { return t.bytes+bytes <= t.bytesMax }
+
+// hold adds a holder of a stored message.
+func (t *Table) hold(seq uint64) { t.holders[seq]++ }
+
+// release takes a holder from a stored message, and removes the message with the last one.
+func (t *Table) release(seq uint64) {
+	if n := t.holders[seq]; n > 1 {
+		t.holders[seq] = n - 1
+		return
+	}
+	delete(t.holders, seq)
+	t.stream.Remove(seq)
+	t.work += cost.RemoveMessage
+}
+
+// after returns the time so many seconds after the current entry.
+func (t *Table) after(seconds uint32) int64 {
+	return t.stream.Now() + int64(time.Duration(seconds)*time.Second)
+}
