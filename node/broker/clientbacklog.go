@@ -27,11 +27,16 @@ const routingMax = 2 * subs.FanoutMax
 func (b *Broker) handle(c *client, ops []wire.Op, result *auth.AuthResult) int {
 	c.session.Login().SetAuthResult(result)
 	n := c.handle(ops)
+	b.reportConnected(c)
+	return n
+}
+
+// reportConnected tells the monitor, once, that a client's CONNECT has been accepted.
+func (b *Broker) reportConnected(c *client) {
 	if !c.reported && c.session.Connected() {
 		c.reported = true
 		b.handlers.Monitor.Connected(c.session)
 	}
-	return n
 }
 
 // handle carries out operations, and returns how many: the others have to wait.

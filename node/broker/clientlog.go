@@ -22,7 +22,7 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 	case wire.MaxConnectionsExceeded, wire.MaxAccountConnectionsExceeded, wire.MaxPayloadExceeded, wire.MaxControlLineExceeded,
 		wire.MaxSubscriptionsExceeded, wire.ParseError, wire.ProtocolViolation, wire.MessageHeaderViolation,
 		wire.NoRespondersRequiresHeaders, wire.BadClientProtocolVersion,
-		wire.WrongPort, wire.DuplicateLeafNode, wire.ClusterNamesIdentical, wire.MinimumVersionRequired:
+		wire.WrongPort, wire.DuplicateLeafNode, wire.ClusterNamesIdentical, wire.MinimumVersionRequired, wire.SessionsUnavailable:
 		text = reason.String()
 	default:
 		return line
@@ -31,7 +31,7 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 	if id := s.Identity(); s.Connected() && id.Account != "" {
 		who = fmt.Sprintf(" - %q", id.Account+"/user:"+id.User)
 	}
-	if err := s.Refusal(); err != nil && s.Way().Leaf() {
+	if err := s.Refusal(); err != nil && (s.Way().Leaf() || s.Way().MQTT() && s.Closed() != wire.AuthenticationFailure) {
 		text += ": " + err.Error()
 	}
 	return event.LogLine{Level: level, Text: fmt.Sprintf("%s:%d - %s:%d%s - %s", s.Address(), s.Port(), s.Way().Short(), s.ID(), who, text)}

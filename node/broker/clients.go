@@ -69,6 +69,9 @@ func (b *Broker) secured(in *event.Input) {
 		if in.ConnType == auth.LeafWebSocket {
 			c.session.BecomeLeaf()
 		}
+		if in.ConnType == auth.MQTTWebSocket {
+			c.session.BecomeMQTT()
+		}
 		c.session.Locate(splitAddress(in.Text))
 		c.session.Secured(in.TLS, in.Cookies)
 		b.arm(in.Conn, c)

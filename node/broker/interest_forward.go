@@ -12,6 +12,9 @@ import (
 	"weir/transport/peerwire"
 )
 
+// loggedMessage is the bit in Frame.MsgFlags for subs.Message.Logged.
+const loggedMessage = 2
+
 // Forward implements subs.Mesh: a message travels to another server once, however many of its subscriptions get it. The
 // frame names the subject routed to, and in Text the one that receivers see when that is another.
 func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
@@ -28,6 +31,9 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	}
 	if !bytes.Equal(out.To, out.Message.Subject) {
 		f.MsgSubject = out.Message.Subject
+	}
+	if out.Message.SessionsServed() {
+		f.MsgFlags = loggedMessage
 	}
 	if out.Slow {
 		a.exchange.clients.stall(out.Message.From)
@@ -71,6 +77,7 @@ func (x *exchange) deliver(from *peers.Peer, f *peerwire.Frame) {
 	if len(f.MsgSubject) > 0 {
 		x.routed.Subject = f.MsgSubject
 	}
+	x.routed.Logged = f.MsgFlags&loggedMessage != 0
 	if f.MsgFlags&tracedMessage != 0 {
 		x.routed.Trace = a.continueTrace(from.Hello.Name, f)
 	}

@@ -25,6 +25,7 @@ func (b *Broker) configure(r *event.Reload) (infoChanged bool) {
 	address = s.LeafNodes.Endpoint
 	s.LeafNodes = r.LeafNodes
 	s.LeafNodes.Host, s.LeafNodes.Port = address.Host, address.Port
+	s.MQTT = r.MQTT
 	if r.Users != nil {
 		r.Users.Inherit(s.Auth)
 		s.Auth = r.Users

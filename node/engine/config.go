@@ -15,6 +15,7 @@ import (
 	"weir/node/event"
 	"weir/node/jetstream"
 	"weir/node/monitor/collector"
+	"weir/node/mqtt"
 	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -222,6 +223,11 @@ func (c *Config) jetstream() jetstream.Config {
 	}
 }
 
+// mqtt is the configuration of the MQTT service.
+func (c *Config) mqtt() mqtt.Config {
+	return mqtt.Config{Server: c.Server, Boot: c.Boot, Clustered: c.Cluster.Name != "", Expected: c.Cluster.Expected}
+}
+
 // groups is the configuration of the groups.
 func (c *Config) groups() multiraft.Config {
 	return multiraft.Config{
@@ -260,6 +266,7 @@ func (e *Engine) clients() broker.Config {
 			SystemAccount:      c.SystemAccount,
 			WebSockets:         c.WebSockets,
 			LeafNodes:          c.LeafNodes,
+			MQTT:               c.MQTT,
 			Server:             c.Server,
 		},
 		Connections: c.Limits.Connections, Host: c.Host, Port: c.Port, ClientURLs: c.Cluster.ClientURLs, WebURLs: c.Cluster.WebURLs,

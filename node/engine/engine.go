@@ -1,4 +1,4 @@
-// Package engine joins the broker, the Raft groups, JetStream and the collector for monitoring into one deterministic function,
+// Package engine joins the broker, the Raft groups, JetStream, MQTT and the collector for monitoring into one deterministic function,
 // Step(now, input) -> outputs.
 //
 // Equal inputs at equal times give equal outputs, byte for byte. No reply refers to anything that is not durable, and no step does work in
@@ -17,8 +17,10 @@ import (
 	"weir/node/internal/step"
 	"weir/node/jetstream"
 	"weir/node/monitor/collector"
+	"weir/node/mqtt"
 	"weir/node/multiraft"
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // Engine is a server without its I/O. It is not safe for concurrent use.
@@ -36,6 +38,7 @@ type Engine struct {
 	broker    *broker.Broker
 	groups    *multiraft.Groups
 	jetstream *jetstream.Service
+	mqtt      *mqtt.Service
 	collector *collector.Collector
 }
 
@@ -55,7 +58,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	if !config.JetStream.Enabled {
 		return e, nil
 	}
-	if err := e.groups.Open(e.jetstream.Observer(), recovered); err != nil {
+	if err := e.groups.Open(e.mqtt.Observer(e.jetstream.Observer()), recovered); err != nil {
 		return nil, err
 	}
 	e.Finish(now, out)
@@ -70,8 +73,15 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	e.setTime(now)
 	switch in.Kind {
 	case event.Woke:
-	case event.Opened, event.Greet, event.Secured, event.Ops, event.Refused, event.Closed, event.Flushed, event.Part:
+	case event.Opened, event.Greet, event.Secured, event.Ops, event.Refused, event.Part:
 		e.broker.Step(in)
+	case event.Packets, event.Malformed:
+		e.mqtt.Receive(in)
+	case event.Closed:
+		e.mqtt.Closed(in)
+	case event.Flushed:
+		e.broker.Step(in)
+		e.mqtt.Flushed(in.Conn)
 	case event.Done:
 		e.handleCompletion(&in.Done)
 	case event.LameDuck:
@@ -123,7 +133,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.broker.Tick()
 	e.handleTimers()
 	e.groups.Resume()
-	e.groups.EachNewLeader(e.jetstream.LeaderFound) // servers without JetStream track leaders too
+	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
 	if e.config.JetStream.Enabled {
 		e.jetstream.CheckWaiters()
 		e.proposePending()
@@ -135,6 +145,8 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 		if e.groups.Flush(out) {
 			e.stepAgain = true
 		}
+	} else {
+		e.mqtt.Flush() // of clients that are refused
 	}
 	e.accounts.WorkFor(nil)
 	e.accounts.Turns.EndStep()
@@ -142,10 +154,16 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.peers.Flush(out)
 	e.broker.Finish(out)
 	e.step.Flush(out)
-	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.groups.Deadline(), e.jetstream.Deadline())
+	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.groups.Deadline(), e.jetstream.Deadline(), e.mqtt.Deadline())
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}
+}
+
+// leaderFound resumes what was waiting for the leader of a group.
+func (e *Engine) leaderFound(id ident.Group) {
+	e.jetstream.LeaderFound(id)
+	e.mqtt.LeaderFound(id)
 }
 
 // proposeRoundsMax bounds the rounds of proposals in one Finish.
@@ -156,6 +174,7 @@ const proposeRoundsMax = 16
 func (e *Engine) proposePending() {
 	e.stepAgain = false
 	for range proposeRoundsMax {
+		e.mqtt.Flush()
 		interestChanged := e.broker.TellInterest()
 		more := e.jetstream.Propose()
 		e.stepAgain = e.stepAgain || interestChanged || more

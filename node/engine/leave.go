@@ -8,12 +8,13 @@ func (e *Engine) Left(now event.Time) bool {
 }
 
 // Answered reports whether no caller is waiting for a command or a read.
-func (e *Engine) Answered() bool { return !e.broker.Busy() && e.groups.Drained() }
+func (e *Engine) Answered() bool { return !e.broker.Busy() && !e.mqtt.Busy() && e.groups.Drained() }
 
 // shutdown ends waiting pull requests and starts the final checkpoints.
 func (e *Engine) shutdown() {
 	e.collector.AnnounceEnd("SHUTDOWN")
 	e.jetstream.Shutdown()
+	e.mqtt.Shutdown()
 	e.groups.Shutdown()
 }
 

@@ -72,6 +72,7 @@ func (e *Engine) peerDown(id ident.Server) {
 	e.peers.End(p)
 	e.broker.PeerDown(p)
 	e.jetstream.ServerDown(id)
+	e.mqtt.ServerDown(id)
 	e.groups.ServerDown(id)
 }
 
@@ -96,6 +97,8 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Msg:
 		e.peers.Passed(p, f)
 		e.broker.Deliver(p, f)
+	case peerwire.MQTT:
+		return e.mqtt.HandleFrame(p, f)
 	case peerwire.Taken:
 		return e.peers.Taken(p, f)
 	default:

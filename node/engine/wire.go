@@ -9,6 +9,7 @@ import (
 	"weir/node/jetstream"
 	"weir/node/monitor"
 	"weir/node/monitor/collector"
+	"weir/node/mqtt"
 	"weir/node/multiraft"
 	"weir/spec/ident"
 )
@@ -28,6 +29,7 @@ func (e *Engine) wire(now event.Time) {
 	e.jetstream = jetstream.New(c.jetstream(), jetstream.Deps{
 		Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker, Monitor: server{e},
 	})
+	e.mqtt = mqtt.New(c.mqtt(), mqtt.Deps{Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker})
 	e.collector = collector.New(collector.Deps{
 		Settings: server{e}, SystemAccount: c.SystemAccount, ClusterName: c.Cluster.Name,
 		Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker, Service: e.jetstream,

@@ -62,8 +62,11 @@ const (
 	Use Kind = 23
 	// Piece is a part of a frame that exceeds FrameBytesMax: Payload, Last.
 	Piece Kind = 24
+	// MQTT is a message between a server with MQTT clients and the leader of their sessions: Account, Group, Hops, Token, Index, Header,
+	// Payload (all defined by node/mqtt/internal/linkwire).
+	MQTT Kind = 25
 
-	kindMax = Piece
+	kindMax = MQTT
 
 	// Known gossips about a third server: Server, Address. Without these it is a keep-alive. It never reaches the engine.
 	Known Kind = 128
@@ -73,7 +76,7 @@ var kindNames = map[Kind]string{
 	Raft: "Raft", Beat: "Beat", Ping: "Ping", Pong: "Pong", Interest: "Interest", Msg: "Msg", Publish: "Publish",
 	Request: "Request", Reply: "Reply", NotLeader: "NotLeader", Lead: "Lead", Ask: "Ask", Answer: "Answer", SnapGet: "SnapGet",
 	SnapPart: "SnapPart", SnapEnd: "SnapEnd", Digest: "Digest", Join: "Join", Propose: "Propose", Taken: "Taken", Follow: "Follow",
-	Copies: "Copies", Use: "Use", Piece: "Piece", Known: "Known",
+	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Known: "Known",
 }
 
 // String implements fmt.Stringer.
@@ -133,7 +136,7 @@ type Frame struct {
 	Index, Digest uint64
 	// Clock is the sender's wall clock in Unix nanoseconds.
 	Clock uint64
-	// TakenBytes is the total MsgCost of the Msg, Publish, Request and Copies frames processed in this session.
+	// TakenBytes is the total MsgCost of the Msg, Publish, Request, Copies and MQTT frames processed in this session.
 	TakenBytes uint64
 	// Server and Address identify a third server.
 	Server  ident.Server

@@ -36,6 +36,8 @@ const (
 	DuplicateLeafNode
 	ClusterNamesIdentical
 	MinimumVersionRequired
+	DuplicateClientID
+	SessionsUnavailable
 	reasonEnd
 )
 
@@ -69,6 +71,8 @@ var reasonNames = [reasonEnd]string{
 	DuplicateLeafNode:             "Duplicate Remote LeafNode Connection",
 	ClusterNamesIdentical:         "Cluster Names Identical",
 	MinimumVersionRequired:        "Minimum Version Required",
+	DuplicateClientID:             "Duplicate Client ID",
+	SessionsUnavailable:           "MQTT Sessions Unavailable",
 }
 
 // String returns the name that monitoring shows for the reason.

@@ -15,7 +15,7 @@ func (r StreamReceiver) Deliver(sub *subs.Sub, m *Message) bool {
 	if m.Stream == ident.Group(sub.Handler) {
 		return false // capturing its own consumers' deliveries would loop forever
 	}
-	return r.To.Captured(ident.Group(sub.Handler), m)
+	return !m.SessionsServed() && r.To.Captured(ident.Group(sub.Handler), m)
 }
 
 // Traces implements subs.Tracer.

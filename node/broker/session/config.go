@@ -36,6 +36,8 @@ type Config struct {
 	WebURLs    []string
 	// LeafNodes configures leaf connections.
 	LeafNodes event.LeafNodes
+	// MQTT configures MQTT connections.
+	MQTT event.MQTT
 	// LeafURLs are the leaf node ports of the cluster.
 	LeafURLs []string
 	// Server identifies this server in its cluster.
@@ -64,13 +66,19 @@ type Params struct {
 	Uplink *event.Uplink
 }
 
-// authTimeout returns the time allowed for CONNECT, or 0 for no limit. Leaf connections always have a limit.
+// authTimeout returns the time allowed for CONNECT, or 0 for no limit. Leaf and MQTT connections always have a limit.
 func (c *Config) authTimeout(p *Params) int64 {
 	if p.Uplink != nil {
 		return uplinkHandshakeNanos
 	}
 	if p.Way.Leaf() {
 		return cmp.Or(c.LeafNodes.AuthTimeoutNanos, c.AuthTimeoutNanos)
+	}
+	if p.Way.MQTT() && !c.Auth.Secured(p.Way) {
+		return int64(cmp.Or(c.MQTT.AuthTimeout, mqttConnectTimeout))
+	}
+	if p.Way.MQTT() {
+		return cmp.Or(int64(c.MQTT.AuthTimeout), c.AuthTimeoutNanos)
 	}
 	if !c.Auth.Secured(p.Way) {
 		return 0

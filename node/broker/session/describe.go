@@ -18,6 +18,8 @@ func (s *Session) Describe() *advisory.ClientInfo {
 	switch s.Way() {
 	case auth.WebSocket:
 		info.ClientType = "websocket"
+	case auth.MQTT, auth.MQTTWebSocket:
+		info.ClientType, info.MQTTClient = "mqtt", s.mqtt.clientID
 	case auth.LeafNode, auth.LeafWebSocket:
 		info.Kind, info.ClientType = "Leafnode", ""
 	}

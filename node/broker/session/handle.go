@@ -84,22 +84,9 @@ func (s *Session) handleConnect(args []byte) {
 	s.timers.connected(now.Mono, s.config.pingInterval(&s.params), s.params.Random)
 	s.dropSubs()
 	s.headers = s.config.Info.Headers && s.connect.Headers
-	identity, ok := s.login.authenticate()
-	if !ok || s.connect.Account != "" || s.connect.NewAccount {
-		s.Fail(wire.FailureAuthorization)
+	if !s.admit() {
 		return
 	}
-	s.leave()
-	if s.leaf != nil {
-		s.leaf.closeStale(&identity)
-	}
-	if limit := s.config.connectionsMax(&identity, s.leaf != nil); limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
-		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
-		return
-	}
-	s.bind(identity)
-	s.setLimits()
-	s.connected = true
 	if s.leaf == nil && (s.connect.Protocol < 0 || s.connect.Protocol > 1) {
 		s.Close(wire.BadClientProtocolVersion, "invalid client protocol")
 		return
@@ -113,6 +100,27 @@ func (s *Session) handleConnect(args []byte) {
 	if s.leaf == nil {
 		s.acknowledge()
 	}
+}
+
+// admit authenticates the client by its CONNECT and puts it into its account. If that fails, it ends the session and returns false.
+func (s *Session) admit() bool {
+	identity, ok := s.login.authenticate()
+	if !ok || s.connect.Account != "" || s.connect.NewAccount {
+		s.Fail(wire.FailureAuthorization)
+		return false
+	}
+	s.leave()
+	if s.leaf != nil {
+		s.leaf.closeStale(&identity)
+	}
+	if limit := s.config.connectionsMax(&identity, s.leaf != nil); limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
+		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
+		return false
+	}
+	s.bind(identity)
+	s.setLimits()
+	s.connected = true
+	return true
 }
 
 // ping answers PING. The first PONG after CONNECT is followed by an INFO that names the client's account.

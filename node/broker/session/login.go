@@ -55,6 +55,9 @@ func (l *Login) proof() auth.Proof {
 	if s.tls != nil {
 		proof.Certificate = s.tls.Certificate
 	}
+	if s.mqtt != nil {
+		proof.ClientID = s.mqtt.claimedID
+	}
 	return proof
 }
 

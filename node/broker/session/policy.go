@@ -185,6 +185,9 @@ func (p *policy) mayReceive(to, queue []byte) bool {
 // not count: observers use the former, and the instances of an application, which may have a user each, the latter.
 func (p *policy) ofOtherUser(sub *subs.Sub) bool {
 	other, isClient := sub.Receiver.(*Session)
+	if q, isMQTT := sub.Receiver.(*MQTT); isMQTT {
+		other, isClient = q.session, true
+	}
 	return isClient && other.identity.User != p.user && sub.Queue == "" && !subject.HasWildcard(sub.Pattern)
 }
 

@@ -89,7 +89,7 @@ func (s *Session) removeForbiddenSubs() (removed []string) {
 		var queue []byte
 		what := fmt.Sprintf("%q", sub.Pattern)
 		if sub.Queue != "" {
-			queue = []byte(sub.Queue)
+			queue = []byte(s.permittedQueue(sub.Queue))
 			what += fmt.Sprintf(" using queue %q", sub.Queue)
 		}
 		if p.MaySubscribe([]byte(sub.Pattern), queue) {

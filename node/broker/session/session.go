@@ -91,6 +91,8 @@ type Session struct {
 	fastPath FastPath
 	// leaf is set when the other side is a server: see leaf.go.
 	leaf *leaf
+	// mqtt is set when the other side speaks MQTT: see mqtt.go.
+	mqtt *MQTT
 }
 
 // New opens a session and queues INFO, unless the connection begins silently or was dialed.
@@ -108,6 +110,8 @@ func New(params Params, config *Config, ctx *step.Context, host Host) *Session {
 	}
 	if params.Way.Leaf() {
 		s.openLeaf()
+	} else if params.Way.MQTT() {
+		s.openMQTT()
 	} else if identity, ok := config.Auth.Anonymous(params.Way); ok {
 		s.bind(identity)
 	} else {
@@ -115,7 +119,7 @@ func New(params Params, config *Config, ctx *step.Context, host Host) *Session {
 	}
 	s.setLimits()
 	s.begin()
-	if !s.silent && params.Uplink == nil {
+	if !s.silent && params.Uplink == nil && s.mqtt == nil {
 		info := s.info()
 		s.appendInfo(&info)
 	}
@@ -217,6 +221,9 @@ func (s *Session) Flushed(n int) {
 
 // Disconnected ends the session because the connection is gone.
 func (s *Session) Disconnected(reason wire.Reason) {
+	if s.mqtt != nil {
+		s.mqtt.gone = true
+	}
 	if s.reason == 0 {
 		s.end(reason)
 	}
@@ -249,6 +256,9 @@ func (s *Session) Fail(failure wire.Failure) { s.Close(failure.Reason(), failure
 func (s *Session) end(reason wire.Reason) {
 	assert.True(reason != 0, "a session ends for a reason")
 	s.reason = reason
+	if s.mqtt != nil {
+		s.mqtt.ended()
+	}
 	if s.leaf != nil && s.leaf.linked {
 		s.table.Leafs.Unlink(&s.leaf.link)
 		s.leaf.expireGatewayReplies(math.MaxInt64)
@@ -292,6 +302,9 @@ func (s *Session) begin() {
 }
 
 func (s *Session) sendErr(text string) {
+	if s.mqtt != nil {
+		return
+	}
 	s.begin()
 	s.out = wire.AppendErr(s.out, text)
 }

@@ -68,6 +68,9 @@ func (s *Session) addSub(op *wire.Op, pattern string) {
 		sub.Link, sub.Members, sub.Origin = true, uint32(op.Max), s.leaf.link.Origin
 		sub.Home, sub.Upstream = s.leaf.link.Up, s.leaf.link.Up
 	}
+	if s.mqtt != nil {
+		sub.Receiver, sub.MQTT = s.mqtt, true
+	}
 	s.bySid[sid] = sub
 	s.subs = append(s.subs, sub)
 	if p := s.identity.Permissions; p != nil && p.Filters(op.Subject) {

@@ -3,6 +3,7 @@ package session
 import (
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/node/internal/step"
 	"weir/transport/wire"
 )
 
@@ -22,7 +23,7 @@ type timers struct {
 	authAt int64
 	// endAt and accountEndAt are the expiry times of the user and the account, or 0.
 	endAt, accountEndAt int64
-	// pingAt is the time of the next liveness check.
+	// pingAt is the time of the next liveness check. It is 0 for an MQTT client without a keep alive.
 	pingAt int64
 	// lastIn is the time of the last operation other than PONG.
 	lastIn int64
@@ -63,22 +64,16 @@ func (t *timers) pong(now int64) {
 	}
 }
 
-// Deadline returns the monotonic time at which Tick must be called, or 0 for a closed session.
+// Deadline returns the monotonic time at which Tick must be called, or 0 for never.
 func (s *Session) Deadline() int64 {
 	if s.reason != 0 {
 		return 0
 	}
-	at := s.timers.pingAt
 	var gatewayAt int64
 	if s.leaf != nil {
 		gatewayAt = s.leaf.gateway.deadline()
 	}
-	for _, other := range [...]int64{s.timers.authAt, s.timers.endAt, s.timers.accountEndAt, gatewayAt} {
-		if other != 0 {
-			at = min(at, other)
-		}
-	}
-	return at
+	return step.Earliest(s.timers.pingAt, s.timers.authAt, s.timers.endAt, s.timers.accountEndAt, gatewayAt)
 }
 
 // Tick handles expired deadlines. Extra calls are harmless.
@@ -101,6 +96,10 @@ func (s *Session) Tick() {
 	}
 	if s.leaf != nil {
 		s.leaf.expireGatewayReplies(now)
+	}
+	if s.mqtt != nil {
+		s.mqtt.checkKeepAlive()
+		return
 	}
 	if now < s.timers.pingAt {
 		return
@@ -125,7 +124,7 @@ func (s *Session) Tick() {
 
 // MeasureRoundTrip sends a PING now, unless one is outstanding.
 func (s *Session) MeasureRoundTrip() {
-	if s.reason == 0 && s.connected && s.timers.outstanding == 0 {
+	if s.reason == 0 && s.connected && s.timers.outstanding == 0 && s.mqtt == nil {
 		s.sendPing(s.step.Mono)
 	}
 }

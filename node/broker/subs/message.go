@@ -32,6 +32,8 @@ type Message struct {
 	Imported bool
 	// Exported is set while a subscription of another account gets the message, by the import of a stream.
 	Exported bool
+	// Logged marks a message of an MQTT client that has gone through the log of its account's sessions; see SessionsServed.
+	Logged bool
 	// Origin is the Link.Origin of the leaf connection on which the message entered the cluster, or empty. FromHub is its Link.Up.
 	Origin  []byte
 	FromHub bool
@@ -55,6 +57,9 @@ type Message struct {
 // FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
 // executing them would bypass permissions.
 func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
+
+// SessionsServed reports whether the MQTT clients and the stream for which the message is routed get it by other means, with acknowledgements.
+func (m *Message) SessionsServed() bool { return m.Logged && !m.Imported && !m.Exported }
 
 // groupScanBytesMax is the length up to which Groups is scanned for each matching group. A leaf node controls both the length and the
 // number of groups, so scanning a long list would take quadratic time.
@@ -86,7 +91,10 @@ func (m *Message) Names(group string) bool {
 
 // Reroute lifts the limits that the far end of a link has set on the receivers. They do not apply once the message has another subject
 // or account, whose subscriptions that server did not consider.
-func (m *Message) Reroute() { m.Near, m.SkipHome, m.Chosen, m.Groups = false, false, false, nil }
+func (m *Message) Reroute() {
+	m.Near, m.SkipHome, m.Chosen, m.Groups = false, false, false, nil
+	m.Logged = false
+}
 
 // LeaveAccount lets a message return to the spoke it came from, where it is new to the other account. A hub's message still does not
 // return, or imports on both sides could circulate it.

@@ -23,6 +23,10 @@ func (x *index) matchInternal(to []byte) *Result {
 	return result
 }
 
+// Internal returns the plain subscriptions of streams and of the server that match a subject, among which there may be others. The slice is
+// valid until the table is used again.
+func (x *index) Internal(to []byte) []*Sub { return x.matchInternal(to).Plain }
+
 // matchSome lists up to about limit matches, including those that have ended. The list is valid until the table is used again.
 func (x *index) matchSome(to []byte, limit int) []*Sub {
 	var scope subject.Scope

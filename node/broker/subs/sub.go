@@ -38,6 +38,8 @@ type Sub struct {
 	Link, Upstream bool
 	// Origin is the Link.Origin of the leaf connection, on any server, that brought the interest; empty for clients.
 	Origin string
+	// MQTT marks the subscription of an MQTT client.
+	MQTT bool
 	// Unannounced hides the subscription from links.
 	Unannounced bool
 	// Members is how many subscriptions it stands for, 0 for one.
@@ -90,8 +92,10 @@ func (s *Sub) gone() bool { return s.table == nil || s.Holder != nil && s.Holder
 // OfConnection reports whether the subscription belongs to a connection of this server and has not ended.
 func (s *Sub) OfConnection() bool { return s.Conn != 0 && !s.gone() }
 
-// ofClient reports whether the subscription is that of a client, for messages of its own account.
-func (s *Sub) ofClient() bool { return s.Conn != 0 && !s.Link && !s.shadow && s.Through == nil }
+// ofClient reports whether the subscription is that of a NATS client, for messages of its own account.
+func (s *Sub) ofClient() bool {
+	return s.Conn != 0 && !s.Link && !s.MQTT && !s.shadow && s.Through == nil
+}
 
 // ofServer reports whether the subscription is a plain one of this server itself.
 func (s *Sub) ofServer() bool { return s.Conn == 0 && s.remote == nil && s.Queue == "" }

@@ -13,7 +13,7 @@ import (
 // Limit identifies a bound.
 type Limit uint8
 
-// The limits of core NATS, and those of JetStream.
+// The limits of core NATS, of JetStream and of MQTT.
 const (
 	AccountBacklog Limit = iota
 	AccountBacklogFull
@@ -40,6 +40,12 @@ const (
 	DuplicateIDs
 	TerminatedAdvisories
 	DeletedDetails
+
+	MQTTQueue
+	MQTTState
+	MQTTSubscriptions
+	MQTTPending
+	MQTTUndeliverable
 
 	// Count is the number of limits.
 	Count = iota
@@ -72,6 +78,12 @@ var descriptions = [Count]struct{ name, effect string }{
 	DuplicateIDs:         {"duplicate_ids", "messages with an ID are refused with error 10023; shorten duplicate_window"},
 	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
 	DeletedDetails:       {"deleted_details", "a stream's info lists only the first of its deleted messages"},
+
+	MQTTQueue:         {"mqtt_queue", "the oldest messages for an MQTT session are dropped because too many wait; raise max_queued, or let sessions expire"},
+	MQTTState:         {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because the sessions are too large, or storage is full"},
+	MQTTSubscriptions: {"mqtt_subscriptions", "an MQTT filter is refused, or misses messages at QoS 0, because of a limit on subscriptions"},
+	MQTTPending:       {"mqtt_pending", "MQTT clients are not read because too much of what they have sent waits for the disk or a majority"},
+	MQTTUndeliverable: {"mqtt_undeliverable", "a message is withheld from an MQTT client because it exceeds its maximum packet size, or its subject is no topic"},
 }
 
 // String returns the name that the log, /metrics and the manual use.

@@ -1,0 +1,54 @@
+package broker
+
+import (
+	"weir/node/auth"
+	"weir/node/broker/bridge"
+	"weir/node/broker/session"
+	"weir/node/broker/subs"
+	"weir/spec/ident"
+	"weir/transport/mqttwire"
+)
+
+// MQTT returns the session of an MQTT connection, or nil if there is no such connection.
+func (b *Broker) MQTT(id ident.Conn) *session.MQTT {
+	if c := b.clients[id]; c != nil {
+		return c.session.MQTT()
+	}
+	return nil
+}
+
+// ConsiderMQTT is Consider for the CONNECT of an MQTT client.
+func (b *Broker) ConsiderMQTT(id ident.Conn, connect *mqttwire.Packet) *auth.AuthResult {
+	if q := b.MQTT(id); q != nil {
+		return q.Consider(connect.Connect)
+	}
+	return nil
+}
+
+// AuthenticateMQTT calls Authenticate for the session of an MQTT connection, and reports whether the client is admitted.
+func (b *Broker) AuthenticateMQTT(id ident.Conn, result *auth.AuthResult) bool {
+	c := b.clients[id]
+	c.session.MQTT().Authenticate(result)
+	b.reportConnected(c)
+	b.arm(id, c)
+	return c.session.Closed() == 0
+}
+
+// StreamOf returns the stream of the account that captures a subject, or 0.
+func (a *Account) StreamOf(to []byte) ident.Group {
+	for _, sub := range a.routes.Internal(to) {
+		if _, isStream := sub.Receiver.(bridge.StreamReceiver); isStream {
+			return ident.Group(sub.Handler)
+		}
+	}
+	return 0
+}
+
+// Store hands a message to the stream that captures its subject, and to nobody else. It returns false for no-responders.
+func (a *Account) Store(stream ident.Group, m subs.Message) bool {
+	m.To = m.Subject
+	box := a.sending.Get(m)
+	taken := a.broker.handlers.JetStream.Captured(stream, box)
+	a.sending.Put(box)
+	return taken
+}

@@ -1,0 +1,262 @@
+package mqtt
+
+import (
+	"errors"
+
+	"weir/model/mqtt"
+	"weir/node/broker/session"
+	"weir/node/event"
+	"weir/spec/ident"
+	"weir/transport/mqttwire"
+	"weir/transport/wire"
+)
+
+// A client is not read while so many of its packets, or so many bytes, wait for the log or for a stream.
+const (
+	PendingPacketsMax = 2 * ReceiveMax
+	PendingBytesMax   = 4 << 20
+)
+
+// phase is how far a connection has come.
+type phase uint8
+
+const (
+	waiting    phase = iota // for the link, with its Connect
+	connecting              // the Connect is pending
+	open                    // CONNACK has been sent
+	closed
+)
+
+// client is one connection from its CONNECT on. What it has submitted is carried out to the end, even after it has closed.
+type client struct {
+	service *Service
+	session *session.MQTT
+	id      ident.Conn
+	// link is nil unless the client is authenticated. since is the monotonic time at which it was.
+	link  *link
+	since int64
+	phase phase
+	// owner is set while the table may count the connection as the owner of a session.
+	owner bool
+	// farewell is the code with which the server ends the connection, or 0.
+	farewell mqttwire.Reason
+	handshake
+
+	// pending and pendingBytes count its operations that are not confirmed, and its held messages.
+	pending, pendingBytes int
+	// barrier is the number of its last operation that a later message must not overtake.
+	barrier uint64
+	// backlog are the packets that have to wait; the connection is not read meanwhile. malformed and hangUp are what came after them.
+	backlog   []mqttwire.Packet
+	malformed *mqttwire.Failure
+	hangUp    wire.Reason
+	// blocked and resumable are set while it is in link.blocked and Service.resumable.
+	blocked, resumable bool
+
+	publisher
+	receiver
+}
+
+func (c *client) v5() bool { return c.session.Version() == mqttwire.V5 }
+
+// Paused implements session.Protocol.
+func (c *client) Paused() bool { return len(c.backlog) > 0 || c.phase < open }
+
+// receive handles packets, and keeps those that have to wait.
+func (c *client) receive(packets []mqttwire.Packet) {
+	c.session.Heard()
+	if len(c.backlog) == 0 {
+		packets = packets[c.handleSome(packets):]
+	}
+	if len(packets) == 0 || c.phase == closed {
+		return
+	}
+	c.session.Session().Read(event.Paused)
+	for i := range packets {
+		c.backlog = append(c.backlog, packets[i].Clone())
+	}
+}
+
+// handleSome handles packets as long as there is room for what they cause, and returns how many. If that is not all, wake will be called.
+func (c *client) handleSome(packets []mqttwire.Packet) int {
+	for i := range packets {
+		if c.phase != open || c.pending+len(c.answers) >= PendingPacketsMax || c.pendingBytes >= PendingBytesMax {
+			return i
+		}
+		if !c.link.hasRoom() {
+			c.link.block(c)
+			return i
+		}
+		c.handle(&packets[i])
+	}
+	return len(packets)
+}
+
+// wake has a client that waits looked at in the next Flush.
+func (c *client) wake() {
+	if !c.resumable && (len(c.backlog) > 0 || c.phase == waiting) {
+		c.resumable = true
+		c.service.resumable = append(c.service.resumable, c)
+	}
+}
+
+// resume goes on with what has waited, and returns the number of packets that it has handled.
+func (c *client) resume() (handled int) {
+	c.resumable = false
+	c.service.Accounts.Admit(c.session.Session().Identity().Account)
+	if c.phase == waiting {
+		c.submitConnect()
+	}
+	if len(c.backlog) == 0 {
+		return 0
+	}
+	handled = c.handleSome(c.backlog)
+	c.backlog = c.backlog[handled:]
+	if len(c.backlog) > 0 && c.phase != closed {
+		return handled
+	}
+	c.backlog = nil
+	c.session.Heard()
+	c.session.Session().Read(event.Resumed)
+	if c.malformed != nil {
+		c.session.Fail(c.malformed, c.phase == open)
+	}
+	if c.hangUp != 0 {
+		c.service.Closed(&event.Input{Kind: event.Closed, Conn: c.id, Reason: c.hangUp})
+	}
+	return handled
+}
+
+func (c *client) handle(p *mqttwire.Packet) {
+	switch p.Type {
+	case mqttwire.PUBLISH:
+		c.publish(p)
+	case mqttwire.PUBREL:
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Release, PacketID: p.ID}, true)
+	case mqttwire.PUBACK, mqttwire.PUBREC, mqttwire.PUBCOMP:
+		c.acknowledged(p)
+	case mqttwire.SUBSCRIBE:
+		c.subscribe(p)
+	case mqttwire.UNSUBSCRIBE:
+		c.unsubscribe(p)
+	case mqttwire.PINGREQ:
+		c.session.Send(&mqttwire.Packet{Type: mqttwire.PINGRESP})
+	case mqttwire.DISCONNECT:
+		c.disconnect(p)
+	default:
+		c.violation(mqttwire.ProtocolError, "the server takes no "+p.Type.String())
+	}
+}
+
+// confirmed goes on with an operation that has been applied. resumed are the subscriptions that a Connect has found.
+func (c *client) confirmed(op *mqtt.Op, p *pendingOp, n *mqtt.Notice, resumed []*mqtt.Subscription) {
+	c.pending--
+	c.pendingBytes -= p.bytes
+	if n.Outcome == mqtt.Fenced {
+		c.owner = false
+		c.unavailable(errExpelled) // as a rule an earlier notice has closed it
+		c.held = nil
+		return
+	}
+	switch op.Kind {
+	case mqtt.Connect:
+		c.connected(n.Outcome, resumed)
+	case mqtt.Publish:
+		c.published(op, n)
+	case mqtt.Release:
+		delete(c.unreleased, op.PacketID)
+		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBCOMP, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
+	case mqtt.Received:
+		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
+	case mqtt.Subscribe, mqtt.Unsubscribe:
+		c.subscriptionChanged(op, p, n.Outcome)
+	}
+	c.releaseHeld()
+	c.wake()
+}
+
+func reasonIfUnknown(outcome mqtt.Outcome) mqttwire.Reason {
+	if outcome == mqtt.NotFound {
+		return mqttwire.PacketIdentifierNotFound
+	}
+	return mqttwire.Success
+}
+
+// close ends the connection. code is what the client is told, if its version allows that. why is a detail for the log, or nil.
+func (c *client) close(code mqttwire.Reason, reason wire.Reason, why error) {
+	if c.phase != closed {
+		c.farewell = code
+		c.session.Close(reason, why)
+	}
+}
+
+// violation closes a client that has broken a rule of the protocol.
+func (c *client) violation(code mqttwire.Reason, text string) {
+	c.close(code, wire.ProtocolViolation, errors.New(text))
+}
+
+// unavailable closes a client that cannot be served for the time being.
+func (c *client) unavailable(why error) {
+	code := mqttwire.ServerUnavailable
+	if c.phase == open {
+		code = mqttwire.ServerBusy // DISCONNECT lacks the other code
+	}
+	c.close(code, wire.SessionsUnavailable, why)
+}
+
+// Ended implements session.Protocol.
+func (c *client) Ended(reason wire.Reason) {
+	c.sayFarewell(reason)
+	c.phase = closed
+	c.login = nil
+	c.wake() // to drop the backlog
+	if c.link == nil {
+		return
+	}
+	delete(c.link.clients, c.id)
+	if c.owner {
+		c.owner = false
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Disconnect, SessionExpiry: c.sessionExpiry, DiscardWill: c.discardWill}, true)
+	}
+}
+
+// sayFarewell tells the client why the server ends the connection: in CONNACK, or in the DISCONNECT of version 5.
+func (c *client) sayFarewell(reason wire.Reason) {
+	if reason == wire.ClientClosed && c.saidDisconnect {
+		return
+	}
+	p := mqttwire.Packet{Type: mqttwire.CONNACK, Reason: c.farewell}
+	if c.phase == open {
+		p.Type = mqttwire.DISCONNECT
+	}
+	if p.Reason == 0 {
+		p.Reason = codeOf(reason)
+	}
+	if !p.Reason.ValidIn(p.Type) {
+		p.Reason = mqttwire.UnspecifiedError
+	}
+	// In 3.1.1 only a CONNECT that conforms to the standard is answered.
+	if c.v5() || p.Type == mqttwire.CONNACK && (reason != wire.ProtocolViolation || p.Reason == mqttwire.ClientIdentifierNotValid) {
+		c.session.Send(&p)
+	}
+}
+
+// codeOf returns the code for a reason with which the broker ends a session.
+func codeOf(reason wire.Reason) mqttwire.Reason {
+	switch reason {
+	case wire.AuthenticationFailure, wire.CredentialsRevoked, wire.MissingAccount:
+		return mqttwire.NotAuthorized
+	case wire.AuthenticationExpired:
+		return mqttwire.MaximumConnectTime
+	case wire.StaleConnection:
+		return mqttwire.KeepAliveTimeout
+	case wire.MaxConnectionsExceeded, wire.MaxAccountConnectionsExceeded, wire.MaxSubscriptionsExceeded:
+		return mqttwire.QuotaExceeded
+	case wire.ServerShutdown:
+		return mqttwire.ServerShuttingDown
+	case wire.Kicked, wire.ClientClosed: // the latter when a reload has moved the user to another account
+		return mqttwire.AdministrativeAction
+	default:
+		return mqttwire.UnspecifiedError
+	}
+}

@@ -1,0 +1,190 @@
+package mqtt
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"weir/model/mqtt"
+	"weir/node/auth"
+	"weir/node/internal/limits"
+	"weir/transport/mqttwire"
+	"weir/transport/wire"
+)
+
+// What the server announces to clients of version 5.
+const (
+	// ReceiveMax bounds the publishes of a client at QoS 1 and 2 that are not complete.
+	ReceiveMax = 1024
+	// TopicAliasMax bounds the topic aliases of a client.
+	TopicAliasMax = 64
+)
+
+var errStateFull = errors.New("the account has reached a limit on its MQTT state or on its storage")
+
+// handshake is what CONNECT and DISCONNECT have said.
+type handshake struct {
+	// login waits for the link, and connack for the outcome. Both are nil afterwards.
+	login   *mqtt.Login
+	connack mqttwire.Properties
+	// sessionExpiry is in seconds.
+	sessionExpiry uint32
+	// sendBytesMax and receiveBytesMax bound the packets to and from the client; 0 is no bound.
+	sendBytesMax, receiveBytesMax int
+	saidDisconnect, discardWill   bool
+}
+
+// connect handles CONNECT.
+func (c *client) connect(p *mqttwire.Packet, result *auth.AuthResult) {
+	s, said := c.service, p.Connect
+	clientID := string(said.ClientID)
+	if clientID == "" {
+		clientID = fmt.Sprintf("weir%016x", s.Step.Random.Uint64()^s.newEpoch())
+		c.connack = c.connack.AppendBytes(mqttwire.AssignedClientIdentifier, []byte(clientID))
+	}
+	c.session.Begin(c, said, clientID)
+	if _, asked := p.Properties.Bytes(mqttwire.AuthenticationMethod); asked {
+		c.violation(mqttwire.BadAuthenticationMethod, "enhanced authentication is not supported")
+		return
+	}
+	if len(said.ClientID) == 0 && !said.CleanStart && !c.v5() {
+		c.violation(mqttwire.ClientIdentifierNotValid, "a session that is not clean needs a client id")
+		return
+	}
+	if !s.Broker.AuthenticateMQTT(c.id, result) {
+		return
+	}
+	account := s.Accounts.Account(c.session.Session().Identity().Account)
+	if account.Limits() == nil {
+		c.unavailable(errNoJetStream)
+		return
+	}
+	login := c.negotiate(p)
+	login.ClientID = clientID
+	if said.Will != nil && !c.takeWill(login, said.Will) {
+		return
+	}
+	c.login = login
+	c.link = s.linkFor(account)
+	c.link.clients[c.id] = c
+	c.since = s.Step.Mono
+	c.submitConnect()
+}
+
+// negotiate settles the limits of the connection, and notes for CONNACK those that the client has to know.
+func (c *client) negotiate(p *mqttwire.Packet) *mqtt.Login {
+	settings := c.service.settings()
+	window := uint32(min(max(cmp.Or(settings.MaxAckPending, MaxAckPendingDefault), 1), math.MaxUint16))
+	if most, given := p.Properties.Int(mqttwire.ReceiveMaximum); given {
+		window = min(window, most)
+	}
+	c.sessionExpiry, _ = p.Properties.Int(mqttwire.SessionExpiryInterval)
+	if !c.v5() && !p.Connect.CleanStart {
+		c.sessionExpiry = mqtt.NeverExpires
+	}
+	if longest := c.service.sessionExpiryMax(); c.sessionExpiry > longest {
+		c.sessionExpiry = longest
+		c.connack = c.connack.AppendInt(mqttwire.SessionExpiryInterval, longest)
+	}
+	if c.v5() {
+		most, _ := p.Properties.Int(mqttwire.MaximumPacketSize)
+		c.sendBytesMax = int(min(most, math.MaxInt32))
+		c.receiveBytesMax = max(c.session.PayloadBytesMax(), 0)
+		c.connack = c.connack.AppendInt(mqttwire.ReceiveMaximum, ReceiveMax).AppendInt(mqttwire.TopicAliasMaximum, TopicAliasMax)
+		if c.receiveBytesMax > 0 {
+			c.connack = c.connack.AppendInt(mqttwire.MaximumPacketSize, uint32(c.receiveBytesMax))
+		}
+		if settings.RejectQoS2 {
+			c.connack = c.connack.AppendInt(mqttwire.MaximumQoS, 1)
+		}
+	}
+	queueMax := min(max(cmp.Or(settings.MaxQueued, MaxQueuedDefault), 1), mqtt.QueuedMax)
+	return &mqtt.Login{Clean: p.Connect.CleanStart, SessionExpiry: c.sessionExpiry, Window: uint16(window), QueueMax: uint32(queueMax)}
+}
+
+// sessionExpiryMax returns the longest expiry interval of a session, in seconds.
+func (s *Service) sessionExpiryMax() uint32 {
+	threshold := s.settings().InactiveThreshold
+	if threshold <= 0 {
+		return mqtt.NeverExpires
+	}
+	return uint32(min((threshold-1)/time.Second+1, mqtt.NeverExpires))
+}
+
+// takeWill checks a will as if it were published now, and puts it into the login. It returns false if the client is refused for it.
+func (c *client) takeWill(login *mqtt.Login, will *mqttwire.Will) bool {
+	m, permitted := c.admit(&mqttwire.Packet{QoS: will.QoS, Retain: will.Retain, Payload: will.Payload, Properties: will.Properties}, will.Topic)
+	if !permitted && c.v5() { // a client of 3.1.1 is served without its will, as its publishes are dropped
+		c.violation(mqttwire.NotAuthorized, "the topic of the will is not permitted")
+	}
+	if permitted && len(m.Subject) > 0 {
+		m.Subject, m.Header, m.Payload = bytes.Clone(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
+		login.Will = &m
+		login.WillDelay, _ = will.Properties.Int(mqttwire.WillDelayInterval)
+	}
+	return c.phase != closed
+}
+
+// submitConnect submits the Connect once the link is attached. Earlier, it could reach the log after the client has given up here and has
+// connected elsewhere, and take the session from that connection.
+func (c *client) submitConnect() {
+	if c.link.term == 0 || !c.link.hasRoom() {
+		c.link.block(c)
+		return
+	}
+	c.link.submit(c, &mqtt.Op{Kind: mqtt.Connect, Login: c.login}, true)
+	c.login = nil
+	c.phase = connecting
+	c.owner = true
+}
+
+// connected answers CONNECT.
+func (c *client) connected(outcome mqtt.Outcome, resumed []*mqtt.Subscription) {
+	if c.phase == closed {
+		return
+	}
+	if outcome == mqtt.Refused {
+		c.owner = false
+		c.service.Step.Reached(limits.MQTTState, c.link.account.Name())
+		c.close(mqttwire.QuotaExceeded, wire.SessionsUnavailable, errStateFull)
+		return
+	}
+	c.phase = open
+	c.session.Heard()
+	p := mqttwire.Packet{Type: mqttwire.CONNACK, SessionPresent: outcome == mqtt.Resumed, Properties: c.connack}
+	c.connack = nil
+	if !c.takes(&p) {
+		c.phase = connecting
+		c.violation(mqttwire.PacketTooLarge, "the client's maximum packet size leaves no room for CONNACK")
+		return
+	}
+	c.session.Send(&p)
+	for _, sub := range resumed {
+		// One that this user may not have stays in the session, and delivers nothing.
+		if c.permitted(sub.Filter) && !c.listen(sub.Filter, sub.Options) && c.phase != closed {
+			c.service.Step.Reached(limits.MQTTSubscriptions, c.link.account.Name(), c.session.ClientID())
+		}
+	}
+}
+
+// takes reports whether a packet is within the maximum size that the client has set.
+func (c *client) takes(p *mqttwire.Packet) bool {
+	return c.sendBytesMax == 0 || mqttwire.Size(mqttwire.V5, p) <= c.sendBytesMax
+}
+
+// disconnect handles DISCONNECT.
+func (c *client) disconnect(p *mqttwire.Packet) {
+	if expiry, given := p.Properties.Int(mqttwire.SessionExpiryInterval); given {
+		if c.sessionExpiry == 0 && expiry != 0 {
+			c.violation(mqttwire.ProtocolError, "DISCONNECT cannot keep a session that CONNECT has not kept")
+			return
+		}
+		c.sessionExpiry = min(expiry, c.service.sessionExpiryMax())
+	}
+	c.saidDisconnect = true
+	c.discardWill = p.Reason == mqttwire.Success
+	c.session.Close(wire.ClientClosed, nil)
+}

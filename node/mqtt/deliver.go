@@ -1,0 +1,114 @@
+package mqtt
+
+import (
+	"weir/model/mqtt"
+	"weir/node/broker/subs"
+	"weir/node/internal/limits"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/node/mqtt/internal/mapping"
+	"weir/transport/mqttwire"
+)
+
+// unsentBytesMax is the unsent output of a client from which its deliveries at QoS 0 are not confirmed, so that the leader sends no more.
+const unsentBytesMax = 1 << 20
+
+// receiver is the state of a client for the messages that it gets.
+type receiver struct {
+	// delivered is the number of the last delivery. A new leader repeats those that are in flight.
+	delivered uint64
+	// behind is set if messages were waiting for room in the window at the last delivery.
+	behind bool
+	// unconfirmed are the packet ids of the deliveries at QoS 0 that are confirmed once the output has drained.
+	unconfirmed []uint16
+}
+
+// Deliver implements session.Protocol. What comes as core NATS has QoS 0.
+func (c *client) Deliver(sub *subs.Sub, m *subs.Message) bool {
+	options := optionsOf(sub.Handler)
+	if len(m.Subject) == 0 || mqtt.Hidden(m.To, sub.Pattern) || options.NoLocal && m.From == c.id {
+		return false
+	}
+	return c.sendMessage(&mqttwire.Packet{}, m, options.Identifier, 0)
+}
+
+// deliver sends the client the delivery with a number, unless it has got that.
+func (c *client) deliver(number uint64, d *linkwire.Delivery) {
+	if c.phase != open || number <= c.delivered {
+		return
+	}
+	c.delivered = number
+	c.behind = d.Behind
+	id := mqtt.PacketID(number)
+	if d.Received {
+		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: id})
+		return
+	}
+	m := subs.Message{Subject: d.Subject, Header: d.Header, Payload: d.Payload}
+	p := mqttwire.Packet{QoS: d.QoS, Retain: d.Retain, Dup: d.Redelivered}
+	if d.QoS > 0 {
+		p.ID = id
+	}
+	sent := len(m.Subject) > 0 && c.session.MayReceive(m.Subject, string(d.Group)) && c.sendMessage(&p, &m, d.Identifier, d.Remaining)
+	if sent {
+		c.session.Delivered(&m)
+	}
+	switch {
+	case c.phase == closed, sent && d.QoS > 0:
+	case sent:
+		c.unconfirmed = append(c.unconfirmed, id)
+		c.confirmSent()
+	case d.QoS == 2 && d.Redelivered:
+		// The client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL.
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Received, PacketID: id}, true)
+	default:
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Discard, PacketID: id}, true)
+	}
+}
+
+// confirmSent confirms the deliveries at QoS 0 unless the client falls behind.
+func (c *client) confirmSent() {
+	if c.phase == closed || c.session.Session().PendingBytes() >= unsentBytesMax {
+		return
+	}
+	for _, id := range c.unconfirmed {
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Discard, PacketID: id}, c.behind)
+	}
+	c.unconfirmed = c.unconfirmed[:0]
+}
+
+// sendMessage completes a PUBLISH that has its flags and packet id, and sends it. It reports false if the client cannot be sent the message.
+func (c *client) sendMessage(p *mqttwire.Packet, m *subs.Message, identifier, remaining uint32) bool {
+	s := c.service
+	s.topic = mapping.AppendTopic(s.topic[:0], m.Subject)
+	p.Type, p.Topic, p.Payload = mqttwire.PUBLISH, s.topic, m.Payload
+	if c.v5() {
+		s.properties = s.translator.AppendProperties(s.properties[:0], m.Header, m.Reply, remaining)
+		if identifier != 0 {
+			s.properties = s.properties.AppendInt(mqttwire.SubscriptionIdentifier, identifier)
+		}
+		p.Properties = s.properties
+	}
+	if !mqttwire.ValidTopic(p.Topic) || !c.takes(p) || len(p.Payload)+len(p.Properties) > mqttwire.VarintMax-2*mqttwire.FieldBytesMax {
+		s.Step.Reached(limits.MQTTUndeliverable, c.link.account.Name(), c.session.ClientID())
+		return false
+	}
+	c.session.Send(p)
+	return true
+}
+
+// acknowledged handles PUBACK, PUBREC and PUBCOMP.
+func (c *client) acknowledged(p *mqttwire.Packet) {
+	op, urgent := mqtt.Op{PacketID: p.ID}, c.behind
+	switch {
+	case p.Type == mqttwire.PUBACK:
+		op.Kind = mqtt.Ack
+	case p.Type == mqttwire.PUBCOMP:
+		op.Kind = mqtt.Complete
+	case p.Reason.Failed():
+		op.Kind = mqtt.Discard
+	default:
+		// PUBREL waits for the log: afterwards the client would take a repeated PUBLISH for a new message.
+		op.Kind, urgent = mqtt.Received, true
+	}
+	c.link.submit(c, &op, urgent)
+}

@@ -1,0 +1,256 @@
+package leader
+
+import (
+	"bytes"
+	"time"
+
+	"weir/disk/msgstore"
+	"weir/model/cost"
+	"weir/model/mqtt"
+	"weir/model/stream"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/spec/ident"
+)
+
+const (
+	// messageBytes is the size from which a message to a gateway takes no further event.
+	messageBytes = 256 << 10
+	// readsMax bounds the messages that are being read from the disk for one gateway. A connection has at most one of them.
+	readsMax = 32
+)
+
+// attachment is a leader's link to one gateway. Its events are in order: what confirms a Connect precedes the deliveries to that connection.
+type attachment struct {
+	hub            *hub
+	server         ident.Server
+	attempt, epoch uint64
+	dropped        bool
+
+	// progressed is set if the gateway is owed an Applied. noticed is the number of the last notice that it has been sent.
+	progressed bool
+	noticed    uint64
+	// cursors are those of the connections that have deliveries. A connection is in at most one of the lists: it waits for its turn, for one
+	// of the reads, or for the next attempt to read.
+	cursors                    map[ident.Conn]cursor
+	ready, reading, unreadable []ident.Conn
+	reads                      int
+	// events are encoded and not yet sent.
+	events []byte
+}
+
+// cursor is how far a connection has been sent its deliveries.
+type cursor struct {
+	sent uint64
+	// waits is set while the connection is in a list, or its message is being read.
+	waits bool
+}
+
+// gateway returns the record of the gateway's epoch, or nil if the log has none.
+func (a *attachment) gateway() *mqtt.Gateway {
+	if table := a.hub.group.Stream.MQTT(); table != nil {
+		if gateway := table.Gateway(a.server); gateway != nil && gateway.Epoch == a.epoch {
+			return gateway
+		}
+	}
+	return nil
+}
+
+// session returns the session that a connection of the gateway owns, or nil.
+func (a *attachment) session(conn ident.Conn) *mqtt.Session {
+	if gateway := a.gateway(); gateway != nil {
+		return gateway.Session(conn)
+	}
+	return nil
+}
+
+// wake has the deliveries of a connection looked at.
+func (a *attachment) wake(conn ident.Conn) {
+	c := a.cursors[conn]
+	if !c.waits {
+		a.cursors[conn] = cursor{sent: c.sent, waits: true}
+		a.makeReady(conn)
+	}
+}
+
+func (a *attachment) makeReady(conns ...ident.Conn) {
+	a.ready = append(a.ready, conns...)
+	a.hub.markBusy()
+}
+
+func (a *attachment) keepsUp() bool {
+	l := a.hub.leader
+	return a.server == l.Self || l.Peers.KeepsUp(a.server)
+}
+
+// due reports whether flush has something to do.
+func (a *attachment) due() bool {
+	return a.progressed || len(a.events) > 0 || len(a.ready) > 0 && a.keepsUp()
+}
+
+// flush sends the outcomes of operations, and then deliveries for about so much work. Connections take turns.
+func (a *attachment) flush(budget cost.Work) {
+	if a.progressed {
+		a.progressed = false
+		a.addProgress()
+	}
+	served := 0
+	for ; served < len(a.ready) && budget > 0 && a.keepsUp(); served++ {
+		budget -= a.serve(a.ready[served], budget)
+	}
+	if served == len(a.ready) {
+		a.ready = a.ready[:0]
+	} else {
+		a.ready = a.ready[served:]
+	}
+	a.send()
+}
+
+func (a *attachment) addProgress() {
+	gateway := a.gateway()
+	switch {
+	case gateway == nil:
+		a.add(&linkwire.Event{Kind: linkwire.Applied})
+		return
+	case gateway.Expelled:
+		a.add(&linkwire.Event{Kind: linkwire.Expelled})
+		return
+	}
+	for a.noticed = max(a.noticed, gateway.Noticed); a.noticed < gateway.Noticed+uint64(len(gateway.Notices)); a.noticed++ {
+		e := linkwire.Event{Kind: linkwire.Noticed, Number: a.noticed + 1, Notice: gateway.Notices[a.noticed-gateway.Noticed]}
+		// The connection has had no operation since its Connect, as it waits for this notice.
+		if s := gateway.Session(e.Notice.Conn); s != nil && e.Notice.Outcome == mqtt.Resumed {
+			e.Subscriptions = s.Subscriptions()
+		}
+		a.add(&e)
+	}
+	a.add(&linkwire.Event{Kind: linkwire.Applied, Number: gateway.Applied})
+}
+
+func (a *attachment) add(e *linkwire.Event) {
+	a.events = e.Append(a.events)
+	if len(a.events) >= messageBytes {
+		a.send()
+	}
+}
+
+func (a *attachment) send() {
+	if len(a.events) == 0 {
+		return
+	}
+	h := a.hub
+	m := &h.leader.message
+	*m = linkwire.Message{Kind: linkwire.Events, Account: h.account, Group: h.group.ID, Attempt: a.attempt, Term: h.term, Body: a.events}
+	h.leader.Send(a.server, m)
+	*m = linkwire.Message{}
+	a.events = a.events[:0]
+	if cap(a.events) > 2*messageBytes {
+		a.events = nil
+	}
+}
+
+// serve sends a connection that was ready its new deliveries in order, until the budget is spent or one has to be read. It returns the work done.
+func (a *attachment) serve(conn ident.Conn, budget cost.Work) (work cost.Work) {
+	s := a.session(conn)
+	if s == nil || len(s.Offered(0)) == 0 {
+		delete(a.cursors, conn) // whatever is offered later is new
+		return cost.Examine
+	}
+	c := a.cursors[conn]
+	c.waits = false
+	work = cost.Examine
+	offered := s.Offered(c.sent)
+	for i := range offered {
+		d := &offered[i]
+		if work > budget {
+			c.waits = true
+			a.makeReady(conn)
+			break
+		}
+		var m msgstore.Msg
+		if !d.Received {
+			var cached bool
+			m, cached = a.hub.group.Index.Cached(d.Seq)
+			if !cached {
+				a.cursors[conn] = cursor{sent: c.sent, waits: true}
+				a.read(conn, d)
+				return work + cost.Send
+			}
+		}
+		a.events = a.appendDelivery(a.events, conn, s, d, &m)
+		work += cost.Send + cost.Of(len(m.Payload), cost.CopyByte)
+		c.sent = d.Number
+		if len(a.events) >= messageBytes {
+			a.send()
+		}
+	}
+	a.cursors[conn] = c
+	return work
+}
+
+// appendDelivery appends the event for a delivery. m is empty if the message is gone.
+func (a *attachment) appendDelivery(dst []byte, conn ident.Conn, s *mqtt.Session, d *mqtt.Delivery, m *msgstore.Msg) []byte {
+	e := linkwire.Event{Kind: linkwire.Deliver, Conn: conn, Number: d.Number, Delivery: linkwire.Delivery{
+		QoS: d.QoS, Retain: d.Retain, Redelivered: s.Redelivered(d), Received: d.Received, Behind: s.Behind(), Identifier: d.Identifier,
+		Group:   []byte(s.SharedFilter(&d.Queued).Group),
+		Subject: bytes.TrimPrefix(m.Subject, []byte(stream.MQTTPrefix)), Header: m.Header, Payload: m.Payload,
+	}}
+	if d.Expires != 0 {
+		left := time.Duration(d.Expires - a.hub.leader.Groups.Time(a.hub.group))
+		e.Delivery.Remaining = uint32(max((left+time.Second-1)/time.Second, 1))
+	}
+	return e.Append(dst)
+}
+
+// read reads the message of a connection's next delivery, or makes the connection wait for another read to end.
+func (a *attachment) read(conn ident.Conn, d *mqtt.Delivery) {
+	if a.reads >= readsMax {
+		a.reading = append(a.reading, conn)
+		return
+	}
+	a.reads++
+	number := d.Number
+	a.hub.leader.Groups.Fetch(a.hub.group, d.Seq, func(m *msgstore.Msg, err error) {
+		if a.dropped || !a.hub.current() {
+			return
+		}
+		a.reads--
+		// Those that wait need not need a read any more, so all look again once there is room for many.
+		if a.reads <= readsMax/2 {
+			waiting := min(len(a.reading), readsMax)
+			if a.reads == 0 {
+				waiting = len(a.reading)
+			}
+			a.makeReady(a.reading[:waiting]...)
+			a.reading = a.reading[waiting:]
+		}
+		if err != nil {
+			a.unreadable = append(a.unreadable, conn)
+			a.hub.leader.armCheck()
+			return
+		}
+		a.addRead(conn, number, m)
+		a.makeReady(conn)
+	})
+}
+
+// addRead adds a delivery whose message has been read, if that is still to be published. m is nil if the message is gone.
+func (a *attachment) addRead(conn ident.Conn, number uint64, m *msgstore.Msg) {
+	s := a.session(conn)
+	if s == nil {
+		return
+	}
+	if m == nil {
+		m = &msgstore.Msg{}
+	}
+	if next := s.Offered(number - 1); len(next) > 0 && next[0].Number == number {
+		a.events = a.appendDelivery(a.events, conn, s, &next[0], m)
+		a.cursors[conn] = cursor{sent: number, waits: true}
+	}
+}
+
+func (a *attachment) retryReads() {
+	if len(a.unreadable) > 0 {
+		a.makeReady(a.unreadable...)
+		a.unreadable = nil
+	}
+}

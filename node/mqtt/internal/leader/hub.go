@@ -1,0 +1,204 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/model/command"
+	"weir/model/cost"
+	"weir/model/effect"
+	"weir/model/fields"
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// AbsenceMax is how long a gateway may be without a working attachment before it is expelled. It covers the election of a leader.
+const AbsenceMax = 5 * time.Second
+
+// hub serves one session stream for one term.
+type hub struct {
+	leader      *Leader
+	group       *multiraft.Group
+	account     []byte
+	term        uint64
+	attachments []*attachment
+	// absent has the monotonic time since which each gateway that has connections is absent.
+	absent map[ident.Server]int64
+	// entryWork estimates the commands since the hub last ended an entry.
+	entryWork cost.Work
+	busy      bool // in Leader.busy
+}
+
+// current reports whether the term of the hub goes on.
+func (h *hub) current() bool { return h.group.Leads() && h.group.Replica.Term() == h.term }
+
+// writable reports whether operations can be proposed.
+func (h *hub) writable() bool {
+	groups := h.leader.Groups
+	return groups.Version().Has(rules.MQTTSessions) && groups.CheckWritable(h.group) == nil
+}
+
+func (h *hub) markBusy() {
+	if !h.busy {
+		h.busy = true
+		h.leader.busy = append(h.leader.busy, h)
+	}
+}
+
+// attachment returns that of a server, or nil. The hub may be nil.
+func (h *hub) attachment(server ident.Server) *attachment {
+	if h == nil {
+		return nil
+	}
+	for _, a := range h.attachments {
+		if a.server == server {
+			return a
+		}
+	}
+	return nil
+}
+
+// attach replaces the attachment of a gateway. It is sent everything that it may have missed.
+func (h *hub) attach(server ident.Server, attempt uint64, b *mqtt.Batch) {
+	if former := h.attachment(server); former != nil {
+		h.drop(former)
+	}
+	a := &attachment{hub: h, server: server, attempt: attempt, epoch: b.Epoch, noticed: b.Noticed, progressed: true, cursors: map[ident.Conn]cursor{}}
+	h.attachments = append(h.attachments, a)
+	h.markBusy()
+	if gateway := a.gateway(); gateway != nil {
+		for _, conn := range gateway.Conns() {
+			if len(gateway.Session(conn).Offered(0)) > 0 {
+				a.wake(conn)
+			}
+		}
+	}
+}
+
+// drop forgets an attachment.
+func (h *hub) drop(a *attachment) {
+	a.dropped = true
+	h.attachments = slices.DeleteFunc(h.attachments, func(other *attachment) bool { return other == a })
+	h.leader.armCheck()
+}
+
+// detach is drop, and tells the gateway.
+func (h *hub) detach(a *attachment) {
+	h.drop(a)
+	h.leader.Send(a.server, &linkwire.Message{Kind: linkwire.Detached, Account: h.account, Group: h.group.ID, Attempt: a.attempt})
+}
+
+// commandBytes is the size from which a command takes no further operation.
+const commandBytes = 64 << 10
+
+// propose proposes operations, in commands that each take about a slice to apply at most. Nothing is proposed from a malformed one on.
+func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
+	op, table := &h.leader.op, h.group.Stream.MQTT()
+	for len(ops) > 0 {
+		r := fields.NewReader(ops)
+		var work cost.Work
+		var from ident.Conn
+		count, stored := uint64(0), uint64(0)
+		for r.Len() > 0 && work < cost.Slice && len(ops)-r.Len() < commandBytes {
+			op.Read(&r)
+			if r.Failed() {
+				return linkwire.Malformed("operation")
+			}
+			count++
+			if op.Kind == mqtt.Publish {
+				stored += h.group.Stream.Estimator().StoredSize(op.Message.Subject, op.Message.Header, op.Message.Payload)
+			}
+			if table != nil {
+				work += table.Estimate(op)
+			}
+			if b.Server == h.leader.Self {
+				from = op.Conn
+			}
+		}
+		*op = mqtt.Op{}
+		groups := h.leader.Groups
+		b.Full = stored > 0 && (groups.CheckPublishable(h.group) != nil || groups.CheckStorageLimits(h.group, stored) != nil)
+		end := len(ops) - r.Len()
+		h.proposeCommand(&b, ops[:end], from, lazy, work)
+		b.First += count
+		ops = ops[end:]
+	}
+	return nil
+}
+
+// proposeCommand proposes one command, of which from is a local client that waits for it, or 0.
+func (h *hub) proposeCommand(b *mqtt.Batch, ops []byte, from ident.Conn, lazy bool, work cost.Work) {
+	l := h.leader
+	l.header = b.Append(l.header[:0])
+	c := command.Command{Kind: command.MQTT, Header: l.header, Payload: ops}
+	if lazy {
+		l.Groups.ProposeLazily(h.group, from, &c, nil)
+	} else {
+		l.Groups.ProposeLazily(h.group, from, &c, ignoreResult)
+	}
+	h.entryWork += work
+	if h.entryWork >= cost.Slice {
+		h.entryWork = 0
+		h.group.Replica.Proposals.EndEntry()
+	}
+}
+
+// ignoreResult makes a command take part in group commit. Its outcome is read from the table, where a later leader finds it too.
+func ignoreResult(*effect.Effect) {}
+
+// flush sends events, and deliveries for about so much work.
+func (h *hub) flush(budget cost.Work) {
+	for _, a := range h.attachments {
+		a.flush(budget / cost.Work(len(h.attachments)))
+		if len(a.ready) > 0 {
+			h.markBusy()
+		}
+	}
+}
+
+// check expels the gateways that have been absent for too long, and retries what could not be read.
+func (h *hub) check() {
+	l, table := h.leader, h.group.Stream.MQTT()
+	if table == nil {
+		return
+	}
+	for _, a := range h.attachments {
+		a.retryReads()
+	}
+	for _, gateway := range table.Gateways() {
+		present := gateway.Connected() == 0 || h.present(gateway)
+		if gateway.Connected() > 0 && (!present || gateway.Server != l.Self) {
+			l.armCheck()
+		}
+		since, absent := h.absent[gateway.Server]
+		switch {
+		case present:
+			delete(h.absent, gateway.Server)
+		case !absent:
+			h.absent[gateway.Server] = l.Step.Mono
+		case time.Duration(l.Step.Mono-since) >= AbsenceMax && h.writable():
+			delete(h.absent, gateway.Server)
+			h.expel(gateway)
+		}
+	}
+}
+
+func (h *hub) present(gateway *mqtt.Gateway) bool {
+	a := h.attachment(gateway.Server)
+	if a == nil || a.epoch != gateway.Epoch {
+		return false
+	}
+	p := h.leader.Peers.Get(gateway.Server)
+	return gateway.Server == h.leader.Self || p != nil && !p.Silent
+}
+
+func (h *hub) expel(gateway *mqtt.Gateway) {
+	h.leader.Step.Log(event.Info, fmt.Sprintf("MQTT: %d connections of account %q count as broken, because server %s has not kept them for %v",
+		gateway.Connected(), h.account, gateway.Server.Short(), AbsenceMax))
+	h.proposeCommand(&mqtt.Batch{Server: gateway.Server, Epoch: gateway.Epoch, Expel: true}, nil, 0, false, cost.Slice)
+}

@@ -1,0 +1,193 @@
+// Package leader serves the MQTT sessions of the accounts whose session stream this server leads. It proposes the operations of the
+// gateways, tells them the outcomes, sends them the deliveries, and expels those that are gone.
+//
+// All that it holds may be lost at any time: the next leader derives it from the table of model/mqtt, and the gateways skip what they get twice.
+//
+//	leader.go      the streams that are led, and the end of a step
+//	hub.go         one stream: attachments, proposals, absent gateways
+//	attachment.go  one gateway: progress and deliveries
+package leader
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"weir/model/cost"
+	"weir/model/effect"
+	"weir/model/mqtt"
+	"weir/node/internal/limits"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// Deps are the parts of the server that a Leader runs on.
+type Deps struct {
+	// Self is this server.
+	Self     ident.Server
+	Step     *step.Context
+	Accounts *multiraft.Accounts
+	Groups   *multiraft.Groups
+	Peers    *peers.Table
+	// Send sends a message to a gateway, which may be this server. It does not call the Leader.
+	Send func(to ident.Server, m *linkwire.Message)
+}
+
+// Leader is the leading side of one server. It is not safe for concurrent use.
+type Leader struct {
+	Deps
+	hubs map[ident.Group]*hub
+	// busy are the hubs that have something to send, each once.
+	busy []*hub
+	// checkAt is the monotonic time at which the hubs look for absent gateways, or 0.
+	checkAt int64
+
+	// Scratch space.
+	message linkwire.Message
+	op      mqtt.Op
+	header  []byte
+}
+
+// New returns a Leader that leads nothing.
+func New(deps Deps) *Leader { return &Leader{Deps: deps, hubs: map[ident.Group]*hub{}} }
+
+// Serve begins to serve a session stream that this server leads, unless it does already.
+func (l *Leader) Serve(g *multiraft.Group) {
+	if h := l.hubs[g.ID]; h != nil && h.current() {
+		return
+	}
+	l.Resign(g.ID)
+	l.hubs[g.ID] = &hub{leader: l, group: g, account: []byte(g.Entry.Account), term: g.Replica.Term(), absent: map[ident.Server]int64{}}
+	l.armCheck()
+}
+
+// Resign ends the attachments of a stream that is no longer led here. Other groups are ignored.
+func (l *Leader) Resign(id ident.Group) {
+	h := l.hubs[id]
+	if h == nil {
+		return
+	}
+	delete(l.hubs, id)
+	for len(h.attachments) > 0 {
+		h.detach(h.attachments[0])
+	}
+}
+
+// hub returns the hub of a stream, or nil unless that is led here.
+func (l *Leader) hub(id ident.Group) *hub {
+	h := l.hubs[id]
+	if h != nil && !h.current() {
+		l.Resign(id)
+		return nil
+	}
+	return h
+}
+
+// Handle handles an Attach, or operations, of a gateway. After an error the session with its server has to end.
+func (l *Leader) Handle(from ident.Server, m *linkwire.Message) error {
+	batch, ok := mqtt.ReadBatch(m.Batch)
+	if !ok || batch.Server != from || batch.Expel {
+		return linkwire.Malformed("batch")
+	}
+	h := l.hub(m.Group)
+	if h != nil && string(h.account) == string(m.Account) && h.writable() {
+		if m.Kind == linkwire.Attach {
+			h.attach(from, m.Attempt, &batch)
+			return nil
+		}
+		if a := h.attachment(from); a != nil && a.attempt == m.Attempt && h.term == m.Term && a.epoch == batch.Epoch {
+			return h.propose(batch, m.Body, m.Kind == linkwire.LazyOps)
+		}
+	}
+	// Later operations of this attachment must not be accepted after these.
+	if a := h.attachment(from); a != nil && a.attempt == m.Attempt {
+		h.drop(a)
+	}
+	l.Send(from, &linkwire.Message{Kind: linkwire.Detached, Account: m.Account, Group: m.Group, Attempt: m.Attempt})
+	return nil
+}
+
+// ServerDown forgets the attachments of a server whose session has ended.
+func (l *Leader) ServerDown(server ident.Server) {
+	for _, h := range l.hubs { // order-free: each by itself, and nothing is sent
+		if a := h.attachment(server); a != nil {
+			h.drop(a)
+		}
+	}
+}
+
+// Effect takes note of an effect of the sessions in a stream.
+func (l *Leader) Effect(g *multiraft.Group, f *effect.Effect) {
+	h := l.hubs[g.ID]
+	if h == nil {
+		return
+	}
+	a := h.attachment(f.Server)
+	switch {
+	case f.Kind == effect.MQTTDropped:
+		l.Step.Reached(limits.MQTTQueue, g.Entry.Account, f.Name)
+	case f.Kind == effect.MQTTWake && a != nil:
+		a.wake(ident.Conn(f.Token))
+	case f.Kind == effect.MQTTProgress:
+		l.armCheck()
+		if a != nil {
+			a.progressed = true
+			h.markBusy()
+		}
+	}
+}
+
+// The work for the deliveries of one account in a step, when it is alone and beside others.
+const (
+	budgetAlone  = 2 * cost.Slice
+	budgetShared = cost.Slice / 4
+)
+
+// Flush sends the gateways what is due.
+func (l *Leader) Flush() {
+	if l.checkAt != 0 && l.checkAt <= l.Step.Mono {
+		l.checkAt = 0
+		for _, id := range slices.Sorted(maps.Keys(l.hubs)) {
+			if h := l.hub(id); h != nil {
+				h.check()
+			}
+		}
+	}
+	busy := len(l.busy)
+	for _, h := range l.busy[:busy] {
+		h.busy = false
+		if l.hub(h.group.ID) != h {
+			continue
+		}
+		l.Accounts.WorkFor(h.group.Account)
+		budget := budgetAlone
+		if l.Accounts.Shared() && !l.Accounts.Turns.Alone(h.group.Entry.Account, l.Step.Mono) {
+			budget = budgetShared
+		}
+		h.flush(budget)
+	}
+	l.busy = slices.Delete(l.busy, 0, busy)
+}
+
+// Deadline returns the monotonic time at which Flush has work to do, or 0 for never. What waits for another server to catch up is
+// continued in the step that brings its response.
+func (l *Leader) Deadline() int64 {
+	for _, h := range l.busy {
+		if slices.ContainsFunc(h.attachments, (*attachment).due) {
+			return l.Step.Mono
+		}
+	}
+	return l.checkAt
+}
+
+// checkInterval is the time between two checks for absent gateways, and before an unreadable message is read again.
+const checkInterval = 500 * time.Millisecond
+
+func (l *Leader) armCheck() {
+	if l.checkAt == 0 {
+		l.checkAt = l.Step.Mono + int64(checkInterval)
+	}
+}

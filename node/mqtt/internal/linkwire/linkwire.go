@@ -1,0 +1,150 @@
+// Package linkwire encodes what a gateway and the leader of an account's MQTT sessions say to each other.
+//
+// A gateway attaches to the leader, and then sends operations; the leader answers with events. An attachment is identified by the gateway's
+// number for the attempt and by the leader's term. Each side ignores what belongs to another, so nothing that was delayed in an earlier
+// attachment has an effect.
+package linkwire
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"weir/model/fields"
+	"weir/model/mqtt"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Kind is the type of a message. The values are part of the protocol.
+type Kind uint8
+
+// The kinds of messages.
+const (
+	// Attach asks a leader for an attachment. Its body is the gateway's mqtt.Batch.
+	Attach Kind = iota + 1
+	// Ops has an mqtt.Batch, and operations as its body. LazyOps is the same for those that nobody waits for.
+	Ops
+	LazyOps
+	// Events has events as its body. The first such message confirms an attachment.
+	Events
+	// Detached refuses or ends an attachment.
+	Detached
+)
+
+// Message is one message between a gateway and a leader, which may be the same server. Its slices are valid only during a call.
+type Message struct {
+	Kind Kind
+	// Account is the name of the account, and Group its session stream.
+	Account []byte
+	Group   ident.Group
+	// Attempt and Term identify the attachment. Term is 0 in Attach.
+	Attempt, Term uint64
+	// Batch is the encoded mqtt.Batch of a gateway.
+	Batch, Body []byte
+}
+
+// Frame returns the message as a frame.
+func (m *Message) Frame() peerwire.Frame {
+	return peerwire.Frame{
+		Kind: peerwire.MQTT, Hops: uint64(m.Kind), Account: m.Account, Group: m.Group, Token: m.Attempt, Index: m.Term, Header: m.Batch, Payload: m.Body,
+	}
+}
+
+// FromFrame undoes Frame.
+func FromFrame(f *peerwire.Frame) (Message, error) {
+	if f.Hops < uint64(Attach) || f.Hops > uint64(Detached) {
+		return Message{}, Malformed("kind")
+	}
+	return Message{Kind: Kind(f.Hops), Account: f.Account, Group: f.Group, Attempt: f.Token, Term: f.Index, Batch: f.Header, Body: f.Payload}, nil
+}
+
+// Malformed returns the error for a part of a message that cannot be decoded.
+func Malformed(part string) error {
+	return fmt.Errorf("%w: %s of a message about MQTT sessions", peerwire.ErrMalformed, part)
+}
+
+// EventKind is the type of an Event. The values are part of the protocol.
+type EventKind uint8
+
+// The kinds of events. Each comment lists the fields of Event that the kind uses.
+const (
+	// Applied says up to which operation of the gateway's epoch all are applied, and their notices sent: Number.
+	Applied EventKind = iota + 1
+	// Expelled says that the gateway's epoch has ended.
+	Expelled
+	// Noticed carries a notice: Number, Notice, and the Subscriptions of a session that is resumed.
+	Noticed
+	// Deliver is a delivery for a connection: Conn, Number, Delivery.
+	Deliver
+)
+
+// Event is one thing that a leader tells a gateway. After Read its slices alias the input.
+type Event struct {
+	Kind          EventKind
+	Number        uint64
+	Conn          ident.Conn
+	Notice        mqtt.Notice
+	Subscriptions []*mqtt.Subscription
+	Delivery      Delivery
+}
+
+// Delivery is a message in flight to a client.
+type Delivery struct {
+	QoS uint8
+	// Redelivered is set if an earlier connection may have got it.
+	Retain, Redelivered bool
+	// Received is set if the client has sent PUBREC, so that it gets PUBREL.
+	Received bool
+	// Behind is set if further messages wait for the acknowledgement.
+	Behind bool
+	// Identifier is that of the subscription, and Remaining the seconds until the message expires. Each is 0 without one.
+	Identifier, Remaining uint32
+	// Group is the name of a shared subscription.
+	Group []byte
+	// Subject is empty if the message is gone.
+	Subject, Header, Payload []byte
+}
+
+// Append appends the encoding of the event.
+func (e *Event) Append(dst []byte) []byte {
+	dst = binary.AppendUvarint(append(dst, byte(e.Kind)), e.Number)
+	switch e.Kind {
+	case Noticed:
+		dst = binary.AppendUvarint(e.Notice.Append(dst), uint64(len(e.Subscriptions)))
+		for _, sub := range e.Subscriptions {
+			dst = sub.Options.Append(sub.Filter.Append(dst))
+		}
+	case Deliver:
+		d := &e.Delivery
+		dst = append(binary.AppendUvarint(dst, uint64(e.Conn)), d.QoS)
+		for _, flag := range [...]bool{d.Retain, d.Redelivered, d.Received, d.Behind} {
+			dst = fields.AppendBool(dst, flag)
+		}
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(d.Identifier)), uint64(d.Remaining))
+		for _, field := range [...][]byte{d.Group, d.Subject, d.Header, d.Payload} {
+			dst = fields.AppendBytes(dst, field)
+		}
+	}
+	return dst
+}
+
+// Read decodes the next event, and fails r if that is malformed.
+func (e *Event) Read(r *fields.Reader) {
+	*e = Event{Kind: EventKind(r.Byte()), Number: r.Uvarint()}
+	switch e.Kind {
+	case Applied, Expelled:
+	case Noticed:
+		e.Notice = mqtt.ReadNotice(r)
+		for range r.Count() {
+			e.Subscriptions = append(e.Subscriptions, &mqtt.Subscription{Filter: mqtt.ReadFilter(r), Options: mqtt.ReadOptions(r)})
+		}
+	case Deliver:
+		e.Conn = ident.Conn(r.Uvarint())
+		e.Delivery = Delivery{
+			QoS: r.Byte(), Retain: r.Bool(), Redelivered: r.Bool(), Received: r.Bool(), Behind: r.Bool(),
+			Identifier: uint32(r.Uvarint()), Remaining: uint32(r.Uvarint()), Group: r.Bytes(), Subject: r.Bytes(), Header: r.Bytes(), Payload: r.Bytes(),
+		}
+	default:
+		r.Fail()
+	}
+}

@@ -1,0 +1,384 @@
+package mqtt
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"weir/model/fields"
+	"weir/model/mqtt"
+	"weir/node/broker"
+	"weir/node/broker/subs"
+	"weir/node/internal/limits"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+	"weir/transport/mqttwire"
+	"weir/transport/wire"
+)
+
+const (
+	// LinkBytesMax is the size of an account's unconfirmed operations from which its clients on this server are not read.
+	LinkBytesMax = 16 << 20
+	// retryInterval is the time between two attempts to attach, and watchInterval that between two looks at another server that leads.
+	retryInterval = 100 * time.Millisecond
+	watchInterval = 500 * time.Millisecond
+)
+
+// link is the gateway of one account on this server. It numbers the operations of its clients, keeps them until the leader confirms them,
+// and repeats them to the next leader. Confirmations reach the clients in the order of the operations, each once.
+type link struct {
+	service *Service
+	account *multiraft.Account
+	core    *broker.Account
+	name    []byte
+	// inbox is the prefix of the subjects on which JetStream answers the link.
+	inbox   string
+	clients map[ident.Conn]*client
+
+	// epoch names the sequence of operations. confirmed is the number of the last that is confirmed, noticed that of the last notice.
+	epoch, confirmed, noticed uint64
+	// pending are the operations that follow, and ops their encodings. The first sent of them, or sentBytes, have gone to the present leader.
+	pending         []pendingOp
+	ops             []byte
+	sent, sentBytes int
+	// urgent is set if somebody waits for an operation that has not been sent.
+	urgent bool
+
+	// leader is the server to which the link is attached, or has asked to be; 0 if none. term is 0 until it has answered.
+	leader        ident.Server
+	group         ident.Group
+	attempt, term uint64
+	// The monotonic times at which the link was last known to work, and before which it does not attach or ask for its stream again.
+	workedAt, retryAt, createAt int64
+	// problem says why the link does not work.
+	problem error
+
+	// blocked are the clients that wait for the link.
+	blocked  []*client
+	dirty    bool // in Service.dirty
+	captures captures
+	requests requests
+}
+
+// pendingOp is an operation that has not been confirmed.
+type pendingOp struct {
+	client *client
+	bytes  int
+	// request and position say which filter of which packet a Subscribe or Unsubscribe is.
+	request  *subscriptionRequest
+	position int
+}
+
+// linkFor returns the link of an account.
+func (s *Service) linkFor(a *multiraft.Account) *link {
+	l := s.links[a.Name()]
+	if l != nil {
+		return l
+	}
+	l = &link{
+		service: s, account: a, core: s.Broker.Account(a.Name()), name: []byte(a.Name()), clients: map[ident.Conn]*client{},
+		epoch: s.newEpoch(), problem: errNoLeader,
+	}
+	l.inbox = fmt.Sprintf("%sinbox.%x.", reservedPrefix, s.Step.Random.Uint64()^l.epoch)
+	l.core.Routes().Subscribe(&subs.Sub{Receiver: l, Pattern: l.inbox + "*", NoImports: true})
+	s.links[a.Name()] = l
+	return l
+}
+
+// Deliver implements subs.Receiver for the inbox.
+func (l *link) Deliver(_ *subs.Sub, m *subs.Message) bool {
+	if token := m.To[len(l.inbox):]; string(token) == createToken {
+		l.created(m)
+	} else {
+		l.captures.answered(token, m)
+	}
+	return true
+}
+
+func (l *link) markDirty() {
+	if !l.dirty {
+		l.dirty = true
+		l.service.dirty = append(l.service.dirty, l)
+	}
+}
+
+// submit adds an operation of a client. Unless it is urgent, it may wait a little for others with which to share a sync.
+func (l *link) submit(c *client, op *mqtt.Op, urgent bool) *pendingOp {
+	op.Conn = c.id
+	before := len(l.ops)
+	l.ops = op.Append(l.ops)
+	bytes := len(l.ops) - before
+	l.pending = append(l.pending, pendingOp{client: c, bytes: bytes})
+	c.pending++
+	c.pendingBytes += bytes
+	l.urgent = l.urgent || urgent
+	l.markDirty()
+	return &l.pending[len(l.pending)-1]
+}
+
+// last returns the number of the newest operation.
+func (l *link) last() uint64 { return l.confirmed + uint64(len(l.pending)) }
+
+// hasRoom reports whether clients may go on.
+func (l *link) hasRoom() bool { return len(l.ops) < LinkBytesMax && !l.core.Routes().Crowded() }
+
+// block makes a client wait until the link is attached and has room.
+func (l *link) block(c *client) {
+	if len(l.ops) >= LinkBytesMax {
+		l.service.Step.Reached(limits.MQTTPending, l.account.Name())
+	}
+	if !c.blocked {
+		c.blocked = true
+		l.blocked = append(l.blocked, c)
+		l.markDirty()
+	}
+}
+
+func (l *link) needed() bool { return len(l.clients) > 0 || len(l.pending) > 0 }
+
+// due reports whether flush has something to do.
+func (l *link) due() bool {
+	if l.leader == 0 {
+		return l.needed() && l.retryAt <= l.service.Step.Mono
+	}
+	return l.term != 0 && (l.sent < len(l.pending) || len(l.blocked) > 0 && l.hasRoom())
+}
+
+// flush attaches, or sends the new operations.
+func (l *link) flush() {
+	s := l.service
+	s.Accounts.WorkFor(l.account)
+	l.dirty = false
+	if l.leader == 0 && l.due() {
+		l.attach()
+	}
+	if l.term != 0 && l.sent < len(l.pending) {
+		kind, ops, first := linkwire.LazyOps, l.ops[l.sentBytes:], l.confirmed+uint64(l.sent)+1
+		if l.urgent {
+			kind = linkwire.Ops
+		}
+		l.urgent = false
+		l.sent, l.sentBytes = len(l.pending), len(l.ops)
+		l.send(kind, first, ops)
+	}
+	if l.term != 0 && l.hasRoom() {
+		for _, c := range l.blocked {
+			c.blocked = false
+			c.wake()
+		}
+		l.blocked = nil
+	}
+	if l.term != 0 && len(l.blocked) > 0 {
+		l.markDirty() // the broker does not say when it has room again
+	}
+	l.armTick()
+}
+
+func (l *link) send(kind linkwire.Kind, first uint64, ops []byte) {
+	s := l.service
+	batch := mqtt.Batch{Server: s.config.Server, Epoch: l.epoch, First: first, Noticed: l.noticed}
+	s.batch = batch.Append(s.batch[:0])
+	s.message = linkwire.Message{Kind: kind, Account: l.name, Group: l.group, Attempt: l.attempt, Term: l.term, Batch: s.batch, Body: ops}
+	s.send(l.leader, &s.message)
+	s.message = linkwire.Message{}
+}
+
+// attach asks the leader of the session stream, if one is known, for an attachment.
+func (l *link) attach() {
+	s := l.service
+	l.retryAt = s.Step.Mono + int64(retryInterval)
+	g := l.findStream()
+	if g == nil {
+		return
+	}
+	l.group, l.leader = g.ID, s.Groups.Leader(g.ID)
+	if l.leader != 0 {
+		s.attempts++
+		l.attempt = s.attempts
+		l.send(linkwire.Attach, 0, nil)
+	}
+}
+
+// detach ends the attachment. The next one is sent all pending operations.
+func (l *link) detach() {
+	if l.works() {
+		l.workedAt = l.service.Step.Mono
+	}
+	l.leader, l.term = 0, 0
+	l.sent, l.sentBytes = 0, 0
+	l.urgent = true
+	l.markDirty()
+}
+
+// withdrawConnects replaces the pending Connect of each client that has closed by an operation without effect, before they are sent again.
+// Such a client may have connected elsewhere by now, and would lose its session to its own past.
+func (l *link) withdrawConnects() {
+	var kept []byte
+	rest := l.ops
+	for i := range l.pending {
+		p := &l.pending[i]
+		op := rest[:p.bytes]
+		rest = rest[p.bytes:]
+		if p.client.phase == closed && mqtt.OpKind(op[0]) == mqtt.Connect {
+			op = (&mqtt.Op{Kind: mqtt.Discard, Conn: p.client.id}).Append(nil)
+			p.bytes = len(op)
+		}
+		kept = append(kept, op...)
+	}
+	l.ops = kept
+}
+
+// follow has the link attach at once if the leader that this server knows is not the one that it uses.
+func (l *link) follow() {
+	s := l.service
+	g := s.Groups.Named(l.account.Name(), StreamName)
+	if g == nil {
+		return
+	}
+	if leader := s.Groups.Leader(g.ID); leader != 0 && (leader != l.leader || g.ID != l.group) {
+		l.detach()
+		l.retryAt = 0
+	}
+}
+
+// works reports whether the link is attached to a leader that can be heard.
+func (l *link) works() bool {
+	p := l.service.Peers.Get(l.leader)
+	return l.term != 0 && (p == nil || !p.Silent) // nil: this server, or one whose session has just ended
+}
+
+func (l *link) armTick() {
+	switch s := l.service; {
+	case l.needed() && l.term == 0:
+		s.tickAfter(retryInterval)
+	case l.needed() && l.leader != s.config.Server, len(l.captures.waiting) > 0:
+		s.tickAfter(watchInterval)
+	}
+}
+
+// tick follows the leader, and closes the clients that have waited too long for it or for a stream.
+func (l *link) tick() {
+	s := l.service
+	l.captures.expire(s.Step.Mono)
+	l.follow()
+	l.markDirty()
+	if l.works() {
+		l.workedAt = s.Step.Mono
+		return
+	}
+	longest := s.Step.Mono - int64(s.timeout())
+	if l.workedAt > longest {
+		return
+	}
+	// Another server may be able to serve them, and their sessions may have been given to other connections by now.
+	for _, id := range slices.Sorted(maps.Keys(l.clients)) {
+		if c := l.clients[id]; c != nil && c.since <= longest {
+			c.unavailable(l.problem)
+		}
+	}
+	l.blocked = slices.DeleteFunc(l.blocked, func(c *client) bool { return c.phase == closed })
+}
+
+// handle handles a message of a leader.
+func (l *link) handle(from ident.Server, m *linkwire.Message) error {
+	if from != l.leader || m.Attempt != l.attempt {
+		return nil
+	}
+	if m.Kind == linkwire.Detached {
+		l.detach()
+		return nil
+	}
+	if l.term == 0 {
+		l.term = m.Term
+		l.withdrawConnects()
+		l.markDirty()
+	}
+	var e linkwire.Event
+	for r := fields.NewReader(m.Body); r.Len() > 0 && l.term != 0; {
+		e.Read(&r)
+		if r.Failed() || e.Kind == linkwire.Applied && e.Number > l.last() || e.Kind == linkwire.Noticed && e.Notice.Op > l.last() {
+			return linkwire.Malformed("event")
+		}
+		l.handleEvent(&e)
+	}
+	return nil
+}
+
+func (l *link) handleEvent(e *linkwire.Event) {
+	switch {
+	case e.Kind == linkwire.Expelled, e.Kind == linkwire.Applied && e.Number < l.confirmed:
+		l.restart() // in the second case the stream has been replaced, or has lost entries
+	case e.Kind == linkwire.Applied:
+		l.confirmThrough(e.Number)
+	case e.Kind == linkwire.Noticed && e.Number > l.noticed:
+		l.noticed = e.Number
+		l.notice(e)
+	case e.Kind == linkwire.Deliver:
+		if c := l.clients[e.Conn]; c != nil {
+			c.deliver(e.Number, &e.Delivery)
+		}
+	}
+}
+
+func (l *link) notice(e *linkwire.Event) {
+	n := &e.Notice
+	if n.Outcome == mqtt.TakenOver {
+		l.confirmThrough(n.Op)
+		if c := l.clients[n.Conn]; c != nil {
+			c.owner = false
+			c.close(mqttwire.SessionTakenOver, wire.DuplicateClientID, nil)
+		}
+		return
+	}
+	if n.Op > l.confirmed {
+		l.confirmThrough(n.Op - 1)
+		l.confirmNext(n, e.Subscriptions)
+	}
+}
+
+// confirmThrough confirms the operations up to a number as done.
+func (l *link) confirmThrough(number uint64) {
+	for l.confirmed < number {
+		l.confirmNext(&mqtt.Notice{Token: mqtt.Token(l.epoch, l.confirmed+1)}, nil)
+	}
+}
+
+// confirmNext gives its client the outcome of the oldest pending operation.
+func (l *link) confirmNext(n *mqtt.Notice, resumed []*mqtt.Subscription) {
+	p := l.pending[0]
+	l.pending[0] = pendingOp{}
+	l.pending = l.pending[1:]
+	r := fields.NewReader(l.ops[:p.bytes])
+	l.ops = l.ops[p.bytes:]
+	l.confirmed++
+	if l.sent > 0 {
+		l.sent--
+		l.sentBytes -= p.bytes
+	}
+	var op mqtt.Op
+	op.Read(&r)
+	p.client.confirmed(&op, &p, n, resumed)
+	if len(l.ops) == 0 && cap(l.ops) > idleBytes {
+		l.ops = nil
+	}
+}
+
+// idleBytes bounds the memory that a link keeps without pending operations.
+const idleBytes = 1 << 20
+
+// restart begins a new epoch, because the table knows the connections of this one no more. Clients that have not sent their Connect stay.
+func (l *link) restart() {
+	for _, id := range slices.Sorted(maps.Keys(l.clients)) {
+		if c := l.clients[id]; c != nil && c.phase != waiting {
+			c.owner = false
+			c.unavailable(errExpelled)
+		}
+	}
+	l.detach()
+	l.retryAt = 0
+	l.epoch = l.service.newEpoch()
+	l.confirmed, l.noticed = 0, 0
+	l.pending, l.ops = nil, nil
+}

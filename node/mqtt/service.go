@@ -1,0 +1,293 @@
+// Package mqtt serves MQTT 3.1.1 and MQTT 5 clients. docs/internals/mqtt.md describes the design.
+//
+// The sessions of an account are replicated state in one stream (model/mqtt). A server with clients is a gateway to them: it turns their
+// packets into operations for the stream's leader, and the leader's events into packets. Messages at QoS 0 that are not retained bypass the
+// stream and travel as core NATS. Authentication, permissions, limits and output are those of the broker's sessions.
+//
+//	service.go    inputs, frames and the end of a step
+//	observer.go   what the Raft groups report
+//	link.go       an account's operations until they are confirmed, and its attachment to the leader
+//	stream.go     finds or creates the session stream
+//	client.go     one connection: the order of its packets, and its end
+//	connect.go    CONNECT and DISCONNECT
+//	publish.go    messages from a client
+//	capture.go    hands them to the stream that captures their topic, and acknowledges them
+//	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
+//	deliver.go    messages to a client
+//	requests.go   responses of NATS services
+//
+// Package internal/leader is the other end of a link, internal/linkwire the protocol between the two, and internal/mapping translates
+// topics and properties.
+package mqtt
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"weir/model/mqtt"
+	"weir/node/broker"
+	"weir/node/event"
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/mqtt/internal/leader"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/node/mqtt/internal/mapping"
+	"weir/node/multiraft"
+	"weir/spec/assert"
+	"weir/spec/ident"
+	"weir/spec/splitmix"
+	"weir/transport/mqttwire"
+	"weir/transport/peerwire"
+	"weir/transport/wire"
+)
+
+// Defaults of event.MQTT.
+const (
+	TimeoutDefault       = 5 * time.Second
+	MaxAckPendingDefault = 1024
+	MaxQueuedDefault     = 1_000_000
+)
+
+// AbsenceMax is how long a server may be out of touch with the leader of an account's sessions before its connections count as broken.
+const AbsenceMax = leader.AbsenceMax
+
+// Config is the fixed configuration of a Service. What a reload can change is in the broker's configuration of sessions.
+type Config struct {
+	// Server is the identity of the data directory. Boot distinguishes this run of the process from all earlier ones.
+	Server ident.Server
+	Boot   uint64
+	// Clustered is set for a server of a cluster. Expected is the number of servers that found it.
+	Clustered bool
+	Expected  int
+}
+
+// Deps are the parts of the server that a Service runs on.
+type Deps struct {
+	Step     *step.Context
+	Accounts *multiraft.Accounts
+	Groups   *multiraft.Groups
+	Peers    *peers.Table
+	Broker   *broker.Broker
+}
+
+// Service is the MQTT service of one server. It is not safe for concurrent use.
+type Service struct {
+	Deps
+	config Config
+	leader *leader.Leader
+
+	clients map[ident.Conn]*client
+	links   map[string]*link // by account
+	// epochs counts the epochs, and attempts the attachments, that the links have begun.
+	epochs, attempts uint64
+	// dirty are the links that have something to do at the end of a step, and resumable the clients whose backlog can go on. Each is there once.
+	dirty     []*link
+	resumable []*client
+	// tickAt is the monotonic time at which the links check their timeouts, or 0.
+	tickAt  int64
+	stopped bool
+
+	// Scratch space. Routing a message may deliver it, so publishing and delivering have their own.
+	subject, header, reply []byte
+	topic                  []byte
+	properties             mqttwire.Properties
+	translator             mapping.Translator
+	batch                  []byte
+	message                linkwire.Message
+}
+
+// New returns a Service without clients. It hears of streams once the groups have its Observer.
+func New(config Config, deps Deps) *Service {
+	s := &Service{Deps: deps, config: config, clients: map[ident.Conn]*client{}, links: map[string]*link{}}
+	s.leader = leader.New(leader.Deps{
+		Self: config.Server, Step: deps.Step, Accounts: deps.Accounts, Groups: deps.Groups, Peers: deps.Peers, Send: s.send,
+	})
+	return s
+}
+
+func (s *Service) settings() *event.MQTT { return &s.Broker.Sessions().MQTT }
+
+func (s *Service) timeout() time.Duration { return cmp.Or(s.settings().Timeout, TimeoutDefault) }
+
+// newEpoch returns an epoch that this server has not used, in this run or an earlier one.
+func (s *Service) newEpoch() uint64 {
+	s.epochs++
+	return splitmix.Mix(splitmix.Mix(s.config.Boot)+uint64(s.config.Server)) + s.epochs
+}
+
+// Receive takes a Packets or Malformed input.
+func (s *Service) Receive(in *event.Input) {
+	q := s.Broker.MQTT(in.Conn)
+	if q == nil || q.Session().Closed() != 0 {
+		return
+	}
+	s.Accounts.Admit(q.Session().Identity().Account)
+	c, packets := s.clients[in.Conn], in.Packets
+	if in.Kind == event.Malformed {
+		if c != nil && len(c.backlog) > 0 {
+			c.malformed = in.Malformed
+		} else {
+			q.Fail(in.Malformed, c != nil && c.phase == open)
+		}
+		return
+	}
+	if c == nil && len(packets) > 0 {
+		assert.True(packets[0].Type == mqttwire.CONNECT, "the parser begins with CONNECT", uint64(packets[0].Type))
+		c = &client{service: s, session: q, id: in.Conn}
+		s.clients[c.id] = c
+		c.connect(&packets[0], in.Judgement)
+		packets = packets[1:]
+	}
+	if len(packets) > 0 {
+		c.receive(packets)
+	}
+}
+
+// Closed passes a Closed input on to the broker: at once, or after the packets of the connection that still wait.
+func (s *Service) Closed(in *event.Input) {
+	if c := s.clients[in.Conn]; c != nil && len(c.backlog) > 0 {
+		c.hangUp = in.Reason
+		return
+	}
+	delete(s.clients, in.Conn)
+	s.Broker.Step(in)
+}
+
+// Flushed follows a Flushed input of the broker.
+func (s *Service) Flushed(conn ident.Conn) {
+	if c := s.clients[conn]; c != nil && len(c.unconfirmed) > 0 {
+		c.confirmSent()
+	}
+}
+
+// send sends a message to the other end of a link.
+func (s *Service) send(to ident.Server, m *linkwire.Message) {
+	if to == s.config.Server {
+		err := s.handle(to, m)
+		assert.True(err == nil, "a server can read its own messages about MQTT sessions", uint64(m.Kind))
+		return
+	}
+	if p := s.Peers.Get(to); p != nil {
+		f := m.Frame()
+		p.Count(&f)
+		s.Peers.Send(to, &f)
+	}
+}
+
+// HandleFrame handles a frame of the kind peerwire.MQTT. After an error the session has to end.
+func (s *Service) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
+	s.Peers.Passed(p, f)
+	m, err := linkwire.FromFrame(f)
+	if err != nil || s.stopped {
+		return err
+	}
+	return s.handle(p.ID, &m)
+}
+
+func (s *Service) handle(from ident.Server, m *linkwire.Message) error {
+	if m.Kind != linkwire.Events && m.Kind != linkwire.Detached {
+		return s.leader.Handle(from, m)
+	}
+	if l := s.links[string(m.Account)]; l != nil {
+		return l.handle(from, m)
+	}
+	return nil
+}
+
+// ServerDown handles the end of the session with another server.
+func (s *Service) ServerDown(id ident.Server) {
+	s.leader.ServerDown(id)
+	for _, l := range s.sortedLinks() {
+		if l.leader == id {
+			l.detach()
+		}
+	}
+}
+
+// LeaderFound moves the link of an account to the new leader of its sessions.
+func (s *Service) LeaderFound(id ident.Group) {
+	if g := s.Groups.Get(id); g != nil && holdsSessions(g) && s.links[g.Entry.Account] != nil {
+		s.links[g.Entry.Account].follow()
+	}
+}
+
+func (s *Service) sortedLinks() []*link {
+	links := make([]*link, 0, len(s.links))
+	for _, account := range slices.Sorted(maps.Keys(s.links)) {
+		links = append(links, s.links[account])
+	}
+	return links
+}
+
+// resumedPacketsMax bounds the packets from backlogs that one Flush handles.
+const resumedPacketsMax = 2048
+
+// Flush does what the inputs and the applied entries of a step have left: it sends events to the gateways and operations to the leaders.
+// The engine calls it before the groups propose.
+func (s *Service) Flush() {
+	if s.stopped {
+		return
+	}
+	if s.tickAt != 0 && s.tickAt <= s.Step.Mono {
+		s.tickAt = 0
+		for _, l := range s.sortedLinks() {
+			l.tick()
+		}
+	}
+	s.leader.Flush()
+	resumed := 0
+	for packets := 0; resumed < len(s.resumable) && packets < resumedPacketsMax; resumed++ {
+		packets += 1 + s.resumable[resumed].resume()
+	}
+	s.resumable = slices.Delete(s.resumable, 0, resumed)
+	dirty := len(s.dirty)
+	for i := range dirty {
+		s.dirty[i].flush()
+	}
+	s.dirty = slices.Delete(s.dirty, 0, dirty)
+}
+
+// Deadline returns the monotonic time at which Flush has work to do, or 0 for never.
+func (s *Service) Deadline() int64 {
+	switch {
+	case s.stopped:
+		return 0
+	case len(s.resumable) > 0 || slices.ContainsFunc(s.dirty, (*link).due):
+		return s.Step.Mono
+	}
+	return step.Earliest(s.tickAt, s.leader.Deadline())
+}
+
+// tickAfter has the links checked after a time at the latest.
+func (s *Service) tickAfter(d time.Duration) {
+	s.tickAt = step.Earliest(s.tickAt, s.Step.Mono+int64(d))
+}
+
+// Busy reports whether operations wait for a leader that is attached, or acknowledgements for streams.
+func (s *Service) Busy() bool {
+	for _, l := range s.links { // order-free: any one decides
+		if !s.stopped && (l.term != 0 && len(l.pending) > 0 || len(l.captures.waiting) > 0) {
+			return true
+		}
+	}
+	return false
+}
+
+// Shutdown closes the clients. Their sessions learn of that when the server is back, or has been absent for AbsenceMax.
+func (s *Service) Shutdown() {
+	s.stopped = true
+	for _, id := range slices.Sorted(maps.Keys(s.clients)) {
+		s.clients[id].close(mqttwire.ServerShuttingDown, wire.ServerShutdown, nil)
+	}
+}
+
+// Stats describes the sessions of an account by the replica on this server, and reports whether there is one.
+func (s *Service) Stats(account string) (mqtt.Stats, bool) {
+	g := s.Groups.Named(account, StreamName)
+	if g == nil || g.Stream == nil || g.Stream.MQTT() == nil {
+		return mqtt.Stats{}, false
+	}
+	return g.Stream.MQTT().Stats(), true
+}

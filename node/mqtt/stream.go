@@ -1,0 +1,84 @@
+package mqtt
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream"
+	"weir/node/broker/subs"
+	"weir/node/multiraft"
+)
+
+// StreamName is the name of the stream that holds the sessions of an account. It differs from those of nats-server, which a leaf node or an
+// imported data directory may bring into the same account.
+const StreamName = "$MQTT_weir"
+
+// reservedPrefix begins the subjects that MQTT clients can neither publish nor subscribe to.
+const reservedPrefix = "$MQTT."
+
+const (
+	// replicasDefault is the number of replicas of a session stream in a cluster that is large enough.
+	replicasDefault = 3
+	// createInterval is the time between two requests to create a session stream.
+	createInterval = 500 * time.Millisecond
+	// createToken ends the reply subject of such a request.
+	createToken = "create"
+)
+
+var (
+	errNoJetStream = errors.New("MQTT needs JetStream on this server and in the client's account")
+	errNoLeader    = errors.New("the stream " + StreamName + " has no leader that can write, or it cannot be reached; see /healthz")
+	errExpelled    = errors.New("the leader of the stream " + StreamName + " has given up the connections of this server")
+)
+
+func holdsSessions(g *multiraft.Group) bool { return g.Entry != nil && g.Entry.Name == StreamName }
+
+// findStream returns the account's session stream. Without one it returns nil, and asks for its creation.
+func (l *link) findStream() *multiraft.Group {
+	s := l.service
+	if refused := s.Groups.Require(rules.MQTTSessions, "MQTT"); refused != nil {
+		l.problem = errors.New(refused.Description)
+		return nil
+	}
+	g := s.Groups.Named(l.account.Name(), StreamName)
+	if g != nil {
+		l.problem = errNoLeader
+	} else if s.Step.Mono >= l.createAt {
+		l.createAt = s.Step.Mono + int64(createInterval)
+		to := []byte("$JS.API.STREAM.CREATE." + StreamName)
+		l.core.Publish(to, subs.Message{Subject: to, Reply: []byte(l.inbox + createToken), Own: true, Payload: fmt.Appendf(nil,
+			`{"name":%q,"description":"Sessions and retained messages of MQTT clients","subjects":[%q],"storage":"file","num_replicas":%d}`,
+			StreamName, stream.MQTTPrefix+">", s.replicas())})
+	}
+	return g
+}
+
+// replicas returns the number of replicas for a new session stream.
+func (s *Service) replicas() int {
+	if !s.config.Clustered {
+		return 1
+	}
+	if configured := s.settings().Replicas; configured > 0 {
+		return configured
+	}
+	// While a cluster is founded, the catalog does not list all of its servers yet.
+	servers := s.config.Expected
+	if catalog := s.Groups.Catalog(); catalog.Formed() {
+		servers = len(catalog.Servers())
+	}
+	return min(max(servers, 1), replicasDefault)
+}
+
+// created handles the response to a request of findStream.
+func (l *link) created(m *subs.Message) {
+	var response jsapi.Response
+	if json.Unmarshal(m.Payload, &response) == nil && response.Error != nil {
+		l.problem = fmt.Errorf("the stream %s cannot be created: %s", StreamName, response.Error.Description)
+		return
+	}
+	l.follow()
+}
