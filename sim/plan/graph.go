@@ -54,6 +54,9 @@ const graphs = "graph"
 // graphPerMille is the share of the other plans that have a Graph.
 const graphPerMille = 450
 
+// scaledGraphPerMille is the share of the graphs that get the lowest thresholds. Their streams are too small to cross others often.
+const scaledGraphPerMille = 300
+
 func (g *generator) addGraph() {
 	share := graphPerMille
 	if g.onTop == graphs {
@@ -75,25 +78,30 @@ func (g *generator) addGraph() {
 	}
 	graph.EveryMillis = g.HealMillis / int64(len(graph.Steps))
 	g.Graph = graph
+	if g.Plant == "" && r.Chance(scaledGraphPerMille) {
+		g.Node.Scale = scaleHighest
+	}
 	g.drawAway()
 }
 
 // awayPerMille is the share of the suitable graphs in which a server is away.
-const awayPerMille = 300
+const awayPerMille = 700
 
 // drawAway keeps the server of an origin away until the others have dropped the log of the catalog, so that it learns from a snapshot what
 // has become of the copies. Independent draws rarely do that.
 func (g *generator) drawAway() {
 	r := g.rand("graph away")
-	isolatesOneFault := len(g.Faults) < 2
+	isolatesOneFault := len(g.Faults) < 2 || !g.toleratesRestarts()
 	if g.Nodes < 3 || g.Graph.Replicas > 1 || g.Graph.Via == ViaAccount || g.Cluster.Bare > 0 || isolatesOneFault || !r.Chance(awayPerMille) {
 		return
 	}
-	node, at := r.Below(g.Nodes), g.HealMillis/3
+	node, at := r.Below(g.Nodes), g.HealMillis/4
 	g.Graph.Away = node + 1
-	g.Graph.AwayMillis = at
+	g.Graph.AwayMillis = at + 3*g.ElectionMillis() // the others have a leader of the catalog by then
 	g.Node.CheckpointBytes = 2 << 10
 	g.Cluster.LogTailBytes = 1 << 10
+	// A client whose request got no answer makes no further change until all faults have ended.
+	g.Faults = slices.DeleteFunc(g.Faults, func(f Fault) bool { return f.AtMillis < g.HealMillis/2 })
 	g.Faults = append(g.Faults, Fault{AtMillis: at, DurMillis: g.HealMillis / 2, Kind: FaultPartition, Nodes: 1 << node})
 	g.sortByTime()
 }

@@ -31,11 +31,14 @@ func (g *generator) drawKnobs(r *keyed.Rand) {
 // scaledPerMille is the share of plans with lower thresholds. The oracle cannot follow their streams.
 const scaledPerMille = 250
 
+// scaleHighest brings thresholds of some thousand messages down to one.
+const scaleHighest = 13
+
 // drawScale brings thresholds of some thousand messages down to between one and eight.
 func (g *generator) drawScale() uint8 {
 	r := g.rand("thresholds")
 	if !r.Chance(scaledPerMille) {
 		return 0
 	}
-	return keyed.Pick[uint8](r, 10, 12, 13, 13)
+	return keyed.Pick[uint8](r, 10, 12, scaleHighest, scaleHighest)
 }

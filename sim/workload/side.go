@@ -68,7 +68,7 @@ func (l *Workload) RoundTrip() (done func() bool) {
 	for _, c := range l.clients {
 		c.dismiss()
 	}
-	return scenario.StartRoundTrip(l.connect(), l.plan.RoundTrip.Without).Done
+	return scenario.StartRoundTrip(l.connect(), l.plan).Done
 }
 
 // connect adds a client for a side stream that needs a connection of its own.

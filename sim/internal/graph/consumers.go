@@ -2,6 +2,7 @@ package graph
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -59,6 +60,10 @@ func (o *owner) updateConsumer(r *keyed.Rand, done func()) {
 func (o *owner) putConsumer(c *consumer, config object, done func()) {
 	s, v := o.stream, convert[consumerVersion](config)
 	v.period = requested(o.client.Now())
+	if len(c.configs) > 0 && c.configs[len(c.configs)-1].DeliverSubject != v.DeliverSubject {
+		// A new deliver subject gets all pending messages at once, whatever their delays.
+		maps.DeleteFunc(c.withheld, func(_ uint64, why string) bool { return why == longNak })
+	}
 	o.change("CONSUMER.DURABLE.CREATE."+o.name+"."+c.name, object{"stream_name": o.name, "config": config}, func(refusal *response.Error) {
 		if refusal == nil {
 			v.begun = o.client.Now()

@@ -152,14 +152,13 @@ func (o *owner) drawStream(r *keyed.Rand) object {
 	if (r.Chance(200) || o.index == 0 && o.graph.servers == 1 && r.Chance(300)) && o.graph.uses(memoryStreams) {
 		d.config["storage"] = "memory"
 	}
-	kind := r.Below(10)
 	switch {
-	case o.index == 0 || kind == 0:
+	case o.index == 0 || r.Chance(100) && o.graph.spec.Away == 0:
 		d.config["subjects"] = d.drawSubjects()
 		if r.Chance(400) {
 			d.config["allow_msg_schedules"] = true
 		}
-	case kind <= 4:
+	case r.Chance(o.graph.mirrorsPerMille()):
 		d.config["mirror"] = d.drawSource()
 	default:
 		d.config["sources"] = []object{d.drawSource()}
@@ -173,6 +172,8 @@ func (o *owner) drawStream(r *keyed.Rand) object {
 		d.config["retention"] = keyed.Pick(r, interest, workQueue)
 		d.config["num_replicas"] = 1
 		d.config["placement"] = object{"tags": []string{o.graph.env.Tags[o.graph.spec.Away-1]}}
+	} else if tags := o.graph.env.Tags; o.graph.owners[0].isAway() && d.config["num_replicas"] == 1 {
+		d.config["placement"] = object{"tags": []string{tags[o.graph.spec.Away%len(tags)]}} // its owner is to stay busy meanwhile
 	}
 	return d.config
 }
@@ -269,7 +270,7 @@ func (d *draft) drawSource() object {
 	if d.r.Chance(400) {
 		source.change(sourceFields(), []string{keyed.Pick(d.r, sourceFieldNames...), keyed.Pick(d.r, "filter_subject", "subject_transforms")})
 	}
-	if d.r.Chance(500) {
+	if d.r.Chance(500) && d.owner.graph.spec.Away == 0 {
 		source.change(sourceFields(), []string{"external"})
 	}
 	return source.config
@@ -305,6 +306,9 @@ var external = object{"api": plan.OriginAPI, "deliver": plan.OriginDeliveries}
 func (d *draft) changeOrigin(name string) {
 	o := d.owner
 	origin := o.graph.owners[keyed.Pick(d.r, o.index-1, d.r.Below(o.index))]
+	if origin.isAway() { // a change of any other copy would make up for what its server has missed
+		origin = o.graph.owners[o.index-1]
+	}
 	d.config[name] = origin.name
 	delete(d.config, "external")
 	if origin.account != o.account {
@@ -336,7 +340,7 @@ func consumerFields() fieldTable {
 		"filter_subject": func(d *draft, name string) {
 			delete(d.config, "filter_subjects")
 			d.changeFilter(name)
-			if d.r.Chance(400) {
+			if d.r.Chance(500) {
 				d.config[name] = d.owner.name + ".>"
 			}
 		},

@@ -7,6 +7,7 @@
 //
 //   - Conservation: a message that a stream has taken is still there, unless a limit, a request or its retention policy let it go.
 //   - Copies: a mirror or source has each message that it should, once and in order.
+//   - Identity: as long as a stream has one identity, it uses no sequence twice.
 //   - No orphans: each sourcing consumer belongs to a living copy and has its filters, and each copy that needs one has one.
 //
 // The rules are sound: where the history leaves open what happened first, they allow both. Which message exactly a limit removes is left
@@ -19,6 +20,7 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/scenario"
 	"weir/sim/plan"
 )
 
@@ -41,6 +43,8 @@ type Graph struct {
 	servers int
 	// wrongClocks is set if a clock steps, or is wrong from the start.
 	wrongClocks bool
+	// scaled is set if the thresholds of the streams are lowered.
+	scaled bool
 	// owners are ordered so that a stream copies only earlier ones.
 	owners []*owner
 	// messages are all that were sent; a payload is an index into it.
@@ -55,9 +59,9 @@ type Graph struct {
 
 // Start runs p.Graph.
 func Start(env Env, p *plan.Plan) *Graph {
-	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), wrongClocks: p.WrongClocks(), working: p.Graph.Streams}
+	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), wrongClocks: p.WrongClocks(), scaled: p.Node.Scale > 0, working: p.Graph.Streams}
 	for i := range g.spec.Streams {
-		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i)}
+		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i), seen: map[place]*message{}}
 		if i == 0 && g.spec.Via == plan.ViaAccount {
 			o.account = plan.Origin
 		}
@@ -114,7 +118,7 @@ func (g *Graph) conclude(deadline int64, pause time.Duration) {
 	})
 }
 
-// promoteMirrors ends the run with a failover: the mirrors of schedules take them over, and must not fire them again.
+// promoteMirrors follows the verdict with a failover: the mirrors of schedules take them over, and must not fire them again.
 func (g *Graph) promoteMirrors() {
 	var promotions []func(func())
 	for _, o := range g.owners {
@@ -127,7 +131,25 @@ func (g *Graph) promoteMirrors() {
 			})
 		})
 	}
-	inTurn(promotions, func() { g.finished = true })
+	inTurn(promotions, func() {
+		// Only then do sweeps take several steps. In the other runs the round trip gets the streams as they are.
+		if g.scaled {
+			g.dismantle()
+			return
+		}
+		g.finished = true
+	})
+}
+
+// dismantle ends the run with sweeps through all that it has left in the streams.
+func (g *Graph) dismantle() {
+	var streams []func(func())
+	for _, o := range g.owners {
+		if o.stream != nil && o.stream.config().Retention != workQueue {
+			streams = append(streams, o.dismantle)
+		}
+	}
+	scenario.Together(streams, func() { g.finished = true })
 }
 
 // violation is a broken rule.

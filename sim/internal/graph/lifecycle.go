@@ -23,7 +23,7 @@ func (o *owner) create(r *keyed.Rand, done func()) {
 		s.begun = o.client.Now()
 		o.stream = s
 		add := func(done func()) { o.addConsumer(r, done) }
-		inTurn(slices.Repeat([]func(func()){add}, r.Below(3)), done)
+		inTurn(slices.Repeat([]func(func()){add}, r.Below(consumersMax+1)), done)
 	})
 }
 
@@ -133,6 +133,24 @@ func (o *owner) delete(_ *keyed.Rand, done func()) {
 			done()
 		})
 	})
+}
+
+// dismantle gives the stream all the consumers that it may have, changes its subjects and its retention to interest, and deletes the
+// consumers one by one. Replicas, and states that were loaded from checkpoints, have to agree on the sweeps that this starts.
+func (o *owner) dismantle(done func()) {
+	r := keyed.Key(o.graph.spec.Config).Rand("graph dismantling", uint64(o.index))
+	each := func(run func(*keyed.Rand, func())) []func(func()) {
+		return slices.Repeat([]func(func()){func(done func()) { run(r, done) }}, consumersMax)
+	}
+	fields := []string{"subjects", "retention"}
+	if o.stream.config().Retention == interest {
+		fields = []string{"retention", "subjects", "retention"}
+	}
+	steps := each(o.addConsumer)
+	for _, field := range fields {
+		steps = append(steps, func(done func()) { o.update(r, []string{field}, done) })
+	}
+	inTurn(append(steps, each(o.deleteConsumer)...), done)
 }
 
 // remove asks for the deletion of the stream.

@@ -19,11 +19,14 @@ var keys = []string{"a", "b", "c"}
 // publish sends a few messages at once. None is repeated, so one without an acknowledgement is stored once or not at all.
 func (o *owner) publish(r *keyed.Rand, done func()) {
 	s := o.stream
-	config := s.config()
+	subjects := s.config().Subjects
+	if len(subjects) > 1 && o.hasIdleSubject() {
+		subjects = subjects[:1]
+	}
 	var sends []func(func())
-	for range r.Between(1, 4) * min(len(config.Subjects), 1) {
+	for range r.Between(1, 4) * min(len(subjects), 1) {
 		sends = append(sends, func(done func()) {
-			root := strings.TrimSuffix(keyed.Pick(r, config.Subjects...), ">")
+			root := strings.TrimSuffix(keyed.Pick(r, subjects...), ">")
 			m := &message{id: len(o.graph.messages), subject: root + keyed.Pick(r, keys...) + ".x", sentAt: o.client.Now()}
 			o.graph.messages = append(o.graph.messages, m)
 			o.send(request{Subject: m.subject, Body: fmt.Append(nil, m.id)}, func(seq uint64) {
@@ -92,8 +95,8 @@ func (o *owner) findFeeds(done func()) {
 	})
 }
 
-// read reads all messages of the stream, and checks what can be checked in a single stream.
-func (o *owner) read(done func()) {
+// readMessages is the part of read that fetches the messages.
+func (o *owner) readMessages(done func()) {
 	s := o.stream
 	s.messages = nil
 	fired := map[string]bool{}

@@ -24,6 +24,8 @@ type owner struct {
 	archive *scenario.Archive
 	// doubtAt is when a change was last left without a clear outcome, or 0; see change.
 	doubtAt int64
+	// seen holds the messages that reads have found.
+	seen map[place]*message
 }
 
 // step is an action that begins at a time, or when the one before has ended. Its key draws everything about it.
@@ -69,32 +71,9 @@ func actions() []action {
 		{"delete-consumer", 3, true, (*owner).deleteConsumer},
 		{"purge", 2, true, (*owner).purge},
 		{"delete-message", 1, true, (*owner).deleteMessage},
-		{"delete", 3, true, (*owner).delete},
+		{"delete", 5, true, (*owner).delete},
 		{"restore", 3, true, (*owner).backUpAndDelete},
 	}
-}
-
-// drawAction draws by weight. Each owner favours some actions and never makes some changes (swarm testing): rare actions then meet each
-// other, and some streams live long enough to show what the changes of their neighbours do to them.
-func (o *owner) drawAction(r *keyed.Rand) action {
-	all, total := actions(), 0
-	for i := range all {
-		switch taste := keyed.Key(o.graph.spec.Config).Below(10, all[i].name, uint64(o.index)); {
-		case all[i].changes && (taste < 4 || o.isAway()):
-			all[i].weight = 0
-		case taste >= 8, all[i].name == "restore" && o.hasOutlivedOrigin():
-			all[i].weight += 8
-		}
-		total += all[i].weight
-	}
-	at := r.Below(total)
-	for _, a := range all {
-		at -= a.weight
-		if at < 0 {
-			return a
-		}
-	}
-	panic("graph: a draw below the sum of weights hits none")
 }
 
 // hasOutlivedOrigin reports whether the stream copies one that has been deleted and created again.
@@ -112,12 +91,11 @@ func (o *owner) isAway() bool {
 func (o *owner) nextStep() {
 	spec := o.graph.spec
 	if o.index == 1 && spec.Away > 0 && o.client.Now() > spec.AwayMillis*int64(time.Millisecond) && o.stream != nil && o.doubtAt == 0 {
-		o.steps = nil
-		o.delete(nil, o.nextStep)
+		o.delete(nil, func() { o.whenCertain(o.finish) })
 		return
 	}
 	if len(o.steps) == 0 {
-		o.whenCertain(o.finish)
+		o.whenCertain(o.revive)
 		return
 	}
 	next := o.steps[0]
@@ -150,20 +128,37 @@ func (o *owner) perform(r *keyed.Rand) {
 	}
 }
 
+// revive brings the stream back if it is deleted, and publishes a last time: its copies have to follow whatever came before.
+func (o *owner) revive() {
+	r := keyed.Key(o.graph.spec.Config).Rand("graph revival", uint64(o.index))
+	publish := func() {
+		if o.stream == nil {
+			o.finish()
+			return
+		}
+		o.publish(r, o.finish)
+	}
+	switch {
+	case o.archive != nil:
+		o.restore(r, publish)
+	case o.stream == nil:
+		o.create(r, publish)
+	default:
+		publish()
+	}
+}
+
 // finish brings the stream into a state in which it can be judged.
 func (o *owner) finish() {
-	switch s := o.stream; {
-	case o.archive != nil:
-		o.restore(keyed.Key(o.graph.spec.Config).Rand("graph restore"), o.finish)
-	case s != nil && s.config().Discard == "new" && !s.config().Sealed && !s.unknown:
-		// A full copy waits for room.
-		config := clone(o.config)
-		config["discard"] = "old"
-		delete(config, "discard_new_per_subject")
-		o.put(config, o.graph.ownerFinished)
-	default:
+	if s := o.stream; s == nil || s.config().Discard != "new" || s.config().Sealed || s.unknown {
 		o.graph.ownerFinished()
+		return
 	}
+	// A full copy waits for room.
+	config := clone(o.config)
+	config["discard"] = "old"
+	delete(config, "discard_new_per_subject")
+	o.put(config, o.graph.ownerFinished)
 }
 
 func (o *owner) stepDown(_ *keyed.Rand, done func()) {

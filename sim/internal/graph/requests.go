@@ -46,6 +46,7 @@ const (
 	streamNotFound      = 10059
 	streamUpdateFailed  = 10069
 	purgeFailed         = 10110
+	identityMismatch    = 10225
 )
 
 func encode(v any) []byte {

@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"slices"
 	"strings"
 
 	"weir/model/effect"
@@ -43,7 +44,9 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 	m.appliedEntry(at)
 	ch.follow(m, at, effects)
 	ch.advanceTwin(m, at, digest)
-	if at.index%digestEvery != 0 {
+	// What was derived from the former configuration is the most likely to differ after a checkpoint.
+	updated := slices.ContainsFunc(effects, func(f effect.Effect) bool { return f.Kind == effect.StreamUpdated })
+	if at.index%digestEvery != 0 && !updated {
 		return
 	}
 	now := digest()
@@ -60,7 +63,9 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 			at.group, at.index, now, m.Gen, m.Index, before)
 	}
 	ch.digests.seen[at] = now
-	ch.checkRestore(m, at)
+	if at.index%twinEvery == 0 || updated {
+		ch.checkRestore(m, at)
+	}
 }
 
 // SpoiledStream records that a fault has corrupted the state of a stream in this machine's memory.

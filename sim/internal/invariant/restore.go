@@ -16,7 +16,7 @@ const twinEvery = 16
 // checkRestore checks state that a faulty digest could hide: consumers are equal on all replicas, and a copy restored from
 // the checkpoint sections matches the digest.
 func (ch *Checker) checkRestore(m *Monitor, at applied) {
-	if at.index%twinEvery != 0 || m.Node == nil || at.group == CatalogGroup {
+	if m.Node == nil || at.group == CatalogGroup {
 		return
 	}
 	m.Node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {

@@ -10,6 +10,7 @@ import (
 
 	"weir/model/subject"
 	"weir/sim/internal/response"
+	"weir/sim/plan"
 )
 
 // RoundTrip checks that whatever state a run has reached can be backed up and restored. It backs up all streams of an account, deletes them,
@@ -20,6 +21,8 @@ type RoundTrip struct {
 	script
 	// without are the checks that the plan leaves out.
 	without []string
+	// abroad is set if external origins are in another account, where they stay.
+	abroad bool
 }
 
 // The checks of a RoundTrip that a plan can leave out.
@@ -35,8 +38,8 @@ const roundTripBytesMax = 256 << 10
 const lastRequestsMax = time.Second
 
 // StartRoundTrip starts the round trip. The faults and all other clients must have ended.
-func StartRoundTrip(client Client, without []string) *RoundTrip {
-	t := &RoundTrip{script: script{client: client}, without: without}
+func StartRoundTrip(client Client, p *plan.Plan) *RoundTrip {
+	t := &RoundTrip{script: script{client: client}, without: p.RoundTrip.Without, abroad: p.Via() == plan.ViaAccount}
 	client.At(client.Now()+int64(lastRequestsMax), t.begin)
 	return t
 }
@@ -87,6 +90,19 @@ type streamInfo struct {
 		response.StreamState
 		Subjects int `json:"num_subjects"`
 	} `json:"state"`
+	Mirror  originInfo   `json:"mirror"`
+	Sources []originInfo `json:"sources"`
+}
+
+// originInfo describes a mirror or a source.
+type originInfo struct {
+	Name     string    `json:"name"`
+	External *struct{} `json:"external"`
+	Seq      uint64    `json:"seq"`
+}
+
+func (s *streamInfo) hasExternalOrigin() bool {
+	return s.Mirror.External != nil || slices.ContainsFunc(s.Sources, func(o originInfo) bool { return o.External != nil })
 }
 
 // consumerInfo is what CONSUMER.INFO says, as far as it is compared.
@@ -230,6 +246,9 @@ func (t *trip) compare(after *view) string {
 	before := t.before
 	want, _ := before.archive.contents()
 	got, _ := after.archive.contents()
+	// A stream whose origin is still there goes on copying, and may make room for that.
+	copies := t.abroad && before.hasExternalOrigin()
+	overtaken := copies && (after.State.Last > before.State.Last || len(got) > 0 && got[len(got)-1].seq > before.State.Last)
 	for _, m := range got {
 		at, found := slices.BinarySearchFunc(want, m.seq, func(m archived, seq uint64) int { return cmp.Compare(m.seq, seq) })
 		if found && want[at] != m || !found && m.seq <= before.State.Last {
@@ -240,8 +259,14 @@ func (t *trip) compare(after *view) string {
 	releases := t.withConsumers && before.Config.Retention != "limits" &&
 		slices.ContainsFunc(before.consumers, func(c consumerInfo) bool { return c.mayEnd() || c.options().DeliverSubject != "" })
 	unchanged := before.State == after.State && slices.Equal(want, got)
-	if !unchanged && !before.expires() && !releases {
+	if !unchanged && !before.expires() && !releases && !overtaken {
 		return fmt.Sprintf("it has %+v and %d messages in its archive, want %+v and %d", after.State, len(got), before.State, len(want))
+	}
+	for i, source := range before.Sources {
+		// A source that has copied nothing yet begins as it is configured.
+		if seq := after.Sources[i].Seq; seq != source.Seq && seq != 0 && unchanged && !copies {
+			return fmt.Sprintf("it goes on after sequence %d of its source %s, want %d", seq, source.Name, source.Seq)
+		}
 	}
 	if !t.withConsumers {
 		return ""
