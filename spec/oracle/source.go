@@ -29,6 +29,18 @@ func (s *Stream) hasSource(name string) bool {
 	return before
 }
 
+// rememberSources keeps the sources known beyond an update, also those of which nothing has been copied yet.
+func (s *Stream) rememberSources() {
+	for _, source := range s.Config.Sources {
+		if s.Sourced == nil {
+			s.Sourced = map[string]Copied{}
+		}
+		if _, known := s.Sourced[source.IndexName()]; !known {
+			s.Sourced[source.IndexName()] = Copied{}
+		}
+	}
+}
+
 // SourceMessage is the next message of a source, identified by its index name, that has been copied up to From.
 type SourceMessage struct {
 	Draft
