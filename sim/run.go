@@ -193,8 +193,7 @@ func (r *run) phases() []verdict.Finding {
 
 // roundTrip comes after the verdict, because it deletes the streams.
 func (r *run) roundTrip() []verdict.Finding {
-	// A server that is gone for good may keep a deletion from ever being confirmed.
-	if r.plan.RoundTrip == nil || r.world.Rotten() || len(r.world.Gone()) > 0 || r.stopped() {
+	if r.plan.RoundTrip == nil || r.world.Rotten() || r.stopped() {
 		return nil
 	}
 	done := r.load.RoundTrip()

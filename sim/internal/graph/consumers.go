@@ -180,8 +180,10 @@ func (o *owner) answer(c *consumer, d delivery, r *keyed.Rand, done func()) {
 			c.ackedThrough = max(c.ackedThrough, d.seq)
 		}
 	}
+	// A push consumer may have passed its ack wait, and then repeats the delivery whatever delay comes too late.
+	late := c.config["deliver_subject"] != nil && slices.ContainsFunc(c.configs, (*consumerVersion).waitsBriefly)
 	o.client.Once(request{Subject: d.reply, Body: []byte(body)}, func(a *answer) {
-		if a != nil && a.Status == 0 && len(a.Payload) == 0 && body != "-NAK" {
+		if a != nil && a.Status == 0 && len(a.Payload) == 0 && (body[0] == '+' || body == longNak && !late) {
 			c.withheld[d.seq] = body
 		}
 		done()

@@ -224,6 +224,8 @@ type consumerVersion struct {
 	DeliverSubject string            `json:"deliver_subject"`
 	Filter         string            `json:"filter_subject"`
 	Filters        []string          `json:"filter_subjects"`
+	AckWait        time.Duration     `json:"ack_wait"`
+	Backoff        []time.Duration   `json:"backoff"`
 	MaxDeliver     int               `json:"max_deliver"`
 	Memory         bool              `json:"mem_storage"`
 	Groups         []string          `json:"priority_groups"`
@@ -237,6 +239,9 @@ func (v *consumerVersion) filters() []string {
 	}
 	return slices.Sorted(slices.Values(v.Filters))
 }
+
+// waitsBriefly reports whether the ack wait is another than the default, which owners only ever shorten.
+func (v *consumerVersion) waitsBriefly() bool { return v.AckWait != 0 || len(v.Backoff) > 0 }
 
 // listedConsumer is an element of CONSUMER.LIST.
 type listedConsumer struct {

@@ -146,11 +146,16 @@ func (o *owner) dismantle(done func()) {
 	if o.stream.config().Retention == interest {
 		fields = []string{"retention", "subjects", "retention"}
 	}
+	update := func(field string) func(func()) {
+		return func(done func()) { o.update(r, []string{field}, done) }
+	}
 	steps := each(o.addConsumer)
 	for _, field := range fields {
-		steps = append(steps, func(done func()) { o.update(r, []string{field}, done) })
+		steps = append(steps, update(field))
 	}
-	inTurn(append(steps, each(o.deleteConsumer)...), done)
+	steps = append(steps, each(o.deleteConsumer)...)
+	// Limits retention ends the sweeps, which would go on during the round trip.
+	inTurn(append(steps, update("retention")), done)
 }
 
 // remove asks for the deletion of the stream.

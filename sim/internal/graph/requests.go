@@ -3,7 +3,6 @@ package graph
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"weir/sim/internal/response"
@@ -112,8 +111,7 @@ func (o *owner) change(subject string, body object, done func(refusal *response.
 			return
 		}
 		o.doubtAt = o.client.Now()
-		// The deletion of a stream that was moving is never confirmed if one of its servers is gone for good.
-		if r != nil && o.client.Steady() && strings.HasPrefix(r.Error.Description, "the stream is deleted") {
+		if r != nil && o.client.Steady() && r.Error.IsUnconfirmedDeletion() {
 			done(nil)
 			return
 		}

@@ -5,6 +5,7 @@ package response
 import (
 	"bytes"
 	"strconv"
+	"strings"
 )
 
 // NoResponders is the status of a request that had no subscriber.
@@ -15,6 +16,12 @@ type Error struct {
 	Code        int    `json:"code"`
 	ErrCode     int    `json:"err_code"`
 	Description string `json:"description"`
+}
+
+// IsUnconfirmedDeletion reports whether a stream is deleted, and only a server that cannot be reached does not know. If that is gone for
+// good, and the stream was moving, the answer never changes.
+func (e *Error) IsUnconfirmedDeletion() bool {
+	return strings.HasPrefix(e.Description, "the stream is deleted")
 }
 
 // Definite reports whether the error proves that the operation did not take effect.

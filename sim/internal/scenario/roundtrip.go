@@ -206,7 +206,15 @@ func (t *trip) backUp(done func()) {
 }
 
 func (t *trip) delete(done func()) {
-	t.call(apiRequest("STREAM.DELETE."+t.name, nil), streamNotFound, func(*reply) { done() })
+	t.client.Ask(apiRequest("STREAM.DELETE."+t.name, nil), func(a *Answer) {
+		var got reply
+		answered := a.Status == 0 && json.Unmarshal(a.Payload, &got) == nil
+		if !answered || got.Error != nil && got.Error.ErrCode != streamNotFound && !got.Error.IsUnconfirmedDeletion() {
+			t.retry(func() { t.delete(done) })
+			return
+		}
+		done()
+	})
 }
 
 func (t *trip) restore(done func()) {
