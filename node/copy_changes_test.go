@@ -392,3 +392,85 @@ func TestSourceMissesNothingAfterARescue(t *testing.T) {
 	app("$JS.API.STREAM.INFO.T", "", `"messages":4,`)
 	app("$JS.API.STREAM.INFO.M", "", "recreated")
 }
+
+// together sends API requests, each a subject and a body, so that the server gets them in one step.
+func (r *copyRig) together(requests ...string) {
+	var text string
+	for pair := range slices.Chunk(requests, 2) {
+		text += fmt.Sprintf("PUB $JS.API.%s in %d\r\n%s\r\n", pair[0], len(pair[1]), pair[1])
+	}
+	r.send(r.conn, text)
+}
+
+// usersConsumer returns the subject and the body of the request that creates or updates the sourcing consumer C of O.
+func usersConsumer(filter string) (subject, body string) {
+	return "CONSUMER.DURABLE.CREATE.O.C",
+		`{"stream_name":"O","config":{"durable_name":"C","deliver_subject":"d","ack_policy":"flow_control","filter_subject":"` + filter + `"}}`
+}
+
+func TestReplacedConsumerOfTheUserAcknowledgesNothingUncopied(t *testing.T) {
+	r := newCopyRig(t)
+	r.create("O", `"subjects":["o.*"],"retention":"workqueue"`)
+	r.must(usersConsumer("o.a"))
+	r.create("T", `"sources":[{"name":"O","consumer":{"name":"C","deliver_subject":"d"}}]`)
+	r.publish("b1 a1")
+	r.wait()
+	r.must("CONSUMER.DELETE.O.C", "")
+	r.must(usersConsumer("o.b"))
+	r.publish("b2")
+	r.wait()
+	r.holds("T", "a1 b2")
+	r.holds("O", "b1")
+}
+
+// The copy connects in each of the steps that the update of its origin takes.
+func TestExternalCopyThatConnectsWhileItsOriginGetsInterestRetention(t *testing.T) {
+	create := []string{"STREAM.CREATE.T", `{"name":"T","max_msgs":1,"discard":"new","sources":[` + externalO + `]}`}
+	update := []string{"STREAM.UPDATE.O", `{"name":"O","subjects":["o.*"],"retention":"interest"}`}
+	for _, requests := range [][]string{slices.Concat(create, update), slices.Concat(update, create)} {
+		r := newCopyRig(t)
+		r.create("O", `"subjects":["o.*"]`)
+		r.together(requests...)
+		r.wait()
+		r.publish("a1 a2 a3")
+		r.wait()
+		r.reboot()
+		r.update("T", `"sources":[`+externalO+`]`)
+		r.wait()
+		r.holds("T", "a1 a2 a3")
+		r.hasConsumers("O", 1)
+	}
+}
+
+func TestInterestIsKeptForAWhileForAnExternalCopyThatIsNotSubscribed(t *testing.T) {
+	r := newCopyRig(t)
+	r.create("O", `"subjects":["o.*"]`)
+	r.must("CONSUMER.CREATE.O", `{"stream_name":"O","config":{"name":"JS_SRC_x","direct":true,"sourcing":true,"deliver_subject":"d"}}`)
+	r.update("O", `"subjects":["o.*"],"retention":"interest"`)
+	r.publish("a1")
+	r.wait()
+	r.holds("O", "a1")
+	for range 4 {
+		r.wait()
+	}
+	r.holds("O", "")
+	r.hasConsumers("O", 0)
+}
+
+func TestExternalCopyChangesItsFilterBetweenTwoTimesOfInterest(t *testing.T) {
+	r := newCopyRig(t)
+	const interest = `"subjects":["o.*"],"retention":"interest"`
+	sourcing := func(filter string) string {
+		return `"sources":[{"name":"O","filter_subject":"` + filter + `"` + originKinds["external"] + `}]`
+	}
+	r.create("O", interest)
+	r.create("T", sourcing("o.a"))
+	r.wait()
+	r.update("O", `"subjects":["o.*"]`)
+	r.update("T", sourcing("o.b"))
+	r.wait()
+	r.update("O", interest)
+	r.publish("b1")
+	r.wait()
+	r.holds("T", "b1")
+}

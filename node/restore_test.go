@@ -376,3 +376,68 @@ func testOriginsOfRestoredCopies(t *testing.T, via string) {
 		})
 	}
 }
+
+func TestRemovedSourceKeepsItsPositionThroughARestore(t *testing.T) {
+	for _, via := range originKinds {
+		r := newRestoreRig(t)
+		sourcing := `"subjects":["s"],"sources":[{"name":"O"` + via + `}]`
+		r.stream("CREATE", "O", `"subjects":["o"]`)
+		r.stream("CREATE", "S", sourcing)
+		r.publish("o", "a", "b")
+		r.idle()
+		r.stream("UPDATE", "S", `"subjects":["s"]`)
+		r.takeOut("S")()
+		r.must("STREAM.DELETE.O", "")
+		r.stream("CREATE", "O", `"subjects":["o"]`)
+		r.publish("o", "x", "y", "z")
+		r.stream("UPDATE", "S", sourcing)
+		r.idle()
+		r.expectPayloads("S", "a b x y z")
+	}
+}
+
+// The origin is a mirror, and so has the timestamps of another stream.
+func TestRestoredStreamNoticesANewOriginWithOlderMessages(t *testing.T) {
+	for _, test := range []struct{ via, older, mirrored, want string }{
+		{"local", "x y z", "OLD", "a b x y z"},
+		{"local", "x", "OLD", "a b x"},
+		{"local", "x", "NEW", "a b"},
+		{"external", "x y z", "OLD", "a b x y z"},
+		{"external", "x", "NEW", "a b"},
+	} {
+		r := newRestoreRig(t)
+		r.stream("CREATE", "OLD", `"subjects":["old"]`)
+		r.publish("old", strings.Fields(test.older)...)
+		r.idle()
+		r.stream("CREATE", "NEW", `"subjects":["new"]`)
+		r.stream("CREATE", "O", `"mirror":{"name":"NEW"}`)
+		r.stream("CREATE", "S", `"sources":[{"name":"O"`+originKinds[test.via]+`}]`)
+		r.publish("new", "a", "b")
+		r.idle()
+		restore := r.takeOut("S")
+		r.must("STREAM.DELETE.O", "")
+		r.stream("CREATE", "O", `"mirror":{"name":"`+test.mirrored+`"}`)
+		r.idle()
+		restore()
+		r.idle()
+		r.expectPayloads("S", test.want)
+	}
+}
+
+func TestRestoredStreamLeavesTheJobsThatItHadPassedOver(t *testing.T) {
+	r := newRestoreRig(t)
+	r.stream("CREATE", "O", `"subjects":["o.*"],"retention":"workqueue"`)
+	r.stream("CREATE", "S", `"sources":[{"name":"O","filter_subject":"o.a"}]`)
+	r.publish("o.b", "b1")
+	r.publish("o.a", "a1")
+	r.stream("UPDATE", "S", `"sources":[{"name":"O","filter_subject":"o.b"}]`)
+	r.publish("o.b", "b2")
+	r.idle()
+	restore := r.takeOut("S")
+	r.idle()
+	r.publish("o.b", "b3")
+	restore()
+	r.idle()
+	r.expectPayloads("S", "a1 b2 b3")
+	r.expectPayloads("O", "b1")
+}

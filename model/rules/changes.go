@@ -125,6 +125,9 @@ const (
 	// Before, it went on after its sequence in any stream of that name.
 	RestoreChecksOrigins Change = 6
 
+	// RestoreKeepsAllSources: a restore keeps the positions in as many sources as a stream can have. Before, it kept the last 1,024.
+	RestoreKeepsAllSources Change = 6
+
 	// RestoreAcceptsOrigins: the catalog refuses to restore a copy only if it would copy itself. Before, it was checked like a new one.
 	RestoreAcceptsOrigins Change = 6
 

@@ -63,6 +63,6 @@ func (m *Machine) resumeSource(name []byte, through uint64, time int64) {
 		earlier, _ := m.sources.Get(name)
 		through = max(through, earlier.Through)
 	}
-	m.sources.Resume(name, through)
+	m.sources.Resume(name, through, m.Version())
 	m.noteSourceTime(name, time)
 }

@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"slices"
+
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/rules"
@@ -21,7 +23,12 @@ func (m *Machine) Sourced(name string) Copied {
 }
 
 // SourceTime returns when a source stored the last message that was copied from it, in Unix nanoseconds, or 0 if that is not known.
-func (m *Machine) SourceTime(name string) int64 { return m.sources.Time([]byte(name)) }
+func (m *Machine) SourceTime(name string) int64 {
+	if time := m.sources.Time([]byte(name)); time != source.NothingCopied {
+		return time
+	}
+	return 0
+}
 
 func (m *Machine) noteSourceTime(name []byte, time int64) {
 	if m.Version().Has(rules.RestoreChecksOrigins) {
@@ -29,17 +36,30 @@ func (m *Machine) noteSourceTime(name []byte, time int64) {
 	}
 }
 
-// SourcePositions returns, for an archive, the last copied sequence and the SourceTime of each configured source by its index name. A
-// source of which nothing has been copied has the sequence 0, and so starts as configured.
+// RetiredSourceBytes bounds the names of the removed sources whose positions an archive has.
+const RetiredSourceBytes = 64 << 10
+
+// SourcePositions returns, for an archive, the last copied sequence and the SourceTime of each source by its index name. That includes
+// those that were removed, since they may be added again. A source of which nothing has been copied has the sequence 0, and so starts as
+// configured.
 func (m *Machine) SourcePositions() (seqs map[string]uint64, times map[string]int64) {
 	seqs = map[string]uint64{}
 	times = map[string]int64{}
-	for _, s := range m.config.Sources {
-		name := s.IndexName()
+	add := func(name string) {
 		seqs[name] = 0
-		if time := m.SourceTime(name); time != source.NothingCopied {
+		if time := m.sources.Time([]byte(name)); time != source.NothingCopied {
 			seqs[name] = m.Sourced(name).Through
 			times[name] = time
+		}
+	}
+	for _, s := range m.config.Sources {
+		add(s.IndexName())
+	}
+	room := RetiredSourceBytes
+	for _, name := range slices.Backward(m.sources.Names()) {
+		if _, configured := seqs[name]; !configured && len(name) <= room {
+			room -= len(name)
+			add(name)
 		}
 	}
 	return seqs, times

@@ -111,7 +111,12 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 		done(&effect.Effect{Kind: effect.Result, Err: refused})
 		return
 	}
+	ended := func() {}
+	if put, ok := c.Args.(command.PutConsumerArgs); ok {
+		ended = b.mirrors.ConsumerChanging(id, put.Name)
+	}
 	b.groups.Propose(g, c, func(result *effect.Effect) {
+		ended()
 		if result == nil {
 			result = &effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/digest"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/internal/section"
@@ -70,6 +71,15 @@ func NewSources(dirty *section.Dirty) Sources { return Sources{at: map[string]in
 
 // Len returns the number of sources, including retired ones.
 func (t *Sources) Len() int { return len(t.list) }
+
+// Names returns the names of all sources, the oldest first.
+func (t *Sources) Names() []string {
+	names := make([]string, len(t.list))
+	for i := range t.list {
+		names[i] = t.list[i].name
+	}
+	return names
+}
 
 // Get returns the position in a source and whether the source is known.
 func (t *Sources) Get(name []byte) (Position, bool) {
@@ -147,14 +157,23 @@ func (t *Sources) Configure(configured []*jsapi.StreamSource) {
 	t.reindex()
 }
 
+// configuredMax exceeds the number of sources that any configuration can hold.
+const configuredMax = 16 << 10
+
 // Resume records that a restored archive holds a source's messages up to a sequence. The incarnation remains unknown, as the source
 // may have been recreated since. An archive can name any number of sources, so the oldest are dropped beyond the bound.
-func (t *Sources) Resume(name []byte, through uint64) {
+func (t *Sources) Resume(name []byte, through uint64, version rules.Version) {
+	most := retiredMax
+	if version.Has(rules.RestoreKeepsAllSources) {
+		most += configuredMax
+	}
 	s := t.find(name)
 	if s == nil {
-		if t.add(string(name)); len(t.list) > retiredMax {
+		t.add(string(name))
+		if len(t.list) > most {
 			delete(t.at, t.list[0].name)
-			t.list, t.dropped = slices.Delete(t.list, 0, 1), t.dropped+1
+			t.list = t.list[1:]
+			t.dropped++
 		}
 		s = &t.list[len(t.list)-1]
 	}

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/index"
 	"weir/model/stream/internal/section"
 )
@@ -50,5 +51,18 @@ func TestRetiredSourcesAreRememberedUpToTheBound(t *testing.T) {
 	loaded.Configure(nil)
 	if _, known := loaded.Get(name); known || loaded.Len() != retiredMax {
 		t.Errorf("%d sources remain; the oldest: %t", loaded.Len(), known)
+	}
+}
+
+func TestRestoreKeepsThePositionsOfAllSourcesUpToTheBound(t *testing.T) {
+	for version, most := range map[rules.Version]int{rules.Base: retiredMax, rules.Latest: retiredMax + configuredMax} {
+		sources := NewSources(section.NewDirty())
+		for i := range most + 1 {
+			sources.Resume([]byte(strconv.Itoa(i)), uint64(i), version)
+		}
+		_, oldest := sources.Get([]byte("0"))
+		if next, _ := sources.Get([]byte("1")); oldest || next.Through != 1 || sources.Len() != most {
+			t.Errorf("version %v: %d sources; the oldest: %t, the next: %+v", version, sources.Len(), oldest, next)
+		}
 	}
 }

@@ -35,7 +35,7 @@ func (c *call) consumerCreate([]byte) {
 func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 	config := &c.create.Config
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		c.adaptCopying(s.Config())
+		c.adaptCopying(entry, s)
 		if identity := c.backend.Identity(entry); copies(config) && c.expected != "" && c.expected != identity {
 			c.refuse(jsapi.CodeConsumerStreamIdentityMismatch.With(identity))
 			return
@@ -87,11 +87,11 @@ func resumes(config, old *jsapi.ConsumerConfig) bool {
 
 // adaptCopying adapts the consumer of a mirror or source to the origin's retention. On an interest or work queue stream it must be durable
 // and use acks; on other streams it gets a unique name each time.
-func (c *call) adaptCopying(stream *jsapi.StreamConfig) {
+func (c *call) adaptCopying(entry *meta.Stream, s Stream) {
 	config := &c.create.Config
 	switch {
 	case !config.Direct || !config.Sourcing || config.Name == "":
-	case stream.Retention == jsapi.LimitsRetention:
+	case s.Config().Retention == jsapi.LimitsRetention && entry.Config.Retention == jsapi.LimitsRetention: // an update may be on its way
 		config.Name += "-" + jsapi.ConsumerName(c.api.step.Random.Uint64())
 	default:
 		config.MakeDurableForSourcing()

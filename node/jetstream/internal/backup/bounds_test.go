@@ -172,22 +172,48 @@ func TestConsumersOfAnArchiveAroundTheirBound(t *testing.T) {
 	for _, name := range []string{"C", "D"} {
 		plain = archive.AppendConsumer(plain, &archive.Consumer{Name: name, Config: &jsapi.ConsumerConfig{}}, 0)
 	}
-	run := func(earlier int) *restore {
+	packed := archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain))
+	run := func(earlier int, uploaded int64) *restore {
 		r := startRestore(t)
 		r.sessions.receiving[0].consumerBytes = earlier // decoding so many consumers would take seconds
-		r.send(archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
+		r.sessions.receiving[0].bytes = uploaded - int64(len(packed))
+		r.send(packed)
 		r.unpack()
 		r.send(nil)
 		return r
 	}
-	all := run(0).applied
+	all := run(0, 1000).applied
 	size := all - len(command.AppendHeader(nil, 0, 0))
-	for n := consumerBytesMax - 1; n <= consumerBytesMax+1; n++ {
-		r := run(n - size)
-		restored := slices.Equal(r.ends, []error{nil}) && r.applied == all
-		refused := len(r.ends) == 1 && strings.Contains(fmt.Sprint(r.ends[0]), "its consumers take more than") && r.applied == 0
-		if fits := n <= consumerBytesMax; restored != fits || refused == fits || len(r.sessions.receiving) > 0 {
-			t.Errorf("consumers of %d bytes: %d bytes were applied; ended with %v", n, r.applied, r.ends)
+	for uploaded, most := range map[int64]int{1000: consumerBytesFree + 1000*consumerInflation, consumerBytesMax: consumerBytesMax} {
+		for n := most - 1; n <= most+1; n++ {
+			r := run(n-size, uploaded)
+			restored := slices.Equal(r.ends, []error{nil}) && r.applied == all
+			refused := len(r.ends) == 1 && strings.Contains(fmt.Sprint(r.ends[0]), "its consumers take more than") && r.applied == 0
+			if fits := n <= most; restored != fits || refused == fits || len(r.sessions.receiving) > 0 {
+				t.Errorf("consumers of %d bytes in %d: %d bytes were applied; ended with %v", n, uploaded, r.applied, r.ends)
+			}
 		}
+	}
+}
+
+// All in one batch, they could exceed a frame between servers.
+func TestConsumersAreRestoredInBatches(t *testing.T) {
+	const consumers, each = 12, archive.BatchBytesMax / 4
+	plain := archive.AppendStart(nil, &jsapi.StreamState{Consumers: consumers}, 0)
+	config := &jsapi.ConsumerConfig{Description: strings.Repeat("x", each)}
+	for i := range consumers {
+		plain = archive.AppendConsumer(plain, &archive.Consumer{Name: fmt.Sprint("C", i), Config: config}, 0)
+	}
+	r := startRestore(t)
+	var batches []int
+	r.sessions.receiving[0].order.Apply = func(batch []byte, done func(*jsapi.Error)) {
+		batches = append(batches, len(batch)/each)
+		done(nil)
+	}
+	r.send(archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain)))
+	r.unpack()
+	r.send(nil)
+	if !slices.Equal(batches, []int{4, 4, 4}) || !slices.Equal(r.ends, []error{nil}) {
+		t.Errorf("batches of %v consumers; ended with %v", batches, r.ends)
 	}
 }

@@ -3,12 +3,14 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"weir/model/archive"
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/model/stream"
 	"weir/model/subject"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -21,8 +23,13 @@ const (
 	waitingBytesMax = 32 << 20
 	// waitingChunksMax bounds their number, since the reply subject of each is kept.
 	waitingChunksMax = 8192
-	// consumerBytesMax bounds the consumers of an archive, which wait until its messages are stored.
-	consumerBytesMax = 64 << 20
+	// consumerBytesMax bounds the consumers of an archive, which wait in memory until its messages are stored. Beyond consumerBytesFree they
+	// may take only consumerInflation times the bytes that were uploaded, so that a small archive cannot claim that much.
+	consumerBytesMax  = 1 << 30
+	consumerBytesFree = 64 << 20
+	consumerInflation = 8
+	// retiredSources is how many positions are restored in sources that the stream does not have. It remembers no more than that.
+	retiredSources = 1024
 	// commandOverhead is about how many bytes more a message takes in a command than in an archive.
 	commandOverhead = 16
 )
@@ -32,7 +39,7 @@ type Restore struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
 	Group           ident.Group
-	// Sources are those of the stream. Positions that the archive has in others are ignored.
+	// Sources are those of the stream.
 	Sources []*jsapi.StreamSource
 	// Version is that of the cluster. It decides which commands the stream can take.
 	Version rules.Version
@@ -219,9 +226,8 @@ func (r *receiving) send(batch []byte) {
 		case !r.there() || r.failed != nil:
 		case refused != nil:
 			r.fail(errors.New(refused.Description), r.pendingReply())
-		case r.closing && len(r.batch) == 0:
-			r.forget()
-			r.order.End(nil, r.bytes, r.final)
+		case r.closing:
+			r.restoreConsumers()
 		default:
 			r.proceed()
 		}
@@ -284,19 +290,42 @@ func (r *receiving) setPositions() {
 	if len(r.state.SourceSeqs) == 0 {
 		return
 	}
+	r.setRetiredPositions() // first, as the stream forgets the oldest
 	for _, source := range r.order.Sources {
-		name := source.IndexName()
-		after, recorded := r.state.SourceSeqs[name]
-		if !recorded {
-			continue
-		}
-		position := command.FollowSourceArgs{Source: name, After: after}
-		if r.order.Version.Has(rules.RestoreChecksOrigins) {
-			position.Time = max(r.state.SourceTimes[name], 0)
-		}
-		r.add(new(position.Command()))
+		r.setPosition(source.IndexName())
 	}
 	r.state.SourceSeqs = nil
+}
+
+// setRetiredPositions queues the positions in sources that the stream has had, and may get again.
+func (r *receiving) setRetiredPositions() {
+	if len(r.state.SourceSeqs) > len(r.order.Sources)+retiredSources {
+		return // no server has made this archive
+	}
+	configured := map[string]bool{}
+	for _, source := range r.order.Sources {
+		configured[source.IndexName()] = true
+	}
+	room := stream.RetiredSourceBytes
+	for _, name := range slices.Sorted(maps.Keys(r.state.SourceSeqs)) {
+		if !configured[name] && len(name) <= room {
+			room -= len(name)
+			r.setPosition(name)
+		}
+	}
+}
+
+// setPosition queues the position in one source, if the archive has it.
+func (r *receiving) setPosition(name string) {
+	after, recorded := r.state.SourceSeqs[name]
+	if !recorded {
+		return
+	}
+	position := command.FollowSourceArgs{Source: name, After: after}
+	if r.order.Version.Has(rules.RestoreChecksOrigins) {
+		position.Time = max(r.state.SourceTimes[name], 0)
+	}
+	r.add(new(position.Command()))
 }
 
 // check rejects messages that could not have been published, since consumers would receive them verbatim. The stream bounds their size.
@@ -321,8 +350,9 @@ func (r *receiving) takeConsumer(c *archive.Consumer) error {
 	restore := command.Append(nil, new(command.RestoreConsumerArgs{
 		Name: c.Name, Config: config.AppendJSON(nil), Progress: c.Progress.AppendBinary(nil),
 	}.Command()))
-	if r.consumerBytes += len(restore); r.consumerBytes > consumerBytesMax {
-		return fmt.Errorf("%w: its consumers take more than %d bytes", archive.ErrMalformed, consumerBytesMax)
+	r.consumerBytes += len(restore)
+	if most := min(consumerBytesFree+consumerInflation*r.bytes, consumerBytesMax); int64(r.consumerBytes) > most {
+		return fmt.Errorf("its consumers take more than %d bytes; back the stream up without them", most)
 	}
 	r.consumers = append(r.consumers, restore)
 	return nil
@@ -337,13 +367,19 @@ func (r *receiving) complete() {
 	r.through(r.state.LastSeq, int64(r.state.LastTime))
 	r.setPositions()
 	r.closing = true
-	for _, c := range r.consumers {
+	r.restoreConsumers()
+}
+
+// restoreConsumers proposes the next batch of consumers, and ends the restore when none is left.
+func (r *receiving) restoreConsumers() {
+	for len(r.consumers) > 0 && len(r.batch) < archive.BatchBytesMax {
 		if len(r.batch) == 0 {
 			r.batch = command.AppendHeader(nil, 0, 0)
 		}
-		r.batch = append(r.batch, c...)
+		r.batch = append(r.batch, r.consumers[0]...)
+		r.consumers[0] = nil
+		r.consumers = r.consumers[1:]
 	}
-	r.consumers = nil
 	if len(r.batch) == 0 {
 		r.forget()
 		r.order.End(nil, r.bytes, r.final)

@@ -233,6 +233,7 @@ func (c *Copier) ServerLost(id ident.Server) {
 	for _, group := range slices.Sorted(maps.Keys(c.followers)) {
 		for _, f := range c.followers[group] {
 			if f.token != 0 && f.to == id {
+				f.scanned = 0 // it may come back without its last messages
 				c.retry(f)
 			}
 		}

@@ -64,9 +64,10 @@ type external struct {
 	flowReply    string
 	// seen is the stream sequence of the last delivery or, before the first one, the ack floor of the consumer.
 	seen uint64
-	// archivedThrough and archivedAt are the sequence and time up to which a restored copy has the messages already.
+	// connectedFor is the request with which it has connected.
+	connectedFor request
+	// archivedThrough is the sequence up to which a restored copy has the messages already, unless they are newer than its copiedAt.
 	archivedThrough uint64
-	archivedAt      int64
 	// startsBySequence is set once the origin has shown that it has not used those sequences again.
 	startsBySequence bool
 }
@@ -87,6 +88,11 @@ func (c *Copier) requestExternal(f *follower, q *request) {
 	}
 	a := f.external
 	a.waiting = q
+	if q.incarnation == formerIncarnation && !a.recreated {
+		a.drop(a.through) // the buffer does not begin where the origin does
+		c.originRecreated(a)
+		return
+	}
 	begun := q.incarnation != 0 && q.incarnation == a.incarnation
 	elsewhere := begun && (q.after < a.base || q.after > a.through)
 	a.recreated = a.recreated && !begun
@@ -140,10 +146,22 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 	}
 	a.seen = at.StreamSeq
 	a.last, a.lag = position{at.ConsumerSeq, at.StreamSeq}, at.Pending
-	if at.StreamSeq <= a.through {
-		return // a durable consumer restarts at its ack floor
+	copiedAt := a.connectedFor.copiedAt
+	switch {
+	case at.StreamSeq <= a.through && a.connectedFor.incarnation != 0 && a.connectedFor.hasMissed(at.StreamSeq, at.TimeNanos):
+		c.sequencesReused(a)
+		return
+	case at.StreamSeq <= a.through: // a durable consumer restarts at its ack floor
+		c.serveBuffered(a)
+		return
+	case a.connectedFor.resumes() && a.base > 0 && at.StreamSeq > a.connectedFor.after && at.TimeNanos < copiedAt:
+		// What follows the messages of a restored copy cannot be older than these, unless this is another stream.
+		a.startsBySequence = true
+		a.recreated = true
+		c.reconnect(a)
+		return
 	}
-	if len(a.kept) == 0 && at.StreamSeq <= a.archivedThrough && at.TimeNanos <= a.archivedAt {
+	if len(a.kept) == 0 && at.StreamSeq <= a.archivedThrough && at.TimeNanos <= copiedAt {
 		a.base = at.StreamSeq
 		a.through = at.StreamSeq
 		return
@@ -166,6 +184,17 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 		a.disconnect()
 	}
 	c.serveBuffered(a)
+}
+
+// sequencesReused tells the follower that the origin has other messages under sequences that it has passed.
+func (c *Copier) sequencesReused(a *external) {
+	a.disconnect()
+	a.incarnation = 0
+	a.startsBySequence = false
+	if q := a.waiting; q != nil { // otherwise the next connection shows it again
+		a.waiting = nil
+		c.respond(q, &response{incarnation: formerIncarnation, through: q.after})
+	}
 }
 
 // handleStatus handles a heartbeat or a flow control request.

@@ -53,10 +53,11 @@ func (c *Copier) connect(a *external, q *request) {
 		a.base, try.incarnation = q.after, q.incarnation
 	}
 	a.archivedThrough = 0
-	if q.copiedAt != 0 && !a.startsBySequence {
+	a.connectedFor = *q
+	a.connectedFor.position = a.base
+	if q.resumes() && q.copiedAt != 0 && !a.startsBySequence {
 		// The origin may have used the sequences again, so the consumer starts by time.
 		a.archivedThrough = q.after
-		a.archivedAt = q.copiedAt
 		a.base = 0
 	}
 	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.step.Mono
@@ -106,7 +107,10 @@ func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string
 	}
 	switch {
 	case a.archivedThrough != 0:
-		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(a.archivedAt))
+		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(q.copiedAt))
+	case a.base >= max(q.start, 1) && q.incarnation != 0 && q.copiedAt != 0:
+		// The last message that was copied comes again, and shows whether its sequence is still the same message.
+		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, a.base
 	case a.base > 0:
 		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, a.base+1
 	case q.start > 0:

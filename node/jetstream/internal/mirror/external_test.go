@@ -23,6 +23,8 @@ type foreign struct {
 	strict   bool   // an older server, which rejects the field "sourcing"
 	random   *rand.Rand
 	loses    int // one message in so many is lost, 0: none
+	// reusedFrom is the first sequence that was used again, at a later time; 0: none.
+	reusedFrom uint64
 
 	listeners map[string]func(m *bridge.Message)
 	consumer  struct {
@@ -96,8 +98,12 @@ func (f *foreign) deliver() bool {
 	if f.loses > 0 && f.random.IntN(f.loses) == 0 {
 		return true
 	}
+	time := seq * 10
+	if f.reusedFrom != 0 && seq >= f.reusedFrom {
+		time += 1e6
+	}
 	f.send(c.deliver, &bridge.Message{
-		Subject: []byte(shown), Payload: f.payload, Reply: fmt.Appendf(nil, "$JS.ACK.O.C.1.%d.%d.%d.%d", seq, c.delivered, seq*10, last-seq-1),
+		Subject: []byte(shown), Payload: f.payload, Reply: fmt.Appendf(nil, "$JS.ACK.O.C.1.%d.%d.%d.%d", seq, c.delivered, time, last-seq-1),
 	})
 	return true
 }

@@ -119,8 +119,11 @@ func (c *Copier) awaitFeed(q *request, change func(failed func(*jsapi.Error))) {
 
 // feedStart returns the first sequence that the requester needs, or 0 if its source decides that.
 func (c *Copier) feedStart(q *request) uint64 {
-	if q.incarnation == c.env.Incarnation(q.group) {
+	switch {
+	case q.incarnation == c.env.Incarnation(q.group):
 		return q.after + 1
+	case q.resumes():
+		return c.startOf(q, nil) + 1 // earlier jobs may be ones that it has passed over, and must not be acknowledged
 	}
 	return q.start
 }
@@ -136,7 +139,9 @@ func (c *Copier) useOwnConsumer(q *request, feed *consumer.State) (ready bool) {
 	last, known := c.feedsOf(q.group).uses[feed.ID()]
 	c.use(q, feed)
 	q.patterns = subject.NewPatterns(feed.Filters())
-	if !known || slices.Equal(last.filters, feed.Filters()) || q.incarnation != c.env.Incarnation(q.group) {
+	// One that has never been acknowledged may have replaced a consumer of the same name with other filters.
+	unchanged := known && slices.Equal(last.filters, feed.Filters()) || !known && feed.Delivered().Consumer > 0
+	if unchanged || q.incarnation != c.env.Incarnation(q.group) {
 		return true
 	}
 	q.after = q.position // what was passed over since then is looked at again
@@ -147,6 +152,24 @@ func (c *Copier) useOwnConsumer(q *request, feed *consumer.State) (ready bool) {
 	c.changeFeed(q.group, &command.Command{Kind: command.Reset, Consumer: feed.ID(), StreamSeq: q.after + 1}, func(*effect.Effect) {})
 	c.wait(q)
 	return false
+}
+
+// ConsumerChanging must precede a proposal that updates the named consumer of a stream, and ended must follow its result. An
+// acknowledgement by position that came between the two would apply to the new filters.
+func (c *Copier) ConsumerChanging(group ident.Group, name string) (ended func()) {
+	if c.env.Term(group) == 0 {
+		return func() {}
+	}
+	state := c.env.Stream(group).ConsumerByName(name)
+	if state == nil || state.Config().AckPolicy != jsapi.AckFlowControl {
+		return func() {}
+	}
+	f := c.feedsOf(group)
+	if _, known := f.uses[state.ID()]; !known {
+		f.uses[state.ID()] = feedUse{c.step.Mono - usedNanos, state.Filters()}
+	}
+	f.changing++
+	return func() { c.endChange(group, f) }
 }
 
 // reasonAckPolicy is a failure reason that maps to its own API error.
@@ -176,7 +199,9 @@ func (c *Copier) ackCopied(q *request, feed *consumer.State) {
 	}
 	q.acked = true
 	group, filters := q.group, feed.Filters()
-	ack := command.Command{Kind: command.AckCopied, Consumer: feed.ID(), StreamSeq: q.after}
+	// Beyond the end, it would apply to messages that are stored before it.
+	through := min(q.after, c.env.Stream(group).State().LastSeq)
+	ack := command.Command{Kind: command.AckCopied, Consumer: feed.ID(), StreamSeq: through}
 	var done func(*effect.Effect)
 	done = func(result *effect.Effect) {
 		if result == nil || result.Err != nil || result.Confirm {

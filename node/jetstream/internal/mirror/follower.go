@@ -52,6 +52,8 @@ type follower struct {
 	scanned uint64
 	// stopped says that nothing can be copied before the mirror or its origin changes.
 	stopped bool
+	// diverged is set from when a mirror stops at a recreation until it follows the new origin.
+	diverged bool
 	// alarm is the time at which the request is sent (again), 0: never. armed is the time of the timer for it, which may fire
 	// earlier: a busy mirror sends thousands of requests in the life of one timer.
 	alarm, armed int64
@@ -117,12 +119,12 @@ func (c *Copier) request(f *follower) {
 	q := request{
 		from: c.config.Server, mirror: f.group, source: f.source, group: origin, incarnation: copied.Incarnation,
 		after: max(copied.Through, f.scanned), filters: config.Filters(),
-		behind: f.lag > 0 || f.err != nil,
+		behind: f.lag > 0 || f.err != nil, copiedAt: f.copiedAt(mirror),
 	}
-	if copied.Incarnation == 0 {
-		q.copiedAt = f.copiedAt(mirror)
+	if f.source != "" && q.incarnation == formerIncarnation {
+		q.incarnation = 0
 	}
-	if q.copiedAt != 0 && f.source == "" {
+	if f.source == "" && q.incarnation == 0 && q.copiedAt != 0 {
 		q.after = mirror.State().LastSeq
 	}
 	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 || q.copiedAt != 0 { // start at the configured position
@@ -228,12 +230,9 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 	}
 	f.err = f.failure("stream '" + f.config.Name + "' was recreated since the mirror copied from it; purge the mirror to follow the new stream")
 	f.stopped = true
+	f.diverged = true
 	return true
 }
-
-// formerIncarnation stands for the origin that a restored mirror has copied, once that is known not to be the present one. The mirror then
-// takes its origin for recreated. As an identity it reads "restored".
-const formerIncarnation = 0x726573746f726564
 
 // begin records that the follower copies another incarnation of its origin from now on.
 func (c *Copier) begin(f *follower, r *response) {
@@ -247,6 +246,7 @@ func (c *Copier) begin(f *follower, r *response) {
 		r.incarnation = formerIncarnation
 	}
 	f.scanned = 0
+	f.diverged = false
 	c.propose(f, new(f.followCommand(r.incarnation, before, r.through)), c.applied(f))
 }
 

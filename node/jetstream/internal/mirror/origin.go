@@ -85,11 +85,12 @@ func (c *Copier) answer(q *request) (more bool) {
 		return false
 	}
 	if q.incarnation != incarnation {
-		begin := q.begin(origin, feed)
-		if previous, shared := c.env.Predecessor(q.group); previous != 0 && previous == q.incarnation && q.source != "" {
-			begin = min(q.position, shared) // the copy has the messages up to there already
-		}
+		begin := c.startOf(q, feed)
 		c.respond(q, &response{incarnation: incarnation, through: begin, lag: origin.Behind(begin)})
+		return false
+	}
+	if !q.verify(origin, feed) {
+		c.respond(q, &response{incarnation: formerIncarnation, through: q.position})
 		return false
 	}
 	r := &reading{request: q, term: term, incarnation: incarnation, feed: feed}
@@ -115,29 +116,6 @@ func (c *Copier) answer(q *request) (more bool) {
 		c.wait(q)
 	}
 	return false
-}
-
-// begin returns the sequence after which a new copy of this incarnation starts.
-func (q *request) begin(origin *stream.Machine, feed *consumer.State) uint64 {
-	state := origin.State()
-	first := state.FirstSeq
-	switch {
-	case q.incarnation == 0 && q.after > 0:
-		// The copy was restored from an archive and already has messages up to there; the origin may come from an older archive.
-		next := min(q.after, state.LastSeq) + 1
-		if q.copiedAt != 0 {
-			// The origin may also have used these sequences again.
-			next = min(next, max(origin.SeqAtTime(q.copiedAt+1), q.start))
-		}
-		first = max(next, first)
-	case feed != nil:
-		first = feed.AckFloor().Stream + 1
-	case q.start > 0:
-		first = max(q.start, first)
-	case q.startTime != 0:
-		first = origin.SeqAtTime(q.startTime)
-	}
-	return min(max(first, 1)-1, stream.SeqMax)
 }
 
 // reading is a response whose messages are being read.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/model/command"
 	"weir/model/consumer"
@@ -105,13 +106,9 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		return
 	}
 	origin := c.env.Stream(group)
-	// The catalog and the stream differ while an update is on its way. Feeds are needed before it applies, and until it does.
-	has := func(r jsapi.RetentionPolicy) bool {
-		return entry.Config.Retention == r || origin.Config().Retention == r
-	}
-	interest, workQueue := has(jsapi.InterestRetention), has(jsapi.WorkQueueRetention)
-	if interest && origin.Config().Retention == jsapi.LimitsRetention {
-		c.makeExternalFeedsDurable(group)
+	interest, workQueue := c.hasRetention(entry, jsapi.InterestRetention), c.hasRetention(entry, jsapi.WorkQueueRetention)
+	if interest {
+		c.makeExternalFeedsDurable(entry)
 	}
 
 	used, incomplete := map[string]bool{}, map[ident.Group]bool{}
@@ -163,6 +160,12 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 	}
 }
 
+// hasRetention reports whether an origin has a policy in the catalog or in its own state. The two differ while an update is on its way, and
+// feeds are needed before that applies, and until it does.
+func (c *Copier) hasRetention(origin *meta.Stream, policy jsapi.RetentionPolicy) bool {
+	return origin.Config.Retention == policy || c.env.Stream(origin.Group).Config().Retention == policy
+}
+
 // isFeed reports whether this stream has made a consumer for a copy in its own catalog. A feed that came with an archive does not count
 // until a copy has claimed it: that copy may be restored later, and the feed holds its messages until then.
 func isFeed(origin *meta.Stream, state *consumer.State) bool {
@@ -170,8 +173,7 @@ func isFeed(origin *meta.Stream, state *consumer.State) bool {
 	if !config.Sourcing || config.DeliverSubject != jsapi.SourcingSubject(state.Name(), origin.Name) {
 		return stampOf(origin, state) != stamp{}
 	}
-	first, err := jsapi.ParseStreamConfig(origin.InitialJSON)
-	return err == nil && !first.Restoring()
+	return !wasRestored(origin)
 }
 
 // reconcileLater reconciles the feeds of an origin behind a read barrier of the catalog, after at least the given delay.
@@ -213,6 +215,8 @@ func (c *Copier) reconcileBehindBarrier(group ident.Group) {
 // createFeed creates a feed that starts at a sequence or, for 0, where the source says. failed may be nil.
 func (c *Copier) createFeed(origin *meta.Stream, w *wantedFeed, start uint64, failed func(*jsapi.Error)) {
 	config := c.copier(w.copy).ConsumerConfig(w.source)
+	config.Name = w.Name
+	config.Durable = w.Name
 	switch {
 	case start > 1:
 		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, start
@@ -225,11 +229,7 @@ func (c *Copier) createFeed(origin *meta.Stream, w *wantedFeed, start uint64, fa
 // updateFeed gives a feed the stamp and the filters of its source. It goes on after what it has acknowledged. failed may be nil.
 func (c *Copier) updateFeed(origin *meta.Stream, w *wantedFeed, state *consumer.State, failed func(*jsapi.Error)) {
 	if of := stampOf(origin, state).copy; of != 0 && of != w.copy.Group {
-		// The copy was deleted and created again, and the new one has none of the messages.
-		c.deleteFeed(origin.Group, state)
-		if origin.Config.Retention == jsapi.InterestRetention {
-			c.createFeed(origin, w, w.source.OptStartSeq, failed)
-		}
+		c.replaceFeed(origin, w, state, failed)
 		return
 	}
 	config, wanted := state.Config().Clone(), c.copier(w.copy).ConsumerConfig(w.source)
@@ -237,13 +237,28 @@ func (c *Copier) updateFeed(origin *meta.Stream, w *wantedFeed, state *consumer.
 	c.putFeed(origin, w, config, failed)
 }
 
+// replaceFeed begins anew for a copy that was deleted and created again, and so has none of the messages. failed may be nil.
+func (c *Copier) replaceFeed(origin *meta.Stream, w *wantedFeed, old *consumer.State, failed func(*jsapi.Error)) {
+	if !c.hasRetention(origin, jsapi.InterestRetention) {
+		c.deleteFeed(origin.Group, old)
+		return
+	}
+	// The old feed may be all that keeps what was published for the new copy. Another one stands in for it, until it is found to be unused.
+	standIn := *w
+	standIn.Name += "_"
+	c.createFeed(origin, &standIn, w.source.OptStartSeq, nil)
+	c.deleteFeed(origin.Group, old)
+	c.createFeed(origin, w, w.source.OptStartSeq, failed)
+}
+
 // putFeed stamps the configuration of a feed and proposes it.
 func (c *Copier) putFeed(origin *meta.Stream, w *wantedFeed, config *jsapi.ConsumerConfig, failed func(*jsapi.Error)) {
 	config.DeliverSubject = fmt.Sprintf("%s%d_%d", stampPrefix(origin, w.Name), uint64(w.copy.Group), w.copy.Version)
-	c.putConsumer(origin, config, failed)
+	c.putConsumer(origin, config, 0, failed) // its messages wait for the copy, however long that takes
 }
 
-func (c *Copier) putConsumer(origin *meta.Stream, config *jsapi.ConsumerConfig, failed func(*jsapi.Error)) {
+// putConsumer proposes a consumer with the given inactive threshold, whatever the stream's limit for that is. failed may be nil.
+func (c *Copier) putConsumer(origin *meta.Stream, config *jsapi.ConsumerConfig, inactive time.Duration, failed func(*jsapi.Error)) {
 	if failed == nil {
 		failed = func(*jsapi.Error) {} // the next request of the copy meets the error, and reports it
 	}
@@ -251,7 +266,7 @@ func (c *Copier) putConsumer(origin *meta.Stream, config *jsapi.ConsumerConfig, 
 		failed(err)
 		return
 	}
-	config.InactiveThreshold = 0 // its messages wait for the copy, however long that takes
+	config.InactiveThreshold = inactive
 	put := command.PutConsumerArgs{Name: config.Name, Action: command.Upsert, Config: config.AppendJSON(nil)}.Command()
 	c.changeFeed(origin.Group, &put, func(result *effect.Effect) {
 		if result != nil && result.Err != nil {
@@ -271,41 +286,23 @@ func (c *Copier) changeFeed(group ident.Group, change *command.Command, done fun
 	f := c.feedsOf(group)
 	f.changing++
 	c.env.Propose(group, change, func(result *effect.Effect) {
-		f.changing--
 		f.failed = f.failed || result == nil || result.Err != nil
 		done(result)
-		if f.changing > 0 || c.feeds[group] != f {
-			return
-		}
-		c.Stored(group) // requests wait for the changes
-		if f.failed {
-			f.failed = false
-			c.reconcileLater(group, retryMaxNanos)
-		} else {
-			c.reconcileLater(group, 0)
-		}
+		c.endChange(group, f)
 	})
 }
 
-// makeExternalFeedsDurable prepares the change from limits to interest retention for the copies in other accounts and domains. Each
-// reads through an ephemeral consumer without acks, with which it would lose messages whenever it is cut off. The consumer gives way to
-// the durable one that the copy asks for when it connects again, which it does once the heartbeats have stopped.
-func (c *Copier) makeExternalFeedsDurable(group ident.Group) {
-	origin := c.env.Stream(group)
-	for _, state := range origin.Consumers() {
-		config := state.Config()
-		dash := strings.LastIndexByte(config.Name, '-') // the API has made the name unique
-		// Without a subscriber the copy may be gone, and would never delete a durable consumer.
-		if !config.Direct || !config.Sourcing || dash < 0 || !c.env.HasInterest(group, config.DeliverSubject) {
-			continue
-		}
-		durable := config.Clone()
-		durable.Name = config.Name[:dash]
-		durable.MakeDurableForSourcing()
-		durable.DeliverSubject += "_" // the copy subscribes to a new subject
-		if origin.ConsumerByName(durable.Name) == nil {
-			c.putConsumer(c.env.Entry(group), durable, nil)
-		}
-		c.deleteFeed(group, state)
+// endChange notes that one of the changes that f counts is applied, or has failed.
+func (c *Copier) endChange(group ident.Group, f *feeds) {
+	f.changing--
+	if f.changing > 0 || c.feeds[group] != f {
+		return
+	}
+	c.Stored(group) // requests wait for the changes
+	if f.failed {
+		f.failed = false
+		c.reconcileLater(group, retryMaxNanos)
+	} else {
+		c.reconcileLater(group, 0)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/model/command"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/spec/ident"
@@ -124,5 +125,48 @@ func TestOnlyFeedsThatTheOriginHasMadeAreRemoved(t *testing.T) {
 		if n := len(origin.machine.Consumers()); n != c.left {
 			t.Errorf("a feed %s: %d are left, want %d", c.name, n, c.left)
 		}
+	}
+}
+
+// The origin's leader learns in one go that the copy was deleted and created again, and has taken a message since.
+func TestRecreatedCopyGetsWhatTheFeedOfTheFormerHasKept(t *testing.T) {
+	w, origin := fedWorld(jsapi.InterestRetention, "a")
+	w.lead("O", 0)
+	w.remove("M")
+	w.create(copying("a"), 2)
+	origin.publish("a")
+	w.apply(origin)
+	w.lead("O", 1)
+	w.tick(2 * retryMaxNanos)
+	if copied, feeds := len(w.byName("M").stored), len(origin.machine.Consumers()); copied != 1 || feeds != 1 || len(origin.stored) > 0 {
+		t.Errorf("the copy has %d of 1 message, the origin has %d messages and %d feeds", copied, len(origin.stored), feeds)
+	}
+}
+
+// The request that acknowledges the second job arrives while the user's update is proposed and not applied.
+func TestAcknowledgementDoesNotFollowAnUpdateOfTheUsersConsumer(t *testing.T) {
+	w, origin := fedWorld(jsapi.WorkQueueRetention)
+	put := func(filter string, done func(*effect.Effect)) {
+		config := &jsapi.ConsumerConfig{Durable: "C", DeliverSubject: "d", AckPolicy: jsapi.AckFlowControl, FilterSubject: filter, MaxAckPending: 1}
+		origin.propose(new(command.PutConsumerArgs{Name: "C", Config: config.AppendJSON(nil)}.Command()), done)
+	}
+	put("a", nil)
+	w.settle()
+	config := copying("")
+	config.Sources[0].Consumer = &jsapi.StreamConsumerSource{Name: "C", DeliverSubject: "d"}
+	w.update("M", config)
+	w.tick(1e9)
+	copier, copied := w.server(1).copier, w.byName("M")
+	origin.publish("b", "a")
+	w.apply(origin)
+	copier.Flush()
+	w.apply(copied)
+	ended := copier.ConsumerChanging(origin.group, "C")
+	put("b", func(*effect.Effect) { ended() })
+	copier.Flush()
+	origin.publish("b")
+	w.tick(1e9)
+	if _, kept := origin.stored[1]; !kept || len(copied.stored) != 2 {
+		t.Errorf("the job that was never copied is kept: %t; the copy has %d of 2", kept, len(copied.stored))
 	}
 }

@@ -31,8 +31,8 @@ type request struct {
 	// start and startTime say where a mirror begins that has copied nothing of this incarnation; 0, 0: with the first message.
 	start     uint64
 	startTime int64
-	// copiedAt is set by a copy that was restored, and has no incarnation yet. It is when the origin stored the last message that the copy
-	// has. Newer messages are none that it has, whatever their sequences.
+	// copiedAt is when the origin stored the last message that the copy has, or 0. Newer messages are none that it has, whatever their
+	// sequences; see resume.go.
 	copiedAt int64
 
 	// feed is the sourcing consumer at the origin (0: none); acked is set once this request has acknowledged it. Both are local to the
@@ -41,6 +41,8 @@ type request struct {
 	acked bool
 	// position is after as it was requested. The responder moves after over messages that are not selected.
 	position uint64
+	// verified is set once the responder has found position to be right.
+	verified bool
 }
 
 // response answers a request.

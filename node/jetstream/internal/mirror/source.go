@@ -45,17 +45,21 @@ func (f *follower) copied(into *stream.Machine) stream.Copied {
 	return into.Sourced(f.source)
 }
 
-// copiedAt returns when the origin stored the last message that a restored stream has copied, or 0 if that is not known.
+// copiedAt returns when the origin stored the last message that a stream has copied, or 0 if that is not known.
 func (f *follower) copiedAt(into *stream.Machine) int64 {
 	switch {
 	case !into.Version().Has(rules.RestoreChecksOrigins):
 		return 0
 	case f.source != "" && f.copied(into).Through > 0:
 		return into.SourceTime(f.source)
-	case f.source == "":
-		return int64(into.State().LastTime) // a mirror keeps the timestamps
+	case f.source != "":
+		return 0
 	}
-	return 0
+	state := into.State()
+	if state.Msgs == 0 && into.Copied().Incarnation != 0 && !f.diverged {
+		return 0 // a purge may have moved it over messages that it is not to have
+	}
+	return int64(state.LastTime) // a mirror keeps the timestamps
 }
 
 // followCommand returns the command that switches from the incarnation previous to another one.

@@ -1,0 +1,94 @@
+package mirror
+
+import (
+	"weir/model/consumer"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/stream"
+	"weir/model/subject"
+)
+
+// A position is a sequence in an incarnation of the origin. In two cases that says too little: a restored copy knows no incarnation, and an
+// origin with sync_interval keeps its own when a power cut takes its last messages. So a request also says when the last message that was
+// copied had been stored. Timestamps never decrease within a stream, and survive backups and mirrors.
+
+// formerIncarnation stands for an origin that is known to have used the sequences of a copy again. A mirror then takes it for recreated.
+// A source looks for its position by time, as after a restore. As an identity it reads "restored".
+const formerIncarnation = 0x726573746f726564
+
+// resumes reports whether the copy has messages up to after, of an incarnation that it does not know.
+func (q *request) resumes() bool { return q.incarnation == 0 && q.after > 0 }
+
+// hasMissed reports whether the copy wants a message that its filters select, and has passed its sequence without it.
+func (q *request) hasMissed(seq uint64, time int64) bool {
+	return q.copiedAt != 0 && time > q.copiedAt && seq <= q.position && seq >= q.start && time >= q.startTime
+}
+
+// verify reports false if the origin has used sequences up to the position of the copy again. That an origin ends before the position
+// proves nothing, since its leader may have been deposed. It is then asked again when it has grown.
+func (q *request) verify(origin *stream.Machine, feed *consumer.State) bool {
+	if q.verified || q.copiedAt == 0 {
+		return true
+	}
+	missed := false
+	if newer := origin.SeqAtTime(q.copiedAt + 1); newer <= q.position {
+		origin.Scan(q.patterns, newer, scanMax, func(m stream.Meta) bool {
+			missed = q.hasMissed(m.Seq, m.Time) && (feed == nil || feed.Owes(m.Seq))
+			return !missed && m.Seq < q.position
+		})
+	}
+	q.verified = !missed && origin.State().LastSeq >= q.position
+	return !missed
+}
+
+// startOf returns the sequence after which a copy starts in an incarnation that it has not copied before. feed may be nil.
+func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
+	origin := c.env.Stream(q.group)
+	state := origin.State()
+	first := state.FirstSeq
+	previous, shared := c.env.Predecessor(q.group)
+	switch {
+	case previous != 0 && previous == q.incarnation && q.source != "":
+		return min(q.position, shared) // the copy has the messages up to there already
+	case q.resumes() && !c.isAnotherStream(q):
+		// The origin may come from an older archive than the copy.
+		next := min(q.after, state.LastSeq) + 1
+		if q.copiedAt != 0 {
+			// It may also have used these sequences again.
+			next = min(next, max(origin.SeqAtTime(q.copiedAt+1), q.start))
+		}
+		first = max(next, first)
+	case feed != nil:
+		first = feed.AckFloor().Stream + 1
+	case q.start > 0:
+		first = max(q.start, first)
+	case q.startTime != 0:
+		first = origin.SeqAtTime(q.startTime)
+	}
+	return min(max(first, 1)-1, stream.SeqMax)
+}
+
+// isAnotherStream reports whether the origin of a restored copy is not the one that it has copied, although it has messages that are as old.
+// Such messages come from a clock that was set back, or from the stream that the origin mirrors.
+func (c *Copier) isAnotherStream(q *request) bool {
+	if q.copiedAt == 0 {
+		return false
+	}
+	origin := c.env.Stream(q.group)
+	state := origin.State()
+	if state.LastSeq <= q.after {
+		return origin.Config().Mirror != nil && int64(state.LastTime) < q.copiedAt && !wasRestored(c.env.Entry(q.group))
+	}
+	older := false
+	origin.Scan(subject.NewPatterns(nil), q.after+1, 1, func(m stream.Meta) bool {
+		older = m.Time < q.copiedAt
+		return true
+	})
+	return older
+}
+
+// wasRestored reports whether a stream has come from an archive.
+func wasRestored(entry *meta.Stream) bool {
+	first, err := jsapi.ParseStreamConfig(entry.InitialJSON)
+	return err != nil || first.Restoring()
+}
