@@ -26,7 +26,9 @@ type publisher struct {
 	// They are kept for version 5 only.
 	unanswered int
 	unreleased map[uint16]struct{}
-	held       []heldMessage
+	// logged are the subjects that have gone through the log. Their later messages follow, since core NATS would overtake the queues.
+	logged *subjectSet
+	held   []heldMessage
 	// answers are the acknowledgements that wait for a stream, or behind one that does.
 	answers []*answer
 	// uncaptured is set once a stream has not stored a message that the client will send again. Later ones must not get there first.
@@ -63,9 +65,13 @@ func (c *client) publish(p *mqttwire.Packet) {
 	case c.phase == closed:
 	case !permitted:
 		c.inOrder(heldMessage{message: mqtt.Message{QoS: p.QoS}, id: p.ID, reason: mqttwire.NotAuthorized})
-	case len(m.Subject) == 0 || m.QoS == 0 && !m.Retain:
+	case len(m.Subject) == 0 || m.QoS == 0 && !m.Retain && !c.logged.has(m.Subject):
 		c.inOrder(heldMessage{message: m, id: p.ID})
 	default:
+		if c.logged == nil {
+			c.logged = &subjectSet{}
+		}
+		c.logged.add(m.Subject)
 		c.link.submit(c, &mqtt.Op{Kind: mqtt.Publish, PacketID: p.ID, Message: m, CloseIfRefused: m.QoS > 0 && !c.v5()}, true)
 		c.barrier = c.link.last()
 	}
@@ -199,7 +205,7 @@ func (c *client) published(op *mqtt.Op, n *mqtt.Notice) {
 		c.owner = false
 		c.close(mqttwire.QuotaExceeded, wire.SessionsUnavailable, errStateFull)
 	case m.QoS == 0:
-		c.route(m, false) // it is not retained, but those who listen get it
+		c.route(m, false) // it is not kept, but those who listen get it
 	default:
 		c.answer(m.QoS, op.PacketID, mqttwire.QuotaExceeded)
 	}

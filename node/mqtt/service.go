@@ -10,7 +10,7 @@
 //	stream.go     finds or creates the session stream
 //	client.go     one connection: the order of its packets, and its end
 //	connect.go    CONNECT and DISCONNECT
-//	publish.go    messages from a client
+//	publish.go    messages from a client; subjectset.go remembers their way
 //	capture.go    hands them to the stream that captures their topic, and acknowledges them
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	deliver.go    messages to a client

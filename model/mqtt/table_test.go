@@ -1,0 +1,364 @@
+package mqtt
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"pgregory.net/rapid"
+
+	"weir/model/cost"
+	"weir/model/effect"
+	"weir/model/fields"
+	"weir/spec/ident"
+)
+
+// fixture is a table in a stream that only remembers sizes, with an incremental checkpoint.
+type fixture struct {
+	*Table
+	now      int64
+	last     uint64
+	sizes    map[uint64]int
+	effects  effect.List
+	changed  map[uint64]bool
+	sections map[uint64][]byte
+	// applied is the number of the last operation of do.
+	applied uint64
+}
+
+func newFixture() *fixture {
+	f := &fixture{now: 1, sizes: map[uint64]int{}, changed: map[uint64]bool{}, sections: map[uint64][]byte{}}
+	f.Table = New(f)
+	return f
+}
+
+func (f *fixture) Now() int64                           { return f.now }
+func (f *fixture) Emit(kind effect.Kind) *effect.Effect { return f.effects.Add(kind) }
+func (f *fixture) Writable() bool                       { return true }
+func (f *fixture) Remove(seq uint64)                    { delete(f.sizes, seq) }
+func (f *fixture) Changed(section uint64)               { f.changed[section] = true }
+
+func (f *fixture) Store(m *Message) uint64 {
+	f.last++
+	f.sizes[f.last] = len(m.Payload)
+	return f.last
+}
+
+func (f *fixture) Size(seq uint64) (int, bool) {
+	size, stored := f.sizes[seq]
+	return size, stored
+}
+
+// reload saves the sections that have changed, and replaces the table by what the checkpoint holds.
+func (f *fixture) reload(t rapid.TB) {
+	for section := range f.changed {
+		delete(f.sections, section)
+		if data, exists := f.AppendSection(nil, section); exists {
+			f.sections[section] = data
+		}
+	}
+	clear(f.changed)
+	if len(f.sections) == 0 {
+		return
+	}
+	if saved, all := slices.Sorted(maps.Keys(f.sections)), f.Sections(nil, 0); !slices.Equal(saved, all) {
+		t.Fatalf("the checkpoint has the sections %x, the table %x", saved, all)
+	}
+	loaded := New(f)
+	loaded.bytesMax, loaded.queuedMax = f.bytesMax, f.queuedMax
+	for section, data := range f.sections {
+		r := fields.NewReader(data)
+		loaded.ReadSection(&r, section)
+		if !r.Done() {
+			t.Fatalf("section %x is malformed", section)
+		}
+	}
+	if !loaded.Restored() {
+		t.Fatal("the sections contradict each other")
+	}
+	f.Table = loaded
+}
+
+// do applies operations of the gateway on server 1, and returns the outcome of the last.
+func (f *fixture) do(ops ...Op) Outcome {
+	var encoded []byte
+	for i := range ops {
+		encoded = ops[i].Append(encoded)
+	}
+	f.effects.Reset()
+	f.Apply((&Batch{Server: 1, Epoch: 1, First: f.applied + 1, Noticed: 1 << 60}).Append(nil), encoded)
+	f.applied += uint64(len(ops))
+	if notices := f.Gateway(1).Notices; len(notices) > 0 && notices[len(notices)-1].Op == f.applied {
+		return notices[len(notices)-1].Outcome
+	}
+	return Done
+}
+
+func connectOp(conn ident.Conn, clientID string) Op {
+	return Op{Kind: Connect, Conn: conn, Login: &Login{ClientID: clientID, SessionExpiry: NeverExpires, Window: 1<<16 - 1, QueueMax: QueuedMax}}
+}
+
+func subscribeOp(conn ident.Conn, pattern string) Op {
+	return Op{Kind: Subscribe, Conn: conn, Filter: Filter{Pattern: pattern}, Options: Options{QoS: 1}}
+}
+
+func publishOp(conn ident.Conn, to string, qos uint8, bytes int) Op {
+	return Op{Kind: Publish, Conn: conn, Message: Message{Subject: []byte(to), QoS: qos, Payload: make([]byte, bytes)}}
+}
+
+func drawMessage(t *rapid.T) Message {
+	return Message{
+		Subject: []byte(rapid.SampledFrom([]string{"a", "a.b", "c.b", "$d"}).Draw(t, "subject")), Payload: make([]byte, rapid.IntRange(0, 2).Draw(t, "size")),
+		QoS: rapid.Uint8Range(0, 2).Draw(t, "qos"), Retain: rapid.Bool().Draw(t, "retain"), Expiry: rapid.Uint32Range(0, 2).Draw(t, "expiry"),
+	}
+}
+
+func drawOp(t *rapid.T) Op {
+	kinds := []OpKind{Connect, Connect, Subscribe, Subscribe, Publish, Publish, Publish, Disconnect, Unsubscribe, Release, Ack, Received, Complete, Discard}
+	op := Op{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Conn: ident.Conn(rapid.IntRange(1, 2).Draw(t, "conn"))}
+	expiries := rapid.SampledFrom([]uint32{0, 2, NeverExpires})
+	switch op.Kind {
+	case Connect:
+		op.Login = &Login{
+			ClientID: rapid.StringMatching("[w-z]").Draw(t, "client"), Clean: rapid.IntRange(0, 3).Draw(t, "clean") == 0, SessionExpiry: expiries.Draw(t, "expiry"),
+			Window: rapid.Uint16Range(1, 3).Draw(t, "window"), QueueMax: rapid.Uint32Range(1, 4).Draw(t, "queue"), WillDelay: rapid.Uint32Range(0, 3).Draw(t, "delay"),
+		}
+		if rapid.Bool().Draw(t, "will") {
+			op.Login.Will = new(drawMessage(t))
+		}
+	case Disconnect:
+		op.SessionExpiry, op.DiscardWill = expiries.Draw(t, "expiry"), rapid.Bool().Draw(t, "discard")
+	case Subscribe, Unsubscribe:
+		op.Filter = Filter{
+			Pattern: rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern"), Group: rapid.SampledFrom([]string{"", "g"}).Draw(t, "group"),
+		}
+		op.Options = Options{QoS: rapid.Uint8Range(0, 2).Draw(t, "qos"), NoLocal: rapid.Bool().Draw(t, "local"), Identifier: rapid.Uint32Range(0, 1).Draw(t, "id")}
+	case Publish:
+		op.Message, op.CloseIfRefused = drawMessage(t), rapid.Bool().Draw(t, "close")
+		fallthrough
+	default:
+		op.PacketID = rapid.Uint16Range(1, 4).Draw(t, "packet")
+	}
+	return op
+}
+
+// TestReplicasAgree has two tables apply the same log, of which one gets commands twice and is reloaded from its checkpoint. At the end
+// all that they hold is given up, which must leave nothing.
+func TestReplicasAgree(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		plain, shaken := newFixture(), newFixture()
+		both := []*fixture{plain, shaken}
+		bytesMax := rapid.SampledFrom([]int{2500, StateBytesMax}).Draw(t, "bytes")
+		for _, f := range both {
+			f.bytesMax, f.queuedMax = bytesMax, 6
+		}
+		batches := []Batch{{Server: 1, First: 1}, {Server: 2, First: 1}}
+		for range 60 {
+			b := &batches[rapid.IntRange(0, 1).Draw(t, "gateway")]
+			var ops []byte
+			count := 0
+			switch rapid.IntRange(0, 24).Draw(t, "event") {
+			case 24:
+				*b = Batch{Server: b.Server, Epoch: b.Epoch + 1, First: 1}
+			case 23:
+				b.Expel = true
+			default:
+				count = rapid.IntRange(1, 4).Draw(t, "ops")
+			}
+			for range count {
+				ops = new(drawOp(t)).Append(ops)
+			}
+			b.Full = rapid.IntRange(0, 9).Draw(t, "full") == 9
+			header, elapsed := b.Append(nil), rapid.SampledFrom([]time.Duration{0, 0, time.Second}).Draw(t, "elapsed")
+			ticks := rapid.Bool().Draw(t, "tick")
+			for _, f := range both {
+				f.effects.Reset()
+				f.now += int64(elapsed)
+				if ticks {
+					f.Tick()
+				}
+				f.Apply(header, ops)
+			}
+			if diff := cmp.Diff(plain.effects.Effects, shaken.effects.Effects); diff != "" {
+				t.Fatalf("the effects differ: %s", diff)
+			}
+			shaken.Apply(header, ops)
+			if rapid.Bool().Draw(t, "reload") {
+				shaken.reload(t)
+			}
+			checkEqual(t, plain, shaken)
+			b.First += uint64(count)
+			if g := plain.Gateway(b.Server); g != nil && g.Epoch == b.Epoch && rapid.Bool().Draw(t, "noticed") {
+				b.Noticed = g.Noticed + uint64(len(g.Notices))
+			}
+			if b.Expel {
+				*b = Batch{Server: b.Server, Epoch: b.Epoch + 1, First: 1}
+			}
+		}
+		checkLeavesNothing(t, shaken)
+	})
+}
+
+func checkEqual(t *rapid.T, a, b *fixture) {
+	if a.Digest() != b.Digest() || a.Stats() != b.Stats() || a.Deadline() != b.Deadline() || a.bytes != b.bytes {
+		t.Fatalf("the tables differ: %+v and %+v", a.Stats(), b.Stats())
+	}
+	if !maps.Equal(a.holders, b.holders) || !maps.Equal(a.sizes, b.sizes) {
+		t.Fatalf("the holders differ: %v and %v", a.holders, b.holders)
+	}
+	if held, stored := slices.Sorted(maps.Keys(a.holders)), slices.Sorted(maps.Keys(a.sizes)); !slices.Equal(held, stored) {
+		t.Fatalf("the messages %v are held, and %v stored", held, stored)
+	}
+	for _, s := range a.byClientID {
+		if s.unacked > int(s.window) && !slices.ContainsFunc(s.flight, func(d Delivery) bool { return d.Received }) || s.gateway == nil && s.offered > 0 {
+			t.Fatalf("session %q has %d unacknowledged deliveries in a window of %d", s.clientID, s.unacked, s.window)
+		}
+		if s.gateway != nil && len(s.queue) > 0 && s.offered == len(s.flight) && s.admits(s.queue[0].QoS) {
+			t.Fatalf("a message waits for session %q, which has room", s.clientID)
+		}
+	}
+}
+
+func checkLeavesNothing(t *rapid.T, f *fixture) {
+	f.ExpelAll()
+	for _, clientID := range slices.Sorted(maps.Keys(f.byClientID)) {
+		f.end(f.byClientID[clientID])
+	}
+	for _, to := range []string{"a", "a.b", "c.b", "$d"} {
+		f.clearRetained([]byte(to))
+	}
+	f.endCommand()
+	if f.Stats() != (Stats{}) || f.bytes != 0 || f.sum != 0 || len(f.sizes) > 0 || f.Deadline() != 0 || f.routes.byPattern.Len() > 0 {
+		t.Fatalf("%+v, %d bytes and the messages %v are left", f.Stats(), f.bytes, f.sizes)
+	}
+}
+
+func TestOperationsAfterAGapEndTheEpoch(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(1, "a"))
+	f.applied++
+	f.do(connectOp(2, "b"))
+	if g := f.Gateway(1); !g.Expelled || f.Stats() != (Stats{Sessions: 1}) {
+		t.Fatalf("expelled: %v, %+v", g.Expelled, f.Stats())
+	}
+}
+
+func TestAPacketIDIsNotReusedWhileItIsInFlight(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(1, "a"), subscribeOp(1, "t"), publishOp(1, "t", 1, 0))
+	for number := uint64(2); number <= packetIDs; number++ {
+		f.do(publishOp(1, "t", 1, 0), Op{Kind: Ack, Conn: 1, PacketID: PacketID(number)})
+	}
+	f.do(publishOp(1, "t", 1, 0), publishOp(1, "t", 1, 0))
+	s := f.Gateway(1).Session(1)
+	if offered := s.Offered(0); len(offered) != 1 || !s.Behind() {
+		t.Fatalf("%+v are offered while the first packet id is in use", offered)
+	}
+	f.do(Op{Kind: Ack, Conn: 1, PacketID: 1}, Op{Kind: Ack, Conn: 1, PacketID: 2})
+	if offered := s.Offered(0); len(offered) != 1 || offered[0].Number != packetIDs+1 || PacketID(offered[0].Number) != 1 {
+		t.Fatalf("%+v are offered after the packet ids have wrapped around", offered)
+	}
+}
+
+func TestTheWindowIsBounded(t *testing.T) {
+	for name, c := range map[string]struct {
+		message Op
+		offered int
+	}{
+		"by bytes": {publishOp(1, "t", 1, WindowBytesMax/4), 4},
+		"at QoS 0": {publishOp(1, "t", 0, 1), unconfirmedMax},
+	} {
+		f := newFixture()
+		f.do(connectOp(1, "a"), subscribeOp(1, "t"))
+		f.do(slices.Repeat([]Op{c.message}, c.offered+2)...)
+		f.do(Op{Kind: Discard, Conn: 1, PacketID: 1})
+		if got := len(f.Gateway(1).Session(1).Offered(0)); got != c.offered || f.Stats().Queued != 1 {
+			t.Errorf("%s: %d are offered and %d queued, want %d and 1", name, got, f.Stats().Queued, c.offered)
+		}
+	}
+}
+
+func TestOnlyLongQueuesLoseMessagesAtTheBoundOfTheAccount(t *testing.T) {
+	f := newFixture()
+	f.queuedMax = 30
+	for i, name := range []string{"long", "short"} {
+		conn := ident.Conn(i + 1)
+		f.do(connectOp(conn, name), subscribeOp(conn, name), Op{Kind: Disconnect, Conn: conn, SessionExpiry: NeverExpires})
+	}
+	f.do(connectOp(3, "publisher"))
+	f.do(slices.Repeat([]Op{publishOp(3, "long", 1, 1)}, 32)...)
+	if at := slices.IndexFunc(f.effects.Effects, func(e effect.Effect) bool { return e.Kind == effect.MQTTDropped }); at < 0 || f.effects.Effects[at].Count != 2 {
+		t.Fatalf("the loss of two messages is not reported: %+v", f.effects.Effects)
+	}
+	f.do(slices.Repeat([]Op{publishOp(3, "short", 1, 1)}, 10)...)
+	if long, short := f.byClientID["long"].queue, f.byClientID["short"].queue; len(long) != 30 || long[0].Seq != 3 || len(short) != 10 {
+		t.Fatalf("the queues have %d messages from %d on, and %d", len(long), long[0].Seq, len(short))
+	}
+}
+
+func TestSubscriptionsOfASessionAreBounded(t *testing.T) {
+	f := newFixture()
+	f.do(connectOp(1, "a"))
+	pattern := func(i int) string { return time.Duration(i).String() }
+	for i := range SubscriptionsMax {
+		f.do(subscribeOp(1, pattern(i)))
+	}
+	if more, again := f.do(subscribeOp(1, "more")), f.do(subscribeOp(1, pattern(0))); more != Refused || again != Done || f.Stats().Subscriptions != SubscriptionsMax {
+		t.Fatalf("one more: %v, the same again: %v, %+v", more, again, f.Stats())
+	}
+}
+
+func TestATickEndsABoundedNumberOfSessions(t *testing.T) {
+	f := newFixture()
+	for i := range timersMax + 1 {
+		f.do(connectOp(1, time.Duration(i).String()), Op{Kind: Disconnect, Conn: 1, SessionExpiry: 1})
+	}
+	f.now = f.Deadline()
+	for _, left := range []int{1, 0} {
+		f.Tick()
+		if got := f.Stats().Sessions; got != left {
+			t.Fatalf("%d sessions are left, want %d", got, left)
+		}
+	}
+}
+
+func TestAPublishCostsNothingForSessionsThatDoNotMatch(t *testing.T) {
+	workWith := func(sessions int) cost.Work {
+		f := newFixture()
+		for i := range sessions {
+			conn, name := ident.Conn(i+1), time.Duration(i).String()
+			f.do(connectOp(conn, name), subscribeOp(conn, "dev."+name+".>"))
+		}
+		clear(f.changed)
+		op := publishOp(1, "dev.7ns.cmd", 1, 1)
+		work := f.Estimate(&op) + f.Apply((&Batch{Server: 1, Epoch: 1, First: f.applied + 1}).Append(nil), op.Append(nil))
+		if len(f.changed) != 2 {
+			t.Errorf("%d sections have changed, want the head and that of the session", len(f.changed))
+		}
+		return work
+	}
+	if few, many := workWith(100), workWith(10_000); few != many {
+		t.Fatalf("a publish costs %d beside 100 sessions, and %d beside 10,000", few, many)
+	}
+}
+
+// FuzzSections checks that no section makes a table panic while it is loaded.
+func FuzzSections(f *testing.F) {
+	seed := newFixture()
+	retained := publishOp(1, "a.b", 2, 1)
+	retained.Message.Retain = true
+	seed.do(connectOp(1, "a"), subscribeOp(1, "a.>"), retained)
+	for _, section := range seed.Sections(nil, 0) {
+		data, _ := seed.AppendSection(nil, section)
+		f.Add(section, data)
+	}
+	f.Fuzz(func(_ *testing.T, section uint64, data []byte) {
+		table, r := newFixture(), fields.NewReader(data)
+		table.ReadSection(&r, section)
+		if r.Done() {
+			table.Restored()
+		}
+	})
+}
