@@ -17,6 +17,15 @@ type Limits struct {
 	PacketBytes int
 }
 
+// LimitsFor returns the limits of a server that bounds the payloads of messages, or with a negative number does not. They leave room for
+// a topic and properties, and so only bound memory: the exact limit depends on the message that a packet becomes.
+func LimitsFor(payloadBytes int) Limits {
+	if payloadBytes < 0 {
+		return Limits{ConnectBytes: DefaultConnectBytes}
+	}
+	return Limits{ConnectBytes: DefaultConnectBytes, PacketBytes: payloadBytes + 2*FieldBytesMax}
+}
+
 // The types that each side may send after its first packet.
 const (
 	sentByBoth   places = 1<<PUBLISH | 1<<PUBACK | 1<<PUBREC | 1<<PUBREL | 1<<PUBCOMP

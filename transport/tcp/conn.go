@@ -1,7 +1,7 @@
 // Package tcp moves bytes between sockets and a server, through TLS, WebSocket framing and S2 compression where these apply. It is the only
 // part of the transport that touches the network.
 //
-// Input is parsed by package wire and passed to the Handler in batches. Output is queued in order and written without blocking by the
+// Input is parsed by package wire or mqttwire and passed to the Handler in batches. Output is queued in order and written without blocking by the
 // caller of Flush; a goroutine takes over only when a write would block. Limits, responses and reasons for closing come from the Handler.
 package tcp
 
@@ -75,6 +75,11 @@ type Conn struct {
 	begun []byte // read before Serve and not parsed yet
 	leaf  atomic.Bool
 
+	mqtt         atomic.Bool
+	payloadBytes atomic.Int64 // see LimitPackets
+	// unread is set if an MQTT client may still be sending a packet that was refused.
+	unread atomic.Bool
+
 	taken      [][]byte   // owned by the writer
 	direct     direct     // owned by the writer
 	compressor compressor // owned by the writer
@@ -96,6 +101,7 @@ func NewConn(id ident.Conn, sock *net.TCPConn, handler Handler, writeDeadline ti
 	if err := c.direct.open(sock); err != nil {
 		return nil, err
 	}
+	c.LimitPackets(wire.DefaultPayloadBytes)
 	c.parser = wire.NewParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
 	return c, nil
 }
@@ -149,34 +155,46 @@ func (c *Conn) resumeLocked() {
 
 // Serve reads until the connection ends. It runs on the connection's own goroutine.
 func (c *Conn) Serve() {
-	buffer := make([]byte, ReadBufferMin)
-	ops := make([]wire.Op, 0, 64)
+	if !c.handshake() {
+		return
+	}
+	reader, err := newDirectReader(c.sock)
+	switch {
+	case err != nil:
+		c.readFailed(err)
+	case c.MQTT():
+		c.serveMQTT(reader)
+	default:
+		c.serveNATS(reader)
+	}
+}
+
+// handshake performs the PROXY, TLS and WebSocket handshakes that the connection has. It reports false if the connection has ended.
+func (c *Conn) handshake() (goesOn bool) {
 	switch {
 	case c.guard != nil:
-		begun, goesOn := c.secure(c.guard)
+		c.begun, goesOn = c.secure(c.guard)
 		c.guard = nil
-		if !goesOn || !c.parse(begun, &ops) {
-			return
-		}
+		return goesOn
 	case c.proxied:
 		begun, err := c.peek(proxyTimeout)
 		if err != nil {
 			c.readFailed(err)
-			return
+			return false
 		}
 		c.handler.Secured(c.id, Handshake{})
 		c.begun = begun
 	case c.web != nil:
-		if !c.finishHandshake(Handshake{}) {
-			return
-		}
+		return c.finishHandshake(Handshake{})
 	}
+	return true
+}
+
+// serveNATS reads operations until the connection ends.
+func (c *Conn) serveNATS(reader io.Reader) {
+	buffer := make([]byte, ReadBufferMin)
+	ops := make([]wire.Op, 0, 64)
 	if len(c.begun) > 0 && !c.parse(c.begun, &ops) {
-		return
-	}
-	reader, err := newDirectReader(c.sock)
-	if err != nil {
-		c.readFailed(err)
 		return
 	}
 	for decompressing := false; ; {
@@ -349,6 +367,11 @@ func (c *Conn) end(reason wire.Reason) {
 	switch {
 	case web:
 		go func() { _ = frames.closeFor(reason) }()
+	case c.unread.Load():
+		go func() {
+			linger(sock)
+			_ = sock.Close()
+		}()
 	case protected:
 		go func() { _ = sock.Close() }() // it may block on the TLS close_notify
 	default:

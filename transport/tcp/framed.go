@@ -37,6 +37,7 @@ type framed struct {
 	compresses bool
 	masked     bool // incoming frames must be masked
 	masks      bool // outgoing frames are masked
+	binaryOnly bool // text frames are refused
 	// s2 compresses whole frames on a leaf connection; nil otherwise.
 	s2 atomic.Pointer[compressor]
 
@@ -212,6 +213,9 @@ func (f *framed) nextFrame() error {
 
 // check validates a frame header against the current state.
 func (f *framed) check(h ws.Header) error {
+	if f.binaryOnly && h.OpCode == ws.OpText {
+		return errors.New("MQTT needs binary frames")
+	}
 	var state ws.State
 	if f.masked {
 		state = state.Set(ws.StateServerSide)
@@ -363,7 +367,7 @@ func (f *framed) sendClose(status ws.StatusCode, text string) {
 // closeFor closes the connection with the status for reason.
 func (f *framed) closeFor(reason wire.Reason) error {
 	f.sendClose(statusOf(reason), reason.String())
-	f.linger()
+	linger(f.Conn)
 	return f.Conn.Close()
 }
 
@@ -371,14 +375,14 @@ func (f *framed) closeFor(reason wire.Reason) error {
 const lingerBytesMax = 1 << 20
 
 // linger briefly waits for the peer to close its side. Closing a socket with unread input resets it, and the peer would lose the last
-// frames.
-func (f *framed) linger() {
-	half, can := f.Conn.(interface{ CloseWrite() error })
-	if !can || half.CloseWrite() != nil || f.Conn.SetReadDeadline(time.Now().Add(closeTimeout)) != nil {
+// output.
+func linger(sock net.Conn) {
+	half, can := sock.(interface{ CloseWrite() error })
+	if !can || half.CloseWrite() != nil || sock.SetReadDeadline(time.Now().Add(closeTimeout)) != nil {
 		return
 	}
 	// Neither the data nor the error matters any more.
-	_, _ = io.Copy(io.Discard, io.LimitReader(f.Conn, lingerBytesMax))
+	_, _ = io.Copy(io.Discard, io.LimitReader(sock, lingerBytesMax))
 }
 
 // statusOf returns the close status for a reason.

@@ -36,6 +36,8 @@ type WebSockets struct {
 	Compression bool
 	// LeafNodes lets leaf nodes connect, at any path that ends in LeafPath.
 	LeafNodes bool
+	// MQTT lets MQTT clients connect; see MQTTPath.
+	MQTT bool
 	// Headers are added to the response, sorted by name.
 	Headers []Header
 	// Cookies are the names of the cookies from which credentials are taken.
@@ -139,11 +141,25 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 		// If this fails, so does the write, which closes the connection.
 		_ = sock.SetWriteDeadline(limit)
 	}
-	c.sock, c.protected, c.held = newFramed(sock, compresses, !unmasked), true, false
-	if strings.HasSuffix(request.URL.EscapedPath(), LeafPath) {
+	frames := newFramed(sock, compresses, !unmasked)
+	c.sock, c.protected, c.held = frames, true, false
+	switch {
+	case w.carriesMQTT(request):
+		frames.binaryOnly = true
+		c.UseMQTT()
+	case strings.HasSuffix(request.URL.EscapedPath(), LeafPath):
 		c.UseLeafProtocol()
 	}
 	return w.credentials(request), nil
+}
+
+// carriesMQTT reports whether a request is that of an MQTT client.
+func (w *WebSockets) carriesMQTT(r *http.Request) bool {
+	return w.MQTT && (strings.HasSuffix(r.URL.EscapedPath(), MQTTPath) || offersMQTT(r))
+}
+
+func offersMQTT(r *http.Request) bool {
+	return hasToken(r.Header["Sec-Websocket-Protocol"], mqttSubprotocol)
 }
 
 // noMaskingHeader lets a non-browser client ask to send unmasked frames.
@@ -155,7 +171,7 @@ func (w *WebSockets) validate(r *http.Request, secure bool) *refusal {
 	nonce, err := base64.StdEncoding.DecodeString(key)
 	path := r.URL.EscapedPath()
 	switch {
-	case strings.HasSuffix(path, "/mqtt"):
+	case strings.HasSuffix(path, MQTTPath) && !w.MQTT:
 		return refuse(http.StatusNotFound, "mqtt websocket endpoint not enabled")
 	case strings.HasSuffix(path, LeafPath) && !w.LeafNodes:
 		return refuse(http.StatusNotFound, "leafnode websocket endpoint not enabled")
@@ -274,6 +290,9 @@ func (w *WebSockets) accept(r *http.Request, compresses, unmasked bool) []byte {
 	fmt.Fprintf(&b, "Sec-WebSocket-Accept: %s\r\n", acceptKey(r.Header.Get("Sec-Websocket-Key")))
 	if compresses {
 		b.WriteString("Sec-WebSocket-Extensions: " + deflateExtension + "\r\n")
+	}
+	if w.MQTT && offersMQTT(r) {
+		b.WriteString("Sec-WebSocket-Protocol: " + mqttSubprotocol + "\r\n")
 	}
 	if unmasked {
 		b.WriteString(noMaskingHeader + ": true\r\n")

@@ -1,0 +1,112 @@
+package tcp
+
+import (
+	"io"
+	"sync"
+
+	"weir/spec/ident"
+	"weir/transport/mqttwire"
+)
+
+// MQTTPath ends the URL path of an MQTT client's WebSocket request. A request for another path is one too if it offers mqttSubprotocol.
+const MQTTPath = "/mqtt"
+
+const mqttSubprotocol = "mqtt"
+
+// MQTTHandler is the Handler of a connection that may speak MQTT. Its methods take the places of Ops and Refused.
+type MQTTHandler interface {
+	Handler
+	// Packets delivers parsed packets, which are valid until it returns. The CONNECT comes alone.
+	Packets(id ident.Conn, packets []mqttwire.Packet)
+	// Malformed reports a protocol error after the last Packets. Nothing more is parsed.
+	Malformed(id ident.Conn, failure *mqttwire.Failure)
+}
+
+// UseMQTT makes the connection parse MQTT. It must be called before Serve, and the Handler must be an MQTTHandler.
+func (c *Conn) UseMQTT() { c.mqtt.Store(true) }
+
+// MQTT reports whether the other side is an MQTT client.
+func (c *Conn) MQTT() bool { return c.mqtt.Load() }
+
+// LimitPackets sets the limit on payloads from which those on MQTT packets follow; see mqttwire.LimitsFor. It may be called before a
+// WebSocket turns out to carry MQTT.
+func (c *Conn) LimitPackets(payloadBytes int) { c.payloadBytes.Store(int64(payloadBytes)) }
+
+// Most devices are idle most of the time. So a connection owns only a small buffer, and borrows the large ones while it has input.
+var (
+	largeBuffers  = sync.Pool{New: func() any { return new([ReadBufferMax]byte) }}
+	packetBatches = sync.Pool{New: func() any { return new([mqttwire.BatchMax]mqttwire.Packet) }}
+)
+
+// idleBufferBytes is the size of the buffer in which an MQTT connection waits for input.
+const idleBufferBytes = 2 << 10
+
+// serveMQTT reads packets until the connection ends.
+func (c *Conn) serveMQTT(reader io.Reader) {
+	parser := mqttwire.NewParser(mqttwire.Limits{})
+	small := make([]byte, idleBufferBytes)
+	for {
+		filled, goesOn := c.readPackets(reader, parser, small)
+		if goesOn && filled {
+			large := largeBuffers.Get().(*[ReadBufferMax]byte)
+			for goesOn && filled {
+				filled, goesOn = c.readPackets(reader, parser, large[:])
+			}
+			largeBuffers.Put(large)
+		}
+		if !goesOn {
+			return
+		}
+		if parser.HeldBytes() > idleBufferBytes {
+			parser.Release()
+		}
+	}
+}
+
+// readPackets reads once and handles what has come. If that has filled the buffer, more is likely to wait.
+func (c *Conn) readPackets(reader io.Reader, parser *mqttwire.Parser, buffer []byte) (filled, goesOn bool) {
+	n, err := reader.Read(buffer)
+	if n > 0 && !c.parsePackets(parser, buffer[:n]) {
+		return false, false
+	}
+	if err != nil {
+		c.readFailed(err)
+		return false, false
+	}
+	return n == len(buffer), c.waitStalled()
+}
+
+// parsePackets passes the packets in data to the handler. It reports false after a protocol error.
+func (c *Conn) parsePackets(parser *mqttwire.Parser, data []byte) bool {
+	handler := c.handler.(MQTTHandler)
+	for len(data) > 0 {
+		parser.SetLimits(mqttwire.LimitsFor(int(c.payloadBytes.Load())))
+		var used int
+		var failure *mqttwire.Failure
+		if parser.Version() == 0 {
+			// Thousands of clients may wait for their logins at once, and must not hold a batch each.
+			used, failure = c.feed(handler, parser, data, nil)
+		} else {
+			batch := packetBatches.Get().(*[mqttwire.BatchMax]mqttwire.Packet)
+			used, failure = c.feed(handler, parser, data, batch[:0])
+			packetBatches.Put(batch)
+		}
+		if failure != nil {
+			c.unread.Store(true)
+			handler.Malformed(c.id, failure)
+			return false
+		}
+		data = data[used:]
+	}
+	return true
+}
+
+// feed parses and delivers one batch.
+func (c *Conn) feed(handler MQTTHandler, parser *mqttwire.Parser, data []byte, batch []mqttwire.Packet) (int, *mqttwire.Failure) {
+	packets, used, failure := parser.Feed(data, batch)
+	if len(packets) > 0 {
+		handler.Packets(c.id, packets)
+		clear(packets)
+	}
+	return used, failure
+}
