@@ -5,6 +5,7 @@ import (
 
 	"weir/node/event"
 	"weir/spec/ident"
+	"weir/transport/wire"
 )
 
 // quietNanos is how long a stopping server waits after its clients have reconnected, since other servers may still send replies here.
@@ -36,6 +37,10 @@ func (b *Broker) part(conn ident.Conn) {
 			continue
 		}
 		c.parted = true
+		if c.session.MQTT() != nil { // its session waits for it at any server, and in version 5 it can be told why it has to go
+			c.session.Close(wire.ServerShutdown, "")
+			continue
+		}
 		for _, sub := range c.session.Subs() {
 			b.mail.keep(c.session.Table(), sub.Pattern, b.step.Mono)
 		}

@@ -11,6 +11,7 @@ import (
 	"weir/model/mqtt"
 	"weir/node/auth"
 	"weir/node/internal/limits"
+	"weir/node/mqtt/internal/mapping"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
@@ -92,7 +93,10 @@ func (c *client) negotiate(p *mqttwire.Packet) *mqtt.Login {
 	if c.v5() {
 		most, _ := p.Properties.Int(mqttwire.MaximumPacketSize)
 		c.sendBytesMax = int(min(most, math.MaxInt32))
-		c.receiveBytesMax = max(c.session.PayloadBytesMax(), 0)
+		// The limit includes the header that every message gets, and a packet of the announced size has to fit.
+		if most := c.session.PayloadBytesMax(); most >= 0 {
+			c.receiveBytesMax = max(most-mapping.PlainHeaderBytes, 1)
+		}
 		c.connack = c.connack.AppendInt(mqttwire.ReceiveMaximum, ReceiveMax).AppendInt(mqttwire.TopicAliasMaximum, TopicAliasMax)
 		if c.receiveBytesMax > 0 {
 			c.connack = c.connack.AppendInt(mqttwire.MaximumPacketSize, uint32(c.receiveBytesMax))

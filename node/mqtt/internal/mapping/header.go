@@ -26,6 +26,9 @@ const (
 	reservedPrefix = "Nmqtt-"
 )
 
+// PlainHeaderBytes is the size of the header of a message without properties.
+const PlainHeaderBytes = len("NATS/1.0\r\n" + fieldQoS + ":0\r\n\r\n")
+
 // AppendHeader appends the header block of a message with this QoS and these properties.
 func AppendHeader(dst []byte, qos uint8, properties mqttwire.Properties) []byte {
 	dst = append(beginField(header.AppendStart(dst), fieldQoS), '0'+qos, '\r', '\n')
@@ -108,8 +111,7 @@ func appendDecoded(dst, text []byte) []byte {
 // Request returns the subject of the response topic in a header from AppendHeader, and its correlation data as WithCorrelation takes it.
 // Each is nil if it is absent.
 func Request(hdr []byte) (response, correlation []byte) {
-	const plainBytes = len("NATS/1.0\r\n" + fieldQoS + ":0\r\n\r\n")
-	if len(hdr) == plainBytes {
+	if len(hdr) == PlainHeaderBytes {
 		return nil, nil
 	}
 	return header.Get(hdr, fieldResponse), header.Get(hdr, fieldCorrelation)
