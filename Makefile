@@ -21,6 +21,7 @@
 #   make release [PLATFORMS="linux/amd64"]               archives for Linux, macOS and Windows, .deb and .rpm, with checksums, in dist
 #   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
 #   make manual                                          run the manual's commands, with those of the nats tool
+#   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
 #   make bench [ARGS="--quick"]                          benchmark against nats-server
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
 
@@ -45,7 +46,7 @@ NATS ?= bin/tools/nats
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: stage install uninstall installcheck manual
+.PHONY: stage install uninstall installcheck manual mqtt
 .PHONY: run cluster build release test check race sim plants torture upgrade crash oracle sidebyside coverage isolation bench fuzz
 
 build:
@@ -92,6 +93,12 @@ installcheck: $(NATS)
 
 manual: $(NATS)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" $(GO) test -count=1 -run Manual ./cmd/weir
+
+mqtt: bin/tools/node_modules/mqtt
+	$(GO) test -count=1 -run MQTTTools ./node/embedded -mqtt-tools "$(CURDIR)/bin/tools/node_modules"
+
+bin/tools/node_modules/mqtt:
+	npm install --silent --ignore-scripts --prefix bin/tools mqtt@5.17.0
 
 bin/tools/nfpm:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0

@@ -82,7 +82,7 @@ func (c *Config) missingCalloutUsers() (missing []string) {
 		return nil
 	}
 	for _, user := range c.Authorization.Callout.Users {
-		if c.AccountOf(user) == "" && user != c.WebSocket.User {
+		if c.AccountOf(user) == "" && user != c.WebSocket.User && user != c.MQTT.User {
 			missing = append(missing, user)
 		}
 	}

@@ -52,6 +52,7 @@ func (c *Config) Check() error {
 	c.checkCallout(add)
 	c.checkCluster(add)
 	c.checkWebSocket(add)
+	c.checkMQTT(add)
 	c.checkLeafNodes(add)
 	return p.err()
 }
@@ -66,6 +67,7 @@ func (c *Config) Notices() Problems {
 	if missing := c.missingCalloutUsers(); len(missing) > 0 {
 		add(calloutUsersMissing, strings.Join(missing, ", "))
 	}
+	c.noticeMQTT(add)
 	if c.Cluster.HashIsPassword() {
 		add("no route has a password in its URL, so the bcrypt hash of the cluster is itself the password too; " +
 			"to prevent that, list a route with the password, if need be to this server")

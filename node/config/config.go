@@ -114,6 +114,8 @@ type Config struct {
 	Cluster Cluster
 	// WebSocket is the websocket block.
 	WebSocket WebSocket
+	// MQTT is the mqtt block.
+	MQTT MQTT
 	// LeafNodes is the leafnodes block.
 	LeafNodes LeafNodes
 }

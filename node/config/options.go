@@ -38,7 +38,7 @@ func (c *Config) options() []field {
 		field{"websocket ws", func(v value) { c.WebSocket.take(v) }},
 		field{"leafnodes leaf", func(v value) { c.LeafNodes.take(v) }},
 		unsupportedUnless("gateway", hasPortZero),
-		unsupportedUnless("mqtt", listensNowhere),
+		field{"mqtt", c.MQTT.take},
 		field{"tls", func(v value) { c.TLS = takeClientTLS(v) }},
 		field{"allow_non_tls", func(v value) { v.boolean(&c.AllowNonTLS) }},
 		unsupportedUnless("ocsp", offWhen("mode", "never")),

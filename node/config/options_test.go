@@ -75,6 +75,7 @@ var documentedBlocks = map[string]block{
 	"leafnodes.authorization":     {"leafnodes { authorization { %s } }", "user: u", "parseLeafAuthorization"},
 	"leafnodes.remotes":           {inRemote, "url: h", "parseRemoteLeafNodes"},
 	"websocket":                   {"websocket { %s }", "", "parseWebsocket"},
+	"mqtt":                        {"mqtt { %s }", "", "parseMQTT"},
 }
 
 // innerBlocks are described in the row of their option.
@@ -82,6 +83,8 @@ var innerBlocks = []block{
 	{"cluster { tls { %s } }", aPair, "parseTLS"},
 	{"leafnodes { tls { %s } }", aPair, "parseTLS"},
 	{"websocket { tls { %s } }", aPair, "parseTLS"},
+	{"mqtt { tls { %s } }", aPair, "parseTLS"},
+	{"mqtt { authorization { %s } }", "", "parseSimpleAuth"},
 	{"resolver_tls { %s }", "", "parseTLS"},
 	{within(inRemote, "url: h, tls { %s }"), "", "parseTLS"},
 	{"cluster { compression { %s } }", "", "parseCompression"},
@@ -95,7 +98,7 @@ var innerBlocks = []block{
 }
 
 // refusedParsers read the blocks of options that are refused as a whole.
-var refusedParsers = []string{"parseGateway", "parseGateways", "parseMQTT", "parseJetStreamTPM", "parseProxies", "parseProxiesTrusted"}
+var refusedParsers = []string{"parseGateway", "parseGateways", "parseJetStreamTPM", "parseProxies", "parseProxiesTrusted"}
 
 // apply reads a block with the options. It does not check how they combine.
 func (b block) apply(t *testing.T, options string) (c *Config, warnings, problems string) {

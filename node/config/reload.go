@@ -30,7 +30,8 @@ type option struct {
 // reloaded; the caller must then apply nothing.
 func Compare(was, next *Config) (Difference, error) {
 	var d Difference
-	options := slices.Concat(logReload(was, next), limitReload(was, next), userReload(was, next), storageReload(was, next), tlsReload(was, next), fixed(was, next))
+	options := slices.Concat(logReload(was, next), limitReload(was, next), userReload(was, next), storageReload(was, next), tlsReload(was, next),
+		mqttReload(was, next), fixed(was, next))
 	for _, o := range options {
 		switch {
 		case reflect.DeepEqual(o.was, o.next):

@@ -175,7 +175,7 @@ func takeRemoteTLS(v value) *TLS {
 	return t
 }
 
-// takeWebTLS reads the tls block of the WebSocket listener, where the handshake always comes first.
+// takeWebTLS reads the tls block of the WebSocket or MQTT listener, where the handshake always comes first.
 func takeWebTLS(v value) *TLS {
 	t := NewTLS()
 	t.takeAccepting(v,

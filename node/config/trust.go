@@ -160,7 +160,9 @@ func (c *Config) checkTrust(add func(string, ...any)) {
 		add("conflicting options for 'TrustedKeys' and 'TrustedOperators'")
 	case c.NoAuthUser != "" || c.WebSocket.Overrides():
 		add("no_auth_user, and authorization of websocket, are not compatible with Trusted Operator")
-	case c.TLS != nil && c.TLS.VerifyAndMap || c.WebSocket.TLS != nil && c.WebSocket.TLS.VerifyAndMap:
+	case c.MQTT.Overrides():
+		add("no_auth_user and authorization of mqtt are not compatible with Trusted Operator")
+	case c.TLS != nil && c.TLS.VerifyAndMap || c.WebSocket.TLS != nil && c.WebSocket.TLS.VerifyAndMap || c.MQTT.MapsCertificates():
 		add("verify_and_map is not compatible with Trusted Operator")
 	}
 }

@@ -52,12 +52,6 @@ func offWhen(key string, off any) func(value) bool {
 	}
 }
 
-// listensNowhere matches the block of a listener without a port.
-func listensNowhere(v value) bool {
-	_, block := v.raw.(map[string]any)
-	return block && (hasPortZero(v) || v.entry("port") == nil && v.entry("listen") == nil)
-}
-
 // hasPortZero matches the block of a listener that names 0, and only 0, as its port.
 func hasPortZero(v value) bool {
 	named := false

@@ -56,7 +56,7 @@ func (w *WebSocket) take(v value) {
 		{"compress compression", func(v value) { v.boolean(&w.Compression) }},
 		{"handshake_timeout", func(v value) { v.seconds(&w.HandshakeTimeoutNanos) }},
 		{"ping_interval", func(v value) { v.duration(&w.PingIntervalNanos) }},
-		{"authorization authentication", func(v value) { w.takeAuthorization(v) }},
+		{"authorization authentication", func(v value) { takeOverride(v, &w.User, &w.Password, &w.Token, &w.AuthTimeoutNanos) }},
 		{"no_auth_user", func(v value) { v.text(&w.NoAuthUser) }},
 		{"jwt_cookie", func(v value) { v.text(&w.JWTCookie) }},
 		{"user_cookie", func(v value) { v.text(&w.UserCookie) }},
@@ -66,17 +66,18 @@ func (w *WebSocket) take(v value) {
 	})
 }
 
-func (w *WebSocket) takeAuthorization(v value) {
+// takeOverride reads the authorization block of a listener, which replaces the server's.
+func takeOverride(v value, user, password, token *string, timeoutNanos *int64) {
 	v.block([]field{
-		{"user username", func(v value) { v.text(&w.User) }},
-		{"password pass", func(v value) { v.secret(&w.Password) }},
-		{"token", func(v value) { v.secret(&w.Token) }},
-		{"timeout", func(v value) { v.seconds(&w.AuthTimeoutNanos) }},
+		{"user username", func(v value) { v.text(user) }},
+		{"password pass", func(v value) { v.secret(password) }},
+		{"token", func(v value) { v.secret(token) }},
+		{"timeout", func(v value) { v.seconds(timeoutNanos) }},
 	})
-	if w.User != "" && w.Token != "" {
+	if *user != "" && *token != "" {
 		v.problem("Cannot have a user/pass and token")
 	}
-	if w.Password != "" && w.User == "" {
+	if *password != "" && *user == "" {
 		v.problem("a password without a user would protect nothing; add the user, or use a token")
 	}
 }
@@ -128,17 +129,22 @@ func (c *Config) checkWebSocket(add func(string, ...any)) {
 		add("websocket requires TLS configuration, or no_tls: true")
 	}
 	w.TLS.checkCertificate("websocket", add)
-	if w.NoAuthUser != "" && c.AccountOf(w.NoAuthUser) == "" {
-		add("websocket no_auth_user: %q not present as user or nkey in authorization block or account configuration", w.NoAuthUser)
+	c.checkOverride("websocket", w.User, w.Token, w.NoAuthUser, add)
+}
+
+// checkOverride validates the authentication that the block of a listener has in place of the server's.
+func (c *Config) checkOverride(block, user, token, noAuthUser string, add func(string, ...any)) {
+	if noAuthUser != "" && c.AccountOf(noAuthUser) == "" {
+		add("%s no_auth_user: %q not present as user or nkey in authorization block or account configuration", block, noAuthUser)
 	}
 	users := len(c.Authorization.Users) > 0
 	for _, a := range c.Accounts {
 		users = users || len(a.Users) > 0
 	}
-	if users && w.User != "" {
-		add("websocket authentication username not compatible with presence of users/nkeys")
+	if users && user != "" {
+		add("%s authentication username not compatible with presence of users/nkeys", block)
 	}
-	if users && w.Token != "" {
-		add("websocket authentication token not compatible with presence of users/nkeys")
+	if users && token != "" {
+		add("%s authentication token not compatible with presence of users/nkeys", block)
 	}
 }

@@ -85,6 +85,7 @@ func (s *testServer) startWeir(file string) {
 	s.http = "http://" + p.monitor.addr().String()
 	s.addresses = map[auth.ConnType]string{
 		auth.Standard: p.host.Addr().String(), auth.WebSocket: fmt.Sprint(p.host.WebAddr()), auth.LeafNode: fmt.Sprint(p.host.LeafAddr()),
+		auth.MQTT: fmt.Sprint(p.host.MQTTAddr()),
 	}
 }
 
@@ -102,7 +103,7 @@ func (s *testServer) startReference(file string) {
 	s.http = "http://" + r.MonitorAddr().String()
 	s.addresses = map[auth.ConnType]string{
 		auth.Standard: r.Addr().String(), auth.WebSocket: fmt.Sprint("127.0.0.1:", varz.Websocket.Port),
-		auth.LeafNode: fmt.Sprint("127.0.0.1:", varz.LeafNode.Port),
+		auth.LeafNode: fmt.Sprint("127.0.0.1:", varz.LeafNode.Port), auth.MQTT: fmt.Sprint("127.0.0.1:", varz.MQTT.Port),
 	}
 }
 

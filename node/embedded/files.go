@@ -26,14 +26,15 @@ type portsFile struct {
 	Monitoring []string `json:"monitoring,omitempty"`
 	Cluster    []string `json:"cluster,omitempty"`
 	WebSocket  []string `json:"websocket,omitempty"`
+	MQTT       []string `json:"mqtt,omitempty"`
 	LeafNodes  []string `json:"leafnodes,omitempty"`
 	Profile    []string `json:"profile,omitempty"`
 }
 
 // listeners holds a server's listen addresses; nil for a closed port. URLs indicate where TLS is required.
 type listeners struct {
-	client, monitoring, cluster, web, leafs, profile net.Addr
-	clientTLS, clusterTLS, webTLS, monitoringTLS     bool
+	client, monitoring, cluster, web, mqtt, leafs, profile net.Addr
+	clientTLS, clusterTLS, webTLS, mqttTLS, monitoringTLS  bool
 }
 
 func scheme(tls bool) string {
@@ -64,6 +65,7 @@ func writePorts(dir string, l listeners) (string, error) {
 	}
 	p := portsFile{Nats: urls(scheme(l.clientTLS), l.client), Cluster: urls(scheme(l.clusterTLS), l.cluster)}
 	p.WebSocket, p.LeafNodes = urls(webScheme(l.webTLS), l.web), urls("nats", l.leafs)
+	p.MQTT = urls(mqttScheme(l.mqttTLS), l.mqtt)
 	p.Monitoring, p.Profile = urls(httpScheme(l.monitoringTLS), l.monitoring), urls("http", l.profile)
 	text, err := json.Marshal(p)
 	if err != nil {

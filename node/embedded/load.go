@@ -34,6 +34,7 @@ type settings struct {
 
 	guard     *tcp.Guard // of the connections of clients; nil without TLS
 	web       *host.Web  // nil without WebSockets
+	mqtt      *host.MQTT // nil without MQTT
 	leafNodes *host.LeafNodes
 	routes    *cluster.Options // nil without a cluster
 
@@ -131,6 +132,9 @@ func (s *settings) loadFiles(previous *settings) error {
 	}
 	if s.web, err = hostWeb(&s.Config); err != nil {
 		return fmt.Errorf("websocket: %w", err)
+	}
+	if s.mqtt, err = hostMQTT(&s.Config); err != nil {
+		return fmt.Errorf("mqtt: %w", err)
 	}
 	if err := s.loadLeafNodes(); err != nil {
 		return fmt.Errorf("leafnodes: %w", err)

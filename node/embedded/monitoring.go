@@ -197,6 +197,7 @@ func (m *monitoring) Server() monitor.Server {
 	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared, account) }
 	s.Leaf = leafMonitorConfig(&c.Config, m.attached())
 	s.WebSocket = shownWeb(c, m.attached())
+	s.MQTT = shownMQTT(c, m.attached())
 	shown := protection(&c.Config)
 	s.TLSRequired, s.TLSVerify = shown.Required, shown.Verify
 	if c.TLS != nil {

@@ -118,6 +118,7 @@ func (p *process) start(ctx context.Context) (err error) {
 	}
 	p.announceTLS()
 	p.announceWeb()
+	p.announceMQTT()
 	p.announceLeafNodes()
 	if err := writePid(p.PidFile); err != nil {
 		return errors.Join(err, p.host.Shutdown(), p.closeHTTP())
@@ -136,7 +137,7 @@ func (p *process) closeHTTP() error { return errors.Join(p.profiler.close(), p.m
 func (p *process) listeners(c *config.Config) listeners {
 	return listeners{
 		client: p.host.Addr(), monitoring: p.monitor.addr(), cluster: p.host.ClusterAddr(), web: p.host.WebAddr(), leafs: p.host.LeafAddr(),
-		profile: p.profiler.addr(), monitoringTLS: c.Monitoring.TLS,
+		profile: p.profiler.addr(), monitoringTLS: c.Monitoring.TLS, mqtt: p.host.MQTTAddr(), mqttTLS: c.MQTT.TLS != nil,
 		clientTLS: protection(c).Required, clusterTLS: c.Cluster.TLS != nil, webTLS: c.WebSocket.TLS != nil,
 	}
 }
@@ -189,6 +190,7 @@ func (p *process) options() (host.Options, error) {
 		DontListen:    p.given.DontListen,
 		Guard:         p.guard,
 		Web:           p.web,
+		MQTT:          p.mqtt,
 		LeafNodes:     p.linkedLeafNodes(),
 		Cluster:       p.routes,
 		ProxyProtocol: p.ProxyProtocol,

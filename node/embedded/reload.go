@@ -92,7 +92,8 @@ func keepResolved(next, started *settings) {
 // change returns the reloaded settings for the host, except those of routes.
 func (p *process) change(next *settings, users bool) (host.Change, error) {
 	c := host.Change{
-		Guard: next.guard, WebGuard: next.webGuard(), LeafNodes: next.linkedLeafNodes(), Trace: traceOptions(&next.Log),
+		Guard: next.guard, WebGuard: next.webGuard(), MQTTGuard: next.mqttGuard(), LeafNodes: next.linkedLeafNodes(),
+		Trace:         traceOptions(&next.Log),
 		WriteDeadline: time.Duration(next.WriteDeadlineNanos), WritePolicy: tcp.WritePolicy(next.WriteTimeout),
 	}
 	limits := clientLimits(&next.Config)
@@ -115,6 +116,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		c.JetStream = new(jetStream(&next.JetStream, next.dataDir))
 	}
 	c.Clients.LeafNodes = leafEngineConfig(&next.Config)
+	c.Clients.MQTT = mqttEngineConfig(&next.Config)
 	if !users {
 		return c, nil
 	}

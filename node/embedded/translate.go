@@ -55,6 +55,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Limits:        clientLimits(&s.Config),
 		Protection:    protection(&s.Config),
 		WebSockets:    webSocketEndpoint(&s.Config),
+		MQTT:          mqttEngineConfig(&s.Config),
 		LeafNodes:     leafEngineConfig(&s.Config),
 		Linked:        leafEnabled(&s.Config),
 		Claims:        resolves(&s.Config),
@@ -195,6 +196,10 @@ func authConfig(s *settings) auth.Config {
 		if w.Overrides() {
 			a.WebSockets = &auth.Override{User: w.User, Password: w.Password, Token: w.Token, NoAuthUser: w.NoAuthUser}
 		}
+	}
+	a.MapMQTT = c.MQTT.MapsCertificates()
+	if m := &c.MQTT; m.Overrides() {
+		a.MQTT = &auth.Override{User: m.User, Password: m.Password, Token: m.Token, NoAuthUser: m.NoAuthUser}
 	}
 	a.LeafNodes, a.MapLeafNodes = leafUsers(c), c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.Callout, a.Zone = calloutConfig(c), zone

@@ -45,8 +45,8 @@ func hostWeb(c *config.Config) (*host.Web, error) {
 	}
 	sockets := &tcp.WebSockets{
 		Timeout: time.Duration(w.HandshakeTimeoutNanos), SameOrigin: w.SameOrigin, Compression: w.Compression,
-		LeafNodes: c.LeafNodes.Port != 0,
-		Cookies:   tcp.Credentials{JWT: w.JWTCookie, User: w.UserCookie, Password: w.PasswordCookie, Token: w.TokenCookie},
+		LeafNodes: c.LeafNodes.Port != 0, MQTT: c.MQTT.Port != 0,
+		Cookies: tcp.Credentials{JWT: w.JWTCookie, User: w.UserCookie, Password: w.PasswordCookie, Token: w.TokenCookie},
 	}
 	for _, text := range w.AllowedOrigins {
 		origin, err := tcp.ParseOrigin(text)

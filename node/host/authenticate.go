@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"weir/node/auth"
+	"weir/node/broker"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -73,22 +74,25 @@ const AuthRestartsMax = 2
 // Deprecated: Use AuthRestartsMax.
 const RejudgementsMax = AuthRestartsMax
 
+// login asks the broker for the undecided result of one CONNECT. Host.mu is held.
+type login func(*broker.Broker) *auth.AuthResult
+
 // authenticate authenticates a CONNECT outside the engine. It returns nil if that is cheap enough for the engine to do.
-func (h *Host) authenticate(id ident.Conn, args []byte) *auth.AuthResult {
-	result := h.authenticateOnce(id, args, nil)
+func (h *Host) authenticate(id ident.Conn, login login) *auth.AuthResult {
+	result := h.authenticateOnce(id, login, nil)
 	// The engine decides again if a reload has overtaken the result, which takes its time, and it cannot wait for a callout.
 	for i := 0; i < AuthRestartsMax && result != nil; i++ {
-		if current, _ := h.consider(id, args); !current.Outdates(result) {
+		if current, _ := h.consider(id, login); !current.Outdates(result) {
 			break
 		}
-		result = h.authenticateOnce(id, args, result)
+		result = h.authenticateOnce(id, login, result)
 	}
 	return result
 }
 
 // authenticateOnce is one attempt of authenticate. earlier is the result of the attempt before, or nil.
-func (h *Host) authenticateOnce(id ident.Conn, args []byte, earlier *auth.AuthResult) *auth.AuthResult {
-	result, address := h.consider(id, args)
+func (h *Host) authenticateOnce(id ident.Conn, login login, earlier *auth.AuthResult) *auth.AuthResult {
+	result, address := h.consider(id, login)
 	if result == nil || !result.Costly() {
 		return nil
 	}
@@ -97,7 +101,7 @@ func (h *Host) authenticateOnce(id ident.Conn, args []byte, earlier *auth.AuthRe
 	}
 	h.authSlots.begin(address)
 	// While waiting, the client may have left, its account may have been resolved, or its password may have been cached.
-	if result, _ = h.consider(id, args); result != nil {
+	if result, _ = h.consider(id, login); result != nil {
 		result.Decide()
 	}
 	h.authSlots.end() // a callout does not need the slot
@@ -120,7 +124,7 @@ func (h *Host) lookUp(account, address string) {
 	h.options.FindAccount(account)
 }
 
-func (h *Host) consider(id ident.Conn, args []byte) (*auth.AuthResult, string) {
+func (h *Host) consider(id ident.Conn, login login) (*auth.AuthResult, string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.conns[id]
@@ -131,7 +135,7 @@ func (h *Host) consider(id ident.Conn, args []byte) (*auth.AuthResult, string) {
 	if err != nil {
 		address = c.Address().String()
 	}
-	return h.node.Engine().Broker().Consider(id, args), address
+	return login(h.node.Engine().Broker()), address
 }
 
 // reauthenticate authenticates the connected clients against reloaded users. A second round covers clients that connected meanwhile, and the

@@ -26,6 +26,8 @@ type connection struct {
 	port auth.ConnType
 	// tls is the state after the TLS handshake of an accepted connection, or nil. Host.mu guards it.
 	tls *tls.ConnectionState
+	// mqttVersion is the mqttwire.Version of an MQTT client, for the protocol trace.
+	mqttVersion atomic.Uint32
 	// parted is set once Host.Part has sent the client away. Host.mu guards it.
 	parted bool
 

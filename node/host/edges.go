@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"weir/node/auth"
+	"weir/node/broker"
 	"weir/node/event"
 	"weir/spec/ident"
+	"weir/transport/mqttwire"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -46,7 +48,10 @@ func (n *network) Send(out []event.ConnOut) {
 		if c == nil {
 			continue
 		}
-		if o.Gate || o.Admit || o.Limits != (wire.Limits{}) {
+		if o.Limits != (wire.Limits{}) {
+			c.LimitPackets(o.Limits.PayloadBytes)
+		}
+		if !c.MQTT() && (o.Gate || o.Admit || o.Limits != (wire.Limits{})) {
 			gate, admit, limits := o.Gate, o.Admit, o.Limits
 			c.Control(func(p *wire.Parser) {
 				if gate {
@@ -73,7 +78,11 @@ func (n *network) Send(out []event.ConnOut) {
 			c.Stall(time.Duration(o.StallNanos))
 		}
 		if len(o.Bytes) > 0 {
-			n.tracer.Load().sent(o.Conn, o.Bytes)
+			if c.MQTT() {
+				n.tracer.Load().sentPackets(o.Conn, mqttwire.Version(c.mqttVersion.Load()), o.Bytes)
+			} else {
+				n.tracer.Load().sent(o.Conn, o.Bytes)
+			}
 			c.Queue(o.Bytes)
 			n.touched = append(n.touched, c.Conn)
 		}
@@ -129,7 +138,8 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 		}
 		var result *auth.AuthResult
 		if isConnect(ops[0]) {
-			result = (*Host)(c).authenticate(id, ops[0].Args)
+			args := ops[0].Args
+			result = (*Host)(c).authenticate(id, func(b *broker.Broker) *auth.AuthResult { return b.Consider(id, args) })
 		}
 		ops = ops[c.operate(id, ops[:n], result):]
 		if len(ops) > 0 {
@@ -142,17 +152,22 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 func (c *clients) operate(id ident.Conn, ops []wire.Op, result *auth.AuthResult) int {
 	c.mesh.AwaitClosed()
 	c.mu.Lock()
-	ops = (*Host)(c).takeTurn(id, ops)
-	if c.ended {
-		c.mu.Unlock() // the server is shutting down
-		return len(ops)
+	ops = ops[:(*Host)(c).takeTurn(id, len(ops), isConnect(ops[0]))]
+	(*Host)(c).stepClient(len(ops), event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: result})
+	return len(ops)
+}
+
+// stepClient is stepLocked for an input with n operations or packets of a client.
+func (h *Host) stepClient(n int, in event.Input) {
+	if h.ended {
+		h.mu.Unlock() // the server is shutting down
+		return
 	}
 	inlineBytes := InlineBytesMax
-	if len(ops) == 1 {
+	if n == 1 {
 		inlineBytes = InlineSharedBytesMax
 	}
-	(*Host)(c).stepLocked(inlineBytes, event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: result})
-	return len(ops)
+	h.stepLocked(inlineBytes, in)
 }
 
 // Refused reports a protocol error to the node.

@@ -50,6 +50,8 @@ type Options struct {
 	Guard *tcp.Guard
 	// Web configures the WebSocket port, or is nil.
 	Web *Web
+	// MQTT configures the MQTT port, or is nil.
+	MQTT *MQTT
 	// LeafNodes configures leaf connections, or is nil.
 	LeafNodes *LeafNodes
 	// Claims, if not nil, answers system requests about account JWTs and the process. Each call has its own goroutine; those about
@@ -82,6 +84,7 @@ type Host struct {
 	options  Options
 	listener net.Listener // nil with DontListen
 	web      net.Listener // nil without WebSockets
+	mqtt     net.Listener // nil without MQTT
 	// leafNodes is the leaf node port, or nil.
 	leafNodes net.Listener
 	// leafs holds the current leaf node settings; a reload replaces them.
@@ -159,7 +162,7 @@ func New(options Options) (*Host, error) {
 	if err := h.openClients(); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(h.openWeb(), h.openLeafNodes(), h.openCluster()); err != nil {
+	if err := errors.Join(h.openWeb(), h.openMQTT(), h.openLeafNodes(), h.openCluster()); err != nil {
 		h.mesh.Stop()
 		return nil, errors.Join(err, h.closeListeners())
 	}
@@ -316,6 +319,12 @@ func (h *Host) accept(sock *net.TCPConn, way auth.ConnType) {
 	case way == auth.WebSocket:
 		start, guard = event.TLSFirst, h.options.Web.Guard
 		c.Upgrade(h.options.Web.Sockets)
+	case way == auth.MQTT:
+		guard = h.options.MQTT.Guard
+		if guard != nil {
+			start = event.TLSFirst
+		}
+		c.UseMQTT()
 	case way == auth.LeafNode:
 		if guard = h.leafs.Load().Guard; guard.Waits() {
 			start = event.TLSFirst
@@ -434,6 +443,9 @@ func (h *Host) Disconnect(n int) int {
 	left := len(h.conns) - len(victims)
 	h.mu.Unlock()
 	for _, c := range victims {
+		if c.MQTT() {
+			h.step(event.Input{Kind: event.Part, Conn: ident.Conn(c.ID())}) // the engine tells the client why
+		}
 		c.Close(wire.ServerShutdown, false)
 	}
 	return left

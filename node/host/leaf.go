@@ -58,8 +58,10 @@ func (h *Host) LeafAddr() net.Addr {
 func (h *Host) closeListeners() error {
 	h.remotes.StopDialing()
 	errs := []error{h.closeClients(), h.closeWeb()}
-	if h.leafNodes != nil {
-		errs = append(errs, h.leafNodes.Close())
+	for _, listener := range []net.Listener{h.leafNodes, h.mqtt} {
+		if listener != nil {
+			errs = append(errs, listener.Close())
+		}
 	}
 	return errors.Join(errs...)
 }

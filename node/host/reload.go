@@ -25,8 +25,8 @@ type Change struct {
 	JetStream *engine.JetStream
 	// Guard holds the TLS settings for new clients, or nil.
 	Guard *tcp.Guard
-	// WebGuard is the same for WebSockets.
-	WebGuard *tcp.Guard
+	// WebGuard and MQTTGuard are the same for WebSockets and for the MQTT port.
+	WebGuard, MQTTGuard *tcp.Guard
 	// LeafNodes replaces the settings for leaf nodes, except for the address; nil keeps them.
 	LeafNodes *LeafNodes
 	// Unlink lists deleted accounts, whose remotes are not dialed.
@@ -55,6 +55,9 @@ func (h *Host) Reload(change Change) {
 		next := *web
 		next.Guard = change.WebGuard
 		h.options.Web = &next
+	}
+	if mqtt := h.options.MQTT; mqtt != nil {
+		h.options.MQTT = &MQTT{Listen: mqtt.Listen, Guard: change.MQTTGuard}
 	}
 	if change.LeafNodes != nil {
 		h.leafs.Store(change.LeafNodes)

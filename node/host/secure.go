@@ -32,6 +32,10 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 		in.ConnType = auth.LeafWebSocket
 		host.leafOpened(c, " over WebSocket")
 	}
+	if c.Web() && c.MQTT() {
+		in.ConnType = auth.MQTTWebSocket
+		host.tracer.Load().rename(id, connName(c))
+	}
 	if h.State != nil {
 		in.TLS = &event.TLS{Version: versionName(h.State.Version), Cipher: tls.CipherSuiteName(h.State.CipherSuite), First: h.First}
 		if len(h.State.VerifiedChains) > 0 {
@@ -57,6 +61,8 @@ func (h *Host) checkPins(c *connection) error {
 	switch c.port {
 	case auth.WebSocket:
 		guard = h.options.Web.Guard
+	case auth.MQTT:
+		guard = h.options.MQTT.Guard
 	case auth.LeafNode:
 		guard = h.leafs.Load().Guard
 	}
@@ -83,11 +89,15 @@ func (h *Host) clientName(id ident.Conn) string {
 
 func connName(c *connection) string {
 	way := auth.Standard
-	if c.Web() {
-		way = auth.WebSocket
-	}
-	if c.Leaf() {
+	switch {
+	case c.Leaf():
 		way = auth.LeafNode
+	case c.MQTT() && c.Web():
+		way = auth.MQTTWebSocket
+	case c.MQTT():
+		way = auth.MQTT
+	case c.Web():
+		way = auth.WebSocket
 	}
 	return clientName(ident.Conn(c.ID()), c.Address().String(), way)
 }

@@ -10,6 +10,7 @@ import (
 
 	"weir/node/auth"
 	"weir/spec/ident"
+	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
 
@@ -42,6 +43,8 @@ type traced struct {
 	name   string
 	parser *wire.Parser // parses outgoing bytes
 	ops    []wire.Op
+	// packets takes the place of parser from the first output to an MQTT client on.
+	packets *mqttwire.Parser
 }
 
 // newTracer returns nil when the log shows neither debugging nor tracing.
@@ -70,6 +73,13 @@ func (t *tracer) add(name string, id ident.Conn) *traced {
 	t.conns[id] = c
 	t.mu.Unlock()
 	return c
+}
+
+// rename changes the name of a connection that has had no traffic.
+func (t *tracer) rename(id ident.Conn, name string) {
+	if t.find(id) != nil {
+		t.add(name, id)
+	}
 }
 
 // clientName returns the prefix of log lines about a connection.
@@ -136,8 +146,7 @@ func (t *tracer) sent(id ident.Conn, bytes []byte) {
 }
 
 func (t *tracer) show(c *traced, arrow string, op *wire.Op) {
-	ctx := context.Background()
-	t.log.Log(ctx, LevelTrace, fmt.Sprintf("%s - %s [%s]", c.name, arrow, describe(op)))
+	t.log.Log(context.Background(), LevelTrace, fmt.Sprintf("%s - %s [%s]", c.name, arrow, describe(op)))
 	if op.Kind != wire.KindPub && op.Kind != wire.KindMsg {
 		return
 	}
@@ -145,11 +154,15 @@ func (t *tracer) show(c *traced, arrow string, op *wire.Op) {
 	if t.options.HeadersOnly {
 		text = op.Header
 	}
+	t.showPayload(c, arrow, text)
+}
+
+func (t *tracer) showPayload(c *traced, arrow string, text []byte) {
 	more := ""
 	if t.options.BytesMax > 0 && len(text) > t.options.BytesMax {
 		text, more = text[:t.options.BytesMax], "..."
 	}
-	t.log.Log(ctx, LevelTrace, fmt.Sprintf("%s - %s MSG_PAYLOAD: [%q%s]", c.name, arrow, text, more))
+	t.log.Log(context.Background(), LevelTrace, fmt.Sprintf("%s - %s MSG_PAYLOAD: [%q%s]", c.name, arrow, text, more))
 }
 
 // describe formats the control line of an operation.

@@ -7,7 +7,6 @@ import (
 	"weir/node/engine"
 	"weir/node/internal/fairshare"
 	"weir/spec/ident"
-	"weir/transport/wire"
 )
 
 // turns throttles accounts that use much engine time, so that others are served promptly. It is inactive while all clients share one
@@ -63,20 +62,20 @@ func (h *Host) workFor(account string, admitted bool) {
 	t.admitted = admitted
 }
 
-// takeTurn waits until the client's account may use the engine and returns the operations to run now. Host.mu is held, and released while
-// waiting.
-func (h *Host) takeTurn(id ident.Conn, ops []wire.Op) []wire.Op {
+// takeTurn waits until the client's account may use the engine and returns how many of its n operations to run now. connects says that the
+// first is a CONNECT. Host.mu is held, and released while waiting.
+func (h *Host) takeTurn(id ident.Conn, n int, connects bool) int {
 	t := &h.turns
 	if !h.node.Engine().Shared() {
-		return ops
+		return n
 	}
-	if isConnect(ops[0]) {
-		return ops[:1] // later operations may belong to another account
+	if connects {
+		return 1 // later operations may belong to another account
 	}
 	if account := h.node.Engine().Broker().AccountOf(id); h.awaitTurn(account) || t.shares.Shared(account, (*clock)(h).Now().Mono) {
-		return ops[:min(len(ops), sharedOpsMax)]
+		return min(n, sharedOpsMax)
 	}
-	return ops
+	return n
 }
 
 // awaitTurn waits until an account may use the engine and reports whether it had to wait. Host.mu is held, and released while waiting. Only

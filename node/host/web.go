@@ -59,8 +59,8 @@ func (h *Host) WebAddr() net.Addr {
 func (h *Host) runAll() error {
 	h.remotes.Update(h.leafs.Load().Remotes)
 	others := 0
-	ended := make(chan error, 2)
-	for way, listener := range map[auth.ConnType]net.Listener{auth.WebSocket: h.web, auth.LeafNode: h.leafNodes} {
+	ended := make(chan error, 3)
+	for way, listener := range map[auth.ConnType]net.Listener{auth.WebSocket: h.web, auth.LeafNode: h.leafNodes, auth.MQTT: h.mqtt} {
 		if listener != nil {
 			others++
 			go func() { ended <- h.acceptLoop(listener, way) }()

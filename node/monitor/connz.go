@@ -54,6 +54,8 @@ type connInfo struct {
 	Issuer        string      `json:"issuer_key,omitempty"`
 	NameTag       string      `json:"name_tag,omitempty"`
 	Tags          []string    `json:"tags,omitempty"`
+	MQTTClient    string      `json:"mqtt_client,omitempty"`
+	MQTTVersion   string      `json:"mqtt_version,omitempty"`
 }
 
 // peerCert describes a certificate that a client sent.
@@ -175,7 +177,7 @@ func (r *request) connz() (*connz, error) {
 		return nil, errLongFilter
 	}
 	selection := &Selection{
-		Subject: filter, Account: q.account, User: q.user, ID: q.cid, Nothing: q.mqtt != "", Offset: q.offset, Limit: q.limit, sort: q.sort,
+		Subject: filter, Account: q.account, User: q.user, ID: q.cid, MQTTClient: q.mqtt, Offset: q.offset, Limit: q.limit, sort: q.sort,
 	}
 	snapshot := r.source.Snapshot(Want{
 		Connections: q.state&stateOpen != 0, Closed: q.state&stateClosed != 0, Subscriptions: q.list || q.details, Select: selection,
@@ -204,6 +206,11 @@ func (q *connzQuery) describe(c *Connection, now int64) connInfo {
 	}
 	if c.WebSocket {
 		info.Type = "websocket"
+	}
+	if c.MQTT {
+		info.Type = "mqtt"
+		info.MQTTClient = c.MQTTClient
+		info.MQTTVersion = c.MQTTVersion
 	}
 	if c.Leaf {
 		info.Kind, info.Type = "Leafnode", ""

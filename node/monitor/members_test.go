@@ -13,7 +13,6 @@ import (
 const (
 	noGateways  = "there are no gateways"
 	noLeafNodes = "there are no leaf nodes"
-	noMQTT      = "MQTT is refused"
 	noOCSP      = "OCSP is refused"
 	noProxies   = "the PROXY protocol is refused"
 	noClaims    = "JWTs are shown by those who signed them; what follows from them is in other members"
@@ -40,7 +39,8 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		known     map[string]string
 	}{
 		{want: server.Varz{}, got: flatVarz{}, known: map[string]string{
-			"gateway": noGateways, "leaf": noLeafNodes, "mqtt": noMQTT, "ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
+			"gateway": noGateways, "leaf": noLeafNodes, "mqtt.tls_ocsp_peer_verify": noOCSP, "mqtt.ack_wait": "the option has no effect",
+			"ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
 			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies, "trusted_operators_claim": noClaims, "trusted_operators_jwt": noClaims,
 			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption,
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves",
@@ -49,7 +49,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 			"cluster.tls_cert_not_after": "the log warns of certificates of the cluster",
 		}},
 		{want: server.Connz{}, got: connz{}, known: map[string]string{
-			"connections.jwt": noClaims, "connections.mqtt_client": noMQTT, "connections.proxy": noProxies,
+			"connections.jwt": noClaims, "connections.proxy": noProxies,
 		}},
 		{want: server.Routez{}, got: routez{}, known: map[string]string{
 			"import": noRoutePool, "export": noRoutePool, "routes.import": noRoutePool, "routes.export": noRoutePool, "routes.account": noRoutePool,

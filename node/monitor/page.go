@@ -30,6 +30,8 @@ type Selection struct {
 	ID            ident.Conn
 	// Subject, unless empty, selects open connections with an overlapping subscription.
 	Subject string
+	// MQTTClient, unless empty, selects the connections with that MQTT client id.
+	MQTTClient string
 	// Nothing counts the connections without selecting any.
 	Nothing bool
 	// Offset and Limit are the page, not negative.
@@ -58,14 +60,14 @@ func (s *Selection) Begin(now int64) { s.now = now }
 // Covers reports whether the connections of an account are asked for.
 func (s *Selection) Covers(account string) bool { return s.Account == "" || s.Account == account }
 
-// Consider offers a connection. Only the fields for filtering and sorting have to be set: ID, Account, User, Reason, Subscriptions, the
-// times and the counters.
+// Consider offers a connection. Only the fields for filtering and sorting have to be set: ID, Account, User, MQTTClient, Reason,
+// Subscriptions, the times and the counters.
 func (s *Selection) Consider(c *Connection, at int) {
 	if !s.Covers(c.Account) {
 		return
 	}
 	s.Total++
-	if s.Nothing || s.ID != 0 && s.ID != c.ID || s.User != "" && s.User != c.User {
+	if s.Nothing || s.ID != 0 && s.ID != c.ID || s.User != "" && s.User != c.User || s.MQTTClient != "" && s.MQTTClient != c.MQTTClient {
 		return
 	}
 	candidate := Candidate{ID: c.ID, At: at}

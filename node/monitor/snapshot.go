@@ -104,6 +104,8 @@ type Server struct {
 	Routes  []Route
 	// WebSocket describes the websocket block.
 	WebSocket WebSocket
+	// MQTT describes the mqtt block.
+	MQTT MQTT
 	// Leaf is the configuration of leaf nodes.
 	Leaf LeafOptions
 	// Requests counts requests by path.
@@ -135,10 +137,35 @@ type WebSocket struct {
 	CertificateEnd   *jsapi.Time `json:"tls_cert_not_after,omitempty"`
 }
 
+// MQTT is the mqtt block as /varz shows it. It is zero without a listener.
+type MQTT struct {
+	Host           string      `json:"host,omitempty"`
+	Port           int         `json:"port,omitempty"`
+	NoAuthUser     string      `json:"no_auth_user,omitempty"`
+	AuthTimeout    json.Number `json:"auth_timeout,omitempty"`
+	TLSMap         bool        `json:"tls_map,omitempty"`
+	TLSTimeout     json.Number `json:"tls_timeout,omitempty"`
+	Pinned         []string    `json:"tls_pinned_certs,omitempty"`
+	Domain         string      `json:"js_domain,omitempty"`
+	MaxAckPending  int         `json:"max_ack_pending,omitempty"`
+	CertificateEnd *jsapi.Time `json:"tls_cert_not_after,omitempty"`
+}
+
+// MQTTSessions counts the stored MQTT state of an account, in the whole cluster.
+type MQTTSessions struct {
+	Account string
+	// Sessions includes those without a connection.
+	Sessions, Subscriptions int
+	// Queued counts the messages that wait for a session and are not in flight, Retained the retained ones.
+	Queued, Retained int
+}
+
 // Snapshot is the state of an engine at one moment.
 type Snapshot struct {
 	// NowNanos is the moment in unix nanoseconds.
 	NowNanos int64
+	// MQTT describes the sessions of the accounts for which this server leads them. It comes with Want.Usage.
+	MQTT []MQTTSessions
 	// Traffic holds the server's counters.
 	Traffic Traffic
 	// Subscriptions describes the interest of all accounts.
@@ -193,6 +220,8 @@ type Traffic struct {
 	// TotalConnections counts all connections since the start, and OpenConnections the current ones.
 	TotalConnections uint64
 	OpenConnections  int
+	// MQTTConnections counts the current ones of MQTT clients that have logged in.
+	MQTTConnections int
 }
 
 // Interest counts subscriptions.
@@ -238,6 +267,9 @@ type Connection struct {
 	Compression string
 	// WebSocket reports that the connection is a WebSocket.
 	WebSocket bool
+	// MQTT reports that the client speaks MQTT. MQTTClient is its client id, and MQTTVersion "3.1.1" or "5", once it has connected.
+	MQTT                    bool
+	MQTTClient, MQTTVersion string
 	// User is the name it authenticated as, Account the account it is bound to.
 	User, Account string
 	// AccountTag is the account's display name, if it has one. Issuer and Tags come from the user JWT.

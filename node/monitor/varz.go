@@ -77,7 +77,7 @@ type varzOptions struct {
 	Cluster          varzCluster   `json:"cluster"`
 	Gateway          empty         `json:"gateway"`
 	Leaf             LeafOptions   `json:"leaf"`
-	MQTT             empty         `json:"mqtt"`
+	MQTT             MQTT          `json:"mqtt"`
 	WebSocket        WebSocket     `json:"websocket"`
 	JetStream        varzJetStream `json:"jetstream"`
 	TLSTimeout       json.Number   `json:"tls_timeout"`
@@ -207,7 +207,7 @@ func (r *request) varz() *varz {
 	v.options = varzOptions{
 		ServerID: s.ID, ServerName: s.Name, Version: s.Version, Proto: 1, GitCommit: s.GitCommit, Go: s.GoVersion,
 		Host: s.Host, Port: s.Port, AuthRequired: s.AuthRequired, ConnectURLs: n.connectURLs(), WebURLs: n.webURLs(), WebSocket: s.WebSocket,
-		Leaf:           s.Leaf,
+		Leaf: s.Leaf, MQTT: s.MQTT,
 		MaxConnections: s.MaxConnections, MaxSubscriptions: s.MaxSubscriptions, PingInterval: s.PingIntervalNanos, PingMax: s.PingMax,
 		HTTPHost: s.HTTP.Host, HTTPPort: s.HTTP.Port, HTTPSPort: s.HTTP.TLSPort, HTTPBasePath: s.HTTP.BasePath,
 		AuthTimeout: Seconds(s.AuthTimeoutNanos), MaxControlLine: s.MaxControlLine, MaxPayload: s.MaxPayload, MaxPending: s.MaxPending,

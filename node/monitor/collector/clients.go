@@ -118,6 +118,7 @@ func (v *survey) selected(now int64) []monitor.Connection {
 		}
 		if !namesFit(&shown, &names) {
 			shown.Name, shown.Lang, shown.Version, shown.Tags = "", "", "", nil
+			shown.MQTTClient = ""
 			if t := shown.TLS; t != nil {
 				shown.TLS = &monitor.TLS{Version: t.Version, Cipher: t.Cipher, First: t.First}
 			}
@@ -139,7 +140,7 @@ func namesFit(c *monitor.Connection, left *int) bool {
 			fits(left, p.Subject)
 		}
 	}
-	return fits(left, c.Tags...) && fits(left, c.Name, c.Lang, c.Version)
+	return fits(left, c.Tags...) && fits(left, c.Name, c.Lang, c.Version, c.MQTTClient)
 }
 
 // fits deducts the most that texts can take in JSON from the bytes that are left, and reports whether those were enough.
@@ -290,6 +291,10 @@ func summarize(s *session.Session, c *monitor.Connection) {
 	c.Stalls = stats.Stalls
 	c.PendingBytes, c.Subscriptions = int64(s.PendingBytes()), len(s.Subs())
 	c.User, c.Account = s.Identity().User, s.Identity().Account
+	c.MQTTClient = ""
+	if m := s.MQTT(); m != nil {
+		c.MQTTClient = m.ClientID()
+	}
 }
 
 func showConnection(s *session.Session) monitor.Connection {
@@ -299,6 +304,10 @@ func showConnection(s *session.Session) monitor.Connection {
 	}
 	summarize(s, &shown)
 	shown.Leaf = s.Way().Leaf()
+	shown.MQTT = s.Way().MQTT()
+	if shown.MQTTClient != "" {
+		shown.MQTTVersion = s.MQTT().Version().String()
+	}
 	shown.AccountTag, shown.Issuer, shown.Tags = identity.AccountTag, identity.Issuer, identity.Tags
 	t := s.TLS()
 	if t == nil {

@@ -6,6 +6,7 @@ import (
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/monitor"
+	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
@@ -24,6 +25,8 @@ type closedClients struct {
 	listed, bare int
 	// slow and stale count those that were closed for that reason.
 	slow, stale uint64
+	// mqtt holds the open connections of MQTT clients that have logged in.
+	mqtt map[ident.Conn]struct{}
 }
 
 // closedClient is a closed connection. Its subscriptions are described on demand.
@@ -35,10 +38,22 @@ type closedClient struct {
 // Opened counts a new connection.
 func (v *Collector) Opened() { v.closed.opened++ }
 
+// connected counts a client that has logged in.
+func (c *closedClients) connected(s *session.Session) {
+	if !s.Way().MQTT() {
+		return
+	}
+	if c.mqtt == nil {
+		c.mqtt = map[ident.Conn]struct{}{}
+	}
+	c.mqtt[s.ID()] = struct{}{}
+}
+
 // Closed remembers a connection that is closed. It reports whether the client was too slow.
 func (v *Collector) Closed(s *session.Session) (slow bool) {
 	c := &v.closed
 	c.ended++
+	delete(c.mqtt, s.ID())
 	switch s.Closed() {
 	case wire.SlowConsumerPendingBytes, wire.SlowConsumerWriteDeadline:
 		c.slow++

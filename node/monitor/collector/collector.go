@@ -38,7 +38,7 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	s, want := monitor.Snapshot{NowNanos: now.Wall}, &v.want
 	s.Traffic = monitor.Traffic{
 		SlowConsumers: v.closed.slow, StaleConnections: v.closed.stale,
-		TotalConnections: v.closed.opened, OpenConnections: int(v.closed.opened - v.closed.ended),
+		TotalConnections: v.closed.opened, OpenConnections: int(v.closed.opened - v.closed.ended), MQTTConnections: len(v.closed.mqtt),
 	}
 	accounts := v.env.Accounts()
 	s.Tenants = make([]monitor.Tenant, len(accounts))
@@ -84,6 +84,9 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 		if want.Placement && s.JetStream != nil {
 			s.Cluster.Placement = v.env.Catalog().Report(new(c.View()))
 		}
+	}
+	if want.Usage {
+		s.MQTT = v.mqttSessions(accounts)
 	}
 	if want.Remote {
 		s.Remote = remoteInterest(accounts)

@@ -53,6 +53,7 @@ func (v *Collector) newEvent(kind string) advisory.Event {
 
 // Connected announces a client whose CONNECT was accepted.
 func (v *Collector) Connected(s *session.Session) {
+	v.closed.connected(s)
 	account := s.Identity().Account
 	v.announce("$SYS.ACCOUNT."+account+".CONNECT", func() any {
 		return &clientEvent{Event: v.newEvent(typeConnect), Server: v.signature(), Client: describeTagged(s)}

@@ -32,9 +32,11 @@ type Server struct {
 	Status       string `json:"status"`
 	LeadsCatalog bool   `json:"leads_catalog,omitempty"`
 	Clients      int    `json:"clients"`
-	Replicas     int    `json:"replicas"`
-	Leaders      int    `json:"leaders"`
-	StoredBytes  uint64 `json:"stored_bytes"`
+	// MQTTClients are those of Clients that speak MQTT.
+	MQTTClients int    `json:"mqtt_clients,omitempty"`
+	Replicas    int    `json:"replicas"`
+	Leaders     int    `json:"leaders"`
+	StoredBytes uint64 `json:"stored_bytes"`
 	// FreeBytes is the free space on the volume of the data directory; -1 if unknown.
 	FreeBytes   int64  `json:"free_bytes"`
 	MemoryBytes int64  `json:"memory_bytes"`
@@ -96,6 +98,7 @@ func describe(env Env) *Report {
 		Cluster: server.Cluster.Name, Members: snapshot.Versions.Servers, Lacking: map[string]int{},
 		Server: Server{
 			Name: server.Name, Release: server.Release, Status: "ok", Clients: snapshot.Traffic.OpenConnections, FreeBytes: -1,
+			MQTTClients: snapshot.Traffic.MQTTConnections,
 			MemoryBytes: server.MemoryBytes, AtMillis: snapshot.NowNanos / 1e6, Published: snapshot.Traffic.InMsgs, SyncNanos: snapshot.Syncs.SumNanos,
 		},
 	}

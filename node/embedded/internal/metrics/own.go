@@ -11,11 +11,20 @@ var (
 	queuePending = newFamily("weir_queue_pending", "Entries that wait in a queue of the server", "server_id", "queue")
 	queueActive  = newFamily("weir_queue_in_progress", "Entries of the queue that are being worked on", "server_id", "queue")
 	limitReached = newFamily("weir_limit_reached_total", "Times that a limit has refused, dropped or held back something", "server_id", "limit")
+	mqttClients  = newFamily("weir_mqtt_connections", "MQTT clients that are connected", "server_id")
 	recovering   = newFamily("weir_streams_recovering", "Streams that are not served yet after a start", "server_id")
 	writable     = newFamily("weir_storage_writable", "0 while the storage takes no changes, because it is full or has failed", "server_id")
 	syncs        = newFamily("weir_log_sync_seconds", "Time to write entries to the log and to sync it", "server_id")
 	commits      = newFamily("weir_commit_seconds", "Time from the proposal of an entry until a majority has synced it and it is applied",
 		"server_id")
+)
+
+// The MQTT state of an account, from the server that leads it.
+var (
+	mqttSessions      = newFamily("weir_mqtt_sessions", "MQTT sessions, with or without a connection", "server_id", "account")
+	mqttSubscriptions = newFamily("weir_mqtt_subscriptions", "Filters of MQTT sessions", "server_id", "account")
+	mqttQueued        = newFamily("weir_mqtt_queued_messages", "Messages that wait for an MQTT session and are not in flight", "server_id", "account")
+	mqttRetained      = newFamily("weir_mqtt_retained_messages", "Retained MQTT messages", "server_id", "account")
 )
 
 func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
@@ -25,6 +34,13 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 	}
 	for _, l := range s.Limits {
 		out <- prometheus.MustNewConstMetric(limitReached.desc, prometheus.CounterValue, number(l.Count), id, l.Name)
+	}
+	mqttClients.emit(out, number(s.Traffic.MQTTConnections), id)
+	for _, m := range s.MQTT {
+		mqttSessions.emit(out, number(m.Sessions), id, m.Account)
+		mqttSubscriptions.emit(out, number(m.Subscriptions), id, m.Account)
+		mqttQueued.emit(out, number(m.Queued), id, m.Account)
+		mqttRetained.emit(out, number(m.Retained), id, m.Account)
 	}
 	if s.JetStream == nil {
 		return

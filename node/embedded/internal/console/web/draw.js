@@ -26,7 +26,8 @@ export function drawActivities(activities) {
 export function drawServers(servers) {
   fill('servers', servers.map(s => {
     const free = s.free_bytes < 0 ? '' : bytes(s.free_bytes);
-    const figures = [whole(s.clients), whole(s.leaders), whole(s.replicas), bytes(s.stored_bytes), free, bytes(s.memory_bytes)];
+    const clients = s.mqtt_clients ? `${whole(s.clients)} (${whole(s.mqtt_clients)} MQTT)` : whole(s.clients);
+    const figures = [clients, whole(s.leaders), whole(s.replicas), bytes(s.stored_bytes), free, bytes(s.memory_bytes)];
     return html('tr', '', name(s.name), html('td', s.status, s.status), name(s.release ?? ''), ...figures.map(f => number(s.at_ms ? f : '')));
   }));
 }

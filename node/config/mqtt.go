@@ -1,0 +1,134 @@
+package config
+
+import (
+	"cmp"
+	"math"
+	"time"
+)
+
+// Defaults of the mqtt block.
+const (
+	DefaultMQTTMaxAckPending = 1024
+	DefaultMQTTMaxQueued     = 1_000_000
+	DefaultMQTTAPITimeout    = 5 * time.Second
+)
+
+// MQTT is the mqtt block.
+type MQTT struct {
+	// Host and Port are the address of the listener. Port 0 disables MQTT, also over WebSocket, and -1 picks a free port. An empty host listens
+	// on all addresses.
+	Host string
+	Port int
+	// TLS enables TLS if it is not nil.
+	TLS *TLS
+	// User, Password, Token and NoAuthUser override the corresponding top-level options for MQTT clients.
+	User, Password, Token, NoAuthUser string
+	// AuthTimeout overrides Authorization.TimeoutNanos unless it is 0.
+	AuthTimeout time.Duration
+	// MaxAckPending bounds the unacknowledged deliveries of a session.
+	MaxAckPending int
+	// MaxQueued bounds the messages that wait for a session.
+	MaxQueued int
+	// APITimeout is how long a client may wait for its session's storage.
+	APITimeout time.Duration
+	// Domain is the JetStream domain that is to keep the sessions. Only the server's own can.
+	Domain string
+	// Replicas is the number of copies of the sessions and messages of an account; 0 takes up to three servers.
+	Replicas int
+	// InactiveThreshold is the time after which the session of an absent client is dropped; 0 means never.
+	InactiveThreshold time.Duration
+	// RejectQoS2Publish closes a client that publishes with QoS 2. DowngradeQoS2Subscribe grants QoS 1 to those that ask for 2.
+	RejectQoS2Publish, DowngradeQoS2Subscribe bool
+}
+
+// Overrides reports whether the block opens a port with its own authentication.
+func (m *MQTT) Overrides() bool {
+	return m.Port != 0 && (m.User != "" || m.Token != "" || m.NoAuthUser != "")
+}
+
+// MapsCertificates reports whether the block opens a port whose clients are known by their certificates.
+func (m *MQTT) MapsCertificates() bool { return m.Port != 0 && m.TLS != nil && m.TLS.VerifyAndMap }
+
+func (m *MQTT) take(v value) {
+	v.block([]field{
+		{"listen", func(v value) { v.listen(&m.Host, &m.Port) }},
+		{"host net", func(v value) { v.text(&m.Host) }},
+		{"port", func(v value) { v.integer(&m.Port, -1, PortMax) }},
+		{"tls", func(v value) { m.TLS = takeWebTLS(v) }},
+		{"authorization authentication", func(v value) { takeOverride(v, &m.User, &m.Password, &m.Token, (*int64)(&m.AuthTimeout)) }},
+		{"no_auth_user", func(v value) { v.text(&m.NoAuthUser) }},
+		{"max_ack_pending max_pending max_inflight", func(v value) { v.integer(&m.MaxAckPending, 0, math.MaxUint16) }},
+		{"max_queued", func(v value) { v.integer(&m.MaxQueued, 0, math.MaxInt32) }},
+		{"js_api_timeout api_timeout", func(v value) { v.duration((*int64)(&m.APITimeout)) }},
+		{"js_domain", func(v value) { v.text(&m.Domain) }},
+		{"stream_replicas", func(v value) {
+			v.integer(&m.Replicas, math.MinInt32, math.MaxInt32)
+			m.Replicas = max(m.Replicas, 0)
+		}},
+		{"consumer_inactive_threshold consumer_auto_cleanup", func(v value) { v.duration((*int64)(&m.InactiveThreshold)) }},
+		{"reject_qos2_publish", func(v value) { v.boolean(&m.RejectQoS2Publish) }},
+		{"downgrade_qos2_subscribe", func(v value) { v.boolean(&m.DowngradeQoS2Subscribe) }},
+		ignored("ack_wait ackwait", "deliveries are repeated when the client reconnects, and only then", anyDuration),
+		ignored("consumer_replicas", "sessions have as many copies as their messages; see stream_replicas", anyNumber),
+		ignoredIfOn("consumer_memory_storage", "sessions are stored together with their messages"),
+	})
+}
+
+// checkMQTT validates the mqtt block.
+func (c *Config) checkMQTT(add func(string, ...any)) {
+	m := &c.MQTT
+	if m.Port == 0 {
+		return
+	}
+	m.TLS.checkCertificate("mqtt", add)
+	c.checkOverride("mqtt", m.User, m.Token, m.NoAuthUser, add)
+	if !c.JetStream.Enabled && c.Cluster.Port == 0 && c.LeafNodes.Port == 0 && len(c.LeafNodes.Remotes) == 0 {
+		add("mqtt requires JetStream to be enabled if running in standalone mode")
+	}
+}
+
+// completeMQTT replaces zero with the default.
+func (c *Config) completeMQTT() {
+	m := &c.MQTT
+	m.MaxAckPending = cmp.Or(m.MaxAckPending, DefaultMQTTMaxAckPending)
+	m.MaxQueued = cmp.Or(m.MaxQueued, DefaultMQTTMaxQueued)
+	m.APITimeout = cmp.Or(m.APITimeout, DefaultMQTTAPITimeout)
+}
+
+// noticeMQTT reports what nats-server would leave to the JetStream of other servers.
+func (c *Config) noticeMQTT(add func(string, ...any)) {
+	switch m := &c.MQTT; {
+	case m.Port == 0:
+	case !c.JetStream.Enabled:
+		add("MQTT clients will be refused: weir keeps their sessions in its own JetStream, which is not enabled on this server")
+	case m.Domain != "" && m.Domain != c.JetStream.Domain:
+		add("option \"js_domain\" has no effect in weir: MQTT sessions are kept in the server's own JetStream, not in domain %q", m.Domain)
+	}
+}
+
+// restOfMQTT is the mqtt block without its reloadable options.
+func restOfMQTT(c *Config) MQTT {
+	m := c.MQTT
+	if m.TLS != nil {
+		m.TLS = &TLS{VerifyAndMap: m.TLS.VerifyAndMap}
+	}
+	m.MaxQueued = 0
+	m.MaxAckPending = 0
+	m.Replicas = 0
+	m.InactiveThreshold = 0
+	return m
+}
+
+// mqttReload compares the mqtt block.
+func mqttReload(was, next *Config) []option {
+	a, b := &was.MQTT, &next.MQTT
+	return []option{
+		{name: "MQTT", was: restOfMQTT(was), next: restOfMQTT(next), secret: true},
+		{name: "MQTT TLS", was: a.TLS, next: b.TLS, line: reloaded("MQTT tls")},
+		{name: "MQTT MaxQueued", was: a.MaxQueued, next: b.MaxQueued, line: reloaded("MQTT max_queued = %v", b.MaxQueued)},
+		{name: "MQTT MaxAckPending", was: a.MaxAckPending, next: b.MaxAckPending, line: reloaded("MQTT max_ack_pending = %v", b.MaxAckPending)},
+		{name: "MQTT StreamReplicas", was: a.Replicas, next: b.Replicas, line: reloaded("MQTT stream_replicas = %v", b.Replicas)},
+		{name: "MQTT ConsumerInactiveThreshold", was: a.InactiveThreshold, next: b.InactiveThreshold,
+			line: reloaded("MQTT consumer_inactive_threshold = %v", b.InactiveThreshold)},
+	}
+}
