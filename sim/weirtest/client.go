@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"weir/transport/mqttwire"
 )
 
 // URL returns the addresses of servers, for nats.Connect; without servers, of all. In virtual time the connection needs Options as well.
@@ -60,34 +62,51 @@ func (c *Cluster) Connect(options ...nats.Option) *nats.Conn {
 	return nc
 }
 
-// listen opens a port for each server, except in virtual time, where real sockets cannot be used.
-func (c *Cluster) listen() error {
+// listen opens the ports of each server, except in virtual time, where real sockets cannot be used.
+func (c *Cluster) listen() (err error) {
 	for i, s := range c.servers {
 		if c.virtual {
 			s.port = 1 + i // An unused port, so that a connection without Options fails at once.
+			s.mqttPort = s.port + ServersMax
 			continue
 		}
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
+		if s.port, err = c.openPort(i, false); err != nil {
 			return err
 		}
-		s.port = l.Addr().(*net.TCPAddr).Port
-		c.listeners = append(c.listeners, l)
-		c.running.Add(1)
-		go c.accept(l, i)
+		if s.mqttPort, err = c.openPort(i, true); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
+func (c *Cluster) openPort(server int, mqtt bool) (port int, err error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, err
+	}
+	c.listeners = append(c.listeners, l)
+	c.running.Add(1)
+	go c.accept(l, server, mqtt)
+	return l.Addr().(*net.TCPAddr).Port, nil
+}
+
 // accept accepts clients until the cluster ends. The port stays open while the server is down, so that no other process takes it.
-func (c *Cluster) accept(l net.Listener, server int) {
+func (c *Cluster) accept(l net.Listener, server int, mqtt bool) {
 	defer c.running.Done()
 	for {
 		sock, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil && c.admit(sock, server, 0) == nil {
+		if err != nil {
+			continue
+		}
+		client := &conn{sock: sock, server: server}
+		if mqtt {
+			client.packets = mqttwire.NewParser(mqttLimits)
+		}
+		if c.admit(client) == nil {
 			_ = sock.Close() // the client sees that the server is down
 		}
 	}

@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"weir/disk/memfs"
+	"weir/node/auth"
 	"weir/node/event"
 	"weir/sim/internal/sched"
 	"weir/spec/ident"
+	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
 
@@ -25,6 +27,8 @@ type conn struct {
 	sock   net.Conn
 	client uint64 // the dialer; orders connections that arrive at the same instant
 	server int
+	// packets is the parser of an MQTT client, and nil for others. The loop owns it.
+	packets *mqttwire.Parser
 
 	// The fields below are owned by the loop.
 	id       ident.Conn
@@ -58,11 +62,11 @@ type delivery struct {
 const inBytesMax = 1 << 20
 
 // admit registers a client's socket and returns the server's greeting, or nil if the server is down.
-func (c *Cluster) admit(sock net.Conn, server int, client uint64) (greeting []byte) {
-	l := &conn{c: c, sock: sock, client: client, server: server}
+func (c *Cluster) admit(l *conn) (greeting []byte) {
+	l.c = c
 	l.changed.L = &c.mu
 	c.mu.Lock()
-	greeting = c.greetings[server]
+	greeting = c.greetings[l.server]
 	if c.over || greeting == nil {
 		c.mu.Unlock()
 		return nil
@@ -206,13 +210,22 @@ func (s *server) learnGreeting() {
 
 // open tells the node of a client.
 func (s *server) open(l *conn) {
-	if l != nil {
-		s.step(event.Input{Kind: event.Opened, Conn: l.id, Text: fmt.Sprintf("127.0.0.1:%d", 10_000+l.id%50_000)})
+	if l == nil {
+		return
 	}
+	in := event.Input{Kind: event.Opened, Conn: l.id, Text: fmt.Sprintf("127.0.0.1:%d", 10_000+l.id%50_000)}
+	if l.packets != nil {
+		in.ConnType = auth.MQTT
+	}
+	s.step(in)
 }
 
 // feed brings bytes of a client to the node.
 func (s *server) feed(l *conn, data []byte) {
+	if l != nil && l.packets != nil {
+		s.feedPackets(l, data)
+		return
+	}
 	for l != nil && len(data) > 0 && !l.refused {
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
@@ -313,7 +326,7 @@ func (w *wires) Send(out []event.ConnOut) {
 func (s *server) sendToClient(l *conn, data []byte) {
 	for len(data) > 0 {
 		at, n := l.toClient, len(data)
-		if s.c.virtual {
+		if s.c.virtual && l.packets == nil {
 			n = firstOpLen(data)
 			l.toClient += 2 // the clients' next instant; see Cluster.run
 		}

@@ -23,7 +23,7 @@ func (d *dialer) Dial(_, address string) (net.Conn, error) {
 			continue
 		}
 		near, far := net.Pipe()
-		if greeting := d.c.admit(far, i, d.client); greeting != nil {
+		if greeting := d.c.admit(&conn{sock: far, client: d.client, server: i}); greeting != nil {
 			return &clientEnd{Conn: near, unread: greeting}, nil
 		}
 		return nil, fmt.Errorf("%s does not run", name(i))

@@ -14,6 +14,8 @@
 // so an acknowledgement means that a majority has the message on disk; LazySync makes them acknowledge earlier, as nats-server does by
 // default. Everything is cleaned up when the test ends.
 //
+// MQTT clients connect to Cluster.MQTTAddress.
+//
 // In a bubble of testing/synctest time is virtual, and a test may wait for hours: see Simulate.
 //
 // Package faultgen generates faults for property tests, and cmd/internal/livecheck is a test of a larger program to learn from.

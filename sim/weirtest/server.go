@@ -23,11 +23,15 @@ import (
 // dataDir is the data directory on the simulated disks.
 const dataDir = "data"
 
+// payloadBytes is the servers' max_payload.
+const payloadBytes = 1 << 20
+
 // server is one machine: a disk, and a node while it runs.
 type server struct {
 	c     *Cluster
 	index int
-	port  int // where clients connect
+	// port is where NATS clients connect, and mqttPort where MQTT clients do.
+	port, mqttPort int
 
 	disk  *memfs.FS
 	lanes [2]lane
@@ -131,7 +135,7 @@ func (s *server) config() node.Config {
 		Auth: everybody, Seed: c.key.Draw("node", life), Boot: uint64(s.life),
 		Server: ident.Server(c.key.Draw("server", uint64(s.index)) | 1),
 		Limits: engine.Limits{
-			ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 64 << 20, Connections: 1 << 16,
+			ControlLineBytes: 4096, PayloadBytes: payloadBytes, PendingBytes: 64 << 20, Connections: 1 << 16,
 			PingIntervalNanos: 120e9, PingsOut: 2, AuthTimeoutNanos: 2e9,
 		},
 		JetStream: engine.JetStream{

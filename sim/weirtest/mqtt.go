@@ -1,0 +1,69 @@
+package weirtest
+
+import (
+	"fmt"
+	"net"
+
+	"weir/disk/memfs"
+	"weir/node/event"
+	"weir/transport/mqttwire"
+)
+
+// MQTTAddress returns where a server accepts MQTT clients, as "host:port". In virtual time only MQTTDialer reaches it.
+func (c *Cluster) MQTTAddress(server int) string {
+	c.t.Helper()
+	c.check([]int{server})
+	return c.servers[server].mqttAddress()
+}
+
+func (s *server) mqttAddress() string { return fmt.Sprintf("127.0.0.1:%d", s.mqttPort) }
+
+// MQTTDialer returns a function that connects to an MQTTAddress, in real and in virtual time. Call it once for each client, and give the
+// function to the client's library as its way to open connections.
+func (c *Cluster) MQTTDialer() func(address string) (net.Conn, error) {
+	if !c.virtual {
+		return func(address string) (net.Conn, error) { return net.Dial("tcp", address) }
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clients++
+	client := c.clients
+	return func(address string) (net.Conn, error) {
+		for i, s := range c.servers {
+			if s.mqttAddress() != address {
+				continue
+			}
+			near, far := net.Pipe()
+			if c.admit(&conn{sock: far, client: client, server: i, packets: mqttwire.NewParser(mqttLimits)}) == nil {
+				return nil, fmt.Errorf("%s does not run", name(i))
+			}
+			return &clientEnd{Conn: near, greeted: true}, nil
+		}
+		return nil, fmt.Errorf("no server has the MQTT address %s", address)
+	}
+}
+
+// mqttLimits are those of a server with the default max_payload.
+var mqttLimits = mqttwire.LimitsFor(payloadBytes)
+
+// feedPackets brings bytes of an MQTT client to the node.
+func (s *server) feedPackets(l *conn, data []byte) {
+	for len(data) > 0 && !l.refused {
+		packets, used, failure := l.packets.Feed(data, nil)
+		if s.c.virtual {
+			s.c.digest += memfs.Hash(l.client, string(data[:used]), uint64(s.c.now), uint64(l.server))
+		}
+		data = data[used:]
+		if len(packets) > 0 && packets[0].Type == mqttwire.CONNECT {
+			l.name = fmt.Sprintf("MQTT client %q", packets[0].Connect.ClientID)
+			s.c.note("%s connected to %s", l.name, name(s.index))
+		}
+		if len(packets) > 0 {
+			s.step(event.Input{Kind: event.Packets, Conn: l.id, Packets: packets})
+		}
+		if failure != nil {
+			l.refused = true
+			s.step(event.Input{Kind: event.Malformed, Conn: l.id, Malformed: failure})
+		}
+	}
+}
