@@ -50,7 +50,7 @@ func drillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 10, "number of rounds")
 	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
-	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand())
+	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand(), mqttDrillCommand())
 	return c
 }
 

@@ -63,6 +63,9 @@ type Row struct {
 	// WeirLazy is Weir with the sync_interval that the reference server has by default, and RatioLazy compares it with that default.
 	WeirLazy  *float64 `json:"weir_lazy,omitempty"`
 	RatioLazy *float64 `json:"ratio_lazy,omitempty"`
+	// Mosquitto is the figure of that broker in a row about MQTT, if it is installed. It keeps nothing on disk.
+	Mosquitto      *float64 `json:"mosquitto,omitempty"`
+	RatioMosquitto *float64 `json:"ratio_mosquitto,omitempty"`
 	// WeirCPU and PeerCPU are microseconds of processor time per operation that the server used, nil where unknown.
 	WeirCPU *float64 `json:"weir_cpu_us,omitempty"`
 	PeerCPU *float64 `json:"peer_cpu_us,omitempty"`
@@ -76,6 +79,7 @@ const (
 	lazyColumn
 	defaultColumn
 	alwaysColumn
+	mosquittoColumn
 	columnCount
 )
 
@@ -155,6 +159,9 @@ func (r *run) measure(w work, take sampler) ([]Row, error) {
 	if w.unsynced {
 		servers[lazyColumn] = nil
 	}
+	if !w.mqtt {
+		servers[mosquittoColumn] = nil
+	}
 	var samples [columnCount][]sample
 	limit := sampleMax
 	for round := range rounds {
@@ -178,7 +185,9 @@ func (r *run) measure(w work, take sampler) ([]Row, error) {
 				fmt.Fprintf(r.Progress, "failed, and is left out of this work: %v\n", err)
 				servers[column] = nil
 				samples[column] = nil
-				servers[alwaysColumn] = nil // it would hang as well
+				if column == defaultColumn {
+					servers[alwaysColumn] = nil // it would hang as well
+				}
 			}
 			if round == 0 && column == weirColumn {
 				limit = max(patienceMin, patienceFactor*time.Since(began))
@@ -200,7 +209,7 @@ func (r *run) sample(w work, server *contender, round int, limit time.Duration) 
 	ctx, cancel := context.WithTimeoutCause(r.ctx, limit, fmt.Errorf("it takes longer than %v", limit.Round(time.Second)))
 	defer cancel()
 	bounded.ctx = ctx
-	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax}
+	t := &trial{run: &bounded, server: server, work: w.name, dir: dir, round: round, payloadMax: w.payloadMax, mqtt: w.mqtt}
 	defer func() {
 		if err != nil && ctx.Err() != nil {
 			err = context.Cause(ctx) // the servers were killed, and all else follows from that
@@ -249,6 +258,8 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		row.RatioDefault = ratio(row.Weir, row.PeerDefault, more)
 		row.RatioAlways = ratio(row.Weir, row.PeerAlways, more)
 		row.RatioLazy = ratio(row.WeirLazy, row.PeerDefault, more)
+		row.Mosquitto = median(samples[mosquittoColumn], i, false)
+		row.RatioMosquitto = ratio(row.Weir, row.Mosquitto, more)
 		rows = append(rows, row)
 	}
 	if w.worst {

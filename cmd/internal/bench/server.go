@@ -29,6 +29,8 @@ type contender struct {
 	binary string
 	args   []string
 	extra  string // lines of its jetstream block
+	// mosquitto is set for that broker, which speaks only MQTT.
+	mosquitto bool
 
 	profile string // mode of its --profile flag, "" for none
 }
@@ -39,6 +41,7 @@ func contenders(ctx context.Context, o Options) (servers [columnCount]*contender
 	if !o.Peer {
 		return servers, nil
 	}
+	servers[mosquittoColumn] = findMosquitto()
 	binary := o.PeerBinary
 	if binary == "" {
 		if binary, err = BuildPeer(ctx, o.Progress); err != nil {

@@ -20,6 +20,9 @@ func WriteTable(out io.Writer, rows []Row) error {
 		if row.RatioBare != nil {
 			target += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
 		}
+		if row.Mosquitto != nil {
+			target += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), times(row.RatioMosquitto))
+		}
 		cells := []string{
 			row.Work, row.Unit, number(row.Weir), number(row.PeerDefault), times(row.RatioDefault), number(row.PeerAlways), times(row.RatioAlways),
 			number(row.WeirLazy), times(row.RatioLazy), times(row.WeirCPU), times(row.PeerCPU), "  " + target,

@@ -28,20 +28,29 @@ type trial struct {
 	conns  []*nats.Conn
 	// first is the node that the next client connects to; each takes the one after it.
 	first      int
-	payloadMax int // see work
+	payloadMax int  // see work
+	mqtt       bool // see work
 }
 
-// start runs the servers and returns once JetStream answers at each of them.
+// start runs the servers and returns once JetStream, or MQTT, answers at each of them.
 func (t *trial) start() error {
 	cluster, err := t.configure()
 	if err != nil {
 		return err
 	}
 	t.nodes = cluster.Servers
+	if t.mqtt {
+		if err := t.configureMQTT(); err != nil {
+			return err
+		}
+	}
 	// A measurement that is interrupted or overdue may be waiting for a server.
 	context.AfterFunc(t.ctx, cluster.KillAll)
 	if err := cluster.StartAll(); err != nil {
 		return err
+	}
+	if t.mqtt {
+		return t.awaitMQTT()
 	}
 	for _, n := range t.nodes {
 		err := t.await(n, func(js jetstream.JetStream) error {

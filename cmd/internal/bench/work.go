@@ -4,6 +4,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -84,6 +85,7 @@ type work struct {
 	unsynced   bool              // syncs play no part in it, so it is not measured on Weir with sync_interval
 	once       bool              // one round is enough, and long
 	payloadMax int               // max_payload that it needs, if that is above the default
+	mqtt       bool              // its clients speak MQTT, so it is also measured on Mosquitto
 	worst      bool              // also report the slowest round of Weir
 	targets    map[string]string // Weir's target, by row
 }
@@ -176,7 +178,7 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return works
+		return slices.Concat(works, mqttWorks)
 	}
 	return clusterWorks
 }

@@ -140,7 +140,7 @@ func FreePorts() (int, error) {
 func FreeAddresses(nodes, port int) ([]Addresses, error) {
 	all := make([]Addresses, nodes)
 	for i := range all {
-		for _, address := range []*string{&all[i].Client, &all[i].Monitor, &all[i].Route, &all[i].Leaf} {
+		for _, address := range []*string{&all[i].Client, &all[i].Monitor, &all[i].Route, &all[i].Leaf, &all[i].MQTT} {
 			l, err := net.Listen("tcp", Loopback(port))
 			for port > 0 && errors.Is(err, syscall.EADDRINUSE) {
 				port++

@@ -27,8 +27,8 @@ const (
 	healthEvery = 10 * time.Millisecond
 )
 
-// Addresses are the host and port on which a server listens for clients, other servers and HTTP. Leaf is for the settings of the caller.
-type Addresses struct{ Client, Route, Monitor, Leaf string }
+// Addresses are the host and port on which a server listens for clients, other servers and HTTP. Leaf and MQTT are for the settings of the caller.
+type Addresses struct{ Client, Route, Monitor, Leaf, MQTT string }
 
 // Server is one server of a cluster. It has at most one process at a time.
 type Server struct {
