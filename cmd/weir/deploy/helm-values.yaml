@@ -4,7 +4,7 @@
 #     helm install weir nats/nats -f cmd/weir/deploy/helm-values.yaml --set container.image.repository=REGISTRY/weir
 #
 # Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
-# Leave config.gateway and config.mqtt disabled.
+# Leave config.gateway disabled.
 
 container:
   image:
