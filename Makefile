@@ -62,10 +62,12 @@ cluster: build
 # Static builds are reproducible, and need nothing else on the machine.
 STATIC = CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w"
 
+# An earlier stage goes first, or the new binary would take its simulator for the installed one.
 stage:
+	rm -rf bin/stage
 	$(STATIC) -o bin/stage/bin/weir ./cmd/weir
-	$(if $(SITE),,rm -rf bin/site && bin/stage/bin/weir sim --site bin/site)
-	cmd/weir/deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/site)" bin/stage
+	$(if $(SITE),,bin/stage/bin/weir sim --site bin/stage/site)
+	cmd/weir/deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/stage/site)" bin/stage
 
 # What an earlier installation has left goes first, but only once the build has succeeded.
 install: stage
