@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"weir/cmd/internal/livecheck"
+	"weir/node/config"
 	"weir/node/embedded/release"
 )
 
@@ -57,7 +58,7 @@ func checkCommand() *cobra.Command {
 			}
 			report, err := o.run()
 			if err != nil {
-				fmt.Fprintln(os.Stderr, "weir check:", err)
+				fmt.Fprintln(os.Stderr, "weir check:", config.WithoutSecrets(err.Error()))
 				return exitCode(2)
 			}
 			report.Checker = release.Line()

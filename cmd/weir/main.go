@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/serve"
+	"weir/node/config"
 	"weir/node/embedded/release"
 )
 
@@ -40,7 +41,7 @@ func run(args []string) int {
 	case errors.As(err, &code):
 		return int(code)
 	case err != nil:
-		fmt.Fprintln(os.Stderr, "weir:", err)
+		fmt.Fprintln(os.Stderr, "weir:", config.WithoutSecrets(err.Error()))
 		return 1
 	}
 	return 0

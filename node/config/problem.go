@@ -21,7 +21,7 @@ type Problem struct {
 
 // Error implements error.
 func (p Problem) Error() string {
-	text := WithoutSeeds(p.Text)
+	text := WithoutSecrets(p.Text)
 	if p.Line == 0 {
 		return text
 	}
@@ -31,9 +31,18 @@ func (p Problem) Error() string {
 // seed matches the seed of an nkey.
 var seed = regexp.MustCompile(`\bS[OAUXNC][A-Z2-7]{56}\b`)
 
-// WithoutSeeds hides the seeds in a message. They are easily pasted where a public key belongs, which errors quote.
-func WithoutSeeds(text string) string {
-	return seed.ReplaceAllLiteralString(text, "(a seed, not shown)")
+// userInfo matches the credentials of a quoted address, and badPort the part of a password that net/url takes for a port.
+var (
+	userInfo = regexp.MustCompile(`"(?:([a-z-]+://)|[^"\s]*:)[^"\s]*@`)
+	badPort  = regexp.MustCompile(`(@[^"]*": invalid port) "[^"]*"`)
+)
+
+// WithoutSecrets hides the seeds in a message, and the credentials of the addresses that it quotes. Seeds are easily pasted where a public key
+// belongs, and errors quote what they cannot read.
+func WithoutSecrets(text string) string {
+	text = seed.ReplaceAllLiteralString(text, "(a seed, not shown)")
+	text = userInfo.ReplaceAllString(text, `"${1}***@`)
+	return badPort.ReplaceAllString(text, "$1")
 }
 
 // Problems lists the problems of a configuration in file order.

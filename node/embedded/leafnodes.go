@@ -90,7 +90,7 @@ func (s *settings) loadLeafNodes() (err error) {
 		h.Remotes = append(h.Remotes, r)
 		switch {
 		case s.trust != nil && !nkeys.IsValidPublicAccountKey(entry.Account):
-			return fmt.Errorf("%s: with operators, its account has to be the public key of one, not %q", name, config.WithoutSeeds(entry.Account))
+			return fmt.Errorf("%s: with operators, its account has to be the public key of one, not %q", name, config.WithoutSecrets(entry.Account))
 		case entry.Disabled:
 			continue
 		case s.trust != nil && s.accounts[entry.Account] == nil:

@@ -60,7 +60,7 @@ func (s *settings) loadOperators() error {
 	for i, text := range s.Trust.Operators {
 		o, err := operator(text)
 		if err != nil {
-			return errors.New("error parsing operator JWT: " + config.WithoutSeeds(err.Error()))
+			return errors.New("error parsing operator JWT: " + config.WithoutSecrets(err.Error()))
 		}
 		if o.StrictSigningKeyUsage {
 			t.StrictKeys = append(t.StrictKeys, o.SigningKeys...)

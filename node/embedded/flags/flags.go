@@ -51,7 +51,7 @@ func Parse(args []string) (*Flags, error) {
 		if f.unsupported != "" {
 			return nil, fmt.Errorf("flag -%s is not supported by this version of weir (weir -h lists what is)", f.unsupported)
 		}
-		return nil, UsageError{err}
+		return nil, UsageError{errors.New(config.WithoutSecrets(err.Error()))}
 	}
 	switch rest := set.Args(); {
 	case len(rest) == 0:
