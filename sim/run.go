@@ -142,6 +142,9 @@ func (r *run) phases() []verdict.Finding {
 			return f
 		}
 	}
+	if f := r.endRedistribution(); f != nil {
+		return f
+	}
 	r.load.Settle()
 	drained, read := false, false
 	r.load.Drain(&drained)
@@ -203,6 +206,16 @@ func (r *run) roundTrip() []verdict.Finding {
 		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
 	}
 	return r.trouble("the round trip", done())
+}
+
+// endRedistribution waits for the operator to end the drains, and for the rebalance to finish.
+func (r *run) endRedistribution() []verdict.Finding {
+	done := false
+	r.load.EndRedistribution(&done)
+	if !done {
+		r.world.RunUntil(r.world.Now()+SettleMax, func() bool { return done || r.stopped() })
+	}
+	return r.trouble("the rebalance", done)
 }
 
 // repair lets the operator remove servers that left for good while others joined; without spares a quorum has to do

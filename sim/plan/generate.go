@@ -75,6 +75,7 @@ func Generate(seed uint64, options Options) *Plan {
 	}
 	g.generate()
 	g.addUpgrade(about.Profile)
+	g.addOperations()
 	g.Plant = options.Plant
 	return g.Plan
 }

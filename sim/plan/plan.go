@@ -164,6 +164,8 @@ type Cluster struct {
 	AloneMillis int64 `json:"alone_ms,omitempty"`
 	// EndsAlone is the number, from 1, of the server to which the operator reduces the cluster before the read-back; 0: none.
 	EndsAlone int `json:"ends_alone,omitempty"`
+	// Routes lists for each of the first servers those that its configuration names. The others name all.
+	Routes [][]int `json:"routes,omitempty"`
 	// Bare is the number, from 1, of a server without JetStream; 0: none.
 	Bare int `json:"bare,omitempty"`
 }
@@ -264,6 +266,10 @@ const (
 	OpMetaStepDown = "meta-stepdown"
 	OpScale        = "scale"
 	OpPeerRemove   = "peer-remove"
+	// OpDrain drains server N, and OpRebalance starts a rebalance, with Delta moves at a time unless that is 0. Each is taken back after
+	// Wait milliseconds, unless that is 0.
+	OpDrain     = "drain"
+	OpRebalance = "rebalance"
 	// OpWatch watches key K (-1: all) of stream T with an ordered push consumer until the connection ends.
 	OpWatch = "watch"
 )
@@ -501,6 +507,6 @@ func (p *Plan) Validate() error {
 	return errors.Join(
 		validateQueues(p), validateBatches(p), validateTTLStream(p), validateSchedules(p), validateMove(p),
 		validateCounters(p), validateSingleClients(p), validateRandomConfig(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
-		p.Sourcing.validate(), validateVersions(p), p.Graph.validate(), p.Quiet.validate(),
+		p.Sourcing.validate(), validateVersions(p), validateRoutes(p), p.Graph.validate(), p.Quiet.validate(),
 	)
 }

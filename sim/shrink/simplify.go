@@ -20,6 +20,7 @@ func (s *shrinker) nodes() {
 		}
 		all := uint64(1)<<candidate.Machines() - 1
 		candidate.Gone &= all
+		candidate.Cluster.Routes = nil
 		for i := range candidate.Faults {
 			if f := &candidate.Faults[i]; f.Nodes != 0 {
 				f.Nodes = max(f.Nodes&all, 1)

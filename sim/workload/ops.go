@@ -43,6 +43,8 @@ func (c *client) perform(op *plan.Op) {
 		c.update(op)
 	case plan.OpStepDown, plan.OpPeerRemove:
 		c.administer(op)
+	case plan.OpDrain, plan.OpRebalance:
+		c.redistribute(op)
 	case plan.OpMetaStepDown:
 		c.operate(op)
 	default:

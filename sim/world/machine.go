@@ -322,6 +322,15 @@ func (m *machine) clustered(c *node.Config) {
 		TickNanos:  p.TickMillis * 1_000_000, ElectionTicks: p.ElectionTicks, LogTailBytes: p.LogTailBytes,
 		DigestEvery: p.DigestEvery,
 	}
+	if m.Index < len(p.Routes) {
+		c.Engine.Cluster.Expected = 1 + len(p.Routes[m.Index])
+		c.Engine.Cluster.Unreached = func() (names []string) {
+			for _, peer := range m.w.mesh.Unreached(m.Index) {
+				names = append(names, Name(peer))
+			}
+			return names
+		}
+	}
 	if m.w.plan.Graph != nil {
 		c.Engine.Cluster.Tags = []string{m.Name}
 	}

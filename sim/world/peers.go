@@ -112,6 +112,6 @@ func (w *World) meshConfig() network.Config {
 		Nodes:           len(w.machines),
 		LatencyMinNanos: p.LatencyMinMicros * 1000, LatencyMeanNanos: p.LatencyMeanMicros * 1000,
 		LossPerMille: p.LossPerMille, DupPerMille: p.DupPerMille, ResetPerMille: p.ResetPerMille,
-		LatePerMille: p.LatePerMille, LateMeanNanos: p.LateMeanMillis * 1_000_000, Ordered: p.Ordered,
+		LatePerMille: p.LatePerMille, LateMeanNanos: p.LateMeanMillis * 1_000_000, Ordered: p.Ordered, Routes: p.Routes,
 	}
 }

@@ -65,6 +65,8 @@ type Config struct {
 	ResetPerMille uint64
 	// Ordered keeps datagrams in order with everything else, as one connection does.
 	Ordered bool
+	// Routes lists for each of the first servers those that it dials from its start. The others dial all.
+	Routes [][]int
 	// IgnoreContent makes the delay of a frame depend only on its link and the time.
 	IgnoreContent bool
 }
@@ -147,6 +149,7 @@ type Mesh struct {
 	links    []link   // by from*Nodes+to
 	current  []uint64 // by node*Nodes+peer: the session that the node has with the peer, 0: none
 	dialing  []bool   // by lower*Nodes+higher: a Connect is under way
+	known    []bool   // by lower*Nodes+higher: one of the two has the address of the other
 	dials    uint64
 	calm     bool
 	arena    []byte // unused memory for clone
@@ -157,7 +160,7 @@ func New(config Config, key keyed.Key, host Host) *Mesh {
 	pairs := config.Nodes * config.Nodes
 	return &Mesh{
 		config: config, key: key, host: host, sessions: map[uint64]*session{},
-		links: make([]link, pairs), current: make([]uint64, pairs), dialing: make([]bool, pairs),
+		links: make([]link, pairs), current: make([]uint64, pairs), dialing: make([]bool, pairs), known: make([]bool, pairs),
 	}
 }
 
@@ -233,7 +236,7 @@ func (m *Mesh) connect(pair int) {
 	if mine != 0 && theirs != 0 && !m.sessions[mine].dead && mine == theirs {
 		return
 	}
-	if mine != 0 && theirs != 0 || m.link(a, b).cuts > 0 || m.link(b, a).cuts > 0 {
+	if mine != 0 && theirs != 0 || m.link(a, b).cuts > 0 || m.link(b, a).cuts > 0 || !m.knows(a, b) {
 		m.again(a, b)
 		return
 	}
