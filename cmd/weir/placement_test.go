@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -111,5 +112,45 @@ func TestAccountPurgeOnASingleServer(t *testing.T) {
 	noError(t, sys.Request(ctx, "ACCOUNT.PURGE.APP", nil, nil))
 	if info, err := js.AccountInfo(ctx); err != nil || info.Streams != 0 {
 		t.Errorf("after the purge: %+v: %v", info, err)
+	}
+}
+
+func TestEvacuatedServerGetsNoneOfTheNextStreams(t *testing.T) {
+	ctx, c, js := startTestbed(t, 3)
+	sys, err := c.Admin(testbed.SystemUser)
+	noError(t, err)
+	defer sys.Conn.Close()
+	noError(t, js.DeleteStream(ctx, "S"))
+	noError(t, sys.Request(ctx, "SERVER.EVACUATE", jsapi.ServerRequest{Server: "n2"}, nil))
+	for i := range 4 {
+		stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: fmt.Sprint("T", i)})
+		noError(t, err)
+		if stream.CachedInfo().Cluster.Leader == "n2" {
+			t.Errorf("it has got stream %d", i)
+		}
+	}
+}
+
+func TestMovingStreamShowsItsDesiredServers(t *testing.T) {
+	ctx, c, js := startTestbed(t, 3)
+	app, err := c.Admin(testbed.AppUser)
+	noError(t, err)
+	defer app.Conn.Close()
+	config := jetstream.StreamConfig{Name: "T", Replicas: 2}
+	stream, err := js.CreateStream(ctx, config)
+	noError(t, err)
+	spare := c.Servers[slices.IndexFunc(c.Servers, func(s *testbed.Server) bool { return !holds(stream.CachedInfo(), s) })]
+	noError(t, spare.Stop())
+	config.Replicas = 3
+	var info jsapi.StreamInfo
+	noError(t, testbed.Retry(ctx, func(ctx context.Context) error {
+		if _, err := js.UpdateStream(ctx, config); err != nil {
+			return err
+		}
+		return app.Request(ctx, "STREAM.INFO.T", nil, &info)
+	}))
+	d := info.Cluster.Desired
+	if d == nil || len(d.Replicas) != 3 || d.Created < info.Created || d.Status.Description != "waiting for "+spare.Name+" to come online" {
+		t.Errorf("while the new server is down: %s", jsapi.AppendJSON(nil, d))
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/testbed"
+	"weir/model/jsapi"
 )
 
 // startTestbed returns a healthy cluster of processes with the stream S on all of them.
@@ -191,5 +193,74 @@ func TestRemovedServerJoinsAgainOnItsVolume(t *testing.T) {
 	}
 	if seq := publish(t, js, "after"); seq != 3 {
 		t.Errorf("the third message has the sequence %d", seq)
+	}
+}
+
+// holds reports whether a server has a replica of a stream.
+func holds(info *jetstream.StreamInfo, s *testbed.Server) bool {
+	return info.Cluster.Leader == s.Name || slices.ContainsFunc(info.Cluster.Replicas, func(p *jetstream.PeerInfo) bool { return p.Name == s.Name })
+}
+
+// replaceDisks kills servers and starts them on empty disks.
+func replaceDisks(t *testing.T, servers ...*testbed.Server) {
+	t.Helper()
+	for _, s := range servers {
+		s.Kill()
+		noError(t, os.RemoveAll(s.DataDir()))
+	}
+	for _, s := range servers {
+		noError(t, s.Start())
+	}
+}
+
+func TestStreamIsRescuedFromItsLastHolder(t *testing.T) {
+	ctx, c, js := startTestbed(t, 5)
+	publish(t, js, "before")
+	noError(t, c.AwaitHealthy(ctx))
+	stream, err := js.Stream(ctx, "S")
+	noError(t, err)
+	info := stream.CachedInfo()
+	followers := slices.DeleteFunc(slices.Clone(c.Servers), func(s *testbed.Server) bool { return !holds(info, s) || s.Name == info.Cluster.Leader })
+	survivor := c.Servers[slices.IndexFunc(c.Servers, func(s *testbed.Server) bool { return s.Name == info.Cluster.Leader })]
+	replaceDisks(t, followers...)
+	awaitUnhealthy(ctx, t, survivor, "/healthz", "if those are lost, continue from the remaining copy")
+
+	sys, err := c.Admin(testbed.SystemUser)
+	noError(t, err)
+	defer sys.Conn.Close()
+	noError(t, testbed.Retry(ctx, func(ctx context.Context) error {
+		// An attempt that times out may have worked, and the next is refused then.
+		err := sys.Request(ctx, "META.RESCUE", jsapi.RescueRequest{QuorumNeeded: 1, Account: "APP", Stream: "S"}, nil)
+		if _, unread := stream.GetMsg(ctx, 1); unread != nil {
+			return errors.Join(err, unread)
+		}
+		return nil
+	}))
+	noError(t, c.AwaitHealthy(ctx))
+}
+
+func TestWipedServerIsHealthyWithoutItsUnreplicatedStream(t *testing.T) {
+	ctx, c, js := startTestbed(t, 3)
+	config := jetstream.StreamConfig{Name: "ONE"}
+	stream, err := js.CreateStream(ctx, config)
+	noError(t, err)
+	_, err = js.Publish(ctx, "ONE", nil)
+	noError(t, err)
+	holder := c.Servers[slices.IndexFunc(c.Servers, func(s *testbed.Server) bool { return holds(stream.CachedInfo(), s) })]
+	replaceDisks(t, holder)
+	noError(t, holder.AwaitHealthy(ctx))
+	var refused *jetstream.APIError
+	noError(t, testbed.Retry(ctx, func(ctx context.Context) error {
+		if _, err := js.Publish(ctx, "ONE", nil); err != nil && !errors.As(err, &refused) {
+			return err
+		}
+		return nil
+	}))
+	if refused == nil || !strings.Contains(refused.Description, holder.Name) {
+		t.Fatalf("a publish to the lost stream gets %v", refused)
+	}
+	stream, err = js.CreateStream(ctx, config)
+	if err != nil || stream.CachedInfo().State.Msgs != 0 {
+		t.Fatalf("its owner creates it anew: %v", err)
 	}
 }
