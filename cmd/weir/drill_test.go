@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"os"
 	"testing"
@@ -35,7 +36,9 @@ func TestDrills(t *testing.T) {
 func TestRolloutOnEmptyDisksWithAnOperator(t *testing.T) {
 	t.Parallel() // it mostly waits for the account
 	options := drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Rounds: *drills, Clients: 1, Out: t.Output()}
-	report, err := drill.Wipe(t.Context(), drill.WipeOptions{Options: options, Megabytes: 16, Operator: true})
+	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
+	defer cancel()
+	report, err := drill.Wipe(ctx, drill.WipeOptions{Options: options, Megabytes: 16, Operator: true})
 	if err != nil || !report.OK() {
 		t.Fatal(report, err)
 	}
