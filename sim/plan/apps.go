@@ -62,6 +62,9 @@ func (s *Sourcing) validate() error {
 
 var retentions = []string{"limits", "interest", "workqueue"}
 
+// mqtt is the profile that adds MQTT clients to whatever else a seed draws.
+const mqtt = "mqtt"
+
 // addApps adds each application of package scenario to a share of the plans.
 func (g *generator) addApps() {
 	g.Jobs, g.Backup = g.drawJobs(), g.drawBackup()
@@ -72,15 +75,17 @@ func (g *generator) addApps() {
 	if r, ok := g.drawApp("objects", 60); ok {
 		g.Objects = g.spreadScript(r, r.Between(4, 12))
 	}
+	if r, ok := g.drawApp(mqtt, 200); ok || g.onTop == mqtt {
+		g.MQTT = g.spreadScript(r, r.Between(20, 60))
+	}
 	if r, ok := g.drawApp("async", 80); ok && !g.destroysData() { // such a stream has one replica
 		g.Async = g.spreadScript(r, r.Between(8, 30))
 	}
 }
 
 func (g *generator) removeApps() {
-
+	g.MQTT = nil
 	g.Jobs, g.Backup, g.Sourcing, g.Objects, g.Async, g.Graph = nil, nil, nil, nil, nil, nil
-
 }
 
 // drawApp reports whether a plan runs the named application, and returns a random source that only this application uses.

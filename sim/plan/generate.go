@@ -69,7 +69,7 @@ func Generate(seed uint64, options Options) *Plan {
 		about.Plant = ""
 	}
 	g := &generator{Plan: &Plan{V: Version, Seed: seed, Plant: about.Plant}, options: about}
-	if about.Profile == mixed || about.Profile == graphs {
+	if about.Profile == mixed || about.Profile == graphs || about.Profile == mqtt {
 		g.onTop = about.Profile
 		g.options.Profile = ""
 	}

@@ -92,6 +92,8 @@ type Plan struct {
 	// Graph is a changing system of streams, and RoundTrip the backup and restore of all streams at the end. Each may be nil.
 	Graph     *Graph     `json:"graph,omitempty"`
 	RoundTrip *RoundTrip `json:"round_trip,omitempty"`
+	// MQTT is what the MQTT clients do; nil is none.
+	MQTT *Script `json:"mqtt,omitempty"`
 	// Quiet is a stream that only a timer can wake; nil is none.
 	Quiet *Quiet `json:"quiet,omitempty"`
 	// Clients is the number of sequential clients, AnswerMillis how long each waits for an answer; 0 is four seconds.

@@ -62,7 +62,7 @@ func (g *generator) slowDown(s *Script) {
 }
 
 func validateScripts(p *Plan) error {
-	for _, s := range []*Script{p.Pipeline, p.PubSub, p.Bounds, p.Objects, p.Async} {
+	for _, s := range []*Script{p.Pipeline, p.PubSub, p.Bounds, p.Objects, p.Async, p.MQTT} {
 		if s != nil && (len(s.Steps) > scriptStepsMax || s.AtMillis < 0 || s.AtMillis > HealMillisMax || s.EveryMillis < 0) {
 			return fmt.Errorf("%w: a script of %d steps, every %d ms from %d ms on", ErrInvalid, len(s.Steps), s.EveryMillis, s.AtMillis)
 		}

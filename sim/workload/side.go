@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"weir/sim/internal/devices"
 	"weir/sim/internal/graph"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/scenario"
@@ -38,6 +39,9 @@ func (l *Workload) startSideStreams() {
 	}
 	if l.plan.Objects != nil {
 		l.awaited = append(l.awaited, scenario.StartObjects(l.connect(), l.plan))
+	}
+	if l.plan.MQTT != nil {
+		l.awaited = append(l.awaited, devices.Start(l.connect(), l.dialMQTT, l.plan))
 	}
 	if l.plan.Quiet != nil {
 		l.awaited = append(l.awaited, scenario.StartQuiet(l.connect(), l.plan.Quiet))

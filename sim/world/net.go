@@ -7,6 +7,7 @@ import (
 	"weir/sim/trace"
 	"weir/sim/watch"
 	"weir/spec/ident"
+	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
 
@@ -24,6 +25,8 @@ type Link struct {
 	toNode     int64
 	toClient   int64
 	parser     *wire.Parser
+	device     *Device // of an MQTT connection, which has packets in the place of parser
+	packets    *mqttwire.Parser
 	refused    bool
 	sends      uint64
 }
@@ -125,6 +128,10 @@ func (w *World) lose(l *Link) {
 	}
 	l.clientOpen = false
 	delete(w.links, l.ID)
+	if l.device != nil {
+		l.device.Lost()
+		return
+	}
 	w.clients.Lost(l)
 }
 
@@ -143,6 +150,9 @@ func (w *World) loseLinks(m *machine) {
 	}
 }
 
+// clientAddress is where all clients seem to come from.
+const clientAddress = "127.0.0.1:50000"
+
 // open brings a new connection to the node.
 func (m *machine) open(e *sched.Event) {
 	w := m.w
@@ -150,21 +160,30 @@ func (m *machine) open(e *sched.Event) {
 	if l == nil || !l.nodeOpen || l.refused {
 		return
 	}
+	w.trace.Add(trace.Opened, e.Conn, uint64(l.Client), nil)
+	if l.device != nil {
+		m.openMQTT(l)
+		return
+	}
 	l.parser = wire.NewParser(wire.Limits{
 		ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes,
 	})
-	w.trace.Add(trace.Opened, e.Conn, uint64(l.Client), nil)
-	m.step(event.Input{Kind: event.Opened, Conn: l.ID, Text: "127.0.0.1:50000"})
+	m.step(event.Input{Kind: event.Opened, Conn: l.ID, Text: clientAddress})
 }
 
 // feed passes bytes to the node through the production parser.
 func (m *machine) feed(e *sched.Event) {
 	w := m.w
 	l := w.links[ident.Conn(e.Conn)]
-	if l == nil || !l.nodeOpen || l.refused || l.parser == nil {
+	if l == nil || !l.nodeOpen || l.refused || l.parser == nil && l.packets == nil {
 		return
 	}
 	w.trace.Add(trace.ToNode, e.Conn, uint64(len(e.Bytes)), e.Bytes)
+	if l.device != nil {
+		m.feedMQTT(l, e.Bytes)
+		network.Poison(e.Bytes)
+		return
+	}
 	data := e.Bytes
 	for len(data) > 0 && !l.refused {
 		ops, used, err := l.parser.Feed(data, nil)
@@ -217,7 +236,11 @@ func (w *World) toClient(e *sched.Event) {
 		w.lose(l)
 		return
 	}
-	w.clients.Receive(l, e.Bytes)
+	if l.device != nil {
+		l.device.Receive(e.Bytes)
+	} else {
+		w.clients.Receive(l, e.Bytes)
+	}
 	network.Poison(e.Bytes)
 }
 

@@ -133,7 +133,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 	case command.BeginEpoch: // only copies can tell
 	case command.RaiseVersion:
 		o.Version = max(o.Version, c.Args.(command.RaiseVersionArgs).To)
-	case command.RestoreConsumer, command.AckCopied:
+	case command.RestoreConsumer, command.AckCopied, command.MQTT:
 		return "the oracle does not know the command"
 	default:
 		s.consumer(c)

@@ -1,0 +1,72 @@
+package devices
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+	"weir/sim/plan"
+)
+
+// capturedTopics begins the topics that the stream KEPT captures.
+const capturedTopics = "kept/"
+
+// noMessage is the error code of a read behind the end of a stream.
+const noMessage = 10037
+
+// reply is what the API answers.
+type reply struct {
+	Error   *response.Error `json:"error"`
+	Message struct {
+		Seq  uint64 `json:"seq"`
+		Data []byte `json:"data"`
+	} `json:"message"`
+}
+
+// call repeats a request to the API until it succeeds or finds no message.
+func (f *Fleet) call(subject, body string, done func(*reply)) {
+	f.client.Ask(scenario.Request{Subject: "$JS.API." + subject, Body: []byte(body)}, func(a *scenario.Answer) {
+		var r reply
+		if json.Unmarshal(a.Payload, &r) != nil || r.Error != nil && r.Error.ErrCode != noMessage {
+			f.after(pollEvery, func() { f.call(subject, body, done) })
+			return
+		}
+		done(&r)
+	})
+}
+
+func (f *Fleet) createCapturingStream(done func()) {
+	const config = `{"name":"KEPT","subjects":["kept.>"],"num_replicas":%d,"duplicate_window":3600000000000}`
+	f.call("STREAM.CREATE.KEPT", fmt.Sprintf(config, f.plan.SafeReplicas()), func(*reply) { done() })
+}
+
+// judgeCapturingStream checks that the stream has what was acknowledged, and a message of QoS 2 once.
+func (f *Fleet) judgeCapturingStream(done func()) {
+	stored := map[string]int{}
+	f.readCaptured(1, stored, func() {
+		// A clock that jumps can end the duplicate window.
+		windowHolds := f.plan.ClocksAgree() && !slices.ContainsFunc(f.plan.Faults, func(fault plan.Fault) bool { return fault.Kind == plan.FaultClock })
+		for _, m := range f.sent {
+			if strings.HasPrefix(m.topic, capturedTopics) {
+				f.expect(stored[m.payload] > 0 || !m.due, "mqtt-lost", "%s was acknowledged, and is not in the stream that captures it", m.payload)
+				f.expect(stored[m.payload] < 2 || m.qos < 2 || !windowHolds, "mqtt-doubled", "a stream has stored %s twice at QoS 2", m.payload)
+			}
+		}
+		done()
+	})
+}
+
+// readCaptured counts the payloads from a sequence on.
+func (f *Fleet) readCaptured(from uint64, stored map[string]int, done func()) {
+	f.call("STREAM.MSG.GET.KEPT", fmt.Sprintf(`{"seq":%d,"next_by_subj":">"}`, from), func(r *reply) {
+		if r.Error != nil {
+			done()
+			return
+		}
+		stored[string(r.Message.Data)]++
+		f.readCaptured(r.Message.Seq+1, stored, done)
+	})
+}

@@ -1,0 +1,170 @@
+// Package devices is the MQTT clients of a simulation. They speak both versions, go to any server, and judge what they see:
+//
+//   - What was acknowledged to a publisher reaches every subscriber, and the stream that captures it (publisher.go, subscriber.go).
+//   - A message of QoS 2 arrives once, and those of one topic and QoS arrive in order.
+//   - A durable session is never lost, and what it has not acknowledged comes first on its next connection, with the same packet ids.
+//   - A will is published once, and a connection that has lost its session is acknowledged nothing (owners.go).
+//   - Retained messages are linearizable, by Porcupine (retained.go).
+package devices
+
+import (
+	"time"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/scenario"
+	"weir/sim/plan"
+	"weir/transport/mqttwire"
+)
+
+// Times of the clients.
+const (
+	pollEvery = 200 * time.Millisecond
+	// deliveryTime is how long subscribers wait for what they lack once all faults are over and all is published. It covers the wills of a
+	// server that is gone.
+	deliveryTime = 40 * time.Second
+)
+
+// Fleet is all MQTT clients of a run.
+type Fleet struct {
+	// client gives the time, takes the findings, and is the NATS side.
+	client scenario.Client
+	dial   Dial
+	plan   *plan.Plan
+
+	all         []*device
+	publishers  []*publisher
+	subscribers []*subscriber
+	testator    *testator
+	rivals      *rivals
+	registers   *registers
+	// messages are all that were published, wills included, by their payload.
+	messages map[string]*message
+	sent     []*message
+	finished bool
+}
+
+// message is something that subscribers may get.
+type message struct {
+	topic, payload string
+	qos            uint8
+	// number is the position among all messages.
+	number int
+	// due says that it has to arrive: it was acknowledged, or it is a will that nothing has revoked.
+	due bool
+}
+
+// Start runs the plan's MQTT script.
+func Start(client scenario.Client, dial Dial, p *plan.Plan) *Fleet {
+	f := &Fleet{client: client, dial: dial, plan: p, messages: map[string]*message{}}
+	f.subscribers = []*subscriber{newSubscriber(f, "exactly", 2), newSubscriber(f, "at-least", 1)}
+	f.registers = newRegisters(f)
+	f.createCapturingStream(func() { f.when(f.prepared, f.begin) })
+	return f
+}
+
+// Done reports whether the clients have finished, or given up on a damaged server.
+func (f *Fleet) Done() bool { return f.finished || f.client.Rotten() }
+
+func (f *Fleet) prepared() bool {
+	return f.subscribers[0].subscribed && f.subscribers[1].subscribed && f.registers.prepared()
+}
+
+func (f *Fleet) begin() {
+	f.publishers = []*publisher{newPublisher(f, "a"), newPublisher(f, "b")}
+	f.testator = newTestator(f)
+	f.rivals = newRivals(f)
+	f.run(f.plan.MQTT.Steps)
+}
+
+// run takes the steps of the script, one after each pause.
+func (f *Fleet) run(steps []uint64) {
+	if len(steps) == 0 {
+		f.when(f.client.Steady, f.conclude)
+		return
+	}
+	f.step(keyed.Key(steps[0]).Rand("mqtt"))
+	f.after(time.Duration(f.plan.MQTT.EveryMillis)*time.Millisecond, func() { f.run(steps[1:]) })
+}
+
+func (f *Fleet) step(r *keyed.Rand) {
+	p := keyed.Pick(r, f.publishers...)
+	for range r.Below(4) {
+		p.publish(r)
+	}
+	switch r.Below(10) {
+	case 0:
+		p.drop()
+	case 1, 2:
+		keyed.Pick(r, f.subscribers...).drop()
+	case 3, 4:
+		f.testator.depart(r.Chance(300))
+	case 5, 6:
+		f.rivals.takeTurns()
+	}
+	f.rivals.publish()
+	f.registers.step(r)
+}
+
+// conclude waits until everything has arrived, and judges the run.
+func (f *Fleet) conclude() {
+	f.testator.retire()
+	f.rivals.retire()
+	f.registers.readAll()
+	f.when(func() bool { return f.publishers[0].idle() && f.publishers[1].idle() && f.registers.idle() }, func() {
+		limit := f.client.Now() + int64(deliveryTime)
+		f.when(func() bool {
+			return f.subscribers[0].complete() && f.subscribers[1].complete() || f.client.Now() > limit
+		}, f.judge)
+	})
+}
+
+func (f *Fleet) judge() {
+	for _, s := range f.subscribers {
+		s.judge()
+	}
+	f.registers.judge()
+	f.judgeCapturingStream(func() {
+		for _, d := range f.all {
+			d.retire()
+		}
+		f.finished = true
+	})
+}
+
+// newMessage registers a message with a payload that no other has.
+func (f *Fleet) newMessage(topic string, qos uint8) *message {
+	m := &message{topic: topic, qos: qos, number: len(f.sent)}
+	m.payload = topic + "#" + digits(m.number)
+	f.messages[m.payload] = m
+	f.sent = append(f.sent, m)
+	return m
+}
+
+func (m *message) packet(id uint16) *mqttwire.Packet {
+	return &mqttwire.Packet{Type: mqttwire.PUBLISH, QoS: m.qos, ID: id, Topic: []byte(m.topic), Payload: []byte(m.payload)}
+}
+
+// after runs do later, unless the clients are done by then.
+func (f *Fleet) after(d time.Duration, do func()) {
+	f.client.At(f.client.Now()+int64(d), func() {
+		if !f.Done() {
+			do()
+		}
+	})
+}
+
+// when runs do once a condition holds.
+func (f *Fleet) when(holds func() bool, do func()) {
+	if holds() {
+		do()
+		return
+	}
+	f.after(pollEvery, func() { f.when(holds, do) })
+}
+
+// expect reports a finding unless ok.
+func (f *Fleet) expect(ok bool, class, format string, args ...any) {
+	if !ok && !f.client.Rotten() {
+		f.client.Wrong(class, format, args...)
+	}
+}

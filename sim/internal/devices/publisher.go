@@ -1,0 +1,88 @@
+package devices
+
+import (
+	"slices"
+
+	"weir/sim/internal/keyed"
+	"weir/transport/mqttwire"
+)
+
+// publisher sends messages at QoS 1 and 2 on topics of its own, and repeats what is unacknowledged on each connection.
+type publisher struct {
+	*device
+	// flight is in the order of publishing.
+	flight []*outgoing
+}
+
+type outgoing struct {
+	*message
+	id uint16
+	// sent is set after the first PUBLISH, and taken after PUBREC.
+	sent, taken bool
+}
+
+func newPublisher(f *Fleet, name string) *publisher {
+	p := &publisher{}
+	p.device = newDevice(f, name, p)
+	p.durable = true
+	p.connect()
+	return p
+}
+
+func (p *publisher) idle() bool { return len(p.flight) == 0 }
+
+func (p *publisher) publish(r *keyed.Rand) {
+	topic := keyed.Pick(r, "data/x/", "data/x/", "data/y/", capturedTopics) + p.id
+	o := &outgoing{message: p.fleet.newMessage(topic, uint8(r.Between(1, 2))), id: p.nextID()}
+	p.flight = append(p.flight, o)
+	if p.open {
+		p.transmit(o)
+	}
+}
+
+func (p *publisher) transmit(o *outgoing) {
+	if o.taken {
+		p.send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: o.id})
+		return
+	}
+	packet := o.packet(o.id)
+	packet.Dup = o.sent
+	o.sent = true
+	p.send(packet)
+}
+
+func (p *publisher) connecting(*mqttwire.Packet) {}
+
+func (p *publisher) connected() {
+	for _, o := range p.flight {
+		p.transmit(o)
+	}
+}
+
+func (p *publisher) received(packet *mqttwire.Packet) {
+	i := slices.IndexFunc(p.flight, func(o *outgoing) bool { return o.id == packet.ID })
+	if i < 0 || packet.Type != p.flight[i].awaits() {
+		p.fleet.expect(false, "mqtt-packet-id", "publisher %s got %v %d, for which it does not wait", p.id, packet.Type, packet.ID)
+		return
+	}
+	o := p.flight[i]
+	o.due = o.due || !packet.Reason.Failed()
+	if packet.Type == mqttwire.PUBREC && !packet.Reason.Failed() {
+		o.taken = true
+		p.transmit(o)
+		return
+	}
+	p.flight = slices.Delete(p.flight, i, i+1)
+}
+
+// awaits returns the answer that comes next.
+func (o *outgoing) awaits() mqttwire.Type {
+	switch {
+	case o.qos == 1:
+		return mqttwire.PUBACK
+	case o.taken:
+		return mqttwire.PUBCOMP
+	default:
+		return mqttwire.PUBREC
+	}
+}
