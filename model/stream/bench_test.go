@@ -127,7 +127,7 @@ func heapBytes() uint64 {
 	return stats.HeapAlloc
 }
 
-func BenchmarkMemoryOneSubject(b *testing.B) { benchMemory(b, 1, 35) }
+func BenchmarkMemoryOneSubject(b *testing.B) { benchMemory(b, 1, 2) }
 
 func BenchmarkMemoryMillionSubjects(b *testing.B) { benchMemory(b, 1_000_000, 250) }
 

@@ -284,9 +284,8 @@ func (x *Index) commit(r *removal) {
 		x.addTotals(p, -c.bytes, -c.sum)
 		x.dirty.Add(section.Live | number/chunkPages)
 		p.bits = p.bits.without(&c.bits)
-		if p.live -= c.live; p.live == 0 {
-			x.freePage(number)
-		}
+		p.live -= c.live
+		x.shrinkPage(number, p)
 	}
 	assert.True(messages == r.gone.Len(), "a plan covers all removed messages", messages, r.gone.Len())
 	x.Schedules.RemoveAll(&r.gone, schedules)

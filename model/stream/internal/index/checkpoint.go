@@ -83,8 +83,7 @@ func (x *Index) appendRows(dst []byte, number uint64, version byte) ([]byte, boo
 func (p *page) appendPlain(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(p.end))
 	before := int64(0)
-	for i := range p.end {
-		r := p.row(i)
+	for i, r := range p.rows {
 		dst = binary.AppendVarint(dst, r.time-before)
 		dst = binary.AppendUvarint(dst, uint64(r.subject))
 		size := r.size.Bytes() << rowFlagBits

@@ -8,14 +8,12 @@ import (
 
 const wordBytes = wordBits / 8
 
-// column holds numbers in as few bits as their differences need: each is base + difference<<shift, with a difference of width bits.
-//
-// The differences are bit-sliced. Each group of 64 takes width words, of which the first holds their lowest bits, and so on. So one
-// instruction compares a bit of 64 numbers, and a search costs far less than reading them.
+// column holds numbers in as few bits as their differences need: each is base + difference<<shift, with a difference of width bits. The
+// differences follow each other in little-endian words, lowest bit first.
 type column struct {
 	base         uint64
 	shift, width int
-	words        []byte // little-endian
+	words        []byte
 }
 
 // columnFor returns the narrowest column, without words, that can hold the values. There must be at least one.
@@ -31,13 +29,54 @@ func columnFor(values []uint64) column {
 	return column{base: base, shift: shift, width: bits.Len64(differences) - shift}
 }
 
-// bytes returns the length of the words for n numbers.
-func (c *column) bytes(n int) int { return wordsFor(n) * c.width * wordBytes }
-
 func wordsFor(bits int) int { return (bits + wordBits - 1) / wordBits }
+
+// bytes returns the length of the words for n numbers.
+func (c *column) bytes(n int) int { return wordsFor(n*c.width) * wordBytes }
 
 // appendWords appends the words for the values from which the column was made.
 func (c *column) appendWords(dst []byte, values []uint64) []byte {
+	if c.width == 0 {
+		return dst
+	}
+	word, used := uint64(0), 0
+	for _, v := range values {
+		difference := (v - c.base) >> c.shift
+		word |= difference << used
+		used += c.width
+		if used >= wordBits {
+			dst = binary.LittleEndian.AppendUint64(dst, word)
+			used -= wordBits
+			word = difference >> (c.width - used)
+		}
+	}
+	if used > 0 {
+		dst = binary.LittleEndian.AppendUint64(dst, word)
+	}
+	return dst
+}
+
+// at returns number i.
+func (c *column) at(i int) uint64 {
+	if c.width == 0 {
+		return c.base
+	}
+	width := uint(c.width)
+	word, bit := uint(i)*width/wordBits, uint(i)*width%wordBits
+	difference := binary.LittleEndian.Uint64(c.words[word*wordBytes:]) >> bit
+	if bit+width > wordBits {
+		difference |= binary.LittleEndian.Uint64(c.words[(word+1)*wordBytes:]) << (wordBits - bit)
+	}
+	return c.base + difference&(1<<width-1)<<uint(c.shift)
+}
+
+// slicedColumn is a column of 32-bit numbers whose differences are bit-sliced: each group of 64 takes width words, of which the first holds
+// their lowest bits, and so on. One instruction then compares a bit of 64 numbers, so a search costs far less than reading them.
+type slicedColumn column
+
+func (c *slicedColumn) bytes(n int) int { return wordsFor(n) * c.width * wordBytes }
+
+func (c *slicedColumn) appendWords(dst []byte, values []uint64) []byte {
 	if c.width == 0 {
 		return dst
 	}
@@ -54,42 +93,42 @@ func (c *column) appendWords(dst []byte, values []uint64) []byte {
 	return dst
 }
 
-func (c *column) groupWords(group int) []byte {
+func (c *slicedColumn) groupWords(group int) []byte {
 	size := c.width * wordBytes
 	return c.words[group*size:][:size]
 }
 
-// at returns number i.
-func (c *column) at(i int) uint64 {
-	difference, bit := uint64(0), uint(i)%wordBits
-	for words := c.groupWords(i / wordBits); len(words) >= wordBytes; words = words[:len(words)-wordBytes] {
-		difference = difference<<1 | binary.LittleEndian.Uint64(words[len(words)-wordBytes:])>>bit&1
+func (c *slicedColumn) at(i int) uint32 {
+	words, bit := c.groupWords(i/wordBits), uint(i)%wordBits
+	difference := uint32(0)
+	for at := len(words) - wordBytes + int(bit/8); at >= 0; at -= wordBytes {
+		difference = difference<<1 | uint32(words[at]>>(bit%8)&1)
 	}
-	return c.base + difference<<c.shift
+	return uint32(c.base) + difference<<uint(c.shift)
 }
 
-// readGroup reads the 64 numbers of a group, much faster than at does.
-func (c *column) readGroup(group int, into *[wordBits]uint64) {
-	clear(into[:])
+// readGroup reads the 64 numbers of a group, faster than at does.
+func (c *slicedColumn) readGroup(group int, into *[wordBits]uint32) {
+	var matrix [wordBits]uint64
 	if c.width > 0 {
 		words := c.groupWords(group)
 		for i := range c.width {
-			into[i] = binary.LittleEndian.Uint64(words[i*wordBytes:])
+			matrix[i] = binary.LittleEndian.Uint64(words[i*wordBytes:])
 		}
-		transpose(into)
+		transpose(&matrix)
 	}
-	for i, difference := range into {
-		into[i] = c.base + difference<<c.shift
+	for i := range into {
+		into[i] = uint32(c.base + matrix[i]<<uint(c.shift))
 	}
 }
 
-// equal returns those of the candidates, one bit for each number of a group, that have a value. The numbers must have 32 bits.
-func (c *column) equal(group int, value uint32, candidates uint64) uint64 {
+// equal returns those of the candidates, one bit for each number of a group, that have a value.
+func (c *slicedColumn) equal(group int, value uint32, candidates uint64) uint64 {
 	difference := uint64(value - uint32(c.base))
-	if difference&(1<<c.shift-1) != 0 || difference>>(c.shift+c.width) != 0 {
+	if difference&(1<<uint(c.shift)-1) != 0 || difference>>uint(c.shift+c.width) != 0 {
 		return 0
 	}
-	difference >>= c.shift
+	difference >>= uint(c.shift)
 	for words := c.groupWords(group); len(words) >= wordBytes; words = words[wordBytes:] {
 		candidates &= binary.LittleEndian.Uint64(words) ^ (difference&1 - 1) // the word, or its complement if the bit is 0
 		difference >>= 1

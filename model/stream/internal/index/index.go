@@ -56,6 +56,7 @@ type Index struct {
 
 	// These are not replicated either.
 	compaction compaction
+	perSubject uint64 // max_msgs_per_subject, or 0
 	newest     uint64 // the message that was added last; it may have been removed
 	// talliedIn holds for a chunk the IDs of the subjects that have or had a tally there.
 	talliedIn map[uint64]*seqset.Set
@@ -73,9 +74,10 @@ func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
 	return x
 }
 
-// Configure adopts the storage type and subjects of a configuration. The storage type must not change while there are messages.
+// Configure adopts the storage type, the subjects and the limit per subject of a configuration. The storage type must not change while there are messages.
 func (x *Index) Configure(config *jsapi.StreamConfig) {
 	x.fileSizes = config.Storage == jsapi.FileStorage
+	x.perSubject = uint64(max(config.MaxMsgsPerSubject, 0))
 	x.Scope.configure(config.Subjects, &x.Subjects)
 }
 

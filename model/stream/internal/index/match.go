@@ -25,7 +25,7 @@ func (g group) packed() bool { return g.word()*wordBits+bits.Len64(g.messages) <
 // of returns the messages of the group that have a subject.
 func (g group) of(id uint32) (matches uint64) {
 	if g.packed() {
-		subjects := g.page.packed.column(subjectColumn)
+		subjects := g.page.packed.subjects()
 		return subjects.equal(g.word(), id, g.messages)
 	}
 	for rest := g.messages; rest != 0; rest &= rest - 1 {
@@ -37,19 +37,19 @@ func (g group) of(id uint32) (matches uint64) {
 }
 
 // sparseGroup is the number of messages up to which reading each is faster than reading all of a packed group.
-const sparseGroup = 16
+const sparseGroup = 24
 
 // subjects yields the bit and the subject of each message of the group.
 func (g group) subjects(yield func(bit int, id uint32) bool) {
-	var ids [wordBits]uint64
+	var ids [wordBits]uint32
 	whole := g.packed() && bits.OnesCount64(g.messages) > sparseGroup
 	if whole {
-		subjects := g.page.packed.column(subjectColumn)
+		subjects := g.page.packed.subjects()
 		subjects.readGroup(g.word(), &ids)
 	}
 	for rest := g.messages; rest != 0; rest &= rest - 1 {
 		bit := bits.TrailingZeros64(rest)
-		id := uint32(ids[bit%wordBits])
+		id := ids[bit%wordBits]
 		if !whole {
 			id = g.page.subject(g.word()*wordBits + bit)
 		}

@@ -15,7 +15,8 @@ import (
 //	changes   a bit for each row whose time differs from that of the row before, in words of 64
 //	words     of each column
 //
-// The column of times has one number for each bit of changes, because the messages of one log entry share their time.
+// The column of times has one number for each bit of changes, because the messages of one log entry share their time. That of subjects is
+// a slicedColumn.
 type packedRows []byte
 
 // The columns, in their order.
@@ -60,7 +61,7 @@ func (p *page) appendPacked(dst []byte) []byte {
 	offsets[0] = changesOffset + wordsFor(p.end)*wordBytes
 	for i := range heads {
 		heads[i] = columnFor(values[i][:lengths[i]])
-		offsets[i+1] = offsets[i] + heads[i].bytes(lengths[i])
+		offsets[i+1] = offsets[i] + columnBytes(i, heads[i], lengths[i])
 	}
 	dst = binary.LittleEndian.AppendUint16(slices.Grow(dst, offsets[columns]), uint16(p.end))
 	for i, c := range heads {
@@ -71,9 +72,21 @@ func (p *page) appendPacked(dst []byte) []byte {
 		dst = binary.LittleEndian.AppendUint64(dst, word)
 	}
 	for i, c := range heads {
-		dst = c.appendWords(dst, values[i][:lengths[i]])
+		if i == subjectColumn {
+			dst = (*slicedColumn)(&c).appendWords(dst, values[i][:lengths[i]])
+		} else {
+			dst = c.appendWords(dst, values[i][:lengths[i]])
+		}
 	}
 	return dst
+}
+
+// columnBytes returns the length of the words of column i, which has n numbers.
+func columnBytes(i int, c column, n int) int {
+	if i == subjectColumn {
+		return (*slicedColumn)(&c).bytes(n)
+	}
+	return c.bytes(n)
 }
 
 // valid reports whether arbitrary bytes can be read as packedRows.
@@ -94,7 +107,7 @@ func (k packedRows) valid() bool {
 		if c.shift+c.width > 64 || i != timeColumn && (c.shift+c.width > 32 || c.base > math.MaxUint32) {
 			return false
 		}
-		offset += c.bytes(length)
+		offset += columnBytes(i, c, length)
 	}
 	return offset == len(k)
 }
@@ -132,7 +145,12 @@ func (k packedRows) time(index int) int64 {
 	return int64(k.value(timeColumn, k.changesThrough(index)-1))
 }
 
-func (k packedRows) subject(index int) uint32 { return uint32(k.value(subjectColumn, index)) }
+func (k packedRows) subjects() slicedColumn { return slicedColumn(k.column(subjectColumn)) }
+
+func (k packedRows) subject(index int) uint32 {
+	subjects := k.subjects()
+	return subjects.at(index)
+}
 
 func (k packedRows) size(index int) Size { return sizeOfValue(k.value(sizeColumn, index)) }
 
@@ -143,21 +161,20 @@ func (k packedRows) all(yield func(index int, r row) bool) {
 	if k == nil {
 		return
 	}
-	timeOf, subjectOf, sizeOf := k.column(timeColumn), k.column(subjectColumn), k.column(sizeColumn)
-	var times, subjects, sizes [wordBits]uint64
-	time := -1 // its position in the column
+	timeOf, subjectOf, sizeOf := k.column(timeColumn), k.subjects(), k.column(sizeColumn)
+	var subjects [wordBits]uint32
+	var r row
+	times := 0
 	for index := range k.len() {
 		if index%wordBits == 0 {
 			subjectOf.readGroup(index/wordBits, &subjects)
-			sizeOf.readGroup(index/wordBits, &sizes)
 		}
 		if k[changesOffset+index/8]>>(index%8)&1 != 0 {
-			time++
-			if time%wordBits == 0 {
-				timeOf.readGroup(time/wordBits, &times)
-			}
+			r.time = int64(timeOf.at(times))
+			times++
 		}
-		if !yield(index, row{int64(times[time%wordBits]), uint32(subjects[index%wordBits]), sizeOfValue(sizes[index%wordBits])}) {
+		r.subject, r.size = subjects[index%wordBits], sizeOfValue(sizeOf.at(index))
+		if !yield(index, r) {
 			return
 		}
 	}

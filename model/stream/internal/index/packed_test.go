@@ -24,6 +24,7 @@ func randomPage(random *rand.Rand) (p *page, rows []row, ttls []TTL) {
 		rows, ttls = append(rows, r), append(ttls, TTL(ttl()))
 		p.write(i, r, ttls[i])
 		p.bits.set(i)
+		p.live++
 		if random.IntN(400) == 0 {
 			p.pack()
 		}

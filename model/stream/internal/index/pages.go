@@ -9,6 +9,8 @@ const (
 	pageRowsMin = 4
 	// packedGapsRatio: a page is packed only if one of so many positions was written, as a gap takes the room of a row there.
 	packedGapsRatio = 4
+	// thinPage is the number of messages up to which a page that the stream has left keeps only their rows.
+	thinPage = 16
 )
 
 // Size packs the combined length of a message's header and payload with two flags.
@@ -48,9 +50,10 @@ type row struct {
 	size    Size
 }
 
-// page holds the rows of the sequences [number*pageRows, (number+1)*pageRows). Removing a message leaves its row unchanged.
+// page holds the rows of the sequences [number*pageRows, (number+1)*pageRows). The row of a removed message means nothing.
 //
-// Rows are written to plain, and move to packed when the stream goes on to another page. That is not observable.
+// Rows are written to plain, and move to packed when the stream goes on to another page. The last few messages of a page return to plain.
+// None of that is observable.
 type page struct {
 	// packed holds the positions below packedEnd, and plain, if not nil, those from there to end.
 	packed packedRows
@@ -126,18 +129,27 @@ func (p *page) row(index int) row {
 	return row{}
 }
 
-// messages yields the position and the row of each message, in less time than row needs for them.
-func (p *page) messages(yield func(index int, r row) bool) {
+// rows yields each position below p.end with its row, in less time than row needs for them.
+func (p *page) rows(yield func(index int, r row) bool) {
 	for index, r := range p.packed.all {
-		if p.bits.has(index) && !yield(index, r) {
+		if !yield(index, r) {
 			return
 		}
 	}
 	for index := p.packedEnd; index < p.end; index++ {
-		if p.bits.has(index) && !yield(index, p.row(index)) {
+		if !yield(index, p.row(index)) {
 			return
 		}
 	}
+}
+
+// messages is like rows for the positions that hold a message.
+func (p *page) messages(yield func(index int, r row) bool) {
+	if p.live < p.end/2 {
+		p.bits.all(func(index int) bool { return yield(index, p.row(index)) })
+		return
+	}
+	p.rows(func(index int, r row) bool { return !p.bits.has(index) || yield(index, r) })
 }
 
 // time, subject and size return one field of a row. In packed rows, each has its own cost.
@@ -194,6 +206,20 @@ func (p *page) packable() bool {
 func (p *page) pack() (spare []row) {
 	spare = p.plain.rows[:0]
 	p.adopt(p.appendPacked(nil))
+	return spare
+}
+
+// thin drops the rows of removed messages, and returns the memory of the plain rows, or nil. The page must get no more messages.
+func (p *page) thin() (spare []row) {
+	kept := page{plain: &plainRows{rows: make([]row, 0, p.live)}}
+	for index := range p.bits.all {
+		kept.write(index, p.row(index), p.ttl(index))
+	}
+	if p.plain != nil {
+		spare = p.plain.rows[:0]
+	}
+	p.packed, p.packedEnd = nil, 0
+	p.plain = kept.plain
 	return spare
 }
 

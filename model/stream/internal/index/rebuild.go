@@ -139,6 +139,7 @@ func (l *Loader) rebuildPage(number uint64, p *page, summarized bool) error {
 	if p.hasTTLs() {
 		p.due = p.firstExpiry()
 	}
+	x.shrinkPage(number, p)
 	return nil
 }
 

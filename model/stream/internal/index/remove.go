@@ -9,14 +9,15 @@ import (
 	"weir/spec/assert"
 )
 
-// Remove removes one message. If it was the last of its subject, the subject's ID becomes free.
-func (x *Index) Remove(seq uint64) { x.remove(seq, false) }
+// Remove removes one message and returns its subject. If it was the last of that, the subject's ID becomes free.
+func (x *Index) Remove(seq uint64) (text string) { return x.remove(seq, false) }
 
 // remove implements Remove. If lazily is set, it leaves the memory of an emptied subject to Reclaim.
-func (x *Index) remove(seq uint64, lazily bool) {
+func (x *Index) remove(seq uint64, lazily bool) (text string) {
 	p, index := x.pages.locate(seq)
 	r := p.row(index)
 	subject := x.Subjects.current(r.subject)
+	text = subject.text
 	if x.plan != nil {
 		x.plan.gone.Remove(seq)
 		x.plan.invalidate(seq, r.subject)
@@ -27,7 +28,7 @@ func (x *Index) remove(seq uint64, lazily bool) {
 	removed := x.live.Remove(seq)
 	assert.True(removed, "removed message exists", seq)
 	subject.seqs.remove(seq)
-	x.addTotals(p, -x.Accounted(len(subject.text), r.size), -hashMessage(seq, r, digest.Text(subject.text))-hashTTL(seq, p.ttl(index)))
+	x.addTotals(p, -x.Accounted(len(text), r.size), -hashMessage(seq, r, digest.Text(text))-hashTTL(seq, p.ttl(index)))
 	if x.Schedules.Len() > 0 && x.Schedules.SeqOf(r.subject) == seq {
 		x.Schedules.Remove(r.subject)
 	}
@@ -40,13 +41,12 @@ func (x *Index) remove(seq uint64, lazily bool) {
 	}
 	p.bits.unset(index)
 	p.live--
-	if p.live == 0 {
-		x.freePage(seq / pageRows)
-	}
+	x.shrinkPage(seq/pageRows, p)
 	x.dirty.Add(section.Live | seq/chunkSeqs)
 	if seq == x.first {
 		x.findFirst()
 	}
+	return text
 }
 
 func (x *Index) findFirst() {
@@ -117,7 +117,10 @@ func (x *Index) Excess(msgs, bytes uint64, into *seqset.Set) {
 		*into = x.Below(seq)
 	}
 	for left > 0 && (left > msgs || leftBytes > bytes) {
-		left, leftBytes = left-1, leftBytes-x.Accounted(len(x.Subject(seq)), x.Size(seq))
+		left--
+		if leftBytes > bytes {
+			leftBytes -= x.Accounted(len(x.Subject(seq)), x.Size(seq))
+		}
 		into.Add(seq)
 		seq, _ = x.live.Next(seq + 1)
 	}

@@ -13,7 +13,7 @@ import (
 //   - When it leaves a chunk, the subjects that are frequent there stop listing these messages, and keep a tally (Messages). The rows
 //     name the subject of each message anyway.
 //
-// Each is done once, when the first message beyond is added, and costs less than a tenth of what adding the messages did.
+// Each is done once, when the first message beyond is added.
 
 const (
 	// chunkSeqs and chunkPages are the numbers of sequences and pages in one chunk, and in one live section.
@@ -25,12 +25,17 @@ const (
 type compaction struct {
 	// every is a power of two, at most chunkSeqs. Messages are tallied whenever the sequence passes a multiple of it.
 	every uint64
-	// A subject gets a tally for at least inChunk messages, if it has at least inStream. For fewer a list is hardly larger, and the keys
-	// of a bucket, with a history of up to 64, never wait for a search.
+	// A subject gets a tally for at least inChunk messages, if it has at least inStream. For fewer a list is hardly larger.
 	inChunk, inStream uint64
+	// A stream with a limit per subject removes an old message at a random place for each publish. Up to these limits that stays fast, at the
+	// price of memory: its rows stay plain, and its messages listed.
+	plainLimit, listedLimit uint64
 }
 
-var compactionDefault = compaction{every: chunkSeqs, inChunk: 4, inStream: 65}
+var compactionDefault = compaction{every: chunkSeqs, inChunk: 4, inStream: 32, plainLimit: 64, listedLimit: 10_000}
+
+// limitedTo reports whether the stream keeps at most so many messages for each subject.
+func (x *Index) limitedTo(limit uint64) bool { return x.perSubject > 0 && x.perSubject <= limit }
 
 // SetSlice sets Slice. Below the default, messages are also compacted after about that many, so that the small streams of tests and
 // simulations meet packed pages and tallies everywhere.
@@ -49,7 +54,11 @@ func (x *Index) compactBefore(seq uint64) (spare []row) {
 	if before^seq < min(x.compaction.every, pageRows) {
 		return nil
 	}
-	if p := x.pages.find(before / pageRows); p != nil && p.packable() {
+	switch p := x.pages.find(before / pageRows); {
+	case p == nil:
+	case p.live <= thinPage && before/pageRows < seq/pageRows:
+		spare = p.thin()
+	case p.packable() && !x.limitedTo(x.compaction.plainLimit):
 		spare = p.pack()
 		x.dirty.Add(section.Rows | before/pageRows)
 	}
@@ -63,6 +72,9 @@ func (x *Index) compactBefore(seq uint64) (spare []row) {
 func (x *Index) tally(chunk uint64) {
 	if x.live.Len() < x.compaction.inChunk*uint64(x.Subjects.Len()) {
 		return // most subjects have few messages, and take more memory than these do
+	}
+	if x.limitedTo(x.compaction.listedLimit) {
+		return
 	}
 	first, last := chunk*chunkSeqs, chunk*chunkSeqs+chunkSeqs-1
 	verdicts := make(map[uint32]bool) // whether a subject is tallied
@@ -148,7 +160,17 @@ func (p *page) shareTallied() {
 	}
 }
 
-// freePage frees a page whose messages have all left x.live.
+// shrinkPage releases the memory of a page that has lost messages, which have left x.live. The keys of a bucket that nobody overwrites may each
+// be the last message of a page.
+func (x *Index) shrinkPage(number uint64, p *page) {
+	switch {
+	case p.live == 0:
+		x.freePage(number)
+	case p.live <= thinPage && number < x.last/pageRows && (p.packed != nil || len(p.plain.rows) > thinPage):
+		p.thin()
+	}
+}
+
 func (x *Index) freePage(number uint64) {
 	x.pages.free(number)
 	x.dirty.Add(section.Rows | number)

@@ -269,11 +269,11 @@ func heapBytes() uint64 {
 
 // TestMemoryForEachMessage has the figures of docs/sizing.md.
 func TestMemoryForEachMessage(t *testing.T) {
-	const messages = 4 * chunkSeqs
+	const messages = 4 * chunkSeqs // after so many that the lists of tallies have their usual slack
 	for _, c := range []struct {
 		spread, batch int
 		most          float64
-	}{{1, 100, 2.6}, {500, 100, 3.9}, {500, 1, 7.3}} {
+	}{{1, 100, 2.5}, {500, 100, 3.7}, {500, 1, 7.3}} {
 		x := New(testConfig, section.NewDirty())
 		fill(x, 5*chunkSeqs, c.spread, c.batch)
 		before := heapBytes()
@@ -297,5 +297,35 @@ func TestTrustingStartReadsNoTalliedRow(t *testing.T) {
 	}
 	if x, err := load(n.x.AppendHead(nil), n.saved, SliceDefault, LoadOptions{Trust: true}); err != nil || x.Digest(0) != n.x.Digest(0) {
 		t.Errorf("the rows were read: %v", err)
+	}
+}
+
+// TestSurvivorsKeepOnlyTheirRows leaves one message in each page, as a bucket does in which one key is overwritten all the time.
+func TestSurvivorsKeepOnlyTheirRows(t *testing.T) {
+	const pages = 100
+	n := &naive{T: t, x: New(testConfig, section.NewDirty()), random: rand.New(rand.NewPCG(1, 0)), saved: map[uint64][]byte{}}
+	fill(n.x, pages*pageRows, 500, 1)
+	n.save(section.VersionPacked)
+	var gone seqset.Set
+	for seq := uint64(1); seq <= n.x.Last(); seq++ {
+		switch m, _ := n.x.Get(seq); {
+		case seq%pageRows == 7:
+			n.messages = append(n.messages, m)
+		case seq/pageRows%2 == 0:
+			n.x.Remove(seq)
+		default:
+			gone.Add(seq)
+		}
+	}
+	n.x.RemoveAll(&gone)
+	n.save(section.VersionPacked)
+	for range 2 {
+		for number := range uint64(pages) {
+			if p := n.x.pages.find(number); p.packed != nil || cap(p.plain.rows) > thinPage {
+				t.Fatalf("page %d keeps more than its message", number)
+			}
+		}
+		n.check()
+		n.restart(SliceDefault)
 	}
 }

@@ -120,28 +120,20 @@ func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
 
 func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {
 	expired.Clear()
-	for index := range p.bits.all {
+	for index, r := range p.messages {
 		if expired.Len() >= uint64(limit) {
 			return
 		}
-		if at := p.expiry(index); at != 0 && at <= now {
+		if at := expiresAt(r.time, p.ttl(index)); at != 0 && at <= now {
 			expired.Add(number*pageRows + uint64(index))
 		}
 	}
 }
 
-// expiry returns when the TTL of a message expires, or 0 if it does not.
-func (p *page) expiry(index int) int64 {
-	if ttl := p.ttl(index); ttl != NoTTL {
-		return expiresAt(p.time(index), ttl)
-	}
-	return 0
-}
-
 // firstExpiry returns when the first TTL in the page expires, or 0 if none does.
 func (p *page) firstExpiry() (first int64) {
-	for index := range p.bits.all {
-		first = deadline.Earliest(first, p.expiry(index))
+	for index, r := range p.messages {
+		first = deadline.Earliest(first, expiresAt(r.time, p.ttl(index)))
 	}
 	return first
 }

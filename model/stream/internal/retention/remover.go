@@ -35,8 +35,7 @@ func NewRemover(x *index.Index, set *consumerset.Set, entry *consumer.Batch) *Re
 
 // remove removes one message.
 func (r *Remover) remove(seq uint64, why consumer.Removal) {
-	text := r.index.Subject(seq)
-	r.index.Remove(seq)
+	text := r.index.Remove(seq)
 	if r.gathering {
 		r.gathered.Add(seq)
 	} else {
