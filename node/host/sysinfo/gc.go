@@ -12,7 +12,7 @@ import (
 const (
 	headroomBytesMin = 32 << 20
 	headroomPerScan  = 8 // bytes of headroom for each byte that the collector has to scan
-	gcPercentStep    = 25
+	gcPercentStep    = 10
 )
 
 // TuneGC adapts the garbage collector's headroom to the heap after every collection. It does nothing if GOGC is set.
