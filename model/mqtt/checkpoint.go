@@ -148,7 +148,7 @@ func (s *Session) append(dst []byte) []byte {
 	return dst
 }
 
-// readSession decodes a session. Its gateway is a placeholder, and its subscriptions are in no route, until Restored.
+// readSession decodes a session. Until Restored its gateway has only a Server, and its subscriptions are in no route.
 func (t *Table) readSession(r *fields.Reader, slot int) *Session {
 	s := &Session{slot: slot, clientID: string(r.Bytes())}
 	if r.Bool() {

@@ -243,23 +243,25 @@ func (t *Table) withdrawOffers(s *Session) {
 // emptyOutbox gives up the messages of a session that is ending and has left its routes. Those of shared subscriptions go to other members,
 // unless the client may have got them at QoS 2.
 func (t *Table) emptyOutbox(s *Session) {
+	heirs := map[uint32]*route{}
+	for _, sub := range s.subscriptions {
+		if r := t.routes.byFilter[sub.Filter]; r != nil && sub.Filter.Group != "" {
+			heirs[sub.number] = r
+		}
+	}
 	for i := range s.flight {
 		d := &s.flight[i]
-		if d.QoS == 1 {
-			t.passOn(s, d.Queued)
+		if r := heirs[d.shared]; r != nil && d.QoS == 1 {
+			t.share(r, d.Queued)
 		}
 		t.forget(s, d)
 	}
 	s.flight = nil
 	for len(s.queue) > 0 {
 		m := t.dequeue(s)
-		t.passOn(s, m)
+		if r := heirs[m.shared]; r != nil {
+			t.share(r, m)
+		}
 		t.release(m.Seq)
-	}
-}
-
-func (t *Table) passOn(from *Session, m Queued) {
-	if r := t.routes.byFilter[from.SharedFilter(&m)]; r != nil {
-		t.share(r, m)
 	}
 }

@@ -17,6 +17,8 @@ const (
 	PendingBytesMax   = 4 << 20
 )
 
+//go:generate go tool stringer -type=phase -output=enum_string.go
+
 // phase is how far a connection has come.
 type phase uint8
 
@@ -47,9 +49,10 @@ type client struct {
 	// barrier is the number of its last operation that a later message must not overtake.
 	barrier uint64
 	// backlog are the packets that have to wait; the connection is not read meanwhile. malformed and hangUp are what came after them.
-	backlog   []mqttwire.Packet
-	malformed *mqttwire.Failure
-	hangUp    wire.Reason
+	backlog      []mqttwire.Packet
+	backlogBytes int
+	malformed    *mqttwire.Failure
+	hangUp       wire.Reason
 	// blocked and resumable are set while it is in link.blocked and Service.resumable.
 	blocked, resumable bool
 
@@ -71,11 +74,30 @@ func (c *client) receive(packets []mqttwire.Packet) {
 	if len(packets) == 0 || c.phase == closed {
 		return
 	}
-	c.session.Session().Read(event.Paused)
 	for i := range packets {
-		c.backlog = append(c.backlog, packets[i].Clone())
+		p := &packets[i]
+		c.backlog = append(c.backlog, p.Clone())
+		c.backlogBytes += packetBytes*(1+len(p.Filters)) + len(p.Topic) + len(p.Properties) + len(p.Payload)
+		for _, f := range p.Filters {
+			c.backlogBytes += len(f.Topic)
+		}
+	}
+	// Until CONNACK a small backlog does not stop the reader, which has to notice if the client gives up; see abandoned.
+	if c.phase == open || c.backlogBytes > earlyBytes {
+		c.session.Session().Read(event.Paused)
 	}
 }
+
+const (
+	// packetBytes estimates the memory of a packet, or of a filter, without its content.
+	packetBytes = 256
+	// earlyBytes is the backlog up to which a client that waits for CONNACK is read.
+	earlyBytes = 256 << 10
+)
+
+// abandoned reports whether the connection has ended before CONNACK. The client may have gone on with its session elsewhere, so its Connect,
+// and the packets behind that, must not wait for a leader.
+func (c *client) abandoned() bool { return c.phase == closed || c.hangUp != 0 && c.phase != open }
 
 // handleSome handles packets as long as there is room for what they cause, and returns how many. If that is not all, wake will be called.
 func (c *client) handleSome(packets []mqttwire.Packet) int {
@@ -94,7 +116,7 @@ func (c *client) handleSome(packets []mqttwire.Packet) int {
 
 // wake has a client that waits looked at in the next Flush.
 func (c *client) wake() {
-	if !c.resumable && (len(c.backlog) > 0 || c.phase == waiting) {
+	if !c.resumable && (len(c.backlog) > 0 || c.hangUp != 0 || c.phase == waiting) {
 		c.resumable = true
 		c.service.resumable = append(c.service.resumable, c)
 	}
@@ -104,10 +126,13 @@ func (c *client) wake() {
 func (c *client) resume() (handled int) {
 	c.resumable = false
 	c.service.Accounts.Admit(c.session.Session().Identity().Account)
+	if c.phase == waiting && c.abandoned() {
+		c.session.Close(c.hangUp, nil)
+	}
 	if c.phase == waiting {
 		c.submitConnect()
 	}
-	if len(c.backlog) == 0 {
+	if len(c.backlog) == 0 && c.hangUp == 0 {
 		return 0
 	}
 	handled = c.handleSome(c.backlog)
@@ -116,13 +141,15 @@ func (c *client) resume() (handled int) {
 		return handled
 	}
 	c.backlog = nil
+	c.backlogBytes = 0
 	c.session.Heard()
 	c.session.Session().Read(event.Resumed)
 	if c.malformed != nil {
 		c.session.Fail(c.malformed, c.phase == open)
 	}
-	if c.hangUp != 0 {
-		c.service.Closed(&event.Input{Kind: event.Closed, Conn: c.id, Reason: c.hangUp})
+	if reason := c.hangUp; reason != 0 {
+		c.hangUp = 0
+		c.service.Closed(&event.Input{Kind: event.Closed, Conn: c.id, Reason: reason})
 	}
 	return handled
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"weir/model/mqtt"
@@ -155,6 +156,12 @@ func (c *client) connected(outcome mqtt.Outcome, resumed []*mqtt.Subscription) {
 		c.service.Step.Reached(limits.MQTTState, c.link.account.Name())
 		c.close(mqttwire.QuotaExceeded, wire.SessionsUnavailable, errStateFull)
 		return
+	}
+	if c.abandoned() && outcome == mqtt.Resumed {
+		// The client repeats what needs an answer, and may have done so already in a connection that came later and was faster.
+		c.backlog = slices.DeleteFunc(c.backlog, func(p mqttwire.Packet) bool {
+			return p.Type != mqttwire.DISCONNECT && (p.Type != mqttwire.PUBLISH || p.QoS > 0)
+		})
 	}
 	c.phase = open
 	c.session.Heard()

@@ -50,6 +50,7 @@ func (c *client) deliver(number uint64, d *linkwire.Delivery) {
 	}
 	sent := len(m.Subject) > 0 && c.session.MayReceive(m.Subject, string(d.Group)) && c.sendMessage(&p, &m, d.Identifier, d.Remaining)
 	if sent {
+		m.Reply, _ = mapping.Request(m.Header) // for allow_responses; the publisher's permissions have been checked for it
 		c.session.Delivered(&m)
 	}
 	switch {

@@ -212,22 +212,26 @@ func (l *link) detach() {
 	l.markDirty()
 }
 
-// withdrawConnects replaces the pending Connect of each client that has closed by an operation without effect, before they are sent again.
-// Such a client may have connected elsewhere by now, and would lose its session to its own past.
+// withdrawConnects replaces each pending Connect that has been abandoned by an operation without effect, before they are sent again.
 func (l *link) withdrawConnects() {
 	var kept []byte
+	var withdrawn []*client
 	rest := l.ops
 	for i := range l.pending {
 		p := &l.pending[i]
 		op := rest[:p.bytes]
 		rest = rest[p.bytes:]
-		if p.client.phase == closed && mqtt.OpKind(op[0]) == mqtt.Connect {
+		if p.client.abandoned() && mqtt.OpKind(op[0]) == mqtt.Connect {
 			op = (&mqtt.Op{Kind: mqtt.Discard, Conn: p.client.id}).Append(nil)
 			p.bytes = len(op)
+			withdrawn = append(withdrawn, p.client)
 		}
 		kept = append(kept, op...)
 	}
 	l.ops = kept
+	for _, c := range withdrawn {
+		c.session.Close(c.hangUp, nil) // its Disconnect follows, since the Connect may be in the log already
+	}
 }
 
 // follow has the link attach at once if the leader that this server knows is not the one that it uses.

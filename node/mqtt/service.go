@@ -149,6 +149,7 @@ func (s *Service) Receive(in *event.Input) {
 func (s *Service) Closed(in *event.Input) {
 	if c := s.clients[in.Conn]; c != nil && len(c.backlog) > 0 {
 		c.hangUp = in.Reason
+		c.wake()
 		return
 	}
 	delete(s.clients, in.Conn)

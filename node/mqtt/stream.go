@@ -32,6 +32,7 @@ const (
 var (
 	errNoJetStream = errors.New("MQTT needs JetStream on this server and in the client's account")
 	errNoLeader    = errors.New("the stream " + StreamName + " has no leader that can write, or it cannot be reached; see /healthz")
+	errStarting    = errors.New("this server has not caught up with the catalog since its start; see /healthz")
 	errExpelled    = errors.New("the leader of the stream " + StreamName + " has given up the connections of this server")
 )
 
@@ -42,6 +43,11 @@ func (l *link) findStream() *multiraft.Group {
 	s := l.service
 	if refused := s.Groups.Require(rules.MQTTSessions, "MQTT"); refused != nil {
 		l.problem = errors.New(refused.Description)
+		return nil
+	}
+	// With an outdated catalog, a message would be acknowledged without the stream that captures it.
+	if s.Groups.Recovering() > 0 {
+		l.problem = errStarting
 		return nil
 	}
 	g := s.Groups.Named(l.account.Name(), StreamName)

@@ -15,6 +15,8 @@ import (
 	"weir/transport/peerwire"
 )
 
+//go:generate go tool stringer -type=Kind,EventKind -output=enum_string.go
+
 // Kind is the type of a message. The values are part of the protocol.
 type Kind uint8
 
