@@ -106,6 +106,7 @@ type Loc struct {
 
 	in    *Outline // the block, if it is cold
 	entry uint32   // then the message's entry of the footer, unless it is packed
+	limit uint32   // for a page: the offset up to which the block may be read
 }
 
 func (l *Loc) end() uint32 { return l.Offset + l.Size }
@@ -333,7 +334,7 @@ func (f *form) footerBytes(count int, sparse bool) int {
 // appendFooter appends the footer of the block, which will lie at offset at of the block.
 func (f *form) appendFooter(dst []byte, id BlockID, at int, t *table) []byte {
 	start := len(dst)
-	dst = append(dst, 0, 0, 0, 0)
+	dst = append(slices.Grow(dst, f.footerBytes(t.count(), t.seqs != nil)), 0, 0, 0, 0)
 	count := uint32(t.count())
 	if t.seqs != nil {
 		count |= footerSparse

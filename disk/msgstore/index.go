@@ -80,6 +80,7 @@ type Index struct {
 	warmFrom   uint64 // blocks that begin before this sequence have no bytes in memory
 	epoch      uint64 // counts the calls of TakeState, from 1
 	rewriting  rewriting
+	misses     streak
 
 	forgetting []forgetting // oldest first
 	stagings   int          // calls of StageState since the last TakeState
@@ -103,6 +104,9 @@ func NewIndex(options IndexOptions) *Index {
 	assert.True(options.BlockBytes <= blockBytesMax/2, "block size <= maximum", uint64(options.BlockBytes))
 	return &Index{options: options, next: 1, headSet: true, blockBytes: options.BlockBytes, epoch: 1}
 }
+
+// Group returns IndexOptions.Group.
+func (x *Index) Group() ident.Group { return x.options.Group }
 
 // SetCompress changes IndexOptions.Compress for the messages that are added from now on. Each message records how it is stored.
 func (x *Index) SetCompress(on bool) { x.options.Compress = on }
@@ -129,10 +133,10 @@ func (x *Index) packs() bool {
 // Append adds a message, whose sequence must exceed that of every live message. The bytes are copied.
 func (x *Index) Append(m Msg) { x.append(&m, false) }
 
-// AppendShared is Append for a message with an immutable payload. A large payload is not copied, unless it was recovered: it would then pin
-// everything that was read from the log in memory.
-func (x *Index) AppendShared(m Msg, recovered bool) {
-	x.append(&m, !recovered && len(m.Payload) >= x.options.LargeBytes && !x.options.Volatile && !x.options.Compress)
+// AppendShared is Append for a message with an immutable payload. A large payload is not copied, unless it is part of much else that it
+// would keep in memory.
+func (x *Index) AppendShared(m Msg, partOfMore bool) {
+	x.append(&m, !partOfMore && len(m.Payload) >= x.options.LargeBytes && !x.options.Volatile && !x.options.Compress)
 }
 
 func (x *Index) append(m *Msg, shared bool) {
@@ -167,9 +171,13 @@ func (x *Index) append(m *Msg, shared bool) {
 	compress := x.options.Compress && (len(m.Payload) >= runBytesMax || !x.packs())
 	l := layout{b.ID, b.form, at, compress, !x.options.Volatile}
 	if shared {
+		b.reserve(messageBytes(m)-len(m.Payload), tailBytesMin)
 		b.data = appendHead(b.data, l, m)
 		b.share(m.Payload)
 	} else {
+		if !x.options.Compress { // else its size is not known yet
+			b.reserve(messageBytes(m), x.blockBytes-b.tail)
+		}
 		b.data = appendMessage(b.data, l, m)
 	}
 	x.noteAppended(b, before)
@@ -209,8 +217,12 @@ func (x *Index) reserve() (BlockID, *form) {
 func (x *Index) begin(id BlockID, form *form, first uint64, shared bool) *block {
 	b := &block{catalog: catalog{Outline: &Outline{ID: id, First: first}, table: table{first: first}}, form: form, dirty: true}
 	room := tailBytesMin
-	if n := len(x.blocks); !shared && n > 0 && 2*x.blocks[n-1].Size > x.blockBytes {
-		room = x.blockBytes // a stream that filled its last block will fill this one
+	if n := len(x.blocks); n > 0 && 2*x.blocks[n-1].Size > x.blockBytes {
+		// A stream that filled its last block will fill this one, with about as many messages.
+		b.table.places = make([]uint32, 0, min(x.blocks[n-1].Count*9/8, x.blockBytes/headBytesMax))
+		if !shared {
+			room = x.blockBytes
+		}
 	}
 	b.data = appendBlockHeader(make([]byte, 0, room), x.options.Group, id, form)
 	b.Size = len(b.data)

@@ -7,7 +7,7 @@ import (
 )
 
 // LargeBytesDefault is the default of IndexOptions.LargeBytes.
-const LargeBytesDefault = 32 << 10
+const LargeBytesDefault = 2 << 10
 
 // memory holds the newest bytes of a block, from base to its end: first the immutable parts, then data, which grows. A large payload is a
 // part of its own and aliases the buffer in which it arrived.
@@ -35,6 +35,13 @@ func (m *memory) bytes() int { return m.held + cap(m.data) }
 
 // drop drops everything.
 func (m *memory) drop() { *m = memory{base: m.end(), tail: m.end()} }
+
+// reserve makes room for n more bytes in data. It doubles, up to limit, where append would copy a growing block five times over.
+func (m *memory) reserve(n, limit int) {
+	if need := len(m.data) + n; need > cap(m.data) {
+		m.data = append(make([]byte, 0, max(need, min(max(2*cap(m.data), tailBytesMin), limit))), m.data...)
+	}
+}
 
 // share appends bytes without copying them.
 func (m *memory) share(bytes []byte) {

@@ -26,7 +26,7 @@ const (
 // Follows reports whether the message comes right after the one at prev, so that reading both is cheaper than reading each.
 func (l *Loc) Follows(prev *Loc) bool {
 	switch {
-	case l.Block != prev.Block || l.in != prev.in || l.Seq <= prev.Seq:
+	case l.Block != prev.Block || l.in != prev.in || l.Seq <= prev.Seq || l.Ahead() || prev.Ahead():
 		return false
 	case l.in == nil:
 		return l.Offset == prev.Offset+prev.Size

@@ -23,7 +23,7 @@ const (
 	// Keep writes ranges of message blocks without syncing them: Group, Blocks. It has no completion; a failure is reported by the group's
 	// next Save.
 	Keep
-	// Fetch reads one message: Ticket, Group, Loc.
+	// Fetch reads one message, or reads ahead: Ticket, Group, Loc.
 	Fetch
 	// Save makes a checkpoint durable: Ticket, Group, Save. In this order: the group's blocks, the checkpoint, then the
 	// removal of blocks that it no longer refers to. The log is not touched: once the Save has completed the engine adds
@@ -173,6 +173,8 @@ type Completion struct {
 	Unerased error
 	// Message is the result of a Fetch. The slices belong to the receiver.
 	Message msgstore.Msg
+	// Ahead is the result of a Fetch that reads ahead, which never fails. It belongs to the receiver.
+	Ahead []msgstore.Msg
 	// Rewritten says where the messages of a Rewrite are now.
 	Rewritten msgstore.Rewritten
 	// Pinned is the outcome of a Pin.

@@ -59,7 +59,7 @@ func (d *deliveries) Fetch(id ident.Group, seq, ticket uint64) (msgstore.Msg, de
 	if g == nil {
 		return msgstore.Msg{}, delivery.Deleted
 	}
-	if m, ok := g.Index.Cached(seq); ok {
+	if m, ok := d.groups.Cached(g, seq); ok {
 		return m, delivery.Cached
 	}
 	if _, ok := g.Index.Lookup(seq); !ok {

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"weir/disk/msgstore"
 	"weir/node/internal/limits"
@@ -13,7 +14,7 @@ import (
 // Fetch reads a message: immediately from the cache, or from disk in a later step. done gets nil if the message has been removed, and an
 // error if it exists but is unreadable. The message is read-only and valid only during the call.
 func (gs *Groups) Fetch(g *Group, seq uint64, done func(m *msgstore.Msg, err error)) {
-	if m, ok := g.Index.Cached(seq); ok {
+	if m, ok := gs.Cached(g, seq); ok {
 		done(&m, nil)
 		return
 	}
@@ -22,6 +23,7 @@ func (gs *Groups) Fetch(g *Group, seq uint64, done func(m *msgstore.Msg, err err
 		done(nil, nil)
 		return
 	}
+	gs.ahead.pages.Missed(g.Index, seq, time.Duration(gs.step.Mono))
 	gs.fetches.Add(fetch.Request{Account: g.Account.Name(), Group: g.ID, Seq: seq, Bytes: int(loc.Size)}, done)
 }
 

@@ -88,6 +88,7 @@ type Groups struct {
 	snapshots *snap.Transfers
 	repairs   *repair.Repairer
 	fetches   *fetch.Queue
+	ahead     readAhead
 
 	submitted []event.Op // snapshot, scrub and archive operations, emitted after the step's checkpoints
 	drops     []event.Op // removals of the files of deleted groups, emitted last
@@ -128,6 +129,7 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	c := &gs.config
 	gs.journal = journal.New(gs.step, journalEnv{gs}, c.electionNanos())
 	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax)
+	gs.ahead = newReadAhead(c.CacheBytes)
 	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos())
 	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
 	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers, uplinks)

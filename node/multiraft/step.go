@@ -62,7 +62,7 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 	case event.RaiseFormat:
 		gs.upgrade.Written(c.Err)
 	case event.Fetch:
-		gs.fetches.Done(c)
+		gs.fetched(c)
 	case event.Save:
 		gs.checkpointer.saved(c)
 	case event.Rewrite:
@@ -217,6 +217,7 @@ func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.journal.Flush(out, gs.status.stopping)
 	gs.checkpointer.flushBlocks(out)
 	out.Storage, again = gs.fetches.Flush(out.Storage)
+	gs.flushReadAhead(out)
 	gs.checkpointer.flushCheckpoints(out)
 	gs.checkpointer.flushRewrites(out)
 	moveOps(out, &gs.submitted)

@@ -37,6 +37,16 @@ func ReadsFirst(ops []event.Op) (urgent int) {
 	return urgent
 }
 
+// fetch reads a message or a page.
+func (s *Storage) fetch(op *event.Op, c *event.Completion) {
+	blocks := s.files(op.Group).blocks
+	if op.Loc.Ahead() {
+		c.Ahead = blocks.ReadAhead(op.Loc)
+		return
+	}
+	c.Message, c.Err = blocks.Read(op.Loc)
+}
+
 // fetchRun returns how many operations at the start of ops fetch messages that follow each other in one block.
 func fetchRun(ops []event.Op) int {
 	if ops[0].Kind != event.Fetch {

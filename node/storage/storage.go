@@ -198,7 +198,7 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 		s.files(op.Group).erase(op.Loc)
 		return done
 	case event.Fetch:
-		c.Message, c.Err = s.files(op.Group).blocks.Read(op.Loc)
+		s.fetch(op, &c)
 	case event.Save:
 		s.files(op.Group).eraseAgain()
 		if c.Err = s.saveWithReserve(op); c.Err == nil {
