@@ -189,9 +189,7 @@ func (x *Index) appendDrafted(m *Msg, shared bool) bool {
 		b = x.begin(d.Block, d.form, m.Seq, true)
 	}
 	before := b.bytes()
-	if cap(b.data)-len(b.data) < len(next.head) {
-		b.data = slices.Grow(b.data, tailBytesMin) // room for the following heads, too
-	}
+	b.reserve(len(next.head), tailBytesMin)
 	b.data = append(b.data, next.finishedHead(d.Block)...)
 	if shared || len(m.Payload) >= draftSharedBytesMin {
 		b.share(next.Payload)

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -93,7 +94,7 @@ func (f *Files) Write(writes []BlockWrite) error {
 // flush writes the pending ranges.
 func (f *Files) flush() error {
 	for len(f.unwritten) > 0 && f.failed == nil {
-		run := f.unwritten[:bulkRun(f.unwritten)]
+		run := f.unwritten[:adjacent(f.unwritten)]
 		if err := f.write(run); vfs.Retriable(err) {
 			return err
 		} else if err != nil {
@@ -111,38 +112,53 @@ func (f *Files) flush() error {
 // bulkBytesMin is the size from which a write of new messages bypasses the page cache.
 const bulkBytesMin = 512 << 10
 
-// bulkRun returns how many of the first writes are adjacent and worth one bulk write, or else 1.
-func bulkRun(writes []BlockWrite) int {
+// joinBytes is the average size of parts up to which copying them together is cheaper than a system call for each.
+const joinBytes = 16 << 10
+
+// adjacent returns how many of the first writes are new messages that follow each other in one block, or else 1.
+func adjacent(writes []BlockWrite) int {
 	n, end := 0, writes[0].Offset
 	for n < len(writes) && writes[n].Block == writes[0].Block && writes[n].Offset == end && writes[n].cached {
 		end += int64(writes[n].Len())
 		n++
 	}
-	if end-writes[0].Offset < bulkBytesMin {
-		return 1
-	}
-	return n
+	return max(n, 1)
 }
 
 // write writes adjacent ranges of one block.
 func (f *Files) write(run []BlockWrite) error {
-	w := &run[0]
-	file, err := f.fileForWriting(w.Block)
+	first, last := &run[0], &run[len(run)-1]
+	file, err := f.fileForWriting(first.Block)
 	if err != nil {
 		return err
 	}
-	if len(run) > 1 || w.cached && w.Len() >= bulkBytesMin {
-		parts := make([][]byte, 0, 2*len(run))
-		for i := range run {
-			parts = append(parts, run[i].Bytes, run[i].Payload)
+	parts := make([][]byte, 0, 2*len(run))
+	for i := range run {
+		if parts = append(parts, run[i].Bytes); len(run[i].Payload) > 0 {
+			parts = append(parts, run[i].Payload)
 		}
-		last := &run[len(run)-1]
-		err = vfs.WriteBulk(file, slices.Values(parts), w.Offset, last.Offset+int64(last.Len())-w.Offset)
-	} else if _, err = file.WriteAt(w.Bytes, w.Offset); err == nil && len(w.Payload) > 0 {
-		_, err = file.WriteAt(w.Payload, w.Offset+int64(len(w.Bytes)))
+	}
+	size := last.Offset + int64(last.Len()) - first.Offset
+	if first.cached && size >= bulkBytesMin {
+		err = vfs.WriteBulk(file, slices.Values(parts), first.Offset, size)
+	} else {
+		err = writeParts(file, parts, first.Offset, size)
 	}
 	if err != nil {
-		return fmt.Errorf("write %d bytes at offset %d of block %d: %w", w.Len(), w.Offset, w.Block, err)
+		return fmt.Errorf("write %d bytes at offset %d of block %d: %w", size, first.Offset, first.Block, err)
+	}
+	return nil
+}
+
+func writeParts(file vfs.File, parts [][]byte, offset, size int64) error {
+	if len(parts) > 1 && size <= int64(len(parts))*joinBytes {
+		parts = [][]byte{bytes.Join(parts, nil)}
+	}
+	for _, part := range parts {
+		if _, err := file.WriteAt(part, offset); err != nil {
+			return err
+		}
+		offset += int64(len(part))
 	}
 	return nil
 }

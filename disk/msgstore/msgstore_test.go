@@ -405,3 +405,22 @@ func TestUnpinKeepsABlockThatWasBegunAgain(t *testing.T) {
 	must(t, s.reopen())
 	must(t, s.check())
 }
+
+func TestSharedPayloadsAreWrittenTogether(t *testing.T) {
+	s := newStore(IndexOptions{})
+	m := Msg{Subject: []byte("s"), Payload: make([]byte, LargeBytesDefault)}
+	allocs := testing.AllocsPerRun(99, func() {
+		m.Seq++
+		s.index.AppendShared(m, false)
+	})
+	writes := 0
+	s.fs.OnOp(func(op memfs.Op) {
+		if op.Kind == memfs.OpWrite {
+			writes++
+		}
+	})
+	must(t, s.write())
+	if got, _ := s.index.Cached(50); writes != 1 || allocs > 0 || &got.Payload[0] != &m.Payload[0] {
+		t.Errorf("%d writes for %d messages, %v allocations for each, or a payload was copied", writes, m.Seq, allocs)
+	}
+}

@@ -72,6 +72,7 @@ type blockWriter struct {
 	table    table
 	runBytes int
 	run      runWriter
+	packed   []uint32 // the sequences in the runs, relative to the first
 }
 
 func (f *Files) newBlockWriter(r *Rewrite) *blockWriter {
@@ -88,7 +89,6 @@ func (w *blockWriter) layout() layout {
 func (w *blockWriter) add(m *stored) {
 	b := w.block
 	b.Last = m.Seq
-	b.seqsSum = addToSum(b.seqsSum, uint32(m.Seq-b.First))
 	b.usage.add(messageBytes(&m.Msg))
 	b.unmeasured++ // until Index.Rewritten knows which of them still live
 	if !b.Packed {
@@ -100,6 +100,7 @@ func (w *blockWriter) add(m *stored) {
 		w.endRun()
 	}
 	w.run.add(m)
+	w.packed = append(w.packed, uint32(m.Seq-b.First))
 }
 
 func (w *blockWriter) endRun() {
@@ -114,6 +115,7 @@ func (w *blockWriter) finish() *block {
 	b := w.block
 	if b.Packed {
 		w.endRun()
+		b.seqsSum = sumOf(w.packed)
 		b.PlainSize = blockHeaderBytes + b.liveBytes
 	} else {
 		w.table.shrink()

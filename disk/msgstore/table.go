@@ -33,18 +33,14 @@ func (t *table) seqAt(i int) uint64 {
 }
 
 // seqsSum is a checksum of the sequences that the table lists.
-func (t *table) seqsSum() uint32 {
-	sum := uint32(0)
-	for _, seq := range t.seqs {
-		sum = addToSum(sum, seq)
-	}
-	return sum
-}
+func (t *table) seqsSum() uint32 { return sumOf(t.seqs) }
 
-func addToSum(sum, relativeSeq uint32) uint32 {
-	var number [4]byte
-	binary.LittleEndian.PutUint32(number[:], relativeSeq)
-	return record.Checksum(sum, number[:])
+func sumOf(relativeSeqs []uint32) uint32 {
+	bytes := make([]byte, 0, 4*len(relativeSeqs))
+	for _, seq := range relativeSeqs {
+		bytes = binary.LittleEndian.AppendUint32(bytes, seq)
+	}
+	return record.Checksum(0, bytes)
 }
 
 // listed returns the sequences of a sparse table, and nil for a dense one.

@@ -48,12 +48,13 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g.Index, g.Stream.Config())
 	stored, changed := false, false
+	partOfMore := r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
 		switch f.Kind {
 		case effect.Store:
 			stored = true
-			g.Index.AppendShared(msgstore.Msg{Seq: f.Seq, Time: f.Time, Subject: f.Subject, Header: f.Header, Payload: f.Payload}, r.Recovered())
+			g.Index.AppendShared(msgstore.Msg{Seq: f.Seq, Time: f.Time, Subject: f.Subject, Header: f.Header, Payload: f.Payload}, partOfMore)
 			gs.checkpointer.noteIndexChanged(g)
 		case effect.Forget:
 			changed = true
@@ -89,6 +90,18 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 		gs.serve(g)
 		gs.proposer.armDeadline(g, gs.observer)
 	}
+}
+
+// mostlyPayloads reports whether at least half of an entry is large payloads that it stores. The message index may then keep the entry in
+// memory instead of copying them.
+func mostlyPayloads(effects *effect.List, entryBytes int) bool {
+	bytes := 0
+	for i := range effects.Effects {
+		if f := &effects.Effects[i]; f.Kind == effect.Store && len(f.Payload) >= msgstore.LargeBytesDefault {
+			bytes += len(f.Payload)
+		}
+	}
+	return 2*bytes >= entryBytes
 }
 
 // configureIndex tells a message index how to store messages from now on.
