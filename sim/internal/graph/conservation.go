@@ -8,6 +8,12 @@ import (
 
 // judge returns the first violation in what the owners have read last, or nil.
 func (g *Graph) judge() *violation {
+	for _, l := range g.links {
+		if l.unfedAt != 0 && l.unfedAt < l.mayEnd && !l.copy.unknown {
+			return violated("copy-cut-off", "%s has got interest retention, and at %d ms no consumer for its copy %s",
+				l.origin.name, l.unfedAt/1e6, l.copy.owner.name)
+		}
+	}
 	arrivals := map[*stream][]arrival{}
 	for _, o := range g.owners {
 		for _, s := range o.incarnations {
@@ -191,8 +197,12 @@ func (s *stream) checkMirrored() *violation {
 	if s.config().Mirror == nil || s.links[0].servedBy() == nil {
 		return nil
 	}
-	origin := s.links[0].servedBy()
+	l := s.links[0]
+	origin := l.servedBy()
 	for _, theirs := range origin.messages {
+		if s.restoredAt != 0 && l.config.External != nil && !theirs.selectedBy(l.config.filters()) {
+			continue // it learns that its origin is a new one only from the messages that it is sent
+		}
 		for _, ours := range s.messages {
 			if ours.seq == theirs.seq && ours.message != theirs.message {
 				return violated("copy-differs", "sequence %d is message %d in %s, and message %d in its mirror %s",

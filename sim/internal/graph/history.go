@@ -199,6 +199,8 @@ type link struct {
 	steadySince int64
 	// fedSince is since when the origin is known to have a sourcing consumer for it; never if that is not known.
 	fedSince int64
+	// unfedAt is when the origin was first seen to have got interest retention without such a consumer, or 0.
+	unfedAt int64
 }
 
 // consumer is the history of a consumer that an owner has created.

@@ -47,7 +47,29 @@ func (o *owner) put(config object, done func()) {
 	if config["retention"] != o.config["retention"] {
 		o.forgetFeeds()
 	}
-	o.configure(o.stream, "STREAM.UPDATE.", config, func(*response.Error) { done() })
+	asked, gainsInterest := o.client.Now(), config["retention"] == interest && o.config["retention"] == limits
+	o.configure(o.stream, "STREAM.UPDATE.", config, func(refusal *response.Error) {
+		if refusal == nil && gainsInterest {
+			o.expectFeeds(asked, done)
+			return
+		}
+		done()
+	})
+}
+
+// expectFeeds follows a change to interest retention that was asked for at a time. The local copies from before then must have their
+// sourcing consumers by now. Whether a copy was changing meanwhile is known only later.
+func (o *owner) expectFeeds(asked int64, done func()) {
+	o.once("CONSUMER.LIST."+o.name, nil, func(r *reply) {
+		listed := r != nil && r.Error == nil && !o.stream.emptiedSince(asked)
+		for _, l := range o.copies() {
+			feeds := func(c listedConsumer) bool { return c.feeds(l) }
+			if listed && l.config.External == nil && l.steadySince <= asked && l.unfedAt == 0 && !slices.ContainsFunc(r.Consumers, feeds) {
+				l.unfedAt = o.client.Now()
+			}
+		}
+		done()
+	})
 }
 
 // configure sends a configuration, and records it with the links that it begins and ends.

@@ -128,7 +128,8 @@ func (o *owner) perform(r *keyed.Rand) {
 	}
 }
 
-// revive brings the stream back if it is deleted, and publishes a last time: its copies have to follow whatever came before.
+// revive brings the stream back if it is deleted, or else may change its sources, which nothing can then undo. It publishes a last time:
+// the copies have to follow whatever came before.
 func (o *owner) revive() {
 	r := keyed.Key(o.graph.spec.Config).Rand("graph revival", uint64(o.index))
 	publish := func() {
@@ -143,6 +144,8 @@ func (o *owner) revive() {
 		o.restore(r, publish)
 	case o.stream == nil:
 		o.create(r, publish)
+	case o.graph.uses("sources") && r.Chance(300):
+		o.update(r, []string{"sources"}, publish)
 	default:
 		publish()
 	}
