@@ -13,14 +13,23 @@ import (
 )
 
 // TestAFollowerWithAFullDiskComesBackByItself fills a follower's disk while its leader accepts messages. The follower reports it, accepts
-// no more than it can keep in memory, and catches up once there is space again.
+// no more than it can keep in memory, or with a reserve on the disk, and catches up once there is space again.
 func TestAFollowerWithAFullDiskComesBackByItself(t *testing.T) {
+	t.Run("without a reserve", func(t *testing.T) {
+		const most = multiraft.StalledBytesMax
+		fillFollower(t, 0, "no space left on device; writes are rejected until disk space is freed", most/2, most+2*most/8)
+	})
+	t.Run("with one", func(t *testing.T) { fillFollower(t, 256<<10, "purges and deletes still work", 0, 0) })
+}
+
+// fillFollower expects the follower to report trouble, and to keep between least and most bytes in memory.
+func fillFollower(t *testing.T, reserve int64, trouble string, least, most uint64) {
 	c := newClusterOf(t, 3, func(config *engine.Config) {
 		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 1<<20, 1<<20
 	})
 	for i, r := range c.rigs {
 		c.kill(i)
-		r.storage = storage.Options{ReserveBytes: 128 << 10, LogReserveBytes: 256 << 10, Log: wal.Options{SegmentBytes: 1 << 20}}
+		r.storage = storage.Options{ReserveBytes: reserve / 2, LogReserveBytes: reserve, Log: wal.Options{SegmentBytes: 1 << 20}}
 		c.restart(i)
 	}
 	c.run(60)
@@ -36,11 +45,11 @@ func TestAFollowerWithAFullDiskComesBackByItself(t *testing.T) {
 		}
 	}
 	c.run(50)
-	if got := r.health(); !strings.Contains(got, "no space left on device; writes are rejected until disk space is freed") {
+	if got := r.health(); !strings.Contains(got, trouble) {
 		t.Errorf("the server whose disk is full says %s", got)
 	}
 	own := r.replica(meta.FirstGroup)
-	if kept := (own.LastIndex() - own.Applied().Index) * size; kept > multiraft.StalledBytesMax+2*multiraft.StalledBytesMax/8 || kept < multiraft.StalledBytesMax/2 {
+	if kept := (own.LastIndex() - own.Applied().Index) * size; kept > most || kept < least {
 		t.Errorf("it keeps %d bytes in memory", kept)
 	}
 	r.disk.SetCapacity(0)

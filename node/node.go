@@ -64,6 +64,9 @@ type Config struct {
 	Storage storage.Options
 	// Dir is the data directory on Env.Disk; empty stands for its root.
 	Dir string
+	// VolumeBytes, unless 0, is the space that the data directory can have. The sizes of the log, of blocks and of the reserves for a full
+	// disk then follow it, as far as they are not set.
+	VolumeBytes int64
 }
 
 // Node is one server.
@@ -91,6 +94,7 @@ func New(env Env, config Config) (*Node, error) {
 	}
 	var groups []event.Group
 	if config.Engine.JetStream.Enabled {
+		config.fitVolume()
 		if config.Storage.NewServer == 0 {
 			config.Storage.NewServer = config.Engine.Server
 		}

@@ -38,6 +38,7 @@ type rig struct {
 	logged    func(line event.LogLine)
 
 	disk    *memfs.FS
+	volume  int64 // see node.Config.VolumeBytes
 	storage storage.Options
 	config  engine.Config
 }
@@ -78,7 +79,7 @@ func (r *rig) start() {
 		}
 	}}
 	var err error
-	if r.node, err = node.New(env, node.Config{Engine: r.config, Storage: r.storage, Dir: "data"}); err != nil {
+	if r.node, err = node.New(env, node.Config{Engine: r.config, Storage: r.storage, Dir: "data", VolumeBytes: r.volume}); err != nil {
 		r.t.Fatal(err)
 	}
 	r.settle()

@@ -191,21 +191,27 @@ func (r *run) phases() []verdict.Finding {
 	if len(found) > 0 {
 		return found
 	}
-	return r.roundTrip()
+	if r.plan.RoundTrip != nil {
+		found = r.epilogue("the round trip", r.load.RoundTrip)
+	}
+	if r.plan.LastByte != nil && len(found) == 0 && len(r.world.Gone()) == 0 {
+		found = r.epilogue("the full disk", r.load.LastByte)
+	}
+	return found
 }
 
-// roundTrip comes after the verdict, because it deletes the streams.
-func (r *run) roundTrip() []verdict.Finding {
-	if r.plan.RoundTrip == nil || r.world.Rotten() || r.stopped() {
+// epilogue runs a script that comes after the verdict, because it deletes streams or crashes servers.
+func (r *run) epilogue(what string, start func() (done func() bool)) []verdict.Finding {
+	if r.world.Rotten() || r.stopped() {
 		return nil
 	}
-	done := r.load.RoundTrip()
+	done := start()
 	r.world.RunUntil(r.world.Now()+DrainMax, func() bool { return done() || len(r.load.Wrong) > 0 || r.stopped() })
 	if len(r.load.Wrong) > 0 {
 		w := r.load.Wrong[0]
 		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
 	}
-	return r.trouble("the round trip", done())
+	return r.trouble(what, done())
 }
 
 // endRedistribution waits for the operator to end the drains, and for the rebalance to finish.

@@ -131,3 +131,23 @@ func TestKeyringDistinguishesDamageFromAWrongKey(t *testing.T) {
 		}
 	}
 }
+
+func TestAllocateAndPunchLeaveOtherBytesAlone(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		fs := newFS(memfs.New(memfs.Options{}), AES, 1)
+		f := must(fs.Create("f"))
+		kept := rapid.IntRange(0, 9000).Draw(t, "kept")
+		must(f.WriteAt(bytes.Repeat([]byte{1}, kept+100), 0))
+		size := kept + rapid.IntRange(1, 9000).Draw(t, "more")
+		off := rapid.IntRange(0, size).Draw(t, "off")
+		end := rapid.IntRange(off, size).Draw(t, "end")
+		if err := errors.Join(f.Truncate(int64(kept)), vfs.Allocate(f, int64(size)), vfs.Punch(f, int64(off), int64(end-off))); err != nil {
+			t.Fatal(err)
+		}
+		want := append(bytes.Repeat([]byte{1}, kept), make([]byte, size-kept)...)
+		got := must(vfs.ReadFile(fs, "f"))
+		if len(got) != size || !bytes.Equal(got[:off], want[:off]) || !bytes.Equal(got[end:], want[end:]) {
+			t.Fatalf("a file of %d bytes reads otherwise", len(got))
+		}
+	})
+}

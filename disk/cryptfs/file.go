@@ -120,3 +120,25 @@ func (f *file) Truncate(to int64) error {
 	}
 	return f.File.Truncate(storedSize(to))
 }
+
+// Allocate implements vfs.Allocator. New cells read as zeros because they are not authentic.
+func (f *file) Allocate(size int64) error {
+	now, err := f.Size()
+	if err == nil && size > now {
+		err = f.grow(now, min(size, (now+pageBytes-1)/pageBytes*pageBytes)) // the last cell may still hold truncated bytes
+	}
+	if err != nil {
+		return err
+	}
+	return vfs.Allocate(f.File, storedSize(size))
+}
+
+// Punch implements vfs.Allocator for the cells that lie wholly in the range.
+func (f *file) Punch(off, size int64) error {
+	first := cellAt(off) + 1
+	end := cellAt(off + size)
+	if end <= first {
+		return nil
+	}
+	return vfs.Punch(f.File, first*CellBytes, (end-first)*CellBytes)
+}

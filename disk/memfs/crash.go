@@ -85,6 +85,7 @@ func (f *FS) crash(prefixes []string, strategy Strategy, key uint64, lasting boo
 		}
 	}
 	image := New(f.opts)
+	image.rival = f.rival
 	image.rebuild(f.root, prefixes, entries, func(name string, c *content) *content {
 		survived := survive(c, survival{strategy, Hash(key, name), f.opts.SectorBytes, uint64(max(f.opts.AtomicBytes, 1))})
 		c.shared = c.shared || lasting
@@ -130,7 +131,8 @@ func (f *FS) rebuild(root *node, prefixes []string, entries func(*node) map[stri
 			} else {
 				n = &node{file: survivor(name, child.file)}
 				n.file.bad = maps.Clone(child.file.bad)
-				f.used += int64(len(n.file.data))
+				n.file.hole = child.file.hole.survives(n.file.data)
+				f.used += n.file.stored()
 			}
 			s.to.visible[base], s.to.durable[base] = n, n
 		}

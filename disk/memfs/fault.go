@@ -129,6 +129,7 @@ func (f *FS) enter(op Op) error {
 	if f.stop > 0 && f.ops >= f.stop {
 		return ErrStopped
 	}
+	f.feedRival()
 	op.Number = f.ops + 1
 	if f.before != nil {
 		f.before(op)

@@ -15,6 +15,7 @@ type content struct {
 	synced []byte  // what survives every crash
 	writes []write // unsynced changes in order
 	bad    map[int64]bool
+	hole   hole
 
 	claimed int    // how many of writes a lying Sync has said to be durable
 	truth   []byte // what readers would see had no write been lost or gone astray; nil: what they see
@@ -150,6 +151,7 @@ func (h *handle) deceive(p []byte, off int64, astray bool) {
 func (h *handle) put(p []byte, off int64) {
 	sector := int64(h.fs.opts.SectorBytes)
 	before := int64(len(h.c.data))
+	h.fillHole()
 	h.c.modify()
 	h.c.data = put(h.c.data, off, p)
 	h.fs.used += int64(len(h.c.data)) - before
@@ -184,6 +186,12 @@ func (h *handle) Truncate(size int64) error {
 		return err
 	}
 	assert.True(size >= 0, "size is not negative")
+	h.resize(size)
+	return nil
+}
+
+func (h *handle) resize(size int64) {
+	h.fillHole()
 	h.fs.used += size - int64(len(h.c.data))
 	h.c.modify()
 	h.c.data = resize(h.c.data, size)
@@ -191,7 +199,6 @@ func (h *handle) Truncate(size int64) error {
 		h.c.truth = resize(h.c.truth, size)
 	}
 	h.c.writes = append(h.c.writes, write{truncate: size})
-	return nil
 }
 
 // Size implements vfs.File.

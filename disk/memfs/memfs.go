@@ -41,7 +41,8 @@ type FS struct {
 	root    *node
 	pending []nameOp // name operations since the oldest one that is not durable, in order
 	locks   map[string]bool
-	used    int64 // sum of visible file sizes
+	used    int64 // sum of visible file sizes, without holes
+	rival   int64 // see SetRival
 
 	ops    uint64 // operations so far, failed ones included
 	stop   uint64 // operations with a higher number fail with ErrStopped; 0 is no limit
@@ -173,7 +174,7 @@ func (f *FS) Rename(from, to string) error {
 		return fmt.Errorf("rename %s to %s: %w", from, to, vfs.ErrExist)
 	}
 	if old != nil {
-		f.used -= int64(len(old.file.data))
+		f.used -= old.file.stored()
 	}
 	delete(src.visible, path.Base(from))
 	dst.visible[path.Base(to)] = n
@@ -201,7 +202,7 @@ func (f *FS) Remove(name string) error {
 		return fmt.Errorf("remove %s: directory not empty", name)
 	}
 	if n.file != nil {
-		f.used -= int64(len(n.file.data))
+		f.used -= n.file.stored()
 	}
 	d := f.parent(name)
 	delete(d.visible, path.Base(name))
@@ -351,7 +352,7 @@ func (l *lock) Close() error {
 // SetCapacity changes the bound on the sum of file sizes; zero lifts it.
 func (f *FS) SetCapacity(bytes int64) { f.opts.CapacityBytes = bytes }
 
-// Used returns the sum of the visible file sizes in bytes.
+// Used returns the sum of the visible file sizes in bytes, without holes.
 func (f *FS) Used() int64 { return f.used }
 
 // Files returns the names of all files below a directory as readers see them, in ascending order per directory, without

@@ -1,17 +1,25 @@
 package msgstore
 
-import "slices"
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"weir/disk/vfs"
+)
 
 // Abandon discards the writes that a full disk refused for blocks that are not in keep, like RemoveExcept. It returns the number of bytes
-// still pending.
-func (f *Files) Abandon(keep []BlockID) (bytes int64) {
+// still pending, and whether it has discarded any.
+func (f *Files) Abandon(keep []BlockID) (bytes int64, discarded bool) {
+	before := len(f.unwritten)
 	f.unwritten = slices.DeleteFunc(f.unwritten, func(w BlockWrite) bool {
 		return !slices.Contains(keep, w.Block) && !slices.Contains(f.copies, w.Block)
 	})
 	for i := range f.unwritten {
 		bytes += int64(f.unwritten[i].Len())
 	}
-	return bytes
+	return bytes, len(f.unwritten) < before
 }
 
 // Removable is how many bytes RemoveExcept would remove.
@@ -36,4 +44,53 @@ func (f *Files) Removable(keep []BlockID) (bytes int64, err error) {
 		bytes += size
 	}
 	return bytes, nil
+}
+
+// hollowFrom is where the hole in a hollowed block begins: after the page of its header.
+const hollowFrom = 4096
+
+// Extent says what of a block's file it takes to load some checkpoints. The zero value means nothing.
+type Extent struct {
+	whole  bool  // the block is scanned
+	footer int64 // otherwise, unless 0, the header and everything from here on
+}
+
+// With adds the needs of a checkpoint that has the given section for the block, or none if it is nil.
+func (e Extent) With(id BlockID, section []byte) Extent {
+	if section == nil {
+		return e
+	}
+	state, err := decodeBlockState(StateSection{ID: uint64(id), Data: section})
+	if err != nil || !state.Sealed || e.footer != 0 && e.footer != int64(state.Size) {
+		return Extent{whole: true}
+	}
+	e.footer = int64(state.Size)
+	return e
+}
+
+// Hollow frees all of a block without live messages but the needed extent, without taking any space. It spares a block that is pinned,
+// that the log refers to, or that has yet to be erased. The error is errors.ErrUnsupported if the file system cannot free a part of a file.
+func (f *Files) Hollow(id BlockID, needed Extent) error {
+	switch {
+	case needed.whole || f.pinned[id] > 0 || f.doomed[id] || f.promoted(id) != nil:
+		return nil
+	case needed.footer == 0:
+		return f.Discard(id)
+	case needed.footer <= hollowFrom:
+		return nil
+	}
+	file, err := f.file(id)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = vfs.Punch(file, hollowFrom, needed.footer-hollowFrom)
+	}
+	if err == nil {
+		err = file.Sync() // a journaling file system hands the space out only after a commit
+	}
+	if err != nil {
+		return fmt.Errorf("free the messages of block %d: %w", id, err)
+	}
+	return nil
 }

@@ -146,6 +146,10 @@ func enumerate(t *testing.T, seed uint64, opts Options) (int, error) {
 		if !opts.Lazy || l.synced == l.off {
 			c.versions = []twin{state}
 		}
+		must(t, l.Secure())
+		if opts.ReserveBytes > 0 && gen.rng.IntN(8) == 0 {
+			must(t, errors.Join(l.Trim(), l.Shed()))
+		}
 		if gen.rng.IntN(4) == 0 {
 			_, err := l.PrepareNext(4096)
 			must(t, err)
@@ -167,6 +171,12 @@ func TestCrashAtEveryCallLosesNothingAcknowledged(t *testing.T) {
 		}
 	}
 	t.Logf("%d crash states", states)
+}
+
+func TestCrashWhileSegmentsChangeTheirSizeLosesNothing(t *testing.T) {
+	if _, err := enumerate(t, 1, Options{SegmentBytes: 16 << 10, ReserveBytes: 4 << 10}); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestPlantedFaultsAreCaughtByCrashes(t *testing.T) {

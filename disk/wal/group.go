@@ -35,7 +35,8 @@ type refs struct {
 type segmentRef struct {
 	id   uint64
 	refs int
-	keep bool // holds records of a damaged group: it is set aside, not reused
+	size int64 // of its file
+	keep bool  // holds records of a damaged group: it is set aside, not reused
 }
 
 func (r *refs) add(id uint64, n int) {

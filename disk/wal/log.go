@@ -32,7 +32,7 @@ type Log struct {
 	key        *record.Key
 	off        int64 // end of the last frame written
 	synced     int64 // everything before was synced
-	filled     int64 // end of the allocated blocks: writes below it change no file system metadata
+	filled     int64 // end of the blocks that were written before: writes below it change no file system metadata
 	fresh      bool  // the header is in buf and not yet written
 	torn       int64 // end of the frames that an append may have left after off on a full disk; 0: none
 	header     segmentHeader
@@ -48,6 +48,7 @@ type Log struct {
 	bufAt int64
 
 	spare spare
+	pace  pace
 	mark  markFile
 
 	stats Stats
@@ -85,7 +86,7 @@ func (l *Log) Append(writes []Write) error {
 	if err := l.zeroTornTail(); err != nil {
 		return l.failed(err)
 	}
-	if !l.fresh && l.off+bound > l.opts.SegmentBytes {
+	if !l.fresh && !l.fits(bound) {
 		if err := l.rotate(); err != nil {
 			return l.failed(err)
 		}
@@ -196,6 +197,8 @@ func (l *Log) write(ahead bool) error {
 		return err
 	}
 	l.stats.Bytes += uint64(l.bufAt + int64(n) - l.off)
+	l.NoteLoad(l.bufAt + int64(n) - l.off)
+	l.current().size = max(l.current().size, wholePages(l.bufAt+int64(n)))
 	l.off = l.bufAt + int64(n)
 	l.fresh = false
 	last := l.off / pageBytes * pageBytes
@@ -224,18 +227,18 @@ func (l *Log) fillAhead(end int64) error {
 		return nil
 	}
 	l.filled = end
-	share := (l.opts.SegmentBytes/aheadShare + pageBytes - 1) / pageBytes * pageBytes
-	n := min(share, aheadBytesMax, l.opts.SegmentBytes-end)
+	n := min(wholePages(l.limit()/aheadShare), aheadBytesMax, l.limit()-end)
 	if n <= 0 || int64(len(l.buf)) > aheadBytesMax { // another append of this size would grow the file in any case
 		return nil
 	}
 	_, err := l.f.WriteAt(zeros[:n], end)
 	if errors.Is(err, vfs.ErrNoSpace) {
-		l.filled = max(end, l.opts.SegmentBytes) // not again for every append
+		l.filled = max(end, l.limit()) // not again for every append
 		return nil
 	}
 	if err == nil {
 		l.filled = end + n
+		l.current().size = max(l.current().size, l.filled)
 	}
 	return err
 }
@@ -350,7 +353,7 @@ func (l *Log) releaseSegments() error {
 				return l.failed(fmt.Errorf("set segment %d aside: %w", oldest.id, err))
 			}
 		} else {
-			l.spare.released = append(l.spare.released, oldest.id)
+			l.spare.released = append(l.spare.released, oldest)
 		}
 		l.live.segments = slices.Delete(l.live.segments, 0, 1)
 	}

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -23,6 +24,7 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, Recovered, error) {
 		return nil, Recovered{}, fmt.Errorf("open the log: %w", err)
 	}
 	l := &Log{fs: fs, dir: dir, opts: opts, groups: make(map[ident.Group]*group, len(r.groups)), live: r.live}
+	l.pace.segmentBytes = cmp.Or(opts.ReserveBytes, opts.SegmentBytes)
 	l.secrets = record.NewSource(opts.Seed)
 	l.incomplete, l.created = r.out.Incomplete, r.created
 	for id, f := range r.groups { // order-free: copies a map
@@ -54,9 +56,12 @@ func (l *Log) start(r *recovery) error {
 	if n := len(r.ids); n > 0 {
 		l.spare.nextID = max(l.spare.nextID, r.ids[n-1]+1)
 	}
+	for i := range l.live.segments {
+		l.live.segments[i].size = r.out.Segments[i].FileBytes
+	}
 	for _, id := range r.ids {
 		if !slices.ContainsFunc(l.live.segments, func(s segmentRef) bool { return s.id == id }) {
-			l.spare.released = append(l.spare.released, id)
+			l.spare.released = append(l.spare.released, segmentRef{id: id, size: r.sizes[id]})
 		}
 	}
 	if err := l.openMark(r); err != nil {
@@ -65,7 +70,10 @@ func (l *Log) start(r *recovery) error {
 	if err := l.openTail(r); err != nil {
 		return err
 	}
-	return l.SaveMark()
+	if err := l.SaveMark(); err != nil {
+		return err
+	}
+	return l.Secure()
 }
 
 func (l *Log) openMark(r *recovery) (err error) {
@@ -80,6 +88,9 @@ func (l *Log) openMark(r *recovery) (err error) {
 		err = errors.Join(err, l.fs.SyncDir(l.dir))
 	}
 	l.mark.last = r.mark
+	if err == nil && l.opts.ReserveBytes > 0 {
+		_ = vfs.Allocate(l.mark.f, markSlots*markSlotBytes) // otherwise a slot takes its space when it is first written
+	}
 	return err
 }
 
@@ -96,6 +107,7 @@ func (l *Log) openTail(r *recovery) error {
 	l.useFile(f)
 	l.f, l.id, l.header, l.secret, l.key = f, s.file.id, s.file.header, s.file.secret, s.file.key
 	l.off, l.recent = s.info.End, s.recent
+	l.pace.tableBytes = s.tableEnd
 	if len(s.info.Damage) > 0 || !s.sound || r.news || l.key.Old() {
 		// Leave the file unchanged; the next table records the damage. Segments of versionOld are never appended to.
 		if err := l.f.Sync(); err != nil {

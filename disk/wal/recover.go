@@ -30,7 +30,8 @@ type recovery struct {
 	opts  Options
 	visit func(record.Place, Write)
 
-	ids    []uint64 // segment files, ascending
+	ids    []uint64         // segment files, ascending
+	sizes  map[uint64]int64 // of those files
 	mark   mark
 	marked bool           // the mark file exists
 	chain  []*segmentFile // live segments, ascending
@@ -41,8 +42,9 @@ type recovery struct {
 	pending *record.Place
 	created uint64 // how many groups the log has had so far
 	scratch []Entry
-	tail    *scan // of the last segment
-	news    bool  // there is damage that no table records yet
+	buffer  []byte // of the segment that is being read
+	tail    *scan  // of the last segment
+	news    bool   // there is damage that no table records yet
 
 	out Recovered
 }
@@ -143,6 +145,7 @@ func (r *recovery) list() error {
 // it and its predecessors name.
 func (r *recovery) findChain() error {
 	files := map[uint64]*segmentFile{}
+	r.sizes = map[uint64]int64{}
 	var newest *segmentFile
 	for _, id := range r.ids {
 		file, err := r.readHeader(id)
@@ -202,6 +205,7 @@ func (r *recovery) readHeader(id uint64) (*segmentFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open segment %d: %w", id, err)
 	}
+	r.sizes[id], _ = f.Size() // it only decides which file is reused first
 	page := make([]byte, record.PreambleBytes+record.Size(segmentHeaderBytes))
 	n, err := f.ReadAt(page, 0)
 	if readRefused(err) {

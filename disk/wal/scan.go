@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"weir/disk/record"
 	"weir/disk/vfs"
@@ -25,12 +26,13 @@ type scan struct {
 	looked      bool
 	tailEnd     int64 // after the last good header that look found
 	sound       bool  // header and table are good
+	tableEnd    int64 // after them
 	appendAt    int64 // offset of the newest good append frame, or 0
 	recent      recent
 	info        SegmentInfo
 }
 
-// load reads the file of a segment. Unreadable sectors are recorded and read as zeros.
+// load reads the file of a segment. Unreadable sectors are recorded and read as zeros. The data of the previous scan is overwritten.
 func (r *recovery) load(file *segmentFile) (*scan, error) {
 	f, err := r.fs.Open(r.dir + "/" + segmentName(file.id))
 	if err != nil {
@@ -40,7 +42,9 @@ func (r *recovery) load(file *segmentFile) (*scan, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("segment %d: %w", file.id, err), f.Close())
 	}
-	s := &scan{r: r, file: file, data: make([]byte, size), limit: size, off: framesAt(file.key)}
+	r.buffer = slices.Grow(r.buffer[:0], int(size))[:size]
+	clear(r.buffer)
+	s := &scan{r: r, file: file, data: r.buffer, limit: size, off: framesAt(file.key)}
 	s.info = SegmentInfo{ID: file.id, FileBytes: size}
 	n, err := f.ReadAt(s.data, 0)
 	for off := int64(n); off < size && err != nil && !errors.Is(err, io.EOF); off += pageBytes {
@@ -102,6 +106,7 @@ func (s *scan) run() (torn bool) {
 	switch {
 	case ok:
 		s.sound = true
+		s.tableEnd = s.off
 		s.reconcile(table)
 	case s.last && s.durable == 0 && !s.evidence():
 		return true

@@ -1,7 +1,9 @@
 package wal
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,8 +39,9 @@ type spare struct {
 	nextID   uint64   // an id that no file has ever had
 	f        vfs.File // the next segment, its entry durable; nil when there is none
 	id       uint64
-	filled   int64    // bytes of f that are allocated
-	released []uint64 // ids of files to reuse or remove
+	size     int64        // of f
+	filled   int64        // bytes of f that have been written before
+	released []segmentRef // files to reuse or remove
 }
 
 func (s *spare) close() error {
@@ -58,6 +61,9 @@ func (l *Log) rotate() error {
 	if err := l.takeSpare(); err != nil {
 		return err
 	}
+	if err := l.resizeSpare(); err != nil && !vfs.Retriable(err) { // what it has may do
+		return err
+	}
 	if l.f != nil {
 		if err := l.f.Close(); err != nil {
 			return fmt.Errorf("close segment %d: %w", l.id, err)
@@ -66,12 +72,12 @@ func (l *Log) rotate() error {
 	h := segmentHeader{id: l.spare.id, prev: l.id, prevEnd: l.off, prevSecret: l.secret, created: l.created, incomplete: l.incomplete}
 	if l.fresh { // nothing of the current segment was ever written: the next one takes its place
 		h.prev, h.prevEnd, h.prevSecret = l.header.prev, l.header.prevEnd, l.header.prevSecret
+		l.spare.released = append(l.spare.released, *l.current())
 		l.live.segments = l.live.segments[:len(l.live.segments)-1]
-		l.spare.released = append(l.spare.released, l.id)
 	}
 	l.f, l.id = l.spare.f, l.spare.id
 	l.spare.f = nil
-	l.live.segments = append(l.live.segments, segmentRef{id: l.id})
+	l.live.segments = append(l.live.segments, segmentRef{id: l.id, size: l.spare.size})
 	h.oldest = l.live.segments[0].id
 	l.off, l.bufAt, l.synced, l.fresh, l.torn, l.filled = 0, 0, 0, true, 0, l.spare.filled
 	l.recent.reset()
@@ -80,6 +86,7 @@ func (l *Log) rotate() error {
 	l.key = keyOf(l.id, l.secret)
 	l.buf = l.appendHeader(l.buf[:0], &h)
 	l.off = int64(len(l.buf))
+	l.pace.tableBytes = l.off
 	return nil
 }
 
@@ -108,8 +115,8 @@ func (l *Log) appendHeader(dst []byte, h *segmentHeader) []byte {
 	return dst
 }
 
-// takeSpare makes sure that the next segment has a file whose entry is durable: a released file under a new name where
-// there is one, a new file otherwise.
+// takeSpare makes sure that the next segment has a file whose entry is durable: the largest released file under a new name
+// where there is one, a new file otherwise.
 func (l *Log) takeSpare() error {
 	s := &l.spare
 	if s.f != nil {
@@ -122,11 +129,12 @@ func (l *Log) takeSpare() error {
 	var f vfs.File
 	var err error
 	if len(s.released) > 0 {
-		old := s.released[0]
+		largest := slices.MaxFunc(s.released, func(a, b segmentRef) int { return cmp.Compare(a.size, b.size) })
+		old := largest.id
 		if err := l.fs.Rename(l.path(segmentName(old)), name); err != nil {
 			return fmt.Errorf("reuse segment %d: %w", old, err)
 		}
-		s.released = s.released[1:]
+		s.released = slices.DeleteFunc(s.released, func(r segmentRef) bool { return r.id == old })
 		f, err = l.fs.Open(name)
 	} else {
 		f, err = l.fs.Create(name)
@@ -140,10 +148,12 @@ func (l *Log) takeSpare() error {
 	}
 	if err != nil {
 		_ = f.Close() // the first error is the one that counts
+		s.released = append(s.released, segmentRef{id: id, size: size})
 		return fmt.Errorf("make segment %d: %w", id, err)
 	}
 	l.useFile(f)
-	s.f, s.id, s.filled = f, id, size
+	s.f, s.id = f, id
+	s.size, s.filled = size, size
 	return nil
 }
 
@@ -166,24 +176,32 @@ func (l *Log) PrepareNext(bytes int) (more bool, err error) {
 	s := &l.spare
 	switch {
 	case s.f == nil:
-		return true, l.failed(l.takeSpare())
-	case s.filled < l.opts.SegmentBytes:
-		n := min(int64(bytes), l.opts.SegmentBytes-s.filled)
+		return true, l.failed(l.prepareSpare())
+	case s.filled < l.prewritten():
+		n := min(int64(bytes), l.prewritten()-s.filled)
 		if err := l.fill(n); err != nil {
 			return false, l.failed(fmt.Errorf("prepare segment %d: %w", s.id, err))
 		}
 		return true, nil
 	case len(s.released) > 0:
-		id := s.released[0]
-		if err := l.fs.Remove(l.path(segmentName(id))); err != nil {
-			return false, l.failed(fmt.Errorf("remove segment %d: %w", id, err))
+		if err := l.removeReleased(); err != nil {
+			return false, err
 		}
-		s.released = s.released[1:]
 		return len(s.released) > 0, nil
 	case cap(l.buf) > idleBufBytes:
 		l.buf = append(make([]byte, 0, pageBytes), l.buf...)
 	}
 	return false, nil
+}
+
+// removeReleased removes the oldest of the released files.
+func (l *Log) removeReleased() error {
+	id := l.spare.released[0].id
+	if err := l.fs.Remove(l.path(segmentName(id))); err != nil {
+		return l.failed(fmt.Errorf("remove segment %d: %w", id, err))
+	}
+	l.spare.released = l.spare.released[1:]
+	return nil
 }
 
 // fill writes n bytes of zeros after what is filled and syncs them.
@@ -195,6 +213,7 @@ func (l *Log) fill(n int64) error {
 			return err
 		}
 		s.filled += piece
+		s.size = max(s.size, s.filled)
 		n -= piece
 	}
 	return s.f.Sync()

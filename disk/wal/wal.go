@@ -29,6 +29,12 @@
 // how many groups the log has had, and which groups the appends before it wrote, back to two pages before. A group frame
 // carries a record number, counting the records of its group.
 //
+// # Space
+//
+// With Options.ReserveBytes the file of the next segment is allocated before it is needed, and so is the reserve for a full disk: it is used
+// in place, so that no other writer can take it. Segments double in size whenever that much has been appended, and Trim returns to the
+// smallest. A reader need not know: it takes the size of a segment from its file.
+//
 // # Crash and damage
 //
 // A bad frame at offset b of the newest segment is the torn end of the log unless something says that b was synced:
@@ -109,6 +115,9 @@ const (
 type Options struct {
 	// SegmentBytes is the size of a segment: a multiple of 4096. An append that is larger gets a larger segment.
 	SegmentBytes int64
+	// ReserveBytes, unless 0, is the space that the log keeps allocated ahead of its end (see Room), up to SegmentBytes. Segments then begin
+	// at this size, and grow with the load.
+	ReserveBytes int64
 	// LiveSegmentsMax is the number of live segments above which Pinning names a group.
 	LiveSegmentsMax int
 	// Lazy leaves syncing of data to the caller: Append returns after the write, and only Sync makes it durable. Terms, votes,
@@ -192,6 +201,7 @@ func (o Options) normalize() Options {
 	if o.LiveSegmentsMax == 0 {
 		o.LiveSegmentsMax = LiveSegmentsDefault
 	}
+	o.ReserveBytes = min(wholePages(o.ReserveBytes), o.SegmentBytes)
 	assert.True(o.SegmentBytes > 0, "segments have a size")
 	assert.True(o.SegmentBytes%pageBytes == 0, "a segment is a number of pages", uint64(o.SegmentBytes))
 	assert.True(o.LiveSegmentsMax >= segmentsKept, "live segments >= segments always kept", uint64(o.LiveSegmentsMax))

@@ -143,4 +143,8 @@ const (
 
 	// BanRemovedServer: RemoveServer can mark one removed server as lost, for the rescue of a stream. Before, only a rescue of the catalog did.
 	BanRemovedServer Change = 6
+
+	// BlocksHollowed: on a full disk, blocks lose the messages that committed entries have removed while the newest checkpoint still counts
+	// them. Before, they stayed whole until the next checkpoint.
+	BlocksHollowed Change = 6
 )

@@ -69,7 +69,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = config.SplitAdvertised(s.ClientAdvertise)
 	if s.JetStream.Enabled {
 		c.Engine.JetStream = jetStream(&s.JetStream, s.dataDir)
-		c.Storage.ReserveBytes, c.Storage.LogReserveBytes = storage.ReserveBytesDefault, storage.LogReserveBytesDefault
+		c.VolumeBytes = sysinfo.VolumeBytes(s.dataDir, node.VolumeBytesAmple)
 		c.Storage.Encryption = storage.Encryption{Key: s.JetStream.Key, PreviousKey: s.JetStream.PreviousKey, Cipher: s.JetStream.Cipher}
 	}
 	return c, nil

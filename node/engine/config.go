@@ -195,6 +195,8 @@ type JetStream struct {
 	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed; 0 means
 	// CheckpointBytesDefault.
 	CheckpointBytes int
+	// CheckpointLagBytes is how far the log may run ahead of a checkpoint that is under way before messages wait; 0 means no bound.
+	CheckpointLagBytes int
 	// BlockBytes is the size of a message block; 0 means the default of disk/msgstore.
 	BlockBytes int
 	// DraftBytes is the size of an append from which its payloads are written only once; 0 means journal.PrewriteBytesDefault.
@@ -238,7 +240,7 @@ func (c *Config) groups() multiraft.Config {
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
 		ReadsMax:        c.JetStream.Reads,
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
-		DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
+		CheckpointLagBytes: c.JetStream.CheckpointLagBytes, DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
 		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
 	}
 }

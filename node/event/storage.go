@@ -18,7 +18,8 @@ const (
 	// Persist appends to the log and makes it durable before it completes: Ticket, Writes. Consecutive operations may be
 	// carried out as one append; their completions are delivered in order.
 	Persist OpKind = iota
-	// Probe checks whether disk space is still low: Ticket. The completion has Short.
+	// Probe makes the log durable, gives back the files that it no longer needs, and checks the disk space: Ticket, Trim. The completion
+	// has Short and Space.
 	Probe
 	// Keep writes ranges of message blocks without syncing them: Group, Blocks. It has no completion; a failure is reported by the group's
 	// next Save.
@@ -83,6 +84,10 @@ const (
 	RaiseFormat
 	// SaveDigests replaces the digests that the next start gets as Group.AtStop: Ticket, Digests.
 	SaveDigests
+	// Hollow gives back the space of blocks without live messages when the disk has none for the Save that would remove them: Ticket,
+	// Group, Save.Blocks. The older checkpoint still loads, but these messages are unreadable in it. So the entries that removed them, and
+	// their commit, must be durable in the log, and nothing may read that checkpoint's messages before a replay has got there.
+	Hollow
 )
 
 // PinsMax bounds the pins of a node.
@@ -127,6 +132,10 @@ type Op struct {
 	// Resume acknowledges the failure of an earlier Persist. Without it, every Persist after a failed one fails too, so that the log has no
 	// gaps.
 	Resume bool
+	// Trim makes a Probe move the end of the log into a small segment; see wal.Log.Trim.
+	Trim bool
+	// Urgent lets a Rewrite use the space that is reserved for a full disk.
+	Urgent bool
 	// Reap makes a Drop delete the files at once. It requires a committed catalog entry that ends the replica.
 	Reap bool
 	// Format is the version that a RaiseFormat writes.
@@ -154,6 +163,16 @@ type Checkpoint struct {
 	Update checkpoint.Update
 	// Blocks are the message blocks that the checkpoint refers to; others may be removed once it is durable.
 	Blocks []msgstore.BlockID
+	// Reclaimable is the space that rewrites of blocks can free after the checkpoint, in bytes.
+	Reclaimable int64
+}
+
+// LogSpace describes the disk space of the log, in bytes. The zero value stands for a log without a reserve.
+type LogSpace struct {
+	// Room is how much the log can take even if the disk is full. Unless it is, that is at least Reserve.
+	Room, Reserve int64
+	// Files is the size of the log's files.
+	Files int64
 }
 
 // Completion is the result of a storage operation.
@@ -167,8 +186,10 @@ type Completion struct {
 	// Err is why the operation failed. After a failed Persist nothing of it may be taken as durable, and every later
 	// Persist fails as well.
 	Err error
-	// Short, after a Persist or Probe, means that the disk is full and the log is using the space reserved for deletions.
+	// Short, after a Persist or Probe, means that the disk is nearly full, and that what is left is needed for deletions.
 	Short bool
+	// Space is the state of the log after a Persist or Probe.
+	Space LogSpace
 	// Unerased, after a successful Save, is the first failure of an Erase of the group since the one before.
 	Unerased error
 	// Message is the result of a Fetch. The slices belong to the receiver.

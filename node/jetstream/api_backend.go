@@ -102,7 +102,7 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 	}
 	refused := multiraft.CheckProposalSize(c)
 	if refused == nil {
-		refused = b.groups.CheckWritable(g)
+		refused = b.groups.CheckManageable(g)
 	}
 	if refused == nil {
 		refused = b.exceedsShare(g, c)

@@ -3,6 +3,7 @@ package jetstream
 import (
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/batch"
@@ -101,8 +102,13 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 
 // ProposalDropped sends a no-responders status to the publishers, which can safely retry.
 func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
+	_, _, short := o.groups.LogErrors()
 	for i := range dropped.Len() {
-		if reply := dropped.Reply(int32(i)); !batch.IsFast(reply) { // fast batch publishers detect gaps themselves
+		switch reply := dropped.Reply(int32(i)); {
+		case batch.IsFast(reply): // fast batch publishers detect gaps themselves
+		case short != nil:
+			o.ingest.sendPubAckError(g, reply, jsapi.CodeInsufficientResources.Err())
+		default:
 			g.Account.SendNoResponders(reply)
 		}
 	}

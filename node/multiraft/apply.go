@@ -47,6 +47,7 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g.Index, g.Stream.Config())
+	g.Index.SetBlockBytes(blockBytesFor(g.Stream.Config()))
 	stored, changed := false, false
 	partOfMore := r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
 	for i := range effects.Effects {

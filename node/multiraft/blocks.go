@@ -65,6 +65,7 @@ func (c *checkpointer) flushBlocks(out *event.Outputs) {
 		if g.Index.Gone() >= GoneBlocksMax {
 			c.schedule(g)
 		}
+		c.space.noteRemoved(g)
 		c.boundCache(g)
 	}
 	clear(c.blocks.changed)
@@ -177,12 +178,17 @@ func (c *checkpointer) flushRewrites(out *event.Outputs) {
 			continue
 		}
 		c.writeBlocks(g, out)
-		rewrite, ok := g.Index.TakeRewrite()
+		short := c.journal.Short() != nil
+		take := g.Index.TakeRewrite
+		if short {
+			take = g.Index.TakeSmallRewrite
+		}
+		rewrite, ok := take()
 		if !ok {
 			continue
 		}
 		b.rewrite = c.journal.Ticket()
-		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: b.rewrite, Group: g.ID, Block: rewrite})
+		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: b.rewrite, Group: g.ID, Block: rewrite, Urgent: short})
 	}
 	clear(c.blocks.compactable)
 	c.blocks.compactable = c.blocks.compactable[:0]

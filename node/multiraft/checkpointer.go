@@ -36,12 +36,14 @@ type checkpointer struct {
 	snapshots  *snap.Transfers
 	repairs    *repair.Repairer
 	background *backgroundWork
+	space      *spaceKeeper
 
 	saves      map[event.Ticket]pendingCheckpoint
 	due        []*Group // groups waiting for a checkpoint, in order
 	active     []*Group // groups that applied entries since they were last idle
 	logBytes   int64    // of all groups since the start of the process
 	laggardsAt int64    // logBytes at the last search for groups with old entries
+	sweeping   bool     // the timer of sweepIdle is set
 	blocks     blockQueues
 }
 
@@ -51,6 +53,7 @@ type checkpointerState struct {
 	saving       bool  // a checkpoint is under way
 	forced       bool  // the state needs a checkpoint even without new entries
 	firstUnsaved int64 // checkpointer.logBytes at the first entry that no checkpoint covers; 0: none
+	dueAt        int64 // checkpointer.logBytes when the checkpoint that is due or under way was scheduled
 	active       bool  // in checkpointer.active
 	lastActive   int64 // monotonic time at which it last applied something
 	err          error // why the last checkpoint failed
@@ -70,6 +73,7 @@ type pendingCheckpoint struct {
 func (c *checkpointer) schedule(g *Group) {
 	if s := &g.checkpointer; !s.saving && !s.due {
 		s.due = true
+		s.dueAt = c.logBytes
 		c.due = append(c.due, g)
 	}
 }
@@ -93,6 +97,18 @@ func (c *checkpointer) writing(g *Group) bool {
 	return g.checkpointer.saving || g.checkpointer.blocks.rewrite != 0
 }
 
+// lag returns how many bytes of log have been applied since the oldest checkpoint that is not finished was scheduled.
+func (c *checkpointer) lag() int64 {
+	oldest := c.logBytes
+	if len(c.due) > 0 {
+		oldest = c.due[0].checkpointer.dueAt
+	}
+	for _, p := range c.saves { // order-free: a minimum
+		oldest = min(oldest, p.group.checkpointer.dueAt)
+	}
+	return c.logBytes - oldest
+}
+
 // noteCovered records that the group's files hold, or are about to hold, its whole state.
 func (c *checkpointer) noteCovered(g *Group) {
 	g.checkpointer.forced = false
@@ -104,6 +120,7 @@ func (c *checkpointer) noteReplicaDropped(g *Group) {
 	c.noteCovered(g)
 	g.checkpointer.saving = false
 	g.checkpointer.blocks.rewrite = 0
+	g.space = spaceState{}
 }
 
 // flushCheckpoints starts the checkpoints that are due.
@@ -126,7 +143,7 @@ func (c *checkpointer) flushCheckpoints(out *event.Outputs) {
 
 // canSave reports whether the group has a state that is new, can be trusted, and is not being replaced.
 func (c *checkpointer) canSave(g *Group) bool {
-	if !c.groups.has(g) || g.Replica == nil || g.checkpointer.saving || c.snapshots.Installing(g.ID) {
+	if !c.groups.has(g) || g.Replica == nil || g.checkpointer.saving || c.snapshots.Installing(g.ID) || g.replaying() {
 		return false
 	}
 	return !g.Health.Stopped() && !g.Health.Doubtful() && c.unsaved(g)
@@ -141,6 +158,7 @@ func (c *checkpointer) save(g *Group, out *event.Outputs) {
 	if g.Index != nil {
 		addIndexSections(&save.Update, g.Index)
 		save.Blocks = g.Index.Blocks(nil)
+		save.Reclaimable = int64(g.Index.Reclaimable())
 	}
 	ticket := c.journal.Ticket()
 	c.saves[ticket] = pendingCheckpoint{group: g, replica: g.Replica, update: save.Update, began: c.step.Mono}
@@ -171,6 +189,7 @@ func (c *checkpointer) saved(done *event.Completion) {
 	c.repairs.Saved(g.ID, p.update.Whole, done.Unerased)
 	c.snapshots.Saved(g.ID)
 	c.scheduleRewrite(g)
+	c.space.saved(g, deletedBlocks(p.update))
 	// Only now is it safe to drop the entries that the checkpoint covers.
 	c.journal.Append(wal.Write{Group: g.ID, Compact: p.update.Index})
 }
@@ -192,6 +211,7 @@ func (c *checkpointer) saveFailed(g *Group, update checkpoint.Update, err error)
 	c.snapshots.SaveFailed(g.ID, err)
 	c.repairs.Failed(g.ID, err) // the failure may reveal damage to earlier writes
 	c.noteActive(g)             // to try again after a while
+	c.space.saveFailed(g, deletedBlocks(update), err)
 }
 
 // noteApplied accounts for an applied entry and schedules checkpoints: for its group, and for groups that pin old log segments.
@@ -225,7 +245,7 @@ func (c *checkpointer) noteApplied(g *Group, bytes int) {
 // releaseSegments frees a group's old log segments by appending its entries again, or by a checkpoint if they are many.
 func (c *checkpointer) releaseSegments(g *Group) {
 	tail, ok := g.Replica.RewriteTail()
-	if !ok || g.checkpointer.saving || c.journal.Full() != nil {
+	if !ok || g.checkpointer.saving || c.journal.Full() != nil || c.journal.Short() != nil {
 		c.schedule(g)
 		return
 	}
@@ -242,13 +262,14 @@ func (c *checkpointer) noteActive(g *Group) {
 	}
 	s.active = true
 	c.active = append(c.active, g)
-	if len(c.active) == 1 {
-		c.armSweep()
-	}
+	c.armSweep()
 }
 
 func (c *checkpointer) armSweep() {
-	c.step.Timers.Set(c.step.Mono+int64(idleTimeout), step.TimerRest, 0)
+	if !c.sweeping {
+		c.sweeping = true
+		c.step.Timers.Set(c.step.Mono+int64(idleTimeout), step.TimerRest, 0)
+	}
 }
 
 // idleFor returns the time since the group last applied an entry.
@@ -258,6 +279,7 @@ func (g *Group) idleFor(s *step.Context) time.Duration {
 
 // sweepIdle handles the groups that have become idle.
 func (c *checkpointer) sweepIdle() {
+	c.sweeping = false
 	still := c.active[:0]
 	for _, g := range c.active {
 		running := c.groups.has(g) && g.Replica != nil

@@ -49,6 +49,8 @@ type Config struct {
 	CacheBytes, ReadsMax int
 	// CheckpointBytes is how many bytes of log a group gathers before it is checkpointed, BlockBytes the size of a message block.
 	CheckpointBytes, BlockBytes int
+	// CheckpointLagBytes, unless 0, is how many bytes of log may be applied while a checkpoint waits or is written. Messages then wait for it.
+	CheckpointLagBytes int
 	// DraftBytes is the size of an append from which its payloads are written only once; 0 means journal.PrewriteBytesDefault.
 	DraftBytes int
 	// Slices sets the size and pace of the slices of long work.

@@ -37,6 +37,7 @@ type Group struct {
 	// Each of these belongs to the part that it is named after.
 	proposer     proposerState
 	checkpointer checkpointerState
+	space        spaceState
 	ticker       tickerState
 	usage        usageState
 	readiness    readinessState
@@ -60,6 +61,7 @@ type Group struct {
 
 	listedStopped bool // in readiness.stopped
 	lossReported  bool
+	servedBefore  bool // since the start of the process
 }
 
 // Leads reports whether this server serves the group as leader. After a start, a clustered server serves no stream until its catalog has

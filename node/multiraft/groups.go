@@ -75,6 +75,7 @@ type Groups struct {
 	clock     clusterClock
 
 	checkpointer checkpointer
+	space        spaceKeeper
 	ticker       ticker
 	leaders      leaderTable
 	usage        usage
@@ -141,8 +142,9 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	}
 	gs.checkpointer = checkpointer{
 		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, journal: gs.journal, snapshots: gs.snapshots,
-		repairs: gs.repairs, background: &gs.background, saves: map[event.Ticket]pendingCheckpoint{},
+		repairs: gs.repairs, background: &gs.background, saves: map[event.Ticket]pendingCheckpoint{}, space: &gs.space,
 	}
+	gs.space = spaceKeeper{step: gs.step, groups: &gs.registry, journal: gs.journal, checkpointer: &gs.checkpointer, version: gs.Version}
 	gs.ticker = ticker{
 		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, placement: gs.placement,
 	}

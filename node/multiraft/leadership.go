@@ -80,9 +80,10 @@ func (gs *Groups) serve(g *Group) {
 	}
 	gs.proposeConfig(g)
 	gs.usage.queueReport(g)
-	if !gs.config.clustered() {
+	if !gs.config.clustered() && !g.servedBefore {
 		gs.forgetMemoryConsumers(g)
 	}
+	g.servedBefore = true
 	gs.observer.StreamServed(g)
 }
 

@@ -39,8 +39,19 @@ type proposerState struct {
 	lastTick      int64 // time at which the last Tick was proposed
 }
 
-// CheckWritable returns the error with which the group currently rejects commands, or nil.
+// CheckWritable returns the error with which the group currently rejects commands, or nil. Requests to the API may still be accepted.
 func (p *proposer) CheckWritable(g *Group) *jsapi.Error {
+	if err := p.CheckManageable(g); err != nil {
+		return err
+	}
+	if p.journal.Short() != nil && g.ID != CatalogID && !p.journal.HasRoom(journal.Consume, 0) {
+		return jsapi.CodeInsufficientResources.Err()
+	}
+	return nil
+}
+
+// CheckManageable returns the error with which the group currently rejects even requests to the API, such as a purge, or nil.
+func (p *proposer) CheckManageable(g *Group) *jsapi.Error {
 	switch {
 	case g.Health.Stopped():
 		return jsapi.CodeStreamOffline.Err()
@@ -197,6 +208,7 @@ func (p *proposer) flush(sink replica.Sink) (proposed bool) {
 	// Swap the lists: flushing a group can mark groups dirty again.
 	dirty := p.dirty
 	p.dirty = p.dirtySpare[:0]
+	served := dirty[:0] // those that have taken the log's room come last the next time
 	for _, g := range dirty {
 		g.proposer.dirty = false
 		if !p.groups.has(g) || g.Replica == nil {
@@ -208,13 +220,24 @@ func (p *proposer) flush(sink replica.Sink) (proposed bool) {
 		}
 		p.accounts.WorkFor(g.Account)
 		now := event.Time{Mono: p.step.Mono, Wall: g.now(p.step)}
-		if !p.journal.AppendFull() {
-			proposed = g.Replica.Flush(now, sink) || proposed
+		flushed := !p.journal.AppendFull() && g.Replica.Flush(now, sink)
+		proposed = proposed || flushed
+		waits := g.Replica.Proposals.WaitsForRoom()
+		if waits && p.journal.Short() != nil && p.journal.Full() == nil {
+			g.Replica.DropWaiting(sink) // they would hold up a purge
 		}
-		if g.Replica.Dirty() {
+		if !g.Replica.Dirty() {
+			continue
+		}
+		p.delayUntil(g, g.Replica.GatherUntil())
+		if flushed && waits {
+			served = append(served, g)
+		} else {
 			p.markDirty(g)
-			p.delayUntil(g, g.Replica.GatherUntil())
 		}
+	}
+	for _, g := range served {
+		p.markDirty(g)
 	}
 	clear(dirty)
 	p.dirtySpare = dirty[:0]

@@ -63,7 +63,7 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	if m.GetTo() != g.Replica.ID() {
 		return nil // addressed to a former replica
 	}
-	if m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.journal.CanBuffer() {
+	if m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.space.canFollow(g, m.Entries) {
 		return nil // the disk is full; Raft resends
 	}
 	needsSnapshot := g.Replica.Receive(p.ID, m, gs)
@@ -123,6 +123,9 @@ func (gs *Groups) Role(r *replica.Replica) {
 	}
 	if !r.IsLeader() {
 		gs.resign(g)
+	}
+	if !r.IsLeader() && len(r.Members()) == 1 && gs.config.clustered() {
+		gs.ticker.keepAwake(g) // a sole member is not ticked while it leads
 	}
 	if m, ok := r.Member(r.Leader()); ok && m.Server != gs.config.Server {
 		gs.leaders.note(g.ID, m.Server, r.Term(), gs.step.Wall)

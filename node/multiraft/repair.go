@@ -98,8 +98,8 @@ func (e repairEnv) NextOnDisk(from ident.Group) (next ident.Group) {
 }
 
 func (e repairEnv) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
-	if index := e.byID[id].Index; index != nil {
-		return index.TakeScrub(after)
+	if g := e.byID[id]; g.Index != nil && !g.replaying() {
+		return g.Index.TakeScrub(after)
 	}
 	return msgstore.Scrub{}, false
 }

@@ -43,6 +43,8 @@ func (gs *Groups) installSnapshot(g *Group, s *snap.Snapshot) {
 	loaded := s.Loaded.(*snapshotLoader)
 	gs.checkpointer.forgetIndex(g)
 	gs.checkpointer.noteCovered(g)
+	g.checkpointer.err = nil // the snapshot is a checkpoint
+	g.space = spaceState{}
 	installation := &replica.Installation{Machine: loaded.machine, Mark: loaded.mark, Members: loaded.members, Server: s.From, Message: s.Offer}
 	if g == gs.catalogGroup {
 		gs.installCatalog(installation, s.Repair)

@@ -205,6 +205,7 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	}
 	if s.found != nil {
 		config.Log = s.found.Log
+		g.space.replayTo = s.found.Log.HardState.Commit
 		config.Meta = nil
 		if g.Stream != nil {
 			g.Stream.TrustSummaries()
@@ -259,6 +260,7 @@ func (gs *Groups) replicaConfig(g *Group, s *replicaStart) replica.Config {
 		NeedCheckpoint: func(*replica.Replica) { gs.checkpointer.schedule(g) },
 		Panicked:       func(fault *replica.Fault) { gs.machinePanicked(g, fault) },
 	}
+	config.HasRoom = gs.space.hasRoom
 	gs.limitApplying(g, &config)
 	if pin := gs.config.Pin; pin != nil {
 		config.Pin = func(term uint64, role replica.Role) int { return pin(g.ID, term, uint8(role)) }

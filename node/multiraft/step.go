@@ -58,7 +58,9 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 	case event.Persist:
 		gs.journal.Persisted(c)
 	case event.Probe:
-		gs.journal.NoteShort(c.Short)
+		gs.journal.Probed(c)
+	case event.Hollow:
+		gs.space.hollowed(c)
 	case event.RaiseFormat:
 		gs.upgrade.Written(c.Err)
 	case event.Fetch:
@@ -76,6 +78,7 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 			gs.step.Log(event.Warn, "The next start cannot verify its replay of the log: "+c.Err.Error())
 		}
 	case event.Drop:
+		gs.journal.NoteFreed()
 		if c.Err != nil {
 			gs.step.Log(event.Error, fmt.Sprintf("Failed to remove the files of deleted group %d: %v", c.Group, c.Err))
 		}
@@ -103,9 +106,11 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 	case step.TimerAppendRetry:
 		gs.journal.Retry()
 	case step.TimerSpaceProbe:
-		gs.journal.Probe()
+		gs.journal.ProbeIfShort()
+		gs.space.reclaimIfShort()
 	case step.TimerRest:
 		gs.checkpointer.sweepIdle()
+		gs.space.sweep()
 	case step.TimerScrub:
 		gs.repairs.Scrub()
 		gs.armScrub()
@@ -220,6 +225,7 @@ func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.flushReadAhead(out)
 	gs.checkpointer.flushCheckpoints(out)
 	gs.checkpointer.flushRewrites(out)
+	moveOps(out, &gs.space.hollows)
 	moveOps(out, &gs.submitted)
 	moveOps(out, &gs.drops)
 	return again

@@ -55,6 +55,9 @@ func (r *Replica) GatherUntil() int64 {
 	if open := r.Proposals.open; open == nil || open.messages == 0 || !r.serving || r.writer.saturated() {
 		return 0
 	}
+	if r.Proposals.WaitsForRoom() {
+		return 0
+	}
 	return r.Proposals.commitDelay.Deadline()
 }
 

@@ -125,6 +125,9 @@ type Config struct {
 	// Postpones is called before a committed entry with this data is applied. If it returns true, the entry waits until the owner
 	// calls Advance again.
 	Postpones func(data []byte) bool
+	// HasRoom is called before a batch with messages is proposed. If it returns false, the batch and all later ones wait until the owner
+	// calls Flush again. proposed is the size of the batches that this Flush has proposed already, backlog that of all pending ones.
+	HasRoom func(proposed, backlog int) bool
 	// Estimator returns the cost model that decides where a leader ends a log entry.
 	Estimator func() Estimator
 	// BatchBytes is the size at which a batch is closed. 0 means BatchBytesMax.

@@ -320,7 +320,7 @@ func (p *Proposals) makeRoom(c stream.Proposal) (work cost.Work) {
 
 // due reports whether there are batches to propose now. appending is the ticket of the newest append in flight, or 0.
 func (p *Proposals) due(appending event.Ticket, mono int64) bool {
-	if !p.unproposed() || p.pausedUntil != 0 {
+	if !p.unproposed() || p.pausedUntil != 0 || p.WaitsForRoom() {
 		return false
 	}
 	backlog := groupcommit.Backlog{
@@ -349,7 +349,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 	before, commands := p.proposed, 0
 	for bytes := 0; p.proposed < len(p.closed) && bytes < ProposedBytesMax; p.proposed++ {
 		b := p.closed[p.proposed]
-		if b.admit != nil && !p.admitNext(b, hurry) {
+		if !p.hasRoom(b, bytes) || b.admit != nil && !p.admitNext(b, hurry) {
 			break
 		}
 		bytes, commands = bytes+len(b.data), commands+b.messages

@@ -54,7 +54,7 @@ func (s *Storage) writeDrafts(ops []event.Op, m *merge) error {
 }
 
 func (s *Storage) writeDraft(d *msgstore.Draft) error {
-	if s.logReserve.spent {
+	if s.short() {
 		return vfs.ErrNoSpace // what is left belongs to the log
 	}
 	dir := path.Join(s.dir, draftsDir)
@@ -80,6 +80,7 @@ func (s *Storage) writeDraft(d *msgstore.Draft) error {
 		return err
 	}
 	d.Path = name
+	s.log.NoteLoad(d.Size)
 	return nil
 }
 

@@ -139,7 +139,7 @@ func (s *Storage) ensureFile(name string, data []byte) error {
 	if old, err := vfs.ReadFile(s.fs, name); err == nil && bytes.Equal(old, data) {
 		return nil
 	}
-	return replaceFile(s.fs, name, data)
+	return s.spendingReserve(func() error { return replaceFile(s.fs, name, data) })
 }
 
 // replaceFile atomically and durably creates or replaces a small file.

@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"errors"
 	"slices"
 
+	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/meta"
@@ -15,8 +17,8 @@ import (
 func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Completion {
 	for len(ops) > 0 {
 		if ops[0].Kind == event.Probe {
-			s.logReserve.make()
-			done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Probe, Short: s.logReserve.spent})
+			err := s.probe(ops[0].Trim)
+			done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Probe, Err: err, Short: s.short(), Space: s.logSpace()})
 			ops = ops[1:]
 			continue
 		}
@@ -47,10 +49,14 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			if err == nil && s.hasDraftsDir {
 				s.dropDrafts(ops[:n])
 			}
+			if err == nil {
+				s.noteAppended(int64(m.bytes))
+			}
 			s.stalled = err
 		}
+		short, space := s.short(), s.logSpace()
 		for i := range ops[:n] {
-			done = append(done, event.Completion{Ticket: ops[i].Ticket, Kind: event.Persist, Err: err, Short: s.logReserve.spent})
+			done = append(done, event.Completion{Ticket: ops[i].Ticket, Kind: event.Persist, Err: err, Short: short, Space: space})
 		}
 		ops = ops[n:]
 	}
@@ -240,6 +246,9 @@ func (s *Storage) Sync() error { return s.log.Sync() }
 // log has nothing to do, not beside an append; it returns whether there is more to do.
 func (s *Storage) IdleLog() (more bool, err error) {
 	more, err = s.log.PrepareNext(IdleBytes)
+	if errors.Is(err, vfs.ErrNoSpace) {
+		more, err = false, nil // the next append reports it
+	}
 	if err != nil || more {
 		return more, err
 	}

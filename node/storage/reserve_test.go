@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"bytes"
+	"compress/flate"
 	"errors"
 	"testing"
 
@@ -45,7 +47,7 @@ func TestPurgeFreesAFullDisk(t *testing.T) {
 	}
 }
 
-// TestAFullDiskStillTakesAppends lets another program fill the disk. The log then uses its reserve and reports that, also after a restart,
+// TestAFullDiskStillTakesAppends lets another program fill the disk. The log then uses its reserves and reports that, also after a restart,
 // until there is plenty of space again.
 func TestAFullDiskStillTakesAppends(t *testing.T) {
 	const size = 64 << 10
@@ -81,6 +83,9 @@ func TestAFullDiskStillTakesAppends(t *testing.T) {
 	for !appendOne() {
 		continue // what its files have already is space for some
 	}
+	for fs.Size("data/log-reserve") > 0 {
+		appendSome(true)
+	}
 	appendSome(true)
 	probe(true)
 	must(t, s.Close())
@@ -90,13 +95,36 @@ func TestAFullDiskStillTakesAppends(t *testing.T) {
 		t.Fatalf("the log ends at %d, %d was acknowledged", last, index)
 	}
 	appendSome(true)
-	fs.SetCapacity(fs.Used() + reserveFreeFactor*size - 1)
+	fs.SetCapacity(fs.Used() + headroomReserves*options.Log.SegmentBytes)
 	probe(true)
-	fs.SetCapacity(fs.Used() + reserveFreeFactor*size)
+	fs.SetCapacity(fs.Used() + 2*reserveFreeFactor*size)
 	probe(false)
 	appendSome(false)
 	if n := fs.Size("data/log-reserve"); n != size {
 		t.Fatalf("a reserve of %d bytes was made again", n)
 	}
 	must(t, s.Close())
+}
+
+// TestReservesCannotBeCompressed also replaces the zeros that earlier releases wrote.
+func TestReservesCannotBeCompressed(t *testing.T) {
+	const size = 16 << 10
+	fs := memfs.New(memfs.Options{})
+	must(t, fs.MkdirAll("data"))
+	must(t, replaceFile(fs, "data/reserve", make([]byte, size)))
+	_, _, err := Open(fs, "data", Options{ReserveBytes: size, LogReserveBytes: size})
+	must(t, err)
+	var packed bytes.Buffer
+	w, err := flate.NewWriter(&packed, flate.BestCompression)
+	must(t, err)
+	for _, name := range []string{"data/reserve", "data/log-reserve"} {
+		data, err := vfs.ReadFile(fs, name)
+		must(t, err)
+		_, err = w.Write(data)
+		must(t, err)
+	}
+	must(t, w.Close())
+	if packed.Len() < 2*size {
+		t.Errorf("reserves of %d bytes compress to %d", 2*size, packed.Len())
+	}
 }

@@ -13,7 +13,7 @@
 //	keys, keys-copy     the data keys of an encrypted directory (encryption.go)
 //	lock                held by the running server
 //	reserve             space for a checkpoint on a full disk
-//	log-reserve         space for the log on a full disk
+//	log-reserve         space for the log on a full disk, beyond its next segment
 //	wal/                the write-ahead log (package wal)
 //	drafts/             message blocks that hold payloads of log entries (drafts.go)
 //	groups/G/checkpoint the checkpoint of group G (package checkpoint), G in hexadecimal
@@ -58,8 +58,8 @@ type Options struct {
 	// Patient makes Open fail with an error that wraps vfs.ErrIO on a read error, which may be transient. Otherwise unreadable data counts
 	// as damaged.
 	Patient bool
-	// ReserveBytes and LogReserveBytes are the space that is held in readiness for checkpoints and for the log on a full
-	// disk; 0: none.
+	// ReserveBytes and LogReserveBytes are the sizes of the files that hold space for checkpoints and for the log on a full disk; 0: none.
+	// Log.ReserveBytes defaults to four times LogReserveBytes.
 	ReserveBytes, LogReserveBytes int64
 	// FilesOpenMax bounds the files that are kept open for groups other than the one in use; 0: only GroupsOpenMax applies.
 	FilesOpenMax int
@@ -84,6 +84,7 @@ type Storage struct {
 
 	saveReserve reserve // of the operations that are not about the log
 	logReserve  reserve // of those that are
+	headroom    headroom
 
 	hasDraftsDir bool // draftsDir is known to be durable
 
@@ -108,6 +109,8 @@ type groupFiles struct {
 	unerased    error    // of the first erase that failed since the last Save
 	// toErase holds the messages whose erase has failed, for the next Save to try again.
 	toErase []msgstore.Loc
+	// needed says what of their blocks the checkpoints need that a restart may find, beyond what the newest durable one says.
+	needed blockNeeds
 }
 
 const (
@@ -144,7 +147,7 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
 	s.secrets = record.NewSource(options.Seed.Derive("checkpoints"))
-	log, found, err := wal.Open(s.logFS, path.Join(dir, logDir), options.Log)
+	log, found, err := s.openLog(options.Log)
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open the log: %w", err), lock.Close())
 	}
@@ -157,10 +160,7 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 		return nil, nil, errors.Join(err, s.Close())
 	}
 	s.loadDigests(groups)
-	s.saveReserve = reserve{fs: fsys, path: path.Join(dir, saveReserveFile), bytes: options.ReserveBytes}
-	s.saveReserve.open()
-	s.logReserve = reserve{fs: fsys, path: path.Join(dir, logReserveFile), bytes: options.LogReserveBytes}
-	s.logReserve.open()
+	s.openReserves()
 	return s, groups, nil
 }
 
@@ -208,10 +208,13 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 	case event.Rewrite:
 		if c.Err = event.ErrHalfInstalled; !s.files(op.Group).half {
 			s.files(op.Group).beginBlock(op.Block.To)
-			c.Rewritten, c.Err = s.files(op.Group).blocks.Rewrite(&op.Block)
+			c.Rewritten, c.Err = s.rewriteWithReserve(s.files(op.Group), op)
 		}
+	case event.Hollow:
+		c.Err = s.files(op.Group).hollow(op.Save.Blocks)
 	case event.Drop:
 		c.Err = s.drop(op.Group, op.Reap)
+		s.saveReserve.make()
 	case event.SaveDigests:
 		c.Err = s.saveDigests(op.Digests)
 	case event.Unpin:
@@ -325,6 +328,7 @@ func (s *Storage) save(op *event.Op) error {
 		return err
 	}
 	if err := g.checkpoints.Write(op.Save.Update); err != nil {
+		g.needed.noteDoubtful(&op.Save.Update)
 		g.blocks.DoubtDrafts(op.Save.Update.Index)
 		return fmt.Errorf("write checkpoint at index %d: %w", op.Save.Update.Index, err)
 	}

@@ -111,7 +111,7 @@ func (s *Storage) noteOldEntries(old *OldEntries) error {
 	return s.spendingReserve(func() error { return writeNote(s.plainFS, path.Join(s.dir, upgradedFile), old) })
 }
 
-// spendingReserve does a write of the first start. On a full disk it repeats it in the space of the reserve for checkpoints.
+// spendingReserve does a write of a start that changes the format or the key. On a full disk it repeats it in the space of the reserve for checkpoints.
 func (s *Storage) spendingReserve(write func() error) error {
 	err := write()
 	if errors.Is(err, vfs.ErrNoSpace) && s.plainFS.Remove(path.Join(s.dir, saveReserveFile)) == nil {

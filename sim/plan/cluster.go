@@ -244,5 +244,5 @@ func Profiles(nodes int) []string {
 	for i := range profiles {
 		names = append(names, profiles[i].name)
 	}
-	return append(names, hour, mixed, graphs, mqtt)
+	return append(names, hour, mixed, graphs, mqtt, lastByte)
 }

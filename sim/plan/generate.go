@@ -69,7 +69,7 @@ func Generate(seed uint64, options Options) *Plan {
 		about.Plant = ""
 	}
 	g := &generator{Plan: &Plan{V: Version, Seed: seed, Plant: about.Plant}, options: about}
-	if about.Profile == mixed || about.Profile == graphs || about.Profile == mqtt {
+	if about.Profile == mixed || about.Profile == graphs || about.Profile == mqtt || about.Profile == lastByte {
 		g.onTop = about.Profile
 		g.options.Profile = ""
 	}
@@ -153,6 +153,7 @@ func (g *generator) generate() {
 		g.drawBlackout()
 	}
 	g.addQuiet()
+	g.addLastByte()
 }
 
 func (g *generator) sortByTime() {

@@ -94,6 +94,8 @@ type Plan struct {
 	RoundTrip *RoundTrip `json:"round_trip,omitempty"`
 	// MQTT is what the MQTT clients do; nil is none.
 	MQTT *Script `json:"mqtt,omitempty"`
+	// LastByte fills the disks at the end; nil does not.
+	LastByte *LastByte `json:"last_byte,omitempty"`
 	// Quiet is a stream that only a timer can wake; nil is none.
 	Quiet *Quiet `json:"quiet,omitempty"`
 	// Clients is the number of sequential clients, AnswerMillis how long each waits for an answer; 0 is four seconds.
@@ -125,6 +127,8 @@ type Node struct {
 	Scale uint8 `json:"scale,omitempty"`
 	// Reads is the number of concurrent message reads from disk; 0 is the production default.
 	Reads int `json:"reads,omitempty"`
+	// CheckpointLagBytes is how far the log may run ahead of a checkpoint, as on a small volume; 0 means no bound.
+	CheckpointLagBytes int `json:"checkpoint_lag_bytes,omitempty"`
 	// ReserveBytes is the space reserved against a full disk, once for the log and once for checkpoints.
 	ReserveBytes int `json:"reserve_bytes,omitempty"`
 	// Reconfigured makes every restart of a server draw new sizes; see Plan.NodeAt.
@@ -510,5 +514,6 @@ func (p *Plan) Validate() error {
 		validateQueues(p), validateBatches(p), validateTTLStream(p), validateSchedules(p), validateMove(p),
 		validateCounters(p), validateSingleClients(p), validateRandomConfig(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
 		p.Sourcing.validate(), validateVersions(p), validateRoutes(p), p.Graph.validate(), p.Quiet.validate(),
+		p.LastByte.validate(),
 	)
 }

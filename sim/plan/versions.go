@@ -49,6 +49,7 @@ func (g *generator) addUpgrade(profile string) {
 	}
 	p.Graph, p.RoundTrip, p.Node.Scale = nil, nil, 0 // they find what only the latest rules do right
 	p.MQTT = nil                                     // earlier versions refuse its clients
+	p.LastByte = nil
 	u := upgrade{plan: p, random: r, at: formedMillis + int64(r.Below(int(p.HealMillis/4+1)))}
 	u.pause = max(p.HealMillis/int64(4*p.Machines()), 1)
 	switch {

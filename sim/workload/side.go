@@ -75,6 +75,14 @@ func (l *Workload) RoundTrip() (done func() bool) {
 	return scenario.StartRoundTrip(l.connect(), l.plan).Done
 }
 
+// LastByte is like RoundTrip for a disk that fills up.
+func (l *Workload) LastByte() (done func() bool) {
+	for _, c := range l.clients {
+		c.dismiss()
+	}
+	return scenario.StartLastByte(l.connect(), l.world, l.plan.LastByte).Done
+}
+
 // connect adds a client for a side stream that needs a connection of its own.
 func (l *Workload) connect() sideClient { return l.connectAs("") }
 

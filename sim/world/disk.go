@@ -81,6 +81,7 @@ var opNames = map[event.OpKind]string{
 	event.Erase: "erase", event.Drop: "drop", event.Pin: "pin", event.ReadPart: "read-part", event.Unpin: "unpin",
 	event.Stage: "stage", event.StagePart: "stage-part", event.Unstage: "unstage", event.Install: "install", event.Scrub: "scrub",
 	event.SaveDigests: "save-digests", event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack", event.RaiseFormat: "raise-format",
+	event.Hollow: "hollow",
 }
 
 // describe names operations for the timeline.

@@ -25,7 +25,7 @@ func (m *machine) chooseKey() {
 		return
 	case e.Key == "":
 		e.Key, e.Iterations = "first key of "+m.Name, 1
-	case e.PreviousKey == "" && len(m.active) == 0:
+	case e.PreviousKey == "" && len(m.active) == 0 && !m.filled:
 		e.Key, e.PreviousKey = "second key of "+m.Name, e.Key
 	}
 	m.Encryption.Cipher = cryptfs.Cipher(m.boots % 2)

@@ -251,7 +251,9 @@ func (w *World) reset(client int) {
 // applyDiskFaults injects the active faults into the disk.
 func (m *machine) applyDiskFaults() {
 	m.Disk.Heal()
-	m.Disk.SetCapacity(0)
+	if !m.filled {
+		m.Disk.SetCapacity(0)
+	}
 	for _, i := range m.active {
 		f := &m.w.plan.Faults[i]
 		under := ""

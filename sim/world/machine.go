@@ -42,6 +42,7 @@ type machine struct {
 	wakes   uint64
 	absent  bool // it has not joined yet, or is gone
 	admits  bool // clients have been let in
+	filled  bool // see FillDisks
 
 	installed string // the binary of the next start
 
@@ -223,7 +224,7 @@ func (m *machine) config() node.Config {
 			},
 			JetStream: engine.JetStream{
 				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
-				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes,
+				Reads: sizes.Reads, CacheBytes: sizes.CacheBytes, CheckpointBytes: sizes.CheckpointBytes, CheckpointLagBytes: sizes.CheckpointLagBytes,
 				BlockBytes: sizes.BlockBytes, DraftBytes: w.plan.Node.DraftBytes, ReadLease: w.plan.Cluster.ReadLease,
 				Slices: multiraft.SliceConfig{Budget: w.plan.Node.Slice << (m.Index % 3), PauseNanos: slicePauseNanos},
 				Scale:  consumer.Scale(w.plan.Node.Scale),

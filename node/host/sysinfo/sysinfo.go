@@ -43,13 +43,30 @@ func MemoryLimit() int64 {
 // of dir. Without the latter the limit would shrink with each start, and a server with half a disk of messages would accept no more after a
 // restart.
 func DiskLimit(dir string) int64 {
-	held := heldBytes(dir)
+	free, ok := freeBytes(dir)
+	if !ok {
+		return diskUnknown
+	}
+	return (free + heldBytes(dir)) / machineShares * machineShare
+}
+
+// VolumeBytes returns the sum of the free space where dir is, or will be, and the size of dir, but no more than ample.
+func VolumeBytes(dir string, ample int64) int64 {
+	free, ok := freeBytes(dir)
+	if !ok || free >= ample {
+		return ample
+	}
+	return max(1, min(free+heldBytes(dir), ample))
+}
+
+// freeBytes returns the free space at dir or its nearest parent that exists.
+func freeBytes(dir string) (int64, bool) {
 	for ; ; dir = filepath.Dir(dir) {
 		if free, err := osfs.FreeBytes(dir); err == nil {
-			return (free + held) / machineShares * machineShare
+			return free, true
 		}
 		if dir == filepath.Dir(dir) {
-			return diskUnknown
+			return 0, false
 		}
 	}
 }

@@ -11,8 +11,6 @@ import (
 )
 
 const (
-	// probeNanos is the interval between space probes.
-	probeNanos = int64(1e9)
 	// retryElectionsMax bounds the delay between appends to a full disk, which starts at one election timeout and doubles.
 	retryElectionsMax = 8
 	// StalledBytesMax bounds the appends buffered while the disk is full. A leader proposes nothing then; a follower drops further entries,
@@ -20,22 +18,11 @@ const (
 	StalledBytesMax = 16 << 20
 )
 
-// errShort is reported while the log is using its reserved space.
-var errShort = errors.New("the disk is full: new messages are rejected, purges and deletes still work")
-
 // Failure returns the error that has permanently stopped the log, or nil.
 func (j *Journal) Failure() error { return j.failure }
 
 // Full returns the out-of-space error that currently blocks the log, or nil.
 func (j *Journal) Full() error { return j.full }
-
-// Short returns an error while the log has space only for writes that free space, and nil otherwise.
-func (j *Journal) Short() error {
-	if j.short {
-		return errShort
-	}
-	return nil
-}
 
 // CanBuffer reports whether a follower can accept more entries, on disk or in the buffer.
 func (j *Journal) CanBuffer() bool { return j.stalledBytes < StalledBytesMax }
@@ -85,27 +72,6 @@ func (j *Journal) noteSpace() {
 		j.step.Log(event.Info, "Disk space recovered: JetStream accepts writes again")
 	}
 }
-
-// NoteShort records whether the log is using its reserved space.
-func (j *Journal) NoteShort(short bool) {
-	if short && !j.probing {
-		j.probing = true
-		j.step.Timers.Set(j.step.Mono+probeNanos, step.TimerSpaceProbe, 0)
-	}
-	if short == j.short {
-		return
-	}
-	j.short = short
-	if !short {
-		j.step.Log(event.Info, "Disk space recovered: JetStream accepts messages again")
-		return
-	}
-	j.step.Log(event.Error, "The disk is full: JetStream rejects new messages until space is freed; purges and deletes still work")
-	j.env.Short()
-}
-
-// Probe makes the next Flush check whether space is still low.
-func (j *Journal) Probe() { j.probing, j.probe = false, j.short }
 
 // Retry resubmits the appends that found no space, once none is in flight.
 func (j *Journal) Retry() {

@@ -24,7 +24,7 @@ type Env interface {
 	Failed(err error)
 	// Full reports that the disk is full. Nothing is acknowledged until there is space.
 	Full()
-	// Short reports that the log is using the space reserved for deletions.
+	// Short reports that the disk has space only for deletions.
 	Short()
 }
 
@@ -55,9 +55,8 @@ type Journal struct {
 	failure      error        // why the log can not be written any more
 	full         error        // why the log can not be written at the moment
 	fullNanos    int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
-	short        bool         // the log is using its reserved space
-	probing      bool         // the timer for the next space probe is set
-	probe        bool         // probe in this step
+
+	space space
 }
 
 // persisting is an append under way.
@@ -153,10 +152,7 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 		j.prewritten = nil // an append that is retried keeps its payloads in the log
 	}
 	j.turn = false
-	if j.probe && j.full == nil {
-		out.Storage = append(out.Storage, event.Op{Kind: event.Probe, Ticket: j.Ticket()})
-	}
-	j.probe = false
+	j.flushProbe(out)
 }
 
 // Persisted handles the completion of an append.
@@ -176,7 +172,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 		j.stalledBytes -= p.bytes
 	}
 	j.noteSpace()
-	j.NoteShort(c.Short)
+	j.noteLeft(c)
 	maps.DeleteFunc(j.dropping, func(_ ident.Group, ticket event.Ticket) bool { return ticket <= c.Ticket })
 	j.noteDuration(p.began)
 	j.turn = true

@@ -115,7 +115,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 			if timer.Kind == step.TimerAppendRetry {
 				s.journal.Retry()
 			} else {
-				s.journal.Probe()
+				s.journal.ProbeIfShort()
 			}
 		}
 	default:

@@ -1,0 +1,71 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+
+	"weir/disk/checkpoint"
+	"weir/disk/msgstore"
+	"weir/node/event"
+)
+
+// A block is normally removed after a checkpoint that no longer has it. On a full disk that checkpoint may have to wait for the very space
+// that it would free. The block is then hollowed: it loses its messages, but keeps what a restart needs to load the older checkpoint. The
+// replay of the log removes the messages again before anything reads them.
+
+// blockNeeds records what a restart may need of blocks although the newest durable checkpoint does not say so.
+type blockNeeds struct {
+	// doubtful has the sections of blocks in checkpoints that have failed since the last one that succeeded. A restart may find them.
+	doubtful map[msgstore.BlockID]msgstore.Extent
+	// rewritten are blocks whose messages live on in a copy that no checkpoint has yet. A replay does not repeat the rewrite.
+	rewritten []msgstore.BlockID
+}
+
+func (n *blockNeeds) noteDoubtful(u *checkpoint.Update) {
+	if n.doubtful == nil {
+		n.doubtful = map[msgstore.BlockID]msgstore.Extent{}
+	}
+	for _, section := range u.Put {
+		if section.ID > event.IndexSections {
+			id := msgstore.BlockID(section.ID - event.IndexSections)
+			n.doubtful[id] = n.doubtful[id].With(id, section.Data)
+		}
+	}
+}
+
+func (n *blockNeeds) noteRewritten(from []msgstore.BlockID) {
+	n.rewritten = append(n.rewritten, from...)
+}
+
+// noteSaved records that a checkpoint with these blocks is durable.
+func (n *blockNeeds) noteSaved(blocks []msgstore.BlockID) {
+	n.doubtful = nil
+	n.rewritten = slices.DeleteFunc(n.rewritten, func(id msgstore.BlockID) bool { return !slices.Contains(blocks, id) })
+}
+
+// hollow carries out event.Hollow. A block that fails does not keep the others from being freed.
+func (g *groupFiles) hollow(dead []msgstore.BlockID) error {
+	if g.half {
+		return event.ErrHalfInstalled
+	}
+	if !g.checkpoints.Known() {
+		if _, err := g.checkpoints.Load(); err != nil {
+			return err
+		}
+	}
+	var first error
+	for _, id := range dead {
+		if slices.Contains(g.needed.rewritten, id) {
+			continue
+		}
+		section, err := g.checkpoints.Section(event.IndexSections + uint64(id))
+		if err == nil {
+			g.beginBlock(id) // a snapshot that is being received may count on the file
+			err = g.blocks.Hollow(id, g.needed.doubtful[id].With(id, section))
+		}
+		if first == nil && !errors.Is(err, errors.ErrUnsupported) {
+			first = err
+		}
+	}
+	return first
+}

@@ -1,0 +1,93 @@
+package storage
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"testing"
+
+	"weir/disk/memfs"
+	"weir/disk/msgstore"
+	"weir/disk/vfs"
+	"weir/node/event"
+)
+
+func newCopyWithLargeBlocks(t *testing.T) *copyOf {
+	c := newCopy(t, 1)
+	c.index = msgstore.NewIndex(msgstore.IndexOptions{BlockBytes: 32 << 10, Group: theGroup})
+	return c
+}
+
+// hollowSince hollows the blocks that the index has lost since it had the given ones.
+func (c *copyOf) hollowSince(had []msgstore.BlockID) {
+	c.t.Helper()
+	has := c.index.Blocks(nil)
+	gone := slices.DeleteFunc(had, func(id msgstore.BlockID) bool { return slices.Contains(has, id) })
+	must(c.t, do(c.t, c.s, event.Op{Kind: event.Hollow, Group: theGroup, Save: event.Checkpoint{Blocks: gone}}))
+}
+
+func TestHollowingFreesSpaceWithoutTakingAny(t *testing.T) {
+	c := newCopyWithLargeBlocks(t)
+	c.store(2000)
+	must(t, c.save())
+	c.store(2000) // in blocks that no checkpoint has
+	c.s.Do([]event.Op{{Kind: event.Keep, Group: theGroup, Blocks: c.index.TakeWrites(nil)}}, nil)
+	had := c.index.Blocks(nil)
+	c.forget(func(seq uint64) bool { return seq+10 < c.seq })
+	before := c.fs.Used()
+	c.fs.SetCapacity(before)
+	c.fs.SetRival(math.MaxInt64)
+	c.hollowSince(had)
+	if freed := before - c.fs.Used(); freed < 3000*100 {
+		t.Errorf("%d bytes were freed", freed)
+	}
+	if g := c.restart(); g.Damage != nil || g.Checkpoint.Index != 2000 {
+		t.Errorf("recovered index %d: %v", g.Checkpoint.Index, g.Damage)
+	}
+}
+
+// TestHollowingSparesWhatARestartNeeds covers blocks that the durable checkpoint alone would allow to free.
+func TestHollowingSparesWhatARestartNeeds(t *testing.T) {
+	t.Run("a checkpoint that failed but is there", func(t *testing.T) {
+		c := newCopyWithLargeBlocks(t)
+		c.store(10)
+		must(t, c.save())
+		c.store(1000)
+		c.fs.Inject(memfs.Fault{On: memfs.OpSync, Under: "data/groups/10/checkpoint", Times: 1, Err: vfs.ErrNoSpace})
+		if err := c.save(); !errors.Is(err, vfs.ErrNoSpace) {
+			t.Fatal(err)
+		}
+		c.store(1000)
+		had := c.index.Blocks(nil)
+		c.forget(func(uint64) bool { return true })
+		c.hollowSince(had)
+		if g := c.restart(); g.Damage != nil || g.Checkpoint.Index != 1010 {
+			t.Errorf("recovered index %d: %v", g.Checkpoint.Index, g.Damage)
+		}
+	})
+	for name, keep := range map[string]func(c *copyOf){
+		"the source of a rewrite": func(c *copyOf) {
+			c.forget(func(seq uint64) bool { return seq%10 > 0 })
+			for range 2 { // the first may only measure
+				c.rewrite()
+			}
+		},
+		"a snapshot that is being sent": func(c *copyOf) {
+			must(t, c.op(event.Pin, event.Snapshot{}).Err)
+			c.forget(func(uint64) bool { return true })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCopyWithLargeBlocks(t)
+			c.store(1000)
+			must(t, c.save())
+			had := c.index.Blocks(nil)
+			keep(c)
+			before := c.fs.Used()
+			c.hollowSince(had)
+			if c.index.Gone() == 0 || c.fs.Used() != before {
+				t.Errorf("%d bytes were freed of %d blocks", before-c.fs.Used(), c.index.Gone())
+			}
+		})
+	}
+}

@@ -1,0 +1,167 @@
+package scenario
+
+import (
+	"bytes"
+	"math"
+
+	"weir/sim/plan"
+)
+
+// Disks are the disks of all servers.
+type Disks interface {
+	// FillDisks leaves no free space. Another writer takes whatever is freed, up to that many bytes on each disk.
+	FillDisks(rival int64)
+	// EmptyDisks ends that.
+	EmptyDisks()
+	// CutPower crashes and restarts all servers.
+	CutPower()
+}
+
+// LastByte publishes until a full disk refuses, removes messages, and expects publishing to go on.
+type LastByte struct {
+	script
+	spec  *plan.LastByte
+	disks Disks
+	acked []uint64 // sequences, ascending
+}
+
+const (
+	lastByteStream = "LASTBYTE"
+	// lastByteMessages of lastByteSize are published while there is space, lastByteWindow at a time. lastByteKept survive some remedies.
+	lastByteMessages = 400
+	lastByteSize     = 3 << 10
+	lastByteWindow   = 16
+	lastByteKept     = 24
+	// lastBytePatience is how long a server may take to accept the remedy, and then a message. It allows for elections.
+	lastBytePatience = 30 * second
+
+	insufficientResources = 10023
+)
+
+var lastBytePayload = bytes.Repeat([]byte("full"), lastByteSize/4)
+
+// StartLastByte starts the script, on servers that have no other clients.
+func StartLastByte(client Client, disks Disks, spec *plan.LastByte) *LastByte {
+	l := &LastByte{script: script{client: client}, spec: spec, disks: disks}
+	l.call(apiRequest("STREAM.CREATE."+lastByteStream, l.config()), 0, func(*reply) { l.load() })
+	return l
+}
+
+func (l *LastByte) config() object {
+	return object{"name": lastByteStream, "subjects": []string{lastByteStream}, "num_replicas": l.spec.Replicas}
+}
+
+// publish sends a window of messages, and reports whether any was refused for lack of space.
+func (l *LastByte) publish(done func(refused bool)) {
+	refused := false
+	steps := make([]func(func()), lastByteWindow)
+	for i := range steps {
+		steps[i] = func(done func()) {
+			l.client.Once(Request{Subject: lastByteStream, Body: lastBytePayload}, func(a *Answer) {
+				r, ok := succeeded(a)
+				if ok {
+					l.acked = append(l.acked, r.Seq)
+				}
+				refused = refused || r.Error != nil && r.Error.ErrCode == insufficientResources
+				done()
+			})
+		}
+	}
+	Together(steps, func() { l.client.Later(func() { done(refused) }) })
+}
+
+func (l *LastByte) load() {
+	if len(l.acked) < lastByteMessages {
+		l.publish(func(bool) { l.load() })
+		return
+	}
+	l.disks.FillDisks(math.MaxInt64)
+	l.overfill()
+}
+
+func (l *LastByte) overfill() {
+	l.publish(func(refused bool) {
+		if !refused {
+			l.overfill()
+			return
+		}
+		l.after(2_000, l.remedy) // what the servers free by themselves is taken
+	})
+}
+
+func (l *LastByte) remedy() {
+	l.disks.FillDisks(2 * plan.LastByteReserveBytes) // the files of both reserves
+	request := apiRequest("STREAM.PURGE."+lastByteStream, nil)
+	switch l.spec.Remedy {
+	case plan.RemedyKeep:
+		request = apiRequest("STREAM.PURGE."+lastByteStream, object{"keep": lastByteKept})
+	case plan.RemedyLimit:
+		config := l.config()
+		config["max_msgs"] = 2 * lastByteKept // with room for the repeats of the last publish
+		request = apiRequest("STREAM.UPDATE."+lastByteStream, config)
+	case plan.RemedyDelete:
+		request = apiRequest("STREAM.DELETE."+lastByteStream, nil)
+	}
+	l.insist(request, streamNotFound, "refuses to free it", func() {
+		if l.spec.CrashMicros > 0 {
+			l.client.At(l.client.Now()+l.spec.CrashMicros*1000, func() {
+				l.disks.CutPower()
+				l.resume()
+			})
+			return
+		}
+		l.resume()
+	})
+}
+
+func (l *LastByte) resume() {
+	l.insist(apiRequest("STREAM.INFO."+lastByteStream, nil), streamNotFound, "does not answer", func() {
+		if l.spec.Remedy == plan.RemedyDelete {
+			l.insist(apiRequest("STREAM.CREATE."+lastByteStream, l.config()), 0, "creates no stream", l.publishAgain)
+			return
+		}
+		l.publishAgain()
+	})
+}
+
+func (l *LastByte) publishAgain() {
+	l.insist(Request{Subject: lastByteStream, Body: lastBytePayload}, 0, "takes no message after the "+l.spec.Remedy, l.check)
+}
+
+// check reads the newest acknowledged messages, which the remedy has kept.
+func (l *LastByte) check() {
+	l.disks.EmptyDisks()
+	if l.spec.Remedy == plan.RemedyPurge || l.spec.Remedy == plan.RemedyDelete {
+		l.finished = true
+		return
+	}
+	newest := l.acked[len(l.acked)-1]
+	found := false
+	l.readAll(lastByteStream, 1, func(r *reply) {
+		found = found || r.Message.Seq == newest
+		l.expect(bytes.Equal(r.Message.Data, lastBytePayload), "full-disk", "message %d has other bytes after a full disk", r.Message.Seq)
+	}, func() {
+		l.expect(found, "full-disk", "message %d was acknowledged and kept, but is gone after a full disk", newest)
+		l.finished = true
+	})
+}
+
+// insist repeats a request until it succeeds or fails with the expected code, and reports a finding if that takes too long.
+func (l *LastByte) insist(r Request, expected int, failure string, done func()) {
+	deadline := l.client.Now() + lastBytePatience
+	var attempt func()
+	attempt = func() {
+		l.client.Once(r, func(a *Answer) {
+			got, ok := succeeded(a)
+			switch {
+			case ok || got.Error != nil && got.Error.ErrCode == expected:
+				done()
+			case l.client.Now() < deadline:
+				l.poll(attempt)
+			default:
+				l.expect(false, "full-disk", "a server with a full disk %s: %+v", failure, got.Error)
+			}
+		})
+	}
+	attempt()
+}

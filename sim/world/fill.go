@@ -1,0 +1,34 @@
+package world
+
+import "weir/sim/trace"
+
+// FillDisks leaves no free space on any disk, until EmptyDisks. Another writer takes whatever is freed, up to that many bytes on each.
+func (w *World) FillDisks(rival int64) {
+	w.trace.Add(trace.Log, 0, uint64(rival), []byte("another writer fills the disks"))
+	for _, m := range w.machines {
+		if !m.filled {
+			m.Disk.SetCapacity(max(m.Disk.Used(), 1))
+		}
+		m.filled = true
+		m.Disk.SetRival(rival)
+	}
+}
+
+// EmptyDisks ends FillDisks.
+func (w *World) EmptyDisks() {
+	for _, m := range w.machines {
+		m.filled = false
+		m.Disk.SetRival(0)
+		m.applyDiskFaults()
+	}
+}
+
+// CutPower crashes all running servers, which start again at once.
+func (w *World) CutPower() {
+	for _, m := range w.machines {
+		if m.Node != nil {
+			m.kill(m.tolerableLoss(m.strategy("cut power", m.Life())))
+			m.restartAfter(1_000_000, 0)
+		}
+	}
+}
