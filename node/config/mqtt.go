@@ -49,7 +49,16 @@ func (m *MQTT) Overrides() bool {
 // MapsCertificates reports whether the block opens a port whose clients are known by their certificates.
 func (m *MQTT) MapsCertificates() bool { return m.Port != 0 && m.TLS != nil && m.TLS.VerifyAndMap }
 
+// listensNowhere matches the block of a listener without a port.
+func listensNowhere(v value) bool {
+	_, block := v.raw.(map[string]any)
+	return block && (hasPortZero(v) || v.entry("port") == nil && v.entry("listen") == nil)
+}
+
 func (m *MQTT) take(v value) {
+	if listensNowhere(v) {
+		return // templates switch MQTT off by its port, and leave empty passwords and the like in the block
+	}
 	v.block([]field{
 		{"listen", func(v value) { v.listen(&m.Host, &m.Port) }},
 		{"host net", func(v value) { v.text(&m.Host) }},

@@ -75,7 +75,7 @@ var documentedBlocks = map[string]block{
 	"leafnodes.authorization":     {"leafnodes { authorization { %s } }", "user: u", "parseLeafAuthorization"},
 	"leafnodes.remotes":           {inRemote, "url: h", "parseRemoteLeafNodes"},
 	"websocket":                   {"websocket { %s }", "", "parseWebsocket"},
-	"mqtt":                        {"mqtt { %s }", "", "parseMQTT"},
+	"mqtt":                        {"mqtt { %s }", "port: 1883", "parseMQTT"},
 }
 
 // innerBlocks are described in the row of their option.
@@ -83,8 +83,8 @@ var innerBlocks = []block{
 	{"cluster { tls { %s } }", aPair, "parseTLS"},
 	{"leafnodes { tls { %s } }", aPair, "parseTLS"},
 	{"websocket { tls { %s } }", aPair, "parseTLS"},
-	{"mqtt { tls { %s } }", aPair, "parseTLS"},
-	{"mqtt { authorization { %s } }", "", "parseSimpleAuth"},
+	{"mqtt { port: 1883, tls { %s } }", aPair, "parseTLS"},
+	{"mqtt { port: 1883, authorization { %s } }", "", "parseSimpleAuth"},
 	{"resolver_tls { %s }", "", "parseTLS"},
 	{within(inRemote, "url: h, tls { %s }"), "", "parseTLS"},
 	{"cluster { compression { %s } }", "", "parseCompression"},
@@ -191,6 +191,7 @@ var samples = map[string]string{
 // otherNeeds replaces what a block needs, for options that exclude it.
 var otherNeeds = map[string]string{
 	"users nkey": "", "leafnodes.authorization nkey": "", "accounts.NAME.exports stream": "", "resolver ttl": "type: cache, dir: d",
+	"mqtt port": "", "mqtt listen": "",
 	"authorization.auth_callout auth_users": "issuer: " + publicKey(nkeys.CreateAccount),
 }
 
