@@ -29,7 +29,10 @@ const usedNanos = int64(2e9)
 
 // feeds is what the leader of an origin knows of its feeds.
 type feeds struct {
-	uses map[uint64]feedUse // by consumer
+	// usedAt is when the last request for a feed was looked at, by consumer.
+	usedAt map[uint64]int64
+	// filters are those that a consumer of the user had then. They go by its name, since the user may also replace it.
+	filters map[string][]string
 	// changing counts the changes that are proposed and not applied, and deleting the deletions among them. failed is set once one of them
 	// has failed.
 	changing, deleting int
@@ -38,17 +41,11 @@ type feeds struct {
 	scheduled bool
 }
 
-// feedUse is when the last request for a feed was looked at, and the filters that the feed had then.
-type feedUse struct {
-	at      int64
-	filters []string
-}
-
 // feedsOf returns the state of the feeds of a stream that is led here.
 func (c *Copier) feedsOf(group ident.Group) *feeds {
 	f := c.feeds[group]
 	if f == nil {
-		f = &feeds{uses: map[uint64]feedUse{}}
+		f = &feeds{usedAt: map[uint64]int64{}, filters: map[string][]string{}}
 		c.feeds[group] = f
 	}
 	return f
@@ -60,9 +57,9 @@ func (c *Copier) Feeds(group ident.Group, consumer uint64) bool {
 	if f == nil {
 		return false
 	}
-	use, ok := f.uses[consumer]
+	at, ok := f.usedAt[consumer]
 	waits := func(q *request) bool { return q.feed == consumer }
-	return ok && (c.step.Mono-use.at < usedNanos || slices.ContainsFunc(c.waiting[group], waits))
+	return ok && (c.step.Mono-at < usedNanos || slices.ContainsFunc(c.waiting[group], waits))
 }
 
 // feed returns the requester's sourcing consumer, or nil if the origin's retention needs none. ready is false if the request has been
@@ -131,17 +128,17 @@ func (c *Copier) feedStart(q *request) uint64 {
 // use notes that a request is served through a feed.
 func (c *Copier) use(q *request, feed *consumer.State) {
 	q.feed = feed.ID()
-	c.feedsOf(q.group).uses[q.feed] = feedUse{c.step.Mono, feed.Filters()}
+	c.feedsOf(q.group).usedAt[q.feed] = c.step.Mono
 }
 
 // useOwnConsumer is use for a consumer of the user, who may change its filters at any time. It reports false if the request is deferred.
 func (c *Copier) useOwnConsumer(q *request, feed *consumer.State) (ready bool) {
-	last, known := c.feedsOf(q.group).uses[feed.ID()]
+	filters := c.feedsOf(q.group).filters
+	last, known := filters[feed.Name()]
+	filters[feed.Name()] = feed.Filters()
 	c.use(q, feed)
 	q.patterns = subject.NewPatterns(feed.Filters())
-	// One that has never been acknowledged may have replaced a consumer of the same name with other filters.
-	unchanged := known && slices.Equal(last.filters, feed.Filters()) || !known && feed.Delivered().Consumer > 0
-	if unchanged || q.incarnation != c.env.Incarnation(q.group) {
+	if !known || slices.Equal(last, feed.Filters()) || q.incarnation != c.env.Incarnation(q.group) {
 		return true
 	}
 	q.after = q.position // what was passed over since then is looked at again
@@ -165,8 +162,8 @@ func (c *Copier) ConsumerChanging(group ident.Group, name string) (ended func())
 		return func() {}
 	}
 	f := c.feedsOf(group)
-	if _, known := f.uses[state.ID()]; !known {
-		f.uses[state.ID()] = feedUse{c.step.Mono - usedNanos, state.Filters()}
+	if _, known := f.filters[name]; !known {
+		f.filters[name] = state.Filters()
 	}
 	f.changing++
 	return func() { c.endChange(group, f) }

@@ -151,7 +151,8 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		}
 	}
 	if f := c.feeds[group]; f != nil {
-		maps.DeleteFunc(f.uses, func(id uint64, _ feedUse) bool {
+		maps.DeleteFunc(f.filters, func(name string, _ []string) bool { return !used[name] })
+		maps.DeleteFunc(f.usedAt, func(id uint64, _ int64) bool {
 			return origin.Consumer(id) == nil || !used[origin.Consumer(id).Name()]
 		})
 	}

@@ -170,3 +170,22 @@ func TestAcknowledgementDoesNotFollowAnUpdateOfTheUsersConsumer(t *testing.T) {
 		t.Errorf("the job that was never copied is kept: %t; the copy has %d of 2", kept, len(copied.stored))
 	}
 }
+
+func TestNextLeaderAcknowledgesTheFirstJobsOfTheUsersConsumer(t *testing.T) {
+	w, origin := fedWorld(jsapi.WorkQueueRetention)
+	config := &jsapi.ConsumerConfig{Durable: "C", DeliverSubject: "d", AckPolicy: jsapi.AckFlowControl, MaxAckPending: 1}
+	origin.propose(new(command.PutConsumerArgs{Name: "C", Config: config.AppendJSON(nil)}.Command()), nil)
+	w.settle()
+	sourcing := copying("")
+	sourcing.Sources[0].Consumer = &jsapi.StreamConsumerSource{Name: "C", DeliverSubject: "d"}
+	w.update("M", sourcing)
+	w.tick(1e9)
+	origin.publish("a")
+	w.apply(origin)
+	w.server(1).copier.Flush()
+	w.lead("O", 2)
+	w.tick(1e9)
+	if copied := len(w.byName("M").stored); copied != 1 || len(origin.stored) > 0 {
+		t.Errorf("the copy has %d of 1 job, and the queue still has %d", copied, len(origin.stored))
+	}
+}
