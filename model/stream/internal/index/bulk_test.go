@@ -2,7 +2,6 @@ package index
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -62,15 +61,7 @@ func observe(x *Index, subjects bool) []byte {
 	x.dirty.Reset()
 	seen := fmt.Append(x.AppendHead(nil), x.Digest(0), x.Subjects.Len(), x.Counters.Len(), x.Schedules.Due(50, math.MaxInt), dirty)
 	for _, id := range slices.Concat(x.Sections(nil), dirty) {
-		if section.Kind(id) != section.Rows { // these may have the rows of removed messages
-			seen, _ = x.AppendSection(seen, id, section.VersionPacked)
-		}
-	}
-	seen = fmt.Append(seen, x.Sections(nil))
-	for seq, ok := x.live.First(); ok; seq, ok = x.live.Next(seq + 1) {
-		for _, field := range [...]uint64{uint64(x.Time(seq)), uint64(x.SubjectID(seq)), uint64(x.Size(seq)), uint64(x.TTL(seq))} {
-			seen = binary.AppendUvarint(seen, field)
-		}
+		seen, _ = x.AppendSection(seen, id, section.VersionPacked)
 	}
 	if subjects {
 		x.Subjects.Match("s.*", func(text string, seqs *Messages) bool {

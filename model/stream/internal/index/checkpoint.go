@@ -9,7 +9,7 @@ import (
 )
 
 // Only the live sections say which messages exist; the rows of removed messages are ignored. A removal therefore rewrites at most
-// 8 KiB for a chunk, and no rows.
+// 8 KiB for a chunk, and no rows unless it leaves a page nearly empty.
 //
 // From section.VersionPacked on, a row section holds packedRows, and a live section goes on with a summary of its chunk: all that a start would
 // have to derive from the rows of tallied messages. That takes talliedBytes for each frequent subject.

@@ -24,6 +24,7 @@ func (l *Loader) rebuild() error {
 			return fmt.Errorf("%w: rows %d reach beyond the last sequence", section.ErrMalformed, number)
 		}
 	}
+	x.newest, _ = x.live.Last()
 	if err := l.reserveTallies(); err != nil {
 		return err
 	}
@@ -41,7 +42,6 @@ func (l *Loader) rebuild() error {
 		}
 	}
 	lowest, ok := x.live.First()
-	x.newest, _ = x.live.Last()
 	if x.live.Len() != l.count || x.bytes != l.bytes || ok && lowest != x.first {
 		return fmt.Errorf("%w: %d messages of %d bytes in [%d, %d], the head has %d of %d in [%d, %d]", section.ErrMalformed,
 			x.live.Len(), x.bytes, lowest, x.newest, l.count, l.bytes, x.first, x.last)

@@ -58,6 +58,7 @@ func (x *Index) compactBefore(seq uint64) (spare []row) {
 	case p == nil:
 	case p.live <= thinPage && before/pageRows < seq/pageRows:
 		spare = p.thin()
+		x.dirty.Add(section.Rows | before/pageRows)
 	case p.packable() && !x.limitedTo(x.compaction.plainLimit):
 		spare = p.pack()
 		x.dirty.Add(section.Rows | before/pageRows)
@@ -166,8 +167,9 @@ func (x *Index) shrinkPage(number uint64, p *page) {
 	switch {
 	case p.live == 0:
 		x.freePage(number)
-	case p.live <= thinPage && number < x.last/pageRows && (p.packed != nil || len(p.plain.rows) > thinPage):
+	case p.live <= thinPage && number < x.newest/pageRows:
 		p.thin()
+		x.dirty.Add(section.Rows | number)
 	}
 }
 
