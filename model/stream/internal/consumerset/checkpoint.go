@@ -58,6 +58,7 @@ func (l *Loader) Finish(s *Set) error {
 	if uint64(len(l.sections)) != l.count {
 		return fmt.Errorf("%w: %d consumers, the head has %d", section.ErrMalformed, len(l.sections), l.count)
 	}
+	var members []*member
 	for _, c := range l.sections {
 		if len(c.data) == 0 {
 			return fmt.Errorf("%w: consumer %d is empty", section.ErrMalformed, c.id)
@@ -68,14 +69,21 @@ func (l *Loader) Finish(s *Set) error {
 			return fmt.Errorf("restore consumer %d: %w", c.id, err)
 		}
 		m.state, m.name = state, state.Name()
-		if state.ID() != c.id || c.id > s.lastID || s.findName(m.name) != nil || s.find(c.id) != nil {
+		if state.ID() != c.id || c.id > s.lastID {
 			return fmt.Errorf("%w: consumer %d is %d, of %d", section.ErrMalformed, c.id, state.ID(), s.lastID)
 		}
 		if slices.ContainsFunc(state.Filters(), func(f string) bool { return !subject.Valid(f) }) {
 			return fmt.Errorf("%w: consumer %d has invalid filters", section.ErrMalformed, c.id)
 		}
 		m.noteConfig(state.Config())
-		m.view = s.Views.Acquire(state.Config().Filters())
+		m.view = s.Views.Prepare(state.Config().Filters())
+		members = append(members, m)
+	}
+	s.Views.fillAll()
+	for _, m := range members {
+		if s.findName(m.name) != nil || s.find(m.id) != nil {
+			return fmt.Errorf("%w: consumer %d has the name or the ID of another", section.ErrMalformed, m.id)
+		}
 		m.view.join(m)
 		s.insert(m)
 	}

@@ -1,6 +1,7 @@
 package consumerset
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -89,7 +90,7 @@ func (v *View) Fill(budget int) (done bool) {
 	if len(v.unrouted) > 0 && !v.addRoutes(&budget) {
 		return false
 	}
-	if v.unscanned != nil && v.unscanned.Step(budget, &v.own) {
+	if v.unscanned != nil && v.unscanned.Step(budget) {
 		v.unscanned = nil
 	}
 	return v.unscanned == nil
@@ -110,7 +111,7 @@ func (v *View) addRoutes(budget *int) (done bool) {
 	if len(v.unrouted) > 0 {
 		return false
 	}
-	v.unscanned = v.index.NewSelection(v.filters)
+	v.unscanned = v.index.NewSelection(v.filters, &v.own)
 	*budget -= len(v.filters)
 	return *budget > 0
 }
@@ -211,6 +212,22 @@ func (vs *Views) Prepare(filters []string) *View {
 	return v
 }
 
+// fillAll completes all views, which were prepared after the last change of the index. That is faster than one by one.
+func (vs *Views) fillAll() {
+	var selections []*index.Selection
+	for _, key := range slices.Sorted(maps.Keys(vs.byKey)) {
+		v := vs.byKey[key]
+		if len(v.unrouted) > 0 {
+			v.addRoutes(new(math.MaxInt))
+		}
+		if v.unscanned != nil {
+			selections = append(selections, v.unscanned)
+			v.unscanned = nil
+		}
+	}
+	vs.index.Complete(selections)
+}
+
 // Indexed returns the read-only set of the messages that a filter selects, or nil if no complete view has it.
 func (vs *Views) Indexed(filter string) Seqs {
 	if v := vs.byKey[filter]; v != nil && len(v.filters) == 1 && v.unscanned == nil {
@@ -293,7 +310,7 @@ func (vs *Views) build(v *View) {
 		vs.routes.Insert(filter, v)
 	}
 	if v.kind == ownSet {
-		v.unscanned = v.index.NewSelection(v.filters)
+		v.unscanned = v.index.NewSelection(v.filters, &v.own)
 	}
 }
 

@@ -146,9 +146,10 @@ func (n *naive) check() {
 		}
 	}
 	if n.selection == nil {
-		n.selection, n.selected = n.x.NewSelection([]string{selectedPattern}), seqset.Set{}
+		n.selected.Clear()
+		n.selection = n.x.NewSelection([]string{selectedPattern}, &n.selected)
 	}
-	if n.selection.Step([]int{3, 50, 100_000}[n.random.IntN(3)], &n.selected) {
+	if n.selection.Step([]int{3, 50, 100_000}[n.random.IntN(3)]) {
 		if n.selection = nil; !slices.Equal(all(&n.selected), selected) {
 			n.Fatalf("%d messages are selected, want %d", n.selected.Len(), len(selected))
 		}
@@ -213,6 +214,35 @@ func TestCompactionIsInvisible(t *testing.T) {
 				t.Error("no message was ever tallied")
 			}
 		})
+	}
+}
+
+func TestManySelectionsAtOnce(t *testing.T) {
+	n := &naive{T: t, x: New(testConfig, section.NewDirty()), random: rand.New(rand.NewPCG(7, 0)), subjects: 100}
+	n.x.SetSlice(300)
+	for range 20 {
+		n.add(300)
+	}
+	patterns := []string{"s.>", selectedPattern}
+	for id := range n.subjects {
+		patterns = append(patterns, fmt.Sprint("s.*.", id))
+	}
+	sets := make([]seqset.Set, len(patterns))
+	var selections []*Selection
+	for i, pattern := range patterns {
+		selections = append(selections, n.x.NewSelection([]string{pattern}, &sets[i]))
+	}
+	n.x.Complete(selections)
+	for i, pattern := range patterns {
+		var want []uint64
+		for _, m := range n.messages {
+			if subject.Matches(m.Subject, pattern) {
+				want = append(want, m.Seq)
+			}
+		}
+		if !slices.Equal(all(&sets[i]), want) {
+			t.Errorf("%s selects %d messages, want %d", pattern, sets[i].Len(), len(want))
+		}
 	}
 }
 
