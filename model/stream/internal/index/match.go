@@ -59,8 +59,12 @@ func (g group) subjects(yield func(bit int, id uint32) bool) {
 	}
 }
 
+// Searches counts the searches of rows, each within one chunk, since the index was last cleared. Like Subjects.Visits it measures work.
+func (x *Index) Searches() uint64 { return x.pages.searches }
+
 // ascend visits the messages in [lo, hi], which lie in one chunk, in groups that are not empty. It stops when visit returns false.
 func (t *pageTable) ascend(lo, hi uint64, visit func(group) bool) {
+	t.searches++
 	for at := lo; at <= hi; at = at/pageRows*pageRows + pageRows {
 		p := t.pages[at/pageRows]
 		for first := at / wordBits * wordBits; p != nil && first <= min(hi, at|(pageRows-1)); first += wordBits {

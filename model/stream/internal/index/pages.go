@@ -243,6 +243,8 @@ type pageTable struct {
 	pages map[uint64]*page
 	// recent caches the last two pages found: a stream at its limit alternates between its first and its last page.
 	recent [2]cachedPage
+	// searches counts the calls of ascend.
+	searches uint64
 }
 
 type cachedPage struct {

@@ -13,8 +13,9 @@ type surplus struct {
 	limit  uint64
 	totals totals
 
-	left seqset.Set // IDs of the subjects that have yet to be visited
-	seqs seqset.Set // messages beyond limit
+	left   seqset.Set    // IDs of the subjects that have yet to be visited
+	seqs   seqset.Set    // messages beyond limit
+	search *index.Oldest // fills seqs
 
 	// The other messages are counted from the newest down to at, until they exceed totals. oldest receives the rest.
 	at     uint64
@@ -23,12 +24,14 @@ type surplus struct {
 }
 
 func newSurplus(x *index.Index, limit uint64, most totals) *surplus {
-	return &surplus{index: x, state: x.Digest(0), limit: limit, totals: most, left: x.Subjects.IDs(), at: x.Last()}
+	s := &surplus{index: x, state: x.Digest(0), limit: limit, totals: most, left: x.Subjects.IDs(), at: x.Last()}
+	s.search = x.NewOldest(&s.seqs)
+	return s
 }
 
 // step does one slice of the search and reports whether it is complete.
 func (s *surplus) step(budget int) (done bool) {
-	if !s.left.Drain(&budget, s.visitSubject) {
+	if !s.left.Drain(&budget, s.visitSubject) || !s.search.Step(&budget) {
 		return false
 	}
 	// If no subject is over its limit, enforceTotals finds the oldest messages faster.
@@ -36,17 +39,8 @@ func (s *surplus) step(budget int) (done bool) {
 }
 
 func (s *surplus) visitSubject(id uint64) (cost int) {
-	seqs := s.index.Subjects.Seqs(uint32(id))
-	if seqs.Len() > s.limit+removeEachMax {
-		oldest := seqs.Clone()
-		oldest.RemoveRange(seqs.Select(seqs.Len()-s.limit+1), index.SeqMax)
-		s.seqs.Unite(&oldest)
-		return 2 * index.SetCost(seqs.Len())
-	}
-	seq, _ := seqs.First()
-	for left := seqs.Len(); left > s.limit; left-- {
-		s.seqs.Add(seq)
-		seq, _ = seqs.Next(seq + 1)
+	if count := s.index.Subjects.Seqs(uint32(id)).Len(); count > s.limit {
+		return s.search.Want(uint32(id), count-s.limit)
 	}
 	return 1
 }
