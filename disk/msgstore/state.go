@@ -61,6 +61,8 @@ const (
 	stagingsMax = 1 << 12
 	// bytesPerMark is how many bytes of state are encoded in the time that Tidy takes for one message.
 	bytesPerMark = 4
+	// entriesPerMark is the same for the entries of a sparse block, each of which is looked up.
+	entriesPerMark = 2
 )
 
 // StageState does one slice of the work of TakeState ahead, and reports whether none is left. The budget is as for Tidy.
@@ -74,7 +76,11 @@ func (x *Index) StageState(budget int) (done bool) {
 	for _, b := range x.blocks {
 		if b.dirty && b.Sealed && b.staged == nil {
 			b.staged, b.dirty = b.appendState(nil, x.options.Summaries), false
-			if budget -= 1 + len(b.staged)/bytesPerMark; budget <= 0 {
+			budget -= 1 + len(b.staged)/bytesPerMark
+			if b.listed != nil {
+				budget -= b.Count / entriesPerMark
+			}
+			if budget <= 0 {
 				return false
 			}
 		}
@@ -206,20 +212,39 @@ func (o *Outline) ranks() int {
 // appendSpans appends the alternating numbers of live and dead entries, from a live one on.
 func (c *catalog) appendSpans(dst []byte) []byte {
 	start, end := 0, 0 // of the live span that has not been appended yet
-	c.live.Ranges(func(first, last uint64) bool {
-		rank := c.rank(first)
+	c.liveRanks(func(rank, count int) {
 		if rank > end {
 			dst = appendNumbers(dst, end-start, rank-end)
 			start = rank
 		}
-		end = rank + int(last-first) + 1
-		return true
+		end = rank + count
 	})
 	dst = appendNumbers(dst, end-start)
 	if end < c.ranks() {
 		dst = appendNumbers(dst, c.ranks()-end)
 	}
 	return dst
+}
+
+// liveRanks visits the positions of the live messages among the sequences that the state covers, in ascending runs.
+func (c *catalog) liveRanks(visit func(rank, count int)) {
+	if c.listed == nil {
+		c.live.Ranges(func(first, last uint64) bool {
+			visit(int(first-c.First), int(last-first)+1)
+			return true
+		})
+		return
+	}
+	rank := 0 // counted along: asking the set for each would take time in proportion to the span of the block
+	c.listed.Ranges(func(first, last uint64) bool {
+		for n := range last - first + 1 {
+			if c.live.Contains(first + n) {
+				visit(rank, 1)
+			}
+			rank++
+		}
+		return true
+	})
 }
 
 // liveSet returns the live messages of a block. It needs the block's table only if that is Sparse and not Packed.
