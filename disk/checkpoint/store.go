@@ -194,6 +194,26 @@ func (s *Store) Sync() error {
 	return nil
 }
 
+// Settle makes the state that the store reports durable, also after a Write that has failed: no Load will return an older one.
+func (s *Store) Settle() error {
+	if s.failed != nil {
+		return s.failed
+	}
+	if !s.loaded {
+		if _, err := s.Load(); err != nil {
+			return err
+		}
+	}
+	if s.generation == 0 {
+		return nil
+	}
+	err := s.syncAndPrune()
+	if err != nil && !vfs.Retriable(err) {
+		s.failed = err
+	}
+	return err
+}
+
 // syncAndPrune syncs the loaded file and the directory, which a killed process may have left unsynced, and removes older generations. An update
 // that Load returned must be durable before another follows it.
 func (s *Store) syncAndPrune() error {

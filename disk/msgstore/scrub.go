@@ -36,6 +36,13 @@ func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 	if i := slices.IndexFunc(next.table.places, func(place uint32) bool { return int(place) >= order.Size }); i >= 0 {
 		order.contents.live.RemoveRange(next.table.seqAt(i), math.MaxUint64)
 	}
+	// Messages that wait for Tidy are gone as well, and after a restart they may lie in a hole.
+	for i := range x.forgetting {
+		seqs := x.forgetting[i].seqs
+		for seq, ok := seqs.Next(next.First); ok && seq <= next.Last; seq, ok = seqs.Next(seq + 1) {
+			order.contents.live.Remove(seq)
+		}
+	}
 	return order, true
 }
 

@@ -48,10 +48,9 @@ func (g *groupFiles) hollow(dead []msgstore.BlockID) error {
 	if g.half {
 		return event.ErrHalfInstalled
 	}
-	if !g.checkpoints.Known() {
-		if _, err := g.checkpoints.Load(); err != nil {
-			return err
-		}
+	// A checkpoint can fail after its file has become the newest. A power loss would bring back the one before, which needs more.
+	if err := g.checkpoints.Settle(); err != nil {
+		return err
 	}
 	var first error
 	for _, id := range dead {

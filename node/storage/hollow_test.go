@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"weir/disk/checkpoint"
 	"weir/disk/memfs"
 	"weir/disk/msgstore"
 	"weir/disk/vfs"
@@ -45,6 +46,56 @@ func TestHollowingFreesSpaceWithoutTakingAny(t *testing.T) {
 		t.Errorf("recovered index %d: %v", g.Checkpoint.Index, g.Damage)
 	}
 }
+
+// TestHollowingSurvivesACheckpointThatIsNotDurable fails a checkpoint after the rename of its new file, which a power loss takes back.
+func TestHollowingSurvivesACheckpointThatIsNotDurable(t *testing.T) {
+	for _, strategy := range memfs.Strategies() {
+		for key := range uint64(8) {
+			c := newCopyWithLargeBlocks(t)
+			c.store(1000)
+			must(t, c.save())
+			had := c.index.Blocks(nil)
+			garbage := checkpoint.Section{ID: 2, Data: make([]byte, 1<<20)} // the next checkpoint begins a new file
+			for _, u := range []checkpoint.Update{{Put: []checkpoint.Section{garbage}}, {Delete: []uint64{garbage.ID}}} {
+				u.Index = c.seq
+				u.Term = 1
+				must(t, do(t, c.s, event.Op{Kind: event.Save, Group: theGroup, Save: event.Checkpoint{Update: u, Blocks: had}}))
+			}
+			c.forget(func(uint64) bool { return true })
+			c.fs.Inject(memfs.Fault{On: memfs.OpSyncDir, Under: "data/groups/10/checkpoint", Times: 1, Err: vfs.ErrNoSpace})
+			if err := c.save(); !errors.Is(err, vfs.ErrNoSpace) {
+				t.Fatal(err)
+			}
+			c.hollowSince(had)
+			if _, groups := open(t, c.fs.Crash(strategy, key)); groups[0].Damage != nil {
+				t.Fatalf("%v, %d: %v", strategy, key, groups[0].Damage)
+			}
+		}
+	}
+}
+
+// TestScrubSkipsHollowedMessagesThatAreNotTidiedYet replays a purge on the older checkpoint.
+func TestScrubSkipsHollowedMessagesThatAreNotTidiedYet(t *testing.T) {
+	c := newCopyWithLargeBlocks(t)
+	c.store(1000)
+	must(t, c.save())
+	had := c.index.Blocks(nil)
+	c.forget(func(seq uint64) bool { return seq <= 900 })
+	c.hollowSince(had)
+	g := c.restart()
+	c.adopt(&g, c)
+	c.index.ForgetSet(upTo(900))
+	for order, more := c.index.TakeScrub(0); more; order, more = c.index.TakeScrub(order.Block) {
+		must(t, c.op(event.Scrub, event.Snapshot{Scrub: order}).Err)
+	}
+}
+
+// upTo is the msgstore.Seqs from 1 to its value.
+type upTo uint64
+
+func (u upTo) Contains(seq uint64) bool        { return seq > 0 && seq <= uint64(u) }
+func (u upTo) Next(from uint64) (uint64, bool) { return max(from, 1), from <= uint64(u) }
+func (u upTo) Last() (uint64, bool)            { return uint64(u), true }
 
 // TestHollowingSparesWhatARestartNeeds covers blocks that the durable checkpoint alone would allow to free.
 func TestHollowingSparesWhatARestartNeeds(t *testing.T) {
