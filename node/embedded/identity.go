@@ -31,7 +31,7 @@ func serverID(dir string, fresh ident.Server) (ident.Server, error) {
 	return fresh, nil
 }
 
-// setAside empties a data directory into a subdirectory, whose path it returns.
+// setAside moves the data of a data directory into a subdirectory, whose path it returns.
 func setAside(dir string) (string, error) {
 	base, name := filepath.Split(dir)
 	disk, err := osfs.New(base)

@@ -13,8 +13,8 @@ import (
 // asidePrefix begins the names of the directories that hold the data of earlier identities.
 const asidePrefix = "removed-"
 
-// SetAside moves the contents of a data directory that is not open into a subdirectory, whose path it returns. The next Open makes it the
-// directory of a new server. Nothing is deleted, and a call that was interrupted can be repeated.
+// SetAside moves the server's data, in a data directory that is not open, into a subdirectory whose path it returns. The next Open makes it
+// the directory of a new server. Nothing is deleted, and a call that was interrupted can be repeated.
 func SetAside(fsys vfs.FS, dir string) (aside string, err error) {
 	lock, err := fsys.Lock(path.Join(dir, LockFile))
 	if err != nil {
@@ -37,8 +37,11 @@ func SetAside(fsys vfs.FS, dir string) (aside string, err error) {
 	if err := vfs.MakeDir(fsys, aside); err != nil {
 		return "", err
 	}
-	stays := []string{IdentityFile, LockFile, saveReserveFile, logReserveFile, "lost+found"}
-	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(stays, name) || strings.HasPrefix(name, asidePrefix) })
+	// Other files stay: a resolver may keep its accounts here, and the operator is told to delete what has moved.
+	moves := slices.Concat(encryptedDirs, keyFiles[:], []string{formatFile, upgradedFile, digestsFile})
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !slices.Contains(moves, strings.TrimSuffix(name, vfs.ReplacementSuffix))
+	})
 	// The log goes first, and the identity last: until then a start is still the removed server, and is released again.
 	slices.SortStableFunc(names, func(a, b string) int { return asideOrder(a) - asideOrder(b) })
 	for _, name := range append(names, IdentityFile) {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"path"
+	"slices"
 	"testing"
 
 	"weir/disk/memfs"
@@ -39,5 +40,25 @@ func TestSetAsideThatWasCutOffIsRepeated(t *testing.T) {
 				t.Fatalf("%v at call %d: %v", strategy, call, err)
 			}
 		}
+	}
+}
+
+// TestSetAsideLeavesWhatIsNotTheServersData covers the accounts of a resolver, and an operator's files in a store_dir named jetstream.
+func TestSetAsideLeavesWhatIsNotTheServersData(t *testing.T) {
+	c := newCopy(t, 1)
+	c.store(10)
+	must(t, c.save())
+	must(t, c.s.Close())
+	others := []string{"accounts", "jwt", "keystore"}
+	for _, name := range others {
+		must(t, c.fs.MkdirAll("data/"+name))
+	}
+	aside, err := SetAside(c.fs, "data")
+	must(t, err)
+	left, err := c.fs.List("data")
+	must(t, err)
+	left = slices.DeleteFunc(left, func(name string) bool { return name == LockFile || "data/"+name == aside })
+	if !slices.Equal(left, others) {
+		t.Errorf("the data directory still has %v, want %v", left, others)
 	}
 }
