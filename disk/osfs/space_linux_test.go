@@ -44,3 +44,10 @@ func TestAllocateAndPunchChangeTheSpaceOfAFile(t *testing.T) {
 		t.Errorf("the file took %d bytes, and %d with the hole", allocated, left)
 	}
 }
+
+// TestFileSystemWithoutASizeIsNotFull uses /proc, which like ramfs and many FUSE file systems reports no blocks at all.
+func TestFileSystemWithoutASizeIsNotFull(t *testing.T) {
+	if free, err := FreeBytes("/proc"); err == nil {
+		t.Errorf("%d bytes are said to be free", free)
+	}
+}

@@ -33,11 +33,15 @@ func syncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// FreeBytes is the space that an unprivileged process may use where the path is.
+// FreeBytes is the space that an unprivileged process may use where the path is. The error is errors.ErrUnsupported for a file system that
+// reports no size, such as ramfs.
 func FreeBytes(path string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(path, &st); err != nil {
 		return 0, err
+	}
+	if st.Blocks == 0 {
+		return 0, errors.ErrUnsupported
 	}
 	return int64(st.Bavail) * int64(st.Bsize), nil
 }

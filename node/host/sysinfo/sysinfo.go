@@ -2,6 +2,7 @@
 package sysinfo
 
 import (
+	"errors"
 	"io/fs"
 	"math"
 	"path/filepath"
@@ -62,10 +63,11 @@ func VolumeBytes(dir string, ample int64) int64 {
 // freeBytes returns the free space at dir or its nearest parent that exists.
 func freeBytes(dir string) (int64, bool) {
 	for ; ; dir = filepath.Dir(dir) {
-		if free, err := osfs.FreeBytes(dir); err == nil {
+		free, err := osfs.FreeBytes(dir)
+		if err == nil {
 			return free, true
 		}
-		if dir == filepath.Dir(dir) {
+		if errors.Is(err, errors.ErrUnsupported) || dir == filepath.Dir(dir) {
 			return 0, false
 		}
 	}
