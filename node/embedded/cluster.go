@@ -18,6 +18,10 @@ import (
 // unnamedCluster is the default cluster name. Only servers without streams may omit the name.
 const unnamedCluster = "default"
 
+// seedWait covers the longest pause between two attempts of another server to dial this one, jitter included, and a handshake. It is
+// shorter than the time for which a client's request waits for a leader.
+const seedWait = cluster.RedialMax*3/2 + 200*time.Millisecond
+
 // clusterName is the name of the cluster.
 func clusterName(c *config.Config) string {
 	if c.Cluster.Name == "" {
@@ -32,7 +36,7 @@ func clusterConfig(c *config.Config) engine.Cluster {
 	if k.Port == 0 {
 		return engine.Cluster{Tags: c.ServerTags}
 	}
-	made := engine.Cluster{Name: clusterName(c), Expected: 1, Tags: c.ServerTags, User: k.User, Password: k.Password}
+	made := engine.Cluster{Name: clusterName(c), Expected: 1, SeedWait: seedWait, Tags: c.ServerTags, User: k.User, Password: k.Password}
 	for _, r := range k.Routes {
 		if !leadsHere(r.Address, k) {
 			made.Expected++

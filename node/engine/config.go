@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"time"
 
 	"weir/disk/record"
 	"weir/model/consumer"
@@ -116,6 +117,8 @@ type Cluster struct {
 	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment. No catalog is created while a founder
 	// has any.
 	Unreached func() []string
+	// SeedWait is how long a server without a catalog, whose routes name no other, waits to be dialed before it creates one.
+	SeedWait time.Duration
 	// ClientURLs are where clients reach this server, as others are to advertise it.
 	ClientURLs []string
 	// WebURLs are where clients reach this server by WebSocket.
@@ -235,7 +238,7 @@ func (c *Config) groups() multiraft.Config {
 	return multiraft.Config{
 		Enabled: c.JetStream.Enabled, Server: c.Server, Name: c.ServerName, Boot: c.Boot, Format: c.Format, HoldVersion: c.HoldVersion,
 		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, Unreached: c.Cluster.Unreached, UniqueTag: c.JetStream.UniqueTag,
-		TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
+		SeedWait: c.Cluster.SeedWait, TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
 		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
 		ReadsMax:        c.JetStream.Reads,

@@ -126,6 +126,9 @@ func (d *healthz) checkMeta(m *MetaGroup) bool {
 	case m.Removed:
 		kind = ProblemRemoved
 		reason = "this server was removed from the JetStream cluster"
+	case m.Split != "":
+		kind = ProblemSplit
+		reason = "JetStream is split: " + m.Split
 	case m.Leader == "":
 		kind = ProblemNoLeader
 		reason = "JetStream has not established contact with a meta leader"

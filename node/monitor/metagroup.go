@@ -49,6 +49,8 @@ type MetaGroup struct {
 	DiskFull bool
 	// Removed reports that this server has been removed from the cluster.
 	Removed bool
+	// Split explains that the other servers have another catalog; "" if they do not.
+	Split string
 }
 
 // metaCluster is the JSON form of MetaGroup.

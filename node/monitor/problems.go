@@ -8,6 +8,7 @@ const (
 	ProblemStopping         ProblemKind = "stopping"
 	ProblemExcluded         ProblemKind = "excluded"
 	ProblemRemoved          ProblemKind = "removed"
+	ProblemSplit            ProblemKind = "split"
 	ProblemDiskFull         ProblemKind = "disk_full"
 	ProblemDiskFailed       ProblemKind = "disk_failed"
 	ProblemCheckpointFailed ProblemKind = "checkpoint_failed"

@@ -61,7 +61,7 @@ func (gs *Groups) openCatalog() error {
 		return nil
 	case found != nil:
 		return gs.restartCatalog(found)
-	case gs.config.clustered() && (gs.config.Expected > 1 || hasStreams):
+	case gs.config.clustered() && (gs.config.Expected > 1 || gs.config.SeedWait > 0 || hasStreams):
 		return nil
 	case hasStreams:
 		return errors.New("the log holds streams and no catalog of them, restore the data directory from a copy")

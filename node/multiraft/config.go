@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"cmp"
+	"time"
 
 	"weir/disk/record"
 	"weir/model/consumer"
@@ -32,6 +33,8 @@ type Config struct {
 	Expected int
 	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment.
 	Unreached func() []string
+	// SeedWait is how long a server that expects no other waits to be dialed before it creates a catalog.
+	SeedWait time.Duration
 	// UniqueTag is the prefix of the server tag in which the servers of a stream have to differ, "" for no such rule.
 	UniqueTag string
 	// TickNanos is the time between two ticks of Raft, ElectionTicks how many without a leader make a follower campaign.
@@ -98,7 +101,7 @@ func (c *Config) repairs() repair.Config {
 func (c *Config) placement() placement.Config {
 	return placement.Config{
 		Server: c.Server, Name: c.Name, Cluster: c.Cluster, Expected: c.Expected, Unreached: c.Unreached, JetStream: c.Enabled,
-		UniqueTag: c.UniqueTag,
+		UniqueTag: c.UniqueTag, SeedTicks: uint64(int64(c.SeedWait) / max(c.TickNanos, 1)),
 	}
 }
 

@@ -18,6 +18,9 @@ func (gs *Groups) Bootstrapped(g *Group) bool {
 // Awaited says what a clustered server without a catalog is waiting for, and is "" otherwise.
 func (gs *Groups) Awaited() string { return gs.placement.Awaited() }
 
+// Split explains that this server has another catalog than most of those that it meets, and is "" otherwise.
+func (gs *Groups) Split() string { return gs.placement.Split() }
+
 // View returns the servers that this one reaches, and its rules of placement.
 func (gs *Groups) View() meta.View { return gs.placement.View() }
 

@@ -136,6 +136,8 @@ type Cluster struct {
 	Known monitor.Cluster
 	// Removed says that the catalog has this server no more.
 	Removed bool
+	// Split explains that the other servers have another catalog.
+	Split string
 	// Awaited says what a server without a catalog is waiting for.
 	Awaited string
 	// View returns the servers that this one reaches, and its rules of placement.

@@ -169,6 +169,7 @@ func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 		m.Leader, m.Peer = v.serverName(leader), leader.Short()
 	}
 	m.Leading, m.Removed = leader == self.ID, c.Removed
+	m.Split = c.Split
 	g := v.env.Group(meta.Group)
 	if g.Replica == nil {
 		m.Behind = "no replica is running"

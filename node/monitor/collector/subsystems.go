@@ -155,10 +155,13 @@ func (s *subsystems) Cluster() *Cluster {
 	for _, p := range s.Peers.All() {
 		peers[p.Hello.Name] = monitor.Peer{ID: p.ID, RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
 	}
-	return &Cluster{Removed: s.Groups.Removed(), Awaited: s.Groups.Awaited(), Undecided: undecided, View: s.Groups.View, Known: monitor.Cluster{
+	known := monitor.Cluster{
 		Name: s.ClusterName, ActiveServers: 1 + len(s.Peers.All()), Peers: peers,
 		ClientURLs: s.Broker.Sessions().Info.ConnectURLs, WebURLs: s.Broker.Sessions().WebURLs, Clock: s.Groups.ClockWarning(),
-	}}
+	}
+	return &Cluster{
+		Removed: s.Groups.Removed(), Split: s.Groups.Split(), Awaited: s.Groups.Awaited(), Undecided: undecided, View: s.Groups.View, Known: known,
+	}
 }
 
 func (s *subsystems) Leader(group ident.Group) (server ident.Server, since int64) {

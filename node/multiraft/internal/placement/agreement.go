@@ -112,6 +112,10 @@ func (c *Controller) Awaited() string {
 	if p := c.catalogHolder(); p != nil {
 		return fmt.Sprintf("an invitation to the catalog of server %q, whose leader needs a majority for that", p.Hello.Name)
 	}
+	// No route tells a seed whether its cluster exists. If so, the others are dialing it; a new server with JetStream says that it does not.
+	if c.config.Expected <= 1 && c.ticks < c.config.SeedTicks && c.withJetStream() == 1 {
+		return "the servers of an existing cluster to connect, for a few seconds"
+	}
 	connected := 1 + len(c.peers.All())
 	if why := c.lacks(c.part(), c.config.Expected, connected); why != "" {
 		return why

@@ -82,6 +82,8 @@ type Config struct {
 	Expected int
 	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment.
 	Unreached func() []string
+	// SeedTicks is for how many ticks a server that expects no other waits to be dialed before it creates the catalog.
+	SeedTicks uint64
 	// JetStream says that this server takes part in the catalog.
 	JetStream bool
 	// UniqueTag is the prefix of the tag in which the servers of a stream have to differ; "": no such rule.

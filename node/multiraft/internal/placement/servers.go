@@ -2,6 +2,8 @@ package placement
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -82,11 +84,35 @@ func (c *Controller) invite(p *peers.Peer) {
 
 // logForeign logs once that a server holds the data of another catalog.
 func (c *Controller) logForeign(p *peers.Peer) {
-	if !p.Catalog.Foreign {
-		p.Catalog.Foreign = true
-		c.step.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
-			p.Hello.Name))
+	if p.Catalog.Foreign {
+		return
 	}
+	p.Catalog.Foreign = true
+	if split := c.Split(); split != "" {
+		c.step.Log(event.Error, "JetStream is split: "+split)
+		return
+	}
+	c.step.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
+		p.Hello.Name))
+}
+
+// Split explains that this server may be the stray one: it meets as many servers of other catalogs as its own has. Otherwise it returns "".
+func (c *Controller) Split() string {
+	if c.founder == 0 {
+		return ""
+	}
+	var others []string
+	for _, p := range c.peers.All() {
+		if p.Hello.JetStream && p.Hello.Catalog != 0 && p.Hello.Catalog != c.founder {
+			others = append(others, p.Hello.Name)
+		}
+	}
+	if len(others) == 0 || len(others) < len(c.env.Catalog().Servers()) {
+		return ""
+	}
+	slices.Sort(others)
+	return fmt.Sprintf("this server has another catalog of streams than %s, perhaps because it started alone on an empty disk: find out which "+
+		"side has your streams, stop the servers of the other side, and move their data directories away", strings.Join(others, ", "))
 }
 
 // Bootstrapped reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
