@@ -17,10 +17,17 @@ const decodeSlackBytes = 16
 
 // The codec keeps nothing from one call to the next but buffers, and starts no goroutine.
 var (
-	runEncoder = mustCodec(zstd.NewWriter(nil,
-		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithWindowSize(2*runBytesMax), zstd.WithLowerEncoderMem(true)))
+	runEncoder = newRunEncoder()
 	runDecoder = mustCodec(zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true)))
 )
+
+func newRunEncoder() *zstd.Encoder {
+	encoder := mustCodec(zstd.NewWriter(nil,
+		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithWindowSize(2*runBytesMax), zstd.WithLowerEncoderMem(true)))
+	// The first call makes a channel. If that happened in a bubble of testing/synctest, no other server of the process could use it.
+	encoder.EncodeAll([]byte{0}, nil)
+	return encoder
+}
 
 func mustCodec[T any](codec T, err error) T {
 	assert.True(err == nil, "the options of the codec are valid")
