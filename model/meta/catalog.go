@@ -104,7 +104,7 @@ func (m *Machine) track(s *Stream) {
 		m.restoring++
 	}
 	if s.Undo != nil && s.Undo.Reason != "" {
-		m.throttled++
+		m.throttled = append(m.throttled, s)
 	}
 	m.sum += hashStream(s)
 	m.quotas.count(s, 1)
@@ -119,7 +119,7 @@ func (m *Machine) untrack(s *Stream) {
 		m.restoring--
 	}
 	if s.Undo != nil && s.Undo.Reason != "" {
-		m.throttled--
+		m.throttled = slices.DeleteFunc(m.throttled, func(other *Stream) bool { return other.Group == s.Group })
 	}
 	m.sum -= hashStream(s)
 	m.quotas.count(s, -1)

@@ -61,8 +61,8 @@ type Machine struct {
 	directMirrors copiers
 	// restoring counts the streams that are being restored.
 	restoring int
-	// throttled counts the moves in progress that a drain or a rebalance has begun.
-	throttled int
+	// throttled lists the streams with a move in progress that a drain or a rebalance has begun, in no particular order.
+	throttled []*Stream
 	// claiming holds the changes that claims still lacks, oldest first.
 	claiming []claimChange
 	prepared preparation

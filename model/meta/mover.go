@@ -34,6 +34,16 @@ type mover struct {
 // MaxMoves is how many moves drains and a rebalance may have in progress together.
 func (m *Machine) MaxMoves() int { return cmp.Or(m.mover.MaxMoves, MovesDefault) }
 
+// moves counts what MaxMoves bounds. The move of a stream that was lost on its way lasts until its owner acts, and does not count.
+func (m *Machine) moves() (n int) {
+	for _, s := range m.throttled {
+		if !m.Stranded(s) {
+			n++
+		}
+	}
+	return n
+}
+
 // redistribution is the JSON argument of Redistribute.
 type redistribution struct {
 	Action   string `json:"action"`
@@ -98,7 +108,7 @@ func (v *MoverView) Move(s *Stream, from ident.Server) command.Command {
 
 func (m *Machine) moveReplica(r *redistribution, out *effect.List) *jsapi.Error {
 	old := m.byGroup[r.Group]
-	if old == nil || m.throttled >= m.MaxMoves() || !m.mayLeave(old, r.Server, &r.View.View) {
+	if old == nil || m.moves() >= m.MaxMoves() || !m.mayLeave(old, r.Server, &r.View.View) {
 		return jsapi.CodePeerRemap.Err()
 	}
 	to, _ := m.destination(old, r.Server, r.View)
@@ -233,8 +243,9 @@ func (m *Machine) NextMove(view *MoverView, scan *Scan) (command.Command, bool) 
 	if scan.next == 0 && rebalance.Running() {
 		scan.rebalance = rebalance.ID
 	}
+	busy := m.moves() >= m.MaxMoves()
 	for searches := 0; scan.next < 2*len(m.order); scan.next++ {
-		if searches >= searchesMax || m.throttled >= m.MaxMoves() {
+		if searches >= searchesMax || busy {
 			return command.Command{}, false
 		}
 		s := m.order[scan.next%len(m.order)]

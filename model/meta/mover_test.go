@@ -15,11 +15,11 @@ import (
 // lead does for some ticks what the catalog's leader does, and returns the number of moves that began.
 func lead(m *Machine, view *MoverView, scan *Scan, ticks int) (moves int) {
 	for range ticks {
-		before := m.throttled
+		before := m.moves()
 		if c, found := m.NextMove(view, scan); found {
 			apply(m, 1, c)
 		}
-		moves += m.throttled - before
+		moves += m.moves() - before
 	}
 	return moves
 }
@@ -130,5 +130,29 @@ func TestReportIsBoundedAndSaysWhyADrainIsStuck(t *testing.T) {
 	w.apply(SetDrain(w.m.Stream("A", "Z").Replicas[0].Server, Draining, 0))
 	if moves := lead(w.m, &MoverView{View: w.view}, new(Scan), 3); moves != 1 || w.m.Stream("A", "Z").IsConverged() {
 		t.Errorf("%d moves", moves)
+	}
+}
+
+// TestLostStreamsDoNotUseUpTheThrottle wipes a server while its unreplicated streams are moving. Those moves never end.
+func TestLostStreamsDoNotUseUpTheThrottle(t *testing.T) {
+	w := grown(t, 3*MovesDefault, 1, 2)
+	w.apply(SetDrain(11, Draining, 0))
+	if moves := lead(w.m, &MoverView{View: w.view}, new(Scan), 20); moves != MovesDefault {
+		t.Fatalf("%d moves began", moves)
+	}
+	w.view.Online[0] = 21
+	w.register(21, "n11")
+	w.apply(StartRebalance(0))
+	view, scan, moves := &MoverView{View: w.view}, Scan{}, 0
+	for range 5 {
+		moves += lead(w.m, view, &scan, 20)
+		for _, s := range slices.Clone(w.m.All()) {
+			if !w.m.Stranded(s) {
+				w.apply(Converged(s.Group, s.Placement))
+			}
+		}
+	}
+	if moves == 0 || w.m.Rebalance().Running() {
+		t.Errorf("after %d moves: %+v", moves, w.m.Report(&w.view))
 	}
 }

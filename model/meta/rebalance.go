@@ -73,7 +73,7 @@ func (m *Machine) cancelRebalance(out *effect.List) {
 
 // finishRebalance ignores a report that is about an earlier rebalance, or that a move has overtaken.
 func (m *Machine) finishRebalance(id uint64) {
-	if r := m.mover.Rebalance; r.Running() && r.ID == id && m.throttled == 0 {
+	if r := m.mover.Rebalance; r.Running() && r.ID == id && m.moves() == 0 {
 		m.endRebalance(jsapi.RebalanceFinished)
 	}
 }

@@ -57,7 +57,7 @@ func (c *Catalog) CancelRebalance() {
 
 // FinishRebalance ends a running rebalance, unless a drain or it has a move in progress.
 func (c *Catalog) FinishRebalance() {
-	if c.Rebalance.Running() && len(c.moving(jsapi.MoveForRebalance, jsapi.MoveForDrain)) == 0 {
+	if c.Rebalance.Running() && c.moves() == 0 {
 		c.Rebalance.State = jsapi.RebalanceFinished
 	}
 }
@@ -67,11 +67,23 @@ func (c *Catalog) moving(reasons ...string) []*meta.Stream {
 	return filter(c.Streams, func(s *meta.Stream) bool { return s.Undo != nil && slices.Contains(reasons, s.Undo.Reason) })
 }
 
+// moves counts the moves of drains and the rebalance, but not those whose only copy has gone for good.
+func (c *Catalog) moves() int {
+	mayReturn := func(r meta.Replica) bool {
+		former := c.Server(r.Server)
+		successors := filter(c.Servers, func(s *meta.Server) bool { return !s.Removed && s.Name == former.Name })
+		return !former.Removed || !former.Lost && len(successors) == 0
+	}
+	return len(filter(c.moving(jsapi.MoveForRebalance, jsapi.MoveForDrain), func(s *meta.Stream) bool {
+		return len(s.Replicas) > 1 || slices.ContainsFunc(s.Former, mayReturn)
+	}))
+}
+
 // Destination returns the server to which a drain or the rebalance would move a replica now, or 0.
 func (c *Catalog) Destination(s *meta.Stream, from ident.Server, view *meta.View) ident.Server {
 	on := serversOf(s.Replicas)
 	if !slices.Contains(on, from) || s.Placement != s.Converged || s.Config.Restoring() || len(filter(on, c.isMember)) < len(on) ||
-		len(c.moving(jsapi.MoveForRebalance, jsapi.MoveForDrain)) >= c.MaxMoves() {
+		c.moves() >= c.MaxMoves() {
 		return 0
 	}
 	drains, needed := c.Server(from).Drain != meta.NotDraining, on
