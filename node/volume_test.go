@@ -15,9 +15,9 @@ import (
 	"weir/node/storage"
 )
 
-// onVolume returns a server with the default sizes for a disk of that capacity, and a client that subscribes to "in".
+// onVolume returns a server with the default sizes for a disk of that capacity, all of which streams may take, and a client that subscribes to "in".
 func onVolume(t *testing.T, bytes int64) *rig {
-	r := newRig(t, nil)
+	r := newRig(t, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = bytes })
 	r.volume = bytes
 	return r.onNewDisk(bytes)
 }

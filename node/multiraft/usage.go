@@ -57,7 +57,7 @@ func (u *usage) update(g *Group) {
 		now.Bytes = g.Stream.Bytes()
 		now.Here = now.Replicas > 0
 		if g.Replica != nil {
-			now.Bytes += g.Replica.Proposals.Storing()
+			now.Bytes = bytesAfter(g.Stream.Config(), now.Bytes, g.Replica.Proposals.Storing())
 		}
 	}
 	tier := 0
@@ -70,6 +70,14 @@ func (u *usage) update(g *Group) {
 		s.tier = tier
 	}
 	u.book.Change(&g.Account.used[tier], &s.counted, now)
+}
+
+// bytesAfter returns the most that a stream holds once the proposed messages are applied. Beyond max_bytes they replace others, or are refused.
+func bytesAfter(config *jsapi.StreamConfig, stored, proposed uint64) uint64 {
+	if config.MaxBytes <= 0 {
+		return stored + proposed
+	}
+	return min(stored+proposed, max(stored, uint64(config.MaxBytes)))
 }
 
 // check returns an error if storing size more bytes would exceed a limit, and logs that now and then.
