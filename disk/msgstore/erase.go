@@ -29,6 +29,11 @@ func (x *Index) Erase(seq uint64) (Loc, bool) {
 	return loc, true
 }
 
+// Erasing reports whether a block waits for a Rewrite because it holds an erased message.
+func (x *Index) Erasing() bool {
+	return slices.ContainsFunc(x.blocks, func(b *block) bool { return b.erased })
+}
+
 // copying describes the latest rewrite. Its messages exist twice until the old blocks are removed.
 type copying struct {
 	from []*Outline

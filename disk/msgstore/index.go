@@ -108,7 +108,8 @@ func NewIndex(options IndexOptions) *Index {
 // Group returns IndexOptions.Group.
 func (x *Index) Group() ident.Group { return x.options.Group }
 
-// SetCompress changes IndexOptions.Compress for the messages that are added from now on. Each message records how it is stored.
+// SetCompress changes IndexOptions.Compress for the messages that are added, and the blocks that are rewritten, from now on. Each message
+// records how it is stored.
 func (x *Index) SetCompress(on bool) { x.options.Compress = on }
 
 // Allow changes IndexOptions.Summaries and Runs.

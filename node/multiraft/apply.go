@@ -46,8 +46,7 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g.Index.StartEntry(r.Machine().Applied())
-	gs.configureIndex(g.Index, g.Stream.Config())
-	g.Index.SetBlockBytes(blockBytesFor(g.Stream.Config()))
+	gs.configureIndex(g)
 	stored, changed := false, false
 	partOfMore := r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
 	for i := range effects.Effects {
@@ -105,11 +104,21 @@ func mostlyPayloads(effects *effect.List, entryBytes int) bool {
 	return 2*bytes >= entryBytes
 }
 
-// configureIndex tells a message index how to store messages from now on.
-func (gs *Groups) configureIndex(index *msgstore.Index, config *jsapi.StreamConfig) {
-	version := gs.Version()
-	index.Allow(version.Has(rules.BlocksSummarized), version.Has(rules.BlocksPacked))
-	index.SetCompress(config.Compression != jsapi.NoCompression)
+// configureIndex tells the message index of a stream how to store messages from now on.
+func (gs *Groups) configureIndex(g *Group) {
+	version := max(gs.Version(), g.Stream.Version()) // at a start, the stream knows of a raise before the server does
+	config := g.Stream.Config()
+	g.Index.Allow(version.Has(rules.BlocksSummarized), version.Has(rules.BlocksPacked))
+	g.Index.SetCompress(config.Compression != jsapi.NoCompression)
+	g.Index.SetBlockBytes(blockBytesFor(config))
+}
+
+// resumeIndex takes over a message index that comes from a checkpoint or a snapshot, with the erasing that it has left to do.
+func (gs *Groups) resumeIndex(g *Group) {
+	gs.configureIndex(g)
+	if g.Index.Erasing() {
+		gs.checkpointer.force(g) // a rewrite follows
+	}
 }
 
 // ProposalDropped implements replica.Sink.

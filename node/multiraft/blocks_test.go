@@ -55,3 +55,27 @@ func TestScrubOfARemovedBlockFindsNoDamage(t *testing.T) {
 		}
 	}
 }
+
+// A rewrite can end while a checkpoint is under way. Only the next one removes the old blocks, which may hold an erased message.
+func TestCheckpointThatIsForcedDuringAnotherFollowsIt(t *testing.T) {
+	s := withStream(t)
+	g := s.Named(globalAccount, "S")
+	for _, forcedAgain := range []bool{true, false} {
+		if forcedAgain {
+			s.checkpointer.force(g)
+		}
+		s.out.Storage = nil
+		s.flush()
+		at := slices.IndexFunc(s.out.Storage, func(op event.Op) bool { return op.Kind == event.Save && op.Group == g.ID })
+		if at < 0 {
+			t.Fatalf("forced again %t: there is no checkpoint", forcedAgain)
+		}
+		if forcedAgain {
+			s.checkpointer.force(g)
+		}
+		s.HandleCompletion(&event.Completion{Kind: event.Save, Ticket: s.out.Storage[at].Ticket, Group: g.ID})
+	}
+	if g.checkpointer.due {
+		t.Error("a third checkpoint is due")
+	}
+}

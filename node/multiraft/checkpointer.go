@@ -189,6 +189,9 @@ func (c *checkpointer) saved(done *event.Completion) {
 	c.repairs.Saved(g.ID, p.update.Whole, done.Unerased)
 	c.snapshots.Saved(g.ID)
 	c.scheduleRewrite(g)
+	if s.forced {
+		c.schedule(g) // it had to wait for this one
+	}
 	c.space.saved(g, deletedBlocks(p.update))
 	// Only now is it safe to drop the entries that the checkpoint covers.
 	c.journal.Append(wal.Write{Group: g.ID, Compact: p.update.Index})

@@ -52,6 +52,7 @@ func (gs *Groups) installSnapshot(g *Group, s *snap.Snapshot) {
 		g.Stream = loaded.machine.(*stream.Machine)
 		g.Index = loaded.index
 		gs.switchReplica(g, installation, s.Repair)
+		gs.resumeIndex(g)
 		gs.capture(g)
 	}
 	gs.noteTime(g, false)

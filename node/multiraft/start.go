@@ -134,6 +134,7 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	if err := gs.startReplica(g, &start); err != nil {
 		return err
 	}
+	gs.resumeIndex(g)
 	gs.raiseStream(g)
 	gs.capture(g)
 	gs.usage.update(g)
@@ -148,11 +149,9 @@ func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, ver
 }
 
 func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
-	index := msgstore.NewIndex(msgstore.IndexOptions{
+	return msgstore.NewIndex(msgstore.IndexOptions{
 		BlockBytes: gs.config.BlockBytes, Volatile: gs.volatile(entry), Group: entry.Group, Secrets: gs.config.BlockSecrets,
 	})
-	gs.configureIndex(index, entry.Config)
-	return index
 }
 
 // volatile reports whether a stream lives in memory only. In a cluster its log and its messages are kept on the disk: a
