@@ -68,8 +68,8 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 	}}
 	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = config.SplitAdvertised(s.ClientAdvertise)
 	if s.JetStream.Enabled {
+		c.VolumeBytes = volumeBytes(&s.JetStream, s.dataDir)
 		c.Engine.JetStream = jetStream(&s.JetStream, s.dataDir)
-		c.VolumeBytes = sysinfo.VolumeBytes(s.dataDir, node.VolumeBytesAmple)
 		c.Storage.Encryption = storage.Encryption{Key: s.JetStream.Key, PreviousKey: s.JetStream.PreviousKey, Cipher: s.JetStream.Cipher}
 	}
 	return c, nil
@@ -95,6 +95,15 @@ func clientLimits(c *config.Config) engine.Limits {
 func advertised(address string, listening int) string {
 	name, port := config.SplitAdvertised(address)
 	return net.JoinHostPort(name, strconv.Itoa(cmp.Or(port, listening)))
+}
+
+// volumeBytes returns the space that the data directory should fit into. A quota on the volume may show only in max_file_store.
+func volumeBytes(j *config.JetStream, dir string) int64 {
+	most := int64(node.VolumeBytesAmple)
+	if j.MaxFileBytes > 0 {
+		most = min(most, j.MaxFileBytes)
+	}
+	return sysinfo.VolumeBytes(dir, most)
 }
 
 func jetStream(j *config.JetStream, dir string) engine.JetStream {
