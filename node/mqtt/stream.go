@@ -33,7 +33,7 @@ var (
 	errNoJetStream = errors.New("MQTT needs JetStream on this server and in the client's account")
 	errNoLeader    = errors.New("the stream " + StreamName + " has no leader that can write, or it cannot be reached; see /healthz")
 	errStarting    = errors.New("this server has not caught up with the catalog since its start; see /healthz")
-	errExpelled    = errors.New("the leader of the stream " + StreamName + " has given up the connections of this server")
+	errExpelled    = errors.New("the stream " + StreamName + " has lost the connection: this server was out of touch, or the stream was deleted or rescued")
 )
 
 func holdsSessions(g *multiraft.Group) bool { return g.Entry != nil && g.Entry.Name == StreamName }
