@@ -129,11 +129,12 @@ func _() {
 	_ = x[Unpack-18]
 	_ = x[RaiseFormat-19]
 	_ = x[SaveDigests-20]
+	_ = x[Hollow-21]
 }
 
-const _OpKind_name = "PersistProbeKeepFetchSaveRewriteEraseDropPinReadPartUnpinStageStagePartUnstageInstallScrubHoldPackUnpackRaiseFormatSaveDigests"
+const _OpKind_name = "PersistProbeKeepFetchSaveRewriteEraseDropPinReadPartUnpinStageStagePartUnstageInstallScrubHoldPackUnpackRaiseFormatSaveDigestsHollow"
 
-var _OpKind_index = [...]uint8{0, 7, 12, 16, 21, 25, 32, 37, 41, 44, 52, 57, 62, 71, 78, 85, 90, 94, 98, 104, 115, 126}
+var _OpKind_index = [...]uint8{0, 7, 12, 16, 21, 25, 32, 37, 41, 44, 52, 57, 62, 71, 78, 85, 90, 94, 98, 104, 115, 126, 132}
 
 func (i OpKind) String() string {
 	idx := int(i) - 0
