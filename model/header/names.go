@@ -34,6 +34,8 @@ const (
 	RequestInfo = "Nats-Request-Info"
 	// LimitedClient marks a request of a client that may not publish to every subject. Sessions add it where that matters.
 	LimitedClient = "Weir-Limited-Client"
+	// MQTTResponse has the subject of a response topic, which MQTT clients are shown instead of the reply subject.
+	MQTTResponse = "Nmqtt-Response"
 	// ServerXKey is the public curve key of a server in authorization callouts.
 	ServerXKey = "Nats-Server-Xkey"
 

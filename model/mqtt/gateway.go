@@ -182,7 +182,7 @@ func (t *Table) applyOps(g *Gateway, b *Batch, ops []byte) {
 // applyOp applies the next operation of a gateway.
 func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
 	if op.Kind == Connect {
-		return t.connect(g, op.Conn, op.Login), 0
+		return t.connect(g, op.Conn, op.Login, full), 0
 	}
 	s := g.sessions[op.Conn]
 	if s == nil {

@@ -19,6 +19,20 @@ func (t *Table) mayRetain(m *Message) bool {
 	return len(m.Payload) == 0 || t.fits(retainedBytes+2*len(m.Subject)) || t.byTopic.Get(m.Subject) != nil
 }
 
+// makesRoom reports whether a message clears a retained one that is not much smaller. That is allowed at a storage limit.
+func (t *Table) makesRoom(m *Message) bool {
+	const spareBytes = 256 // for the properties of the message that clears
+	if !m.Retain || len(m.Payload) > 0 {
+		return false
+	}
+	r := t.byTopic.Get(m.Subject)
+	if r == nil {
+		return false
+	}
+	size, _ := t.stream.Size((*r).seq)
+	return len(m.Header) <= size+spareBytes
+}
+
 // retain makes a stored message the retained one of a topic that has none.
 func (t *Table) retain(subject string, m Queued) {
 	r := &retained{subject: subject, seq: m.Seq, qos: m.QoS}

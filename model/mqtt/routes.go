@@ -9,8 +9,14 @@ import (
 	"weir/model/subject"
 )
 
-// SubscriptionsMax bounds the subscriptions of one session.
-const SubscriptionsMax = 16384
+// Bounds on the subscriptions of one session.
+const (
+	// SubscriptionsMax bounds their number.
+	SubscriptionsMax = 16384
+	// FilterBytesMax bounds the length of their filters together. A section of a checkpoint has to hold those of many sessions, and one
+	// frame those of a session that is resumed.
+	FilterBytesMax = 2 << 20
+)
 
 // Subscription is one subscription of a session.
 type Subscription struct {
@@ -28,6 +34,8 @@ func (s *Subscription) bytes() int {
 	f := &s.Filter
 	return subscriptionBytes + 2*len(f.Pattern) + len(f.Group) + tokenBytes*subject.TokenCount(f.Pattern)
 }
+
+func (f Filter) bytes() int { return len(f.Pattern) + len(f.Group) }
 
 func (f Filter) compare(o Filter) int {
 	return cmp.Or(strings.Compare(f.Pattern, o.Pattern), strings.Compare(f.Group, o.Group))
@@ -164,7 +172,7 @@ func (t *Table) subscribe(s *Session, op *Op) Outcome {
 		s.parts += t.hashSubscription(sub)
 	} else {
 		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s, number: max(s.lastSubscription+1, 1)}
-		if len(s.subscriptions) >= SubscriptionsMax || !t.fits(sub.bytes()) {
+		if len(s.subscriptions) >= SubscriptionsMax || s.filterBytes+op.Filter.bytes() > FilterBytesMax || !t.fits(sub.bytes()) {
 			return Refused
 		}
 		s.lastSubscription = sub.number
@@ -182,6 +190,7 @@ func (t *Table) subscribe(s *Session, op *Op) Outcome {
 func (t *Table) index(sub *Subscription) {
 	t.routes.add(sub)
 	t.bytes += sub.bytes()
+	sub.session.filterBytes += sub.Filter.bytes()
 	sub.session.parts += t.hashSubscription(sub)
 }
 
@@ -196,6 +205,7 @@ func (t *Table) unsubscribe(s *Session, f Filter) Outcome {
 	s.subscriptions = slices.Delete(s.subscriptions, at, at+1)
 	t.routes.remove(sub)
 	t.bytes -= sub.bytes()
+	s.filterBytes -= f.bytes()
 	s.parts -= t.hashSubscription(sub)
 	return Done
 }

@@ -27,6 +27,8 @@ type Session struct {
 	// subscriptions are sorted by their filters. lastSubscription is the number of the newest.
 	subscriptions    []*Subscription
 	lastSubscription uint32
+	// filterBytes is the length of their filters together.
+	filterBytes int
 	// unreleased has the Token for each packet id with which the client has published at QoS 2, until its PUBREL.
 	unreleased map[uint16]uint64
 	outbox
@@ -43,8 +45,15 @@ type Session struct {
 
 func (s *Session) timer() *timer { return &s.deadline }
 
-// connect gives a connection the session of its client id, or a new one.
-func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login) Outcome {
+// SmallWillBytesMax bounds a will that is accepted at a storage limit. Wills are stored beyond that limit, and devices have to connect in
+// order to empty their queues.
+const SmallWillBytesMax = 1024
+
+// connect gives a connection the session of its client id, or a new one. full is as in Batch.
+func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcome {
+	if willBytes(l.Will) > SmallWillBytesMax && (full || !t.stream.HasRoom(l.Will)) {
+		return Refused
+	}
 	s := t.byClientID[l.ClientID]
 	growth := willBytes(l.Will)
 	if s == nil {
@@ -187,8 +196,7 @@ func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outc
 	}
 	matches := t.routes.match(m.Subject)
 	keeps := m.Retain && len(m.Payload) > 0
-	// Clearing a retained message makes room, so that is allowed at a storage limit.
-	lacksRoom := full && (keeps || len(matches) > 0 && !m.Retain)
+	lacksRoom := (keeps || len(matches) > 0) && (full || !t.stream.HasRoom(m)) && !t.makesRoom(m)
 	if lacksRoom || !t.stream.Writable() || m.Retain && !t.mayRetain(m) || m.QoS == 2 && !t.fits(packetIDBytes) {
 		if op.CloseIfRefused {
 			t.disconnect(s)

@@ -31,6 +31,8 @@ type Stream interface {
 	// Writable reports whether Store may be called. Store adds a message and returns its sequence.
 	Writable() bool
 	Store(m *Message) uint64
+	// HasRoom reports whether the limits of the stream itself admit a message. Store does not check them.
+	HasRoom(m *Message) bool
 	// Size returns the bytes of a stored message, and false if it is gone: an operator may remove any. Remove removes it, if it is there.
 	Size(seq uint64) (int, bool)
 	Remove(seq uint64)

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -37,6 +38,7 @@ func newFixture() *fixture {
 func (f *fixture) Now() int64                           { return f.now }
 func (f *fixture) Emit(kind effect.Kind) *effect.Effect { return f.effects.Add(kind) }
 func (f *fixture) Writable() bool                       { return true }
+func (f *fixture) HasRoom(*Message) bool                { return true }
 func (f *fixture) Remove(seq uint64)                    { delete(f.sizes, seq) }
 func (f *fixture) Changed(section uint64)               { f.changed[section] = true }
 
@@ -307,6 +309,40 @@ func TestSubscriptionsOfASessionAreBounded(t *testing.T) {
 	}
 	if more, again := f.do(subscribeOp(1, "more")), f.do(subscribeOp(1, pattern(0))); more != Refused || again != Done || f.Stats().Subscriptions != SubscriptionsMax {
 		t.Fatalf("one more: %v, the same again: %v, %+v", more, again, f.Stats())
+	}
+}
+
+func TestTheFiltersOfASessionFitASection(t *testing.T) {
+	const filterBytes = 16 << 10
+	const sectionBytes = 1 << 30 // the largest that a checkpoint holds
+	f := newFixture()
+	f.do(connectOp(1, "a"))
+	pattern := func(i int) string { return fmt.Sprintf("%0*d", filterBytes, i) }
+	for i := range FilterBytesMax / filterBytes {
+		if got := f.do(subscribeOp(1, pattern(i))); got != Done {
+			t.Fatalf("filter %d: %v", i, got)
+		}
+	}
+	f.reload(t)
+	if got := f.do(subscribeOp(1, "more")); got != Refused {
+		t.Fatalf("beyond the bound: %v", got)
+	}
+	if got := f.do(Op{Kind: Unsubscribe, Conn: 1, Filter: Filter{Pattern: pattern(0)}}, subscribeOp(1, "more")); got != Done {
+		t.Fatalf("after an Unsubscribe: %v", got)
+	}
+	if data, _ := f.AppendSection(nil, sessionSections); len(data)*sessionsPerSection > sectionBytes/2 {
+		t.Fatalf("a session takes %d bytes, which leaves too little of a section for the queues", len(data))
+	}
+}
+
+func TestOnlySmallWillsAreAcceptedAtAStorageLimit(t *testing.T) {
+	for size, want := range map[int]Outcome{SmallWillBytesMax: Done, SmallWillBytesMax + 1: Refused} {
+		op := connectOp(1, "a")
+		op.Login.Will = &Message{Subject: []byte("w"), Payload: make([]byte, size-len("w"))}
+		f := newFixture()
+		if got := f.connect(f.gatewayFor(&Batch{Server: 1}), 1, op.Login, true); got != want {
+			t.Errorf("a will of %d bytes: %v, want %v", size, got, want)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package stream
 import (
 	"weir/model/cost"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/mqtt"
 	"weir/model/stream/internal/admit"
 	"weir/model/stream/internal/section"
@@ -30,6 +31,8 @@ type sessionStore struct {
 	machine *Machine
 	// subjects holds stored subjects. Effects refer to them, so it is only ever appended to.
 	subjects []byte
+	// asked is scratch space for HasRoom.
+	asked []byte
 }
 
 func (s *sessionStore) Now() int64 { return s.machine.clock }
@@ -40,6 +43,14 @@ func (s *sessionStore) Emit(kind effect.Kind) *effect.Effect { return s.machine.
 func (s *sessionStore) Writable() bool {
 	c := s.machine.config
 	return !c.Sealed && c.Mirror == nil && !c.AllowMsgCounter && !c.Restoring() && s.machine.index.Last() < SeqMax
+}
+
+func (s *sessionStore) HasRoom(m *mqtt.Message) bool {
+	if s.machine.config.Discard != jsapi.DiscardNew {
+		return true
+	}
+	s.asked = append(append(s.asked[:0], MQTTPrefix...), m.Subject...)
+	return s.machine.writer.checker.HasRoom(&admit.Message{Subject: s.asked, Header: m.Header, Payload: m.Payload})
 }
 
 // Store takes the header as opaque: fields such as Nats-Msg-Id or Nats-Rollup are meant for the streams that capture the topic.

@@ -199,6 +199,9 @@ func (c *client) confirmed(op *mqtt.Op, p *pendingOp, n *mqtt.Notice, resumed []
 		c.subscriptionChanged(op, p, n.Outcome)
 	}
 	c.releaseHeld()
+	if c.phase == closed {
+		c.submitDisconnect()
+	}
 	c.wake()
 }
 
@@ -241,9 +244,27 @@ func (c *client) Ended(reason wire.Reason) {
 		return
 	}
 	delete(c.link.clients, c.id)
-	if c.owner {
-		c.owner = false
-		c.link.submit(c, &mqtt.Op{Kind: mqtt.Disconnect, SessionExpiry: c.sessionExpiry, DiscardWill: c.discardWill}, true)
+	c.submitDisconnect()
+}
+
+// submitDisconnect tells the table, once, that the connection has ended. If that publishes a will, it waits until the client's messages are
+// confirmed: NATS subscribers and streams get those only then, but the will as soon as it is applied.
+func (c *client) submitDisconnect() {
+	publishesWill := c.willSubject != nil && !c.discardWill
+	if !c.owner || publishesWill && c.barrier > c.link.confirmed {
+		return
+	}
+	c.owner = false
+	c.link.submit(c, &mqtt.Op{Kind: mqtt.Disconnect, SessionExpiry: c.sessionExpiry, DiscardWill: c.discardWill}, true)
+}
+
+// Reauthorized implements session.Protocol. The table acts for the client without knowing its permissions, so what they no longer allow is
+// taken from there. Only the end of the connection removes a will.
+func (c *client) Reauthorized() {
+	c.leaveForbiddenGroups()
+	if c.willSubject != nil && !c.session.MayPublish(c.willSubject) {
+		c.discardWill = true
+		c.violation(mqttwire.NotAuthorized, "the topic of the will is no longer permitted")
 	}
 }
 

@@ -32,6 +32,8 @@ type handshake struct {
 	// login waits for the link, and connack for the outcome. Both are nil afterwards.
 	login   *mqtt.Login
 	connack mqttwire.Properties
+	// willSubject is nil without a will.
+	willSubject []byte
 	// sessionExpiry is in seconds.
 	sessionExpiry uint32
 	// sendBytesMax and receiveBytesMax bound the packets to and from the client; 0 is no bound.
@@ -128,6 +130,7 @@ func (c *client) takeWill(login *mqtt.Login, will *mqttwire.Will) bool {
 	if permitted && len(m.Subject) > 0 {
 		m.Subject, m.Header, m.Payload = bytes.Clone(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
 		login.Will = &m
+		c.willSubject = m.Subject
 		login.WillDelay, _ = will.Properties.Int(mqttwire.WillDelayInterval)
 	}
 	return c.phase != closed
@@ -174,8 +177,9 @@ func (c *client) connected(outcome mqtt.Outcome, resumed []*mqtt.Subscription) {
 	}
 	c.session.Send(&p)
 	for _, sub := range resumed {
-		// One that this user may not have stays in the session, and delivers nothing.
-		if c.permitted(sub.Filter) && !c.listen(sub.Filter, sub.Options) && c.phase != closed {
+		if !c.permitted(sub.Filter) {
+			c.forbidden(sub.Filter)
+		} else if !c.listen(sub.Filter, sub.Options) && c.phase != closed {
 			c.service.Step.Reached(limits.MQTTSubscriptions, c.link.account.Name(), c.session.ClientID())
 		}
 	}

@@ -1,7 +1,11 @@
 package mqtt
 
 import (
+	"bytes"
+
+	"weir/model/header"
 	"weir/model/mqtt"
+	"weir/node/broker/exports"
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
 	"weir/node/mqtt/internal/linkwire"
@@ -28,7 +32,22 @@ func (c *client) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	if len(m.Subject) == 0 || mqtt.Hidden(m.To, sub.Pattern) || options.NoLocal && m.From == c.id {
 		return false
 	}
+	if c.answersByReply(m) {
+		shown := *m
+		shown.Header = header.Delete(m.Header, header.MQTTResponse)
+		return c.sendMessage(&mqttwire.Packet{}, &shown, options.Identifier, 0)
+	}
 	return c.sendMessage(&mqttwire.Packet{}, m, options.Identifier, 0)
+}
+
+// answersByReply reports whether the client's response would not arrive by the response topic in the header of a request, but by its reply
+// subject: the request comes from another account, or the client may respond only to reply subjects.
+func (c *client) answersByReply(m *subs.Message) bool {
+	if len(m.Reply) == 0 {
+		return false
+	}
+	response := header.Get(m.Header, header.MQTTResponse)
+	return len(response) > 0 && (bytes.HasPrefix(m.Reply, []byte(exports.ReplyPrefix)) || c.session.Responds() && !c.session.MayPublish(response))
 }
 
 // deliver sends the client the delivery with a number, unless it has got that.

@@ -12,10 +12,12 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/auth"
+	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -28,10 +30,12 @@ import (
 //
 //	NAME connect [at=SERVER] [id=] [v5] [keep] [keepalive=] [user=] [will=TOPIC:PAYLOAD] [qos=] [retain] [PROPERTY=]
 //	NAME pub TOPIC PAYLOAD [qos=] [id=] [retain] [dup] [PROPERTY=]      "-" is empty, "~" a blank, and "xN" N bytes
+//	                                      the topic REPLY is the last response topic that it got
 //	NAME sub FILTER... [qos=] [nolocal] [rap] [handling=] [PROPERTY=]
 //	NAME unsub FILTER... | puback ID | pubrec ID | pubrel ID | pubcomp ID | ping | disconnect [reason=] | drop
 //	NAME nats [at=SERVER] | send LINE     a NATS client; "|" ends a line of the protocol, and REPLY is the last reply subject that it got
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
+//	restrict     a reload gives the user "demoted" the permissions of "limited"
 //
 // A line that begins with "&" is followed by the next one at once.
 func TestStories(t *testing.T) {
@@ -97,20 +101,39 @@ func configure(t *testing.T, c *engine.Config, o options) {
 	if !o.has("users") {
 		return
 	}
-	limited, err := auth.NewPermissions(auth.PermissionsConfig{
+	c.Accounts = []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B", JetStream: new(jsapi.Unlimited())}, {Name: "C"}}
+	c.Shared = []exports.Account{
+		{Name: "A", Exports: []exports.Export{{Kind: exports.Service, Subject: "exported"}}},
+		{Name: "B", Imports: []exports.Import{{Kind: exports.Service, Account: "A", Subject: "exported"}}},
+	}
+	c.Auth = storyUsers(t, false)
+}
+
+// storyUsers returns the users, whose passwords are their names. restricted says whether "demoted" is like "limited", or like "a".
+func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
+	permissions := func(config auth.PermissionsConfig) *auth.Permissions {
+		p, err := auth.NewPermissions(config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return p
+	}
+	limited := permissions(auth.PermissionsConfig{
 		Publish: auth.Rules{Allow: []string{"open.>"}}, Subscribe: auth.Rules{Allow: []string{"open.>"}, Deny: []string{"open.secret"}},
 	})
-	if err != nil {
-		t.Fatal(err)
+	demoted := auth.User{Name: "demoted", Password: "demoted", Account: "A"}
+	if restricted {
+		demoted.Permissions = limited
 	}
-	c.Accounts = []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B", JetStream: new(jsapi.Unlimited())}, {Name: "C"}}
-	c.Auth, err = auth.New(auth.Config{Users: []auth.User{
-		{Name: "a", Password: "a", Account: "A"}, {Name: "limited", Password: "limited", Account: "A", Permissions: limited},
+	users, err := auth.New(auth.Config{Users: []auth.User{
+		{Name: "a", Password: "a", Account: "A"}, {Name: "limited", Password: "limited", Account: "A", Permissions: limited}, demoted,
+		{Name: "responder", Password: "responder", Account: "A", Permissions: permissions(auth.PermissionsConfig{Responses: &auth.DefaultResponses})},
 		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"},
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
+	return users
 }
 
 // options are the words of a line, and its pairs in their order.
@@ -237,6 +260,14 @@ func (s *story) runOnCluster(words []string) bool {
 		}
 	case "mute":
 		s.muted[[2]*server{s.named[words[1]], target}] = true
+	case "restrict":
+		for _, server := range s.servers {
+			limits := &server.config.Limits
+			server.inputs = append(server.inputs, event.Input{Kind: event.Reloaded, Reload: &event.Reload{
+				Users: storyUsers(s.t, true), ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
+				Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, MQTT: server.config.MQTT,
+			}})
+		}
 	case "state":
 		machine := s.leader().sessionStream().Machine().(*stream.Machine)
 		fmt.Fprintf(&s.out, "%+v, %d stored\n", machine.MQTT().Stats(), machine.State().Msgs)
@@ -278,6 +309,9 @@ func (s *story) runOnClient(name, verb string, o options, line string) {
 		p.Type, p.Topic, p.Payload = mqttwire.PUBLISH, data(o.words[0]), data(o.words[1])
 		p.QoS, p.Retain, p.Dup = uint8(o.int("qos")), o.has("retain"), o.has("dup")
 		p.ID = uint16(cmp.Or(o.int("id"), 1))
+		if o.words[0] == "REPLY" {
+			p.Topic = []byte(d.responseTopic)
+		}
 	case "sub", "unsub":
 		p.Type, p.ID = map[string]mqttwire.Type{"sub": mqttwire.SUBSCRIBE, "unsub": mqttwire.UNSUBSCRIBE}[verb], 1
 		for _, filter := range o.words {
@@ -320,6 +354,8 @@ type device struct {
 	paused     bool
 	unread     bool
 	unreported int
+	// responseTopic is that of the last message that had one.
+	responseTopic string
 	// onPacket, if set, gets the packets instead of got.
 	onPacket func(p *mqttwire.Packet)
 }
@@ -362,6 +398,9 @@ func (d *device) take(out event.ConnOut) bool {
 			d.server.cluster.t.Fatalf("the server has sent % x: %v", rest, failure)
 		}
 		for i := range packets {
+			if topic, has := packets[i].Properties.Bytes(mqttwire.ResponseTopic); has {
+				d.responseTopic = string(topic)
+			}
 			if d.onPacket != nil {
 				d.onPacket(&packets[i])
 			} else {
@@ -382,7 +421,7 @@ func (d *device) take(out event.ConnOut) bool {
 	return !d.unread
 }
 
-// describe leaves out the properties that every CONNACK has.
+// describe leaves out the properties that every CONNACK has, or every imported request.
 func describe(p *mqttwire.Packet) string {
 	words := []string{p.Type.String()}
 	add := func(present bool, format string, args ...any) {
@@ -404,7 +443,13 @@ func describe(p *mqttwire.Packet) string {
 		case mqttwire.AssignedClientIdentifier:
 			add(true, "%v", q.ID)
 		case mqttwire.UserProperty:
-			add(true, "%q=%q", q.Name, q.Value)
+			add(string(q.Name) != header.RequestInfo, "%q=%q", q.Name, q.Value)
+		case mqttwire.ResponseTopic:
+			shown := string(q.Value)
+			if strings.HasPrefix(shown, "_") {
+				shown, _, _ = strings.Cut(shown, "/") // the rest of a generated one is random
+			}
+			add(true, "%v=%q", q.ID, shown)
 		default:
 			add(q.Value == nil, "%v=%d", q.ID, q.Int)
 			add(q.Value != nil, "%v=%q", q.ID, q.Value)

@@ -1,6 +1,8 @@
 package mqtt
 
 import (
+	"strings"
+
 	"weir/model/mqtt"
 	"weir/node/broker/session"
 	"weir/node/internal/limits"
@@ -70,6 +72,10 @@ func (c *client) submitFilter(r *subscriptionRequest, position int, op *mqtt.Op)
 
 // subscriptionChanged goes on with a Subscribe or Unsubscribe that has been applied.
 func (c *client) subscriptionChanged(op *mqtt.Op, p *pendingOp, outcome mqtt.Outcome) {
+	if p.request == nil { // see forbidden
+		c.stopListening(op.Filter)
+		return
+	}
 	reason := &p.request.answer.Reasons[p.position]
 	switch outcome {
 	case mqtt.Refused:
@@ -95,6 +101,24 @@ func (c *client) answerIfDone(r *subscriptionRequest) {
 
 func (c *client) permitted(f mqtt.Filter) bool {
 	return !isReserved([]byte(f.Pattern)) && c.session.MaySubscribe(f.Pattern, f.Group)
+}
+
+// forbidden handles a subscription of the session that its present user may not have. It stays, and delivers nothing. But a shared one is
+// ended, since its share of the messages would be lost to the other members.
+func (c *client) forbidden(f mqtt.Filter) {
+	if f.Group != "" && c.phase == open {
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Unsubscribe, Filter: f}, true)
+	}
+}
+
+// leaveForbiddenGroups checks the shared subscriptions against new permissions.
+func (c *client) leaveForbiddenGroups() {
+	for _, sub := range c.session.Session().Subs() {
+		group, pattern, shared := strings.Cut(sub.Queue, session.GroupEnd)
+		if f := (mqtt.Filter{Pattern: pattern, Group: group}); shared && pattern == sub.Pattern && !c.permitted(f) {
+			c.forbidden(f)
+		}
+	}
 }
 
 // parentSid ends the sid of the broker's second subscription for a filter that ends in "#".

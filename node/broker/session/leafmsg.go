@@ -84,7 +84,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	if gatewayRoute != nil {
 		l.expectGatewayReply(gatewayRoute, m.Reply)
 	}
-	m.Header = s.policy.markLimited(m.To, op.Header)
+	m.Header = s.policy.markLimited(m.To, s.policy.vetResponse(m.To, op.Header))
 	s.publisher.route(m)
 }
 

@@ -32,6 +32,8 @@ type Protocol interface {
 	Deliver(sub *subs.Sub, m *subs.Message) bool
 	// Ended is called once when the session ends, for whatever reason. It may Send a last packet.
 	Ended(reason wire.Reason)
+	// Reauthorized is called when the permissions may have changed, before the subscriptions that they forbid are removed. It may end the session.
+	Reauthorized()
 	// Paused reports whether the server itself keeps the client from being heard.
 	Paused() bool
 }
@@ -200,6 +202,12 @@ func (q *MQTT) Admit(to, reply, hdr, payload []byte) (mapped, marked []byte, per
 	}
 	return to, s.policy.markLimited(to, hdr), true
 }
+
+// MayPublish reports whether the client's own permissions let it publish to a subject that is mapped already.
+func (q *MQTT) MayPublish(to []byte) bool { return q.session.policy.mayCause(to) }
+
+// Responds reports whether the client may publish to the reply subjects of the messages that it gets, whatever MayPublish says.
+func (q *MQTT) Responds() bool { return q.session.policy.replies != nil }
 
 // GroupEnd ends the part of the queue name of an MQTT subscription to which permissions apply. The name of a shared subscription cannot have it.
 const GroupEnd = "+"

@@ -157,6 +157,20 @@ func (p *policy) markLimited(to, hdr []byte) []byte {
 	return header.Set(hdr, header.LimitedClient, "true")
 }
 
+// vetResponse returns the header without its response topic, unless the client may name that as a reply subject. An MQTT client would
+// publish to it. The message is not refused, since services copy the header of a request into their response.
+func (p *policy) vetResponse(to, hdr []byte) []byte {
+	if p.permissions == nil || !header.Has(hdr, header.MQTTResponse) {
+		return hdr
+	}
+	for name, value := range header.Fields(hdr) {
+		if string(name) == header.MQTTResponse && (!subject.ValidLiteral(value) || reservedReply(value) || !p.mayReply(to, value)) {
+			return header.Without(hdr, header.MQTTResponse)
+		}
+	}
+	return hdr
+}
+
 func violation(to []byte) string {
 	return "Permissions Violation for Publish to " + strconv.Quote(string(to))
 }

@@ -83,7 +83,7 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	// Set single fields: building and clearing the whole struct is a tenth of the cost of a publish without subscribers.
 	m := &p.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
-	m.Header, m.Trace = s.policy.markLimited(op.Subject, op.Header), t
+	m.Header, m.Trace = s.policy.markLimited(op.Subject, s.policy.vetResponse(op.Subject, op.Header)), t
 	taken := p.route(m)
 	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
 	switch {

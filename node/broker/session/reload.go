@@ -34,6 +34,9 @@ func (s *Session) Reauthenticate() (removed []string) {
 		s.Close(wire.MaxSubscriptionsExceeded, "maximum subscriptions exceeded")
 	default:
 		s.updateIdentity(identity)
+		if s.mqtt != nil && s.mqtt.protocol != nil {
+			s.mqtt.protocol.Reauthorized()
+		}
 		return s.removeForbiddenSubs()
 	}
 	return nil

@@ -240,6 +240,9 @@ func (c *Checker) expectedLast(p *Message) uint64 {
 	return c.index.Subjects.Last(p.Subject)
 }
 
+// HasRoom reports whether the discard policy lets a message be stored.
+func (c *Checker) HasRoom(p *Message) bool { return c.discardsNew(p) == "" }
+
 // discardsNew returns why a stream with the discard policy "new" has no room for a message, or "" if it has.
 //
 // A message whose subject is at its limit replaces the subject's oldest message. It then does not count against max_msgs, nor against

@@ -110,9 +110,7 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 				return linkwire.Malformed("operation")
 			}
 			count++
-			if op.Kind == mqtt.Publish {
-				stored += h.group.Stream.Estimator().StoredSize(op.Message.Subject, op.Message.Header, op.Message.Payload)
-			}
+			stored += h.storedSize(op)
 			if table != nil {
 				work += table.Estimate(op)
 			}
@@ -129,6 +127,21 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 		ops = ops[end:]
 	}
 	return nil
+}
+
+// storedSize returns the bytes that an operation may have the stream store, at once or as a will.
+func (h *hub) storedSize(op *mqtt.Op) uint64 {
+	var m *mqtt.Message
+	switch op.Kind {
+	case mqtt.Publish:
+		m = &op.Message
+	case mqtt.Connect:
+		m = op.Login.Will
+	}
+	if m == nil {
+		return 0
+	}
+	return h.group.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload)
 }
 
 // proposeCommand proposes one command, of which from is a local client that waits for it, or 0.

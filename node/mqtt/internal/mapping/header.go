@@ -16,7 +16,7 @@ const (
 	fieldFormat = "Nmqtt-Format"
 	fieldExpiry = "Nmqtt-Expiry"
 	// fieldResponse has the subject of the response topic.
-	fieldResponse    = "Nmqtt-Response"
+	fieldResponse    = header.MQTTResponse
 	fieldCorrelation = "Nmqtt-Correlation"
 	fieldType        = "Content-Type"
 	fieldEncodedType = "Nmqtt-Content-Type"
