@@ -93,8 +93,8 @@ func (v *Collector) leaderless(g *Group) string {
 	if len(away) <= (len(holders)-1)/2 {
 		return leaderUnknown
 	}
-	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s): start them again with their data directories; "+
-		"if those are lost, %s", leaderUnknown, len(away), len(holders), strings.Join(away, ", "), remedy(g.Entry, len(away) < len(holders), removed))
+	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s); start them again with their data directories, "+
+		"or if those are lost, %s", leaderUnknown, len(away), len(holders), strings.Join(away, ", "), remedy(g.Entry, len(away) < len(holders), removed))
 }
 
 // remedy says what to do about a stream whose majority is lost for good. It advises deletion only if nothing is left to rescue.

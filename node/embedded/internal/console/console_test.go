@@ -139,6 +139,34 @@ func TestABadDayIsExplainedFromOneServer(t *testing.T) {
 	}
 }
 
+// snapshotOf is a monitor.Source with one fixed snapshot.
+type snapshotOf monitor.Snapshot
+
+func (snapshotOf) Server() monitor.Server { return monitor.Server{} }
+
+func (s snapshotOf) Snapshot(monitor.Want) monitor.Snapshot { return monitor.Snapshot(s) }
+
+func TestRemediesAreWholeAndCanBeFollowed(t *testing.T) {
+	for _, c := range []struct {
+		snapshot     snapshotOf
+		what, remedy string
+	}{
+		{
+			snapshotOf{JetStream: &monitor.JetStream{Failure: "the disk is full: new messages are rejected", DiskFull: true}},
+			"its disk is full: new messages are rejected", "Writes resume by themselves.",
+		},
+		{
+			snapshotOf{JetStream: &monitor.JetStream{}, Cluster: &monitor.Cluster{Meta: &monitor.MetaGroup{}}},
+			"JetStream has not established contact with a meta leader", "rescue the cluster: see weir help clusters.",
+		},
+	} {
+		problems := healthProblems(c.snapshot, "n1")
+		if len(problems) != 1 || problems[0].What != c.what || !strings.HasSuffix(problems[0].Remedy, c.remedy) {
+			t.Errorf("got %+v, want %q with a remedy that ends in %q", problems, c.what, c.remedy)
+		}
+	}
+}
+
 func TestAStreamWithoutALeaderIsShownOnce(t *testing.T) {
 	n1 := &server{name: "n1", routes: []string{"n2"}, jetStream: holding(stream("S", "", false))}
 	n2 := &server{name: "n2", jetStream: holding(stream("S", "", false))}

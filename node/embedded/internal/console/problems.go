@@ -46,12 +46,16 @@ func bounded(all []Problem) []Problem {
 	return all
 }
 
+// catalogRemedy is for a catalog without a leader, which cannot follow the advice for a single server that is down.
+const catalogRemedy = "Start a majority of the servers with their data directories; none can be removed or replaced before. " +
+	"If they are gone for good, rescue the cluster: see weir help clusters."
+
 // healthProblems turns the answer of /healthz into problems, so that the page and the probes never disagree.
 func healthProblems(source monitor.Source, server string) (problems []Problem) {
 	var health struct {
 		Errors []struct {
-			Error string
-			Kind  monitor.ProblemKind
+			Error, Stream string
+			Kind          monitor.ProblemKind
 		}
 	}
 	if err := json.Unmarshal(monitor.Handle("/healthz", url.Values{"details": {"true"}}, source).Body, &health); err != nil {
@@ -63,8 +67,12 @@ func healthProblems(source monitor.Source, server string) (problems []Problem) {
 		p := Problem{Urgent: true, About: server, What: strings.TrimPrefix(what, "JetStream meta layer write error: "), Remedy: remedy}
 		switch e.Kind {
 		case monitor.ProblemDiskFull:
-			p.What = "its disk is full (" + p.What + ")"
-			p.Remedy = "Enlarge the volume, or purge or delete streams: " + remedy
+			p.What = "its disk is full: " + strings.TrimPrefix(p.What, "the disk is full: ")
+			p.Remedy = "Enlarge the volume, free space on it, or purge or delete streams. Writes resume by themselves."
+		case monitor.ProblemNoLeader:
+			if e.Stream == "" {
+				p.Remedy = catalogRemedy
+			}
 		case monitor.ProblemCatchingUp:
 			p.Urgent = false
 			p.Remedy = "It catches up by itself. Stop no other server until it has."
