@@ -124,7 +124,7 @@ func (p *process) start(ctx context.Context) (err error) {
 		return errors.Join(err, p.host.Shutdown(), p.closeHTTP())
 	}
 	if p.ports, err = writePorts(p.PortsFileDir, p.listeners(&p.Config)); err != nil {
-		return errors.Join(err, p.host.Shutdown(), p.closeHTTP())
+		return errors.Join(err, p.shutdown())
 	}
 	p.log.Info("Server is ready")
 	return nil

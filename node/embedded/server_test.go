@@ -268,6 +268,19 @@ func TestCanceledStartReleasesTheDirectory(t *testing.T) {
 	}
 }
 
+func TestStartThatFailsAtItsLastStepLeavesNothing(t *testing.T) {
+	dir := t.TempDir()
+	pid := filepath.Join(dir, "pid")
+	o := Options{StoreDir: dir, Config: fmt.Sprintf("pid_file: %q, ports_file_dir: %q", pid, filepath.Join(dir, "missing"))}
+	if _, err := Start(t.Context(), o); err == nil {
+		t.Fatal("the server has started without its ports file")
+	}
+	if _, err := os.Stat(pid); !os.IsNotExist(err) {
+		t.Errorf("the PID file is left: %v", err)
+	}
+	start(t, Options{StoreDir: dir})
+}
+
 // TestImportPublishesNoProfiles looks at the imports, since nats-server in this test binary has registered the handlers.
 func TestImportPublishesNoProfiles(t *testing.T) {
 	imports := strings.Fields(string(must(exec.Command("go", "list", "-deps", ".").Output())))
