@@ -199,7 +199,7 @@ func concludeCheck(report *livecheck.Report, page string, wanted bool) error {
 		if err := errors.Join(report.WriteHTML(file), file.Close()); err != nil {
 			return err
 		}
-		fmt.Println("Pictures:", page)
+		fmt.Println("Report:", page)
 	}
 	switch {
 	case len(report.Violations) > 0:
