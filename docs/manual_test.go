@@ -43,3 +43,16 @@ func TestReadmeListsEveryPage(t *testing.T) {
 		}
 	}
 }
+
+func TestDifferencesNameEveryRefusedAndIgnoredOption(t *testing.T) {
+	differences := readFile(t, "differences.md")
+	rows := regexp.MustCompile(`(?m)^\| (\S+?),? [^|]*\|?[^|]*\|[^|]*\| (refused|ignored) \|`).FindAllStringSubmatch(readFile(t, "options.md"), -1)
+	if len(rows) == 0 {
+		t.Fatal("options.md marks no option as refused or ignored")
+	}
+	for _, row := range rows {
+		if !strings.Contains(differences, row[1]) {
+			t.Errorf("differences.md lacks the %s option %s", row[2], row[1])
+		}
+	}
+}
