@@ -49,6 +49,10 @@ func handOver(t *testing.T, seed uint64, faults []plan.Fault) []history.Record {
 	p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
 	p.Faults, p.Gone, p.Spares, p.AnswerMillis = faults, 0, 0, 4_000
 	p.Cluster.LossPerMille, p.Cluster.LatePerMille, p.Cluster.ResetPerMille = 0, 0, 0
+	for p.DisksMayStall() { // which is a fault: a leader whose sync outlasts an election timeout is replaced, and not in order
+		p.Disk.SyncMinMicros /= 2
+		p.Disk.SyncMeanMicros /= 2
+	}
 	for i := range p.Streams {
 		p.Streams[i].Replicas = 3
 	}
