@@ -8,6 +8,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/storage"
 	"weir/spec/ident"
 )
 
@@ -75,9 +76,14 @@ func (c *coverage) follow(op *event.Op) {
 }
 
 // checkBlocksDurable checks, before a checkpoint file is synced, that the group's message blocks are durable. Snapshot installs are exempt,
-// because they replace the blocks.
+// because they replace the blocks. So is a Hollow without a Save: it syncs an earlier checkpoint, whose blocks were synced before it was written.
 func (m *machine) checkBlocksDurable(name string) {
-	if slices.ContainsFunc(m.workers[storeWorker].batch, func(op event.Op) bool { return op.Kind == event.Install }) {
+	has := func(kind event.OpKind) bool {
+		return slices.ContainsFunc(m.workers[storeWorker].batch, func(op event.Op) bool {
+			return op.Kind == kind && (kind == event.Install || strings.Contains(name, "/"+storage.GroupDir(op.Group)+"/"))
+		})
+	}
+	if has(event.Install) || has(event.Hollow) && !has(event.Save) {
 		return
 	}
 	group, file, found := strings.Cut(name, "/checkpoint/")
