@@ -96,3 +96,39 @@ func TestCandidateClaimsOnlyDurableEntries(t *testing.T) {
 		t.Error("the election does not continue after the sync")
 	}
 }
+
+// Two servers of three are up, and each of their syncs outlasts several election timeouts.
+func TestDisksSlowerThanTheTimeoutStillElect(t *testing.T) {
+	for timeouts := 1; timeouts <= 8; timeouts++ {
+		w := directed(t)
+		w.elect(1, 2)
+		w.work(1, 2, 3)
+		w.only(2, 3)
+		w.patience = 0
+		up := []*host{w.host(2), w.host(3)}
+		syncTicks := timeouts * up[0].replica.config.ElectionTicks
+		waited := make([]int, len(up))
+		served := false
+		for tick := 0; tick < 12*syncTicks && !served; tick++ {
+			for i, h := range up {
+				h.tick()
+				if len(h.pending) > 0 {
+					waited[i]++
+				}
+				if waited[i] == syncTicks {
+					waited[i] = 0
+					for range len(h.pending) {
+						h.finish()
+					}
+				}
+				for len(w.net) > 0 {
+					w.deliver()
+				}
+				served = served || h.replica.Serving()
+			}
+		}
+		if !served {
+			t.Errorf("with syncs of %d timeouts no leader has served up to term %d", timeouts, up[0].replica.Term())
+		}
+	}
+}

@@ -44,13 +44,20 @@ func currentVoter(leader *raft.RawNode, last uint64) (found uint64) {
 	return found
 }
 
-// futileTermsMax is the number of terms without a commit after which a leaderless replica doubles its election timeout.
+// futileTermsMax is the number of terms without a commit after which a leaderless replica backs off.
 const futileTermsMax = 3
+
+// backsOff reports whether this tick is withheld from Raft. Votes are synced before they count, so if a sync outlasts the timeout, each
+// election is overtaken by the next. After futile terms the timeout is therefore twice as long, and does not run during a sync.
+func (r *Replica) backsOff() bool {
+	futile := r.leaderID == 0 && r.term > r.Applied().Term+futileTermsMax
+	r.skippedTick = futile && (!r.skippedTick || len(r.writer.pending) > 0)
+	return r.skippedTick
+}
 
 func (r *Replica) tickRaft() {
 	r.Reads.lease.tick(r.config.ElectionTicks)
-	// Votes are synced before they count. If a sync takes about as long as the timeout, each election is overtaken by the next one.
-	if r.skippedTick = !r.skippedTick && r.leaderID == 0 && r.term > r.Applied().Term+futileTermsMax; r.skippedTick {
+	if r.backsOff() {
 		return
 	}
 	if r.electionTimeout != nil {
