@@ -52,6 +52,16 @@ var connectChecks = []check{
 		c.closed(ClientIdentifierNotValid, BadAuthenticationMethod)
 		witness.quiet()
 	}},
+	{"a refused CONNECT leaves the session alone", "", "3.1.4-2 3.2.2-6", func(s *scene) {
+		owner := s.listener("c", "t", 1, durable)
+		for _, options := range [][]option{nil, {durable}} {
+			c := s.dial()
+			c.send(hello("c", append(options, text(AuthenticationMethod, "unknown"))...))
+			c.closed(BadAuthenticationMethod)
+		}
+		s.connect("sender").publish("t", "m", 1)
+		owner.receiveAll("t=m qos1")
+	}},
 	{"empty client ids get their own sessions", "3.1.3-6", "3.1.3-6 3.1.3-7 3.2.2-16", func(s *scene) {
 		a, b := s.connect(""), s.connect("")
 		a.ping()
@@ -134,6 +144,16 @@ var connectChecks = []check{
 		c.quiet()
 		c.closed(KeepAliveTimeout)
 		witness.receive("will=gone qos0")
+	}},
+	{"without a keep alive an idle connection stays as it is", "4.1.0-2", "4.1.0-1 4.4.0-1", func(s *scene) {
+		c, sender := s.listener("c", "t", 1), s.connect("sender")
+		sender.publish("t", "1", 1)
+		first := c.peek("t=1 qos1")
+		s.pass(35 * time.Second) // longer than the default of ack_wait
+		c.quiet()
+		c.acknowledge(first)
+		sender.publish("t", "2", 1)
+		c.receiveAll("t=2 qos1")
 	}},
 	{"CONNACK offers nothing that was not asked for", "", "3.1.2-28 4.12.0-6", func(s *scene) {
 		c := s.connect("c", number(RequestResponseInformation, 0))

@@ -130,7 +130,7 @@ var propertyChecks = []check{
 		c.send(message("t", strings.Repeat("x", 2*int(limit)), 1, withID(9)))
 		c.closed(PacketTooLarge)
 	}},
-	{"topic aliases last for a connection", "", "3.1.2-26 3.1.2-27 3.3.2-7 3.3.2-11 3.3.2-12", func(s *scene) {
+	{"topic aliases last for a connection", "", "3.1.2-27 3.3.2-7 3.3.2-12", func(s *scene) {
 		c, sender := s.listener("c", "+", 1), s.connect("sender", durable)
 		highest, _ := sender.connack.Properties.Int(TopicAliasMaximum)
 		s.require(highest > 1, "topic alias maximum %d", highest)
@@ -148,6 +148,14 @@ var propertyChecks = []check{
 		sender.send(message("", "7", 0, number(TopicAlias, 1)))
 		sender.closed(ProtocolError, TopicAliasInvalid)
 		c.quiet()
+	}},
+	{"the server keeps to a client's topic alias maximum", "", "3.1.2-26 3.3.2-11", func(s *scene) {
+		c, sender := s.listener("c", "+", 1, number(TopicAliasMaximum, 1)), s.connect("sender")
+		for i, topic := range []string{"a", "b", "b"} {
+			sender.publish(topic, "m", 1, number(TopicAlias, uint32(2+i)))
+			alias, _ := c.expect(PUBLISH).Properties.Int(TopicAlias)
+			s.require(alias <= 1, "topic alias %d", alias)
+		}
 	}},
 	{"a topic alias above the maximum is refused", "", "3.2.2-17 3.3.2-9", func(s *scene) {
 		c := s.connect("c")

@@ -69,7 +69,7 @@ var publishChecks = []check{
 		sender.send(Packet{Type: PUBREL, ID: 7})
 		s.require(sender.expect(PUBCOMP).ID == 7, "PUBCOMP has another id")
 	}},
-	{"what is unacknowledged comes again with its id", "2.3.1-3 3.3.1-1 4.3.2-1 4.4.0-1 4.6.0-1", "3.3.1-1 4.3.2-3 4.3.3-3 4.4.0-1", func(s *scene) {
+	{"what is unacknowledged comes again with its id", "2.3.1-3 2.3.1-4 3.3.1-1 4.3.2-1 4.4.0-1 4.6.0-1", "3.3.1-1 4.3.2-3 4.3.3-3 4.4.0-1", func(s *scene) {
 		c, sender := s.listener("c", "t", 2, durable), s.connect("sender")
 		var sent []Packet
 		for i, qos := range []uint8{1, 1, 2, 1, 2} {
@@ -103,6 +103,23 @@ var publishChecks = []check{
 		c.send(Packet{Type: PUBCOMP, ID: id})
 		c.disconnect()
 		s.resume("c").quiet()
+	}},
+	// 4.6.0-6 of 3.1.1 extends the rules for clients to a server that delivers.
+	{"PUBREL keeps the order of PUBREC", "4.6.0-4 4.6.0-6", "-", func(s *scene) {
+		c, sender := s.listener("c", "t", 2, durable), s.connect("sender")
+		var received []Packet
+		for range 4 {
+			sender.publish("t", "m", 2)
+			received = append(received, Packet{Type: PUBREC, ID: c.expect(PUBLISH).ID})
+		}
+		c.send(received...)
+		for range 2 {
+			for _, p := range received {
+				c.expectID(PUBREL, p.ID)
+			}
+			c.drop()
+			c = s.resume("c")
+		}
 	}},
 	{"a refused message counts as acknowledged", "", "4.4.0-2", func(s *scene) {
 		c, sender := s.listener("c", "t", 2, durable), s.connect("sender")

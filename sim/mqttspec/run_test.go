@@ -70,6 +70,7 @@ var mosquittoDeviates = map[string]string{
 	"an exchange at QoS 2 outlasts the expiry":   "it drops the message",
 	"PUBLISH with a subscription identifier":     "it accepts the packet",
 	"wildcard in a response topic":               "it accepts the packet",
+	"a packet that only servers send":            "it accepts the packet",
 	"flags of PINGREQ":                           "it accepts the packet",
 	"DUP at QoS 0":                               "it accepts the packet",
 	"second CONNECT":                             "it publishes no will",

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// standard lists the numbered statements of one standard, and accounts for those that no check names.
+// standard lists the numbered statements of one standard, and accounts for those that no check names. The numbers are those of its
+// appendix B, but for misprints there: 3.1.2.7 and 3-8.3-4 in 3.1.1, and 4.2.0-1 in version 5, which its chapter calls 4.2-1.
 type standard struct {
 	// sections has "SECTION-N" for a section whose statements are numbered 1 to N, and "SECTION-M..N" if they begin later.
 	sections string
@@ -37,13 +38,13 @@ var standards = map[string]standard{
 		named: func(c check) string { return c.v311 },
 		others: []group{
 			{byParser, "2.2.2-1 3.9.3-2"},
-			{ofClients, "2.3.1-2 3.1.2-23 3.14.4-1 3.14.4-2 4.5.0-2 4.6.0-4 6.0.0-3 7.1.2-1"},
+			{ofClients, "2.3.1-2 3.1.2-23 3.14.4-1 3.14.4-2 4.5.0-2 6.0.0-3 7.1.2-1"},
 			{byConfig, "3.3.5-2"},
 			{byWebSocket, "6.0.0-1 6.0.0-2 6.0.0-4"},
 			{byEncoding, "4.7.3-3"},
-			{byTransport, "7.0.0-1 7.0.0-2 7.1.1-1"},
+			{byTransport, "7.0.0-2 7.1.1-1"},
+			{"left out: it binds a server that connects to other MQTT servers", "7.0.0-1"},
 			{neverRefuses, "3.8.3-2"},
-			{"left out: every check relies on a session lasting as long as its connection", "4.1.0-2"},
 			{"needs a fault: TestMQTTClientsSurviveFaults of sim/weirtest", "4.8.0-2"},
 		},
 	},
@@ -54,7 +55,7 @@ var standards = map[string]standard{
 			4.7.2-1 4.7.3-4 4.8.2-6 4.9.0-3 4.12.0-7 4.12.1-2 4.13.1-1 4.13.2-1 6.0.0-4`,
 		named: func(c check) string { return c.v5 },
 		others: []group{
-			{byParser, "3.2.2-1 3.2.2-8 3.4.2-1 3.5.2-1 3.6.2-1 3.7.2-1 3.9.3-2 3.11.3-2 3.14.2-1 3.14.2-2"},
+			{byParser, "3.2.2-1 3.2.2-8 3.4.2-1 3.5.2-1 3.6.2-1 3.7.2-1 3.14.2-1 3.14.2-2"},
 			{ofClients, `3.1.2-20 3.1.2-21 3.1.2-30 3.2.2-4 3.2.2-5 3.2.2-11 3.2.2-14 3.2.2-18 3.2.2-21 3.3.2-10 3.3.4-7 3.3.4-8 4.5.0-2 4.6.0-1 4.6.0-2
 				4.6.0-3 4.6.0-4 4.12.0-3 4.12.1-1 6.0.0-3`},
 			{byConfig, "3.2.2-9 3.2.2-10 3.2.2-12 4.3.3-9"},
@@ -62,7 +63,7 @@ var standards = map[string]standard{
 			{byEncoding, "4.7.3-3"},
 			{byTransport, "4.2-1"},
 			{neverRefuses, "3.2.2-13"},
-			{"left out: it binds a server that rejects a client id, and which ones is its choice", "3.1.3-8"},
+			{"left out: it binds a server that rejects a well-formed client id, and in this version Weir takes all", "3.1.3-8"},
 			{"left out: Weir knows no authentication method, and so sends no AUTH", "3.15.2-1 3.15.2-2 3.15.2-3 4.12.0-2 4.12.0-5 4.12.1-2"},
 		},
 	},

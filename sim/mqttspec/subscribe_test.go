@@ -87,7 +87,7 @@ var subscribeChecks = []check{
 	{"wildcards fill whole levels", "4.7.1-2 4.7.1-3", "4.7.1-1 4.7.1-2", func(s *scene) {
 		s.refuses("a#", "#/a", "a/#/", "a+", "+a/b", "a/++")
 	}},
-	{"one SUBSCRIBE can have many filters", "2.3.1-7 3.8.4-1 3.8.4-2 3.8.4-4 3.8.4-5 3.9.3-1", "2.2.1-6 3.8.4-1 3.8.4-2 3.8.4-5 3.8.4-6 3.8.4-7 3.9.3-1", func(s *scene) {
+	{"one SUBSCRIBE can have many filters", "2.3.1-7 3.8.4-1 3.8.4-2 3.8.4-4 3.8.4-5 3.9.3-1", "2.2.1-6 3.8.4-1 3.8.4-2 3.8.4-5 3.8.4-6 3.8.4-7 3.9.3-1 3.9.3-2", func(s *scene) {
 		c, sender := s.connect("c"), s.connect("sender")
 		reasons := c.ask(SUBSCRIBE, "a", 2, withID(4711), and("b", 0), and("c", 1), and("a", 1))
 		s.require(slices.Equal(reasons, []Reason{GrantedQoS2, Success, GrantedQoS1, GrantedQoS1}), "granted %v", reasons)
@@ -113,7 +113,7 @@ var subscribeChecks = []check{
 		got := showAll(c.collect())
 		s.require(slices.Contains(got, "t/a=m qos2") && len(got) <= 2, "got %q", got)
 	}},
-	{"UNSUBSCRIBE removes exactly its filters", "3.10.4-1 3.10.4-2 3.10.4-4 3.10.4-5 3.10.4-6", "3.10.4-1 3.10.4-2 3.10.4-4 3.10.4-5 3.10.4-6 3.11.3-1", func(s *scene) {
+	{"UNSUBSCRIBE removes exactly its filters", "2.3.1-7 3.10.4-1 3.10.4-2 3.10.4-4 3.10.4-5 3.10.4-6", "2.2.1-6 3.10.4-1 3.10.4-2 3.10.4-4 3.10.4-5 3.10.4-6 3.11.3-1 3.11.3-2", func(s *scene) {
 		c, sender := s.connect("c", durable), s.connect("sender")
 		c.ask(SUBSCRIBE, "a/#", 1, and("b", 1), and("c/1", 1))
 		c.ask(UNSUBSCRIBE, "never", 0)
@@ -147,6 +147,20 @@ var subscribeChecks = []check{
 		}
 		c.receiveAll("echo=own qos0", "echo=own qos1", "t=foreign qos0", "t=foreign qos1")
 		other.receiveAll("t=own qos0", "t=own qos1", "t=foreign qos0", "t=foreign qos1")
+	}},
+	{"a resumed session keeps the options of its subscriptions", "", "3.1.2-5 3.3.1-13 3.3.4-3 3.8.3-3", func(s *scene) {
+		c := s.connect("c", durable)
+		c.subscribe("t", 1, noLocal, retainAsPublished, number(SubscriptionIdentifier, 7))
+		c.disconnect()
+		c = s.resume("c")
+		sender := s.connect("sender")
+		for qos := range uint8(2) {
+			c.publish("t", "own", qos)
+			sender.publish("t", "m", qos)
+			s.sameProperties(c.receive(fmt.Sprint("t=m qos", qos)), []option{number(SubscriptionIdentifier, 7)})
+		}
+		sender.publish("t", "m", 1, retain)
+		c.receiveAll("t=m qos1 retain")
 	}},
 	{"messages carry the identifiers of their subscriptions", "", "3.3.4-3 3.3.4-4 3.3.4-5", func(s *scene) {
 		c, sender := s.connect("c"), s.connect("sender")
