@@ -85,7 +85,7 @@ const (
 	VersionRaised Kind = 48
 	// MQTTProgress reports that operations of a gateway have been applied, or that there are notices for it: Server.
 	MQTTProgress Kind = 56
-	// MQTTWake reports that the deliveries to an MQTT connection have changed, or that it has lost its session: Server, Token (the connection).
+	// MQTTWake reports that the deliveries to MQTT connections have changed, or that they have lost their sessions: Server, Payload (their uvarints).
 	MQTTWake Kind = 57
 	// MQTTWill reports that a will has been published to the MQTT sessions: Subject, Header, Payload.
 	MQTTWill Kind = 58

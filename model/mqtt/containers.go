@@ -118,7 +118,7 @@ func (h timers[T]) due(now int64) bool { return len(h) > 0 && h.next() <= now }
 
 func (h timers[T]) first() T { return h[0] }
 
-// removeAt removes an element of a queue in which those near the front leave first. An empty queue keeps only a small array.
+// removeAt removes an element of a queue by moving those on its shorter side. An empty queue keeps only a small array.
 func removeAt[T any](queue []T, i int) []T {
 	const keptCapacity = 4
 	switch {
@@ -128,5 +128,6 @@ func removeAt[T any](queue []T, i int) []T {
 		return slices.Delete(queue, i, i+1)
 	}
 	copy(queue[1:], queue[:i])
+	clear(queue[:1])
 	return queue[1:]
 }

@@ -18,11 +18,12 @@ func _() {
 	_ = x[Received-8]
 	_ = x[Complete-9]
 	_ = x[Discard-10]
+	_ = x[Decline-11]
 }
 
-const _OpKind_name = "ConnectDisconnectSubscribeUnsubscribePublishReleaseAckReceivedCompleteDiscard"
+const _OpKind_name = "ConnectDisconnectSubscribeUnsubscribePublishReleaseAckReceivedCompleteDiscardDecline"
 
-var _OpKind_index = [...]uint8{0, 7, 17, 26, 37, 44, 51, 54, 62, 70, 77}
+var _OpKind_index = [...]uint8{0, 7, 17, 26, 37, 44, 51, 54, 62, 70, 77, 84}
 
 func (i OpKind) String() string {
 	idx := int(i) - 1

@@ -26,6 +26,8 @@ type Gateway struct {
 	sessions map[ident.Conn]*Session
 	// changed is set if the current command has news for the gateway.
 	changed bool
+	// woken are the connections whose deliveries it has changed, as uvarints. Effects refer to the bytes before them.
+	woken []byte
 }
 
 // Outcome is what a Notice reports. The values are part of the formats of checkpoints and frames.
@@ -140,14 +142,21 @@ func (t *Table) gatewayFor(b *Batch) *Gateway {
 	return g
 }
 
-// expel ends the epoch of a gateway. Its connections end as if they had broken.
+// expel ends the epoch of a gateway. Its connections end as if they had broken. If they are many, Ticks publish most of the wills.
 func (t *Table) expel(g *Gateway) {
 	g.Expelled = true
 	g.Notices = nil
 	g.changed = true
-	for _, conn := range g.Conns() {
-		t.disconnect(g.sessions[conn])
+	if len(g.sessions) == 0 {
+		return
 	}
+	for _, conn := range g.Conns() {
+		s := g.sessions[conn]
+		t.detach(s)
+		t.schedule(s)
+	}
+	g.sessions = map[ident.Conn]*Session{}
+	t.runDueTimers()
 }
 
 // applyOps applies the operations that are new.

@@ -54,7 +54,7 @@ const (
 	Subscribe
 	// Unsubscribe removes a subscription: Filter.
 	Unsubscribe
-	// Publish hands a message to the subscriptions, and may retain it: Message, PacketID, CloseIfRefused.
+	// Publish hands a message to the subscriptions, and may retain it: Message, PacketID, CloseIfRefused, and at QoS 2 Checksum.
 	Publish
 	// Release is the PUBREL of a publisher: PacketID.
 	Release
@@ -62,8 +62,10 @@ const (
 	Ack
 	Received
 	Complete
-	// Discard ends a delivery that the client will not acknowledge, because it has QoS 0 or was refused: PacketID.
+	// Discard ends a delivery that the client will not acknowledge, because it has QoS 0 or the client has refused it: PacketID.
 	Discard
+	// Decline ends a delivery that cannot be sent to the client. That of a shared subscription goes to another member: PacketID.
+	Decline
 )
 
 // Op is one operation of a connection. After Read its slices alias the input.
@@ -76,7 +78,9 @@ type Op struct {
 	// CloseIfRefused is set if the publisher cannot be told of a refusal. It then loses its connection, so that its later messages do not
 	// overtake this one.
 	CloseIfRefused bool
-	Login          *Login
+	// Checksum is that of the topic and payload as the client has sent them. Mappings may give a repeated message another subject.
+	Checksum uint32
+	Login    *Login
 	// SessionExpiry is how many seconds the session outlives the connection.
 	SessionExpiry uint32
 	DiscardWill   bool
@@ -161,6 +165,9 @@ func (o *Op) Append(dst []byte) []byte {
 		return o.Filter.Append(dst)
 	case Publish:
 		dst = fields.AppendBool(o.Message.append(dst), o.CloseIfRefused)
+		if o.Message.QoS == 2 {
+			dst = binary.AppendUvarint(dst, uint64(o.Checksum))
+		}
 	}
 	return binary.AppendUvarint(dst, uint64(o.PacketID))
 }
@@ -183,8 +190,11 @@ func (o *Op) Read(r *fields.Reader) {
 	case Publish:
 		o.Message = readMessage(r)
 		o.CloseIfRefused = r.Bool()
+		if o.Message.QoS == 2 {
+			o.Checksum = uint32(r.Uvarint())
+		}
 		o.PacketID = uint16(r.Uvarint())
-	case Release, Ack, Received, Complete, Discard:
+	case Release, Ack, Received, Complete, Discard, Decline:
 		o.PacketID = uint16(r.Uvarint())
 	default:
 		r.Fail()

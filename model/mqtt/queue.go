@@ -32,8 +32,9 @@ type Queued struct {
 	Expires int64
 	// Identifier is that of the subscription, or 0.
 	Identifier uint32
-	// shared is the number of the subscription if that is a shared one, and otherwise 0.
+	// shared is the number of the shared subscription for which it is queued, or 0. round is 0 until a member has declined it; see passOn.
 	shared uint32
+	round  uint8
 	// QoS and Retain are the flags with which it is delivered.
 	QoS    uint8
 	Retain bool
@@ -56,6 +57,10 @@ func PacketID(number uint64) uint16 { return uint16((number-1)%packetIDs + 1) }
 type outbox struct {
 	queue    []Queued
 	queueMax uint32
+	// dequeued counts the messages that have left the queue. missingRuns is used while a checkpoint is read.
+	dequeued, missingRuns uint64
+	// advanceAt is when a Tick goes on skipping messages that have expired or are gone, or 0.
+	advanceAt int64
 	// flight is ordered by numbers, which are less than packetIDs apart. Its first offered elements are for the current connection.
 	flight  []Delivery
 	offered int
@@ -108,6 +113,7 @@ func (t *Table) enqueue(sub *Subscription, m Queued) {
 	m.QoS = min(m.QoS, sub.Options.QoS)
 	m.Identifier = sub.Options.Identifier
 	t.work += cost.Examine
+	t.steps++
 	if m.QoS == 0 && s.gateway == nil {
 		return
 	}
@@ -116,6 +122,7 @@ func (t *Table) enqueue(sub *Subscription, m Queued) {
 	s.queue = append(s.queue, m)
 	s.parts += m.hash()
 	t.queued++
+	t.noteRun(s, s.dequeued+uint64(len(s.queue))-t.run)
 	t.advance(s)
 	crowded := t.queued > t.queuedMax && len(s.queue) > max(t.queuedMax/len(t.byClientID), 1)
 	if crowded || len(s.queue) > int(s.queueMax) {
@@ -132,6 +139,8 @@ func (m *Queued) expired(now int64) bool { return m.Expires != 0 && m.Expires <=
 
 // dequeue takes the oldest message from the queue of a session. The caller becomes its holder.
 func (t *Table) dequeue(s *Session) Queued {
+	t.noteRun(s, s.dequeued)
+	s.dequeued++
 	m := s.queue[0]
 	s.queue = removeAt(s.queue, 0)
 	s.parts -= m.hash()
@@ -160,6 +169,11 @@ func (t *Table) advance(s *Session) {
 		t.work += cost.Visit
 		if !stored || m.expired(t.stream.Now()) {
 			t.release(m.Seq)
+			if t.spent() {
+				s.advanceAt = t.stream.Now()
+				t.schedule(s)
+				return
+			}
 			continue
 		}
 		s.lastNumber++
@@ -170,7 +184,7 @@ func (t *Table) advance(s *Session) {
 	}
 }
 
-// acknowledge applies an Ack, Received, Complete or Discard. One that does not fit the state of its delivery changes nothing.
+// acknowledge applies an Ack, Received, Complete, Discard or Decline. One that does not fit the state of its delivery changes nothing.
 func (t *Table) acknowledge(s *Session, kind OpKind, id uint16) Outcome {
 	at, found := 0, false
 	if len(s.flight) > 0 && id != 0 {
@@ -188,6 +202,9 @@ func (t *Table) acknowledge(s *Session, kind OpKind, id uint16) Outcome {
 	case kind == Received && !d.Received:
 		t.receive(s, at)
 	case kind == Ack && d.QoS == 1, kind == Complete && d.Received, kind == Discard && !d.Received:
+		t.endDelivery(s, at)
+	case kind == Decline && !d.Received:
+		t.passOn(s, d.Queued)
 		t.endDelivery(s, at)
 	}
 	t.advance(s)
@@ -238,30 +255,27 @@ func (t *Table) withdrawOffers(s *Session) {
 	s.offered = 0
 	s.unacked = 0
 	s.offeredBytes = 0
+	s.advanceAt = 0
 }
 
-// emptyOutbox gives up the messages of a session that is ending and has left its routes. Those of shared subscriptions go to other members,
+// emptyFlight gives up the deliveries of a session that is ending and has left its routes. Those of shared subscriptions go to other members,
 // unless the client may have got them at QoS 2.
-func (t *Table) emptyOutbox(s *Session) {
-	heirs := map[uint32]*route{}
-	for _, sub := range s.subscriptions {
-		if r := t.routes.byFilter[sub.Filter]; r != nil && sub.Filter.Group != "" {
-			heirs[sub.number] = r
-		}
-	}
+func (t *Table) emptyFlight(s *Session) {
 	for i := range s.flight {
 		d := &s.flight[i]
-		if r := heirs[d.shared]; r != nil && d.QoS == 1 {
-			t.share(r, d.Queued)
+		if d.QoS == 1 {
+			t.handOver(d.Queued)
 		}
 		t.forget(s, d)
 	}
 	s.flight = nil
-	for len(s.queue) > 0 {
+}
+
+// drain gives up the queue of a session that has ended, until the command is spent.
+func (t *Table) drain(s *Session) {
+	for len(s.queue) > 0 && !t.spent() {
 		m := t.dequeue(s)
-		if r := heirs[m.shared]; r != nil {
-			t.share(r, m)
-		}
+		t.handOver(m)
 		t.release(m.Seq)
 	}
 }

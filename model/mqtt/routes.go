@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"weir/model/cost"
 	"weir/model/subject"
 )
 
@@ -24,8 +23,8 @@ type Subscription struct {
 	Options Options
 
 	session *Session
-	// number is unique within the session, and not 0.
-	number uint32
+	// shared is the number that all members of its shared subscription have, or 0.
+	shared uint32
 	// chosen is the Table.serial at which it last got a message of its shared subscription.
 	chosen uint64
 }
@@ -48,19 +47,6 @@ func (s *Session) findSubscription(f Filter) (at int, found bool) {
 	return slices.BinarySearchFunc(s.subscriptions, f, func(sub *Subscription, f Filter) int { return sub.Filter.compare(f) })
 }
 
-// SharedFilter returns the filter of the shared subscription for which a message was queued. It is zero for other messages, and once
-// the subscription has ended.
-func (s *Session) SharedFilter(m *Queued) Filter {
-	if m.shared != 0 {
-		for _, sub := range s.subscriptions {
-			if sub.number == m.shared {
-				return sub.Filter
-			}
-		}
-	}
-	return Filter{}
-}
-
 // route holds the subscriptions with one filter.
 type route struct {
 	filter Filter
@@ -70,49 +56,25 @@ type route struct {
 	last *Subscription
 }
 
-func (r *route) find(sub *Subscription) (at int) {
-	at, _ = slices.BinarySearchFunc(r.members, sub.session.serial, func(m *Subscription, serial uint64) int {
+// find returns the place of a session among the members, or the one that it would have.
+func (r *route) find(s *Session) (at int) {
+	at, _ = slices.BinarySearchFunc(r.members, s.serial, func(m *Subscription, serial uint64) int {
 		return cmp.Compare(m.session.serial, serial)
 	})
 	return at
 }
 
-func (r *route) noteChosen(sub *Subscription) {
-	if sub.chosen != 0 && (r.last == nil || sub.chosen > r.last.chosen) {
-		r.last = sub
-	}
-}
-
-// choose returns the member of a shared subscription that gets the next message. The members take turns, but one that can take it at once
-// goes before one that is connected and has the shortest queue, and that before one that is not connected.
-func (r *route) choose() (best *Subscription, examined int) {
-	start := 0
-	if r.last != nil {
-		start = r.find(r.last) + 1
-	}
-	for i := range r.members {
-		sub := r.members[(start+i)%len(r.members)]
-		s := sub.session
-		if s.gateway != nil && len(s.queue) == 0 && s.admits(sub.Options.QoS) {
-			return sub, i + 1
-		}
-		if best == nil || s.gateway != nil && (best.session.gateway == nil || len(s.queue) < len(best.session.queue)) {
-			best = sub
-		}
-	}
-	return best, len(r.members)
-}
-
 // routes indexes the subscriptions of all sessions.
 type routes struct {
 	byFilter      map[Filter]*route
+	byShared      map[uint32]*route
 	byPattern     *subject.Sublist[*route]
 	subscriptions int
 	matched       []*route
 }
 
 func newRoutes() routes {
-	return routes{byFilter: map[Filter]*route{}, byPattern: subject.NewSublist[*route]()}
+	return routes{byFilter: map[Filter]*route{}, byShared: map[uint32]*route{}, byPattern: subject.NewSublist[*route]()}
 }
 
 func (rs *routes) add(sub *Subscription) {
@@ -121,36 +83,45 @@ func (rs *routes) add(sub *Subscription) {
 	if r == nil {
 		r = &route{filter: f}
 		rs.byFilter[f] = r
+		if sub.shared != 0 {
+			rs.byShared[sub.shared] = r
+		}
 		rs.byPattern.Insert(f.Pattern, r)
 		if parent, ok := f.Parent(); ok {
 			rs.byPattern.Insert(parent, r)
 		}
 	}
-	r.members = slices.Insert(r.members, r.find(sub), sub)
+	r.members = slices.Insert(r.members, r.find(sub.session), sub)
 	r.noteChosen(sub)
 	rs.subscriptions++
 }
 
-func (rs *routes) remove(sub *Subscription) {
+// remove removes a subscription, and returns the steps that this has taken.
+func (rs *routes) remove(sub *Subscription) (steps int) {
+	const movesPerStep = 256
 	f := sub.Filter
 	r := rs.byFilter[f]
-	at := r.find(sub)
-	r.members = slices.Delete(r.members, at, at+1)
+	at := r.find(sub.session)
+	steps = 1 + min(at, len(r.members)-at)/movesPerStep
+	r.members = removeAt(r.members, at)
 	rs.subscriptions--
 	if r.last == sub {
 		r.last = nil
+		steps += len(r.members)
 		for _, member := range r.members {
 			r.noteChosen(member)
 		}
 	}
 	if len(r.members) > 0 {
-		return
+		return steps
 	}
 	delete(rs.byFilter, f)
+	delete(rs.byShared, sub.shared)
 	rs.byPattern.Remove(f.Pattern, r)
 	if parent, ok := f.Parent(); ok {
 		rs.byPattern.Remove(parent, r)
 	}
+	return steps
 }
 
 // match returns the routes of a subject. The slice is valid until the next call.
@@ -171,11 +142,11 @@ func (t *Table) subscribe(s *Session, op *Op) Outcome {
 		sub.Options = op.Options
 		s.parts += t.hashSubscription(sub)
 	} else {
-		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s, number: max(s.lastSubscription+1, 1)}
+		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s}
 		if len(s.subscriptions) >= SubscriptionsMax || s.filterBytes+op.Filter.bytes() > FilterBytesMax || !t.fits(sub.bytes()) {
 			return Refused
 		}
-		s.lastSubscription = sub.number
+		sub.shared = t.numberOf(op.Filter)
 		s.subscriptions = slices.Insert(s.subscriptions, at, sub)
 		t.index(sub)
 	}
@@ -194,6 +165,14 @@ func (t *Table) index(sub *Subscription) {
 	sub.session.parts += t.hashSubscription(sub)
 }
 
+// unindex undoes index.
+func (t *Table) unindex(sub *Subscription) {
+	t.steps += t.routes.remove(sub)
+	t.bytes -= sub.bytes()
+	sub.session.filterBytes -= sub.Filter.bytes()
+	sub.session.parts -= t.hashSubscription(sub)
+}
+
 // unsubscribe applies an Unsubscribe. What is queued already stays.
 func (t *Table) unsubscribe(s *Session, f Filter) Outcome {
 	at, found := s.findSubscription(f)
@@ -201,12 +180,8 @@ func (t *Table) unsubscribe(s *Session, f Filter) Outcome {
 		return NotFound
 	}
 	t.touch(s)
-	sub := s.subscriptions[at]
+	t.unindex(s.subscriptions[at])
 	s.subscriptions = slices.Delete(s.subscriptions, at, at+1)
-	t.routes.remove(sub)
-	t.bytes -= sub.bytes()
-	s.filterBytes -= f.bytes()
-	s.parts -= t.hashSubscription(sub)
 	return Done
 }
 
@@ -239,22 +214,6 @@ func (t *Table) publish(from *Session, m *Message, matches []*route) {
 		}
 	}
 	t.release(stored.Seq)
-}
-
-// share queues a message for one member of a shared subscription.
-func (t *Table) share(r *route, m Queued) {
-	sub, examined := r.choose()
-	t.work += cost.Of(examined, cost.Examine)
-	s := sub.session
-	t.touch(s)
-	t.serial++
-	t.stream.Changed(headSection)
-	s.parts -= t.hashSubscription(sub)
-	sub.chosen = t.serial
-	s.parts += t.hashSubscription(sub)
-	r.last = sub
-	m.shared = sub.number
-	t.forward(sub, m)
 }
 
 // forward queues a message that is being published for a subscription.

@@ -16,6 +16,8 @@ type Session struct {
 	// gateway and conn are its connection; gateway is nil without one.
 	gateway *Gateway
 	conn    ident.Conn
+	// connections counts those that it has had.
+	connections uint64
 	// expiry is how many seconds it outlives a connection, and endAt is when it ends, or 0.
 	expiry uint32
 	endAt  int64
@@ -24,20 +26,20 @@ type Session struct {
 	willDelay uint32
 	willAt    int64
 
-	// subscriptions are sorted by their filters. lastSubscription is the number of the newest.
-	subscriptions    []*Subscription
-	lastSubscription uint32
+	// subscriptions are sorted by their filters.
+	subscriptions []*Subscription
 	// filterBytes is the length of their filters together.
 	filterBytes int
-	// unreleased has the Token for each packet id with which the client has published at QoS 2, until its PUBREL.
-	unreleased map[uint16]uint64
+	// unreleased has the packet ids with which the client has published at QoS 2, until its PUBREL.
+	unreleased map[uint16]receipt
 	outbox
 
 	slot     int
 	deadline timer
 	// hash is its share of Table.sum. parts adds up the hashes of its will, subscriptions, packet ids and messages.
 	hash, parts uint64
-	ended       bool
+	// ended is set once it has given up its client id, and removed once it has given up its queue and its slot too.
+	ended, removed bool
 	// touched and dropped concern the current command.
 	touched bool
 	dropped uint64
@@ -79,6 +81,7 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 	t.touch(s)
 	s.gateway, s.conn = g, conn
 	g.sessions[conn] = s
+	s.connections++
 	s.expiry = l.SessionExpiry
 	s.endAt = 0
 	t.setWill(s, l.Will) // a will that still waits for its delay is dropped
@@ -103,11 +106,17 @@ func (t *Table) vacate(s *Session, clean bool) {
 	}
 }
 
-// disconnect takes its connection from a session, and starts the timers of its will and its expiry.
+// disconnect takes its connection from a session, and publishes its will or ends it if that is due.
 func (t *Table) disconnect(s *Session) {
-	t.touch(s)
-	t.wake(s) // the leader forgets the connection
+	s.wake() // the leader forgets the connection
 	delete(s.gateway.sessions, s.conn)
+	t.detach(s)
+	t.runTimers(s)
+}
+
+// detach has a session forget its connection, and sets the times of its will and its expiry.
+func (t *Table) detach(s *Session) {
+	t.touch(s)
 	s.gateway, s.conn = nil, 0
 	t.withdrawOffers(s)
 	if s.will != nil {
@@ -116,42 +125,61 @@ func (t *Table) disconnect(s *Session) {
 	if s.expiry != NeverExpires {
 		s.endAt = t.after(s.expiry)
 	}
-	t.runTimers(s)
 }
 
-// runTimers does what is due for a session without a connection.
+// runTimers does what is due for a session.
 func (t *Table) runTimers(s *Session) {
-	now := t.stream.Now()
-	if s.endAt != 0 && s.endAt <= now {
+	switch now := t.stream.Now(); {
+	case s.ended:
+		t.remove(s)
+	case s.endAt != 0 && s.endAt <= now:
 		t.end(s)
-		return
-	}
-	if s.willAt != 0 && s.willAt <= now {
+	case s.willAt != 0 && s.willAt <= now:
 		t.publishWill(s)
+	case s.advanceAt != 0:
+		t.touch(s)
+		s.advanceAt = 0
+		t.advance(s)
 	}
 	t.schedule(s)
 }
 
 func (t *Table) schedule(s *Session) {
-	t.sessionTimers.set(s, deadline.Earliest(s.willAt, s.endAt), s.serial)
+	t.sessionTimers.set(s, deadline.Earliest(deadline.Earliest(s.willAt, s.endAt), s.advanceAt), s.serial)
 }
 
-// end removes a session that has no connection.
+// end ends a session that has no connection. Its client id is free at once, but a long queue takes further Ticks.
 func (t *Table) end(s *Session) {
 	t.touch(s)
 	for _, sub := range s.subscriptions {
-		t.routes.remove(sub)
-		t.bytes -= sub.bytes()
+		t.unindex(sub)
 	}
-	t.emptyOutbox(s)
+	s.subscriptions = nil
+	for id := range s.unreleased { // order-free: only sums change
+		t.releasePacketID(s, id)
+	}
+	t.emptyFlight(s)
 	if s.will != nil {
 		t.publishWill(s)
 	}
-	t.sessionTimers.set(s, 0, 0)
-	t.sessions.remove(s.slot)
 	delete(t.byClientID, s.clientID)
-	t.bytes -= sessionBytes + len(s.clientID) + packetIDBytes*len(s.unreleased)
 	s.ended = true
+	t.remove(s)
+	t.schedule(s)
+}
+
+// remove gives up the queue of a session that has ended, as far as the command may, and then the session.
+func (t *Table) remove(s *Session) {
+	t.touch(s)
+	t.drain(s)
+	if len(s.queue) > 0 {
+		s.endAt = t.stream.Now()
+		return
+	}
+	s.endAt = 0
+	t.sessions.remove(s.slot)
+	t.bytes -= sessionBytes + len(s.clientID)
+	s.removed = true
 }
 
 // setWill replaces the will of a session by a copy of another, or by none.
@@ -188,10 +216,30 @@ func (t *Table) publishWill(s *Session) {
 	e.Subject, e.Header, e.Payload = will.Subject, will.Header, will.Payload
 }
 
+// receipt is what a session keeps of a message that its client has published at QoS 2.
+type receipt struct {
+	// token is the Token of the message, and connection the value of Session.connections at which it came.
+	token, connection uint64
+	checksum          uint32
+}
+
+func (r receipt) hash(id uint16) uint64 {
+	return hashOf(uint64(id), r.token, r.connection, uint64(r.checksum))
+}
+
+// repeats reports whether a Publish is a message that has arrived before, and returns the Token of that.
+//
+// A PUBREL may never be recorded: the client has lost its state, or was refused the repetition after a change of permissions, or the stream
+// was rescued. It then takes the packet id for free. So a later connection repeats only what has the same content.
+func (s *Session) repeats(op *Op) (original uint64, repeated bool) {
+	r, found := s.unreleased[op.PacketID]
+	return r.token, found && op.Message.QoS == 2 && (r.connection == s.connections || r.checksum == op.Checksum)
+}
+
 // publishFrom applies a Publish. token identifies its message.
 func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outcome, original uint64) {
 	m := &op.Message
-	if original, repeated := s.unreleased[op.PacketID]; repeated && m.QoS == 2 {
+	if original, repeated := s.repeats(op); repeated {
 		return Repeated, original
 	}
 	matches := t.routes.match(m.Subject)
@@ -205,30 +253,31 @@ func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outc
 	}
 	if m.QoS == 2 {
 		t.touch(s)
-		t.addPacketID(s, op.PacketID, token)
+		t.releasePacketID(s, op.PacketID)
+		t.addPacketID(s, op.PacketID, receipt{token: token, connection: s.connections, checksum: op.Checksum})
 	}
 	t.publish(s, m, matches)
 	return Done, 0
 }
 
-func (t *Table) addPacketID(s *Session, id uint16, token uint64) {
+func (t *Table) addPacketID(s *Session, id uint16, r receipt) {
 	if s.unreleased == nil {
-		s.unreleased = map[uint16]uint64{}
+		s.unreleased = map[uint16]receipt{}
 	}
-	s.unreleased[id] = token
-	s.parts += hashOf(uint64(id), token)
+	s.unreleased[id] = r
+	s.parts += r.hash(id)
 	t.bytes += packetIDBytes
 }
 
 // releasePacketID lets a publisher use a packet id for a new message.
 func (t *Table) releasePacketID(s *Session, id uint16) Outcome {
-	token, found := s.unreleased[id]
+	r, found := s.unreleased[id]
 	if !found {
 		return NotFound
 	}
 	t.touch(s)
 	delete(s.unreleased, id)
-	s.parts -= hashOf(uint64(id), token)
+	s.parts -= r.hash(id)
 	t.bytes -= packetIDBytes
 	return Done
 }

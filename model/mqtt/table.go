@@ -9,12 +9,15 @@
 //	gateway.go     applies a gateway's operations once, and keeps their outcomes for it
 //	session.go     connections, takeovers, wills, expiry
 //	routes.go      subscriptions, and the way of a message to them
+//	shared.go      which member of a shared subscription gets a message
 //	queue.go       what waits for a session, and what is in flight
 //	retained.go    retained messages
 //	checkpoint.go  sections and digest
 package mqtt
 
 import (
+	"encoding/binary"
+	"slices"
 	"time"
 
 	"weir/model/cost"
@@ -49,21 +52,24 @@ const (
 	sessionBytes      = 512
 	subscriptionBytes = 256
 	tokenBytes        = 128
-	packetIDBytes     = 32
+	packetIDBytes     = 48
 	retainedBytes     = 192
 )
 
 // Table holds the MQTT state of one account. It is not safe for concurrent use.
 type Table struct {
 	stream Stream
-	// bytesMax and queuedMax are StateBytesMax and QueuedMax, except in tests.
-	bytesMax, queuedMax int
+	// These are StateBytesMax, QueuedMax, stepsPerCommand and queuedPerSection, except in tests.
+	bytesMax, queuedMax, stepsMax int
+	run                           uint64
 
 	// serial is the last number that was given to a session, or to a choice within a shared subscription.
-	serial   uint64
-	gateways []*Gateway // ascending by server
-	sessions slots[Session]
-	retained slots[retained]
+	serial uint64
+	// lastShared is the last number that was given to a shared subscription.
+	lastShared uint32
+	gateways   []*Gateway // ascending by server
+	sessions   slots[Session]
+	retained   slots[retained]
 
 	// The following is derived from the above.
 
@@ -77,10 +83,14 @@ type Table struct {
 	bytes, queued  int
 	// sum adds up the hashes of the sessions and of the retained messages.
 	sum uint64
+	// loaded are the sections with runs of queues, until Restored.
+	loaded map[uint64][]Queued
 
 	// touched are the sessions that the current command has changed, and work is what it has cost.
 	touched []*Session
 	work    cost.Work
+	// steps counts the messages and subscriptions that it has visited. Unlike work it is part of the rules.
+	steps   int
 	op      Op
 	scratch []byte
 }
@@ -88,8 +98,8 @@ type Table struct {
 // New returns an empty table.
 func New(stream Stream) *Table {
 	return &Table{
-		stream: stream, bytesMax: StateBytesMax, queuedMax: QueuedMax, byClientID: map[string]*Session{}, routes: newRoutes(),
-		holders: map[uint64]uint32{},
+		stream: stream, bytesMax: StateBytesMax, queuedMax: QueuedMax, stepsMax: stepsPerCommand, run: queuedPerSection,
+		byClientID: map[string]*Session{}, routes: newRoutes(), holders: map[uint64]uint32{},
 	}
 }
 
@@ -132,6 +142,12 @@ func (t *Table) Estimate(op *Op) cost.Work {
 // timersMax bounds the timers of sessions, and those of retained messages, that one Tick runs.
 const timersMax = 1024
 
+// stepsPerCommand is the number of steps after which a command leaves to Ticks what can wait.
+const stepsPerCommand = 8192
+
+// spent reports whether the current command has to leave to Ticks what can wait.
+func (t *Table) spent() bool { return t.steps >= t.stepsMax }
+
 // Deadline returns when Tick has something to do, in Unix nanoseconds, or 0.
 func (t *Table) Deadline() int64 {
 	sessions, messages := t.sessionTimers.next(), t.retainedTimers.next()
@@ -143,14 +159,18 @@ func (t *Table) Deadline() int64 {
 
 // Tick publishes the wills, and ends the sessions and retained messages, that are due. It returns the work done.
 func (t *Table) Tick() cost.Work {
-	now := t.stream.Now()
-	for n := 0; n < timersMax && t.sessionTimers.due(now); n++ {
-		t.runTimers(t.sessionTimers.first())
-	}
-	for n := 0; n < timersMax && t.retainedTimers.due(now); n++ {
+	t.runDueTimers()
+	for n := 0; n < timersMax && t.retainedTimers.due(t.stream.Now()); n++ {
 		t.dropRetained(t.retainedTimers.first())
 	}
 	return t.endCommand()
+}
+
+// runDueTimers runs the timers of sessions, as many as the command may.
+func (t *Table) runDueTimers() {
+	for n := 0; n < timersMax && !t.spent() && t.sessionTimers.due(t.stream.Now()); n++ {
+		t.runTimers(t.sessionTimers.first())
+	}
 }
 
 // touch notes that a session is about to change.
@@ -163,19 +183,12 @@ func (t *Table) touch(s *Session) {
 
 // endCommand brings the digest and the checkpoint up to date with what a command has changed, reports that, and returns its cost.
 func (t *Table) endCommand() cost.Work {
-	for _, g := range t.gateways {
-		if g.changed {
-			g.changed = false
-			t.stream.Emit(effect.MQTTProgress).Server = g.Server
-			t.stream.Changed(headSection)
-		}
-	}
 	for _, s := range t.touched {
 		s.touched = false
 		t.rehash(s)
 		t.stream.Changed(sessionSection(s.slot))
 		if s.gateway != nil {
-			t.wake(s)
+			s.wake()
 		}
 		if s.dropped > 0 {
 			e := t.stream.Emit(effect.MQTTDropped)
@@ -183,17 +196,39 @@ func (t *Table) endCommand() cost.Work {
 			s.dropped = 0
 		}
 	}
+	for _, g := range t.gateways {
+		t.report(g)
+	}
 	work := t.work + cost.Of(len(t.touched), cost.Wake)
 	clear(t.touched)
 	t.touched = t.touched[:0]
 	t.work = 0
+	t.steps = 0
 	return work
 }
 
-// wake reports that the deliveries of a connection have changed.
-func (t *Table) wake(s *Session) {
-	e := t.stream.Emit(effect.MQTTWake)
-	e.Server, e.Token = s.gateway.Server, uint64(s.conn)
+// report emits what the command has changed for a gateway.
+func (t *Table) report(g *Gateway) {
+	if g.changed {
+		g.changed = false
+		t.stream.Emit(effect.MQTTProgress).Server = g.Server
+		t.stream.Changed(headSection)
+	}
+	if len(g.woken) > 0 {
+		e := t.stream.Emit(effect.MQTTWake)
+		e.Server, e.Payload = g.Server, slices.Clip(g.woken)
+		g.woken = g.woken[len(g.woken):]
+	}
+}
+
+// wake notes that the deliveries of its connection have changed.
+func (s *Session) wake() {
+	const arenaBytes = 4096
+	g := s.gateway
+	if cap(g.woken) == 0 {
+		g.woken = make([]byte, 0, arenaBytes)
+	}
+	g.woken = binary.AppendUvarint(g.woken, uint64(s.conn))
 }
 
 // fits reports whether the state may grow by so many bytes.
@@ -204,6 +239,7 @@ func (t *Table) hold(seq uint64) { t.holders[seq]++ }
 
 // release takes a holder from a stored message, and removes the message with the last one.
 func (t *Table) release(seq uint64) {
+	t.steps++
 	if n := t.holders[seq]; n > 1 {
 		t.holders[seq] = n - 1
 		return

@@ -65,11 +65,11 @@ func (f *fixture) reload(t rapid.TB) {
 	if len(f.sections) == 0 {
 		return
 	}
-	if saved, all := slices.Sorted(maps.Keys(f.sections)), f.Sections(nil, 0); !slices.Equal(saved, all) {
+	if saved, all := slices.Sorted(maps.Keys(f.sections)), slices.Sorted(slices.Values(f.Sections(nil, 0))); !slices.Equal(saved, all) {
 		t.Fatalf("the checkpoint has the sections %x, the table %x", saved, all)
 	}
 	loaded := New(f)
-	loaded.bytesMax, loaded.queuedMax = f.bytesMax, f.queuedMax
+	loaded.bytesMax, loaded.queuedMax, loaded.stepsMax, loaded.run = f.bytesMax, f.queuedMax, f.stepsMax, f.run
 	for section, data := range f.sections {
 		r := fields.NewReader(data)
 		loaded.ReadSection(&r, section)
@@ -118,7 +118,7 @@ func drawMessage(t *rapid.T) Message {
 }
 
 func drawOp(t *rapid.T) Op {
-	kinds := []OpKind{Connect, Connect, Subscribe, Subscribe, Publish, Publish, Publish, Disconnect, Unsubscribe, Release, Ack, Received, Complete, Discard}
+	kinds := []OpKind{Connect, Connect, Subscribe, Subscribe, Publish, Publish, Publish, Disconnect, Unsubscribe, Release, Ack, Received, Complete, Discard, Decline}
 	op := Op{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Conn: ident.Conn(rapid.IntRange(1, 2).Draw(t, "conn"))}
 	expiries := rapid.SampledFrom([]uint32{0, 2, NeverExpires})
 	switch op.Kind {
@@ -139,6 +139,7 @@ func drawOp(t *rapid.T) Op {
 		op.Options = Options{QoS: rapid.Uint8Range(0, 2).Draw(t, "qos"), NoLocal: rapid.Bool().Draw(t, "local"), Identifier: rapid.Uint32Range(0, 1).Draw(t, "id")}
 	case Publish:
 		op.Message, op.CloseIfRefused = drawMessage(t), rapid.Bool().Draw(t, "close")
+		op.Checksum = rapid.Uint32Range(0, 1).Draw(t, "checksum")
 		fallthrough
 	default:
 		op.PacketID = rapid.Uint16Range(1, 4).Draw(t, "packet")
@@ -153,8 +154,9 @@ func TestReplicasAgree(t *testing.T) {
 		plain, shaken := newFixture(), newFixture()
 		both := []*fixture{plain, shaken}
 		bytesMax := rapid.SampledFrom([]int{2500, StateBytesMax}).Draw(t, "bytes")
+		stepsMax, run := rapid.SampledFrom([]int{1, 3, stepsPerCommand}).Draw(t, "steps"), rapid.Uint64Range(1, 3).Draw(t, "run")
 		for _, f := range both {
-			f.bytesMax, f.queuedMax = bytesMax, 6
+			f.bytesMax, f.queuedMax, f.stepsMax, f.run = bytesMax, 6, stepsMax, run
 		}
 		batches := []Batch{{Server: 1, First: 1}, {Server: 2, First: 1}}
 		for range 60 {
@@ -217,7 +219,7 @@ func checkEqual(t *rapid.T, a, b *fixture) {
 		if s.unacked > int(s.window) && !slices.ContainsFunc(s.flight, func(d Delivery) bool { return d.Received }) || s.gateway == nil && s.offered > 0 {
 			t.Fatalf("session %q has %d unacknowledged deliveries in a window of %d", s.clientID, s.unacked, s.window)
 		}
-		if s.gateway != nil && len(s.queue) > 0 && s.offered == len(s.flight) && s.admits(s.queue[0].QoS) {
+		if s.gateway != nil && len(s.queue) > 0 && s.offered == len(s.flight) && s.admits(s.queue[0].QoS) && s.advanceAt == 0 {
 			t.Fatalf("a message waits for session %q, which has room", s.clientID)
 		}
 	}
@@ -232,6 +234,9 @@ func checkLeavesNothing(t *rapid.T, f *fixture) {
 		f.clearRetained([]byte(to))
 	}
 	f.endCommand()
+	for f.sessionTimers.due(f.now) {
+		f.Tick()
+	}
 	if f.Stats() != (Stats{}) || f.bytes != 0 || f.sum != 0 || len(f.sizes) > 0 || f.Deadline() != 0 || f.routes.byPattern.Len() > 0 {
 		t.Fatalf("%+v, %d bytes and the messages %v are left", f.Stats(), f.bytes, f.sizes)
 	}
@@ -357,6 +362,89 @@ func TestATickEndsABoundedNumberOfSessions(t *testing.T) {
 		if got := f.Stats().Sessions; got != left {
 			t.Fatalf("%d sessions are left, want %d", got, left)
 		}
+	}
+}
+
+// tickOut runs the Ticks that are due, from a checkpoint each, and returns how many there were.
+func (f *fixture) tickOut(t *testing.T) (ticks int) {
+	for ; f.Deadline() != 0 && f.Deadline() <= f.now; ticks++ {
+		f.reload(t)
+		f.Tick()
+	}
+	return ticks
+}
+
+func TestAnExpulsionLeavesMostWillsToTicks(t *testing.T) {
+	const sessions = 2*timersMax + 1
+	f := newFixture()
+	f.do(connectOp(1, "watcher"), subscribeOp(1, "w"))
+	for i := range sessions {
+		op := connectOp(ident.Conn(i+2), time.Duration(i).String())
+		op.Login.SessionExpiry = 0
+		op.Login.Will = &Message{Subject: []byte("w"), QoS: 1}
+		f.do(op)
+	}
+	f.ExpelAll()
+	if got := f.Stats(); got.Connected != 0 || got.Queued != timersMax {
+		t.Fatalf("after the expulsion: %+v", got)
+	}
+	f.tickOut(t)
+	if got := f.Stats(); got.Sessions != 1 || got.Queued != sessions {
+		t.Fatalf("after the Ticks: %+v", got)
+	}
+}
+
+// withLongQueue returns a table in which the messages for the session "a" take three commands to give up.
+func withLongQueue(expiry uint32) *fixture {
+	f := newFixture()
+	f.do(connectOp(1, "a"), subscribeOp(1, "t"), Op{Kind: Disconnect, Conn: 1, SessionExpiry: NeverExpires}, connectOp(2, "publisher"))
+	op := publishOp(2, "t", 1, 1)
+	op.Message.Expiry = expiry
+	f.do(slices.Repeat([]Op{op}, 2*stepsPerCommand+1)...)
+	return f
+}
+
+func TestACleanStartLeavesALongQueueToTicks(t *testing.T) {
+	f := withLongQueue(0)
+	op := connectOp(1, "a")
+	op.Login.Clean = true
+	if got := f.do(op); got != Done || f.Gateway(1).Session(1).Behind() || len(f.sizes) <= stepsPerCommand {
+		t.Fatalf("%v, and %d messages are stored", got, len(f.sizes))
+	}
+	if ticks := f.tickOut(t); ticks != 2 || len(f.sizes) != 0 || f.Stats() != (Stats{Sessions: 2, Connected: 2}) {
+		t.Fatalf("after %d Ticks %d messages are stored: %+v", ticks, len(f.sizes), f.Stats())
+	}
+}
+
+func TestAConnectLeavesManyExpiredMessagesToTicks(t *testing.T) {
+	f := withLongQueue(1)
+	f.do(publishOp(2, "t", 1, 1))
+	f.now += int64(time.Second)
+	f.do(connectOp(1, "a"))
+	ticks := f.tickOut(t)
+	if offered := f.Gateway(1).Session(1).Offered(0); ticks != 2 || len(offered) != 1 || offered[0].Seq != f.last {
+		t.Fatalf("after %d Ticks %+v are offered", ticks, offered)
+	}
+}
+
+func TestACheckpointWritesLittleOfALongQueueAgain(t *testing.T) {
+	f := withLongQueue(0)
+	f.reload(t)
+	op := connectOp(1, "a")
+	op.Login.Window = 1
+	f.do(op, publishOp(2, "t", 1, 1))
+	written := 0
+	for section := range f.changed {
+		data, _ := f.AppendSection(nil, section)
+		written += len(data)
+	}
+	if most := 10 * queuedPerSection; written > most {
+		t.Errorf("%d bytes are written, want at most %d", written, most)
+	}
+	digest := f.Digest()
+	f.reload(t)
+	if f.Digest() != digest || !slices.IsSortedFunc(f.byClientID["a"].queue, func(a, b Queued) int { return int(a.Seq) - int(b.Seq) }) {
+		t.Error("the checkpoint has another queue")
 	}
 }
 

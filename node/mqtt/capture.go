@@ -16,7 +16,7 @@ import (
 // If a stream captures the topic of a message, the PUBACK or PUBREC waits for its PubAck. When none comes the connection is closed, and
 // the client sends the message again. At QoS 2 it has a message id that is the same at every server, so the stream stores it once.
 
-var errUncaptured = errors.New("the stream that captures a topic has not acknowledged a message")
+var errUncaptured = errors.New("not acknowledged")
 
 // answer is a PUBACK or PUBREC that cannot be sent yet.
 type answer struct {
@@ -24,6 +24,8 @@ type answer struct {
 	qos    uint8
 	id     uint16
 	reason mqttwire.Reason
+	// stream is the name of the one that it waits for.
+	stream string
 	// deadline is the monotonic time until which it waits for a stream, or 0 if it does not.
 	deadline int64
 }
@@ -54,7 +56,7 @@ func (c *client) capture(op *mqtt.Op, token uint64) {
 		c.answer(m.QoS, op.PacketID, mqttwire.Success)
 		return
 	}
-	a := &answer{client: c, qos: m.QoS, id: op.PacketID, deadline: s.Step.Mono + int64(s.timeout())}
+	a := &answer{client: c, qos: m.QoS, id: op.PacketID, stream: g.Entry.Name, deadline: s.Step.Mono + int64(s.timeout())}
 	c.answers = append(c.answers, a)
 	s.reply = strconv.AppendUint(append(s.reply[:0], l.inbox...), l.captures.first+uint64(len(l.captures.waiting)), 10)
 	l.captures.waiting = append(l.captures.waiting, a)
@@ -84,7 +86,7 @@ func (cs *captures) answered(token []byte, m *subs.Message) {
 		a.reason = mqttwire.ImplementationSpecificError
 		cs.end(a)
 	default: // 3.1.1 cannot refuse a message, and at QoS 2 the session has accepted it already
-		cs.fail(a, fmt.Errorf("the stream that captures a topic has refused a message: %s", ack.Error.Description))
+		cs.fail(a, fmt.Errorf("refused: %s; the client cannot be told, and will repeat the message until the stream takes it", ack.Error.Description))
 	}
 }
 
@@ -98,7 +100,7 @@ func (cs *captures) expire(now int64) {
 // fail closes the client of an answer.
 func (cs *captures) fail(a *answer, why error) {
 	a.client.uncaptured = true
-	a.client.unavailable(why)
+	a.client.unavailable(fmt.Errorf("a message of client %.256q for the stream %s was %w", a.client.session.ClientID(), a.stream, why))
 	cs.end(a)
 }
 

@@ -47,6 +47,8 @@ type server struct {
 	stalled bool
 	inputs  []event.Input
 	peers   map[ident.Conn]endpoint
+	// longestStep is in real time, for benchmarks.
+	longestStep time.Duration
 }
 
 // endpoint is the far end of a connection.
@@ -204,7 +206,9 @@ func (s *server) step() bool {
 	if len(inputs) == 0 && (s.wakeAt == 0 || s.wakeAt > s.cluster.now.Mono) {
 		return false
 	}
+	began := time.Now()
 	s.node.StepAll(inputs)
+	s.longestStep = max(s.longestStep, time.Since(began))
 	return true
 }
 

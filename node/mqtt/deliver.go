@@ -81,7 +81,7 @@ func (c *client) deliver(number uint64, d *linkwire.Delivery) {
 		// The client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL.
 		c.link.submit(c, &mqtt.Op{Kind: mqtt.Received, PacketID: id}, true)
 	default:
-		c.link.submit(c, &mqtt.Op{Kind: mqtt.Discard, PacketID: id}, true)
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Decline, PacketID: id}, true)
 	}
 }
 

@@ -1,8 +1,10 @@
 package mqtt_test
 
 import (
+	"context"
 	"fmt"
 	"runtime"
+	"runtime/pprof"
 	"slices"
 	"strconv"
 	"strings"
@@ -234,5 +236,62 @@ func BenchmarkPublish(b *testing.B) {
 				c.wait(5 * time.Millisecond)
 			}
 		})
+	}
+}
+
+// BenchmarkLongestStep reports the longest step of a server that holds 100,000 sessions, or a full queue, while something concerns all of them.
+// Run it with -benchtime 1x.
+func BenchmarkLongestStep(b *testing.B) {
+	const sessions, batch = 100_000, 1000
+	c := newCluster(b, 1, unchanged)
+	s := c.servers[0]
+	measure := func(name string, do func()) {
+		runtime.GC()
+		s.longestStep = 0
+		pprof.Do(b.Context(), pprof.Labels("phase", name), func(context.Context) {
+			do()
+			c.wait(5 * time.Second)
+		})
+		b.ReportMetric(float64(s.longestStep.Milliseconds()), "ms/"+name)
+	}
+	silent := func() *device {
+		d := newDevice(s, mqttwire.V311)
+		d.onPacket = func(*mqttwire.Packet) {}
+		return d
+	}
+	join := func(clientID string, clean bool, filter string) *device {
+		d, p := silent(), connectPacket(clientID, mqttwire.V311)
+		p.Connect.CleanStart = clean
+		p.Connect.Will = &mqttwire.Will{Topic: []byte("status/" + clientID), Payload: []byte("gone"), QoS: 1, Retain: true}
+		d.send(p, subscribePacket(filter, 1))
+		return d
+	}
+	for b.Loop() {
+		for i := range sessions {
+			join(strconv.Itoa(i), true, "t")
+			if i%batch == 0 {
+				c.wait(5 * time.Millisecond)
+			}
+		}
+		publisher := join("publisher", true, "none")
+		c.wait(time.Second)
+		measure("broadcast", func() { publisher.send(publishes(1, 1, 0, sameTopic)...) })
+		s.kill()
+		s.start()
+		c.wait(time.Second)
+		measure("expulsion", func() { publisher = join("publisher", true, "none") })
+		measure("retained", func() { join("watcher", true, "status/#") })
+
+		absent := join("absent", false, "t")
+		c.wait(time.Second)
+		absent.drop()
+		packets := publishes(batch, 1, 0, sameTopic)
+		measure("queueing", func() {
+			for range mqtt.MaxQueuedDefault / batch {
+				publisher.send(packets...)
+				c.wait(5 * time.Millisecond)
+			}
+		})
+		measure("clean-start", func() { join("absent", true, "none") })
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 
 	"weir/model/mqtt"
 	"weir/model/subject"
@@ -72,9 +73,18 @@ func (c *client) publish(p *mqttwire.Packet) {
 			c.logged = &subjectSet{}
 		}
 		c.logged.add(m.Subject)
-		c.link.submit(c, &mqtt.Op{Kind: mqtt.Publish, PacketID: p.ID, Message: m, CloseIfRefused: m.QoS > 0 && !c.v5()}, true)
+		op := mqtt.Op{Kind: mqtt.Publish, PacketID: p.ID, Message: m, CloseIfRefused: m.QoS > 0 && !c.v5()}
+		if m.QoS == 2 {
+			op.Checksum = checksum(topic, p.Payload)
+		}
+		c.link.submit(c, &op, true)
 		c.barrier = c.link.last()
 	}
+}
+
+// checksum returns mqtt.Op.Checksum. It is part of the rules, since all servers must compute the same.
+func checksum(topic, payload []byte) uint32 {
+	return crc32.Update(crc32.Checksum(topic, castagnoli)+uint32(len(topic)), castagnoli, payload)
 }
 
 // checkVersion5 holds a PUBLISH to the limits that CONNACK has announced, and returns its topic. It closes a client that exceeds one.

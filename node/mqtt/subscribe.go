@@ -104,7 +104,7 @@ func (c *client) permitted(f mqtt.Filter) bool {
 }
 
 // forbidden handles a subscription of the session that its present user may not have. It stays, and delivers nothing. But a shared one is
-// ended, since its share of the messages would be lost to the other members.
+// ended, since its share of the messages would wait for it, only to be declined.
 func (c *client) forbidden(f mqtt.Filter) {
 	if f.Group != "" && c.phase == open {
 		c.link.submit(c, &mqtt.Op{Kind: mqtt.Unsubscribe, Filter: f}, true)

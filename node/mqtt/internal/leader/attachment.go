@@ -191,7 +191,7 @@ func (a *attachment) serve(conn ident.Conn, budget cost.Work) (work cost.Work) {
 func (a *attachment) appendDelivery(dst []byte, conn ident.Conn, s *mqtt.Session, d *mqtt.Delivery, m *msgstore.Msg) []byte {
 	e := linkwire.Event{Kind: linkwire.Deliver, Conn: conn, Number: d.Number, Delivery: linkwire.Delivery{
 		QoS: d.QoS, Retain: d.Retain, Redelivered: s.Redelivered(d), Received: d.Received, Behind: s.Behind(), Identifier: d.Identifier,
-		Group:   []byte(s.SharedFilter(&d.Queued).Group),
+		Group:   []byte(a.hub.group.Stream.MQTT().SharedFilter(&d.Queued).Group),
 		Subject: bytes.TrimPrefix(m.Subject, []byte(stream.MQTTPrefix)), Header: m.Header, Payload: m.Payload,
 	}}
 	if d.Expires != 0 {

@@ -15,6 +15,7 @@ import (
 
 	"weir/model/cost"
 	"weir/model/effect"
+	"weir/model/fields"
 	"weir/model/mqtt"
 	"weir/node/internal/limits"
 	"weir/node/internal/peers"
@@ -130,7 +131,9 @@ func (l *Leader) Effect(g *multiraft.Group, f *effect.Effect) {
 	case f.Kind == effect.MQTTDropped:
 		l.Step.Reached(limits.MQTTQueue, g.Entry.Account, f.Name)
 	case f.Kind == effect.MQTTWake && a != nil:
-		a.wake(ident.Conn(f.Token))
+		for r := fields.NewReader(f.Payload); r.Len() > 0; {
+			a.wake(ident.Conn(r.Uvarint()))
+		}
 	case f.Kind == effect.MQTTProgress:
 		l.armCheck()
 		if a != nil {

@@ -1,0 +1,110 @@
+package mqtt
+
+import "weir/model/cost"
+
+// A message that is queued for a member of a shared subscription carries the number of that subscription. So it can go to another member
+// even when the first has unsubscribed.
+
+// numberOf returns the number for a new member of a shared subscription, and 0 for another filter.
+func (t *Table) numberOf(f Filter) uint32 {
+	if f.Group == "" {
+		return 0
+	}
+	if r := t.routes.byFilter[f]; r != nil {
+		return r.members[0].shared
+	}
+	t.lastShared++
+	for t.lastShared == 0 || t.routes.byShared[t.lastShared] != nil {
+		t.lastShared++
+	}
+	return t.lastShared
+}
+
+// SharedFilter returns the filter of the shared subscription for which a message was queued. It is zero for other messages, and once
+// the last member has left.
+func (t *Table) SharedFilter(m *Queued) Filter {
+	if r := t.routes.byShared[m.shared]; r != nil {
+		return r.filter
+	}
+	return Filter{}
+}
+
+func (r *route) noteChosen(sub *Subscription) {
+	if sub.chosen != 0 && (r.last == nil || sub.chosen > r.last.chosen) {
+		r.last = sub
+	}
+}
+
+// choose returns the member of a shared subscription that gets the next message. The members take turns, but one that can take it at once
+// goes before one that is connected and has the shortest queue, and that before one that is not connected.
+func (r *route) choose() (best *Subscription, examined int) {
+	start := 0
+	if r.last != nil {
+		start = r.find(r.last.session) + 1
+	}
+	for i := range r.members {
+		sub := r.members[(start+i)%len(r.members)]
+		s := sub.session
+		if s.gateway != nil && len(s.queue) == 0 && s.admits(sub.Options.QoS) {
+			return sub, i + 1
+		}
+		if best == nil || s.gateway != nil && (best.session.gateway == nil || len(s.queue) < len(best.session.queue)) {
+			best = sub
+		}
+	}
+	return best, len(r.members)
+}
+
+// share queues a message for one member of a shared subscription.
+func (t *Table) share(r *route, m Queued) {
+	sub, examined := r.choose()
+	t.work += cost.Of(examined, cost.Examine)
+	t.steps += examined
+	s := sub.session
+	t.touch(s)
+	t.serial++
+	t.stream.Changed(headSection)
+	s.parts -= t.hashSubscription(sub)
+	sub.chosen = t.serial
+	s.parts += t.hashSubscription(sub)
+	r.last = sub
+	m.shared = sub.shared
+	m.round = 0
+	t.forward(sub, m)
+}
+
+// handOver gives a message of a session that has ended to another member, if it was queued for a shared subscription.
+func (t *Table) handOver(m Queued) {
+	if r := t.routes.byShared[m.shared]; r != nil {
+		t.share(r, m)
+	}
+}
+
+// The rounds in which a declined message is offered to the members, in their order: first to those that are connected, then to all.
+const (
+	roundOfConnected = iota + 1
+	roundOfAll
+)
+
+// passOn gives a message that a session has declined to the next member, if it was queued for a shared subscription. The table knows no
+// permissions, so it tries one member after another. After both rounds nobody may have the message, and it is dropped.
+func (t *Table) passOn(from *Session, m Queued) {
+	r := t.routes.byShared[m.shared]
+	if r == nil {
+		return
+	}
+	rest := r.members
+	if m.round != 0 {
+		rest = rest[r.find(from):]
+	}
+	for m.round = max(m.round, roundOfConnected); m.round <= roundOfAll; m.round++ {
+		for _, sub := range rest {
+			t.work += cost.Examine
+			if s := sub.session; s != from && (s.gateway != nil || m.round == roundOfAll) {
+				t.forward(sub, m)
+				return
+			}
+		}
+		rest = r.members
+	}
+}
