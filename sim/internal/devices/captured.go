@@ -3,7 +3,6 @@ package devices
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 
 	"weir/sim/internal/response"
@@ -48,7 +47,7 @@ func (f *Fleet) judgeCapturingStream(done func()) {
 	stored := map[string]int{}
 	f.readCaptured(1, stored, func() {
 		// A clock that jumps can end the duplicate window.
-		windowHolds := f.plan.ClocksAgree() && !slices.ContainsFunc(f.plan.Faults, func(fault plan.Fault) bool { return fault.Kind == plan.FaultClock })
+		windowHolds := f.plan.ClocksAgree() && !f.hasFault(plan.FaultClock)
 		for _, m := range f.sent {
 			if strings.HasPrefix(m.topic, capturedTopics) {
 				f.expect(stored[m.payload] > 0 || !m.due, "mqtt-lost", "%s was acknowledged, and is not in the stream that captures it", m.payload)

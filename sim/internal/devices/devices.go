@@ -8,6 +8,7 @@
 package devices
 
 import (
+	"slices"
 	"time"
 
 	"weir/sim/internal/keyed"
@@ -51,6 +52,8 @@ type message struct {
 	number int
 	// due says that it has to arrive: it was acknowledged, or it is a will that nothing has revoked.
 	due bool
+	// mayBeLate says that it was repeated, and that an earlier connection may have been refused it and then been granted later messages.
+	mayBeLate bool
 }
 
 // Start runs the plan's MQTT script.
@@ -142,6 +145,11 @@ func (f *Fleet) newMessage(topic string, qos uint8) *message {
 
 func (m *message) packet(id uint16) *mqttwire.Packet {
 	return &mqttwire.Packet{Type: mqttwire.PUBLISH, QoS: m.qos, ID: id, Topic: []byte(m.topic), Payload: []byte(m.payload)}
+}
+
+// hasFault reports whether the plan has a fault of a kind.
+func (f *Fleet) hasFault(kind string) bool {
+	return slices.ContainsFunc(f.plan.Faults, func(fault plan.Fault) bool { return fault.Kind == kind })
 }
 
 // after runs do later, unless the clients are done by then.

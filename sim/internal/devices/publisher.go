@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/plan"
 	"weir/transport/mqttwire"
 )
 
@@ -47,6 +48,8 @@ func (p *publisher) transmit(o *outgoing) {
 	}
 	packet := o.packet(o.id)
 	packet.Dup = o.sent
+	// In version 5 a connection goes on after a refusal, which is lost if the connection breaks before the client has read it.
+	o.mayBeLate = o.sent && p.version == mqttwire.V5 && p.fleet.hasFault(plan.FaultNoSpace)
 	o.sent = true
 	p.send(packet)
 }

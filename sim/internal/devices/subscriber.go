@@ -137,8 +137,8 @@ func (s *subscriber) consume(m *message) {
 		return // those of different connections have no order
 	}
 	f := flow{m.topic, m.qos}
-	s.fleet.expect(m.number >= s.newest[f], "mqtt-order", "%s got %s after #%d of the same topic and QoS", s.id, m.payload, s.newest[f])
-	s.newest[f] = m.number
+	s.fleet.expect(m.number >= s.newest[f] || m.mayBeLate, "mqtt-order", "%s got %s after #%d of the same topic and QoS", s.id, m.payload, s.newest[f])
+	s.newest[f] = max(s.newest[f], m.number)
 }
 
 // answer acknowledges the oldest delivery.
