@@ -74,3 +74,12 @@ func TestMQTTClientsPresentOnlyAPassword(t *testing.T) {
 		}
 	}
 }
+
+func TestTheCookieOfAnMQTTClientCountsWithoutAPassword(t *testing.T) {
+	a := mustNew(t, Config{Token: "s"})
+	for password, want := range map[string]bool{"": true, "wrong": false} {
+		if _, ok := a.Authenticate(&wire.Connect{Token: "s", Password: password}, &Proof{ConnType: MQTTWebSocket}); ok != want {
+			t.Errorf("with the password %q: %v", password, ok)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/sha256"
 
 	"github.com/nats-io/jwt/v2"
@@ -46,13 +47,13 @@ func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *AuthResult {
 }
 
 // credentials returns what the client presents. MQTT has only a user name and a password, so the password also counts as a token and, with
-// operators, as a user JWT.
+// operators, as a user JWT. Without a password, those from the cookies of a WebSocket request stay.
 func (a *Authenticator) credentials(c *wire.Connect, p *Proof) wire.Connect {
 	presented := *c
 	if p.ConnType.MQTT() {
-		presented.Token = c.Password
+		presented.Token = cmp.Or(c.Password, c.Token)
 		if a.trust != nil {
-			presented.JWT = c.Password
+			presented.JWT = cmp.Or(c.Password, c.JWT)
 		}
 	}
 	return presented
