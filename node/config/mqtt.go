@@ -2,7 +2,9 @@ package config
 
 import (
 	"cmp"
+	"maps"
 	"math"
+	"slices"
 	"time"
 )
 
@@ -106,12 +108,24 @@ func (c *Config) completeMQTT() {
 
 // noticeMQTT reports what nats-server would leave to the JetStream of other servers.
 func (c *Config) noticeMQTT(add func(string, ...any)) {
-	switch m := &c.MQTT; {
-	case m.Port == 0:
-	case !c.JetStream.Enabled:
-		add("MQTT clients will be refused: weir keeps their sessions in its own JetStream, which is not enabled on this server")
-	case m.Domain != "" && m.Domain != c.JetStream.Domain:
-		add("option \"js_domain\" has no effect in weir: MQTT sessions are kept in the server's own JetStream, not in domain %q", m.Domain)
+	m := &c.MQTT
+	if m.Port == 0 {
+		return
+	}
+	if !c.JetStream.Enabled {
+		add("MQTT clients will be refused: weir keeps their sessions in the JetStream of the server that they connect to, not in that of a hub " +
+			"or of other members; add a jetstream block, or move the mqtt block to a server that has one")
+		return
+	}
+	if m.Domain != "" && m.Domain != c.JetStream.Domain {
+		add("option \"js_domain\" has no effect in weir: MQTT sessions and retained messages are kept in the server's own JetStream, "+
+			"not in domain %q, so accounts with MQTT clients need JetStream here", m.Domain)
+	}
+	for _, account := range slices.Sorted(maps.Keys(c.JetStream.DefaultDomains)) {
+		if domain := c.JetStream.DefaultDomains[account]; domain != "" && domain != c.JetStream.Domain {
+			add("default_js_domain does not apply to MQTT: account %q needs JetStream on this server, not in domain %q, or its MQTT clients are refused",
+				account, domain)
+		}
 	}
 }
 
