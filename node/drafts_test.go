@@ -71,6 +71,35 @@ func TestLargePayloadsAreWrittenOnce(t *testing.T) {
 	r.expectDrafted("abcd-")
 }
 
+// TestBulkLoadIsWrittenOnce keeps the default sizes, at which an append is larger than what a step applies, and checkpoints fall due in the
+// middle of one.
+func TestBulkLoadIsWrittenOnce(t *testing.T) {
+	const burstBytes, bursts = 6 << 20, 4
+	for _, size := range []int{64 << 10, 1 << 20} {
+		r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = burstBytes * 3 / 2 })
+		r.open(1, `"headers":true`)
+		r.send(1, "SUB in.> 1\r\n")
+		r.pub(1, "$JS.API.STREAM.CREATE.S", "in.x", `{"name":"S","subjects":["s"]}`)
+		burst := strings.Repeat(fmt.Sprintf("PUB s in.x %d\r\n%s\r\n", size, strings.Repeat("x", size)), burstBytes/size)
+		written := 0
+		r.disk.OnOp(func(op memfs.Op) {
+			if op.Kind == memfs.OpWrite {
+				written += int(op.Len)
+			}
+		})
+		for range bursts {
+			r.send(1, burst)
+			r.sleep(100e6)
+		}
+		if acks := strings.Count(r.read(1), `"seq"`); acks != bursts*burstBytes/size {
+			t.Fatalf("%d messages of %d bytes are acknowledged", acks, size)
+		}
+		if ratio := float64(written) / (bursts * burstBytes); ratio > 1.1 {
+			t.Errorf("%.2f bytes are written per byte of payloads of %d bytes", ratio, size)
+		}
+	}
+}
+
 func TestRefutedDraftIsRemovedAfterACheckpoint(t *testing.T) {
 	for published, stored := range map[string]string{"abac": "abc-", "aba": "ab-"} { // order-free: independent cases
 		r := newDraftRig(t)

@@ -164,6 +164,9 @@ func (x *Index) StartEntry(index uint64) {
 	x.drafts.entry = index
 }
 
+// InDraft reports whether some, but not all messages of a draft have been appended. TakeWrites would now refute it.
+func (x *Index) InDraft() bool { return len(x.drafts.pending) > 0 && x.drafts.pending[0].matched > 0 }
+
 // expire refutes the drafts that still expect a message from an entry up to index.
 func (q *drafts) expire(index uint64) {
 	for len(q.pending) > 0 && q.pending[0].Messages[q.pending[0].matched].Entry <= index {

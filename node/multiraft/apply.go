@@ -155,12 +155,14 @@ func (gs *Groups) overBudget(g *Group) bool {
 	if g.Account == nil || g.Replica.IsLeader() && !g.Replica.Serving() {
 		return false // every client of the stream waits for a new leader to catch up
 	}
-	limit := fairshare.ApplyAlone
 	// A memory stream has no sync that would slow its publishers down, so its entries would pile up under the lower limit.
 	if gs.accounts.Shared() && !g.Replica.Volatile() && !gs.accounts.Turns.Alone(g.Account.Name(), gs.step.Mono) {
-		limit = fairshare.ApplyShared
+		return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, fairshare.ApplyShared)
 	}
-	return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, limit)
+	if g.Index.InDraft() {
+		return false // the end of the step would write the payloads a second time, which costs more than the rest of this one append
+	}
+	return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, fairshare.ApplyAlone)
 }
 
 // applyPostponed does one slice of background work, and continues applying the entries that earlier steps deferred.
