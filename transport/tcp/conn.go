@@ -201,8 +201,12 @@ func (c *Conn) serveNATS(reader io.Reader) {
 		if !decompressing && c.compressor.active() {
 			decompressing, reader, buffer = true, c.startDecompressing(reader), make([]byte, ReadBufferMax)
 		}
-		n, err := reader.Read(buffer)
-		if n > 0 && !c.parse(buffer[:n], &ops) {
+		into := buffer
+		if space := c.parser.PayloadSpace(); len(space) > len(buffer) {
+			into = space
+		}
+		n, err := reader.Read(into)
+		if n > 0 && !c.parse(into[:n], &ops) {
 			return
 		}
 		if err != nil {
@@ -212,7 +216,7 @@ func (c *Conn) serveNATS(reader io.Reader) {
 		if !c.waitStalled() {
 			return
 		}
-		if n == len(buffer) && len(buffer) < ReadBufferMax {
+		if n >= len(buffer) && len(buffer) < ReadBufferMax {
 			buffer = make([]byte, 2*len(buffer))
 		}
 	}

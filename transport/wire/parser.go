@@ -127,7 +127,7 @@ func (p *Parser) HeldBytes() int { return cap(p.carry) + cap(p.given) }
 //
 // The slices of the operations alias chunk or the parser's memory and are valid until the next call.
 func (p *Parser) Feed(chunk []byte, ops []Op) (out []Op, n int, err error) {
-	p.reclaim()
+	p.reclaim(len(chunk))
 	batchEnd := len(ops) + BatchMax
 	for n < len(chunk) && len(ops) < batchEnd && p.failure == 0 {
 		before := len(ops)
@@ -150,9 +150,10 @@ func (p *Parser) Feed(chunk []byte, ops []Op) (out []Op, n int, err error) {
 }
 
 // reclaim takes back the buffer of the operation that the caller has finished. A large one is reused for the operation in progress, so that
-// a run of large messages needs one large buffer and no allocation; when nothing is in progress, large buffers are released.
-func (p *Parser) reclaim() {
-	if p.phase == phaseIdle {
+// a run of large messages needs one large buffer and no allocation. Large buffers are released when nothing is in progress and the next chunk
+// is too short to suggest another large message.
+func (p *Parser) reclaim(chunkBytes int) {
+	if p.phase == phaseIdle && chunkBytes < carryKeptBytes/4 {
 		if cap(p.carry) > carryKeptBytes {
 			p.carry = nil
 		}
@@ -241,13 +242,26 @@ func (p *Parser) takePayload(data []byte) int {
 		copy(grown, p.carry)
 		p.carry = grown
 	}
-	p.carry = append(p.carry, data[:n]...)
+	if space := p.PayloadSpace(); n > 0 && len(space) >= n && &space[0] == &data[0] {
+		p.carry = p.carry[:len(p.carry)+n]
+	} else {
+		p.carry = append(p.carry, data[:n]...)
+	}
 	p.missingBytes -= n
 	if p.missingBytes == 1 && p.carry[len(p.carry)-1] != '\r' {
 		// Fail now: a client that ends lines with LF alone would otherwise wait forever.
 		p.failure = FailureVerb
 	}
 	return n
+}
+
+// PayloadSpace returns the memory that the parser has for the next bytes of an incomplete payload, which may be none. Bytes that are read into
+// its start and then passed to Feed need no copy. It is valid until that call, and too short to complete the operation.
+func (p *Parser) PayloadSpace() []byte {
+	if p.phase != phasePayload || p.missingBytes <= len("\r\n") {
+		return nil
+	}
+	return p.carry[len(p.carry):min(len(p.carry)+p.missingBytes-len("\r\n"), cap(p.carry))]
 }
 
 // completePayload yields the carried message; its control line is parsed a second time, now for its arguments.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -297,6 +298,67 @@ func TestPayloadGrowsWithBytesReceived(t *testing.T) {
 	}
 	if p.HeldBytes() > 1_000_100 {
 		t.Fatalf("holds %d bytes, more than the operation", p.HeldBytes())
+	}
+}
+
+func TestPayloadsAreReadInPlace(t *testing.T) {
+	random := rand.New(rand.NewPCG(12, 0))
+	var payloads [][]byte
+	var stream []byte
+	total := 0
+	for range 40 {
+		payload := make([]byte, random.IntN(300_000))
+		for i := range payload {
+			payload[i] = byte(random.Uint32())
+		}
+		payloads = append(payloads, payload)
+		stream = fmt.Appendf(stream, "PUB foo %d\r\n%s\r\n", len(payload), payload)
+		total += len(payload)
+	}
+	p := NewParser(Limits{ControlLineBytes: 100, PayloadBytes: 1 << 20})
+	buffer := make([]byte, 20_000)
+	inPlace := 0
+	for len(stream) > 0 {
+		into := p.PayloadSpace()
+		if len(into) == 0 {
+			into = buffer
+		}
+		n := copy(into[:min(len(into), 1+random.IntN(100_000))], stream)
+		stream = stream[n:]
+		if &into[0] != &buffer[0] {
+			inPlace += n
+		}
+		ops, used, err := p.Feed(into[:n], nil)
+		if used != n || err != nil {
+			t.Fatalf("%d of %d bytes are taken: %v", used, n, err)
+		}
+		for _, op := range ops {
+			if !bytes.Equal(op.Payload, payloads[0]) {
+				t.Fatalf("a payload of %d bytes has changed", len(payloads[0]))
+			}
+			payloads = payloads[1:]
+		}
+	}
+	if len(payloads) > 0 || inPlace < total/2 {
+		t.Errorf("%d messages are missing; %d of %d bytes were read in place", len(payloads), inPlace, total)
+	}
+}
+
+func TestRunOfLargeMessagesReusesItsBuffer(t *testing.T) {
+	const size, chunk = 1 << 20, 64 << 10
+	message := fmt.Appendf(nil, "PUB foo %d\r\n%s\r\n", size, make([]byte, size))
+	p := NewParser(Limits{ControlLineBytes: 100, PayloadBytes: size})
+	ops := make([]Op, 0, 1)
+	allocations := testing.AllocsPerRun(3, func() {
+		for piece := range slices.Chunk(message, chunk) {
+			ops, _, _ = p.Feed(piece, ops[:0])
+		}
+	})
+	if len(ops) != 1 || allocations > 0 {
+		t.Errorf("%d operations, %v allocations for each", len(ops), allocations)
+	}
+	if _, _, err := p.Feed([]byte("PING\r\n"), nil); err != nil || p.HeldBytes() > carryKeptBytes {
+		t.Errorf("holds %d bytes afterwards: %v", p.HeldBytes(), err)
 	}
 }
 
