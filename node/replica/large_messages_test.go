@@ -138,3 +138,44 @@ func TestLargeMessagesReachNewMembers(t *testing.T) {
 		t.Errorf("%d messages to the new member are without the entry", len(queue))
 	}
 }
+
+// It does the same with a full batch of medium messages, but copies a short batch, whose buffer is mostly unused.
+func TestFullBatchesBecomeEntries(t *testing.T) {
+	s := &writes{}
+	r, err := New(Config{Group: 7, ID: 1, Members: []Member{{ID: 1, Server: 1}}, Machine: &idler{}, Boot: 1, Load: &Load{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Start(s, s)
+	for !r.Serving() {
+		r.Persisted(s.tickets, s)
+	}
+	s.entries = nil
+	const count = 520
+	payload := make([]byte, mediumBytesMin)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for i := range count {
+		payload[0] = byte(i)
+		r.Proposals.Publish(&Published{Subject: []byte("s.a"), Payload: payload})
+	}
+	r.Flush(event.Time{Wall: 5}, s)
+	runtime.ReadMemStats(&after)
+	if got := float64(after.TotalAlloc-before.TotalAlloc) / (count * mediumBytesMin); got > 1.3 {
+		t.Errorf("entries take %.1f times the size of their messages", got)
+	}
+	found := 0
+	for _, e := range s.entries {
+		if cap(e.Data) > len(e.Data)*3/2 {
+			t.Errorf("entry %d of %d bytes keeps %d", e.Index, len(e.Data), cap(e.Data))
+		}
+		batch, err := command.Read(e.Data)
+		var c command.Command
+		for err == nil && batch.Next(&c) && c.Payload[0] == byte(found) {
+			found++
+		}
+	}
+	if found != count {
+		t.Errorf("the entries hold %d of %d messages", found, count)
+	}
+}

@@ -355,7 +355,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 		bytes, commands = bytes+len(b.data), commands+b.messages
 		command.SetTime(b.data, p.time)
 		p.message.Entries[0].Data = b.data
-		if b.single && p.members.sole && p.members.pending == 0 { // a joining member would be sent the entry at once
+		if b.worthKeeping() && p.members.sole && p.members.pending == 0 { // a joining member would be sent the entry at once
 			p.message.Entries[0].Data = p.withhold(b)
 		}
 		if err := step(p.message); err != nil {

@@ -9,6 +9,11 @@ import (
 	"weir/spec/assert"
 )
 
+// worthKeeping reports whether the entry of b should take over its buffer: a copy would be large, and little of the buffer is unused.
+func (b *Batch) worthKeeping() bool {
+	return b.single || len(b.data) >= mediumBatchBytes/2 && len(b.data) >= cap(b.data)/8*7
+}
+
 // withhold returns only the header of b, to be proposed in place of its data. This avoids the copy that Raft makes of every
 // proposal. restoreWithheld completes the entry before anything reads it.
 func (p *Proposals) withhold(b *Batch) []byte {
