@@ -169,7 +169,7 @@ func (k *Key) parse(data []byte, offset int64) (header, bool) {
 	}
 	sizeAndType := binary.LittleEndian.Uint64(data[16:])
 	length, typ := sizeAndType&(1<<32-1), sizeAndType>>32
-	if typ == 0 || typ > 0xff || length > PayloadBytesMax { // the cheap test first: most of a searched region fails it
+	if !hasType(data) || length > PayloadBytesMax {
 		return header{}, false
 	}
 	sum := binary.LittleEndian.Uint64(data[8:])
@@ -179,10 +179,18 @@ func (k *Key) parse(data []byte, offset int64) (header, bool) {
 	return header{Type(typ), int(length), sum}, true
 }
 
+// hasType reports whether data has a valid type where a header of the current version has one.
+func hasType(data []byte) bool {
+	return len(data) >= HeaderBytes && binary.LittleEndian.Uint32(data[20:])-1 < 0xff
+}
+
 // Find returns the offset in the file of the first good header at or after data[0], which lies at the offset, or false.
 // The payload of the frame found may still be bad.
 func (k *Key) Find(data []byte, offset int64) (int64, bool) {
 	for i := 0; i < len(data); i += Align {
+		if !k.old && !hasType(data[i:]) {
+			continue // nearly all of a searched region fails this test, which costs a fraction of a call
+		}
 		if _, ok := k.parse(data[i:], offset+int64(i)); ok {
 			return offset + int64(i), true
 		}

@@ -205,7 +205,7 @@ func (r *recovery) readHeader(id uint64) (*segmentFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open segment %d: %w", id, err)
 	}
-	r.sizes[id], _ = f.Size() // it only decides which file is reused first
+	r.sizes[id], _ = f.Size() // only a hint: for the size of the buffer, and for which file is reused first
 	page := make([]byte, record.PreambleBytes+record.Size(segmentHeaderBytes))
 	n, err := f.ReadAt(page, 0)
 	if readRefused(err) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"weir/disk/record"
 	"weir/disk/vfs"
@@ -42,11 +41,13 @@ func (r *recovery) load(file *segmentFile) (*scan, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("segment %d: %w", file.id, err), f.Close())
 	}
-	r.buffer = slices.Grow(r.buffer[:0], int(size))[:size]
-	clear(r.buffer)
-	s := &scan{r: r, file: file, data: r.buffer, limit: size, off: framesAt(file.key)}
+	if int64(len(r.buffer)) < size {
+		r.buffer = make([]byte, max(size, r.largestLive())) // new memory costs more than the read that fills it, so take it once
+	}
+	s := &scan{r: r, file: file, data: r.buffer[:size], limit: size, off: framesAt(file.key)}
 	s.info = SegmentInfo{ID: file.id, FileBytes: size}
 	n, err := f.ReadAt(s.data, 0)
+	clear(s.data[n:])
 	for off := int64(n); off < size && err != nil && !errors.Is(err, io.EOF); off += pageBytes {
 		off = off / pageBytes * pageBytes
 		_, err = f.ReadAt(s.data[off:min(off+pageBytes, size)], off)
@@ -60,6 +61,14 @@ func (r *recovery) load(file *segmentFile) (*scan, error) {
 		err = vfs.ErrIO // read on page by page
 	}
 	return s, f.Close()
+}
+
+// largestLive returns the size of the largest segment of the chain.
+func (r *recovery) largestLive() (bytes int64) {
+	for _, file := range r.chain {
+		bytes = max(bytes, r.sizes[file.id])
+	}
+	return bytes
 }
 
 func (s *scan) place() record.Place { return record.Place{Segment: s.file.id, Offset: s.off} }

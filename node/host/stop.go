@@ -147,6 +147,7 @@ func (h *Host) closeStorage() error {
 		h.options.Log.Warn(fmt.Sprintf("%d disk operations are still pending; the next start recovers from the log", left))
 	}
 	if s := h.node.Storage(); s != nil {
+		s.ShedLog()
 		return s.Close()
 	}
 	return nil

@@ -242,6 +242,12 @@ func dataBytes(writes []wal.Write) int {
 // Sync makes the log durable in lazy mode.
 func (s *Storage) Sync() error { return s.log.Sync() }
 
+// ShedLog removes the segments that the log no longer needs, which the next start would otherwise read. Close reports a failure that matters.
+func (s *Storage) ShedLog() {
+	_ = s.log.Sync() // in lazy mode this releases them
+	_ = s.log.Shed()
+}
+
 // IdleLog does a bounded piece of what keeps later appends fast and damage recognisable. The owner calls it when the
 // log has nothing to do, not beside an append; it returns whether there is more to do.
 func (s *Storage) IdleLog() (more bool, err error) {
