@@ -153,6 +153,8 @@ type FollowArgs struct {
 	Previous uint64
 	// After is the sequence after which copying starts.
 	After uint64
+	// Continues says that the origin has the history of Previous, so the mirror keeps its messages. It needs rules.CopiesOutliveRestore.
+	Continues bool
 }
 
 // Command implements Args.
@@ -161,7 +163,11 @@ func (a FollowArgs) Command() Command { return Command{Kind: Follow, Args: a} }
 func (a FollowArgs) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, a.Incarnation)
 	b = binary.AppendUvarint(b, a.Previous)
-	return binary.AppendUvarint(b, a.After)
+	b = binary.AppendUvarint(b, a.After)
+	if a.Continues {
+		b = appendOptional(b, 1)
+	}
+	return b
 }
 
 // FollowSourceArgs are the arguments of FollowSource.
@@ -355,7 +361,7 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 	case PutStream:
 		return PutStreamArgs{Config: r.Bytes(), Version: r.Uvarint()}
 	case Follow:
-		return FollowArgs{Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint()}
+		return FollowArgs{Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint(), Continues: readOptional(r) != 0}
 	case FollowSource:
 		return FollowSourceArgs{
 			Source: string(r.Bytes()), Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint(), Time: int64(readOptional(r)),

@@ -125,6 +125,10 @@ const (
 	// Before, it went on after its sequence in any stream of that name.
 	RestoreChecksOrigins Change = 6
 
+	// CopiesOutliveRestore: Follow can say that the new origin was restored from the previous one, and the mirror then goes on with its
+	// messages. Before, it had to be purged.
+	CopiesOutliveRestore Change = 6
+
 	// RestoreKeepsAllSources: a restore keeps the positions in as many sources as a stream can have. Before, it kept the last 1,024.
 	RestoreKeepsAllSources Change = 6
 

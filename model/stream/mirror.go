@@ -68,7 +68,8 @@ func (m *Machine) SourcePositions() (seqs map[string]uint64, times map[string]in
 // follow points a mirror at an incarnation of its origin.
 func (m *Machine) follow(c command.FollowArgs) {
 	next := source.Position{Incarnation: c.Incarnation, Through: c.After}
-	recreated := m.mirror.Incarnation != 0
+	continues := c.Continues && m.entry.Rules.Has(rules.CopiesOutliveRestore)
+	recreated := m.mirror.Incarnation != 0 && !continues
 	// Messages of two incarnations are never mixed: a mirror must be purged before it follows a recreated origin.
 	if m.config.Mirror == nil || !m.mirror.CanSwitch(c.Previous, next) || recreated && m.index.Len() > 0 {
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
@@ -127,7 +128,8 @@ func (m *Machine) followSource(c command.FollowSourceArgs) {
 	m.entry.Result().Seq = next.Through
 }
 
-// copySource stores the next message of a source. A command without a subject only advances the position.
+// copySource stores the next message of a source. A command without a subject only advances the position; with a time, over a
+// message that the stream has already.
 func (m *Machine) copySource(c *command.Command) {
 	position, known := m.sources.Get(c.Origin.Source)
 	if !known || !position.CanAdvance(source.Position{Incarnation: c.Origin.Incarnation, Through: c.Origin.After}, c.Origin.Seq) {
@@ -136,11 +138,11 @@ func (m *Machine) copySource(c *command.Command) {
 	}
 	if len(c.Subject) == 0 {
 		m.entry.Result().Seq = m.index.Last()
-	} else {
-		if err := m.writer.storeSourced(c); err != nil {
-			m.entry.Reject(err)
-			return
-		}
+	} else if err := m.writer.storeSourced(c); err != nil {
+		m.entry.Reject(err)
+		return
+	}
+	if len(c.Subject) > 0 || c.Origin.Time != 0 {
 		m.noteSourceTime(c.Origin.Source, c.Origin.Time)
 	}
 	position.Through = c.Origin.Seq

@@ -200,8 +200,12 @@ func (r *machineRun) copy() {
 			before = uint64(rapid.IntRange(0, 2).Draw(r.t, "before"))
 		}
 		after := oneOf[uint64](r.t, "after", 0, 0, 3, has.Through+1, 500)
-		r.do(command.FollowArgs{Incarnation: next, Previous: before, After: after}.Command(),
-			fmt.Sprintf("follow %d after %d behind %d", next, before, after), text(r.oracle.Follow(next, before, after), ""))
+		args := command.FollowArgs{Incarnation: next, Previous: before, After: after, Continues: oneOf(r.t, "restored", false, false, true)}
+		follow := r.oracle.Follow
+		if args.Continues {
+			follow = r.oracle.FollowRestored
+		}
+		r.do(args.Command(), fmt.Sprintf("follow %+v", args), text(follow(next, before, after), ""))
 		return
 	}
 	incarnation := has.Incarnation + oneOf[uint64](r.t, "other", 0, 0, 0, 0, 0, 0, 0, 1)

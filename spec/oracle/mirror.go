@@ -33,6 +33,18 @@ func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 	return nil
 }
 
+// FollowRestored is Follow for an origin that was restored from the one before. The mirror keeps what it has.
+func (s *Stream) FollowRestored(incarnation, before, after uint64) *jsapi.Error {
+	if !s.Version.Has(rules.CopiesOutliveRestore) {
+		return s.Follow(incarnation, before, after)
+	}
+	if s.Config.Mirror == nil || incarnation == 0 || incarnation == before || before != s.Copied.Incarnation {
+		return jsapi.CodeStreamSequenceNotMatch.Err()
+	}
+	s.Copied.Incarnation = 0
+	return s.Follow(incarnation, 0, after)
+}
+
 // Copy stores an origin message in a mirror that has copied up to from. An empty subject means that the origin has no message up to the
 // sequence of m.
 func (s *Stream) Copy(incarnation, from uint64, m Message) *jsapi.Error {

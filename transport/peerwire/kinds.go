@@ -56,7 +56,8 @@ const (
 	// Follow requests messages from the leader of a stream, for a mirror or source: Token, Group, Mirror, Filters,
 	// Payload (encoded by node/jetstream/internal/mirror).
 	Follow Kind = 21
-	// Copies answers a Follow: Token, Group, OK (if not, retry later or elsewhere), Reason, Mirror, Payload (a batch of Copy commands).
+	// Copies answers a Follow: Token, Group, OK (if not, retry later or elsewhere), Reason, Mirror, Payload (a batch of Copy commands,
+	// or the mark of a restored origin).
 	Copies Kind = 22
 	// Use reports the sizes of the streams that the sender leads: Payload (triples of group, applied index and bytes, as uvarints).
 	Use Kind = 23

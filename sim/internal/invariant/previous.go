@@ -45,6 +45,10 @@ func tooNewCommand(c *command.Command) string {
 		return fmt.Sprintf("the command %q", c.Kind)
 	}
 	switch args := c.Args.(type) {
+	case command.FollowArgs:
+		if args.Continues {
+			return "an origin that continues another"
+		}
 	case command.FollowSourceArgs:
 		if args.Time != 0 {
 			return "the time of a position in a source"

@@ -165,7 +165,11 @@ func (s *Shadow) copy(c *command.Command) {
 	switch c.Kind {
 	case command.Follow:
 		c := c.Args.(command.FollowArgs)
-		_ = o.Follow(c.Incarnation, c.Previous, c.After)
+		follow := o.Follow
+		if c.Continues {
+			follow = o.FollowRestored
+		}
+		_ = follow(c.Incarnation, c.Previous, c.After)
 	case command.Copy:
 		_ = o.Copy(c.Origin.Incarnation, c.Origin.After, oracle.Message{
 			Seq: c.Origin.Seq, Time: c.Origin.Time, Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload),

@@ -169,6 +169,7 @@ func (c *Copier) Configure(group ident.Group) {
 		}
 		c.releaseConsumer(f)
 	}
+	handOver(c.followers[group], all)
 	c.followers[group] = all
 	if len(all) == 0 {
 		delete(c.followers, group)

@@ -119,7 +119,7 @@ func (c *Copier) feedStart(q *request) uint64 {
 	switch {
 	case q.incarnation == c.env.Incarnation(q.group):
 		return q.after + 1
-	case q.resumes():
+	case q.resumes() || c.continues(q):
 		return c.startOf(q, nil) + 1 // earlier jobs may be ones that it has passed over, and must not be acknowledged
 	}
 	return q.start

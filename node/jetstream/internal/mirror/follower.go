@@ -61,6 +61,8 @@ type follower struct {
 
 	// external is set for an origin in another account or domain.
 	external *external
+	// recent is set for a source with a feed. inherited is that of the source which had the feed before an update, or nil.
+	recent, inherited *recentCopies
 
 	// For Info: the current error, the lag at the last response, and the time of that response (0 before the first).
 	err   *jsapi.Error
@@ -238,7 +240,8 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 func (c *Copier) begin(f *follower, r *response) {
 	into := c.env.Stream(f.group)
 	before := f.copied(into).Incarnation
-	if before != 0 && c.stopAtRecreation(f) {
+	continues := r.continues && r.through >= into.State().LastSeq // this only matters to a mirror
+	if before != 0 && !continues && c.stopAtRecreation(f) {
 		return
 	}
 	if before == 0 && f.source == "" && f.copiedAt(into) != 0 && r.through < into.State().LastSeq {
@@ -247,12 +250,17 @@ func (c *Copier) begin(f *follower, r *response) {
 	}
 	f.scanned = 0
 	f.diverged = false
-	c.propose(f, new(f.followCommand(r.incarnation, before, r.through)), c.applied(f))
+	f.recent = nil
+	c.propose(f, new(f.followCommand(r.incarnation, before, r.through, continues)), c.applied(f))
 }
 
 // proposeMessages proposes the messages of a response. Each names the sequence of the one before, so that it is refused when
 // that was not applied.
 func (c *Copier) proposeMessages(f *follower, r *response) {
+	if !c.prepareRecent(f, r.incarnation) {
+		c.retry(f)
+		return
+	}
 	through := f.copied(c.env.Stream(f.group)).Through
 	var batch command.Reader
 	if len(r.batch) > 0 {
@@ -272,7 +280,12 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		// The origin has checked expectations, and that batches are whole. They mean nothing in the mirror.
 		m.Header = header.DeletePrefix(header.DeletePrefix(m.Header, "Nats-Expected-"), "Nats-Batch-")
 		m.Origin.After, through = through, m.Origin.Seq
-		if f.source != "" {
+		f.recent.propose(&m.Origin)
+		switch {
+		case f.inherited.has(&m.Origin):
+			m = command.Command{Kind: command.CopySource, Origin: m.Origin} // only the position moves
+			m.Origin.Source = []byte(f.source)
+		case f.source != "":
 			f.convertSourced(&m)
 		}
 		c.propose(f, &m, done)
@@ -313,7 +326,11 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 		case result.Err != nil && f.refused == nil:
 			f.refused = result.Err
 		}
-		if f.proposed > 0 || f.ended {
+		if f.proposed > 0 {
+			return
+		}
+		c.settleRecent(f)
+		if f.ended {
 			return
 		}
 		switch refused := f.refused; {

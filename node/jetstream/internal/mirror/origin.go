@@ -86,7 +86,7 @@ func (c *Copier) answer(q *request) (more bool) {
 	}
 	if q.incarnation != incarnation {
 		begin := c.startOf(q, feed)
-		c.respond(q, &response{incarnation: incarnation, through: begin, lag: origin.Behind(begin)})
+		c.respond(q, &response{incarnation: incarnation, through: begin, lag: origin.Behind(begin), continues: c.continues(q)})
 		return false
 	}
 	if !q.verify(origin, feed) {

@@ -59,7 +59,12 @@ type response struct {
 	through, lag uint64
 	// batch has the messages as Copy commands in a batch of package command.
 	batch []byte
+	// continues says that the new incarnation has the same messages up to through as the one that the request named.
+	continues bool
 }
+
+// continuesPayload stands for response.continues in a frame, and is too short for a batch. Only a request with copiedAt is answered so.
+const continuesPayload = "+"
 
 // frame encodes the request for another server.
 func (q *request) frame() *peerwire.Frame {
@@ -101,9 +106,13 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 
 // frame encodes the response for another server.
 func (r *response) frame() *peerwire.Frame {
+	payload := r.batch
+	if r.continues {
+		payload = []byte(continuesPayload)
+	}
 	return &peerwire.Frame{
 		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: ident.Group(r.incarnation),
-		Mirror: peerwire.MirrorPosition{Seq: r.through, Lag: r.lag}, Payload: r.batch,
+		Mirror: peerwire.MirrorPosition{Seq: r.through, Lag: r.lag}, Payload: payload,
 	}
 }
 
@@ -111,5 +120,6 @@ func (r *response) frame() *peerwire.Frame {
 func (c *Copier) HandleResponse(from ident.Server, f *peerwire.Frame) {
 	c.receive(from, &response{
 		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: uint64(f.Group), through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
+		continues: string(f.Payload) == continuesPayload,
 	})
 }

@@ -50,7 +50,7 @@ func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
 	switch {
 	case previous != 0 && previous == q.incarnation && q.source != "":
 		return min(q.position, shared) // the copy has the messages up to there already
-	case q.resumes() && !c.isAnotherStream(q):
+	case c.continues(q) || q.resumes() && !c.isAnotherStream(q):
 		// The origin may come from an older archive than the copy.
 		next := min(q.after, state.LastSeq) + 1
 		if q.copiedAt != 0 {
@@ -66,6 +66,24 @@ func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
 		first = origin.SeqAtTime(q.startTime)
 	}
 	return min(max(first, 1)-1, stream.SeqMax)
+}
+
+// continues reports whether the origin was restored from a backup of the incarnation that the request names. The proof is that the backup
+// has the timestamp of the last message that was copied. An older backup cannot be told from one of another stream.
+func (c *Copier) continues(q *request) bool {
+	origin, entry := c.env.Stream(q.group), c.env.Entry(q.group)
+	if q.incarnation == 0 || q.incarnation == formerIncarnation || q.copiedAt == 0 || origin.Epoch().ID != 0 {
+		return false
+	}
+	// With a clock that is behind, messages from after the restore get that timestamp too.
+	if entry.Created <= q.copiedAt || !wasRestored(entry) {
+		return false
+	}
+	if state := origin.State(); int64(state.LastTime) == q.copiedAt { // a work queue may have removed the message
+		return true
+	}
+	m, stored := origin.Get(origin.SeqAtTime(q.copiedAt))
+	return stored && m.Time == q.copiedAt && m.Seq <= q.position
 }
 
 // isAnotherStream reports whether the origin of a restored copy is not the one that it has copied, although it has messages that are as old.

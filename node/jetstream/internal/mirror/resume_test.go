@@ -106,6 +106,60 @@ func TestMirrorStopsWhenItsOriginUsesLostSequencesAgain(t *testing.T) {
 	}
 }
 
+// restore replaces a stream by one with its present state, under a new group. between runs after the backup.
+func (w *fakeWorld) restore(f *fakeStream, between func()) {
+	name, load := f.machine.Name(), w.save(f)
+	between()
+	load()
+	w.step.Mono++
+	w.groups++
+	entry := *f.entry
+	entry.Group = w.groups
+	entry.Created = w.step.Mono
+	entry.InitialJSON = entry.Config.ForRestore("token").AppendJSON(nil)
+	f.group = entry.Group
+	f.entry = &entry
+	w.lead(name, 1)
+}
+
+func TestRunningCopiesGoOnAfterTheirOriginIsRestored(t *testing.T) {
+	for _, test := range []struct {
+		name              string
+		retention         jsapi.RetentionPolicy
+		mirror            bool
+		afterBackup, want string
+	}{
+		{"source", jsapi.LimitsRetention, false, "", "a b x"},
+		{"mirror", jsapi.LimitsRetention, true, "", "a b x"},
+		{"mirror of a work queue", jsapi.WorkQueueRetention, true, "", "a b x"},
+		{"source ahead of the backup", jsapi.LimitsRetention, false, "c", "a b c a b x"},
+		{"mirror ahead of the backup", jsapi.LimitsRetention, true, "c", "a b c"},
+	} {
+		w, origin := fedWorld(test.retention)
+		config := copying("")
+		config.Name = "N"
+		if test.mirror {
+			config.Mirror = config.Sources[0]
+			config.Sources = nil
+		}
+		w.create(config, 2)
+		copied := w.byName("N")
+		copied.raise()
+		origin.publish("a", "b")
+		w.tick(1e9)
+		w.restore(origin, func() {
+			origin.publish(strings.Fields(test.afterBackup)...)
+			w.tick(1e9)
+		})
+		w.tick(1e9)
+		origin.publish("x")
+		w.tick(2 * retryMaxNanos)
+		if got := copied.subjects(); got != test.want {
+			t.Errorf("%s: it has %q, want %q", test.name, got, test.want)
+		}
+	}
+}
+
 func TestCopiesNoticeThatAnExternalOriginHasLostItsLastMessages(t *testing.T) {
 	for _, isMirror := range []bool{false, true} {
 		w := newWorld()

@@ -62,10 +62,10 @@ func (f *follower) copiedAt(into *stream.Machine) int64 {
 	return int64(state.LastTime) // a mirror keeps the timestamps
 }
 
-// followCommand returns the command that switches from the incarnation previous to another one.
-func (f *follower) followCommand(incarnation, previous, after uint64) command.Command {
+// followCommand returns the command that switches from the incarnation previous to another one. See command.FollowArgs.
+func (f *follower) followCommand(incarnation, previous, after uint64, continues bool) command.Command {
 	if f.source == "" {
-		return command.FollowArgs{Incarnation: incarnation, Previous: previous, After: after}.Command()
+		return command.FollowArgs{Incarnation: incarnation, Previous: previous, After: after, Continues: continues}.Command()
 	}
 	return command.FollowSourceArgs{Source: f.source, Incarnation: incarnation, Previous: previous, After: after}.Command()
 }
