@@ -55,8 +55,8 @@ func (s *writes) Persist(w wal.Write) event.Ticket {
 	return s.instant.Persist(w)
 }
 
-// The only member of a group hands the memory of a large message over to its entry.
-func TestLargeMessagesBecomeEntries(t *testing.T) {
+// servingAlone returns the only member of a group, and what it appends from now on.
+func servingAlone(t *testing.T) (*Replica, *writes) {
 	s := &writes{}
 	r, err := New(Config{Group: 7, ID: 1, Members: []Member{{ID: 1, Server: 1}}, Machine: &idler{}, Boot: 1, Load: &Load{}})
 	if err != nil {
@@ -67,6 +67,12 @@ func TestLargeMessagesBecomeEntries(t *testing.T) {
 		r.Persisted(s.tickets, s)
 	}
 	s.entries = nil
+	return r, s
+}
+
+// The only member of a group hands the memory of a large message over to its entry.
+func TestLargeMessagesBecomeEntries(t *testing.T) {
+	r, s := servingAlone(t)
 	payloads := [][]byte{make([]byte, 1<<20), []byte("small"), make([]byte, 2<<20)}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -141,16 +147,7 @@ func TestLargeMessagesReachNewMembers(t *testing.T) {
 
 // It does the same with a full batch of medium messages, but copies a short batch, whose buffer is mostly unused.
 func TestFullBatchesBecomeEntries(t *testing.T) {
-	s := &writes{}
-	r, err := New(Config{Group: 7, ID: 1, Members: []Member{{ID: 1, Server: 1}}, Machine: &idler{}, Boot: 1, Load: &Load{}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.Start(s, s)
-	for !r.Serving() {
-		r.Persisted(s.tickets, s)
-	}
-	s.entries = nil
+	r, s := servingAlone(t)
 	const count = 520
 	payload := make([]byte, mediumBytesMin)
 	var before, after runtime.MemStats
@@ -177,5 +174,18 @@ func TestFullBatchesBecomeEntries(t *testing.T) {
 	}
 	if found != count {
 		t.Errorf("the entries hold %d of %d messages", found, count)
+	}
+}
+
+func TestGrownBuffersAreReused(t *testing.T) {
+	r, s := servingAlone(t)
+	m := &Published{Subject: []byte("s.a"), Payload: make([]byte, 1000)}
+	for range BatchCommandsMax {
+		r.Proposals.Publish(m)
+	}
+	grown := cap(r.Proposals.open.data)
+	r.Flush(event.Time{Wall: 5}, s)
+	if r.Proposals.Publish(m); cap(r.Proposals.open.data) != grown {
+		t.Errorf("after a batch with room for %d bytes the next has %d", grown, cap(r.Proposals.open.data))
 	}
 }

@@ -9,9 +9,10 @@ import (
 	"weir/spec/assert"
 )
 
-// worthKeeping reports whether the entry of b should take over its buffer: a copy would be large, and little of the buffer is unused.
+// worthKeeping reports whether the entry of b should take over its buffer: a copy would be large, and little of the buffer is unused. A buffer
+// that has grown goes back to the pool, or the next batch would have to grow again.
 func (b *Batch) worthKeeping() bool {
-	return b.single || len(b.data) >= mediumBatchBytes/2 && len(b.data) >= cap(b.data)/8*7
+	return b.single || cap(b.data) == mediumBatchBytes && len(b.data) >= mediumBatchBytes/8*7
 }
 
 // withhold returns only the header of b, to be proposed in place of its data. This avoids the copy that Raft makes of every
