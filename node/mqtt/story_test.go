@@ -35,7 +35,8 @@ import (
 //	NAME unsub FILTER... | puback ID | pubrec ID | pubrel ID | pubcomp ID | ping | disconnect [reason=] | drop
 //	NAME nats [at=SERVER] | send LINE     a NATS client; "|" ends a line of the protocol, and REPLY is the last reply subject that it got
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
-//	restrict     a reload gives the user "demoted" the permissions of "limited"
+//	restrict     a reload gives the user "demoted" the permissions of "limited", and removes the user "removed"
+//	part SERVER  it sends its clients away, as in lame duck mode
 //
 // A line that begins with "&" is followed by the next one at once.
 func TestStories(t *testing.T) {
@@ -74,7 +75,7 @@ func newStory(t *testing.T, d *datadriven.TestData) *story {
 	servers := slices.Clone(s.servers)
 	if len(servers) > 1 && !o.has("hold") {
 		first := newDevice(servers[0], mqttwire.V311)
-		first.send(mqttwire.Packet{Type: mqttwire.CONNECT, Connect: &mqttwire.Connect{Version: mqttwire.V311, CleanStart: true}}, mqttwire.Packet{Type: mqttwire.DISCONNECT})
+		first.send(mqttwire.Packet{Type: mqttwire.CONNECT, Connect: connectOf("first", parseOptions([]string{"user=a"}))}, mqttwire.Packet{Type: mqttwire.DISCONNECT})
 		s.wait(2 * time.Second)
 		at := slices.Index(servers, s.leader())
 		servers[0], servers[at] = servers[at], servers[0]
@@ -122,13 +123,16 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		Publish: auth.Rules{Allow: []string{"open.>"}}, Subscribe: auth.Rules{Allow: []string{"open.>"}, Deny: []string{"open.secret"}},
 	})
 	demoted := auth.User{Name: "demoted", Password: "demoted", Account: "A"}
+	removed := auth.User{Name: "removed", Password: "removed", Account: "A"}
 	if restricted {
 		demoted.Permissions = limited
+		removed.Name = "replacement"
 	}
 	users, err := auth.New(auth.Config{Users: []auth.User{
 		{Name: "a", Password: "a", Account: "A"}, {Name: "limited", Password: "limited", Account: "A", Permissions: limited}, demoted,
 		{Name: "responder", Password: "responder", Account: "A", Permissions: permissions(auth.PermissionsConfig{Responses: &auth.DefaultResponses})},
-		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"},
+		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed,
+		{Name: "sys", Password: "sys", Account: "$SYS"},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -258,6 +262,8 @@ func (s *story) runOnCluster(words []string) bool {
 				s.join(target, other)
 			}
 		}
+	case "part":
+		target.inputs = append(target.inputs, event.Input{Kind: event.Part})
 	case "mute":
 		s.muted[[2]*server{s.named[words[1]], target}] = true
 	case "restrict":
