@@ -57,9 +57,9 @@ func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
 	}
-	g := r.targetGroup(&request)
-	if g != nil && r.groups.Lost(g) {
-		return r.api.Unavailable(&request) != api.NoResponders // no leader will come
+	g, open := r.targetGroup(&request)
+	if !open || g != nil && r.groups.Lost(g) {
+		return r.api.Unavailable(&request) != api.NoResponders // there is no leader to wait for
 	}
 	if g != nil && r.forwarder.Request(g, a, m, path) {
 		return true
@@ -67,16 +67,18 @@ func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward
 	return r.api.Handle(&request) != api.NoResponders
 }
 
-// targetGroup returns the group whose leader must answer a request, or nil if any server can.
-func (r *requests) targetGroup(request *api.Request) *multiraft.Group {
+// targetGroup returns the group whose leader must answer a request, or nil if any server can. open is false for a stream that the
+// catalog has just got, while the change is still being applied to the groups. The API would pass such a request back here for ever.
+func (r *requests) targetGroup(request *api.Request) (g *multiraft.Group, open bool) {
 	if !r.clustered() {
-		return nil
+		return nil, true
 	}
 	id, ok := r.api.Target(request.Account, request.Subject)
 	if !ok {
-		return nil
+		return nil, true
 	}
-	return r.groups.Get(id)
+	g = r.groups.Get(id)
+	return g, g != nil || id == multiraft.CatalogID
 }
 
 // streamOfFlow extracts the stream name from $JS.FC.[<domain>.<account>.]<stream>.<consumer>.<token>.
