@@ -33,8 +33,6 @@
 package checkpoint
 
 import (
-	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -77,7 +75,8 @@ type State struct {
 	Index, Term uint64
 	// Meta are the opaque bytes of the newest update.
 	Meta []byte
-	// Sections are all sections, ascending by id. The caller owns the data of each, and may keep one without the others.
+	// Sections are all sections, ascending by id. The caller owns their data. In a large checkpoint, keeping one may keep a
+	// mebibyte of its neighbours in memory.
 	Sections []Section
 }
 
@@ -131,7 +130,6 @@ func keyOf(secret record.Secret, group ident.Group, generation uint64) *record.K
 type change struct {
 	id uint64
 	place
-	data []byte // only while a state is loaded
 }
 
 // commit is the payload of a frameCommit.
@@ -169,8 +167,9 @@ type file struct {
 	live       int64 // bytes of the frames of the sections
 }
 
-// parse reads a checkpoint file of a group. contents, if not nil, receives the data of its sections.
-func parse(r *reader, group ident.Group, generation uint64, contents map[uint64][]byte) (file, error) {
+// parse reads a checkpoint file of a group. loaded, if not nil, receives its sections.
+func parse(r *reader, group ident.Group, generation uint64, loaded *contents) (file, error) {
+	r.keep = loaded != nil
 	secret, ok := record.ParsePreamble(r.from(0, record.PreambleBytes))
 	f := file{generation: generation, key: keyOf(secret, group, generation), sections: map[uint64]place{}}
 	off, known := int64(0), uint16(versionOld)
@@ -200,8 +199,8 @@ func parse(r *reader, group ident.Group, generation uint64, contents map[uint64]
 		case frame.Type == frameSection && len(frame.Payload) >= 8:
 			section := place{off, uint32(len(frame.Payload) - 8), record.Checksum(0, frame.Payload)}
 			put := change{id: binary.LittleEndian.Uint64(frame.Payload), place: section}
-			if contents != nil {
-				put.data = bytes.Clone(frame.Payload[8:])
+			if loaded != nil {
+				loaded.add(loadedSection{Section{put.id, frame.Payload[8:]}, off, int(at - off)}, r.at)
 			}
 			pending = append(pending, put)
 			continue
@@ -216,8 +215,7 @@ func parse(r *reader, group ident.Group, generation uint64, contents map[uint64]
 			break
 		}
 		c.meta = slices.Clone(c.meta)
-		f.accept(c, frame.End, pending)
-		updateContents(contents, pending)
+		f.accept(c, frame.End, pending, loaded)
 		pending, frames = pending[:0], 0
 	}
 	if f.last.number == 0 {
@@ -230,24 +228,15 @@ func parse(r *reader, group ident.Group, generation uint64, contents map[uint64]
 	return f, nil
 }
 
-func updateContents(contents map[uint64][]byte, changes []change) {
-	if contents == nil {
-		return
-	}
-	for _, ch := range changes {
-		if ch.off == 0 {
-			delete(contents, ch.id)
-		} else {
-			contents[ch.id] = ch.data
-		}
-	}
-}
-
-// accept makes a committed update part of the file.
-func (f *file) accept(c commit, end int64, changes []change) {
+// accept makes a committed update part of the file. loaded, if not nil, loses the sections that it supersedes.
+func (f *file) accept(c commit, end int64, changes []change, loaded *contents) {
 	f.last, f.end = c, end
 	for _, ch := range changes {
-		f.live -= int64(f.sections[ch.id].size(f.key))
+		old := f.sections[ch.id]
+		f.live -= int64(old.size(f.key))
+		if loaded != nil && old.off != 0 {
+			loaded.drop(old.off)
+		}
 		if ch.off == 0 {
 			delete(f.sections, ch.id)
 			continue
@@ -277,17 +266,6 @@ func findLater(r *reader, f *file) (int64, bool) {
 	return 0, false
 }
 
-// state returns the state of a file whose sections have these contents.
-func (f *file) state(contents map[uint64][]byte) State {
-	s := State{Index: f.last.index, Term: f.last.term, Meta: slices.Clone(f.last.meta)}
-	s.Sections = make([]Section, 0, len(f.sections))
-	for id, data := range contents { // order-free: sorted below
-		s.Sections = append(s.Sections, Section{id, data})
-	}
-	slices.SortFunc(s.Sections, func(a, b Section) int { return cmp.Compare(a.ID, b.ID) })
-	return s
-}
-
 // section returns the data in the frame at the place of a section. The error wraps ErrCorrupt when the frame is not the one
 // that was written there.
 func (p place) section(frame []byte, id uint64, key *record.Key) ([]byte, error) {
@@ -299,10 +277,10 @@ func (p place) section(frame []byte, id uint64, key *record.Key) ([]byte, error)
 	return got.Payload[8:len(got.Payload):len(got.Payload)], nil
 }
 
-// readGeneration parses the file of a generation. contents is as for parse.
-func readGeneration(fs vfs.FS, dir string, group ident.Group, generation uint64, contents map[uint64][]byte) (f file, err error) {
+// readGeneration parses the file of a generation. loaded is as for parse.
+func readGeneration(fs vfs.FS, dir string, group ident.Group, generation uint64, loaded *contents) (f file, err error) {
 	err = read(fs, dir, generation, func(r *reader) error {
-		f, err = parse(r, group, generation, contents)
+		f, err = parse(r, group, generation, loaded)
 		if err != nil {
 			return fmt.Errorf("checkpoint %d: %w", generation, err)
 		}

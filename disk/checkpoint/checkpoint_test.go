@@ -317,10 +317,10 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Add(data)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		contents := map[uint64][]byte{}
-		got, err := parse(&reader{size: int64(len(data)), buf: data}, testGroup, 1, contents)
+		var loaded contents
+		got, err := parse(&reader{size: int64(len(data)), buf: data}, testGroup, 1, &loaded)
 		if err == nil {
-			got.state(contents)
+			loaded.finish(got.end)
 		}
 	})
 }

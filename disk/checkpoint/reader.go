@@ -19,6 +19,8 @@ type reader struct {
 	buf  []byte
 	at   int64 // offset of buf[0]
 	err  error
+	// keep gives each piece a buffer of its own, so that what was read stays valid.
+	keep bool
 }
 
 // read calls use with a reader of the file of a generation. An error of the reader takes the place of that of use.
@@ -46,14 +48,14 @@ func readError(generation uint64, err error) error {
 	return fmt.Errorf("read checkpoint %d: %w", generation, err)
 }
 
-// from returns bytes of the file from an offset on: at least n, unless it ends before. They are valid until the next call.
+// from returns bytes of the file from an offset on: at least n, unless it ends before. They are valid until the next call, but see keep.
 func (r *reader) from(off, n int64) []byte {
 	if r.err != nil || off >= r.size {
 		return nil
 	}
 	if off < r.at || min(off+n, r.size) > r.at+int64(len(r.buf)) {
 		length := min(max(n, readBytes), r.size-off)
-		if int64(cap(r.buf)) < length {
+		if r.keep || int64(cap(r.buf)) < length {
 			r.buf = make([]byte, length)
 		}
 		r.buf, r.at = r.buf[:length], off

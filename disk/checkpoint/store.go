@@ -66,13 +66,13 @@ func (s *Store) Load() (State, error) {
 		return State{}, nil
 	}
 	newest := generations[len(generations)-1]
-	contents := make(map[uint64][]byte)
-	f, err := readGeneration(s.fs, s.dir, s.group, newest, contents)
+	var loaded contents
+	f, err := readGeneration(s.fs, s.dir, s.group, newest, &loaded)
 	if err != nil {
 		return State{}, err
 	}
 	s.file, s.old, s.loaded = f, generations[:len(generations)-1], true
-	return f.state(contents), nil
+	return State{Index: f.last.index, Term: f.last.term, Meta: slices.Clone(f.last.meta), Sections: loaded.finish(f.end)}, nil
 }
 
 // Load reads the newest checkpoint of a group in a directory without anything being written, as Store.Load does.
@@ -141,7 +141,7 @@ func (s *Store) write(u *Update) error {
 		s.torn = w.at(len(w.buf))
 		return fmt.Errorf("append to checkpoint %d: %w", s.generation, err)
 	}
-	s.accept(c, w.bufAt, w.changes)
+	s.accept(c, w.bufAt, w.changes, nil)
 	s.buf = w.buf
 	return nil
 }
@@ -299,7 +299,7 @@ func (s *Store) adopt(w *writer, c commit) error {
 	}
 	s.f, s.settled, s.buf = w.f, false, w.buf
 	s.file = file{generation: w.generation, key: w.key, sections: map[uint64]place{}}
-	s.accept(c, w.bufAt, w.changes)
+	s.accept(c, w.bufAt, w.changes, nil)
 	return closed
 }
 
