@@ -31,15 +31,17 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 		return nil, event.ErrNotStaged
 	}
 	sections := st.allSections()
-	if err := loadState(&op.Snapshot, sections); err != nil {
+	state, err := loadState(&op.Snapshot, sections)
+	if err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
 	s.unpinGroup(op.Group)
 	if err := st.durable(s, g); err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
-	err := g.checkpoints.Replace(&checkpoint.Replacement{
-		Index: st.manifest.Index, Term: st.manifest.Term, Meta: installMeta(st.number), Sections: sections,
+	state.Meta = installMeta(st.number)
+	err = g.checkpoints.Replace(&checkpoint.Replacement{
+		Index: st.manifest.Index, Term: st.manifest.Term, Meta: state.Meta, Sections: sections,
 	})
 	if err != nil && !errors.Is(err, checkpoint.ErrSwitched) {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
@@ -49,7 +51,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}
-	installed, err := s.finishInstall(op.Group, g, st)
+	installed, err := s.finishInstall(op.Group, g, st, state)
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}
@@ -60,23 +62,23 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	return installed, nil
 }
 
-// loadState passes the staged state to the snapshot's loader. That precedes the switch, or one server's corrupt memory could destroy the
+// loadState reads the staged state and passes it to the snapshot's loader. That precedes the switch, or one server's corrupt memory could destroy the
 // replicas of others.
-func loadState(order *event.Snapshot, sections iter.Seq2[checkpoint.Section, error]) error {
-	if order.Loader == nil {
-		return nil
-	}
+func loadState(order *event.Snapshot, sections iter.Seq2[checkpoint.Section, error]) (checkpoint.State, error) {
 	state := checkpoint.State{Index: order.Manifest.Index, Term: order.Manifest.Term}
 	for section, err := range sections {
 		if err != nil {
-			return err
+			return checkpoint.State{}, err
 		}
 		state.Sections = append(state.Sections, checkpoint.Section{ID: section.ID, Data: bytes.Clone(section.Data)})
 	}
-	if err := order.Loader.LoadState(&state); err != nil {
-		return fmt.Errorf("%w: %w", event.ErrUnusable, err)
+	if order.Loader == nil {
+		return state, nil
 	}
-	return nil
+	if err := order.Loader.LoadState(&state); err != nil {
+		return checkpoint.State{}, fmt.Errorf("%w: %w", event.ErrUnusable, err)
+	}
+	return state, nil
 }
 
 // ready reports whether nothing is missing.
@@ -108,14 +110,13 @@ func (st *staging) durable(s *Storage, g *groupFiles) error {
 	return s.fs.SyncDir(g.dir)
 }
 
-// finishInstall performs the steps after the switch.
-func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging) (*event.Group, error) {
+// finishInstall performs the steps after the switch to a state.
+func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging, state checkpoint.State) (*event.Group, error) {
 	fresh := msgstore.NewFiles(s.fs, g.dir+"/"+blocksDir, id)
 	if err := fresh.Adopt(st.blocks); err != nil {
 		return nil, err
 	}
-	state, err := g.checkpoints.Load()
-	if err != nil {
+	if err := g.checkpoints.Verify(); err != nil { // loading it would put a stream's index into memory once more
 		return nil, err
 	}
 	installed := &event.Group{ID: id, Log: wal.Group{ID: id}, NextBlock: 1, Checkpoint: state}

@@ -92,7 +92,7 @@ func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bool) event.Group {
 	g := event.Group{ID: log.ID, Log: log, NextBlock: 1, Damage: damage}
 	files := s.files(log.ID)
-	state, err := files.checkpoints.Load()
+	state, err := s.loadCheckpoint(log.ID, files)
 	if err == nil && state.Index < log.Compact {
 		// The log gave up entries only once a checkpoint covered them, so a newer checkpoint has been lost.
 		err = fmt.Errorf("the newest readable checkpoint is at index %d, the log begins after index %d: %w",

@@ -413,3 +413,26 @@ func TestLeftoverBlockIsNotInstalledOnceBegunAgain(t *testing.T) {
 	to.adopt(&found, from)
 	to.check(&found)
 }
+
+// keepingLoader keeps the state that it is given, as a stream's index does.
+type keepingLoader struct{ state checkpoint.State }
+
+func (l *keepingLoader) LoadState(state *checkpoint.State) error {
+	l.state = *state
+	return nil
+}
+
+func (*keepingLoader) LoadBlocks(*event.Group) {}
+
+func TestInstallHoldsTheSectionsOnce(t *testing.T) {
+	from, to := sender(t), newCopy(t, 2)
+	p := from.pin()
+	_, err := to.bring(from, p, false, nil)
+	must(t, err)
+	var loader keepingLoader
+	done := to.op(event.Install, event.Snapshot{Manifest: p.Manifest, Loader: &loader})
+	must(t, done.Err)
+	if &done.Installed.Checkpoint.Sections[0].Data[0] != &loader.state.Sections[0].Data[0] {
+		t.Error("the installed state is a second copy of the loaded one")
+	}
+}

@@ -63,6 +63,9 @@ type Options struct {
 	ReserveBytes, LogReserveBytes int64
 	// FilesOpenMax bounds the files that are kept open for groups other than the one in use; 0: only GroupsOpenMax applies.
 	FilesOpenMax int
+	// Beside, if not nil, starts work on another processor and returns a function that waits for its end. Open then reads the checkpoints
+	// while it recovers the log.
+	Beside func(work func()) (wait func())
 }
 
 // Storage is an open data directory.
@@ -85,6 +88,8 @@ type Storage struct {
 	saveReserve reserve // of the operations that are not about the log
 	logReserve  reserve // of those that are
 	headroom    headroom
+
+	preloaded map[ident.Group]preloaded // only during Open
 
 	hasDraftsDir bool // draftsDir is known to be durable
 
@@ -147,12 +152,15 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
 	s.secrets = record.NewSource(options.Seed.Derive("checkpoints"))
+	awaitPreload := s.startPreload()
 	log, found, err := s.openLog(options.Log)
+	awaitPreload()
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open the log: %w", err), lock.Close())
 	}
 	s.log = log
 	groups, err := s.recoverGroups(&found)
+	s.preloaded = nil
 	if err == nil {
 		err = s.stampOldEntries(groups)
 	}
@@ -348,7 +356,7 @@ func (s *Storage) files(id ident.Group) *groupFiles {
 		dir := path.Join(s.dir, GroupDir(id))
 		g = &groupFiles{
 			dir:         dir,
-			checkpoints: checkpoint.NewStore(s.fs, dir+"/checkpoint", id, s.secrets),
+			checkpoints: s.newCheckpoints(id),
 			blocks:      msgstore.NewFiles(s.fs, dir+"/"+blocksDir, id),
 		}
 		s.groups[id] = g
@@ -367,6 +375,10 @@ func (s *Storage) files(id ident.Group) *groupFiles {
 	}
 	s.open = append(s.open, g)
 	return g
+}
+
+func (s *Storage) newCheckpoints(id ident.Group) *checkpoint.Store {
+	return checkpoint.NewStore(s.fs, path.Join(s.dir, GroupDir(id), "checkpoint"), id, s.secrets)
 }
 
 // count records how many files a group has open.
