@@ -61,7 +61,7 @@ func (e *Estimator) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 	if e.Costly(kind, to, hdr) || e.ticksBehind > 0 && (kind == command.Tick || kind == command.TickToFailure) {
 		return true
 	}
-	if !e.head.config.AllowRollup && e.head.config.Mirror == nil || len(header.Get(hdr, header.Rollup)) == 0 {
+	if !e.mayRollUp(hdr) {
 		return false
 	}
 	subjects := &e.index.Subjects
@@ -69,8 +69,10 @@ func (e *Estimator) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 	if id == index.NoSubject {
 		return false
 	}
-	gone := subjects.Seqs(id).Set()
+	seqs := subjects.Seqs(id)
+	gone := seqs.Set()
 	visits, reports := e.remover.ConsumerVisits(gone)
+	visits += seqs.SearchCost()
 	return e.overflows(cost.Of(gone.Len()-1, cost.RemoveMessage) + cost.Of(visits, cost.Visit) + cost.Of(reports, cost.Advisory))
 }
 
@@ -83,7 +85,7 @@ func (e *Estimator) Costly(kind command.Kind, to, hdr []byte) bool {
 	if len(hdr) == 0 {
 		return (kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.Reset) && e.large()
 	}
-	return e.large() && (e.largeRollup(to, hdr) != "" || e.ScanLength(to, hdr) > 0)
+	return e.large() && (e.slowRollup(to, hdr) != "" || e.ScanLength(to, hdr) > 0)
 }
 
 // large reports whether removing all messages can take more than a slice.
@@ -96,13 +98,10 @@ func (e *Estimator) exceedsSlice(messages uint64) bool {
 
 // largeRollup returns the filter of the messages that a message rolls up, or "" if they are certainly few.
 func (e *Estimator) largeRollup(to, hdr []byte) (filter string) {
-	if !e.head.config.AllowRollup && e.head.config.Mirror == nil {
+	if !e.mayRollUp(hdr) {
 		return ""
 	}
-	switch rollup := header.Get(hdr, header.Rollup); {
-	case len(rollup) == 0:
-		return ""
-	case header.EqualFold(rollup, header.RollupAll):
+	if header.EqualFold(header.Get(hdr, header.Rollup), header.RollupAll) {
 		return ">"
 	}
 	to = e.storedSubject(to)
@@ -111,6 +110,23 @@ func (e *Estimator) largeRollup(to, hdr []byte) (filter string) {
 		return string(to)
 	}
 	return ""
+}
+
+// slowRollup is like largeRollup, but includes messages that are few and take long to find. That differs between replicas.
+func (e *Estimator) slowRollup(to, hdr []byte) (filter string) {
+	if filter = e.largeRollup(to, hdr); filter != "" || !e.mayRollUp(hdr) {
+		return filter
+	}
+	to = e.storedSubject(to)
+	if id := e.index.Subjects.Find(to); id != index.NoSubject && e.index.Subjects.Seqs(id).SearchCost() > e.index.Slice {
+		return string(to)
+	}
+	return ""
+}
+
+// mayRollUp reports whether a message with this header asks for a rollup that the stream may carry out.
+func (e *Estimator) mayRollUp(hdr []byte) bool {
+	return (e.head.config.AllowRollup || e.head.config.Mirror != nil) && len(header.Get(hdr, header.Rollup)) > 0
 }
 
 // Proposal describes a command that is about to be proposed.

@@ -126,7 +126,7 @@ func (p *Preparer) prepareCommand(c *command.Command, now int64) {
 		default:
 			// The index plans only one removal ahead.
 			p.prepareMessage(c.Subject, c.Header)
-			if len(c.Subject) > 0 && p.estimator.largeRollup(c.Subject, c.Header) == "" {
+			if len(c.Subject) > 0 && p.estimator.slowRollup(c.Subject, c.Header) == "" {
 				p.next.add(p.remover.PrepareEviction(p.estimator.StoredSize(c.Subject, c.Header, c.Payload), p.head.config))
 			}
 		}
@@ -198,7 +198,7 @@ func (p *Preparer) prepareMessage(to, hdr []byte) {
 	if pattern := (incoming{to, hdr}).expectedPattern(p.estimator); pattern != "" {
 		p.next.tasks = append(p.next.tasks, p.checker.PrepareExpected(pattern))
 	}
-	if filter := p.estimator.largeRollup(to, hdr); filter != "" {
+	if filter := p.estimator.slowRollup(to, hdr); filter != "" {
 		p.preparePurge(command.PurgeArgs{Filter: filter})
 	}
 }
@@ -206,6 +206,8 @@ func (p *Preparer) prepareMessage(to, hdr []byte) {
 func (p *Preparer) preparePurge(args command.PurgeArgs) {
 	if subject.HasWildcard(args.Filter) {
 		p.prepareView([]string{args.Filter})
+	} else if subject.Valid(args.Filter) {
+		p.next.add(p.index.ExpectSubject(args.Filter))
 	}
 	p.next.tasks = append(p.next.tasks, p.remover.PreparePurge(args))
 }

@@ -7,6 +7,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/header"
+	"weir/model/stream/internal/index"
 )
 
 // TestPreparationDoesNotChangeTheOutcome applies the same entries to replicas that prepare them not at all, in part and in full.
@@ -40,6 +41,46 @@ func TestPreparationDoesNotChangeTheOutcome(t *testing.T) {
 			want = got
 		} else if got != want {
 			t.Errorf("after up to %d steps: %q, want %q", stepsMax, got, want)
+		}
+	}
+}
+
+// TestOneSubjectIsSearchedInSlices removes a subject that has few messages, in many chunks of the index.
+func TestOneSubjectIsSearchedInSlices(t *testing.T) {
+	const chunks, chunkSeqs = 40, 1 << 16
+	config := unlimited()
+	config.AllowRollup = true
+	to, rollup := []byte("s.rare"), header.Append(nil, header.Rollup, header.RollupSubject)
+	purge := command.PurgeArgs{Filter: string(to), Keep: 1}.Command()
+	for name, entry := range map[string][]byte{ // order-free: independent cases
+		"purge":  command.Append(command.AppendHeader(nil, 1, 0), &purge),
+		"rollup": command.AppendPublish(command.AppendHeader(nil, 1, 0), to, rollup, nil),
+	} {
+		m, _ := benchMachine(1, config)
+		for chunk := range uint64(chunks) {
+			for i := range uint64(256) {
+				text := []string{"s.rare", "s.other", "s.other", "s.other"}[i%4]
+				m.index.Add(chunk*chunkSeqs+i*256+1, []byte(text), index.Attrs{Time: 1})
+			}
+		}
+		if !m.Estimator().Costly(command.Publish, to, rollup) {
+			t.Error("the rollup does not count as costly")
+		}
+		searched := m.index.Searches()
+		for ready := false; !ready; m.Work() {
+			if n := m.index.Searches() - searched; n > chunks*2/3 {
+				t.Fatalf("%s: one step searches %d chunks", name, n)
+			}
+			searched = m.index.Searches()
+			ready = m.PrepareEntry(entry)
+		}
+		searched = m.index.Searches()
+		m.Apply(m.Applied()+1, entry, &effect.List{})
+		if n := m.index.Searches() - searched; n > 1 {
+			t.Errorf("%s: the entry searches %d chunks", name, n)
+		}
+		if got := m.State().Msgs; got != chunks*192+1 {
+			t.Errorf("%s: %d messages are left", name, got)
 		}
 	}
 }

@@ -82,6 +82,16 @@ func (b *bitmap) all(yield func(index int) bool) {
 	}
 }
 
+// next returns the first set bit at or after a position.
+func (b *bitmap) next(from int) (index int, found bool) {
+	for i := from / wordBits; i < pageWords; i++ {
+		if word := b[i] & wordMask(uint64(i*wordBits), uint64(from), pageRows-1); word != 0 {
+			return i*wordBits + bits.TrailingZeros64(word), true
+		}
+	}
+	return 0, false
+}
+
 // bounds returns the first and the last set bit. There must be one.
 func (b *bitmap) bounds() (lo, hi int) {
 	i, j := 0, len(b)-1
@@ -122,12 +132,14 @@ func (b *bitmap) append(dst []byte) []byte {
 	return dst
 }
 
-// readBitmap decodes the output of bitmap.append.
-func readBitmap(r *fields.Reader) (b bitmap) {
+// read decodes the output of append into an empty bitmap, and returns the number of its bits.
+func (b *bitmap) read(r *fields.Reader) (count int) {
 	switch form := r.Byte(); form {
 	case bitmapEmpty:
+		return 0
 	case bitmapFull:
-		b = *fullBitmap
+		*b = *fullBitmap
+		return pageRows
 	case bitmapRun:
 		lo, hi := r.Uvarint(), r.Uvarint()
 		if lo > hi || hi >= pageRows {
@@ -142,5 +154,5 @@ func readBitmap(r *fields.Reader) (b bitmap) {
 	default:
 		r.Fail()
 	}
-	return b
+	return b.count()
 }

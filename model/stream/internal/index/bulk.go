@@ -79,8 +79,11 @@ func (x *Index) StepPlan(budget int) (done bool) {
 	return x.plan == nil || x.examine(x.plan, budget) && x.StepCensuses(budget)
 }
 
-// DropPlan discards a plan that RemoveAll has not used.
-func (x *Index) DropPlan() { x.plan = nil }
+// DropPlan discards a plan that RemoveAll has not used, and what ExpectSubject has found.
+func (x *Index) DropPlan() {
+	x.plan = nil
+	x.search = nil
+}
 
 // newRemoval starts a plan, and chooses the cheapest way to find the affected subjects.
 func (x *Index) newRemoval(gone *seqset.Set) *removal {
@@ -131,7 +134,7 @@ func (x *Index) examinePage(r *removal, number uint64) (cost int) {
 	p := x.pages.find(number)
 	whole, annotated := c.live == p.live, x.Schedules.Len() > 0 || x.Counters.Len() > 0
 	if whole {
-		if c.bits, c.bytes, c.sum = p.bits, p.bytes, p.sum; !r.collects && !annotated {
+		if c.bits, c.bytes, c.sum = *p.bits, p.bytes, p.sum; !r.collects && !annotated {
 			return len(c.bits)
 		}
 	}
@@ -283,8 +286,10 @@ func (x *Index) commit(r *removal) {
 		p := x.pages.find(number)
 		x.addTotals(p, -c.bytes, -c.sum)
 		x.dirty.Add(section.Live | number/chunkPages)
-		p.bits = p.bits.without(&c.bits)
 		p.live -= c.live
+		if p.live > 0 {
+			*p.ownBits() = p.bits.without(&c.bits)
+		}
 		x.shrinkPage(number, p)
 	}
 	assert.True(messages == r.gone.Len(), "a plan covers all removed messages", messages, r.gone.Len())

@@ -65,7 +65,7 @@ func (x *Index) AppendSection(dst []byte, id uint64, version byte) ([]byte, bool
 
 // appendRows appends a page. From section.VersionPacked on, a flag says whether it is packed.
 func (x *Index) appendRows(dst []byte, number uint64, version byte) ([]byte, bool) {
-	switch p := x.pages.pages[number]; {
+	switch p := x.pages.get(number); {
 	case p == nil:
 		return dst, false
 	case version < section.VersionPacked:
@@ -107,8 +107,7 @@ func (p *page) appendPlain(dst []byte) []byte {
 // appendLive appends the bitmap of each page of a chunk: 64 bytes if the chunk is full, at most 8,256 otherwise.
 func (x *Index) appendLive(dst []byte, chunk uint64, version byte) ([]byte, bool) {
 	pages := make([]*page, 0, chunkPages)
-	for number := chunk * chunkPages; number < (chunk+1)*chunkPages; number++ {
-		p := x.pages.pages[number]
+	for _, p := range x.pages.in(chunk) {
 		if p == nil {
 			dst = append(dst, bitmapEmpty)
 			continue

@@ -51,11 +51,13 @@ type Index struct {
 	generation  uint64
 	sum         uint64
 	dirty       *section.Dirty
-	censuses    []*Census // in progress; not replicated
-	plan        *removal  // see PlanRemoval; not replicated
+	censuses    []*Census      // in progress; not replicated
+	plan        *removal       // see PlanRemoval; not replicated
+	search      *subjectSearch // see ExpectSubject; not replicated
 
 	// These are not replicated either.
 	compaction compaction
+	tallying   tallying
 	perSubject uint64 // max_msgs_per_subject, or 0
 	newest     uint64 // the message that was added last; it may have been removed
 	// talliedIn holds for a chunk the IDs of the subjects that have or had a tally there.

@@ -28,12 +28,17 @@ type Loader struct {
 	schedules []timetable.Entry
 	// tallies holds the encoded tallies of each chunk that has a summary.
 	tallies map[uint64][]byte
-	// reserved is the number of tallies of each subject ID.
-	reserved []uint32
+	// counted is the sum of these tallies for each chunk, and lastSummary the last such chunk.
+	counted     map[uint64]int
+	lastSummary uint64
+	// hasTTLs is set if any row has a TTL.
+	hasTTLs bool
 }
 
 // NewLoader returns a loader for the new index x, which is unusable until Finish succeeds.
-func NewLoader(x *Index) *Loader { return &Loader{index: x, tallies: make(map[uint64][]byte)} }
+func NewLoader(x *Index) *Loader {
+	return &Loader{index: x, tallies: make(map[uint64][]byte), counted: make(map[uint64]int)}
+}
 
 // ReadHead decodes the output of AppendHead. The index must already have the checkpoint's configuration.
 func (l *Loader) ReadHead(r *fields.Reader) {
@@ -85,6 +90,7 @@ func (l *Loader) readRows(r *fields.Reader, number uint64, version byte) {
 		}
 		p.adopt(packed)
 	}
+	l.hasTTLs = l.hasTTLs || p.hasTTLs()
 }
 
 func (p *page) readPlain(r *fields.Reader, version byte) {
@@ -142,22 +148,31 @@ func (l *Loader) readLive(r *fields.Reader, chunk uint64, version byte) {
 	}
 	var words [chunkPages * pageWords]uint64
 	pages := make([]*page, 0, chunkPages)
+	messages := 0
 	for i := range uint64(chunkPages) {
-		live := readBitmap(r)
-		if live == (bitmap{}) {
+		live := (*bitmap)(words[i*pageWords:])
+		count := live.read(r)
+		if count == 0 {
 			continue
 		}
 		p := x.pages.obtain(chunk*chunkPages + i)
-		p.bits, p.live = live, live.count()
+		p.bits, p.live = fullBitmap, count
+		if count < pageRows {
+			p.bits = new(*live)
+		}
 		pages = append(pages, p)
-		copy(words[i*pageWords:], live[:])
+		messages += count
 	}
 	first := chunk * chunkSeqs
 	if x.live.CountRange(first, first+chunkSeqs-1) > 0 {
 		r.Fail()
 		return
 	}
-	x.live.UniteBits(first, words[:])
+	if messages == chunkSeqs {
+		x.live.AddRange(first, first+chunkSeqs-1)
+	} else {
+		x.live.UniteBits(first, words[:])
+	}
 	if version >= section.VersionPacked && r.Len() > 0 {
 		l.readSummary(r, chunk, pages)
 	}
@@ -165,10 +180,11 @@ func (l *Loader) readLive(r *fields.Reader, chunk uint64, version byte) {
 
 func (l *Loader) readSummary(r *fields.Reader, chunk uint64, pages []*page) {
 	for _, p := range pages {
-		listed := readBitmap(r)
+		var listed bitmap
+		count := listed.read(r)
 		p.bytes, p.sum = r.Uvarint(), r.Fixed64()
 		p.tallied = fullBitmap // until rebuildPage knows whether the page can get more messages
-		if listed != (bitmap{}) {
+		if count > 0 {
 			p.tallied = new(p.bits.without(&listed))
 		}
 	}

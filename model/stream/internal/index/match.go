@@ -65,8 +65,9 @@ func (x *Index) Searches() uint64 { return x.pages.searches }
 // ascend visits the messages in [lo, hi], which lie in one chunk, in groups that are not empty. It stops when visit returns false.
 func (t *pageTable) ascend(lo, hi uint64, visit func(group) bool) {
 	t.searches++
+	pages := t.in(lo / chunkSeqs)
 	for at := lo; at <= hi; at = at/pageRows*pageRows + pageRows {
-		p := t.pages[at/pageRows]
+		p := pages[at/pageRows%chunkPages]
 		for first := at / wordBits * wordBits; p != nil && first <= min(hi, at|(pageRows-1)); first += wordBits {
 			messages := p.bits[first%pageRows/wordBits] & wordMask(first, lo, hi)
 			if messages != 0 && !visit(group{p, first, messages}) {

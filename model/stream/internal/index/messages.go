@@ -12,7 +12,7 @@ import (
 // Messages is the set of the sequences of one subject. Its methods are those of seqset.Set.
 //
 // It lists recent messages, and those of a subject that has few. For the others it holds only a tally in each chunk, and searches the rows;
-// see Index.tally. Which messages are listed depends on history, but is never observable.
+// see tally.go. Which messages are listed depends on history, but is never observable.
 type Messages struct {
 	listed  seqset.Set
 	tallied *tallied // nil if there is no tally

@@ -14,7 +14,7 @@ func randomPage(random *rand.Rand) (p *page, rows []row, ttls []TTL) {
 		return func() uint64 { return base + random.Uint64()>>(64-width)<<shift }
 	}
 	time, subject, size, ttl := number(64), number(32), number(32), number(32)
-	p = new(page)
+	p = &page{bits: new(bitmap)}
 	r, batch := row{}, 1+random.IntN(3)*random.IntN(50)
 	for i := range []int{1, 63, 64, 65, pageRows, 1 + random.IntN(pageRows)}[random.IntN(6)] {
 		if random.IntN(batch) == 0 {

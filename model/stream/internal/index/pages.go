@@ -62,7 +62,8 @@ type page struct {
 	tallied        *bitmap
 	packedEnd, end int
 	// bits has bit i set if the message at position i exists. It duplicates Index.live in the form that checkpoints and searches use.
-	bits bitmap
+	// A page with all its messages shares fullBitmap; see ownBits.
+	bits *bitmap
 	// live is the number of messages. A page without messages is freed.
 	live int
 	// bytes and sum are the page's shares of Index.bytes and Index.sum.
@@ -230,71 +231,18 @@ func (p *page) adopt(packed packedRows) {
 	p.packedEnd = p.end
 }
 
+// ownBits returns the bits of the page, for a change.
+func (p *page) ownBits() *bitmap {
+	if p.bits == fullBitmap {
+		p.bits = new(*fullBitmap)
+	}
+	return p.bits
+}
+
 // listed returns the messages of the page that are not tallied.
 func (p *page) listed() bitmap {
 	if p.tallied == nil {
-		return p.bits
+		return *p.bits
 	}
 	return p.bits.without(p.tallied)
-}
-
-// pageTable maps page numbers to the pages that hold messages.
-type pageTable struct {
-	pages map[uint64]*page
-	// recent caches the last two pages found: a stream at its limit alternates between its first and its last page.
-	recent [2]cachedPage
-	// searches counts the calls of ascend.
-	searches uint64
-}
-
-type cachedPage struct {
-	page   *page // nil if the entry is unused
-	number uint64
-}
-
-func newPageTable() pageTable { return pageTable{pages: make(map[uint64]*page)} }
-
-func (t *pageTable) find(number uint64) *page {
-	for i := range t.recent {
-		if c := &t.recent[i]; c.number == number && c.page != nil {
-			return c.page
-		}
-	}
-	p := t.pages[number]
-	if p != nil {
-		t.recent[0], t.recent[1] = cachedPage{p, number}, t.recent[0]
-	}
-	return p
-}
-
-// locate returns the page of a message and its position there.
-func (t *pageTable) locate(seq uint64) (p *page, index int) {
-	return t.find(seq / pageRows), int(seq % pageRows)
-}
-
-// obtain returns a page, which it creates if necessary.
-func (t *pageTable) obtain(number uint64) *page {
-	p := t.find(number)
-	if p == nil {
-		p = &page{}
-		t.pages[number] = p
-	}
-	return p
-}
-
-// put writes the row and TTL of a new message and returns its page. spare, if not nil, is memory for the rows of a new page.
-func (t *pageTable) put(seq uint64, r row, ttl TTL, spare []row) *page {
-	p, index := t.obtain(seq/pageRows), int(seq%pageRows)
-	if p.plain == nil {
-		p.plain = &plainRows{rows: spare}
-	}
-	p.write(index, r, ttl)
-	p.bits.set(index)
-	p.live++
-	return p
-}
-
-func (t *pageTable) free(number uint64) {
-	delete(t.pages, number)
-	clear(t.recent[:])
 }

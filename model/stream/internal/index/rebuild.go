@@ -1,9 +1,9 @@
 package index
 
 import (
-	"encoding/binary"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"weir/model/stream/internal/digest"
@@ -13,27 +13,18 @@ import (
 // rebuild derives the sequences per subject, the totals, the expiry queue and the free subject IDs from the rows, the live set and the summaries.
 func (l *Loader) rebuild() error {
 	x := l.index
-	for number, p := range x.pages.pages { // order-free: looks for any page that is wrong
-		if p.live == 0 {
-			return fmt.Errorf("%w: rows %d have no messages", section.ErrMalformed, number)
-		}
-		if _, last := p.bits.bounds(); last >= p.end {
-			return fmt.Errorf("%w: message %d has no row", section.ErrMalformed, number*pageRows+uint64(last))
-		}
-		if number*pageRows+uint64(p.end) > x.last+1 {
-			return fmt.Errorf("%w: rows %d reach beyond the last sequence", section.ErrMalformed, number)
-		}
-	}
 	x.newest, _ = x.live.Last()
-	if err := l.reserveTallies(); err != nil {
+	if err := l.addTallies(); err != nil {
 		return err
 	}
-	for seq, ok := x.live.First(); ok; seq, ok = x.live.Next((seq/chunkSeqs + 1) * chunkSeqs) {
-		if err := l.rebuildChunk(seq / chunkSeqs); err != nil {
+	for _, chunk := range slices.Sorted(maps.Keys(x.pages.chunks)) {
+		if err := l.rebuildChunk(chunk); err != nil {
 			return err
 		}
 	}
-	x.expiries.rebuild(&x.pages)
+	if l.hasTTLs {
+		x.expiries.rebuild(&x.pages)
+	}
 	for id := range x.Subjects.next {
 		if row := x.Subjects.row(id); row.text == "" {
 			x.Subjects.free.Add(uint64(id))
@@ -49,80 +40,57 @@ func (l *Loader) rebuild() error {
 	return nil
 }
 
-// eachTally yields the subject IDs and tallies in the summary of a chunk.
-func (l *Loader) eachTally(chunk uint64) func(yield func(uint32, tally) bool) {
-	return func(yield func(uint32, tally) bool) {
-		for data := l.tallies[chunk]; len(data) >= talliedBytes; data = data[talliedBytes:] {
-			first, last := binary.LittleEndian.Uint16(data[4:]), binary.LittleEndian.Uint16(data[6:])
-			t := tally{first: chunk*chunkSeqs + uint64(first), span: uint32(last - first), count: uint32(binary.LittleEndian.Uint16(data[8:])) + 1}
-			if !yield(binary.LittleEndian.Uint32(data), t) {
-				return
-			}
-		}
-	}
-}
-
-// reserveTallies checks the form of the summaries, and notes how many tallies each subject gets: growing their lists would cost more than
-// the rest of a start.
-func (l *Loader) reserveTallies() error {
-	if len(l.tallies) == 0 {
-		return nil
-	}
-	x := l.index
-	l.reserved = make([]uint32, x.Subjects.next)
-	for _, chunk := range slices.Sorted(maps.Keys(l.tallies)) {
-		lowest := uint32(0)
-		for id, t := range l.eachTally(chunk) {
-			if id < lowest || !x.Subjects.taken(id) || t.last()/chunkSeqs != chunk || t.last() > x.last {
-				return fmt.Errorf("%w: the summary of chunk %d has a wrong tally of subject %d", section.ErrMalformed, chunk, id)
-			}
-			lowest = id + 1
-			l.reserved[id]++
-		}
-	}
-	return nil
-}
-
 // rebuildChunk adds the messages of a chunk to their subjects and to the totals. The chunks before it are done.
 func (l *Loader) rebuildChunk(chunk uint64) error {
 	x := l.index
-	counted := 0
-	for id, t := range l.eachTally(chunk) {
-		counted += int(t.count)
-		if m := &x.Subjects.row(id).seqs; m.tallied == nil {
-			m.tallied = &tallied{pages: &x.pages, id: id, tallies: make([]tally, 0, l.reserved[id])}
-		}
-		x.addTally(id, t)
-	}
+	counted := l.counted[chunk]
 	summarized := counted > 0
-	for number := chunk * chunkPages; number < (chunk+1)*chunkPages; number++ {
-		p := x.pages.pages[number]
+	for i, p := range x.pages.in(chunk) {
 		if p == nil {
 			continue
+		}
+		number := chunk*chunkPages + uint64(i)
+		if err := x.checkBounds(number, p); err != nil {
+			return err
+		}
+		listed, err := x.relist(number, p)
+		if err != nil {
+			return err
 		}
 		if err := l.rebuildPage(number, p, summarized); err != nil {
 			return err
 		}
-		listed := p.listed()
-		counted -= p.live - listed.count()
+		counted -= p.live - listed
 	}
 	switch {
 	case counted != 0 || summarized && !l.Trust && !l.talliesMatchRows(chunk):
 		return fmt.Errorf("%w: the summary of chunk %d contradicts its messages", section.ErrMalformed, chunk)
-	case !summarized && chunk < x.last/chunkSeqs: // the checkpoint may be of a version without summaries
-		x.tally(chunk)
+	case l.lastSummary <= chunk && chunk < x.last/chunkSeqs: // the checkpoint may have interrupted this, or be of a version without summaries
+		x.beginTally(chunk)
+		x.continueTally(math.MaxInt32)
 	}
 	return nil
 }
 
-// rebuildPage adds the listed messages of a page to their subjects, and all to the totals. If summarized is set, the page has its totals.
+// checkBounds checks that a page has messages, that each has a row, and that no row lies beyond the stream.
+func (x *Index) checkBounds(number uint64, p *page) error {
+	if p.live == 0 {
+		return fmt.Errorf("%w: rows %d have no messages", section.ErrMalformed, number)
+	}
+	if _, last := p.bits.bounds(); last >= p.end {
+		return fmt.Errorf("%w: message %d has no row", section.ErrMalformed, number*pageRows+uint64(last))
+	}
+	if number*pageRows+uint64(p.end) > x.last+1 {
+		return fmt.Errorf("%w: rows %d reach beyond the last sequence", section.ErrMalformed, number)
+	}
+	return nil
+}
+
+// rebuildPage adds the messages of a page to the totals. If summarized is set, the page has its own.
 func (l *Loader) rebuildPage(number uint64, p *page, summarized bool) error {
 	x := l.index
 	if p.tallied == fullBitmap && p.end < pageRows {
-		p.tallied = new(p.bits)
-	}
-	if err := x.relist(number, p); err != nil {
-		return err
+		p.tallied = new(*p.bits)
 	}
 	if !summarized || !l.Trust {
 		bytes, sum, err := x.totalsOf(number, p)
@@ -136,15 +104,18 @@ func (l *Loader) rebuildPage(number uint64, p *page, summarized bool) error {
 	}
 	x.bytes += p.bytes
 	x.sum += p.sum
-	if p.hasTTLs() {
+	if l.hasTTLs && p.hasTTLs() {
 		p.due = p.firstExpiry()
 	}
 	x.shrinkPage(number, p)
 	return nil
 }
 
-// relist adds the listed messages of a page to their subjects.
-func (x *Index) relist(number uint64, p *page) error {
+// relist adds the listed messages of a page to their subjects, and returns their number.
+func (x *Index) relist(number uint64, p *page) (count int, err error) {
+	if p.tallied == fullBitmap {
+		return 0, nil
+	}
 	for word, listed := range p.listed() {
 		if listed == 0 {
 			continue
@@ -153,16 +124,17 @@ func (x *Index) relist(number uint64, p *page) error {
 		for bit, id := range g.subjects {
 			seq := g.first + uint64(bit)
 			if !x.Subjects.taken(id) {
-				return errFreeSubject(seq, id)
+				return 0, errFreeSubject(seq, id)
 			}
 			m := &x.Subjects.row(id).seqs
 			if t := m.tallyIn(seq / chunkSeqs); t != nil && seq <= t.last() {
-				return fmt.Errorf("%w: message %d is missing in the tally of its subject", section.ErrMalformed, seq)
+				return 0, fmt.Errorf("%w: message %d is missing in the tally of its subject", section.ErrMalformed, seq)
 			}
 			m.listed.Add(seq)
+			count++
 		}
 	}
-	return nil
+	return count, nil
 }
 
 func errFreeSubject(seq uint64, id uint32) error {
@@ -191,7 +163,8 @@ func (x *Index) totalsOf(number uint64, p *page) (bytes, sum uint64, err error) 
 func (l *Loader) talliesMatchRows(chunk uint64) (match bool) {
 	x := l.index
 	left := make(map[uint32]*tally)
-	for id, t := range l.eachTally(chunk) {
+	for data := range slices.Chunk(l.tallies[chunk], talliedBytes) {
+		id, t := readTally(data, chunk)
 		left[id] = &t
 	}
 	match = true

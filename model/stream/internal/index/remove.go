@@ -39,7 +39,7 @@ func (x *Index) remove(seq uint64, lazily bool) (text string) {
 		x.Subjects.remove(r.subject, lazily)
 		x.dirty.Add(section.Subjects | uint64(r.subject/subjectChunk))
 	}
-	p.bits.unset(index)
+	p.ownBits().unset(index)
 	p.live--
 	x.shrinkPage(seq/pageRows, p)
 	x.dirty.Add(section.Live | seq/chunkSeqs)
@@ -66,7 +66,8 @@ func (x *Index) Clear(last uint64) {
 		x.dirty.Add(section.Subjects | uint64(i))
 	}
 	x.live.Clear()
-	x.plan = nil
+	x.DropPlan()
+	x.tallying = tallying{}
 	x.talliedIn = make(map[uint64]*seqset.Set)
 	x.pages, x.Subjects, x.expiries = newPageTable(), newSubjects(), expiryQueue{}
 	x.Schedules, x.Counters = timetable.New(x.dirty), counter.NewTable(x.dirty)

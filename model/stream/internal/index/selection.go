@@ -29,10 +29,12 @@ type wanted struct {
 	messages int
 }
 
-// passes estimates the cost of the search, in searches of the chunk for one subject. Reaching the rows costs about two.
-func (w *wanted) passes() int { return 2 + min(len(w.ids), fewSubjects) }
+// passes estimates the cost of the search, in searches of the chunk for one subject.
+func (w *wanted) passes() int { return reachPasses + min(len(w.ids), fewSubjects) }
 
 const (
+	// reachPasses is the cost of reaching the rows of a chunk, in searches of them for one subject.
+	reachPasses = 2
 	// talliesPerVisit is how many tallies are handled in the time that it takes to visit a subject.
 	talliesPerVisit = 8
 	// searchedPerVisit is how many messages are searched for one subject in that time.

@@ -1,6 +1,7 @@
 package index
 
 import (
+	"math"
 	"math/bits"
 
 	"weir/model/seqset"
@@ -13,7 +14,7 @@ import (
 //   - When it leaves a chunk, the subjects that are frequent there stop listing these messages, and keep a tally (Messages). The rows
 //     name the subject of each message anyway.
 //
-// Each is done once, when the first message beyond is added.
+// A page is packed when the first message beyond it is added. Tallying a chunk takes longer, so it is spread over the messages of the next.
 
 const (
 	// chunkSeqs and chunkPages are the numbers of sequences and pages in one chunk, and in one live section.
@@ -51,6 +52,9 @@ func (x *Index) SetSlice(budget int) {
 func (x *Index) compactBefore(seq uint64) (spare []row) {
 	before := x.newest
 	x.newest = seq
+	if x.tallying.active {
+		x.continueTally(tallyCreditPerAdd)
+	}
 	if before^seq < min(x.compaction.every, pageRows) {
 		return nil
 	}
@@ -64,54 +68,74 @@ func (x *Index) compactBefore(seq uint64) (spare []row) {
 		x.dirty.Add(section.Rows | before/pageRows)
 	}
 	if before^seq >= x.compaction.every {
-		x.tally(before / chunkSeqs)
+		x.continueTally(math.MaxInt32)
+		x.beginTally(before / chunkSeqs)
+		if x.compaction.every < chunkSeqs { // the chunk may get more messages
+			x.continueTally(math.MaxInt32)
+		}
 	}
 	return spare
 }
 
-// tally turns the listed messages of a chunk into tallies, for the subjects that have enough. No later chunk may have tallies.
-func (x *Index) tally(chunk uint64) {
+// tallying is a pass over the rows of a chunk, which turns listed messages into tallies for the subjects that have enough. It may be
+// interrupted after any subject, and the index may change then.
+type tallying struct {
+	active   bool
+	at, last uint64 // the sequences that are left
+	// credit is the work that the pass may do, in messages that it marks. It is negative while the last subject has not been paid off.
+	credit int
+}
+
+const (
+	// tallySubjectCost is the cost of looking at a subject, in the unit of tallying.credit.
+	tallySubjectCost = 3
+	// tallyCreditPerAdd completes a pass within the next chunk, unless that has gaps.
+	tallyCreditPerAdd = tallySubjectCost + 1
+)
+
+// beginTally starts the pass for a chunk. No later chunk may have tallies, or get any before it is complete.
+func (x *Index) beginTally(chunk uint64) {
 	if x.live.Len() < x.compaction.inChunk*uint64(x.Subjects.Len()) {
 		return // most subjects have few messages, and take more memory than these do
 	}
-	if x.limitedTo(x.compaction.listedLimit) {
-		return
+	if !x.limitedTo(x.compaction.listedLimit) {
+		x.tallying = tallying{active: true, at: chunk * chunkSeqs, last: chunk*chunkSeqs + chunkSeqs - 1}
 	}
-	first, last := chunk*chunkSeqs, chunk*chunkSeqs+chunkSeqs-1
-	verdicts := make(map[uint32]bool) // whether a subject is tallied
-	recent, tallied := NoSubject, false
-	x.pages.ascend(first, last, func(g group) bool {
-		if g.page.tallied != nil {
-			g.messages &^= g.page.tallied[g.word()]
-		}
-		marks := uint64(0)
-		for bit, id := range g.subjects {
-			if id != recent {
-				verdict, known := verdicts[id]
-				if !known {
-					verdict = x.tallySubject(id, g.first+uint64(bit), last)
-					verdicts[id] = verdict
-				}
-				recent, tallied = id, verdict
-			}
-			if tallied {
-				marks |= 1 << bit
-			}
-		}
-		if marks != 0 {
-			g.page.markTallied(g.word(), marks)
-		}
-		return true
-	})
 }
 
-// tallySubject tallies the listed messages of a subject from first, which is one of them, to the end of its chunk, and reports whether they
-// are enough for that.
-func (x *Index) tallySubject(id uint32, first, end uint64) bool {
-	m, chunk := x.Subjects.Seqs(id), first/chunkSeqs
+// continueTally gives credit to the pass, if there is one, and goes on until that is spent.
+func (x *Index) continueTally(credit int) {
+	t := &x.tallying
+	for t.credit += credit; t.active && t.credit > 0; t.active = t.at <= t.last {
+		p := x.pages.get(t.at / pageRows)
+		if p == nil {
+			t.at = (t.at/pageRows + 1) * pageRows
+			continue
+		}
+		listed := p.listed()
+		index, found := listed.next(int(t.at % pageRows))
+		if !found {
+			p.shareTallied()
+			t.at = (t.at/pageRows + 1) * pageRows
+			continue
+		}
+		t.credit -= tallySubjectCost + x.tallySubject(p.subject(index), t.at/chunkSeqs)
+		t.at = t.at/pageRows*pageRows + uint64(index) + 1
+		if index == pageRows-1 {
+			p.shareTallied()
+		}
+	}
+	t.credit = min(t.credit, 0)
+}
+
+// tallySubject tallies the listed messages of a subject in a chunk, of which there must be one, and returns their number. It does nothing
+// and returns 0 if they are too few.
+func (x *Index) tallySubject(id uint32, chunk uint64) (tallied int) {
+	m, end := x.Subjects.Seqs(id), chunk*chunkSeqs+chunkSeqs-1
+	first, _ := m.listed.Next(chunk * chunkSeqs)
 	count, t := m.listed.CountRange(first, end), m.tallyIn(chunk)
 	if t == nil && (count < x.compaction.inChunk || m.Len() < x.compaction.inStream) {
-		return false
+		return 0
 	}
 	if t == nil {
 		t = x.addTally(id, tally{first: first})
@@ -120,12 +144,13 @@ func (x *Index) tallySubject(id uint32, first, end uint64) bool {
 	t.span = uint32(last - t.first)
 	t.count += uint32(count)
 	m.tallied.count += count
+	x.markTallied(&m.listed, first, last)
 	m.listed.RemoveRange(first, last)
 	if x.plan != nil {
 		x.plan.invalidate(first, id)
 	}
 	x.dirty.Add(section.Live | chunk)
-	return true
+	return int(count)
 }
 
 // addTally appends a tally to those of a subject, and returns its place.
@@ -145,18 +170,21 @@ func (x *Index) addTally(id uint32, t tally) *tally {
 	return &m.tallied.tallies[len(m.tallied.tallies)-1]
 }
 
-// markTallied marks messages in one word of the page.
-func (p *page) markTallied(word int, marks uint64) {
-	if p.tallied == nil {
-		p.tallied = new(bitmap)
+// markTallied marks the messages of a set from first, which is one of them, to last. They lie in one chunk.
+func (x *Index) markTallied(seqs *seqset.Set, first, last uint64) {
+	pages := x.pages.in(first / chunkSeqs)
+	for seq, ok := first, true; ok && seq <= last; seq, ok = seqs.Next(seq + 1) {
+		p := pages[seq/pageRows%chunkPages]
+		if p.tallied == nil {
+			p.tallied = new(bitmap)
+		}
+		p.tallied.set(int(seq % pageRows))
 	}
-	p.tallied[word] |= marks
-	p.shareTallied()
 }
 
 // shareTallied saves the memory of the marks if they cover all messages that the page can ever have.
 func (p *page) shareTallied() {
-	if p.end == pageRows && p.listed() == (bitmap{}) {
+	if p.tallied != nil && p.end == pageRows && p.listed() == (bitmap{}) {
 		p.tallied = fullBitmap
 	}
 }

@@ -303,7 +303,7 @@ func TestMemoryForEachMessage(t *testing.T) {
 	for _, c := range []struct {
 		spread, batch int
 		most          float64
-	}{{1, 100, 2.5}, {500, 100, 3.7}, {500, 1, 7.3}} {
+	}{{1, 100, 2.1}, {500, 100, 3.3}, {500, 1, 7.0}} {
 		x := New(testConfig, section.NewDirty())
 		fill(x, 5*chunkSeqs, c.spread, c.batch)
 		before := heapBytes()
@@ -316,9 +316,31 @@ func TestMemoryForEachMessage(t *testing.T) {
 	}
 }
 
+func TestTallyingIsSpreadOverTheNextChunk(t *testing.T) {
+	const entry = 1024
+	x := New(testConfig, section.NewDirty())
+	fill(x, chunkSeqs-1, 1, 100)
+	subjects := 0
+	for x.Last() < 2*chunkSeqs-entry {
+		fill(x, entry, 1, 100)
+		before := subjects
+		if subjects = int(x.talliedIn[0].Len()); subjects-before > 100 {
+			t.Fatalf("%d messages have tallied %d subjects", entry, subjects-before)
+		}
+	}
+	if subjects != x.Subjects.Len() {
+		t.Errorf("%d of %d subjects are tallied", subjects, x.Subjects.Len())
+	}
+	for number, p := range x.pages.in(0) {
+		if p.tallied != fullBitmap {
+			t.Errorf("page %d keeps marks of its own", number)
+		}
+	}
+}
+
 func TestTrustingStartReadsNoTalliedRow(t *testing.T) {
 	n := &naive{T: t, x: New(testConfig, section.NewDirty()), saved: map[uint64][]byte{}}
-	fill(n.x, 3*chunkSeqs, 1, 100)
+	fill(n.x, 3*chunkSeqs+chunkSeqs/2, 1, 100)
 	n.save(section.VersionPacked)
 	rows := n.saved[section.Rows|(2*chunkPages+1)]
 	rows[len(rows)-1]++ // some messages get another subject

@@ -73,7 +73,7 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 			return
 		}
 		x.expiries.pages.Pop()
-		p := t.pages[top.number]
+		p := t.get(top.number)
 		// A page whose bound is too early is only requeued. A replica that loaded a checkpoint has exact bounds, and all replicas
 		// must expire pages in the same order.
 		if p.due = 0; p.firstExpiry() == top.at {
@@ -83,7 +83,7 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 				limit = 0
 			}
 		}
-		if t.pages[top.number] == p { // otherwise the page has been freed
+		if t.get(top.number) == p { // otherwise the page has been freed
 			p.due = 0
 			x.expiries.note(t, top.number, p, p.firstExpiry())
 		}
@@ -103,7 +103,7 @@ func (x *Index) ExpiringPages(now int64, most int) (numbers []uint64) {
 	var exact heap.Heap[pageExpiry]
 	for _, e := range taken {
 		x.expiries.pages.Push(e)
-		if at := x.pages.pages[e.number].firstExpiry(); at != 0 && at <= now {
+		if at := x.pages.get(e.number).firstExpiry(); at != 0 && at <= now {
 			exact.Push(pageExpiry{at, e.number})
 		}
 	}
@@ -115,7 +115,7 @@ func (x *Index) ExpiringPages(now int64, most int) (numbers []uint64) {
 
 // Expired replaces the content of into with up to limit messages whose TTL has expired, from a result of ExpiringPages.
 func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
-	x.pages.pages[page].collectExpired(page, now, limit, into)
+	x.pages.get(page).collectExpired(page, now, limit, into)
 }
 
 func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {
@@ -162,7 +162,7 @@ func (q *expiryQueue) note(t *pageTable, number uint64, p *page, at int64) {
 	}
 	p.due = at
 	q.pages.Push(pageExpiry{at, number})
-	if q.pages.Len() > 2*len(t.pages)+64 {
+	if q.pages.Len() > 2*t.pages+64 {
 		q.rebuild(t)
 	}
 }
@@ -170,9 +170,11 @@ func (q *expiryQueue) note(t *pageTable, number uint64, p *page, at int64) {
 // rebuild drops stale entries. The cost is amortized over the insertions since the last rebuild.
 func (q *expiryQueue) rebuild(t *pageTable) {
 	q.pages = heap.Heap[pageExpiry]{}
-	for number, p := range t.pages { // order-free: a heap has one order
-		if p.due != 0 {
-			q.pages.Push(pageExpiry{p.due, number})
+	for chunk, pages := range t.chunks { // order-free: a heap has one order
+		for i, p := range pages {
+			if p != nil && p.due != 0 {
+				q.pages.Push(pageExpiry{p.due, chunk*chunkPages + uint64(i)})
+			}
 		}
 	}
 }
@@ -181,7 +183,7 @@ func (q *expiryQueue) rebuild(t *pageTable) {
 func (q *expiryQueue) next(t *pageTable) (pageExpiry, bool) {
 	for q.pages.Len() > 0 {
 		top := q.pages.Top()
-		if p := t.pages[top.number]; p != nil && p.due == top.at {
+		if p := t.get(top.number); p != nil && p.due == top.at {
 			return top, true
 		}
 		q.pages.Pop()

@@ -86,12 +86,7 @@ func (r *Remover) PurgeFilter(filter string, bound, keep uint64) uint64 {
 
 // selectFiltered returns the messages that PurgeFilter removes.
 func (r *Remover) selectFiltered(filter string, bound, keep uint64) *seqset.Set {
-	var matching seqset.Set
-	if indexed := r.consumers.Views.Indexed(filter); indexed != nil {
-		matching = indexed.Clone()
-	} else {
-		matching = r.index.Select([]string{filter})
-	}
+	matching := r.matching(filter)
 	if keep >= matching.Len() {
 		return new(seqset.Set)
 	}
@@ -104,6 +99,17 @@ func (r *Remover) selectFiltered(filter string, bound, keep uint64) *seqset.Set 
 	return &matching
 }
 
+// matching returns the messages that match a filter, as a new set.
+func (r *Remover) matching(filter string) seqset.Set {
+	if expected, ok := r.index.Expected(filter); ok {
+		return expected
+	}
+	if indexed := r.consumers.Views.Indexed(filter); indexed != nil {
+		return indexed.Clone()
+	}
+	return r.index.Select([]string{filter})
+}
+
 // RollupSubject removes the messages on a subject that precede seq. A subject with wildcards acts as a filter.
 func (r *Remover) RollupSubject(text []byte, seq uint64) {
 	if subject.HasWildcard(text) && r.entry.Rules.Has(rules.WildcardPublishIsFilter) {
@@ -111,7 +117,10 @@ func (r *Remover) RollupSubject(text []byte, seq uint64) {
 		return
 	}
 	if id := r.index.Subjects.Find(text); id != index.NoSubject {
-		before := r.index.Subjects.Seqs(id).Clone()
+		before, ok := r.index.Expected(r.index.Subjects.Text(id))
+		if !ok {
+			before = r.index.Subjects.Seqs(id).Clone()
+		}
 		before.RemoveRange(seq, index.SeqMax)
 		r.removeAll(&before, consumer.Deleted)
 	}
