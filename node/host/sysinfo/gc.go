@@ -11,7 +11,7 @@ import (
 // no pointers and cost almost nothing to collect, so a heap that consists of them can do with less headroom.
 const (
 	headroomBytesMin = 32 << 20
-	headroomPerScan  = 8 // bytes of headroom for each byte that the collector has to scan
+	headroomPerScan  = 3 // more bytes of headroom for each byte that the collector has to scan
 	gcPercentStep    = 10
 )
 
@@ -34,6 +34,6 @@ func retuneGC(current int) {
 
 // gcPercent returns the GOGC value for a live heap of which scanned bytes contain pointers. It is rounded up so that it rarely changes.
 func gcPercent(live, scanned uint64) int {
-	percent := 100 * max(headroomBytesMin, headroomPerScan*scanned) / max(live, 1)
+	percent := 100 * (headroomBytesMin + headroomPerScan*scanned) / max(live, 1)
 	return int(min((percent/gcPercentStep+1)*gcPercentStep, 100))
 }
