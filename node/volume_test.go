@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/rules"
 	"weir/node"
@@ -207,5 +208,47 @@ func TestHollowedBlocksSurviveARestart(t *testing.T) {
 		if got := r.mustAPI("STREAM.MSG.GET.S", `{"seq":1,"next_by_subj":"S"}`); !strings.Contains(got, `"seq":490`) || r.health() != healthy {
 			t.Errorf("held at %d: %s; the first message is %.200s", hold, r.health(), got)
 		}
+	}
+}
+
+func TestRaisingTheVersionHollowsWhatAHoldHasKept(t *testing.T) {
+	r := onSmallVolume(t, rules.Base)
+	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
+	r.burst(500, 12<<10, "S")
+	r.pass(30)
+	before := r.disk.Used()
+	r.disk.SetCapacity(before)
+	r.disk.SetRival(math.MaxInt64)
+	r.burst(100, 12<<10, "S")
+	r.mustAPI("STREAM.PURGE.S", `{"seq":490}`)
+	r.pass(3)
+	held := r.disk.Used()
+	r.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/groups/10/checkpoint", Err: vfs.ErrNoSpace})
+	r.disk.SetCapacity(0) // for the file that names the format
+	r.setHold(0)
+	r.pass(30)
+	if freed := held - r.disk.Used(); freed < 2<<20 {
+		t.Errorf("%d bytes were freed", freed)
+	}
+}
+
+// TestStartRemovesTheBlocksThatAKillHasLeft stops the server between a checkpoint and the removal of its blocks.
+func TestStartRemovesTheBlocksThatAKillHasLeft(t *testing.T) {
+	r := onSmallVolume(t, 0)
+	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
+	r.burst(100, 12<<10, "S")
+	r.pass(30)
+	var killed *memfs.FS
+	r.disk.OnOp(func(op memfs.Op) {
+		if killed == nil && op.Kind == memfs.OpRemove && strings.Contains(op.Name, "/msgs/") {
+			killed = r.disk.Crash(memfs.KeepAll, 0)
+		}
+	})
+	r.mustAPI("STREAM.PURGE.S", "")
+	r.pass(30)
+	r.disk = killed
+	r.restart()
+	if r.pass(30); r.blockBytes() > 0 {
+		t.Errorf("an empty stream has %d bytes of blocks", r.blockBytes())
 	}
 }

@@ -74,6 +74,13 @@ func (f *Files) compare(s *BlockState, file vfs.File, whole bool) (read int64, e
 	if err != nil {
 		return 0, err
 	}
+	size, err := file.Size()
+	if err == nil && size < s.Length() { // before memory is taken for a length that another server has named
+		err = fmt.Errorf("block %d is shorter: %w", s.ID, ErrCorrupt)
+	}
+	if err != nil {
+		return 0, err
+	}
 	from := 0
 	if !whole {
 		from = s.Size

@@ -17,7 +17,7 @@ type block struct {
 	dirty   bool   // the state differs from what was last staged or taken
 	staged  []byte // state that StageState has encoded for the next TakeState
 
-	erased     bool   // it is packed, and holds a message that is to be overwritten
+	erased     int    // messages of it that were erased: overwritten or, if it is packed, still there
 	failures   int    // of rewrites
 	measuredIn uint64 // Index.epoch of its last measurement
 }

@@ -58,7 +58,7 @@ type measurement struct {
 // rewriting describes the latest copy that was ordered.
 type rewriting struct {
 	from   []BlockID
-	erased bool // a message of these blocks has been erased since
+	erased int // messages of these blocks that have been erased since
 }
 
 // poor reports whether less than half of a block is known to be live.
@@ -72,7 +72,7 @@ func (b *block) doubtful() bool {
 // urgency says how much a block needs a rewrite; 0: not at all. Erasing comes first, then the most waste, then compression.
 func (x *Index) urgency(b *block) int {
 	switch {
-	case b.erased:
+	case b.erasing():
 		return blockBytesMax
 	case b.poor():
 		return 1 + b.Size - b.onDisk(b.liveBytes)
@@ -252,13 +252,16 @@ func (x *Index) withNeighbours(at int) []*block {
 	return x.blocks[lo:hi]
 }
 
-// RewriteFailed records that the blocks of the last Rewrite could not be read. Other blocks go first from now on.
-func (x *Index) RewriteFailed() {
+// RewriteFailed records that the blocks of the last Rewrite could not be read. Other blocks go first from now on. It reports whether the
+// next rewrite should follow at once, because a block with an erased message has not been tried by itself.
+func (x *Index) RewriteFailed() (again bool) {
 	for _, b := range x.blocks {
 		if slices.Contains(x.rewriting.from, b.ID) {
 			b.failures++
 		}
+		again = again || b.erasing() && b.failures < 2
 	}
+	return again
 }
 
 // Rewritten records the result of a rewrite. Messages that were dropped meanwhile stay dropped.
@@ -288,7 +291,7 @@ func (x *Index) Rewritten(r Rewritten) {
 		return
 	}
 	copied.unmeasured -= int(copied.live.Len())
-	copied.erased = copied.Packed && x.rewriting.erased
+	copied.erased = x.rewriting.erased
 	at, found := slices.BinarySearchFunc(x.blocks, copied.First, compareFirst)
 	assert.True(!found, "a copy takes the place of its blocks", uint64(copied.ID), copied.First)
 	x.blocks = slices.Insert(x.blocks, at, copied)

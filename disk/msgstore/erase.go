@@ -2,12 +2,9 @@ package msgstore
 
 import (
 	"errors"
-	"fmt"
-	"io/fs"
+	"io"
 	"math"
 	"slices"
-
-	"weir/disk/vfs"
 )
 
 // Erase returns the place of a message for Files.Erase; false when it is not there. The caller must forget the message next.
@@ -19,20 +16,22 @@ func (x *Index) Erase(seq uint64) (Loc, bool) {
 	if !ok {
 		return Loc{}, false
 	}
-	if b := x.find(seq); b.Packed {
-		b.erased = true
-		b.dirty = true
-	}
+	b := x.find(seq)
+	b.erased++
+	b.dirty = true
 	if slices.Contains(x.rewriting.from, loc.Block) {
-		x.rewriting.erased = true
+		x.rewriting.erased++
 	}
 	return loc, true
 }
 
 // Erasing reports whether a block waits for a Rewrite because it holds an erased message.
 func (x *Index) Erasing() bool {
-	return slices.ContainsFunc(x.blocks, func(b *block) bool { return b.erased })
+	return slices.ContainsFunc(x.blocks, (*block).erasing)
 }
+
+// erasing reports whether a block still holds a message that was erased.
+func (b *block) erasing() bool { return b.Packed && b.erased > 0 }
 
 // copying describes the latest rewrite. Its messages exist twice until the old blocks are removed.
 type copying struct {
@@ -65,7 +64,7 @@ const entryUnknown = math.MaxInt32
 // block can still be read; the index must not hand the place out any more. Where a Rewrite has just copied the message,
 // both places are overwritten, whichever of them is given. It is durable after the next Sync.
 //
-// A packed block is overwritten as a whole, when it is removed.
+// A packed block is overwritten as a whole, when it is removed. So is one in which the erase fails.
 func (f *Files) Erase(loc Loc) error {
 	if other, ok := f.copied.other(loc); ok {
 		// The other block may be removed or damaged; only the given location must be erased.
@@ -77,48 +76,65 @@ func (f *Files) Erase(loc Loc) error {
 }
 
 func (f *Files) erase(loc Loc) error {
+	err := f.blank(loc)
+	switch {
+	case errors.Is(err, errMissing), loc.in == nil && errors.Is(err, io.ErrUnexpectedEOF):
+		return nil // the block is removed, or left the index before the message was written
+	case err != nil || loc.Packed():
+		f.doomed[loc.Block] = true
+	}
+	return err
+}
+
+// blank overwrites a message, unless it is packed.
+func (f *Files) blank(loc Loc) error {
 	form, err := f.form(loc.Block)
-	if err != nil {
+	if err != nil || loc.Packed() {
 		return err
 	}
-	if loc.Packed() {
-		f.doomed[loc.Block] = true
-		return nil
-	}
 	data, place, err := f.frame(loc, form)
-	if err != nil {
+	// A message whose head is right is overwritten although the rest is not: it is damaged, or a crash has torn an earlier erase.
+	if err != nil && !form.begins(data, place) {
+		if form.isBlank(data) {
+			return nil // a replay has come upon a block that was hollowed
+		}
 		return err
 	}
 	if err := f.unshare(loc.Block); err != nil {
 		return err
 	}
+	f.erasing[loc.Block] = true
 	return f.Write([]BlockWrite{{Block: loc.Block, Offset: int64(place.Offset), Bytes: form.eraseMessage(data, place)}})
 }
 
-// shred overwrites a block with zeros before it is removed, if it holds an erased message.
-func (f *Files) shred(id BlockID) error {
-	if !f.doomed[id] {
-		return nil
+// HasErased reports whether a file that Suits a state has also overwritten as many messages. One that has not is shredded when it is
+// removed. read is the number of bytes read.
+func (f *Files) HasErased(s *BlockState) (has bool, read int64) {
+	if s.Packed || s.erased == 0 {
+		return true, 0
 	}
-	err := f.overwrite(id)
-	// Where overwriting takes space, it does not reach the old bytes anyway.
-	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrNoSpace) {
-		return nil
+	has = f.countBlank(&s.Outline) >= s.erased
+	if !has {
+		f.doomed[s.ID] = true
 	}
-	return fmt.Errorf("overwrite block %d, which holds an erased message: %w", id, err)
+	return has, int64(s.Size)
 }
 
-func (f *Files) overwrite(id BlockID) error {
-	file, err := f.file(id)
+// countBlank returns how many messages of a block are overwritten; 0 if it cannot be read.
+func (f *Files) countBlank(block *Outline) (count int) {
+	form, err := f.form(block.ID)
+	data := f.readBuffer(block.Size)
+	if err != nil || f.ReadRange(block.ID, 0, data) != nil {
+		return 0
+	}
+	t, err := form.scanBlock(data, block)
 	if err != nil {
-		return err
+		return 0
 	}
-	size, err := file.Size()
-	if err != nil {
-		return err
+	for i, place := range t.places {
+		if place != 0 && form.isBlank(data[place:][:t.sizeAt(i, block.Size)]) {
+			count++
+		}
 	}
-	if _, err := file.WriteAt(make([]byte, size), 0); err != nil {
-		return err
-	}
-	return file.Sync()
+	return count
 }

@@ -31,18 +31,23 @@ type Files struct {
 	exists  bool              // the directory exists
 	newDirs bool              // the directory and its parents may not be durable
 	failed  error             // first failed write or sync; permanent
+	// begun has the lengths of the blocks that were written from their start since the last Sync.
+	begun map[BlockID]int64
 	// unwritten are ranges that a full disk refused, in order. They are written before anything else.
 	unwritten []BlockWrite
 	// copies are blocks made by Rewrite that no list given to RemoveExcept has named yet.
 	copies []BlockID
 	copied copying
 	looked []byte // read buffer of Suits
-	// doomed are packed blocks that hold an erased message.
+	// doomed are blocks that hold an erased message, erasing those in which one was overwritten since the last Sync.
 	doomed  map[BlockID]bool
+	erasing map[BlockID]bool
 	scanned scanned
 	// pinned counts the pins of each block. spared holds the blocks that are kept only because of a pin.
 	pinned map[BlockID]int
 	spared map[BlockID]bool
+	// unhollowed are the pinned blocks that Hollow was called for.
+	unhollowed map[BlockID]Extent
 
 	drafts      []draftFile // not yet covered by a checkpoint
 	renamedFrom string      // directory that drafts were promoted from since the last Sync, or ""
@@ -55,7 +60,10 @@ type openFile struct {
 
 // NewFiles returns the block files of a group in the directory, which is made when the first block is written.
 func NewFiles(fsys vfs.FS, dir string, group ident.Group) *Files {
-	return &Files{fs: fsys, dir: dir, group: group, forms: map[BlockID]*form{}, doomed: map[BlockID]bool{}}
+	return &Files{
+		fs: fsys, dir: dir, group: group, forms: map[BlockID]*form{}, begun: map[BlockID]int64{},
+		doomed: map[BlockID]bool{}, erasing: map[BlockID]bool{}, unhollowed: map[BlockID]Extent{},
+	}
 }
 
 // FileName is the name of a block's file in its stream's directory.
@@ -147,7 +155,27 @@ func (f *Files) write(run []BlockWrite) error {
 	if err != nil {
 		return fmt.Errorf("write %d bytes at offset %d of block %d: %w", size, first.Offset, first.Block, err)
 	}
+	if end, ok := f.begun[first.Block]; ok || first.Offset == 0 {
+		f.begun[first.Block] = max(end, first.Offset+size)
+	}
 	return nil
+}
+
+// cutStale cuts off what an earlier process has left behind the end of a block that was begun since the last Sync. A replay may give the id
+// to other messages, and no erase would find the rest of the old ones. Until now the replay may have needed their space.
+func (f *Files) cutStale(id BlockID, file vfs.File) error {
+	end, ok := f.begun[id]
+	if !ok {
+		return nil
+	}
+	size, err := file.Size()
+	if err == nil && size > end {
+		err = file.Truncate(end)
+	}
+	if errors.Is(err, vfs.ErrNoSpace) {
+		return nil // the file system copies on write, and the bytes do no harm to the block
+	}
+	return err
 }
 
 func writeParts(file vfs.File, parts [][]byte, offset, size int64) error {
@@ -230,6 +258,9 @@ func (f *Files) Sync() error {
 	for _, id := range f.dirty {
 		file, err := f.file(id)
 		if err == nil {
+			err = f.cutStale(id, file)
+		}
+		if err == nil {
 			err = file.Sync()
 		}
 		if err != nil {
@@ -238,6 +269,8 @@ func (f *Files) Sync() error {
 		}
 	}
 	f.dirty = f.dirty[:0]
+	clear(f.begun)
+	clear(f.erasing)
 	if f.newDirs {
 		if err := vfs.MakeDir(f.fs, f.dir); err != nil {
 			if !errors.Is(err, vfs.ErrNoSpace) {
@@ -263,16 +296,19 @@ func (f *Files) Sync() error {
 	return nil
 }
 
+// errMissing means that a block has no file.
+var errMissing = fmt.Errorf("is missing: %w", ErrCorrupt)
+
 // missing distinguishes a missing block from other errors.
 func missing(id BlockID, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("block %d is missing: %w", id, ErrCorrupt)
+		return fmt.Errorf("block %d %w", id, errMissing)
 	}
 	return err
 }
 
 // RemoveExcept removes all blocks that are not in keep, which must include those of every durable checkpoint. It spares pinned blocks, and
-// the result of a Rewrite until a list has included it, because keep may predate the rewrite.
+// the result of a Rewrite until a list has included it or NoteGone has named it, because keep may predate the rewrite.
 func (f *Files) RemoveExcept(keep []BlockID) error {
 	names, err := f.fs.List(f.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -301,8 +337,16 @@ func (f *Files) RemoveExcept(keep []BlockID) error {
 	return nil
 }
 
+// NoteGone records that a block has left the index. The result of a Rewrite can do so before any list includes it.
+func (f *Files) NoteGone(id BlockID) {
+	f.copies = slices.DeleteFunc(f.copies, func(copied BlockID) bool { return copied == id })
+}
+
 func (f *Files) remove(id BlockID) error {
-	unerased := f.shred(id)
+	var unerased error
+	if f.unerased(id) {
+		unerased = f.shred(id, 0, blockBytesMax)
+	}
 	f.forget(id)
 	if err := f.fs.Remove(f.path(id)); err != nil {
 		return fmt.Errorf("remove block %d: %w", id, err)
@@ -313,6 +357,9 @@ func (f *Files) remove(id BlockID) error {
 func (f *Files) forget(id BlockID) {
 	delete(f.forms, id)
 	delete(f.doomed, id)
+	delete(f.begun, id)
+	delete(f.erasing, id)
+	delete(f.unhollowed, id)
 	f.dirty = slices.DeleteFunc(f.dirty, func(d BlockID) bool { return d == id })
 	f.open = slices.DeleteFunc(f.open, func(o openFile) bool {
 		if o.id == id {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"maps"
+	"math"
 	"testing"
 
 	"weir/disk/memfs"
@@ -106,6 +108,52 @@ func TestBlocksOfAnotherStreamAreDamage(t *testing.T) {
 					t.Errorf("blocks of %d bytes: reading message %d of another group: %v, want %v", blockBytes, loc.Seq, err, ErrCorrupt)
 				}
 			}
+		}
+	}
+}
+
+// TestSealedBlockWithoutLiveMessagesIsDropped restores a state that no index writes.
+func TestSealedBlockWithoutLiveMessagesIsDropped(t *testing.T) {
+	s := newStore(IndexOptions{BlockBytes: 4096})
+	for len(s.index.blocks) < 2 {
+		s.add(make([]byte, 100))
+	}
+	first := s.index.blocks[0]
+	first.forget(first.First, first.Last)
+	maps.DeleteFunc(s.twin, func(seq uint64, _ Msg) bool { return seq <= first.Last })
+	must(t, errors.Join(s.save(), s.reopen(), s.settle(), s.check()))
+	if files := s.fs.Files("g/msgs"); len(files) != 1 {
+		t.Errorf("the files are %v", files)
+	}
+}
+
+// TestStateThatCannotBeContinuedIsRefused forges last blocks to which no message could be appended.
+func TestStateThatCannotBeContinuedIsRefused(t *testing.T) {
+	for name, forge := range map[string]func(x *Index){
+		"sparse":              func(x *Index) { x.tail().Sparse = true },
+		"shorter than a head": func(x *Index) { x.Forget(1); x.tail().Size = blockHeaderBytes - 1 },
+		"no id is left":       func(x *Index) { x.next = math.MaxUint64 },
+	} {
+		x := NewIndex(IndexOptions{})
+		x.Append(Msg{Seq: 1, Subject: []byte("s")})
+		forge(x)
+		if _, _, err := DecodeState(x.TakeState()); !errors.Is(err, errState) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestStateMustFitItsStream(t *testing.T) {
+	x := NewIndex(IndexOptions{})
+	for seq := uint64(1); seq <= 3; seq++ {
+		x.Append(Msg{Seq: seq, Subject: []byte("s")})
+	}
+	x.Forget(2)
+	sections := x.TakeState()
+	must(t, CheckState(sections, 2, 3))
+	for _, stream := range []struct{ messages, last uint64 }{{1, 3}, {3, 3}, {2, 2}} {
+		if err := CheckState(sections, stream.messages, stream.last); !errors.Is(err, errState) {
+			t.Errorf("%+v: %v", stream, err)
 		}
 	}
 }

@@ -47,6 +47,7 @@
 package msgstore
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -122,12 +123,12 @@ type stored struct {
 
 // clone returns a copy that has its own bytes.
 func (s *stored) clone() stored {
-	bytes := slices.Concat(s.Subject, s.Header, s.Payload)
+	own := slices.Concat(s.Subject, s.Header, s.Payload)
 	subjectEnd, headerEnd := len(s.Subject), len(s.Subject)+len(s.Header)
 	c := *s
-	c.Subject = bytes[:subjectEnd:subjectEnd]
-	c.Header = bytes[subjectEnd:headerEnd:headerEnd]
-	c.Payload = bytes[headerEnd:]
+	c.Subject = own[:subjectEnd:subjectEnd]
+	c.Header = own[subjectEnd:headerEnd:headerEnd]
+	c.Payload = own[headerEnd:]
 	return c
 }
 
@@ -270,7 +271,18 @@ func (f *form) checkFrame(data []byte, loc Loc) error {
 	return nil
 }
 
-// eraseMessage returns the message at data[0], which has been checked, with zeros for its contents.
+// begins reports whether data, the bytes at loc, have the head of the message that belongs there.
+func (f *form) begins(data []byte, loc Loc) bool {
+	size, ok := f.frameSize(data)
+	return ok && size == int(loc.Size) && sequenceOf(data) == loc.Seq && (f.old || f.sealed(data, int(loc.Offset)))
+}
+
+// isBlank reports whether the bytes of a message have nothing but zeros after the head.
+func (f *form) isBlank(data []byte) bool {
+	return len(data) > f.headBytes() && len(bytes.TrimLeft(data[f.headBytes():], "\x00")) == 0
+}
+
+// eraseMessage returns the message at data[0], whose head has been checked, with zeros for its contents.
 func (f *form) eraseMessage(data []byte, loc Loc) []byte {
 	size, ok := f.frameSize(data)
 	assert.True(ok, "a checked message has its size", uint64(len(data)))

@@ -68,16 +68,26 @@ func (e Extent) With(id BlockID, section []byte) Extent {
 	return e
 }
 
-// Hollow frees all of a block without live messages but the needed extent, without taking any space. It spares a block that is pinned,
-// that the log refers to, or that has yet to be erased. The error is errors.ErrUnsupported if the file system cannot free a part of a file.
+// Hollow frees all of a block without live messages but the needed extent, without taking any space. It spares a block that the log refers
+// to, and a pinned one until Unpin. The error is errors.ErrUnsupported if the file system cannot free a part of a file.
 func (f *Files) Hollow(id BlockID, needed Extent) error {
 	switch {
-	case needed.whole || f.pinned[id] > 0 || f.doomed[id] || f.promoted(id) != nil:
+	case needed.whole || f.promoted(id) != nil:
+		return nil
+	case f.pinned[id] > 0:
+		f.unhollowed[id] = needed
 		return nil
 	case needed.footer == 0:
 		return f.Discard(id)
 	case needed.footer <= hollowFrom:
 		return nil
+	}
+	if f.unerased(id) {
+		if err := f.shred(id, blockHeaderBytes, needed.footer); err != nil {
+			return err
+		}
+		delete(f.doomed, id)
+		delete(f.erasing, id)
 	}
 	file, err := f.file(id)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -37,8 +37,8 @@ type IndexOptions struct {
 	Secrets *record.Source
 	// Compress compresses messages where that makes them smaller.
 	Compress bool
-	// Summaries and Runs allow forms that releases before cluster version 6 cannot read: the usage of a block in its state, and packed
-	// blocks.
+	// Summaries and Runs allow forms that releases before cluster version 6 cannot read: the usage and the erased messages of a block in
+	// its state, and packed blocks.
 	Summaries, Runs bool
 	// LargeBytes is the size from which AppendShared keeps a payload as it is instead of copying it; 0 means LargeBytesDefault.
 	LargeBytes int

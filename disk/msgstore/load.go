@@ -49,7 +49,7 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 		return BlockInfo{}, err
 	}
 	f.forms[s.ID] = form
-	if s.erased {
+	if s.Packed && s.erased > 0 {
 		f.doomed[s.ID] = true
 	}
 	return newBlockInfo(s, form, found), nil

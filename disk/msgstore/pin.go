@@ -16,7 +16,7 @@ func (f *Files) Pin(ids []BlockID) {
 	}
 }
 
-// Unpin undoes a Pin and removes the blocks that were kept only for it.
+// Unpin undoes a Pin and removes or hollows the blocks that were kept only for it.
 func (f *Files) Unpin(ids []BlockID) error {
 	var errs []error
 	for _, id := range ids {
@@ -28,6 +28,9 @@ func (f *Files) Unpin(ids []BlockID) error {
 		if f.spared[id] {
 			delete(f.spared, id)
 			errs = append(errs, f.remove(id))
+		} else if needed, ok := f.unhollowed[id]; ok {
+			delete(f.unhollowed, id)
+			errs = append(errs, f.Hollow(id, needed))
 		}
 	}
 	return errors.Join(errs...)

@@ -144,7 +144,8 @@ func (f *Files) cursorOf(block *Outline) (*runCursor, error) {
 	return &runCursor{block: block, form: form, runs: runs, read: f.bytesAt}, err
 }
 
-// frame returns the verified bytes of a message in a block that is not packed, and their exact place.
+// frame returns the verified bytes of a message in a block that is not packed, and their exact place. If only the verification fails, it
+// returns them with the error.
 func (f *Files) frame(loc Loc, form *form) ([]byte, Loc, error) {
 	if places := f.glance([]Loc{loc}, form); len(places) > 0 {
 		data, err := f.frameAt(places[0], form)

@@ -171,6 +171,28 @@ func TestDamagedBlockDoesNotHoldUpOthers(t *testing.T) {
 	}
 }
 
+// TestDamagedNeighbourDoesNotHoldUpAnErase fails the rewrite that would have merged the two blocks.
+func TestDamagedNeighbourDoesNotHoldUpAnErase(t *testing.T) {
+	s := packedStore(t, 60)
+	secret, neighbour := s.twin[7].Payload, s.index.blocks[1]
+	must(t, s.erase(7))
+	s.index.ForgetRange(8, neighbour.Last-1)
+	rewrite := func() error {
+		order, _ := s.index.TakeRewrite()
+		done, err := s.files.Rewrite(&order)
+		s.index.Rewritten(done)
+		return err
+	}
+	must(t, rewrite()) // a measurement
+	must(t, s.files.Discard(neighbour.ID))
+	if err := rewrite(); !errors.Is(err, ErrCorrupt) || !s.index.RewriteFailed() {
+		t.Fatalf("no second attempt follows the error %v", err)
+	}
+	if must(t, errors.Join(rewrite(), s.save())); s.holds(t, secret) {
+		t.Error("the message is still there")
+	}
+}
+
 // TestPackedBlockSuitsOnlyWhole corrupts each byte of a packed block in turn.
 func TestPackedBlockSuitsOnlyWhole(t *testing.T) {
 	s := packedStore(t, 15)

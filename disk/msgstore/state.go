@@ -23,6 +23,9 @@ type StateSection struct {
 // headSection is the id of the section that holds the next block id. Blocks have the ids from 1.
 const headSection = 0
 
+// blockIDsEnd is beyond the ids that a stream can reach, and leaves room for as many again.
+const blockIDsEnd = 1 << 60
+
 // errState means that a section does not decode. Checkpoints are checksummed, so it is damage that was not noticed, or
 // another version.
 var errState = errors.New("malformed state of a message index")
@@ -35,8 +38,9 @@ type BlockState struct {
 	// secret is that of the block, should its header be damaged; zero for one of versionOld.
 	secret record.Secret
 	// usage is the zero value in a state without a summary.
-	usage  usage
-	erased bool
+	usage usage
+	// erased is that of the block; at most 1 for a packed one.
+	erased int
 	// spans are the alternating numbers of live and dead entries; in a packed block, of sequences.
 	spans []int
 }
@@ -151,7 +155,7 @@ func (x *Index) Blocks(dst []BlockID) []BlockID {
 
 // appendState appends the section of a block: flags (1 byte), then unsigned varints: first sequence, span, count, size, the checksum of the
 // sequences if they are listed, the usage if it is there (live bytes, unmeasured messages, largest message), the plain size if the block is
-// packed; then the secret (16 bytes) if there is one, and the spans.
+// packed, or else the number of erased messages if it is there; then the secret (16 bytes) if there is one, and the spans.
 func (b *block) appendState(dst []byte, summary bool) []byte {
 	flags := b.stateFlags(summary)
 	dst = append(dst, flags)
@@ -165,6 +169,8 @@ func (b *block) appendState(dst []byte, summary bool) []byte {
 	}
 	if b.Packed {
 		dst = appendNumbers(dst, b.PlainSize)
+	} else if flags&stateErased != 0 {
+		dst = appendNumbers(dst, b.erased)
 	}
 	if !b.form.old {
 		dst = append(dst, b.form.secret[:]...)
@@ -195,7 +201,7 @@ func (b *block) stateFlags(summary bool) (flags byte) {
 	if b.Packed {
 		flags |= statePacked
 	}
-	if b.erased {
+	if b.erased > 0 && (b.Packed || summary) {
 		flags |= stateErased
 	}
 	return flags
@@ -272,7 +278,7 @@ func DecodeState(sections []StateSection) ([]BlockState, BlockID, error) {
 	for _, s := range sections {
 		if s.ID == headSection {
 			n, size := binary.Uvarint(s.Data)
-			if size != len(s.Data) || n == 0 {
+			if size != len(s.Data) || n == 0 || n >= blockIDsEnd {
 				return nil, 0, fmt.Errorf("head: %w", errState)
 			}
 			next = BlockID(n)
@@ -294,6 +300,26 @@ func DecodeState(sections []StateSection) ([]BlockState, BlockID, error) {
 		}
 	}
 	return blocks, next, nil
+}
+
+// CheckState verifies that the sections of another replica fit a stream with that many messages and that last sequence.
+func CheckState(sections []StateSection, messages, last uint64) error {
+	blocks, _, err := DecodeState(sections)
+	if err != nil {
+		return err
+	}
+	found := uint64(0)
+	for i := range blocks {
+		b := &blocks[i]
+		if b.live() > 0 && b.Last > last {
+			return fmt.Errorf("block %d ends at sequence %d, the stream at %d: %w", b.ID, b.Last, last, errState)
+		}
+		found += b.live()
+	}
+	if found != messages {
+		return fmt.Errorf("the stream counts %d messages, its blocks hold %d: %w", messages, found, errState)
+	}
+	return nil
 }
 
 func decodeBlockState(s StateSection) (BlockState, error) {
@@ -326,12 +352,14 @@ func (s *BlockState) decode(flags byte, r *numberReader) bool {
 	s.Sparse = flags&stateSparse != 0
 	s.listed = flags&stateListed != 0
 	s.Packed = flags&statePacked != 0
-	s.erased = flags&stateErased != 0
 	const packedHas = stateSealed | stateSparse | stateListed | stateSecret | stateUsage
-	if s.Packed && flags&packedHas != packedHas || s.erased && !s.Packed || !s.decodeOutline(r) {
+	if s.Packed && flags&packedHas != packedHas || s.Sparse && !s.Sealed || !s.decodeOutline(r) {
 		return false
 	}
 	if flags&stateUsage != 0 && !s.decodeUsage(r) {
+		return false
+	}
+	if flags&stateErased != 0 && !s.decodeErased(r) {
 		return false
 	}
 	if flags&stateSecret != 0 {
@@ -339,19 +367,34 @@ func (s *BlockState) decode(flags byte, r *numberReader) bool {
 			return false
 		}
 	}
-	covered, live := 0, 0
+	covered := 0
 	for len(r.rest) > 0 {
 		span := r.number()
 		if span > uint64(s.ranks()-covered) {
 			return false
 		}
-		if len(s.spans)%2 == 0 {
-			live += int(span)
-		}
 		s.spans = append(s.spans, int(span))
 		covered += int(span)
 	}
-	return covered == s.ranks() && live <= s.plainSize()/headBytesOld
+	f := form{old: s.old()}
+	return covered == s.ranks() && s.live() <= uint64(s.plainSize()/headBytesOld) && s.Size >= f.headerBytes()
+}
+
+// live returns the number of live messages.
+func (s *BlockState) live() (count uint64) {
+	for i := 0; i < len(s.spans); i += 2 {
+		count += uint64(s.spans[i])
+	}
+	return count
+}
+
+func (s *BlockState) decodeErased(r *numberReader) bool {
+	count := uint64(1)
+	if !s.Packed {
+		count = r.number()
+	}
+	s.erased = int(count)
+	return count > 0 && count <= uint64(s.Count)
 }
 
 func (s *BlockState) decodeOutline(r *numberReader) bool {
@@ -391,6 +434,10 @@ func (x *Index) Restore(next BlockID, blocks []BlockInfo) {
 	x.next, x.headSet = next, false
 	for i := range blocks {
 		info := &blocks[i]
+		if info.State.Sealed && info.contents.live.Len() == 0 { // no index leaves one, and none counts on finding one
+			x.gone = append(x.gone, info.State.ID)
+			continue
+		}
 		b := &block{catalog: info.contents.frozen(), usage: info.usage, form: info.form, erased: info.State.erased}
 		b.memory = memory{base: b.Size, tail: b.Size}
 		b.written = b.Size

@@ -93,7 +93,8 @@ const (
 	// BeginEpoch, after a rescue. Its copies could not tell.
 	SequenceEpochs Change = 6
 
-	// BlocksSummarized: the state of a sealed message block sums up the sizes of its messages. A start read every footer instead.
+	// BlocksSummarized: the state of a sealed message block sums up the sizes of its messages, and that of any block counts its erased
+	// ones. A start read every footer instead, and a replica could keep a message whose erasure a snapshot had skipped.
 	BlocksSummarized Change = 6
 
 	// BlocksPacked: sealed blocks of a stream with compression are rewritten as compressed runs of messages. Each payload was compressed by

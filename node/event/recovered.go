@@ -11,6 +11,16 @@ import (
 // (msgstore.StateSection, with this added to its id); the ids below it are the state machine's.
 const IndexSections = uint64(1) << 62
 
+// IndexState returns the sections of the message index in a checkpoint.
+func IndexState(state *checkpoint.State) (sections []msgstore.StateSection) {
+	for _, section := range state.Sections {
+		if section.ID >= IndexSections {
+			sections = append(sections, msgstore.StateSection{ID: section.ID - IndexSections, Data: section.Data})
+		}
+	}
+	return sections
+}
+
 // Group is the recovered state of one Raft group.
 type Group struct {
 	// ID is the group.
@@ -22,6 +32,8 @@ type Group struct {
 	// NextBlock and Blocks are the message blocks that the checkpoint refers to, for msgstore.Index.Restore.
 	NextBlock msgstore.BlockID
 	Blocks    []msgstore.BlockInfo
+	// Unremoved says that an earlier process has left files of blocks that the checkpoint no longer has. The next Save removes them.
+	Unremoved bool
 	// AtStop is the state at the last orderly stop that recorded one, or zero.
 	AtStop StateDigest
 	// Damage is set if durable data is corrupt or missing, which makes the group unusable. The other fields hold what could be read.

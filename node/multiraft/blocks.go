@@ -211,7 +211,9 @@ func (c *checkpointer) rewritten(done *event.Completion) {
 		c.boundCache(g)
 		c.force(g)
 	case !errors.Is(done.Err, vfs.ErrNoSpace):
-		g.Index.RewriteFailed()
+		if again := g.Index.RewriteFailed(); again {
+			c.scheduleRewrite(g)
+		}
 		c.repairs.ReadFailed(g.ID, "A block", done.Err)
 	}
 }

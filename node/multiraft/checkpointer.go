@@ -227,7 +227,8 @@ func (c *checkpointer) noteApplied(g *Group, bytes int) {
 	if g.checkpointer.firstUnsaved == 0 {
 		g.checkpointer.firstUnsaved = c.logBytes
 	}
-	if g.Replica.Checkpoints.UnsavedBytes() >= c.config.CheckpointBytes {
+	// One that was forced during a replay was skipped.
+	if g.Replica.Checkpoints.UnsavedBytes() >= c.config.CheckpointBytes || g.checkpointer.forced && g.checkpointer.err == nil {
 		c.schedule(g)
 	}
 	most := logBytesRatio * int64(c.config.CheckpointBytes)
@@ -305,7 +306,7 @@ func (c *checkpointer) sweepIdle() {
 // saveIdle checkpoints an idle group, to shorten a restart, and evicts its blocks from memory.
 func (c *checkpointer) saveIdle(g *Group) {
 	c.settleBlocks(g)
-	if g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin || g.checkpointer.err != nil || g.Index != nil && g.Index.Gone() > 0 {
+	if g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin || g.checkpointer.forced || g.Index != nil && g.Index.Gone() > 0 {
 		c.schedule(g)
 	}
 	if g.Index != nil {

@@ -29,7 +29,11 @@ type snapshotLoader struct {
 
 func (l *snapshotLoader) LoadState(state *checkpoint.State) (err error) {
 	l.mark, l.members, err = restoreMachine(l.machine, state)
-	return err
+	if err != nil || l.index == nil {
+		return err
+	}
+	counted := l.machine.(*stream.Machine).State()
+	return msgstore.CheckState(event.IndexState(state), counted.Msgs, counted.LastSeq)
 }
 
 func (l *snapshotLoader) LoadBlocks(found *event.Group) {

@@ -45,7 +45,8 @@ type spaceKeeper struct {
 // spaceState is the spaceKeeper's state for one group.
 type spaceState struct {
 	replayTo uint64 // the commit index that the log had at the start
-	hollowed int    // how many of the blocks that the next checkpoint removes were there when the last one failed
+	gone     int    // how many of the blocks that the next checkpoint removes were there when the last one failed
+	hollowed int    // how many of these were ordered to be hollowed
 }
 
 // replaying reports whether the replica has yet to apply entries that were committed before the start. Until then its blocks may lack
@@ -192,13 +193,14 @@ func blockBytesFor(config *jsapi.StreamConfig) int {
 
 // noteRemoved reacts at once to a purge on a full disk.
 func (k *spaceKeeper) noteRemoved(g *Group) {
-	if k.journal.Short() != nil && g.Durable() && g.Index.Gone() > g.space.hollowed {
+	if k.journal.Short() != nil && g.Durable() && g.Index.Gone() > g.space.gone {
 		k.reclaimBlocks(g)
 	}
 }
 
 // saved handles a checkpoint that has removed the given blocks.
 func (k *spaceKeeper) saved(g *Group, gone []uint64) {
+	g.space.gone = 0
 	g.space.hollowed = 0
 	if len(gone) > 0 {
 		k.journal.NoteFreed()
@@ -211,11 +213,11 @@ func (k *spaceKeeper) saveFailed(g *Group, gone []uint64, err error) {
 		return
 	}
 	k.journal.Probe()
-	known := g.space.hollowed
-	g.space.hollowed = len(gone)
-	if len(gone) <= known || !k.version().Has(rules.BlocksHollowed) || g.Replica.Broken() != nil {
+	g.space.gone = len(gone)
+	if len(gone) <= g.space.hollowed || !k.version().Has(rules.BlocksHollowed) || g.Replica.Broken() != nil {
 		return
 	}
+	g.space.hollowed = len(gone)
 	op := event.Op{Kind: event.Hollow, Group: g.ID}
 	for _, id := range gone {
 		op.Save.Blocks = append(op.Save.Blocks, msgstore.BlockID(id))
@@ -226,6 +228,8 @@ func (k *spaceKeeper) saveFailed(g *Group, gone []uint64, err error) {
 		if k.checkpointer.ownsBlocks(g) && g.Index == index && !g.Health.Stopped() && !g.Health.Doubtful() {
 			op.Ticket = k.journal.Ticket()
 			k.hollows = append(k.hollows, op)
+		} else {
+			g.space.hollowed = 0 // for the next checkpoint that fails
 		}
 	})
 }

@@ -135,6 +135,9 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 		return err
 	}
 	gs.resumeIndex(g)
+	if found != nil && found.Unremoved {
+		gs.checkpointer.force(g)
+	}
 	gs.raiseStream(g)
 	gs.capture(g)
 	gs.usage.update(g)

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"testing"
 
 	"weir/disk/memfs"
@@ -94,5 +95,169 @@ func TestFailedEraseIsRepeatedByTheNextSave(t *testing.T) {
 	}
 	if must(t, c.save()); holds() {
 		t.Error("the message is still there")
+	}
+}
+
+func blockPath(id msgstore.BlockID) string { return "data/groups/10/msgs/" + msgstore.FileName(id) }
+
+// erase erases a live message and returns where it was.
+func (c *copyOf) erase(seq uint64) msgstore.Loc {
+	loc, _ := c.index.Erase(seq)
+	c.forget(func(other uint64) bool { return other == seq })
+	c.s.Do([]event.Op{{Kind: event.Keep, Group: theGroup, Blocks: c.index.TakeWrites(nil)}, {Kind: event.Erase, Group: theGroup, Loc: loc}}, nil)
+	return loc
+}
+
+// holds reports whether a block that is not packed has a part of a message's payload.
+func (c *copyOf) holds(seq uint64) bool {
+	return slices.ContainsFunc(c.fs.Files("data/groups/10/msgs"), func(name string) bool {
+		data, err := vfs.ReadFile(c.fs, name)
+		must(c.t, err)
+		return bytes.Contains(data, messageAt(seq).Payload[:16])
+	})
+}
+
+// withBlocks returns a replica with 100 messages in saved blocks, which are packed or not.
+func withBlocks(t *testing.T, packed bool) *copyOf {
+	c := newCopy(t, 1)
+	c.index.Allow(true, true)
+	c.index.SetCompress(packed)
+	c.store(100)
+	must(t, c.save())
+	for c.rewrite() {
+		must(t, c.save())
+	}
+	return c
+}
+
+// leftOnDevice runs an action, and returns what the device had of a block's messages when its file was first removed or replaced.
+func (c *copyOf) leftOnDevice(id msgstore.BlockID, action func()) (left []byte) {
+	c.t.Helper()
+	name := "/msgs/" + msgstore.FileName(id)
+	c.fs.OnOp(func(memfs.Op) {
+		device := c.fs.Crash(memfs.LoseAll, 0)
+		for _, dir := range []string{"data/groups/10", "data/dropped/10"} {
+			if data, err := vfs.ReadFile(device, dir+name); err == nil && c.fs.Size(dir+name) == int64(len(data)) {
+				left = data
+			}
+		}
+	})
+	action()
+	c.fs.OnOp(nil)
+	if left == nil {
+		c.t.Fatalf("block %d was never there", id)
+	}
+	return bytes.Trim(left, "\x00")
+}
+
+func TestDeletingAStreamFinishesItsErasing(t *testing.T) {
+	for _, packed := range []bool{false, true} {
+		c := withBlocks(t, packed)
+		left := c.leftOnDevice(c.erase(7).Block, func() {
+			must(t, do(t, c.s, event.Op{Kind: event.Drop, Group: theGroup, Reap: true}))
+		})
+		if len(left) > 0 {
+			t.Errorf("packed %t: %d bytes were not overwritten", packed, len(left))
+		}
+	}
+}
+
+func TestSnapshotFinishesTheErasingOfBlocksThatItReplaces(t *testing.T) {
+	leader, follower := withBlocks(t, true), withBlocks(t, true)
+	leader.erase(7)
+	leader.rewrite()
+	must(t, leader.save())
+	left := follower.leftOnDevice(follower.erase(7).Block, func() { follower.catchUp(leader) })
+	if len(left) > 0 {
+		t.Errorf("%d bytes were not overwritten", len(left))
+	}
+}
+
+// catchUp installs the checkpoint of another replica, and returns how many bytes that took.
+func (c *copyOf) catchUp(from *copyOf) uint64 {
+	c.t.Helper()
+	p := from.pin()
+	sent, err := c.bring(from, p, false, nil)
+	must(c.t, err)
+	done := c.install(p)
+	must(c.t, done.Err)
+	c.adopt(done.Installed, from)
+	c.check(done.Installed)
+	return sent
+}
+
+// TestSnapshotDoesNotReuseABlockThatMissedAnErase erases in a sealed block and in the last one.
+func TestSnapshotDoesNotReuseABlockThatMissedAnErase(t *testing.T) {
+	for _, seq := range []uint64{7, 99} {
+		leader, absent, present := withBlocks(t, false), withBlocks(t, false), withBlocks(t, false)
+		leader.erase(seq)
+		present.erase(seq)
+		must(t, leader.save())
+		g := leader.restart()
+		leader.adopt(&g, leader)
+		leader.index.Allow(true, true)
+		leader.index.RenewState()
+		must(t, leader.save())
+		if more, less := absent.catchUp(leader), present.catchUp(leader); absent.holds(seq) || less >= more {
+			t.Errorf("message %d: still there: %t; the replica that had erased it got %d bytes, the other %d", seq, absent.holds(seq), less, more)
+		}
+	}
+}
+
+// TestEraseOverwritesADamagedMessage covers an erase that a power loss has torn, too.
+func TestEraseOverwritesADamagedMessage(t *testing.T) {
+	for _, cold := range []bool{false, true} {
+		c := withBlocks(t, false)
+		loc, _ := c.index.Lookup(7)
+		must(t, c.fs.Damage(blockPath(loc.Block), memfs.RotBit, int64(loc.Offset+loc.Size-1)))
+		if cold {
+			c.index.Evict(0)
+		}
+		if c.erase(7); c.holds(7) || c.s.files(theGroup).unerased != nil {
+			t.Errorf("cold %t: the message is not erased: %v", cold, c.s.files(theGroup).unerased)
+		}
+	}
+}
+
+// TestEraseOfWhatWasNeverWrittenIsNoFailure removes the message's block in the step that erases it.
+func TestEraseOfWhatWasNeverWrittenIsNoFailure(t *testing.T) {
+	for _, seq := range []uint64{101, 130} { // in a block that has a file, and in one that has none
+		c := withBlocks(t, false)
+		c.store(50)
+		loc, _ := c.index.Erase(seq)
+		c.s.Do([]event.Op{{Kind: event.Erase, Group: theGroup, Loc: loc}}, nil)
+		must(t, c.s.files(theGroup).unerased)
+	}
+}
+
+// TestReplayLeavesNoCopyOfAMessage has a replay put the messages into other blocks, because a rewrite took an id the first time.
+func TestReplayLeavesNoCopyOfAMessage(t *testing.T) {
+	c := withBlocks(t, false)
+	c.forget(func(seq uint64) bool { return seq < 12 })
+	must(t, c.save())
+	saved := *c
+	if _, ok := c.index.TakeRewrite(); !ok {
+		t.Fatal("there is no rewrite")
+	}
+	c.store(27)
+	c.s.Do([]event.Op{{Kind: event.Keep, Group: theGroup, Blocks: c.index.TakeWrites(nil)}}, nil)
+	g := c.restart()
+	c.adopt(&g, &saved)
+	c.store(27)
+	c.erase(125)
+	if must(t, c.save()); c.holds(125) {
+		t.Error("the message is still there")
+	}
+}
+
+// TestCopyThatNoCheckpointHadIsRemoved purges a stream while its blocks are being rewritten.
+func TestCopyThatNoCheckpointHadIsRemoved(t *testing.T) {
+	c := withBlocks(t, false)
+	c.forget(func(seq uint64) bool { return seq%10 > 0 })
+	c.rewrite()
+	c.forget(func(uint64) bool { return true })
+	must(t, c.save())
+	if files := c.fs.Files("data/groups/10/msgs"); len(files) != len(c.index.Blocks(nil)) {
+		t.Errorf("the blocks %v have the files %v", c.index.Blocks(nil), files)
 	}
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"weir/disk/checkpoint"
@@ -17,8 +18,8 @@ import (
 type blockNeeds struct {
 	// doubtful has the sections of blocks in checkpoints that have failed since the last one that succeeded. A restart may find them.
 	doubtful map[msgstore.BlockID]msgstore.Extent
-	// rewritten are blocks whose messages live on in a copy that no checkpoint has yet. A replay does not repeat the rewrite.
-	rewritten []msgstore.BlockID
+	// rewritten has, for blocks that were copied, the copy that no checkpoint has yet. A replay does not repeat the rewrite.
+	rewritten map[msgstore.BlockID]msgstore.BlockID
 }
 
 func (n *blockNeeds) noteDoubtful(u *checkpoint.Update) {
@@ -33,14 +34,25 @@ func (n *blockNeeds) noteDoubtful(u *checkpoint.Update) {
 	}
 }
 
-func (n *blockNeeds) noteRewritten(from []msgstore.BlockID) {
-	n.rewritten = append(n.rewritten, from...)
+func (n *blockNeeds) noteRewritten(done *msgstore.Rewritten) {
+	if n.rewritten == nil {
+		n.rewritten = map[msgstore.BlockID]msgstore.BlockID{}
+	}
+	for _, id := range done.From {
+		n.rewritten[id] = done.To
+	}
+}
+
+// livesOn reports whether messages of a block live in a copy of it, or in a copy of that.
+func (n *blockNeeds) livesOn(id msgstore.BlockID, dead []msgstore.BlockID) bool {
+	copied, ok := n.rewritten[id]
+	return ok && (!slices.Contains(dead, copied) || n.livesOn(copied, dead))
 }
 
 // noteSaved records that a checkpoint with these blocks is durable.
 func (n *blockNeeds) noteSaved(blocks []msgstore.BlockID) {
 	n.doubtful = nil
-	n.rewritten = slices.DeleteFunc(n.rewritten, func(id msgstore.BlockID) bool { return !slices.Contains(blocks, id) })
+	maps.DeleteFunc(n.rewritten, func(id, _ msgstore.BlockID) bool { return !slices.Contains(blocks, id) })
 }
 
 // hollow carries out event.Hollow. A block that fails does not keep the others from being freed.
@@ -54,7 +66,7 @@ func (g *groupFiles) hollow(dead []msgstore.BlockID) error {
 	}
 	var first error
 	for _, id := range dead {
-		if slices.Contains(g.needed.rewritten, id) {
+		if g.needed.livesOn(id, dead) {
 			continue
 		}
 		section, err := g.checkpoints.Section(event.IndexSections + uint64(id))

@@ -142,3 +142,70 @@ func TestHollowingSparesWhatARestartNeeds(t *testing.T) {
 		})
 	}
 }
+
+// TestSparedBlocksAreHollowedWhenTheyCanBe removes all messages, and expects most of their space without a checkpoint.
+func TestSparedBlocksAreHollowedWhenTheyCanBe(t *testing.T) {
+	all := func(uint64) bool { return true }
+	for name, purge := range map[string]func(c *copyOf, had []msgstore.BlockID){
+		"a pin that ends": func(c *copyOf, had []msgstore.BlockID) {
+			p := c.pin()
+			c.forget(all)
+			c.hollowSince(had)
+			c.op(event.Unpin, event.Snapshot{Pin: p.Pin})
+		},
+		"the sources of a copy that is dead too": func(c *copyOf, had []msgstore.BlockID) {
+			c.forget(func(seq uint64) bool { return seq%10 > 0 })
+			for c.rewrite() {
+				had = append(had, c.index.Blocks(nil)...)
+			}
+			c.forget(all)
+			c.hollowSince(had)
+		},
+		"blocks with erased messages": func(c *copyOf, had []msgstore.BlockID) {
+			c.fs.Inject(memfs.Fault{On: memfs.OpRead, Err: vfs.ErrIO})
+			for seq := uint64(1); seq < c.seq; seq += 200 {
+				c.erase(seq)
+			}
+			c.fs.Heal()
+			c.forget(all)
+			if c.hollowSince(had); c.holds(1) {
+				c.t.Error("the erased message is still there")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCopyWithLargeBlocks(t)
+			c.store(1180) // five blocks, and a little
+			must(t, c.save())
+			before := c.fs.Used()
+			purge(c, c.index.Blocks(nil))
+			if freed := before - c.fs.Used(); freed < 1000*100 {
+				t.Errorf("%d bytes were freed", freed)
+			}
+			must(t, c.restart().Damage)
+		})
+	}
+}
+
+func TestReplayedEraseInAHollowedBlockIsNoFailure(t *testing.T) {
+	c := newCopyWithLargeBlocks(t)
+	c.store(300)
+	must(t, c.save())
+	saved := *c
+	saved.live = slices.Clone(c.live)
+	had := c.index.Blocks(nil)
+	eraseAndPurge := func() {
+		for seq := uint64(1); seq <= 240; seq++ { // before the hole, across its ends, and in it
+			c.erase(seq)
+		}
+	}
+	eraseAndPurge()
+	c.hollowSince(had)
+	g := c.restart()
+	c.adopt(&g, &saved)
+	before := c.fs.Used()
+	eraseAndPurge()
+	if err := c.s.files(theGroup).unerased; err != nil || c.fs.Used() > before+4096 {
+		t.Errorf("the replay took %d bytes: %v", c.fs.Used()-before, err)
+	}
+}

@@ -2,9 +2,11 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"weir/disk/checkpoint"
 	"weir/disk/msgstore"
@@ -46,11 +48,14 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if err != nil && !errors.Is(err, checkpoint.ErrSwitched) {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
+	unerased := slices.DeleteFunc(g.blocks.Unerased(), func(id msgstore.BlockID) bool { return slices.Contains(st.local, id) })
 	// Drop the old state's pending writes; they would go into the new blocks.
 	g.half, g.blocks, st.local = true, g.blocks.Reopen(), nil
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}
+	g.needed = blockNeeds{} // the same ids stand for other blocks
+	g.unerased = cmp.Or(g.unerased, g.blocks.Shred(unerased))
 	installed, err := s.finishInstall(op.Group, g, st, state)
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)

@@ -115,6 +115,9 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	if err == nil {
 		err = s.noteLeftover(files)
 	}
+	if err == nil {
+		g.Unremoved, err = hasUnremoved(files.blocks, &g)
+	}
 	if err != nil && !isDamage(err) {
 		err = fmt.Errorf("%w: %w", errInaccessible, err)
 	}
@@ -137,19 +140,23 @@ func isDamage(err error) bool {
 
 // loadBlocks finds the message blocks that a checkpoint refers to.
 func loadBlocks(files *msgstore.Files, g *event.Group) error {
-	var sections []msgstore.StateSection
-	for _, section := range g.Checkpoint.Sections {
-		if section.ID >= event.IndexSections {
-			sections = append(sections, msgstore.StateSection{ID: section.ID - event.IndexSections, Data: section.Data})
-		}
-	}
-	states, next, err := msgstore.DecodeState(sections)
+	states, next, err := msgstore.DecodeState(event.IndexState(&g.Checkpoint))
 	if err != nil {
 		return fmt.Errorf("%w: %w", checkpoint.ErrCorrupt, err)
 	}
 	g.NextBlock = next
 	g.Blocks, err = files.Load(states)
 	return err
+}
+
+// hasUnremoved reports whether there are files of blocks that had left the index before the checkpoint.
+func hasUnremoved(files *msgstore.Files, g *event.Group) (bool, error) {
+	ids, err := files.List()
+	kept := make(map[msgstore.BlockID]bool, len(g.Blocks))
+	for i := range g.Blocks {
+		kept[g.Blocks[i].State.ID] = true
+	}
+	return slices.ContainsFunc(ids, func(id msgstore.BlockID) bool { return id < g.NextBlock && !kept[id] }), err
 }
 
 // drop moves the files of a group that has ended into the quarantine. They are deleted now if reap is set, otherwise by a later start.
@@ -173,10 +180,11 @@ func (s *Storage) drop(id ident.Group, reap bool) error {
 	if !reap || err != nil && !errors.Is(err, vfs.ErrNoSpace) { // on a full disk the files are deleted where they are
 		return err
 	}
+	unerased := msgstore.NewFiles(s.fs, dir+"/"+blocksDir, id).Shred(g.blocks.Unerased())
 	if _, err := s.reapTree(dir, math.MaxInt); err != nil {
-		return fmt.Errorf("delete %s: %w", dir, err)
+		return errors.Join(unerased, fmt.Errorf("delete %s: %w", dir, err))
 	}
-	return s.fs.SyncDir(path.Dir(dir))
+	return errors.Join(unerased, s.fs.SyncDir(path.Dir(dir)))
 }
 
 // quarantine durably moves the directory of a group into the quarantine. It returns where the directory is, also after an error.

@@ -144,6 +144,11 @@ func (r *reserve) giveUp() error {
 // saveWithReserve makes a checkpoint durable, with the space of the reserve if it takes that.
 func (s *Storage) saveWithReserve(op *event.Op) error {
 	g := s.files(op.Group)
+	for _, section := range op.Save.Update.Delete {
+		if section > event.IndexSections {
+			g.blocks.NoteGone(msgstore.BlockID(section - event.IndexSections))
+		}
+	}
 	err := s.save(op)
 	if errors.Is(err, vfs.ErrNoSpace) {
 		err = s.saveOnFullDisk(op, err)
@@ -186,7 +191,7 @@ func (s *Storage) rewriteWithReserve(g *groupFiles, op *event.Op) (msgstore.Rewr
 		done, err = g.blocks.Rewrite(&op.Block)
 	}
 	if done.To != 0 {
-		g.needed.noteRewritten(done.From)
+		g.needed.noteRewritten(&done)
 	}
 	return done, err
 }

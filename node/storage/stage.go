@@ -81,6 +81,10 @@ func (st *staging) look(g *groupFiles) (more bool, err error) {
 		// An unreadable block is fetched like a missing one.
 		suits, read, err := local.Suits(state, st.verify || !g.knows(state))
 		left -= read + lookBytes
+		if suits {
+			suits, read = local.HasErased(state) // this replica may never apply the entry that erased it
+			left -= read
+		}
 		if err == nil && suits {
 			local.Pin([]msgstore.BlockID{state.ID})
 			st.local = append(st.local, state.ID)
