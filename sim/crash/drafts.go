@@ -51,6 +51,12 @@ func (s *script) apply(g *group, entries []wal.Entry) error {
 				return err
 			}
 		case key%2 == 0:
+			// The storage syncs a lazy log for a command that erases, but these entries are no commands.
+			if n.lazy && len(removed) > 0 {
+				if err := n.storage.Sync(); err != nil {
+					return err
+				}
+			}
 			for _, loc := range removed {
 				n.keep(g)
 				n.do(event.Op{Kind: event.Erase, Group: g.id, Loc: loc})
