@@ -298,6 +298,31 @@ func TestCopiesNoticeThatAMirrorHasStartedOver(t *testing.T) {
 	}
 }
 
+// The first message that the filter selects after the restart has a higher sequence than the last one before it.
+func TestCopiesWithAFilterNoticeThatAMirrorHasStartedOver(t *testing.T) {
+	for _, retention := range []string{"limits", "interest"} {
+		eachOriginKind(t, func(r *copyRig, via string) {
+			r.create("O", `"subjects":["o.*"]`)
+			r.create("M", `"mirror":{"name":"O"},"retention":"`+retention+`"`)
+			r.create("T", `"sources":[{"name":"M","filter_subject":"o.a"`+via+`}]`)
+			r.create("N", `"mirror":{"name":"M","filter_subject":"o.a"`+via+`}`)
+			r.wait()
+			r.publish("a1")
+			r.wait()
+			r.must("STREAM.DELETE.O", "")
+			r.create("O", `"subjects":["o.*"]`)
+			r.must("STREAM.PURGE.M", "")
+			r.publish("b1 a2")
+			r.wait()
+			r.holds("N", "a1")
+			r.reboot()
+			r.publish("a3")
+			r.wait()
+			r.holds("T", "a1 a2 a3")
+		})
+	}
+}
+
 func TestPromotedMirrorFiresOnlyWhatIsStillDue(t *testing.T) {
 	for _, mirror := range []string{`{"name":"O"}`, `{"name":"O","subject_transforms":[{"src":"o.*","dest":"m.{{wildcard(1)}}"}]}`} {
 		r := newCopyRig(t)

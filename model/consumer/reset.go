@@ -40,13 +40,18 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	return seq, nil
 }
 
-// Restart moves the consumer to first, where its empty stream has restarted its sequences. The consumer sequence continues.
+// Restart moves the consumer to first, where its empty stream has restarted its sequences. The consumer sequence continues; that
+// of a consumer through which another stream copies skips one.
 func (s *State) Restart(b *Batch, first uint64) {
 	before := s.urgency()
 	s.pending.clear()
 	s.exhausted.clear()
 	s.cursor, s.skip, s.unsent, s.numPending = first, skipList{}, 0, 0
 	s.delivered.Stream = first - 1
+	if c := s.config; b.Rules.Has(rules.RestartBreaksCopyConsumers) && (c.Direct || c.AckPolicy == jsapi.AckFlowControl) {
+		// A copy in another account or domain takes the gap for a lost delivery. It connects again, and so learns the new identity.
+		s.delivered.Consumer++
+	}
 	s.floor = Position{Consumer: s.delivered.Consumer, Stream: first - 1, Last: s.floor.Last}
 	s.wake(b, before)
 	s.check()

@@ -93,6 +93,10 @@ const (
 	// BeginEpoch, after a rescue. Its copies could not tell.
 	SequenceEpochs Change = 6
 
+	// RestartBreaksCopyConsumers: when a mirror starts over, its direct and flow_control consumers skip a consumer sequence. They went on
+	// without a gap, and an external copy with a filter could miss the restart.
+	RestartBreaksCopyConsumers Change = 6
+
 	// BlocksSummarized: the state of a sealed message block sums up the sizes of its messages, and that of any block counts its erased
 	// ones. A start read every footer instead, and a replica could keep a message whose erasure a snapshot had skipped.
 	BlocksSummarized Change = 6

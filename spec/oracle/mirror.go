@@ -23,6 +23,9 @@ func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 		s.Last, s.First, s.LastTime = after, after+1, 0
 		for _, c := range s.Consumers {
 			c.cursor, c.chosen, c.Pending, c.unsentFrom = after+1, nil, nil, 0
+			if s.Version.Has(rules.RestartBreaksCopyConsumers) && (c.Config.Direct || c.Config.AckPolicy == jsapi.AckFlowControl) {
+				c.Delivered.Consumer++
+			}
 			c.Delivered.Stream, c.Floor = after, Position{c.Delivered.Consumer, after}
 		}
 	}
