@@ -12,7 +12,7 @@
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
 #   make upgrade [PREVIOUS=08de537e]                     build the previous release from git, upgrade its servers under load, and go back
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
-#                                                        reports every 20 workloads, takes a quarter of an hour
+#                                                        reports every 20 workloads, takes about 100 minutes of processor time
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
 #   make sidebyside [SEQUENCES=10000]                    compare Weir with nats-server on random requests
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
