@@ -58,6 +58,33 @@ func (c *claims) drop(pattern string, group ident.Group) {
 	}
 }
 
+// ownerOf returns the group whose pattern below at matches the tokens of a literal subject from the offset lo on, or 0.
+func (at *claim) ownerOf(literal []byte, lo int) ident.Group {
+	if at == nil {
+		return 0
+	}
+	if lo > len(literal) {
+		return at.owner
+	}
+	if rest := at.below.get(">"); rest != nil {
+		return rest.owner
+	}
+	hi := subject.TokenEnd(literal, lo)
+	if owner := at.below.get(string(literal[lo:hi])).ownerOf(literal, hi+1); owner != 0 {
+		return owner
+	}
+	return at.below.get("*").ownerOf(literal, hi+1)
+}
+
+// StreamOf returns the group of the account's stream whose subjects match a literal subject, or 0.
+func (m *Machine) StreamOf(account string, literal []byte) ident.Group {
+	c := m.claims[account]
+	if c == nil {
+		return 0
+	}
+	return c.root.ownerOf(literal, 0)
+}
+
 // Bounds on the steps of an overlap check, which is quadratic with many wildcards.
 const (
 	// comparedMax applies before a configuration is proposed. So many steps take about 3 ms.

@@ -3,6 +3,7 @@ package meta
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -43,6 +44,15 @@ func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {
 			case !want:
 				c.add(p, ident.Group(group))
 				plain[p] = ident.Group(group)
+			}
+			literal, owner := strings.NewReplacer("*", "a", ">", "b.a").Replace(pattern.Draw(t, "subject")), ident.Group(0)
+			for other, group := range plain { // order-free: all that match have one owner
+				if subject.Overlaps(other, literal) {
+					owner = group
+				}
+			}
+			if got := c.root.ownerOf([]byte(literal), 0); got != owner {
+				t.Fatalf("%q belongs to group %d in %v, want %d", literal, got, plain, owner)
 			}
 			if c.taken(Want([]string{">"}), 0) != (len(plain) > 0) {
 				t.Fatalf("%d patterns, but > is taken: %v", len(plain), len(plain) == 0)

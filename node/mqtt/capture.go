@@ -10,6 +10,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/mqtt"
 	"weir/node/broker/subs"
+	"weir/node/multiraft"
 	"weir/transport/mqttwire"
 )
 
@@ -36,10 +37,24 @@ type captures struct {
 	first   uint64
 }
 
+// capturer returns the stream that captures a subject, or nil.
+func (l *link) capturer(to []byte) *multiraft.Group {
+	groups := l.service.Groups
+	if g := groups.Get(l.core.StreamOf(to)); g != nil {
+		return g
+	}
+	// The routes lack subjects of a stream whose replica here is stopped, or has yet to apply an update.
+	g := groups.Get(groups.Catalog().StreamOf(l.account.Name(), to))
+	if g == nil || g.Entry.Config.Restoring() {
+		return nil
+	}
+	return g
+}
+
 // capture hands a message that has been through the log to the stream that captures it, if any, and has it answered. token identifies it.
 func (c *client) capture(op *mqtt.Op, token uint64) {
 	s, l, m := c.service, c.link, &op.Message
-	g := s.Groups.Get(l.core.StreamOf(m.Subject))
+	g := l.capturer(m.Subject)
 	if g == nil {
 		c.answer(m.QoS, op.PacketID, mqttwire.Success)
 		return

@@ -124,6 +124,19 @@ func (s *server) kill() {
 	s.node, s.ops, s.inputs, s.stalled = nil, nil, nil, false
 }
 
+// damageSecondStream spoils the checkpoint of the stream that was created second.
+func (s *server) damageSecondStream() {
+	names := s.disk.Files("data/groups/11/checkpoint")
+	if len(names) == 0 {
+		s.cluster.t.Fatalf("there is no checkpoint among %v", s.disk.Files("data"))
+	}
+	for _, name := range names {
+		if err := s.disk.Damage(name, memfs.RotUnreadable, 0); err != nil {
+			s.cluster.t.Fatal(err)
+		}
+	}
+}
+
 func (c *cluster) join(a, b *server) {
 	for _, pair := range [][2]*server{{a, b}, {b, a}} {
 		delete(c.cut, pair)

@@ -36,6 +36,7 @@ import (
 //	NAME nats [at=SERVER] | send LINE     a NATS client; "|" ends a line of the protocol, and REPLY is the last reply subject that it got
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
 //	restrict     a reload gives the user "demoted" the permissions of "limited", and removes the user "removed"
+//	damage SERVER  the checkpoint of the stream that was created after that of the sessions becomes unreadable
 //	part SERVER  it sends its clients away, as in lame duck mode
 //
 // A line that begins with "&" is followed by the next one at once.
@@ -252,6 +253,8 @@ func (s *story) runOnCluster(words []string) bool {
 		target.kill()
 	case "start":
 		target.start()
+	case "damage":
+		target.damageSecondStream()
 	case "stall", "unstall":
 		target.stalled = words[0] == "stall"
 	case "isolate", "rejoin":

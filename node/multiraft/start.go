@@ -84,8 +84,9 @@ func (gs *Groups) startLocalReplica(g *Group) {
 		return
 	}
 	if gs.config.clustered() && !errors.Is(err, errNoStorage) {
-		// In a cluster the replica can be replaced from the others.
+		// In a cluster the replica can be replaced from the others, who get this server's publishes meanwhile.
 		gs.repairs.Fence(g.ID, err)
+		gs.capture(g)
 		return
 	}
 	if errors.Is(err, errNoStorage) {
@@ -170,7 +171,8 @@ func (gs *Groups) capture(g *Group) {
 		return
 	}
 	config, version := g.Entry.Config, g.Entry.Version
-	if g.Stream != nil && g.Stream.ConfigVersion() >= g.capturedVersion { // a new replica starts with the first configuration
+	// A new replica starts with the first configuration, and one that could not be opened stays with it.
+	if g.Stream != nil && !g.Health.Stopped() && g.Stream.ConfigVersion() >= g.capturedVersion {
 		config, version = g.Stream.Config(), g.Stream.ConfigVersion()
 	}
 	g.capturedVersion = version
