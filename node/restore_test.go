@@ -377,6 +377,29 @@ func testOriginsOfRestoredCopies(t *testing.T, via string) {
 	}
 }
 
+// The mirror has the first sequence of its origin, and no timestamp.
+func TestRestoredMirrorThatHadCopiedNothingMissesNothing(t *testing.T) {
+	for kind, via := range originKinds {
+		for name, recreated := range map[string]bool{"unchanged": false, "recreated": true} {
+			t.Run(kind+" "+name, func(t *testing.T) {
+				r := newRestoreRig(t)
+				r.stream("CREATE", "O", `"subjects":["o"],"first_seq":3`)
+				r.stream("CREATE", "M", `"mirror":{"name":"O"`+via+`}`)
+				r.idle()
+				restore := r.takeOut("M")
+				if recreated {
+					r.must("STREAM.DELETE.O", "")
+					r.stream("CREATE", "O", `"subjects":["o"]`)
+				}
+				r.publish("o", "x", "y", "z")
+				restore()
+				r.idle()
+				r.expectPayloads("M", "x y z")
+			})
+		}
+	}
+}
+
 func TestRemovedSourceKeepsItsPositionThroughARestore(t *testing.T) {
 	for _, via := range originKinds {
 		r := newRestoreRig(t)

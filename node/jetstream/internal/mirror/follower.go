@@ -129,7 +129,8 @@ func (c *Copier) request(f *follower) {
 	if f.source == "" && q.incarnation == 0 && q.copiedAt != 0 {
 		q.after = mirror.State().LastSeq
 	}
-	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 || q.copiedAt != 0 { // start at the configured position
+	if f.source != "" || mirror.Fresh() || copied.Incarnation != 0 || q.copiedAt != 0 || c.restoredUnused(f) {
+		// Start at the configured position.
 		q.start = config.OptStartSeq
 		if config.OptStartTime != nil {
 			q.startTime = int64(*config.OptStartTime)
@@ -244,7 +245,7 @@ func (c *Copier) begin(f *follower, r *response) {
 	if before != 0 && !continues && c.stopAtRecreation(f) {
 		return
 	}
-	if before == 0 && f.source == "" && f.copiedAt(into) != 0 && r.through < into.State().LastSeq {
+	if before == 0 && f.source == "" && r.through < into.State().LastSeq && (f.copiedAt(into) != 0 || c.restoredUnused(f)) {
 		// The origin does not go on where the restored mirror ends.
 		r.incarnation = formerIncarnation
 	}

@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
 )
@@ -103,6 +104,15 @@ func (c *Copier) isAnotherStream(q *request) bool {
 		return true
 	})
 	return older
+}
+
+// restoredUnused reports whether a mirror comes from a backup that was taken before it had copied a message. Its last sequence is then
+// only where some origin began, and no timestamp tells which origin that was.
+func (c *Copier) restoredUnused(f *follower) bool {
+	mirror, entry := c.env.Stream(f.group), c.env.Entry(f.group)
+	state := mirror.State()
+	unused := state.Msgs == 0 && state.LastTime == 0
+	return unused && mirror.Version().Has(rules.RestoreChecksOrigins) && entry != nil && wasRestored(entry)
 }
 
 // wasRestored reports whether a stream has come from an archive.
