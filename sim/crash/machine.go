@@ -67,12 +67,14 @@ func (c *command) message(n int, seq uint64) msgstore.Msg {
 	key := memfs.Hash(c.key, "message", uint64(n))
 	start := int(key >> 32 % (noiseBytes - payloadBytesMax))
 	payload := noise[start : start+int(key%payloadBytesMax)]
-	m := msgstore.Msg{Seq: seq, Time: int64(key >> 1), Subject: fmt.Appendf(nil, "s.%d", key%5), Payload: payload}
+	m := msgstore.Msg{Seq: seq, Time: int64(key >> 1), Subject: subjects[key%uint64(len(subjects))], Payload: payload}
 	if key%3 == 0 {
 		m.Header = []byte("NATS/1.0\r\nk: v\r\n\r\n")
 	}
 	return m
 }
+
+var subjects = [][]byte{[]byte("s.0"), []byte("s.1"), []byte("s.2"), []byte("s.3"), []byte("s.4")}
 
 const (
 	payloadBytesMax = 700
