@@ -148,7 +148,7 @@ func (r *run) phases() []verdict.Finding {
 	r.load.Settle()
 	drained, read := false, false
 	r.load.Drain(&drained)
-	r.world.RunUntil(r.world.Now()+DrainMax, func() bool { return drained || r.stopped() })
+	r.world.RunUntil(r.world.Now()+DrainMax+r.scaledLoadsNanos(), func() bool { return drained || r.stopped() })
 	if f := r.trouble("consumers", drained); f != nil {
 		return f
 	}
@@ -212,6 +212,16 @@ func (r *run) epilogue(what string, start func() (done func() bool)) []verdict.F
 		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
 	}
 	return r.trouble(what, done())
+}
+
+// scaledLoadsNanos returns the time that the loads of plan.Bounds may add to DrainMax. Where thresholds are scaled down, a mirror copies
+// their thousands of messages one for each round trip.
+func (r *run) scaledLoadsNanos() int64 {
+	const perLoad = 400 * second
+	if r.plan.Bounds == nil || r.plan.Node.Scale == 0 {
+		return 0
+	}
+	return int64(len(r.plan.Bounds.Steps)) * perLoad
 }
 
 // endRedistribution waits for the operator to end the drains, and for the rebalance to finish.
