@@ -150,6 +150,9 @@ func (c *chunk) removeRange(lo, hi uint16) {
 		}
 		c.array = slices.Delete(c.array, i, j)
 		c.n = uint32(len(c.array))
+	case lo == hi && c.n > arrayMin+1 && c.dense.removeInner(lo):
+		c.n--
+		return // what has a hole is no run, so the form stays
 	default:
 		c.dense.clearRange(lo, hi)
 		c.n = c.dense.count()

@@ -86,6 +86,18 @@ func (d *dense) add(x uint16) bool {
 	return true
 }
 
+// removeInner removes x if it and both its neighbours are there, and reports whether they were.
+func (d *dense) removeInner(x uint16) bool {
+	if x == 0 || x == offsetMax || !d.contains(x-1) || !d.contains(x) || !d.contains(x+1) {
+		return false
+	}
+	b, word, bit := split(x)
+	d.open(b)[word] &^= 1 << bit
+	d.counts[b]--
+	d.release(b)
+	return true
+}
+
 // setRange adds [lo, hi].
 func (d *dense) setRange(lo, hi uint16) {
 	d.eachMask(lo, hi, func(m *block, word int, mask uint64) { m[word] |= mask }, blockSize)

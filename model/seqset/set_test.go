@@ -253,6 +253,32 @@ func BenchmarkAppendAndDropFront(b *testing.B) {
 	}
 }
 
+func TestRemovingEveryOtherSequence(t *testing.T) {
+	const last = 3 << keyShift
+	var s Set
+	s.AddRange(1, last)
+	for seq := uint64(2); seq <= last; seq += 2 {
+		if removed := s.RemoveRange(seq, seq); removed != 1 {
+			t.Fatalf("removing %d takes %d sequences", seq, removed)
+		}
+	}
+	for seq := uint64(1); seq <= last; seq++ {
+		if s.Contains(seq) != (seq%2 == 1) || s.Rank(seq) != (seq+1)/2 {
+			t.Fatalf("sequence %d: contained %v, rank %d", seq, s.Contains(seq), s.Rank(seq))
+		}
+	}
+}
+
+func BenchmarkRemoveEveryOther(b *testing.B) {
+	for b.Loop() {
+		var s Set
+		s.AddRange(1, 200_000)
+		for seq := uint64(2); seq <= 200_000; seq += 2 {
+			s.RemoveRange(seq, seq)
+		}
+	}
+}
+
 func BenchmarkRankOfTenMillion(b *testing.B) {
 	var s Set
 	for seq := uint64(1); seq <= 10_000_000; seq += 3 {
