@@ -200,7 +200,7 @@ func (h *Host) openNode(env node.Env) (err error) {
 		// A failed attempt may have written encrypted files, and the same seed would repeat their nonces.
 		_, _ = rand.Read(config.Storage.Seed[:]) // never fails
 		config.Storage.Patient = attempt < node.PatienceMax
-		config.Storage.Beside = beside
+		config.Storage.Beside = new(sync.WaitGroup)
 		h.node, err = node.New(env, config)
 		if err == nil || !config.Storage.Patient || !errors.Is(err, vfs.ErrIO) {
 			return err
@@ -209,13 +209,6 @@ func (h *Host) openNode(env node.Env) (err error) {
 		time.Sleep(time.Duration(node.PatienceNanos))
 	}
 	return err
-}
-
-// beside implements storage.Options.Beside.
-func beside(work func()) (wait func()) {
-	var running sync.WaitGroup
-	running.Go(work)
-	return running.Wait
 }
 
 // openClients opens the port for clients, if there is to be one.

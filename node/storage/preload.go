@@ -8,6 +8,13 @@ import (
 	"weir/spec/ident"
 )
 
+// Runner does work on another processor. A *sync.WaitGroup is one.
+type Runner interface {
+	// Go starts the work, and Wait returns once it has ended.
+	Go(work func())
+	Wait()
+}
+
 // preloaded is the checkpoint of a group, read while the log was being recovered.
 type preloaded struct {
 	store *checkpoint.Store
@@ -19,7 +26,8 @@ func (s *Storage) startPreload() (wait func()) {
 	if s.options.Beside == nil {
 		return func() {}
 	}
-	return s.options.Beside(s.preload)
+	s.options.Beside.Go(s.preload)
+	return s.options.Beside.Wait
 }
 
 // preload writes nothing and ignores errors: recovery reads what is missing, and reports why.

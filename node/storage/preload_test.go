@@ -22,7 +22,7 @@ func TestPreloadDoesNotChangeWhatIsRecovered(t *testing.T) {
 	for failing, calls := uint64(1), uint64(1); failing <= calls+1; failing++ {
 		disk := fs.Crash(memfs.KeepAll, 0)
 		readLater := 0
-		beside := func(work func()) (wait func()) {
+		beside := atOnce(func(work func()) {
 			before := disk.Ops()
 			disk.Inject(memfs.Fault{On: memfs.OpRead | memfs.OpList | memfs.OpOpen, From: before + failing, To: before + failing, Err: vfs.ErrIO})
 			work()
@@ -33,8 +33,7 @@ func TestPreloadDoesNotChangeWhatIsRecovered(t *testing.T) {
 					readLater++
 				}
 			})
-			return func() {}
-		}
+		})
 		s, got, err := Open(disk, "data", Options{Beside: beside})
 		must(t, err)
 		if _, want := open(t, fs.Crash(memfs.KeepAll, 0)); !reflect.DeepEqual(got, want) {
@@ -50,3 +49,9 @@ func TestPreloadDoesNotChangeWhatIsRecovered(t *testing.T) {
 		}
 	}
 }
+
+// atOnce is a Runner that does the work before Go returns.
+type atOnce func(work func())
+
+func (run atOnce) Go(work func()) { run(work) }
+func (atOnce) Wait()              {}

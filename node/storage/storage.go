@@ -63,9 +63,8 @@ type Options struct {
 	ReserveBytes, LogReserveBytes int64
 	// FilesOpenMax bounds the files that are kept open for groups other than the one in use; 0: only GroupsOpenMax applies.
 	FilesOpenMax int
-	// Beside, if not nil, starts work on another processor and returns a function that waits for its end. Open then reads the checkpoints
-	// while it recovers the log.
-	Beside func(work func()) (wait func())
+	// Beside, if not nil, reads the checkpoints while Open recovers the log.
+	Beside Runner
 }
 
 // Storage is an open data directory.
