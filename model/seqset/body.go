@@ -29,6 +29,10 @@ func (b *body) find(key uint64) (int, bool) {
 	if b.chunks[n-1].key == key {
 		return n - 1, true
 	}
+	// The keys of a stream's set are mostly consecutive.
+	if i := key - b.chunks[0].key; i < uint64(n) && b.chunks[i].key == key {
+		return int(i), true
+	}
 	return slices.BinarySearchFunc(b.chunks, key, func(c chunk, key uint64) int {
 		switch {
 		case c.key < key:
