@@ -77,6 +77,8 @@ type Conn struct {
 
 	mqtt         atomic.Bool
 	payloadBytes atomic.Int64 // see LimitPackets
+	// piped is set for a client in this process.
+	piped bool
 	// unread is set if an MQTT client may still be sending a packet that was refused.
 	unread atomic.Bool
 
@@ -166,6 +168,10 @@ func (c *Conn) Serve() {
 		c.serveMQTT(reader)
 	default:
 		c.serveNATS(reader)
+	}
+	if c.piped {
+		// A pipe has no buffer: a client that is still writing would never read the last output. This ends with the connection.
+		_, _ = io.Copy(io.Discard, c.base)
 	}
 }
 
