@@ -243,9 +243,17 @@ func (gs *Groups) streamUpdated(g *Group) {
 	gs.usage.update(g)
 	gs.proposeConfig(g)
 	gs.observer.StreamCreated(g.Entry) // the update may be the end of a restore
-	if g.Replica == nil && !g.Health.Stopped() {
+	if gs.capturesByCatalog(g) {
 		gs.capture(g)
 	}
+}
+
+// capturesByCatalog reports whether this server passes on the publishes of a stream, and has no running replica to apply its updates.
+func (gs *Groups) capturesByCatalog(g *Group) bool {
+	if g.Health.Stopped() {
+		return gs.config.clustered() && !errors.Is(g.Health.Cause(), errNoStorage)
+	}
+	return g.Replica == nil
 }
 
 // catalogReplaced does after a catalog snapshot what catalogChanged would have done for the entries that it replaces. It finds that out
