@@ -4,14 +4,20 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
+	"weir/disk/memfs"
+	"weir/disk/vfs"
 	"weir/model/archive"
 	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/storage"
 	"weir/spec/ident"
 )
 
@@ -201,6 +207,41 @@ func TestBackupIsOfOneMoment(t *testing.T) {
 		if text, _ := subjects(t, got); text != wanted || state.Msgs != 27 || strings.Count(text, ";") != 27 {
 			t.Fatalf("%s: a backup during changes has\n%s\nwant\n%s", storage, text, wanted)
 		}
+	}
+}
+
+// TestBackupOutlastsAPurgeOnAFullDisk backs up messages that their blocks had no space for.
+func TestBackupOutlastsAPurgeOnAFullDisk(t *testing.T) {
+	r := newRig(t, func(config *engine.Config) { config.JetStream.BlockBytes = 256 << 10 })
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB answer 1\r\nSUB chunks 2\r\n")
+	r.api("STREAM.CREATE.S", `{"name":"S"}`)
+	const messages = 256 // more than a backup reads ahead
+	noise, body := rand.NewChaCha8([32]byte{}), make([]byte, 16<<10)
+	for i := range messages {
+		if i == 20 {
+			r.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/" + storage.GroupDir(meta.FirstGroup) + "/msgs", Err: vfs.ErrNoSpace})
+		}
+		_, _ = noise.Read(body)
+		r.pub(1, "S", "", string(body))
+	}
+	data, end := r.backup("S", func() { r.pub(1, "$JS.API.STREAM.PURGE.S", "", "") })
+	if end != "NATS/1.0 204" {
+		t.Fatalf("the backup ends with %q", end)
+	}
+	if text, _ := subjects(t, data); strings.Count(text, ";") != messages {
+		t.Errorf("the backup has %d messages", strings.Count(text, ";"))
+	}
+}
+
+// TestBackupTellsASubjectOfZerosFromAnErasedMessage has a subject that looks as if it had been overwritten.
+func TestBackupTellsASubjectOfZerosFromAnErasedMessage(t *testing.T) {
+	r := backupRig(t, "file")
+	r.api("STREAM.CREATE.Z", `{"name":"Z","subjects":["\u0000"]}`)
+	r.pub(1, "\x00", "", "kept")
+	data, _ := r.backup("Z", nil)
+	if text, state := subjects(t, data); text != "1 \x00 4;" {
+		t.Errorf("the backup of %d messages has %q", state.Msgs, text)
 	}
 }
 

@@ -35,6 +35,8 @@ type Files struct {
 	begun map[BlockID]int64
 	// unwritten are ranges that a full disk refused, in order. They are written before anything else.
 	unwritten []BlockWrite
+	// abandoned are such ranges that will never be written. They stay for the readers that have pinned their blocks.
+	abandoned []BlockWrite
 	// copies are blocks made by Rewrite that no list given to RemoveExcept has named yet.
 	copies []BlockID
 	copied copying

@@ -47,7 +47,6 @@
 package msgstore
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -279,7 +278,7 @@ func (f *form) begins(data []byte, loc Loc) bool {
 
 // isBlank reports whether the bytes of a message have nothing but zeros after the head.
 func (f *form) isBlank(data []byte) bool {
-	return len(data) > f.headBytes() && len(bytes.TrimLeft(data[f.headBytes():], "\x00")) == 0
+	return len(data) > f.headBytes() && allZeros(data[f.headBytes():])
 }
 
 // eraseMessage returns the message at data[0], whose head has been checked, with zeros for its contents.

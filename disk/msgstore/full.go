@@ -10,16 +10,20 @@ import (
 )
 
 // Abandon discards the writes that a full disk refused for blocks that are not in keep, like RemoveExcept. It returns the number of bytes
-// still pending, and whether it has discarded any.
+// still pending, and whether it has discarded any. The messages of a pinned block can be read until Unpin all the same.
 func (f *Files) Abandon(keep []BlockID) (bytes int64, discarded bool) {
-	before := len(f.unwritten)
-	f.unwritten = slices.DeleteFunc(f.unwritten, func(w BlockWrite) bool {
-		return !slices.Contains(keep, w.Block) && !slices.Contains(f.copies, w.Block)
-	})
-	for i := range f.unwritten {
-		bytes += int64(f.unwritten[i].Len())
+	refused := f.unwritten
+	f.unwritten = nil
+	for _, w := range refused {
+		switch {
+		case slices.Contains(keep, w.Block) || slices.Contains(f.copies, w.Block):
+			f.unwritten = append(f.unwritten, w)
+			bytes += int64(w.Len())
+		case f.pinned[w.Block] > 0:
+			f.abandoned = append(f.abandoned, w)
+		}
 	}
-	return bytes, len(f.unwritten) < before
+	return bytes, len(f.unwritten) < len(refused)
 }
 
 // Removable is how many bytes RemoveExcept would remove.

@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"errors"
+	"slices"
 
 	"weir/spec/assert"
 )
@@ -25,6 +26,7 @@ func (f *Files) Unpin(ids []BlockID) error {
 			continue
 		}
 		delete(f.pinned, id)
+		f.abandoned = slices.DeleteFunc(f.abandoned, func(w BlockWrite) bool { return w.Block == id })
 		if f.spared[id] {
 			delete(f.spared, id)
 			errs = append(errs, f.remove(id))

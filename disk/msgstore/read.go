@@ -84,8 +84,12 @@ func (f *Files) ReadAll(locs []Loc, visit func(Msg)) (err error) {
 	return err
 }
 
-// erased reports whether the message was overwritten: its subject is nothing but zeros.
-func (m *Msg) erased() bool { return len(m.Subject) > 0 && len(bytes.Trim(m.Subject, "\x00")) == 0 }
+// erased reports whether the message was overwritten. The subject alone does not tell, because a client can publish to one of zeros.
+func (m *Msg) erased() bool {
+	return len(m.Subject) > 0 && allZeros(m.Subject) && allZeros(m.Header) && allZeros(m.Payload)
+}
+
+func allZeros(data []byte) bool { return len(bytes.TrimLeft(data, "\x00")) == 0 }
 
 // readPlain reads ascending messages of one block that is not packed. Whatever goes wrong, Read gets a second try and the last word.
 func (f *Files) readPlain(locs []Loc, visit func(Msg, error)) {
@@ -251,17 +255,19 @@ func (f *Files) readFooter(block *Outline, form *form) (table, error) {
 
 // bytesAt returns a range of a block, also if a full disk has refused to write it.
 func (f *Files) bytesAt(place Loc) ([]byte, error) {
-	if data, ok := f.held(place); ok {
-		return data[:place.Size], nil
+	for _, refused := range [...][]BlockWrite{f.abandoned, f.unwritten} {
+		if data, ok := held(refused, place); ok {
+			return data[:place.Size], nil
+		}
 	}
 	data := make([]byte, place.Size)
 	return data, f.ReadRange(place.Block, int64(place.Offset), data)
 }
 
-// held returns the bytes from a place on, if a full disk has refused them.
-func (f *Files) held(loc Loc) ([]byte, bool) {
-	for i := range f.unwritten {
-		w := &f.unwritten[i]
+// held returns the bytes from a place on, if one of the writes has them.
+func held(writes []BlockWrite, loc Loc) ([]byte, bool) {
+	for i := range writes {
+		w := &writes[i]
 		from := int64(loc.Offset) - w.Offset
 		if w.Block != loc.Block || from < 0 || from+int64(loc.Size) > int64(w.Len()) {
 			continue
