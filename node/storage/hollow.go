@@ -43,7 +43,8 @@ func (n *blockNeeds) noteRewritten(done *msgstore.Rewritten) {
 	}
 }
 
-// livesOn reports whether messages of a block live in a copy of it, or in a copy of that.
+// livesOn reports whether messages of a block live in a copy of it, or in a copy of that. No link of the chain is missing, because the
+// operations of a group are executed in order: a checkpoint that still lists a block comes before any rewrite of its copy.
 func (n *blockNeeds) livesOn(id msgstore.BlockID, dead []msgstore.BlockID) bool {
 	copied, ok := n.rewritten[id]
 	return ok && (!slices.Contains(dead, copied) || n.livesOn(copied, dead))

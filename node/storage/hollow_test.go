@@ -143,6 +143,37 @@ func TestHollowingSparesWhatARestartNeeds(t *testing.T) {
 	}
 }
 
+// TestHollowingSparesTheSourceOfACopyOfACopy has a checkpoint taken while the first copy is made, so that it lists the source and not the
+// copy. No later checkpoint succeeds.
+func TestHollowingSparesTheSourceOfACopyOfACopy(t *testing.T) {
+	c := newCopyWithLargeBlocks(t)
+	c.store(300)
+	must(t, c.save())
+	c.forget(func(seq uint64) bool { return seq%3 > 0 })
+	order, _ := c.index.TakeRewrite()
+	done := c.s.Do([]event.Op{{Kind: event.Rewrite, Ticket: 1, Group: theGroup, Block: order}}, nil)[0]
+	must(t, done.Err)
+	must(t, c.save())
+	had := append(c.index.Blocks(nil), order.To)
+	c.index.Rewritten(done.Rewritten)
+	c.forget(func(seq uint64) bool { return seq%30 > 0 })
+	for c.rewrite() {
+	}
+	if c.index.Gone() != 2 {
+		t.Fatalf("%d blocks are gone, want the source and its first copy", c.index.Gone())
+	}
+	c.hollowSince(had)
+	g := c.restart()
+	must(t, g.Damage)
+	c.adopt(&g, c)
+	for seq := range c.seq {
+		if seq%30 > 0 {
+			c.index.Forget(seq)
+		}
+	}
+	c.check(&g)
+}
+
 // TestSparedBlocksAreHollowedWhenTheyCanBe removes all messages, and expects most of their space without a checkpoint.
 func TestSparedBlocksAreHollowedWhenTheyCanBe(t *testing.T) {
 	all := func(uint64) bool { return true }
