@@ -66,8 +66,9 @@ func (l *Loader) rebuildChunk(chunk uint64) error {
 	case counted != 0 || summarized && !l.Trust && !l.talliesMatchRows(chunk):
 		return fmt.Errorf("%w: the summary of chunk %d contradicts its messages", section.ErrMalformed, chunk)
 	case l.lastSummary <= chunk && chunk < x.last/chunkSeqs: // the checkpoint may have interrupted this, or be of a version without summaries
-		x.beginTally(chunk)
+		// The last pass is left to the next messages: what changes during a load does not reach the next checkpoint.
 		x.continueTally(math.MaxInt32)
+		x.beginTally(chunk)
 	}
 	return nil
 }

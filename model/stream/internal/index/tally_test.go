@@ -338,6 +338,20 @@ func TestTallyingIsSpreadOverTheNextChunk(t *testing.T) {
 	}
 }
 
+// TestTallyingThatARestartInterruptsIsSaved guards against a chunk that every later start has to list message by message.
+func TestTallyingThatARestartInterruptsIsSaved(t *testing.T) {
+	n := &naive{T: t, x: New(testConfig, section.NewDirty()), random: rand.New(rand.NewPCG(1, 0)), saved: map[uint64][]byte{}}
+	for _, messages := range []int{chunkSeqs + 1000, 2 * chunkSeqs} {
+		fill(n.x, messages, 1, 100)
+		n.save(section.VersionPacked)
+		n.restart(SliceDefault)
+		n.x.dirty.Reset() // as the machine does
+	}
+	if tallied := int(n.x.talliedIn[0].Len()); tallied != n.x.Subjects.Len() {
+		t.Errorf("%d of %d subjects are tallied in the first chunk", tallied, n.x.Subjects.Len())
+	}
+}
+
 func TestTrustingStartReadsNoTalliedRow(t *testing.T) {
 	n := &naive{T: t, x: New(testConfig, section.NewDirty()), saved: map[uint64][]byte{}}
 	fill(n.x, 3*chunkSeqs+chunkSeqs/2, 1, 100)
