@@ -57,3 +57,17 @@ func TestDeferredWorkRunsOnItsOwnTimerAndAccount(t *testing.T) {
 		t.Errorf("%d runs, charged to %v", runs, *reports)
 	}
 }
+
+func TestDeferredWorkWaitsForASliceOnlyOnASimulatedClock(t *testing.T) {
+	const now = 5e9
+	for want, measured := range map[int64]func(string) int64{now + sliceNanos: nil, now + 1: func(string) int64 { return 0 }} {
+		context := &step.Context{}
+		context.Mono = now
+		accounts := NewAccounts(context, nil)
+		accounts.Turns.Measured = measured
+		accounts.Defer("A", 0, func() {})
+		if got := context.Timers.Next(); got != want {
+			t.Errorf("the work runs at %d, want %d", got, want)
+		}
+	}
+}
