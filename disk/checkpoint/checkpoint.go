@@ -163,15 +163,17 @@ type file struct {
 	last       commit // the newest commit that counts
 	end        int64  // after it
 	torn       int64  // if above end, a torn update may have left frames up to here
-	sections   map[uint64]place
+	sections   places
 	live       int64 // bytes of the frames of the sections
 }
 
 // parse reads a checkpoint file of a group. loaded, if not nil, receives its sections.
 func parse(r *reader, group ident.Group, generation uint64, loaded *contents) (file, error) {
-	r.keep = loaded != nil
+	if loaded != nil {
+		r.keep = loaded.memory
+	}
 	secret, ok := record.ParsePreamble(r.from(0, record.PreambleBytes))
-	f := file{generation: generation, key: keyOf(secret, group, generation), sections: map[uint64]place{}}
+	f := file{generation: generation, key: keyOf(secret, group, generation), sections: places{}}
 	off, known := int64(0), uint16(versionOld)
 	if ok {
 		off, known = record.PreambleBytes, version
@@ -232,17 +234,11 @@ func parse(r *reader, group ident.Group, generation uint64, loaded *contents) (f
 func (f *file) accept(c commit, end int64, changes []change, loaded *contents) {
 	f.last, f.end = c, end
 	for _, ch := range changes {
-		old := f.sections[ch.id]
-		f.live -= int64(old.size(f.key))
+		old := f.sections.swap(ch.id, ch.place)
+		f.live += int64(ch.size(f.key) - old.size(f.key))
 		if loaded != nil && old.off != 0 {
 			loaded.drop(old.off)
 		}
-		if ch.off == 0 {
-			delete(f.sections, ch.id)
-			continue
-		}
-		f.sections[ch.id] = ch.place
-		f.live += int64(ch.size(f.key))
 	}
 }
 

@@ -11,8 +11,20 @@ import (
 // half as long again, but one that stays keeps the whole piece in memory.
 const sharedBytesMin = readBytes / 8 * 7
 
+// Allocator provides the memory that a checkpoint is loaded into.
+type Allocator interface {
+	// Allocate returns a new slice of a length, which is about to be filled and may be kept for long.
+	Allocate(bytes int) []byte
+}
+
+// heap is the Allocator that does nothing special.
+type heap struct{}
+
+func (heap) Allocate(bytes int) []byte { return make([]byte, bytes) }
+
 // contents collects the data of the sections while a file is parsed.
 type contents struct {
+	memory Allocator
 	pieces []piece // in the order of the file
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 
 	"weir/disk/record"
@@ -43,10 +42,9 @@ func (s *Store) Pin() (*Pin, error) {
 		return nil, fmt.Errorf("open checkpoint %d: %w", s.generation, err)
 	}
 	p := &Pin{Index: s.last.index, Term: s.last.term, store: s, generation: s.generation, key: s.key, f: f}
-	p.IDs = slices.Sorted(maps.Keys(s.sections))
-	p.places = make([]place, len(p.IDs))
-	for i, id := range p.IDs {
-		p.places[i] = s.sections[id]
+	for _, section := range s.sections.ascending() {
+		p.IDs = append(p.IDs, section.id)
+		p.places = append(p.places, section.place)
 	}
 	s.pinned = append(s.pinned, s.generation)
 	return p, nil
@@ -84,8 +82,8 @@ func (p *Pin) Release() error {
 
 // Section reads a section of the newest state; nil when there is none with the id.
 func (s *Store) Section(id uint64) ([]byte, error) {
-	at, ok := s.sections[id]
-	if !ok {
+	at := s.sections.get(id)
+	if at.off == 0 {
 		return nil, nil
 	}
 	if err := s.open(); err != nil {

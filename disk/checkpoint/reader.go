@@ -19,8 +19,8 @@ type reader struct {
 	buf  []byte
 	at   int64 // offset of buf[0]
 	err  error
-	// keep gives each piece a buffer of its own, so that what was read stays valid.
-	keep bool
+	// keep, if not nil, gives each piece a buffer of its own, so that what was read stays valid.
+	keep Allocator
 }
 
 // read calls use with a reader of the file of a generation. An error of the reader takes the place of that of use.
@@ -55,7 +55,9 @@ func (r *reader) from(off, n int64) []byte {
 	}
 	if off < r.at || min(off+n, r.size) > r.at+int64(len(r.buf)) {
 		length := min(max(n, readBytes), r.size-off)
-		if r.keep || int64(cap(r.buf)) < length {
+		if r.keep != nil {
+			r.buf = r.keep.Allocate(int(length))
+		} else if int64(cap(r.buf)) < length {
 			r.buf = make([]byte, length)
 		}
 		r.buf, r.at = r.buf[:length], off

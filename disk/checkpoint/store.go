@@ -56,7 +56,13 @@ func NewStore(fs vfs.FS, dir string, group ident.Group, secrets *record.Source) 
 
 // Load reads the newest checkpoint of the directory. Without one it returns the zero State. The error wraps ErrCorrupt
 // when the checkpoint is damaged, ErrVersion when its format is unknown.
-func (s *Store) Load() (State, error) {
+func (s *Store) Load() (State, error) { return s.LoadInto(nil) }
+
+// LoadInto is like Load, but takes the memory for the sections from an allocator, unless that is nil.
+func (s *Store) LoadInto(memory Allocator) (State, error) {
+	if memory == nil {
+		memory = heap{}
+	}
 	generations, err := list(s.fs, s.dir)
 	if err != nil {
 		return State{}, err
@@ -66,7 +72,7 @@ func (s *Store) Load() (State, error) {
 		return State{}, nil
 	}
 	newest := generations[len(generations)-1]
-	var loaded contents
+	loaded := contents{memory: memory}
 	f, err := readGeneration(s.fs, s.dir, s.group, newest, &loaded)
 	if err != nil {
 		return State{}, err
@@ -298,7 +304,7 @@ func (s *Store) adopt(w *writer, c commit) error {
 		closed = s.f.Close()
 	}
 	s.f, s.settled, s.buf = w.f, false, w.buf
-	s.file = file{generation: w.generation, key: w.key, sections: map[uint64]place{}}
+	s.file = file{generation: w.generation, key: w.key, sections: places{}}
 	s.accept(c, w.bufAt, w.changes, nil)
 	return closed
 }
@@ -344,12 +350,7 @@ func (s *Store) copyKept(u *Update, w *writer, c *commit) error {
 	for _, id := range u.Delete {
 		drop[id] = true
 	}
-	var kept []change
-	for id, p := range s.sections { // order-free: sorted below
-		if !drop[id] {
-			kept = append(kept, change{id: id, place: p})
-		}
-	}
+	kept := slices.DeleteFunc(s.sections.ascending(), func(k change) bool { return drop[k.id] })
 	slices.SortFunc(kept, func(a, b change) int { return cmp.Compare(a.off, b.off) })
 	return read(s.fs, s.dir, s.generation, func(r *reader) error {
 		for _, k := range kept {

@@ -28,6 +28,7 @@ import (
 	"weir/node/event"
 	"weir/node/host/cluster"
 	"weir/node/host/remotes"
+	"weir/node/host/sysinfo"
 	"weir/node/monitor"
 	"weir/spec/ident"
 	"weir/transport/tcp"
@@ -201,6 +202,7 @@ func (h *Host) openNode(env node.Env) (err error) {
 		_, _ = rand.Read(config.Storage.Seed[:]) // never fails
 		config.Storage.Patient = attempt < node.PatienceMax
 		config.Storage.Beside = new(sync.WaitGroup)
+		config.Storage.Memory = sysinfo.HugePages{}
 		h.node, err = node.New(env, config)
 		if err == nil || !config.Storage.Patient || !errors.Is(err, vfs.ErrIO) {
 			return err

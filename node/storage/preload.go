@@ -43,7 +43,7 @@ func (s *Storage) preload() {
 			continue
 		}
 		store := s.newCheckpoints(ident.Group(id))
-		if state, err := store.Load(); err == nil {
+		if state, err := store.LoadInto(s.options.Memory); err == nil {
 			s.preloaded[ident.Group(id)] = preloaded{store, state}
 		}
 	}

@@ -22,6 +22,7 @@ func TestPreloadDoesNotChangeWhatIsRecovered(t *testing.T) {
 	for failing, calls := uint64(1), uint64(1); failing <= calls+1; failing++ {
 		disk := fs.Crash(memfs.KeepAll, 0)
 		readLater := 0
+		var memory counted
 		beside := atOnce(func(work func()) {
 			before := disk.Ops()
 			disk.Inject(memfs.Fault{On: memfs.OpRead | memfs.OpList | memfs.OpOpen, From: before + failing, To: before + failing, Err: vfs.ErrIO})
@@ -34,13 +35,13 @@ func TestPreloadDoesNotChangeWhatIsRecovered(t *testing.T) {
 				}
 			})
 		})
-		s, got, err := Open(disk, "data", Options{Beside: beside})
+		s, got, err := Open(disk, "data", Options{Beside: beside, Memory: &memory})
 		must(t, err)
 		if _, want := open(t, fs.Crash(memfs.KeepAll, 0)); !reflect.DeepEqual(got, want) {
 			t.Fatalf("call %d: recovered %+v, want %+v", failing, got, want)
 		}
-		if failing > calls && readLater > 0 {
-			t.Errorf("checkpoints were read %d more times", readLater)
+		if failing > calls && (readLater > 0 || memory == 0) {
+			t.Errorf("checkpoints were read into %d allocated bytes, and %d more times", memory, readLater)
 		}
 		save(t, s, 5, 9)
 		must(t, s.Close())
@@ -55,3 +56,11 @@ type atOnce func(work func())
 
 func (run atOnce) Go(work func()) { run(work) }
 func (atOnce) Wait()              {}
+
+// counted is an allocator that counts bytes.
+type counted int
+
+func (c *counted) Allocate(bytes int) []byte {
+	*c += counted(bytes)
+	return make([]byte, bytes)
+}

@@ -65,6 +65,8 @@ type Options struct {
 	FilesOpenMax int
 	// Beside, if not nil, reads the checkpoints while Open recovers the log.
 	Beside Runner
+	// Memory, if not nil, provides the memory for what Beside reads.
+	Memory checkpoint.Allocator
 }
 
 // Storage is an open data directory.
