@@ -1,7 +1,11 @@
 package sysinfo
 
 import (
+	"os"
 	"runtime"
+	"slices"
+	"strings"
+	"sync"
 	"syscall"
 	"unsafe"
 )
@@ -18,7 +22,7 @@ type HugePages struct{}
 // Allocate returns a slice on the heap. A large one lies in huge pages where the kernel has some.
 func (HugePages) Allocate(bytes int) []byte {
 	b := make([]byte, bytes)
-	if bytes < hugeSliceBytesMin {
+	if bytes < hugeSliceBytesMin || !needsAdvice() {
 		return b
 	}
 	advise(b, syscall.MADV_HUGEPAGE)
@@ -31,12 +35,22 @@ func (HugePages) Allocate(bytes int) []byte {
 	return b
 }
 
+var needsAdvice = sync.OnceValue(func() bool {
+	setting, _ := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled") // missing on kernels without huge pages
+	return hugeOnAdvice(string(setting), os.Getenv("GODEBUG"))
+})
+
+// hugeOnAdvice reports whether the kernel gives huge pages only to those who ask, and the operator has not forbidden them to Go.
+func hugeOnAdvice(kernelSetting, godebug string) bool {
+	return strings.Contains(kernelSetting, "[madvise]") && !slices.Contains(strings.Split(godebug, ","), "disablethp=1")
+}
+
 // advise gives advice for the huge pages that a slice touches. They lie within the heap, which the runtime maps in larger, aligned pieces.
 func advise(b []byte, advice uintptr) {
 	start := uintptr(unsafe.Pointer(unsafe.SliceData(b)))
 	end := (start + uintptr(len(b)) + hugePageBytes - 1) &^ (hugePageBytes - 1)
 	start &^= hugePageBytes - 1
-	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, start, end-start, advice) // fails on kernels without huge pages
+	_, _, _ = syscall.Syscall(syscall.SYS_MADVISE, start, end-start, advice) // after a failure the pages are small
 }
 
 // UseHugePages asks the kernel to back the next bytes of heap growth with huge pages. This speeds up programs that cycle through much
