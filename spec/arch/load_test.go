@@ -129,7 +129,7 @@ func (m *module) addTests(t *testing.T, root string, fset *token.FileSet) {
 			return err
 		}
 		base := entry.Name()
-		if entry.IsDir() && path != root && (base == "testdata" || strings.HasPrefix(base, ".")) {
+		if entry.IsDir() && path != root && (base == "testdata" || strings.HasPrefix(base, ".") || strings.HasPrefix(base, "_")) {
 			return filepath.SkipDir
 		}
 		if entry.IsDir() || !strings.HasSuffix(base, "_test.go") {
