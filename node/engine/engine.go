@@ -71,6 +71,9 @@ func (e *Engine) Ready() bool { return e.groups.Ready() }
 // Step handles one input. Finish emits the outputs, so that inputs that arrive together are proposed, persisted and answered together.
 func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	e.setTime(now)
+	if in.Kind != event.Woke {
+		e.accounts.NoteInput()
+	}
 	switch in.Kind {
 	case event.Woke:
 	case event.Opened, event.Greet, event.Secured, event.Ops, event.Refused, event.Part:

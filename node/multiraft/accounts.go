@@ -23,6 +23,7 @@ type Accounts struct {
 	shared  bool
 	current *Account // being served; nil for none
 	sliceAt int64    // monotonic time of the next slice; 0 if there is none
+	inputAt int64    // monotonic time of the last NoteInput
 }
 
 // NewAccounts returns an empty table. report, if not nil, is called when work starts for another account ("" for none); admitted says that

@@ -58,16 +58,26 @@ func TestDeferredWorkRunsOnItsOwnTimerAndAccount(t *testing.T) {
 	}
 }
 
-func TestDeferredWorkWaitsForASliceOnlyOnASimulatedClock(t *testing.T) {
-	const now = 5e9
-	for want, measured := range map[int64]func(string) int64{now + sliceNanos: nil, now + 1: func(string) int64 { return 0 }} {
-		context := &step.Context{}
-		context.Mono = now
+func TestSlicesPauseUnlessARealServerIsQuiet(t *testing.T) {
+	for _, c := range []struct {
+		realClock   bool
+		quiet, want int64
+	}{
+		{true, 0, slicePeriodNanos},
+		{true, sliceQuietNanos - 1, slicePeriodNanos},
+		{true, sliceQuietNanos, 1},
+		{false, sliceQuietNanos, slicePeriodNanos},
+	} {
+		context := &step.Context{Mono: 5e9}
 		accounts := NewAccounts(context, nil)
-		accounts.Turns.Measured = measured
+		if c.realClock {
+			accounts.Turns.Measured = func(string) int64 { return 0 }
+		}
+		accounts.NoteInput()
+		context.Mono += c.quiet
 		accounts.Defer("A", 0, func() {})
-		if got := context.Timers.Next(); got != want {
-			t.Errorf("the work runs at %d, want %d", got, want)
+		if got := context.Timers.Next() - context.Mono; got != c.want {
+			t.Errorf("%+v: the work runs after %d ns", c, got)
 		}
 	}
 }
