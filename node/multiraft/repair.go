@@ -66,6 +66,9 @@ func (e repairEnv) Stop(id ident.Group, why error) {
 		e.resign(g)
 	}
 	e.noteStopped(g)
+	if e.capturesByCatalog(g) && g.capturedVersion < g.Entry.Version {
+		e.capture(g) // the replica will never apply the update
+	}
 }
 
 // Replace asks the catalog for a new replica. Replacing a replica deletes its data, so the leader must first confirm that it has a majority.

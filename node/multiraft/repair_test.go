@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"weir/node/multiraft/internal/repair"
 	"weir/node/multiraft/internal/snap"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // withStream is a server that has founded a catalog alone and has a stream.
@@ -133,5 +135,31 @@ func TestCatalogIsRenewedFromMemory(t *testing.T) {
 	}
 	if own.Checkpoints.Take().Whole {
 		t.Error("the next checkpoint is whole as well")
+	}
+}
+
+// capturing is an account that remembers the subjects it was last told to capture.
+type capturing struct {
+	named
+	subjects []string
+}
+
+func (c *capturing) Capture(_ ident.Group, subjects []string) { c.subjects = subjects }
+
+// TestReplicaThatStopsBeforeItAppliesAnUpdateGivesUpItsOldSubjects: they may belong to another stream by now.
+func TestReplicaThatStopsBeforeItAppliesAnUpdateGivesUpItsOldSubjects(t *testing.T) {
+	s := withStream(t)
+	g := s.byID[meta.FirstGroup]
+	account := &capturing{named: named{name: globalAccount}, subjects: []string{"s"}}
+	g.Account.Account = account
+	entry, config := *g.Entry, *g.Entry.Config
+	config.Subjects = []string{"t"}
+	entry.Config = &config
+	entry.Version++
+	g.Entry = &entry
+
+	s.repairs.Fence(g.ID, errors.New("it differs"))
+	if !slices.Equal(account.subjects, config.Subjects) {
+		t.Errorf("the server captures %q, want %q", account.subjects, config.Subjects)
 	}
 }
