@@ -92,13 +92,17 @@ func (f *FS) path(name string) (string, error) {
 	return filepath.Join(f.root, filepath.FromSlash(name)), nil
 }
 
-// Gone reports whether a file is known not to exist. Unlike Open it needs no file descriptor.
-func (f *FS) Gone(name string) bool {
+// Watch returns a function that reports whether the file is known not to exist at the time of its call. That function is cheap enough to
+// follow every sync, needs no file descriptor, and may be called concurrently.
+func (f *FS) Watch(name string) (gone func() bool, err error) {
 	p, err := f.path(name)
-	if err == nil {
-		_, err = os.Stat(p)
+	if err != nil {
+		return nil, err
 	}
-	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	return func() bool {
+		err := lookUp(p)
+		return err != nil && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR))
+	}, nil
 }
 
 // Create implements vfs.FS.

@@ -108,3 +108,34 @@ func TestLockNeedsNoSpace(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestWatchSeesAFileLeaveItsPlace(t *testing.T) {
+	for name, change := range map[string]func(parent string) error{
+		"removed":      func(parent string) error { return os.Remove(parent + "/data/file") },
+		"parent moved": func(parent string) error { return os.Rename(parent, parent+".old") },
+		"parent replaced by a file": func(parent string) error {
+			return errors.Join(os.RemoveAll(parent), os.WriteFile(parent, nil, fileMode))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			parent := t.TempDir() + "/parent"
+			fsys, err := New(parent + "/data")
+			if err != nil {
+				t.Fatal(err)
+			}
+			gone, err := fsys.Watch("file")
+			if err := errors.Join(err, os.WriteFile(parent+"/data/file", nil, fileMode)); err != nil {
+				t.Fatal(err)
+			}
+			if gone() {
+				t.Fatal("the file is gone while it exists")
+			}
+			if err := change(parent); err != nil {
+				t.Fatal(err)
+			}
+			if !gone() {
+				t.Error("the file is not gone")
+			}
+		})
+	}
+}

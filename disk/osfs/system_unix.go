@@ -23,6 +23,9 @@ func cannotSync(err error) bool {
 
 func openFile(path string, flags int) (*os.File, error) { return os.OpenFile(path, flags, fileMode) }
 
+// lookUp resolves a path without reading the attributes of its file.
+func lookUp(path string) error { return unix.Access(path, unix.F_OK) }
+
 func rename(from, to string) error { return os.Rename(from, to) }
 
 func syncDir(path string) error {

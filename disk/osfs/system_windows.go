@@ -45,6 +45,12 @@ func open(path string, access, disposition, attributes uint32) (windows.Handle, 
 	return windows.CreateFile(name, access, share, nil, disposition, attributes, 0)
 }
 
+// lookUp resolves a path.
+func lookUp(path string) error {
+	_, err := os.Stat(path)
+	return err
+}
+
 // rename returns once the new name is on the disk, since a directory cannot be relied on to be synced.
 func rename(from, to string) error {
 	old, err := windows.UTF16PtrFromString(from)

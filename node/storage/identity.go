@@ -61,11 +61,21 @@ var ErrGone = errors.New("the data directory is gone, and what is written to its
 // CheckDirectory returns ErrGone if the data directory is no longer where it was opened. Open files keep working without it, so nothing else
 // would fail. It may run beside any other method.
 func (s *Storage) CheckDirectory() error {
-	// Only the file system of an operating system can change under a server.
-	if real, ok := s.plainFS.(interface{ Gone(name string) bool }); ok && real.Gone(path.Join(s.dir, IdentityFile)) {
+	if s.gone != nil && s.gone() {
 		return ErrGone
 	}
 	return nil
+}
+
+// watchDirectory prepares CheckDirectory. Only the file system of an operating system can change under a server.
+func (s *Storage) watchDirectory() (err error) {
+	type watcher interface {
+		Watch(name string) (gone func() bool, err error)
+	}
+	if real, ok := s.plainFS.(watcher); ok {
+		s.gone, err = real.Watch(path.Join(s.dir, IdentityFile))
+	}
+	return err
 }
 
 // ErrForeign says that the data directory is one of nats-server.

@@ -72,8 +72,9 @@ type Options struct {
 // Storage is an open data directory.
 type Storage struct {
 	fs      vfs.FS
-	logFS   vfs.FS // the same files, for the operations on the log, which run concurrently with the others
-	plainFS vfs.FS // the same files without encryption
+	logFS   vfs.FS      // the same files, for the operations on the log, which run concurrently with the others
+	plainFS vfs.FS      // the same files without encryption
+	gone    func() bool // whether the identity file has left its place; nil if it cannot
 	dir     string
 	format  format
 	options Options
@@ -135,6 +136,9 @@ func GroupDir(id ident.Group) string { return "groups/" + strconv.FormatUint(uin
 func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, error) {
 	s := &Storage{fs: fsys, logFS: fsys, plainFS: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
 	if err := vfs.MakeDir(fsys, dir); err != nil {
+		return nil, nil, err
+	}
+	if err := s.watchDirectory(); err != nil {
 		return nil, nil, err
 	}
 	if err := s.refuseForeign(); err != nil {
