@@ -69,7 +69,10 @@ func (r *request) healthz() Answer {
 		// Readiness probes must fail, or clients get a server whose messages reach no other. Liveness probes must not: no restart helps.
 		doc.unavailable(ProblemExcluded, healthError{Type: healthConnection, Error: server.Excluded})
 	case !h.serverOnly && !h.enabledOnly:
-		snapshot := r.source.Snapshot(Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""})
+		want := Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""}
+		// Only the first problem is shown. Describing all would slow down the very catching up that the probe waits for.
+		want.FirstOnly = want.UnhealthyOnly && !h.details
+		snapshot := r.source.Snapshot(want)
 		if snapshot.JetStream != nil {
 			doc.check(&snapshot, &h)
 		}

@@ -37,8 +37,12 @@ type initialState struct {
 	staleLog bool   // the existing log belongs to an earlier replica
 }
 
-// aloneID is the Raft id of the replica of a stream in a catalog that knows no servers.
-const aloneID = 1
+const (
+	// aloneID is the Raft id of the replica of a stream in a catalog that knows no servers.
+	aloneID = 1
+	// initialVersion is the version of a stream's first configuration.
+	initialVersion = 1
+)
 
 // initialStateOf returns the initial state of the stream on a server. It comes from the log, or from the catalog entry if the log is
 // missing or stale. The error wraps wal.ErrCorrupt if the log has the group but not its metadata.
@@ -47,7 +51,7 @@ func initialStateOf(entry *meta.Stream, server ident.Server, found *event.Group)
 	if r, ok := entry.On(server); ok {
 		id = r.ID
 	}
-	if found == nil {
+	if found == nil || matchesCatalog(entry, server, id, found) {
 		return initialStateFromCatalog(entry, server, id)
 	}
 	m, err := parseMetadata(entry, found.Log.Meta)
@@ -84,13 +88,7 @@ func parseMetadata(entry *meta.Stream, data []byte) (*StreamMetadata, error) {
 
 // initialStateFromCatalog returns the initial state of a new replica with the given Raft id.
 func initialStateFromCatalog(entry *meta.Stream, server ident.Server, id uint64) (initialState, error) {
-	initial := initialState{config: entry.Config, version: 1, replica: id}
-	for _, r := range entry.InitialReplicas {
-		initial.members = append(initial.members, replica.Member{ID: r.ID, Server: r.Server})
-	}
-	if len(initial.members) == 0 {
-		initial.members = []replica.Member{{ID: aloneID, Server: server}}
-	}
+	initial := initialState{config: entry.Config, version: initialVersion, replica: id, members: initialMembers(entry, server)}
 	if !bytes.Equal(entry.InitialJSON, entry.JSON) {
 		config, err := jsapi.ParseStreamConfig(entry.InitialJSON)
 		if err != nil {
@@ -98,19 +96,42 @@ func initialStateFromCatalog(entry *meta.Stream, server ident.Server, id uint64)
 		}
 		initial.config = config
 	}
+	initial.metadata = encodeMetadata(entry, id, initial.members)
+	return initial, nil
+}
+
+// initialMembers returns the first members of the stream's group.
+func initialMembers(entry *meta.Stream, server ident.Server) []replica.Member {
+	if len(entry.InitialReplicas) == 0 {
+		return []replica.Member{{ID: aloneID, Server: server}}
+	}
+	members := make([]replica.Member, len(entry.InitialReplicas))
+	for i, r := range entry.InitialReplicas {
+		members[i] = replica.Member{ID: r.ID, Server: r.Server}
+	}
+	return members
+}
+
+// encodeMetadata returns the StreamMetadata of a new replica with the given Raft id.
+func encodeMetadata(entry *meta.Stream, id uint64, members []replica.Member) []byte {
 	// The configuration is spliced in, because Marshal would scan it once more, which is slow if it is large.
-	data, err := json.Marshal(&StreamMetadata{
-		Account: entry.Account, Name: entry.Name, Created: entry.Created, Version: initial.version, Replica: id, Members: initial.members,
+	data := jsapi.AppendJSON(nil, &StreamMetadata{
+		Account: entry.Account, Name: entry.Name, Created: entry.Created, Version: initialVersion, Replica: id, Members: members,
 	})
 	head, tail, _ := bytes.Cut(data, []byte(`"config":null`))
-	initial.metadata = slices.Concat(head, []byte(`"config":`), entry.InitialJSON, tail)
-	return initial, err
+	return slices.Concat(head, []byte(`"config":`), entry.InitialJSON, tail)
+}
+
+// matchesCatalog reports whether a log holds the very metadata that a new replica with the given Raft id would write. Most logs do, and
+// comparing costs a fraction of decoding, which would dominate a start with many streams.
+func matchesCatalog(entry *meta.Stream, server ident.Server, id uint64, found *event.Group) bool {
+	return bytes.Equal(found.Log.Meta, encodeMetadata(entry, id, initialMembers(entry, server)))
 }
 
 // logIsAhead reports whether a log belongs to a newer replica than the one that the catalog places on a server. Replica ids only increase.
 func logIsAhead(entry *meta.Stream, server ident.Server, found *event.Group) bool {
 	mine, here := entry.On(server)
-	if !here || found == nil || len(found.Log.Meta) == 0 {
+	if !here || found == nil || len(found.Log.Meta) == 0 || matchesCatalog(entry, server, mine.ID, found) {
 		return false
 	}
 	var m StreamMetadata

@@ -24,7 +24,7 @@ import (
 //	wrong STREAM WHAT          its input is why: damaged, unreadable, mending, unsaved, contradicted
 //	members STREAM             prints what clients are told about the members of the group
 //	health STREAM              prints what monitoring says is wrong with it, and what to do
-//	unhealthy                  prints the streams that fail the health check of the server
+//	unhealthy [first]          prints the streams that fail the health check of the server, or the first of them
 //	ask ACCOUNT SUBJECT        prints the answers to a question of another server's client
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
@@ -74,7 +74,8 @@ func run(v *Collector, w *world, d *datadriven.TestData) string {
 		return health(v, word(0))
 	case "unhealthy":
 		var names []string
-		for _, s := range v.Snapshot(w.step.Now(), monitor.Want{Streams: true, UnhealthyOnly: true}).JetStream.Accounts[0].Streams {
+		want := monitor.Want{Streams: true, UnhealthyOnly: true, FirstOnly: d.HasArg("first")}
+		for _, s := range v.Snapshot(w.step.Now(), want).JetStream.Accounts[0].Streams {
 			names = append(names, s.Info.Config.Name)
 		}
 		return strings.Join(names, " ")

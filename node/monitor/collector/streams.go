@@ -82,6 +82,9 @@ func (v *Collector) Streams(account string) []monitor.Stream {
 func (v *survey) streams(account string) []monitor.Stream {
 	var shown []*monitor.Stream // the descriptions are large, so growing a list of them would take long
 	v.eachStream(account, func(entry *meta.Stream) {
+		if v.want.FirstOnly && len(shown) > 0 {
+			return
+		}
 		g := v.env.Group(entry.Group)
 		switch {
 		case g == nil || g.Replica == nil && g.Damaged == nil: // not recovered yet, or on other servers
