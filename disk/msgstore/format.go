@@ -294,16 +294,25 @@ func (f *form) eraseMessage(data []byte, loc Loc) []byte {
 
 // decodeMessage reads the message at data[0], which has been checked. The slices alias data unless the payload was
 // compressed.
-func (f *form) decodeMessage(data []byte) (Msg, error) {
-	m := f.split(data)
+func (f *form) decodeMessage(data []byte) (m Msg, err error) {
+	compressed := f.splitInto(&m, data)
 	if data[flagsAt]&flagRun != 0 {
 		return Msg{}, fmt.Errorf("a run lies at the place of message %d: %w", m.Seq, ErrCorrupt)
 	}
-	return m.expand()
+	if compressed {
+		return stored{Msg: m, compressed: true}.expand()
+	}
+	return m, nil
 }
 
 // split returns the fields of the message or run at data[0], which has been checked. They alias data.
 func (f *form) split(data []byte) (m stored) {
+	m.compressed = f.splitInto(&m.Msg, data)
+	return m
+}
+
+// splitInto is like split, and spares the delivery of each message the copies of its result.
+func (f *form) splitInto(m *Msg, data []byte) (compressed bool) {
 	size, ok := f.frameSize(data)
 	assert.True(ok, "a checked message has its size", uint64(len(data)))
 	subjectEnd := f.headBytes() + int(binary.LittleEndian.Uint16(data[25:]))
@@ -313,8 +322,7 @@ func (f *form) split(data []byte) (m stored) {
 	m.Subject = data[f.headBytes():subjectEnd:subjectEnd]
 	m.Header = data[subjectEnd:headerEnd:headerEnd]
 	m.Payload = data[headerEnd:size:size]
-	m.compressed = data[flagsAt]&flagCompressed != 0
-	return m
+	return data[flagsAt]&flagCompressed != 0
 }
 
 // decodeParts reads the message at data[0], which is whole, or continues with the payload in next.

@@ -19,6 +19,7 @@ func (l denseLog) LastSeqs([]string) []uint64                         { return [
 func (l denseLog) LastMatch([]string) uint64                          { return l.n }
 func (l denseLog) Matches([]string, uint64) bool                      { return true }
 func (l denseLog) Meta(uint64) (Meta, bool)                           { return Meta{Time: 1, Subject: "bench", Size: 128}, true }
+func (l denseLog) Time(uint64) (int64, bool)                          { return 1, true }
 func (l denseLog) SeqAtTime(int64) uint64                             { return 1 }
 func (l denseLog) Next(_ []string, from uint64, _ int) (uint64, bool) { return from, true }
 

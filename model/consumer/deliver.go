@@ -150,11 +150,12 @@ type handoff struct {
 
 // emitHandoff assigns the next consumer sequence and emits a Handoff. It returns false if that would exceed MaxBytes.
 func (s *State) emitHandoff(d *delivery, h handoff) bool {
-	meta, exists := s.log.Meta(h.seq)
+	stored, exists := s.log.Time(h.seq)
 	assert.True(exists, "a message that is handed out exists", h.seq)
 	if d.req.MaxBytes > 0 {
+		meta, _ := s.log.Meta(h.seq)
 		reply := jsapi.AckReply{Delivered: h.deliveries, StreamSeq: h.seq, ConsumerSeq: s.delivered.Consumer + 1,
-			TimeNanos: meta.Time, Pending: h.pending}
+			TimeNanos: stored, Pending: h.pending}
 		size := uint64(len(meta.Subject) + meta.Size + s.replySize(&reply))
 		if size > d.req.MaxBytes-d.bytes {
 			return false
@@ -165,7 +166,7 @@ func (s *State) emitHandoff(d *delivery, h handoff) bool {
 	d.n++
 	e := d.batch.Out.Add(effect.Handoff)
 	e.Cmd, e.Consumer, e.Token, e.Seq, e.ConsumerSeq = d.batch.Cmd, s.id, d.req.Token, h.seq, s.delivered.Consumer
-	e.Deliveries, e.Pending, e.Time = h.deliveries, h.pending, meta.Time
+	e.Deliveries, e.Pending, e.Time = h.deliveries, h.pending, stored
 	return true
 }
 

@@ -110,6 +110,11 @@ func (l *fakeLog) Meta(seq uint64) (Meta, bool) {
 	return Meta{Time: m.time, Subject: m.subject, Size: m.size}, true
 }
 
+func (l *fakeLog) Time(seq uint64) (int64, bool) {
+	meta, exists := l.Meta(seq)
+	return meta.Time, exists
+}
+
 func (l *fakeLog) SeqAtTime(at int64) uint64 {
 	for _, m := range l.messages {
 		if m.time >= at {

@@ -35,6 +35,8 @@ type Log interface {
 	Matches(filters []string, seq uint64) bool
 	// Meta describes a message and reports whether it exists.
 	Meta(seq uint64) (Meta, bool)
+	// Time is like Meta for the time alone, and costs less.
+	Time(seq uint64) (unixNanos int64, exists bool)
 	// SeqAtTime is the first message that was stored at or after the time, Last()+1 when there is none.
 	SeqAtTime(unixNanos int64) uint64
 }

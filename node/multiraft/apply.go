@@ -47,12 +47,14 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g)
-	stored, changed := false, false
-	partOfMore := r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
+	var stored, changed, partOfMore bool
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
 		switch f.Kind {
 		case effect.Store:
+			if !stored {
+				partOfMore = r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
+			}
 			stored = true
 			g.Index.AppendShared(msgstore.Msg{Seq: f.Seq, Time: f.Time, Subject: f.Subject, Header: f.Header, Payload: f.Payload}, partOfMore)
 			gs.checkpointer.noteIndexChanged(g)

@@ -14,10 +14,17 @@ type registry struct {
 	catalogGroup *Group // nil without JetStream
 	byID         map[ident.Group]*Group
 	byName       map[streamKey]*Group
-	running      []*Group // every group with a replica, in the order of their start
+	last         nameLookup // the latest answer of Named, which is asked for every acknowledgement
+	running      []*Group   // every group with a replica, in the order of their start
 }
 
 type streamKey struct{ account, stream string }
+
+// nameLookup is an entry of byName, or the lack of one.
+type nameLookup struct {
+	key   streamKey
+	group *Group
+}
 
 func newRegistry() registry {
 	return registry{byID: map[ident.Group]*Group{}, byName: map[streamKey]*Group{}}
@@ -27,7 +34,12 @@ func newRegistry() registry {
 func (r *registry) Get(id ident.Group) *Group { return r.byID[id] }
 
 // Named returns the group of the named stream, or nil.
-func (r *registry) Named(account, stream string) *Group { return r.byName[streamKey{account, stream}] }
+func (r *registry) Named(account, stream string) *Group {
+	if key := (streamKey{account, stream}); key != r.last.key {
+		r.last = nameLookup{key, r.byName[key]}
+	}
+	return r.last.group
+}
 
 // All returns the groups with a local replica, in the order in which they started. The caller must not modify the slice.
 func (r *registry) All() []*Group { return r.running }
@@ -76,6 +88,7 @@ func (r *registry) setCatalogGroup(g *Group) {
 func (r *registry) addStream(g *Group) {
 	r.byID[g.ID] = g
 	r.byName[streamKey{g.Entry.Account, g.Entry.Name}] = g
+	r.last = nameLookup{}
 }
 
 // removeStream forgets the group of a deleted stream.
@@ -84,6 +97,7 @@ func (r *registry) removeStream(g *Group) {
 	key := streamKey{g.Entry.Account, g.Entry.Name}
 	if r.byName[key] == g { // a new stream may already have the name
 		delete(r.byName, key)
+		r.last = nameLookup{}
 	}
 }
 

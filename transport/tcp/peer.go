@@ -296,10 +296,11 @@ func wholeFrames(data []byte) (whole, frames int, err error) {
 
 // Ended reports whether the other side has closed the connection, even if Run is still reading earlier data. It asks the kernel only after
 // a period of silence.
-func (p *PeerConn) Ended(silence time.Duration) (ended bool) {
+func (p *PeerConn) Ended(silence time.Duration) bool {
 	if p.raw == nil || time.Now().UnixNano()-p.lastNanos.Load() < int64(silence) {
 		return false
 	}
+	ended := false // escapes, so it is declared only where it is needed
 	err := p.raw.Control(func(fd uintptr) { ended = hungUp(fd) })
 	return err != nil || ended
 }

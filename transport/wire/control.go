@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"encoding/binary"
+
 	"weir/spec/assert"
 )
 
@@ -249,31 +251,38 @@ func (v verb) argumentCounts() (least, most int) {
 
 // splitArguments cuts arg at blanks into out. It returns the number of fields, argumentsMax+1 when out is too small.
 func splitArguments(arg []byte, out *[argumentsMax][]byte) int {
-	count, start := 0, -1
-	for i, c := range arg {
-		if c > ' ' || !isSeparator(c) {
-			if start < 0 {
-				start = i
-			}
+	count := 0
+	for len(arg) > 0 {
+		if isSeparator(arg[0]) {
+			arg = arg[1:]
 			continue
 		}
-		if start >= 0 {
-			if count == argumentsMax {
-				return argumentsMax + 1
-			}
-			out[count] = arg[start:i:i]
-			count++
-			start = -1
-		}
-	}
-	if start >= 0 {
 		if count == argumentsMax {
 			return argumentsMax + 1
 		}
-		out[count] = arg[start:len(arg):len(arg)]
+		end := fieldLength(arg)
+		out[count] = arg[:end:end]
 		count++
+		arg = arg[end:]
 	}
 	return count
+}
+
+// fieldLength returns the number of bytes before the first separator.
+func fieldLength(arg []byte) int {
+	// Subjects are long, so words whose bytes are all above the space are skipped whole.
+	const each = 0x0101010101010101
+	n := 0
+	for ; n+8 <= len(arg); n += 8 {
+		word := binary.LittleEndian.Uint64(arg[n:])
+		if (word-each*(' '+1))&^word&(each*0x80) != 0 {
+			break
+		}
+	}
+	for n < len(arg) && (arg[n] > ' ' || !isSeparator(arg[n])) {
+		n++
+	}
+	return n
 }
 
 // sizeDigitsMax bounds the digits of a size, so that a size never overflows.

@@ -379,3 +379,20 @@ func TestLinesAroundTheirNumberOfArguments(t *testing.T) {
 		}
 	}
 }
+
+// TestEveryByteAtEveryPlaceOfAnArgument: whole words are skipped, so a separator must be seen in each of their bytes, and beside any other.
+func TestEveryByteAtEveryPlaceOfAnArgument(t *testing.T) {
+	for _, filler := range []byte{0, '!', 'a', 0x80, 0xa0, 0xff} {
+		for place := range 20 {
+			for c := range 256 {
+				line := bytes.Repeat([]byte{filler}, 20)
+				line[place] = byte(c)
+				want := bytes.FieldsFunc(line, func(r rune) bool { return strings.ContainsRune(" \t\r", r) })
+				var got [argumentsMax][]byte
+				if n := splitArguments(line, &got); !slices.EqualFunc(got[:n], want, bytes.Equal) {
+					t.Fatalf("%q is split into %q, want %q", line, got[:n], want)
+				}
+			}
+		}
+	}
+}

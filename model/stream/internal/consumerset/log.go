@@ -81,5 +81,13 @@ func (m *member) Meta(seq uint64) (consumer.Meta, bool) {
 	return consumer.Meta{Time: meta.Time, Subject: meta.Subject, Size: meta.Size}, ok
 }
 
+// Time implements consumer.Log.
+func (m *member) Time(seq uint64) (unixNanos int64, exists bool) {
+	if !m.set.index.Live().Contains(seq) {
+		return 0, false
+	}
+	return m.set.index.Time(seq), true
+}
+
 // SeqAtTime implements consumer.Log.
 func (m *member) SeqAtTime(unixNanos int64) uint64 { return m.set.index.SeqAtTime(unixNanos) }

@@ -5,6 +5,7 @@ package consumerset
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
@@ -215,8 +216,8 @@ func (s *Set) modify(m *member) *consumer.State {
 }
 
 func (s *Set) find(id uint64) *member {
-	i, found := slices.BinarySearchFunc(s.byID, id, func(m *member, id uint64) int { return cmp.Compare(m.id, id) })
-	if !found {
+	i := sort.Search(len(s.byID), func(i int) bool { return s.byID[i].id >= id })
+	if i == len(s.byID) || s.byID[i].id != id {
 		return nil
 	}
 	return s.byID[i]

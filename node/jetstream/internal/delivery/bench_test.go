@@ -20,6 +20,12 @@ type denseStream struct{ fakeStream }
 func (denseStream) Last() uint64                                       { return 1 << 50 }
 func (denseStream) Count(_ []string, from uint64) uint64               { return 1<<50 - from }
 func (denseStream) Next(_ []string, from uint64, _ int) (uint64, bool) { return from, true }
+
+func (s denseStream) Time(seq uint64) (int64, bool) {
+	meta, exists := s.Meta(seq)
+	return meta.Time, exists
+}
+
 func (denseStream) Meta(uint64) (consumer.Meta, bool) {
 	return consumer.Meta{Time: 1_700_000_000_000_000_000, Subject: "s.a", Size: 128}, true
 }

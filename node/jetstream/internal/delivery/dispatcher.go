@@ -23,6 +23,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
 	"weir/spec/assert"
@@ -143,6 +144,7 @@ type shared struct {
 	lastToken, lastTicket uint64
 	sending               int // depth of the calls to Env.Send in progress
 
+	pulls   jsapi.PullParser
 	spare   []*request
 	command command.Command
 	message bridge.Message

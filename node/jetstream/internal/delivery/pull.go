@@ -65,7 +65,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 	if p.consumer.config.Push() {
 		return statuses[statusPushBased].text
 	}
-	parsed, refusal := jsapi.ParsePullRequest(body)
+	parsed, refusal := p.pulls.Parse(body)
 	if refusal == "" {
 		refusal = parsed.Check(p.consumer.config)
 	}

@@ -44,6 +44,12 @@ func (s *fakeStream) LastSeqs([]string) []uint64    { return nil }
 func (s *fakeStream) LastMatch([]string) uint64     { return s.Last() }
 func (s *fakeStream) Matches([]string, uint64) bool { return true }
 func (s *fakeStream) SeqAtTime(int64) uint64        { return 1 }
+
+func (s *fakeStream) Time(seq uint64) (int64, bool) {
+	meta, exists := s.Meta(seq)
+	return meta.Time, exists
+}
+
 func (s *fakeStream) Meta(seq uint64) (consumer.Meta, bool) {
 	if seq == 0 || seq > s.Last() {
 		return consumer.Meta{}, false
