@@ -23,8 +23,15 @@ func cannotSync(err error) bool {
 
 func openFile(path string, flags int) (*os.File, error) { return os.OpenFile(path, flags, fileMode) }
 
-// lookUp resolves a path without reading the attributes of its file.
-func lookUp(path string) error { return unix.Access(path, unix.F_OK) }
+// lookUp resolves a path, as a rule without reading the attributes of its file.
+func lookUp(path string) error {
+	if unix.Access(path, unix.F_OK) == nil {
+		return nil
+	}
+	// access(2) goes by the real user, who may be refused where the process is not.
+	_, err := os.Stat(path)
+	return err
+}
 
 func rename(from, to string) error { return os.Rename(from, to) }
 

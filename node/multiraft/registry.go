@@ -33,7 +33,7 @@ func newRegistry() registry {
 // Get returns the group with the given id, or nil.
 func (r *registry) Get(id ident.Group) *Group { return r.byID[id] }
 
-// Named returns the group of the named stream, or nil.
+// Named returns the group of the named stream, or nil. It remembers its answer, so it needs exclusive access like a change.
 func (r *registry) Named(account, stream string) *Group {
 	if key := (streamKey{account, stream}); key != r.last.key {
 		r.last = nameLookup{key, r.byName[key]}
