@@ -391,6 +391,7 @@ func (s *Store) newWriter(f vfs.File, generation uint64) *writer {
 // update appends the update and its commit, whose number and start are given, and syncs.
 func (w *writer) update(u *Update, c *commit) error {
 	c.index, c.term, c.meta = u.Index, u.Term, slices.Clone(u.Meta)
+	w.reserve(u.Put)
 	for i := range u.Put {
 		if err := w.section(&u.Put[i]); err != nil {
 			return err
@@ -423,6 +424,16 @@ func (w *writer) end(c *commit) error {
 
 // at is the offset in the file of a place in the buffer.
 func (w *writer) at(start int) int64 { return w.bufAt + int64(start) }
+
+// reserve makes room for the sections at once. Growing step by step would leave four times their size as garbage.
+func (w *writer) reserve(sections []Section) {
+	bytes := 0
+	for i := 0; i < len(sections) && bytes < flushBytes; i++ {
+		bytes += w.key.Size(8 + len(sections[i].Data))
+	}
+	w.buf = slices.Grow(w.buf, bytes)
+	w.changes = slices.Grow(w.changes, len(sections))
+}
 
 func (w *writer) section(s *Section) error {
 	assert.True(len(s.Data) <= SectionBytesMax, "a section has at most its maximum", s.ID, uint64(len(s.Data)))

@@ -94,12 +94,18 @@ func (l *Log) rotate() error {
 func (l *Log) appendHeader(dst []byte, h *segmentHeader) []byte {
 	groups := l.sortedGroups()
 	h.groups = uint64(len(groups))
+	// With thousands of groups, growing step by step would leave many megabytes of garbage.
+	estimate := 0
+	for _, g := range groups {
+		estimate += tableEntryBytes + len(g.meta)
+	}
+	dst = slices.Grow(dst, estimate)
 	var tables [][]byte
-	var table []byte
+	table := make([]byte, 0, estimate)
 	for _, g := range groups {
 		table = appendTableEntry(table, g)
 		if len(table) >= tableBytesMax {
-			tables, table = append(tables, table), nil
+			tables, table = append(tables, table), table[len(table):]
 		}
 	}
 	if len(table) > 0 {

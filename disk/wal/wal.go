@@ -108,7 +108,9 @@ const (
 	keptBufBytes  = 32 << 20 // a larger append buffer is given back at once
 	idleBufBytes  = 1 << 20  // a larger one is given back when the log has nothing to do
 	tableBytesMax = 256 << 10
-	segmentsKept  = 2 // the newest segments stay, so that every table stands in two places or can be recounted
+	// tableEntryBytes is more than the usual size of a group's entry in that table, without its metadata.
+	tableEntryBytes = 48
+	segmentsKept    = 2 // the newest segments stay, so that every table stands in two places or can be recounted
 )
 
 // Options configure a log. The zero value means the defaults.
