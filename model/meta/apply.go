@@ -37,6 +37,9 @@ func (m *Machine) create(c command.CreateStreamArgs, out *effect.List) (group id
 		Config: p.Config, JSON: p.configJSON(),
 	}
 	stream.InitialJSON = stream.JSON
+	if m.rules.Has(rules.StreamsBeginRaised) {
+		stream.InitialRules = m.rules
+	}
 	if refused := m.planner.placeNew(stream, p); refused != nil {
 		return 0, false, refused
 	}

@@ -28,16 +28,17 @@ import (
 //
 // A replica is its ID and its server. Version 1 had no servers or replicas. A stream whose move can be cancelled has version 3,
 // which is followed by its Undo in JSON. From rules.VersionInState on the head has version 4, which is followed by the version of
-// the rules (1).
+// the rules (1). The section of a stream with InitialRules has a prefix: version 6 (1) | InitialRules (1).
 const (
-	headSection       uint64 = 0
-	serversSection    uint64 = 1
-	moverSection      uint64 = 2
-	sectionVersion           = 2
-	versionUndo              = 3
-	versionRules             = 4
-	versionMover             = 5
-	versionStandalone        = 1
+	headSection         uint64 = 0
+	serversSection      uint64 = 1
+	moverSection        uint64 = 2
+	sectionVersion             = 2
+	versionUndo                = 3
+	versionRules               = 4
+	versionMover               = 5
+	versionInitialRules        = 6
+	versionStandalone          = 1
 )
 
 // ErrSection is returned for a malformed checkpoint section.
@@ -104,6 +105,9 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 }
 
 func appendStream(dst []byte, s *Stream) []byte {
+	if s.InitialRules != 0 {
+		dst = append(dst, versionInitialRules, byte(s.InitialRules))
+	}
 	if s.Undo == nil {
 		dst = append(dst, sectionVersion)
 	} else {
@@ -186,7 +190,7 @@ func knownVersion(id uint64, version byte) bool {
 		return version == versionMover
 	}
 	switch version {
-	case versionUndo:
+	case versionUndo, versionInitialRules:
 		return id > serversSection
 	case versionRules:
 		return id == headSection
@@ -238,9 +242,28 @@ func (m *Machine) restoreMover(data []byte) error {
 	return nil
 }
 
+// cutInitialRules returns the InitialRules of a stream's section, and the rest, which begins with its own version.
+func cutInitialRules(data []byte) (initial rules.Version, rest []byte, err error) {
+	if data[0] != versionInitialRules {
+		return 0, data, nil
+	}
+	if len(data) < 3 || data[2] != sectionVersion && data[2] != versionUndo {
+		return 0, nil, fmt.Errorf("%w: no stream follows the version of its rules", ErrSection)
+	}
+	initial = rules.Version(data[1])
+	if !initial.Has(rules.StreamsBeginRaised) || initial > rules.Latest {
+		return 0, nil, fmt.Errorf("%w: the first version of its rules is %v, this server knows up to %v", ErrSection, initial, rules.Latest)
+	}
+	return initial, data[2:], nil
+}
+
 func parseStream(data []byte) (*Stream, error) {
+	initial, data, err := cutInitialRules(data)
+	if err != nil {
+		return nil, err
+	}
 	r := fields.NewReader(data[1:]) // skip the version
-	s := new(Stream)
+	s := &Stream{InitialRules: initial}
 	if data[0] == versionUndo && (json.Unmarshal(r.Bytes(), &s.Undo) != nil || s.Undo == nil || len(s.Undo.Servers) == 0) {
 		return nil, fmt.Errorf("%w: invalid origin of a move", ErrSection)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -32,6 +33,8 @@ type Stream struct {
 
 	// InitialJSON is the stream's initial configuration. A replica that replays the log from its start begins with it.
 	InitialJSON []byte
+	// InitialRules is the version of the rules that is in force before the first entry of the stream's log; 0 means rules.Base.
+	InitialRules rules.Version
 	// InitialReplicas are the group's initial voters.
 	InitialReplicas []Replica
 	// Replicas are the desired members, on distinct servers; the first is the preferred leader. There are fewer than configured if servers

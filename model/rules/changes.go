@@ -75,6 +75,9 @@ const (
 	// VersionInState: the command RaiseVersion exists, and checkpoints and digests hold the version in force.
 	VersionInState Change = 6
 
+	// StreamsBeginRaised: a stream that is created begins with the catalog's version in force. It began with Base, and needed an entry to rise.
+	StreamsBeginRaised Change = 6
+
 	// PackedIndex: a checkpoint holds the metadata of messages in packed pages, with summaries. It held rows that a start decoded one by one.
 	PackedIndex Change = 6
 

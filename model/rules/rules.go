@@ -4,7 +4,8 @@
 // version of a cluster. A log entry means for ever what it meant when it was written, so a rule is never edited: a Change is added, and
 // the code asks Version.Has which behaviour applies.
 //
-// Every log begins at Base, and rises by the command RaiseVersion. Entries of earlier versions carry theirs as a stamp; see command.Stamp.
+// A log begins at Base or, for a stream, at the version of its creation, and rises by the command RaiseVersion. Entries of earlier versions
+// carry theirs as a stamp; see command.Stamp.
 package rules
 
 import (

@@ -67,7 +67,7 @@ type Options struct {
 	Slice int
 	// Scale lowers the thresholds of the stream in simulations.
 	Scale consumer.Scale
-	// Version is in force before the first entry; 0 means rules.Base, at which the log of every stream of a server begins.
+	// Version is in force before the first entry; 0 means rules.Base.
 	Version rules.Version
 }
 

@@ -149,6 +149,7 @@ func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, ver
 	return stream.New(stream.Options{
 		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version,
 		Created: entry.Created, Incarnation: uint64(entry.Group), Slice: gs.config.Slices.Budget, Scale: gs.config.Scale,
+		Version: entry.InitialRules,
 	})
 }
 

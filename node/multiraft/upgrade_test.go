@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/meta"
 	"weir/model/rules"
 )
 
@@ -21,5 +22,16 @@ func TestRequestThatIsTooNewIsRefusedUntilTheRaise(t *testing.T) {
 	s.carryOut()
 	if refused := s.Require(rules.VersionInState, "the feature"); refused != nil {
 		t.Errorf("a raised server answers %v", refused)
+	}
+}
+
+// TestNewStreamNeedsNoEntryToRise: that entry would cost every creation a round of replication.
+func TestNewStreamNeedsNoEntryToRise(t *testing.T) {
+	s := withStream(t)
+	s.tick()
+	s.carryOut()
+	g := s.byID[meta.FirstGroup]
+	if !g.Leads() || g.Stream.Version() != rules.Latest || g.Replica.LastIndex() != 1 {
+		t.Errorf("leads: %v, version %v, %d entries; want only the leader's empty entry", g.Leads(), g.Stream.Version(), g.Replica.LastIndex())
 	}
 }

@@ -135,6 +135,7 @@ func fresh(entry *meta.Stream, g *wal.Group) (*stream.Machine, error) {
 	}
 	return stream.New(stream.Options{
 		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version, Created: entry.Created, Incarnation: uint64(entry.Group),
+		Version: entry.InitialRules,
 	}), nil
 }
 

@@ -36,7 +36,7 @@ type versions struct {
 	willing uint64
 	// formatRaised is set once any directory has been raised.
 	formatRaised bool
-	// raisedAt holds for each group the lowest index at which any log has had command.RaiseVersion.
+	// raisedAt holds for each group the lowest index at which any log has had command.RaiseVersion, or 1 if the group began raised.
 	raisedAt map[ident.Group]uint64
 }
 
@@ -107,6 +107,7 @@ func (m *Monitor) checkSubmittedVersion(op *event.Op) {
 	if op.Kind == event.RaiseFormat {
 		m.checkFormatRaise()
 	}
+	m.noteBegunRaised(op)
 	eachTooNew(op, func(group ident.Group, e *wal.Entry, what string, kind command.Kind) {
 		ch, raisedAt := m.checker, m.checker.versions.raisedAt
 		if kind == command.RaiseVersion && group == CatalogGroup && raisedAt[group] == 0 {
@@ -124,6 +125,23 @@ func (m *Monitor) checkSubmittedVersion(op *event.Op) {
 			ch.Violate(commandTooNew, "%s before the version of the group is raised", where)
 		}
 	})
+}
+
+// noteBegunRaised records the streams of an operation that were created after the raise, and so need none of their own.
+func (m *Monitor) noteBegunRaised(op *event.Op) {
+	if m.Node == nil || m.checker.versions.raisedAt[CatalogGroup] == 0 {
+		return
+	}
+	catalog := m.Catalog()
+	if catalog == nil {
+		return
+	}
+	for i := range op.Writes {
+		group := op.Writes[i].Group
+		if entry := catalog.ByGroup(group); entry != nil && entry.InitialRules > rules.Base && entry.InitialRules <= catalog.Version() {
+			m.checker.versions.raisedAt[group] = 1
+		}
+	}
 }
 
 // eachTooNew calls f for the entries of an operation that the previous release cannot read.

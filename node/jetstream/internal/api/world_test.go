@@ -168,6 +168,7 @@ func (w *world) follow(out *effect.List) {
 		case effect.GroupCreated:
 			entry := w.catalog.ByGroup(e.Group)
 			w.streams[e.Group] = stream.New(stream.Options{
+				Version: entry.InitialRules,
 				Account: entry.Account, Name: entry.Name, Config: entry.Config, ConfigVersion: entry.Version,
 				Created: entry.Created, Incarnation: uint64(entry.Group),
 			})
