@@ -59,11 +59,9 @@ func (j *judge) command(view *View) command.Command {
 		}
 		return clustered(j.t, c)
 	}
+	// Drawn from the streams that exist, or sequences such as create, move, cancel would be rare.
 	stream := func() *Stream {
-		if s := j.m.Stream("A", names.Draw(j.t, "name")); s != nil {
-			return s
-		}
-		return &Stream{Account: "A", Name: "missing"}
+		return rapid.SampledFrom(append(slices.Clone(j.m.All()), &Stream{Account: "A", Name: "missing"})).Draw(j.t, "stream")
 	}
 	switch rapid.IntRange(0, 13).Draw(j.t, "kind") {
 	case 0, 1:
@@ -77,10 +75,11 @@ func (j *judge) command(view *View) command.Command {
 		s := stream()
 		return command.DeleteStreamArgs{Account: "A", Name: s.Name}.Command()
 	case 4:
-		if s := stream(); s.Undo != nil {
+		s := stream()
+		if s.Undo != nil && rapid.Bool().Draw(j.t, "cancel") {
 			return CancelMove(s)
 		}
-		return view.MoveReplica(stream(), ident.Server(server()))
+		return view.MoveReplica(s, ident.Server(server()))
 	case 5, 6, 7:
 		s := stream()
 		return Converged(s.Group, s.Placement-uint64(rapid.IntRange(0, 4).Draw(j.t, "old")/4))
@@ -175,6 +174,12 @@ func (j *judge) judgeStream(s, old *Stream, c *command.Command) {
 		if on, ok := s.On(r.Server); c.Kind != command.Converge && (!ok || on != r && !replaced) {
 			j.t.Fatalf("command %d dropped replica %+v of group %d without a report", c.Kind, r, s.Group)
 		}
+	}
+	if c.Kind == command.PlaceStream && parseProposal(c.Args.(command.PlaceStreamArgs).Proposal).Cancel && s.Placement != old.Placement {
+		if back := serversOf(s.Replicas); !slices.Equal(back, old.Undo.Servers) {
+			j.t.Fatalf("a cancelled move left group %d on %v, it came from %v", s.Group, back, old.Undo.Servers)
+		}
+		return
 	}
 	for _, r := range old.Former {
 		if slices.Contains(s.Replicas, r) && (c.Kind != command.UpdateStream || s.Config.Replicas <= len(old.Replicas)) {
