@@ -18,6 +18,13 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
+// awaitInterest waits until a server of two knows the subscriptions that the other had when they met. The log reports the route before
+// they arrive, but they precede the frames of the first election.
+func (s *server) awaitInterest() {
+	s.t.Helper()
+	s.await("JetStream cluster new metadata leader")
+}
+
 // TestPushedAccountsReachAllServers pushes an account to a cluster, and another one while a server of it is away.
 func TestPushedAccountsReachAllServers(t *testing.T) {
 	operator, system := newIdentity(t, nkeys.CreateOperator), newIdentity(t, nkeys.CreateAccount)
@@ -38,7 +45,7 @@ func TestPushedAccountsReachAllServers(t *testing.T) {
 		}
 		servers = append(servers, startServer(t, dir, "-c", file))
 	}
-	servers[0].await("Route connection created")
+	servers[0].awaitInterest()
 	boss, _, _ := system.user(t, nobody)
 	admin := servers[0].connect(boss)
 	push := func(answers int) nats.Option {
@@ -169,7 +176,7 @@ func TestCacheAsksTheCluster(t *testing.T) {
 		}
 		servers = append(servers, startServer(t, dir, "-c", file))
 	}
-	servers[1].await("Route connection created")
+	servers[1].awaitInterest()
 	user, _, _ := account.user(t, nobody)
 	servers[1].connect(user)
 }
