@@ -311,7 +311,7 @@ func (f *form) split(data []byte) (m stored) {
 	return m
 }
 
-// splitInto is like split, and spares the delivery of each message the copies of its result.
+// splitInto is like split, and spares loops over messages the copies of its result.
 func (f *form) splitInto(m *Msg, data []byte) (compressed bool) {
 	size, ok := f.frameSize(data)
 	assert.True(ok, "a checked message has its size", uint64(len(data)))

@@ -63,7 +63,7 @@ func (f *form) finder(block *Outline, t table, data []byte) func(seq uint64) (*s
 		if err := f.checkFrame(frame, loc); err != nil {
 			return nil, err
 		}
-		m = f.split(frame)
+		m.compressed = f.splitInto(&m.Msg, frame)
 		return &m, nil
 	}
 }
