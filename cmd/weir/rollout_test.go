@@ -13,12 +13,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/fstest"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/testbed"
 	"weir/model/jsapi"
+	"weir/node/storage"
 )
 
 // startTestbed returns a healthy cluster of processes with the stream S on all of them.
@@ -136,17 +138,24 @@ func (d *secondDial) Dial(network, address string) (net.Conn, error) {
 }
 
 func TestNothingIsAcknowledgedWithoutTheDataDirectory(t *testing.T) {
-	ctx, c, js := startTestbed(t, 1)
-	s := c.Servers[0]
-	publish(t, js, "before")
-	noError(t, os.Rename(s.DataDir(), s.DataDir()+".moved"))
-	if err := s.Get(ctx, "/healthz", &struct{}{}); err == nil || !strings.Contains(err.Error(), "the data directory is gone") {
-		t.Errorf("/healthz: %v", err)
-	}
-	limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
-	defer cancel()
-	if ack, err := js.Publish(limit, "s.x", nil); err == nil {
-		t.Errorf("acknowledged as %d", ack.Sequence)
+	for name, replaced := range map[string]bool{"moved": false, "replaced": true} {
+		t.Run(name, func(t *testing.T) {
+			ctx, c, js := startTestbed(t, 1)
+			s := c.Servers[0]
+			publish(t, js, "before")
+			noError(t, os.Rename(s.DataDir(), s.DataDir()+".moved"))
+			if replaced {
+				noError(t, os.CopyFS(filepath.Join(s.DataDir(), "jetstream"), fstest.MapFS{storage.IdentityFile: {}}))
+			}
+			if err := s.Get(ctx, "/healthz", &struct{}{}); err == nil || !strings.Contains(err.Error(), "the data directory is gone") {
+				t.Errorf("/healthz: %v", err)
+			}
+			limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
+			defer cancel()
+			if ack, err := js.Publish(limit, "s.x", nil); err == nil {
+				t.Errorf("acknowledged as %d", ack.Sequence)
+			}
+		})
 	}
 }
 

@@ -92,17 +92,20 @@ func (f *FS) path(name string) (string, error) {
 	return filepath.Join(f.root, filepath.FromSlash(name)), nil
 }
 
-// Watch returns a function that reports whether the file is known not to exist at the time of its call. That function is cheap enough to
-// follow every sync, needs no file descriptor, and may be called concurrently.
-func (f *FS) Watch(name string) (gone func() bool, err error) {
+// Watch returns a function that reports whether the name of a file is known to lead to nothing, or to another file than now. That function
+// is cheap enough to follow every sync, needs no further file descriptor, and may be called concurrently. release ends the watch.
+func (f *FS) Watch(name string) (gone func() bool, release func() error, err error) {
 	p, err := f.path(name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return func() bool {
-		err := lookUp(p)
-		return err != nil && (errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR))
-	}, nil
+	gone, release, err = watch(p)
+	return gone, release, mapError(err)
+}
+
+// isMissing reports whether the error of a stat says that the path leads to nothing.
+func isMissing(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 // Create implements vfs.FS.

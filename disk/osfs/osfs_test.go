@@ -110,12 +110,25 @@ func TestLockNeedsNoSpace(t *testing.T) {
 }
 
 func TestWatchSeesAFileLeaveItsPlace(t *testing.T) {
-	for name, change := range map[string]func(parent string) error{
-		"removed":      func(parent string) error { return os.Remove(parent + "/data/file") },
-		"parent moved": func(parent string) error { return os.Rename(parent, parent+".old") },
-		"parent replaced by a file": func(parent string) error {
+	for name, c := range map[string]struct {
+		change func(parent string) error
+		gone   bool
+	}{
+		"removed":      {func(parent string) error { return os.Remove(parent + "/data/file") }, true},
+		"parent moved": {func(parent string) error { return os.Rename(parent, parent+".old") }, true},
+		"parent replaced by a file": {func(parent string) error {
 			return errors.Join(os.RemoveAll(parent), os.WriteFile(parent, nil, fileMode))
-		},
+		}, true},
+		"parent moved and replaced by a copy": {func(parent string) error {
+			return errors.Join(os.Rename(parent, parent+".old"), os.CopyFS(parent, os.DirFS(parent+".old")))
+		}, true},
+		"removed and made again": {func(parent string) error {
+			return errors.Join(os.Remove(parent+"/data/file"), os.WriteFile(parent+"/data/file", nil, fileMode))
+		}, true},
+		"parent moved and linked": {func(parent string) error {
+			return errors.Join(os.Rename(parent, parent+".new"), os.Symlink(parent+".new", parent))
+		}, false},
+		"mode changed": {func(parent string) error { return os.Chmod(parent+"/data/file", 0o400) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			parent := t.TempDir() + "/parent"
@@ -123,18 +136,24 @@ func TestWatchSeesAFileLeaveItsPlace(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			gone, err := fsys.Watch("file")
-			if err := errors.Join(err, os.WriteFile(parent+"/data/file", nil, fileMode)); err != nil {
+			if err := os.WriteFile(parent+"/data/file", nil, fileMode); err != nil {
+				t.Fatal(err)
+			}
+			gone, release, err := fsys.Watch("file")
+			if err != nil {
 				t.Fatal(err)
 			}
 			if gone() {
 				t.Fatal("the file is gone while it exists")
 			}
-			if err := change(parent); err != nil {
+			if err := c.change(parent); err != nil {
 				t.Fatal(err)
 			}
-			if !gone() {
-				t.Error("the file is not gone")
+			if got := gone(); got != c.gone {
+				t.Errorf("gone: %v, want %v", got, c.gone)
+			}
+			if err := release(); err != nil {
+				t.Error(err)
 			}
 		})
 	}

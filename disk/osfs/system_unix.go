@@ -23,14 +23,29 @@ func cannotSync(err error) bool {
 
 func openFile(path string, flags int) (*os.File, error) { return os.OpenFile(path, flags, fileMode) }
 
-// lookUp resolves a path, as a rule without reading the attributes of its file.
-func lookUp(path string) error {
-	if unix.Access(path, unix.F_OK) == nil {
-		return nil
+// watch holds the file open, so that no other file gets its number.
+func watch(path string) (gone func() bool, release func() error, err error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, nil, err
 	}
-	// access(2) goes by the real user, who may be refused where the process is not.
-	_, err := os.Stat(path)
-	return err
+	var first unix.Stat_t
+	if err := unix.Fstat(int(file.Fd()), &first); err != nil {
+		return nil, nil, errors.Join(&os.PathError{Op: "stat", Path: path, Err: err}, file.Close())
+	}
+	return func() bool {
+		var now unix.Stat_t
+		if unix.Stat(path, &now) == nil && now.Dev == first.Dev && now.Ino == first.Ino {
+			return false
+		}
+		// Some file systems number a file differently in the course of time, so ask for both numbers anew.
+		there, err := os.Stat(path)
+		if err != nil {
+			return isMissing(err)
+		}
+		own, err := file.Stat()
+		return err == nil && !os.SameFile(own, there)
+	}, file.Close, nil
 }
 
 func rename(from, to string) error { return os.Rename(from, to) }

@@ -45,10 +45,12 @@ func open(path string, access, disposition, attributes uint32) (windows.Handle, 
 	return windows.CreateFile(name, access, share, nil, disposition, attributes, 0)
 }
 
-// lookUp resolves a path.
-func lookUp(path string) error {
-	_, err := os.Stat(path)
-	return err
+// watch goes by the name alone: Windows does not move a directory that has open files.
+func watch(path string) (gone func() bool, release func() error, err error) {
+	return func() bool {
+		_, err := os.Stat(path)
+		return isMissing(err)
+	}, func() error { return nil }, nil
 }
 
 // rename returns once the new name is on the disk, since a directory cannot be relied on to be synced.

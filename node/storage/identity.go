@@ -55,7 +55,7 @@ func (s *Storage) identify() error {
 	return s.writeDurably(name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
 }
 
-// ErrGone says that the data directory was removed, moved or unmounted under the running server.
+// ErrGone says that the data directory was removed, moved, replaced or unmounted under the running server.
 var ErrGone = errors.New("the data directory is gone, and what is written to its open files would be lost with the process")
 
 // CheckDirectory returns ErrGone if the data directory is no longer where it was opened. Open files keep working without it, so nothing else
@@ -70,12 +70,20 @@ func (s *Storage) CheckDirectory() error {
 // watchDirectory prepares CheckDirectory. Only the file system of an operating system can change under a server.
 func (s *Storage) watchDirectory() (err error) {
 	type watcher interface {
-		Watch(name string) (gone func() bool, err error)
+		Watch(name string) (gone func() bool, release func() error, err error)
 	}
 	if real, ok := s.plainFS.(watcher); ok {
-		s.gone, err = real.Watch(path.Join(s.dir, IdentityFile))
+		s.gone, s.unwatch, err = real.Watch(path.Join(s.dir, IdentityFile))
 	}
 	return err
+}
+
+// release ends the watch of the directory and unlocks it.
+func (s *Storage) release() error {
+	if s.unwatch == nil {
+		return s.lock.Close()
+	}
+	return errors.Join(s.unwatch(), s.lock.Close())
 }
 
 // ErrForeign says that the data directory is one of nats-server.

@@ -75,6 +75,7 @@ type Storage struct {
 	logFS   vfs.FS      // the same files, for the operations on the log, which run concurrently with the others
 	plainFS vfs.FS      // the same files without encryption
 	gone    func() bool // whether the identity file has left its place; nil if it cannot
+	unwatch func() error
 	dir     string
 	format  format
 	options Options
@@ -138,9 +139,6 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, nil, err
 	}
-	if err := s.watchDirectory(); err != nil {
-		return nil, nil, err
-	}
 	if err := s.refuseForeign(); err != nil {
 		return nil, nil, err
 	}
@@ -150,10 +148,13 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	}
 	s.lock = lock
 	if err := s.identify(); err != nil {
-		return nil, nil, errors.Join(err, lock.Close())
+		return nil, nil, errors.Join(err, s.release())
+	}
+	if err := s.watchDirectory(); err != nil {
+		return nil, nil, errors.Join(err, s.release())
 	}
 	if err := s.openFormat(); err != nil {
-		return nil, nil, errors.Join(err, lock.Close())
+		return nil, nil, errors.Join(err, s.release())
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
 	s.secrets = record.NewSource(options.Seed.Derive("checkpoints"))
@@ -161,7 +162,7 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	log, found, err := s.openLog(options.Log)
 	awaitPreload()
 	if err != nil {
-		return nil, nil, errors.Join(fmt.Errorf("open the log: %w", err), lock.Close())
+		return nil, nil, errors.Join(fmt.Errorf("open the log: %w", err), s.release())
 	}
 	s.log = log
 	groups, err := s.recoverGroups(&found)
@@ -418,7 +419,7 @@ func (s *Storage) Close() error {
 		g := s.groups[id]
 		err = errors.Join(err, g.leave(), g.checkpoints.Close(), g.blocks.Close())
 	}
-	return errors.Join(err, s.lock.Close())
+	return errors.Join(err, s.release())
 }
 
 // LockFile is the file in the data directory that an open Storage keeps locked.
