@@ -46,3 +46,26 @@ func TestASnapshotThatDoesNotFitIsNotFetchedAllTheTime(t *testing.T) {
 		t.Errorf("with space again: %s", got)
 	}
 }
+
+// TestEmptyServerFetchesOneSnapshotAfterAnother replaces a server of many streams. It fetches a few snapshots at a time, and does not wait
+// for the leaders to repeat their offers of the others, which they do every 20 ticks.
+func TestEmptyServerFetchesOneSnapshotAfterAnother(t *testing.T) {
+	const streams, empty, ticks = 40, 2, 80
+	c := newCluster(t, 3)
+	for i := range streams {
+		name := fmt.Sprint("S", i)
+		c.create(name, 3)
+		if got := c.request(0, name, "x"); !strings.Contains(got, `"seq":1`) {
+			t.Fatalf("publish to %s: %s", name, got)
+		}
+	}
+	c.kill(empty)
+	r := c.rigs[empty]
+	r.disk = memfs.New(memfs.Options{})
+	r.config.Seed += 100 // as every start draws another
+	c.restart(empty)
+	c.run(ticks)
+	if got := r.health(); got != healthy || len(replicaIDs(r)) != streams+1 {
+		t.Errorf("after %d ticks it has %d replicas: %s", ticks, len(replicaIDs(r)), got)
+	}
+}

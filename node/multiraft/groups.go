@@ -131,7 +131,7 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	gs.journal = journal.New(gs.step, journalEnv{gs}, c.electionNanos())
 	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax)
 	gs.ahead = newReadAhead(c.CacheBytes)
-	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos())
+	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos(), CatalogID)
 	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
 	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers, uplinks)
 	gs.upgrade = upgrade.New(gs.step, upgradeEnv{gs}, c.upgrade(), gs.peers)

@@ -66,12 +66,13 @@ type staging struct {
 	data      []byte
 }
 
-// Offered starts fetching the snapshot announced by a Raft message, or updates a running transfer with it. At ReceivingsMax it does
-// nothing; the leader offers again.
+// Offered starts fetching the snapshot announced by a Raft message, or updates a running transfer with it. At ReceivingsMax the
+// offer waits for its turn.
 func (t *Transfers) Offered(group ident.Group, from ident.Server, offer *pb.Message) {
 	r := t.receivingOf(group)
 	if r == nil {
-		t.receive(&receiving{group: group, from: from, offer: offer})
+		t.offers.put(&receiving{group: group, from: from, offer: offer, until: t.step.Mono + offerElections*t.electionNanos})
+		t.receiveOffers(ReceivingsMax)
 		return
 	}
 	r.offer = offer
@@ -84,13 +85,22 @@ func (t *Transfers) Offered(group ident.Group, from ident.Server, offer *pb.Mess
 // Repair begins to fetch the data of a group from the server that leads it, if the limit on transfers allows it and nothing of the
 // group is being fetched yet. Only what is damaged here, or missing, comes over the network.
 func (t *Transfers) Repair(group ident.Group, from ident.Server) {
-	if t.receivingOf(group) == nil {
-		t.receive(&receiving{group: group, from: from, repair: true})
+	t.receive(&receiving{group: group, from: from, repair: true})
+}
+
+// receiveOffers starts waiting fetches until the given number run.
+func (t *Transfers) receiveOffers(running int) {
+	for len(t.receivings) < running {
+		r := t.offers.pop(t.step.Mono)
+		if r == nil {
+			return
+		}
+		t.receive(r)
 	}
 }
 
 func (t *Transfers) receive(r *receiving) {
-	if !t.suspendedFor(r.group, r.from) && len(t.receivings) < ReceivingsMax {
+	if t.receivingOf(r.group) == nil && !t.suspendedFor(r.group, r.from) && len(t.receivings) < ReceivingsMax {
 		t.receivings = append(t.receivings, r)
 		t.askManifest(r)
 	}
@@ -139,6 +149,7 @@ func (t *Transfers) Installing(group ident.Group) bool {
 
 // Forget cancels the fetch for a retired replica.
 func (t *Transfers) Forget(group ident.Group) {
+	t.offers.cancel(group)
 	if r := t.receivingOf(group); r != nil {
 		t.giveUp(r, nil) // the files go with the replica
 	}
@@ -359,6 +370,8 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 		t.env.Installed(r.group, s)
 		t.remove(r)
 		t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
+		// Only a success leads on, or a failing disk would fetch without a pause. Repairs do not queue, so a place stays free for them.
+		t.receiveOffers(ReceivingsMax - 1)
 		return
 	}
 	if errors.Is(err, event.ErrUnusable) {

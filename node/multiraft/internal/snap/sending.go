@@ -116,6 +116,11 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 	}
 	s.until = t.step.Mono + IdleNanos
 	if string(f.Topic) == string(textManifest) {
+		if t.env.Replica(group).Broken() != nil { // since it made the offer
+			t.refuse(from, group, "the replica has stopped")
+			t.endSending(s, false)
+			return
+		}
 		t.manifest(s)
 		return
 	}

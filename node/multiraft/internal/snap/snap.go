@@ -121,15 +121,16 @@ type Transfers struct {
 	piecesAt  int64 // when the next delayed piece is read; 0: none
 
 	receivings []*receiving // at most one for each group
+	offers     offerQueue
 	stagings   map[event.Ticket]staging
 	spared     map[ident.Group]pause
 }
 
-// New returns an idle Transfers. electionNanos is the election timeout of the groups.
-func New(ctx *step.Context, env Env, electionNanos int64) *Transfers {
+// New returns an idle Transfers. electionNanos is the election timeout of the groups. A snapshot of the catalog goes before others.
+func New(ctx *step.Context, env Env, electionNanos int64, catalog ident.Group) *Transfers {
 	return &Transfers{
 		step: ctx, env: env, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
-		spared: map[ident.Group]pause{}, electionNanos: electionNanos,
+		offers: offerQueue{urgent: catalog, latest: map[ident.Group]*receiving{}}, spared: map[ident.Group]pause{}, electionNanos: electionNanos,
 	}
 }
 
@@ -183,6 +184,7 @@ func (t *Transfers) Tick() {
 // Lost aborts the transfers with a server whose session has ended, because their frames may be lost. Tick alone would miss a session that
 // is replaced between two ticks.
 func (t *Transfers) Lost(server ident.Server) {
+	t.offers.cancelFrom(server)
 	for _, s := range slices.Clone(t.sendings) {
 		if s.to == server {
 			t.endSending(s, false)

@@ -23,6 +23,7 @@ import (
 //	follow SERVER LEADER                the replica takes another server for the leader
 //	offer SERVER                        Raft offers a snapshot to the replica on the server
 //	repair SERVER                       the server fetches its data again
+//	stop SERVER                         the replica on the server stops for good
 //	rot SERVER PART                     the part cannot be read there
 //	index SERVER INDEX                  the replica has entries up to the index
 //	unsaved|saved SERVER                whether a checkpoint has to be made first
@@ -97,6 +98,8 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		s.transfers.Offered(group, leader.id, &pb.Message{})
 	case "repair":
 		s.transfers.Repair(group, r.leader)
+	case "stop":
+		r.broken = errorNamed("corrupt")
 	case "rot":
 		r.rotten[number(t, d, word(d, 1))] = true
 	case "index":

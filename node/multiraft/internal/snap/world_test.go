@@ -53,14 +53,17 @@ type fakeReplica struct {
 	index          uint64
 	parts, staged  map[uint64]uint64
 	rotten         map[uint64]bool // parts that cannot be read
-	unsaved, wrote bool            // a checkpoint is needed; files are being written
+	broken         error
+	unsaved, wrote bool // a checkpoint is needed; files are being written
 }
+
+const catalog = ident.Group(99)
 
 func newWorld() *fakeWorld {
 	w := &fakeWorld{now: 1e9}
 	for id := range 3 {
 		s := &fakeServer{fakeWorld: w, step: &step.Context{Mono: w.now}, id: ident.Server(id + 1), replicas: map[ident.Group]*fakeReplica{}, fails: map[string][]error{}}
-		s.transfers = New(s.step, s, 1e9)
+		s.transfers = New(s.step, s, 1e9, catalog)
 		w.servers = append(w.servers, s)
 	}
 	return w
@@ -179,7 +182,7 @@ func (r *fakeReplica) Term() uint64 { return 1 }
 
 func (r *fakeReplica) Commit() uint64 { return r.index }
 
-func (r *fakeReplica) Broken() error { return nil }
+func (r *fakeReplica) Broken() error { return r.broken }
 
 func (r *fakeReplica) NeedsSnapshot(index uint64) bool { return !r.IsLeader() && index > r.index }
 
