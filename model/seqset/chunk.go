@@ -186,9 +186,9 @@ func (c *chunk) breakRun() {
 		c.toDense()
 		return
 	}
-	array := make([]uint16, 0, c.n+1)
-	for x := uint32(c.lo); x < c.runEnd(); x++ {
-		array = append(array, uint16(x))
+	array, lo := make([]uint16, c.n, c.n+1), c.lo
+	for i := range array {
+		array[i] = lo + uint16(i)
 	}
 	c.array, c.lo = array, 0
 }

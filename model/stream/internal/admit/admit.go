@@ -249,7 +249,8 @@ func (c *Checker) HasRoom(p *Message) bool { return c.discardsNew(p) == "" }
 // max_bytes if the replaced message is at least as large.
 func (c *Checker) discardsNew(p *Message) string {
 	config := c.config
-	if config.Discard != jsapi.DiscardNew {
+	// Buckets have this policy, and most of them none of these limits.
+	if config.Discard != jsapi.DiscardNew || config.MaxMsgs <= 0 && config.MaxBytes <= 0 && !config.DiscardNewPerSubject {
 		return ""
 	}
 	replaced := uint64(0)
