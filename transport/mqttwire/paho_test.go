@@ -24,7 +24,12 @@ func TestPahoAgrees(t *testing.T) {
 		var theirs bytes.Buffer
 		for i := range c.packets {
 			p := &c.packets[i]
-			got, want, err := through(p, bytes.NewReader(Append(nil, c.version, p)), &theirs)
+			ours := Append(nil, c.version, p)
+			if c.version == V5 && p.Type == DISCONNECT && len(ours) == 2 {
+				// Paho can not read the short form of a normal end (MQTT 5, 3.14.2.1), which no server of ours sends.
+				ours = []byte{ours[0], 1, byte(Success)}
+			}
+			got, want, err := through(p, bytes.NewReader(ours), &theirs)
 			if err != nil || !reflect.DeepEqual(got, want) {
 				t.Fatalf("%v: Paho reads %v, %v; want %v", p.Type, got, err, want)
 			}
