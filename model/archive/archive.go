@@ -34,6 +34,8 @@ const (
 	MessageBytesMax = 64 << 20
 	// DocumentBytesMax bounds the state of the stream or of one consumer, which has about a hundred bytes for each pending message.
 	DocumentBytesMax = 128 * consumer.AckPendingMax
+	// MQTTBytesMax bounds State.MQTT, so that its base64 fits the document beside the positions in sources.
+	MQTTBytesMax = (DocumentBytesMax - 2*settingBytesMax) / 4 * 3
 	// documentMembersMax bounds the members of a document that is larger than a message may be, since each takes memory when it is decoded.
 	documentMembersMax = 5 * consumer.AckPendingMax
 	// settingBytesMax bounds the configuration of a consumer, and the positions in sources. No request can create larger ones.
@@ -71,13 +73,26 @@ type State struct {
 	Time int64 `json:"-"`
 	// SourceTimes has, for the positions in SourceSeqs, when the source stored the last message that was copied. 0 is not known.
 	SourceTimes map[string]int64 `json:"weir_gathered_times,omitempty"`
+	// SourceHistories has, for those positions, which messages the source has taken, as package stream encodes it.
+	SourceHistories map[string][]byte `json:"weir_source_histories,omitempty"`
 	// Overtaking is the number of sequences at the end of the stream that are newer than SourceSeqs. It is 0 unless the positions were
 	// read apart from the messages.
 	Overtaking uint64 `json:"weir_overtaking,omitempty"`
+	// MQTT has the records of mqtt.Capture.Archive, if the stream holds sessions.
+	MQTT []byte `json:"weir_mqtt,omitempty"`
+	// EncodeMQTT, if set, replaces MQTT when the state is written. That leaves the long work to the writer.
+	EncodeMQTT func() []byte `json:"-"`
+	// MQTTOptional is set if the cluster that made the archive could not restore these records yet. It must still take the messages.
+	MQTTOptional bool `json:"weir_mqtt_optional,omitempty"`
 }
 
 // Append appends Magic and the state.
 func (s *State) Append(dst []byte) []byte {
+	if s.EncodeMQTT != nil {
+		s = new(*s)
+		s.MQTT = s.EncodeMQTT()
+	}
+
 	dst = append(dst, Magic...)
 	return appendEntry(dst, &Message{Subject: []byte(stateName), Time: s.Time, Payload: jsapi.AppendJSON(nil, s)})
 }
@@ -198,6 +213,7 @@ func parseState(body []byte, time int64) (*State, error) {
 		Lost        skipped                    `json:"lost"`
 		SourceSeqs  setting[map[string]uint64] `json:"weir_gathered"`
 		SourceTimes setting[map[string]int64]  `json:"weir_gathered_times"`
+		Histories   setting[map[string][]byte] `json:"weir_source_histories"`
 	}
 	if err := json.Unmarshal(body, &document); err != nil {
 		return nil, fmt.Errorf("%w: state of the stream: %w", ErrMalformed, err)
@@ -206,6 +222,7 @@ func parseState(body []byte, time int64) (*State, error) {
 	state.Time = time
 	state.SourceSeqs = document.SourceSeqs.value
 	state.SourceTimes = document.SourceTimes.value
+	state.SourceHistories = document.Histories.value
 	empty := state.FirstSeq == state.LastSeq+1 || state.FirstSeq == 0 && state.LastSeq == 0
 	switch {
 	case state.Consumers < 0:

@@ -3,6 +3,7 @@ package command
 import (
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"weir/model/fields"
 	"weir/model/rules"
@@ -95,6 +96,26 @@ func (a RestoreConsumerArgs) append(b []byte) []byte {
 	return append(b, a.Progress...)
 }
 
+// SeekConsumerArgs are the arguments of SeekConsumer.
+type SeekConsumerArgs struct {
+	Name string
+	// Created is when the leader created the consumer, in Unix nanoseconds.
+	Created int64
+	// Idle is set if the consumer had nothing left to send. Final is set if all further deliveries go through the log.
+	Idle, Final bool
+	// Progress is the position, for consumer.ParseProgress.
+	Progress []byte
+}
+
+// Command implements Args.
+func (a SeekConsumerArgs) Command() Command { return Command{Kind: SeekConsumer, Args: a} }
+
+func (a SeekConsumerArgs) append(b []byte) []byte {
+	b = binary.AppendVarint(fields.AppendText(b, a.Name), a.Created)
+	b = fields.AppendBool(fields.AppendBool(b, a.Idle), a.Final)
+	return append(b, a.Progress...)
+}
+
 // PurgeArgs are the arguments of Purge.
 type PurgeArgs struct {
 	// Filter selects the messages by subject. Empty selects all.
@@ -172,14 +193,18 @@ func (a FollowArgs) append(b []byte) []byte {
 
 // FollowSourceArgs are the arguments of FollowSource.
 type FollowSourceArgs struct {
-	// Source is the index name of the source. The other fields are those of FollowArgs. During a restore only After and Time
-	// are used.
+	// Source is the index name of the source. The other fields are those of FollowArgs. During a restore only After, Time and
+	// History are used.
 	Source      string
 	Incarnation uint64
 	Previous    uint64
 	After       uint64
 	// Time is when the source stored the last message that the archive has copied, or 0. It needs rules.RestoreChecksOrigins.
 	Time int64
+	// Shared is the sequence up to which the incarnation may have messages of earlier ones. History is what an archive records of the
+	// messages that the source has taken. Both need rules.SourcesKeepHistory.
+	Shared  uint64
+	History string
 }
 
 // Command implements Args.
@@ -189,7 +214,10 @@ func (a FollowSourceArgs) append(b []byte) []byte {
 	b = fields.AppendText(b, a.Source)
 	b = binary.AppendUvarint(b, a.Incarnation)
 	b = binary.AppendUvarint(b, a.Previous)
-	return appendOptional(binary.AppendUvarint(b, a.After), uint64(a.Time))
+	if a.Shared == 0 && a.History == "" {
+		return appendOptional(binary.AppendUvarint(b, a.After), uint64(a.Time))
+	}
+	return fields.AppendText(appendUvarints(b, a.After, uint64(a.Time), a.Shared), a.History)
 }
 
 // CreateStreamArgs are the arguments of CreateStream.
@@ -332,6 +360,28 @@ func (a EndRestoreArgs) append(b []byte) []byte {
 	return fields.AppendBool(b, a.Complete)
 }
 
+// MQTTControlArgs are the arguments of MQTTControl.
+type MQTTControlArgs struct {
+	// Control is encoded by package mqtt.
+	Control []byte
+}
+
+// Command implements Args.
+func (a MQTTControlArgs) Command() Command { return Command{Kind: MQTTControl, Args: a} }
+
+func (a MQTTControlArgs) append(b []byte) []byte { return fields.AppendBytes(b, a.Control) }
+
+// SetClockBackArgs are the arguments of SetClockBack.
+type SetClockBackArgs struct {
+	// By is how far the time was ahead.
+	By time.Duration
+}
+
+// Command implements Args.
+func (a SetClockBackArgs) Command() Command { return Command{Kind: SetClockBack, Args: a} }
+
+func (a SetClockBackArgs) append(b []byte) []byte { return binary.AppendUvarint(b, uint64(a.By)) }
+
 // RaiseVersionArgs are the arguments of RaiseVersion. The command never lowers the version, so it may be repeated.
 type RaiseVersionArgs struct {
 	// To is in force from the next command on.
@@ -352,6 +402,8 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		}
 	case DeleteConsumer:
 		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}
+	case SeekConsumer:
+		return SeekConsumerArgs{Name: string(r.Bytes()), Created: r.Varint(), Idle: r.Bool(), Final: r.Bool(), Progress: r.Rest()}
 	case RestoreConsumer:
 		return RestoreConsumerArgs{Name: string(r.Bytes()), Config: r.Bytes(), Progress: r.Rest()}
 	case Purge:
@@ -365,6 +417,7 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 	case FollowSource:
 		return FollowSourceArgs{
 			Source: string(r.Bytes()), Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint(), Time: int64(readOptional(r)),
+			Shared: readOptional(r), History: string(r.Take(readOptional(r))),
 		}
 	case CreateStream:
 		return CreateStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
@@ -384,6 +437,10 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 		return ConvergeArgs{Group: ident.Group(r.Uvarint()), Placement: r.Uvarint(), View: r.Rest()}
 	case EndRestore:
 		return EndRestoreArgs{Group: ident.Group(r.Uvarint()), Complete: r.Bool()}
+	case MQTTControl:
+		return MQTTControlArgs{Control: r.Bytes()}
+	case SetClockBack:
+		return SetClockBackArgs{By: time.Duration(r.Uvarint())}
 	case RaiseVersion:
 		return RaiseVersionArgs{To: rules.Version(r.Byte())}
 	}

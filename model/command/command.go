@@ -57,8 +57,9 @@ const (
 	Term Kind = 8
 	// Release undoes a delivery that no client received, so that it does not count: as Ack.
 	Release Kind = 9
-	// Tick runs the timers that are due at the batch's time: Count, Span. Unless Count is 0, the consumers take turns by their deadlines, and
+	// Tick runs the timers that are due at the batch's time: Count, Span, Due. Unless Count is 0, the consumers take turns by their deadlines, and
 	// no further turn begins once Count of their timers have run. Unless Span is 0, it limits expiry; see retention.Expiry.Tick.
+	// Unless Due is 0, the timers of consumers run no further than to that time.
 	Tick Kind = 10
 	// Purge removes many messages: PurgeArgs.
 	Purge Kind = 11
@@ -80,13 +81,13 @@ const (
 	PublishFast Kind = 18
 
 	// Fire stores the message that a due schedule produces: StreamSeq (the schedule), Due, Subject, Header, Payload. Without a subject
-	// it ends the schedule.
+	// it ends the schedule, unless the header names its next time.
 	Fire Kind = 22
 	// DeadLetter gives up a message that has failed at a consumer and stores its copy: Consumer, StreamSeq, and the message's Header
 	// and Payload. It also applies to a message whose last delivery has timed out, without a Tick.
 	DeadLetter Kind = 23
 	// TickToFailure is like Tick, but the timers of a consumer with a dead-letter subject stop at the timeout of a last delivery, which is
-	// left to a DeadLetter: Count, Span.
+	// left to a DeadLetter: Count, Span, Due.
 	TickToFailure Kind = 24
 
 	// FollowSource points a stream at an incarnation of one of its sources: FollowSourceArgs.
@@ -95,6 +96,8 @@ const (
 	CopySource Kind = 26
 	// AckCopied acknowledges all messages up to one, after another stream has stored them: Consumer, StreamSeq.
 	AckCopied Kind = 27
+	// SeekConsumer records how far the leader has served a consumer without the log: SeekConsumerArgs.
+	SeekConsumer Kind = 29
 	// RestoreConsumer adds a consumer from an archive: RestoreConsumerArgs.
 	RestoreConsumer Kind = 30
 	// CreateStream adds a stream to the catalog: CreateStreamArgs.
@@ -119,10 +122,15 @@ const (
 	RaiseVersion Kind = 48
 	// BeginEpoch records that a rescued stream may have lost its latest messages, and will use their sequences again: no fields.
 	BeginEpoch Kind = 49
+	// SetClockBack lowers the time of a stream or of the catalog, which entries otherwise only raise: SetClockBackArgs. It has an entry
+	// to itself, whose timestamp is the last by the old clock.
+	SetClockBack Kind = 52
 	// Redistribute drains a server, starts or ends a rebalance, or moves a replica for one of these: RedistributeArgs.
 	Redistribute Kind = 56
 	// MQTT applies operations of MQTT clients to the sessions that a stream holds: Header (an mqtt.Batch), Payload (the operations).
 	MQTT Kind = 64
+	// MQTTControl changes those sessions for the leader, an operator or a restore: MQTTControlArgs. Its result has a Count.
+	MQTTControl Kind = 65
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -151,7 +159,7 @@ type Command struct {
 	Span uint64
 	// Delay is the delay of a Nak in nanoseconds.
 	Delay int64
-	// Due is when the schedule was due, in Unix nanoseconds.
+	// Due is when the schedule was due, in Unix nanoseconds. In a Tick it limits the timers of consumers.
 	Due int64
 	// Origin describes a copied message.
 	Origin Origin
@@ -284,6 +292,9 @@ func appendBody(b []byte, c *Command) []byte {
 	case DeadLetter:
 		return append(fields.AppendBytes(appendUvarints(b, c.Consumer, c.StreamSeq), c.Header), c.Payload...)
 	case Tick, TickToFailure:
+		if c.Due != 0 {
+			return appendUvarints(b, c.Count, c.Span, uint64(c.Due))
+		}
 		if c.Span != 0 {
 			return appendUvarints(b, c.Count, c.Span)
 		}

@@ -6,12 +6,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 func drawCommand(t *rapid.T) Command {
 	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Converge, PlaceStream,
-		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, Redistribute}
+		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
 	number := rapid.Uint64()
 	c := Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
@@ -34,7 +36,7 @@ func drawCommand(t *rapid.T) Command {
 		delivery()
 		c.Reason = text.Draw(t, "reason")
 	case Tick, TickToFailure:
-		c.Count, c.Span = number.Draw(t, "count"), number.Draw(t, "span")
+		c.Count, c.Span, c.Due = number.Draw(t, "count"), number.Draw(t, "span"), int64(number.Draw(t, "due"))
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = number.Draw(t, "consumer"), number.Draw(t, "seq")
 	case Copy:
@@ -56,6 +58,8 @@ func drawCommand(t *rapid.T) Command {
 		c.Args = rapid.Make[PutConsumerArgs]().Draw(t, "args")
 	case DeleteConsumer:
 		c.Args = rapid.Make[DeleteConsumerArgs]().Draw(t, "args")
+	case SeekConsumer:
+		c.Args = rapid.Make[SeekConsumerArgs]().Draw(t, "args")
 	case RestoreConsumer:
 		c.Args = rapid.Make[RestoreConsumerArgs]().Draw(t, "args")
 	case Purge:

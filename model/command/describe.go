@@ -30,6 +30,8 @@ func (c *Command) Target() string {
 		return a.Name
 	case DeleteConsumerArgs:
 		return a.Name
+	case SeekConsumerArgs:
+		return a.Name
 	case RestoreConsumerArgs:
 		return a.Name
 	case CreateStreamArgs:

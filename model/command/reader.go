@@ -102,7 +102,7 @@ func (c *Command) readBody(f *fields.Reader) {
 	case DeadLetter:
 		c.Consumer, c.StreamSeq, c.Header, c.Payload = f.Uvarint(), f.Uvarint(), f.Bytes(), f.Rest()
 	case Tick, TickToFailure:
-		c.Count, c.Span = readOptional(f), readOptional(f)
+		c.Count, c.Span, c.Due = readOptional(f), readOptional(f), int64(readOptional(f))
 	case FormCatalog, BeginEpoch:
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()

@@ -3,6 +3,7 @@ package consumer
 import (
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Delivery identifies one delivery, as the ack reply subject does.
@@ -157,6 +158,10 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	if delay > 0 {
 		to := *e
 		to.phase, to.deadline = delayed, addNanos(b.Time, delay)
+		// After the ack wait the clock may have leapt since the delivery, and StepClock has to know on which side the delay began.
+		if b.Rules.Has(rules.ClockCorrections) && b.Time > s.policy.deadline(e.last, uint64(e.deliveries)) {
+			to.last = b.Time
+		}
 		s.pending.update(e, to)
 		return
 	}
@@ -165,6 +170,11 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 	}
 	s.wake(b, before)
 	s.check()
+}
+
+// RedeliversAtOnce reports whether a Nak without a delay queues a message that has been delivered that often.
+func (s *State) RedeliversAtOnce(deliveries uint64) bool {
+	return !s.policy.nakBacksOff && !s.policy.exhausted(deliveries)
 }
 
 // Progress restarts the ack wait of a pending message, unless that is already queued for redelivery.

@@ -48,7 +48,7 @@ const never = math.MaxInt64
 
 // Batch is the context of the log entry being applied.
 type Batch struct {
-	// Time is the leader's timestamp in Unix nanoseconds; it never decreases from one batch to the next.
+	// Time is the leader's timestamp in Unix nanoseconds; it decreases only together with a call of State.StepClock.
 	Time int64
 	// Index is the entry's log index.
 	Index uint64

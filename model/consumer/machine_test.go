@@ -12,6 +12,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	_ "weir/spec/testseed"
 )
 
 // pair runs a State and its naive twin side by side.

@@ -67,6 +67,11 @@ func (c *subjectChains) remove(seq uint64) (oldest uint64) {
 	return oldest
 }
 
+// HoldsBack reports whether a later message of its subject waits for a pending message.
+func (s *State) HoldsBack(seq uint64) bool {
+	return s.pending.chains != nil && s.pending.chains.links[seq].next != 0
+}
+
 // blocked reports whether a pending message has to wait for an older one of its subject.
 func (p *pendingSet) blocked(seq uint64) bool {
 	return p.chains != nil && p.chains.links[seq].prev != 0

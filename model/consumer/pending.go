@@ -34,7 +34,7 @@ func (p phase) failed() bool { return p == exceeded || p == terminated }
 type entry struct {
 	// seq is the sequence of the message, cseq that of its first delivery.
 	seq, cseq uint64
-	// last is the time of the last delivery or in-progress acknowledgement, in Unix nanoseconds.
+	// last is the time of the last delivery, in-progress acknowledgement or late NAK with a delay, in Unix nanoseconds.
 	last int64
 	// deadline is when the phase times out, or never.
 	deadline int64

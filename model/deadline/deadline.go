@@ -21,3 +21,31 @@ func Earliest(a, b int64) int64 {
 	}
 	return a
 }
+
+// Step is a correction of the clock by which deadlines were computed. It never shortens a wait.
+type Step struct {
+	// By is how far the clock moves, in nanoseconds; negative if it is set back.
+	By int64
+	// Latest is the corrected time of the last event before the step.
+	Latest int64
+}
+
+// Time returns the corrected time of an event before the step. Nobody knows since when a clock was ahead, so a step back changes only the
+// times that cannot be right, and as little as possible.
+func (s Step) Time(event int64) int64 {
+	if s.By > 0 {
+		return After(event, s.By)
+	}
+	return min(event, s.Latest)
+}
+
+// Deadline returns the corrected end of a wait that began at start.
+func (s Step) Deadline(start, end int64) int64 {
+	switch {
+	case end == 0 || end == Never:
+		return end
+	case s.By > 0:
+		return After(end, s.By)
+	}
+	return max(end-(start-s.Time(start)), 1)
+}

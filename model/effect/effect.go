@@ -31,7 +31,7 @@ const (
 	Result Kind = 1
 	// Store stores the bytes of a message: Seq, Time, Subject, Header, Payload.
 	Store Kind = 2
-	// Forget deletes the stored messages from Seq to LastSeq: Erase.
+	// Forget deletes the stored messages from Seq to LastSeq: Erase, Size.
 	Forget Kind = 3
 	// Handoff assigns one message to a consumer's request: Consumer, Token, Seq, ConsumerSeq, Deliveries, Pending, Time.
 	Handoff Kind = 4
@@ -87,9 +87,10 @@ const (
 	MQTTProgress Kind = 56
 	// MQTTWake reports that the deliveries to MQTT connections have changed, or that they have lost their sessions: Server, Payload (their uvarints).
 	MQTTWake Kind = 57
-	// MQTTWill reports that a will has been published to the MQTT sessions: Subject, Header, Payload.
+	// MQTTWill reports that a will has been published to the MQTT sessions: Subject, Header, Payload, Changed (it is retained).
 	MQTTWill Kind = 58
-	// MQTTDropped reports that the full queue of an MQTT session has dropped messages: Name (the client id), Count.
+	// MQTTDropped reports that an MQTT session has lost messages: Name (the client id) or Payload (the filter of a shared subscription),
+	// Count, Reason, Seq (the count since the session began).
 	MQTTDropped Kind = 59
 )
 
@@ -159,6 +160,8 @@ type Effect struct {
 	Paused bool
 	// Cmd is the position of the causing command in its entry, from 0.
 	Cmd int32
+	// Size is the bytes of the subjects, headers and payloads of the deleted messages, or 0 if they were not counted.
+	Size uint32
 	// Err is why the command or message was rejected.
 	Err *jsapi.Error
 
@@ -217,6 +220,8 @@ type List struct {
 	Effects []Effect
 	// Commands is the number of commands that a stream has applied, with or without effects.
 	Commands int
+	// ClockStep is the correction of the machine's time in nanoseconds, negative for a step back, or 0.
+	ClockStep int64
 }
 
 // Add appends a zeroed effect of the kind and returns it for filling in. The pointer is valid until the next Add.
@@ -242,5 +247,5 @@ func (l *List) Reset() {
 	if cap(l.Effects) > max(keptMax, 64*len(l.Effects)) {
 		l.Effects = nil
 	}
-	l.Effects, l.Commands = l.Effects[:0], 0
+	l.Effects, l.Commands, l.ClockStep = l.Effects[:0], 0, 0
 }

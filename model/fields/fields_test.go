@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 // part is one field of a form: a kind and a value that may be read as any kind.

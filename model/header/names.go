@@ -28,6 +28,8 @@ const (
 	StreamSource = "Nats-Stream-Source"
 	// StreamIdentity identifies one incarnation of an origin stream.
 	StreamIdentity = "Nats-Stream-Identity"
+	// StreamShared is the sequence up to which an incarnation has messages of an earlier one. A response has it if the request does.
+	StreamShared = "Weir-Stream-Shared"
 	// RequiredAPILevel is the lowest JetStream API level that may answer a request.
 	RequiredAPILevel = "Nats-Required-Api-Level"
 	// RequestInfo is client information added by service imports; it is removed at ingest.
@@ -149,3 +151,6 @@ const (
 	// DeadLetterTerminated is the reason of a message that a client terminated.
 	DeadLetterTerminated = "terminated"
 )
+
+// MQTTStart begins the header of every message of an MQTT client, also on nats-server. The digit of its QoS follows.
+const MQTTStart = "NATS/1.0\r\nNmqtt-Pub:"

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 type pair struct {

@@ -49,6 +49,19 @@ type ConsumerConfig struct {
 // Push reports whether the consumer pushes messages to a subject instead of answering pull requests.
 func (c *ConsumerConfig) Push() bool { return c.DeliverSubject != "" }
 
+// Ordered reports whether the configuration is one that clients give their ordered consumers, which they make anew after any gap:
+// ephemeral, in memory, unreplicated, without acks, and for one client.
+func (c *ConsumerConfig) Ordered() bool {
+	disposable := c.Durable == "" && c.MemoryStorage && c.Replicas <= 1 && c.AckPolicy == AckNone
+	shared := c.DeliverGroup != "" || len(c.PriorityGroups) > 0
+	return disposable && !shared && !c.Direct && !c.Sourcing && c.PauseUntil == nil
+}
+
+// StartsAtEnd reports whether the consumer skips more messages the later it is created.
+func (c *ConsumerConfig) StartsAtEnd() bool {
+	return c.DeliverPolicy == DeliverNew || c.DeliverPolicy == DeliverLast
+}
+
 // AckedByReply reports whether clients acknowledge a message by a reply to it.
 func (c *ConsumerConfig) AckedByReply() bool {
 	return c.AckPolicy == AckExplicit || c.AckPolicy == AckAll

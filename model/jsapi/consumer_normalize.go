@@ -93,7 +93,9 @@ func (c *ConsumerConfig) fillDefaults(stream *StreamConfig, limits *Limits, peda
 			return err
 		}
 	}
-	if c.MaxAckPending == 0 {
+	// An external copy sends no acknowledgements and cannot choose its options, so the stream's default would lock it out.
+	copiesWithoutAcks := c.Direct && c.Durable == "" && c.DeliverSubject != "" && c.AckPolicy == AckNone
+	if c.MaxAckPending == 0 && !copiesWithoutAcks {
 		if pedantic && stream.ConsumerLimits.MaxAckPending > 0 {
 			return pedanticError("max_ack_pending must be set if it's configured in stream limits")
 		}

@@ -70,6 +70,25 @@ func (s *StreamSource) IndexName() string {
 	return name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
 }
 
+// SplitIndexName returns the first part of an index name, which is the name of the origin for a local source without a consumer, and the
+// valid ones among its filters.
+func SplitIndexName(name string) (origin string, filters []string) {
+	origin, rest, _ := strings.Cut(name, " ")
+	list, _, _ := strings.Cut(rest, " ")
+	for filter := range strings.SplitSeq(list, "\f") {
+		if ValidPattern(filter) {
+			filters = append(filters, filter)
+		}
+	}
+	return origin, filters
+}
+
+// IndexNameHasConsumer reports whether an index name is that of a source which names a consumer.
+func IndexNameHasConsumer(name string) bool {
+	origin, _, _ := strings.Cut(name, " ")
+	return strings.Contains(origin, ":C=")
+}
+
 func coversAny(all *subject.Patterns, filter string) bool { return all.Covers(filter, true) }
 
 func overlapsAny(all *subject.Patterns, filter string) bool { return all.Overlaps(filter, true) }

@@ -132,6 +132,13 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group i
 	if old == nil {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
+	if p.Shelve != 0 && m.rules.Has(rules.VolumesReturn) {
+		if p.Shelve != old.Group || !m.Stranded(old) {
+			return 0, jsapi.CodeStreamNotFound.Err()
+		}
+		m.shelve(old, out)
+		return old.Group, nil
+	}
 	if p.Cancel {
 		return old.Group, m.cancelMove(old, out)
 	}
@@ -185,13 +192,25 @@ func (m *Machine) replaceReplica(old *Stream, replica uint64, out *effect.List) 
 func (m *Machine) register(c command.RegisterServerArgs, out *effect.List) (changed bool, refused *jsapi.Error) {
 	r := parseRegistration(c.Registration)
 	server, known, named := r.Server, m.planner.servers[r.Server.ID], m.ServerNamed(r.Server.Name)
-	server.Removed = false
+	server.Removed, server.Replaced, server.Shelved = false, false, nil
+	returns := known != nil && known.MayReturn()
 	if len(r.View.Online) > 0 && !slices.Contains(r.View.Online, server.ID) {
 		r.View.Online = append(r.View.Online, server.ID) // it sent the request, so it is online
 	}
 	switch {
-	case known != nil && known.Removed:
+	case known != nil && known.Removed && !returns:
 		return false, jsapi.CodeClusterServerNotMember.Err()
+	case returns && (named == nil || !slices.Contains(r.View.Online, named.ID)):
+		m.enroll(&server, &r.View, out)
+		m.unshelve(server.ID, out)
+		changed = true
+	case known != nil && !returns && named != nil && named != known && m.rules.Has(rules.VolumesReturn):
+		// Their volumes were swapped. If the other one has a third name, it will say so.
+		other := *named
+		other.Name = known.Name
+		m.putServer(&other)
+		m.enroll(&server, &r.View, out)
+		changed = true
 	case named != nil && named.ID != server.ID && (known != nil || slices.Contains(r.View.Online, named.ID)):
 		return false, jsapi.CodeRaftGeneral.With("another server has the name")
 	case known == nil && len(m.planner.servers) >= ServersMax:
@@ -216,14 +235,14 @@ func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
 		server.Drain = before.Drain
 	}
 	if known != nil {
-		server.Registered = known.Registered
+		server.Registered, server.Shelved = known.Registered, known.Shelved
 	} else {
 		m.registrations++
 		server.Registered = m.registrations
 	}
 	if named != nil && named.ID != server.ID {
 		gone := *named
-		gone.Removed = true
+		gone.Removed, gone.Replaced = true, m.rules.Has(rules.VolumesReturn)
 		m.putServer(&gone)
 		out.Add(effect.ServerRemoved).Server = gone.ID
 	}

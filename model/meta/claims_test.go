@@ -11,6 +11,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 )
 
 func TestClaimsAgreeWithComparingAllPairs(t *testing.T) {

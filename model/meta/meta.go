@@ -94,7 +94,7 @@ func (m *Machine) Applied() uint64 { return m.applied }
 // Version is the version of the rules in force, and so that of the cluster. It is at least rules.Base.
 func (m *Machine) Version() rules.Version { return m.version }
 
-// LastTime is the newest timestamp applied, in Unix nanoseconds.
+// LastTime is the time of the catalog as of the last entry, in Unix nanoseconds.
 func (m *Machine) LastTime() int64 { return m.lastTime }
 
 // Deadline is always 0: the catalog has no timers.
@@ -155,6 +155,10 @@ func (m *Machine) applyOne(c *command.Command, ordinal int32, out *effect.List) 
 		changed = m.form()
 	case command.RaiseVersion:
 		changed = m.raiseVersion(c.Args.(command.RaiseVersionArgs).To, out)
+	case command.SetClockBack:
+		by := int64(c.Args.(command.SetClockBackArgs).By)
+		m.lastTime -= by
+		out.ClockStep = -by
 	case command.Tick:
 		return
 	default:

@@ -44,6 +44,8 @@ type proposal struct {
 	Rescue  bool   `json:"rescue,omitempty"`  // RemoveServer: all servers that are offline are lost
 	Ban     bool   `json:"ban,omitempty"`     // RemoveServer: the server, which is removed already, is lost
 
+	Shelve ident.Group `json:"shelve,omitempty"` // PlaceStream: the group of the stranded stream to shelve
+
 	// taken, if not nil, says whether the subjects of Config overlap those of another stream. See Machine.Work.
 	taken *bool
 	// json, if not nil, is the canonical form of encoded, a shallow copy of Config.

@@ -10,6 +10,12 @@ import (
 // A stream that is being restored has a marked configuration (jsapi.StreamConfig.ForRestore). It reserves its name, subjects and space, but
 // is hidden from clients until EndRestore.
 
+// WasRestored reports whether the stream has come from an archive.
+func (s *Stream) WasRestored() bool {
+	first, err := jsapi.ParseStreamConfig(s.InitialJSON)
+	return err != nil || first.Restoring()
+}
+
 // EndRestore returns the command that publishes a completely restored stream, or deletes an incomplete one.
 func EndRestore(group ident.Group, complete bool) command.Command {
 	return command.EndRestoreArgs{Group: group, Complete: complete}.Command()

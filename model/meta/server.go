@@ -29,10 +29,14 @@ type Server struct {
 	Registered uint64 `json:"registered,omitempty"`
 	// Drain is set by an operator. It outlasts restarts, and passes to a server that takes over the name.
 	Drain Drain `json:"drain,omitempty"`
-	// Removed is set once it has permanently left the cluster.
+	// Removed is set once it has left the cluster.
 	Removed bool `json:"removed,omitempty"`
 	// Lost is set if a rescue went ahead without it. Its logs may contradict those of the cluster, so no server may talk to it again.
 	Lost bool `json:"lost,omitempty"`
+	// Replaced is set with Removed if no operator has removed it, but another server has taken its name.
+	Replaced bool `json:"replaced,omitempty"`
+	// Shelved are streams that only its disk has.
+	Shelved []Shelved `json:"shelved,omitempty"`
 }
 
 // Same reports whether two entries are equal, ignoring the fields that the catalog assigns.

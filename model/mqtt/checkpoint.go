@@ -1,35 +1,37 @@
 package mqtt
 
 import (
-	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
 
 	"weir/model/fields"
-	"weir/model/subject"
-	"weir/spec/ident"
+	"weir/model/rules"
 	"weir/spec/splitmix"
 )
 
 // The sections of a table have numbers below 1<<48. The head holds the gateways; each of the others holds a run of slots, with a flag
-// for each that says whether it is used, or a run of the messages in one queue.
+// for each that says whether it is used, or a run of the messages in one queue. From rules.MQTTPackedQueues on, all are in the packed
+// layout: it has sections for the lifetimes of messages, and more fields.
 const (
 	headSection      = 0
 	sessionSections  = 1 << 40
 	retainedSections = 2 << 40
 	queueSections    = 3 << 40
+	lifetimeSections = 4 << 40
 	chunkMask        = 1<<40 - 1
 
-	sessionsPerSection = 64
-	retainedPerSection = 1024
-	queuedPerSection   = 1024
+	sessionsPerSection  = 64
+	retainedPerSection  = 1024
+	lifetimesPerSection = 1024
+	queuedPerSection    = 1024
 	// runsPerSlot is more than the runs of the longest queue. Their numbers wrap around.
 	runsPerSlot = 2 * QueuedMax / queuedPerSection
 )
 
 func sessionSection(slot int) uint64  { return sessionSections | uint64(slot/sessionsPerSection) }
 func retainedSection(slot int) uint64 { return retainedSections | uint64(slot/retainedPerSection) }
+func lifetimeSection(slot int) uint64 { return lifetimeSections | uint64(slot/lifetimesPerSection) }
 
 func queueSection(slot int, run uint64) uint64 {
 	return queueSections | uint64(slot)*runsPerSlot | run%runsPerSlot
@@ -46,7 +48,7 @@ func (t *Table) wholeRuns(s *Session, length uint64) (first, count uint64) {
 
 // noteRun notes that the run at a position of a queue, if one begins there, has become whole or is about to lose its first message.
 func (t *Table) noteRun(s *Session, position uint64) {
-	if uint64(len(s.queue)) >= t.run && position%t.run == 0 {
+	if uint64(s.queue.length) >= t.run && position%t.run == 0 {
 		t.stream.Changed(queueSection(s.slot, position/t.run))
 	}
 }
@@ -57,12 +59,12 @@ func (t *Table) appendRun(dst []byte, slot int, run uint64) (_ []byte, exists bo
 		return dst, false
 	}
 	s := t.sessions.items[slot]
-	first, count := t.wholeRuns(s, uint64(len(s.queue)))
+	first, count := t.wholeRuns(s, uint64(s.queue.length))
 	later := (run - first) % runsPerSlot
 	if later >= count {
 		return dst, false
 	}
-	return appendQueue(dst, s.queue[(first+later)*t.run-s.dequeued:][:t.run]), true
+	return t.appendQueue(dst, s.queue.run(int(first+later-s.dequeued/t.run))), true
 }
 
 // Sections appends the numbers of all sections, each added to base.
@@ -78,9 +80,14 @@ func (t *Table) Sections(dst []uint64, base uint64) []uint64 {
 			dst = append(dst, base+retainedSection(slot))
 		}
 	}
+	for slot := 0; slot < len(t.lifetimes.items) && t.has(rules.MQTTPackedQueues); slot += lifetimesPerSection {
+		if t.lifetimes.chunk(slot/lifetimesPerSection, lifetimesPerSection) != nil {
+			dst = append(dst, base+lifetimeSection(slot))
+		}
+	}
 	for slot, s := range t.sessions.items {
 		if s != nil {
-			first, count := t.wholeRuns(s, uint64(len(s.queue)))
+			first, count := t.wholeRuns(s, uint64(s.queue.length))
 			for i := range count {
 				dst = append(dst, base+queueSection(slot, first+i))
 			}
@@ -96,6 +103,8 @@ func (t *Table) AppendSection(dst []byte, section uint64) (_ []byte, exists bool
 		return appendSlots(dst, t.sessions.chunk(number, sessionsPerSection), t.appendSession)
 	case retainedSections:
 		return appendSlots(dst, t.retained.chunk(number, retainedPerSection), (*retained).append)
+	case lifetimeSections:
+		return appendSlots(dst, t.lifetimes.chunk(number, lifetimesPerSection), (*lifetime).append)
 	case queueSections:
 		return t.appendRun(dst, number/runsPerSlot, uint64(number%runsPerSlot))
 	}
@@ -106,6 +115,9 @@ func (t *Table) AppendSection(dst []byte, section uint64) (_ []byte, exists bool
 		for i := range g.Notices {
 			dst = g.Notices[i].Append(dst)
 		}
+	}
+	if t.has(rules.MQTTPackedQueues) {
+		dst = appendUvarints(t.limits.append(dst), t.restoredRecords)
 	}
 	return dst, true
 }
@@ -120,51 +132,6 @@ func appendSlots[T any](dst []byte, items []*T, encode func(*T, []byte) []byte) 
 	return dst, items != nil
 }
 
-// ReadSection decodes a section into a new table, and fails r if it is malformed. Sections may come in any order; Restored must follow the last.
-func (t *Table) ReadSection(r *fields.Reader, section uint64) {
-	switch number := section & chunkMask; {
-	case section == headSection && t.gateways == nil:
-		t.readHead(r)
-	case section&^chunkMask == sessionSections && number <= StateBytesMax/sessionBytes/sessionsPerSection:
-		readSlots(r, &t.sessions, int(number), sessionsPerSection, t.readSession)
-	case section&^chunkMask == retainedSections && number <= StateBytesMax/retainedBytes/retainedPerSection:
-		readSlots(r, &t.retained, int(number), retainedPerSection, t.readRetained)
-	case section&^chunkMask == queueSections && t.loaded[section] == nil:
-		if t.loaded == nil {
-			t.loaded = map[uint64][]Queued{}
-		}
-		t.loaded[section] = readQueue(r)
-	default:
-		r.Fail()
-	}
-}
-
-func readSlots[T any](r *fields.Reader, into *slots[T], number, size int, decode func(*fields.Reader, int) *T) {
-	for slot := number * size; slot < (number+1)*size && r.Len() > 0; slot++ {
-		if r.Bool() && !into.put(slot, decode(r, slot)) {
-			r.Fail()
-		}
-	}
-}
-
-func (t *Table) readHead(r *fields.Reader) {
-	t.serial = r.Uvarint()
-	t.lastShared = uint32(r.Uvarint())
-	for range r.Count() {
-		g := &Gateway{
-			Server: ident.Server(r.Uvarint()), Epoch: r.Uvarint(), Applied: r.Uvarint(), Noticed: r.Uvarint(), Expelled: r.Bool(),
-			sessions: map[ident.Conn]*Session{},
-		}
-		for range r.Count() {
-			g.Notices = append(g.Notices, ReadNotice(r))
-		}
-		if n := len(t.gateways); n > 0 && t.gateways[n-1].Server >= g.Server {
-			r.Fail()
-		}
-		t.gateways = append(t.gateways, g)
-	}
-}
-
 // appendScalars appends the fields of a session that are no collections.
 func (s *Session) appendScalars(dst []byte) []byte {
 	dst = fields.AppendBool(fields.AppendBool(fields.AppendText(dst, s.clientID), s.ended), s.gateway != nil)
@@ -175,14 +142,19 @@ func (s *Session) appendScalars(dst []byte) []byte {
 		uint64(s.queueMax), uint64(s.window), s.lastNumber, s.resumedAt, s.dequeued, uint64(s.advanceAt), uint64(s.offered))
 }
 
+func (u *upkeep) append(dst []byte) []byte {
+	return appendUvarints(dst, uint64(u.backlogFor), uint64(u.leftAt), uint64(u.handOverAt), u.droppedEver, u.swept)
+}
+
 func (t *Table) appendSession(s *Session, dst []byte) []byte {
+	packed := t.has(rules.MQTTPackedQueues)
 	dst = fields.AppendBool(s.appendScalars(dst), s.will != nil)
 	if s.will != nil {
 		dst = s.will.append(dst)
 	}
 	dst = appendUvarints(dst, uint64(len(s.subscriptions)))
 	for _, sub := range s.subscriptions {
-		dst = sub.append(dst)
+		dst = sub.append(dst, packed)
 	}
 	dst = appendUvarints(dst, uint64(len(s.unreleased)))
 	for _, id := range slices.Sorted(maps.Keys(s.unreleased)) {
@@ -193,113 +165,53 @@ func (t *Table) appendSession(s *Session, dst []byte) []byte {
 	for i := range s.flight {
 		d := &s.flight[i]
 		dst = fields.AppendBool(appendUvarints(d.append(dst, 0), d.Number, uint64(d.size)), d.Received)
+		if packed {
+			dst = fields.AppendBool(dst, d.withheld)
+		}
 	}
-	first, count := t.wholeRuns(s, uint64(len(s.queue)))
-	before := min(first*t.run-s.dequeued, uint64(len(s.queue)))
-	dst = appendQueue(appendUvarints(dst, count), s.queue[:before])
-	return appendQueue(dst, s.queue[before+count*t.run:])
-}
 
-func appendQueue(dst []byte, queue []Queued) []byte {
-	dst = appendUvarints(dst, uint64(len(queue)))
-	previous := uint64(0)
-	for i := range queue {
-		dst = queue[i].append(dst, previous)
-		previous = queue[i].Seq
+	_, count := t.wholeRuns(s, uint64(s.queue.length))
+	var before []byte
+	behind := int(count)
+	if s.dequeued%t.run != 0 {
+		before = s.queue.run(0)
+		behind++
+	}
+	dst = t.appendQueue(t.appendQueue(appendUvarints(dst, count), before), s.queue.run(behind))
+
+	if packed {
+		dst = s.upkeep.append(dst)
 	}
 	return dst
 }
 
-func readQueue(r *fields.Reader) (queue []Queued) {
+// appendQueue appends a packed run in the layout of the version in force.
+func (t *Table) appendQueue(dst, run []byte) []byte {
+	if t.has(rules.MQTTPackedQueues) {
+		return fields.AppendBytes(dst, run)
+	}
+
+	queue := slices.Collect(unpack(new(fields.NewReader(run))))
+	dst = appendUvarints(dst, uint64(len(queue)))
 	previous := uint64(0)
-	for range r.Count() {
-		m := readQueued(r, previous)
+	for _, m := range queue {
+		m.Expires = t.held[m.Seq].expires()
+		dst = m.append(dst, previous)
 		previous = m.Seq
-		queue = append(queue, m)
 	}
-	return queue
+	return dst
 }
 
-// readSession decodes a session. Until Restored its gateway has only a Server, its subscriptions are in no route, and its queue lacks the
-// whole runs.
-func (t *Table) readSession(r *fields.Reader, slot int) *Session {
-	s := &Session{slot: slot, clientID: string(r.Bytes()), ended: r.Bool()}
-	if r.Bool() {
-		s.gateway = &Gateway{Server: ident.Server(r.Uvarint())}
-		s.conn = ident.Conn(r.Uvarint())
-	}
-	s.serial = r.Uvarint()
-	s.expiry = uint32(r.Uvarint())
-	s.endAt = int64(r.Uvarint())
-	s.willDelay = uint32(r.Uvarint())
-	willAt := int64(r.Uvarint())
-	s.connections = r.Uvarint()
-	s.queueMax = uint32(r.Uvarint())
-	s.window = uint16(r.Uvarint())
-	s.lastNumber = r.Uvarint()
-	s.resumedAt = r.Uvarint()
-	s.dequeued = r.Uvarint()
-	s.advanceAt = int64(r.Uvarint())
-	offered := r.Uvarint()
-	if r.Bool() {
-		t.setWill(s, new(readMessage(r)))
-		s.willAt = willAt
-	}
-	for range r.Count() {
-		s.subscriptions = append(s.subscriptions, &Subscription{
-			session: s, Filter: ReadFilter(r), Options: ReadOptions(r), shared: uint32(r.Uvarint()), chosen: r.Uvarint(),
-		})
-	}
-	for range r.Count() {
-		t.addPacketID(s, uint16(r.Uvarint()), receipt{token: r.Uvarint(), connection: r.Uvarint(), checksum: uint32(r.Uvarint())})
-	}
-	t.readOutbox(r, s, offered)
-	return s
+func (l *lifetime) append(dst []byte) []byte {
+	return fields.AppendBool(appendUvarints(dst, l.seq, uint64(l.expires)), l.removal.at != 0)
 }
 
-func (t *Table) readOutbox(r *fields.Reader, s *Session, offered uint64) {
-	for i := range r.Count() {
-		d := Delivery{Queued: readQueued(r, 0), Number: r.Uvarint(), size: uint32(r.Uvarint()), Received: r.Bool()}
-		s.flight = append(s.flight, d)
-		s.parts += d.hash()
-		if !d.Received {
-			t.hold(d.Seq)
-		}
-		if uint64(i) < offered {
-			s.count(&d, 1)
-		}
+func (s *Subscription) append(dst []byte, packed bool) []byte {
+	dst = appendUvarints(s.Options.Append(s.Filter.Append(dst)), uint64(s.shared), s.chosen)
+	if packed {
+		dst = fields.AppendBool(s.reader.append(dst), s.suspended)
 	}
-	s.missingRuns = r.Uvarint()
-	s.queue = slices.Concat(readQueue(r), readQueue(r))
-}
-
-// restoreQueue puts the whole runs into the queue of a session, and reports whether they are all there.
-func (t *Table) restoreQueue(s *Session) bool {
-	first, _ := t.wholeRuns(s, 0)
-	before := min(first*t.run-s.dequeued, uint64(len(s.queue)))
-	parts := [][]Queued{s.queue[:before]}
-	for i := range s.missingRuns {
-		section := queueSection(s.slot, first+i)
-		if uint64(len(t.loaded[section])) != t.run {
-			return false
-		}
-		parts = append(parts, t.loaded[section])
-		delete(t.loaded, section)
-	}
-	if s.missingRuns > 0 {
-		s.queue = slices.Concat(append(parts, s.queue[before:])...)
-		s.missingRuns = 0
-	}
-	for i := range s.queue {
-		s.parts += s.queue[i].hash()
-		t.hold(s.queue[i].Seq)
-	}
-	t.queued += len(s.queue)
-	return true
-}
-
-func (s *Subscription) append(dst []byte) []byte {
-	return appendUvarints(s.Options.Append(s.Filter.Append(dst)), uint64(s.shared), s.chosen)
+	return dst
 }
 
 // append encodes the sequence as its distance from a previous one.
@@ -319,55 +231,14 @@ func (m *retained) append(dst []byte) []byte {
 	return appendUvarints(append(fields.AppendText(dst, m.subject), m.qos), m.seq, uint64(m.expiry.at))
 }
 
-func (t *Table) readRetained(r *fields.Reader, slot int) *retained {
-	m := &retained{slot: slot, subject: string(r.Bytes()), qos: readQoS(r), seq: r.Uvarint()}
-	expires := int64(r.Uvarint())
-	if !subject.Storable(m.subject) || t.byTopic.Get([]byte(m.subject)) != nil {
-		r.Fail()
-	} else {
-		t.indexRetained(m, expires)
-	}
-	return m
-}
-
-// Restored derives what the sections do not hold, and reports whether they fit together.
-func (t *Table) Restored() bool {
-	t.sessions.findFree()
-	t.retained.findFree()
-	sessions := slices.DeleteFunc(slices.Clone(t.sessions.items), func(s *Session) bool { return s == nil })
-	// In this order each subscription joins its route at the end.
-	slices.SortFunc(sessions, func(a, b *Session) int { return cmp.Compare(a.serial, b.serial) })
-	for _, s := range sessions {
-		if !s.ended && t.byClientID[s.clientID] != nil || !t.restoreQueue(s) {
-			return false
-		}
-		if !s.ended {
-			t.byClientID[s.clientID] = s
-		}
-		t.bytes += sessionBytes + len(s.clientID)
-		if s.gateway != nil {
-			s.gateway = t.Gateway(s.gateway.Server)
-			if s.gateway == nil || s.gateway.sessions[s.conn] != nil {
-				return false
-			}
-			s.gateway.sessions[s.conn] = s
-		}
-		for _, sub := range s.subscriptions {
-			t.index(sub)
-		}
-		t.schedule(s)
-		t.rehash(s)
-	}
-	unclaimed := len(t.loaded)
-	t.loaded = nil
-	return unclaimed == 0
-}
-
 // Digest returns a hash of the state, in a time that depends only on the number of gateways. Checkpoints store it, so it must never change.
 func (t *Table) Digest() uint64 {
 	h := hashOf(t.serial, uint64(t.lastShared), t.sum)
 	for _, g := range t.gateways {
 		h = hashOf(h, uint64(g.Server), g.Epoch, g.Applied, g.Noticed, uint64(len(g.Notices)), bit(g.Expelled))
+	}
+	if t.limits != (Limits{}) || t.restoredRecords != 0 {
+		h = hashOf(h, uint64(t.limits.Queued), uint64(t.limits.Expiry), t.restoredRecords)
 	}
 	return h
 }
@@ -378,6 +249,9 @@ func (t *Table) rehash(s *Session) {
 	s.hash = 0
 	if !s.removed {
 		t.scratch = s.appendScalars(t.scratch[:0])
+		if s.upkeep != (upkeep{}) {
+			t.scratch = s.upkeep.append(t.scratch)
+		}
 		s.hash = hashOf(hashBytes(t.scratch), s.parts)
 	}
 	t.sum += s.hash
@@ -392,7 +266,7 @@ func (t *Table) hashWill(will *Message) uint64 {
 }
 
 func (t *Table) hashSubscription(sub *Subscription) uint64 {
-	t.scratch = sub.append(t.scratch[:0])
+	t.scratch = sub.append(t.scratch[:0], sub.reader != Reader{} || sub.suspended)
 	return hashBytes(t.scratch)
 }
 
@@ -401,7 +275,7 @@ func (m *Queued) hash() uint64 {
 }
 
 func (d *Delivery) hash() uint64 {
-	return hashOf(d.Queued.hash(), d.Number, uint64(d.size)<<1|bit(d.Received))
+	return hashOf(d.Queued.hash(), d.Number, bit(d.withheld)<<33|uint64(d.size)<<1|bit(d.Received))
 }
 
 func (m *retained) hash() uint64 {

@@ -19,11 +19,15 @@ func _() {
 	_ = x[Complete-9]
 	_ = x[Discard-10]
 	_ = x[Decline-11]
+	_ = x[TryConnect-12]
+	_ = x[Import-13]
+	_ = x[Withhold-14]
+	_ = x[Suspend-15]
 }
 
-const _OpKind_name = "ConnectDisconnectSubscribeUnsubscribePublishReleaseAckReceivedCompleteDiscardDecline"
+const _OpKind_name = "ConnectDisconnectSubscribeUnsubscribePublishReleaseAckReceivedCompleteDiscardDeclineTryConnectImportWithholdSuspend"
 
-var _OpKind_index = [...]uint8{0, 7, 17, 26, 37, 44, 51, 54, 62, 70, 77, 84}
+var _OpKind_index = [...]uint8{0, 7, 17, 26, 37, 44, 51, 54, 62, 70, 77, 84, 94, 100, 108, 115}
 
 func (i OpKind) String() string {
 	idx := int(i) - 1
@@ -43,11 +47,12 @@ func _() {
 	_ = x[NotFound-4]
 	_ = x[Fenced-5]
 	_ = x[TakenOver-6]
+	_ = x[Occupied-7]
 }
 
-const _Outcome_name = "DoneResumedRefusedRepeatedNotFoundFencedTakenOver"
+const _Outcome_name = "DoneResumedRefusedRepeatedNotFoundFencedTakenOverOccupied"
 
-var _Outcome_index = [...]uint8{0, 4, 11, 18, 26, 34, 40, 49}
+var _Outcome_index = [...]uint8{0, 4, 11, 18, 26, 34, 40, 49, 57}
 
 func (i Outcome) String() string {
 	idx := int(i) - 0

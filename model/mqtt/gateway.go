@@ -49,6 +49,8 @@ const (
 	Fenced
 	// TakenOver belongs to no operation: after the operation Op, another connection has taken the session of Conn.
 	TakenOver
+	// Occupied means that a TryConnect has had no effect.
+	Occupied
 )
 
 // Notice tells a gateway of an outcome other than Done. It is kept until the gateway confirms it, so that a new leader can repeat it.
@@ -68,7 +70,7 @@ func (n *Notice) Append(dst []byte) []byte {
 // ReadNotice decodes the output of Notice.Append.
 func ReadNotice(r *fields.Reader) Notice {
 	n := Notice{Outcome: Outcome(r.Byte()), Op: r.Uvarint(), Conn: ident.Conn(r.Uvarint()), Token: r.Uvarint()}
-	if n.Outcome > TakenOver {
+	if n.Outcome > Occupied {
 		r.Fail()
 	}
 	return n
@@ -190,8 +192,16 @@ func (t *Table) applyOps(g *Gateway, b *Batch, ops []byte) {
 
 // applyOp applies the next operation of a gateway.
 func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64) {
-	if op.Kind == Connect {
+	if op.Kind == TryConnect {
+		if s := t.byClientID[op.Login.ClientID]; s != nil && s.gateway != nil && s.will != nil {
+			return Occupied, 0
+		}
+	}
+	if op.Kind.Connects() {
 		return t.connect(g, op.Conn, op.Login, full), 0
+	}
+	if op.Kind == Import {
+		return t.importMessage(op, full), 0
 	}
 	s := g.sessions[op.Conn]
 	if s == nil {
@@ -206,6 +216,10 @@ func (t *Table) applyOp(g *Gateway, op *Op, full bool) (_ Outcome, token uint64)
 		return t.subscribe(s, op), 0
 	case Unsubscribe:
 		return t.unsubscribe(s, op.Filter), 0
+	case Withhold:
+		return t.withhold(s, op), 0
+	case Suspend:
+		return t.suspend(s, op.Filter), 0
 	case Disconnect:
 		s.expiry = op.SessionExpiry
 		if op.DiscardWill {

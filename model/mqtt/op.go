@@ -50,7 +50,7 @@ const (
 	Connect OpKind = iota + 1
 	// Disconnect ends the connection: SessionExpiry, DiscardWill.
 	Disconnect
-	// Subscribe adds or replaces a subscription: Filter, Options, Retained.
+	// Subscribe adds or replaces a subscription: Filter, Options, Retained, Reader.
 	Subscribe
 	// Unsubscribe removes a subscription: Filter.
 	Unsubscribe
@@ -66,7 +66,19 @@ const (
 	Discard
 	// Decline ends a delivery that cannot be sent to the client. That of a shared subscription goes to another member: PacketID.
 	Decline
+	// TryConnect is Connect, unless that would end a connection that has a will: Login. It needs rules.MQTTOrder.
+	TryConnect
+	// Import is Publish for a client of another account or system, without a connection: Message, Unshared. It needs rules.MQTTImports.
+	Import
+	// Withhold reports a delivery that the client may not read: PacketID, Reader, the Subject of Message. It needs rules.MQTTWithholds, as
+	// do Suspend and the Reader of a Subscribe.
+	Withhold
+	// Suspend takes a shared subscription out of its group for the rest of the connection: Filter.
+	Suspend
 )
+
+// Connects reports whether the operation has a Login.
+func (k OpKind) Connects() bool { return k == Connect || k == TryConnect }
 
 // Op is one operation of a connection. After Read its slices alias the input.
 type Op struct {
@@ -78,6 +90,8 @@ type Op struct {
 	// CloseIfRefused is set if the publisher cannot be told of a refusal. It then loses its connection, so that its later messages do not
 	// overtake this one.
 	CloseIfRefused bool
+	// Unshared keeps the message from shared subscriptions.
+	Unshared bool
 	// Checksum is that of the topic and payload as the client has sent them. Mappings may give a repeated message another subject.
 	Checksum uint32
 	Login    *Login
@@ -87,6 +101,7 @@ type Op struct {
 	Filter        Filter
 	Options       Options
 	Retained      RetainedPolicy
+	Reader        Reader
 }
 
 // Message is an application message in the form in which NATS carries it.
@@ -151,18 +166,29 @@ const (
 	RetainedNever
 )
 
+// readerFollows is set in the encoded RetainedPolicy of a Subscribe that has a Reader.
+const readerFollows = 0x80
+
 // Append appends the encoding of the operation.
 func (o *Op) Append(dst []byte) []byte {
 	dst = binary.AppendUvarint(append(dst, byte(o.Kind)), uint64(o.Conn))
 	switch o.Kind {
-	case Connect:
+	case Connect, TryConnect:
 		return o.Login.append(dst)
 	case Disconnect:
 		return fields.AppendBool(binary.AppendUvarint(dst, uint64(o.SessionExpiry)), o.DiscardWill)
 	case Subscribe:
-		return append(o.Options.Append(o.Filter.Append(dst)), byte(o.Retained))
-	case Unsubscribe:
+		dst = o.Options.Append(o.Filter.Append(dst))
+		if o.Reader == (Reader{}) {
+			return append(dst, byte(o.Retained))
+		}
+		return o.Reader.append(append(dst, byte(o.Retained|readerFollows)))
+	case Withhold:
+		dst = o.Reader.append(fields.AppendBytes(dst, o.Message.Subject))
+	case Unsubscribe, Suspend:
 		return o.Filter.Append(dst)
+	case Import:
+		return fields.AppendBool(o.Message.append(dst), o.Unshared)
 	case Publish:
 		dst = fields.AppendBool(o.Message.append(dst), o.CloseIfRefused)
 		if o.Message.QoS == 2 {
@@ -176,7 +202,7 @@ func (o *Op) Append(dst []byte) []byte {
 func (o *Op) Read(r *fields.Reader) {
 	*o = Op{Kind: OpKind(r.Byte()), Conn: ident.Conn(r.Uvarint())}
 	switch o.Kind {
-	case Connect:
+	case Connect, TryConnect:
 		o.Login = readLogin(r)
 	case Disconnect:
 		o.SessionExpiry = uint32(r.Uvarint())
@@ -185,8 +211,20 @@ func (o *Op) Read(r *fields.Reader) {
 		o.Filter = ReadFilter(r)
 		o.Options = ReadOptions(r)
 		o.Retained = RetainedPolicy(r.Byte())
-	case Unsubscribe:
+		if o.Retained&readerFollows != 0 {
+			o.Retained &^= readerFollows
+			o.Reader = readReader(r)
+		}
+	case Withhold:
+		o.Message.Subject, o.Reader, o.PacketID = r.Bytes(), readReader(r), uint16(r.Uvarint())
+		if !subject.Storable(o.Message.Subject) {
+			r.Fail()
+		}
+	case Unsubscribe, Suspend:
 		o.Filter = ReadFilter(r)
+	case Import:
+		o.Message = readMessage(r)
+		o.Unshared = r.Bool()
 	case Publish:
 		o.Message = readMessage(r)
 		o.CloseIfRefused = r.Bool()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/model/cost"
+	"weir/model/rules"
 )
 
 // A message first waits in the queue of a session. While the session has a connection with room in its window, the message becomes a
@@ -13,8 +14,10 @@ import (
 
 // Bounds on what waits for sessions.
 const (
-	// QueuedMax bounds the queues of an account together. Beyond it, a queue with more than an equal share does not grow.
-	QueuedMax = 8 << 20
+	// QueuedMax bounds one queue, and PackedQueuedMax those of an account together. Beyond that, a queue with more than an equal share does
+	// not grow. Before rules.MQTTPackedQueues, QueuedMax was the bound of the account too.
+	QueuedMax       = 8 << 20
+	PackedQueuedMax = 64 * QueuedMax
 	// WindowBytesMax is the size of the unacknowledged deliveries from which a session gets no further one.
 	WindowBytesMax = 2 << 20
 	// unconfirmedMax bounds the deliveries at QoS 0 that the gateway has not confirmed yet.
@@ -47,6 +50,8 @@ type Delivery struct {
 	Number uint64
 	// Received is set once the client has sent PUBREC. The message is then gone, and only its packet id is in use.
 	Received bool
+	// withheld is set if the current connection may not read it.
+	withheld bool
 	size     uint32
 }
 
@@ -55,21 +60,31 @@ func PacketID(number uint64) uint16 { return uint16((number-1)%packetIDs + 1) }
 
 // outbox holds the messages for one session.
 type outbox struct {
-	queue    []Queued
+	queue    packedQueue
 	queueMax uint32
-	// dequeued counts the messages that have left the queue. missingRuns is used while a checkpoint is read.
-	dequeued, missingRuns uint64
-	// advanceAt is when a Tick goes on skipping messages that have expired or are gone, or 0.
+	// expiring counts the messages in the queue that have a lifetime, and queuedBytes adds up held.size.
+	expiring    int
+	queuedBytes int64
+	// dequeued counts the messages that have left the queue.
+	dequeued uint64
+	// advanceAt is when a Tick goes on skipping messages that have expired, are gone or exceed queueMax, or 0.
 	advanceAt int64
-	// flight is ordered by numbers, which are less than packetIDs apart. Its first offered elements are for the current connection.
+	// flight is ordered by numbers, no two of which have the same packet id. Its first offered elements are for the current connection.
 	flight  []Delivery
 	offered int
+	// flightBytes adds up held.size of the deliveries that still have their message.
+	flightBytes int64
 	// lastNumber is that of the newest delivery. Those up to resumedAt were made for an earlier connection.
 	lastNumber, resumedAt uint64
 	window                uint16
 	// unacked counts the offered deliveries at QoS 1 and 2, and offeredBytes the size of all that are offered.
 	unacked, offeredBytes int
+	// withheld and withheldBytes count instead those that are withheld.
+	withheld, withheldBytes int
 }
+
+// enqueued counts the messages that have entered the queue.
+func (o *outbox) enqueued() uint64 { return o.dequeued + uint64(o.queue.length) }
 
 // Offered returns the deliveries for the current connection whose numbers are above a given one. The caller must not modify them.
 func (o *outbox) Offered(after uint64) []Delivery {
@@ -81,10 +96,41 @@ func (o *outbox) Offered(after uint64) []Delivery {
 func (o *outbox) Redelivered(d *Delivery) bool { return d.Number <= o.resumedAt }
 
 // Behind reports whether messages wait for room in the window.
-func (o *outbox) Behind() bool { return len(o.queue) > 0 || o.offered < len(o.flight) }
+func (s *Session) Behind() bool {
+	source, _ := s.nextSource()
+	return source != nil || s.offered < len(s.flight)
+}
 
 func (o *outbox) find(number uint64) (at int, found bool) {
 	return slices.BinarySearchFunc(o.flight, number, func(d Delivery, number uint64) int { return cmp.Compare(d.Number, number) })
+}
+
+// findPacketID returns the place of the delivery with a packet id. It takes one search, and another for each time that the ids have wrapped
+// around a delivery.
+func (o *outbox) findPacketID(id uint16) (at int, found bool) {
+	for id != 0 && !found && at < len(o.flight) {
+		from := o.flight[at].Number
+		at, found = o.find(from + (packetIDs+uint64(id)-uint64(PacketID(from)))%packetIDs)
+	}
+	return at, found
+}
+
+// nextNumber returns the number for a new delivery, or 0 if that has to wait for a packet id.
+func (t *Table) nextNumber(s *Session) uint64 {
+	number := s.lastNumber + 1
+	if len(s.flight) == 0 || number-s.flight[0].Number < packetIDs {
+		return number
+	}
+	if len(s.flight) == packetIDs || !t.has(rules.MQTTSkipsPacketIDs) {
+		return 0
+	}
+
+	for {
+		if _, used := s.findPacketID(PacketID(number)); !used {
+			return number
+		}
+		number++
+	}
 }
 
 // admits reports whether the window has room for a delivery.
@@ -93,7 +139,7 @@ func (o *outbox) admits(qos uint8) bool {
 		return false
 	}
 	if qos == 0 {
-		return o.offered-o.unacked < unconfirmedMax
+		return o.offered-o.withheld-o.unacked < unconfirmedMax
 	}
 	return o.unacked < int(o.window)
 }
@@ -101,6 +147,12 @@ func (o *outbox) admits(qos uint8) bool {
 // count adds a delivery to those that are offered (sign 1), or takes it from them (-1).
 func (o *outbox) count(d *Delivery, sign int) {
 	o.offered += sign
+	if d.withheld {
+		o.withheld += sign
+		o.withheldBytes += sign * int(d.size)
+		return
+	}
+
 	o.offeredBytes += sign * int(d.size)
 	if d.QoS > 0 {
 		o.unacked += sign
@@ -117,21 +169,96 @@ func (t *Table) enqueue(sub *Subscription, m Queued) {
 	if m.QoS == 0 && s.gateway == nil {
 		return
 	}
-	t.touch(s)
-	t.hold(m.Seq)
-	s.queue = append(s.queue, m)
-	s.parts += m.hash()
-	t.queued++
-	t.noteRun(s, s.dequeued+uint64(len(s.queue))-t.run)
+	t.push(s, m)
 	t.advance(s)
-	crowded := t.queued > t.queuedMax && len(s.queue) > max(t.queuedMax/len(t.byClientID), 1)
-	if crowded || len(s.queue) > int(s.queueMax) {
-		oldest := t.dequeue(s)
-		t.release(oldest.Seq)
-		if !oldest.expired(t.stream.Now()) {
-			s.dropped++
+	t.enforceBounds(s)
+}
+
+// enforceBounds makes a queue that has got a message give up its oldest one, if it is too long.
+func (t *Table) enforceBounds(s *Session) {
+	if !t.overflows(s) {
+		return
+	}
+
+	t.sweep(s)
+	if t.overflows(s) {
+		t.dropOldest(s, QueueFull)
+	}
+	t.advance(s) // the next one may have another QoS
+}
+
+func (t *Table) overflows(s *Session) bool {
+	most := t.queuedMax
+	if t.queued > most && t.has(rules.MQTTPackedQueues) {
+		most *= PackedQueuedMax / QueuedMax
+	}
+	crowded := t.queued > most && s.queue.length > max(most/len(t.byClientID), 1)
+	return crowded || s.queue.length > int(s.queueMax)
+}
+
+// dropOldest gives up the first message of a queue, which is a loss unless it has expired.
+func (t *Table) dropOldest(s *Session, reason DropReason) {
+	oldest := t.dequeue(s)
+	t.release(oldest.Seq)
+	if !oldest.expired(t.stream.Now()) {
+		t.noteDrop(s, reason)
+	}
+}
+
+// trim gives up the messages at the front of a queue that have expired or exceed its bound, as far as the command may.
+func (t *Table) trim(s *Session) {
+	now := t.stream.Now()
+	if s.queue.length > int(s.queueMax) {
+		t.sweep(s)
+	}
+
+	for s.queue.length > 0 {
+		first := Queued{Expires: t.held[s.queue.first.Seq].expires()}
+		if !first.expired(now) && s.queue.length <= int(s.queueMax) {
+			return
 		}
-		t.advance(s) // the next one may have another QoS
+		if t.spent() {
+			s.advanceAt = now
+			return
+		}
+		t.dropOldest(s, QueueFull)
+	}
+}
+
+// push adds a message to the end of a queue, which becomes a holder.
+func (t *Table) push(s *Session, m Queued) {
+	t.touch(s)
+	t.addToQueue(s, m)
+	t.noteRun(s, s.enqueued()-t.run)
+}
+
+// addToQueue is push for a queue that a checkpoint has.
+func (t *Table) addToQueue(s *Session, m Queued) {
+	h := t.hold(m.Seq)
+	s.queue.push(m, s.enqueued()%t.run == 0)
+	t.countQueued(s, &m, h, 1)
+}
+
+// countQueued accounts for a message that enters a queue (sign 1) or leaves it (-1), and fills in its Expires.
+func (t *Table) countQueued(s *Session, m *Queued, h held, sign int) {
+	m.Expires = h.expires()
+	if m.Expires != 0 {
+		s.expiring += sign
+	}
+	s.queuedBytes += int64(sign) * int64(h.size)
+	s.parts += uint64(sign) * m.hash()
+	t.queued += sign
+}
+
+// extract removes the messages from a queue for which take returns true. The others stay in order, at new positions.
+func (t *Table) extract(s *Session, take func(Queued) bool) {
+	t.work += cost.Of(s.queue.length, cost.Visit)
+	for range s.queue.length {
+		m := t.dequeue(s)
+		if !take(m) {
+			t.push(s, m)
+		}
+		t.release(m.Seq)
 	}
 }
 
@@ -139,12 +266,11 @@ func (m *Queued) expired(now int64) bool { return m.Expires != 0 && m.Expires <=
 
 // dequeue takes the oldest message from the queue of a session. The caller becomes its holder.
 func (t *Table) dequeue(s *Session) Queued {
+	t.touch(s)
 	t.noteRun(s, s.dequeued)
 	s.dequeued++
-	m := s.queue[0]
-	s.queue = removeAt(s.queue, 0)
-	s.parts -= m.hash()
-	t.queued--
+	m := s.queue.pop()
+	t.countQueued(s, &m, t.held[m.Seq], -1)
 	return m
 }
 
@@ -160,11 +286,11 @@ func (t *Table) advance(s *Session) {
 		}
 		s.count(d, 1)
 	}
-	for len(s.queue) > 0 && s.admits(s.queue[0].QoS) {
-		if len(s.flight) > 0 && s.lastNumber+1-s.flight[0].Number >= packetIDs {
-			return // the next packet id is still in use
+	for {
+		m, number := t.takeNext(s)
+		if number == 0 {
+			return
 		}
-		m := t.dequeue(s)
 		size, stored := t.stream.Size(m.Seq)
 		t.work += cost.Visit
 		if !stored || m.expired(t.stream.Now()) {
@@ -176,7 +302,8 @@ func (t *Table) advance(s *Session) {
 			}
 			continue
 		}
-		s.lastNumber++
+		s.lastNumber = number
+		t.beginFlight(s, &m)
 		d := Delivery{Queued: m, Number: s.lastNumber, size: uint32(size)}
 		s.flight = append(s.flight, d)
 		s.parts += d.hash()
@@ -184,13 +311,30 @@ func (t *Table) advance(s *Session) {
 	}
 }
 
+// takeNext dequeues the oldest message for a session, and returns it with its number. That is 0 if there is none that the window admits.
+func (t *Table) takeNext(s *Session) (_ Queued, number uint64) {
+	source, member := s.nextSource()
+	if source == nil {
+		return Queued{}, 0
+	}
+
+	m := source.queue.first
+	if member != nil {
+		m = member.adapt(m)
+	}
+	if s.admits(m.QoS) {
+		number = t.nextNumber(s)
+	}
+	if number != 0 {
+		m.Expires = t.dequeue(source).Expires
+	}
+	return m, number
+}
+
 // acknowledge applies an Ack, Received, Complete, Discard or Decline. One that does not fit the state of its delivery changes nothing.
 func (t *Table) acknowledge(s *Session, kind OpKind, id uint16) Outcome {
-	at, found := 0, false
-	if len(s.flight) > 0 && id != 0 {
-		first := s.flight[0].Number
-		at, found = s.find(first + (packetIDs+uint64(id)-uint64(PacketID(first)))%packetIDs)
-	}
+	at, found := s.findPacketID(id)
+	found = found && !s.flight[at].withheld // this connection has not got it
 	if !found || kind == Received && s.flight[at].QoS != 2 {
 		if kind == Received {
 			return NotFound
@@ -217,7 +361,7 @@ func (t *Table) receive(s *Session, at int) {
 	if at < s.offered {
 		s.offeredBytes -= int(d.size)
 	}
-	t.release(d.Seq)
+	t.endFlight(s, &d.Queued)
 	s.parts -= d.hash()
 	*d = Delivery{Queued: Queued{QoS: 2}, Number: d.Number, Received: true}
 	s.parts += d.hash()
@@ -237,7 +381,7 @@ func (t *Table) endDelivery(s *Session, at int) {
 func (t *Table) forget(s *Session, d *Delivery) {
 	s.parts -= d.hash()
 	if !d.Received {
-		t.release(d.Seq)
+		t.endFlight(s, &d.Queued)
 	}
 }
 
@@ -245,6 +389,11 @@ func (t *Table) forget(s *Session, d *Delivery) {
 func (t *Table) withdrawOffers(s *Session) {
 	kept := s.flight[:0]
 	for _, d := range s.flight {
+		if d.withheld {
+			s.parts -= d.hash()
+			d.withheld = false
+			s.parts += d.hash()
+		}
 		if d.QoS > 0 {
 			kept = append(kept, d)
 		} else {
@@ -255,6 +404,7 @@ func (t *Table) withdrawOffers(s *Session) {
 	s.offered = 0
 	s.unacked = 0
 	s.offeredBytes = 0
+	s.withheld, s.withheldBytes = 0, 0
 	s.advanceAt = 0
 }
 
@@ -273,7 +423,7 @@ func (t *Table) emptyFlight(s *Session) {
 
 // drain gives up the queue of a session that has ended, until the command is spent.
 func (t *Table) drain(s *Session) {
-	for len(s.queue) > 0 && !t.spent() {
+	for s.queue.length > 0 && !t.spent() {
 		m := t.dequeue(s)
 		t.handOver(m)
 		t.release(m.Seq)

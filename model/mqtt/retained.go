@@ -1,6 +1,9 @@
 package mqtt
 
-import "weir/model/cost"
+import (
+	"weir/model/cost"
+	"weir/model/rules"
+)
 
 // retained is the retained message of a topic.
 type retained struct {
@@ -38,13 +41,13 @@ func (t *Table) retain(subject string, m Queued) {
 	r := &retained{subject: subject, seq: m.Seq, qos: m.QoS}
 	r.slot = t.retained.add(r)
 	t.indexRetained(r, m.Expires)
+	t.hold(r.seq)
 	t.stream.Changed(retainedSection(r.slot))
 }
 
 func (t *Table) indexRetained(r *retained, expires int64) {
 	t.byTopic.Put([]byte(r.subject), r)
 	t.retainedTimers.set(r, expires, r.seq)
-	t.hold(r.seq)
 	t.bytes += retainedBytes + 2*len(r.subject)
 	t.sum += r.hash()
 }
@@ -53,6 +56,14 @@ func (t *Table) indexRetained(r *retained, expires int64) {
 func (t *Table) clearRetained(to []byte) {
 	if r := t.byTopic.Get(to); r != nil {
 		t.dropRetained(*r)
+	}
+}
+
+// supersede handles a message that is refused. At QoS 0 it reaches its subscribers all the same and is not repeated, so the retained
+// message that it was to replace is out of date (MQTT-3.3.1-7 of 3.1.1).
+func (t *Table) supersede(m *Message) {
+	if m.Retain && m.QoS == 0 && t.stream.Rules().Has(rules.MQTTOrder) {
+		t.clearRetained(m.Subject)
 	}
 }
 

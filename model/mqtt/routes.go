@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -23,10 +24,14 @@ type Subscription struct {
 	Options Options
 
 	session *Session
+	route   *route
 	// shared is the number that all members of its shared subscription have, or 0.
 	shared uint32
 	// chosen is the Table.serial at which it last got a message of its shared subscription.
 	chosen uint64
+	// reader has made it. suspended is set for a shared one that the current connection may not have.
+	reader    Reader
+	suspended bool
 }
 
 func (s *Subscription) bytes() int {
@@ -44,7 +49,11 @@ func (f Filter) compare(o Filter) int {
 func (s *Session) Subscriptions() []*Subscription { return s.subscriptions }
 
 func (s *Session) findSubscription(f Filter) (at int, found bool) {
-	return slices.BinarySearchFunc(s.subscriptions, f, func(sub *Subscription, f Filter) int { return sub.Filter.compare(f) })
+	return findFilter(s.subscriptions, f)
+}
+
+func findFilter(sorted []*Subscription, f Filter) (at int, found bool) {
+	return slices.BinarySearchFunc(sorted, f, func(sub *Subscription, f Filter) int { return sub.Filter.compare(f) })
 }
 
 // route holds the subscriptions with one filter.
@@ -54,6 +63,8 @@ type route struct {
 	members []*Subscription
 	// last is the member with the highest value of chosen. It is nil if none has been chosen.
 	last *Subscription
+	// backlog holds what waits for a shared subscription, or is nil.
+	backlog *Session
 }
 
 // find returns the place of a session among the members, or the one that it would have.
@@ -92,6 +103,7 @@ func (rs *routes) add(sub *Subscription) {
 		}
 	}
 	r.members = slices.Insert(r.members, r.find(sub.session), sub)
+	sub.route = r
 	r.noteChosen(sub)
 	rs.subscriptions++
 }
@@ -135,15 +147,19 @@ func (rs *routes) match(to []byte) []*route {
 
 // subscribe applies a Subscribe.
 func (t *Table) subscribe(s *Session, op *Op) Outcome {
+	if !t.has(rules.MQTTWithholds) {
+		op.Reader = Reader{} // the stream follows the version of the cluster a little later
+	}
+
 	at, existed := s.findSubscription(op.Filter)
 	if existed {
 		sub := s.subscriptions[at]
 		s.parts -= t.hashSubscription(sub)
-		sub.Options = op.Options
+		sub.Options, sub.reader, sub.suspended = op.Options, op.Reader, false
 		s.parts += t.hashSubscription(sub)
 	} else {
-		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s}
-		if len(s.subscriptions) >= SubscriptionsMax || s.filterBytes+op.Filter.bytes() > FilterBytesMax || !t.fits(sub.bytes()) {
+		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s, reader: op.Reader}
+		if !t.admitsSubscription(sub) {
 			return Refused
 		}
 		sub.shared = t.numberOf(op.Filter)
@@ -154,7 +170,17 @@ func (t *Table) subscribe(s *Session, op *Op) Outcome {
 	if op.Filter.Group == "" && (op.Retained == RetainedAlways || op.Retained == RetainedIfNew && !existed) {
 		t.sendRetained(s.subscriptions[at])
 	}
+	if op.Filter.Group != "" && t.has(rules.MQTTSharedBacklog) {
+		t.advance(s)
+		t.welcome(s.subscriptions[at])
+	}
 	return Done
+}
+
+// admitsSubscription reports whether a new subscription is within the bounds.
+func (t *Table) admitsSubscription(sub *Subscription) bool {
+	s := sub.session
+	return len(s.subscriptions) < SubscriptionsMax && s.filterBytes+sub.Filter.bytes() <= FilterBytesMax && t.fits(sub.bytes())
 }
 
 // index accounts for a subscription that its session has got.
@@ -163,6 +189,11 @@ func (t *Table) index(sub *Subscription) {
 	t.bytes += sub.bytes()
 	sub.session.filterBytes += sub.Filter.bytes()
 	sub.session.parts += t.hashSubscription(sub)
+
+	if s := sub.session; sub.shared != 0 {
+		at, _ := findFilter(s.memberships, sub.Filter)
+		s.memberships = slices.Insert(s.memberships, at, sub)
+	}
 }
 
 // unindex undoes index.
@@ -171,6 +202,14 @@ func (t *Table) unindex(sub *Subscription) {
 	t.bytes -= sub.bytes()
 	sub.session.filterBytes -= sub.Filter.bytes()
 	sub.session.parts -= t.hashSubscription(sub)
+
+	if s := sub.session; sub.shared != 0 {
+		at, _ := findFilter(s.memberships, sub.Filter)
+		s.memberships = removeAt(s.memberships, at)
+	}
+	if r := sub.route; len(r.members) == 0 && r.backlog != nil {
+		t.retire(r.backlog)
+	}
 }
 
 // unsubscribe applies an Unsubscribe. What is queued already stays.
@@ -180,8 +219,12 @@ func (t *Table) unsubscribe(s *Session, f Filter) Outcome {
 		return NotFound
 	}
 	t.touch(s)
+	t.inheritBacklog(s.subscriptions[at])
 	t.unindex(s.subscriptions[at])
 	s.subscriptions = slices.Delete(s.subscriptions, at, at+1)
+	if f.Group != "" && t.has(rules.MQTTSharedBacklog) {
+		t.advance(s)
+	}
 	return Done
 }
 
@@ -199,6 +242,7 @@ func (t *Table) publish(from *Session, m *Message, matches []*route) {
 		stored.Expires = t.after(m.Expiry)
 	}
 	t.hold(stored.Seq) // so that no queue removes it before the others have it
+	t.setLifetime(stored.Seq, stored.Expires)
 	if keeps {
 		t.retain(string(m.Subject), stored)
 	}

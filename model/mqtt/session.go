@@ -5,6 +5,7 @@ import (
 
 	"weir/model/deadline"
 	"weir/model/effect"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -28,11 +29,14 @@ type Session struct {
 
 	// subscriptions are sorted by their filters.
 	subscriptions []*Subscription
+	// memberships are the shared ones among them, in the same order.
+	memberships []*Subscription
 	// filterBytes is the length of their filters together.
 	filterBytes int
 	// unreleased has the packet ids with which the client has published at QoS 2, until its PUBREL.
 	unreleased map[uint16]receipt
 	outbox
+	upkeep
 
 	slot     int
 	deadline timer
@@ -41,8 +45,33 @@ type Session struct {
 	// ended is set once it has given up its client id, and removed once it has given up its queue and its slot too.
 	ended, removed bool
 	// touched and dropped concern the current command.
-	touched bool
-	dropped uint64
+	touched    bool
+	dropped    uint64
+	dropReason DropReason
+}
+
+// upkeep is the state of a session that is zero before version 7.
+type upkeep struct {
+	// backlogFor is the number of the shared subscription whose backlog this is, or 0 for the session of a client.
+	backlogFor uint32
+	// leftAt is when its last connection ended, and handOverAt when other members get its deliveries. Both are 0 during a connection.
+	leftAt, handOverAt int64
+	// droppedEver counts the messages that it has lost.
+	droppedEver uint64
+	// swept is the value of enqueued after the last sweep.
+	swept uint64
+}
+
+// addSession returns a new session, which cannot be found by its client id yet.
+func (t *Table) addSession(clientID string) *Session {
+	t.serial++
+	t.stream.Changed(headSection)
+
+	s := &Session{clientID: clientID, serial: t.serial}
+	s.slot = t.sessions.add(s)
+	t.bytes += sessionBytes + len(clientID)
+	t.touch(s)
+	return s
 }
 
 func (s *Session) timer() *timer { return &s.deadline }
@@ -72,24 +101,24 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 	outcome := Resumed
 	if s == nil || s.ended {
 		outcome = Done
-		t.serial++
-		s = &Session{clientID: l.ClientID, serial: t.serial}
-		s.slot = t.sessions.add(s)
+		s = t.addSession(l.ClientID)
 		t.byClientID[s.clientID] = s
-		t.bytes += sessionBytes + len(s.clientID)
 	}
 	t.touch(s)
 	s.gateway, s.conn = g, conn
 	g.sessions[conn] = s
 	s.connections++
 	s.expiry = l.SessionExpiry
-	s.endAt = 0
+	s.endAt, s.leftAt, s.handOverAt = 0, 0, 0
 	t.setWill(s, l.Will) // a will that still waits for its delay is dropped
 	s.willDelay = l.WillDelay
 	t.schedule(s)
 	s.window, s.queueMax = l.Window, l.QueueMax
 	s.resumedAt = s.lastNumber
 	t.advance(s)
+	for _, sub := range s.memberships {
+		t.welcome(sub)
+	}
 	return outcome
 }
 
@@ -125,6 +154,14 @@ func (t *Table) detach(s *Session) {
 	if s.expiry != NeverExpires {
 		s.endAt = t.after(s.expiry)
 	}
+
+	if t.has(rules.MQTTControls) {
+		s.leftAt = t.stream.Now()
+	}
+	for _, sub := range s.memberships {
+		t.setSuspended(sub, false)
+	}
+	t.planHandOver(s)
 }
 
 // runTimers does what is due for a session.
@@ -136,16 +173,27 @@ func (t *Table) runTimers(s *Session) {
 		t.end(s)
 	case s.willAt != 0 && s.willAt <= now:
 		t.publishWill(s)
-	case s.advanceAt != 0:
+	case s.handOverAt != 0 && s.handOverAt <= now:
+		t.handOverFlight(s)
+	case s.advanceAt != 0 || t.skipAt(s) != 0:
 		t.touch(s)
 		s.advanceAt = 0
+		if t.has(rules.MQTTExpiryFrees) {
+			t.trim(s)
+		}
 		t.advance(s)
 	}
 	t.schedule(s)
 }
 
 func (t *Table) schedule(s *Session) {
-	t.sessionTimers.set(s, deadline.Earliest(deadline.Earliest(s.willAt, s.endAt), s.advanceAt), s.serial)
+	at := int64(0)
+	for _, due := range [...]int64{s.willAt, s.endAt, s.advanceAt, s.handOverAt, t.skipAt(s)} {
+		at = deadline.Earliest(at, due)
+	}
+	if at != s.deadline.at {
+		t.sessionTimers.set(s, at, s.serial)
+	}
 }
 
 // end ends a session that has no connection. Its client id is free at once, but a long queue takes further Ticks.
@@ -163,7 +211,13 @@ func (t *Table) end(s *Session) {
 		t.publishWill(s)
 	}
 	delete(t.byClientID, s.clientID)
+	t.retire(s)
+}
+
+// retire marks a session or a backlog as ended, and begins to remove it.
+func (t *Table) retire(s *Session) {
 	s.ended = true
+	s.advanceAt, s.handOverAt = 0, 0
 	t.remove(s)
 	t.schedule(s)
 }
@@ -172,7 +226,7 @@ func (t *Table) end(s *Session) {
 func (t *Table) remove(s *Session) {
 	t.touch(s)
 	t.drain(s)
-	if len(s.queue) > 0 {
+	if s.queue.length > 0 {
 		s.endAt = t.stream.Now()
 		return
 	}
@@ -214,6 +268,7 @@ func (t *Table) publishWill(s *Session) {
 	}
 	e := t.stream.Emit(effect.MQTTWill)
 	e.Subject, e.Header, e.Payload = will.Subject, will.Header, will.Payload
+	e.Changed = will.Retain && t.stream.Rules().Has(rules.MQTTImports)
 }
 
 // receipt is what a session keeps of a message that its client has published at QoS 2.
@@ -243,9 +298,8 @@ func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outc
 		return Repeated, original
 	}
 	matches := t.routes.match(m.Subject)
-	keeps := m.Retain && len(m.Payload) > 0
-	lacksRoom := (keeps || len(matches) > 0) && (full || !t.stream.HasRoom(m)) && !t.makesRoom(m)
-	if lacksRoom || !t.stream.Writable() || m.Retain && !t.mayRetain(m) || m.QoS == 2 && !t.fits(packetIDBytes) {
+	if !t.takes(m, matches, full) || m.QoS == 2 && !t.fits(packetIDBytes) {
+		t.supersede(m)
 		if op.CloseIfRefused {
 			t.disconnect(s)
 		}
@@ -258,6 +312,13 @@ func (t *Table) publishFrom(s *Session, op *Op, token uint64, full bool) (_ Outc
 	}
 	t.publish(s, m, matches)
 	return Done, 0
+}
+
+// takes reports whether the limits admit a message for its matches. full is as in Batch.
+func (t *Table) takes(m *Message, matches []*route, full bool) bool {
+	keeps := m.Retain && len(m.Payload) > 0
+	lacksRoom := (keeps || len(matches) > 0) && (full || !t.stream.HasRoom(m)) && !t.makesRoom(m)
+	return !lacksRoom && t.stream.Writable() && (!m.Retain || t.mayRetain(m))
 }
 
 func (t *Table) addPacketID(s *Session, id uint16, r receipt) {

@@ -1,6 +1,9 @@
 package mqtt
 
-import "weir/model/cost"
+import (
+	"weir/model/cost"
+	"weir/model/rules"
+)
 
 // A message that is queued for a member of a shared subscription carries the number of that subscription. So it can go to another member
 // even when the first has unsubscribed.
@@ -45,10 +48,10 @@ func (r *route) choose() (best *Subscription, examined int) {
 	for i := range r.members {
 		sub := r.members[(start+i)%len(r.members)]
 		s := sub.session
-		if s.gateway != nil && len(s.queue) == 0 && s.admits(sub.Options.QoS) {
+		if sub.present() && s.queue.length == 0 && s.admits(sub.Options.QoS) {
 			return sub, i + 1
 		}
-		if best == nil || s.gateway != nil && (best.session.gateway == nil || len(s.queue) < len(best.session.queue)) {
+		if best == nil || sub.present() && (!best.present() || s.queue.length < best.session.queue.length) {
 			best = sub
 		}
 	}
@@ -70,6 +73,10 @@ func (t *Table) share(r *route, m Queued) {
 	r.last = sub
 	m.shared = sub.shared
 	m.round = 0
+	if t.has(rules.MQTTSharedBacklog) {
+		t.addToBacklog(r, sub, m)
+		return
+	}
 	t.forward(sub, m)
 }
 
@@ -87,11 +94,11 @@ const (
 )
 
 // passOn gives a message that a session has declined to the next member, if it was queued for a shared subscription. The table knows no
-// permissions, so it tries one member after another. After both rounds nobody may have the message, and it is dropped.
-func (t *Table) passOn(from *Session, m Queued) {
+// permissions, so it tries one member after another. After both rounds nobody may have the message, and it reports false.
+func (t *Table) passOn(from *Session, m Queued) bool {
 	r := t.routes.byShared[m.shared]
 	if r == nil {
-		return
+		return false
 	}
 	rest := r.members
 	if m.round != 0 {
@@ -100,11 +107,12 @@ func (t *Table) passOn(from *Session, m Queued) {
 	for m.round = max(m.round, roundOfConnected); m.round <= roundOfAll; m.round++ {
 		for _, sub := range rest {
 			t.work += cost.Examine
-			if s := sub.session; s != from && (s.gateway != nil || m.round == roundOfAll) {
+			if sub.session != from && !sub.suspended && (sub.present() || m.round == roundOfAll) {
 				t.forward(sub, m)
-				return
+				return true
 			}
 		}
 		rest = r.members
 	}
+	return false
 }

@@ -10,9 +10,16 @@
 //	session.go     connections, takeovers, wills, expiry
 //	routes.go      subscriptions, and the way of a message to them
 //	shared.go      which member of a shared subscription gets a message
-//	queue.go       what waits for a session, and what is in flight
+//	backlog.go     what waits for a shared subscription
+//	queue.go       what waits for a session, and what is in flight; packed.go encodes it
+//	withhold.go    deliveries that a connection may not read
+//	held.go        how long a message stays in the stream
+//	evict.go       who pays when storage is short
+//	control.go     changes by the leader and by operators; list.go is what they see
+//	archive.go     backups
 //	retained.go    retained messages
-//	checkpoint.go  sections and digest
+//	import.go      messages from other accounts and systems
+//	checkpoint.go  sections and digest; load.go reads them
 package mqtt
 
 import (
@@ -21,14 +28,21 @@ import (
 	"time"
 
 	"weir/model/cost"
+	"weir/model/deadline"
 	"weir/model/effect"
+	"weir/model/rules"
 	"weir/model/subject"
 )
+
+// StreamName is the name of the stream that holds the sessions of an account.
+const StreamName = "$MQTT_weir"
 
 // Stream is the state machine that a Table is a part of.
 type Stream interface {
 	// Now returns the time of the entry being applied, in Unix nanoseconds.
 	Now() int64
+	// Rules returns the version of the rules in force.
+	Rules() rules.Version
 	// Emit adds an effect. The pointer is valid until the next is added.
 	Emit(kind effect.Kind) *effect.Effect
 	// Writable reports whether Store may be called. Store adds a message and returns its sequence.
@@ -39,6 +53,10 @@ type Stream interface {
 	// Size returns the bytes of a stored message, and false if it is gone: an operator may remove any. Remove removes it, if it is there.
 	Size(seq uint64) (int, bool)
 	Remove(seq uint64)
+	// Footprint returns what a message counts towards storage limits, or 0 if it is gone.
+	Footprint(seq uint64) int
+	// HasSubject reports whether a message is stored and has a subject.
+	HasSubject(seq uint64, to []byte) bool
 	// Changed notes that a section of the checkpoint has changed.
 	Changed(section uint64)
 }
@@ -70,21 +88,26 @@ type Table struct {
 	gateways   []*Gateway // ascending by server
 	sessions   slots[Session]
 	retained   slots[retained]
+	lifetimes  slots[lifetime]
+	limits     Limits
+	// restoredRecords counts the records of an archive that have been applied.
+	restoredRecords uint64
 
 	// The following is derived from the above.
 
 	byClientID map[string]*Session
 	routes     routes
 	byTopic    subject.Tree[*retained]
-	// holders counts the queues, and the retained entry, that refer to each stored message.
-	holders        map[uint64]uint32
+	// held has the stored messages by their sequences.
+	held           map[uint64]held
+	removalTimers  timers[*lifetime]
 	sessionTimers  timers[*Session]
 	retainedTimers timers[*retained]
 	bytes, queued  int
 	// sum adds up the hashes of the sessions and of the retained messages.
 	sum uint64
-	// loaded are the sections with runs of queues, until Restored.
-	loaded map[uint64][]Queued
+	// loading is set from the first section of a checkpoint until Restored.
+	loading *loading
 
 	// touched are the sessions that the current command has changed, and work is what it has cost.
 	touched []*Session
@@ -99,9 +122,11 @@ type Table struct {
 func New(stream Stream) *Table {
 	return &Table{
 		stream: stream, bytesMax: StateBytesMax, queuedMax: QueuedMax, stepsMax: stepsPerCommand, run: queuedPerSection,
-		byClientID: map[string]*Session{}, routes: newRoutes(), holders: map[uint64]uint32{},
+		byClientID: map[string]*Session{}, routes: newRoutes(), held: map[uint64]held{},
 	}
 }
+
+func (t *Table) has(change rules.Change) bool { return t.stream.Rules().Has(change) }
 
 // Stats counts what a table holds.
 type Stats struct {
@@ -126,7 +151,7 @@ func (t *Table) Estimate(op *Op) cost.Work {
 	const few = 16
 	receivers := 0
 	switch {
-	case op.Kind == Publish && t.routes.subscriptions > few:
+	case (op.Kind == Publish || op.Kind == Import) && t.routes.subscriptions > few:
 		for _, r := range t.routes.match(op.Message.Subject) {
 			receivers += len(r.members)
 		}
@@ -150,11 +175,11 @@ func (t *Table) spent() bool { return t.steps >= t.stepsMax }
 
 // Deadline returns when Tick has something to do, in Unix nanoseconds, or 0.
 func (t *Table) Deadline() int64 {
-	sessions, messages := t.sessionTimers.next(), t.retainedTimers.next()
-	if sessions == 0 || messages != 0 && messages < sessions {
-		return messages
+	at := deadline.Earliest(t.sessionTimers.next(), t.retainedTimers.next())
+	if t.has(rules.MQTTExpiryFrees) {
+		at = deadline.Earliest(at, t.removalTimers.next())
 	}
-	return sessions
+	return at
 }
 
 // Tick publishes the wills, and ends the sessions and retained messages, that are due. It returns the work done.
@@ -162,6 +187,9 @@ func (t *Table) Tick() cost.Work {
 	t.runDueTimers()
 	for n := 0; n < timersMax && t.retainedTimers.due(t.stream.Now()); n++ {
 		t.dropRetained(t.retainedTimers.first())
+	}
+	if t.has(rules.MQTTExpiryFrees) {
+		t.removeExpired()
 	}
 	return t.endCommand()
 }
@@ -183,17 +211,20 @@ func (t *Table) touch(s *Session) {
 
 // endCommand brings the digest and the checkpoint up to date with what a command has changed, reports that, and returns its cost.
 func (t *Table) endCommand() cost.Work {
+	noted := uint64(headSection)
 	for _, s := range t.touched {
 		s.touched = false
+		if s.dropped > 0 {
+			t.reportDrops(s)
+		}
+		t.schedule(s) // another message may be the first of its queue
 		t.rehash(s)
-		t.stream.Changed(sessionSection(s.slot))
+		if section := sessionSection(s.slot); section != noted {
+			t.stream.Changed(section)
+			noted = section
+		}
 		if s.gateway != nil {
 			s.wake()
-		}
-		if s.dropped > 0 {
-			e := t.stream.Emit(effect.MQTTDropped)
-			e.Name, e.Count = s.clientID, s.dropped
-			s.dropped = 0
 		}
 	}
 	for _, g := range t.gateways {
@@ -205,6 +236,19 @@ func (t *Table) endCommand() cost.Work {
 	t.work = 0
 	t.steps = 0
 	return work
+}
+
+func (t *Table) reportDrops(s *Session) {
+	e := t.stream.Emit(effect.MQTTDropped)
+	e.Name, e.Count = s.clientID, s.dropped
+	if t.has(rules.MQTTControls) {
+		s.droppedEver += s.dropped
+		e.Reason, e.Seq = string(s.dropReason), s.droppedEver
+	}
+	if r := t.routes.byShared[s.backlogFor]; r != nil {
+		e.Payload = r.filter.Append(nil)
+	}
+	s.dropped = 0
 }
 
 // report emits what the command has changed for a gateway.
@@ -233,21 +277,6 @@ func (s *Session) wake() {
 
 // fits reports whether the state may grow by so many bytes.
 func (t *Table) fits(bytes int) bool { return t.bytes+bytes <= t.bytesMax }
-
-// hold adds a holder of a stored message.
-func (t *Table) hold(seq uint64) { t.holders[seq]++ }
-
-// release takes a holder from a stored message, and removes the message with the last one.
-func (t *Table) release(seq uint64) {
-	t.steps++
-	if n := t.holders[seq]; n > 1 {
-		t.holders[seq] = n - 1
-		return
-	}
-	delete(t.holders, seq)
-	t.stream.Remove(seq)
-	t.work += cost.RemoveMessage
-}
 
 // after returns the time so many seconds after the current entry.
 func (t *Table) after(seconds uint32) int64 {

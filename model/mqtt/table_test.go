@@ -13,12 +13,16 @@ import (
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/fields"
+	"weir/model/rules"
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 )
 
 // fixture is a table in a stream that only remembers sizes, with an incremental checkpoint.
 type fixture struct {
 	*Table
+	version  rules.Version
+	subjects map[uint64]string
 	now      int64
 	last     uint64
 	sizes    map[uint64]int
@@ -31,19 +35,24 @@ type fixture struct {
 
 func newFixture() *fixture {
 	f := &fixture{now: 1, sizes: map[uint64]int{}, changed: map[uint64]bool{}, sections: map[uint64][]byte{}}
+	f.version, f.subjects = rules.Latest, map[uint64]string{}
 	f.Table = New(f)
 	return f
 }
 
-func (f *fixture) Now() int64                           { return f.now }
-func (f *fixture) Emit(kind effect.Kind) *effect.Effect { return f.effects.Add(kind) }
-func (f *fixture) Writable() bool                       { return true }
-func (f *fixture) HasRoom(*Message) bool                { return true }
-func (f *fixture) Remove(seq uint64)                    { delete(f.sizes, seq) }
-func (f *fixture) Changed(section uint64)               { f.changed[section] = true }
+func (f *fixture) Now() int64                            { return f.now }
+func (f *fixture) Emit(kind effect.Kind) *effect.Effect  { return f.effects.Add(kind) }
+func (f *fixture) Rules() rules.Version                  { return f.version }
+func (f *fixture) Footprint(seq uint64) int              { return f.sizes[seq] }
+func (f *fixture) HasSubject(seq uint64, to []byte) bool { return f.subjects[seq] == string(to) }
+func (f *fixture) Writable() bool                        { return true }
+func (f *fixture) HasRoom(*Message) bool                 { return true }
+func (f *fixture) Remove(seq uint64)                     { delete(f.sizes, seq) }
+func (f *fixture) Changed(section uint64)                { f.changed[section] = true }
 
 func (f *fixture) Store(m *Message) uint64 {
 	f.last++
+	f.subjects[f.last] = string(m.Subject)
 	f.sizes[f.last] = len(m.Payload)
 	return f.last
 }
@@ -51,6 +60,10 @@ func (f *fixture) Store(m *Message) uint64 {
 func (f *fixture) Size(seq uint64) (int, bool) {
 	size, stored := f.sizes[seq]
 	return size, stored
+}
+
+func (f *fixture) queueOf(clientID string) []Queued {
+	return slices.Collect(f.byClientID[clientID].queue.all)
 }
 
 // reload saves the sections that have changed, and replaces the table by what the checkpoint holds.
@@ -72,7 +85,7 @@ func (f *fixture) reload(t rapid.TB) {
 	loaded.bytesMax, loaded.queuedMax, loaded.stepsMax, loaded.run = f.bytesMax, f.queuedMax, f.stepsMax, f.run
 	for section, data := range f.sections {
 		r := fields.NewReader(data)
-		loaded.ReadSection(&r, section)
+		loaded.ReadSection(&r, section, f.has(rules.MQTTPackedQueues))
 		if !r.Done() {
 			t.Fatalf("section %x is malformed", section)
 		}
@@ -119,6 +132,7 @@ func drawMessage(t *rapid.T) Message {
 
 func drawOp(t *rapid.T) Op {
 	kinds := []OpKind{Connect, Connect, Subscribe, Subscribe, Publish, Publish, Publish, Disconnect, Unsubscribe, Release, Ack, Received, Complete, Discard, Decline}
+	kinds = append(kinds, Withhold, Suspend)
 	op := Op{Kind: rapid.SampledFrom(kinds).Draw(t, "kind"), Conn: ident.Conn(rapid.IntRange(1, 2).Draw(t, "conn"))}
 	expiries := rapid.SampledFrom([]uint32{0, 2, NeverExpires})
 	switch op.Kind {
@@ -132,7 +146,11 @@ func drawOp(t *rapid.T) Op {
 		}
 	case Disconnect:
 		op.SessionExpiry, op.DiscardWill = expiries.Draw(t, "expiry"), rapid.Bool().Draw(t, "discard")
-	case Subscribe, Unsubscribe:
+	case Withhold:
+		op.Message, op.PacketID = drawMessage(t), rapid.Uint16Range(1, 4).Draw(t, "packet")
+		op.Reader.Permissions = rapid.Uint32Range(0, 1).Draw(t, "reader")
+	case Subscribe, Unsubscribe, Suspend:
+		op.Reader.Permissions = rapid.Uint32Range(0, 1).Draw(t, "reader")
 		op.Filter = Filter{
 			Pattern: rapid.SampledFrom([]string{">", "a.>", "*.b"}).Draw(t, "pattern"), Group: rapid.SampledFrom([]string{"", "g"}).Draw(t, "group"),
 		}
@@ -157,9 +175,11 @@ func TestReplicasAgree(t *testing.T) {
 		stepsMax, run := rapid.SampledFrom([]int{1, 3, stepsPerCommand}).Draw(t, "steps"), rapid.Uint64Range(1, 3).Draw(t, "run")
 		for _, f := range both {
 			f.bytesMax, f.queuedMax, f.stepsMax, f.run = bytesMax, 6, stepsMax, run
+			f.version = rules.V6
 		}
+		upgradeAt := rapid.IntRange(0, 60).Draw(t, "upgrade")
 		batches := []Batch{{Server: 1, First: 1}, {Server: 2, First: 1}}
-		for range 60 {
+		for round := range 60 {
 			b := &batches[rapid.IntRange(0, 1).Draw(t, "gateway")]
 			var ops []byte
 			count := 0
@@ -177,9 +197,16 @@ func TestReplicasAgree(t *testing.T) {
 			b.Full = rapid.IntRange(0, 9).Draw(t, "full") == 9
 			header, elapsed := b.Append(nil), rapid.SampledFrom([]time.Duration{0, 0, time.Second}).Draw(t, "elapsed")
 			ticks := rapid.Bool().Draw(t, "tick")
+			control := drawControl(t, plain)
 			for _, f := range both {
 				f.effects.Reset()
 				f.now += int64(elapsed)
+				if round == upgradeAt {
+					f.upgrade()
+				}
+				if control != nil && round >= upgradeAt {
+					f.Control(control)
+				}
 				if ticks {
 					f.Tick()
 				}
@@ -201,6 +228,7 @@ func TestReplicasAgree(t *testing.T) {
 				*b = Batch{Server: b.Server, Epoch: b.Epoch + 1, First: 1}
 			}
 		}
+		checkArchive(t, shaken)
 		checkLeavesNothing(t, shaken)
 	})
 }
@@ -209,17 +237,24 @@ func checkEqual(t *rapid.T, a, b *fixture) {
 	if a.Digest() != b.Digest() || a.Stats() != b.Stats() || a.Deadline() != b.Deadline() || a.bytes != b.bytes {
 		t.Fatalf("the tables differ: %+v and %+v", a.Stats(), b.Stats())
 	}
-	if !maps.Equal(a.holders, b.holders) || !maps.Equal(a.sizes, b.sizes) {
-		t.Fatalf("the holders differ: %v and %v", a.holders, b.holders)
+	same := func(a, b held) bool { return a.holders == b.holders && a.expires() == b.expires() }
+	if !maps.EqualFunc(a.held, b.held, same) || !maps.Equal(a.sizes, b.sizes) {
+		t.Fatalf("the holders differ: %v and %v", a.held, b.held)
 	}
-	if held, stored := slices.Sorted(maps.Keys(a.holders)), slices.Sorted(maps.Keys(a.sizes)); !slices.Equal(held, stored) {
-		t.Fatalf("the messages %v are held, and %v stored", held, stored)
+	needed := slices.DeleteFunc(slices.Sorted(maps.Keys(a.held)), func(seq uint64) bool {
+		l := a.held[seq].life
+		return l != nil && l.removal.at == 0 && l.inFlight == 0
+	})
+	if stored := slices.Sorted(maps.Keys(a.sizes)); !slices.Equal(needed, stored) {
+		t.Fatalf("the messages %v are held, and %v stored", needed, stored)
 	}
 	for _, s := range a.byClientID {
 		if s.unacked > int(s.window) && !slices.ContainsFunc(s.flight, func(d Delivery) bool { return d.Received }) || s.gateway == nil && s.offered > 0 {
 			t.Fatalf("session %q has %d unacknowledged deliveries in a window of %d", s.clientID, s.unacked, s.window)
 		}
-		if s.gateway != nil && len(s.queue) > 0 && s.offered == len(s.flight) && s.admits(s.queue[0].QoS) && s.advanceAt == 0 {
+		source, _ := s.nextSource()
+		hasRoom := source != nil && s.admits(1) || source == s && len(s.memberships) == 0 && s.admits(s.queue.first.QoS)
+		if s.gateway != nil && hasRoom && s.offered == len(s.flight) && s.advanceAt == 0 {
 			t.Fatalf("a message waits for session %q, which has room", s.clientID)
 		}
 	}
@@ -254,6 +289,7 @@ func TestOperationsAfterAGapEndTheEpoch(t *testing.T) {
 
 func TestAPacketIDIsNotReusedWhileItIsInFlight(t *testing.T) {
 	f := newFixture()
+	f.version = rules.V6 // later ones skip it
 	f.do(connectOp(1, "a"), subscribeOp(1, "t"), publishOp(1, "t", 1, 0))
 	for number := uint64(2); number <= packetIDs; number++ {
 		f.do(publishOp(1, "t", 1, 0), Op{Kind: Ack, Conn: 1, PacketID: PacketID(number)})
@@ -289,7 +325,7 @@ func TestTheWindowIsBounded(t *testing.T) {
 
 func TestOnlyLongQueuesLoseMessagesAtTheBoundOfTheAccount(t *testing.T) {
 	f := newFixture()
-	f.queuedMax = 30
+	f.queuedMax, f.version = 30, rules.V6
 	for i, name := range []string{"long", "short"} {
 		conn := ident.Conn(i + 1)
 		f.do(connectOp(conn, name), subscribeOp(conn, name), Op{Kind: Disconnect, Conn: conn, SessionExpiry: NeverExpires})
@@ -300,7 +336,7 @@ func TestOnlyLongQueuesLoseMessagesAtTheBoundOfTheAccount(t *testing.T) {
 		t.Fatalf("the loss of two messages is not reported: %+v", f.effects.Effects)
 	}
 	f.do(slices.Repeat([]Op{publishOp(3, "short", 1, 1)}, 10)...)
-	if long, short := f.byClientID["long"].queue, f.byClientID["short"].queue; len(long) != 30 || long[0].Seq != 3 || len(short) != 10 {
+	if long, short := f.queueOf("long"), f.queueOf("short"); len(long) != 30 || long[0].Seq != 3 || len(short) != 10 {
 		t.Fatalf("the queues have %d messages from %d on, and %d", len(long), long[0].Seq, len(short))
 	}
 }
@@ -422,7 +458,7 @@ func TestAConnectLeavesManyExpiredMessagesToTicks(t *testing.T) {
 	f.now += int64(time.Second)
 	f.do(connectOp(1, "a"))
 	ticks := f.tickOut(t)
-	if offered := f.Gateway(1).Session(1).Offered(0); ticks != 2 || len(offered) != 1 || offered[0].Seq != f.last {
+	if offered := f.Gateway(1).Session(1).Offered(0); ticks == 0 || len(offered) != 1 || offered[0].Seq != f.last {
 		t.Fatalf("after %d Ticks %+v are offered", ticks, offered)
 	}
 }
@@ -443,7 +479,7 @@ func TestACheckpointWritesLittleOfALongQueueAgain(t *testing.T) {
 	}
 	digest := f.Digest()
 	f.reload(t)
-	if f.Digest() != digest || !slices.IsSortedFunc(f.byClientID["a"].queue, func(a, b Queued) int { return int(a.Seq) - int(b.Seq) }) {
+	if f.Digest() != digest || !slices.IsSortedFunc(f.queueOf("a"), func(a, b Queued) int { return int(a.Seq) - int(b.Seq) }) {
 		t.Error("the checkpoint has another queue")
 	}
 }
@@ -480,7 +516,7 @@ func FuzzSections(f *testing.F) {
 	}
 	f.Fuzz(func(_ *testing.T, section uint64, data []byte) {
 		table, r := newFixture(), fields.NewReader(data)
-		table.ReadSection(&r, section)
+		table.ReadSection(&r, section, true)
 		if r.Done() {
 			table.Restored()
 		}

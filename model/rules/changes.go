@@ -160,3 +160,84 @@ const (
 	// them. Before, they stayed whole until the next checkpoint.
 	BlocksHollowed Change = 6
 )
+
+// Version 7.
+const (
+	// RelayProbes: a server that forwards publishes asks the leader when its log has room for more. Before, the leader refused the excess.
+	RelayProbes Change = 7
+
+	// PublishNamesTerm: a forwarded publish names a term, and a leader of a later term returns it. Before, a server that led again could
+	// store a delayed publish behind later ones.
+	PublishNamesTerm Change = 7
+
+	// LeadersResign: a Lead frame with the term 0 says that its sender leads the group no more. Before, only a higher term ended a claim.
+	LeadersResign Change = 7
+
+	// ClockCorrections: the command SetClockBack exists, timestamps can go back, and a late NAK with a delay counts as the last activity of its
+	// delivery. A stream or catalog that had once seen a clock that was ahead stayed ahead.
+	ClockCorrections Change = 7
+
+	// MQTTOrder: the leader of MQTT sessions and their gateways exchange positions of the stream, a Connect can yield to a connection with
+	// a will, and a retained message at QoS 0 that is refused removes the older one. Messages at QoS 0 could overtake those in the log.
+	MQTTOrder Change = 7
+
+	// SourcesKeepHistory: a stream records which messages each source has taken, and how many of its own came from an archive. FollowSource
+	// and the frames of copies carry that. Before, an updated source and one whose origin was restored could copy messages again.
+	SourcesKeepHistory Change = 7
+
+	// MQTTImports: the MQTT operation Import exists, and a routed message can name its audience. MQTT messages of other accounts and
+	// from leaf connections were neither queued nor retained.
+	MQTTImports Change = 7
+
+	// MQTTPackedQueues: checkpoints hold the queues of MQTT sessions packed, and an account may queue 64 times as many messages.
+	MQTTPackedQueues Change = 7
+
+	// MQTTExpiryFrees: a Tick removes an MQTT message that has expired. It stayed until its turn had come in each queue.
+	MQTTExpiryFrees Change = 7
+
+	// MQTTControls: the command MQTTControl exists, and a session records when it was left and how much it has lost. At max_bytes the
+	// stream of the sessions refuses a message under either discard policy. Under "old" it removed any, retained ones too.
+	MQTTControls Change = 7
+
+	// MQTTSharedBacklog: the messages of a shared subscription wait in one queue, and an absent member hands over its deliveries at QoS 1.
+	// Each message stayed with the member that was chosen when it was published.
+	MQTTSharedBacklog Change = 7
+
+	// MQTTSkipsPacketIDs: a delivery skips a packet id that is still in use. It waited for it.
+	MQTTSkipsPacketIDs Change = 7
+
+	// MQTTWithholds: a session keeps the messages and shared subscriptions that its connection may not have. They were dropped.
+	MQTTWithholds Change = 7
+
+	// LocalConsumers: the command SeekConsumer exists, and the checkpoint of a consumer says whether a leader may have delivered beyond its
+	// position. Before, every delivery went through the log.
+	LocalConsumers Change = 7
+
+	// ForwardNamesConn: a forwarded publish or request names the connection of its client. Before, that field was always 1.
+	ForwardNamesConn Change = 7
+
+	// SparseLastBlock: the last message block of a stream can list its sequences. Before, only a sealed one could, so a wide gap ended it.
+	SparseLastBlock Change = 7
+
+	// SparseRows: a checkpoint lists the rows of a page with few messages. Before, it had a row for each missing sequence too.
+	SparseRows Change = 7
+
+	// ErasureHidesLastID: erasing the last message of a stream leaves only a hash of its ID. The ID stayed until the next message.
+	ErasureHidesLastID Change = 7
+
+	// RouteLanes: the pieces of several frames may alternate on a route, told apart by their token. Before, one frame was joined at a time.
+	RouteLanes Change = 7
+
+	// LogPositions: servers tell each other how far their logs have got. A server on an old volume could not know that it was behind.
+	LogPositions Change = 7
+
+	// VolumesReturn: a server that was replaced by one of its name can register again, PlaceStream can shelve its streams until then, and
+	// two members can exchange their names. Such registrations were refused.
+	VolumesReturn Change = 7
+
+	// TickHasHorizon: a Tick can name a time beyond which the timers of consumers do not run. They ran to the time of its entry.
+	TickHasHorizon Change = 7
+
+	// FollowNamesSize: the request of a mirror or source says how large the response may be. It was 256 KiB, however thin the route.
+	FollowNamesSize Change = 7
+)

@@ -15,6 +15,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/model/schedule"
 	"weir/model/stream"
@@ -22,7 +23,8 @@ import (
 )
 
 const (
-	recordingsPerVersion = 40
+	recordingsPerVersion = 50
+	firstMQTTRecording   = 40
 	entriesPerRecording  = 120
 )
 
@@ -88,11 +90,17 @@ type generator struct {
 	// config is the stream's latest configuration, and consumers are those of its consumers as they were requested.
 	config    []byte
 	consumers map[string]object
+	// mqttBatches has the next batch of each server, if the stream holds MQTT sessions.
+	mqttBatches []mqtt.Batch
 }
 
-// generate records a random log of a version: every fifth of the catalog, the others of a stream.
+// generate records a random log of a version: every fifth of the catalog, the others of a stream, and the last ones of MQTT sessions.
 func generate(t *testing.T, seed uint64, v rules.Version, r release) *recording {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(v))), version: v, release: r, now: 1e18, consumers: map[string]object{}}
+	if seed >= firstMQTTRecording {
+		g.mqttBatches = []mqtt.Batch{{Server: 1, Epoch: 1, First: 1}, {Server: 2, Epoch: 1, First: 1}}
+		g.config = r.Stream([]byte(`{"name":"S"}`), nil)
+	}
 	for seed%5 != 0 && g.config == nil {
 		g.config = g.firstConfig()
 	}
@@ -199,6 +207,9 @@ func (g *generator) changeConfig(o object) {
 
 // streamCommand returns a command, or none if the one that it drew is not possible.
 func (g *generator) streamCommand() command.Command {
+	if g.mqttBatches != nil {
+		return g.mqttCommand()
+	}
 	if g.stream.Config().Restoring() {
 		return g.restoreCommand()
 	}

@@ -23,12 +23,15 @@ const (
 	V3 Version = 3 // 30edbe4f
 	V4 Version = 4 // 0b0a71bf
 	V5 Version = 5 // 08de537e
-	V6 Version = 6
+	V6 Version = 6 // 160f34e2
+	V7 Version = 7
 
 	// Base is in force in a log until an entry raises it. It is the oldest version that this server writes or speaks.
 	Base = V5
+	// Previous is the newest version that the previous release knows.
+	Previous = V6
 	// Latest is the newest version that this server knows.
-	Latest = V6
+	Latest = V7
 )
 
 // Change is a change of behaviour. Its value is the version that introduced it.

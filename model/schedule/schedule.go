@@ -94,7 +94,7 @@ func Nanos(t time.Time) int64 {
 func Of(hdr []byte) (t Timing, scheduled bool, err error) {
 	var zone *time.Location
 	if name := header.Get(hdr, header.ScheduleTimeZone); name != nil {
-		if zone = loadZone(string(name)); zone == nil {
+		if zone = LoadZone(string(name)); zone == nil {
 			return t, true, ErrZone
 		}
 	}

@@ -32,7 +32,7 @@ func TestNextTimes(t *testing.T) {
 	} {
 		var zone *time.Location
 		if c.zone != "" {
-			zone = loadZone(c.zone)
+			zone = LoadZone(c.zone)
 		}
 		timing, ok := Parse(c.pattern, zone)
 		if !ok {
@@ -51,7 +51,7 @@ func TestTimesAroundChangesOfTheClock(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	zones := []string{"Europe/Berlin", "Australia/Lord_Howe", "Antarctica/Troll", "Africa/Cairo", "America/Havana", "Asia/Kathmandu"}
 	for range 300 {
-		zone := loadZone(zones[random.IntN(len(zones))])
+		zone := LoadZone(zones[random.IntN(len(zones))])
 		pattern := fmt.Sprintf("0 %d,%d %d,%d * * *", random.IntN(60), random.IntN(60), random.IntN(5), random.IntN(24))
 		c, ok := parseCron(pattern, zone)
 		if !ok {
@@ -71,7 +71,7 @@ func TestTimesAroundChangesOfTheClock(t *testing.T) {
 
 // TestDayThatWasLeftOut asks for a day that did not exist in Samoa in 2011.
 func TestDayThatWasLeftOut(t *testing.T) {
-	zone := loadZone("Pacific/Apia")
+	zone := LoadZone("Pacific/Apia")
 	timing, _ := Parse("0 0 0 30 12 *", zone)
 	from := time.Date(2011, 12, 29, 12, 0, 0, 0, zone).UnixNano()
 	if next, ok := timing.Next(from, from); !ok || next.Year() != 2012 {

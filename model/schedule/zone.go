@@ -45,8 +45,8 @@ func openZones() map[string]*zip.File {
 // KnownZone reports whether there is a time zone with the name. It costs less than loading it.
 func KnownZone(name []byte) bool { return string(name) == "UTC" || zones[string(name)] != nil }
 
-// loadZone returns the time zone with an IANA name, nil when there is none.
-func loadZone(name string) *time.Location {
+// LoadZone returns the time zone with an IANA name, nil when there is none.
+func LoadZone(name string) *time.Location {
 	if name == "UTC" {
 		return time.UTC
 	}

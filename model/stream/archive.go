@@ -27,7 +27,7 @@ func (m *Machine) restoreMessage(c *command.Command) {
 	case c.Origin.After != m.index.Last():
 		m.entry.Reject(jsapi.CodeStreamSequenceNotMatch.Err())
 	case len(c.Subject) == 0:
-		m.index.Skip(c.Origin.Seq, max(c.Origin.Time, m.index.LastTime()))
+		m.index.Skip(c.Origin.Seq, m.writer.stamp(c.Origin.Time))
 		if m.index.Len() == 0 { // the first sequence has moved
 			m.consumers.Purged()
 		}
@@ -48,21 +48,22 @@ func (m *Machine) storeArchived(c *command.Command) {
 	m.writer.storeAt(&p, c.Origin.Seq, c.Origin.Time)
 
 	// An archive holds neither the duplicate window nor, necessarily, the positions in sources. Both are derived from the headers.
-	stored := min(m.index.LastTime(), m.clock)
+	stored := min(m.index.EffectiveLastTime(), m.clock)
 	if len(p.Fields.MsgID) > 0 && m.clock-stored < int64(m.config.DuplicateWindow) && !m.window.Full(m.clock, 0) {
 		m.window.Insert(dedup.KeyOf(p.Fields.MsgID), c.Origin.Seq, stored)
 	}
 	if name, seq, ok := header.ParseSource(p.Fields.StreamSource); ok && seq <= SeqMax {
-		m.resumeSource(name, seq, 0)
+		m.resumeSource(name, seq, 0, nil)
 	}
 }
 
 // resumeSource records a position that the archive names for a source. It can be lower than an earlier one, if the source was recreated.
-func (m *Machine) resumeSource(name []byte, through uint64, time int64) {
+func (m *Machine) resumeSource(name []byte, through uint64, time int64, history []byte) {
 	if !m.Version().Has(rules.RestoreSetsPositions) {
 		earlier, _ := m.sources.Get(name)
 		through = max(through, earlier.Through)
 	}
 	m.sources.Resume(name, through, m.Version())
 	m.noteSourceTime(name, time)
+	m.sources.ResumeHistory(name, history)
 }

@@ -14,6 +14,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream/internal/admit"
 	"weir/sim/plants"
+	_ "weir/spec/testseed"
 )
 
 // TestStreamComesBackFromItsArchive checks that a restored backup has the original's messages and consumer positions.

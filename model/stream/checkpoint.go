@@ -65,7 +65,7 @@ func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
 	case section.Consumer:
 		dst, exists = m.consumers.AppendSection(dst, section.Chunk(id))
 	case section.Sources:
-		dst, exists = m.sources.AppendSection(dst)
+		dst, exists = m.sources.AppendSection(dst, m.version)
 	case section.FastBatches:
 		dst, exists = m.fast.AppendSection(dst)
 	case section.MQTT:
@@ -86,7 +86,11 @@ func layoutOf(id uint64, version rules.Version) byte {
 	switch kind := section.Kind(id); {
 	case id == section.Head && version.Has(rules.VersionInState):
 		return section.VersionRules
+	case kind == section.Rows && version.Has(rules.SparseRows):
+		return section.VersionSparse
 	case (kind == section.Rows || kind == section.Live) && version.Has(rules.PackedIndex):
+		return section.VersionPacked
+	case kind == section.MQTT && version.Has(rules.MQTTPackedQueues):
 		return section.VersionPacked
 	default:
 		return section.Version
@@ -112,6 +116,9 @@ func (m *Machine) appendHead(dst []byte) []byte {
 	if m.version.Has(rules.SequenceEpochs) {
 		dst = m.epoch.append(dst)
 	}
+	if m.version.Has(rules.ClockCorrections) {
+		dst = m.index.AppendSetbacks(m.probation.append(dst))
+	}
 	return binary.LittleEndian.AppendUint64(dst, m.Digest())
 }
 
@@ -132,6 +139,10 @@ func (m *Machine) KeepSections() { m.loading.Keep = true }
 // messages against each of these, which is most of its work.
 func (m *Machine) TrustSummaries() { m.loading.Trust = true }
 
+// SweepsDependOnLoading reports whether the machine has applied an entry from before rules.SweepGoesByFilters for which one that loaded an
+// earlier checkpoint, or none, may have queued a longer sweep. Their digests then differ until that sweep has ended.
+func (m *Machine) SweepsDependOnLoading() bool { return m.consumers.Views.LoadingMattered }
+
 // RestoreSection decodes a section into a machine that has applied nothing. Sections may arrive in any order, and Restored must follow
 // the last. data is not retained, but see KeepSections. After an error the machine is unusable.
 func (m *Machine) RestoreSection(id uint64, data []byte) error {
@@ -143,7 +154,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	}
 	r := fields.NewReader(data)
 	version := r.Byte()
-	known := version >= section.VersionFirst && version <= section.Version || version == layoutOf(id, rules.Latest)
+	common := version >= section.VersionFirst && version <= section.Version
+	known := common || version == layoutOf(id, rules.V6) || version == layoutOf(id, rules.Latest)
 	if !known {
 		return fmt.Errorf("%w: section %#x has the unknown version %d", ErrMalformed, id, version)
 	}
@@ -157,7 +169,7 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 	case id == section.FastBatches && m.fast.Len() == 0:
 		m.fast.ReadSection(&r)
 	case kind == section.MQTT:
-		m.sessionTable().ReadSection(&r, section.Chunk(id))
+		m.sessionTable().ReadSection(&r, section.Chunk(id), version >= section.VersionPacked)
 	case kind == section.Dedup:
 		m.loader.window.ReadSection(&r, section.Chunk(id))
 	case kind == section.Consumer:
@@ -209,6 +221,10 @@ func (m *Machine) readHead(r *fields.Reader, version byte) error {
 	}
 	if m.version.Has(rules.SequenceEpochs) {
 		m.epoch = readEpoch(r)
+	}
+	if m.version.Has(rules.ClockCorrections) {
+		m.probation = readProbation(r)
+		m.index.ReadSetbacks(r)
 	}
 	l.version, l.digest, l.hasHead = version, r.Fixed64(), true
 	return nil

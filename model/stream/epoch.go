@@ -14,6 +14,7 @@ type Epoch struct {
 	// ID is 0 for the first epoch. Later ones differ from all that the stream has had, also in a part of its log that is lost.
 	ID uint64
 	// Rescued is set if the epoch began with a rescue. It then has the sequences up to Shared in common with the epoch Previous.
+	// In the first epoch of a restored stream, Shared is the last sequence of its archive (rules.SourcesKeepHistory).
 	Rescued          bool
 	Previous, Shared uint64
 }
@@ -33,13 +34,13 @@ func (m *Machine) beginEpoch() {
 	m.entry.Result()
 }
 
-// digest folds the epoch into the hash h. The first one leaves h as it is.
+// digest folds the epoch into the hash h. The first one of a stream that began empty leaves h as it is.
 func (e Epoch) digest(h uint64) uint64 {
-	if e.ID == 0 {
+	if e.ID == 0 && e.Shared == 0 {
 		return h
 	}
 	h = digest.Mix(h, e.ID)
-	if e.Rescued {
+	if e.Rescued || e.Shared != 0 {
 		h = digest.Mix(h, digest.Mix(e.Previous, e.Shared))
 	}
 	return h

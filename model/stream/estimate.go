@@ -291,3 +291,9 @@ func (e *Estimator) DivideAck(term uint64, c *command.Command, p Proposer) {
 		p.Propose(&part, nil)
 	}
 }
+
+// ExceedsMaxBytes reports whether a message is too large for a stream even when that is empty.
+func ExceedsMaxBytes(c *jsapi.StreamConfig, to, hdr, payload []byte) bool {
+	size := index.Accounted(c.Storage != jsapi.MemoryStorage, len(to), index.SizeOf(len(hdr), len(payload)))
+	return c.MaxBytes > 0 && size > uint64(c.MaxBytes)
+}

@@ -20,7 +20,7 @@
 // The stream that holds an account's MQTT sessions also has a table of package model/mqtt.
 //
 // Package admit decides whether a message is accepted, and package query answers reads. What may differ between replicas belongs to the
-// Estimator and the Preparer.
+// Estimator, the Preparer and the Locals.
 package stream
 
 import (
@@ -84,8 +84,10 @@ type head struct {
 	version rules.Version
 	// applied is the index of the last applied entry.
 	applied uint64
-	// clock is the latest time of any applied entry, in Unix nanoseconds.
+	// clock is the time of the stream as of the last entry, in Unix nanoseconds.
 	clock int64
+	// probation follows a step back of clock.
+	probation probation
 }
 
 // Machine is the replicated state of one stream. It is not safe for concurrent use.
@@ -119,6 +121,8 @@ type Machine struct {
 	// entry and cmd are the entry and the command being applied. The parts above hold a pointer to entry.
 	entry consumer.Batch
 	cmd   command.Command
+	// previousClock is the clock before that entry.
+	previousClock int64
 }
 
 // New returns the machine of an empty stream.
@@ -137,8 +141,8 @@ func New(o Options) *Machine {
 	m.remover = retention.NewRemover(m.index, m.consumers, &m.entry)
 	m.interest = retention.NewInterest(m.remover)
 	m.writer = writer{
-		checker: admit.NewChecker(o.Name, m.index, m.window),
-		index:   m.index, window: m.window, consumers: m.consumers, remover: m.remover, interest: m.interest, entry: &m.entry,
+		checker: admit.NewChecker(o.Name, m.index, m.window), probation: &m.probation,
+		index: m.index, window: m.window, consumers: m.consumers, remover: m.remover, interest: m.interest, entry: &m.entry,
 	}
 	m.expiry = retention.NewExpiry(m.remover, &m.writer)
 	m.fast = fastbatch.New(&m.entry, m.dirty)
@@ -206,15 +210,18 @@ func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	}
 	m.applied = index
 	m.dirty.Add(section.Head)
+	m.consumers.Locals.BeginEntry(index)
 	if len(entry) > 0 {
 		m.applyBatch(entry, out)
 	}
+	m.consumers.Locals.EndEntry()
 	m.preparer.release()
 }
 
 func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	r, err := command.Read(entry)
 	assert.True(err == nil, "entry is a batch of commands", m.applied, uint64(len(entry)))
+	m.previousClock = m.clock
 	m.clock = max(m.clock, r.Time())
 	m.writer.transforms.arena = nil // effects of the previous entry may still refer to it
 	m.entry = consumer.Batch{
@@ -222,6 +229,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 		Acked: m.entry.Acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised,
 	}
 	m.consumers.AdoptRules()
+	m.checkProbation()
 	m.preparer.afterStamped = r.Stamp() != 0
 	for r.Next(&m.cmd) {
 		m.entry.Cmd = int32(r.Ordinal())
@@ -244,15 +252,15 @@ func (m *Machine) applyCommand() {
 	case command.PublishFast:
 		m.writer.publishFast(c, m.fast)
 	case command.PutConsumer, command.DeleteConsumer, command.Deliver, command.Ack, command.Nak, command.Progress,
-		command.Term, command.Release, command.Reset, command.AckCopied, command.RestoreConsumer:
+		command.Term, command.Release, command.Reset, command.AckCopied, command.RestoreConsumer, command.SeekConsumer:
 		m.consumers.Apply(c)
 	case command.Tick, command.TickToFailure:
 		m.entry.ToFailure = c.Kind == command.TickToFailure
-		m.tick(c.Count, c.Span)
+		m.tick(c.Count, c.Span, c.Due)
 	case command.Purge:
 		m.remover.Purge(c.Args.(command.PurgeArgs), m.config)
 	case command.DeleteMsg:
-		m.remover.Delete(c.Args.(command.DeleteMsgArgs), m.config)
+		m.deleteMsg(c.Args.(command.DeleteMsgArgs))
 	case command.PutStream:
 		m.putStream(c.Args.(command.PutStreamArgs))
 	case command.Follow:
@@ -275,6 +283,10 @@ func (m *Machine) applyCommand() {
 	case command.MQTT:
 		m.chargeSessions(m.sessionTable().Apply(c.Header, c.Payload))
 		m.entry.Result()
+	case command.MQTTControl:
+		m.controlSessions(c.Args.(command.MQTTControlArgs).Control)
+	case command.SetClockBack:
+		m.setClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:
 		m.raiseVersion(c.Args.(command.RaiseVersionArgs).To)
 	default:
@@ -290,8 +302,15 @@ func (m *Machine) raiseVersion(to rules.Version) {
 		if to.Has(rules.PackedIndex) && !m.version.Has(rules.PackedIndex) {
 			m.dirty.AddAll(m.index.Sections(nil)) // or every start would still decode the rows that are stored by now
 		}
+		if to.Has(rules.SourcesKeepHistory) && !m.version.Has(rules.SourcesKeepHistory) {
+			m.sources.BeginHistories(m.config.Sources)
+		}
+		upgradesSessions := m.sessions != nil && to.Has(rules.MQTTPackedQueues) && !m.version.Has(rules.MQTTPackedQueues)
 		m.version = to
 		m.entry.Rules = to
+		if upgradesSessions {
+			m.chargeSessions(m.sessions.Upgrade())
+		}
 		m.entry.Emit(effect.VersionRaised)
 	}
 	m.entry.Result().Changed = rises
@@ -318,6 +337,12 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	if config.Retention != old.Retention && !restored {
 		m.interest.PolicyChanged()
 	}
+	if restored {
+		m.correctRestoredTimes()
+	}
+	if restored && m.Version().Has(rules.SourcesKeepHistory) {
+		m.epoch.Shared = m.index.Last()
+	}
 	m.remover.EnforceNewLimits(old, m.config)
 	if !config.AllowBatched {
 		m.fast.Clear()
@@ -326,8 +351,8 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	m.entry.Result().ConfigVersion = c.Version
 }
 
-// tick runs the timers that are due by the machine's clock. limit and span are the Count and Span of the command.
-func (m *Machine) tick(limit, span uint64) {
+// tick runs the timers that are due by the machine's clock. limit, span and horizon are the Count, Span and Due of the command.
+func (m *Machine) tick(limit, span uint64, horizon int64) {
 	now := m.clock
 	m.expiry.Tick(now, span)
 	due := m.expiry.Deadline()
@@ -340,8 +365,12 @@ func (m *Machine) tick(limit, span uint64) {
 	}
 	m.interest.Sweep()
 	m.fast.Expire(now)
-	m.consumers.Tick(now, limit)
-	if m.sessions != nil {
+
+	m.entry.Time = deadline.Earliest(now, horizon)
+	m.consumers.Tick(m.entry.Time, limit)
+	m.entry.Time = now
+
+	if m.sessionsRun() {
 		m.chargeSessions(m.sessions.Tick())
 	}
 }
@@ -352,10 +381,11 @@ func (m *Machine) Deadline() (earliest int64) {
 	if m.interest.Sweeps() > 0 {
 		return 1
 	}
+	earliest = m.probation.deadline(m.clock)
 	for _, at := range [...]int64{m.expiry.Deadline(), m.window.Deadline(), m.fast.Deadline(), m.consumers.Deadline()} {
 		earliest = deadline.Earliest(earliest, at)
 	}
-	if m.sessions != nil {
+	if m.sessionsRun() {
 		earliest = deadline.Earliest(earliest, m.sessions.Deadline())
 	}
 	return earliest
@@ -387,8 +417,9 @@ func (m *Machine) partialDigest() uint64 {
 	if m.mirror != (source.Position{}) {
 		h = digest.Mix(h, m.mirror.Hash())
 	}
-	h = m.sources.Digest(h)
+	h = m.sources.Digest(h, m.version)
 	h = m.epoch.digest(h)
+	h = m.probation.digest(h)
 	h = m.interest.Digest(h)
 	h = m.expiry.Digest(h)
 	h = m.fast.Digest(h)

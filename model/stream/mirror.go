@@ -30,6 +30,23 @@ func (m *Machine) SourceTime(name string) int64 {
 	return 0
 }
 
+// Taken recognizes messages that a stream has copied before.
+type Taken = source.Taken
+
+// SourceTaken returns what a source is to pass over. With inherit, that includes what the sources that it replaces have copied.
+func (m *Machine) SourceTaken(name string, inherit bool) *Taken {
+	return m.sources.Taken([]byte(name), inherit)
+}
+
+// SourceRun returns the part of its origin of which a source has lately taken all that it selects.
+func (m *Machine) SourceRun(name string) source.Run { return m.sources.Run([]byte(name)) }
+
+// SourceSpan is a part of an origin of which a source has taken all that it selects.
+type SourceSpan = source.Span
+
+// FinishedSpans returns what sources have taken before they were removed, restored or otherwise interrupted.
+func (m *Machine) FinishedSpans() []SourceSpan { return m.sources.Finished() }
+
 func (m *Machine) noteSourceTime(name []byte, time int64) {
 	if m.Version().Has(rules.RestoreChecksOrigins) {
 		m.sources.SetTime(name, time)
@@ -63,6 +80,25 @@ func (m *Machine) SourcePositions() (seqs map[string]uint64, times map[string]in
 		}
 	}
 	return seqs, times
+}
+
+// archivedHistoryBytes bounds the histories in an archive, with their names. A source without one is restored with its position alone.
+const archivedHistoryBytes = 256 << 10
+
+// SourceHistories returns, for an archive, what the sources have taken, by their index names.
+func (m *Machine) SourceHistories() map[string][]byte {
+	if !m.Version().Has(rules.SourcesKeepHistory) {
+		return nil
+	}
+
+	histories, room := map[string][]byte{}, archivedHistoryBytes
+	for _, name := range slices.Backward(m.sources.Names()) {
+		if history := m.sources.AppendHistory(nil, []byte(name)); len(name)+len(history) <= room {
+			room -= len(name) + len(history)
+			histories[name] = history
+		}
+	}
+	return histories
 }
 
 // follow points a mirror at an incarnation of its origin.
@@ -115,9 +151,9 @@ func (m *Machine) followSource(c command.FollowSourceArgs) {
 	next := source.Position{Incarnation: c.Incarnation, Through: c.After}
 	switch position, known := m.sources.Get([]byte(c.Source)); {
 	case m.config.Restoring():
-		m.resumeSource([]byte(c.Source), next.Through, c.Time)
+		m.resumeSource([]byte(c.Source), next.Through, c.Time, []byte(c.History))
 	case known && position.CanSwitch(c.Previous, next):
-		m.sources.Set([]byte(c.Source), next)
+		m.sources.Switch([]byte(c.Source), next, c.Shared)
 		if position.Through == 0 {
 			m.noteSourceTime([]byte(c.Source), source.NothingCopied)
 		}
@@ -145,6 +181,5 @@ func (m *Machine) copySource(c *command.Command) {
 	if len(c.Subject) > 0 || c.Origin.Time != 0 {
 		m.noteSourceTime(c.Origin.Source, c.Origin.Time)
 	}
-	position.Through = c.Origin.Seq
-	m.sources.Set(c.Origin.Source, position)
+	m.sources.Advance(c.Origin.Source, c.Origin.Seq, c.Origin.Time)
 }

@@ -71,6 +71,7 @@ func (p *Preparer) PrepareEntry(entry []byte) (ready bool) {
 		switch r, err := command.Read(entry); {
 		case err != nil || !r.Next(&p.cmd):
 		case r.Stamp() != 0 || p.afterStamped: // what is prepared holds for today's rules alone
+		case p.head.probation.leap(r.Time()-p.head.clock) > 0: // the timers change before the command
 		case p.cmd.HasLargeConfig():
 			c := p.cmd
 			p.next.tasks = []retention.Task{alone(func() { p.prepareCommand(&c, p.head.clock) })}

@@ -28,7 +28,7 @@ func (m *Machine) Applied() uint64 { return m.applied }
 // Version returns the version of the rules in force. It is at least rules.Base.
 func (m *Machine) Version() rules.Version { return m.version }
 
-// LastTime returns the latest time of any applied entry, in Unix nanoseconds.
+// LastTime returns the time of the stream as of the last entry, in Unix nanoseconds.
 func (m *Machine) LastTime() int64 { return m.clock }
 
 // Config returns the current configuration, which must not be modified.
@@ -62,7 +62,7 @@ func (m *Machine) State() jsapi.StreamState {
 		LastSeq:     x.Last(),
 		LastTime:    jsapi.Time(x.LastTime()),
 		NumSubjects: x.Subjects.Len(),
-		Consumers:   m.consumers.Len(),
+		Consumers:   m.consumers.Len() + m.Locals().Unrecorded(),
 	}
 	if state.Msgs > 0 {
 		state.FirstTime = jsapi.Time(x.Time(x.First()))
@@ -84,13 +84,23 @@ func (m *Machine) Original(id []byte, now int64) uint64 {
 func (m *Machine) FastBatches() int { return m.fast.Len() }
 
 // Consumers returns the consumers in a new slice, sorted by name. The states are read-only.
-func (m *Machine) Consumers() []*consumer.State { return m.consumers.All() }
+func (m *Machine) Consumers() []*consumer.State { return m.Locals().Merge(m.consumers.All()) }
 
 // Consumer returns the read-only state of the consumer with an ID, or nil.
-func (m *Machine) Consumer(id uint64) *consumer.State { return m.consumers.ByID(id) }
+func (m *Machine) Consumer(id uint64) *consumer.State {
+	if IsLocal(id) {
+		return m.Locals().ByID(id)
+	}
+	return m.consumers.ByID(id)
+}
 
 // ConsumerByName returns the read-only state of the named consumer, or nil.
-func (m *Machine) ConsumerByName(name string) *consumer.State { return m.consumers.ByName(name) }
+func (m *Machine) ConsumerByName(name string) *consumer.State {
+	if local := m.Locals().ByName(name); local != nil {
+		return local
+	}
+	return m.consumers.ByName(name)
+}
 
 // ConsumerConfigBytes returns the size of the named consumer's encoded configuration, or 0.
 func (m *Machine) ConsumerConfigBytes(name string) int { return m.consumers.ConfigBytes(name) }
@@ -101,7 +111,7 @@ func (m *Machine) LargeConsumerConfigBytes(least int) int { return m.consumers.L
 // ConsumerInfo returns the info of the named consumer and whether it exists. It omits the timestamp and the fields that only the leader
 // knows: waiting requests and bound subscriptions.
 func (m *Machine) ConsumerInfo(name string) (jsapi.ConsumerInfo, bool) {
-	s := m.consumers.ByName(name)
+	s := m.ConsumerByName(name)
 	if s == nil {
 		return jsapi.ConsumerInfo{}, false
 	}
@@ -156,5 +166,11 @@ func (m *Machine) TakeUnadvised() bool {
 
 // ConsumersFull reports whether a limit on the number of consumers, 0 for none, keeps out a new one with this configuration.
 func (m *Machine) ConsumersFull(config *jsapi.ConsumerConfig, limit int) bool {
+	if limit > 0 && !config.Direct && !config.Sourcing {
+		limit -= m.Locals().Unrecorded()
+		if limit <= 0 {
+			return true
+		}
+	}
 	return m.consumers.Full(config, uint64(limit), m.Version())
 }

@@ -66,7 +66,10 @@ func (w *writer) fire(c *command.Command) {
 		return
 	}
 	var p admit.Message
-	if len(c.Subject) == 0 { // the schedule has no further occurrence
+	if len(c.Subject) == 0 { // the schedule has no further occurrence, or the header has the result of its review
+		if w.entry.Rules.Has(rules.ClockCorrections) {
+			p.SetHeader(c.Header)
+		}
 		w.entry.Result()
 	} else {
 		w.prepare(&p, c.Subject, c.Header, c.Payload)

@@ -32,6 +32,7 @@ type writer struct {
 	remover   *retention.Remover
 	interest  *retention.Interest
 	entry     *consumer.Batch
+	probation *probation
 }
 
 func (w *writer) configure(config *jsapi.StreamConfig) (err error) {
@@ -217,15 +218,12 @@ func (w *writer) store(p *admit.Message) { w.storeAt(p, w.index.Last()+1, w.entr
 
 // storeAt appends an admitted message, and then removes the messages that it displaces.
 func (w *writer) storeAt(p *admit.Message, seq uint64, time int64) {
-	time = max(time, w.index.LastTime()) // timestamps never decrease, but copied ones may come from a clock that was ahead
+	time = w.stamp(time)
 	if p.Unwanted {
 		w.index.Skip(seq, time)
 		w.acknowledge(p, seq)
 	} else {
-		subjectID := w.insert(p, seq, time)
-		w.acknowledge(p, seq)
-		w.consumers.Stored(seq, w.index.Subjects.Text(subjectID))
-		w.remover.EnforceLimits(subjectID, w.config)
+		w.remover.EnforceLimits(w.append(p, seq, time), w.config)
 	}
 	switch {
 	case len(p.Fields.Rollup) == 0:
@@ -235,6 +233,14 @@ func (w *writer) storeAt(p *admit.Message, seq uint64, time int64) {
 		w.remover.RollupSubject(p.Subject, seq)
 	}
 	w.endSchedule(p)
+}
+
+// append inserts a message and tells its publisher and the consumers, without enforcing limits. It returns the ID of its subject.
+func (w *writer) append(p *admit.Message, seq uint64, time int64) uint32 {
+	subjectID := w.insert(p, seq, time)
+	w.acknowledge(p, seq)
+	w.consumers.Stored(seq, w.index.Subjects.Text(subjectID))
+	return subjectID
 }
 
 // insert adds a message to the index, emits it for storage, and returns the ID of its subject.

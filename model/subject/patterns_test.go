@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 func patternsOf(tokens ...string) *rapid.Generator[string] {

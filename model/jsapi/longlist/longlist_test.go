@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 type holder struct {

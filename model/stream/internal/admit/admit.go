@@ -83,8 +83,8 @@ func (c *Checker) Screen(p *Message) (original uint64, err *jsapi.Error) {
 // Admit makes the remaining checks of a single publish, after Screen. p.Unwanted must be set.
 func (c *Checker) Admit(p *Message) *jsapi.Error {
 	f := &p.Fields
-	if len(f.expectedLastMsgID) > 0 && string(f.expectedLastMsgID) != c.window.LastID {
-		return jsapi.CodeStreamWrongLastMsgID.With(c.window.LastID)
+	if len(f.expectedLastMsgID) > 0 && !c.window.IsLastID(f.expectedLastMsgID) {
+		return jsapi.CodeStreamWrongLastMsgID.With(c.window.VisibleLastID())
 	}
 	if len(f.Rollup) > 0 {
 		if !c.config.AllowRollup || c.config.DenyPurge {

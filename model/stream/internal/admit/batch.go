@@ -93,8 +93,8 @@ func (c *Checker) Fast(p *Message) (original uint64, err *jsapi.Error) {
 	if original := c.Original(p); original != 0 {
 		return original, nil
 	}
-	if len(p.Fields.expectedLastMsgID) > 0 && string(p.Fields.expectedLastMsgID) != c.window.LastID {
-		return 0, jsapi.CodeStreamWrongLastMsgID.With(c.window.LastID)
+	if len(p.Fields.expectedLastMsgID) > 0 && !c.window.IsLastID(p.Fields.expectedLastMsgID) {
+		return 0, jsapi.CodeStreamWrongLastMsgID.With(c.window.VisibleLastID())
 	}
 	return 0, c.checkMember(p, &Batch{single: true})
 }

@@ -25,6 +25,15 @@ func (s *Set) Capture() *Captures {
 	return s.capturing
 }
 
+// Of returns the capture of a consumer, before the next entry is applied. That of a local consumer is taken by the call.
+func (c *Captures) Of(state *consumer.State) *consumer.Capture {
+	if IsLocal(state.ID()) {
+		return state.Capture()
+	}
+	at, _ := searchName(c.set.byName, state.Name())
+	return c.All[at]
+}
+
 // Capturing reports whether the result of Capture is incomplete.
 func (s *Set) Capturing() bool { return s.capturing != nil }
 

@@ -7,6 +7,7 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/fields"
+	"weir/model/jsapi"
 	"weir/model/stream/internal/section"
 	"weir/model/subject"
 )
@@ -24,13 +25,16 @@ func (s *Set) AppendHead(dst []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, s.lastID), uint64(len(s.byID)))
 }
 
-// AppendSection appends a consumer and reports whether it exists. The layout is the refiltered flag, followed by the state.
+// AppendSection appends a consumer and reports whether it exists. The layout is one byte, with the refiltered flag in its lowest bit and
+// the lag above that, followed by the state.
 func (s *Set) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	m := s.find(id)
 	if m == nil {
 		return dst, false
 	}
-	return m.state.AppendState(fields.AppendBool(dst, m.refiltered)), true
+	dst = fields.AppendBool(dst, m.refiltered)
+	dst[len(dst)-1] |= byte(m.lag) << 1
+	return m.state.AppendState(dst), true
 }
 
 // Loader keeps the consumers' sections until the index is loaded. The zero value is ready to use.
@@ -63,7 +67,7 @@ func (l *Loader) Finish(s *Set) error {
 		if len(c.data) == 0 {
 			return fmt.Errorf("%w: consumer %d is empty", section.ErrMalformed, c.id)
 		}
-		m := &member{set: s, id: c.id, refiltered: c.data[0] != 0}
+		m := &member{set: s, id: c.id, refiltered: c.data[0]&1 != 0, lag: lag(c.data[0] >> 1)}
 		state, err := consumer.RestoreState(c.data[1:], m, s.options())
 		if err != nil {
 			return fmt.Errorf("restore consumer %d: %w", c.id, err)
@@ -74,6 +78,9 @@ func (l *Loader) Finish(s *Set) error {
 		}
 		if slices.ContainsFunc(state.Filters(), func(f string) bool { return !subject.Valid(f) }) {
 			return fmt.Errorf("%w: consumer %d has invalid filters", section.ErrMalformed, c.id)
+		}
+		if m.lag > lagPossible || m.lag != lagNone && state.Config().AckPolicy != jsapi.AckNone {
+			return fmt.Errorf("%w: consumer %d has the flags %#x", section.ErrMalformed, c.id, c.data[0])
 		}
 		m.noteConfig(state.Config())
 		m.view = s.Views.Prepare(state.Config().Filters())

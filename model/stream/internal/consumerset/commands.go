@@ -23,6 +23,9 @@ func (s *Set) Apply(c *command.Command) {
 	case command.RestoreConsumer:
 		s.restore(c.Args.(command.RestoreConsumerArgs))
 		return
+	case command.SeekConsumer:
+		s.seek(c.Args.(command.SeekConsumerArgs))
+		return
 	case command.DeleteConsumer:
 		s.delete(c.Args.(command.DeleteConsumerArgs))
 		return

@@ -3,6 +3,8 @@ package consumerset
 import (
 	"container/heap"
 	"slices"
+
+	"weir/model/deadline"
 )
 
 // deadlines indexes the consumers by their next timer. The leader asks for the earliest one after every log entry, which must not cost
@@ -76,6 +78,13 @@ func (d *deadlines) set(m *member, at int64) {
 		heap.Remove(&d.armed, m.timer.pos)
 	default:
 		heap.Fix(&d.armed, m.timer.pos)
+	}
+}
+
+// StepClock corrects the timers of all consumers after a step of the stream's clock.
+func (s *Set) StepClock(step deadline.Step) {
+	for _, m := range s.byID {
+		s.modify(m).StepClock(s.entry, step)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 const fewConsumers = 4
 
 // Many reports whether there are so many consumers that their load is limited.
-func (s *Set) Many() bool { return len(s.byID) > fewConsumers }
+func (s *Set) Many() bool { return len(s.byID)+s.Locals.unrecorded > fewConsumers }
 
 // Spent reports whether the entries since the last ResetLoad have used up a slice.
 func (s *Set) Spent() bool { return s.Views.load > cost.Slice/2 && s.Many() }
@@ -45,7 +45,7 @@ func (s *Set) MarkerLoad(stored int64) cost.Work {
 	// Deliveries in flight can make the message pending for any consumer with acks.
 	load := cost.Marker + 2*s.visitAllLoad() + cost.Of(s.acking, cost.Terminate)/4
 	for _, m := range s.byID {
-		if seq, ok := s.index.Live().Next(m.state.FirstPending()); ok && s.index.Time(seq) <= stored {
+		if seq, ok := s.index.Live().Next(m.state.FirstPending()); ok && s.index.EffectiveTime(seq) <= stored {
 			load += cost.Terminate
 		}
 	}

@@ -59,9 +59,11 @@ func (m *member) LastSeqs(filters []string) []uint64 {
 }
 
 // OnePerSubject implements consumer.Log. The limit alone does not suffice, as messages stored before it was set may remain.
-func (m *member) OnePerSubject() bool {
-	x := m.set.index
-	return m.set.config.MaxMsgsPerSubject == 1 && x.Len() == uint64(x.Subjects.Len())
+func (m *member) OnePerSubject() bool { return m.set.onePerSubject() }
+
+func (s *Set) onePerSubject() bool {
+	x := s.index
+	return s.config.MaxMsgsPerSubject == 1 && x.Len() == uint64(x.Subjects.Len())
 }
 
 // LastMatch implements consumer.Log.

@@ -36,6 +36,7 @@ func (s *Set) Stored(seq uint64, text string) {
 // notifyStored notifies the consumers of a view of a new message.
 func (s *Set) notifyStored(v *View, seq uint64) {
 	s.Views.load += cost.View
+	s.Locals.touch(v)
 	if v.counting {
 		v.uncounted++
 		return
@@ -44,6 +45,9 @@ func (s *Set) notifyStored(v *View, seq uint64) {
 	counting := s.batch.open
 	for _, m := range v.members {
 		counting = s.modify(m).Stored(s.entry, seq) && counting
+		if m.lag == lagIdle {
+			m.lag = lagPossible
+		}
 	}
 	if counting {
 		v.counting, s.batch.counting = true, append(s.batch.counting, v)
@@ -68,6 +72,7 @@ func (s *Set) Removed(seq uint64, text string, why consumer.Removal) {
 		for _, v := range list {
 			s.Views.load += cost.View + cost.Of(len(v.members), cost.Notify)
 			s.batch.visits += len(v.members)
+			s.Locals.removed(v, seq, why)
 			for _, m := range v.members {
 				if m.held <= seq {
 					s.modify(m).Removed(s.entry, seq, !s.batch.uncounted, why)
@@ -106,6 +111,7 @@ func (s *Set) RemovedAll(gone *seqset.Set, why consumer.Removal) {
 			v.own.Subtract(gone)
 		}
 	}
+	s.Locals.notifyAll(func(c *consumer.State, b *consumer.Batch) { c.RemovedAll(b, gone, why) })
 	s.entry.Expected = s.takeExpected(gone)
 	before := s.entry.Visits
 	last, _ := gone.Last()
@@ -128,6 +134,7 @@ func (s *Set) Purged() {
 			v.own.RemoveRange(0, first-1)
 		}
 	}
+	s.Locals.notifyAll(func(c *consumer.State, b *consumer.Batch) { c.Purged(b, first) })
 	s.entry.Expected = s.takeExpected(nil)
 	for _, m := range s.byID {
 		s.modify(m).Purged(s.entry, first)
@@ -136,6 +143,7 @@ func (s *Set) Purged() {
 
 // Restarted moves all consumers to the start of an index that was restarted.
 func (s *Set) Restarted() {
+	s.Locals.notifyAll(func(c *consumer.State, b *consumer.Batch) { c.Restart(b, s.index.First()) })
 	for _, m := range s.byID {
 		s.modify(m).Restart(s.entry, s.index.First())
 	}

@@ -34,6 +34,7 @@ type member struct {
 	configBytes int
 	// refiltered is set once the filters have changed. Messages that they no longer select may then be pending.
 	refiltered bool
+	lag        lag
 	timer      timer
 	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
 	dirtyIn uint64
@@ -60,6 +61,8 @@ type Retention interface {
 type Set struct {
 	// Views are the filtered views in use.
 	Views Views
+	// Locals are the consumers that only this replica has. The methods of the Set leave them out.
+	Locals Locals
 
 	stream    string
 	config    *jsapi.StreamConfig
@@ -90,7 +93,9 @@ type Set struct {
 // New returns an empty set for the named stream. entry describes the log entry being applied, and receives the effects. Configure and
 // SetRetention must be called before any command.
 func New(stream string, x *index.Index, entry *consumer.Batch, dirty *section.Dirty) *Set {
-	return &Set{Views: newViews(x), stream: stream, index: x, entry: entry, dirty: dirty}
+	s := &Set{Views: newViews(x), stream: stream, index: x, entry: entry, dirty: dirty}
+	s.Locals.set = s
+	return s
 }
 
 // SetRetention connects the set to the stream's retention policy.
@@ -194,10 +199,10 @@ func (s *Set) Digest() uint64 {
 	return h
 }
 
-// DigestAttributes folds the state that Digest omits into the hash h: names, creation times, and which consumers were refiltered.
+// DigestAttributes folds the state that Digest omits into the hash h: names, creation times, lags, and which consumers were refiltered.
 func (s *Set) DigestAttributes(h uint64) uint64 {
 	for _, m := range s.byID {
-		h = digest.Mix(h, digest.Mix(digest.Text(m.name), uint64(m.state.Created())))
+		h = digest.Mix(h, digest.Mix(digest.Text(m.name), uint64(m.state.Created()))+uint64(m.lag))
 	}
 	for _, m := range s.refiltered {
 		h = digest.Mix(h, m.id)
@@ -215,36 +220,39 @@ func (s *Set) modify(m *member) *consumer.State {
 	return m.state
 }
 
-func (s *Set) find(id uint64) *member {
-	i := sort.Search(len(s.byID), func(i int) bool { return s.byID[i].id >= id })
-	if i == len(s.byID) || s.byID[i].id != id {
+func (s *Set) find(id uint64) *member { return findID(s.byID, id) }
+
+func findID(byID []*member, id uint64) *member {
+	i := sort.Search(len(byID), func(i int) bool { return byID[i].id >= id })
+	if i == len(byID) || byID[i].id != id {
 		return nil
 	}
-	return s.byID[i]
+	return byID[i]
 }
 
 func (s *Set) findName(name string) *member {
-	i, found := s.searchName(name)
+	i, found := searchName(s.byName, name)
 	if !found {
 		return nil
 	}
 	return s.byName[i]
 }
 
-func (s *Set) searchName(name string) (int, bool) {
-	return slices.BinarySearchFunc(s.byName, name, func(m *member, name string) int { return cmp.Compare(m.name, name) })
+func searchName(byName []*member, name string) (int, bool) {
+	return slices.BinarySearchFunc(byName, name, func(m *member, name string) int { return cmp.Compare(m.name, name) })
 }
 
 func (s *Set) insert(m *member) {
 	at, found := slices.BinarySearchFunc(s.byID, m, (*member).compare)
 	assert.True(!found, "incarnation of a new consumer is new", m.id)
 	s.byID = slices.Insert(s.byID, at, m)
-	at, found = s.searchName(m.name)
+	at, found = searchName(s.byName, m.name)
 	assert.True(!found, "name of a new consumer is new", m.id)
 	s.byName = slices.Insert(s.byName, at, m)
 	s.deadlines.invalidate(m)
 	s.indexDeadLetters(m)
 	s.countAcking(m, 1)
+	s.Locals.countRecord(m.name, 1)
 	if m.refiltered {
 		s.markRefiltered(m)
 	}
@@ -265,13 +273,14 @@ func (s *Set) indexDeadLetters(m *member) {
 }
 
 func (s *Set) remove(m *member) {
-	at, _ := s.searchName(m.name)
+	at, _ := searchName(s.byName, m.name)
 	s.byName = slices.Delete(s.byName, at, at+1)
 	s.byID = without(s.byID, m)
 	s.refiltered = without(s.refiltered, m)
 	s.deadLettering = without(s.deadLettering, m)
 	s.deadlines.remove(m)
 	s.countAcking(m, -1)
+	s.Locals.countRecord(m.name, -1)
 }
 
 // with adds m to a list that is sorted by ID, unless it is present.

@@ -34,6 +34,10 @@ type View struct {
 	// users is the reference count. members are the consumers among the users, sorted by ID.
 	users   int
 	members []*member
+	// locals are the local consumers among the users, and selecting those of them that may still have messages that last_per_subject
+	// selected. Both are sorted by ID. touched is set while their counts are out of date.
+	locals, selecting []*member
+	touched           bool
 	// asked is the position in members at which the last call of owes stopped.
 	asked int
 	mark  uint64 // value of Views.marks when route last returned the view
@@ -42,7 +46,7 @@ type View struct {
 	uncounted uint64
 }
 
-//go:generate go tool stringer -type=viewKind -output=enum_string.go
+//go:generate go tool stringer -type=viewKind,lag -output=enum_string.go
 
 // viewKind says where the sequences of a view are kept.
 type viewKind uint8
@@ -178,6 +182,8 @@ type Views struct {
 	marks         uint64 // counts lookups in routes, to drop duplicates from a result
 	// load is the work for the views and their consumers since the last Set.ResetLoad.
 	load cost.Work
+	// LoadingMattered is set once LowestCursor has had a result that it may not have on a replica whose views are older.
+	LoadingMattered bool
 }
 
 // retiredRoutes are the filters for which a view without users is still in Views.routes.
@@ -268,6 +274,7 @@ func (vs *Views) Owed(seq uint64, text string) bool {
 // are certainly owed. Without such consumers it returns the sequence after the last.
 func (vs *Views) LowestCursor(v *View, version rules.Version) uint64 {
 	lowest := vs.index.Last() + 1
+	byFilters := lowest
 	for _, other := range append([]*View{v}, vs.whole...) {
 		// Whether another view is of kind wholeStream depends on when it was built, unless its filters alone say so.
 		if other != v && !selectsEverySubject(other.filters) && version.Has(rules.SweepGoesByFilters) {
@@ -275,8 +282,13 @@ func (vs *Views) LowestCursor(v *View, version rules.Version) uint64 {
 		}
 		for _, m := range other.members {
 			lowest = min(lowest, m.state.Cursor())
+			if other == v || selectsEverySubject(other.filters) {
+				byFilters = min(byFilters, m.state.Cursor())
+			}
 		}
 	}
+
+	vs.LoadingMattered = vs.LoadingMattered || lowest != byFilters && !version.Has(rules.SweepGoesByFilters)
 	return lowest
 }
 

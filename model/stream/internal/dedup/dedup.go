@@ -1,6 +1,6 @@
 // Package dedup implements the duplicate window of a stream: the IDs (Nats-Msg-Id) of recently stored messages.
 //
-// Times are Unix nanoseconds from the replicated log and never decrease.
+// Times are Unix nanoseconds from the replicated log and decrease only by StepClock.
 package dedup
 
 import (
@@ -175,6 +175,17 @@ func (w *Window) Evict(now int64, limit int) int {
 	}
 	w.shrinkIndex()
 	return count
+}
+
+// StepClock corrects the times of the entries after a step of the stream's clock.
+func (w *Window) StepClock(step deadline.Step) {
+	for ordinal := w.first; ordinal < w.next; ordinal++ {
+		entry := w.at(ordinal)
+		w.sum -= entry.hash(ordinal)
+		entry.time = step.Time(entry.time)
+		w.sum += entry.hash(ordinal)
+	}
+	w.dirty.AddAll(w.Sections(nil))
 }
 
 // shrinkIndex rebuilds the index once it is much smaller than its peak. The cost is amortized over the evictions since then.

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/stream/internal/section"
+	_ "weir/spec/testseed"
 )
 
 func TestWindowAgreesWithMap(t *testing.T) {

@@ -117,6 +117,16 @@ func (t *Table) Expire(now int64) {
 	}
 }
 
+// StepClock corrects the idle timeouts after a step of the stream's clock.
+func (t *Table) StepClock(step deadline.Step) {
+	open := t.open
+	t.open, t.sum, t.due = nil, 0, 0
+	for _, b := range open {
+		b.at = step.Time(b.at)
+		t.add(b)
+	}
+}
+
 // Clear closes all batches.
 func (t *Table) Clear() {
 	for len(t.open) > 0 {

@@ -63,45 +63,59 @@ func (x *Index) AppendSection(dst []byte, id uint64, version byte) ([]byte, bool
 	}
 }
 
-// appendRows appends a page. From section.VersionPacked on, a flag says whether it is packed.
+// The forms of a row section.
+const (
+	rowsPlain byte = iota
+	rowsPacked
+	rowsSparse // from section.VersionSparse on
+)
+
+// appendRows appends a page. From section.VersionPacked on, it begins with its form.
 func (x *Index) appendRows(dst []byte, number uint64, version byte) ([]byte, bool) {
 	switch p := x.pages.get(number); {
 	case p == nil:
 		return dst, false
 	case version < section.VersionPacked:
 		return p.appendPlain(dst), true
+	case version >= section.VersionSparse && p.sparse():
+		return p.appendSparse(append(dst, rowsSparse)), true
 	case p.plain == nil:
-		return append(fields.AppendBool(dst, true), p.packed...), true
+		return append(append(dst, rowsPacked), p.packed...), true
 	case p.packable():
-		return p.appendPacked(fields.AppendBool(dst, true)), true
+		return p.appendPacked(append(dst, rowsPacked)), true
 	default:
-		return p.appendPlain(fields.AppendBool(dst, false)), true
+		return p.appendPlain(append(dst, rowsPlain)), true
 	}
 }
 
-// appendPlain appends the number of rows, and for each its time delta, subject ID, size with flags, and TTL if it has one.
+// appendPlain appends the number of rows, and each of them.
 func (p *page) appendPlain(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(p.end))
 	before := int64(0)
 	for i, r := range p.rows {
-		dst = binary.AppendVarint(dst, r.time-before)
-		dst = binary.AppendUvarint(dst, uint64(r.subject))
-		size := r.size.Bytes() << rowFlagBits
-		if r.size.HasHeader() {
-			size |= rowHasHeader
-		}
-		if r.size.Tombstone() {
-			size |= rowTombstone
-		}
-		if ttl := p.ttl(i); ttl != NoTTL {
-			dst = binary.AppendUvarint(dst, size|rowHasTTL)
-			dst = binary.AppendUvarint(dst, uint64(ttl))
-		} else {
-			dst = binary.AppendUvarint(dst, size)
-		}
+		dst = appendRow(dst, r, p.ttl(i), before)
 		before = r.time
 	}
 	return dst
+}
+
+// appendRow appends the time of a row less that of the one before, its subject ID, its size with flags, and its TTL if it has one.
+func appendRow(dst []byte, r row, ttl TTL, before int64) []byte {
+	dst = binary.AppendVarint(dst, r.time-before)
+	dst = binary.AppendUvarint(dst, uint64(r.subject))
+
+	size := r.size.Bytes() << rowFlagBits
+	if r.size.HasHeader() {
+		size |= rowHasHeader
+	}
+	if r.size.Tombstone() {
+		size |= rowTombstone
+	}
+	if ttl == NoTTL {
+		return binary.AppendUvarint(dst, size)
+	}
+	dst = binary.AppendUvarint(dst, size|rowHasTTL)
+	return binary.AppendUvarint(dst, uint64(ttl))
 }
 
 // appendLive appends the bitmap of each page of a chunk: 64 bytes if the chunk is full, at most 8,256 otherwise.

@@ -42,8 +42,10 @@ type Index struct {
 	Slice int
 
 	fileSizes   bool // account bytes as for file storage, not memory storage
+	compressed  bool
 	first, last uint64
 	lastTime    int64
+	timeline    timeline
 	bytes       uint64
 	live        seqset.Set
 	pages       pageTable
@@ -76,9 +78,11 @@ func New(config *jsapi.StreamConfig, dirty *section.Dirty) *Index {
 	return x
 }
 
-// Configure adopts the storage type, the subjects and the limit per subject of a configuration. The storage type must not change while there are messages.
+// Configure adopts the storage type, the compression, the subjects and the limit per subject of a configuration. The storage type must
+// not change while there are messages.
 func (x *Index) Configure(config *jsapi.StreamConfig) {
 	x.fileSizes = config.Storage == jsapi.FileStorage
+	x.compressed = x.fileSizes && config.Compression != jsapi.NoCompression
 	x.perSubject = uint64(max(config.MaxMsgsPerSubject, 0))
 	x.Scope.configure(config.Subjects, &x.Subjects)
 }
@@ -151,34 +155,15 @@ func (x *Index) Get(seq uint64) (Meta, bool) {
 	return Meta{Seq: seq, Time: r.time, Subject: x.Subjects.row(r.subject).text, Size: int(r.size.Bytes())}, true
 }
 
-// SeqAtTime returns the first message stored at or after a time, or Last()+1 if there is none. It relies on timestamps never
-// decreasing.
-func (x *Index) SeqAtTime(unixNanos int64) uint64 {
-	live := &x.live
-	lo, hi := x.first, x.last+1
-	for lo < hi {
-		mid := lo + (hi-lo)/2
-		seq, ok := live.Next(mid)
-		if !ok || seq >= hi {
-			hi = mid
-			continue
-		}
-		if x.Time(seq) >= unixNanos {
-			hi = mid
-		} else {
-			lo = seq + 1
-		}
-	}
-	if seq, ok := live.Next(lo); ok {
-		return seq
-	}
-	return x.last + 1
-}
-
 // Accounted returns how many bytes a message counts towards max_bytes.
 func (x *Index) Accounted(subjectLen int, size Size) uint64 {
+	return Accounted(x.fileSizes, subjectLen, size)
+}
+
+// Accounted is Index.Accounted for any stream in files, or in memory.
+func Accounted(inFiles bool, subjectLen int, size Size) uint64 {
 	bytes := uint64(subjectLen) + size.Bytes()
-	if !x.fileSizes {
+	if !inFiles {
 		return bytes + memoryRecordBytes
 	}
 	if size.HasHeader() {
@@ -206,7 +191,7 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	}
 	r := row{time: a.Time, subject: id, size: a.Size}
 	p := x.pages.put(seq, r, a.TTL, spare)
-	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(r.time, a.TTL))
+	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(x.Effective(seq, r.time), a.TTL))
 	subject := x.Subjects.current(id)
 	if len(x.censuses) > 0 {
 		x.preserve(subject)
@@ -249,7 +234,7 @@ func (x *Index) Digest(h uint64) uint64 {
 	for _, v := range [...]uint64{x.first, x.last, uint64(x.lastTime), x.bytes, x.live.Len(), sum} {
 		h = digest.Mix(h, v)
 	}
-	return h
+	return x.timeline.digest(h)
 }
 
 // Spoil corrupts the digest, as faulty memory might. It exists for the simulator and for tests.
@@ -258,3 +243,6 @@ func (x *Index) Spoil() { x.sum++ }
 func hashMessage(seq uint64, r row, subjectHash uint64) uint64 {
 	return digest.Mix(digest.Mix(seq, uint64(r.time)), digest.Mix(subjectHash, uint64(r.size)))
 }
+
+// Compressed reports whether the stream has files with compression.
+func (x *Index) Compressed() bool { return x.compressed }

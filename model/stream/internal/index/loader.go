@@ -77,18 +77,27 @@ func (l *Loader) keepRest(r *fields.Reader) []byte {
 
 func (l *Loader) readRows(r *fields.Reader, number uint64, version byte) {
 	p := l.index.pages.obtain(number)
+	form := rowsPlain
+	if version >= section.VersionPacked {
+		form = r.Byte()
+	}
+
 	switch {
 	case p.end != 0:
 		r.Fail()
-	case version < section.VersionPacked || !r.Bool():
+	case form == rowsPlain:
 		p.readPlain(r, version)
-	default:
+	case form == rowsSparse && version >= section.VersionSparse:
+		p.readSparse(r)
+	case form == rowsPacked:
 		packed := packedRows(l.keepRest(r))
 		if !packed.valid() {
 			r.Fail()
 			return
 		}
 		p.adopt(packed)
+	default:
+		r.Fail()
 	}
 	l.hasTTLs = l.hasTTLs || p.hasTTLs()
 }
@@ -102,34 +111,14 @@ func (p *page) readPlain(r *fields.Reader, version byte) {
 	p.plain = &plainRows{rows: make([]row, 0, count)}
 	before := int64(0)
 	for i := range int(count) {
-		time := before + r.Varint()
-		subjectID, size := r.Uvarint(), r.Uvarint()
-		if version < section.VersionTTL { // rowHasHeader was the only flag
-			size = size>>1<<rowFlagBits | size&rowHasHeader
-		}
-		if subjectID >= uint64(NoSubject) || size>>rowFlagBits >= sizeTombstone {
-			r.Fail()
+		decoded, ttl := readRow(r, version, before)
+		if r.Failed() {
 			return
 		}
-		decoded := row{time: time, subject: uint32(subjectID), size: Size(size >> rowFlagBits)}
-		if size&rowHasHeader != 0 {
-			decoded.size |= sizeHasHeader
+		if decoded != (row{}) || ttl != NoTTL { // zero rows stand for skipped sequences
+			p.write(i, decoded, ttl)
 		}
-		if size&rowTombstone != 0 {
-			decoded.size |= sizeTombstone
-		}
-		ttl := uint64(NoTTL)
-		if size&rowHasTTL != 0 {
-			ttl = r.Uvarint()
-			if ttl > uint64(NeverExpires) {
-				r.Fail()
-				return
-			}
-		}
-		if decoded != (row{}) || ttl != uint64(NoTTL) { // zero rows stand for skipped sequences
-			p.write(i, decoded, TTL(ttl))
-		}
-		before = time
+		before = decoded.time
 	}
 	p.end = int(count)
 	if len(p.plain.rows) == p.end {
@@ -137,6 +126,33 @@ func (p *page) readPlain(r *fields.Reader, version byte) {
 		return
 	}
 	p.plain.rows, p.plain.ttls = slices.Clone(p.plain.rows), slices.Clone(p.plain.ttls) // frees the unused capacity
+}
+
+// readRow decodes the output of appendRow.
+func readRow(r *fields.Reader, version byte, before int64) (row, TTL) {
+	time := before + r.Varint()
+	subjectID, size := r.Uvarint(), r.Uvarint()
+	if version < section.VersionTTL { // rowHasHeader was the only flag
+		size = size>>1<<rowFlagBits | size&rowHasHeader
+	}
+	if subjectID >= uint64(NoSubject) || size>>rowFlagBits >= sizeTombstone {
+		r.Fail()
+	}
+	decoded := row{time: time, subject: uint32(subjectID), size: Size(size >> rowFlagBits)}
+	if size&rowHasHeader != 0 {
+		decoded.size |= sizeHasHeader
+	}
+	if size&rowTombstone != 0 {
+		decoded.size |= sizeTombstone
+	}
+	ttl := uint64(NoTTL)
+	if size&rowHasTTL != 0 {
+		ttl = r.Uvarint()
+		if ttl > uint64(NeverExpires) {
+			r.Fail()
+		}
+	}
+	return decoded, TTL(ttl)
 }
 
 // readLive adds the messages of a live section to the live set and to their pages.

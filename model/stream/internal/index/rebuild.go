@@ -106,7 +106,7 @@ func (l *Loader) rebuildPage(number uint64, p *page, summarized bool) error {
 	x.bytes += p.bytes
 	x.sum += p.sum
 	if l.hasTTLs && p.hasTTLs() {
-		p.due = p.firstExpiry()
+		p.due = x.firstExpiry(number, p)
 	}
 	x.shrinkPage(number, p)
 	return nil

@@ -41,7 +41,7 @@ func ParseTTL(text []byte) (ttl TTL, valid bool) {
 	return TTL(min(n, uint64(TTLMax))), n <= math.MaxInt64
 }
 
-// expiresAt returns when a message with the timestamp from expires, or 0 if it does not.
+// expiresAt returns when a message with the effective time from expires, or 0 if it does not.
 func expiresAt(from int64, ttl TTL) int64 {
 	if ttl == NoTTL || ttl == NeverExpires {
 		return 0
@@ -76,8 +76,8 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 		p := t.get(top.number)
 		// A page whose bound is too early is only requeued. A replica that loaded a checkpoint has exact bounds, and all replicas
 		// must expire pages in the same order.
-		if p.due = 0; p.firstExpiry() == top.at {
-			p.collectExpired(top.number, now, limit, expired)
+		if p.due = 0; x.firstExpiry(top.number, p) == top.at {
+			x.Expired(top.number, now, limit, expired)
 			limit -= int(expired.Len())
 			if !remove() {
 				limit = 0
@@ -85,7 +85,7 @@ func (x *Index) ExpireTTLs(now int64, limit int, expired *seqset.Set, remove fun
 		}
 		if t.get(top.number) == p { // otherwise the page has been freed
 			p.due = 0
-			x.expiries.note(t, top.number, p, p.firstExpiry())
+			x.expiries.note(t, top.number, p, x.firstExpiry(top.number, p))
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (x *Index) ExpiringPages(now int64, most int) (numbers []uint64) {
 	var exact heap.Heap[pageExpiry]
 	for _, e := range taken {
 		x.expiries.pages.Push(e)
-		if at := x.pages.get(e.number).firstExpiry(); at != 0 && at <= now {
+		if at := x.firstExpiry(e.number, x.pages.get(e.number)); at != 0 && at <= now {
 			exact.Push(pageExpiry{at, e.number})
 		}
 	}
@@ -115,25 +115,23 @@ func (x *Index) ExpiringPages(now int64, most int) (numbers []uint64) {
 
 // Expired replaces the content of into with up to limit messages whose TTL has expired, from a result of ExpiringPages.
 func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
-	x.pages.get(page).collectExpired(page, now, limit, into)
-}
-
-func (p *page) collectExpired(number uint64, now int64, limit int, expired *seqset.Set) {
-	expired.Clear()
+	p := x.pages.get(page)
+	into.Clear()
 	for index, r := range p.messages {
-		if expired.Len() >= uint64(limit) {
+		if into.Len() >= uint64(limit) {
 			return
 		}
-		if at := expiresAt(r.time, p.ttl(index)); at != 0 && at <= now {
-			expired.Add(number*pageRows + uint64(index))
+		seq := page*pageRows + uint64(index)
+		if at := expiresAt(x.Effective(seq, r.time), p.ttl(index)); at != 0 && at <= now {
+			into.Add(seq)
 		}
 	}
 }
 
 // firstExpiry returns when the first TTL in the page expires, or 0 if none does.
-func (p *page) firstExpiry() (first int64) {
+func (x *Index) firstExpiry(number uint64, p *page) (first int64) {
 	for index, r := range p.messages {
-		first = deadline.Earliest(first, expiresAt(r.time, p.ttl(index)))
+		first = deadline.Earliest(first, expiresAt(x.Effective(number*pageRows+uint64(index), r.time), p.ttl(index)))
 	}
 	return first
 }

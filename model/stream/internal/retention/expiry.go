@@ -112,7 +112,7 @@ func (e *Expiry) findAged(now int64) (cursor uint64) {
 	e.expired.Clear()
 	cursor = e.cursor
 	seq, ok := e.index.Live().Next(cursor)
-	for n := 0; n < e.limit() && ok && deadline.After(e.index.Time(seq), int64(e.config.MaxAge)) <= now; n++ {
+	for n := 0; n < e.limit() && ok && deadline.After(e.index.EffectiveTime(seq), int64(e.config.MaxAge)) <= now; n++ {
 		if e.index.TTL(seq) != index.NeverExpires {
 			e.expired.Add(seq)
 		}
@@ -132,7 +132,7 @@ func (e *Expiry) ageDeadline() int64 {
 	if !ok {
 		return 0
 	}
-	return deadline.After(e.index.Time(seq), age)
+	return deadline.After(e.index.EffectiveTime(seq), age)
 }
 
 // removeExpired removes the messages in e.expired and e.marked. The last message of a subject is replaced by a delete marker, so that

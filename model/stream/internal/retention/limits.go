@@ -5,6 +5,7 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/model/stream/internal/index"
 )
@@ -26,6 +27,7 @@ func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
 // shortened. With discard_new_per_subject it only rejects new messages; unlike nats-server, it then deletes nothing that was
 // acknowledged.
 func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
+	config = r.SparingSessions(config)
 	if limit := r.newSubjectLimit(old, config); limit > 0 {
 		s := r.surplus
 		if s == nil || s.limit != limit || s.totals != totalLimits(config) || s.state != r.index.Digest(0) {
@@ -35,6 +37,18 @@ func (r *Remover) EnforceNewLimits(old, config *jsapi.StreamConfig) {
 		r.removeSurplus(s)
 	}
 	r.enforceTotals(config)
+}
+
+// SparingSessions returns the limits by which a stream is trimmed for an MQTT message or an update. The stream of the MQTT sessions is not
+// trimmed to max_bytes: wills are stored beyond it, and its oldest messages are the retained ones. Its leader evicts absent sessions instead.
+func (r *Remover) SparingSessions(config *jsapi.StreamConfig) *jsapi.StreamConfig {
+	if config.Name != mqtt.StreamName || !r.entry.Rules.Has(rules.MQTTControls) {
+		return config
+	}
+
+	unlimited := *config
+	unlimited.MaxBytes = -1
+	return &unlimited
 }
 
 // newSubjectLimit returns the per-subject limit that a change of the configuration has to enforce, or 0.

@@ -26,15 +26,17 @@ type Remover struct {
 	// gathered holds the removed messages of which storage has yet to be told, while gathering is set.
 	gathered  seqset.Set
 	gathering bool
+	sizes     map[uint64]uint64 // of removed messages of which storage has yet to be told; see sizes.go
 }
 
 // NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
 func NewRemover(x *index.Index, set *consumerset.Set, entry *consumer.Batch) *Remover {
-	return &Remover{index: x, consumers: set, entry: entry}
+	return &Remover{index: x, consumers: set, entry: entry, sizes: map[uint64]uint64{}}
 }
 
 // remove removes one message.
 func (r *Remover) remove(seq uint64, why consumer.Removal) {
+	r.noteSize(seq)
 	text := r.index.Remove(seq)
 	if r.gathering {
 		r.gathered.Add(seq)
@@ -63,6 +65,7 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 	if why != consumer.Limited { // limits remove about as much as was published
 		r.entry.Implied += int(min(gone.Len(), uint64(r.index.Slice))) + r.consumers.Len()
 	}
+	r.noteSizes(gone)
 	r.index.RemoveAll(gone)
 	if r.gathering && gone.Len() <= r.index.Few() {
 		r.gathered.Unite(gone)
@@ -92,6 +95,7 @@ func (r *Remover) Gather() { r.gathering = true }
 func (r *Remover) EndGathering() {
 	r.forgetAll(&r.gathered)
 	r.gathered.Clear()
+	clear(r.sizes)
 	r.gathering = false
 }
 
@@ -114,14 +118,15 @@ func (r *Remover) forgetAll(gone *seqset.Set) {
 
 // forget tells storage that the messages [first, last] are gone. It extends the previous effect if the ranges are adjacent.
 func (r *Remover) forget(first, last uint64) {
+	size := r.takeSize(first, last)
 	if n := len(r.entry.Out.Effects); n > 0 {
 		if e := &r.entry.Out.Effects[n-1]; e.Kind == effect.Forget && e.LastSeq+1 == first {
-			e.LastSeq = last
+			e.LastSeq, e.Size = last, addSizes(e.Size, size)
 			return
 		}
 	}
 	e := r.entry.Emit(effect.Forget)
-	e.Seq, e.LastSeq = first, last
+	e.Seq, e.LastSeq, e.Size = first, last, size
 }
 
 // erase tells storage to overwrite the bytes of a message that was just removed.
@@ -129,7 +134,7 @@ func (r *Remover) erase(seq uint64) {
 	for i := len(r.entry.Out.Effects) - 1; i >= 0; i-- {
 		if e := &r.entry.Out.Effects[i]; e.Kind == effect.Forget && e.Seq <= seq && seq <= e.LastSeq {
 			if e.Seq < seq { // the range ends with the message; those before it need no overwriting
-				e.LastSeq = seq - 1
+				e.LastSeq, e.Size = seq-1, 0
 				e = r.entry.Emit(effect.Forget)
 				e.Seq, e.LastSeq = seq, seq
 			}

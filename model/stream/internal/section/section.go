@@ -48,7 +48,8 @@ const (
 	VersionTTL    = 4 // added the max_age cursor to the head, and TTLs and tombstones to rows
 	VersionDigest = 5 // the digest in the head covers the whole state
 	VersionRules  = 6 // the head begins with the version of the rules; written for a head alone, from rules.VersionInState on
-	VersionPacked = 7 // rows are packed and live sections have summaries; written for these alone, from rules.PackedIndex on
+	VersionPacked = 7 // rows are packed and live sections have summaries; written for these from rules.PackedIndex on, later also for MQTT
+	VersionSparse = 8 // a page with few messages lists their rows; written for rows alone, from rules.SparseRows on
 
 	// Version is the version that is written otherwise.
 	Version = VersionDigest

@@ -55,6 +55,13 @@ type source struct {
 	name string
 	Position
 	time int64 // see Sources.Time
+	history
+	// namesConsumer is set if a consumer of the user selects its messages.
+	namesConsumer bool
+}
+
+func newSource(name string, p Position) source {
+	return source{name: name, Position: p, namesConsumer: jsapi.IndexNameHasConsumer(name)}
 }
 
 // Sources holds the position in each source of a stream. Sources are identified by jsapi.StreamSource.IndexName.
@@ -89,9 +96,23 @@ func (t *Sources) Get(name []byte) (Position, bool) {
 	return Position{}, false
 }
 
-// Set changes the position in a known source.
-func (t *Sources) Set(name []byte, p Position) {
-	t.find(name).Position = p
+// Switch moves a known source to another incarnation, which may have the messages of earlier ones up to the sequence shared.
+func (t *Sources) Switch(name []byte, p Position, shared uint64) {
+	s := t.find(name)
+	s.Position = p
+	s.shared, s.runFirst, s.returned = shared, 0, false
+	t.dirty.Add(section.Sources)
+}
+
+// Advance moves a known source to the message with a sequence and a timestamp. With the time 0 it passes over all up to the sequence.
+func (t *Sources) Advance(name []byte, seq uint64, time int64) {
+	s := t.find(name)
+	s.Through = seq
+	if time == 0 {
+		s.runFirst = 0
+	} else {
+		s.take(s.Incarnation, point{seq, time}, s.namesConsumer)
+	}
 	t.dirty.Add(section.Sources)
 }
 
@@ -131,7 +152,7 @@ func (t *Sources) reindex() {
 // add appends a source that find has not found.
 func (t *Sources) add(name string) {
 	t.at[name] = t.dropped + len(t.list)
-	t.list = append(t.list, source{name: name})
+	t.list = append(t.list, newSource(name, Position{}))
 }
 
 // Configure adds the configured sources that are new, and drops the oldest retired ones beyond the bound.
@@ -145,6 +166,17 @@ func (t *Sources) Configure(configured []*jsapi.StreamSource) {
 			t.dirty.Add(section.Sources)
 		}
 	}
+
+	generation := uint64(1)
+	for i := range t.list {
+		generation = max(generation, t.list[i].added+1, t.list[i].retired+1)
+	}
+	for i := range t.list {
+		if s := &t.list[i]; s.configure(names[s.name], generation) {
+			t.dirty.Add(section.Sources)
+		}
+	}
+
 	surplus := len(t.list) - len(names) - retiredMax
 	t.list = slices.DeleteFunc(t.list, func(s source) bool {
 		if surplus <= 0 || names[s.name] {
@@ -182,27 +214,34 @@ func (t *Sources) Resume(name []byte, through uint64, version rules.Version) {
 }
 
 // Digest folds the positions into the hash h.
-func (t *Sources) Digest(h uint64) uint64 {
+func (t *Sources) Digest(h uint64, version rules.Version) uint64 {
 	for _, s := range t.list {
 		h = digest.Mix(h, digest.Mix(digest.Text(s.name), s.Hash()))
 		if s.time != 0 {
 			h = digest.Mix(h, uint64(s.time))
+		}
+		if version.Has(rules.SourcesKeepHistory) {
+			h = s.digest(h)
 		}
 	}
 	return h
 }
 
 // AppendSection appends the checkpoint section and reports whether it exists. The layout is the count, each name and position,
-// and each time unless all are 0.
-func (t *Sources) AppendSection(dst []byte) ([]byte, bool) {
+// each time, and each history. Before rules.SourcesKeepHistory it has no histories, and no times if all are 0.
+func (t *Sources) AppendSection(dst []byte, version rules.Version) ([]byte, bool) {
 	dst = binary.AppendUvarint(dst, uint64(len(t.list)))
 	for _, s := range t.list {
 		dst = s.Append(fields.AppendText(dst, s.name))
 	}
-	if slices.ContainsFunc(t.list, func(s source) bool { return s.time != 0 }) {
+	histories := version.Has(rules.SourcesKeepHistory)
+	if histories || slices.ContainsFunc(t.list, func(s source) bool { return s.time != 0 }) {
 		for _, s := range t.list {
 			dst = binary.AppendVarint(dst, s.time)
 		}
+	}
+	for i := 0; histories && i < len(t.list); i++ {
+		dst = t.list[i].history.append(dst)
 	}
 	return dst, len(t.list) > 0
 }
@@ -211,11 +250,16 @@ func (t *Sources) AppendSection(dst []byte) ([]byte, bool) {
 func (t *Sources) ReadSection(r *fields.Reader) {
 	t.list = nil
 	for range r.Count() {
-		t.list = append(t.list, source{name: string(r.Bytes()), Position: ReadPosition(r)})
+		t.list = append(t.list, newSource(string(r.Bytes()), ReadPosition(r)))
 	}
 	if r.Len() > 0 {
 		for i := range t.list {
 			t.list[i].time = r.Varint()
+		}
+	}
+	if r.Len() > 0 {
+		for i := range t.list {
+			t.list[i].history = readHistory(r)
 		}
 	}
 	t.reindex()

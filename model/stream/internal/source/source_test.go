@@ -38,14 +38,14 @@ func TestRetiredSourcesAreRememberedUpToTheBound(t *testing.T) {
 	sources, first := NewSources(section.NewDirty()), &jsapi.StreamSource{Name: "first"}
 	name := []byte(first.IndexName())
 	sources.Configure([]*jsapi.StreamSource{first})
-	sources.Set(name, Position{7, 10})
+	sources.Switch(name, Position{7, 10}, 0)
 	for i := range retiredMax {
 		sources.Configure([]*jsapi.StreamSource{{Name: strconv.Itoa(i)}})
 	}
-	data, _ := sources.AppendSection(nil)
+	data, _ := sources.AppendSection(nil, rules.Latest)
 	loaded := NewSources(section.NewDirty())
 	loaded.ReadSection(new(fields.NewReader(data)))
-	if p, _ := loaded.Get(name); p != (Position{7, 10}) || loaded.Digest(0) != sources.Digest(0) {
+	if p, _ := loaded.Get(name); p != (Position{7, 10}) || loaded.Digest(0, rules.Latest) != sources.Digest(0, rules.Latest) {
 		t.Errorf("position at the bound: %+v", p)
 	}
 	loaded.Configure(nil)

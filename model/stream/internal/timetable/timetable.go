@@ -107,6 +107,14 @@ func (t *Table) Set(subject uint32, e Entry) {
 	}
 }
 
+// ChangeAll replaces the due time of each schedule with the result of change.
+func (t *Table) ChangeAll(change func(due int64) int64) {
+	for seq, ok := t.seqs.First(); ok; seq, ok = t.seqs.Next(seq + 1) {
+		s := t.slots[seq]
+		t.Set(s.subject, Entry{Seq: seq, Due: change(s.due)})
+	}
+}
+
 // Remove drops the schedule of a subject, if it has one.
 func (t *Table) Remove(subject uint32) {
 	seq := t.SeqOf(subject)

@@ -1,0 +1,132 @@
+package meta
+
+import (
+	"slices"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/spec/assert"
+	"weir/spec/ident"
+)
+
+// A server that starts without its volume is a new server, and replaces the one of its name. Nobody has said that the volume is lost, so
+// the replaced server may come back, and then replaces its successor in turn. All of this needs rules.VolumesReturn.
+
+// Shelved is an unreplicated stream that has left the catalog while its server was replaced, to make room for another of its name.
+type Shelved struct {
+	Group ident.Group `json:"group"`
+	// Entry is its checkpoint section. It is empty once the server has come back and found the name or the subjects taken.
+	Entry []byte `json:"entry,omitempty"`
+}
+
+// Shelve returns the command that deletes a stranded stream, but lets it come back with its server.
+func Shelve(s *Stream) command.Command {
+	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &proposal{Shelve: s.Group})}.Command()
+}
+
+// MayReturn reports whether a removed server can register again.
+func (s *Server) MayReturn() bool { return s.Replaced && !s.Lost }
+
+// Deleted reports whether a group that the catalog lacks was deleted at a client's request. If not, its data on the server may be wanted.
+func (m *Machine) Deleted(group ident.Group, server ident.Server) bool {
+	s := m.Server(server)
+	shelved := s != nil && slices.ContainsFunc(s.Shelved, func(other Shelved) bool { return other.Group == group })
+	return group < m.nextGroup && !shelved
+}
+
+func (m *Machine) shelve(s *Stream, out *effect.List) {
+	holder := *m.Server(s.Former[0].Server)
+	holder.Shelved = append(slices.Clip(holder.Shelved), Shelved{s.Group, appendStream(nil, s)})
+	m.putServer(&holder)
+
+	m.remove(s)
+	out.Add(effect.GroupDeleted).Group = s.Group
+}
+
+// unshelve returns the shelved streams of a server to the catalog, as far as there is room for them.
+func (m *Machine) unshelve(id ident.Server, out *effect.List) {
+	var refused []Shelved
+	for _, shelved := range m.Server(id).Shelved {
+		if len(shelved.Entry) == 0 || !m.reinstate(shelved, out) {
+			refused = append(refused, Shelved{Group: shelved.Group})
+		}
+	}
+
+	server := *m.Server(id)
+	server.Shelved = refused
+	m.putServer(&server)
+}
+
+func (m *Machine) reinstate(shelved Shelved, out *effect.List) bool {
+	s, err := parseStream(shelved.Entry)
+	assert.True(err == nil, "a shelved stream can be read", uint64(shelved.Group))
+	s.Group = shelved.Group
+
+	// A namesake gives way only if it has just lost its own server.
+	namesake, displaced := m.byName[key{s.Account, s.Name}], ident.Group(0)
+	switch {
+	case namesake != nil && m.Stranded(namesake):
+		displaced = namesake.Group
+	case namesake != nil || len(m.order) >= StreamsMax:
+		return false
+	}
+	if m.checkOverlap(s.Account, displaced, s.proposal(&View{})) != nil {
+		return false
+	}
+	if namesake != nil {
+		m.shelve(namesake, out)
+	}
+
+	s.Replicas, s.Former, s.Undo = s.Former[:1], nil, nil
+	s.Placement++
+	m.insert(s)
+	out.Add(effect.GroupCreated).Group = s.Group
+	return true
+}
+
+// Unreplaced returns a replicated stream that has yet to make up for the replica on the server's predecessor, and has none on the server
+// itself, or nil. Only the newest server answers for streams that lack replicas, as the catalog does not record who had them.
+func (m *Machine) Unreplaced(id ident.Server) *Stream {
+	server := m.Server(id)
+	precedes := func(other ident.Server) bool { return m.Server(other).Name == server.Name }
+	if server == nil || server.Removed || !slices.ContainsFunc(m.Removed(), precedes) {
+		return nil
+	}
+
+	for _, s := range m.order {
+		if _, here := s.On(id); here || s.Config.Replicas < 2 {
+			continue
+		}
+		moving := slices.ContainsFunc(s.Former, func(r Replica) bool { return precedes(r.Server) })
+		short := len(s.Replicas) < s.Config.Replicas && server.Registered == m.registrations
+		if moving || short {
+			return s
+		}
+	}
+	return nil
+}
+
+// Clone returns an independent copy of the catalog.
+func (m *Machine) Clone() *Machine {
+	clone := New()
+	for _, id := range m.AllSections() {
+		if data, ok := m.AppendSection(nil, id); ok {
+			assert.True(clone.RestoreSection(id, data) == nil, "the catalog can read its own section", id)
+		}
+	}
+	assert.True(clone.Restored() == nil, "the catalog is consistent")
+	return clone
+}
+
+// Excerpt returns the catalog of a standalone server that has only the given stream.
+func (m *Machine) Excerpt(s *Stream) *Machine {
+	alone := *s
+	alone.InitialReplicas, alone.Replicas, alone.Former, alone.Undo = nil, nil, nil, nil
+	alone.Placement, alone.Converged, alone.Moving = 0, 0, false
+
+	excerpt := New()
+	excerpt.version, excerpt.applied, excerpt.lastTime, excerpt.nextGroup = m.version, max(m.applied, 1), m.lastTime, s.Group+1
+	excerpt.insert(&alone)
+	return excerpt
+}

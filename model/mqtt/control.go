@@ -1,0 +1,183 @@
+package mqtt
+
+import (
+	"encoding/binary"
+	"time"
+
+	"weir/model/cost"
+	"weir/model/fields"
+)
+
+// A control is the payload of a command.MQTTControl: a change that the leader or an operator makes, and no connection. Its first byte is
+// one of these. The values are part of the log format.
+const (
+	controlLimits = iota + 1
+	controlEvict
+	controlEndSession
+	controlRemoveRetained
+	controlRestore
+)
+
+// Control applies a control. It returns how many sessions or retained messages that has removed, the work done, and false if the control
+// is malformed, as a part of an archive may be.
+func (t *Table) Control(control []byte) (removed int, _ cost.Work, ok bool) {
+	t.stream.Changed(headSection) // the first command makes it exist
+
+	r := fields.NewReader(control)
+	switch r.Byte() {
+	case controlLimits:
+		t.setLimits(readLimits(&r))
+	case controlEvict:
+		t.evict(&r)
+	case controlEndSession:
+		removed = t.endByRequest(string(r.Rest()))
+	case controlRemoveRetained:
+		if f := ReadFilter(&r); r.Done() {
+			removed = t.removeRetained(f)
+		}
+	case controlRestore:
+		t.restoreRecord(&r)
+	default:
+		r.Fail()
+	}
+	return removed, t.endCommand(), r.Done()
+}
+
+// Limits are the options of the servers that also hold for sessions without a connection. The zero value means that none have been set.
+type Limits struct {
+	// Queued bounds the messages that wait for a session, and Expiry its expiry interval in seconds.
+	Queued, Expiry uint32
+}
+
+// Limits returns those that were set last.
+func (t *Table) Limits() Limits { return t.limits }
+
+// Control returns the control that applies the limits to all sessions.
+func (l Limits) Control() []byte { return l.append([]byte{controlLimits}) }
+
+func (l Limits) append(dst []byte) []byte {
+	return appendUvarints(dst, uint64(l.Queued), uint64(l.Expiry))
+}
+
+func readLimits(r *fields.Reader) Limits {
+	return Limits{Queued: uint32(min(r.Uvarint(), QueuedMax)), Expiry: uint32(r.Uvarint())}
+}
+
+// setLimits leaves the ending of sessions and the shortening of queues to Ticks.
+func (t *Table) setLimits(next Limits) {
+	for _, s := range t.sessionsByAge() {
+		if s.ended {
+			continue
+		}
+		t.touch(s)
+
+		s.queueMax = next.Queued
+		if r := t.routes.byShared[s.backlogFor]; r != nil {
+			s.queueMax = uint32(min(uint64(next.Queued)*uint64(len(r.members)), QueuedMax))
+		}
+		if s.queue.length > int(s.queueMax) {
+			s.advanceAt = t.stream.Now()
+		}
+
+		// An interval that equals the old limit was cut to it, and so follows a limit that rises.
+		wasCut := s.expiry != 0 && s.expiry == t.limits.Expiry
+		if wasCut || s.expiry > next.Expiry {
+			s.expiry = next.Expiry
+			s.planEnd()
+		}
+		t.schedule(s)
+	}
+	t.limits = next
+}
+
+// planEnd derives endAt from the expiry interval.
+func (s *Session) planEnd() {
+	s.endAt = 0
+	if s.gateway == nil && s.expiry != NeverExpires {
+		s.endAt = s.leftAt + int64(s.expiry)*int64(time.Second)
+	}
+}
+
+// EndSession returns the control that ends the session of a client id, and its connection.
+func EndSession(clientID string) []byte { return append([]byte{controlEndSession}, clientID...) }
+
+// ByOperator is the Token of a TakenOver notice if the session was ended by EndSession.
+const ByOperator = 1
+
+func (t *Table) endByRequest(clientID string) (ended int) {
+	s := t.byClientID[clientID]
+	if s == nil {
+		return 0
+	}
+
+	if g := s.gateway; g != nil {
+		g.notify(Notice{Outcome: TakenOver, Op: g.Applied, Conn: s.conn, Token: ByOperator})
+		t.disconnect(s)
+	}
+	if !s.ended {
+		t.end(s)
+	}
+	return 1
+}
+
+// RemovalsPerControl is the most retained messages that one control removes.
+const RemovalsPerControl = 1024
+
+// RemoveRetained returns the control that removes retained messages which match a filter. Subscribers are not told.
+func RemoveRetained(f Filter) []byte { return f.Append([]byte{controlRemoveRetained}) }
+
+func (t *Table) removeRetained(f Filter) int {
+	var matching []*retained
+	for r := range t.matchRetained(f) {
+		matching = append(matching, r)
+		if len(matching) == RemovalsPerControl {
+			break
+		}
+	}
+
+	for _, r := range matching {
+		t.dropRetained(r)
+	}
+	return len(matching)
+}
+
+// appendQueueName appends what findQueue needs.
+func (s *Session) appendQueueName(dst []byte) []byte {
+	return binary.AppendUvarint(fields.AppendText(dst, s.clientID), uint64(s.backlogFor))
+}
+
+// findQueue returns the session or backlog that r names, or nil.
+func (t *Table) findQueue(r *fields.Reader) *Session {
+	clientID, shared := r.Bytes(), uint32(r.Uvarint())
+	if shared == 0 {
+		return t.byClientID[string(clientID)]
+	}
+	if route := t.routes.byShared[shared]; route != nil {
+		return route.backlog
+	}
+	return nil
+}
+
+// Upgrade brings the state to the rules of version 7, in the command that puts them in force. It returns the work done.
+func (t *Table) Upgrade() cost.Work {
+	for _, s := range t.sessionsByAge() {
+		t.touch(s)
+		switch {
+		case s.gateway != nil || s.ended:
+		case s.endAt != 0:
+			s.leftAt = s.endAt - int64(s.expiry)*int64(time.Second)
+		default:
+			s.leftAt = t.stream.Now()
+		}
+	}
+
+	t.gatherBacklogs()
+	for _, s := range t.sessionsByAge() {
+		t.advance(s) // it may have waited for a packet id
+	}
+
+	for _, section := range t.Sections(nil, 0) {
+		t.stream.Changed(section) // a checkpoint has one layout
+	}
+	return t.endCommand()
+}

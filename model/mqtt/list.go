@@ -1,0 +1,125 @@
+package mqtt
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+)
+
+// SessionInfo describes a session, or the backlog of a shared subscription.
+type SessionInfo struct {
+	// Number orders the sessions by age.
+	Number uint64
+	// ClientID is empty for a backlog, and Shared is zero for a session.
+	ClientID string
+	Shared   Filter
+	// Connected says of a backlog whether a member is.
+	Connected bool
+	// LeftAt is when its connection ended, and EndAt when it expires. Each is in Unix nanoseconds, or 0.
+	LeftAt, EndAt int64
+	// Subscriptions must not be modified.
+	Subscriptions []*Subscription
+	// Queued counts the messages that wait, and QueuedBytes their size. Expired ones count until they reach the front.
+	Queued      int
+	QueuedBytes int64
+	InFlight    int
+	// Dropped counts the messages that it has lost to a limit.
+	Dropped uint64
+}
+
+func (t *Table) describe(s *Session) SessionInfo {
+	return SessionInfo{
+		Number: s.serial, ClientID: s.clientID, Shared: t.SharedFilter(&Queued{shared: s.backlogFor}), Connected: !t.absent(s),
+		LeftAt: s.leftAt, EndAt: s.endAt, Subscriptions: s.subscriptions,
+		Queued: s.queue.length, QueuedBytes: s.queuedBytes, InFlight: len(s.flight), Dropped: s.droppedEver,
+	}
+}
+
+// Describe describes the session of a client id, and reports whether there is one.
+func (t *Table) Describe(clientID string) (SessionInfo, bool) {
+	if s := t.byClientID[clientID]; s != nil {
+		return t.describe(s), true
+	}
+	return SessionInfo{}, false
+}
+
+// List describes up to limit sessions and backlogs whose numbers follow a given one.
+func (t *Table) List(after uint64, limit int) []SessionInfo {
+	return t.firstOf(limit, byAge, func(s *Session) bool { return s.serial > after })
+}
+
+// MostDropped describes up to limit sessions and backlogs that have lost messages, beginning with the one that has lost most.
+func (t *Table) MostDropped(limit int) []SessionInfo {
+	byDrops := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.droppedEver, a.droppedEver), byAge(a, b)) }
+	return t.firstOf(limit, byDrops, func(s *Session) bool { return s.droppedEver > 0 })
+}
+
+// firstOf describes the first of the wanted sessions in an order, without sorting them all.
+func (t *Table) firstOf(limit int, order func(a, b *Session) int, wanted func(*Session) bool) []SessionInfo {
+	var first []*Session
+	for _, s := range t.sessions.items {
+		if s == nil || s.ended || !wanted(s) {
+			continue
+		}
+		if len(first) == limit && order(s, first[limit-1]) > 0 {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(first, s, order)
+		first = slices.Insert(first[:min(len(first), limit-1)], at, s)
+	}
+
+	infos := make([]SessionInfo, len(first))
+	for i, s := range first {
+		infos[i] = t.describe(s)
+	}
+	return infos
+}
+
+func byAge(a, b *Session) int { return cmp.Compare(a.serial, b.serial) }
+
+// sessionsByAge returns all sessions in an order that is the same on each replica.
+func (t *Table) sessionsByAge() []*Session {
+	sessions := slices.DeleteFunc(slices.Clone(t.sessions.items), func(s *Session) bool { return s == nil })
+	slices.SortFunc(sessions, byAge)
+	return sessions
+}
+
+// RetainedInfo describes a retained message.
+type RetainedInfo struct {
+	Subject string
+	// Seq is its sequence in the stream, where an operator may have removed it.
+	Seq uint64
+	QoS uint8
+	// Expires is in Unix nanoseconds, or 0.
+	Expires int64
+}
+
+// Retained yields the retained messages that a subscription to a filter would get. The zero filter stands for all.
+func (t *Table) Retained(f Filter) iter.Seq[RetainedInfo] {
+	return func(yield func(RetainedInfo) bool) {
+		for r := range t.matchRetained(f) {
+			if !yield(RetainedInfo{Subject: r.subject, Seq: r.seq, QoS: r.qos, Expires: r.expiry.at}) {
+				return
+			}
+		}
+	}
+}
+
+func (t *Table) matchRetained(f Filter) iter.Seq[*retained] {
+	return func(yield func(*retained) bool) {
+		more := true
+		visit := func(to []byte, r **retained) bool {
+			if f.Pattern == "" || !Hidden(to, f.Pattern) {
+				more = yield(*r)
+			}
+			return more
+		}
+
+		if parent, ok := f.Parent(); ok {
+			t.byTopic.Query([]byte(parent), visit)
+		}
+		if more {
+			t.byTopic.Query([]byte(cmp.Or(f.Pattern, ">")), visit)
+		}
+	}
+}

@@ -1,0 +1,95 @@
+package source
+
+import (
+	"testing"
+
+	"weir/model/fields"
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream/internal/section"
+)
+
+// configured makes the given sources the configuration, lets new ones follow incarnation 7, and returns the name of the last.
+func configured(t *Sources, sources ...*jsapi.StreamSource) (name []byte) {
+	t.Configure(sources)
+	for _, s := range sources {
+		name = []byte(s.IndexName())
+		if p, _ := t.Get(name); p.Incarnation == 0 {
+			t.Switch(name, Position{Incarnation: 7}, 0)
+		}
+	}
+	return name
+}
+
+// reloaded returns the sources as a restart finds them.
+func reloaded(t *Sources) *Sources {
+	data, _ := t.AppendSection(nil, rules.Latest)
+	loaded := NewSources(section.NewDirty())
+	loaded.ReadSection(new(fields.NewReader(data)))
+	return &loaded
+}
+
+func TestASourceInheritsOnlyFromThoseThatItReplaces(t *testing.T) {
+	sources := new(NewSources(section.NewDirty()))
+	old, beside, next := &jsapi.StreamSource{Name: "O", FilterSubject: "a"}, &jsapi.StreamSource{Name: "O", FilterSubject: "*"}, &jsapi.StreamSource{Name: "O"}
+	name := configured(sources, beside, old)
+	sources.Advance(name, 2, 20)
+	sources.Advance(name, 5, 50)
+	sources.Advance(name, 7, 0)
+	sources.Advance(name, 8, 80)
+	name = configured(sources, beside, next)
+	sources = reloaded(sources)
+
+	for _, m := range []struct {
+		point
+		subject string
+		want    bool
+	}{
+		{point{1, 10}, "a", false}, {point{2, 20}, "a", true}, {point{3, 30}, "b", false}, {point{4, 40}, "a", true},
+		{point{4, 51}, "a", false}, {point{6, 60}, "a", false}, {point{8, 80}, "a", true}, {point{9, 80}, "a", false},
+	} {
+		if got := sources.Taken(name, true).Has(m.seq, m.time, []byte(m.subject)); got != m.want {
+			t.Errorf("%+v: taken is %t", m, got)
+		}
+	}
+	if sources.Taken([]byte(beside.IndexName()), true).Has(2, 20, []byte("a")) {
+		t.Error("a source passes over what another one has copied beside it")
+	}
+}
+
+func TestAnotherIncarnationIsTrustedAsFarAsItAgrees(t *testing.T) {
+	for _, c := range []struct {
+		shared    uint64
+		firstTime int64
+		want      bool
+	}{{5, 10, true}, {1, 10, false}, {5, 11, false}} {
+		sources := new(NewSources(section.NewDirty()))
+		name := configured(sources, &jsapi.StreamSource{Name: "O"})
+		sources.Advance(name, 1, 10)
+		sources.Advance(name, 9, 90)
+		sources.Switch(name, Position{Incarnation: 8}, c.shared)
+
+		running := sources.Taken(name, false)
+		running.Has(1, c.firstTime, nil)
+		sources.Advance(name, 1, c.firstTime)
+		if a, b := running.Has(2, 20, nil), reloaded(sources).Taken(name, false).Has(2, 20, nil); a != c.want || b != c.want {
+			t.Errorf("%+v: taken is %t, and %t after a restart", c, a, b)
+		}
+	}
+}
+
+func TestHistoriesAreBounded(t *testing.T) {
+	var filtered, exact history
+	for i := range uint64(exactSpansMax + 1) {
+		m := point{2*i + 1, int64(i + 1)}
+		filtered.runFirst = 0
+		filtered.take(7, m, false)
+		exact.take(7, m, true)
+	}
+	if len(filtered.spans) != spansMax || !filtered.spans[0].covers(point{1, 1}) {
+		t.Errorf("%d spans, the first %+v", len(filtered.spans), filtered.spans[0])
+	}
+	if len(exact.spans) != exactSpansMax || exact.spans[0].first.seq != 3 {
+		t.Errorf("%d exact spans, the first %+v", len(exact.spans), exact.spans[0])
+	}
+}

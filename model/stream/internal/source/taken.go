@@ -1,0 +1,86 @@
+package source
+
+import (
+	"slices"
+	"strings"
+
+	"weir/model/jsapi"
+	"weir/model/subject"
+)
+
+// Taken recognizes, among the messages that lie ahead of a source, those that its stream has copied before. It is valid until the source
+// switches incarnations.
+type Taken struct {
+	incarnation, shared uint64
+	// highest is the last sequence of all its spans.
+	highest      uint64
+	own          []span
+	predecessors []predecessor
+}
+
+// predecessor is what another source of the same origin had taken when it was removed.
+type predecessor struct {
+	// patterns is nil if the spans have no gaps.
+	patterns *subject.Patterns
+	spans    []span
+}
+
+// Taken returns what a source is to pass over. With inherit, that includes what was copied by sources of the same origin that had been
+// removed when it was added. Sources that are configured side by side each copy for themselves.
+func (t *Sources) Taken(name []byte, inherit bool) *Taken {
+	s := t.find(name)
+	if s == nil {
+		return &Taken{}
+	}
+
+	taken := &Taken{incarnation: s.Incarnation, shared: s.shared}
+	ahead := func(all []span, counts func(*span) bool) (kept []span) {
+		for i := range all {
+			if all[i].last.seq > s.Through && counts(&all[i]) {
+				kept = append(kept, all[i])
+				taken.highest = max(taken.highest, all[i].last.seq)
+			}
+		}
+		return kept
+	}
+	taken.own = ahead(s.spans, func(*span) bool { return true })
+	if !inherit {
+		return taken
+	}
+
+	origin := s.name[:strings.IndexByte(s.name, ' ')+1]
+	precedes := func(p *span) bool { return !p.vague() && p.retired != 0 && p.retired <= s.added }
+	for i := range t.list {
+		other := &t.list[i]
+		if other == s || !strings.HasPrefix(other.name, origin) {
+			continue
+		}
+		p := predecessor{spans: ahead(other.spans, precedes)}
+		if len(p.spans) == 0 {
+			continue
+		}
+		if !other.namesConsumer {
+			_, filters := jsapi.SplitIndexName(other.name)
+			p.patterns = subject.NewPatterns(filters)
+		}
+		taken.predecessors = append(taken.predecessors, p)
+	}
+	return taken
+}
+
+// Has reports whether the stream has copied the message with a sequence, timestamp and subject in the origin. Call it for each message that
+// is offered, in their order.
+func (t *Taken) Has(seq uint64, time int64, subject []byte) bool {
+	if seq > t.highest {
+		return false
+	}
+	m := point{seq, time}
+	if seq <= t.shared && contradicts(t.own, t.incarnation, m) {
+		t.shared = 0
+	}
+
+	covers := func(s span) bool { return (s.incarnation == t.incarnation || seq <= t.shared) && s.covers(m) }
+	return slices.ContainsFunc(t.own, covers) || slices.ContainsFunc(t.predecessors, func(p predecessor) bool {
+		return slices.ContainsFunc(p.spans, covers) && (p.patterns == nil || p.patterns.Matches(subject))
+	})
+}
