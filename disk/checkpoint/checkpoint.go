@@ -67,6 +67,8 @@ type Update struct {
 	Meta []byte
 	// Whole says that Put has all sections, ascending by id. Nothing of the previous state is read or kept, so it may be damaged.
 	Whole bool
+	// Rewrite asks for a new file, so that nothing is left of superseded and deleted sections once the pins of the old one have ended.
+	Rewrite bool
 }
 
 // State is a whole checkpoint. The zero State means that there is none.

@@ -122,6 +122,9 @@ func (s *Store) Write(u Update) error {
 	}
 	assert.True(u.Index >= s.last.index, "checkpoints move forward", u.Index, s.last.index)
 	err := s.write(&u)
+	if err == nil && u.Rewrite {
+		err = s.fs.SyncDir(s.dir) // a power loss must not bring the old file back
+	}
 	if err != nil && !vfs.Retriable(err) {
 		s.failed = err
 	}
@@ -132,7 +135,13 @@ func (s *Store) write(u *Update) error {
 	if err := s.syncAndPrune(); err != nil {
 		return err
 	}
-	if s.generation == 0 || s.key.Old() || s.end-s.live > max(s.live, garbageBytesMin) {
+	if u.Rewrite {
+		// The owner keeps asking, and each attempt would fill the disk for all other groups.
+		if free, err := s.fs.Free(); err == nil && free < s.live {
+			return fmt.Errorf("copy the %d bytes of checkpoint %d: %w", s.live, s.generation, vfs.ErrNoSpace)
+		}
+	}
+	if u.Rewrite || s.generation == 0 || s.key.Old() || s.mostlyGarbage(u) {
 		return s.rewrite(u)
 	}
 	if err := s.open(); err != nil {
@@ -150,6 +159,28 @@ func (s *Store) write(u *Update) error {
 	s.accept(c, w.bufAt, w.changes, nil)
 	s.buf = w.buf
 	return nil
+}
+
+// mostlyGarbage reports whether the file is worth rewriting. What an update takes off the state counts at once, since it may be the last
+// for a long time; but not on a full disk, where appending it is the cheaper way to free space.
+func (s *Store) mostlyGarbage(u *Update) bool {
+	exceeds := func(live int64) bool { return s.end-live > max(live, garbageBytesMin) }
+	if exceeds(s.live) {
+		return true
+	}
+
+	live := s.live
+	for i := range u.Put {
+		live += int64(len(u.Put[i].Data)) - int64(s.sections.get(u.Put[i].ID).n)
+	}
+	for _, id := range u.Delete {
+		live -= int64(s.sections.get(id).n)
+	}
+	if !exceeds(live) {
+		return false
+	}
+	free, err := s.fs.Free()
+	return err == nil && free > s.end
 }
 
 // zeroTornTail durably overwrites what a torn update left. Were the next update torn as well, frames of both could add up to a valid one.

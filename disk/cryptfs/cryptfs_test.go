@@ -12,6 +12,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/disk/vfs/vfstest"
+	_ "weir/spec/testseed"
 )
 
 func must[T any](v T, err error) T {
@@ -105,8 +106,9 @@ func TestModifiedOrMovedCellReadsAsZeros(t *testing.T) {
 func TestEncryptIsIdempotent(t *testing.T) {
 	base := memfs.New(memfs.Options{})
 	fs, content := newFS(base, AES, 0), bytes.Repeat([]byte("a long secret"), chunkBytes/5)
-	must(must(base.Create("f")).WriteAt(content, 0))
-	must(0, errors.Join(fs.Encrypt("f"), fs.Encrypt("f")))
+	plain := must(base.Create("f"))
+	must(plain.WriteAt(content, 0))
+	must(0, errors.Join(plain.Close(), fs.Encrypt("f"), fs.Encrypt("f")))
 	if !bytes.Equal(must(vfs.ReadFile(fs, "f")), content) || bytes.Contains(must(vfs.ReadFile(base, "f")), []byte("secret")) {
 		t.Fatal("the contents changed, or are readable without the key")
 	}

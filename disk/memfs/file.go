@@ -17,6 +17,8 @@ type content struct {
 	bad    map[int64]bool
 	hole   hole
 
+	handles int // that are open
+
 	claimed int    // how many of writes a lying Sync has said to be durable
 	truth   []byte // what readers would see had no write been lost or gone astray; nil: what they see
 
@@ -244,5 +246,7 @@ func (w *write) apply(b []byte) []byte {
 func (h *handle) Close() error {
 	assert.True(!h.closed, "the file is closed once")
 	h.closed = true
+	h.c.handles--
+	h.fs.handles--
 	return nil
 }

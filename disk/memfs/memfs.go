@@ -43,6 +43,7 @@ type FS struct {
 	locks   map[string]bool
 	used    int64 // sum of visible file sizes, without holes
 	rival   int64 // see SetRival
+	handles int   // open files
 
 	ops    uint64 // operations so far, failed ones included
 	stop   uint64 // operations with a higher number fail with ErrStopped; 0 is no limit
@@ -132,7 +133,7 @@ func (f *FS) Create(name string) (vfs.File, error) {
 	n := &node{file: &content{}}
 	d.visible[base] = n
 	f.pending = append(f.pending, nameOp{kind: OpCreate, toDir: d, toName: base, target: n, waits: []*node{d}})
-	return &handle{fs: f, name: name, c: n.file}, nil
+	return f.newHandle(name, n.file), nil
 }
 
 // Open implements vfs.FS.
@@ -150,7 +151,7 @@ func (f *FS) Open(name string) (vfs.File, error) {
 	if n.file == nil {
 		return nil, fmt.Errorf("open %s: is a directory", name)
 	}
-	return &handle{fs: f, name: name, c: n.file}, nil
+	return f.newHandle(name, n.file), nil
 }
 
 // Rename implements vfs.FS.
@@ -172,6 +173,11 @@ func (f *FS) Rename(from, to string) error {
 	}
 	if old != nil && (old.file == nil || n.file == nil) {
 		return fmt.Errorf("rename %s to %s: %w", from, to, vfs.ErrExist)
+	}
+	replacesOpen := old != nil && old.inUse()
+	movesOpen := n.file == nil && n.inUse()
+	if replacesOpen || movesOpen {
+		return fmt.Errorf("rename %s to %s: %w", from, to, ErrInUse)
 	}
 	if old != nil {
 		f.used -= old.file.stored()

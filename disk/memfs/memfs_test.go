@@ -257,6 +257,7 @@ func TestSameCallsGiveSameImages(t *testing.T) {
 			case 4:
 				must(t, h.Truncate(int64(rng.IntN(3000))))
 			}
+			must(t, h.Close())
 			for _, s := range Strategies() {
 				image := f.Crash(s, uint64(i))
 				for _, name := range image.Files(".") {

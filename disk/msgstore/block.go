@@ -17,6 +17,9 @@ type block struct {
 	dirty   bool   // the state differs from what was last staged or taken
 	staged  []byte // state that StageState has encoded for the next TakeState
 
+	taken  bool // it was sealed at a TakeState
+	stable bool // it is sealed in a durable checkpoint, so its file is complete
+
 	erased     int    // messages of it that were erased: overwritten or, if it is packed, still there
 	failures   int    // of rewrites
 	measuredIn uint64 // Index.epoch of its last measurement
@@ -65,7 +68,7 @@ func (o *Outline) onDisk(plain int) int {
 }
 
 // usage sums up the sizes of the live messages of a block, before packing. The size of a message that is removed from a cold block is
-// unknown, so liveBytes is an upper bound until the block is measured again.
+// unknown, so liveBytes is an upper bound until the block is measured again, unless the size is told (see deduct).
 type usage struct {
 	liveBytes  int
 	unmeasured int // removed messages that liveBytes still includes
@@ -153,6 +156,16 @@ func (b *block) forget(first, last uint64) bool {
 		b.unmeasured += int(removed)
 	}
 	return removed > 0
+}
+
+// deduct takes unmeasured messages out of the usage, given the bytes that were published. A payload that was compressed by itself takes
+// less than that. The block is then rewritten early, but never before half its size in published bytes has been removed.
+func (b *block) deduct(messages, published int) {
+	stored := min(published+messages*headBytesMax, messages*b.largest)
+	b.unmeasured -= messages
+
+	heads := (int(b.live.Len()) + b.unmeasured) * headBytesOld
+	b.liveBytes = max(b.liveBytes-stored, min(heads, b.liveBytes))
 }
 
 // coolDown drops the table of a sealed block that is written and has no bytes in memory.

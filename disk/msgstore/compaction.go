@@ -10,8 +10,10 @@ import (
 
 // Bounds of one Rewrite.
 const (
-	// RewriteBlocksMax is how many blocks are copied into one, or measured.
-	RewriteBlocksMax = 16
+	// RewriteBlocksMax is how many blocks are copied into one. A checkpoint follows each copy, and earlier releases left thousands of tiny blocks.
+	RewriteBlocksMax = 256
+	// measuredBlocks is how many blocks are measured at a time.
+	measuredBlocks = 16
 	// RewriteSizesMax bounds the bytes of the blocks read, in sizes of a block.
 	RewriteSizesMax = 4
 )
@@ -87,6 +89,15 @@ func (x *Index) small(b *block) bool {
 	return b.Sealed && b.failures == 0 && b.plainSize() <= x.blockBytes/4
 }
 
+// mergeable reports whether the block at a position should be merged with the one before.
+func (x *Index) mergeable(at int) bool {
+	if at == 0 {
+		return false
+	}
+	before, b := x.blocks[at-1], x.blocks[at]
+	return x.small(before) && x.small(b) && b.Last-before.First < sparseSpanEnd
+}
+
 // sparseTailBytesMin is the size from which a last block is worth a checkpoint to be rid of it.
 const sparseTailBytesMin = 64 << 10
 
@@ -130,6 +141,32 @@ func (x *Index) Settle() bool {
 		x.sealEarly(b)
 	}
 	return slices.ContainsFunc(x.blocks, func(b *block) bool { return b.failures == 0 && (x.urgency(b) > 0 || b.doubtful()) })
+}
+
+// fileCostShare is the part of a block's size that a needless file counts as.
+const fileCostShare = 32
+
+// Wasteful reports whether a checkpoint and the rewrites after it may free a quarter of a block or more. That is worth their cost for a
+// stream that is in use. The caller should then call SealSparseTail.
+func (x *Index) Wasteful() bool {
+	if x.options.Volatile {
+		return false
+	}
+
+	waste := len(x.gone) * x.blockBytes
+	for i, b := range x.blocks {
+		switch {
+		case b.failures > 0:
+		case 2*b.liveBytes < b.plainSize():
+			waste += b.plainSize() - b.liveBytes
+		case b.doubtful() && b.unmeasured > 0:
+			waste += b.plainSize() / 2
+		}
+		if x.mergeable(i) {
+			waste += x.blockBytes / fileCostShare
+		}
+	}
+	return waste >= x.blockBytes/4
 }
 
 // TakeRewrite selects blocks to measure, or to copy: the one that needs it most, with its poor or small neighbours, or else adjacent small
@@ -187,7 +224,7 @@ func (x *Index) takeMeasurement() (order Rewrite) {
 		b.measuredIn = x.epoch
 		order.From = append(order.From, b.source())
 		packedBytes += b.PlainSize
-		if len(order.From) == RewriteBlocksMax || packedBytes >= x.blockBytes {
+		if len(order.From) == measuredBlocks || packedBytes >= x.blockBytes {
 			break
 		}
 	}
@@ -201,7 +238,7 @@ func (x *Index) chooseBlocks() []*block {
 		if x.urgency(b) > 0 && (best < 0 || x.precedes(b, x.blocks[best])) {
 			best = i
 		}
-		if pair < 0 && i > 0 && x.small(b) && x.small(x.blocks[i-1]) {
+		if pair < 0 && x.mergeable(i) {
 			pair = i - 1
 		}
 	}
@@ -236,7 +273,7 @@ func (x *Index) withNeighbours(at int) []*block {
 		if !wanted || bytes+b.liveBytes > x.blockBytes || size+b.plainSize() > RewriteSizesMax*x.blockBytes {
 			return false
 		}
-		if max(b.Last, x.blocks[hi-1].Last)-min(b.First, x.blocks[lo].First) >= 1<<32 {
+		if max(b.Last, x.blocks[hi-1].Last)-min(b.First, x.blocks[lo].First) >= sparseSpanEnd {
 			return false
 		}
 		bytes += b.liveBytes

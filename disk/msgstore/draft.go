@@ -199,7 +199,7 @@ func (x *Index) appendDrafted(m *Msg, shared bool) bool {
 	} else {
 		b.data = append(b.data, m.Payload...)
 	}
-	x.noteAppended(b, before)
+	x.noteAppended(b, m.Seq, before)
 	if d.matched++; d.matched == len(d.Messages) {
 		x.seal(b)
 		// A file of the block that already exists may be part of a checkpoint, or have erased messages. It must not be replaced.

@@ -16,6 +16,9 @@ import (
 // FilesOpenMax bounds the block files of one stream that are kept open.
 const FilesOpenMax = 8
 
+// unsyncedFilesMax bounds those that are open besides, because they have writes to be synced.
+const unsyncedFilesMax = 32
+
 // blockSuffix ends the name of a block file: "000000000000000a.blk" is block 10.
 const blockSuffix = ".blk"
 
@@ -45,6 +48,8 @@ type Files struct {
 	doomed  map[BlockID]bool
 	erasing map[BlockID]bool
 	scanned scanned
+	// beside is set for the files of a StableReader.
+	beside bool
 	// pinned counts the pins of each block. spared holds the blocks that are kept only because of a pin.
 	pinned map[BlockID]int
 	spared map[BlockID]bool
@@ -200,6 +205,13 @@ func (f *Files) fileForWriting(id BlockID) (vfs.File, error) {
 		}
 		f.exists, f.newDir, f.newDirs = true, true, true // a killed process may have left entries that are not durable
 	}
+	if len(f.dirty) >= unsyncedFilesMax && !slices.Contains(f.dirty, id) {
+		if err := f.syncBlock(f.dirty[0]); err != nil {
+			return nil, err
+		}
+		f.dirty = slices.Delete(f.dirty, 0, 1)
+	}
+
 	file, err := f.file(id)
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = f.fs.Create(f.path(id))
@@ -258,20 +270,11 @@ func (f *Files) Sync() error {
 		return err
 	}
 	for _, id := range f.dirty {
-		file, err := f.file(id)
-		if err == nil {
-			err = f.cutStale(id, file)
-		}
-		if err == nil {
-			err = file.Sync()
-		}
-		if err != nil {
-			f.failed = fmt.Errorf("sync block %d: %w", id, err)
-			return f.failed
+		if err := f.syncBlock(id); err != nil {
+			return err
 		}
 	}
 	f.dirty = f.dirty[:0]
-	clear(f.begun)
 	clear(f.erasing)
 	if f.newDirs {
 		if err := vfs.MakeDir(f.fs, f.dir); err != nil {
@@ -295,6 +298,23 @@ func (f *Files) Sync() error {
 		}
 	}
 	f.newDir, f.renamedFrom = false, ""
+	return nil
+}
+
+// syncBlock syncs the file of a block. After an error the files fail for good.
+func (f *Files) syncBlock(id BlockID) error {
+	file, err := f.file(id)
+	if err == nil {
+		err = f.cutStale(id, file)
+	}
+	if err == nil {
+		err = file.Sync()
+	}
+	if err != nil {
+		f.failed = fmt.Errorf("sync block %d: %w", id, err)
+		return f.failed
+	}
+	delete(f.begun, id)
 	return nil
 }
 

@@ -130,7 +130,6 @@ func TestSealedBlockWithoutLiveMessagesIsDropped(t *testing.T) {
 // TestStateThatCannotBeContinuedIsRefused forges last blocks to which no message could be appended.
 func TestStateThatCannotBeContinuedIsRefused(t *testing.T) {
 	for name, forge := range map[string]func(x *Index){
-		"sparse":              func(x *Index) { x.tail().Sparse = true },
 		"shorter than a head": func(x *Index) { x.Forget(1); x.tail().Size = blockHeaderBytes - 1 },
 		"no id is left":       func(x *Index) { x.next = math.MaxUint64 },
 	} {
@@ -140,6 +139,17 @@ func TestStateThatCannotBeContinuedIsRefused(t *testing.T) {
 		if _, _, err := DecodeState(x.TakeState()); !errors.Is(err, errState) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestSparseTailMustEndWhereItsStateSays(t *testing.T) {
+	s := newStore(IndexOptions{SparseTail: true})
+	s.addAfterGap(0)
+	s.addAfterGap(gapMax)
+	s.index.tail().Last++
+	must(t, s.save())
+	if err := s.reopen(); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
 	}
 }
 

@@ -107,6 +107,7 @@ type Loc struct {
 	in    *Outline // the block, if it is cold
 	entry uint32   // then the message's entry of the footer, unless it is packed
 	limit uint32   // for a page: the offset up to which the block may be read
+	form  *form    // of the block, if the place is Stable
 }
 
 func (l *Loc) end() uint32 { return l.Offset + l.Size }

@@ -15,13 +15,6 @@ const BlockBytesDefault = 8 << 20
 // volatileBlockBytes replaces BlockBytesDefault for a stream in memory, where a block is compacted in one step.
 const volatileBlockBytes = 2 << 20
 
-// gapMax is the longest run of missing sequences inside a block; a longer one starts a new block.
-const gapMax = 4096
-
-// spanMax bounds the sequences from the first to the last message of a block while it grows: its table has an entry for each, and a
-// stream that keeps few of its messages has many more holes than messages.
-const spanMax = 1 << 20
-
 // tailBytesMin is the first capacity of a block's memory.
 const tailBytesMin = 4 << 10
 
@@ -40,6 +33,8 @@ type IndexOptions struct {
 	// Summaries and Runs allow forms that releases before cluster version 6 cannot read: the usage and the erased messages of a block in
 	// its state, and packed blocks.
 	Summaries, Runs bool
+	// SparseTail allows a form that releases before cluster version 7 cannot read: the state of a sparse block that is not sealed.
+	SparseTail bool
 	// LargeBytes is the size from which AppendShared keeps a payload as it is instead of copying it; 0 means LargeBytesDefault.
 	LargeBytes int
 }
@@ -154,7 +149,7 @@ func (x *Index) append(m *Msg, shared bool) {
 	}
 	if b != nil {
 		assert.True(m.Seq > b.Last, "sequences ascend", m.Seq, b.Last)
-		if b.Size+messageBytes(m) > x.blockBytes || m.Seq-b.Last > gapMax || m.Seq-b.First >= spanMax || b.form.old {
+		if b.Size+messageBytes(m) > x.blockBytes || m.Seq-b.First >= sparseSpanEnd || b.form.old {
 			x.seal(b)
 			b = nil
 		}
@@ -163,8 +158,8 @@ func (x *Index) append(m *Msg, shared bool) {
 		id, form := x.reserve()
 		b = x.begin(id, form, m.Seq, shared)
 	}
-	for b.First+uint64(b.table.count()) < m.Seq {
-		b.table.places = append(b.table.places, 0)
+	if !b.Sparse && b.First+uint64(b.table.count()) < m.Seq {
+		x.skipTo(b, m.Seq)
 	}
 	before, at := b.bytes(), b.Size
 	assert.True(at == b.end(), "messages follow each other", uint64(at), uint64(b.end()))
@@ -181,13 +176,17 @@ func (x *Index) append(m *Msg, shared bool) {
 		}
 		b.data = appendMessage(b.data, l, m)
 	}
-	x.noteAppended(b, before)
+	x.noteAppended(b, m.Seq, before)
 }
 
 // noteAppended accounts for the message just added to the block, whose memory was before bytes until then.
-func (x *Index) noteAppended(b *block, before int) {
+func (x *Index) noteAppended(b *block, seq uint64, before int) {
 	at := b.Size
-	b.table.places = append(b.table.places, uint32(at))
+	if b.Sparse {
+		b.table.put(seq, at)
+	} else {
+		b.table.places = append(b.table.places, uint32(at))
+	}
 	b.Count = b.table.count()
 	b.Last = b.table.last()
 	b.Size = b.end()
@@ -240,7 +239,11 @@ func (x *Index) seal(b *block) {
 		x.remove(b)
 		return
 	}
-	b.table.thin()
+	if b.Sparse {
+		b.table.shrink()
+	} else {
+		b.table.thin()
+	}
 	b.setTable(b.table)
 	if x.options.Volatile {
 		return
@@ -309,6 +312,9 @@ func (x *Index) TakeWrites(dst []BlockWrite) []BlockWrite {
 		dst = append(dst, BlockWrite{Block: d.Block, Draft: d})
 	}
 	x.drafts.ended = nil
+	if b := x.tail(); b != nil && b.Sparse && !x.options.SparseTail {
+		x.seal(b) // a checkpoint may follow
+	}
 	// Only the newest blocks can have unwritten bytes.
 	at := len(x.blocks)
 	for at > 0 && x.blocks[at-1].unwritten() {
@@ -344,7 +350,7 @@ func (x *Index) Lookup(seq uint64) (Loc, bool) {
 	if b == nil {
 		return Loc{}, false
 	}
-	return b.locate(seq, b.largest), true
+	return b.place(seq), true
 }
 
 // Cached returns a message whose bytes are in memory. The slices alias the block's memory, which is not modified while it is referenced.
@@ -392,6 +398,25 @@ func (x *Index) Evict(budget int) int {
 
 // Forget drops one message.
 func (x *Index) Forget(seq uint64) { x.ForgetRange(seq, seq) }
+
+// ForgetSized is ForgetRange for a caller that knows the size of the messages: the sum of their subjects, headers and payloads, or 0 if it
+// does not. That spares a packed block from being decompressed to learn what is left.
+func (x *Index) ForgetSized(first, last uint64, bytes int) {
+	var b *block
+	if bytes > 0 {
+		b = x.find(first)
+	}
+	if b == nil || !b.Packed || last > b.Last {
+		x.ForgetRange(first, last)
+		return
+	}
+
+	before := b.unmeasured
+	x.ForgetRange(first, last)
+	if removed := b.unmeasured - before; removed > 0 {
+		b.deduct(removed, bytes)
+	}
+}
 
 // ForgetRange drops the messages in [first, last], ignoring missing ones. Its cost is proportional to the messages and blocks dropped.
 func (x *Index) ForgetRange(first, last uint64) {

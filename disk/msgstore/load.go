@@ -107,7 +107,7 @@ func newBlockInfo(s *BlockState, form *form, found table) BlockInfo {
 		info.usage = usage{liveBytes: s.Size - form.headerBytes(), unmeasured: s.Count - int(c.live.Len())}
 	}
 	if !s.Sealed {
-		c.table = found
+		c.table, c.listed = found, nil
 	}
 	return info
 }
@@ -148,6 +148,9 @@ func (f *form) scanBlock(data []byte, s *Outline) (table, error) {
 	if s.Sparse {
 		if t.count() != s.Count {
 			return table{}, fmt.Errorf("block %d holds %d messages of %d: %w", s.ID, t.count(), s.Count, ErrCorrupt)
+		}
+		if !s.Sealed && (t.seqAt(0) != s.First || t.last() != s.Last) { // the index goes on from this table
+			return table{}, fmt.Errorf("block %d holds other sequences than [%d,%d]: %w", s.ID, s.First, s.Last, ErrCorrupt)
 		}
 		return t, nil
 	}

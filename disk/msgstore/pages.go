@@ -17,7 +17,7 @@ const (
 	pageMessagesMin = 4
 	// pageEntryBytes is the memory of a Msg.
 	pageEntryBytes = 88
-	// streakMin misses in a row, each at most stride sequences after the one before, show a sequential reader.
+	// streakMin misses in a row, each at most stride messages after the one before, show a sequential reader.
 	streakMin = 4
 	stride    = 8
 	// pageIdle is after how long without use a page gives way to another.
@@ -104,7 +104,11 @@ func (page *Page) find(seq uint64) (Msg, bool) {
 // Missed notes that a message has to be read from the disk.
 func (p *Pages) Missed(x *Index, seq uint64, now time.Duration) {
 	s := &x.misses
-	if seq <= s.last || seq-s.last > stride {
+	reach := uint64(stride)
+	if b := x.find(seq); b != nil {
+		reach *= b.spacing()
+	}
+	if seq <= s.last || seq-s.last > reach {
 		s.length = 0
 	}
 	s.last = seq
@@ -120,14 +124,14 @@ func (p *Pages) want(x *Index, from uint64, now time.Duration) {
 		return
 	}
 	largest, average := p.budget/pagesPerBudget, max(1, b.average(&b.live))
-	loc := b.locate(seq, b.largest)
+	loc := b.place(seq)
 	if int(loc.Offset) >= b.base || average*pageMessagesMin > largest {
 		return
 	}
 	loc.Size = uint32(min(max(average*pageMessages, largest/4), largest))
 	loc.limit = uint32(b.base)
 	messages := int(loc.Size) / average
-	page := &Page{Loc: loc, Index: x, block: b.form, first: seq, last: seq + uint64(messages), usedAt: now}
+	page := &Page{Loc: loc, Index: x, block: b.form, first: seq, last: seq + uint64(messages)*b.spacing(), usedAt: now}
 	page.bytes = int(loc.Size) + messages*pageEntryBytes
 	if p.makeRoom(now) >= page.bytes {
 		p.pages = append(p.pages, page)

@@ -26,12 +26,13 @@ const (
 // Follows reports whether the message comes right after the one at prev, so that reading both is cheaper than reading each.
 func (l *Loc) Follows(prev *Loc) bool {
 	switch {
-	case l.Block != prev.Block || l.in != prev.in || l.Seq <= prev.Seq || l.Ahead() || prev.Ahead():
+	case l.Block != prev.Block || l.in != prev.in || l.form != prev.form || l.Seq <= prev.Seq || l.Ahead() || prev.Ahead():
 		return false
 	case l.in == nil:
 		return l.Offset == prev.Offset+prev.Size
 	case l.in.Packed:
-		return l.Seq-prev.Seq <= runNeighbours
+		runSpan := (l.in.Last - l.in.First) / uint64(l.in.Count) // far more than the messages of a run, in an old bucket
+		return l.Seq-prev.Seq <= max(runNeighbours, runSpan/stride)
 	default:
 		return l.entry == prev.entry+1
 	}
@@ -231,7 +232,7 @@ func (f *Files) tableOf(block *Outline, form *form) (table, error) {
 		return f.scanned.table, nil
 	}
 	t, err := f.readFooter(block, form)
-	if !errors.Is(err, ErrCorrupt) {
+	if !errors.Is(err, ErrCorrupt) || f.beside { // which would scan the block for each read
 		return t, err
 	}
 	data, err := f.bytesAt(Loc{Block: block.ID, Size: uint32(block.Size)})

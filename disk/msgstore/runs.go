@@ -15,15 +15,19 @@ const runBytesMax = 64 << 10
 // decodeSlackBytes is spare room behind a run that lets the decoder copy in whole words.
 const decodeSlackBytes = 16
 
+// codecCallers is how many runs can be compressed, and how many decompressed, at a time.
+const codecCallers = 4
+
 // The codec keeps nothing from one call to the next but buffers, and starts no goroutine.
 var (
 	runEncoder = newRunEncoder()
-	runDecoder = mustCodec(zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true)))
+	runDecoder = mustCodec(zstd.NewReader(nil, zstd.WithDecoderConcurrency(codecCallers), zstd.WithDecodeAllCapLimit(true)))
 )
 
 func newRunEncoder() *zstd.Encoder {
 	encoder := mustCodec(zstd.NewWriter(nil,
-		zstd.WithEncoderConcurrency(1), zstd.WithEncoderCRC(false), zstd.WithWindowSize(2*runBytesMax), zstd.WithLowerEncoderMem(true)))
+		zstd.WithEncoderConcurrency(codecCallers), zstd.WithEncoderCRC(false),
+		zstd.WithWindowSize(2*runBytesMax), zstd.WithLowerEncoderMem(true)))
 	// The first call makes a channel. If that happened in a bubble of testing/synctest, no other server of the process could use it.
 	encoder.EncodeAll([]byte{0}, nil)
 	return encoder

@@ -108,6 +108,7 @@ func (x *Index) TakeState() []StateSection {
 	}
 	x.gone = x.gone[:0]
 	for _, b := range x.blocks {
+		b.taken = b.Sealed
 		if b.dirty {
 			b.staged, b.dirty = b.appendState(nil, x.options.Summaries), false
 		}
@@ -124,8 +125,9 @@ func (x *Index) TakeState() []StateSection {
 // next state that is saved.
 func (x *Index) StateFailed(gone []uint64) {
 	x.headSet = true
+	slices.Sort(x.taken)
 	for _, b := range x.blocks {
-		if slices.Contains(x.taken, b.ID) {
+		if _, taken := slices.BinarySearch(x.taken, b.ID); taken {
 			b.dirty = true
 		}
 	}
@@ -161,6 +163,9 @@ func (b *block) appendState(dst []byte, summary bool) []byte {
 	dst = append(dst, flags)
 	dst = binary.AppendUvarint(dst, b.First)
 	dst = appendNumbers(dst, int(b.Last-b.First), b.Count, b.Size)
+	if b.Sparse && !b.Sealed {
+		b.seqsSum = b.table.seqsSum()
+	}
 	if flags&stateListed != 0 {
 		dst = binary.AppendUvarint(dst, uint64(b.seqsSum))
 	}
@@ -234,6 +239,13 @@ func (c *catalog) appendSpans(dst []byte) []byte {
 
 // liveRanks visits the positions of the live messages among the sequences that the state covers, in ascending runs.
 func (c *catalog) liveRanks(visit func(rank, count int)) {
+	if c.table.seqs != nil {
+		c.live.Ranges(func(first, last uint64) bool {
+			visit(c.entry(first), int(last-first)+1)
+			return true
+		})
+		return
+	}
 	if c.listed == nil {
 		c.live.Ranges(func(first, last uint64) bool {
 			visit(int(first-c.First), int(last-first)+1)
@@ -353,7 +365,7 @@ func (s *BlockState) decode(flags byte, r *numberReader) bool {
 	s.listed = flags&stateListed != 0
 	s.Packed = flags&statePacked != 0
 	const packedHas = stateSealed | stateSparse | stateListed | stateSecret | stateUsage
-	if s.Packed && flags&packedHas != packedHas || s.Sparse && !s.Sealed || !s.decodeOutline(r) {
+	if s.Packed && flags&packedHas != packedHas || !s.decodeOutline(r) {
 		return false
 	}
 	if flags&stateUsage != 0 && !s.decodeUsage(r) {
@@ -441,6 +453,7 @@ func (x *Index) Restore(next BlockID, blocks []BlockInfo) {
 		b := &block{catalog: info.contents.frozen(), usage: info.usage, form: info.form, erased: info.State.erased}
 		b.memory = memory{base: b.Size, tail: b.Size}
 		b.written = b.Size
+		b.stable = b.Sealed
 		b.dirty = b.form.secret != info.State.secret // the state is that of another replica
 		x.blocks = append(x.blocks, b)
 	}

@@ -117,22 +117,31 @@ func (t *table) shrink() {
 
 // thin makes a table sparse, if explicit sequences take less space than holes.
 func (t *table) thin() {
-	messages := 0
+	if t.count() > 2*t.messages() {
+		*t = t.sparse()
+	}
+}
+
+// messages returns the number of entries that are not holes.
+func (t *table) messages() (count int) {
 	for _, place := range t.places {
 		if place != 0 {
-			messages++
+			count++
 		}
 	}
-	if t.seqs != nil || t.count() <= 2*messages {
-		return
-	}
+	return count
+}
+
+// sparse returns a copy that lists its sequences.
+func (t *table) sparse() table {
+	messages := t.messages()
 	kept := table{first: t.first, places: make([]uint32, 0, messages), seqs: make([]uint32, 0, messages)}
 	for i, place := range t.places {
 		if place != 0 {
-			kept.put(t.first+uint64(i), int(place))
+			kept.put(t.seqAt(i), int(place))
 		}
 	}
-	*t = kept
+	return kept
 }
 
 // measure returns the usage of the live messages of a block whose messages end at size.

@@ -301,6 +301,7 @@ func TestStoreEqualsTwin(t *testing.T) {
 		s := newStore(IndexOptions{BlockBytes: 4096, Compress: seed%4 < 2, Volatile: seed == 11, LargeBytes: 150})
 		s.options.Summaries = seed%2 == 1
 		s.options.Runs = seed%2 == 1
+		s.options.SparseTail = seed%3 > 0
 		s.index = NewIndex(s.options)
 		if s.options.Volatile {
 			s.files = nil

@@ -25,7 +25,8 @@ const (
 
 // FS is the part of the operating system's file system below a root directory.
 type FS struct {
-	root string
+	root   string
+	volume string // the directory whose free space counts, relative to root
 }
 
 var _ vfs.FS = (*FS)(nil)
@@ -190,11 +191,15 @@ func (f *FS) SyncDir(dir string) error {
 // SyncDir makes the entries of a directory anywhere durable.
 func SyncDir(path string) error { return syncDir(path) }
 
+// WithVolume returns the same files, but Free measures at a directory below the root, which may be a mount point or a link to another volume.
+func (f *FS) WithVolume(dir string) *FS { return &FS{root: f.root, volume: dir} }
+
 // Free implements vfs.FS with the space that an unprivileged process may use.
 func (f *FS) Free() (int64, error) {
-	free, err := FreeBytes(f.root)
+	dir := filepath.Join(f.root, filepath.FromSlash(f.volume))
+	free, err := FreeBytes(dir)
 	if err != nil {
-		return 0, fmt.Errorf("free space of %s: %w", f.root, err)
+		return 0, fmt.Errorf("free space of %s: %w", dir, err)
 	}
 	return free, nil
 }
@@ -202,15 +207,26 @@ func (f *FS) Free() (int64, error) {
 // Lock implements vfs.FS with a lock of the operating system. The file stays after unlocking; it holds the process id of its last holder, for
 // the error message only.
 func (f *FS) Lock(name string) (io.Closer, error) {
+	file, err := f.openLocked(name, os.O_RDWR|os.O_CREATE, lockExclusive)
+	if err != nil {
+		return nil, err
+	}
+	// Errors are ignored: the lock holds without the id, and a server has to start on a full disk to free space.
+	_ = file.Truncate(0)
+	_, _ = file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
+	return file, nil
+}
+
+func (f *FS) openLocked(name string, flags, mode int) (*os.File, error) {
 	p, err := f.path(name)
 	if err != nil {
 		return nil, err
 	}
-	file, err := openFile(p, os.O_RDWR|os.O_CREATE)
+	file, err := openFile(p, flags)
 	if err != nil {
 		return nil, mapError(err)
 	}
-	held, err := lock(file)
+	held, err := lock(file, mode)
 	if held || err != nil {
 		holder := make([]byte, 20)
 		n, _ := file.ReadAt(holder, 0) // the holder only improves the error message
@@ -220,9 +236,6 @@ func (f *FS) Lock(name string) (io.Closer, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", p, err)
 	}
-	// Errors are ignored: the lock holds without the id, and a server has to start on a full disk to free space.
-	_ = file.Truncate(0)
-	_, _ = file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
 	return file, nil
 }
 

@@ -68,12 +68,18 @@ func FreeBytes(path string) (int64, error) {
 	if st.Blocks == 0 {
 		return 0, errors.ErrUnsupported
 	}
-	return int64(st.Bavail) * int64(st.Bsize), nil
+	return int64(st.Bavail) * blockBytes(&st), nil
 }
 
-// lock takes the exclusive lock of a file, or reports that another process holds it.
-func lock(f *os.File) (held bool, err error) {
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+// The modes of lock.
+const (
+	lockExclusive = unix.LOCK_EX
+	lockShared    = unix.LOCK_SH
+)
+
+// lock locks a file, or reports that another process holds it.
+func lock(f *os.File, mode int) (held bool, err error) {
+	err = unix.Flock(int(f.Fd()), mode|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return true, nil
 	}

@@ -29,7 +29,11 @@ func openFile(path string, flags int) (*os.File, error) {
 	case flags&os.O_CREATE != 0:
 		disposition = windows.OPEN_ALWAYS
 	}
-	h, err := open(path, windows.GENERIC_READ|windows.GENERIC_WRITE, disposition, windows.FILE_ATTRIBUTE_NORMAL)
+	access := uint32(windows.GENERIC_READ)
+	if flags&os.O_RDWR != 0 {
+		access |= windows.GENERIC_WRITE
+	}
+	h, err := open(path, access, disposition, windows.FILE_ATTRIBUTE_NORMAL)
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: path, Err: err}
 	}
@@ -98,10 +102,16 @@ func FreeBytes(path string) (int64, error) {
 // lockedByte is the offset that is locked. It is far beyond the end of the file, so that other processes can still read the holder's id.
 const lockedByte = 1 << 30
 
-// lock takes the exclusive lock of a file, or reports that another process holds it.
-func lock(f *os.File) (held bool, err error) {
+// The modes of lock.
+const (
+	lockExclusive = windows.LOCKFILE_EXCLUSIVE_LOCK
+	lockShared    = 0
+)
+
+// lock locks a file, or reports that another process holds it.
+func lock(f *os.File, mode int) (held bool, err error) {
 	at := windows.Overlapped{OffsetHigh: lockedByte}
-	err = windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &at)
+	err = windows.LockFileEx(windows.Handle(f.Fd()), uint32(mode)|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &at)
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) || errors.Is(err, windows.ERROR_IO_PENDING) {
 		return true, nil
 	}

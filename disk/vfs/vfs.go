@@ -62,7 +62,8 @@ type FS interface {
 
 	// Rename gives a file or a directory another name, replacing a file that has it. Readers see the old or the new
 	// state, nothing between. It is durable after SyncDir of both directories; until then a crash leaves the old or the
-	// new name, never both and never neither.
+	// new name, never both and never neither. The file that is replaced, and those below a directory that moves, must
+	// be closed: Windows refuses otherwise.
 	Rename(from, to string) error
 
 	// Remove takes away a file or an empty directory. It is durable after SyncDir of the directory; until then a crash

@@ -136,7 +136,7 @@ const numbersPerGroup = 1 << 40
 //	group (8 bytes), flags (1), record number, compact, [term vote commit], [meta length, meta],
 //	[first index, count, for each entry: term, type (1), length, data]
 //
-// Numbers without a width are unsigned varints.
+// Numbers without a width are unsigned varints. With a count of 0, the first index is the one that the group's next entry will have.
 func appendGroup(dst []byte, w *Write, number recordNumber) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(w.Group))
 	flags := flagsOf(w)
@@ -152,6 +152,9 @@ func appendGroup(dst []byte, w *Write, number recordNumber) []byte {
 	if w.Meta != nil {
 		dst = binary.AppendUvarint(dst, uint64(len(w.Meta)))
 		dst = append(dst, w.Meta...)
+	}
+	if w.next > 0 {
+		return append(binary.AppendUvarint(dst, w.next), 0)
 	}
 	if len(w.Entries) == 0 {
 		return dst
@@ -177,7 +180,7 @@ func flagsOf(w *Write) byte {
 	if w.Meta != nil {
 		flags |= flagMeta
 	}
-	if len(w.Entries) > 0 {
+	if len(w.Entries) > 0 || w.next > 0 {
 		flags |= flagEntries
 	}
 	if w.Reset {
@@ -250,6 +253,12 @@ func (r *parser) hardState() HardState {
 	return HardState{Term: r.uvarint(), Vote: r.uvarint(), Commit: r.uvarint()}
 }
 
+// groupOf returns the group of a group record.
+func groupOf(payload []byte) ident.Group {
+	r := parser{p: payload}
+	return ident.Group(r.uint64())
+}
+
 // decodeGroup reads a group record. Data, meta and entries are slices into the payload; entries is reused for the
 // entries of the write.
 func decodeGroup(payload []byte, entries []Entry) (w Write, number recordNumber, err error) {
@@ -270,6 +279,9 @@ func decodeGroup(payload []byte, entries []Entry) (w Write, number recordNumber,
 		first, count := r.uvarint(), r.uvarint()
 		if count > uint64(len(r.p)) { // an entry takes three bytes at least
 			return Write{}, recordNumber{}, errPayload
+		}
+		if count == 0 {
+			w.next = first
 		}
 		w.Entries = entries[:0]
 		for i := range count {

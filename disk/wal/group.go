@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"weir/disk/record"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -18,13 +19,26 @@ type group struct {
 	compact      uint64 // entries <= compact are not needed
 	last         uint64 // index of the newest entry, or compact
 	damaged      bool   // sticky until a reset
+	misread      uint64 // its oldest segment when a relocation last found damage
 	spans        []span // which segments hold needed entries, in ascending order of both
 }
 
-// span records that a segment holds the entries [first, last] of a group, unless they were overwritten later.
+// span records that a segment holds the entries [first, last] of a group, each in one record of the extent.
 type span struct {
-	segment     uint64
+	extent
 	first, last uint64
+	bytes       int64 // of these records
+	superseded  bool  // the extent also has entries after last
+}
+
+// extent is the bytes [from, to) of a segment.
+type extent struct {
+	segment  uint64
+	from, to int64
+}
+
+func (e extent) includes(p record.Place) bool {
+	return p.Segment == e.segment && e.from <= p.Offset && p.Offset < e.to
 }
 
 // refs counts for each live segment how many spans lie in it.
@@ -37,21 +51,66 @@ type segmentRef struct {
 	refs int
 	size int64 // of its file
 	keep bool  // holds records of a damaged group: it is set aside, not reused
+
+	key      *record.Key
+	appended int64 // bytes of its appends
+	needed   int64 // bytes of its spans
 }
 
-func (r *refs) add(id uint64, n int) {
+func (r *refs) find(id uint64) *segmentRef {
 	for i := len(r.segments) - 1; i >= 0; i-- { // nearly always the newest
 		if r.segments[i].id == id {
-			r.segments[i].refs += n
-			assert.True(r.segments[i].refs >= 0, "references of a segment >= 0", id)
-			return
+			return &r.segments[i]
 		}
 	}
 	assert.Unreachable("span in a segment that is not live", id)
+	return nil
 }
 
-// apply updates the group for a write in the given segment. It returns false if the entries would leave a gap.
-func (g *group) apply(w *Write, segment uint64, r *refs) bool {
+func (r *refs) remove(s span) {
+	segment := r.find(s.segment)
+	segment.refs--
+	segment.needed -= s.bytes
+	assert.True(segment.refs >= 0, "references of a segment >= 0", s.segment)
+}
+
+// pins reports whether the group needs a segment below an id.
+func (g *group) pins(below uint64) bool { return len(g.spans) > 0 && g.spans[0].segment < below }
+
+// bytes estimates the size of the group's entries.
+func (g *group) bytes() (bytes int64) {
+	for i := range g.spans {
+		bytes += g.spans[i].bytes
+	}
+	return bytes
+}
+
+// restate returns w, and if that raises the compaction mark, with the whole state of the group. Recovery then needs no earlier record
+// except for its entries.
+func (g *group) restate(w Write) Write {
+	if w.Reset || w.Compact <= g.compact || !g.hasHardState || g.meta == nil {
+		return w
+	}
+
+	if !w.HasHardState {
+		w.HardState, w.HasHardState = g.hardState, true
+	}
+	if w.Meta == nil {
+		w.Meta = g.meta
+	}
+	if len(w.Entries) == 0 {
+		w.next = max(g.last, w.Compact) + 1
+	}
+	return w
+}
+
+// restates reports whether a record says all that a table would say of its group.
+func (w *Write) restates() bool {
+	return w.Compact > 0 && w.HasHardState && w.Meta != nil && (len(w.Entries) > 0 || w.next > 0)
+}
+
+// apply updates the group for a write with the given frame. It returns false if the entries would leave a gap.
+func (g *group) apply(w *Write, frame extent, r *refs) bool {
 	if w.Reset {
 		g.unpin(r)
 		g.compact, g.last, g.damaged = 0, 0, false
@@ -74,13 +133,13 @@ func (g *group) apply(w *Write, segment uint64, r *refs) bool {
 			return false
 		}
 		g.cut(first, r)
-		g.extend(span{segment, first, last}, r)
+		g.extend(span{extent: frame, first: first, last: last, bytes: frame.to - frame.from}, r)
 		g.last = last
 	}
 	if w.Compact > g.compact {
 		g.compact = w.Compact
-		g.release(r)
 	}
+	g.release(r)
 	return true
 }
 
@@ -88,20 +147,26 @@ func (g *group) apply(w *Write, segment uint64, r *refs) bool {
 func (g *group) cut(from uint64, r *refs) {
 	for i := len(g.spans) - 1; i >= 0 && g.spans[i].last >= from; i-- {
 		if g.spans[i].first < from {
-			g.spans[i].last = from - 1
+			g.spans[i].last, g.spans[i].superseded = from-1, true
 			return
 		}
-		r.add(g.spans[i].segment, -1)
+		r.remove(g.spans[i])
 		g.spans = g.spans[:i]
 	}
 }
 
 func (g *group) extend(s span, r *refs) {
-	if n := len(g.spans); n > 0 && g.spans[n-1].segment == s.segment && g.spans[n-1].last+1 == s.first {
-		g.spans[n-1].last = s.last
-		return
+	segment := r.find(s.segment)
+	segment.needed += s.bytes
+
+	if n := len(g.spans); n > 0 {
+		if newest := &g.spans[n-1]; newest.segment == s.segment && newest.last+1 == s.first && !newest.superseded {
+			newest.last, newest.to = s.last, s.to
+			newest.bytes += s.bytes
+			return
+		}
 	}
-	r.add(s.segment, 1)
+	segment.refs++
 	g.spans = append(g.spans, s)
 }
 
@@ -109,18 +174,27 @@ func (g *group) extend(s span, r *refs) {
 func (g *group) release(r *refs) {
 	n := 0
 	for n < len(g.spans) && g.spans[n].last <= g.compact {
-		r.add(g.spans[n].segment, -1)
+		r.remove(g.spans[n])
 		n++
 	}
 	if n > 0 {
 		g.spans = append(g.spans[:0], g.spans[n:]...)
+	}
+
+	// One entry that is left of a large record must not count as all of it. The sizes of entries are unknown, so take them as equal.
+	if len(g.spans) > 0 && g.spans[0].first <= g.compact {
+		s := &g.spans[0]
+		compacted := s.bytes / int64(s.last-s.first+1) * int64(g.compact-s.first+1)
+		r.find(s.segment).needed -= compacted
+		s.bytes -= compacted
+		s.first = g.compact + 1
 	}
 }
 
 // unpin releases all spans.
 func (g *group) unpin(r *refs) {
 	for _, s := range g.spans {
-		r.add(s.segment, -1)
+		r.remove(s)
 	}
 	g.spans = g.spans[:0]
 }

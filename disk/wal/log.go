@@ -39,6 +39,7 @@ type Log struct {
 	incomplete bool          // damage may hide groups; kept in every header
 	recent     recent        // what the newest appends of the segment wrote
 	listed     []listedGroup // reused
+	frames     []extent      // of the writes of the append in progress
 	stamp      uint64
 	created    uint64 // how many groups the log has ever had
 
@@ -50,6 +51,9 @@ type Log struct {
 	spare spare
 	pace  pace
 	mark  markFile
+
+	relocation *relocation // under way, or nil
+	reclaim    reclaimState
 
 	stats Stats
 }
@@ -79,6 +83,9 @@ func (l *Log) Append(writes []Write) error {
 			return err
 		}
 		bound += int64(writeBound(&writes[i]))
+		if w := &writes[i]; w.Compact > 0 && l.groups[w.Group] != nil {
+			bound += int64(len(l.groups[w.Group].meta)) // see restate
+		}
 	}
 	if bound > AppendBytesMax {
 		return fmt.Errorf("append of %d bytes: %w", bound, ErrTooLarge)
@@ -148,6 +155,7 @@ func (l *Log) encode(writes []Write) int64 {
 	l.buf = info.append(record.Begin(l.buf))
 	l.buf = l.key.Finish(l.buf, start, frameAppend, at)
 	fresh := uint64(0)
+	l.frames = l.frames[:0]
 	for i := range writes {
 		w := &writes[i]
 		g := l.groups[w.Group]
@@ -159,8 +167,10 @@ func (l *Log) encode(writes []Write) int64 {
 		assert.True(!g.staged, "a group writes once in an append", uint64(w.Group))
 		g.staged = true
 		start := len(l.buf)
-		l.buf = appendGroup(record.Begin(l.buf), w, recordNumber{g.records + 1, g.fresh})
+		restated := g.restate(*w)
+		l.buf = appendGroup(record.Begin(l.buf), &restated, recordNumber{g.records + 1, g.fresh})
 		l.buf = l.key.Finish(l.buf, start, frameGroup, l.bufAt+int64(start))
+		l.frames = append(l.frames, extent{l.id, l.bufAt + int64(start), l.bufAt + int64(len(l.buf))})
 	}
 	return at
 }
@@ -286,6 +296,7 @@ var zeroPage [pageBytes]byte
 // commit makes the written append part of the state.
 func (l *Log) commit(writes []Write, at int64) {
 	l.stats.Appends++
+	l.current().appended += l.off - at
 	for i := range writes {
 		w := &writes[i]
 		g := l.groups[w.Group]
@@ -301,7 +312,7 @@ func (l *Log) commit(writes []Write, at int64) {
 			delete(l.groups, w.Group)
 			continue
 		}
-		ok := g.apply(w, l.id, &l.live)
+		ok := g.apply(w, l.frames[i], &l.live)
 		assert.True(ok, "entries follow what the group has", uint64(w.Group), g.last)
 	}
 }
@@ -358,28 +369,6 @@ func (l *Log) releaseSegments() error {
 		l.live.segments = slices.Delete(l.live.segments, 0, 1)
 	}
 	return nil
-}
-
-// Pinning returns a group that pins the oldest segment, if there are more live segments than the options allow. The owner should checkpoint
-// and compact it.
-func (l *Log) Pinning() (ident.Group, bool) {
-	if len(l.live.segments) <= l.opts.LiveSegmentsMax {
-		return 0, false
-	}
-	oldest := l.live.segments[0].id
-	var pinning *group
-	for _, g := range l.groups { // order-free: takes the lowest id
-		if len(g.spans) == 0 || g.spans[0].segment != oldest {
-			continue
-		}
-		if pinning == nil || g.id < pinning.id {
-			pinning = g
-		}
-	}
-	if pinning == nil {
-		return 0, false
-	}
-	return pinning.id, true
 }
 
 // Stats returns the counters.

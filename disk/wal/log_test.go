@@ -110,26 +110,6 @@ func TestPreparedSegmentsAreZeroFilledAndRecycled(t *testing.T) {
 	}
 }
 
-func TestPinningNamesTheGroupOfTheOldestSegment(t *testing.T) {
-	fs := memfs.New(memfs.Options{})
-	l, _, err := Open(fs, "wal", Options{SegmentBytes: 8192, LiveSegmentsMax: 3})
-	must(t, err)
-	must(t, l.Append([]Write{{Group: 7, Entries: []Entry{entry(1, "pins")}}}))
-	for i := uint64(1); l.Stats().Segments <= 3; i++ {
-		if _, ok := l.Pinning(); ok {
-			t.Fatalf("pinning with %d segments", l.Stats().Segments)
-		}
-		must(t, l.Append([]Write{{Group: 9, Entries: []Entry{entry(i, strings.Repeat("x", 1000))}, Compact: i - 1}}))
-	}
-	if id, ok := l.Pinning(); !ok || id != 7 {
-		t.Fatalf("got %d, %t; want 7", id, ok)
-	}
-	must(t, l.Append([]Write{{Group: 7, Compact: 1}}))
-	if n := l.Stats().Segments; n != segmentsKept {
-		t.Fatalf("%d segments are left", n)
-	}
-}
-
 func TestAppendLargerThanASegmentSurvives(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	l, _, err := Open(fs, "wal", Options{SegmentBytes: 8192})

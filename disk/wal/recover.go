@@ -40,6 +40,9 @@ type recovery struct {
 	live   refs
 	// pending is the position of damage that has not been attributed to groups yet.
 	pending *record.Place
+	// lastDamage is the position of the newest damage. Good records may lie between pending and it.
+	lastDamage record.Place
+
 	created uint64 // how many groups the log has had so far
 	scratch []Entry
 	buffer  []byte // of the segment that is being read
@@ -299,7 +302,7 @@ func (r *recovery) readChain() (again bool, err error) {
 	r.groups, r.gone = map[ident.Group]*found{}, map[ident.Group]uint64{}
 	r.pending, r.live.segments, r.out.Segments, r.created = nil, nil, nil, 0
 	for _, file := range r.chain {
-		r.live.segments = append(r.live.segments, segmentRef{id: file.id})
+		r.live.segments = append(r.live.segments, segmentRef{id: file.id, key: file.key})
 	}
 	for i, file := range r.chain {
 		s, err := r.load(file)
@@ -325,6 +328,7 @@ func (r *recovery) readChain() (again bool, err error) {
 			return true, nil
 		}
 		r.out.Segments = append(r.out.Segments, s.info)
+		r.live.segments[i].appended = s.info.End - s.tableEnd
 		r.tail = s
 		for _, f := range r.groups { // order-free: each on its own
 			if f.owned < len(f.entries) {
@@ -339,11 +343,11 @@ func (r *recovery) readChain() (again bool, err error) {
 func (r *recovery) conclude() {
 	if n := len(r.chain); n > 0 && r.mark.segment > r.chain[n-1].id {
 		r.note("segment %d was synced to %d and is missing", r.mark.segment, r.mark.offset)
-		r.suspectAll(record.Place{Segment: r.mark.segment}, r.pending)
+		r.suspectAll(record.Place{Segment: r.mark.segment})
 		r.hide()
 	}
 	if r.pending != nil {
-		r.suspectAll(*r.pending, nil)
+		r.suspectAll(r.lastDamage)
 		r.hide()
 	}
 	keep := uint64(0)
@@ -389,16 +393,17 @@ func (f *found) verdict() error {
 	return nil
 }
 
-// suspectAll marks the groups that have no good record after the damage. also, unless nil, is a second place.
-func (r *recovery) suspectAll(damage record.Place, also *record.Place) {
-	if also != nil && before(*also, damage) {
-		damage = *also
-	}
+// suspectAll marks the groups that have no good record after the last place at which records may be lost, which settles the pending damage.
+func (r *recovery) suspectAll(last record.Place) {
 	for _, f := range r.groups { // order-free: sets flags
-		if before(f.at, damage) {
-			f.suspect = true
-			f.blame(damage)
+		if !before(f.at, last) {
+			continue
 		}
+		f.suspect = true
+		if r.pending != nil && before(f.at, *r.pending) {
+			f.blame(*r.pending)
+		}
+		f.blame(last)
 	}
 	r.pending = nil
 }

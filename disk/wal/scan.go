@@ -71,8 +71,6 @@ func (r *recovery) largestLive() (bytes int64) {
 	return bytes
 }
 
-func (s *scan) place() record.Place { return record.Place{Segment: s.file.id, Offset: s.off} }
-
 // next reads the frame at the current offset.
 func (s *scan) next() (record.Frame, error) {
 	return s.file.key.Next(s.data[min(s.off, s.limit):s.limit], s.off, s.durable) // a file may end inside of padding
@@ -175,8 +173,9 @@ func (s *scan) skip(bad record.Frame) bool {
 // damage notes a bad frame at an offset that was synced.
 func (s *scan) damage(off int64) {
 	s.info.Damage = append(s.info.Damage, off)
+	s.r.lastDamage = record.Place{Segment: s.file.id, Offset: off}
 	if s.r.pending == nil {
-		s.r.pending = &record.Place{Segment: s.file.id, Offset: off}
+		s.r.pending = new(s.r.lastDamage)
 	}
 	if n := len(s.info.Damage); n <= damageNotesMax {
 		s.r.note("segment %d is damaged at %d", s.file.id, off)
@@ -239,7 +238,7 @@ func (s *scan) take(frame record.Frame) bool {
 		s.r.scratch = w.Entries
 		s.info.Records++
 		s.recent.add(recentWrite{s.appendAt, w.Group, number.n})
-		s.r.record(&w, number, s.place())
+		s.r.record(&w, number, extent{s.file.id, s.off, frame.End})
 		return true
 	}
 	return false
@@ -254,8 +253,10 @@ func (s *scan) explain(info *appendInfo) {
 	}
 	start := record.Place{Segment: s.file.id, Offset: info.since}
 	damage := *r.pending
-	if before(damage, start) {
-		r.suspectAll(damage, nil)
+	if before(r.lastDamage, start) {
+		r.suspectAll(r.lastDamage)
+	} else if before(damage, start) {
+		r.suspectAll(start)
 	}
 	r.pending = nil
 	for _, listed := range info.groups {
@@ -289,7 +290,8 @@ func (f *found) lose(damage record.Place, live *refs) {
 }
 
 // record applies a group record.
-func (r *recovery) record(w *Write, number recordNumber, at record.Place) {
+func (r *recovery) record(w *Write, number recordNumber, frame extent) {
+	at := record.Place{Segment: frame.segment, Offset: frame.from}
 	if r.visit != nil {
 		r.visit(at, *w)
 	}
@@ -327,10 +329,16 @@ func (r *recovery) record(w *Write, number recordNumber, at record.Place) {
 	if f.gap && len(w.Entries) > 0 {
 		f.last = max(f.last, w.Entries[0].Index-1)
 	}
-	if !f.apply(w, at.Segment, &r.live) {
+	if f.gap && w.restates() && !number.first {
+		f.gap, f.compact = false, w.Compact // the verdict still asks for all entries above the mark
+		if w.next > 0 {
+			f.last = w.next - 1
+		}
+	}
+	if !f.apply(w, frame, &r.live) {
 		f.lose(at, &r.live)
 		f.last = w.Entries[0].Index - 1
-		ok := f.apply(w, at.Segment, &r.live)
+		ok := f.apply(w, frame, &r.live)
 		assert.True(ok, "entries follow a gap", w.Entries[0].Index)
 	}
 	f.keep(w.Entries)
@@ -412,11 +420,21 @@ func (s *scan) reconcile(table []group) {
 }
 
 // tableLost handles a damaged table, which may have held the only state of idle groups. That is harmless in the very first segment, or if
-// older segments were read.
+// the segment before it was read.
 func (s *scan) tableLost() {
 	r := s.r
+	if !s.first && !s.followsLastRead() {
+		r.suspectAll(record.Place{Segment: s.file.id})
+		r.hide()
+		r.note("the table of segment %d is damaged, and the segment before it is missing", s.file.id)
+	}
 	if s.first && (!s.file.sound || s.file.header.prev != 0) {
 		r.hide()
 		r.note("the table of segment %d is damaged: groups that wrote nothing since are unknown", s.file.id)
 	}
+}
+
+// followsLastRead reports whether no segment is missing before this one. Without a sound header that is assumed.
+func (s *scan) followsLastRead() bool {
+	return !s.file.sound || s.file.header.prev == s.r.tail.file.id
 }

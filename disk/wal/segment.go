@@ -42,6 +42,7 @@ type spare struct {
 	size     int64        // of f
 	filled   int64        // bytes of f that have been written before
 	released []segmentRef // files to reuse or remove
+	retired  uint64       // files with a lower id are not reused
 }
 
 func (s *spare) close() error {
@@ -84,6 +85,7 @@ func (l *Log) rotate() error {
 	l.header = h
 	l.secret = l.secrets.Next()
 	l.key = keyOf(l.id, l.secret)
+	l.current().key = l.key
 	l.buf = l.appendHeader(l.buf[:0], &h)
 	l.off = int64(len(l.buf))
 	l.pace.tableBytes = l.off
@@ -134,8 +136,8 @@ func (l *Log) takeSpare() error {
 	s.nextID++ // also after a failure: the name may have been used
 	var f vfs.File
 	var err error
-	if len(s.released) > 0 {
-		largest := slices.MaxFunc(s.released, func(a, b segmentRef) int { return cmp.Compare(a.size, b.size) })
+	if reusable := slices.DeleteFunc(slices.Clone(s.released), s.isRetired); len(reusable) > 0 {
+		largest := slices.MaxFunc(reusable, func(a, b segmentRef) int { return cmp.Compare(a.size, b.size) })
 		old := largest.id
 		if err := l.fs.Rename(l.path(segmentName(old)), name); err != nil {
 			return fmt.Errorf("reuse segment %d: %w", old, err)

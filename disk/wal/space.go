@@ -196,6 +196,7 @@ func (l *Log) endSegment() error {
 
 // Shed removes the released files that are not needed as the next segment, without waiting for PrepareNext to do so.
 func (l *Log) Shed() error {
+	l.reclaim.failed = 0 // it may have lacked space
 	if l.err == nil && len(l.spare.released) > 0 {
 		_ = l.failed(l.prepareSpare())
 	}

@@ -35,6 +35,9 @@
 // in place, so that no other writer can take it. Segments double in size whenever that much has been appended, and Trim returns to the
 // smallest. A reader need not know: it takes the size of a segment from its file.
 //
+// Reclaim bounds the log whatever its groups do, by appending the entries in old segments again (reclaim.go). Retire and Expunge use that to
+// replace all files (expunge.go).
+//
 // # Crash and damage
 //
 // A bad frame at offset b of the newest segment is the torn end of the log unless something says that b was synced:
@@ -52,6 +55,9 @@
 // shortly before it. If the damage reaches further back, all groups without a later record are reported too. Reported damage is recorded in
 // the table of a new segment and persists until the group is dropped or reset. Segments with records of a damaged group are renamed and
 // kept once no other group needs them. The other groups recover normally.
+//
+// A table, and a record that raises the compaction mark, repeat the state of a group. A lost record before either costs nothing unless it
+// had entries above the mark, or followed some.
 package wal
 
 import (
@@ -93,6 +99,8 @@ type Write struct {
 	Reset bool
 	// Drop removes the group. Nothing else may be set.
 	Drop bool
+
+	next uint64 // in a record without entries that restates its group: the index after the last
 }
 
 // Bounds of the log.
@@ -101,8 +109,8 @@ const (
 	SegmentBytesDefault = 64 << 20
 	// AppendBytesMax bounds the encoded size of one Append.
 	AppendBytesMax = 256 << 20
-	// LiveSegmentsDefault is how many segments may be live before Pinning names a group.
-	LiveSegmentsDefault = 16
+	// LiveSegmentsDefault is the default of Options.LiveSegmentsMax.
+	LiveSegmentsDefault = 6
 
 	pageBytes     = 4096     // unit of writing: whole pages need no read before the write
 	keptBufBytes  = 32 << 20 // a larger append buffer is given back at once
@@ -120,7 +128,7 @@ type Options struct {
 	// ReserveBytes, unless 0, is the space that the log keeps allocated ahead of its end (see Room), up to SegmentBytes. Segments then begin
 	// at this size, and grow with the load.
 	ReserveBytes int64
-	// LiveSegmentsMax is the number of live segments above which Pinning names a group.
+	// LiveSegmentsMax is how many segments the log may hold, besides twice the needed entries, before Reclaim frees the oldest.
 	LiveSegmentsMax int
 	// Lazy leaves syncing of data to the caller: Append returns after the write, and only Sync makes it durable. Terms, votes,
 	// members and what begins or ends a group are synced at once all the same.

@@ -1,0 +1,35 @@
+package memfs
+
+import (
+	"errors"
+	"testing"
+)
+
+func TestRenameRefusesWhatWindowsDoes(t *testing.T) {
+	for _, c := range []struct {
+		from, to string
+		want     error
+	}{
+		{"closed", "a/b/open", ErrInUse},
+		{"a", "moved", ErrInUse},
+		{"a/b/open", "closed", nil},
+	} {
+		fs := New(Options{})
+		dirErr := fs.MkdirAll("a/b")
+		open, openErr := fs.Create("a/b/open")
+		closed, closedErr := fs.Create("closed")
+		if err := errors.Join(dirErr, openErr, closedErr, closed.Close()); err != nil {
+			t.Fatal(err)
+		}
+
+		if err := fs.Rename(c.from, c.to); !errors.Is(err, c.want) {
+			t.Errorf("%s to %s: %v, want %v", c.from, c.to, err, c.want)
+		}
+		if c.want == nil {
+			continue
+		}
+		if err := errors.Join(open.Close(), fs.Rename(c.from, c.to)); err != nil {
+			t.Errorf("%s to %s once the file is closed: %v", c.from, c.to, err)
+		}
+	}
+}
