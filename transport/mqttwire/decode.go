@@ -111,34 +111,41 @@ func (r *reader) reasonCode(t Type) Reason {
 	return reason
 }
 
+// levelBridge is the bit of the protocol level for Connect.Bridge.
+const levelBridge = 0x80
+
 // protocol reads the name and level at the start of CONNECT, and sets the version.
-func (r *reader) protocol() {
+func (r *reader) protocol() (bridge bool) {
 	name := string(r.binary())
 	level := Version(r.byte())
+	bridge = level&levelBridge != 0
+	level &^= levelBridge
+
 	switch {
-	case name == "MQTT" && (level == V311 || level == V5):
+	case name == "MQIsdp" && level == V31, name == "MQTT" && level == V311, name == "MQTT" && level == V5 && !bridge:
 		r.version = level
 	case name == "MQTT", name == "MQIsdp":
-		r.fail(UnsupportedProtocolVersion, "only MQTT 3.1.1 and 5 are supported")
+		r.fail(UnsupportedProtocolVersion, "only MQTT 3.1, 3.1.1 and 5 are supported")
 	default:
 		r.fail(MalformedPacket, "the protocol name is not MQTT")
 	}
+	return bridge
 }
 
 func (r *reader) connect(p *Packet) {
-	r.protocol()
+	bridge := r.protocol()
 	flags := r.byte()
 	switch {
 	case flags&connectReserved != 0:
 		r.fail(MalformedPacket, "the reserved connect flag is set")
 	case flags&connectWillQoS == connectWillQoS:
 		r.fail(MalformedPacket, "will QoS 3")
-	case flags&connectWill == 0 && flags&(connectWillQoS|connectWillRetain) != 0:
+	case r.version != V31 && flags&connectWill == 0 && flags&(connectWillQoS|connectWillRetain) != 0:
 		r.fail(MalformedPacket, "will QoS or will retain without a will")
 	case r.version == V311 && flags&(connectUsername|connectPassword) == connectPassword:
 		r.fail(MalformedPacket, "a password without a user name")
 	}
-	c := &Connect{Version: r.version, CleanStart: flags&connectCleanStart != 0}
+	c := &Connect{Version: r.version, Bridge: bridge, CleanStart: flags&connectCleanStart != 0}
 	p.Connect = c
 	c.KeepAlive = r.uint16()
 	p.Properties = r.properties(inConnect)

@@ -2,6 +2,8 @@ package mqttwire
 
 import (
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 // conversation is what one side of a connection sends.

@@ -30,7 +30,7 @@ func Append(dst []byte, v Version, p *Packet) []byte {
 	case CONNECT:
 		return appendConnect(dst, v, p)
 	case CONNACK:
-		dst = append(dst, bit(p.SessionPresent, 1))
+		dst = append(dst, bit(p.SessionPresent && v != V31, 1))
 		if v != V5 {
 			return append(dst, p.Reason.returnCode())
 		}
@@ -150,11 +150,16 @@ func appendOutcome(dst []byte, v Version, p *Packet) []byte {
 	}
 }
 
-const protocolName = "\x00\x04MQTT"
+func protocolName(v Version) string {
+	if v == V31 {
+		return "\x00\x06MQIsdp"
+	}
+	return "\x00\x04MQTT"
+}
 
 func connectBytes(v Version, p *Packet) int {
 	c := p.Connect
-	n := len(protocolName) + 4 + propertiesBytes(v, p.Properties) + 2 + len(c.ClientID)
+	n := len(protocolName(v)) + 4 + propertiesBytes(v, p.Properties) + 2 + len(c.ClientID)
 	if c.Will != nil {
 		n += propertiesBytes(v, c.Will.Properties) + 2 + len(c.Will.Topic) + 2 + len(c.Will.Payload)
 	}
@@ -174,8 +179,8 @@ func appendConnect(dst []byte, v Version, p *Packet) []byte {
 	if c.Will != nil {
 		flags |= connectWill | c.Will.QoS<<3 | bit(c.Will.Retain, connectWillRetain)
 	}
-	dst = append(dst, protocolName...)
-	dst = append(dst, byte(v), flags)
+	dst = append(dst, protocolName(v)...)
+	dst = append(dst, byte(v)|bit(c.Bridge, levelBridge), flags)
 	dst = binary.BigEndian.AppendUint16(dst, c.KeepAlive)
 	dst = appendProperties(dst, v, p.Properties)
 	dst = appendField(dst, c.ClientID)

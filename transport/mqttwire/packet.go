@@ -1,9 +1,9 @@
-// Package mqttwire turns the bytes of MQTT 3.1.1 and MQTT 5 into packets and packets into bytes, in both directions.
+// Package mqttwire turns the bytes of MQTT 3.1, 3.1.1 and 5 into packets and packets into bytes, in both directions.
 //
 // The way in which a byte stream is cut into chunks never changes the packets that come out, memory stays within the caller's limits
 // whatever the bytes are, and neither parsing nor encoding a PUBLISH or an acknowledgement allocates once buffers have their working size.
 //
-// One Packet type serves both versions, with the reason codes of version 5: the encoder leaves out what 3.1.1 lacks and translates return
+// One Packet type serves all versions, with the reason codes of version 5: the encoder leaves out what 3.1.1 lacks and translates return
 // codes, and the parser translates them back.
 //
 // The parser rejects what can be seen in one packet alone: flags, lengths, UTF-8, wildcards in topic names, and properties that are
@@ -24,13 +24,17 @@ type Version uint8
 
 // The versions. The zero value means that the version is not known yet.
 const (
+	// V31 has the packets of 3.1.1, with another protocol name and without the flag Session Present.
+	V31  Version = 3
 	V311 Version = 4
 	V5   Version = 5
 )
 
-// String returns the name of the standard: "3.1.1" or "5".
+// String returns the name of the standard: "3.1", "3.1.1" or "5".
 func (v Version) String() string {
 	switch v {
+	case V31:
+		return "3.1"
 	case V311:
 		return "3.1.1"
 	case V5:
@@ -92,6 +96,8 @@ type Packet struct {
 // Connect is what a CONNECT says besides its properties.
 type Connect struct {
 	Version Version
+	// Bridge is the top bit of the protocol level, with which Mosquitto says that it connects as a broker. Version 5 does not have it.
+	Bridge bool
 	// CleanStart is called Clean Session in 3.1.1.
 	CleanStart bool
 	// KeepAlive is in seconds; 0 turns the mechanism off.

@@ -185,8 +185,12 @@ func (p *Parser) measure(data []byte) int {
 
 func (p *Parser) checkFirstByte(first byte) (Reason, string) {
 	t := Type(first >> 4)
+	if p.version == V31 && fixedFlags(t) != 0 {
+		first &^= publishDup // 3.1 marks every packet that it repeats
+	}
+
 	switch {
-	case t == 0, t == AUTH && p.version == V311:
+	case t == 0, t == AUTH && (p.version == V31 || p.version == V311):
 		return MalformedPacket, "reserved packet type"
 	case p.expected()&(1<<t) == 0 && !p.started:
 		return ProtocolError, "the connection must begin with CONNECT and CONNACK"

@@ -69,7 +69,7 @@ var badStreams = map[string]struct {
 	"CONNACK":                    {connect5 + "\x20", ProtocolError},
 	"type 0":                     {connect5 + "\x00", MalformedPacket},
 	"AUTH in 3.1.1":              {connect3 + "\xF0", MalformedPacket},
-	"3.1":                        {frame(0x10, "\x00\x06MQIsdp\x03\x02\x00\x00\x00\x01c"), UnsupportedProtocolVersion},
+	"3.1 with a later level":     {frame(0x10, "\x00\x06MQIsdp\x04\x02\x00\x00\x00\x01c"), UnsupportedProtocolVersion},
 	"level 6":                    {frame(0x10, "\x00\x04MQTT\x06"), UnsupportedProtocolVersion},
 	"other name":                 {frame(0x10, "\x00\x04MQTX\x04\x02\x00\x00\x00\x01c"), MalformedPacket},
 	"reserved connect flag":      {frame(0x10, "\x00\x04MQTT\x04\x03\x00\x00\x00\x01c"), MalformedPacket},

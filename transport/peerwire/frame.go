@@ -137,6 +137,15 @@ func Cut(frames []byte, n int) (first, rest []byte) {
 // KindOf is the kind of a whole frame.
 func KindOf(frame []byte) Kind { return Kind(frame[HeadBytes]) }
 
+// GroupOf is the Group of a whole frame, or 0 if that is malformed.
+func GroupOf(frame []byte) ident.Group {
+	r := reader{data: frame[min(HeadBytes+2, len(frame)):]}
+	for range 3 { // count, offset and token
+		r.uvarint()
+	}
+	return ident.Group(r.uvarint())
+}
+
 // Verify checks the checksum of a whole frame.
 func Verify(frame []byte) error {
 	if sum := crc32.Checksum(frame[HeadBytes:], castagnoli); sum != binary.LittleEndian.Uint32(frame[4:]) {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 )
 
 func drawFrame(t *rapid.T) *Frame {

@@ -49,6 +49,8 @@ type Hello struct {
 	Domain string `json:"domain,omitempty"`
 	// Catalog identifies the catalog that it holds a replica of, 0 without one: the id of the server that founded it.
 	Catalog ident.Server `json:"catalog,string"`
+	// Standing is set if it has a catalog, unless its release does not know the field.
+	Standing *Standing `json:"standing,omitempty"`
 	// Lost says that it had one and can not read it: none is founded where it is.
 	Lost bool `json:"lost,omitempty"`
 	// Unclaimed is how many streams its disk has without a catalog that says what they are. A catalog that does not know
@@ -66,12 +68,18 @@ type Hello struct {
 	// Impaired lists the groups in which it cannot be counted on for a majority at the moment. Unready says that of all groups.
 	Impaired []ident.Group `json:"impaired,omitempty"`
 	Unready  bool          `json:"unready,omitempty"`
+	// Disk says whether its disk is slow or has stalled.
+	Disk Disk `json:"disk,omitzero"`
 	// Leaving says that it is about to stop and wants no leaderships.
 	Leaving bool `json:"leaving,omitempty"`
-	// Removed is set to the receiver's id by the catalog leader if the receiver was removed from the catalog.
+	// Removed is set to the receiver's id if the receiver was removed from the catalog.
 	Removed ident.Server `json:"removed,string,omitempty"`
+	// RemovedAsOf, if set with Removed, is the sender's index in the catalog. A receiver that has come as far knows better.
+	RemovedAsOf uint64 `json:"removed_as_of,omitempty"`
 	// Released is set with Removed once the cluster needs nothing more of the receiver, and its name is free.
 	Released bool `json:"released,omitempty"`
+	// GivenUp is set with Removed if a rescue went ahead without the receiver.
+	GivenUp bool `json:"given_up,omitempty"`
 	// User and Password are for a cluster with authorization. They never leave the handshake.
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`

@@ -23,17 +23,18 @@ const (
 	// captures it.
 	Interest Kind = 5
 	// Msg is a message for the receiver's own subscriptions: Account, Subject, MsgSubject, Reply, Header, Payload, Plain, Queues,
-	// MsgFlags, Origin.
+	// MsgFlags, Origin; with Queues also Hops and Token.
 	Msg Kind = 6
-	// Publish forwards a message to the leader of a stream: Group, Token, Hops, Account, Subject, MsgSubject, Reply, Header, Payload.
+	// Publish forwards a message to the leader of a stream: Group, Token, Conn, Account, Subject, MsgSubject, Reply, Header, Payload.
+	// Index is the newest term of the group that the sender knows, or 0.
 	Publish Kind = 7
-	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject, and Client.
+	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject and Index, and Client.
 	Request Kind = 8
 	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
 	Reply Kind = 9
-	// NotLeader returns a Publish or Request that the sender could not accept: its fields except Hops, and ReturnedKind.
+	// NotLeader returns a Publish or Request that the sender could not accept: its fields except Conn, and ReturnedKind.
 	NotLeader Kind = 10
-	// Lead lists the groups that the sender leads: Payload (pairs of group and term, as uvarints).
+	// Lead lists the groups that the sender leads: Payload (pairs of group and term, as uvarints). The term 0 takes a group back.
 	Lead Kind = 11
 	// Ask is a query to another server: Token, Topic, Group, Account, Version, Payload.
 	Ask Kind = 12
@@ -61,13 +62,16 @@ const (
 	Copies Kind = 22
 	// Use reports the sizes of the streams that the sender leads: Payload (triples of group, applied index and bytes, as uvarints).
 	Use Kind = 23
-	// Piece is a part of a frame that exceeds FrameBytesMax: Payload, Last.
+	// Piece is a part of a large frame: Payload, Last, Token (the same for all its pieces; 0 before version 7).
 	Piece Kind = 24
 	// MQTT is a message between a server with MQTT clients and the leader of their sessions: Account, Group, Hops, Token, Index, Header,
 	// Payload (all defined by node/mqtt/internal/linkwire).
 	MQTT Kind = 25
+	// Positions lists committed entries: Payload (group, time of its creation, term and index, as uvarints). With OK they are those of the
+	// sender's voters at the start of the session, otherwise those of unreplicated streams anywhere.
+	Positions Kind = 26
 
-	kindMax = MQTT
+	kindMax = Positions
 
 	// Known gossips about a third server: Server, Address. Without these it is a keep-alive. It never reaches the engine.
 	Known Kind = 128
@@ -77,7 +81,7 @@ var kindNames = map[Kind]string{
 	Raft: "Raft", Beat: "Beat", Ping: "Ping", Pong: "Pong", Interest: "Interest", Msg: "Msg", Publish: "Publish",
 	Request: "Request", Reply: "Reply", NotLeader: "NotLeader", Lead: "Lead", Ask: "Ask", Answer: "Answer", SnapGet: "SnapGet",
 	SnapPart: "SnapPart", SnapEnd: "SnapEnd", Digest: "Digest", Join: "Join", Propose: "Propose", Taken: "Taken", Follow: "Follow",
-	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Known: "Known",
+	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Positions: "Positions", Known: "Known",
 }
 
 // String implements fmt.Stringer.
@@ -88,8 +92,8 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// Datagram reports whether frames of the kind may be lost, duplicated, reordered or delayed. All others arrive in order, or the
-// session ends.
+// Datagram reports whether frames of the kind may be lost, duplicated, reordered or delayed. All others arrive, or the session
+// ends. They keep their order, except that Taken and the frames of each group's snapshots do so only among themselves, and Join may overtake.
 func (k Kind) Datagram() bool { return k == Raft || k == Beat || k == Ping || k == Pong }
 
 // Frame is a decoded frame. Only the fields of its Kind are meaningful. After Parse the slices alias the input.
@@ -120,6 +124,8 @@ type Frame struct {
 	Queues [][]byte
 	// Client describes the requesting client in JSON, or is empty.
 	Client []byte
+	// Conn tells the clients of the sending server apart, and is 0 if the client is not known. Older servers send 1.
+	Conn uint64
 	// Hops is how often the message has been forwarded.
 	Hops uint64
 	// ReturnedKind is the Kind of the frame that is returned. Older servers send 0.
@@ -205,7 +211,9 @@ func (f *Frame) slots() slots {
 		s.extra = &f.Origin
 		s.flag, s.offset, s.text = &f.Plain, &f.MsgFlags, &f.MsgSubject
 	case Publish:
-		s.text = &f.MsgSubject
+		s.count, s.text = &f.Conn, &f.MsgSubject
+	case Request:
+		s.count = &f.Conn
 	case NotLeader:
 		s.count, s.text = &f.ReturnedKind, &f.MsgSubject
 	case Ask:

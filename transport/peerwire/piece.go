@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 )
 
-// A frame that is larger than FrameBytesMax travels in pieces: frames of their own, one behind the other, that a Joiner puts
-// together again. Other frames may be between them.
+// A frame that is larger than FrameBytesMax, or would hold up a slow route, travels in pieces: frames of their own that a Joiner puts
+// together again. Other frames may be between them, also pieces with another Token.
 
 // PieceBytesMax is how much of a frame one piece has, WholeBytesMax how large a frame may be at all: more than the largest
 // message that a server can be configured to take, with its header.
@@ -16,6 +16,10 @@ const (
 	PieceBytesMax = 16 << 20
 	WholeBytesMax = 3 << 30
 )
+
+// ProgressNanos is how often a transport reports that bytes arrive while they complete no frame. Without that, a server that sends a large
+// frame over a slow route would seem silent.
+const ProgressNanos = int64(100e6)
 
 // Fits reports whether a frame can be sent at all.
 func Fits(f *Frame) bool {
@@ -39,26 +43,44 @@ func cut(dst []byte, start, most int) []byte {
 	return dst
 }
 
-// Joiner puts the pieces of one session together. Its zero value is ready.
-type Joiner struct{ data []byte }
+// What a Joiner holds at most: frames that have begun, and their bytes.
+const (
+	joinedFrames = 1 << 21
+	joinedBytes  = WholeBytesMax + 1<<30
+)
 
-// Join takes the next piece. With the last one it returns the whole frame, for Parse. The pieces have to be those of a frame
-// that could not be sent as one.
+// Joiner puts the pieces of one session together. Its zero value is ready.
+type Joiner struct {
+	begun map[uint64][]byte // by Token, with room for the head
+	bytes int
+}
+
+// Join takes the next piece of a frame. With the last one it returns the whole frame, for Parse.
 func (j *Joiner) Join(piece *Frame) (whole []byte, err error) {
-	if len(piece.Payload) == 0 || len(j.data)+len(piece.Payload) > WholeBytesMax {
-		return nil, fmt.Errorf("%w: a piece of %d bytes after %d", ErrMalformed, len(piece.Payload), len(j.data))
+	data, n := j.begun[piece.Token], len(piece.Payload)
+	if n == 0 || len(data)+n > WholeBytesMax || j.bytes+n > joinedBytes || len(j.begun) > joinedFrames {
+		return nil, fmt.Errorf("%w: a piece of %d bytes after %d of %d frames", ErrMalformed, n, j.bytes, len(j.begun))
 	}
-	if j.data == nil {
-		j.data = make([]byte, HeadBytes, HeadBytes+2*len(piece.Payload))
+
+	if data == nil {
+		data = make([]byte, HeadBytes, HeadBytes+2*n)
 	}
-	j.data = append(j.data, piece.Payload...)
+	data = append(data, piece.Payload...)
+	j.bytes += n
 	if !piece.Last {
+		if j.begun == nil {
+			j.begun = map[uint64][]byte{}
+		}
+		j.begun[piece.Token] = data
 		return nil, nil
 	}
-	whole, j.data = j.data, nil
-	if KindOf(whole) == Piece {
+
+	delete(j.begun, piece.Token)
+	j.bytes -= len(data) - HeadBytes
+	if KindOf(data) == Piece {
 		return nil, fmt.Errorf("%w: pieces of a piece", ErrMalformed)
 	}
-	binary.LittleEndian.PutUint32(whole[4:], crc32.Checksum(whole[HeadBytes:], castagnoli))
-	return whole, nil
+	binary.LittleEndian.PutUint32(data, uint32(len(data)-HeadBytes))
+	binary.LittleEndian.PutUint32(data[4:], crc32.Checksum(data[HeadBytes:], castagnoli))
+	return data, nil
 }

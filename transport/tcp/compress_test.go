@@ -51,6 +51,27 @@ func TestHostileS2Streams(t *testing.T) {
 	}
 }
 
+// TestProgressWithinABlockIsReported matters on a thin link, where a block that yields nothing until it is whole can take a minute.
+func TestProgressWithinABlockIsReported(t *testing.T) {
+	for size, want := range map[int]bool{10: false, 30_000: true} {
+		conn, client, r := pair(t, time.Minute)
+		conn.UseLeafProtocol()
+		conn.Compress(wire.CompressionStored)
+		reported := false
+		conn.OnProgress(func() { reported = true })
+
+		var stream bytes.Buffer
+		w := s2.NewWriter(&stream, s2.WriterConcurrency(1), s2.WriterUncompressed(), s2.WriterFlushOnWrite())
+		fmt.Fprintf(w, "LMSG a %d\r\n%s\r\n", size, make([]byte, size))
+		if _, err := stream.WriteTo(client); err != nil || client.CloseWrite() != nil {
+			t.Fatal(err)
+		}
+		if conn.Serve(); r.ops != 1 || reported != want {
+			t.Errorf("%d bytes: %d operations, progress reported: %v", size, r.ops, reported)
+		}
+	}
+}
+
 func TestCompressionLevelChangesWithinAStream(t *testing.T) {
 	conn, client, _ := pair(t, time.Minute)
 	reader, want := s2.NewReader(client), bytes.Repeat([]byte("PING\r\n"), ChunkBytesMax/4)

@@ -75,6 +75,8 @@ type Conn struct {
 	begun []byte // read before Serve and not parsed yet
 	leaf  atomic.Bool
 
+	progress progressReader // owned by the reader
+
 	mqtt         atomic.Bool
 	payloadBytes atomic.Int64 // see LimitPackets
 	// piped is set for a client in this process.
@@ -103,6 +105,7 @@ func NewConn(id ident.Conn, sock *net.TCPConn, handler Handler, writeDeadline ti
 	if err := c.direct.open(sock); err != nil {
 		return nil, err
 	}
+	limitReadAhead(sock)
 	c.LimitPackets(wire.DefaultPayloadBytes)
 	c.parser = wire.NewParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
 	return c, nil
@@ -155,24 +158,37 @@ func (c *Conn) resumeLocked() {
 	}
 }
 
-// Serve reads until the connection ends. It runs on the connection's own goroutine.
-func (c *Conn) Serve() {
+// Serve reads until the connection ends. It runs on the connection's own goroutine. If the Handler is a Borrower, another goroutine may
+// take the connection over, and Serve then returns early.
+func (c *Conn) Serve() { c.ServeThen(func() {}) }
+
+// ServeThen is Serve, and calls ended once nothing more is read.
+func (c *Conn) ServeThen(ended func()) {
 	if !c.handshake() {
+		ended()
 		return
 	}
 	reader, err := newDirectReader(c.sock)
-	switch {
-	case err != nil:
+	if err != nil {
 		c.readFailed(err)
-	case c.MQTT():
-		c.serveMQTT(reader)
-	default:
-		c.serveNATS(reader)
+		ended()
+		return
 	}
-	if c.piped {
-		// A pipe has no buffer: a client that is still writing would never read the last output. This ends with the connection.
-		_, _ = io.Copy(io.Discard, c.base)
+
+	loop := readLoop{wait: c.waitStalled, ended: func() {
+		if c.piped {
+			// A pipe has no buffer: a client that is still writing would never read the last output. This ends with the connection.
+			_, _ = io.Copy(io.Discard, c.base)
+		}
+		ended()
+	}}
+	loop.borrower, _ = c.handler.(Borrower)
+	if c.MQTT() {
+		loop.read = c.mqttReader(reader)
+	} else {
+		loop.read = c.natsReader(c.progress.watch(reader))
 	}
+	loop.run()
 }
 
 // handshake performs the PROXY, TLS and WebSocket handshakes that the connection has. It reports false if the connection has ended.
@@ -196,35 +212,37 @@ func (c *Conn) handshake() (goesOn bool) {
 	return true
 }
 
-// serveNATS reads operations until the connection ends.
-func (c *Conn) serveNATS(reader io.Reader) {
+// natsReader returns the readLoop.read of a connection that carries operations.
+func (c *Conn) natsReader(reader io.Reader) func() bool {
 	buffer := make([]byte, ReadBufferMin)
 	ops := make([]wire.Op, 0, 64)
-	if len(c.begun) > 0 && !c.parse(c.begun, &ops) {
-		return
-	}
-	for decompressing := false; ; {
+	decompressing := false
+	return func() bool {
+		if begun := c.begun; len(begun) > 0 {
+			c.begun = nil
+			return c.parse(begun, &ops)
+		}
 		if !decompressing && c.compressor.active() {
 			decompressing, reader, buffer = true, c.startDecompressing(reader), make([]byte, ReadBufferMax)
 		}
+
 		into := buffer
 		if space := c.parser.PayloadSpace(); len(space) > len(buffer) {
 			into = space
 		}
 		n, err := reader.Read(into)
 		if n > 0 && !c.parse(into[:n], &ops) {
-			return
+			return false
 		}
 		if err != nil {
 			c.readFailed(err)
-			return
+			return false
 		}
-		if !c.waitStalled() {
-			return
-		}
+
 		if n >= len(buffer) && len(buffer) < ReadBufferMax {
 			buffer = make([]byte, 2*len(buffer))
 		}
+		return true
 	}
 }
 
@@ -274,6 +292,7 @@ func (c *Conn) parse(data []byte, ops *[]wire.Op) bool {
 		data = data[used:]
 		*ops = out
 		if len(out) > 0 {
+			c.progress.incomplete = false
 			c.handler.Ops(c.id, out)
 		}
 		if err != nil {

@@ -138,7 +138,7 @@ func (c *Conn) handshakeTLS(g *Guard, begun []byte, first bool) bool {
 	if len(begun) > 0 {
 		inner = &prefixedConn{Conn: inner, begun: begun}
 	}
-	sock := tls.Server(inner, g.Config)
+	sock := tls.Server(Resumable(inner), g.Config)
 	limit, cancel := context.WithTimeout(context.Background(), g.Timeout)
 	defer cancel()
 	if err := sock.HandshakeContext(limit); err != nil {

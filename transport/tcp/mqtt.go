@@ -36,44 +36,47 @@ func (c *Conn) LimitPackets(payloadBytes int) { c.payloadBytes.Store(int64(paylo
 var (
 	largeBuffers  = sync.Pool{New: func() any { return new([ReadBufferMax]byte) }}
 	packetBatches = sync.Pool{New: func() any { return new([mqttwire.BatchMax]mqttwire.Packet) }}
+	smallBatches  = sync.Pool{New: func() any { return new([smallBatchPackets]mqttwire.Packet) }}
+)
+
+// A fleet sends its short packets at the same moment, and each connection then waits for the engine with a batch. A small one is enough for
+// an input of up to smallBatchBytes.
+const (
+	smallBatchPackets = 32
+	smallBatchBytes   = 4 * smallBatchPackets // an acknowledgement has four
 )
 
 // idleBufferBytes is the size of the buffer in which an MQTT connection waits for input.
 const idleBufferBytes = 2 << 10
 
-// serveMQTT reads packets until the connection ends.
-func (c *Conn) serveMQTT(reader io.Reader) {
+// mqttReader returns the readLoop.read of a connection that carries packets.
+func (c *Conn) mqttReader(reader io.Reader) func() bool {
 	parser := mqttwire.NewParser(mqttwire.Limits{})
 	small := make([]byte, idleBufferBytes)
-	for {
-		filled, goesOn := c.readPackets(reader, parser, small)
-		if goesOn && filled {
+	filled := false // the last read filled its buffer, so more is likely to wait
+	return func() bool {
+		buffer := small
+		if filled {
 			large := largeBuffers.Get().(*[ReadBufferMax]byte)
-			for goesOn && filled {
-				filled, goesOn = c.readPackets(reader, parser, large[:])
-			}
-			largeBuffers.Put(large)
+			defer largeBuffers.Put(large)
+			buffer = large[:]
 		}
-		if !goesOn {
-			return
+
+		n, err := reader.Read(buffer)
+		if n > 0 && !c.parsePackets(parser, buffer[:n]) {
+			return false
 		}
-		if parser.HeldBytes() > idleBufferBytes {
+		if err != nil {
+			c.readFailed(err)
+			return false
+		}
+
+		filled = n == len(buffer)
+		if !filled && parser.HeldBytes() > idleBufferBytes {
 			parser.Release()
 		}
+		return true
 	}
-}
-
-// readPackets reads once and handles what has come. If that has filled the buffer, more is likely to wait.
-func (c *Conn) readPackets(reader io.Reader, parser *mqttwire.Parser, buffer []byte) (filled, goesOn bool) {
-	n, err := reader.Read(buffer)
-	if n > 0 && !c.parsePackets(parser, buffer[:n]) {
-		return false, false
-	}
-	if err != nil {
-		c.readFailed(err)
-		return false, false
-	}
-	return n == len(buffer), c.waitStalled()
 }
 
 // parsePackets passes the packets in data to the handler. It reports false after a protocol error.
@@ -83,10 +86,15 @@ func (c *Conn) parsePackets(parser *mqttwire.Parser, data []byte) bool {
 		parser.SetLimits(mqttwire.LimitsFor(int(c.payloadBytes.Load())))
 		var used int
 		var failure *mqttwire.Failure
-		if parser.Version() == 0 {
+		switch {
+		case parser.Version() == 0:
 			// Thousands of clients may wait for their logins at once, and must not hold a batch each.
 			used, failure = c.feed(handler, parser, data, nil)
-		} else {
+		case len(data) <= smallBatchBytes:
+			batch := smallBatches.Get().(*[smallBatchPackets]mqttwire.Packet)
+			used, failure = c.feed(handler, parser, data, batch[:0])
+			smallBatches.Put(batch)
+		default:
 			batch := packetBatches.Get().(*[mqttwire.BatchMax]mqttwire.Packet)
 			used, failure = c.feed(handler, parser, data, batch[:0])
 			packetBatches.Put(batch)

@@ -87,6 +87,7 @@ type PeerConn struct {
 	direct direct   // owned by the writer; unused with TLS
 
 	raw       syscall.RawConn // of base
+	borrower  Borrower        // may be nil
 	awaitedAt time.Time       // owned by the reader: when it last extended the read deadline
 
 	framesIn, framesOut, bytesIn, bytesOut, lastNanos atomic.Int64 // as in PeerTraffic
@@ -110,7 +111,7 @@ func DialPeer(ctx context.Context, address string, o PeerOptions) (*PeerConn, er
 	if err != nil || o.TLS == nil {
 		return p, err
 	}
-	return p, p.protect(tls.Client(sock, o.TLS))
+	return p, p.protect(tls.Client(Resumable(sock), o.TLS))
 }
 
 // AcceptPeer wraps an accepted socket.
@@ -122,7 +123,7 @@ func AcceptPeer(sock *net.TCPConn, o PeerOptions) (*PeerConn, error) {
 	if err != nil || o.TLS == nil {
 		return p, err
 	}
-	return p, p.protect(tls.Server(sock, o.TLS))
+	return p, p.protect(tls.Server(Resumable(sock), o.TLS))
 }
 
 func keepAlive() net.KeepAliveConfig {
@@ -208,18 +209,33 @@ func (p *PeerConn) Start(last *peerwire.Greeting) error {
 	return err
 }
 
-// Run passes batches of complete frames to take, valid until it returns. Run returns the error that ended the connection.
+// Run passes batches of complete frames to take, valid until it returns. While a frame is slow to arrive, it passes an empty batch
+// every peerwire.ProgressNanos. Run returns the error that ended the connection.
 func (p *PeerConn) Run(take func(frames []byte)) error {
-	buffer, have := make([]byte, PeerReadBytes), 0
 	reader, err := newDirectReader(p.sock)
 	if err != nil {
 		p.Close(err)
 		return p.Err()
 	}
-	for {
+
+	// The loop has a goroutine of its own, so that the caller learns of the end even while a borrowed one is stuck.
+	ended := make(chan struct{})
+	loop := readLoop{read: p.frameReader(reader, take), wait: func() bool { return true }, borrower: p.borrower, ended: func() { close(ended) }}
+	go loop.run()
+	<-ended
+	return p.Err()
+}
+
+// Lend lets b use the goroutine that reads. It must be called before Run.
+func (p *PeerConn) Lend(b Borrower) { p.borrower = b }
+
+// frameReader returns the readLoop.read of Run.
+func (p *PeerConn) frameReader(reader io.Reader, take func(frames []byte)) func() bool {
+	buffer, have := make([]byte, PeerReadBytes), 0
+	return func() bool {
 		if err := p.awaitMore(); err != nil {
 			p.Close(err)
-			return p.Err()
+			return false
 		}
 		n, err := reader.Read(buffer[have:])
 		if n == 0 && errors.Is(err, os.ErrDeadlineExceeded) {
@@ -228,7 +244,8 @@ func (p *PeerConn) Run(take func(frames []byte)) error {
 		have += n
 		p.bytesIn.Add(int64(n))
 		whole, frames, wrong := wholeFrames(buffer[:have])
-		if whole > 0 {
+		stillArriving := whole == 0 && n > 0 && time.Now().UnixNano()-p.lastNanos.Load() >= peerwire.ProgressNanos
+		if whole > 0 || stillArriving {
 			p.framesIn.Add(int64(frames))
 			p.lastNanos.Store(time.Now().UnixNano())
 			take(buffer[:whole])
@@ -239,7 +256,7 @@ func (p *PeerConn) Run(take func(frames []byte)) error {
 				err = fmt.Errorf("%w for %v", ErrPeerSilent, p.options.Silence)
 			}
 			p.Close(err)
-			return p.Err()
+			return false
 		}
 		switch {
 		case have == len(buffer):
@@ -249,6 +266,7 @@ func (p *PeerConn) Run(take func(frames []byte)) error {
 		case have == 0 && len(buffer) > PeerReadKeptBytes:
 			buffer = make([]byte, PeerReadBytes)
 		}
+		return true
 	}
 }
 

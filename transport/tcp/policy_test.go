@@ -1,6 +1,7 @@
 package tcp
 
 import (
+	"crypto/tls"
 	"errors"
 	"net"
 	"os"
@@ -44,6 +45,20 @@ func TestRetryLastsWhileThePeerReads(t *testing.T) {
 		if n != c.want || errors.Is(err, os.ErrDeadlineExceeded) != (n < 10) {
 			t.Errorf("%+v: %d bytes, %v", c, n, err)
 		}
+	}
+}
+
+func TestRetryWorksBelowLayers(t *testing.T) {
+	for policy, resumes := range map[WritePolicy]bool{WriteAndRetry: true, WriteInChunks: false} {
+		c := &Conn{sock: newFramed(Resumable(&trickle{takes: []int{0, 3, 1, 99}}), false, false), policy: policy}
+		if _, err := c.writeChunk(make([]byte, 10), true); (err == nil) != resumes {
+			t.Errorf("%q: %v", policy, err)
+		}
+	}
+
+	sock := Resumable(&trickle{})
+	if belowLayers(newFramed(Resumable(tls.Client(sock, nil)), false, false)) != sock {
+		t.Error("a secure WebSocket does not retry below TLS")
 	}
 }
 

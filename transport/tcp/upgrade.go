@@ -148,6 +148,7 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 		frames.binaryOnly = true
 		c.UseMQTT()
 	case strings.HasSuffix(request.URL.EscapedPath(), LeafPath):
+		frames.Conn = Resumable(sock) // not for clients, whose large frames would lose their vectored writes
 		c.UseLeafProtocol()
 	}
 	return w.credentials(request), nil

@@ -187,7 +187,7 @@ func (c *Conn) writeChunk(b []byte, first bool) (int, error) {
 func (c *Conn) extendDeadline() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.closing && c.sock.SetWriteDeadline(time.Now().Add(c.deadline)) == nil
+	return !c.closing && !c.closed && c.sock.SetWriteDeadline(time.Now().Add(c.deadline)) == nil
 }
 
 // SetWritePolicy replaces the policy, which is WriteInChunks at first.

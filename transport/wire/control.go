@@ -142,7 +142,7 @@ func (p *Parser) control(line []byte, ops []Op) ([]Op, sizes) {
 	if len(rest) > 0 && rest[len(rest)-1] == '\r' {
 		rest = rest[:len(rest)-1]
 	}
-	if len(rest) > p.limits.ControlLineBytes {
+	if len(rest) > p.limits.argumentBytes(v) {
 		p.failure = FailureControlLine
 		return ops, noPayload
 	}

@@ -53,7 +53,7 @@ func (p *Parser) holdArgs(data []byte) []byte {
 	if data[len(data)-1] == '\r' {
 		size--
 	}
-	if size > p.limits.ControlLineBytes {
+	if v, _ := p.verbOf(p.carry); size > p.limits.argumentBytes(v) {
 		p.failure = FailureControlLine
 		return nil
 	}

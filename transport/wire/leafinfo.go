@@ -3,6 +3,7 @@ package wire
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // LeafInfo is the INFO that a server sends on a leaf node link.
@@ -19,6 +20,8 @@ type LeafInfo struct {
 	// Import limits the leaf's subscriptions and Export its publishes; nil allows everything.
 	Import *SubjectRules `json:"import,omitempty"`
 	Export *SubjectRules `json:"export,omitempty"`
+	// WeirHeartbeats agrees to LeafConnect.WeirHeartbeat.
+	WeirHeartbeats bool `json:"weir_heartbeats,omitempty"`
 }
 
 // SubjectRules are patterns of subjects. What is denied is not allowed; no allowed ones are all.
@@ -62,6 +65,8 @@ type LeafConnect struct {
 	// Lang is said by clients only, Gateway by servers that look for another port.
 	Lang    string `json:"lang,omitempty"`
 	Gateway string `json:"gateway,omitempty"`
+	// WeirHeartbeat proposes that both servers send +OK at this interval.
+	WeirHeartbeat time.Duration `json:"weir_heartbeat,omitempty"`
 }
 
 // AppendLeafConnect appends CONNECT.

@@ -22,8 +22,18 @@ const carryKeptBytes = 64 << 10
 type Limits struct {
 	// ControlLineBytes bounds the arguments of one control line: what follows the verb and blanks, without line end.
 	ControlLineBytes int
+	// ConnectLineBytes replaces ControlLineBytes for CONNECT unless it is 0.
+	ConnectLineBytes int
 	// PayloadBytes bounds header plus body of one message; negative means no limit but the nine digits of a size.
 	PayloadBytes int
+}
+
+// argumentBytes returns the limit on the arguments of a verb.
+func (l *Limits) argumentBytes(v verb) int {
+	if v == verbConnect && l.ConnectLineBytes > 0 {
+		return l.ConnectLineBytes
+	}
+	return l.ControlLineBytes
 }
 
 // phase is how far the operation at the end of the last chunk had come.
