@@ -36,8 +36,9 @@ type Network interface {
 
 // Worker runs storage operations.
 type Worker interface {
-	// Submit queues operations for Storage. Log operations (event.OpKind.Log) run in order, and so do all others. Each one with a ticket
-	// yields a Done input. Submit takes ownership of the data, but not of the slice ops.
+	// Submit queues operations for Storage. Those of one queue (event.Op.Queue) run in order. The log may run beside the others; these
+	// may run beside each other if storage.Options.Gate is set. Each one with a ticket yields a Done input.
+	// Submit takes ownership of the data, but not of the slice ops.
 	Submit(ops []event.Op)
 }
 
@@ -109,6 +110,7 @@ func New(env Env, config Config) (*Node, error) {
 		}
 		config.Engine.Server = n.storage.Server()
 		config.Engine.Format = n.storage.Format()
+		config.Engine.Witnessed = n.storage.Positions()
 		config.Engine.BlockSecrets = record.NewSource(config.Storage.Seed.Derive("message blocks"))
 	}
 	var err error

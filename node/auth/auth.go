@@ -10,7 +10,6 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
@@ -155,11 +154,6 @@ type account struct {
 	connTypes []string // empty: all
 	nkey      bool     // the name is a key
 	empty     bool     // there is no password
-}
-
-// mayUse reports whether the user may use a connection type.
-func (a *account) mayUse(w ConnType) bool {
-	return len(a.connTypes) == 0 || slices.Contains(a.connTypes, w.String())
 }
 
 // New checks the configuration and returns its authenticator.
@@ -329,13 +323,13 @@ func (a *Authenticator) Anonymous(w ConnType) (Identity, bool) {
 	if a.callout != nil { // the service needs the CONNECT
 		return Identity{}, false
 	}
-	return a.anonymous(w)
+	return a.anonymous(&Proof{ConnType: w})
 }
 
 // anonymous returns the configured identity for clients without credentials.
-func (a *Authenticator) anonymous(w ConnType) (Identity, bool) {
-	user := a.policies[w].anonymous
-	if user == nil || !user.mayUse(w) {
+func (a *Authenticator) anonymous(p *Proof) (Identity, bool) {
+	user := a.policies[p.ConnType].anonymous
+	if user == nil || !p.isOfType(user.connTypes) {
 		return Identity{}, false
 	}
 	return user.identity, true
@@ -374,10 +368,10 @@ func (a *Authenticator) known(result *AuthResult) (Identity, bool) {
 	d := &a.policies[p.ConnType]
 	bare := c.User == "" && c.Password == "" && c.Token == "" && c.Nkey == ""
 	if !d.required || (bare && d.anonymous != nil && !d.maps) { // a mapped certificate is a credential too
-		return a.anonymous(p.ConnType)
+		return a.anonymous(p)
 	}
 	user := a.user(d, result)
-	if user == nil || !user.mayUse(p.ConnType) {
+	if user == nil || !p.isOfType(user.connTypes) {
 		return Identity{}, false
 	}
 	return user.identity, true

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -208,4 +209,19 @@ func (p *Permissions) SameRules(o *Permissions) bool {
 	}
 	return slices.Equal(p.publishAllow, o.publishAllow) && slices.Equal(p.publishDeny, o.publishDeny) && p.publishesAll == o.publishesAll &&
 		slices.Equal(p.subscribeAllow, o.subscribeAllow) && slices.Equal(p.subscribeDeny, o.subscribeDeny)
+}
+
+// SubscribeChecksum identifies the rules for subscribing, in any order; it is 0 without any. MQTT sessions store it, so it must never change.
+func (p *Permissions) SubscribeChecksum() (sum uint32) {
+	if p == nil {
+		return 0
+	}
+
+	for _, r := range p.subscribeAllow {
+		sum += crc32.ChecksumIEEE([]byte("allow " + r.pattern + " " + r.queue))
+	}
+	for _, r := range p.subscribeDeny {
+		sum += crc32.ChecksumIEEE([]byte("deny " + r.pattern + " " + r.queue))
+	}
+	return sum
 }

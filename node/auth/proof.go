@@ -1,5 +1,10 @@
 package auth
 
+import (
+	"slices"
+	"strings"
+)
+
 // ConnType is a connection type.
 type ConnType uint8
 
@@ -46,6 +51,8 @@ type Cookies struct {
 type Proof struct {
 	// ConnType is the connection type.
 	ConnType ConnType
+	// InProcess is set for a Standard connection of the program that embeds the server.
+	InProcess bool
 	// Certificate is the verified client certificate, or nil.
 	Certificate *Certificate
 	// Nonce is the text that the client was asked to sign.
@@ -58,6 +65,14 @@ type Proof struct {
 	Wall int64
 	// Refusal receives the reason for a rejection, for the log. It may stay nil.
 	Refusal error
+}
+
+// isOfType reports whether a list of allowed connection types admits the client; an empty one admits all. A client in the server's process
+// has both IN_PROCESS and STANDARD.
+func (p *Proof) isOfType(allowed []string) bool {
+	return len(allowed) == 0 || slices.ContainsFunc(allowed, func(name string) bool {
+		return strings.EqualFold(name, p.ConnType.String()) || p.InProcess && strings.EqualFold(name, "IN_PROCESS")
+	})
 }
 
 // Limits restrict a client. Negative values mean unlimited.

@@ -7,7 +7,6 @@ import (
 	"math"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/jwt/v2"
@@ -212,9 +211,7 @@ func (t *trust) span(user *jwt.UserClaims, p *Proof) (end int64, err error) {
 	if user.ProxyRequired {
 		return 0, errProxy
 	}
-	if len(user.AllowedConnectionTypes) > 0 && !slices.ContainsFunc(user.AllowedConnectionTypes, func(name string) bool {
-		return strings.EqualFold(name, p.ConnType.String())
-	}) {
+	if !p.isOfType(user.AllowedConnectionTypes) {
 		return 0, errWay
 	}
 	if !validAt(user.Claims(), p.Wall) {

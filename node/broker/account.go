@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"weir/model/subject"
 	"weir/node/broker/bridge"
 	"weir/node/broker/exports"
 	"weir/node/broker/msgtrace"
@@ -23,6 +24,8 @@ type Account struct {
 	mappings *exports.Mappings
 	// mapped holds their source subjects, which are advertised to links.
 	mapped []string
+	// importers has the imports of its streams by other accounts; nil if there are none.
+	importers *subject.Sublist[*Importer]
 	// jetStream is set if the account may have streams. api holds the subscriptions of the JetStream API.
 	jetStream bool
 	api       []*subs.Sub
@@ -48,6 +51,7 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
 	a.routes.EnableBacklog((*backlogOwner)(a))
+	a.routes.OfferMQTT = a.offerMQTT
 	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.join(name, a.routes)

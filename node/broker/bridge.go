@@ -60,7 +60,7 @@ func (a *Account) Congested(subject []byte) bool {
 		c := b.clients[sub.Conn]
 		return c == nil || c.session.PendingBytes() <= b.config.Sessions.PendingBytesMax/congestedShare
 	}
-	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.KeepsUp)
+	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.HasRoom)
 }
 
 // Listen routes messages that match pattern to JetStream.Heard. The token must be unique.

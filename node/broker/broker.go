@@ -52,6 +52,8 @@ type Handlers struct {
 	Cluster   Cluster
 	Scheduler Scheduler
 	Monitor   Monitor
+	// MQTT may be nil.
+	MQTT Sessions
 }
 
 // Scheduler measures the time spent on each account.
@@ -107,6 +109,8 @@ type Broker struct {
 	mail     mailbox // of clients that are sent to other servers
 	mailAt   int64   // monotonic time at which a client last appeared elsewhere
 
+	alternatives []*peers.Peer // the servers whose URLs are advertised while clients are turned away
+
 	jetStreamSubs
 }
 
@@ -114,6 +118,7 @@ type Broker struct {
 func New(ctx *step.Context, table *peers.Table, config Config) *Broker {
 	b := &Broker{config: config, step: ctx, peers: table, named: map[string]*Account{}, clients: clients{}, mail: mailbox{step: ctx}}
 	b.jetStreamSubs = newJetStreamSubs(newExchange(ctx, table, b.clients))
+	b.interest.self = b.config.Sessions.Server
 	b.services = exports.NewServices(ctx, config.Random, b.describeToService)
 	b.updateURLs()
 	return b
@@ -140,6 +145,10 @@ func (b *Broker) Step(in *event.Input) {
 		b.refuse(in)
 	case event.Closed:
 		b.closed(in)
+	case event.Receiving:
+		if s := b.Session(in.Conn); s != nil {
+			s.Receiving()
+		}
 	case event.Flushed:
 		b.flushed(in)
 	case event.LameDuck:

@@ -167,13 +167,18 @@ func (js *jetStreamSubs) continueCapture() {
 	}
 }
 
-// AdvertiseReplies asks links for the acknowledgements and flow control responses of a stream's consumers, until Release.
+// AdvertiseReplies asks links for the acknowledgements and flow control responses of a stream's consumers, until Release. For the
+// SessionStream it also asks for session copies.
 func (a *Account) AdvertiseReplies(stream ident.Group, name string) {
 	if c := a.captureOf(stream); c.replies == nil {
+		var patterns []string
+		if name == SessionStream {
+			patterns = slices.Clone(sessionCopies)
+		}
 		if config := &a.broker.config; config.ScopedReplies {
 			name = jsapi.ReplyScope(config.Sessions.Info.Domain, a.name) + name
 		}
-		c.replies = a.readvertise(nil, []string{"$JS.ACK." + name + ".>", "$JS.FC." + name + ".>"})
+		c.replies = a.readvertise(nil, append(patterns, "$JS.ACK."+name+".>", "$JS.FC."+name+".>"))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"weir/node/auth"
 	"weir/node/broker/session"
 	"weir/node/event"
+	"weir/node/internal/backpressure"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -22,6 +23,17 @@ func (cs clients) stall(publisher ident.Conn) {
 		c.session.Stall()
 	}
 }
+
+// sender returns a connection for backpressure, or nil if there is none.
+func (cs clients) sender(id ident.Conn) backpressure.Sender {
+	if c := cs[id]; c != nil {
+		return c.session
+	}
+	return nil
+}
+
+// Sender implements bridge.Broker.
+func (b *Broker) Sender(id ident.Conn) backpressure.Sender { return b.clients.sender(id) }
 
 // client is a connection.
 type client struct {
@@ -39,7 +51,7 @@ func (b *Broker) connect(in *event.Input) {
 	b.clients[in.Conn] = c
 	c.session = session.New(session.Params{
 		ID: in.Conn, Address: address, Port: port, Random: b.config.Random.Uint64(), Start: in.Start, Way: in.ConnType, Nonce: in.Nonce,
-		Proxied: in.Proxied, Uplink: in.Uplink,
+		InProcess: in.InProcess, Proxied: in.Proxied, Uplink: in.Uplink,
 	}, &b.config.Sessions, b.step, (*sessionHost)(b))
 	b.handlers.Monitor.Opened()
 	if len(b.clients) > b.config.Connections {

@@ -26,18 +26,23 @@ func (b *Broker) updateURLs() {
 	b.config.Sessions.LeafURLs = b.connectURLs(b.config.LeafURLs, func(p *peers.Peer) []string { return p.LeafURLs })
 }
 
-// connectURLs returns this server's URLs, unless it is in lame duck mode, followed by those of the other servers, sorted.
+// connectURLs returns this server's URLs, unless its clients are to leave, followed by those of the other servers, sorted.
 func (b *Broker) connectURLs(own []string, of func(*peers.Peer) []string) []string {
 	if !b.together || len(own) == 0 {
 		return nil
 	}
+	servers := b.peers.All()
+	if b.config.Sessions.TurnsAway {
+		servers = b.alternatives
+	}
+
 	var urls []string
-	for _, p := range b.peers.All() {
+	for _, p := range servers {
 		urls = append(urls, of(p)...)
 	}
 	slices.Sort(urls)
 	urls = slices.Compact(urls)
-	if b.config.Sessions.Info.LameDuck {
+	if b.config.Sessions.Info.LameDuck || b.config.Sessions.TurnsAway {
 		return urls
 	}
 	others := slices.DeleteFunc(urls, func(url string) bool { return slices.Contains(own, url) })

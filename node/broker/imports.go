@@ -36,6 +36,7 @@ func (b *Broker) Reshare(shared []exports.Account) {
 	listened := make([][]*subs.Sub, len(b.accounts))
 	for i, a := range b.accounts {
 		a.mappings, a.routes.Tracing.Sampling = nil, msgtrace.Sampling{}
+		a.importers = nil
 		listened[i] = a.routes.Unimport()
 	}
 	b.importServices()
@@ -102,6 +103,7 @@ func (b *Broker) importServices() {
 func (b *Broker) importStreams() {
 	b.imports(exports.Stream, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
 		a.routes.Import(subs.StreamImport{Exporter: from.name, From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
+		from.addImporter(&Importer{Account: a, Names: names})
 	})
 }
 

@@ -30,6 +30,8 @@ type exchange struct {
 	step     *step.Context
 	clients  clients
 	peers    *peers.Table
+	self     ident.Server
+	servers  int            // the most that have been connected at once, this one included
 	accounts []*meshAccount // in the order in which they joined
 	named    map[string]*meshAccount
 	early    early
@@ -65,6 +67,8 @@ func (x *exchange) join(name string, routes *subs.Table) {
 	x.accounts = append(x.accounts, a)
 	x.named[name] = a
 	routes.Join(a)
+	routes.Cluster.Self, routes.Cluster.RouteKeepsUp = x.self, x.peers.KeepsUp
+	routes.Leafs.SetMinority(x.inMinority())
 	x.adopt(a)
 }
 

@@ -4,20 +4,57 @@ import (
 	"bytes"
 	"slices"
 
+	"weir/model/rules"
 	"weir/node/broker/subs"
+	"weir/node/internal/backpressure"
 	"weir/node/internal/limits"
 	"weir/node/internal/peers"
 	"weir/spec/assert"
 	"weir/spec/ident"
+	"weir/spec/splitmix"
 	"weir/transport/peerwire"
 )
 
 // loggedMessage is the bit in Frame.MsgFlags for subs.Message.Logged.
 const loggedMessage = 2
 
+// audienceShift is the place of subs.Message.Audience in Frame.MsgFlags.
+const audienceShift = 2
+
+// A message for a queue group can be passed on, and so return to the server where it was published. The members that may not have it there,
+// such as its publisher without echo, must refuse it again. So Frame.Token carries the connection and subs.Message.Imported, combined with
+// a mask that only this server undoes.
+//
+// Token and Hops need no version: servers that do not know them ignore them, and a message without a token is not passed on.
+const publisherBits = 40
+
+func (x *exchange) publisherMask() uint64 { return splitmix.Mix(uint64(x.self)) | 1<<63 }
+
+// publisherToken returns the token for a message that is published here. It is not 0.
+func (x *exchange) publisherToken(m *subs.Message) uint64 {
+	publisher := uint64(m.From) << 1
+	if m.Imported {
+		publisher |= 1
+	}
+	return publisher ^ x.publisherMask()
+}
+
+// restorePublisher undoes publisherToken if this server has made the token.
+func (x *exchange) restorePublisher(m *subs.Message, token uint64) {
+	if publisher := token ^ x.publisherMask(); publisher>>publisherBits == 0 {
+		m.From, m.Imported = ident.Conn(publisher>>1), publisher&1 != 0
+	}
+}
+
 // Forward implements subs.Mesh: a message travels to another server once, however many of its subscriptions get it. The
 // frame names the subject routed to, and in Text the one that receivers see when that is another.
 func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
+	if out.Hops > 0 && out.Publisher == 0 {
+		return false
+	}
+	if out.Message.Audience&subs.OnlySessions != 0 && !a.exchange.knowsAudience(to) {
+		return false // it would show the session copy to its clients
+	}
 	if len(out.Queues) > peerwire.QueuesMax {
 		part := *out
 		part.Plain, part.Queues = false, out.Queues[peerwire.QueuesMax:]
@@ -35,6 +72,12 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	if out.Message.SessionsServed() {
 		f.MsgFlags = loggedMessage
 	}
+	f.MsgFlags |= uint64(out.Message.Audience) << audienceShift
+	if out.Hops > 0 {
+		f.Hops, f.Token = out.Hops, out.Publisher
+	} else if len(out.Queues) > 0 {
+		f.Token = a.exchange.publisherToken(out.Message)
+	}
 	if out.Slow {
 		a.exchange.clients.stall(out.Message.From)
 	}
@@ -42,6 +85,11 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 		return a.passTraced(to, &f, out.Message)
 	}
 	return a.exchange.pass(to, &f, out.Message.From)
+}
+
+func (x *exchange) knowsAudience(id ident.Server) bool {
+	p := x.peers.Get(id)
+	return p != nil && p.Version().Has(rules.MQTTImports)
 }
 
 // pass sends a frame with a message of a client, 0 for one of the server itself, to another server. It reports false, and the frame is
@@ -58,9 +106,17 @@ func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn
 	if !p.KeepsUp() {
 		x.clients.stall(publisher)
 	}
-	sent := x.peers.Pass(p, f)
+	var sent bool
+	if publisher == 0 && f.Kind == peerwire.Msg {
+		sent = x.peers.PassOwn(p, f)
+	} else {
+		sent = x.peers.Pass(p, f)
+	}
 	if !sent {
 		x.step.Limits.Note(limits.PeerWindow)
+	}
+	if f.Kind == peerwire.Msg && backpressure.Congested(p) { // the relay paces what it passes
+		x.step.Backpressure.Charge(x.step.Mono, p, x.clients.sender(publisher), int(peerwire.MsgCost(f)))
 	}
 	return sent
 }
@@ -78,10 +134,14 @@ func (x *exchange) deliver(from *peers.Peer, f *peerwire.Frame) {
 		x.routed.Subject = f.MsgSubject
 	}
 	x.routed.Logged = f.MsgFlags&loggedMessage != 0
+	x.routed.Audience = subs.Audience(f.MsgFlags >> audienceShift)
+	if f.Hops > 0 {
+		x.restorePublisher(&x.routed, f.Token)
+	}
 	if f.MsgFlags&tracedMessage != 0 {
 		x.routed.Trace = a.continueTrace(from.Hello.Name, f)
 	}
-	x.routing = subs.Outgoing{To: f.Subject, Plain: f.Plain, Queues: f.Queues, Message: &x.routed}
+	x.routing = subs.Outgoing{To: f.Subject, Plain: f.Plain, Queues: f.Queues, Hops: f.Hops, Publisher: f.Token, Message: &x.routed}
 	a.routes.RouteLocal(&x.routing)
 	if slices.ContainsFunc(f.Queues, isHome) && a.routes.RouteHome(f.Subject, &x.routed) == 0 && len(f.Reply) > 0 {
 		a.routes.Send(f.Reply, &subs.Message{Subject: f.Reply, Header: []byte(noResponders)})

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"weir/model/mqtt"
+	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/broker/bridge"
 	"weir/node/broker/session"
@@ -51,4 +53,44 @@ func (a *Account) Store(stream ident.Group, m subs.Message) bool {
 	taken := a.broker.handlers.JetStream.Captured(stream, box)
 	a.sending.Put(box)
 	return taken
+}
+
+// SessionStream is the name of the stream that holds the MQTT sessions of an account.
+const SessionStream = mqtt.StreamName
+
+// sessionCopies are the subjects that an account with a SessionStream asks of its links.
+var sessionCopies = []string{subs.QueuedPrefix + ">", subs.RetainedPrefix + ">"}
+
+// Sessions are the MQTT sessions of all accounts.
+type Sessions interface {
+	// Offer is subs.Table.OfferMQTT for an account.
+	Offer(a *Account, m subs.LinkedMQTT) subs.Audience
+}
+
+func (a *Account) offerMQTT(m subs.LinkedMQTT) subs.Audience {
+	if sessions := a.broker.handlers.MQTT; sessions != nil {
+		return sessions.Offer(a, m)
+	}
+	return 0
+}
+
+// Importer is an account that imports a stream of another.
+type Importer struct {
+	Account *Account
+	Names   *subject.Renaming
+}
+
+func (a *Account) addImporter(i *Importer) {
+	if a.importers == nil {
+		a.importers = subject.NewSublist[*Importer]()
+	}
+	a.importers.Insert(i.Names.There(), i)
+}
+
+// AppendImporters appends the stream imports that match a subject of the account.
+func (a *Account) AppendImporters(dst []*Importer, to []byte) []*Importer {
+	if a.importers == nil {
+		return dst
+	}
+	return a.importers.Match(to, dst)
 }

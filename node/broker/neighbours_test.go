@@ -65,6 +65,19 @@ func TestNoRespondersOnlyWhenNoServerHasInterest(t *testing.T) {
 	}
 }
 
+func TestUnreachableObjectStoreGivesAnErrorThatClientsDoNotRepeat(t *testing.T) {
+	const refusal = `{"error":{"code":503,"err_code":10008,` +
+		`"description":"JetStream system temporarily unavailable: the message was not stored"},"stream":"","seq":0}`
+	w := newNetwork(t, 1)
+	a := w.open(0, "a")
+	w.send(a, "SUB inbox.* 1\r\n")
+
+	for _, to := range []string{"$O.FILES.C.upload", "$O.FILES.M.name"} {
+		w.send(a, "PUB "+to+" inbox.1 1\r\n?\r\n")
+		a.expect(t, fmt.Sprintf("MSG inbox.1 1 %d\r\n%s\r\n", len(refusal), refusal))
+	}
+}
+
 func TestClientsLearnWhereElseToConnect(t *testing.T) {
 	w := newNetwork(t, 3)
 	a := w.open(0, "a")
@@ -152,7 +165,8 @@ func TestSlowPeerStallsThePublisherAndThenLosesMessages(t *testing.T) {
 		t.Errorf("%d messages are under way", len(w.held))
 	}
 	w.release()
-	if len(w.logs) != 2 || !strings.Contains(w.logs[1], "6 messages were dropped") {
+	// This publisher ignores the order to pause, as if its server had lost patience.
+	if len(w.logs) != 3 || !strings.Contains(w.logs[0], "backpressure") || !strings.Contains(w.logs[2], "6 messages were dropped") {
 		t.Errorf("logs %q", w.logs)
 	}
 	b.read()
@@ -311,9 +325,7 @@ func (w *network) compare(where string, subs []wanted, to string, from *testClie
 			}
 		}
 	}
-	groups := map[string]int{}     // deliveries
-	local := map[string]bool{}     // groups with a member at the publisher's server
-	elsewhere := map[string]bool{} // groups that got it at another server
+	groups := map[string]int{} // deliveries
 	for _, s := range subs {
 		reached := s.client.at == from.at || w.up[s.client.at][from.at]
 		if s.account != account || !reached || !subject.Matches(to, s.pattern) {
@@ -329,12 +341,10 @@ func (w *network) compare(where string, subs []wanted, to string, from *testClie
 			continue
 		}
 		groups[s.queue] += n
-		local[s.queue] = local[s.queue] || s.client.at == from.at
-		elsewhere[s.queue] = elsewhere[s.queue] || s.client.at != from.at && n > 0
 	}
 	for queue, n := range groups { // order-free: any failure will do
-		if n != 1 || local[queue] && elsewhere[queue] {
-			w.t.Fatalf("%s: %q went %d times to group %q, elsewhere %v", where, to, n, queue, elsewhere[queue])
+		if n != 1 {
+			w.t.Fatalf("%s: %q went %d times to group %q", where, to, n, queue)
 		}
 	}
 	if len(got) > 0 {

@@ -9,6 +9,7 @@ import (
 // PeerUp begins to share interest with another server, with which a session has begun.
 func (b *Broker) PeerUp(p *peers.Peer) {
 	b.together = true
+	b.interest.countServers()
 	b.interest.announceAll(p, b.handlers.Cluster)
 	b.interest.announceAllConnections(p)
 	b.advertiseURLs()
@@ -19,6 +20,7 @@ func (b *Broker) PeerUp(p *peers.Peer) {
 
 // PeerDown forgets the interest of a server whose session has ended. It is no longer in the table of servers.
 func (b *Broker) PeerDown(p *peers.Peer) {
+	b.interest.countServers()
 	for _, account := range b.interest.forget(p) {
 		b.sweepLater(b.named[account])
 	}

@@ -14,7 +14,7 @@ import (
 func (b *Broker) configure(r *event.Reload) (infoChanged bool) {
 	s := &b.config.Sessions
 	before, payload := s.Info, s.Limits.PayloadBytes
-	s.Limits = wire.Limits{ControlLineBytes: r.ControlLineBytes, PayloadBytes: r.PayloadBytes}
+	s.Limits = wire.Limits{ControlLineBytes: r.ControlLineBytes, ConnectLineBytes: r.ConnectLineBytes, PayloadBytes: r.PayloadBytes}
 	s.PendingBytesMax, s.AuthTimeoutNanos = r.PendingBytes, r.AuthTimeoutNanos
 	s.PingIntervalNanos, s.PingOutstandingMax = r.PingIntervalNanos, r.PingsOut
 	s.Info.Host, s.Info.Port = cmp.Or(r.AdvertiseHost, b.config.Host), cmp.Or(r.AdvertisePort, b.config.Port)

@@ -14,3 +14,17 @@ func (b *Broker) Hubs(account string, server ident.Server) int {
 	}
 	return 0
 }
+
+// LeafReceivedAt implements bridge.Account.
+func (a *Account) LeafReceivedAt() int64 { return a.routes.Leafs.ReceivedAt }
+
+// countServers tells the links of all accounts whether this server is in a minority, after a route has come or gone.
+func (x *exchange) countServers() {
+	x.servers = max(x.servers, 1+len(x.peers.All()))
+	for _, a := range x.accounts {
+		a.routes.Leafs.SetMinority(x.inMinority())
+	}
+}
+
+// inMinority reports whether this server reaches less than half of its cluster, or has not met any of it yet.
+func (x *exchange) inMinority() bool { return x.servers <= 1 || 2*(1+len(x.peers.All())) < x.servers }

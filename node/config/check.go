@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/model/rules"
 )
@@ -38,7 +39,7 @@ func (c *Config) Check() error {
 	if l := &c.Log; l.File == "" && l.RemoteSyslog != "" && !isSyslogURL(l.RemoteSyslog) {
 		add("remote_syslog is %q; use udp://HOST:PORT, tcp://HOST:PORT or unix:///PATH", l.RemoteSyslog)
 	}
-	if c.Monitoring.TLS && (c.TLS == nil || c.TLS.CertFile == "") {
+	if c.Monitoring.TLS && (c.TLS == nil || c.TLS.CertFile == "" && !c.TLS.Provided) {
 		add("TLS cert and key required for HTTPS")
 	}
 	a := &c.Authorization
@@ -66,6 +67,12 @@ func (c *Config) Notices() Problems {
 	}
 	if missing := c.missingCalloutUsers(); len(missing) > 0 {
 		add(calloutUsersMissing, strings.Join(missing, ", "))
+	}
+	if j := &c.JetStream; j.Enabled && j.SyncIntervalNanos > 0 && !j.SyncAlways {
+		// A short interval makes nats-server safer, so the option is found in the configurations of those who care most.
+		add("option \"sync_interval\" turns durability off: messages are acknowledged before they are synced, and a power cut can lose "+
+			"those of the last %v. Without the option, weir syncs before every acknowledgement; remove it unless you want speed more",
+			time.Duration(j.SyncIntervalNanos))
 	}
 	c.noticeMQTT(add)
 	if c.Cluster.HashIsPassword() {

@@ -73,6 +73,8 @@ type Config struct {
 	MaxSubTokens int
 	// MaxClosedClients is how many closed connections monitoring remembers.
 	MaxClosedClients int
+	// MaxConnectLineBytes replaces MaxControlLineBytes for CONNECT unless it is 0.
+	MaxConnectLineBytes int `json:",omitempty"`
 	// PingIntervalNanos is the time between pings to an idle client, which is closed after PingMax unanswered ones.
 	PingIntervalNanos int64
 	PingMax           int

@@ -58,7 +58,9 @@ func (a *Account) takeExports(v value) {
 	list, _ := v.items("a list of exports")
 	for _, item := range list {
 		item.noteShared(a.Name, "exports", len(a.Exports))
-		a.Exports = append(a.Exports, takeExport(item))
+		e := takeExport(item)
+		e.Subject = subject.Accounts{Own: a.Name}.Expand(e.Subject)
+		a.Exports = append(a.Exports, e)
 	}
 }
 
@@ -152,7 +154,10 @@ func (a *Account) takeImports(v value) {
 	list, _ := v.items("a list of imports")
 	for _, item := range list {
 		item.noteShared(a.Name, "imports", len(a.Imports))
-		a.Imports = append(a.Imports, takeImport(item))
+		i := takeImport(item)
+		both := subject.Accounts{Own: a.Name, Import: i.Account}
+		i.Subject, i.To = both.Expand(i.Subject), both.Expand(i.To)
+		a.Imports = append(a.Imports, i)
 	}
 }
 
@@ -202,7 +207,8 @@ func takeImport(v value) (i exports.Import) {
 func takeMappings(v value, account string) (all []exports.Mapping) {
 	pairs, _ := v.entries("a block of subjects")
 	for _, pair := range pairs {
-		m := exports.Mapping{Subject: pair.key}
+		own := subject.Accounts{Own: account}
+		m := exports.Mapping{Subject: own.Expand(pair.key)}
 		switch pair.raw.(type) {
 		case string:
 			m.Destinations = []exports.Destination{{Weight: 100}}
@@ -214,6 +220,9 @@ func takeMappings(v value, account string) (all []exports.Mapping) {
 			}
 		default:
 			m.Destinations = []exports.Destination{takeDestination(pair)}
+		}
+		for i := range m.Destinations {
+			m.Destinations[i].Subject = own.Expand(m.Destinations[i].Subject)
 		}
 		pair.noteShared(account, "mappings", len(all))
 		all = append(all, m)

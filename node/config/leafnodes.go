@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -41,6 +42,9 @@ type LeafNodes struct {
 	Isolate bool
 	// AuthTimeoutNanos and WriteDeadlineNanos override the settings for clients unless they are 0.
 	AuthTimeoutNanos, WriteDeadlineNanos int64
+	// PingIntervalNanos and PingMax do so too, for accepted and dialed connections.
+	PingIntervalNanos int64 `json:",omitempty"`
+	PingMax           int   `json:",omitempty"`
 	// WriteTimeout says what happens when the write deadline is up.
 	WriteTimeout WriteTimeout `json:",omitempty"`
 
@@ -125,6 +129,8 @@ func (l *LeafNodes) take(v value) {
 		}},
 		{"dial_timeout", func(v value) { v.seconds(&l.DialTimeoutNanos) }},
 		{"write_deadline", func(v value) { v.duration(&l.WriteDeadlineNanos) }},
+		{"ping_interval", func(v value) { v.duration(&l.PingIntervalNanos) }},
+		{"ping_max", func(v value) { v.integer(&l.PingMax, 0, math.MaxInt32) }},
 		{"compression", func(v value) { l.Compression = takeLeafCompression(v) }},
 		{"isolate_leafnode_interest isolate", func(v value) { v.boolean(&l.Isolate) }},
 		{"min_version minimum_version", func(v value) {

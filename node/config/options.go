@@ -53,6 +53,7 @@ func (c *Config) options() []field {
 		field{"default_js_domain", c.JetStream.takeDefaultDomains},
 		field{"feature_flags", c.JetStream.takeFeatureFlags},
 		unsupportedUnless("proxies", isOff),
+		field{"allowed_algorithms", takeAlgorithms},
 		field{"proxy_protocol", func(v value) { v.boolean(&c.ProxyProtocol) }},
 	)
 }
@@ -111,6 +112,7 @@ func (c *Config) logOptions() []field {
 func (c *Config) limitOptions() []field {
 	return []field{
 		{"max_control_line", func(v value) { v.integer(&c.MaxControlLineBytes, 0, math.MaxInt32) }},
+		{"max_connect_line", func(v value) { v.integer(&c.MaxConnectLineBytes, 0, math.MaxInt32) }},
 		{"max_payload", func(v value) {
 			v.integer(&c.MaxPayloadBytes, 0, math.MaxInt32)
 			if c.MaxPayloadBytes > LargePayloadBytes {

@@ -79,6 +79,7 @@ func limitReload(was, next *Config) []option {
 		{name: "MaxSubTokens", was: was.MaxSubTokens, next: next.MaxSubTokens, line: reloaded("max_sub_tokens = %d", next.MaxSubTokens)},
 		{name: "MaxSubs", was: was.MaxSubscriptions, next: next.MaxSubscriptions, line: reloaded("max_subscriptions = %d", next.MaxSubscriptions)},
 		{name: "MaxControlLine", was: was.MaxControlLineBytes, next: next.MaxControlLineBytes, line: reloaded("max_control_line = %d", next.MaxControlLineBytes)},
+		{name: "MaxConnectLine", was: was.MaxConnectLineBytes, next: next.MaxConnectLineBytes, line: reloaded("max_connect_line = %d", next.MaxConnectLineBytes)},
 		{name: "MaxPayload", was: was.MaxPayloadBytes, next: next.MaxPayloadBytes, line: reloaded("max_payload = %d", next.MaxPayloadBytes)},
 		{name: "MaxPending", was: was.MaxPendingBytes, next: next.MaxPendingBytes, line: reloaded("max_pending = %d", next.MaxPendingBytes)},
 		{name: "PingInterval", was: was.PingIntervalNanos, next: next.PingIntervalNanos, line: reloaded("ping_interval = %v", time.Duration(next.PingIntervalNanos))},

@@ -26,6 +26,10 @@ type TLS struct {
 
 	// Verify requires a client certificate, which routes always do. VerifyAndMap also derives the user from it.
 	Verify, VerifyAndMap bool
+	// VerifyOptional verifies the certificate of a client that presents one, and admits others.
+	VerifyOptional bool `json:",omitempty"`
+	// Provided is set if the program that embeds the server supplies the certificate.
+	Provided bool `json:",omitempty"`
 	// CheckKnownURLs admits a route if its certificate is valid for the host of a configured route.
 	CheckKnownURLs bool `json:",omitempty"`
 	// CipherSuites and CurvePreferences use the names of crypto/tls; empty selects the secure defaults.
@@ -135,9 +139,9 @@ func takePeerTLS(v value) *TLS {
 	t := NewTLS()
 	t.take(v,
 		field{"verify", func(v value) {
-			verify := true
-			v.boolean(&verify)
-			if !verify {
+			var asked TLS
+			asked.takeVerify(v)
+			if asked.VerifyOptional || v.raw == false {
 				v.ignore("certificates of other servers are always verified")
 			}
 		}},
@@ -187,11 +191,22 @@ func takeWebTLS(v value) *TLS {
 // takeAccepting reads the tls block of a listener, with the additional options in more.
 func (t *TLS) takeAccepting(v value, more ...field) {
 	t.take(v, append(more,
-		field{"verify", func(v value) { v.boolean(&t.Verify) }},
+		field{"verify", t.takeVerify},
 		field{"verify_and_map", func(v value) { v.boolean(&t.VerifyAndMap) }},
 		ignoredIfOn("insecure", "it applies to servers that are dialed"),
 	)...)
 	t.Verify = t.Verify || t.VerifyAndMap
+	if t.Verify && t.VerifyOptional {
+		v.problem("cannot combine 'verify: optional' with 'verify_and_map', which requires a certificate")
+	}
+}
+
+// takeVerify reads a boolean or "optional".
+func (t *TLS) takeVerify(v value) {
+	text, _ := v.raw.(string)
+	if t.VerifyOptional = strings.EqualFold(text, "optional"); !t.VerifyOptional {
+		v.boolean(&t.Verify)
+	}
 }
 
 // names reads a non-empty list of names.
@@ -231,7 +246,7 @@ func (t *TLS) takeFirst(v value) {
 // checkTLS validates the TLS options of clients.
 func (c *Config) checkTLS(add func(string, ...any)) {
 	switch t := c.TLS; {
-	case t == nil:
+	case t == nil, t.Provided:
 	case t.CertFile == "" && t.KeyFile == "" && c.AllowNonTLS:
 		// A proxy in front ends TLS, and the block only announces to clients that they may use it.
 	case t.CertFile == "":

@@ -185,3 +185,21 @@ func (t *Trust) unusedOptions() (names []string) {
 	}
 	return names
 }
+
+// takeAlgorithms reads allowed_algorithms. It accepts only the list that describes what weir does anyway.
+func takeAlgorithms(v value) {
+	ed25519 := false
+	for _, name := range v.texts() {
+		switch strings.ToLower(name) {
+		case "ed25519": // the name in JWTs of version 1, which stands for both
+			ed25519 = true
+		case "ed25519-nkey":
+		default:
+			v.problem("algorithm %q in %q is not supported by this version of weir, which has no post-quantum keys", name, v.key)
+			return
+		}
+	}
+	if !ed25519 {
+		v.problem("option %q is not supported by this version of weir unless it lists \"ed25519\"", v.key)
+	}
+}

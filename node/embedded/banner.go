@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"runtime"
 	"strconv"
+	"time"
 
 	"weir/model/jsapi"
 	"weir/node/config"
@@ -45,7 +46,7 @@ func announceJetStream(log *slog.Logger, s *settings) {
 	}
 	durability := "acknowledged after sync"
 	if j.SyncIntervalNanos > 0 {
-		durability = fmt.Sprintf("lazy, synced every %ds: acknowledged messages can be lost in a power cut", j.SyncIntervalNanos/1e9)
+		durability = fmt.Sprintf("lazy, synced every %v: acknowledged messages can be lost in a power cut", time.Duration(j.SyncIntervalNanos))
 	}
 	log.Info("---------------- JETSTREAM ----------------")
 	log.Info(fmt.Sprintf("  Strict:          %v", j.Strict))

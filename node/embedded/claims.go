@@ -196,6 +196,9 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 		return account, "jwt update skipped", nil
 	case known == nil && t.Limit > 0 && len(now.accounts) >= t.Limit && account != now.SystemAccount:
 		return account, "", fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", t.Limit)
+	case known != nil && known.Claims.IssuedAt > a.Claims.IssuedAt && slices.Contains(now.trust.Keys, known.Claims.Issuer):
+		// An old JWT is no secret, and may grant what has been revoked since.
+		return account, "", errors.New("jwt update resulted in error - jwt is older than the stored jwt, it must be re-issued")
 	case known != nil && known.Text() == text && (t.Dir == "" || resolver.Holds(t.Dir, account, text)):
 		return account, "jwt updated", nil
 	}

@@ -221,7 +221,7 @@ func (l *logLines) count(text string) (n int, grown <-chan struct{}) {
 // await waits until Weir has logged a text n times.
 func (s *testServer) await(text string, n int) {
 	s.t.Helper()
-	log, late := s.weir.log.Handler().(*logLines), time.After(patience)
+	log, late := s.weir.logQueue.Target().(*logLines), time.After(patience)
 	for {
 		got, grown := log.count(text)
 		if got >= n {

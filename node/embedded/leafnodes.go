@@ -35,6 +35,7 @@ func leafEngineConfig(c *config.Config) event.LeafNodes {
 	name, port := config.SplitAdvertised(l.Advertise)
 	e.Host, e.Port, e.AuthTimeoutNanos = cmp.Or(name, leafListenHost(c)), cmp.Or(port, max(l.Port, 0)), l.AuthTimeoutNanos
 	e.Protected, e.Verify = l.TLS != nil, l.TLS != nil && l.TLS.Verify
+	e.PingIntervalNanos, e.PingsOut = l.PingIntervalNanos, l.PingMax
 	for _, a := range c.Accounts {
 		if a.Limits != nil && a.Limits.MaxLeafNodes >= 0 {
 			e.Limits[a.Name] = a.Limits.MaxLeafNodes
@@ -114,6 +115,21 @@ func (s *settings) linkedLeafNodes() *host.LeafNodes {
 		return s.trust != nil && s.accounts[r.Config.Account] == nil
 	})
 	return &linked
+}
+
+// unconnectedRemotes describes the enabled remotes that have no link, without their credentials. h is nil while the server starts.
+func (s *settings) unconnectedRemotes(h *host.Host) (lines []string) {
+	for _, r := range s.leafNodes.Remotes {
+		if r.Config.Disabled || h != nil && h.RemoteConnected(&r) {
+			continue
+		}
+		var addresses []string
+		for _, u := range r.Config.URLs {
+			addresses = append(addresses, u.Address)
+		}
+		lines = append(lines, fmt.Sprintf("leafnode remote for account %q (urls=%q) is not connected", r.Config.Account, addresses))
+	}
+	return lines
 }
 
 // expandPath replaces variables of the environment and a leading ~ in the name of a file, unless a file has that very name.

@@ -2,12 +2,15 @@ package embedded
 
 import (
 	"cmp"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/nats-io/jwt/v2"
 
 	"weir/node/auth"
 	"weir/node/broker/exports"
@@ -32,6 +35,8 @@ type settings struct {
 	// dataDir is where the server keeps its data, as an absolute path.
 	dataDir string
 
+	providedTLS *tls.Config // Options.TLSConfig
+
 	guard     *tcp.Guard // of the connections of clients; nil without TLS
 	web       *host.Web  // nil without WebSockets
 	mqtt      *host.MQTT // nil without MQTT
@@ -39,6 +44,8 @@ type settings struct {
 	routes    *cluster.Options // nil without a cluster
 
 	trust *auth.TrustConfig // nil without operators
+	// operators holds the claims of those that are given as JWTs.
+	operators []*jwt.OperatorClaims
 	// accounts are those of trust. learned are the ones among them that came while the server ran and that no file holds.
 	accounts, learned resolver.Accounts
 	// superseding are the preloaded accounts that are newer than their files.
@@ -104,6 +111,9 @@ func readOptions(o *Options) (*settings, error) {
 	}
 	f.Apply(&s.Config)
 	o.apply(&s.Config)
+	if err := s.provideTLS(o.TLSConfig); err != nil {
+		return s, err
+	}
 	s.Complete()
 	defaultResolver(&s.Trust)
 	if err := s.Check(); err != nil {
@@ -129,6 +139,7 @@ func (s *settings) loadFiles(previous *settings) error {
 	}
 	if s.guard != nil {
 		s.guard.Optional = s.AllowNonTLS
+		s.guard.Config = cmp.Or(s.providedTLS, s.guard.Config)
 	}
 	if s.web, err = hostWeb(&s.Config); err != nil {
 		return fmt.Errorf("websocket: %w", err)
@@ -169,6 +180,37 @@ func Check(o Options) (digest string, notices []string, err error) {
 		return "", notices, wrong
 	}
 	return s.digest, notices, nil
+}
+
+// ErrRestartRequired is what CheckReload wraps for a valid configuration that differs in an option which a reload cannot change.
+var ErrRestartRequired = errors.New("a restart is required")
+
+// CheckReload reports whether a server that runs with these options could reload the configuration in file, as `weir -t --test_reload` does.
+// It writes nothing and dials nobody.
+func CheckReload(o Options, file string) error {
+	was, err := load(&o, nil)
+	if err != nil {
+		return err
+	}
+
+	o.Config, o.ConfigFile = "", file
+	next, err := load(&o, was)
+	if err != nil {
+		return err
+	}
+	if _, err := auth.New(authConfig(next)); err != nil {
+		return err
+	}
+
+	// A start does this to its own settings, and a reload compares with the result.
+	if was.JetStream.SyncAlways {
+		was.JetStream.SyncIntervalNanos = 0
+	}
+	keepResolved(next, was)
+	if _, err := config.Compare(&was.Config, &next.Config); err != nil {
+		return fmt.Errorf("%w: %w", ErrRestartRequired, err)
+	}
+	return nil
 }
 
 // executable is the name under which the process was started.

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -89,8 +90,17 @@ func listenHTTP(host string, port int) (net.Listener, error) {
 }
 
 // tlsConfig returns the current TLS settings of the client port, without client certificates: health probes have none.
-func (m *monitoring) tlsConfig(*tls.ClientHelloInfo) (*tls.Config, error) {
-	c := m.process.current.Load().guard.Config.Clone()
+func (m *monitoring) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	c := m.process.current.Load().guard.Config
+	if c.GetConfigForClient != nil { // package tls asks only once
+		chosen, err := c.GetConfigForClient(hello)
+		if err != nil {
+			return nil, err
+		}
+		c = cmp.Or(chosen, c)
+	}
+
+	c = c.Clone()
 	c.ClientAuth = tls.NoClientCert
 	c.VerifyConnection = nil // pinned_certs
 	return c, nil
@@ -193,7 +203,9 @@ func (m *monitoring) Server() monitor.Server {
 		MemoryBytes: sysinfo.ResidentBytes(os.Getpid()), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
 		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: certificateExpiry(c.guard),
 	}
-	s.Trust = c.trust
+	s.Trust, s.InvalidOperators = c.trust, invalidOperators(c.operators, time.Now())
+	s.MaxConnectLine = c.MaxConnectLineBytes
+	s.UnconnectedRemotes = func() []string { return c.unconnectedRemotes(m.attached()) }
 	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared, account) }
 	s.Leaf = leafMonitorConfig(&c.Config, m.attached())
 	s.WebSocket = shownWeb(c, m.attached())
@@ -222,6 +234,9 @@ func (m *monitoring) Server() monitor.Server {
 		s.Cluster, s.Routes = clusterOptions(&c.Config, h.ClusterAddr()), h.Routes()
 		s.Excluded = h.Excluded()
 		s.Closing = h.Closing()
+	}
+	if r := p.refusal.Load(); r != nil {
+		s.Refusal, s.RefusalKind = r.reason, r.kind
 	}
 	return s
 }

@@ -40,6 +40,9 @@ func mqttScheme(tls bool) string {
 // mqttEngineConfig translates the mqtt block for the engine.
 func mqttEngineConfig(c *config.Config) event.MQTT {
 	m := &c.MQTT
+	if m.Port == 0 {
+		return event.MQTT{}
+	}
 	return event.MQTT{
 		AuthTimeout: m.AuthTimeout, Timeout: m.APITimeout, Replicas: m.Replicas, MaxAckPending: m.MaxAckPending, MaxQueued: m.MaxQueued,
 		InactiveThreshold: m.InactiveThreshold, RejectQoS2: m.RejectQoS2Publish, DowngradeQoS2: m.DowngradeQoS2Subscribe,

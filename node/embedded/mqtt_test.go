@@ -438,6 +438,7 @@ func TestMQTTTraceHidesThePassword(t *testing.T) {
 	s := &testServer{t: t}
 	d := s.device(by(server.MQTTURL(), paho3.NewClientOptions()).SetClientID("d").SetUsername("u").SetPassword("sesame"))
 	d.await(d.Publish("a/b", 1, false, "hello"))
+	server.process.Load().logQueue.Flush()
 	log := string(must(os.ReadFile(file.Name())))
 	for _, want := range []string{"mid:1 - <<- [CONNECT version=3.1.1", "->> [CONNACK", "<<- [PUBLISH id=1", "hello", "->> [PUBACK id=1]"} {
 		if !strings.Contains(log, want) {

@@ -22,11 +22,12 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host"
+	"weir/node/host/logqueue"
 	"weir/node/replica"
 	"weir/transport/tcp"
 )
 
-// process is a server from one start to its stop. A Server has another only after its cluster has removed it.
+// process is a server from one start to its stop. A Server has another only after it has set its data aside.
 type process struct {
 	*settings // at the start
 	// current holds the settings in effect after reloads.
@@ -39,17 +40,20 @@ type process struct {
 	given    *Options
 	self     identity
 	log      *slog.Logger
+	logQueue *logqueue.Queue // the handler of log
 	host     *host.Host
 	started  time.Time
 	served   chan error // the end of accepting clients
 	monitor  *monitoring
+	refusal  atomic.Pointer[refusal]
 	profiler profiler
 	ports    string // name of the ports file
 }
 
 // newProcess returns a server that has not started.
 func newProcess(s *settings, o *Options) *process {
-	p := &process{settings: s, given: o, log: o.Logger, started: time.Now()}
+	queue := logqueue.For(o.Logger.Handler())
+	p := &process{settings: s, given: o, log: slog.New(queue), logQueue: queue, started: time.Now()}
 	p.current.Store(s)
 	return p
 }
@@ -105,6 +109,9 @@ func (p *process) start(ctx context.Context) (err error) {
 	if p.JetStream.Enabled {
 		if err := p.recover(ctx); err != nil {
 			return errors.Join(err, p.host.Shutdown(), p.closeHTTP())
+		}
+		if p.unused() {
+			return p.discardUnused()
 		}
 		p.log.Info(fmt.Sprintf("Took %v to start JetStream", time.Since(begin)))
 	}

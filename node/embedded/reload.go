@@ -51,7 +51,7 @@ func (p *process) reload() error {
 	if err := next.storeSuperseding(); err != nil {
 		return err
 	}
-	if err := configureLog(p.log, &next.Config); err != nil {
+	if err := p.logQueue.Call("configure the log", func() error { return configureLog(p.logQueue, &next.Config) }); err != nil {
 		return err
 	}
 	p.current.Store(next)
@@ -102,6 +102,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, SubTokens: limits.SubTokens,
 		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: webSocketEndpoint(&next.Config),
 	}
+	c.Clients.ConnectLineBytes = limits.ConnectLineBytes
 	c.Accounts, c.Shared = accounts(next), next.shared
 	c.Clients.Storage = map[string]*jsapi.AccountLimits{}
 	for _, a := range accounts(next) {

@@ -8,6 +8,7 @@ package embedded
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"sync/atomic"
 
 	"weir/node/config"
+	"weir/node/host/logqueue"
 )
 
 // Options configures a server. The zero value is a server with JetStream on a free port of the loopback interface, whose streams are
@@ -34,6 +36,9 @@ type Options struct {
 	Port int
 	// DontListen opens no port for clients, which then connect through Server.InProcessConn.
 	DontListen bool
+	// TLSConfig protects the port for clients, and monitoring with https_port. It takes the place of the files in a tls block. Use its
+	// GetCertificate to renew certificates.
+	TLSConfig *tls.Config
 	// Config is text in the format of a configuration file, for all options without a field here. It excludes ConfigFile.
 	Config string
 	// ConfigFile is the path of a configuration file, which Server.Reload reads again.
@@ -41,7 +46,8 @@ type Options struct {
 	// Flags is a command line of `weir serve`. The flags that do not configure a server, such as -t and --signal, have no effect.
 	Flags []string
 	// Logger receives the log; nil discards it. Its level decides what is logged, and the configuration's options for the log have no
-	// effect. The protocol is traced at levels below slog.LevelDebug.
+	// effect. The protocol is traced at levels below slog.LevelDebug. The handler is called from a goroutine of its own. It may block, and
+	// it may use the server; if it falls far behind, lines are dropped and counted.
 	Logger *slog.Logger
 }
 
@@ -63,8 +69,8 @@ type configuredLog interface {
 	Reload(*config.Config) error
 }
 
-func configureLog(log *slog.Logger, c *config.Config) error {
-	if handler, ok := log.Handler().(configuredLog); ok {
+func configureLog(log *logqueue.Queue, c *config.Config) error {
+	if handler, ok := log.Target().(configuredLog); ok {
 		return handler.Reload(c)
 	}
 	return nil
@@ -87,11 +93,15 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	log := logqueue.For(o.Logger.Handler())
+	defer log.Flush()
+	o.Logger = slog.New(log)
+
 	settings, release, err := loadForStart(&o)
 	if err != nil {
 		return nil, withWarnings(settings.warnings, err)
 	}
-	if err := configureLog(o.Logger, &settings.Config); err != nil {
+	if err := configureLog(log, &settings.Config); err != nil {
 		release()
 		return nil, err
 	}
@@ -105,6 +115,7 @@ func Start(ctx context.Context, o Options) (*Server, error) {
 	s.stop, s.duck = stop, duck
 	go func() {
 		defer close(s.done)
+		defer log.Flush()
 		defer release()
 		s.err = s.run(stopping, ducking.Done())
 	}()
@@ -126,6 +137,8 @@ func (s *Server) start(ctx context.Context, p *process) error {
 	case err == nil:
 		s.process.Store(p)
 		return nil
+	case errors.Is(err, errUnused):
+		return s.start(ctx, newProcess(p.current.Load(), p.given))
 	case errors.Is(err, ctx.Err()):
 		return err
 	}
@@ -159,8 +172,8 @@ func (s *Server) ClientURL() string {
 	return scheme(protection(&p.current.Load().Config).Required) + "://" + dialable(p.Host, addr)
 }
 
-// InProcessConn connects a client without a socket; pass the Server to nats.InProcessServer. The client authenticates like any other, and
-// does without TLS. It fails once the server accepts no more clients.
+// InProcessConn connects a client without a socket; pass the Server to nats.InProcessServer. The client authenticates like any other, with
+// the connection type IN_PROCESS or STANDARD, and does without TLS. It fails once the server accepts no more clients.
 func (s *Server) InProcessConn() (net.Conn, error) { return s.process.Load().host.InProcessConn() }
 
 // MonitorURL returns the URL below which /healthz, /varz, /metrics and the console are served, or "" without a monitoring port.
@@ -171,6 +184,38 @@ func (s *Server) MonitorURL() string {
 		return ""
 	}
 	return httpScheme(p.Monitoring.TLS) + "://" + dialable(cmp.Or(p.Monitoring.Host, p.Host), addr) + p.Monitoring.BasePath
+}
+
+// WebSocketURL returns the URL for WebSocket clients, or "" without a websocket block.
+func (s *Server) WebSocketURL() string {
+	p := s.process.Load()
+	return dialableURL(webScheme(p.WebSocket.TLS != nil), webHost(&p.Config), p.host.WebAddr())
+}
+
+// LeafNodeURL returns the URL that leaf nodes dial, or "" without a port for them.
+func (s *Server) LeafNodeURL() string {
+	p := s.process.Load()
+	return dialableURL(scheme(p.current.Load().LeafNodes.TLS != nil), leafListenHost(&p.Config), p.host.LeafAddr())
+}
+
+// ClusterURL returns the URL for the routes of other servers, without credentials, or "" without a cluster.
+func (s *Server) ClusterURL() string {
+	p := s.process.Load()
+	return dialableURL("nats", cmp.Or(p.Cluster.Host, config.DefaultHost), p.host.ClusterAddr())
+}
+
+// ProfileURL returns the URL below which /debug/pprof is served, or "" without prof_port.
+func (s *Server) ProfileURL() string {
+	p := s.process.Load()
+	return dialableURL("http", p.Host, p.profiler.addr())
+}
+
+// dialableURL returns "" for a port that is closed.
+func dialableURL(scheme, host string, addr net.Addr) string {
+	if addr == nil {
+		return ""
+	}
+	return scheme + "://" + dialable(host, addr)
 }
 
 // dialable is the address at which this machine reaches a listener.
@@ -184,6 +229,7 @@ func dialable(host string, addr net.Addr) string {
 // Reload reads the configuration file again and applies it, as SIGHUP does for `weir serve`. After an error nothing has changed.
 func (s *Server) Reload() error {
 	p := s.process.Load()
+	defer p.logQueue.Flush()
 	if err := p.reload(); err != nil {
 		p.log.Error("Failed to reload server configuration: " + err.Error())
 		return err

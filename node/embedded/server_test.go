@@ -53,6 +53,9 @@ const aloneVariable = "WEIR_TEST_ALONE"
 
 // alone returns a command that runs the test in a process of its own, or nil in that process.
 func alone(t *testing.T) *exec.Cmd {
+	if testing.Short() {
+		t.Skip("starts a process")
+	}
 	if os.Getenv(aloneVariable) == t.Name() {
 		return nil
 	}

@@ -104,7 +104,7 @@ func pause(d time.Duration, end <-chan struct{}) bool {
 // retire stops a server whose data directory its cluster has removed, and sets the data aside, so that it can join as a new server.
 // It returns errRemoved if that has worked.
 func (p *process) retire() error {
-	p.log.Warn("This data directory belongs to a server that was removed from the cluster; restarting to join as a new server")
+	p.log.Warn("This data directory belongs to a server that was removed from the cluster, or was never in it; restarting to join as a new server")
 	if err := p.shutdown(); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -23,11 +24,39 @@ func listenerTLS(t *config.TLS) (*tcp.Guard, error) {
 	}
 	if t.Verify {
 		settings.ClientAuth = tls.RequireAndVerifyClientCert
+	} else if t.VerifyOptional {
+		settings.ClientAuth = tls.VerifyClientCertIfGiven
 	}
 	return &tcp.Guard{
 		Config: settings, Timeout: time.Duration(t.TimeoutNanos), First: t.HandshakeFirst, Fallback: time.Duration(t.FallbackNanos),
 		PerSecond: t.RateLimit, Pins: new(tcp.Pins(t.Pinned)),
 	}, nil
+}
+
+// provideTLS makes the settings of an embedding program those of the port for clients. It refuses a tls block that says anything which they
+// would silently overrule.
+func (s *settings) provideTLS(provided *tls.Config) error {
+	if provided == nil {
+		return nil
+	}
+	if len(provided.Certificates) == 0 && provided.GetCertificate == nil && provided.GetConfigForClient == nil {
+		return errors.New("Options.TLSConfig has no certificate; set Certificates, GetCertificate or GetConfigForClient")
+	}
+
+	t := cmp.Or(s.TLS, config.NewTLS())
+	namesFiles := t.CertFile != "" || t.KeyFile != "" || t.CAFile != ""
+	restricts := len(t.Pinned)+len(t.CipherSuites)+len(t.CurvePreferences) > 0 || t.MinVersion != config.NewTLS().MinVersion
+	if namesFiles || restricts || t.VerifyOptional {
+		return errors.New("beside Options.TLSConfig, the tls block may only have timeout, handshake_first, connection_rate_limit and verify_and_map")
+	}
+	verifies := provided.ClientAuth == tls.RequireAndVerifyClientCert
+	if t.Verify && !verifies {
+		return errors.New("the tls block requires certificates of clients, so Options.TLSConfig needs ClientAuth: tls.RequireAndVerifyClientCert")
+	}
+
+	t.Provided, t.Verify = true, verifies
+	s.TLS, s.providedTLS = t, provided.Clone()
+	return nil
 }
 
 // serverTLS returns the settings of the side that accepts, which asks for no certificate yet.
@@ -141,7 +170,7 @@ func curves(names []string) (ids []tls.CurveID, err error) {
 
 // certificateExpiry is when the certificate of a guard expires, in unix nanoseconds; 0 without one.
 func certificateExpiry(g *tcp.Guard) int64 {
-	if g == nil || len(g.Config.Certificates) == 0 {
+	if g == nil || len(g.Config.Certificates) == 0 || len(g.Config.Certificates[0].Certificate) == 0 {
 		return 0
 	}
 	leaf, err := x509.ParseCertificate(g.Config.Certificates[0].Certificate[0])

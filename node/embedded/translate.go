@@ -79,6 +79,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 func clientLimits(c *config.Config) engine.Limits {
 	return engine.Limits{
 		ControlLineBytes:  c.MaxControlLineBytes,
+		ConnectLineBytes:  c.MaxConnectLineBytes,
 		PayloadBytes:      c.MaxPayloadBytes,
 		PendingBytes:      int(min(c.MaxPendingBytes, math.MaxInt)),
 		Connections:       max(c.MaxConnections, 0),

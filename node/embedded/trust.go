@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"weir/model/jsapi"
+	"weir/model/schedule"
 	"weir/node/auth"
 	"weir/node/config"
 	"weir/node/embedded/internal/resolver"
@@ -62,6 +63,7 @@ func (s *settings) loadOperators() error {
 		if err != nil {
 			return errors.New("error parsing operator JWT: " + config.WithoutSecrets(err.Error()))
 		}
+		s.operators = append(s.operators, o)
 		if o.StrictSigningKeyUsage {
 			t.StrictKeys = append(t.StrictKeys, o.SigningKeys...)
 		} else {
@@ -85,6 +87,22 @@ func (s *settings) loadOperators() error {
 	}
 	s.trust = t
 	return nil
+}
+
+// invalidOperators says why none of the operators is valid at a time. It returns "" if one is, or if there are none.
+func invalidOperators(operators []*jwt.OperatorClaims, now time.Time) (reason string) {
+	stamp := func(seconds int64) string { return time.Unix(seconds, 0).UTC().Format(time.RFC3339) }
+	for _, o := range operators {
+		switch {
+		case o.Expires > 0 && o.Expires <= now.Unix():
+			reason = fmt.Sprintf("trusted operator %q JWT expired at %s", o.Subject, stamp(o.Expires))
+		case o.NotBefore > now.Unix():
+			reason = fmt.Sprintf("trusted operator %q JWT is not valid before %s", o.Subject, stamp(o.NotBefore))
+		default:
+			return ""
+		}
+	}
+	return reason
 }
 
 // loadAccounts combines the stored accounts, those learned under the previous settings, and the preloaded ones. Of two JWTs of an account
@@ -254,10 +272,14 @@ func checkVersion(o *jwt.OperatorClaims) error {
 
 // zone finds a time zone; "" is that of the machine.
 func zone(name string) (*time.Location, error) {
-	if name == "" {
+	if name == "" || name == "Local" {
 		return time.Local, nil
 	}
-	return time.LoadLocation(name)
+	// The engine calls this under its lock, where it must not wait for the files of the machine.
+	if known := schedule.LoadZone(name); known != nil {
+		return known, nil
+	}
+	return nil, fmt.Errorf("unknown time zone %s", name)
 }
 
 // trustedAccounts are the accounts of operators, and what each may store.

@@ -9,6 +9,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/monitor"
 	"weir/node/monitor/collector"
 )
 
@@ -58,6 +59,12 @@ func (w *watch) look(now time.Time, m *collector.Majority) (level slog.Level, ne
 	return slog.LevelWarn, "JetStream cluster no metadata leader, changes of streams wait for a majority; " + why
 }
 
+// refusal is the result of Engine.Refusal, for readiness probes, which do not wait for the engine.
+type refusal struct {
+	reason string
+	kind   monitor.ProblemKind
+}
+
 // watchCluster logs changes of cluster leadership until shutdown. It closes obsolete if the data directory turns out to be of no more use.
 func (p *process) watchCluster(end <-chan struct{}, obsolete chan<- struct{}) {
 	w := watch{cluster: clusterName(&p.Config)}
@@ -65,11 +72,14 @@ func (p *process) watchCluster(end <-chan struct{}, obsolete chan<- struct{}) {
 	defer each.Stop()
 	for {
 		var m collector.Majority
+		var r refusal
 		removed := false
 		p.host.View(func(e *engine.Engine, _ event.Time) {
 			m = e.View().Majority()
 			removed = e.Obsolete()
+			r.reason, r.kind = e.Refusal()
 		})
+		p.refusal.Store(&r)
 		if removed {
 			close(obsolete)
 			return

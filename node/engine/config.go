@@ -99,6 +99,8 @@ type Config struct {
 	Format rules.Version
 	// Hidden, if not nil, is log damage that may have destroyed whole groups; see multiraft.Config. A standalone server refuses to start then.
 	Hidden error
+	// Witnessed are the positions that the data directory has recorded; see event.SavePositions.
+	Witnessed map[ident.Group]event.Position
 	// Cluster configures clustering. The zero value means a standalone server.
 	Cluster Cluster
 	// Pin, when it is not nil, decides how many ticks a replica waits before it campaigns: at least ElectionTicks and less
@@ -151,6 +153,8 @@ const (
 type Limits struct {
 	// ControlLineBytes and PayloadBytes bound one operation.
 	ControlLineBytes, PayloadBytes int
+	// ConnectLineBytes replaces ControlLineBytes for CONNECT unless it is 0.
+	ConnectLineBytes int
 	// PendingBytes limits the unsent output of one client.
 	PendingBytes int
 	// Connections limits the number of clients; 0 rejects all.
@@ -244,7 +248,7 @@ func (c *Config) groups() multiraft.Config {
 		ReadsMax:        c.JetStream.Reads,
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
 		CheckpointLagBytes: c.JetStream.CheckpointLagBytes, DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
-		Hidden: c.Hidden, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
+		Hidden: c.Hidden, Witnessed: c.Witnessed, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
 	}
 }
 
@@ -261,7 +265,7 @@ func (e *Engine) clients() broker.Config {
 				WeirRelease: c.Release,
 			},
 			Auth:               c.Auth,
-			Limits:             wire.Limits{ControlLineBytes: c.Limits.ControlLineBytes, PayloadBytes: c.Limits.PayloadBytes},
+			Limits:             wire.Limits{ControlLineBytes: c.Limits.ControlLineBytes, ConnectLineBytes: c.Limits.ConnectLineBytes, PayloadBytes: c.Limits.PayloadBytes},
 			PendingBytesMax:    c.Limits.PendingBytes,
 			SubscriptionsMax:   c.Limits.Subscriptions,
 			SubTokensMax:       c.Limits.SubTokens,

@@ -13,6 +13,7 @@ import (
 
 	"weir/node/broker"
 	"weir/node/event"
+	"weir/node/internal/admission"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/jetstream"
@@ -33,6 +34,7 @@ type Engine struct {
 	step     step.Context
 	accounts *multiraft.Accounts
 	peers    *peers.Table
+	gate     *admission.Gate // decides which servers enter peers
 
 	// The subsystems, from the bottom up.
 	broker    *broker.Broker
@@ -76,7 +78,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	}
 	switch in.Kind {
 	case event.Woke:
-	case event.Opened, event.Greet, event.Secured, event.Ops, event.Refused, event.Part:
+	case event.Opened, event.Greet, event.Secured, event.Ops, event.Receiving, event.Refused, event.Part:
 		e.broker.Step(in)
 	case event.Packets, event.Malformed:
 		e.mqtt.Receive(in)
@@ -104,6 +106,8 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.groups.Leave()
 	case event.Shutdown:
 		e.shutdown()
+	case event.TwinMet:
+		e.groups.MetTwin(in.Text)
 	case event.PeerUp:
 		e.peerUp(in)
 	case event.PeerDown:
@@ -118,10 +122,12 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 // setTime sets the time of the step.
 func (e *Engine) setTime(now event.Time) {
 	e.step.Begin(now, e.groups.ClusterTime(now))
+	e.groups.FollowClock()
 }
 
 // handleCompletion dispatches the end of a storage operation.
 func (e *Engine) handleCompletion(c *event.Completion) {
+	e.groups.DiskEnded(c.Queue(), c.Kind)
 	switch c.Kind {
 	case event.Hold, event.Pack, event.Unpack:
 		e.jetstream.HandleCompletion(c)
@@ -136,6 +142,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.broker.Tick()
 	e.handleTimers()
 	e.groups.Resume()
+	e.gate.FollowCatalog()
 	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
 	if e.config.JetStream.Enabled {
 		e.jetstream.CheckWaiters()
@@ -144,20 +151,24 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 		if e.groups.Fence() {
 			e.stepAgain = true
 		}
+		earlier := len(out.Storage)
 		e.jetstream.Flush(out)
 		if e.groups.Flush(out) {
 			e.stepAgain = true
 		}
+		e.watchDisk(out.Storage[earlier:])
 	} else {
 		e.mqtt.Flush() // of clients that are refused
 	}
 	e.accounts.WorkFor(nil)
 	e.accounts.Turns.EndStep()
 	e.groups.EndStep()
+	releaseAt := e.step.Backpressure.Release(e.step.Mono)
+	e.gate.Flush(out)
 	e.peers.Flush(out)
 	e.broker.Finish(out)
 	e.step.Flush(out)
-	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.groups.Deadline(), e.jetstream.Deadline(), e.mqtt.Deadline())
+	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.groups.Deadline(), e.jetstream.Deadline(), e.mqtt.Deadline(), releaseAt)
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}
@@ -172,8 +183,8 @@ func (e *Engine) leaderFound(id ident.Group) {
 // proposeRoundsMax bounds the rounds of proposals in one Finish.
 const proposeRoundsMax = 16
 
-// proposePending proposes all pending commands. Memory streams apply their entries immediately, which can produce further commands; those left
-// after proposeRoundsMax rounds wait for the next step.
+// proposePending proposes all pending commands. Memory streams and local consumers apply theirs immediately, which can produce further
+// commands; those left after proposeRoundsMax rounds wait for the next step.
 func (e *Engine) proposePending() {
 	e.stepAgain = false
 	for range proposeRoundsMax {
@@ -181,7 +192,8 @@ func (e *Engine) proposePending() {
 		interestChanged := e.broker.TellInterest()
 		more := e.jetstream.Propose()
 		e.stepAgain = e.stepAgain || interestChanged || more
-		if !e.groups.ProposeAll() {
+		delivered := e.jetstream.DeliverLocal()
+		if !e.groups.ProposeAll() && !delivered {
 			return
 		}
 		if e.groups.AppendFull() || e.accounts.Turns.Over() {

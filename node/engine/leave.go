@@ -1,6 +1,9 @@
 package engine
 
-import "weir/node/event"
+import (
+	"weir/node/event"
+	"weir/node/monitor"
+)
 
 // Left reports whether a stopping server has transferred its leaderships and answered all requests.
 func (e *Engine) Left(now event.Time) bool {
@@ -8,7 +11,9 @@ func (e *Engine) Left(now event.Time) bool {
 }
 
 // Answered reports whether no caller is waiting for a command or a read.
-func (e *Engine) Answered() bool { return !e.broker.Busy() && !e.mqtt.Busy() && e.groups.Drained() }
+func (e *Engine) Answered() bool {
+	return !e.jetstream.Relaying() && !e.broker.Busy() && !e.mqtt.Busy() && e.groups.Drained()
+}
 
 // shutdown ends waiting pull requests and starts the final checkpoints.
 func (e *Engine) shutdown() {
@@ -16,8 +21,21 @@ func (e *Engine) shutdown() {
 	e.jetstream.Shutdown()
 	e.mqtt.Shutdown()
 	e.groups.Shutdown()
+	e.peers.Drain()
 }
 
-// Obsolete reports whether the server has started on a data directory that its cluster has removed and needs no more. The owner may then
-// shut it down, call storage.SetAside, and start it again as a new server.
-func (e *Engine) Obsolete() bool { return e.groups.Obsolete() }
+// Obsolete reports whether the server has started on a data directory that its cluster has removed and needs no more, or holds no stream
+// and has met a cluster with another catalog. The owner may then shut it down, call storage.SetAside, and start it again as a new server.
+func (e *Engine) Obsolete() bool { return e.groups.Obsolete() || e.gate.Yields() }
+
+// Unused reports whether a server that is Ready, and has met no other yet, has only the empty catalog of a start without a cluster. An
+// owner that treats it as Obsolete at once spares its clients a restart.
+func (e *Engine) Unused() bool { return e.groups.Unused() }
+
+// Refusal says why the server sends its clients to the others, or returns "".
+func (e *Engine) Refusal() (reason string, kind monitor.ProblemKind) {
+	if e.gate.Split() != "" {
+		return e.gate.Refusal(), monitor.ProblemSplit
+	}
+	return e.gate.Refusal(), monitor.ProblemRemoved
+}

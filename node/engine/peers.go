@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"fmt"
-
 	"weir/node/event"
 	"weir/node/internal/peers"
 	"weir/node/multiraft"
@@ -22,6 +20,7 @@ func (e *Engine) Hello() peerwire.Hello {
 		StoreMax: e.config.JetStream.Limits.ServerMaxStore, MemoryMax: e.config.JetStream.Limits.ServerMaxMemory,
 	}
 	e.groups.FillHello(&h)
+	e.gate.FillHello(&h)
 	for _, p := range e.peers.All() {
 		if p.Hello.Address != "" {
 			h.Addresses = append(h.Addresses, p.Hello.Address)
@@ -40,10 +39,8 @@ func (e *Engine) clustered() bool { return e.config.Cluster.Name != "" }
 
 // peerUp starts a session with another server, replacing any earlier one.
 func (e *Engine) peerUp(in *event.Input) {
-	if old := e.peers.Get(in.Peer); old != nil {
-		e.peerDown(in.Peer)
-	}
-	if e.banned(in.Peer) {
+	e.peerDown(in.Peer)
+	if !e.gate.Up(in.Hello) {
 		return
 	}
 	p := e.peers.Begin(in.Peer, in.Hello, e.step.Mono)
@@ -51,20 +48,17 @@ func (e *Engine) peerUp(in *event.Input) {
 	e.groups.ServerUp(p.ID)
 }
 
-// banned reports whether a rescue has given up a server, and if so ends any session with it.
-func (e *Engine) banned(id ident.Server) bool {
-	catalog := e.groups.Catalog()
-	if catalog == nil || !catalog.Lost(id) {
-		return false
-	}
-	e.step.Log(event.Error, fmt.Sprintf("Ignoring server %q, which a rescue gave up: stop it, and move its data directory away to let it join again",
-		catalog.Server(id).Name))
-	e.peerDown(id)
-	return true
+// AdmitsBoth reports whether two servers would take part in the cluster at the same time. One that does not learns from its session why.
+func (e *Engine) AdmitsBoth(a, b *peerwire.Hello) bool { return e.gate.AdmitsBoth(a, b) }
+
+// peerDown ends the session with a server, if there is one.
+func (e *Engine) peerDown(id ident.Server) {
+	e.forgetPeer(id)
+	e.gate.Down(id)
 }
 
-// peerDown ends a session. Queries to the peer fail, and the groups that it led start elections.
-func (e *Engine) peerDown(id ident.Server) {
+// forgetPeer takes a server from the subsystems. Queries to it fail, and the groups that it led start elections.
+func (e *Engine) forgetPeer(id ident.Server) {
 	p := e.peers.Get(id)
 	if p == nil {
 		return
@@ -78,8 +72,11 @@ func (e *Engine) peerDown(id ident.Server) {
 
 // fromPeer handles frames from another server.
 func (e *Engine) fromPeer(in *event.Input) {
-	if p := e.peers.Get(in.Peer); p != nil && !e.banned(p.ID) {
+	e.gate.FollowCatalog()
+	if p := e.peers.Get(in.Peer); p != nil {
 		e.peers.Receive(p, in.Frames, e.step.Mono)
+	} else {
+		e.gate.FromStranger(in.Peer, in.Frames)
 	}
 }
 
@@ -89,9 +86,14 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		e.accounts.WorkFor(e.accountOf(f))
 	}
 	switch f.Kind {
-	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose, peerwire.Join,
-		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use:
+	case peerwire.Raft, peerwire.Beat, peerwire.Ping, peerwire.Pong, peerwire.Lead, peerwire.Propose,
+		peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd, peerwire.Digest, peerwire.Use, peerwire.Positions:
 		return e.groups.HandleFrame(p, f)
+	case peerwire.Join:
+		if err := e.groups.HandleFrame(p, f); err != nil {
+			return err
+		}
+		e.gate.Introduced(p.Hello)
 	case peerwire.Interest:
 		return e.broker.Learn(p, f)
 	case peerwire.Msg:

@@ -4,6 +4,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/broker"
 	"weir/node/event"
+	"weir/node/internal/admission"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/jetstream"
@@ -22,21 +23,26 @@ func (e *Engine) wire(now event.Time) {
 	e.step.Begin(now, now.Wall)
 	e.accounts = multiraft.NewAccounts(&e.step, c.WorkFor)
 	e.accounts.Turns.Measured = c.Rest
-	e.peers = peers.New(peers.Config{Log: e.step.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame})
+	e.peers = peers.New(peers.Config{
+		Log: e.step.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame, Now: func() int64 { return e.step.Mono },
+	})
 
 	e.broker = broker.New(&e.step, e.peers, e.clients())
 	e.groups = multiraft.New(c.groups(), multiraft.Deps{Step: &e.step, Peers: e.peers, Accounts: e.accounts, Uplinks: e.broker, Hello: e.Hello})
+	e.gate = admission.New(admission.Config{
+		Server: c.Server, Step: &e.step, Peers: e.peers, Local: e.groups, Hello: e.Hello, Expel: e.forgetPeer, TurnAway: e.broker.TurnAway,
+	})
 	e.jetstream = jetstream.New(c.jetstream(), jetstream.Deps{
 		Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker, Monitor: server{e},
 	})
 	e.mqtt = mqtt.New(c.mqtt(), mqtt.Deps{Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker})
 	e.collector = collector.New(collector.Deps{
-		Settings: server{e}, SystemAccount: c.SystemAccount, ClusterName: c.Cluster.Name,
+		Settings: server{e}, SystemAccount: c.SystemAccount, ClusterName: c.Cluster.Name, Gate: e.gate,
 		Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker, Service: e.jetstream,
 	})
 	e.jetstream.SetRequestQueue(c.JetStream.RequestQueue)
 	e.broker.Attach(broker.Handlers{
-		JetStream: e.jetstream.Bridge(), Cluster: e.jetstream, Scheduler: e.accounts, Monitor: e.collector.ForBroker(),
+		JetStream: e.jetstream.Bridge(), Cluster: e.jetstream, Scheduler: e.accounts, Monitor: e.collector.ForBroker(), MQTT: e.mqtt,
 	})
 }
 

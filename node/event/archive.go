@@ -11,8 +11,8 @@ type Packing struct {
 	Pin PinID
 	// First and Last mark the first and the last piece of the archive.
 	First, Last bool
-	// Entries are encoded archive entries that precede the messages; Consumers follow them.
-	Entries   []byte
+	// State is set in the first piece. It and Consumers precede the messages.
+	State     *archive.State
 	Consumers []archive.Consumer
 	// Locs locate the messages of a file stream; Messages holds those of a memory stream.
 	Locs     []msgstore.Loc

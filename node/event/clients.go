@@ -7,7 +7,7 @@ import (
 	"weir/spec/ident"
 )
 
-//go:generate go tool stringer -type=Start,InputKind,Reading,Level,OpKind -output=enum_string.go
+//go:generate go tool stringer -type=Start,InputKind,Reading,Level,OpKind,LogErasure -output=enum_string.go
 
 // Start describes how a connection begins with respect to TLS.
 type Start uint8
@@ -70,6 +70,8 @@ type Reload struct {
 	Judgements map[ident.Conn]*auth.AuthResult
 	// ControlLineBytes and PayloadBytes limit one operation; PendingBytes limits the unsent output of one client.
 	ControlLineBytes, PayloadBytes, PendingBytes int
+	// ConnectLineBytes replaces ControlLineBytes for CONNECT unless it is 0.
+	ConnectLineBytes int
 	// Connections limits the number of clients. The newest connections beyond the limit are closed.
 	Connections int
 	// PingIntervalNanos is the time between two pings of an idle connection, PingsOut how many may be unanswered.

@@ -23,7 +23,7 @@ type Ticket uint64
 type Time struct {
 	// Mono is the monotonic clock in nanoseconds. Connection and request timers use it.
 	Mono int64
-	// Wall is unix nanoseconds and may jump in either direction. Leaders stamp commands with it, clamped so that it never decreases.
+	// Wall is unix nanoseconds and may jump in either direction. Leaders stamp commands with the cluster time that follows from it.
 	Wall int64
 }
 
@@ -71,13 +71,17 @@ const (
 	// Ask publishes Request.
 	Ask
 	// FromPeer carries frames from another server: Peer, Frames. Except for datagram kinds, frames arrive in order and without gaps until
-	// PeerDown. The transport has verified their checksums.
+	// PeerDown. The transport has verified their checksums. Without Frames it says that a large frame is still arriving.
 	FromPeer
 	// Packets carries parsed packets of an MQTT connection: Conn, Packets, Judgement. The slices belong to the parser and are valid only
 	// during the step.
 	Packets
 	// Malformed reports that an MQTT connection cannot be parsed any further: Conn, Malformed. The packets before have been delivered.
 	Malformed
+	// Receiving reports that bytes of an incomplete operation keep arriving on a leaf connection: Conn.
+	Receiving
+	// TwinMet reports that a running server with this one's identity was refused: Text, its name.
+	TwinMet
 )
 
 // Input is one event that enters the engine.
@@ -95,6 +99,8 @@ type Input struct {
 	Start Start
 	// ConnType is the connection type.
 	ConnType auth.ConnType
+	// InProcess is set for a client of the program that embeds the server.
+	InProcess bool
 	// Proxied is set if the address in Text may be that of a proxy. The Secured input then has the client's.
 	Proxied bool
 	// Nonce is the unpredictable text that the client signs to prove possession of an nkey.

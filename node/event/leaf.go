@@ -8,6 +8,8 @@ import (
 type LeafNodes struct {
 	// Endpoint describes the leaf node port.
 	Endpoint
+	// PingsOut is how many pings may be unanswered; 0 selects the server's setting.
+	PingsOut int
 	// Compression applies to accepted connections.
 	Compression wire.Compression
 	// MinVersion is the oldest server version that is accepted; empty accepts all.
@@ -41,6 +43,8 @@ type Uplink struct {
 
 // LeafOrder is the part of a ConnOut that only leaf connections use.
 type LeafOrder struct {
+	// Linked reports that the remote has accepted a dialed connection.
+	Linked bool
 	// Compress, unless empty, is the S2 level for the bytes of this ConnOut and all later ones. Input is S2 from then on as well.
 	Compress wire.CompressionMode
 	// URLs, unless empty, are the addresses ("host:port") of all servers of the dialed cluster.

@@ -18,8 +18,8 @@ const (
 	// Persist appends to the log and makes it durable before it completes: Ticket, Writes. Consecutive operations may be
 	// carried out as one append; their completions are delivered in order.
 	Persist OpKind = iota
-	// Probe makes the log durable, gives back the files that it no longer needs, and checks the disk space: Ticket, Trim. The completion
-	// has Short and Space.
+	// Probe makes the log durable, gives back the files that it no longer needs, and checks the disk space: Ticket, Trim, Erasure. The
+	// completion has Short and Space, and for an Erasure, Unerased and More.
 	Probe
 	// Keep writes ranges of message blocks without syncing them: Group, Blocks. It has no completion; a failure is reported by the group's
 	// next Save.
@@ -88,9 +88,20 @@ const (
 	// Group, Save.Blocks. The older checkpoint still loads, but these messages are unreadable in it. So the entries that removed them, and
 	// their commit, must be durable in the log, and nothing may read that checkpoint's messages before a replay has got there.
 	Hollow
+	// SavePositions replaces the positions that the next start gets from the storage: Ticket, Positions.
+	SavePositions
 )
 
-// PinsMax bounds the pins of a node.
+// LogErasure is a step towards removing compacted entries from the files of the log, or 0 for none.
+type LogErasure uint8
+
+// The steps; see wal.Log.Retire and wal.Log.Expunge.
+const (
+	RetireLog LogErasure = iota + 1
+	ExpungeLog
+)
+
+// PinsMax bounds the pins of the groups of one shard.
 const PinsMax = 16
 
 // ErrNoCheckpoint says that a group has no durable checkpoint to be pinned.
@@ -111,9 +122,11 @@ var ErrUnusable = errors.New("the state in the snapshot is invalid")
 // ErrHalfInstalled says that an Install failed behind the switch to the new state.
 var ErrHalfInstalled = errors.New("the snapshot is installed in part")
 
-// Log reports whether the operation is about the write-ahead log. Operations on the log and the others share nothing,
-// so that each kind may be carried out by a worker of its own; each worker keeps the order of its operations.
+// Log reports whether the operation is about the write-ahead log.
 func (k OpKind) Log() bool { return k == Persist || k == Probe || k == RaiseFormat }
+
+// Completes reports whether the operation yields a Completion.
+func (k OpKind) Completes() bool { return k != Keep && k != Erase && k != Unpin && k != Unstage }
 
 // Op is one storage operation.
 type Op struct {
@@ -134,6 +147,8 @@ type Op struct {
 	Resume bool
 	// Trim makes a Probe move the end of the log into a small segment; see wal.Log.Trim.
 	Trim bool
+	// Erasure is a step that a Probe takes first.
+	Erasure LogErasure
 	// Urgent lets a Rewrite use the space that is reserved for a full disk.
 	Urgent bool
 	// Reap makes a Drop delete the files at once. It requires a committed catalog entry that ends the replica.
@@ -142,6 +157,10 @@ type Op struct {
 	Format rules.Version
 	// Digests are what a SaveDigests writes.
 	Digests map[ident.Group]StateDigest
+	// Positions are what a SavePositions writes.
+	Positions map[ident.Group]Position
+	// Asides are groups whose data is kept. Each is named by its Drop, and by a Persist no later than the one that ends it in the log.
+	Asides []Aside
 	// Blocks are the ranges that a Keep writes. The bytes are frozen: the engine does not change them any more.
 	Blocks []msgstore.BlockWrite
 	// Loc locates the message that a Fetch reads.
@@ -181,6 +200,8 @@ type Completion struct {
 	Ticket Ticket
 	// Kind is the kind of the operation.
 	Kind OpKind
+	// Unordered is set for a Fetch of the ReadQueue.
+	Unordered bool
 	// Group is the group of the operation; 0 for a Persist or Probe.
 	Group ident.Group
 	// Err is why the operation failed. After a failed Persist nothing of it may be taken as durable, and every later
@@ -188,9 +209,14 @@ type Completion struct {
 	Err error
 	// Short, after a Persist or Probe, means that the disk is nearly full, and that what is left is needed for deletions.
 	Short bool
+	// More, after a Probe, means that ExpungeLog has to be repeated.
+	More bool
+	// Unreclaimed, after a Persist or Probe, is why the log has failed to free old segments since the one before.
+	Unreclaimed error
 	// Space is the state of the log after a Persist or Probe.
 	Space LogSpace
-	// Unerased, after a successful Save, is the first failure of an Erase of the group since the one before.
+	// Unerased, after a successful Save, is the first failure of an Erase of the group since the one before. After a Probe it is
+	// the failure of its Erasure.
 	Unerased error
 	// Message is the result of a Fetch. The slices belong to the receiver.
 	Message msgstore.Msg

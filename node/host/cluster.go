@@ -12,6 +12,7 @@ import (
 	"weir/node/monitor"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
+	"weir/transport/tcp"
 )
 
 // openCluster opens the cluster port, if there is one, and completes the engine's configuration with the addresses to advertise.
@@ -59,8 +60,27 @@ func (s meshServer) Step(in ...event.Input) {
 	s.host.stepLocked(inlineBytes, in...)
 }
 
+// Borrower implements cluster.Server.
+func (s meshServer) Borrower(peer ident.Server) tcp.Borrower { return routeReader{s.host, peer} }
+
+// routeReader is the reader of the route to another server.
+type routeReader struct {
+	host *Host
+	peer ident.Server
+}
+
+// Borrow implements tcp.Borrower.
+func (r routeReader) Borrow(resume func()) bool {
+	return r.host.log.runInline(readerID(r.peer), resume)
+}
+
 // Hello implements cluster.Server.
 func (s meshServer) Hello() peerwire.Hello { return s.host.node.Engine().Hello() }
+
+// AdmitsBoth implements cluster.Server.
+func (s meshServer) AdmitsBoth(a, b *peerwire.Hello) bool {
+	return s.host.node.Engine().AdmitsBoth(a, b)
+}
 
 // Expect implements cluster.Server.
 func (s meshServer) Expect(servers int) { s.host.node.Engine().ExpectAtMost(servers) }

@@ -143,6 +143,7 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 		}
 		ops = ops[c.operate(id, ops[:n], result):]
 		if len(ops) > 0 {
+			c.log.drive()     // the rest may have to wait for its turn
 			runtime.Gosched() // let other goroutines take the lock
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"weir/disk/osfs"
 	"weir/disk/vfs"
 	"weir/node"
 	"weir/node/auth"
@@ -27,6 +28,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/host/cluster"
+	"weir/node/host/logqueue"
 	"weir/node/host/remotes"
 	"weir/node/host/sysinfo"
 	"weir/node/monitor"
@@ -74,7 +76,8 @@ type Options struct {
 	// SyncInterval, when not 0, makes the log durable in the background at this interval instead of before every
 	// acknowledgement: the reference server's lazy mode.
 	SyncInterval time.Duration
-	// Log receives the server log. Protocol traces use LevelTrace.
+	// Log receives the server log. Protocol traces use LevelTrace. Its handler is called from a goroutine of its own, under no lock; if
+	// it falls far behind, lines are dropped and counted.
 	Log *slog.Logger
 	// Trace configures the protocol trace, which the level of the log enables.
 	Trace TraceOptions
@@ -92,8 +95,12 @@ type Host struct {
 	leafs   atomic.Pointer[LeafNodes]
 	remotes *remotes.Set
 	started time.Time
+	// logQueue is the handler of options.Log.
+	logQueue *logqueue.Queue
 
-	mu      sync.RWMutex // guards node and everything that the node calls; readers of connections share it to route messages
+	logBusy, storeBusy busyTime
+
+	mu      timedLock // guards node and everything that the node calls; readers of connections share it to route messages
 	node    *node.Node
 	routers routers
 	conns   map[ident.Conn]*connection
@@ -120,9 +127,11 @@ type Host struct {
 	requests  requests
 	queries   queries
 	turns     turns
+	directory directoryCheck
+	progress  storeProgress
 
 	log    worker       // write-ahead log
-	store  worker       // everything else on the disk
+	store  pool         // everything else on the disk
 	unpack worker       // decodes uploaded archives, which can take seconds, while the disk serves others
 	sysmon sysmonDamper // active while the log is in use
 	// unfinished counts the outstanding operations of all workers.
@@ -138,8 +147,15 @@ func New(options Options) (*Host, error) {
 	options.Node.Storage.Log.Lazy = options.SyncInterval > 0
 	// The rest of the reserve is for the log, routes and monitoring.
 	options.Node.Storage.FilesOpenMax = tcp.DescriptorReserve() * 3 / 4
+	if disk, ok := options.Disk.(*osfs.FS); ok && disk != nil {
+		options.Disk = disk.WithVolume(options.Node.Dir)
+	}
 	options.Node.Engine.SecureRandom = newSecureRandom()
+	logQueue := logqueue.For(cmp.Or(options.Log, slog.New(slog.DiscardHandler)).Handler())
+	defer logQueue.Flush()
+	options.Log = slog.New(logQueue)
 	h := &Host{
+		logQueue:  logQueue,
 		options:   options,
 		started:   time.Now(),
 		conns:     map[ident.Conn]*connection{},
@@ -152,13 +168,12 @@ func New(options Options) (*Host, error) {
 		h.calloutTags = options.Callout.ID.Tags
 	}
 	h.routers = newRouters(h.buffer)
-	h.tracer.Store(newTracer(options.Log, options.Trace))
+	h.renewTracer(options.Trace)
 	h.leafs.Store(cmp.Or(options.LeafNodes, &LeafNodes{}))
 	h.remotes = remotes.NewSet(h.serveRemote, options.Log)
 	h.timer = time.AfterFunc(time.Hour, h.wake)
 	h.log.init(h)
 	h.store.init(h)
-	h.store.readsFirst = true
 	h.unpack.init(h)
 	if err := h.openClients(); err != nil {
 		return nil, err
@@ -179,12 +194,12 @@ func New(options Options) (*Host, error) {
 	if h.node.Storage() != nil {
 		h.log.idle, h.log.chore = h.prepareLog, h.syncLog
 		h.sysmon.start()
+		h.progress.host.Store(h)
 	}
 	h.log.start()
 	h.store.start()
 	h.unpack.start()
 	h.log.wake()
-	h.store.wake()
 	if options.SyncInterval > 0 && h.node.Storage() != nil {
 		go h.syncLazily()
 	}
@@ -203,6 +218,8 @@ func (h *Host) openNode(env node.Env) (err error) {
 		config.Storage.Patient = attempt < node.PatienceMax
 		config.Storage.Beside = new(sync.WaitGroup)
 		config.Storage.Memory = sysinfo.HugePages{}
+		config.Storage.Gate = new(sync.RWMutex)
+		config.Storage.Progress = &h.progress
 		h.node, err = node.New(env, config)
 		if err == nil || !config.Storage.Patient || !errors.Is(err, vfs.ErrIO) {
 			return err
@@ -367,21 +384,25 @@ func (h *Host) step(in event.Input) {
 	h.stepLocked(0, in)
 }
 
-// stepLocked is step with mu held. It releases mu, flushes the output and starts the storage operations. Appends of up to inlineBytes run
-// on the calling goroutine.
+// stepLocked is step with mu held. It releases mu, flushes the output and starts the storage operations. Appends of up to inlineBytes are
+// left to the reader that has brought the input (inline.go).
 func (h *Host) stepLocked(inlineBytes int, in ...event.Input) {
 	if h.sealed {
 		h.mu.Unlock()
 		return
 	}
 	h.advance(in...).flush()
-	h.log.drive(inlineBytes)
-	h.store.drive(0)
+	if inlineBytes > 0 {
+		h.log.offer(readerOf(&in[0]), inlineBytes)
+	} else {
+		h.log.drive()
+	}
 }
 
 // advance passes inputs to the node with mu held, releases mu and flushes the frames for other servers. The caller flushes the returned
 // connections and drives the workers.
 func (h *Host) advance(in ...event.Input) touched {
+	defer h.logQueue.FlushOnPanic()
 	h.routers.flushStats()
 	h.inputs = h.takeWritten(h.inputs[:0])
 	h.inputs = append(h.inputs, in...)
@@ -469,8 +490,11 @@ func (h *Host) syncLazily() {
 
 // syncLog syncs the log in lazy mode. After a failure the next append fails too, and the node stops accepting writes.
 func (h *Host) syncLog() {
+	defer h.logBusy.addSince(uptime())
 	begin := time.Now()
-	if err := h.node.Storage().Sync(); err != nil {
+	var err error
+	h.watched(event.LogQueue, func() { err = h.node.Storage().Sync() })
+	if err != nil {
 		h.options.Log.Error("Background sync of the log failed: " + err.Error())
 	}
 	h.log.noteSync(begin)

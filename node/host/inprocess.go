@@ -26,7 +26,7 @@ func (h *Host) InProcessConn() (net.Conn, error) {
 	h.conns[id] = c
 	address := c.Address().String()
 	h.tracer.Load().opened(clientName(id, address, auth.Standard), id)
-	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: event.Plain, ConnType: auth.Standard, Nonce: newNonce()})
+	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: address, Start: event.Plain, ConnType: auth.Standard, InProcess: true, Nonce: newNonce()})
 	go c.Serve()
 	return client, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"weir/node/event"
 	"weir/node/host/remotes"
+	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
 )
@@ -66,6 +67,9 @@ func (h *Host) closeListeners() error {
 	return errors.Join(errs...)
 }
 
+// RemoteConnected reports whether one of LeafNodes.Remotes has a link.
+func (h *Host) RemoteConnected(r *remotes.Remote) bool { return h.remotes.Connected(r) }
+
 // serveRemote runs a dialed leaf connection until it is closed or ctx is canceled.
 func (h *Host) serveRemote(ctx context.Context, link *remotes.Link) {
 	h.mu.Lock()
@@ -87,15 +91,18 @@ func (h *Host) serveRemote(ctx context.Context, link *remotes.Link) {
 	h.leafOpened(c, " for account: "+link.Uplink.Account)
 	h.stepLocked(0, event.Input{Kind: event.Opened, Conn: id, Text: c.Address().String(), ConnType: link.Way, Uplink: &link.Uplink})
 	defer context.AfterFunc(ctx, func() { c.Close(wire.ClientClosed, false) })()
-	c.Serve()
+	ended := make(chan struct{})
+	go c.ServeThen(func() { close(ended) })
+	<-ended
 }
 
-// leafOpened logs a new leaf connection and gives it the write deadline for leaf nodes.
+// leafOpened logs a new leaf connection, gives it the write deadline for leaf nodes, and has it report slow messages.
 func (h *Host) leafOpened(c *connection, detail string) {
 	if d := h.leafs.Load().WriteDeadline; d > 0 {
 		c.SetWriteTimeout(d)
 	}
 	c.SetWritePolicy(h.leafs.Load().WritePolicy)
+	c.OnProgress(func() { h.step(event.Input{Kind: event.Receiving, Conn: ident.Conn(c.ID())}) })
 	h.options.Log.Info(connName(c) + " - Leafnode connection created" + detail)
 }
 

@@ -7,8 +7,10 @@ import (
 	"weir/node/monitor"
 )
 
-// Measure adds queue lengths and sync times to a snapshot.
+// Measure adds queue lengths, busy times, sync times and dropped log lines to a snapshot.
 func (h *Host) Measure(s *monitor.Snapshot) {
+	s.Busy = monitor.BusyTimes{EngineNanos: h.mu.held.nanos.Load(), LogNanos: h.logBusy.nanos.Load(), StoreNanos: h.storeBusy.nanos.Load()}
+	s.LogLinesDropped = h.logQueue.Dropped()
 	s.Queues = append(s.Queues, h.log.measure("Writes of the log"), h.store.measure("Operations of the storage"))
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
@@ -28,12 +30,24 @@ func (w *worker) measure(name string) monitor.Queue {
 
 // perform executes operations and appends their completions. Log appends include the sync unless the mode is lazy.
 func (w *worker) perform(ops []event.Op) []event.Completion {
-	storage := w.host.node.Storage()
+	defer w.busyTime().addSince(uptime())
+	defer w.host.logQueue.FlushOnPanic()
+	do := w.host.node.Storage().Do
+	if w.do != nil {
+		do = w.do
+	}
+
+	if last := &ops[len(ops)-1]; !last.Kind.Completes() {
+		var done []event.Completion
+		w.host.watched(last.Queue(), func() { done = do(ops, w.completions[:0]) })
+		w.host.progress.Advance(last.Queue()) // an operation that completes may wait behind thousands of these
+		return done
+	}
 	if w != &w.host.log || w.host.options.SyncInterval > 0 {
-		return storage.Do(ops, w.completions[:0])
+		return do(ops, w.completions[:0])
 	}
 	begin := time.Now()
-	done := storage.Do(ops, w.completions[:0])
+	done := do(ops, w.completions[:0])
 	w.noteSync(begin)
 	return done
 }
@@ -44,4 +58,5 @@ func (w *worker) noteSync(begin time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.syncs.Add(int64(took))
+	w.inline.slow = took > inlineTimeout && w.host.options.SyncInterval == 0 // a lazy append does not wait for this sync
 }

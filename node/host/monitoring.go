@@ -22,7 +22,7 @@ func (h *Host) Snapshot(want monitor.Want) (s monitor.Snapshot) {
 	})
 	if j := s.JetStream; j != nil && j.Failure == "" && want.Streams {
 		// The engine learns of this only with its next append.
-		if err := h.node.Storage().CheckDirectory(); err != nil {
+		if err := h.checkDirectory(); err != nil {
 			j.Failure = err.Error() + "; put it back, or restart the server to begin with an empty one"
 		}
 	}

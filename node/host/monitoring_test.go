@@ -85,6 +85,10 @@ func TestWaitingMonitoringRequestsAreBoundedInBytes(t *testing.T) {
 
 // TestMonitoringDoesNotRecoverFromAPanicOfTheEngine runs itself in a second process, where the step before a snapshot panics.
 func TestMonitoringDoesNotRecoverFromAPanicOfTheEngine(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a process")
+	}
+
 	const variable = "WEIR_TEST_PANICKING_STEP"
 	if os.Getenv(variable) != "" {
 		source := &heldSource{host: &Host{}, released: make(chan struct{})} // it has no node to step

@@ -57,6 +57,7 @@ func (c *connection) Packets(id ident.Conn, packets []mqttwire.Packet) {
 		if len(packets) == 0 {
 			return
 		}
+		h.log.drive()     // the rest may have to wait for its turn
 		runtime.Gosched() // let other goroutines take the lock
 	}
 }

@@ -46,6 +46,7 @@ func (h *Host) Reload(change Change) {
 	if users := change.Clients.Users; users != nil {
 		change.Clients.Judgements = h.reauthenticate(users)
 	}
+	h.renewTracer(change.Trace)
 	h.mu.Lock()
 	h.options.Guard, h.options.WriteDeadline, h.options.Trace = change.Guard, change.WriteDeadline, change.Trace
 	h.options.Node.Engine.Limits.AuthTimeoutNanos = change.Clients.AuthTimeoutNanos // for callouts
@@ -65,13 +66,6 @@ func (h *Host) Reload(change Change) {
 	deleted := func(r remotes.Remote) bool { return slices.Contains(change.Unlink, r.Config.Account) }
 	h.remotes.Update(slices.DeleteFunc(slices.Clone(h.leafs.Load().Remotes), deleted)) // new links wait for the lock, and so find the new accounts
 	h.closeUnpinned()
-	t := newTracer(h.options.Log, change.Trace)
-	if t != nil {
-		for id, c := range h.conns {
-			t.add(connName(c), id)
-		}
-	}
-	h.tracer.Store(t)
 	closeRemoved := h.mesh.Reload(change.Cluster)
 	if h.ended {
 		h.mu.Unlock()

@@ -122,7 +122,7 @@ func (s *schedule) awaitShutdownStage() {
 	s.await("the shutdown to advance", func() bool {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return []bool{h.ended, h.sealed, h.store.isStopping()}[stage]
+		return []bool{h.ended, h.sealed, h.store.workers[0].isStopping()}[stage]
 	})
 }
 

@@ -38,11 +38,14 @@ const endPoll = time.Millisecond
 //  3. clients: in a cluster they move to other servers, and their responses follow them; the rest get their responses and are closed;
 //  4. connections to other servers;
 //  5. the node, which from then on accepts only disk completions;
-//  6. both disk workers, together (see drain);
+//  6. all disk workers, together (see drain);
 //  7. the files.
 //
-// It returns the first error of closing the storage.
-func (h *Host) Shutdown() error {
+// It returns the first error of closing the storage, or that the disk has stalled.
+func (h *Host) Shutdown() error { return h.shutdown(closeTimeout) }
+
+func (h *Host) shutdown(diskTimeout time.Duration) error {
+	defer h.logQueue.Flush()
 	h.mu.Lock()
 	if h.ending {
 		h.mu.Unlock()
@@ -66,7 +69,7 @@ func (h *Host) Shutdown() error {
 	h.sealed = true
 	h.timer.Stop()
 	h.mu.Unlock()
-	return h.closeStorage()
+	return h.closeStorageWithin(diskTimeout)
 }
 
 // leave hands leadership, and then the clients, over to other servers.
@@ -138,6 +141,22 @@ func (h *Host) endClients() {
 	h.waitFor(ClientsEndMax, func() bool { return h.Disconnect(0) == 0 })
 }
 
+// closeTimeout is how long Shutdown waits for the disk calls that are running, and for the files to be closed.
+const closeTimeout = 15 * time.Second
+
+// closeStorageWithin is closeStorage, but leaves it to the background after the timeout. The data directory stays locked until it is done.
+func (h *Host) closeStorageWithin(timeout time.Duration) error {
+	closed := make(chan error, 1)
+	go func() { closed <- h.closeStorage() }()
+
+	select {
+	case err := <-closed:
+		return err
+	case <-time.After(timeout):
+		return fmt.Errorf("the disk has not responded for %v, so the files are left open; the next start recovers from the log", timeout)
+	}
+}
+
 // closeStorage ends the workers and closes the files.
 func (h *Host) closeStorage() error {
 	if h.node.Storage() != nil {
@@ -162,7 +181,7 @@ func (h *Host) drain(most time.Duration) (left int) {
 	h.store.stop()
 	h.unpack.stop()
 	h.log.done.Wait()
-	h.store.done.Wait()
+	h.store.wait()
 	h.unpack.done.Wait()
 	return h.unfinished.left()
 }

@@ -129,7 +129,7 @@ func TestNoWorkerStopsWhileWorkRemains(t *testing.T) {
 		}
 	})
 	begun.Wait()
-	for _, w := range []*worker{&h.log, &h.store} {
+	for _, w := range []*worker{&h.log, &h.store.workers[0]} {
 		w.mu.Lock()
 		stopped := w.stopped
 		w.mu.Unlock()

@@ -57,6 +57,24 @@ func newTracer(log *slog.Logger, options TraceOptions) *tracer {
 	return t
 }
 
+// renewTracer makes tracing follow the levels that the log shows now. mu is not held.
+func (h *Host) renewTracer(options TraceOptions) {
+	_ = h.logQueue.Call("set up tracing", func() error { // never fails
+		t := newTracer(slog.New(h.logQueue.Target()), options)
+
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if t != nil {
+			t.log = h.options.Log
+			for id, c := range h.conns {
+				t.add(connName(c), id)
+			}
+		}
+		h.tracer.Store(t)
+		return nil
+	})
+}
+
 func (t *tracer) opened(name string, id ident.Conn) {
 	if t == nil {
 		return

@@ -9,22 +9,10 @@ import (
 	"weir/node/storage"
 )
 
-// InlineBytesMax is the largest append that the submitting goroutine executes itself if the log is idle. A single synchronous publisher
-// saves two thread switches, and a busy one returns to its socket before much input has piled up.
-const InlineBytesMax = 2048
-
-// InlineSharedBytesMax is the same for a reader that brought a single operation. Its client is probably waiting for the response, and
-// the append holds the messages of others that group commit has gathered.
-const InlineSharedBytesMax = 16 << 10
-
-// InlinePeerBytesMax is the same for replicated appends. The next ones batch up in the socket, and nothing else waits for that reader.
-// It is below the size of one full read, so that a reader with a backlog keeps reading and many reads share a sync.
-const InlinePeerBytesMax = 128 << 10
-
 // IdleAfter is how long the log must be idle before the worker prepares space for later appends.
 const IdleAfter = 50 * time.Millisecond
 
-// worker executes storage operations, those of a group in order, one batch at a time, on its own goroutine or inline on the submitter's.
+// worker executes storage operations, those of a group in order, one batch at a time, on its own goroutine or inline on a reader's.
 type worker struct {
 	host *Host
 	// idle, when not nil, is called while there is nothing to do, as long as it returns true.
@@ -34,6 +22,8 @@ type worker struct {
 	// readsFirst makes a batch consist of the queued reads and one turn of the rest, instead of the whole queue. A read then never waits
 	// for a long backlog of writes, and reads cannot starve writes.
 	readsFirst bool
+	// do, when not nil, is called in place of Storage.Do.
+	do func(ops []event.Op, done []event.Completion) []event.Completion
 
 	mu        sync.Mutex
 	queue     []event.Op
@@ -41,18 +31,16 @@ type worker struct {
 	spare     []event.Op // memory for the next queue
 	bytes     int        // of the appends in queue
 	reads     bool       // queue holds a Fetch
-	held      int        // bytes of blocks that are not written yet
-	heldMax   int        // HeldBytesMax, except in tests
 	busy      bool       // a batch is running
 	ordered   bool       // the chore is due
 	stopped   bool
 	wakeup    chan struct{}
-	drained   *sync.Cond  // signaled when held shrinks
 	idleTimer *time.Timer // fires when idle is due
 	idleArmed bool        // the timer is armed
 	endedAt   time.Time   // when the last batch ended
 	done      sync.WaitGroup
 	syncs     monitor.Histogram // durations of log syncs
+	inline    inlining
 
 	// Scratch space of the goroutine that runs a batch.
 	completions []event.Completion
@@ -63,9 +51,8 @@ type worker struct {
 const KeptMax = 256
 
 func (w *worker) init(h *Host) {
-	w.host, w.heldMax = h, HeldBytesMax
+	w.host = h
 	w.wakeup = make(chan struct{}, 1)
-	w.drained = sync.NewCond(&w.mu)
 	w.idleTimer, w.idleArmed = time.NewTimer(IdleAfter), true
 }
 
@@ -79,11 +66,10 @@ func (w *worker) stop() {
 	w.mu.Lock()
 	w.stopped = true
 	w.mu.Unlock()
-	w.drained.Broadcast()
 	w.wake()
 }
 
-// submit queues an operation. The caller must call drive after releasing the engine lock.
+// submit queues an operation. The caller must call drive or wake.
 func (w *worker) submit(op event.Op) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -94,42 +80,6 @@ func (w *worker) submit(op event.Op) {
 			w.bytes += len(op.Writes[i].Entries[j].Data)
 		}
 	}
-	w.held += blockBytes(&op)
-}
-
-func blockBytes(op *event.Op) (bytes int) {
-	for i := range op.Blocks {
-		bytes += op.Blocks[i].Len()
-	}
-	return bytes
-}
-
-// HeldBytesMax is the size of unwritten message blocks at which the log stalls. Without it, a fast log and slow checkpoints would exhaust
-// memory.
-const HeldBytesMax = 64 << 20
-
-// waitForRoom waits until few blocks are left to be written.
-func (w *worker) waitForRoom() {
-	w.mu.Lock()
-	for w.held > w.heldMax && !w.stopped {
-		w.drained.Wait()
-	}
-	w.mu.Unlock()
-}
-
-// wrote releases the held bytes of completed operations.
-func (w *worker) wrote(batch []event.Op) {
-	bytes := 0
-	for i := range batch {
-		bytes += blockBytes(&batch[i])
-	}
-	if bytes == 0 {
-		return
-	}
-	w.mu.Lock()
-	w.held -= bytes
-	w.mu.Unlock()
-	w.drained.Broadcast()
 }
 
 func (w *worker) wake() {
@@ -139,29 +89,18 @@ func (w *worker) wake() {
 	}
 }
 
-// drive starts the queue. It runs inline if the worker is idle and the appends fit into a non-zero inlineBytes; otherwise it wakes the
-// worker.
-func (w *worker) drive(inlineBytes int) {
+// drive wakes the worker if it is idle and has work.
+func (w *worker) drive() {
 	w.mu.Lock()
-	switch {
-	case len(w.queue) == 0 || w.busy || w.stopped:
-		w.mu.Unlock()
-	case inlineBytes > 0 && w.bytes <= inlineBytes && !w.queue[len(w.queue)-1].Background:
-		batch := w.begin()
-		w.mu.Unlock()
-		left := w.execute(batch)
-		if w.hasQueued() { // the worker syncs the next append while these responses are written
-			w.end()
-			left.flush()
-		} else {
-			left.flush()
-			w.end()
-		}
-	default:
-		w.mu.Unlock()
+	due := w.canBegin()
+	w.mu.Unlock()
+	if due {
 		w.wake()
 	}
 }
+
+// canBegin reports whether a batch can start now; mu is held.
+func (w *worker) canBegin() bool { return len(w.queue) > 0 && !w.busy && !w.stopped }
 
 // hasQueued reports whether operations are queued.
 func (w *worker) hasQueued() bool {
@@ -272,9 +211,6 @@ func (w *worker) run() {
 			left.flush()
 		}
 		w.end()
-		if w == &w.host.log {
-			w.host.store.drive(0)
-		}
 	}
 }
 
@@ -320,7 +256,7 @@ func (w *worker) execute(batch []event.Op) (left touched) {
 	for len(batch) > 0 && !w.isStopping() {
 		n := turn(batch)
 		completions := w.perform(batch[:n])
-		w.wrote(batch[:n])
+		h.store.wrote(batch[:n])
 		clear(batch[:n])
 		batch = batch[n:]
 		if len(completions) == 0 {
@@ -338,8 +274,7 @@ func (w *worker) execute(batch []event.Op) (left touched) {
 			left = touched
 		} else {
 			touched.flush()
-			h.log.drive(0)
-			h.store.drive(0)
+			h.log.drive()
 		}
 		clear(completions)
 		clear(inputs)
@@ -381,8 +316,9 @@ func turn(batch []event.Op) int {
 }
 
 // prepareLog is the idle work of the log.
-func (h *Host) prepareLog() bool {
-	more, err := h.node.Storage().IdleLog()
+func (h *Host) prepareLog() (more bool) {
+	var err error
+	h.watched(event.LogQueue, func() { more, err = h.node.Storage().IdleLog() })
 	if err != nil {
 		h.options.Log.Warn("The log could not be prepared for later appends: " + err.Error())
 		return false
@@ -404,7 +340,8 @@ func (s *submitter) Submit(ops []event.Op) {
 			s.unpack.submit(ops[i])
 			s.unpack.wake() // it never runs inline, so callers need not drive it
 		default:
-			s.store.submit(ops[i])
+			s.store.submit(&ops[i])
 		}
 	}
+	s.store.wakeSubmitted()
 }

@@ -120,43 +120,45 @@ func TestReadsOvertakeTheWritesOfOtherGroups(t *testing.T) {
 
 // TestLogWaitsForBlocks checks that the log stalls while unwritten blocks exceed their memory limit.
 func TestLogWaitsForBlocks(t *testing.T) {
-	var w worker
-	w.init(nil)
+	var p pool
+	p.init(nil)
 	block := event.Op{Kind: event.Keep, Blocks: []msgstore.BlockWrite{{Bytes: make([]byte, HeldBytesMax/2+1)}}}
-	w.submit(block)
-	w.waitForRoom()
-	w.submit(block)
+	p.submit(&block)
+	p.waitForRoom()
+	block.Group++ // the limit is for all shards together
+	p.submit(&block)
 	done := make(chan bool)
 	released := false
 	go func() {
-		w.waitForRoom()
-		w.mu.Lock()
-		defer w.mu.Unlock()
+		p.waitForRoom()
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		done <- released
 	}()
-	w.mu.Lock()
+	p.mu.Lock()
 	released = true
-	batch := w.begin()
-	w.mu.Unlock()
-	w.wrote(batch[:1])
+	batch := []event.Op{block, block}
+	p.mu.Unlock()
+	p.wrote(batch[:1])
 	if !<-done {
 		t.Fatal("the log went on before there was room")
 	}
-	w.wrote(batch[1:])
-	if w.held != 0 {
-		t.Fatalf("%d bytes are still held", w.held)
+	p.wrote(batch[1:])
+	if p.held != 0 {
+		t.Fatalf("%d bytes are still held", p.held)
 	}
 }
 
 // TestArchivesAreNotUnpackedOnTheDiskWorkers checks that an archive, which may take seconds to decode, delays no reads or writes.
 func TestArchivesAreNotUnpackedOnTheDiskWorkers(t *testing.T) {
 	var h Host
-	for _, w := range []*worker{&h.log, &h.store, &h.unpack} {
+	h.store.init(&h)
+	for _, w := range []*worker{&h.log, &h.unpack} {
 		w.init(&h)
 		w.idleTimer.Stop()
 	}
 	(*submitter)(&h).Submit([]event.Op{{Kind: event.Unpack}})
-	if len(h.log.queue)+len(h.store.queue) > 0 || len(h.unpack.queue) != 1 || len(h.unpack.wakeup) != 1 {
-		t.Errorf("queued: %d for the log, %d for the store, %d for unpacking", len(h.log.queue), len(h.store.queue), len(h.unpack.queue))
+	if len(h.log.queue)+h.store.measure("").Pending > 0 || len(h.unpack.queue) != 1 || len(h.unpack.wakeup) != 1 {
+		t.Errorf("queued: %d for the log, %d for the store, %d for unpacking", len(h.log.queue), h.store.measure("").Pending, len(h.unpack.queue))
 	}
 }

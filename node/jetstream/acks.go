@@ -60,9 +60,10 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 	if len(m.Reply) > 0 && !next {
 		done = confirmation(account, bytes.Clone(m.Reply))
 	}
+	urgent := r.dispatcher.ExpectAck(g.ID, &c)
 	switch {
 	case consumer.Failures().Enabled() && r.scheduler.ProposeAck(g.ID, consumer, &c, done):
-	case done != nil || c.Kind == command.Ack && !next && g.Durable() && !consumer.AtMaxAckPending():
+	case done != nil || c.Kind == command.Ack && !next && g.Durable() && !urgent:
 		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
 		r.groups.ProposeLazily(g, m.From, &c, done)
 	default:

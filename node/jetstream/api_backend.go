@@ -15,6 +15,7 @@ import (
 	"weir/node/jetstream/internal/forward"
 	"weir/node/jetstream/internal/mirror"
 	"weir/node/multiraft"
+	"weir/node/replica"
 	"weir/spec/ident"
 )
 
@@ -63,6 +64,27 @@ func (b *apiBackend) Limits(account string) (*jsapi.Limits, bool) {
 }
 
 func (b *apiBackend) Barrier(id ident.Group, account string, bytes int, then func(*jsapi.Error)) {
+	b.ReadBarrier(id, api.Read{Account: account, Bytes: bytes}, then)
+}
+
+// scopeOf returns which of the commands that a group has not applied yet a request has to see.
+func scopeOf(g *multiraft.Group, read api.Read) replica.Scope {
+	scope := replica.Scope{Client: read.Sender}
+	if g.Stream == nil {
+		return scope
+	}
+
+	acksRemove := g.Stream.Config().Retention != jsapi.LimitsRetention
+	if read.AllConsumers || acksRemove {
+		scope.Consumer = replica.AllConsumers
+	} else if state := g.Stream.ConsumerByName(read.Consumer); state != nil {
+		scope.Consumer = state.ID()
+	}
+	return scope
+}
+
+func (b *apiBackend) ReadBarrier(id ident.Group, read api.Read, then func(*jsapi.Error)) {
+	account := read.Account
 	g := b.groups.Get(id)
 	switch {
 	case g == nil:
@@ -72,14 +94,14 @@ func (b *apiBackend) Barrier(id ident.Group, account string, bytes int, then fun
 	case g.Replica == nil:
 		then(jsapi.CodeClusterNotAvail.Err())
 	default:
-		held, size := b.heldBy(account), waitingSize(id, bytes)
+		held, size := b.heldBy(account), waitingSize(id, read.Bytes)
 		if account != "" && *held > 0 && *held+size > WaitingBytesMax {
 			b.step.Reached(limits.RequestBytes, account)
 			then(jsapi.CodeInsufficientResources.Err())
 			return
 		}
 		*held += size
-		b.groups.ClientReadBarrier(g, func(ok bool) {
+		b.groups.ClientReadBarrier(g, scopeOf(g, read), func(ok bool) {
 			*held -= size
 			if !ok {
 				then(jsapi.CodeClusterNotAvail.Err())
@@ -100,6 +122,10 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 		done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()})
 		return
 	}
+	if b.deliveries.locals.tryCommand(g, c) {
+		done(&effect.Effect{Kind: effect.Result})
+		return
+	}
 	refused := multiraft.CheckProposalSize(c)
 	if refused == nil {
 		refused = b.groups.CheckManageable(g)
@@ -115,7 +141,7 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 	if put, ok := c.Args.(command.PutConsumerArgs); ok {
 		ended = b.mirrors.ConsumerChanging(id, put.Name)
 	}
-	b.groups.Propose(g, c, func(result *effect.Effect) {
+	b.deliveries.locals.propose(g, c, func(result *effect.Effect) {
 		ended()
 		if result == nil {
 			result = &effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}
@@ -150,7 +176,7 @@ func (b *apiBackend) Pull(id ident.Group, consumer uint64, r *api.Request) {
 	if g == nil || g.Health.Stopped() {
 		return
 	}
-	b.deliveries.dispatcher.Pull(b.step.Mono, delivery.PullRequest{Group: id, Consumer: consumer, Reply: r.Reply, Body: r.Body})
+	b.deliveries.pull(g, r.From, delivery.PullRequest{Group: id, Consumer: consumer, Reply: r.Reply, Body: r.Body})
 }
 
 func (b *apiBackend) Mirror(id ident.Group) *jsapi.StreamSourceInfo { return b.mirrors.Info(id) }

@@ -21,7 +21,8 @@ import (
 
 func startBackend() (*multirafttest.Server, *apiBackend) {
 	s := multirafttest.New(jsapi.StreamConfig{})
-	return s, &apiBackend{shared: serve(s, Config{}).shared}
+	service := serve(s, Config{})
+	return s, &apiBackend{shared: service.shared, deliveries: service.deliveries}
 }
 
 func TestBarrierWaitsForEarlierProposals(t *testing.T) {

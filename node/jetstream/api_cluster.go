@@ -38,6 +38,11 @@ func (b *apiBackend) Servers() []ident.Server {
 	return ids
 }
 
+func (b *apiBackend) Stalled(server ident.Server) (log, store bool) {
+	disk := b.groups.DiskOf(server)
+	return disk.LogStalled, disk.StoreStalled
+}
+
 // deletedNanos is the timeout of AwaitDeleted.
 const deletedNanos = int64(5e9)
 

@@ -47,7 +47,7 @@ func (in *ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uin
 	case outcome.Refused != nil:
 		in.sendPubAckError(g, m.Reply, outcome.Refused)
 	case outcome.Members != nil:
-		in.commit(g, &command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}, m.Reply)
+		in.commit(g, confirmedSender(g, m), &command.Command{Kind: command.PublishBatch, Atomic: command.Atomic{ID: id, Members: outcome.Members}}, m.Reply)
 	case len(m.Reply) > 0 && !config.NoAck:
 		g.Account.Send(m.Reply, nil, nil) // flow control only; nothing is stored before the commit
 	}
@@ -68,7 +68,7 @@ func tooCostly(e stream.BatchEstimate) *jsapi.Error {
 }
 
 // commit proposes a complete atomic batch, unless it is too costly or too large.
-func (in *ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
+func (in *ingest) commit(g *multiraft.Group, sender uint64, c *command.Command, reply []byte) {
 	size, r := uint64(0), c.Members()
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.Estimator().StoredSize(subject, hdr, payload)
@@ -92,7 +92,7 @@ func (in *ingest) commit(g *multiraft.Group, c *command.Command, reply []byte) {
 	if later || g.Stream.Estimator().BatchStartsEntry(estimate) {
 		g.Replica.Proposals.EndEntry()
 	}
-	in.groups.ProposeFor(g, c, reply, size)
+	in.groups.ProposeFor(g, sender, c, reply, size)
 	if later {
 		g.Replica.Proposals.AdmitLater(unapplied, func(members command.Members) replica.Verdict { return in.admitBatch(g, members) })
 	}
@@ -141,7 +141,7 @@ func (in *ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64
 			c.Fast.Op, reply = command.FastEnd, nil // ends the batch, if it is open
 		}
 	}
-	in.groups.ProposeFor(g, &c, reply, size)
+	in.groups.ProposeFor(g, confirmedSender(g, m), &c, reply, size)
 	in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 }
 

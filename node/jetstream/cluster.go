@@ -71,6 +71,9 @@ func (s *Service) Relay(account string, stream ident.Group, m *bridge.Message) b
 // Quiet reports whether, at the monotonic time now, other servers have stopped forwarding messages for groups that are no longer led here.
 func (s *Service) Quiet(now int64) bool { return s.forwarder.Quiet(now) }
 
+// Relaying reports whether messages of clients are still on their way out to leaders.
+func (s *Service) Relaying() bool { return s.forwarder.Relay.Sending() }
+
 // forwarded implements forward.Handler. What has waited for a leader, or comes from another server, is dispatched like any input.
 type forwarded struct{ s *Service }
 

@@ -138,8 +138,7 @@ func (c *copies) Publish(id ident.Group, m *bridge.Message) bool {
 func (c *copies) Synced(id ident.Group) bool { return c.Term(id) == 0 || c.group(id).Replica.Synced() }
 
 func (c *copies) KeepsUp(server ident.Server) bool {
-	p := c.peers.Get(server)
-	return p == nil || p.KeepsUp()
+	return c.peers.Get(server) == nil || c.peers.HasRoom(server)
 }
 
 func (c *copies) Heard(server ident.Server) int64 {
@@ -148,6 +147,8 @@ func (c *copies) Heard(server ident.Server) int64 {
 	}
 	return 0
 }
+
+func (c *copies) LeafReceivedAt(id ident.Group) int64 { return c.group(id).Account.LeafReceivedAt() }
 
 // Send implements mirror.Env. Responses count against the peer's window; requests are small and bounded in number.
 func (c *copies) Send(to ident.Server, f *peerwire.Frame) bool {

@@ -8,6 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
+	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/delivery"
@@ -22,7 +23,9 @@ type deliveries struct {
 	*shared
 	mirrors    *mirror.Copier
 	dispatcher *delivery.Dispatcher
+	locals     *locals
 
+	pulls      []pull                 // the pull requests of this step
 	unreadable []unreadable           // failed reads that consumers are waiting for
 	watches    map[consumerKey]uint64 // tokens of the watches of deliver subjects
 }
@@ -30,7 +33,34 @@ type deliveries struct {
 func newDeliveries(s *shared, mirrors *mirror.Copier) *deliveries {
 	d := &deliveries{shared: s, mirrors: mirrors, watches: map[consumerKey]uint64{}}
 	d.dispatcher = delivery.New(d, &s.step.Random, delivery.Config{Boot: s.config.Boot})
+	d.locals = &locals{shared: s, deliveries: d, streams: map[ident.Group]*localStream{}}
 	return d
+}
+
+// pull is a pull request as far as group commit has to know it.
+type pull struct {
+	group    *multiraft.Group
+	consumer uint64
+	from     ident.Conn
+}
+
+// pull passes on the pull request of a client, which is 0 on another server.
+func (d *deliveries) pull(g *multiraft.Group, from ident.Conn, r delivery.PullRequest) {
+	d.pulls = append(d.pulls, pull{g, r.Consumer, from})
+	d.dispatcher.Pull(d.step.Mono, r)
+}
+
+// flush proposes the deliveries that are due.
+func (d *deliveries) flush() {
+	d.dispatcher.Flush(d.step.Mono)
+
+	for _, p := range d.pulls {
+		if p.group.Leads() {
+			p.group.Replica.Proposals.Pulled(p.from, p.consumer)
+		}
+	}
+	clear(d.pulls)
+	d.pulls = d.pulls[:0]
 }
 
 // pin returns a consumer's pinned client, or "", and when it was pinned.
@@ -106,9 +136,20 @@ func (d *deliveries) retryReads() {
 
 func (d *deliveries) Propose(id ident.Group, c *command.Command) bool {
 	g := d.groups.Get(id)
-	if g == nil || !g.Leads() || d.groups.CheckWritable(g) != nil {
+	deletion, _ := c.Args.(command.DeleteConsumerArgs)
+	switch {
+	case g == nil || !g.Leads() || g.Health.Stopped():
+		return false
+	case c.Kind == command.Deliver && stream.IsLocal(c.Consumer):
+		d.locals.queue(g, c)
+		return true
+	case stream.IsLocal(deletion.ID):
+		d.locals.retire(g, deletion.ID)
+		return true
+	case d.groups.CheckWritable(g) != nil:
 		return false
 	}
+
 	var done func(*effect.Effect)
 	if c.Kind == command.Deliver {
 		consumer, token := c.Consumer, c.Token

@@ -1,6 +1,8 @@
 package jetstream
 
 import (
+	"time"
+
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -22,6 +24,7 @@ type observer struct {
 	api        *api.API
 	ingest     *ingest
 	dispatcher *delivery.Dispatcher
+	locals     *locals
 	copies     *copies
 	backups    *backups
 	forwarder  *forward.Forwarder
@@ -73,6 +76,9 @@ func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effec
 		if !g.Serving() || g.Stream.Config().Restoring() {
 			return
 		}
+		if f.Kind == effect.ConsumerCreated && g.Stream.Locals().ByName(f.Name) != nil {
+			return // only the record of a consumer that is served already
+		}
 		if ours {
 			o.advise(g, f)
 		}
@@ -90,6 +96,9 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	if changed {
 		o.copies.mirrors.Changed(g.ID)
 	}
+	if g.Stream != nil {
+		o.locals.wake(g)
+	}
 	o.ingest.recountFast(g)
 	o.terminated = 0
 	if g.Stream != nil && g.Stream.TakeUnadvised() && g.Serving() {
@@ -100,7 +109,8 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	}
 }
 
-// ProposalDropped sends a no-responders status to the publishers, which can safely retry.
+// ProposalDropped tells the publishers that their messages are not stored. Their later ones may have reached the next leader, so they must
+// not get a no-responders status, after which clients repeat a message unasked.
 func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 	_, _, short := o.groups.LogErrors()
 	for i := range dropped.Len() {
@@ -109,7 +119,7 @@ func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 		case short != nil:
 			o.ingest.sendPubAckError(g, reply, jsapi.CodeInsufficientResources.Err())
 		default:
-			g.Account.SendNoResponders(reply)
+			o.ingest.sendPubAckError(g, reply, jsapi.NotStored())
 		}
 	}
 }
@@ -118,7 +128,8 @@ func (o *observer) Committed(nanos int64) { o.monitor.Committed(nanos) }
 
 func (o *observer) NextSchedule(g *multiraft.Group) int64 { return o.copies.scheduler.Deadline(g.ID) }
 
-func (o *observer) RunSchedules(g *multiraft.Group) command.Kind {
+func (o *observer) RunSchedules(g *multiraft.Group) (tick command.Kind, lag time.Duration) {
+	lag = o.dispatcher.BeforeTimeouts(o.step.Mono, g.ID)
 	o.copies.scheduler.Run(g.ID)
-	return o.copies.scheduler.TickKind(g.ID)
+	return o.copies.scheduler.TickKind(g.ID), lag
 }

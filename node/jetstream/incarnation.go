@@ -14,7 +14,7 @@ import (
 //
 //   - with the group and the time of creation, when a stream is created again or restored;
 //   - with the boot id, when a restart empties a memory stream of a single server;
-//   - with stream.Epoch, when a mirror starts over or a stream is rescued.
+//   - with stream.Epoch, when a mirror starts over, or a stream is rescued or goes back in time with its only volume.
 //
 // Positions are stored, so the values for a stream that none of this has happened to must stay what they are in all releases.
 
@@ -48,7 +48,7 @@ func identityOf(entry *meta.Stream, incarnation uint64) string {
 // messages under the sequences that come next, so it has to precede all publishes.
 func (o *observer) beginEpochAfterRescue(g *multiraft.Group) {
 	// The catalog's own version would not do: it rises before the stream's raise is proposed.
-	if g.Replica.Rescue.Active() && max(g.Stream.Version(), o.groups.Version()).Has(rules.SequenceEpochs) {
+	if (g.Replica.Rescue.Active() || g.WentBack()) && max(g.Stream.Version(), o.groups.Version()).Has(rules.SequenceEpochs) {
 		o.groups.Propose(g, &command.Command{Kind: command.BeginEpoch}, nil)
 	}
 }

@@ -11,6 +11,7 @@
 //	observer    effects.go, lifecycle.go           carries out effects and changes of leadership
 //	apiBackend  api_*.go                           runs internal/api, which answers $JS.API
 //	deliveries  deliveries.go                      runs internal/delivery, which serves pull and push consumers
+//	locals      locals.go, locals_record.go        applies the commands of ordered consumers without the log
 //	copies      copies.go                          runs internal/mirror (mirrors, sources) and internal/scheduler (schedules, dead letters)
 //	backups     backups.go                         runs internal/backup (backups, restores)
 //
@@ -125,10 +126,12 @@ func New(config Config, deps Deps) *Service {
 	})
 	dispatcher := s.deliveries.dispatcher
 	s.api = s.newAPI()
+	s.deliveries.locals.advisories = s.api.Advisories
 	s.ingest = newIngest(s.shared, dispatcher, s.forwarder)
 	s.requests = &requests{shared: s.shared, api: s.api, dispatcher: dispatcher, scheduler: s.copies.scheduler, forwarder: s.forwarder}
 	s.observer = &observer{
 		shared: s.shared, api: s.api, ingest: s.ingest, dispatcher: dispatcher, copies: s.copies, backups: s.backups, forwarder: s.forwarder,
+		locals: s.deliveries.locals,
 	}
 	return s
 }

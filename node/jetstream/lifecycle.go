@@ -21,6 +21,7 @@ func (o *observer) Elected(g *multiraft.Group) {
 		}
 	}
 	if g.ID != multiraft.CatalogID {
+		o.locals.adopt(g)
 		o.beginEpochAfterRescue(g)
 		o.copies.mirrors.ReconcileFeeds(g.ID)
 	}
@@ -37,6 +38,14 @@ func (o *observer) StreamServed(g *multiraft.Group) {
 	o.copies.mirrors.Configure(g.ID)
 }
 
+// Transferring lets the next leader continue each ordered consumer exactly where it is.
+func (o *observer) Transferring(g *multiraft.Group) {
+	// A handover stops deliveries until it is committed, which a full disk may put off for long.
+	if !o.locals.diskFull(g) {
+		o.locals.handOverAll(g)
+	}
+}
+
 func (o *observer) LeadershipLost(g *multiraft.Group, stalled bool) {
 	if stalled {
 		o.api.Advisories.QuorumLost(g.ID)
@@ -51,6 +60,7 @@ func (o *observer) LeadershipLost(g *multiraft.Group, stalled bool) {
 		return
 	}
 	o.copies.mirrors.Lost(g.ID)
+	o.locals.resign(g)
 	o.dispatcher.StreamLost(o.step.Mono, g.ID)
 }
 
@@ -70,12 +80,19 @@ func (o *observer) StreamChanging(g *multiraft.Group, next *meta.Stream) {
 	}
 }
 
-// ProposingConfig gives the copies of a stream their consumers before a new retention policy can remove what they still need.
-func (o *observer) ProposingConfig(g *multiraft.Group) { o.copies.mirrors.ReconcileFeeds(g.ID) }
+// ProposingConfig gives the copies and the readers of a stream replicated consumers, before a new retention policy can remove what they
+// still need.
+func (o *observer) ProposingConfig(g *multiraft.Group) {
+	o.locals.beforeUpdate(g)
+	o.copies.mirrors.ReconcileFeeds(g.ID)
+}
 
 func (o *observer) StreamLost(g *multiraft.Group) { o.api.Advisories.StreamLost(g.Entry) }
 
-func (o *observer) ReplicaDropped(g *multiraft.Group) { o.ingest.recountFast(g) }
+func (o *observer) ReplicaDropped(g *multiraft.Group) {
+	o.locals.forget(g)
+	o.ingest.recountFast(g)
+}
 
 func (o *observer) StreamDeleting(g *multiraft.Group) {
 	id := g.ID
@@ -91,6 +108,7 @@ func (o *observer) StreamDeleting(g *multiraft.Group) {
 	if g.Replica != nil {
 		o.dispatcher.StreamDeleted(o.step.Mono, id)
 	}
+	o.locals.forget(g)
 	o.ingest.forget(g)
 }
 

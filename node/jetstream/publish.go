@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
+	"weir/node/internal/backpressure"
 	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/batch"
 	"weir/node/jetstream/internal/delivery"
@@ -87,13 +88,21 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 		return true
 	}
 	if in.forwarder.Local(g) || g.Offline() {
-		return in.store(g, m)
+		return in.forwarder.RefuseOvertaken(g.Account, g.ID, m) || in.store(g, m)
 	}
 	if lost := in.groups.CheckLost(g); lost != nil {
 		in.sendPubAckError(g, m.Reply, lost)
 		return true
 	}
 	return in.forwarder.Publish(g, m)
+}
+
+// confirmedSender returns the connection that will learn when a message is stored, or 0. Only then may the reads of others pass the message.
+func confirmedSender(g *multiraft.Group, m *bridge.Message) uint64 {
+	if g.Stream.Config().NoAck {
+		return 0
+	}
+	return m.Sender()
 }
 
 // store proposes a message to its stream, which this server leads.
@@ -115,10 +124,13 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		in.refuseUnlessStored(g, m, refused)
 		return true
 	}
+	defer in.slowDown(g, m)
 	if in.publishInBatch(g, m, size) {
 		return true
 	}
-	in.groups.Publish(g, &replica.Published{Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From})
+	in.groups.Publish(g, &replica.Published{
+		Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From, Client: confirmedSender(g, m),
+	})
 	if g.Replica.Proposals.Lone() {
 		in.dispatcher.Expect(g.ID, m.Subject)
 	}
@@ -126,6 +138,13 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 		in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 	}
 	return true
+}
+
+// slowDown charges the publisher for a message that has joined a long backlog. Other servers are paced by the answers to their probes.
+func (in *ingest) slowDown(g *multiraft.Group, m *bridge.Message) {
+	if backlog := &g.Replica.Proposals; backpressure.Congested(backlog) {
+		in.step.Backpressure.Charge(in.step.Mono, backlog, in.broker.Sender(m.From), len(m.Subject)+len(m.Header)+len(m.Payload))
+	}
 }
 
 // storeForwarded stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can

@@ -56,9 +56,10 @@ func (r *requests) dispatch(a *multiraft.Account, m *bridge.Message, path forwar
 func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward.Path) bool {
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
+		From: m.From, Sender: m.Sender(),
 	}
 	g, open := r.targetGroup(&request)
-	if !open || g != nil && r.groups.Lost(g) {
+	if !open || g != nil && r.groups.OutOfReach(g) {
 		return r.api.Unavailable(&request) != api.NoResponders // there is no leader to wait for
 	}
 	if g != nil && r.forwarder.Request(g, a, m, path) {

@@ -8,7 +8,7 @@ import (
 )
 
 // The engine calls these methods at the end of each step, in this order: HandleTimer for each timer that is due, Tick, CheckWaiters,
-// Propose until no group has proposals left, Flush and Deadline.
+// Propose and DeliverLocal until no group has proposals left, Flush and Deadline.
 
 // HandleTimer handles an expired timer of one of the kinds that a Service sets.
 func (s *Service) HandleTimer(kind step.TimerKind) {
@@ -30,6 +30,8 @@ func (s *Service) HandleTimer(kind step.TimerKind) {
 // Tick acts on the deadlines of mirrors, sources and consumers that have passed. They keep heaps of their own; see Deadline.
 func (s *Service) Tick() {
 	s.copies.mirrors.Tick()
+	s.deliveries.locals.recordWatchers()
+	s.deliveries.locals.recordChanged()
 	if at := s.deliveries.dispatcher.Deadline(); at != 0 && at <= s.step.Mono {
 		s.deliveries.dispatcher.Tick(s.step.Mono)
 	}
@@ -42,16 +44,22 @@ func (s *Service) CheckWaiters() { s.awaits.Check(s.step.Mono) }
 // needed at once.
 func (s *Service) Propose() (more bool) {
 	more = s.copies.mirrors.Flush()
-	s.deliveries.dispatcher.Flush(s.step.Mono)
+	s.deliveries.flush()
 	return more
 }
 
+// DeliverLocal makes the deliveries that do not need the log, and reports whether there were any.
+func (s *Service) DeliverLocal() bool { return s.deliveries.locals.deliver() }
+
 // Flush emits the storage operations that must precede those of the groups.
-func (s *Service) Flush(out *event.Outputs) { s.backups.flush(out) }
+func (s *Service) Flush(out *event.Outputs) {
+	s.deliveries.locals.spent = 0
+	s.backups.flush(out)
+}
 
 // Deadline returns the monotonic time at which Tick has work to do, or 0 for never.
 func (s *Service) Deadline() int64 {
-	return step.Earliest(s.copies.mirrors.Deadline(), s.deliveries.dispatcher.Deadline())
+	return step.Earliest(s.copies.mirrors.Deadline(), s.deliveries.dispatcher.Deadline(), s.deliveries.locals.deadline())
 }
 
 // HandleCompletion handles the end of a storage operation for a backup or a restore.

@@ -23,7 +23,7 @@ type healthError struct {
 	Stream   string `json:"stream,omitempty"`
 	Consumer string `json:"consumer,omitempty"`
 	Error    string `json:"error"`
-	// Kind is Weir's own. It is empty if the request is at fault, or names what does not exist.
+	// Kind is Weir's own. It is empty if the request is at fault, names what does not exist, or asks for an optional check.
 	Kind ProblemKind `json:"kind,omitempty"`
 }
 
@@ -53,11 +53,16 @@ func (r *request) healthz() Answer {
 	h.enabledOnly = q.boolean("js-enabled-only")
 	h.enabledOnly = q.boolean("js-enabled") || h.enabledOnly
 	h.metaOnly = q.boolean("js-meta-only")
+	needsRemotes, needsOperators := q.boolean("leaf-remotes-connected"), q.boolean("operators-valid")
 	if q.err != nil {
 		return text(statusBadRequest, q.err.Error())
 	}
 	doc := healthz{Status: "ok", code: statusOK}
 	server := r.source.Server()
+	var unconnected []string
+	if needsRemotes && server.UnconnectedRemotes != nil {
+		unconnected = server.UnconnectedRemotes()
+	}
 	switch {
 	case h.account == "" && h.stream != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoAccount.Error()})
@@ -68,6 +73,14 @@ func (r *request) healthz() Answer {
 	case server.Excluded != "" && !h.enabledOnly:
 		// Readiness probes must fail, or clients get a server whose messages reach no other. Liveness probes must not: no restart helps.
 		doc.unavailable(ProblemExcluded, healthError{Type: healthConnection, Error: server.Excluded})
+	case server.Refusal != "" && h.serverOnly && !h.enabledOnly:
+		doc.unavailable(server.RefusalKind, healthError{Type: healthConnection, Error: server.Refusal})
+	case len(unconnected) > 0:
+		for _, reason := range unconnected {
+			doc.unavailable("", healthError{Type: healthConnection, Error: reason})
+		}
+	case needsOperators && server.InvalidOperators != "":
+		doc.unavailable("", healthError{Type: healthConnection, Error: server.InvalidOperators})
 	case !h.serverOnly && !h.enabledOnly:
 		want := Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""}
 		// Only the first problem is shown. Describing all would slow down the very catching up that the probe waits for.
@@ -87,11 +100,20 @@ func (d *healthz) check(s *Snapshot, q *healthQuery) {
 	case j.Failure != "":
 		d.unavailable(ProblemDiskFailed.unlessFull(j.DiskFull), healthError{Type: healthJetStream, Error: "JetStream meta layer write error: " + j.Failure})
 		return
+	case j.Stall != "":
+		d.unavailable(ProblemDiskStalled, healthError{Type: healthJetStream, Error: "JetStream disk has stalled: " + j.Stall})
+		return
 	case s.Cluster != nil && (!d.checkMeta(s.Cluster.Meta) || q.metaOnly):
 		return
 	}
 	if j.Recovering > 0 {
 		d.unavailable(ProblemCatchingUp, healthError{Type: healthJetStream, Error: "JetStream is still recovering meta layer"})
+	}
+	if o := j.Unreplaced; o != nil && (q.stream == "" || q.stream == o.Stream) {
+		d.unavailable(ProblemCatchingUp, healthError{
+			Type: healthStream, Account: o.Account, Stream: o.Stream,
+			Error: fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", o.Account, o.Stream, o.Failure),
+		})
 	}
 	for _, o := range j.Orphans {
 		if q.stream == "" || q.stream == o.Stream {
@@ -126,12 +148,12 @@ func (d *healthz) checkMeta(m *MetaGroup) bool {
 	case m == nil:
 		kind = ProblemNoLeader
 		reason = "JetStream meta layer is not running"
-	case m.Removed:
-		kind = ProblemRemoved
-		reason = "this server was removed from the JetStream cluster"
 	case m.Split != "":
 		kind = ProblemSplit
 		reason = "JetStream is split: " + m.Split
+	case m.Removed:
+		kind = ProblemRemoved
+		reason = "this server was removed from the JetStream cluster"
 	case m.Leader == "":
 		kind = ProblemNoLeader
 		reason = "JetStream has not established contact with a meta leader"

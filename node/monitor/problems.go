@@ -11,6 +11,7 @@ const (
 	ProblemSplit            ProblemKind = "split"
 	ProblemDiskFull         ProblemKind = "disk_full"
 	ProblemDiskFailed       ProblemKind = "disk_failed"
+	ProblemDiskStalled      ProblemKind = "disk_stalled"
 	ProblemCheckpointFailed ProblemKind = "checkpoint_failed"
 	ProblemNoLeader         ProblemKind = "no_leader"
 	ProblemCatchingUp       ProblemKind = "catching_up"

@@ -36,6 +36,8 @@ type Peer struct {
 	RTTNanos int64
 	// Subscriptions counts the interests that the other server has announced.
 	Subscriptions int
+	// Queued is how many bytes wait in the engine for room on the route.
+	Queued int
 }
 
 // RemoteInterest is a subject that another server has announced.
@@ -103,6 +105,7 @@ func (r *request) routez() *routez {
 		}
 		if snapshot.Cluster != nil {
 			peer := snapshot.Cluster.Peers[c.RemoteName]
+			doc.Routes[i].Pending += peer.Queued
 			doc.Routes[i].show(snapshot.Remote[peer.ID], detail)
 			if doc.Routes[i].Subscriptions = peer.Subscriptions; peer.RTTNanos > 0 {
 				doc.Routes[i].RTT = time.Duration(peer.RTTNanos).Round(time.Microsecond).String()

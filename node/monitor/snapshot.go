@@ -68,6 +68,9 @@ type Server struct {
 	Closing bool
 	// Excluded explains why the server cannot join its cluster because of its version; "" if it can.
 	Excluded string
+	// Refusal explains why the server sends its clients to the others, and RefusalKind classifies that; "" if it does not.
+	Refusal     string
+	RefusalKind ProblemKind
 	// Host and Port are the address of the client listener.
 	Host string
 	Port int
@@ -82,6 +85,12 @@ type Server struct {
 	// The limits of the server, as in package config.
 	MaxConnections, MaxSubscriptions, PingMax, MaxControlLine, MaxPayload int
 	MaxPending, PingIntervalNanos, AuthTimeoutNanos, WriteDeadlineNanos   int64
+	// MaxConnectLine is 0 if MaxControlLine applies to CONNECT too.
+	MaxConnectLine int
+	// UnconnectedRemotes describes the enabled leaf remotes that have no link. It may be nil.
+	UnconnectedRemotes func() []string
+	// InvalidOperators says why none of the trusted operators is valid now; "" if one is, or there are none.
+	InvalidOperators string
 	// StartNanos is when the server started, and ConfigNanos when its configuration was read.
 	StartNanos, ConfigNanos int64
 	// ConfigDigest is the digest of the configuration file, "" without one.
@@ -162,12 +171,20 @@ type MQTTSessions struct {
 	Queued, Retained int
 }
 
+// MQTTLoss counts the messages that one session has lost to limits. Session is a client id, or the filter of a shared subscription.
+type MQTTLoss struct {
+	Account, Session string
+	Messages         uint64
+}
+
 // Snapshot is the state of an engine at one moment.
 type Snapshot struct {
 	// NowNanos is the moment in unix nanoseconds.
 	NowNanos int64
 	// MQTT describes the sessions of the accounts for which this server leads them. It comes with Want.Usage.
 	MQTT []MQTTSessions
+	// MQTTLosses has those of their sessions that have lost most.
+	MQTTLosses []MQTTLoss
 	// Traffic holds the server's counters.
 	Traffic Traffic
 	// Subscriptions describes the interest of all accounts.
@@ -194,6 +211,10 @@ type Snapshot struct {
 	// Commits measures the time from proposing an entry to applying it, in the groups led here. Syncs measures the time to write and sync
 	// the log.
 	Commits, Syncs Histogram
+	// Busy is how long the parts of the server have worked.
+	Busy BusyTimes
+	// LogLinesDropped counts the lines that the server log has lost.
+	LogLinesDropped uint64
 	// Remote holds the interest of other servers, at most SubscriptionsMax in total.
 	Remote map[ident.Server][]RemoteInterest
 }
@@ -335,11 +356,16 @@ type JetStream struct {
 	// Failure explains why writes fail; "" if they succeed. DiskFull is set if they do for lack of space.
 	Failure  string
 	DiskFull bool
+	// Stall explains that the disk does not respond, and StallNanos is for how long; "" and 0 if it does.
+	Stall      string
+	StallNanos int64
 	// Accounts holds the accounts with JetStream, sorted by name.
 	Accounts []Account
 	// Orphans is collected with Want.Streams, Needed with Want.Needed.
 	Orphans []Orphan
 	Needed  []Needed
+	// Unreplaced, collected with Want.Streams, is a stream that is short of the replica which this server's predecessor had, or nil.
+	Unreplaced *Orphan
 }
 
 // Orphan is a stream that is placed on this server and not served, because its account is unknown here or has no JetStream.
@@ -399,4 +425,10 @@ type Stream struct {
 type LimitCount struct {
 	Name  string
 	Count uint64
+}
+
+// BusyTimes are times since the start: under the lock of the engine, in writes and syncs of the log, and in operations on the files of
+// streams. The last is a sum over all workers.
+type BusyTimes struct {
+	EngineNanos, LogNanos, StoreNanos int64
 }

@@ -11,7 +11,7 @@ type Needed struct {
 	// Account and Stream are empty for the catalog.
 	Account string `json:"account,omitempty"`
 	Stream  string `json:"stream,omitempty"`
-	// Voters counts the group's voters, this server included. Missing names those that are unreachable, not current, or stopping.
+	// Voters counts the group's voters, this server included. Missing names those that are unreachable, not current, stalled or stopping.
 	Voters  int      `json:"voters"`
 	Missing []string `json:"missing,omitempty"`
 	// Unreplicated is set if the group is configured with fewer than three replicas, so that waiting does not help.
@@ -27,6 +27,8 @@ type Stopz struct {
 	// Total counts the streams that do not, and Streams is one page of them.
 	Total   int      `json:"total"`
 	Streams []Needed `json:"streams,omitempty"`
+	// DiskStalled explains that the disk of this server does not respond. That alone is no reason to keep it running.
+	DiskStalled string `json:"disk_stalled,omitempty"`
 }
 
 // stopz answers with status 200 if the server may stop, and with 503 if not.
@@ -38,10 +40,12 @@ func (r *request) stopz(encode func(any) ([]byte, error)) Answer {
 		return text(statusBadRequest, q.err.Error())
 	}
 	var needed []Needed
+	var stall string
 	if j := r.source.Snapshot(Want{Needed: true}).JetStream; j != nil {
+		stall = j.Stall
 		needed = slices.DeleteFunc(j.Needed, func(n Needed) bool { return ignoreUnreplicated && n.Unreplicated })
 	}
-	doc, status := Stopz{CanStop: len(needed) == 0}, statusOK
+	doc, status := Stopz{CanStop: len(needed) == 0, DiskStalled: stall}, statusOK
 	if !doc.CanStop {
 		status = statusUnavailable
 		if needed[0].Stream == "" {

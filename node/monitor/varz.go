@@ -72,6 +72,7 @@ type varzOptions struct {
 	HTTPSPort        int           `json:"https_port"`
 	AuthTimeout      json.Number   `json:"auth_timeout"`
 	MaxControlLine   int           `json:"max_control_line"`
+	MaxConnectLine   int           `json:"max_connect_line,omitempty"`
 	MaxPayload       int           `json:"max_payload"`
 	MaxPending       int64         `json:"max_pending"`
 	Cluster          varzCluster   `json:"cluster"`
@@ -211,7 +212,8 @@ func (r *request) varz() *varz {
 		MaxConnections: s.MaxConnections, MaxSubscriptions: s.MaxSubscriptions, PingInterval: s.PingIntervalNanos, PingMax: s.PingMax,
 		HTTPHost: s.HTTP.Host, HTTPPort: s.HTTP.Port, HTTPSPort: s.HTTP.TLSPort, HTTPBasePath: s.HTTP.BasePath,
 		AuthTimeout: Seconds(s.AuthTimeoutNanos), MaxControlLine: s.MaxControlLine, MaxPayload: s.MaxPayload, MaxPending: s.MaxPending,
-		TLSRequired: s.TLSRequired, TLSVerify: s.TLSVerify, TLSTimeout: Seconds(s.TLSTimeoutNanos), WriteDeadline: s.WriteDeadlineNanos,
+		MaxConnectLine: s.MaxConnectLine,
+		TLSRequired:    s.TLSRequired, TLSVerify: s.TLSVerify, TLSTimeout: Seconds(s.TLSTimeoutNanos), WriteDeadline: s.WriteDeadlineNanos,
 		Cluster: s.Cluster.varz(),
 	}
 	v.process = varzProcess{

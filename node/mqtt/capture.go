@@ -9,6 +9,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
+	"weir/model/stream"
 	"weir/node/broker/subs"
 	"weir/node/multiraft"
 	"weir/transport/mqttwire"
@@ -27,6 +28,8 @@ type answer struct {
 	reason mqttwire.Reason
 	// stream is the name of the one that it waits for.
 	stream string
+	// oversized is set if the message exceeds the max_bytes of that stream by itself.
+	oversized bool
 	// deadline is the monotonic time until which it waits for a stream, or 0 if it does not.
 	deadline int64
 }
@@ -72,6 +75,7 @@ func (c *client) capture(op *mqtt.Op, token uint64) {
 		return
 	}
 	a := &answer{client: c, qos: m.QoS, id: op.PacketID, stream: g.Entry.Name, deadline: s.Step.Mono + int64(s.timeout())}
+	a.oversized = stream.ExceedsMaxBytes(g.Entry.Config, stored.Subject, stored.Header, stored.Payload)
 	c.answers = append(c.answers, a)
 	s.reply = strconv.AppendUint(append(s.reply[:0], l.inbox...), l.captures.first+uint64(len(l.captures.waiting)), 10)
 	l.captures.waiting = append(l.captures.waiting, a)
@@ -95,7 +99,12 @@ func (cs *captures) answered(token []byte, m *subs.Message) {
 	switch {
 	case json.Unmarshal(m.Payload, &ack) != nil: // no responders
 		cs.fail(a, errUncaptured)
+	case jsapi.CodeClusterNotAvail.Is(ack.Error): // the next leader will take it
+		cs.fail(a, errUncaptured)
 	case ack.Error == nil:
+		cs.end(a)
+	case a.final(ack.Error):
+		a.refuseForGood(ack.Error)
 		cs.end(a)
 	case a.qos == 1 && a.client.v5():
 		a.reason = mqttwire.ImplementationSpecificError
@@ -152,12 +161,8 @@ func (c *client) answer(qos uint8, id uint16, reason mqttwire.Reason) {
 
 func (c *client) sendAnswer(qos uint8, id uint16, reason mqttwire.Reason) {
 	p := mqttwire.Packet{Type: mqttwire.PUBREC, ID: id, Reason: reason}
-	switch {
-	case qos == 1:
+	if qos == 1 {
 		p.Type = mqttwire.PUBACK
-		c.unanswered = max(c.unanswered-1, 0)
-	case reason.Failed():
-		delete(c.unreleased, id) // no PUBREL follows
 	}
 	c.session.Send(&p)
 }

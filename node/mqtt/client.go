@@ -56,8 +56,12 @@ type client struct {
 	// blocked and resumable are set while it is in link.blocked and Service.resumable.
 	blocked, resumable bool
 
+	// denials is nil until the permissions keep something of its session from it.
+	denials *denials
+
 	publisher
 	receiver
+	merger
 }
 
 func (c *client) v5() bool { return c.session.Version() == mqttwire.V5 }
@@ -107,6 +111,9 @@ func (c *client) handleSome(packets []mqttwire.Packet) int {
 		}
 		if !c.link.hasRoom() {
 			c.link.block(c)
+			return i
+		}
+		if needsLog(&packets[i]) && !c.mayUseLog() {
 			return i
 		}
 		c.handle(&packets[i])
@@ -186,19 +193,27 @@ func (c *client) confirmed(op *mqtt.Op, p *pendingOp, n *mqtt.Notice, resumed []
 		return
 	}
 	switch op.Kind {
-	case mqtt.Connect:
+	case mqtt.Connect, mqtt.TryConnect:
 		c.connected(n.Outcome, resumed)
 	case mqtt.Publish:
 		c.published(op, n)
 	case mqtt.Release:
-		delete(c.unreleased, op.PacketID)
-		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBCOMP, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
+		if !p.unasked {
+			c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBCOMP, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
+		}
 	case mqtt.Received:
 		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
+	case mqtt.Withhold:
+		c.withheld(op.PacketID, n.Outcome)
 	case mqtt.Subscribe, mqtt.Unsubscribe:
 		c.subscriptionChanged(op, p, n.Outcome)
 	}
 	c.releaseHeld()
+	c.proceed()
+}
+
+// proceed goes on with what has waited for the log or for a flush of the routes.
+func (c *client) proceed() {
 	if c.phase == closed {
 		c.submitDisconnect()
 	}
@@ -239,6 +254,7 @@ func (c *client) Ended(reason wire.Reason) {
 	c.sayFarewell(reason)
 	c.phase = closed
 	c.login = nil
+	c.deferred, c.deferredBytes = nil, 0
 	c.wake() // to drop the backlog
 	if c.link == nil {
 		return
@@ -251,21 +267,25 @@ func (c *client) Ended(reason wire.Reason) {
 // confirmed: NATS subscribers and streams get those only then, but the will as soon as it is applied.
 func (c *client) submitDisconnect() {
 	publishesWill := c.willSubject != nil && !c.discardWill
-	if !c.owner || publishesWill && c.barrier > c.link.confirmed {
+	if !c.owner {
 		return
 	}
+	if publishesWill && (c.barrier > c.link.confirmed || !c.mayUseLog()) {
+		return
+	}
+
 	c.owner = false
-	c.link.submit(c, &mqtt.Op{Kind: mqtt.Disconnect, SessionExpiry: c.sessionExpiry, DiscardWill: c.discardWill}, true)
+	c.link.submit(c, &mqtt.Op{Kind: mqtt.Disconnect, SessionExpiry: min(c.sessionExpiry, c.service.sessionExpiryMax()), DiscardWill: c.discardWill}, true)
 }
 
 // Reauthorized implements session.Protocol. The table acts for the client without knowing its permissions, so what they no longer allow is
 // taken from there. Only the end of the connection removes a will.
 func (c *client) Reauthorized() {
-	c.leaveForbiddenGroups()
 	if c.willSubject != nil && !c.session.MayPublish(c.willSubject) {
 		c.discardWill = true
 		c.violation(mqttwire.NotAuthorized, "the topic of the will is no longer permitted")
 	}
+	c.reviewSubscriptions()
 }
 
 // sayFarewell tells the client why the server ends the connection: in CONNACK, or in the DISCONNECT of version 5.

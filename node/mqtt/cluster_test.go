@@ -26,8 +26,10 @@ type cluster struct {
 	frames  []transit
 	// cut has the pairs of servers without a session, and muted those between which MQTT frames vanish, from the first to the second.
 	cut, muted map[[2]*server]bool
-	conns      ident.Conn
-	logs       []string
+	// clogged is a route, from the first server to the second, whose frames wait.
+	clogged [2]*server
+	conns   ident.Conn
+	logs    []string
 }
 
 type transit struct {
@@ -100,7 +102,7 @@ func (s *server) start() {
 	s.peers = map[ident.Conn]endpoint{}
 	env := node.Env{Clock: s, Network: s, Worker: s, Disk: s.disk, Log: func(line event.LogLine) { c.logs = append(c.logs, line.Text) }}
 	var err error
-	s.node, err = node.New(env, node.Config{Engine: s.config, Dir: "data"})
+	s.node, err = node.New(env, node.Config{Engine: s.config, Dir: "data", VolumeBytes: s.disk.Capacity()})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -229,12 +231,15 @@ func (s *server) step() bool {
 func (c *cluster) settle() {
 	const roundsMax = 100_000
 	for range roundsMax {
+		var waiting []transit
 		for _, f := range c.frames {
-			if !c.cut[[2]*server{f.from, f.to}] && f.to.node != nil {
+			if c.clogged == [2]*server{f.from, f.to} {
+				waiting = append(waiting, f)
+			} else if !c.cut[[2]*server{f.from, f.to}] && f.to.node != nil {
 				f.to.inputs = append(f.to.inputs, event.Input{Kind: event.FromPeer, Peer: f.from.config.Server, Frames: f.frames})
 			}
 		}
-		c.frames = nil
+		c.frames = waiting
 		busy := false
 		for _, s := range c.servers {
 			busy = s.step() || busy

@@ -10,16 +10,17 @@ import (
 	"time"
 
 	"weir/model/mqtt"
+	"weir/model/rules"
 	"weir/node/auth"
 	"weir/node/internal/limits"
-	"weir/node/mqtt/internal/mapping"
+	"weir/node/internal/mapping"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
 
 // What the server announces to clients of version 5.
 const (
-	// ReceiveMax bounds the publishes of a client at QoS 1 and 2 that are not complete.
+	// ReceiveMax is how many publishes at QoS 1 and 2 a client should leave incomplete. One that ignores it is slowed; see PendingPacketsMax.
 	ReceiveMax = 1024
 	// TopicAliasMax bounds the topic aliases of a client.
 	TopicAliasMax = 64
@@ -29,16 +30,21 @@ var errStateFull = errors.New("the account has reached a limit on its MQTT state
 
 // handshake is what CONNECT and DISCONNECT have said.
 type handshake struct {
-	// login waits for the link, and connack for the outcome. Both are nil afterwards.
+	// login and connack wait for the outcome. Both are nil afterwards.
 	login   *mqtt.Login
 	connack mqttwire.Properties
 	// willSubject is nil without a will.
 	willSubject []byte
-	// sessionExpiry is in seconds.
+	// sessionExpiry is what the client has asked for, in seconds. The limit on it may change during the connection.
 	sessionExpiry uint32
 	// sendBytesMax and receiveBytesMax bound the packets to and from the client; 0 is no bound.
 	sendBytesMax, receiveBytesMax int
 	saidDisconnect, discardWill   bool
+	// bridge is set for another broker; see mqttwire.Connect.
+	bridge bool
+	// pauses counts how often the Connect has yielded, and takeoverAt is the monotonic time of its next attempt.
+	pauses     uint8
+	takeoverAt int64
 }
 
 // connect handles CONNECT.
@@ -49,6 +55,7 @@ func (c *client) connect(p *mqttwire.Packet, result *auth.AuthResult) {
 		clientID = fmt.Sprintf("weir%016x", s.Step.Random.Uint64()^s.newEpoch())
 		c.connack = c.connack.AppendBytes(mqttwire.AssignedClientIdentifier, []byte(clientID))
 	}
+	c.bridge = said.Bridge
 	c.session.Begin(c, said, clientID)
 	if _, asked := p.Properties.Bytes(mqttwire.AuthenticationMethod); asked {
 		c.violation(mqttwire.BadAuthenticationMethod, "enhanced authentication is not supported")
@@ -90,7 +97,6 @@ func (c *client) negotiate(p *mqttwire.Packet) *mqtt.Login {
 		c.sessionExpiry = mqtt.NeverExpires
 	}
 	if longest := c.service.sessionExpiryMax(); c.sessionExpiry > longest {
-		c.sessionExpiry = longest
 		c.connack = c.connack.AppendInt(mqttwire.SessionExpiryInterval, longest)
 	}
 	if c.v5() {
@@ -108,8 +114,23 @@ func (c *client) negotiate(p *mqttwire.Packet) *mqtt.Login {
 			c.connack = c.connack.AppendInt(mqttwire.MaximumQoS, 1)
 		}
 	}
-	queueMax := min(max(cmp.Or(settings.MaxQueued, MaxQueuedDefault), 1), mqtt.QueuedMax)
-	return &mqtt.Login{Clean: p.Connect.CleanStart, SessionExpiry: c.sessionExpiry, Window: uint16(window), QueueMax: uint32(queueMax)}
+	most := c.service.sessionLimits()
+	return &mqtt.Login{Clean: p.Connect.CleanStart, SessionExpiry: min(c.sessionExpiry, most.Expiry), Window: uint16(window), QueueMax: most.Queued}
+}
+
+// sessionLimits returns the options that go on holding for a session after its connection.
+func (s *Service) sessionLimits() mqtt.Limits {
+	queued := min(max(cmp.Or(s.settings().MaxQueued, MaxQueuedDefault), 1), mqtt.QueuedMax)
+	return mqtt.Limits{Queued: uint32(queued), Expiry: s.sessionExpiryMax()}
+}
+
+// configuredLimits is sessionLimits, or zero on a server that sets none. One without an mqtt block may lead the sessions, and must not
+// impose the defaults on them.
+func (s *Service) configuredLimits() mqtt.Limits {
+	if settings := s.settings(); settings.MaxQueued == 0 && settings.InactiveThreshold == 0 {
+		return mqtt.Limits{}
+	}
+	return s.sessionLimits()
 }
 
 // sessionExpiryMax returns the longest expiry interval of a session, in seconds.
@@ -143,8 +164,12 @@ func (c *client) submitConnect() {
 		c.link.block(c)
 		return
 	}
-	c.link.submit(c, &mqtt.Op{Kind: mqtt.Connect, Login: c.login}, true)
-	c.login = nil
+
+	op := mqtt.Op{Kind: mqtt.Connect, Login: c.login}
+	if c.pauses < takeoverPauses && c.service.Groups.Version().Has(rules.MQTTOrder) {
+		op.Kind = mqtt.TryConnect
+	}
+	c.link.submit(c, &op, true)
 	c.phase = connecting
 	c.owner = true
 }
@@ -154,6 +179,12 @@ func (c *client) connected(outcome mqtt.Outcome, resumed []*mqtt.Subscription) {
 	if c.phase == closed {
 		return
 	}
+	if outcome == mqtt.Occupied {
+		c.pauseTakeover()
+		return
+	}
+
+	c.login = nil
 	if outcome == mqtt.Refused {
 		c.owner = false
 		c.service.Step.Reached(limits.MQTTState, c.link.account.Name())
@@ -197,7 +228,7 @@ func (c *client) disconnect(p *mqttwire.Packet) {
 			c.violation(mqttwire.ProtocolError, "DISCONNECT cannot keep a session that CONNECT has not kept")
 			return
 		}
-		c.sessionExpiry = min(expiry, c.service.sessionExpiryMax())
+		c.sessionExpiry = expiry
 	}
 	c.saidDisconnect = true
 	c.discardWill = p.Reason == mqttwire.Success

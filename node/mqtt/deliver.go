@@ -8,8 +8,8 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
+	"weir/node/internal/mapping"
 	"weir/node/mqtt/internal/linkwire"
-	"weir/node/mqtt/internal/mapping"
 	"weir/transport/mqttwire"
 )
 
@@ -35,9 +35,9 @@ func (c *client) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	if c.answersByReply(m) {
 		shown := *m
 		shown.Header = header.Delete(m.Header, header.MQTTResponse)
-		return c.sendMessage(&mqttwire.Packet{}, &shown, options.Identifier, 0)
+		return c.merge(sub, &shown, options.Identifier)
 	}
-	return c.sendMessage(&mqttwire.Packet{}, m, options.Identifier, 0)
+	return c.merge(sub, m, options.Identifier)
 }
 
 // answersByReply reports whether the client's response would not arrive by the response topic in the header of a request, but by its reply
@@ -55,6 +55,7 @@ func (c *client) deliver(number uint64, d *linkwire.Delivery) {
 	if c.phase != open || number <= c.delivered {
 		return
 	}
+	c.sendBefore(d.Seq)
 	c.delivered = number
 	c.behind = d.Behind
 	id := mqtt.PacketID(number)
@@ -67,7 +68,8 @@ func (c *client) deliver(number uint64, d *linkwire.Delivery) {
 	if d.QoS > 0 {
 		p.ID = id
 	}
-	sent := len(m.Subject) > 0 && c.session.MayReceive(m.Subject, string(d.Group)) && c.sendMessage(&p, &m, d.Identifier, d.Remaining)
+	denied := len(m.Subject) > 0 && !c.session.MayReceive(m.Subject, string(d.Group))
+	sent := len(m.Subject) > 0 && !denied && c.sendMessage(&p, &m, d.Identifier, d.Remaining)
 	if sent {
 		m.Reply, _ = mapping.Request(m.Header) // for allow_responses; the publisher's permissions have been checked for it
 		c.session.Delivered(&m)
@@ -77,6 +79,8 @@ func (c *client) deliver(number uint64, d *linkwire.Delivery) {
 	case sent:
 		c.unconfirmed = append(c.unconfirmed, id)
 		c.confirmSent()
+	case denied && c.withholds():
+		c.withhold(id, d)
 	case d.QoS == 2 && d.Redelivered:
 		// The client may hold the packet id, and would take its next use for a duplicate unless it gets PUBREL.
 		c.link.submit(c, &mqtt.Op{Kind: mqtt.Received, PacketID: id}, true)
@@ -98,6 +102,15 @@ func (c *client) confirmSent() {
 
 // sendMessage completes a PUBLISH that has its flags and packet id, and sends it. It reports false if the client cannot be sent the message.
 func (c *client) sendMessage(p *mqttwire.Packet, m *subs.Message, identifier, remaining uint32) bool {
+	if !c.complete(p, m, identifier, remaining) {
+		return false
+	}
+	c.session.Send(p)
+	return true
+}
+
+// complete is sendMessage without the sending. The packet is valid until the next call.
+func (c *client) complete(p *mqttwire.Packet, m *subs.Message, identifier, remaining uint32) bool {
 	s := c.service
 	s.topic = mapping.AppendTopic(s.topic[:0], m.Subject)
 	p.Type, p.Topic, p.Payload = mqttwire.PUBLISH, s.topic, m.Payload
@@ -112,7 +125,6 @@ func (c *client) sendMessage(p *mqttwire.Packet, m *subs.Message, identifier, re
 		s.Step.Reached(limits.MQTTUndeliverable, c.link.account.Name(), c.session.ClientID())
 		return false
 	}
-	c.session.Send(p)
 	return true
 }
 

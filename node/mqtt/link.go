@@ -43,6 +43,8 @@ type link struct {
 	pending         []pendingOp
 	ops             []byte
 	sent, sentBytes int
+	// everSent is the number of the last operation that has gone to any leader.
+	everSent uint64
 	// urgent is set if somebody waits for an operation that has not been sent.
 	urgent bool
 
@@ -60,15 +62,23 @@ type link struct {
 	dirty    bool // in Service.dirty
 	captures captures
 	requests requests
+	imports  imports
+	progress progress
+	flushes  routeFlushes
+	// takeovers are the clients whose Connect pauses, in the order in which they go on.
+	takeovers []*client
 }
 
 // pendingOp is an operation that has not been confirmed.
 type pendingOp struct {
+	// client is nil for an Import.
 	client *client
 	bytes  int
 	// request and position say which filter of which packet a Subscribe or Unsubscribe is.
 	request  *subscriptionRequest
 	position int
+	// unasked is set for a Release without a PUBREL.
+	unasked bool
 }
 
 // linkFor returns the link of an account.
@@ -104,15 +114,19 @@ func (l *link) markDirty() {
 	}
 }
 
-// submit adds an operation of a client. Unless it is urgent, it may wait a little for others with which to share a sync.
+// submit adds an operation of a client, or an Import. Unless it is urgent, it may wait a little for others with which to share a sync.
 func (l *link) submit(c *client, op *mqtt.Op, urgent bool) *pendingOp {
-	op.Conn = c.id
+	if c != nil {
+		op.Conn = c.id
+	}
 	before := len(l.ops)
 	l.ops = op.Append(l.ops)
 	bytes := len(l.ops) - before
 	l.pending = append(l.pending, pendingOp{client: c, bytes: bytes})
-	c.pending++
-	c.pendingBytes += bytes
+	if c != nil {
+		c.pending++
+		c.pendingBytes += bytes
+	}
 	l.urgent = l.urgent || urgent
 	l.markDirty()
 	return &l.pending[len(l.pending)-1]
@@ -140,10 +154,14 @@ func (l *link) needed() bool { return len(l.clients) > 0 || len(l.pending) > 0 }
 
 // due reports whether flush has something to do.
 func (l *link) due() bool {
-	if l.leader == 0 {
-		return l.needed() && l.retryAt <= l.service.Step.Mono
+	if l.importsDue() || l.attachDue() {
+		return true
 	}
 	return l.term != 0 && (l.sent < len(l.pending) || len(l.blocked) > 0 && l.hasRoom())
+}
+
+func (l *link) attachDue() bool {
+	return l.leader == 0 && l.needed() && l.retryAt <= l.service.Step.Mono
 }
 
 // flush attaches, or sends the new operations.
@@ -151,7 +169,8 @@ func (l *link) flush() {
 	s := l.service
 	s.Accounts.WorkFor(l.account)
 	l.dirty = false
-	if l.leader == 0 && l.due() {
+	l.drainImports()
+	if l.attachDue() {
 		l.attach()
 	}
 	if l.term != 0 && l.sent < len(l.pending) {
@@ -160,6 +179,7 @@ func (l *link) flush() {
 			kind = linkwire.Ops
 		}
 		l.urgent = false
+		l.everSent = l.last()
 		l.sent, l.sentBytes = len(l.pending), len(l.ops)
 		l.send(kind, first, ops)
 	}
@@ -221,7 +241,7 @@ func (l *link) withdrawConnects() {
 		p := &l.pending[i]
 		op := rest[:p.bytes]
 		rest = rest[p.bytes:]
-		if p.client.abandoned() && mqtt.OpKind(op[0]) == mqtt.Connect {
+		if mqtt.OpKind(op[0]).Connects() && p.client.abandoned() {
 			op = (&mqtt.Op{Kind: mqtt.Discard, Conn: p.client.id}).Append(nil)
 			p.bytes = len(op)
 			withdrawn = append(withdrawn, p.client)
@@ -266,6 +286,8 @@ func (l *link) armTick() {
 func (l *link) tick() {
 	s := l.service
 	l.captures.expire(s.Step.Mono)
+	l.expireFlush()
+	l.resumeTakeovers()
 	l.follow()
 	l.markDirty()
 	if l.works() {
@@ -296,6 +318,7 @@ func (l *link) handle(from ident.Server, m *linkwire.Message) error {
 	}
 	if l.term == 0 {
 		l.term = m.Term
+		l.forgetLags()
 		l.withdrawConnects()
 		l.markDirty()
 	}
@@ -306,6 +329,9 @@ func (l *link) handle(from ident.Server, m *linkwire.Message) error {
 			return linkwire.Malformed("event")
 		}
 		l.handleEvent(&e)
+	}
+	if !l.progress.reported {
+		l.settle() // a new leader may not know yet that the version was raised
 	}
 	return nil
 }
@@ -319,7 +345,9 @@ func (l *link) handleEvent(e *linkwire.Event) {
 	case e.Kind == linkwire.Noticed && e.Number > l.noticed:
 		l.noticed = e.Number
 		l.notice(e)
-	case e.Kind == linkwire.Deliver:
+	case e.Kind == linkwire.Stored, e.Kind == linkwire.Lagging, e.Kind == linkwire.CaughtUp, e.Kind == linkwire.Settled:
+		l.trackPosition(e)
+	case e.Kind == linkwire.Deliver, e.Kind == linkwire.DeliverAt:
 		if c := l.clients[e.Conn]; c != nil {
 			c.deliver(e.Number, &e.Delivery)
 		}
@@ -332,7 +360,11 @@ func (l *link) notice(e *linkwire.Event) {
 		l.confirmThrough(n.Op)
 		if c := l.clients[n.Conn]; c != nil {
 			c.owner = false
-			c.close(mqttwire.SessionTakenOver, wire.DuplicateClientID, nil)
+			if n.Token == mqtt.ByOperator {
+				c.close(mqttwire.AdministrativeAction, wire.Kicked, nil)
+			} else {
+				c.close(mqttwire.SessionTakenOver, wire.DuplicateClientID, nil)
+			}
 		}
 		return
 	}
@@ -363,7 +395,11 @@ func (l *link) confirmNext(n *mqtt.Notice, resumed []*mqtt.Subscription) {
 	}
 	var op mqtt.Op
 	op.Read(&r)
-	p.client.confirmed(&op, &p, n, resumed)
+	if op.Kind == mqtt.Import {
+		l.imported(&op, n.Outcome)
+	} else {
+		p.client.confirmed(&op, &p, n, resumed)
+	}
 	if len(l.ops) == 0 && cap(l.ops) > idleBytes {
 		l.ops = nil
 	}
@@ -383,6 +419,8 @@ func (l *link) restart() {
 	l.detach()
 	l.retryAt = 0
 	l.epoch = l.service.newEpoch()
-	l.confirmed, l.noticed = 0, 0
+	l.repeatImports()
+	l.confirmed, l.noticed, l.everSent = 0, 0, 0
 	l.pending, l.ops = nil, nil
+	l.progress = progress{}
 }

@@ -159,17 +159,26 @@ func TestClientsAreNotReadWhileTooMuchIsUnconfirmed(t *testing.T) {
 	}
 }
 
-func TestLimitsThatVersion5Announces(t *testing.T) {
-	c := newCluster(t, 1, unchanged)
-	d := connected(c.servers[0], "d", mqttwire.V5, "", 0)
-	packets := publishes(mqtt.ReceiveMax+1, 2, 0, sameTopic)
-	packets[0].Properties = packets[0].Properties.AppendInt(mqttwire.TopicAlias, mqtt.TopicAliasMax)
-	d.send(packets[:mqtt.ReceiveMax]...)
-	c.wait(time.Second)
-	d.send(packets[mqtt.ReceiveMax])
-	c.wait(time.Second)
-	if got := d.got[mqtt.ReceiveMax-1:]; len(got) != 3 || got[0] != fmt.Sprint("PUBREC id=", mqtt.ReceiveMax) || got[1] != "DISCONNECT ReceiveMaximumExceeded" {
-		t.Fatalf("the client ends with %q", got)
+func TestAClientThatIgnoresTheReceiveMaximumIsSlowed(t *testing.T) {
+	const count = 3 * mqtt.ReceiveMax
+	for qos := uint8(1); qos <= 2; qos++ {
+		c := newCluster(t, 1, unchanged)
+		d := connected(c.servers[0], "d", mqttwire.V5, "", 0)
+		packets := publishes(count, qos, 0, sameTopic)
+		packets[0].Properties = packets[0].Properties.AppendInt(mqttwire.TopicAlias, mqtt.TopicAliasMax)
+
+		c.servers[0].stalled = true
+		d.send(packets...)
+		c.wait(100 * time.Millisecond)
+		if !d.paused || len(d.got) > 0 {
+			t.Fatalf("QoS %d, before the sync: paused is %v, and the client has got %q", qos, d.paused, d.got)
+		}
+
+		c.servers[0].stalled = false
+		c.wait(time.Second)
+		if d.paused || len(d.got) != count || !strings.HasSuffix(d.got[count-1], fmt.Sprint(" id=", count)) {
+			t.Fatalf("QoS %d: paused is %v, and the client has got %d packets", qos, d.paused, len(d.got))
+		}
 	}
 }
 

@@ -2,7 +2,9 @@ package mqtt
 
 import (
 	"weir/model/effect"
+	"weir/model/mqtt"
 	"weir/node/broker/subs"
+	"weir/node/internal/mapping"
 	"weir/node/multiraft"
 	"weir/node/replica"
 )
@@ -30,14 +32,17 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 	}
 }
 
-// routeWill publishes a will, which the MQTT sessions have, to NATS subscribers and streams.
+// routeWill publishes a will, which the MQTT sessions have, to NATS subscribers and streams, and to other accounts and systems.
 func (s *Service) routeWill(account string, f *effect.Effect) {
 	a := s.Broker.Account(account)
 	m := subs.Message{Subject: f.Subject, Header: f.Header, Payload: f.Payload}
 	if stream := a.StreamOf(m.Subject); stream != 0 {
 		a.Store(stream, m)
 	}
-	m.Logged = true
+
+	will := mqtt.Message{Subject: f.Subject, Header: f.Header, Payload: f.Payload, Retain: f.Changed, Expiry: mapping.Expiry(f.Header)}
+	will.QoS, _ = mapping.QoS(f.Header)
+	m.Logged, m.Audience = true, s.export(a, &will, 0, nil)
 	a.Publish(m.Subject, m)
 }
 

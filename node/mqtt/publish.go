@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"weir/model/mqtt"
 	"weir/model/subject"
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/limits"
-	"weir/node/mqtt/internal/mapping"
+	"weir/node/internal/mapping"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
@@ -23,12 +24,14 @@ import (
 // publisher is the state of a client for the messages that it sends.
 type publisher struct {
 	aliases map[uint32][]byte
-	// unanswered counts the publishes at QoS 1 without a PUBACK, and unreleased has the packet ids of those at QoS 2 without a PUBCOMP.
-	// They are kept for version 5 only.
-	unanswered int
-	unreleased map[uint16]struct{}
-	// logged are the subjects that have gone through the log. Their later messages follow, since core NATS would overtake the queues.
-	logged *subjectSet
+	// refusedIDs are the packet ids that the session still has for messages that a stream has refused at QoS 2.
+	refusedIDs map[uint16]bool
+	// flush is the number of the flush of the routes that covers its last message by core NATS. awaitsFlush is set while it is in
+	// routeFlushes.waiting.
+	flush       uint64
+	awaitsFlush bool
+	// logged is set once a message has gone through the log.
+	logged bool
 	held   []heldMessage
 	// answers are the acknowledgements that wait for a stream, or behind one that does.
 	answers []*answer
@@ -66,21 +69,42 @@ func (c *client) publish(p *mqttwire.Packet) {
 	case c.phase == closed:
 	case !permitted:
 		c.inOrder(heldMessage{message: mqtt.Message{QoS: p.QoS}, id: p.ID, reason: mqttwire.NotAuthorized})
-	case len(m.Subject) == 0 || m.QoS == 0 && !m.Retain && !c.logged.has(m.Subject):
+	case len(m.Subject) == 0, !needsLog(p) && c.mayBypassLog():
 		c.inOrder(heldMessage{message: m, id: p.ID})
 	default:
-		if c.logged == nil {
-			c.logged = &subjectSet{}
-		}
-		c.logged.add(m.Subject)
+		c.logged = true
+		c.logHeld()
 		op := mqtt.Op{Kind: mqtt.Publish, PacketID: p.ID, Message: m, CloseIfRefused: m.QoS > 0 && !c.v5()}
 		if m.QoS == 2 {
+			c.reusePacketID(p.ID)
 			op.Checksum = checksum(topic, p.Payload)
 		}
 		c.link.submit(c, &op, true)
 		c.barrier = c.link.last()
 	}
 }
+
+// needsLog reports whether a packet is a message that has to be acknowledged or retained.
+func needsLog(p *mqttwire.Packet) bool { return p.Type == mqttwire.PUBLISH && (p.QoS > 0 || p.Retain) }
+
+// mayBypassLog reports whether a message by core NATS stays behind those that the client has sent through the log.
+func (c *client) mayBypassLog() bool { return c.link.progress.reported || !c.logged }
+
+// logHeld sends the held messages through the log, ahead of one that needs it. If that one waited for them instead, a client that
+// alternates between the two kinds would get one message into each sync.
+func (c *client) logHeld() {
+	c.held = slices.DeleteFunc(c.held, func(h heldMessage) bool {
+		if len(h.message.Subject) == 0 {
+			return false
+		}
+		c.pending--
+		c.pendingBytes -= h.bytes()
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Publish, Message: h.message}, true)
+		return true
+	})
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksum returns mqtt.Op.Checksum. It is part of the rules, since all servers must compute the same.
 func checksum(topic, payload []byte) uint32 {
@@ -89,19 +113,8 @@ func checksum(topic, payload []byte) uint32 {
 
 // checkVersion5 holds a PUBLISH to the limits that CONNACK has announced, and returns its topic. It closes a client that exceeds one.
 func (c *client) checkVersion5(p *mqttwire.Packet) (topic []byte) {
-	switch p.QoS {
-	case 1:
-		c.unanswered++
-	case 2:
-		if c.unreleased == nil {
-			c.unreleased = map[uint16]struct{}{}
-		}
-		c.unreleased[p.ID] = struct{}{}
-	}
 	alias, aliased := p.Properties.Int(mqttwire.TopicAlias)
 	switch {
-	case c.unanswered+len(c.unreleased) > ReceiveMax:
-		c.violation(mqttwire.ReceiveMaximumExceeded, "more publishes are unacknowledged than the receive maximum allows")
 	case c.receiveBytesMax > 0 && mqttwire.Size(mqttwire.V5, p) > c.receiveBytesMax:
 		c.close(mqttwire.PacketTooLarge, wire.MaxPayloadExceeded, nil)
 	case alias > TopicAliasMax:
@@ -165,7 +178,7 @@ func (c *client) inOrder(h heldMessage) {
 	}
 	h.after = c.barrier
 	m := &h.message
-	m.Subject, m.Header, m.Payload = bytes.Clone(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
+	own(&m.Subject, &m.Header, &m.Payload)
 	c.held = append(c.held, h)
 	c.pending++
 	c.pendingBytes += h.bytes()
@@ -194,8 +207,14 @@ func (c *client) finish(h *heldMessage) {
 
 // route publishes a message as core NATS. logged says that the MQTT sessions and the capturing stream get it by other means.
 func (c *client) route(m *mqtt.Message, logged bool) {
+	if !logged {
+		c.flush = c.link.bypassLog()
+	}
+
+	reply := c.replySubject(m.Header)
+	audience := c.service.export(c.link.core, m, c.id, reply)
 	c.link.core.Publish(m.Subject, subs.Message{
-		From: c.id, Subject: m.Subject, Reply: c.replySubject(m.Header), Header: m.Header, Payload: m.Payload, Logged: logged,
+		From: c.id, Subject: m.Subject, Reply: reply, Header: m.Header, Payload: m.Payload, Logged: logged, Audience: audience,
 	})
 }
 

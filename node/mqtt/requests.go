@@ -9,8 +9,9 @@ import (
 
 	"weir/model/fields"
 	"weir/model/subject"
+	"weir/node/broker/bridge"
 	"weir/node/broker/subs"
-	"weir/node/mqtt/internal/mapping"
+	"weir/node/internal/mapping"
 	"weir/spec/ident"
 )
 
@@ -50,7 +51,7 @@ func (c *client) replySubject(hdr []byte) []byte {
 func (r *requests) begin(l *link) {
 	random := &l.service.Step.Random
 	r.link = l
-	r.inbox = fmt.Sprintf("_INBOX.%x.", random.Uint64()^l.epoch)
+	r.inbox = fmt.Sprintf("%s%x.", bridge.MQTTInboxPrefix, random.Uint64()^l.epoch)
 	r.key = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, random.Uint64()), random.Uint64())
 	l.core.Routes().Subscribe(&subs.Sub{Receiver: r, Pattern: r.inbox + "*", NoImports: true})
 }

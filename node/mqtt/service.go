@@ -1,4 +1,4 @@
-// Package mqtt serves MQTT 3.1.1 and MQTT 5 clients. docs/internals/mqtt.md describes the design.
+// Package mqtt serves clients of MQTT 3.1, 3.1.1 and 5. docs/internals/mqtt.md describes the design.
 //
 // The sessions of an account are replicated state in one stream (model/mqtt). A server with clients is a gateway to them: it turns their
 // packets into operations for the stream's leader, and the leader's events into packets. Messages at QoS 0 that are not retained bypass the
@@ -9,15 +9,18 @@
 //	link.go       an account's operations until they are confirmed, and its attachment to the leader
 //	stream.go     finds or creates the session stream
 //	client.go     one connection: the order of its packets, and its end
-//	connect.go    CONNECT and DISCONNECT
-//	publish.go    messages from a client; subjectset.go remembers their way
-//	capture.go    hands them to the stream that captures their topic, and acknowledges them
+//	connect.go    CONNECT and DISCONNECT; takeover.go gives the previous connection time to leave
+//	publish.go    messages from a client; flush.go keeps those through the log behind the others
+//	capture.go    hands them to the stream that captures their topic, and acknowledges them; refusal.go if it never will take them
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
-//	deliver.go    messages to a client
+//	deliver.go    messages to a client; merge.go puts them in one order, by the positions of position.go
+//	access.go     what a session holds that its connection may not have
 //	requests.go   responses of NATS services
+//	export.go     messages for the sessions of other accounts and systems
+//	imports.go    messages from those; leaf.go takes them from leaf connections
 //
-// Package internal/leader is the other end of a link, internal/linkwire the protocol between the two, and internal/mapping translates
-// topics and properties.
+// Package internal/leader is the other end of a link, internal/linkwire the protocol between the two, and node/internal/mapping translates
+// topics and properties. internal/forms recognizes a message that a leaf connection brings several times.
 package mqtt
 
 import (
@@ -29,11 +32,11 @@ import (
 	"weir/model/mqtt"
 	"weir/node/broker"
 	"weir/node/event"
+	"weir/node/internal/mapping"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/mqtt/internal/leader"
 	"weir/node/mqtt/internal/linkwire"
-	"weir/node/mqtt/internal/mapping"
 	"weir/node/multiraft"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -89,6 +92,9 @@ type Service struct {
 	tickAt  int64
 	stopped bool
 
+	leafArrivals
+	exporter
+
 	// Scratch space. Routing a message may deliver it, so publishing and delivering have their own.
 	subject, header, reply []byte
 	topic                  []byte
@@ -103,6 +109,7 @@ func New(config Config, deps Deps) *Service {
 	s := &Service{Deps: deps, config: config, clients: map[ident.Conn]*client{}, links: map[string]*link{}}
 	s.leader = leader.New(leader.Deps{
 		Self: config.Server, Step: deps.Step, Accounts: deps.Accounts, Groups: deps.Groups, Peers: deps.Peers, Send: s.send,
+		Limits: s.configuredLimits,
 	})
 	return s
 }
@@ -171,10 +178,14 @@ func (s *Service) send(to ident.Server, m *linkwire.Message) {
 		return
 	}
 	if p := s.Peers.Get(to); p != nil {
-		f := m.Frame()
-		p.Count(&f)
-		s.Peers.Send(to, &f)
+		s.sendToPeer(p, m)
 	}
+}
+
+func (s *Service) sendToPeer(p *peers.Peer, m *linkwire.Message) {
+	f := m.Frame()
+	p.Count(&f)
+	s.Peers.Send(p.ID, &f)
 }
 
 // HandleFrame handles a frame of the kind peerwire.MQTT. After an error the session has to end.
@@ -188,10 +199,21 @@ func (s *Service) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 }
 
 func (s *Service) handle(from ident.Server, m *linkwire.Message) error {
-	if m.Kind != linkwire.Events && m.Kind != linkwire.Detached {
+	switch l := s.links[string(m.Account)]; {
+	case m.Kind == linkwire.Attach, m.Kind == linkwire.Ops, m.Kind == linkwire.LazyOps:
 		return s.leader.Handle(from, m)
-	}
-	if l := s.links[string(m.Account)]; l != nil {
+	case m.Kind == linkwire.Evict:
+		return s.leader.Evict(m)
+	case m.Kind == linkwire.DiskFull:
+		s.leader.DiskFull(from)
+	case m.Kind == linkwire.Flush:
+		s.confirmFlush(from, m)
+	case l == nil:
+	case m.Kind == linkwire.Flushed:
+		l.flushConfirmed(from, m)
+	case m.Kind == linkwire.Position:
+		l.progress.hear(m)
+	default:
 		return l.handle(from, m)
 	}
 	return nil
@@ -201,6 +223,7 @@ func (s *Service) handle(from ident.Server, m *linkwire.Message) error {
 func (s *Service) ServerDown(id ident.Server) {
 	s.leader.ServerDown(id)
 	for _, l := range s.sortedLinks() {
+		l.peerGone(id)
 		if l.leader == id {
 			l.detach()
 		}
@@ -233,6 +256,7 @@ func (s *Service) Flush() {
 	}
 	if s.tickAt != 0 && s.tickAt <= s.Step.Mono {
 		s.tickAt = 0
+		s.expireUncopied()
 		for _, l := range s.sortedLinks() {
 			l.tick()
 		}
@@ -269,7 +293,7 @@ func (s *Service) tickAfter(d time.Duration) {
 // Busy reports whether operations wait for a leader that is attached, or acknowledgements for streams.
 func (s *Service) Busy() bool {
 	for _, l := range s.links { // order-free: any one decides
-		if !s.stopped && (l.term != 0 && len(l.pending) > 0 || len(l.captures.waiting) > 0) {
+		if !s.stopped && (l.term != 0 && len(l.pending)+len(l.imports.waiting) > 0 || len(l.captures.waiting)+len(l.flushes.waiting) > 0) {
 			return true
 		}
 	}

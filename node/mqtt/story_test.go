@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,7 +29,7 @@ import (
 // TestStories runs the files in testdata. "servers N [options]" begins a story; in a cluster the servers are then called L, which leads the
 // sessions, F, G and so on. "do" runs the lines of its input, each followed by 20 ms, and prints what the clients get:
 //
-//	NAME connect [at=SERVER] [id=] [v5] [keep] [keepalive=] [user=] [will=TOPIC:PAYLOAD] [qos=] [retain] [PROPERTY=]
+//	NAME connect [at=SERVER] [id=] [v5 | v31] [bridge] [keep] [keepalive=] [user=] [will=TOPIC:PAYLOAD] [qos=] [retain] [PROPERTY=]
 //	NAME pub TOPIC PAYLOAD [qos=] [id=] [retain] [dup] [PROPERTY=]      "-" is empty, "~" a blank, and "xN" N bytes
 //	                                      the topic REPLY is the last response topic that it got
 //	NAME sub FILTER... [qos=] [nolocal] [rap] [handling=] [PROPERTY=]
@@ -36,7 +37,9 @@ import (
 //	NAME nats [at=SERVER] | send LINE     a NATS client; "|" ends a line of the protocol, and REPLY is the last reply subject that it got
 //	kill | start | stall | unstall | isolate | rejoin SERVER,  mute FROM TO,  wait DURATION,  state,  log TEXT
 //	restrict     a reload gives the user "demoted" the permissions of "limited", and removes the user "removed"
+//	permit       a reload undoes that; "limit N" also sets max_queued
 //	damage SERVER  the checkpoint of the stream that was created after that of the sessions becomes unreadable
+//	clog FROM TO  frames wait on that route, until "unclog"
 //	part SERVER  it sends its clients away, as in lame duck mode
 //
 // A line that begins with "&" is followed by the next one at once.
@@ -105,8 +108,10 @@ func configure(t *testing.T, c *engine.Config, o options) {
 	}
 	c.Accounts = []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B", JetStream: new(jsapi.Unlimited())}, {Name: "C"}}
 	c.Shared = []exports.Account{
-		{Name: "A", Exports: []exports.Export{{Kind: exports.Service, Subject: "exported"}}},
-		{Name: "B", Imports: []exports.Import{{Kind: exports.Service, Account: "A", Subject: "exported"}}},
+		{Name: "A", Exports: []exports.Export{{Kind: exports.Service, Subject: "exported"}, {Kind: exports.Stream, Subject: "feed.>"}}},
+		{Name: "B", Imports: []exports.Import{
+			{Kind: exports.Service, Account: "A", Subject: "exported"}, {Kind: exports.Stream, Account: "A", Subject: "feed.>", To: "a.feed.>"},
+		}},
 	}
 	c.Auth = storyUsers(t, false)
 }
@@ -147,7 +152,7 @@ type options struct {
 	pairs [][2]string
 }
 
-var flags = []string{"v5", "keep", "retain", "dup", "nolocal", "rap", "noqos2", "nojetstream", "users"}
+var flags = []string{"v5", "v31", "bridge", "keep", "retain", "dup", "nolocal", "rap", "noqos2", "nojetstream", "users"}
 
 func parseOptions(words []string) (o options) {
 	for _, word := range words {
@@ -267,13 +272,20 @@ func (s *story) runOnCluster(words []string) bool {
 		}
 	case "part":
 		target.inputs = append(target.inputs, event.Input{Kind: event.Part})
+	case "clog":
+		s.clogged = [2]*server{s.named[words[1]], target}
+	case "unclog":
+		s.clogged = [2]*server{}
 	case "mute":
 		s.muted[[2]*server{s.named[words[1]], target}] = true
-	case "restrict":
+	case "restrict", "permit", "limit":
 		for _, server := range s.servers {
+			if words[0] == "limit" {
+				server.config.MQTT.MaxQueued = number(words[1])
+			}
 			limits := &server.config.Limits
 			server.inputs = append(server.inputs, event.Input{Kind: event.Reloaded, Reload: &event.Reload{
-				Users: storyUsers(s.t, true), ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
+				Users: storyUsers(s.t, words[0] == "restrict"), ControlLineBytes: limits.ControlLineBytes, PayloadBytes: limits.PayloadBytes, PendingBytes: limits.PendingBytes,
 				Connections: limits.Connections, PingIntervalNanos: limits.PingIntervalNanos, PingsOut: limits.PingsOut, MQTT: server.config.MQTT,
 			}})
 		}
@@ -341,6 +353,10 @@ func (s *story) runOnClient(name, verb string, o options, line string) {
 
 func connectOf(name string, o options) *mqttwire.Connect {
 	c := &mqttwire.Connect{Version: mqttwire.V311, CleanStart: !o.has("keep"), ClientID: data(cmp.Or(o.text("id"), name)), KeepAlive: uint16(o.int("keepalive"))}
+	c.Bridge = o.has("bridge")
+	if o.has("v31") {
+		c.Version = mqttwire.V31
+	}
 	if o.has("v5") {
 		c.Version = mqttwire.V5
 	}
@@ -500,6 +516,9 @@ func (n *native) send(text string) {
 	n.server.node.Step(event.Input{Kind: event.Ops, Conn: n.id, Ops: ops})
 }
 
+// varying matches the members of responses and advisories that depend on time and chance.
+var varying = regexp.MustCompile(`"(id|time|timestamp|disconnected)":"[^"]*"`)
+
 // take notes subject, reply subject and content of each message. Of the JetStream API it shows only whether there is an error.
 func (n *native) take(out event.ConnOut) bool {
 	for rest := string(out.Bytes); rest != ""; {
@@ -522,6 +541,7 @@ func (n *native) take(out event.ConnOut) bool {
 		if strings.HasPrefix(body, `{"type":"io.nats`) && !strings.Contains(body, `"error"`) {
 			body = "ok"
 		}
+		body = varying.ReplaceAllString(body, `"$1":"-"`)
 		if before, after, has := strings.Cut(body, "Nats-Msg-Id: mqtt-"); has {
 			body = before + "Nats-Msg-Id: mqtt-ID" + after[strings.Index(after, "\r"):]
 		}

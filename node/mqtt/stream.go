@@ -9,13 +9,14 @@ import (
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream"
+	"weir/node/broker"
 	"weir/node/broker/subs"
 	"weir/node/multiraft"
 )
 
 // StreamName is the name of the stream that holds the sessions of an account. It differs from those of nats-server, which a leaf node or an
 // imported data directory may bring into the same account.
-const StreamName = "$MQTT_weir"
+const StreamName = broker.SessionStream
 
 // reservedPrefix begins the subjects that MQTT clients can neither publish nor subscribe to.
 const reservedPrefix = "$MQTT."

@@ -1,12 +1,10 @@
 package mqtt
 
 import (
-	"strings"
-
 	"weir/model/mqtt"
 	"weir/node/broker/session"
 	"weir/node/internal/limits"
-	"weir/node/mqtt/internal/mapping"
+	"weir/node/internal/mapping"
 	"weir/transport/mqttwire"
 )
 
@@ -30,6 +28,10 @@ func (c *client) subscribe(p *mqttwire.Packet) {
 		if c.service.settings().DowngradeQoS2 {
 			options.QoS = min(options.QoS, 1)
 		}
+		if c.bridge { // it must not get its own messages back, and its broker retains what this one does
+			options.NoLocal, options.RetainAsPublished = f.Group == "", true
+		}
+		existed := c.session.Subscribed(f.Pattern)
 		switch reason := &r.answer.Reasons[i]; {
 		case !valid:
 			*reason = mqttwire.TopicFilterInvalid
@@ -44,7 +46,10 @@ func (c *client) subscribe(p *mqttwire.Packet) {
 			c.service.Step.Reached(limits.MQTTSubscriptions, c.link.account.Name(), c.session.ClientID())
 		default:
 			*reason = mqttwire.Reason(options.QoS)
-			c.submitFilter(r, i, &mqtt.Op{Kind: mqtt.Subscribe, Filter: f, Options: options, Retained: mqtt.RetainedPolicy(asked.RetainHandling)})
+			c.submitFilter(r, i, &mqtt.Op{
+				Kind: mqtt.Subscribe, Filter: f, Options: options, Retained: mqtt.RetainedPolicy(asked.RetainHandling), Reader: c.reader(),
+			})
+			c.subscribing(f, existed)
 		}
 	}
 	c.answerIfDone(r)
@@ -76,6 +81,9 @@ func (c *client) subscriptionChanged(op *mqtt.Op, p *pendingOp, outcome mqtt.Out
 		c.stopListening(op.Filter)
 		return
 	}
+	if op.Kind == mqtt.Subscribe {
+		c.subscribed(op.Filter)
+	}
 	reason := &p.request.answer.Reasons[p.position]
 	switch outcome {
 	case mqtt.Refused:
@@ -101,24 +109,6 @@ func (c *client) answerIfDone(r *subscriptionRequest) {
 
 func (c *client) permitted(f mqtt.Filter) bool {
 	return !isReserved([]byte(f.Pattern)) && c.session.MaySubscribe(f.Pattern, f.Group)
-}
-
-// forbidden handles a subscription of the session that its present user may not have. It stays, and delivers nothing. But a shared one is
-// ended, since its share of the messages would wait for it, only to be declined.
-func (c *client) forbidden(f mqtt.Filter) {
-	if f.Group != "" && c.phase == open {
-		c.link.submit(c, &mqtt.Op{Kind: mqtt.Unsubscribe, Filter: f}, true)
-	}
-}
-
-// leaveForbiddenGroups checks the shared subscriptions against new permissions.
-func (c *client) leaveForbiddenGroups() {
-	for _, sub := range c.session.Session().Subs() {
-		group, pattern, shared := strings.Cut(sub.Queue, session.GroupEnd)
-		if f := (mqtt.Filter{Pattern: pattern, Group: group}); shared && pattern == sub.Pattern && !c.permitted(f) {
-			c.forbidden(f)
-		}
-	}
 }
 
 // parentSid ends the sid of the broker's second subscription for a filter that ends in "#".

@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"time"
+
 	"weir/disk/msgstore"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -15,6 +17,9 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 	g := gs.byID[r.Group()]
 	gs.accounts.WorkFor(g.Account)
 	gs.checkpointer.noteApplied(g, r.Checkpoints.LastEntryBytes())
+	if effects.ClockStep != 0 {
+		gs.clockStepped(g, time.Duration(effects.ClockStep), batch != nil)
+	}
 	gs.noteTime(g, batch != nil)
 	if gs.config.Observe != nil {
 		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest, effects.Effects)
@@ -30,7 +35,10 @@ func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *eff
 // applyToCatalog executes the effects of a catalog entry.
 func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	// Start and stop groups first: a caller that is told of its new stream must find it.
-	gs.catalogChanged(effects)
+	if !gs.recovery.detached {
+		gs.catalogChanged(effects)
+	}
+	gs.followCatalog()
 	gs.background.note(r, nil)
 	for i := range effects.Effects {
 		if f := &effects.Effects[i]; batch != nil && f.Kind == effect.Result {
@@ -64,11 +72,14 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 				// Look up the bytes to overwrite while the index still knows where they are.
 				gs.checkpointer.erase(g, f.Seq, f.LastSeq)
 			}
-			g.Index.ForgetRange(f.Seq, f.LastSeq)
+			g.Index.ForgetSized(f.Seq, f.LastSeq, int(f.Size))
 			gs.checkpointer.noteIndexChanged(g)
 		case effect.ForgetSet:
 			changed = true
 			g.Index.ForgetSet(f.Seqs)
+		case effect.VersionRaised:
+			gs.checkpointer.renewIfSparse(g)
+			gs.observer.Effect(g, batch, f)
 		case effect.StreamUpdated:
 			changed = true
 			gs.capture(g)
@@ -91,6 +102,7 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 	if g.Leads() {
 		gs.serve(g)
 		gs.proposer.armDeadline(g, gs.observer)
+		gs.positions.noteApplied(g)
 	}
 }
 
@@ -111,14 +123,15 @@ func (gs *Groups) configureIndex(g *Group) {
 	version := max(gs.Version(), g.Stream.Version()) // at a start, the stream knows of a raise before the server does
 	config := g.Stream.Config()
 	g.Index.Allow(version.Has(rules.BlocksSummarized), version.Has(rules.BlocksPacked))
+	g.Index.AllowSparseTail(version.Has(rules.SparseLastBlock))
 	g.Index.SetCompress(config.Compression != jsapi.NoCompression)
 	g.Index.SetBlockBytes(blockBytesFor(config))
 }
 
-// resumeIndex takes over a message index that comes from a checkpoint or a snapshot, with the erasing that it has left to do.
+// resumeIndex takes over a message index that comes from a checkpoint or a snapshot, with the erasing and compacting that it has left to do.
 func (gs *Groups) resumeIndex(g *Group) {
 	gs.configureIndex(g)
-	if g.Index.Erasing() {
+	if g.Index.Erasing() || g.Index.Wasteful() {
 		gs.checkpointer.force(g) // a rewrite follows
 	}
 }

@@ -115,13 +115,13 @@ func (c *checkpointer) forgetIndex(g *Group) {
 	b.unwritten = 0
 }
 
-// erase schedules overwriting the messages in [first, last], which are about to be removed. Their copies in the log are overwritten when
-// its segments are recycled.
+// erase schedules overwriting the messages in [first, last], which are about to be removed. erasure.go removes their other copies.
 func (c *checkpointer) erase(g *Group, first, last uint64) {
 	if !g.Durable() {
 		return
 	}
 	g.checkpointer.blocks.writeDue = true // the bytes must be in the file before they can be overwritten
+	c.noteErased(g)
 	c.noteIndexChanged(g)
 	for seq := first; seq <= last; seq++ {
 		loc, ok := g.Index.Erase(seq)

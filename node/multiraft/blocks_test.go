@@ -35,7 +35,7 @@ func TestScrubOfARemovedBlockFindsNoDamage(t *testing.T) {
 		s := withStream(t)
 		g := s.Named(globalAccount, "S")
 		g.Index.Append(msgstore.Msg{Seq: 1})
-		g.Index.Append(msgstore.Msg{Seq: 1 << 20}) // in the next block
+		g.Index.Append(msgstore.Msg{Seq: 1 << 40}) // in the next block
 		g.Index.TakeWrites(nil)
 
 		s.repairs.Suspect(g.ID)

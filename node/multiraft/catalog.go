@@ -23,6 +23,10 @@ type recovery struct {
 	unclaimed  map[ident.Group]*event.Group // recovered groups that the catalog has not named yet
 	reading    bool                         // a read barrier on the catalog is in flight
 	installing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
+	detached   bool                         // the streams do not follow the catalog's replica; see detach.go
+	forked     bool                         // and their catalog is of another history
+	setAside   bool                         // the data directory is that of a stream which was set aside
+	name       string                       // of this server in the catalog that it has started with
 }
 
 // recovered returns the recovered state of a group, or nil if the group is new here.
@@ -76,6 +80,10 @@ func (gs *Groups) restartCatalog(found *event.Group) error {
 	if err := json.Unmarshal(found.Log.Meta, &initial); err != nil {
 		return fmt.Errorf("description of the catalog in the log: %w", err)
 	}
+	if initial.SetAside && gs.config.clustered() {
+		return errors.New("it holds a stream that was set aside: start without a cluster, and copy or back up the stream from there")
+	}
+	gs.recovery.setAside = initial.SetAside
 	if err := gs.startCatalog(&initial, found); err != nil {
 		return err
 	}
@@ -101,6 +109,9 @@ func (gs *Groups) startCatalog(initial *placement.InitialState, found *event.Gro
 	}
 	gs.placement.Begin(initial)
 	start := replicaStart{machine: gs.catalog, found: found, metadata: metadata, id: initial.Replica, members: initial.Members}
+	if gs.recovery.detached {
+		start.machine = meta.New()
+	}
 	if err := gs.startReplica(gs.catalogGroup, &start); err != nil {
 		return fmt.Errorf("the catalog of streams cannot be loaded: %w", err)
 	}
@@ -114,10 +125,18 @@ func (gs *Groups) startCatalog(initial *placement.InitialState, found *event.Gro
 // join.
 func (gs *Groups) rejoinCatalog() {
 	g := gs.catalogGroup
-	if !gs.hasCatalog() || !errors.Is(g.Replica.Broken(), replica.ErrForgotten) {
+	if !gs.hasCatalog() {
+		return
+	}
+	diverged := errors.Is(g.Replica.Broken(), replica.ErrLogDiverged)
+	if !diverged && !errors.Is(g.Replica.Broken(), replica.ErrForgotten) {
 		return
 	}
 	if gs.checkpointer.saving(g) || gs.snapshots.Installing(g.ID) || gs.journal.Failure() != nil {
+		return
+	}
+	if diverged {
+		gs.abandonCatalog()
 		return
 	}
 	old, mark := g.Replica, g.Replica.Applied()
@@ -130,7 +149,7 @@ func (gs *Groups) rejoinCatalog() {
 		gs.placement.Introduce()
 		return
 	}
-	if err := gs.continueCatalog(initial, replicaStart{mark: mark, term: old.Term(), members: old.Members()}); err != nil {
+	if err := gs.continueCatalog(initial, replicaStart{machine: old.Machine(), mark: mark, term: old.Term(), members: old.Members()}); err != nil {
 		gs.step.Log(event.Error, "Failed to rejoin the stream catalog: "+err.Error())
 		return
 	}
@@ -145,7 +164,6 @@ func (gs *Groups) continueCatalog(initial *placement.InitialState, start replica
 		return err
 	}
 	gs.placement.Begin(initial)
-	start.machine = gs.catalog
 	start.id = initial.Replica
 	start.metadata = metadata
 	return gs.startReplica(gs.catalogGroup, &start)
@@ -166,6 +184,7 @@ func (gs *Groups) awaitCurrentCatalog() {
 		if !ok || gs.status.catalogCurrent || gs.recovery.installing {
 			return
 		}
+		gs.attach()
 		gs.dropUnclaimed()
 		gs.status.catalogCurrent = true
 		own := gs.catalog.Server(gs.config.Server)
@@ -176,12 +195,21 @@ func (gs *Groups) awaitCurrentCatalog() {
 				gs.proposer.armDeadline(g, gs.observer)
 			}
 		}
+		if gs.config.clustered() {
+			gs.electSoleVoters()
+		}
 	})
 }
 
 // dropUnclaimed drops the recovered groups that the catalog does not place here.
 func (gs *Groups) dropUnclaimed() {
 	for _, id := range slices.Sorted(maps.Keys(gs.recovery.unclaimed)) {
+		entry, current := gs.entryInLog(gs.recovery.unclaimed[id]), gs.catalog.ByGroup(id)
+		reused := entry != nil && current != nil && current.Created != entry.Created
+		if reused || entry != nil && !gs.catalog.Deleted(id, gs.config.Server) {
+			gs.setAside(entry)
+			continue
+		}
 		gs.dropLog(id)
 	}
 	gs.recovery.unclaimed = nil
@@ -195,12 +223,20 @@ func (gs *Groups) catalogChanged(effects *effect.List) {
 		case effect.GroupCreated, effect.GroupUpdated, effect.GroupPlaced, effect.GroupConverged, effect.GroupDeleted:
 			gs.streamChanged(f)
 		case effect.ServerRegistered:
+			gs.noteIfReturned(f.Server)
 			gs.ticker.wake(gs.catalogGroup, gs)
 		case effect.ServerRemoved:
 			gs.serverRemoved(f.Server)
 		}
 	}
 	gs.awaitCurrentCatalog()
+}
+
+// noteIfReturned ends the removal of this server, if it is the given one and the catalog has it as a member.
+func (gs *Groups) noteIfReturned(id ident.Server) {
+	if s := gs.catalog.Server(id); id == gs.config.Server && s != nil && !s.Removed {
+		gs.placement.NoteReturned()
+	}
 }
 
 func (gs *Groups) serverRemoved(id ident.Server) {
@@ -260,7 +296,8 @@ func (gs *Groups) capturesByCatalog(g *Group) bool {
 // by comparing it with the old catalog.
 func (gs *Groups) catalogReplaced(old *meta.Machine) {
 	for _, entry := range old.All() {
-		if g := gs.byID[entry.Group]; g != nil && gs.catalog.ByGroup(entry.Group) == nil {
+		g, now := gs.byID[entry.Group], gs.catalog.ByGroup(entry.Group)
+		if g != nil && (now == nil || now.Created != entry.Created) {
 			gs.observer.StreamChanging(g, nil)
 			gs.deleteStream(g)
 		}
@@ -279,6 +316,7 @@ func (gs *Groups) catalogReplaced(old *meta.Machine) {
 			gs.streamUpdated(g)
 		}
 	}
+	gs.noteIfReturned(gs.config.Server)
 	for _, id := range gs.catalog.Removed() {
 		if before := old.Server(id); before == nil || !before.Removed {
 			gs.serverRemoved(id)
@@ -294,6 +332,8 @@ func (gs *Groups) applyPlacement(g *Group, entry *meta.Stream) {
 	g.Entry = entry
 	mine, here := entry.On(gs.config.Server)
 	switch {
+	case g.Replica != nil && !here && gs.positions.surveying && gs.unsurpassed(g):
+		return // dropMovedAway follows, when it is known whether the data is needed
 	case g.Replica != nil && (!here || g.Replica.ID() != mine.ID):
 		gs.dropReplica(g)
 	case g.Replica == nil && g.Health.Stopped() && (here || gs.status.catalogCurrent):

@@ -45,6 +45,7 @@ type checkpointer struct {
 	laggardsAt int64    // logBytes at the last search for groups with old entries
 	sweeping   bool     // the timer of sweepIdle is set
 	blocks     blockQueues
+	erasures   erasures
 }
 
 // checkpointerState is the checkpointer's state for one group.
@@ -57,8 +58,10 @@ type checkpointerState struct {
 	active       bool  // in checkpointer.active
 	lastActive   int64 // monotonic time at which it last applied something
 	err          error // why the last checkpoint failed
+	overdue      bool  // see awaitsCheckpoint
 	last         struct{ Wall, Nanos int64 }
 	blocks       blockState
+	erasure      erasureState
 }
 
 // pendingCheckpoint is a checkpoint under way.
@@ -120,7 +123,10 @@ func (c *checkpointer) noteReplicaDropped(g *Group) {
 	c.noteCovered(g)
 	g.checkpointer.saving = false
 	g.checkpointer.blocks.rewrite = 0
+	g.checkpointer.overdue = false
+	g.checkpointer.erasure.round = 0 // its checkpoint goes with it
 	g.space = spaceState{}
+	c.noteEntriesSkipped()
 }
 
 // flushCheckpoints starts the checkpoints that are due.
@@ -155,6 +161,7 @@ func (c *checkpointer) save(g *Group, out *event.Outputs) {
 	c.noteCovered(g)
 	c.writeBlocks(g, out)
 	save := event.Checkpoint{Update: g.Replica.Checkpoints.Take()}
+	g.checkpointer.erasure.prepare(&save.Update)
 	if g.Index != nil {
 		addIndexSections(&save.Update, g.Index)
 		save.Blocks = g.Index.Blocks(nil)
@@ -182,10 +189,13 @@ func (c *checkpointer) saved(done *event.Completion) {
 		c.saveFailed(g, p.update, done.Err)
 		return
 	}
-	s.err = nil
+	s.err, s.overdue = nil, false
 	s.last.Wall = c.step.Wall
 	s.last.Nanos = c.step.Mono - p.began
 	g.Replica.Checkpoints.Saved()
+	if g.Index != nil {
+		g.Index.StateSaved()
+	}
 	c.repairs.Saved(g.ID, p.update.Whole, done.Unerased)
 	c.snapshots.Saved(g.ID)
 	c.scheduleRewrite(g)
@@ -194,7 +204,12 @@ func (c *checkpointer) saved(done *event.Completion) {
 	}
 	c.space.saved(g, deletedBlocks(p.update))
 	// Only now is it safe to drop the entries that the checkpoint covers.
-	c.journal.Append(wal.Write{Group: g.ID, Compact: p.update.Index})
+	index := p.update.Index
+	if mark := (wal.Write{Group: g.ID, Compact: index}); p.update.Rewrite {
+		c.journal.Persist(mark, func(event.Ticket) { c.checkpointRewritten(g, index) })
+	} else {
+		c.journal.Append(mark)
+	}
 }
 
 // saveFailed handles a failed checkpoint. The log keeps the entries, and the checkpoint is retried after more writes or when the group is
@@ -211,6 +226,8 @@ func (c *checkpointer) saveFailed(g *Group, update checkpoint.Update, err error)
 	s.err = err
 	s.forced = true
 	s.firstUnsaved = max(1, c.logBytes)
+	s.erasure.stale = s.erasure.stale || update.Rewrite
+	c.checkUnsaved(g)
 	c.snapshots.SaveFailed(g.ID, err)
 	c.repairs.Failed(g.ID, err) // the failure may reveal damage to earlier writes
 	c.noteActive(g)             // to try again after a while
@@ -223,6 +240,7 @@ func (c *checkpointer) noteApplied(g *Group, bytes int) {
 		return
 	}
 	c.logBytes += int64(bytes)
+	c.checkUnsaved(g)
 	c.noteActive(g)
 	if g.checkpointer.firstUnsaved == 0 {
 		g.checkpointer.firstUnsaved = c.logBytes
@@ -246,7 +264,8 @@ func (c *checkpointer) noteApplied(g *Group, bytes int) {
 	c.laggardsAt = c.logBytes
 }
 
-// releaseSegments frees a group's old log segments by appending its entries again, or by a checkpoint if they are many.
+// releaseSegments frees a group's old log segments by appending its entries again, or by a checkpoint if they are many. Where neither
+// works, the log reads them back itself (wal.Log.Reclaim).
 func (c *checkpointer) releaseSegments(g *Group) {
 	tail, ok := g.Replica.RewriteTail()
 	if !ok || g.checkpointer.saving || c.journal.Full() != nil || c.journal.Short() != nil {
@@ -284,10 +303,13 @@ func (g *Group) idleFor(s *step.Context) time.Duration {
 // sweepIdle handles the groups that have become idle.
 func (c *checkpointer) sweepIdle() {
 	c.sweeping = false
+	c.sweepErasures()
+
 	still := c.active[:0]
 	for _, g := range c.active {
 		running := c.groups.has(g) && g.Replica != nil
 		if running && g.idleFor(c.step) < idleTimeout {
+			c.compactIfWasteful(g)
 			still = append(still, g)
 			continue
 		}

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"time"
 
+	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/clock"
@@ -13,6 +14,10 @@ type clusterClock struct {
 	clock.Clock
 	started int64 // monotonic time of the server's start
 	warned  bool  // the log says that the local clock is wrong
+	// offset is the cluster time less the monotonic time, as of the last step; 0 before the first.
+	offset int64
+	// groupsAhead is set while a group that is led here may need its clock set back.
+	groupsAhead bool
 }
 
 // compareTimeout is how long a starting server waits for the clocks of a majority. After that one other clock suffices, because the catalog
@@ -58,8 +63,14 @@ func (gs *Groups) noteTime(g *Group, own bool) {
 	}
 	t := g.Replica.Machine().LastTime()
 	gs.clock.Logged(t)
+	if t == 0 && g.Stream != nil && g.Stream.Version().Has(rules.ClockCorrections) {
+		t = min(g.Stream.Created(), gs.step.Wall) // an unused stream notices a step back too
+	}
 	g.time.Raise(t, gs.step.Mono)
 	if own {
 		gs.observer.Committed(gs.Time(g) - t)
+	}
+	if gs.needsSetback(g) {
+		gs.clock.groupsAhead = true
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/rules"
+	"weir/node/event"
 	"weir/node/multiraft/internal/fetch"
 	"weir/node/multiraft/internal/placement"
 	"weir/node/multiraft/internal/repair"
@@ -65,6 +66,8 @@ type Config struct {
 	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then
 	// treated as damaged, not as new.
 	Hidden error
+	// Witnessed are the positions that the data directory has recorded; see event.SavePositions.
+	Witnessed map[ident.Group]event.Position
 
 	// Panicked, if not nil, is called when a state machine panics, before the stack unwinds.
 	Panicked func(fault *replica.Fault)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"weir/model/command"
+	"weir/model/rules"
 	"weir/node/internal/step"
 )
 
@@ -60,8 +61,12 @@ func (p *proposer) deadlinePassed(g *Group, at int64, schedules Observer) {
 	}
 	tick, times := command.Command{Kind: command.Tick}, 1
 	if g.Stream != nil {
-		kind := schedules.RunSchedules(g)
+		kind, lag := schedules.RunSchedules(g)
 		tick, times = g.Stream.Estimator().NextTick(kind, g.now(p.step))
+		if g.Stream.Version().Has(rules.TickHasHorizon) {
+			// Behind a slow sync the entry gets a much later time, by which deliveries may be due that have not been sent.
+			tick.Due = g.now(p.step) - int64(lag)
+		}
 	}
 	deadline := g.Replica.Machine().Deadline()
 	if s.ticksInFlight > 0 || deadline == 0 || deadline > g.now(p.step) {

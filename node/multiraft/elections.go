@@ -3,6 +3,8 @@ package multiraft
 import (
 	"slices"
 
+	"weir/model/meta"
+	"weir/node/multiraft/internal/diskwatch"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -19,11 +21,24 @@ const (
 
 // campaignIfPreferred starts the first election of a new group if this server is its preferred leader.
 func (t *ticker) campaignIfPreferred(g *Group, sink replica.Sink) {
-	if !t.config.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || g.Entry.Replicas[0].Server != t.config.Server {
+	if !t.config.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || t.preferredLeader(g.Entry.Replicas) != t.config.Server {
 		return
 	}
 	g.ticker.createdTick = max(t.ticks, 1)
 	t.campaignIfDue(g, sink)
+}
+
+// preferredLeader returns the first server of a new stream whose disk keeps up with the others.
+func (t *ticker) preferredLeader(replicas []meta.Replica) ident.Server {
+	for _, r := range replicas {
+		outpaces := func(other meta.Replica) bool {
+			return t.online(other.Server) && diskwatch.Lags(t.diskOf(r.Server), t.diskOf(other.Server))
+		}
+		if !slices.ContainsFunc(replicas, outpaces) {
+			return r.Server
+		}
+	}
+	return replicas[0].Server
 }
 
 // campaignIfDue starts an early election if one is due. The preferred leader of a new group keeps trying, because the others may learn of
@@ -69,7 +84,7 @@ func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
 		return
 	}
 	candidates := slices.DeleteFunc(slices.Clone(r.Members()), func(m replica.Member) bool {
-		return m.Learner || m.Server != t.config.Server && t.peers.Get(m.Server) == nil
+		return m.Learner || !t.online(m.Server) || t.diskOf(m.Server).LogStalled
 	})
 	if len(candidates) > 0 && candidates[turn%uint64(len(candidates))].ID == r.ID() && !t.status.leaving {
 		r.Campaign(sink)
@@ -85,4 +100,8 @@ func (t *ticker) contactLeader(g *Group, sink replica.Sink) {
 	if last := t.leaders.last(g.ID); last != 0 && last != t.config.Server {
 		g.Replica.AskLeader(last, sink)
 	}
+}
+
+func (t *ticker) online(server ident.Server) bool {
+	return server == t.config.Server || t.peers.Get(server) != nil
 }

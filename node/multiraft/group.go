@@ -41,6 +41,7 @@ type Group struct {
 	ticker       tickerState
 	usage        usageState
 	readiness    readinessState
+	history      historyState
 
 	status   *status // for the streams of a cluster, which wait for a current catalog; else nil
 	time     clock.LogTime

@@ -14,6 +14,7 @@
 //	leaderTable     which server leads each group
 //	usage           storage in use, per account and on this server
 //	readiness       in which groups the other servers can count on this one
+//	positions       how far the logs on other servers have got; history.go, detach.go and aside.go deal with old volumes
 //	commitDelay     messages that only announce a commit index
 //	backgroundWork  long work, one slice per step
 //
@@ -25,16 +26,21 @@
 //	snap       sending and receiving snapshots; snapshot.go installs them
 //	repair     finding and replacing damaged replicas
 //	fetch      disk reads of messages
+//	diskwatch  noticing a disk that has stalled, or is slower than the others
 //	quota      sums of storage; usage.go
 //	clock      cluster time
 package multiraft
 
 import (
+	"maps"
+	"time"
+
 	"weir/node/event"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/clock"
+	"weir/node/multiraft/internal/diskwatch"
 	"weir/node/multiraft/internal/fetch"
 	"weir/node/multiraft/internal/journal"
 	"weir/node/multiraft/internal/placement"
@@ -72,10 +78,12 @@ type Groups struct {
 	status    status
 	recovery  recovery
 	readiness readiness
+	positions positions
 	clock     clusterClock
 
 	checkpointer checkpointer
 	space        spaceKeeper
+	disk         diskState
 	ticker       ticker
 	leaders      leaderTable
 	usage        usage
@@ -93,12 +101,15 @@ type Groups struct {
 
 	submitted []event.Op // snapshot, scrub and archive operations, emitted after the step's checkpoints
 	drops     []event.Op // removals of the files of deleted groups, emitted last
+
+	asides []event.Aside // for the next append
 }
 
 // status is the phase of the server's life. The parts read it; only Groups changes it.
 type status struct {
 	catalogCurrent bool // the catalog has been up to date once since the start
 	wasMember      bool // and at that time it had not removed this server
+	clone          bool // the data directory is a copy of that of another running server
 	leaving        bool // leaderships are being transferred for a shutdown
 	stopping       bool // the final checkpoints are being written
 }
@@ -121,6 +132,11 @@ func New(config Config, deps Deps) *Groups {
 		commits:    commitDelay{step: deps.Step},
 		background: backgroundWork{config: config.Slices},
 	}
+	gs.positions = positions{
+		reports: map[ident.Server]*report{}, witnessed: map[ident.Group]event.Position{},
+		firstTerm: uint64(max(now.Wall, 0) / int64(time.Second)), // groups have fewer elections than one a second
+	}
+	maps.Copy(gs.positions.witnessed, config.Witnessed)
 	gs.connectParts(deps.Uplinks)
 	return gs
 }
@@ -129,6 +145,7 @@ func New(config Config, deps Deps) *Groups {
 func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	c := &gs.config
 	gs.journal = journal.New(gs.step, journalEnv{gs}, c.electionNanos())
+	gs.disk.Watch = diskwatch.New(gs.step)
 	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax)
 	gs.ahead = newReadAhead(c.CacheBytes)
 	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos(), CatalogID)
@@ -147,6 +164,7 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	gs.space = spaceKeeper{step: gs.step, groups: &gs.registry, journal: gs.journal, checkpointer: &gs.checkpointer, version: gs.Version}
 	gs.ticker = ticker{
 		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, placement: gs.placement,
+		diskOf: gs.DiskOf,
 	}
 }
 
@@ -156,18 +174,27 @@ func (gs *Groups) Open(observer Observer, recovered []event.Group) error {
 	for i := range recovered {
 		gs.recovery.unclaimed[recovered[i].ID] = &recovered[i]
 	}
+	gs.positions.surveying = gs.config.clustered() && len(recovered) > 0
 	if err := gs.openCatalog(); err != nil {
 		return err
+	}
+	if gs.mayBeUnused() { // it has no history to protect, and is about to give way
+		gs.positions.surveying = false
+		gs.electSoleVoters()
+	}
+	if own := gs.catalog.Server(gs.config.Server); own != nil {
+		gs.recovery.name = own.Name
 	}
 	gs.ticker.arm()
 	gs.armScrub()
 	return nil
 }
 
-// Ready reports whether all recovered groups are served. A clustered server is always ready, because other servers can serve its clients.
+// Ready reports whether all recovered groups are served. A clustered server is ready once it knows whether it is Unused, because
+// other servers can serve its clients.
 func (gs *Groups) Ready() bool {
 	if gs.config.clustered() {
-		return true
+		return !gs.mayBeUnused() || gs.Unused()
 	}
 	if !gs.status.catalogCurrent {
 		return false
@@ -203,7 +230,10 @@ func (gs *Groups) Shutdown() {
 			gs.checkpointer.schedule(g)
 		}
 	}
+	gs.checkpointer.sweepErasures()
 	gs.recordDigests()
+	gs.informWitnesses()
+	gs.saveWitnessed()
 }
 
 // Drained reports whether no caller is waiting for a command or a read.

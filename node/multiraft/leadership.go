@@ -3,6 +3,7 @@ package multiraft
 import (
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -21,6 +22,15 @@ func (gs *Groups) Leader(id ident.Group) ident.Server {
 // AnnouncedLeader is Leader for a server without a catalog. known reports whether any leader of the group has ever been announced.
 func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, known bool) {
 	return gs.leaders.leader(id, roleIn(gs.byID[id])), gs.leaders.knows(id)
+}
+
+// NewestTerm returns the term of a group's latest known leader, or that of the local replica if it is higher, or 0.
+func (gs *Groups) NewestTerm(id ident.Group) uint64 {
+	term := gs.leaders.term(id)
+	if g := gs.byID[id]; g != nil && g.Replica != nil {
+		term = max(term, g.Replica.Term())
+	}
+	return term
 }
 
 // LeaderSince returns the wall-clock time at which the group's leader was elected, or 0 if unknown.
@@ -69,12 +79,14 @@ func (gs *Groups) serve(g *Group) {
 	g.serving = true
 	g.ledSince = gs.step.Mono
 	gs.raiseStream(g) // ahead of all other commands
+	gs.setBackIfAhead(g)
 	if g.Account != nil && g.Entry != nil {
 		g.Account.Lead(g.ID, g.Entry.Name)
 	}
 	gs.leaders.note(g.ID, gs.config.Server, g.Replica.Term(), gs.step.Wall)
 	gs.announce(g)
 	gs.observer.Elected(g)
+	g.history.wentBack = false
 	if g.ID == CatalogID {
 		return
 	}
@@ -114,6 +126,7 @@ func (gs *Groups) resign(g *Group) {
 	g.raising = 0
 	gs.proposer.noteResigned(g)
 	gs.leaders.resigned(g.ID)
+	gs.announceResignation(g)
 	if g.ID != CatalogID {
 		gs.usage.update(g)
 	}
@@ -125,6 +138,16 @@ func (gs *Groups) announce(g *Group) {
 	payload := appendAnnouncement(nil, g.ID, g.Replica.Term())
 	for _, p := range gs.peers.All() {
 		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Lead, Payload: payload})
+	}
+}
+
+// announceResignation tells all servers that this one leads a group no more, so that they believe a successor with a lower term.
+func (gs *Groups) announceResignation(g *Group) {
+	payload := appendAnnouncement(nil, g.ID, resignedTerm)
+	for _, p := range gs.peers.All() {
+		if p.Version().Has(rules.LeadersResign) {
+			gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Lead, Payload: payload})
+		}
 	}
 }
 
@@ -155,6 +178,9 @@ func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun boo
 // transferLeadership starts a leadership transfer and reports whether it could.
 func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
 	g.ledSince = gs.step.Mono // back off in case it fails
+	if gs.CanPropose(g) {
+		gs.observer.Transferring(g)
+	}
 	if !g.Replica.Transfer(to, gs) {
 		return false
 	}
@@ -165,6 +191,7 @@ func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
 // Leave starts transferring all leaderships to other servers.
 func (gs *Groups) Leave() {
 	gs.status.leaving = true
+	gs.informWitnesses()
 	gs.placement.Introduce()
 	gs.handOverAll()
 }

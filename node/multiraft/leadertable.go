@@ -3,6 +3,7 @@ package multiraft
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"weir/node/internal/peers"
 	"weir/spec/ident"
@@ -14,8 +15,9 @@ const leadersMax = 1 << 20
 
 // leaderTable tracks which server leads each group.
 //
-// It learns from leaders' announcements and from the local replicas; the highest term wins. It never names an unreachable server, and names
-// this server only while it serves the group.
+// It learns from leaders' announcements and from the local replicas. It never names an unreachable server, and names this server only while
+// it serves the group. The highest term wins, but only as long as its server is connected and stands by it: terms fall when a group is
+// rescued, or continues from older disks.
 type leaderTable struct {
 	self    ident.Server
 	peers   *peers.Table
@@ -23,13 +25,25 @@ type leaderTable struct {
 	changed []ident.Group // since the last eachChanged
 }
 
-// leadership is the server that led a group last, in a term.
-type leadership struct {
+// claim says that a server leads a group in a term.
+type claim struct {
 	server ident.Server
 	term   uint64
 	since  int64 // unix nanoseconds, as noticed here
-	ended  bool
 }
+
+// leadership is the server that led a group last.
+type leadership struct {
+	claim
+	ended bool
+	// withdrawn is set once the server has said that it has resigned. It is still the best guess until another one is announced.
+	withdrawn bool
+	// outbid is a claim to a lower term that came later, or zero. It is not repeated, so it is kept in case this one ends.
+	outbid claim
+}
+
+// resignedTerm is the term by which an announcement says that its sender leads the group no more.
+const resignedTerm = 0
 
 // localRole is what the local replica of a group knows of its leader. It is zero without a replica.
 type localRole struct {
@@ -41,7 +55,7 @@ func newLeaderTable(self ident.Server, others *peers.Table) leaderTable {
 	return leaderTable{self: self, peers: others, known: map[ident.Group]*leadership{}}
 }
 
-// note records that a server leads a group in a term, at a time in unix nanoseconds. Older terms change nothing.
+// note records that a server leads a group in a term, at a time in unix nanoseconds.
 func (t *leaderTable) note(group ident.Group, server ident.Server, term uint64, now int64) {
 	l := t.known[group]
 	if l == nil {
@@ -51,13 +65,16 @@ func (t *leaderTable) note(group ident.Group, server ident.Server, term uint64, 
 		l = &leadership{}
 		t.known[group] = l
 	}
-	if term < l.term {
+
+	stands := !l.ended && !l.withdrawn && (l.server == t.self || t.peers.Get(l.server) != nil)
+	if term < l.term && stands {
+		l.outbid = claim{server: server, term: term, since: now}
 		return
 	}
 	if l.server != server || l.term != term {
-		*l = leadership{server: server, term: term, since: now}
+		*l = leadership{claim: claim{server: server, term: term, since: now}}
 	}
-	l.ended = false
+	l.ended, l.withdrawn = false, false
 	t.changed = append(t.changed, group)
 }
 
@@ -70,15 +87,38 @@ func (t *leaderTable) groupAppeared(group ident.Group) {
 
 // serverDown forgets a server as the leader of whatever it led.
 func (t *leaderTable) serverDown(server ident.Server) {
-	for _, l := range t.known { // order-free: each by itself
+	before := len(t.changed)
+	for group, l := range t.known { // order-free: the changes are sorted below
 		l.ended = l.ended || l.server == server
+		t.withdraw(group, server)
 	}
+	slices.Sort(t.changed[before:])
 }
 
 // resigned records that this server no longer leads a group.
 func (t *leaderTable) resigned(group ident.Group) {
 	if l := t.known[group]; l != nil && l.server == t.self {
 		l.ended = true
+	}
+	t.withdraw(group, t.self)
+}
+
+// withdraw ends the claim of a server to a group, in favour of one that it has outbid.
+func (t *leaderTable) withdraw(group ident.Group, server ident.Server) {
+	l := t.known[group]
+	if l == nil {
+		return
+	}
+	if l.outbid.server == server {
+		l.outbid = claim{}
+	}
+	if l.server != server {
+		return
+	}
+
+	l.withdrawn = true
+	if next := l.outbid; next.server != 0 {
+		t.note(group, next.server, next.term, next.since)
 	}
 }
 
@@ -87,6 +127,14 @@ func (t *leaderTable) forget(group ident.Group) { delete(t.known, group) }
 
 // knows reports whether a leader of the group has been noted, even if it no longer leads.
 func (t *leaderTable) knows(group ident.Group) bool { return t.known[group] != nil }
+
+// term returns the term of the most recent leader of a group, or 0.
+func (t *leaderTable) term(group ident.Group) uint64 {
+	if l := t.known[group]; l != nil {
+		return l.term
+	}
+	return 0
+}
 
 // last returns the most recent leader of a group that is not known to have resigned, or 0. It may be unreachable.
 func (t *leaderTable) last(group ident.Group) ident.Server {
@@ -145,7 +193,11 @@ func (t *leaderTable) receive(from ident.Server, payload []byte, now int64) erro
 			return fmt.Errorf("%w: groups that are led", peerwire.ErrMalformed)
 		}
 		payload = payload[n+m:]
-		t.note(ident.Group(group), from, term, now)
+		if term == resignedTerm {
+			t.withdraw(ident.Group(group), from)
+		} else {
+			t.note(ident.Group(group), from, term, now)
+		}
 	}
 	return nil
 }

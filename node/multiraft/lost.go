@@ -16,10 +16,18 @@ import (
 // Lost reports whether a stream's only replica was on a server that is gone for good. Only the server that was to take the stream over
 // knows for sure; on others the result may be true while the last step of a move waits for an election.
 func (gs *Groups) Lost(g *Group) bool {
-	if g.Entry == nil || !gs.catalog.Stranded(g.Entry) || gs.Leader(g.ID) != 0 {
+	return gs.OutOfReach(g) && (gs.catalog.Stranded(g.Entry) || gs.predatesPlacement(g))
+}
+
+// OutOfReach is like Lost, but also holds if the server was only removed, and may yet return to hand the stream over.
+func (gs *Groups) OutOfReach(g *Group) bool {
+	if gs.predatesPlacement(g) {
+		return !g.Replica.Votes()
+	}
+	if g.Entry == nil || len(g.Entry.Former) == 0 || len(g.Entry.Replicas) != 1 || gs.Leader(g.ID) != 0 {
 		return false
 	}
-	if slices.ContainsFunc(g.Entry.Former, func(r meta.Replica) bool { return gs.Online(r.Server) }) {
+	if slices.ContainsFunc(g.Entry.Former, func(r meta.Replica) bool { return gs.Online(r.Server) || !gs.catalog.Server(r.Server).Removed }) {
 		return false
 	}
 	if gs.placedHere(g.Entry) {
@@ -28,16 +36,24 @@ func (gs *Groups) Lost(g *Group) bool {
 	return true
 }
 
-// CheckLost returns the error for requests to a lost stream, or nil.
+// CheckLost returns the error for requests to a stream that is OutOfReach, or nil.
 func (gs *Groups) CheckLost(g *Group) *jsapi.Error {
-	if !gs.Lost(g) {
+	if !gs.OutOfReach(g) {
 		return nil
 	}
 	return jsapi.CodeStreamOfflineReason.With(gs.DescribeLoss(g))
 }
 
-// DescribeLoss says of a lost stream what happened and what to do.
+// DescribeLoss says of a stream that is OutOfReach what happened and what to do.
 func (gs *Groups) DescribeLoss(g *Group) string {
+	if gs.predatesPlacement(g) {
+		return fmt.Sprintf("its only replica moved to server %q, whose data directory has gone back to a time before that; bring back the "+
+			"newer directory, or delete the stream", gs.config.Name)
+	}
+	if !gs.catalog.Stranded(g.Entry) {
+		return fmt.Sprintf("its only replica is on server %q, which was removed; start that server to let it hand the stream over, "+
+			"or delete the stream", gs.catalog.Server(g.Entry.Former[0].Server).Name)
+	}
 	return fmt.Sprintf("its only replica was lost with the data directory of server %q; create or update the stream to begin it anew, "+
 		"without messages and consumers, or delete it", gs.catalog.Server(g.Entry.Former[0].Server).Name)
 }

@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"time"
+
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/meta"
@@ -23,6 +25,8 @@ type Observer interface {
 	// Elected is called when this server starts leading a group. For a stream, StreamServed follows once it can be served.
 	Elected(g *Group)
 	StreamServed(g *Group)
+	// Transferring is called before this server passes the leadership of a group on. The successor gets what the observer proposes.
+	Transferring(g *Group)
 	// LeadershipLost is called when this server stops leading the group. stalled means that there is no quorum.
 	LeadershipLost(g *Group, stalled bool)
 
@@ -48,7 +52,8 @@ type Observer interface {
 	// NextSchedule returns the stream time at which its next message schedule is due, or 0.
 	NextSchedule(g *Group) int64
 	// RunSchedules proposes the schedules and dead letters that are due, and returns the command that runs the other timers.
-	RunSchedules(g *Group) command.Kind
+	// Those of consumers are to stay behind the present by lag.
+	RunSchedules(g *Group) (tick command.Kind, lag time.Duration)
 	// QueryQuorum asks the stream's leader whether it is in contact with a majority. done gets false on timeout.
 	QueryQuorum(g *Group, done func(confirmed bool))
 }

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"weir/model/command"
 	"weir/model/meta"
+	"weir/node/multiraft/internal/diskwatch"
 	"weir/node/multiraft/internal/placement"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -18,15 +19,28 @@ func (gs *Groups) Bootstrapped(g *Group) bool {
 // Awaited says what a clustered server without a catalog is waiting for, and is "" otherwise.
 func (gs *Groups) Awaited() string { return gs.placement.Awaited() }
 
-// Split explains that this server has another catalog than most of those that it meets, and is "" otherwise.
-func (gs *Groups) Split() string { return gs.placement.Split() }
+// CatalogID returns the identity of the cluster, or 0 as long as this server has no replica of the catalog.
+func (gs *Groups) CatalogID() ident.Server { return gs.placement.Founder() }
+
+// Unclaimed returns the number of recovered streams that the catalog has not named yet.
+func (gs *Groups) Unclaimed() int { return len(gs.recovery.unclaimed) }
+
+// Unused reports whether a server that expects others has the catalog of a start without a cluster, and no stream.
+func (gs *Groups) Unused() bool { return gs.mayBeUnused() && gs.catalogGroup.Leads() }
+
+// mayBeUnused is Unused by the part of the catalog's log that is applied so far.
+func (gs *Groups) mayBeUnused() bool {
+	return gs.config.Expected > 1 && gs.placement.NeverClustered() && len(gs.catalog.All())+gs.Unclaimed() == 0
+}
 
 // View returns the servers that this one reaches, and its rules of placement.
 func (gs *Groups) View() meta.View { return gs.placement.View() }
 
 // Obsolete reports whether this server has started on a data directory that its cluster has removed and needs no more. It can then join
 // as a new server. One that is removed while it runs stays out, as the operator is about to stop it.
-func (gs *Groups) Obsolete() bool { return gs.placement.Released() && !gs.status.wasMember }
+func (gs *Groups) Obsolete() bool {
+	return gs.status.clone || gs.placement.Released() && !gs.status.wasMember
+}
 
 // Removed reports whether this server was removed from its cluster.
 func (gs *Groups) Removed() bool { return gs.placement.Removed() }
@@ -48,7 +62,9 @@ type placementEnv struct{ *Groups }
 
 func (e placementEnv) Hello() peerwire.Hello { return e.hello() }
 
-func (e placementEnv) Unclaimed() int { return len(e.recovery.unclaimed) }
+func (e placementEnv) DiskLags(server, other ident.Server) bool {
+	return diskwatch.Lags(e.DiskOf(server), e.DiskOf(other))
+}
 
 func (e placementEnv) Start(initial *placement.InitialState) error {
 	return e.startCatalog(initial, nil)

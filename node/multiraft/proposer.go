@@ -33,6 +33,7 @@ type proposer struct {
 type proposerState struct {
 	dirty         bool  // in proposer.dirty
 	lazy          bool  // a timer is set for lazy proposals
+	lazyUntil     int64 // time at which those in the open batch have waited long enough
 	delayedUntil  int64 // time of the timer that ends a group commit delay; 0: none
 	deadlineAt    int64 // time of the timer for the state machine's deadline; 0: none
 	ticksInFlight int   // about the number of Ticks that are proposed and not yet applied
@@ -71,7 +72,7 @@ func (p *proposer) CheckPublishable(g *Group) *jsapi.Error {
 	if err := p.CheckWritable(g); err != nil {
 		return err
 	}
-	if p.journal.Short() != nil {
+	if p.journal.Short() != nil || g.awaitsCheckpoint() {
 		return jsapi.CodeInsufficientResources.Err()
 	}
 	return nil
@@ -88,6 +89,12 @@ func (p *proposer) Publish(g *Group, m *replica.Published) {
 func (p *proposer) Propose(g *Group, c *command.Command, done func(*effect.Effect)) {
 	divideAck(g, c)
 	g.Replica.Proposals.Propose(c, done)
+	p.markDirty(g)
+}
+
+// ProposeInBackground is Propose for a command that the reads of clients do not wait for.
+func (p *proposer) ProposeInBackground(g *Group, c *command.Command, done func(*effect.Effect)) {
+	g.Replica.Proposals.ProposeInBackground(c, done)
 	p.markDirty(g)
 }
 
@@ -110,6 +117,9 @@ func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, 
 		p.markDirty(g)
 		return
 	}
+	if !g.Replica.Dirty() {
+		g.proposer.lazyUntil = p.step.Mono + int64(lazyDelay)
+	}
 	g.Replica.Proposals.Propose(c, nil)
 	if s := &g.proposer; !s.dirty && !s.lazy {
 		s.lazy = true
@@ -119,13 +129,17 @@ func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, 
 
 // endLazyDelay proposes the lazy commands that nothing has taken along.
 func (p *proposer) endLazyDelay(g *Group) {
+	if until := g.proposer.lazyUntil; until > p.step.Mono { // the timer was set for earlier commands, which have left
+		p.step.Timers.Set(until, step.TimerLazy, uint64(g.ID))
+		return
+	}
 	g.proposer.lazy = false
 	p.markDirty(g)
 }
 
 // ProposeFor proposes a command that stores size bytes of messages. The PubAck goes to reply.
-func (p *proposer) ProposeFor(g *Group, c *command.Command, reply []byte, size uint64) {
-	g.Replica.Proposals.ProposeFor(c, reply, size)
+func (p *proposer) ProposeFor(g *Group, client uint64, c *command.Command, reply []byte, size uint64) {
+	g.Replica.Proposals.ProposeFor(client, c, reply, size)
 	p.usage.update(g)
 	p.markDirty(g)
 }
@@ -158,7 +172,7 @@ func (p *proposer) ReadBarrier(g *Group, then func(ok bool)) {
 
 // ClientReadBarrier is ReadBarrier for clients. On a full disk, a sole replica answers from its applied state: the blocked entries are
 // unacknowledged and may stay blocked for long.
-func (p *proposer) ClientReadBarrier(g *Group, then func(ok bool)) {
+func (p *proposer) ClientReadBarrier(g *Group, scope replica.Scope, then func(ok bool)) {
 	if p.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1 {
 		then(true)
 		return
@@ -166,7 +180,10 @@ func (p *proposer) ClientReadBarrier(g *Group, then func(ok bool)) {
 	if g.Replica.Reads.Full() {
 		g.Reached(p.step, limits.PendingReads)
 	}
-	p.ReadBarrier(g, then)
+	g.Replica.Reads.ReadIn(scope, then)
+	if g.Replica.Reads.Pending() {
+		p.markIfDirty(g)
+	}
 }
 
 // CatalogReadBarrier is ReadBarrier for the catalog. It fails if this server has no replica of it.

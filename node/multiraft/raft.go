@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -21,7 +22,8 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 		*beats = raftwire.AppendBeat(*beats, &b)
 		return
 	}
-	if gs.peers.Get(to.Server) == nil {
+	p := gs.peers.Get(to.Server)
+	if p == nil {
 		r.Unreachable(to.ID)
 		if m.GetType() == pb.MsgSnap {
 			r.SnapshotDone(to.ID, false)
@@ -30,6 +32,9 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	}
 	if m.GetType() == pb.MsgSnap {
 		gs.snapshots.Offer(r.Group(), to.Server, to.ID)
+	}
+	if r.TrimProbe(m, p.Queued() > peers.WindowBytes) {
+		p.DiscardRaft(r.Group()) // the appends that still wait follow a gap
 	}
 	// Every server answers from its own catalog, so a commit there is announced at once.
 	if r.Group() == CatalogID || !gs.commits.hold(r, to, m) {
@@ -53,7 +58,7 @@ func (gs *Groups) sendDelayed(d *delayedCommit) {
 // receiveMessage handles a Raft message from another server.
 func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.withReplica(f.Group)
-	if g == nil || gs.snapshots.Holds(g.ID) {
+	if g == nil || gs.snapshots.Holds(g.ID) || gs.suspended(g) {
 		return nil // a group that this server does not have, or not yet
 	}
 	m, err := raftwire.ParseMessage(f.Payload)
@@ -66,7 +71,16 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	if m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.space.canFollow(g, m.Entries) {
 		return nil // the disk is full; Raft resends
 	}
+	if gs.outrunsDisk(g, m) {
+		g.readiness.confirmed = false // Raft cannot tell how much it has missed
+		return nil
+	}
 	needsSnapshot := g.Replica.Receive(p.ID, m, gs)
+	if needsSnapshot && gs.leftBehind(g) && m.GetTerm() >= gs.resumed(g).Term {
+		g.Replica.Fail(fmt.Errorf("%w: they have gone on from entry %d", replica.ErrLogDiverged, gs.resumed(g).After))
+		gs.fenceIfLogLost(g)
+		return nil
+	}
 	if needsSnapshot {
 		g.readiness.confirmed = false
 		gs.snapshots.Offered(g.ID, p.ID, m)
@@ -89,7 +103,7 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 			return err
 		}
 		g := gs.withReplica(b.Group)
-		if g == nil || gs.snapshots.Holds(g.ID) || b.To != g.Replica.ID() {
+		if g == nil || gs.snapshots.Holds(g.ID) || gs.suspended(g) || b.To != g.Replica.ID() {
 			continue
 		}
 		g.Replica.ReceiveBeat(p.ID, &b, gs)
@@ -120,6 +134,14 @@ func (gs *Groups) Role(r *replica.Replica) {
 	g := gs.ownerOf(r)
 	if g == nil {
 		return
+	}
+	gs.noteResumed(g)
+	g.history.hadLeader = g.history.hadLeader || r.Leader() != 0
+	if !r.IsLeader() && g.serving {
+		// The appends of the past term would hold up this replica's votes and responses.
+		for _, p := range gs.peers.All() {
+			p.DiscardRaft(g.ID)
+		}
 	}
 	if !r.IsLeader() {
 		gs.resign(g)

@@ -75,7 +75,7 @@ const FirstElectionTimeout = 5 * time.Second
 
 // isNew reports whether a stream has just been created, while this server was following the catalog.
 func (gs *Groups) isNew(g *Group) bool {
-	return g.Entry != nil && gs.status.catalogCurrent && time.Duration(gs.step.Wall-g.Entry.Created) < FirstElectionTimeout
+	return g.Entry != nil && gs.status.catalogCurrent && time.Duration(gs.step.Wall-g.Entry.Created).Abs() < FirstElectionTimeout
 }
 
 const (
@@ -90,6 +90,7 @@ const (
 type readiness struct {
 	ready    bool // apart from impaired
 	impaired []ident.Group
+	disk     peerwire.Disk
 	stale    bool     // a handshake may have carried an earlier state
 	stopped  []*Group // streams whose replica was stopped here; some may have been replaced since
 }
@@ -97,6 +98,7 @@ type readiness struct {
 func (r *readiness) fillHello(h *peerwire.Hello) {
 	h.Unready = !r.ready
 	h.Impaired = r.impaired
+	h.Disk = r.disk
 }
 
 // announceReadiness tells the other servers if this one's readiness has changed. Only groups that are awake or stopped can be impaired, so
@@ -112,16 +114,19 @@ func (gs *Groups) announceReadiness() {
 		}
 	}
 	failed, full, _ := gs.LogErrors()
-	ready := gs.status.catalogCurrent && gs.hasCatalog() && failed == nil && full == nil && len(impaired) <= impairedMax
+	disk := gs.disk.State()
+	writable := failed == nil && full == nil && !disk.Stalled()
+	ready := gs.status.catalogCurrent && gs.hasCatalog() && writable && len(impaired) <= impairedMax
 	if !ready {
 		impaired = nil
 	}
 	slices.Sort(impaired)
 	r := &gs.readiness
-	if !r.stale && ready == r.ready && slices.Equal(impaired, r.impaired) {
+	if !r.stale && ready == r.ready && disk == r.disk && slices.Equal(impaired, r.impaired) {
 		return
 	}
 	r.ready = ready
+	r.disk = disk
 	r.impaired = impaired
 	r.stale = false
 	gs.placement.Introduce()

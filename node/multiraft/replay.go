@@ -59,7 +59,9 @@ func (gs *Groups) verifyReplay(g *Group, r *replica.Replica) {
 		return
 	}
 	want := g.atStop
-	if r.Machine().Digest() == want.Digest {
+	// Under the old rule the process that stopped may have queued a longer sweep. Both remove the same messages.
+	incomparable := g.Stream != nil && g.Stream.SweepsDependOnLoading()
+	if r.Machine().Digest() == want.Digest || incomparable {
 		g.atStop = event.StateDigest{}
 		return
 	}

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"testing"
+	"time"
 
 	"weir/model/command"
 	"weir/model/effect"
@@ -105,20 +106,21 @@ func (s *server) Effect(_ *Group, batch *replica.Batch, f *effect.Effect) {
 	}
 }
 
-func (s *server) Release(*Group)                         {}
-func (s *server) NextSchedule(*Group) int64              { return 0 }
-func (s *server) RunSchedules(*Group) command.Kind       { return command.Tick }
-func (s *server) Committed(int64)                        {}
-func (s *server) Applied(*Group, bool, bool)             {}
-func (s *server) ProposalDropped(*Group, *replica.Batch) {}
-func (s *server) Elected(*Group)                         {}
-func (s *server) StreamLost(*Group)                      {}
-func (s *server) StreamServed(*Group)                    {}
-func (s *server) LeadershipLost(*Group, bool)            {}
-func (s *server) StreamChanging(*Group, *meta.Stream)    {}
-func (s *server) StreamCreated(*meta.Stream)             {}
-func (s *server) ReplicaDropped(*Group)                  {}
-func (s *server) ProposingConfig(*Group)                 {}
-func (s *server) StreamDeleting(*Group)                  {}
-func (s *server) StreamDeleted(*Group, []*replica.Batch) {}
-func (s *server) ServerRemoved(*meta.Server)             {}
+func (s *server) Release(*Group)                                    {}
+func (s *server) NextSchedule(*Group) int64                         { return 0 }
+func (s *server) RunSchedules(*Group) (command.Kind, time.Duration) { return command.Tick, 0 }
+func (s *server) Committed(int64)                                   {}
+func (s *server) Applied(*Group, bool, bool)                        {}
+func (s *server) ProposalDropped(*Group, *replica.Batch)            {}
+func (s *server) Elected(*Group)                                    {}
+func (s *server) StreamLost(*Group)                                 {}
+func (s *server) StreamServed(*Group)                               {}
+func (s *server) LeadershipLost(*Group, bool)                       {}
+func (s *server) StreamChanging(*Group, *meta.Stream)               {}
+func (s *server) StreamCreated(*meta.Stream)                        {}
+func (s *server) ReplicaDropped(*Group)                             {}
+func (s *server) Transferring(*Group)                               {}
+func (s *server) ProposingConfig(*Group)                            {}
+func (s *server) StreamDeleting(*Group)                             {}
+func (s *server) StreamDeleted(*Group, []*replica.Batch)            {}
+func (s *server) ServerRemoved(*meta.Server)                        {}

@@ -47,25 +47,36 @@ func (gs *Groups) installSnapshot(g *Group, s *snap.Snapshot) {
 	loaded := s.Loaded.(*snapshotLoader)
 	gs.checkpointer.forgetIndex(g)
 	gs.checkpointer.noteCovered(g)
-	g.checkpointer.err = nil // the snapshot is a checkpoint
+	g.checkpointer.err, g.checkpointer.overdue = nil, false // the snapshot is a checkpoint
 	g.space = spaceState{}
 	installation := &replica.Installation{Machine: loaded.machine, Mark: loaded.mark, Members: loaded.members, Server: s.From, Message: s.Offer}
 	if g == gs.catalogGroup {
 		gs.installCatalog(installation, s.Repair)
 	} else {
+		if g.Stream.Applied() > 0 {
+			gs.checkpointer.noteEntriesSkipped()
+		}
 		g.Stream = loaded.machine.(*stream.Machine)
 		g.Index = loaded.index
 		gs.switchReplica(g, installation, s.Repair)
 		gs.resumeIndex(g)
 		gs.capture(g)
 	}
-	gs.noteTime(g, false)
+	gs.restartTime(g)
 }
 
 // installCatalog switches the catalog to a snapshot, and starts and stops streams accordingly.
 func (gs *Groups) installCatalog(installation *replica.Installation, forRepair bool) {
 	old := gs.catalog
-	gs.catalog = installation.Machine.(*meta.Machine)
+	next := installation.Machine.(*meta.Machine)
+	if own := next.Server(gs.config.Server); gs.recovery.detached || own != nil && own.MayReturn() && !gs.status.catalogCurrent {
+		gs.detach(old)
+		gs.switchReplica(gs.catalogGroup, installation, forRepair)
+		gs.followCatalog()
+		return
+	}
+
+	gs.catalog = next
 	gs.recovery.installing = true
 	accepted := gs.switchReplica(gs.catalogGroup, installation, forRepair)
 	gs.recovery.installing = false
@@ -104,6 +115,11 @@ func (e snapEnv) Name(id ident.Group) string {
 }
 
 func (e snapEnv) Online(server ident.Server) bool { return e.peers.Get(server) != nil }
+
+func (e snapEnv) Congested(server ident.Server) bool {
+	p := e.peers.Get(server)
+	return p != nil && p.Congested(e.step.Mono)
+}
 
 func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }
 

@@ -82,7 +82,7 @@ func (k *spaceKeeper) canFollow(g *Group, entries []*pb.Entry) bool {
 	case g.ID == CatalogID:
 		return true
 	case k.journal.Short() == nil:
-		return !k.lags(2) // a leader with the same disk waits earlier
+		return !g.awaitsCheckpoint() && !k.lags(2) // a leader with the same disk waits earlier
 	}
 	bytes := 0
 	for _, e := range entries {

@@ -76,7 +76,11 @@ func (gs *Groups) startLocalReplica(g *Group) {
 		return
 	}
 	delete(gs.recovery.unclaimed, g.ID)
-	if gs.volatile(g.Entry) {
+	if gs.setAsideIfOther(g.Entry, found) {
+		found = nil
+	}
+	if gs.volatile(g.Entry) && found != nil {
+		gs.dropLog(g.ID) // of its time in a cluster, in which the old messages would otherwise come back
 		found = nil
 	}
 	err := gs.startStream(g, found)
@@ -136,6 +140,7 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 		return err
 	}
 	gs.resumeIndex(g)
+	gs.checkpointer.resumeErasures(g, found)
 	if found != nil && found.Unremoved {
 		gs.checkpointer.force(g)
 	}
@@ -160,9 +165,16 @@ func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
 }
 
 // volatile reports whether a stream lives in memory only. In a cluster its log and its messages are kept on the disk: a
-// replica that forgot what it acknowledged must not vote.
+// replica that forgot what it acknowledged must not vote. A stream that began with other members keeps its log on a single server
+// too, because only the log makes this replica its voter.
 func (gs *Groups) volatile(entry *meta.Stream) bool {
-	return entry.Config.Storage == jsapi.MemoryStorage && !gs.config.clustered()
+	if entry.Config.Storage != jsapi.MemoryStorage || gs.config.clustered() || gs.recovery.setAside {
+		return false
+	}
+
+	first := initialMembers(entry, gs.config.Server)
+	mine, placed := entry.On(gs.config.Server)
+	return len(first) == 1 && (!placed || first[0].ID == mine.ID)
 }
 
 // capture subscribes the stream to its subjects on this server, even if it has no replica here. A stream that is being restored, or whose
@@ -219,7 +231,7 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 		if err != nil {
 			return err
 		}
-		if members != nil {
+		if members != nil && !gs.recovery.setAside {
 			config.Members = members
 		}
 		config.Snapshot = mark
@@ -234,10 +246,10 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	}
 	g.Replica = r
 	g.readiness = gs.initialReadiness(g, s.found != nil)
-	gs.noteTime(g, false)
+	gs.restartTime(g)
 	gs.replicaStarted(g)
 	gs.leaders.groupAppeared(g.ID)
-	if g.ID == CatalogID && s.mark.Index == 0 {
+	if g.ID == CatalogID && s.mark.Index == 0 && !gs.recovery.detached {
 		// These are the streams of the checkpoint; the others come as the log is applied.
 		for _, entry := range gs.catalog.All() {
 			gs.openStream(entry)
@@ -266,6 +278,9 @@ func (gs *Groups) replicaConfig(g *Group, s *replicaStart) replica.Config {
 		Panicked:       func(fault *replica.Fault) { gs.machinePanicked(g, fault) },
 	}
 	config.HasRoom = gs.space.hasRoom
+	if gs.config.clustered() {
+		config.History = groupHistory{gs, g}
+	}
 	gs.limitApplying(g, &config)
 	if pin := gs.config.Pin; pin != nil {
 		config.Pin = func(term uint64, role replica.Role) int { return pin(g.ID, term, uint8(role)) }

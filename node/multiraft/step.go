@@ -27,7 +27,7 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Ping:
 		gs.peers.Send(p.ID, &peerwire.Frame{Kind: peerwire.Pong, Token: f.Token, Clock: uint64(gs.step.Now().Wall)})
 	case peerwire.Pong:
-		p.RTTNanos = gs.step.Mono - int64(f.Token)
+		gs.peers.Pong(p, f, gs.step.Mono)
 		gs.clock.Heard(p.ID, int64(f.Token), gs.step.Mono, int64(f.Clock))
 	case peerwire.Lead:
 		return gs.leaders.receive(p.ID, f.Payload, gs.step.Wall)
@@ -44,8 +44,10 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		}
 	case peerwire.Digest:
 		gs.repairs.ReceiveDigest(f.Group, p.ID, f.Index, f.Digest)
+	case peerwire.Positions:
+		return gs.receivePositions(p, f)
 	case peerwire.Use:
-		return gs.usage.receive(f.Payload)
+		return gs.usage.receive(p.ID, &gs.leaders, f.Payload)
 	default:
 		return fmt.Errorf("%w: kind %d does not belong here", peerwire.ErrMalformed, f.Kind)
 	}
@@ -57,8 +59,11 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 	switch c.Kind {
 	case event.Persist:
 		gs.journal.Persisted(c)
+		gs.saveIfUnreadable(c.Unreclaimed)
 	case event.Probe:
 		gs.journal.Probed(c)
+		gs.saveIfUnreadable(c.Unreclaimed)
+		gs.saveIfUnreadable(c.Unerased)
 	case event.Hollow:
 		gs.space.hollowed(c)
 	case event.RaiseFormat:
@@ -67,6 +72,7 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 		gs.fetched(c)
 	case event.Save:
 		gs.checkpointer.saved(c)
+		gs.leaveIfUnsaved(c.Group)
 	case event.Rewrite:
 		gs.checkpointer.rewritten(c)
 	case event.Scrub:
@@ -77,6 +83,8 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 		if c.Err != nil {
 			gs.step.Log(event.Warn, "The next start cannot verify its replay of the log: "+c.Err.Error())
 		}
+	case event.SavePositions:
+		gs.positions.saved(c.Err)
 	case event.Drop:
 		gs.journal.NoteFreed()
 		if c.Err != nil {
@@ -127,9 +135,11 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 func (gs *Groups) tick() {
 	gs.ticker.tickPeers(gs)
 	gs.clock.logChange(gs.step)
+	gs.tickPositions()
 	gs.ticker.tickGroups(gs, func(g *Group) {
 		gs.confirmCurrent(g)
 		gs.reportIfLost(g)
+		gs.continueAlone(g)
 	})
 	gs.placement.Tick()
 	if gs.status.leaving {
@@ -142,6 +152,7 @@ func (gs *Groups) tick() {
 	gs.usage.broadcast(gs.ticker.ticks)
 	if gs.ticker.ticks%readinessTicks == 0 {
 		gs.announceReadiness()
+		gs.sampleDisk()
 	}
 	gs.ticker.arm()
 }
@@ -150,6 +161,7 @@ func (gs *Groups) tick() {
 func (gs *Groups) ServerUp(id ident.Server) {
 	gs.upgrade.ServerUp(gs.peers.Get(id))
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
+	gs.reportPositions(gs.peers.Get(id))
 	gs.announceAll(id)
 	gs.repairs.ServerUp(id)
 	gs.readiness.stale = true
@@ -160,6 +172,7 @@ func (gs *Groups) ServerUp(id ident.Server) {
 // ServerDown handles the end of a session. The groups led by that server start an election.
 func (gs *Groups) ServerDown(id ident.Server) {
 	gs.clock.Forget(id)
+	delete(gs.positions.reports, id)
 	gs.leaders.serverDown(id)
 	gs.snapshots.Lost(id)
 	for _, g := range gs.running {
@@ -190,10 +203,12 @@ func (gs *Groups) Resume() {
 	gs.repairs.FenceCondemned()
 	gs.fetches.AnswerMissing()
 	gs.upgrade.Advance()
+	gs.checkDisk()
 }
 
 // ProposeAll proposes the commands collected in this step and reports whether there were any.
 func (gs *Groups) ProposeAll() bool {
+	gs.informWitnessesIfDue()
 	proposed := gs.proposer.flush(gs)
 	if proposed {
 		gs.snapshots.Busy()
@@ -209,7 +224,7 @@ func (gs *Groups) Submit(op event.Op) { gs.submitted = append(gs.submitted, op) 
 
 // submitWithTicket is Submit for an operation that has no ticket yet. It returns 0 for one that does not complete.
 func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
-	if op.Kind != event.Unpin && op.Kind != event.Unstage {
+	if op.Kind.Completes() {
 		op.Ticket = gs.journal.Ticket()
 	}
 	gs.Submit(op)
@@ -220,6 +235,7 @@ func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
 func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.upgrade.Flush(out)
 	gs.journal.Flush(out, gs.status.stopping)
+	gs.flushAsides(out)
 	gs.checkpointer.flushBlocks(out)
 	out.Storage, again = gs.fetches.Flush(out.Storage)
 	gs.flushReadAhead(out)
@@ -246,7 +262,8 @@ func (gs *Groups) Deadline() int64 {
 	if gs.leaders.hasChanges() || gs.applyBudget.Behind() {
 		return gs.step.Mono
 	}
-	return step.Earliest(gs.snapshots.Deadline(), gs.journal.Deadline(), gs.background.deadline(gs.step.Mono), gs.upgrade.Deadline())
+	return step.Earliest(gs.snapshots.Deadline(), gs.journal.Deadline(), gs.background.deadline(gs.step.Mono), gs.upgrade.Deadline(),
+		gs.disk.Deadline())
 }
 
 // Asleep returns a group that is not ticked although it is not quiescent, and would therefore never make progress. The simulator checks

@@ -11,6 +11,7 @@ import (
 
 // dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (gs *Groups) dropReplica(g *Group) {
+	keep := gs.irreplaceable(g)
 	gs.resign(g)
 	gs.retireReplica(g)
 	g.Replica = nil
@@ -20,11 +21,12 @@ func (gs *Groups) dropReplica(g *Group) {
 	gs.usage.update(g)
 	gs.observer.ReplicaDropped(g)
 	gs.checkpointer.noteReplicaDropped(g)
-	gs.deleteData(g.ID)
+	gs.deleteData(g, keep)
 }
 
 // deleteStream removes a stream whose deletion is committed.
 func (gs *Groups) deleteStream(g *Group) {
+	keep := gs.irreplaceable(g)
 	gs.leaders.forget(g.ID)
 	gs.observer.StreamDeleting(g)
 	g.serving = false
@@ -36,7 +38,7 @@ func (gs *Groups) deleteStream(g *Group) {
 		return // it has no files here
 	}
 	waiting := gs.retireReplica(g)
-	gs.deleteData(g.ID)
+	gs.deleteData(g, keep)
 	gs.observer.StreamDeleted(g, waiting)
 }
 
@@ -52,9 +54,13 @@ func (gs *Groups) retireReplica(g *Group) []*replica.Batch {
 	return waiting
 }
 
-// deleteData is dropLog for a replica that a committed catalog entry has ended. Its disk space is freed at once.
-func (gs *Groups) deleteData(id ident.Group) {
-	gs.dropLog(id)
+// deleteData is dropLog for a replica that a committed catalog entry has ended. Its disk space is freed at once, unless keep is set.
+func (gs *Groups) deleteData(g *Group, keep bool) {
+	if keep {
+		gs.setAside(g.Entry)
+		return
+	}
+	gs.dropLog(g.ID)
 	gs.drops[len(gs.drops)-1].Reap = true
 }
 

@@ -9,6 +9,7 @@ import (
 	"weir/node/multiraft/internal/placement"
 	"weir/node/replica"
 	"weir/spec/ident"
+	"weir/transport/peerwire"
 )
 
 // quiesceAfterTicks is the idle time after which a group quiesces. It then costs neither ticks nor messages.
@@ -24,6 +25,7 @@ type ticker struct {
 	peers     *peers.Table
 	leaders   *leaderTable
 	placement *placement.Controller
+	diskOf    func(ident.Server) peerwire.Disk
 
 	ticks      uint64   // since the start of the process
 	awake      []*Group // groups that are ticked
@@ -68,6 +70,18 @@ func (t *ticker) tickPeers(sink replica.Sink) {
 		t.peers.Ping(p, t.step.Mono, timeout, len(t.awake) > 0)
 		if p.FallsSilent(t.step.Mono, timeout) {
 			t.wakeGroupsOn(p.ID, sink)
+		}
+		if since, clogged := p.Clogged(t.step.Mono); clogged {
+			t.assumeHeartbeats(p.ID, since, sink)
+		}
+	}
+}
+
+// assumeHeartbeats keeps the groups from taking a server for dead whose heartbeats are stuck behind other frames.
+func (t *ticker) assumeHeartbeats(id ident.Server, since int64, sink replica.Sink) {
+	for _, g := range t.awake {
+		if t.groups.has(g) && g.Replica != nil {
+			g.Replica.AssumeHeartbeat(id, since, sink)
 		}
 	}
 }

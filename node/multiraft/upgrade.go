@@ -8,7 +8,6 @@ import (
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/node/event"
-	"weir/spec/ident"
 )
 
 // Version returns the cluster version as this server knows it. It never falls. Commands of that version may be proposed to every group that
@@ -41,8 +40,7 @@ func (gs *Groups) raiseStream(g *Group) {
 // upgradeEnv adapts Groups to upgrade.Env.
 type upgradeEnv struct{ *Groups }
 
-func (e upgradeEnv) Ticket() event.Ticket    { return e.journal.Ticket() }
-func (e upgradeEnv) CatalogID() ident.Server { return e.placement.Founder() }
+func (e upgradeEnv) Ticket() event.Ticket { return e.journal.Ticket() }
 
 func (e upgradeEnv) Introduce() {
 	if e.config.clustered() {
@@ -63,6 +61,7 @@ func (e upgradeEnv) RaiseCatalog(to rules.Version) {
 }
 
 func (e upgradeEnv) RaiseStreams() {
+	e.clock.groupsAhead = true // earlier versions cannot correct that
 	for _, g := range e.running {
 		e.raiseStream(g)
 	}

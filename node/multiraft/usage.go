@@ -10,6 +10,7 @@ import (
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/quota"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -140,10 +141,11 @@ func (u *usage) broadcast(tick uint64) {
 	}
 }
 
-// receive records the stream sizes that another server reports.
-func (u *usage) receive(payload []byte) error {
+// receive records the stream sizes that another server reports. The leader is believed even if its log is shorter than that of
+// an earlier one, as after a rescue.
+func (u *usage) receive(from ident.Server, leaders *leaderTable, payload []byte) error {
 	ok := quota.ReadReports(payload, func(r quota.Report) {
-		if g := u.groups.Get(r.Group); g != nil && g.usage.reported.Index <= r.Index {
+		if g := u.groups.Get(r.Group); g != nil && (g.usage.reported.Index <= r.Index || leaders.last(g.ID) == from) {
 			g.usage.reported = r
 			u.update(g)
 		}

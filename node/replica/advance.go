@@ -34,8 +34,9 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	if !r.leader && !r.members.soleVoter {
 		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 	}
-	// A leader that leaves because its disk has stalled does not wait for that disk: the successor commits what it proposes now.
-	leaving := r.Transferring() && r.writer.stalled(r.config.ElectionTicks) && r.Proposals.unproposed()
+	// A leader that leaves because of its disk does not wait for that disk: the successor commits what it proposes now.
+	slowDisk := r.transfer.hurried || r.writer.stalled(r.config.ElectionTicks)
+	leaving := r.Transferring() && slowDisk && r.Proposals.unproposed()
 	if !r.serving || !leaving && (r.writer.saturated() || !r.Proposals.due(r.writer.newest(), now.Mono)) {
 		return reading
 	}

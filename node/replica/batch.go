@@ -31,8 +31,10 @@ type Batch struct {
 	withheld  []byte // data that Raft was not given; see Proposals.withhold
 	origins   []Origin
 	replies   []byte // concatenated reply subjects
+	audience  audience
 
-	messages   int  // number of commands that publish messages or come from ProposeFrom
+	messages   int  // number of commands that publish messages or come from ProposeFrom, and of pull requests
+	delivers   bool // it holds a Deliver
 	single     bool // it holds one large command and takes no others
 	published  int  // number of Publish commands
 	stores     int  // number of commands from Publish and ProposeFor

@@ -342,9 +342,6 @@ func (w *world) round() {
 // acknowledged before it; and all members converge once the faults end.
 func TestGroupsKeepTheirPromises(t *testing.T) {
 	seeds, steps := uint64(120), 3000
-	if testing.Short() {
-		seeds = 15
-	}
 	var acked, reads, snaps, changes, rests, handovers, drops, late, undone, returns int
 	for seed := range seeds {
 		o := options{members: []int{3, 5, 1, 2}[seed%4], lossy: seed%5 > 0, resize: seed%3 > 0, calm: seed%6 == 0}

@@ -116,6 +116,8 @@ type Config struct {
 	ElectionTicks int
 	// Pin chooses the election timeout, in ticks, in place of Raft's random number generator.
 	Pin func(term uint64, role Role) int
+	// History restrains elections; see electable.go.
+	History History
 	// LeaseNanos is the duration of a read lease, shorter than an election timeout. 0 disables leases; see lease.go.
 	LeaseNanos int64
 	// Leases reports whether a lease may be used at the moment.

@@ -7,8 +7,12 @@ import (
 	"weir/spec/assert"
 )
 
-// Tick advances the replica's clock by one heartbeat interval. It does nothing while the replica is quiesced or the only member.
+// Tick advances the replica's clock by one heartbeat interval. It does nothing while the replica is quiesced or leads alone.
 func (r *Replica) Tick(sink Sink) {
+	if r.members.soleVoter && !r.leader && r.node.BasicStatus().RaftState == raft.StateFollower {
+		r.Campaign(sink)
+		return
+	}
 	if r.broken != nil || r.quiesced || r.members.sole {
 		return
 	}
@@ -79,6 +83,15 @@ func (r *Replica) Campaign(sink Sink) {
 		return
 	}
 	r.Wake(sink)
+	if r.members.soleVoter {
+		r.campaignIfSoleVoter()
+		r.Advance(sink)
+		return
+	}
+
+	if r.Rescue.Active() {
+		r.skipForgottenTerms() // it may need no other vote
+	}
 	if err := r.node.Campaign(); err == nil {
 		r.Advance(sink)
 	}
@@ -92,6 +105,10 @@ func (r *Replica) campaignIfSoleVoter() {
 	if r.node.BasicStatus().RaftState != raft.StateFollower {
 		return
 	}
+	if !r.electable(r.Last()) {
+		return
+	}
+	r.skipForgottenTerms()
 	if err := r.node.Campaign(); err != nil {
 		assert.Unreachable("a single voter cannot campaign: " + err.Error())
 	}
@@ -114,6 +131,7 @@ func (r *Replica) ForgetLeader(sink Sink) {
 type leaderTransfer struct {
 	successor uint64 // 0 if there is no transfer
 	started   bool   // Raft has been told
+	hurried   bool   // see HurryTransfer
 	ticks     int
 	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. Raft's own timeout began earlier, and
 	// commands that were accepted in between would be dropped.
@@ -150,6 +168,9 @@ func (r *Replica) Transfer(to uint64, sink Sink) bool {
 	r.continueTransfer(sink)
 	return true
 }
+
+// HurryTransfer keeps the transfer in progress from waiting for this replica's disk before it proposes the remaining commands.
+func (r *Replica) HurryTransfer() { r.transfer.hurried = r.Transferring() }
 
 // continueTransfer passes a requested transfer to Raft once all commands are proposed. A leader whose disk stalled before it
 // could serve cannot propose any, and does not wait.

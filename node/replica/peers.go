@@ -78,7 +78,14 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 			r.leaderCommit = m.GetCommit() // Raft lowers it to the end of this log
 		}
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
-		if r.Reads.mayHavePromised() {
+		if r.Reads.mayHavePromised() || r.obstructs(m) {
+			return false
+		}
+	case pb.MsgPreVoteResp:
+		// Not before another voter lacks a leader too: a replica that was only cut off would depose one.
+		if !m.GetReject() && r.skipForgottenTerms() {
+			r.Advance(sink)
+			r.Campaign(sink)
 			return false
 		}
 	case pb.MsgSnap:
@@ -94,7 +101,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 // step passes a message of another replica to Raft, unless it violates Raft's assumptions.
 func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	r.members.noteSender(m.GetFrom(), server)
-	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit(), 0) {
+	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit(), 0, sink) {
 		return
 	}
 	if m.GetType() == pb.MsgReadIndex && r.leader && !r.serving {
@@ -120,20 +127,20 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 // not continue under its id.
 var ErrForgotten = errors.New("the log lacks entries that were acknowledged")
 
-// failIfTruncated stops the replica, and returns true, if its log lacks an entry that it acknowledged to the leader of term. ackedTerm is
+// failIfTruncated calls forgot, and returns true, if the replica's log lacks an entry that it acknowledged to the leader of term. ackedTerm is
 // the term of that entry, or 0. A log that was restored from a copy may have another entry there, which a heartbeat would commit unseen.
-func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64) bool {
+func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64, sink Sink) bool {
 	if term < r.term {
 		return false
 	}
 	if own, err := r.log.Term(acked); err == nil && ackedTerm != 0 && own != ackedTerm && !r.writer.resetting() {
-		r.Fail(fmt.Errorf("%w: its entry %d is of term %d, the leader has heard of one of term %d", ErrForgotten, acked, own, ackedTerm))
+		r.forgot(term, fmt.Errorf("%w: its entry %d is of term %d, the leader has heard of one of term %d", ErrForgotten, acked, own, ackedTerm), sink)
 		return true
 	}
 	if acked <= r.last || acked <= r.log.Last() {
 		return false
 	}
-	r.Fail(fmt.Errorf("%w: it ends at %d, the leader has heard of %d", ErrForgotten, r.last, acked))
+	r.forgot(term, fmt.Errorf("%w: it ends at %d, the leader has heard of %d", ErrForgotten, r.last, acked), sink)
 	return true
 }
 
@@ -174,7 +181,7 @@ func (r *Replica) rejectsAcknowledged(m *pb.Message) bool {
 // send passes a message to the sink, or drops it if the receiver's server is unknown.
 func (r *Replica) send(m *pb.Message, sink Sink) {
 	to, known := r.members.locate(m.GetTo())
-	if !known {
+	if !known || r.obstructs(m) {
 		return
 	}
 	if m.GetType() == pb.MsgTimeoutNow {

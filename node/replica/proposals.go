@@ -70,9 +70,12 @@ type Proposals struct {
 	lateTicks int      // ticks since the last batch became late
 	spare     []*Batch
 
+	setback setback // the latest
+
 	token         uint64 // of the newest batch
 	time          int64  // timestamp of the newest proposed batch
 	bytes         int    // memory of open, closed and late batches
+	resolvedBytes uint64 // all that bytes has fallen by
 	storing       uint64
 	pausedUntil   int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
 	pauses        int64       // sum of the pauses of the batches that are not yet proposed
@@ -90,6 +93,8 @@ type Published struct {
 	Size uint64
 	// From is the publishing client, or 0 if it is not a client of this server.
 	From ident.Conn
+	// Client identifies its connection, also on another server, or is 0.
+	Client uint64
 }
 
 // Publish adds a message to the open batch. The slices are copied.
@@ -104,6 +109,7 @@ func (p *Proposals) Publish(m *Published) {
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
 	b.addOrigin(m.Reply, nil)
 	b.published++
+	b.audience.addMessage(m.Client, m.Reply)
 	b.publishers.Add(m.From)
 	p.commitDelay.Published(m.From)
 	p.countMessages(b, m.Size)
@@ -111,21 +117,37 @@ func (p *Proposals) Publish(m *Published) {
 }
 
 // ProposeFor adds a command that stores size bytes of messages. Its result goes to reply, which is copied and may be empty.
-func (p *Proposals) ProposeFor(c *command.Command, reply []byte, size uint64) {
-	p.countMessages(p.add(c, reply, nil), size)
+// client is as in Published.
+func (p *Proposals) ProposeFor(client uint64, c *command.Command, reply []byte, size uint64) {
+	b := p.add(c, reply, nil)
+	b.audience.addMessage(client, reply)
+	p.countMessages(b, size)
 }
 
 // Propose adds a command to the open batch. done may be nil; see Origin.
 func (p *Proposals) Propose(c *command.Command, done func(result *effect.Effect)) {
-	p.add(c, nil, done)
+	b := p.add(c, nil, done)
+	b.audience.addCommand(c)
+	b.delivers = b.delivers || c.Kind == command.Deliver
 }
 
 // ProposeFrom is like Propose for a command whose client waits for the result and is likely to send another one, such as a confirmed
 // ack. It takes part in group commit like a message.
 func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(result *effect.Effect)) {
 	b := p.add(c, nil, done)
+	b.audience.addCommand(c)
 	b.messages++
 	b.publishers.Add(from)
+	p.commitDelay.Published(from)
+}
+
+// Pulled notes that a client has just asked a consumer for messages. If the open batch delivers them, the client takes part in group
+// commit like a publisher: workers would otherwise settle into two halves, each of which waits for the sync of the other too.
+func (p *Proposals) Pulled(from ident.Conn, consumer uint64) {
+	if b := p.open; b != nil && b.delivers && b.audience.consumers.has(consumer) {
+		b.messages++
+		b.publishers.Add(from)
+	}
 	p.commitDelay.Published(from)
 }
 
@@ -217,6 +239,7 @@ func (p *Proposals) ProposedMessages() int {
 
 func (p *Proposals) countBytes(delta int) {
 	p.bytes += delta
+	p.resolvedBytes += uint64(max(-delta, 0))
 	p.config.Load.bytes += delta
 }
 
@@ -340,7 +363,7 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 // submit timestamps the batches that are not yet proposed and passes them to Raft's step function. It reports whether Raft accepted any.
 // With hurry none waits for earlier ones to be applied.
 func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) error) bool {
-	p.time = max(now.Wall, p.time+1)
+	p.advanceTime(now.Wall)
 	p.close()
 	if p.message == nil {
 		// Raft copies the entry and its data, so one message serves all proposals.
@@ -367,6 +390,9 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 			p.config.Load.buffers.Put(b.data)
 		}
 		b.data, b.dataBytes = nil, len(b.data)
+		if b.token == p.setback.token {
+			p.time -= int64(p.setback.by)
+		}
 		if b.pause > 0 {
 			p.pauses -= b.pause
 			p.pausedUntil, bytes = now.Mono+b.pause, ProposedBytesMax
@@ -471,7 +497,8 @@ func (p *Proposals) abandonAll() []*Batch {
 func (p *Proposals) recycle(b *Batch) {
 	if len(p.spare) < spareBatchesMax {
 		clear(b.origins)
-		*b = Batch{origins: b.origins[:0], replies: b.replies[:0], publishers: b.publishers[:0]}
+		nobody := audience{clients: b.audience.clients[:0], consumers: b.audience.consumers[:0]}
+		*b = Batch{origins: b.origins[:0], replies: b.replies[:0], publishers: b.publishers[:0], audience: nobody}
 		p.spare = append(p.spare, b)
 	}
 }

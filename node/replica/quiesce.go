@@ -102,9 +102,10 @@ func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) 
 	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID || r.Rescue.drops(server, m) {
 		return
 	}
-	if !b.Response && r.failIfTruncated(b.Term, max(b.Acked, b.Commit), b.AckedTerm) {
+	if !b.Response && r.failIfTruncated(b.Term, max(b.Acked, b.Commit), b.AckedTerm, sink) {
 		return
 	}
+	r.assumed = assumedBeats{}
 	r.step(server, m, sink)
 	if r.broken != nil {
 		return

@@ -24,12 +24,18 @@ type Reads struct {
 	applier   *applier
 	observe   func() (answered func()) // see Config.Asked
 
-	queue      []read // answered in order
+	queue      []read // oldest first
 	unassigned int    // unconfirmed reads without a round
 	repeat     bool   // a round may have been lost
 	round      uint64 // number of the newest round; never reused, because responses can be very late
 	roundStart event.Time
 	lease      lease
+	examined   progress // as of the last search for reads that are ready; zero if one may have become so in another way
+}
+
+// progress is what confirmed reads wait for.
+type progress struct {
+	resolved, applied uint64
 }
 
 type read struct {
@@ -45,10 +51,20 @@ type read struct {
 // Read calls done(true), possibly at once, when the state machine includes everything that any replica acknowledged and everything
 // that was proposed here before the call. It calls done(false) if that cannot be established. A follower asks the leader, and gives
 // up after two election timeouts.
-func (q *Reads) Read(done func(ok bool)) { q.add(read{done: done}) }
+func (q *Reads) Read(done func(ok bool)) { q.ReadIn(Scope{}, done) }
+
+// ReadIn is like Read, but of the commands that were proposed here it waits only for those in a scope. It may overtake other reads.
+func (q *Reads) ReadIn(scope Scope, done func(ok bool)) {
+	q.add(read{done: done, after: q.proposals.lastIn(scope)})
+}
 
 // ReadQuorum is like Read but never uses the lease, so success proves that a quorum is reachable.
-func (q *Reads) ReadQuorum(done func(ok bool)) { q.add(read{done: done, needsQuorum: true}) }
+func (q *Reads) ReadQuorum(done func(ok bool)) {
+	q.add(read{done: done, after: q.proposals.lastIn(Scope{}), needsQuorum: true})
+}
+
+// Pending reports whether any read waits.
+func (q *Reads) Pending() bool { return len(q.queue) > 0 }
 
 // Full reports whether ReadsMax reads are pending, so that the next one fails.
 func (q *Reads) Full() bool { return len(q.queue) >= ReadsMax }
@@ -63,13 +79,17 @@ func (q *Reads) add(rd read) {
 			done(ok)
 		}
 	}
+	// While an entry is being applied, the queue can hold an earlier read of the same client that is ready too.
+	inOrder := len(q.queue) == 0 || q.examined == q.progress()
 	switch {
-	case q.members.soleVoter && q.status.serving && len(q.queue) == 0 && q.proposals.empty():
+	case q.members.soleVoter && q.status.serving && inOrder && rd.after == 0:
 		rd.done(true)
 	case q.Full() || !q.members.soleVoter && q.status.broken != nil:
 		rd.done(false)
 	default:
-		rd.after = q.proposals.token
+		if len(q.queue) == 0 && rd.after != 0 {
+			q.examined = q.progress()
+		}
 		q.queue = append(q.queue, rd)
 		q.unassigned++
 	}
@@ -84,6 +104,7 @@ func (q *Reads) SkipProposals() {
 	for i := range q.queue {
 		q.queue[i].after = 0
 	}
+	q.examined = progress{}
 	q.answerReady()
 }
 
@@ -117,6 +138,7 @@ func (q *Reads) confirm(state *raft.ReadState) {
 			rd.confirmed, rd.index = true, state.Index
 		}
 	}
+	q.examined = progress{}
 	q.extendLease(round)
 }
 
@@ -128,6 +150,7 @@ func (q *Reads) confirmAll(index uint64) {
 		}
 	}
 	q.unassigned, q.repeat = 0, false
+	q.examined = progress{}
 	q.answerReady()
 }
 
@@ -138,6 +161,7 @@ func (q *Reads) retry() {
 
 // membersChanged retries outstanding rounds with the new quorum.
 func (q *Reads) membersChanged() {
+	q.examined = progress{}
 	if !q.members.soleVoter {
 		q.retry()
 	}
@@ -163,19 +187,33 @@ func (q *Reads) tick() bool {
 	return q.needRound()
 }
 
-// answerReady answers the reads at the front of the queue that have nothing left to wait for.
+func (q *Reads) progress() progress { return progress{q.proposals.resolvedToken(), q.applier.index()} }
+
+// answerReady answers the reads that have nothing left to wait for.
 func (q *Reads) answerReady() {
 	sole := q.members.soleVoter
 	if len(q.queue) == 0 || q.status.leader && !q.status.serving || !q.status.leader && sole {
 		return // a new leader does not know the commit index until it has applied an entry of its term
 	}
-	resolved, n := q.proposals.resolvedToken(), 0
-	for ; n < len(q.queue); n++ {
-		if rd := &q.queue[n]; rd.after > resolved || !sole && (!rd.confirmed || rd.index > q.applier.index()) {
-			break
+	now := q.progress()
+	if now == q.examined {
+		return
+	}
+	q.examined = now
+
+	var due []read
+	waiting := q.queue[:0]
+	for _, rd := range q.queue {
+		current := sole || rd.confirmed && rd.index <= now.applied
+		if current && rd.after <= now.resolved {
+			due = append(due, rd)
+		} else {
+			waiting = append(waiting, rd)
 		}
 	}
-	q.answer(n, true)
+	clear(q.queue[len(waiting):])
+	q.queue = waiting
+	q.complete(due, true)
 }
 
 // answer completes the oldest n reads.
@@ -183,9 +221,13 @@ func (q *Reads) answer(n int, ok bool) {
 	if n == 0 {
 		return
 	}
-	// Update the queue first: the callbacks may start new reads.
 	due := slices.Clone(q.queue[:n])
 	q.queue = slices.Delete(q.queue, 0, n)
+	q.complete(due, ok)
+}
+
+// complete answers reads. They must have left the queue, because the callbacks may start new ones.
+func (q *Reads) complete(due []read, ok bool) {
 	for i := range due {
 		if due[i].round == 0 && !due[i].confirmed {
 			q.unassigned--
@@ -205,6 +247,7 @@ func (q *Reads) stepDown() {
 	for i := range q.queue {
 		q.queue[i].after, q.queue[i].ticks = 0, 0
 	}
+	q.examined = progress{}
 }
 
 func (q *Reads) failAll() { q.answer(len(q.queue), false) }

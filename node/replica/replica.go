@@ -60,11 +60,14 @@ type Replica struct {
 	electionTimeout *int   // inside node; nil without Config.Pin
 	recoveredIndex  uint64 // last index of the log at startup
 	leaderCommit    uint64 // commit index in the leader's latest append, which may be far beyond this log
-	snapshotTicks   int    // ticks since retrySnapshots last acted
-	staleLog        bool   // the recovered log does not lead up to the checkpoint
-	started         bool   // Start has applied the entries that were known to be committed
-	advancing       bool   // Advance is on the stack
+	assumed         assumedBeats
+	snapshotTicks   int  // ticks since retrySnapshots last acted
+	staleLog        bool // the recovered log does not lead up to the checkpoint
+	started         bool // Start has applied the entries that were known to be committed
+	advancing       bool // Advance is on the stack
 	quiesced        bool
+
+	trimmed map[uint64]trimmedProbe // by member
 }
 
 // status is the Raft state of a replica as of the last Ready. Only Replica changes it.

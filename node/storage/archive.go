@@ -7,7 +7,7 @@ import (
 )
 
 // hold keeps blocks until Unpin, whatever the checkpoints say.
-func (s *Storage) hold(op *event.Op) (event.PinID, error) {
+func (s *shard) hold(op *event.Op) (event.PinID, error) {
 	if len(s.pins) >= event.PinsMax {
 		return 0, event.ErrPinned
 	}
@@ -22,9 +22,12 @@ func (s *Storage) hold(op *event.Op) (event.PinID, error) {
 }
 
 // pack writes a piece of an archive.
-func (s *Storage) pack(op *event.Op) ([]byte, error) {
+func (s *shard) pack(op *event.Op) ([]byte, error) {
 	order := op.Pack
-	plain := append(s.plain[:0], order.Entries...)
+	plain := s.plain[:0]
+	if order.State != nil {
+		plain = order.State.Append(plain)
+	}
 	for i := range order.Consumers {
 		plain = archive.AppendConsumer(plain, &order.Consumers[i], order.Now)
 	}

@@ -38,7 +38,7 @@ func SetAside(fsys vfs.FS, dir string) (aside string, err error) {
 		return "", err
 	}
 	// Other files stay: a resolver may keep its accounts here, and the operator is told to delete what has moved.
-	moves := slices.Concat(encryptedDirs, keyFiles[:], []string{formatFile, upgradedFile, digestsFile})
+	moves := slices.Concat(encryptedDirs, keyFiles[:], []string{formatFile, upgradedFile, digestsFile, positionsFile, asideStepsDir})
 	names = slices.DeleteFunc(names, func(name string) bool {
 		return !slices.Contains(moves, strings.TrimSuffix(name, vfs.ReplacementSuffix))
 	})

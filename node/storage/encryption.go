@@ -113,6 +113,7 @@ func (s *Storage) startEncryption(keys storedKeys) error {
 			return err
 		}
 	}
+	s.keys = keys.ring
 	s.fs, s.logFS = files, exceptMark{cryptfs.New(s.fs, keys.ring, seed.Derive("log"))}
 	return nil
 }

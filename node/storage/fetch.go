@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"path"
 	"slices"
 
 	"weir/disk/msgstore"
+	"weir/disk/record"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -60,7 +62,7 @@ func fetchRun(ops []event.Op) int {
 }
 
 // fetchAll carries out a run of Fetch operations with one read.
-func (s *Storage) fetchAll(ops []event.Op, done []event.Completion) []event.Completion {
+func (s *shard) fetchAll(ops []event.Op, done []event.Completion) []event.Completion {
 	s.locs = s.locs[:0]
 	for i := range ops {
 		s.locs = append(s.locs, ops[i].Loc)
@@ -69,5 +71,40 @@ func (s *Storage) fetchAll(ops []event.Op, done []event.Completion) []event.Comp
 		done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Fetch, Group: ops[0].Group, Message: m, Err: err})
 		ops = ops[1:]
 	})
+	return done
+}
+
+// stableRun returns how many operations at the start of ops belong to event.ReadQueue and to one group.
+func stableRun(ops []event.Op) (n int) {
+	for n < len(ops) && ops[n].Queue() == event.ReadQueue && ops[n].Group == ops[0].Group {
+		n++
+	}
+	return n
+}
+
+// fetchStable carries out such a run. It changes nothing in s, and leaves no file open that would keep the space of a removed block.
+func (s *Storage) fetchStable(ops []event.Op, done []event.Completion) []event.Completion {
+	group := ops[0].Group
+	reader := msgstore.NewStableReader(s.encrypting(s.plainFS, record.Seed{}), path.Join(s.dir, GroupDir(group), blocksDir))
+	defer reader.Close()
+
+	complete := func(m msgstore.Msg, err error) {
+		done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Fetch, Unordered: true, Group: group, Message: m, Err: err})
+		ops = ops[1:]
+	}
+	locs := make([]msgstore.Loc, 0, len(ops))
+	for len(ops) > 0 {
+		if loc := ops[0].Loc; loc.Ahead() {
+			complete(msgstore.Msg{}, nil)
+			done[len(done)-1].Ahead = reader.ReadAhead(loc)
+			continue
+		}
+
+		locs = locs[:0]
+		for i := range fetchRun(ops) {
+			locs = append(locs, ops[i].Loc)
+		}
+		reader.ReadEach(locs, complete)
+	}
 	return done
 }

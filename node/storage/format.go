@@ -90,7 +90,7 @@ func (s *Storage) openFormat() error {
 	case found.old():
 		return s.spendingReserve(func() error { return replaceFile(s.plainFS, name, text) })
 	case s.format != found:
-		return s.writeDurably(name, text) // of a first start
+		return writeDurably(s.fs, name, text) // of a first start
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func TestOpenLocksOutServersOfEarlierFormats(t *testing.T) {
 		s, _, err := Open(fs, "data", Options{Encryption: Encryption{Key: c.keyBefore, Iterations: 1}})
 		if err == nil {
 			s.fs = fs // the format file is never encrypted
-			err = errors.Join(s.writeDurably("data/format", []byte(c.format)), s.Close())
+			err = errors.Join(writeDurably(s.fs, "data/format", []byte(c.format)), s.Close())
 		}
 		if err == nil {
 			_, _, err = Open(fs, "data", Options{Encryption: Encryption{Key: c.key, Iterations: 1}})
@@ -58,7 +58,7 @@ func TestFormatOfZerosIsAcceptedOnlyFromAFirstStart(t *testing.T) {
 			s, _ = open(t, fs)
 			must(t, s.Close())
 		}
-		must(t, s.writeDurably("data/format", make([]byte, len("weir data 5\n"))))
+		must(t, writeDurably(s.fs, "data/format", make([]byte, len("weir data 5\n"))))
 		if _, _, err := Open(fs, "data", Options{}); first && err != nil || !first && !errors.Is(err, ErrVersion) {
 			t.Errorf("first start %t: %v", first, err)
 		}

@@ -15,6 +15,9 @@ const (
 type headroom struct {
 	lacking    bool
 	unmeasured int64 // bytes appended since the last measurement
+
+	lastAppended int64 // bytes of the last append
+	unreclaimed  error // for event.Completion.Unreclaimed
 }
 
 // short reports whether what is left of the disk is needed for deletions.
@@ -33,6 +36,9 @@ func (s *Storage) logSpace() event.LogSpace {
 // noteAppended keeps up the log's room after an append with that much data.
 func (s *Storage) noteAppended(bytes int64) {
 	_ = s.log.Secure() // this append is durable; a failure is reported by the next
+	s.headroom.lastAppended = bytes
+	s.reclaimLog(reclaimFactor * bytes)
+
 	s.headroom.unmeasured += bytes
 	if s.headroom.unmeasured < s.log.SegmentBytes()/measuresPerSegment {
 		return
@@ -70,6 +76,7 @@ func (s *Storage) probe(trim bool) error {
 	}
 	_ = s.log.Shed()
 	_ = s.log.Secure()
+	s.reclaimLog(IdleBytes)
 	s.logReserve.make()
 	s.measure()
 	return synced

@@ -55,10 +55,8 @@ func TestHollowingSurvivesACheckpointThatIsNotDurable(t *testing.T) {
 			c.store(1000)
 			must(t, c.save())
 			had := c.index.Blocks(nil)
-			garbage := checkpoint.Section{ID: 2, Data: make([]byte, 1<<20)} // the next checkpoint begins a new file
-			for _, u := range []checkpoint.Update{{Put: []checkpoint.Section{garbage}}, {Delete: []uint64{garbage.ID}}} {
-				u.Index = c.seq
-				u.Term = 1
+			for _, bytes := range []int{100 << 10, 120 << 10, 140 << 10} { // so much garbage that the next checkpoint begins a new file
+				u := checkpoint.Update{Index: c.seq, Term: 1, Put: []checkpoint.Section{{ID: 2, Data: make([]byte, bytes)}}}
 				must(t, do(t, c.s, event.Op{Kind: event.Save, Group: theGroup, Save: event.Checkpoint{Update: u, Blocks: had}}))
 			}
 			c.forget(func(uint64) bool { return true })

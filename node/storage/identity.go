@@ -52,7 +52,7 @@ func (s *Storage) identify() error {
 	if s.server == 0 {
 		s.server = loneServer
 	}
-	return s.writeDurably(name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
+	return writeDurably(s.fs, name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
 }
 
 // ErrGone says that the data directory was removed, moved, replaced or unmounted under the running server.
@@ -142,10 +142,10 @@ func ParseIdentity(data []byte) (ident.Server, error) {
 }
 
 // writeDurably writes a small file that is new, or a part of it that a crash left.
-func (s *Storage) writeDurably(name string, data []byte) error {
-	file, err := s.fs.Create(name)
+func writeDurably(fsys vfs.FS, name string, data []byte) error {
+	file, err := fsys.Create(name)
 	if errors.Is(err, fs.ErrExist) {
-		file, err = s.fs.Open(name)
+		file, err = fsys.Open(name)
 	}
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
@@ -160,5 +160,5 @@ func (s *Storage) writeDurably(name string, data []byte) error {
 	if err := errors.Join(err, file.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
-	return s.fs.SyncDir(path.Dir(name))
+	return fsys.SyncDir(path.Dir(name))
 }

@@ -37,8 +37,8 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
-	s.unpinGroup(op.Group)
-	if err := st.durable(s, g); err != nil {
+	s.shard(op.Group).unpinGroup(op.Group)
+	if err := st.durable(g); err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
 	state.Meta = installMeta(st.number)
@@ -100,24 +100,24 @@ func (st *staging) ready() bool {
 }
 
 // durable syncs the directories of the staged files. Their contents were synced when they were verified.
-func (st *staging) durable(s *Storage, g *groupFiles) error {
+func (st *staging) durable(g *groupFiles) error {
 	if err := st.blocks.Sync(); err != nil {
 		return err
 	}
-	if err := s.fs.SyncDir(st.dir); err != nil {
+	if err := g.fs.SyncDir(st.dir); err != nil {
 		return err
 	}
 	if len(st.local) > 0 {
-		if err := s.fs.SyncDir(g.dir + "/" + blocksDir); err != nil {
+		if err := g.fs.SyncDir(g.dir + "/" + blocksDir); err != nil {
 			return err
 		}
 	}
-	return s.fs.SyncDir(g.dir)
+	return g.fs.SyncDir(g.dir)
 }
 
 // finishInstall performs the steps after the switch to a state.
 func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging, state checkpoint.State) (*event.Group, error) {
-	fresh := msgstore.NewFiles(s.fs, g.dir+"/"+blocksDir, id)
+	fresh := msgstore.NewFiles(g.fs, g.dir+"/"+blocksDir, id)
 	if err := fresh.Adopt(st.blocks); err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (s *Storage) resumeInstall(id ident.Group, g *groupFiles, state *checkpoint
 	if number == 0 {
 		return nil
 	}
-	from := msgstore.NewFiles(s.fs, g.dir+"/"+incomingDir(number), id)
+	from := msgstore.NewFiles(g.fs, g.dir+"/"+incomingDir(number), id)
 	if err := g.blocks.Adopt(from); err != nil {
 		return fmt.Errorf("go on with the snapshot at index %d: %w", state.Index, err)
 	}

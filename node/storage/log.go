@@ -17,8 +17,10 @@ import (
 func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Completion {
 	for len(ops) > 0 {
 		if ops[0].Kind == event.Probe {
-			err := s.probe(ops[0].Trim)
-			done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Probe, Err: err, Short: s.short(), Space: s.logSpace()})
+			more, unerased := s.eraseLog(ops[0].Erasure)
+			c := s.logCompletion(&ops[0], s.probe(ops[0].Trim))
+			c.More, c.Unerased = more, unerased
+			done = append(done, c)
 			ops = ops[1:]
 			continue
 		}
@@ -34,6 +36,12 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 		n := 0
 		for n < len(ops) && (n == 0 || !ops[n].Resume) && ops[n].Kind == event.Persist && m.add(ops[n].Writes, n == 0) {
 			n++
+		}
+		for i := range ops[:n] {
+			s.asides = append(s.asides, ops[i].Asides...)
+		}
+		if s.stalled == nil {
+			s.stalled = s.copyAsides()
 		}
 		err := s.stalled
 		if err == nil {
@@ -54,9 +62,8 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			}
 			s.stalled = err
 		}
-		short, space := s.short(), s.logSpace()
 		for i := range ops[:n] {
-			done = append(done, event.Completion{Ticket: ops[i].Ticket, Kind: event.Persist, Err: err, Short: short, Space: space})
+			done = append(done, s.logCompletion(&ops[i], err))
 		}
 		ops = ops[n:]
 	}
@@ -245,12 +252,16 @@ func (s *Storage) Sync() error { return s.log.Sync() }
 // ShedLog removes the segments that the log no longer needs, which the next start would otherwise read. Close reports a failure that matters.
 func (s *Storage) ShedLog() {
 	_ = s.log.Sync() // in lazy mode this releases them
+	_ = s.log.Trim() // a table follows the last records, so that damage to them harms only the groups that need their entries
 	_ = s.log.Shed()
 }
 
 // IdleLog does a bounded piece of what keeps later appends fast and damage recognisable. The owner calls it when the
 // log has nothing to do, not beside an append; it returns whether there is more to do.
 func (s *Storage) IdleLog() (more bool, err error) {
+	if s.reclaimLog(IdleBytes) {
+		return true, nil
+	}
 	more, err = s.log.PrepareNext(IdleBytes)
 	if errors.Is(err, vfs.ErrNoSpace) {
 		more, err = false, nil // the next append reports it

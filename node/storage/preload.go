@@ -42,7 +42,7 @@ func (s *Storage) preload() {
 		if err != nil {
 			continue
 		}
-		store := s.newCheckpoints(ident.Group(id))
+		store := s.shard(ident.Group(id)).newCheckpoints(ident.Group(id))
 		if state, err := store.LoadInto(s.options.Memory); err == nil {
 			s.preloaded[ident.Group(id)] = preloaded{store, state}
 		}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"math"
 	"path"
 	"slices"
@@ -159,19 +158,15 @@ func hasUnremoved(files *msgstore.Files, g *event.Group) (bool, error) {
 	return slices.ContainsFunc(ids, func(id msgstore.BlockID) bool { return id < g.NextBlock && !kept[id] }), err
 }
 
-// drop moves the files of a group that has ended into the quarantine. They are deleted now if reap is set, otherwise by a later start.
-func (s *Storage) drop(id ident.Group, reap bool) error {
-	g := s.groups[id]
-	if g == nil {
-		g = s.files(id)
-	}
-	s.unpinGroup(id)
-	_ = g.leave() // its files go with the group
-	delete(s.groups, id)
-	s.open = slices.DeleteFunc(s.open, func(o *groupFiles) bool { return o == g })
-	s.count(g, 0)
-	if err := errors.Join(g.checkpoints.Close(), g.blocks.Close()); err != nil {
+// drop moves the files of a group that has ended into the quarantine. They are deleted now with op.Reap, otherwise by a later start.
+func (s *Storage) drop(op *event.Op) error {
+	id, reap := op.Group, op.Reap
+	g, err := s.shard(id).release(id)
+	if err != nil {
 		return err
+	}
+	if len(op.Asides) > 0 {
+		return s.moveGroupAside(&op.Asides[0])
 	}
 	if _, err := s.fs.List(g.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -180,8 +175,8 @@ func (s *Storage) drop(id ident.Group, reap bool) error {
 	if !reap || err != nil && !errors.Is(err, vfs.ErrNoSpace) { // on a full disk the files are deleted where they are
 		return err
 	}
-	unerased := msgstore.NewFiles(s.fs, dir+"/"+blocksDir, id).Shred(g.blocks.Unerased())
-	if _, err := s.reapTree(dir, math.MaxInt); err != nil {
+	unerased := msgstore.NewFiles(g.fs, dir+"/"+blocksDir, id).Shred(g.blocks.Unerased())
+	if _, err := reapTree(g.fs, dir, math.MaxInt); err != nil {
 		return errors.Join(unerased, fmt.Errorf("delete %s: %w", dir, err))
 	}
 	return errors.Join(unerased, s.fs.SyncDir(path.Dir(dir)))
@@ -237,7 +232,7 @@ func (s *Storage) reap() error {
 		if _, err := strconv.ParseUint(group, 16, 64); err != nil {
 			continue // somebody else has put it there
 		}
-		if left, err = s.reapTree(quarantine+"/"+name, left); err != nil {
+		if left, err = reapTree(s.fs, quarantine+"/"+name, left); err != nil {
 			return fmt.Errorf("delete %s/%s, which is no longer needed: %w; delete it by hand", quarantine, name, err)
 		}
 	}
@@ -246,32 +241,30 @@ func (s *Storage) reap() error {
 
 // reapTree removes the files of one group, at most left of them, and returns how many may still be removed. The layout
 // is two levels deep: the checkpoint and the directory of blocks.
-func (s *Storage) reapTree(dir string, left int) (int, error) {
-	names, err := s.fs.List(dir)
+func reapTree(fsys vfs.FS, dir string, left int) (int, error) {
+	names, err := fsys.List(dir)
 	if err != nil {
-		if !errors.Is(err, vfs.ErrIO) && s.fs.Remove(dir) == nil {
+		if !errors.Is(err, vfs.ErrIO) && fsys.Remove(dir) == nil {
 			return left, nil // it was a file with the name of a group
 		}
 		return left, fmt.Errorf("list %s: %w", dir, err)
 	}
 	for _, name := range names {
-		inner, err := s.fs.List(dir + "/" + name)
+		inner, err := fsys.List(dir + "/" + name)
 		if err == nil {
 			for _, file := range inner {
 				if left == 0 {
 					return 0, nil
 				}
 				left--
-				if err := s.fs.Remove(dir + "/" + name + "/" + file); err != nil {
+				if err := fsys.Remove(dir + "/" + name + "/" + file); err != nil {
 					return left, err
 				}
 			}
 		}
-		if err := s.fs.Remove(dir + "/" + name); err != nil {
+		if err := fsys.Remove(dir + "/" + name); err != nil {
 			return left, err
 		}
 	}
-	return left, s.fs.Remove(dir)
+	return left, fsys.Remove(dir)
 }
-
-func (s *Storage) groupIDs() []ident.Group { return slices.Sorted(maps.Keys(s.groups)) }

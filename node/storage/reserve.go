@@ -151,14 +151,21 @@ func (s *Storage) saveWithReserve(op *event.Op) error {
 	}
 	err := s.save(op)
 	if errors.Is(err, vfs.ErrNoSpace) {
-		err = s.saveOnFullDisk(op, err)
+		s.alone(func() { err = s.saveOnFullDisk(op, err) })
 	}
 	if err != nil {
 		return err
 	}
 	g.needed.noteSaved(op.Save.Blocks)
-	s.saveReserve.make()
+	s.renewSaveReserve()
 	return nil
+}
+
+// renewSaveReserve makes the reserve for checkpoints if it is missing and there is space.
+func (s *Storage) renewSaveReserve() {
+	if r := &s.saveReserve; !r.held && r.bytes > 0 && r.affordable() {
+		s.alone(r.make)
+	}
 }
 
 // saveOnFullDisk repeats a checkpoint that has failed with the given error: without the messages that are gone, and then with the reserve.
@@ -187,8 +194,12 @@ func (s *Storage) saveOnFullDisk(op *event.Op, failure error) error {
 // rewriteWithReserve compacts blocks, with the space of the reserve if it takes that.
 func (s *Storage) rewriteWithReserve(g *groupFiles, op *event.Op) (msgstore.Rewritten, error) {
 	done, err := g.blocks.Rewrite(&op.Block)
-	if errors.Is(err, vfs.ErrNoSpace) && op.Urgent && s.saveReserve.held && s.saveReserve.giveUp() == nil {
-		done, err = g.blocks.Rewrite(&op.Block)
+	if errors.Is(err, vfs.ErrNoSpace) && op.Urgent {
+		s.alone(func() {
+			if s.saveReserve.held && s.saveReserve.giveUp() == nil {
+				done, err = g.blocks.Rewrite(&op.Block)
+			}
+		})
 	}
 	if done.To != 0 {
 		g.needed.noteRewritten(&done)

@@ -23,7 +23,7 @@ type pin struct {
 }
 
 // pin pins the newest checkpoint of a group. It reads nothing but what is in memory, however large the group.
-func (s *Storage) pin(id ident.Group) (event.Pinned, error) {
+func (s *shard) pin(id ident.Group) (event.Pinned, error) {
 	if len(s.pins) >= event.PinsMax {
 		return event.Pinned{}, event.ErrPinned
 	}
@@ -58,7 +58,7 @@ func (s *Storage) pin(id ident.Group) (event.Pinned, error) {
 }
 
 // readPart reads a piece of a pinned snapshot.
-func (s *Storage) readPart(op *event.Op) ([]byte, error) {
+func (s *shard) readPart(op *event.Op) ([]byte, error) {
 	order := &op.Snapshot
 	assert.True(order.Max > 0 && order.Max <= event.PieceBytesMax, "a piece has a size in its bounds", uint64(order.Max))
 	p := s.pins[order.Pin]
@@ -96,7 +96,7 @@ func (p *pin) readSections(offset uint64, most int) ([]byte, error) {
 }
 
 // unpin ends a pin. What it kept is removed; a file that can not be removed now goes with a later checkpoint or start.
-func (s *Storage) unpin(id event.PinID) {
+func (s *shard) unpin(id event.PinID) {
 	p := s.pins[id]
 	if p == nil {
 		return
@@ -109,7 +109,7 @@ func (s *Storage) unpin(id event.PinID) {
 }
 
 // unpinGroup ends the pins of a group.
-func (s *Storage) unpinGroup(group ident.Group) {
+func (s *shard) unpinGroup(group ident.Group) {
 	for _, id := range slices.Sorted(maps.Keys(s.pins)) {
 		if s.pins[id].group == group {
 			s.unpin(id)

@@ -58,7 +58,7 @@ func incomingDir(number uint64) string { return incomingPrefix + strconv.FormatU
 
 // incoming returns the numbers of the directories in which snapshots of the group were received.
 func (s *Storage) incoming(g *groupFiles) ([]uint64, error) {
-	names, err := s.fs.List(g.dir)
+	names, err := g.fs.List(g.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -83,17 +83,17 @@ func (s *Storage) beginStaging(id ident.Group, g *groupFiles, m snapshot.Manifes
 	if err != nil {
 		return nil, err
 	}
-	st := &staging{fs: s.fs, number: number, dir: g.dir + "/" + incomingDir(number), manifest: m}
-	st.blocks = msgstore.NewFiles(s.fs, st.dir, id)
-	if err := s.fs.MkdirAll(st.dir); err != nil {
+	st := &staging{fs: g.fs, number: number, dir: g.dir + "/" + incomingDir(number), manifest: m}
+	st.blocks = msgstore.NewFiles(g.fs, st.dir, id)
+	if err := g.fs.MkdirAll(st.dir); err != nil {
 		return nil, fmt.Errorf("make directory %s: %w", st.dir, err)
 	}
-	if err := s.writeDurably(st.dir+"/"+manifestName, snapshot.AppendManifest(nil, &m)); err != nil {
+	if err := writeDurably(g.fs, st.dir+"/"+manifestName, snapshot.AppendManifest(nil, &m)); err != nil {
 		return nil, err
 	}
-	st.sections, err = s.fs.Create(st.path(sectionsName))
+	st.sections, err = g.fs.Create(st.path(sectionsName))
 	if errors.Is(err, fs.ErrExist) {
-		st.sections, err = s.fs.Open(st.path(sectionsName))
+		st.sections, err = g.fs.Open(st.path(sectionsName))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the sections of the snapshot: %w", err)
@@ -145,7 +145,7 @@ func (s *Storage) stagingNumber(g *groupFiles) (uint64, error) {
 // removeIncoming removes a directory in which a snapshot was received.
 func (s *Storage) removeIncoming(g *groupFiles, number uint64) error {
 	dir := g.dir + "/" + incomingDir(number)
-	names, err := s.fs.List(dir)
+	names, err := g.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -153,11 +153,11 @@ func (s *Storage) removeIncoming(g *groupFiles, number uint64) error {
 		return fmt.Errorf("list %s: %w", dir, err)
 	}
 	for _, name := range names {
-		if err := s.fs.Remove(dir + "/" + name); err != nil {
+		if err := g.fs.Remove(dir + "/" + name); err != nil {
 			return err
 		}
 	}
-	return s.fs.Remove(dir)
+	return g.fs.Remove(dir)
 }
 
 func (st *staging) path(name string) string { return st.dir + "/" + name }
@@ -281,7 +281,7 @@ func (s *Storage) noteLeftover(g *groupFiles) error {
 	}
 	for _, n := range numbers {
 		g.leftover = max(g.leftover, 1)
-		data, err := vfs.ReadFile(s.fs, g.dir+"/"+incomingDir(n)+"/"+manifestName)
+		data, err := vfs.ReadFile(g.fs, g.dir+"/"+incomingDir(n)+"/"+manifestName)
 		if err != nil {
 			continue
 		}

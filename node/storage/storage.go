@@ -10,6 +10,7 @@
 //	format              the version of the layout
 //	upgraded            which log entries are of a format before 5 (upgraded.go)
 //	digests             the state of each group at the last orderly stop (digests.go)
+//	positions           how far the unreplicated streams of the cluster have got (positions.go)
 //	keys, keys-copy     the data keys of an encrypted directory (encryption.go)
 //	lock                held by the running server
 //	reserve             space for a checkpoint on a full disk
@@ -20,21 +21,22 @@
 //	groups/G/msgs       the message blocks of group G (package msgstore)
 //	groups/G/incoming-N a snapshot that group G receives from another server
 //	dropped/            groups that ended, until they are reaped
+//	set-aside/          data directories of one stream each, which the cluster has no place for (asidegroup.go)
+//	aside-steps/        how far those have got (asidesteps.go)
 //	removed-ID/         all of the above, of an earlier identity that its cluster has removed (SetAside)
 //
-// The log and the rest share nothing: Append and Sync may run beside Do.
+// The log and the rest share nothing, so they may run beside each other. With Options.Gate, so may all queues (event.DiskQueue).
 package storage
 
 import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
-	"slices"
 	"strconv"
 
 	"weir/disk/checkpoint"
+	"weir/disk/cryptfs"
 	"weir/disk/msgstore"
 	"weir/disk/record"
 	"weir/disk/vfs"
@@ -67,11 +69,15 @@ type Options struct {
 	Beside Runner
 	// Memory, if not nil, provides the memory for what Beside reads.
 	Memory checkpoint.Allocator
+	// Progress, if not nil, learns that operations on the files of groups get on.
+	Progress Progress
+	// Gate must be set if the operations of different shards run at the same time.
+	Gate Gate
 }
 
 // Storage is an open data directory.
 type Storage struct {
-	fs      vfs.FS
+	fs      vfs.FS      // after Open only for directories: files are read and written through logFS, or that of their shard
 	logFS   vfs.FS      // the same files, for the operations on the log, which run concurrently with the others
 	plainFS vfs.FS      // the same files without encryption
 	gone    func() bool // whether the identity file has left its place; nil if it cannot
@@ -81,12 +87,9 @@ type Storage struct {
 	options Options
 	lock    io.Closer
 	log     *wal.Log
-	secrets *record.Source // of checkpoints
-	stalled error          // of the last append, until an operation resumes
-	groups  map[ident.Group]*groupFiles
-	open    []*groupFiles // whose files may be open, least recently used first
-
-	openFiles int // the sum of groupFiles.counted
+	stalled error            // of the last append, until an operation resumes
+	keys    *cryptfs.Keyring // nil without encryption
+	shards  [event.StoreShards]shard
 
 	saveReserve reserve // of the operations that are not about the log
 	logReserve  reserve // of those that are
@@ -94,19 +97,18 @@ type Storage struct {
 
 	preloaded map[ident.Group]preloaded // only during Open
 
+	asides        []event.Aside // whose logs are copied before the next append
+	asideAttempts int
+
 	hasDraftsDir bool // draftsDir is known to be durable
 
-	server    ident.Server
-	hidden    error
-	pins      map[event.PinID]*pin
-	newestPin event.PinID
-
-	locs  []msgstore.Loc // scratch space of fetchAll
-	plain []byte         // scratch space of pack, kept from one piece of an archive to the next
+	server ident.Server
+	hidden error
 }
 
 // groupFiles are the files of one group.
 type groupFiles struct {
+	fs          vfs.FS // of its shard
 	dir         string
 	checkpoints *checkpoint.Store
 	blocks      *msgstore.Files
@@ -135,7 +137,7 @@ func GroupDir(id ident.Group) string { return "groups/" + strconv.FormatUint(uin
 
 // Open locks the data directory, makes it when it does not exist, and recovers what it holds, ascending by group.
 func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, error) {
-	s := &Storage{fs: fsys, logFS: fsys, plainFS: fsys, dir: dir, options: options, groups: map[ident.Group]*groupFiles{}, pins: map[event.PinID]*pin{}}
+	s := &Storage{fs: fsys, logFS: fsys, plainFS: fsys, dir: dir, options: options}
 	if err := vfs.MakeDir(fsys, dir); err != nil {
 		return nil, nil, err
 	}
@@ -153,11 +155,14 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	if err := s.watchDirectory(); err != nil {
 		return nil, nil, errors.Join(err, s.release())
 	}
+	if err := s.settleAsides(); err != nil {
+		return nil, nil, errors.Join(err, s.release())
+	}
 	if err := s.openFormat(); err != nil {
 		return nil, nil, errors.Join(err, s.release())
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
-	s.secrets = record.NewSource(options.Seed.Derive("checkpoints"))
+	s.openShards()
 	awaitPreload := s.startPreload()
 	log, found, err := s.openLog(options.Log)
 	awaitPreload()
@@ -191,8 +196,13 @@ func (s *Storage) Do(ops []event.Op, done []event.Completion) []event.Completion
 			ops = ops[n:]
 			continue
 		}
+		if n = stableRun(ops); n > 0 {
+			done = s.fetchStable(ops[:n], done)
+			ops = ops[n:]
+			continue
+		}
 		if n = fetchRun(ops); n > 1 {
-			done = s.fetchAll(ops[:n], done)
+			done = s.shard(ops[0].Group).fetchAll(ops[:n], done)
 			ops = ops[n:]
 			continue
 		}
@@ -203,6 +213,11 @@ func (s *Storage) Do(ops []event.Op, done []event.Completion) []event.Completion
 }
 
 func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
+	if gate := s.options.Gate; gate != nil && op.Kind != event.Unpack {
+		gate.RLock()
+		defer gate.RUnlock()
+	}
+
 	c := event.Completion{Ticket: op.Ticket, Kind: op.Kind, Group: op.Group}
 	switch op.Kind {
 	case event.Keep:
@@ -227,20 +242,22 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 	case event.Hollow:
 		c.Err = s.files(op.Group).hollow(op.Save.Blocks)
 	case event.Drop:
-		c.Err = s.drop(op.Group, op.Reap)
-		s.saveReserve.make()
+		c.Err = s.drop(op)
+		s.renewSaveReserve()
 	case event.SaveDigests:
 		c.Err = s.saveDigests(op.Digests)
+	case event.SavePositions:
+		c.Err = s.savePositions(op.Positions)
 	case event.Unpin:
-		s.unpin(op.Snapshot.Pin)
+		s.shard(op.Group).unpin(op.Snapshot.Pin)
 		return done
 	case event.Unstage:
 		s.files(op.Group).abandon()
 		return done
 	case event.Hold:
-		c.Pinned.Pin, c.Err = s.hold(op)
+		c.Pinned.Pin, c.Err = s.shard(op.Group).hold(op)
 	case event.Pack:
-		c.Data, c.Err = s.pack(op)
+		c.Data, c.Err = s.shard(op.Group).pack(op)
 	case event.Unpack:
 		op.Unpack.Batch, c.Err = op.Unpack.Reader.Read()
 	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Install, event.Scrub:
@@ -255,9 +272,9 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 func (s *Storage) doSnapshot(op *event.Op, c *event.Completion) {
 	switch op.Kind {
 	case event.Pin:
-		c.Pinned, c.Err = s.pin(op.Group)
+		c.Pinned, c.Err = s.shard(op.Group).pin(op.Group)
 	case event.ReadPart:
-		c.Data, c.Err = s.readPart(op)
+		c.Data, c.Err = s.shard(op.Group).readPart(op)
 	case event.Stage:
 		c.Staged, c.Err = s.stage(op)
 	case event.StagePart:
@@ -355,69 +372,11 @@ func (s *Storage) save(op *event.Op) error {
 	return g.blocks.RemoveExcept(op.Save.Blocks)
 }
 
-// files returns the files of a group, and closes those of another group when many are open.
-func (s *Storage) files(id ident.Group) *groupFiles {
-	g := s.groups[id]
-	if g == nil {
-		dir := path.Join(s.dir, GroupDir(id))
-		g = &groupFiles{
-			dir:         dir,
-			checkpoints: s.newCheckpoints(id),
-			blocks:      msgstore.NewFiles(s.fs, dir+"/"+blocksDir, id),
-		}
-		s.groups[id] = g
-	}
-	if n := len(s.open); n > 0 {
-		last := s.open[n-1]
-		if last == g {
-			return g
-		}
-		s.count(last, last.blocks.OpenFiles()+1) // and the checkpoint
-	}
-	s.open = slices.DeleteFunc(s.open, func(o *groupFiles) bool { return o == g })
-	s.count(g, 0)
-	for len(s.open) >= GroupsOpenMax || s.options.FilesOpenMax > 0 && s.openFiles > s.options.FilesOpenMax {
-		s.closeOldest()
-	}
-	s.open = append(s.open, g)
-	return g
-}
-
-func (s *Storage) newCheckpoints(id ident.Group) *checkpoint.Store {
-	return checkpoint.NewStore(s.fs, path.Join(s.dir, GroupDir(id), "checkpoint"), id, s.secrets)
-}
-
-// count records how many files a group has open.
-func (s *Storage) count(g *groupFiles, files int) {
-	s.openFiles += files - g.counted
-	g.counted = files
-}
-
-// closeOldest closes the files of the least recently used group. Groups that receive a snapshot come last, because closing interrupts the
-// transfer, which might then never finish.
-func (s *Storage) closeOldest() {
-	at := max(slices.IndexFunc(s.open, func(g *groupFiles) bool { return g.staging == nil }), 0)
-	g := s.open[at]
-	// An error here recurs, and is reported, when the group is saved.
-	_ = g.blocks.Release()
-	_ = g.checkpoints.Close()
-	_ = g.leave()
-	s.count(g, 0)
-	s.open = slices.Delete(s.open, at, at+1)
-}
-
-// GroupsOpenMax bounds the groups whose files are open at a time.
-const GroupsOpenMax = 1024
-
 // Close makes the log durable and releases everything.
 func (s *Storage) Close() error {
 	err := s.log.Close()
-	for _, id := range slices.Sorted(maps.Keys(s.pins)) {
-		s.unpin(id)
-	}
-	for _, id := range s.groupIDs() {
-		g := s.groups[id]
-		err = errors.Join(err, g.leave(), g.checkpoints.Close(), g.blocks.Close())
+	for i := range s.shards {
+		err = errors.Join(err, s.shards[i].close())
 	}
 	return errors.Join(err, s.release())
 }

@@ -267,7 +267,7 @@ func TestFilesOfManyGroupsAreNotAllOpen(t *testing.T) {
 	for id := ident.Group(1); id <= GroupsOpenMax+20; id++ {
 		must(t, do(t, s, event.Op{Kind: event.Keep, Group: id, Blocks: writes}))
 	}
-	if n := len(s.open); n != GroupsOpenMax {
+	if n, _ := openCounts(s); n != GroupsOpenMax {
 		t.Fatalf("%d groups open", n)
 	}
 	must(t, do(t, s, event.Op{Kind: event.Fetch, Group: 1, Loc: loc}))
@@ -275,8 +275,18 @@ func TestFilesOfManyGroupsAreNotAllOpen(t *testing.T) {
 	must(t, s.Close())
 }
 
+func openCounts(s *Storage) (groups, blocks int) {
+	for i := range s.shards {
+		groups += len(s.shards[i].open)
+		for _, g := range s.shards[i].groups {
+			blocks += g.blocks.OpenFiles()
+		}
+	}
+	return groups, blocks
+}
+
 func TestOpenFilesStayWithinTheirBound(t *testing.T) {
-	const bound = 10
+	const bound = 4 * event.StoreShards
 	s, _, err := Open(memfs.New(memfs.Options{}), "data", Options{FilesOpenMax: bound})
 	must(t, err)
 	x := msgstore.NewIndex(msgstore.IndexOptions{Group: 1})
@@ -290,13 +300,13 @@ func TestOpenFilesStayWithinTheirBound(t *testing.T) {
 		}
 	}
 	must(t, do(t, s, event.Op{Kind: event.Fetch, Group: 1, Loc: loc}))
-	blocks := 0
-	for _, id := range s.groupIDs() {
-		blocks += s.groups[id].blocks.OpenFiles()
+	for i := range ident.Group(20) {
+		must(t, do(t, s, event.Op{Kind: event.Keep, Group: 1 + i, Blocks: writes}))
 	}
-	// Each group counts as a block and a checkpoint, and the one in use is extra.
-	if want := bound/2 + 1; len(s.open) != want || blocks != want {
-		t.Errorf("%d groups and %d blocks are open, want %d", len(s.open), blocks, want)
+	groups, blocks := openCounts(s)
+	// Each group counts as a block and a checkpoint, and the one that each shard uses is extra.
+	if want := bound/2 + event.StoreShards; groups != want || blocks != want {
+		t.Errorf("%d groups and %d blocks are open, want %d", groups, blocks, want)
 	}
 	must(t, s.Close())
 }

@@ -7,6 +7,7 @@ package bridge
 import (
 	"weir/model/jsapi/advisory"
 	"weir/node/broker/subs"
+	"weir/node/internal/backpressure"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -51,6 +52,8 @@ type Account interface {
 	// Name returns the unique name of the account, and Leafs the number of its leaf connections.
 	Name() string
 	Leafs() int
+	// LeafReceivedAt returns the monotonic time at which a message, or a part of one, last arrived on any of them; 0 if none has.
+	LeafReceivedAt() int64
 
 	// Send publishes a message of the server. SendNoResponders sends a 503 status, unless reply is empty.
 	Send(to, hdr, payload []byte)
@@ -90,6 +93,8 @@ type Broker interface {
 	Unwatch(token uint64)
 	// Describer returns a function that describes a client for the audit log, or nil if the client is not connected here.
 	Describer(client ident.Conn) func() *advisory.ClientInfo
+	// Sender returns the means to slow a client down, or nil if the client is not connected here.
+	Sender(client ident.Conn) backpressure.Sender
 	// Pass sends a client's message to another server, and stalls the client if that server lags. It returns false if the frame
 	// had to be dropped.
 	Pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool

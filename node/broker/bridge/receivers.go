@@ -3,6 +3,7 @@ package bridge
 import (
 	"bytes"
 
+	"weir/model/header"
 	"weir/node/broker/subs"
 	"weir/spec/ident"
 )
@@ -15,7 +16,27 @@ func (r StreamReceiver) Deliver(sub *subs.Sub, m *Message) bool {
 	if m.Stream == ident.Group(sub.Handler) {
 		return false // capturing its own consumers' deliveries would loop forever
 	}
-	return !m.SessionsServed() && r.To.Captured(ident.Group(sub.Handler), m)
+	if m.SessionsServed() {
+		return false
+	}
+	if isMQTTRequest(m) {
+		unanswered := *m
+		unanswered.Reply = nil
+		m = &unanswered
+	}
+	return r.To.Captured(ident.Group(sub.Handler), m)
+}
+
+// MQTTInboxPrefix begins the reply subjects that stand for the response topic and the correlation data of an MQTT client.
+const MQTTInboxPrefix = "_INBOX.mqtt-"
+
+// isMQTTRequest reports whether the reply subject leads to the response topic of an MQTT client, which would take a PubAck for the
+// response. A NATS client that publishes such a message again has a reply subject of its own.
+func isMQTTRequest(m *Message) bool {
+	if len(m.Reply) == 0 || !bytes.HasPrefix(m.Header, []byte(header.MQTTStart)) {
+		return false
+	}
+	return bytes.HasPrefix(m.Reply, []byte(MQTTInboxPrefix)) || bytes.Equal(m.Reply, header.Get(m.Header, header.MQTTResponse))
 }
 
 // Traces implements subs.Tracer.

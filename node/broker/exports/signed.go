@@ -17,14 +17,14 @@ import (
 // key, at the time wall in unix nanoseconds.
 func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Account {
 	c := a.Claims
-	shared := Account{Name: c.Subject}
+	shared, own := Account{Name: c.Subject}, subject.Accounts{Own: c.Subject}
 	if t := c.Trace; t != nil && subject.ValidLiteral(string(t.Destination)) {
 		shared.Trace = msgtrace.Sampling{Dest: string(t.Destination), Percent: cmp.Or(t.Sampling, 100)}
 	}
 	for _, e := range c.Exports {
 		made := Export{
-			Kind: kindOf(e.Type), Subject: string(e.Subject), TokenPosition: int(e.AccountTokenPosition), ThresholdNanos: int64(e.ResponseThreshold),
-			AllowTrace: e.AllowTrace,
+			Kind: kindOf(e.Type), Subject: own.Expand(string(e.Subject)), TokenPosition: int(e.AccountTokenPosition),
+			ThresholdNanos: int64(e.ResponseThreshold), AllowTrace: e.AllowTrace,
 		}
 		if e.TokenReq {
 			made.Accounts = []string{}
@@ -52,6 +52,8 @@ func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acc
 		default:
 			made.Subject, made.To = old, made.Subject // JWT version 1: To is the exporter's subject
 		}
+		both := subject.Accounts{Own: c.Subject, Import: i.Account}
+		made.Subject, made.To = both.Expand(made.Subject), both.Expand(made.To)
 		token, err := a.Activation(i.Token)
 		if err == nil && (token.Subject == c.Subject || token.Subject == "public") && activates(token, &made, accounts[i.Account], wall) {
 			made.Activated, made.ExpiresAt = true, token.Expires
@@ -59,9 +61,9 @@ func FromJWT(a *auth.Account, accounts map[string]*auth.Account, wall int64) Acc
 		shared.Imports = append(shared.Imports, made)
 	}
 	for _, from := range slices.Sorted(maps.Keys(c.Mappings)) {
-		m := Mapping{Subject: string(from)}
+		m := Mapping{Subject: own.Expand(string(from))}
 		for _, to := range c.Mappings[from] {
-			m.Destinations = append(m.Destinations, Destination{Subject: string(to.Subject), Weight: int(to.GetWeight()), Cluster: to.Cluster})
+			m.Destinations = append(m.Destinations, Destination{Subject: own.Expand(string(to.Subject)), Weight: int(to.GetWeight()), Cluster: to.Cluster})
 		}
 		shared.Mappings = append(shared.Mappings, m)
 	}
@@ -89,7 +91,8 @@ func activates(token *jwt.ActivationClaims, i *Import, from *auth.Account, wall 
 		return false
 	}
 	for _, e := range from.Claims.Exports {
-		if kindOf(e.Type) == i.Kind && subject.Subset(i.Subject, string(e.Subject)) && e.IsClaimRevoked(token) {
+		exported := subject.Accounts{Own: from.Claims.Subject}.Expand(string(e.Subject))
+		if kindOf(e.Type) == i.Kind && subject.Subset(i.Subject, exported) && e.IsClaimRevoked(token) {
 			return false
 		}
 	}

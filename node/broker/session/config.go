@@ -42,6 +42,8 @@ type Config struct {
 	LeafURLs []string
 	// Server identifies this server in its cluster.
 	Server ident.Server
+	// TurnsAway is set while the server is no member of its cluster, and serves only the system account.
+	TurnsAway bool
 }
 
 // Params describes one connection.
@@ -58,6 +60,8 @@ type Params struct {
 	Start event.Start
 	// Way is the connection type.
 	Way auth.ConnType
+	// InProcess is set for a client of the program that embeds the server.
+	InProcess bool
 	// Nonce is the challenge for nkey authentication.
 	Nonce string
 	// Proxied is set until Address is known to be the client's and not that of a proxy.
@@ -94,7 +98,18 @@ func (c *Config) pingInterval(p *Params) int64 {
 	if own := c.WebSockets.PingIntervalNanos; own != 0 && p.Way == auth.WebSocket {
 		return own
 	}
+	if own := c.LeafNodes.PingIntervalNanos; own > 0 && p.Way.Leaf() {
+		return own
+	}
 	return c.PingIntervalNanos
+}
+
+// pingsOut returns how many pings may be unanswered.
+func (c *Config) pingsOut(p *Params) int {
+	if own := c.LeafNodes.PingsOut; own > 0 && p.Way.Leaf() {
+		return own
+	}
+	return c.PingOutstandingMax
 }
 
 // subscriptionsMax returns the subscription limit of a connection; negative means none.

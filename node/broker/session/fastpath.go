@@ -26,7 +26,7 @@ func (s *Session) FastPath() *FastPath { return &s.fastPath }
 // MayPublish reports whether the client's messages may bypass the engine. That excludes verbose clients, which expect +OK.
 func (f *FastPath) MayPublish() bool {
 	s := f.session
-	return s.reason == 0 && s.leaf == nil && s.admitted && s.timers.authAt == 0 && !s.connect.Verbose
+	return s.reason == 0 && s.leaf == nil && s.admitted && s.timers.authAt == 0 && !s.connect.Verbose && !s.config.TurnsAway
 }
 
 // Routable reports whether op is a valid, permitted publish that needs nothing but routing. Response permissions, which are consumed, and

@@ -22,6 +22,9 @@ func (s *Session) Handle(op *wire.Op) (remainder *subs.Fanout) {
 }
 
 func (s *Session) operate(op *wire.Op) {
+	if s.unwanted() && s.turnsAway(op) {
+		return
+	}
 	if s.leaf != nil {
 		s.leaf.handle(op)
 		return

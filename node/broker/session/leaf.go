@@ -15,7 +15,8 @@ import (
 )
 
 // A leaf connection joins one account of this server with one account of another system. Each side announces its interest and sends each
-// message once. This file holds the state and the exchange of interest, leafconnect.go the handshake, leafmsg.go the messages.
+// message once. This file holds the state and the exchange of interest, leafconnect.go the handshake, leafmsg.go the messages, and
+// leafsilence.go the signs of life.
 
 const (
 	// leafHandshakeBytes bounds control lines before authentication, leafControlLineBytes afterwards, when they list queue groups.
@@ -80,6 +81,7 @@ type leaf struct {
 	// outgoing holds one reusable entry for each message that is being routed; routing can nest.
 	outgoing []*outgoing
 	gateway  gatewayReplies
+	silence  silence
 }
 
 // remoteServer is the other server's description of itself.
@@ -139,8 +141,11 @@ func (l *leaf) order() *event.LeafOrder {
 // handle executes an operation of the other server.
 func (l *leaf) handle(op *wire.Op) {
 	s := l.session
+	l.silence.heardAt = s.step.Mono
+
 	switch {
 	case op.Kind == wire.KindPub && l.linked:
+		s.Receiving()
 		s.active()
 		l.publish(op)
 	case op.Kind == wire.KindConnect:
@@ -158,6 +163,7 @@ func (l *leaf) handle(op *wire.Op) {
 		s.Close(wire.ProtocolViolation, "Authorization Violation")
 	case op.Kind == wire.KindPong:
 		s.timers.pong(s.step.Mono)
+		l.silence.pong()
 		l.adaptCompression()
 		l.announceInitial()
 	case op.Kind == wire.KindSub:

@@ -124,12 +124,16 @@ func (l *leaf) handleConnect(args []byte) {
 		return
 	}
 	s.connect.Verbose, s.connect.Pedantic, s.connect.Echo = false, false, false
-	l.denyOut, l.link.Up, l.link.Isolated = c.DenyPub, c.Hub, l.link.Isolated || c.Isolate
+	// These are the deny_imports of the other server, so the accounts are named from its side.
+	l.denyOut = subject.Accounts{Own: c.RemoteAccount, LeafRemote: s.identity.Account}.ExpandDenied(c.DenyPub)
+	l.link.Up, l.link.Isolated = c.Hub, l.link.Isolated || c.Isolate
 	if l.mode == "" && c.Compression == wire.CompressionOff {
 		l.mode = wire.CompressionOff
 	}
 	l.mode = cmp.Or(l.mode, wire.CompressionUnsupported)
+	l.agreeOnHeartbeats(&c)
 	info := l.info()
+	info.WeirHeartbeats = l.silence.heartbeats
 	info.ConnectInfo, info.IsSystemAccount = true, s.policy.system
 	if p := s.identity.Permissions; p != nil {
 		rules := p.Config()
@@ -199,12 +203,19 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	}
 	if !l.greeted {
 		l.greeted, s.headers = true, s.config.Info.Headers && info.Headers
+		if info.Cluster != "" || s.config.Info.Cluster != "" {
+			l.checkSilenceEvery(l.ownHeartbeat())
+		}
 		l.sendConnect(info.Nonce)
 	}
 	if s.reason == 0 && !l.linked && (info.ConnectInfo || !info.InfoOnConnect) {
 		l.remote = remoteServer{id: info.ServerID, name: info.ServerName, cluster: info.Cluster, account: info.RemoteAccount, protocol: info.Proto}
 		s.connected, s.connect.Name = true, info.ServerName
+		l.silence.heartbeats = info.WeirHeartbeats
 		s.timers.connected(s.step.Mono, s.config.pingInterval(&s.params), s.params.Random)
+		accounts := subject.Accounts{Own: l.uplink.Account, LeafRemote: info.RemoteAccount}
+		l.denyOut, l.denyIn = accounts.ExpandDenied(l.denyOut), accounts.ExpandDenied(l.denyIn)
+		l.order().Linked = true
 		l.establish()
 	}
 }
@@ -214,7 +225,7 @@ func (l *leaf) sendConnect(nonce string) {
 	c := wire.LeafConnect{
 		Version: own.Version, ServerID: own.ServerID, Name: own.ServerName, Domain: own.Domain, Cluster: own.Cluster, Headers: own.Headers,
 		JetStream: own.JetStream, RemoteAccount: u.Account, Protocol: leafProtocol, User: u.User, Pass: u.Password, Token: u.Token, JWT: u.JWT,
-		DenyPub: u.DenyImports, Hub: u.Hub, Isolate: u.RequestIsolation, Compression: l.mode,
+		DenyPub: u.DenyImports, Hub: u.Hub, Isolate: u.RequestIsolation, Compression: l.mode, WeirHeartbeat: l.silence.interval,
 	}
 	if c.Cluster == "" && !strings.Contains(own.ServerName, " ") {
 		// A single server acts as a cluster of one. After a failover the hub then does not echo the interest of the old connection, which
@@ -286,6 +297,7 @@ func (l *leaf) establish() {
 	l.announce(l.loopSubject, "", 1)
 	s.table.Leafs.Link(&l.link)
 	l.announceInitial()
+	l.scheduleSilenceCheck()
 }
 
 // parallels reports whether another link joins the same two accounts, so that both would carry each message. Loop detection cannot

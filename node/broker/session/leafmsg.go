@@ -85,7 +85,9 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		l.expectGatewayReply(gatewayRoute, m.Reply)
 	}
 	m.Header = s.policy.markLimited(m.To, s.policy.vetResponse(m.To, op.Header))
-	s.publisher.route(m)
+	if l.offerToSessions(op.Subject, m) {
+		s.publisher.route(m)
+	}
 }
 
 // shownAt returns where the "@" before the subject is in the reply of a message of a consumer, -1 without one: behind nine tokens.
@@ -116,13 +118,17 @@ func (l *leaf) maySend(m *subs.Message, queue string) bool {
 	// The other server controls the number of rules and of subscriptions, so the rules are not checked again for each subscription.
 	if !bytes.Equal(m.To, l.lastOut) {
 		l.lastOut = append(l.lastOut[:0], m.To...)
-		l.lastOutAllowed = !l.blocks(m.To, l.denyOut) && (l.granted == nil || l.granted.MayPublish(m.To))
+		l.lastOutAllowed = l.mayExport(m.To) && !l.withholdsCopied(m.To)
 	}
 	if !l.lastOutAllowed {
 		return false
 	}
 	p := &l.session.policy
 	return p.permissions == nil || p.permissions.MaySubscribe(m.To, []byte(queue)) && p.mayDeliver(m, queue)
+}
+
+func (l *leaf) mayExport(to []byte) bool {
+	return !l.blocks(to, l.denyOut) && (l.granted == nil || l.granted.MayPublish(to))
 }
 
 // Traces implements subs.Tracer.
@@ -214,6 +220,7 @@ func (l *leaf) send(o *outgoing) {
 	s.begin()
 	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)
 	s.sent(m, len(msg.Header)+len(msg.Payload))
+	l.chargeRequester(m, len(msg.Header)+len(msg.Payload))
 }
 
 // continueTrace records that a traced message crosses the link, and reports whether it may. A service import has already replaced

@@ -51,7 +51,7 @@ func (l *Login) authenticate() (identity auth.Identity, ok bool) {
 
 func (l *Login) proof() auth.Proof {
 	s := l.session
-	proof := auth.Proof{ConnType: s.params.Way, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.step.Now().Wall}
+	proof := auth.Proof{ConnType: s.params.Way, InProcess: s.params.InProcess, Nonce: s.params.Nonce, Address: s.params.Address, Wall: s.step.Now().Wall}
 	if s.tls != nil {
 		proof.Certificate = s.tls.Certificate
 	}

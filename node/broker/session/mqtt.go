@@ -110,6 +110,7 @@ func (q *MQTT) Authenticate(result *auth.AuthResult) {
 	if s.admit() {
 		s.headers = s.config.Info.Headers
 		s.begin()
+		s.TurnAway()
 	}
 }
 
@@ -254,6 +255,9 @@ func (q *MQTT) Subscribe(sid, pattern, queue string, handler uint64) bool {
 	s.bySid[sid].Handler = handler
 	return true
 }
+
+// Subscribed reports whether there is a subscription with the sid.
+func (q *MQTT) Subscribed(sid string) bool { return q.session.bySid[sid] != nil }
 
 // Unsubscribe removes the subscription with the sid, if there is one.
 func (q *MQTT) Unsubscribe(sid string) {

@@ -153,13 +153,24 @@ func reservedReply(reply []byte) bool {
 		bytes.HasPrefix(reply, oldGatewayReplyPrefix) || (bytes.HasPrefix(reply, ackPrefix) && len(reply) > len(ackPrefix))
 }
 
+var objectPrefix = []byte("$O.")
+
 // sendNoResponders sends status 503 to the client's subscription for the reply subject, if it has one.
+//
+// A publish to an object store gets a PubAck with an error instead. After the status, nats.go would repeat a chunk with the bytes of a
+// later one, and report success if the store is back by then, as it is when a leaf node has reconnected.
 func (p *publisher) sendNoResponders(to, reply []byte) {
 	s := p.session
 	if s.reason != 0 {
 		return
 	}
-	if sub := s.table.PlainOf(s.params.ID, reply); sub != nil {
+
+	switch sub := s.table.PlainOf(s.params.ID, reply); {
+	case sub == nil:
+	case bytes.HasPrefix(to, objectPrefix):
+		m := &subs.Message{To: reply, Subject: reply, Payload: jsapi.AppendPubAckError(nil, "", jsapi.NotStored())}
+		m.DeliverTo(sub)
+	default:
 		s.begin()
 		s.out = wire.AppendNoResponders(s.out, reply, sub.Sid, to)
 	}

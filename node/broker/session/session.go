@@ -75,10 +75,13 @@ type Session struct {
 	// refusal is a detail for the log about why the connection was refused, or nil.
 	refusal error
 	lagging lagging
+	reading reading
 
 	// out holds the bytes for Take. ready is set while the session is in the Outbox.
 	out   []byte
 	ready bool
+	// flushedBytes is the sum of Flushed.
+	flushedBytes uint64
 	// flightBytes were taken and have not been reported as flushed.
 	flightBytes int
 	orders      event.ConnOut
@@ -186,6 +189,9 @@ func (s *Session) setLimits() {
 		if s.limits.ControlLineBytes = leafHandshakeBytes; s.admitted {
 			s.limits.ControlLineBytes = leafControlLineBytes
 		}
+		if s.limits.ConnectLineBytes < s.limits.ControlLineBytes {
+			s.limits.ConnectLineBytes = 0 // a limit that suits clients may be too low for a server
+		}
 		if l := s.leaf; l.linked && l.uplink == nil && s.limits.PayloadBytes != old.PayloadBytes {
 			l.sendInfo(l.info()) // the leaf node drops what exceeds the limit it knows
 		}
@@ -207,6 +213,9 @@ func (s *Session) Take() event.ConnOut {
 		out.Bytes = s.out
 		s.flightBytes += len(s.out)
 	}
+	if s.leaf != nil {
+		s.leaf.silence.taken(&out, s.step.Mono)
+	}
 	s.out, s.orders, s.ready = nil, event.ConnOut{}, false
 	return out
 }
@@ -215,6 +224,7 @@ func (s *Session) Take() event.ConnOut {
 func (s *Session) Flushed(n int) {
 	assert.True(n <= s.flightBytes, "bytes flushed <= bytes taken", uint64(n), uint64(s.flightBytes))
 	s.flightBytes -= n
+	s.flushedBytes += uint64(n)
 	s.lagging.catchUp(s.table, s.PendingBytes(), s.config.PendingBytesMax)
 	s.checkPending() // see Parcel.Arrive
 }

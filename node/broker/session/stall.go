@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"weir/node/broker/subs"
-	"weir/node/event"
 	"weir/spec/ident"
 )
 
@@ -43,14 +42,6 @@ func (s *Session) stallNanos() int64 {
 
 // Stall throttles a client that publishes faster than another server can receive.
 func (s *Session) Stall() { s.wait(stallNanos) }
-
-// Read pauses or resumes reading from the connection.
-func (s *Session) Read(order event.Reading) {
-	if s.reason == 0 {
-		s.begin()
-		s.orders.Reading = order
-	}
-}
 
 func (s *Session) wait(nanos int64) {
 	if s.reason == 0 {

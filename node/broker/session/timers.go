@@ -69,11 +69,11 @@ func (s *Session) Deadline() int64 {
 	if s.reason != 0 {
 		return 0
 	}
-	var gatewayAt int64
+	var leafAt int64
 	if s.leaf != nil {
-		gatewayAt = s.leaf.gateway.deadline()
+		leafAt = step.Earliest(s.leaf.gateway.deadline(), s.leaf.silence.checkAt)
 	}
-	return step.Earliest(s.timers.pingAt, s.timers.authAt, s.timers.endAt, s.timers.accountEndAt, gatewayAt)
+	return step.Earliest(s.timers.pingAt, s.timers.authAt, s.timers.endAt, s.timers.accountEndAt, leafAt)
 }
 
 // Tick handles expired deadlines. Extra calls are harmless.
@@ -82,6 +82,9 @@ func (s *Session) Tick() {
 		return
 	}
 	now := s.step.Mono
+	if s.Throttled() {
+		s.timers.excuseSilence(now)
+	}
 	if s.timers.authAt != 0 && now >= s.timers.authAt {
 		s.Close(wire.AuthenticationTimeout, "Authentication Timeout")
 		return
@@ -96,12 +99,13 @@ func (s *Session) Tick() {
 	}
 	if s.leaf != nil {
 		s.leaf.expireGatewayReplies(now)
+		s.leaf.checkSilence()
 	}
 	if s.mqtt != nil {
 		s.mqtt.checkKeepAlive()
 		return
 	}
-	if now < s.timers.pingAt {
+	if now < s.timers.pingAt || s.reason != 0 {
 		return
 	}
 	interval := s.config.pingInterval(&s.params)
@@ -110,11 +114,11 @@ func (s *Session) Tick() {
 		return // a PING would corrupt the handshake, which has its own deadline
 	}
 	stale := s.timers.pinged == 0 || now-s.timers.pinged > roundTripAgeNanos
-	// A leaf connection is always pinged: s2_auto needs the round-trip time, and one direction alone may be broken.
+	// A leaf connection is always pinged: s2_auto needs the round-trip time, and the other server may hear nothing else.
 	if now-s.timers.lastIn < interval && !stale && s.leaf == nil {
 		return
 	}
-	if s.timers.outstanding >= s.config.PingOutstandingMax {
+	if s.timers.outstanding >= s.config.pingsOut(&s.params) && (s.leaf == nil || !s.leaf.pongMayBeQueued(interval)) {
 		s.Close(wire.StaleConnection, "Stale Connection")
 		return
 	}
@@ -134,6 +138,9 @@ func (s *Session) sendPing(now int64) {
 	s.out = wire.AppendPing(s.out)
 	s.timers.outstanding++
 	s.timers.pinged = now
+	if s.leaf != nil {
+		s.leaf.silence.ping(len(s.out))
+	}
 }
 
 // Traffic counts messages and bytes.

@@ -51,6 +51,15 @@ func (r *router) EnableBacklog(owner BacklogOwner) { r.backlog.owner = owner }
 // Crowded reports whether so many messages wait that their senders should hold back.
 func (r *router) Crowded() bool { return r.backlog.crowded }
 
+// Backlogged reports whether any message waits.
+func (r *router) Backlogged() bool { return len(r.backlog.waiting) > 0 }
+
+// AfterBacklog has Drain call done when the messages that wait now have been handed out. The table must be Backlogged.
+func (r *router) AfterBacklog(done func()) {
+	last := r.backlog.waiting[len(r.backlog.waiting)-1]
+	last.then = append(last.then, done)
+}
+
 // Send is Route for a message of the server itself. A message that has to wait counts as taken once if it has any receiver.
 func (r *router) Send(to []byte, m *Message) int {
 	if r.tooDeep() {
@@ -134,6 +143,9 @@ func (r *router) Drain() (more bool) {
 		b.waiting[0] = nil
 		b.waiting = b.waiting[1:]
 		b.bytes -= f.bytes
+		for _, done := range f.then {
+			done()
+		}
 	}
 	if b.crowded && b.bytes < crowdedBytes/4 {
 		for _, key := range b.slowed {
@@ -180,6 +192,7 @@ func (r *router) postponeLocal(in *Outgoing) {
 	const sliceBytes = 24
 	f, extra := r.keep(in.To, in.Message), 0
 	f.arrival = &arrival{Outgoing: Outgoing{To: f.message.To, Plain: in.Plain, Queues: slices.Clone(in.Queues), Message: &f.message}}
+	f.arrival.Hops, f.arrival.Publisher = in.Hops, in.Publisher
 	for i, queue := range in.Queues {
 		f.arrival.Queues[i] = bytes.Clone(queue)
 		extra += sliceBytes + len(queue)
@@ -206,7 +219,7 @@ func (a *arrival) reaches(s *Sub) bool {
 		}
 	}
 	if s.Queue != "" {
-		return s.remote == nil && a.named[s.Queue]
+		return a.named[s.Queue]
 	}
 	return s.remote == nil && (a.Plain && !s.Home || s.Upstream && a.named[HubGroup])
 }

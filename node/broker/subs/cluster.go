@@ -34,7 +34,7 @@ type Interest struct {
 	Stream ident.Group
 }
 
-// Outgoing is a message for another server, which does not pass it on.
+// Outgoing is a message for another server.
 type Outgoing struct {
 	// To is the subject routed to.
 	To []byte
@@ -44,6 +44,8 @@ type Outgoing struct {
 	Queues [][]byte
 	// Slow says that a client there that may get it is about to be closed because it does not keep up.
 	Slow bool
+	// Hops counts the servers that have passed it on because none of their members took it. Publisher is a token of the Mesh that goes along.
+	Hops, Publisher uint64
 	// Message is the message.
 	Message *Message
 }
@@ -51,6 +53,11 @@ type Outgoing struct {
 // ClusterInterest holds what the other servers have announced, and counts the local subscriptions in order to announce them. It is empty
 // on a standalone server.
 type ClusterInterest struct {
+	// Self is the ID of this server. RouteKeepsUp, unless nil, reports whether the route to another has room for more messages. The owner
+	// sets both after Table.Join.
+	Self         ident.Server
+	RouteKeepsUp func(ident.Server) bool
+
 	mesh  Mesh            // nil before Table.Join
 	peers []*peerInterest // in the order of their first interest
 	// local are the interests of this server, at[key] the index of each.
@@ -125,6 +132,11 @@ func (c *ClusterInterest) peer(id ident.Server) *peerInterest {
 	p := &peerInterest{id: id, holder: &Holder{}, byKey: map[originKey]*Sub{}}
 	c.peers = append(c.peers, p)
 	return p
+}
+
+// keepsUp reports whether the clients behind an interest, and the route to them, have room for more messages.
+func (c *ClusterInterest) keepsUp(r *remote) bool {
+	return !r.behind && (c.RouteKeepsUp == nil || c.RouteKeepsUp(r.peer))
 }
 
 // takePeer removes and returns the interest of a server, or nil.

@@ -11,6 +11,7 @@ import (
 
 	"weir/model/subject"
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 )
 
 // cluster is a few servers, each with the table of one account, whose sessions carry everything at once.
@@ -35,6 +36,7 @@ func newCluster(servers int, seed uint64) *cluster {
 	for i := range servers {
 		s := &server{cluster: c, number: i, table: NewTable(rand.NewPCG(seed, uint64(i))), known: map[originKey]Interest{}}
 		s.table.Join(s)
+		s.table.Cluster.Self = id(i)
 		c.servers = append(c.servers, s)
 	}
 	return c
@@ -109,8 +111,7 @@ func (c *cluster) publish(from int, to string) int {
 // check publishes and compares the actual receivers with the expected ones.
 func (c *cluster) check(t *rapid.T, from int, to string) {
 	wanted := map[*Sub]bool{}
-	groups := map[string][]*Sub{} // the candidates: local ones if there are any
-	local := map[string]bool{}
+	groups := map[string][]*Sub{} // the candidates
 	peers := map[int]bool{}
 	for _, s := range c.servers {
 		if s.number != from && !c.linked(from, s.number) {
@@ -127,7 +128,6 @@ func (c *cluster) check(t *rapid.T, from int, to string) {
 				}
 			} else {
 				groups[sub.Queue] = append(groups[sub.Queue], sub)
-				local[sub.Queue] = local[sub.Queue] || s.number == from
 			}
 		}
 	}
@@ -147,7 +147,7 @@ func (c *cluster) check(t *rapid.T, from int, to string) {
 					t.Fatalf("server %d: %q went to %q once too often", s.number, to, sub.Pattern)
 				}
 				delete(wanted, sub)
-			case !slices.Contains(groups[sub.Queue], sub) || local[sub.Queue] && s.number != from:
+			case !slices.Contains(groups[sub.Queue], sub):
 				t.Fatalf("server %d: %q went to a wrong member of %q", s.number, to, sub.Queue)
 			default:
 				delete(groups, sub.Queue)

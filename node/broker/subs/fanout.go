@@ -39,6 +39,8 @@ type Fanout struct {
 	depth int
 	taken int
 	bytes int // that it counts in a backlog
+	// then are the callbacks of AfterBacklog.
+	then []func()
 	// matched is set once the subscriptions have been listed. crossed is set if Cross has served those of the server itself.
 	matched, crossed bool
 	// remainders are the unfinished parts of the message in other tables, in order.
@@ -185,7 +187,7 @@ func (f *Fanout) continueGroups() int {
 	groups := len(f.sorted.Groups)
 	for i := range f.sorted.Groups {
 		if g := &f.sorted.Groups[i]; len(g.Members)+len(g.Links) > groupsPerPart {
-			f.large = append(f.large, *g)
+			f.beginLarge(g)
 			*g = Group{}
 		} else {
 			f.deliverToGroup(g)
@@ -196,8 +198,19 @@ func (f *Fanout) continueGroups() int {
 	return groups
 }
 
-// continueLarge offers the message to some members of the first large group, in the order of preference of routeToQueue. It returns to how
-// many.
+// beginLarge chooses the server for a group with too many members for one slice. If that is this one, continueLarge finds the member.
+func (f *Fanout) beginLarge(g *Group) {
+	if f.arrival == nil {
+		if s := f.router.drawRemote(g, &f.message); s != nil {
+			f.deliverToGroup(&Group{Name: g.Name, Remotes: []*Sub{s}})
+			return
+		}
+	}
+	f.large = append(f.large, *g)
+}
+
+// continueLarge offers the message to some members of the first large group, local ones first and those behind links last. It returns to
+// how many.
 func (f *Fanout) continueLarge() int {
 	g := &f.large[0]
 	some := Group{Name: g.Name}
@@ -232,7 +245,7 @@ func (f *Fanout) deliverToGroup(g *Group) (served bool) {
 	r, m := f.router, &f.message
 	base := len(r.selected)
 	f.sorted.upstream = f.upstream
-	if f.arrival == nil && r.routeToQueue(f.sorted, g, m) || f.arrival != nil && r.routeToLocalQueue(g, m) {
+	if f.arrival == nil && r.routeToQueue(f.sorted, g, m) || f.arrival != nil && r.routeToLocalQueue(g, &f.arrival.Outgoing) {
 		f.taken++
 		return true
 	}

@@ -60,6 +60,10 @@ func (si *streamImports) clear() []*Sub {
 	return listening
 }
 
+// importedOrigin is the Origin of the shadows of queue members behind links. It ranks them behind the clients of the cluster. Their real
+// origin would keep from them what their own system publishes in the exporting account.
+const importedOrigin = " imported"
+
 // addShadows adds a subscription's shadows to the exporting tables. They are ordinary subscriptions there, visible to other servers and to
 // consumers.
 func (si *streamImports) addShadows(s *Sub) {
@@ -73,7 +77,10 @@ func (si *streamImports) addShadows(s *Sub) {
 		}
 		there := &Sub{
 			Conn: s.Conn, Receiver: &shadow{of: s, by: i}, Pattern: string(i.Names.AppendThere(nil, []byte(here))), Queue: i.queueThere(s.Queue),
-			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: si.created,
+			Handler: s.Handler, Home: s.Home, Upstream: s.Upstream, shadow: true, Slot: si.created, Members: s.Members,
+		}
+		if s.Link && s.Queue != "" {
+			there.Origin = importedOrigin
 		}
 		if si.shadows == nil {
 			si.shadows = map[*Sub][]*Sub{}
@@ -163,7 +170,7 @@ func (h *shadow) pass(there *Sub, m *Message) bool {
 	if h.by.AllowTrace && !h.of.Link {
 		t.Pattern = there.Pattern
 		defer func() { t.Pattern = "" }()
-		return m.receiver(h.of).Deliver(h.of, m)
+		return m.tracer(h.of).Deliver(h.of, m)
 	}
 	m.Trace = nil
 	taken := t.Only || h.of.Receiver.Deliver(h.of, m)

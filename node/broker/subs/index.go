@@ -22,6 +22,8 @@ type index struct {
 	// searched counts the subscriptions and forks that lookups have visited, beside the cache.
 	searched uint64
 	stats    Stats
+	// linkedMQTT counts the subscriptions that are ofLinkedMQTT.
+	linkedMQTT uint64
 }
 
 // Stats counts what a table did, for monitoring.
@@ -56,6 +58,7 @@ func (x *index) add(s *Sub) {
 	if s.internal() {
 		x.internal.Insert(s.Pattern, s)
 	}
+	x.linkedMQTT += one(s.ofLinkedMQTT())
 	x.stats.Inserts++
 	x.invalidate(s.Pattern)
 }
@@ -66,6 +69,7 @@ func (x *index) drop(s *Sub) {
 	if s.internal() {
 		x.internal.Remove(s.Pattern, s)
 	}
+	x.linkedMQTT -= one(s.ofLinkedMQTT())
 	x.stats.Removes++
 	x.invalidate(s.Pattern)
 }

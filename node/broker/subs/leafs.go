@@ -24,7 +24,7 @@ const SpokeGroupPrefix = "_weir_."
 // cluster has its own link and receives its own copy of a message. That does not work for Home subscriptions, which exist on every
 // server and would each store a copy. A clustered spoke therefore announces them in HomeGroup, so the hub picks exactly one server. To
 // keep messages in order, only the primary server announces them: the one with the lowest ID among those linked to that hub. If two
-// servers both take themselves for primary, order suffers but nothing is duplicated.
+// servers both take themselves for primary, their weights decide, and nothing is duplicated.
 type Link struct {
 	Conn ident.Conn
 	// Origin identifies the system at the far end; it is not empty. Interest and messages never return to their origin.
@@ -38,19 +38,34 @@ type Link struct {
 	// Announce is called when the far end needs to know a new number of subscriptions. It must not change any table.
 	Announce func(pattern, queue string, count uint64)
 
-	primary bool
+	// homeWeight is the number of members that it announces in HomeGroup; 0 unless this server is the primary.
+	homeWeight uint64
+	// stoodBy is set once another server has been the primary.
+	stoodBy bool
 	// unannounced is the number of entries at the start of LeafInterest.known that AnnounceInitial has yet to announce.
 	unannounced int
 }
 
+// The weights with which a primary announces HomeGroup. A server that has lost power or its routes cannot be made to withdraw, so the others
+// outweigh it. A Weir hub takes the heaviest. nats-server draws by weight and passes weights on, and some of its releases spend memory and
+// time on each unit, which keeps these small.
+const (
+	minorityWeight  = 1
+	primaryWeight   = 4
+	successorWeight = 4096
+)
+
 // LeafInterest counts the subscriptions to each pattern for links. It is only maintained once Start has been called.
 type LeafInterest struct {
+	// ReceivedAt is the monotonic time at which a link last brought a message or a part of one. The links keep it.
+	ReceivedAt int64
+
 	index  *index
 	random Random
 
-	started, clustered bool
-	known              []patternCount
-	at                 map[interestKey]int
+	started, clustered, minority bool
+	known                        []patternCount
+	at                           map[interestKey]int
 	// byOrigin counts the subscriptions that came over links, to this server or another one.
 	byOrigin map[originKey]uint64
 	// uplinks counts the interests that other servers have learned from hubs, which shows which of them are linked.
@@ -120,7 +135,7 @@ func (li *LeafInterest) Link(l *Link) {
 	assert.True(l.Origin != "", "a link has an origin")
 	li.Start()
 	l.unannounced = len(li.known)
-	l.primary = li.isPrimary(l)
+	li.weigh(l)
 	li.links = append(li.links, l)
 }
 
@@ -157,7 +172,7 @@ func (li *LeafInterest) AnnounceInitial(l *Link, n int) (more bool) {
 // sees returns the count to announce for k, of whose subscriptions theirs came from the link's own origin.
 func (l *Link) sees(k *patternCount, theirs uint64) uint64 {
 	if k.queue == HomeGroup {
-		return one(l.primary && k.own.total > 0)
+		return l.homeWeight * one(k.own.total > 0)
 	}
 	t := k.all
 	if l.Up && !strings.HasPrefix(k.pattern, LoopPrefix) { // loop detection has to pass from hub to hub, too
@@ -181,13 +196,17 @@ func (li *LeafInterest) change(s *Sub, by int) {
 		li.changeUplink(uplink{s.remote.peer, s.Origin}, by)
 	case s.Queue == HomeGroup || s.Home && !s.Link && s.Queue == "":
 		li.changeHome(s.Pattern, by)
+	case s.Origin == importedOrigin: // in this account it has come over no link
+		li.count(originKey{interestKey: s.key().interestKey}, by, s.remote == nil)
 	default:
 		li.count(s.key(), by, s.remote == nil && !(s.Link && s.Upstream))
 	}
 }
 
 func (li *LeafInterest) changeHome(pattern string, by int) {
-	li.count(originKey{interestKey: interestKey{pattern, ""}}, by, !li.clustered)
+	// Each server of a spoke has to see the session copies, to know which ordinary messages its MQTT clients get from their sessions.
+	everyServer := pattern == QueuedPrefix+">" || pattern == RetainedPrefix+">"
+	li.count(originKey{interestKey: interestKey{pattern, ""}}, by, !li.clustered || everyServer)
 	if li.clustered {
 		li.count(originKey{interestKey: interestKey{pattern, HomeGroup}}, by, true)
 	}
@@ -247,19 +266,44 @@ func (li *LeafInterest) changeUplink(u uplink, by int) {
 	if li.uplinks[u] == 0 {
 		delete(li.uplinks, u)
 	}
-	if len(li.uplinks) == before {
-		return
+	if len(li.uplinks) != before {
+		li.announceHomeWeights()
 	}
+}
+
+// SetMinority says whether this server is cut off from most of its cluster.
+func (li *LeafInterest) SetMinority(minority bool) {
+	li.minority = minority
+	li.announceHomeWeights()
+}
+
+// announceHomeWeights announces HomeGroup again on the links whose weight has changed.
+func (li *LeafInterest) announceHomeWeights() {
 	for _, l := range li.links {
-		if l.primary == li.isPrimary(l) {
+		before := l.homeWeight
+		li.weigh(l)
+		if l.homeWeight == before {
 			continue
 		}
-		l.primary = !l.primary
 		for i := range li.known {
 			if k := &li.known[i]; k.queue == HomeGroup {
-				l.Announce(k.pattern, k.queue, one(l.primary))
+				l.Announce(k.pattern, k.queue, l.homeWeight)
 			}
 		}
+	}
+}
+
+// weigh sets the homeWeight of a link.
+func (li *LeafInterest) weigh(l *Link) {
+	switch {
+	case !li.isPrimary(l):
+		l.homeWeight, l.stoodBy = 0, true
+	case li.minority:
+		l.homeWeight = minorityWeight
+	case l.stoodBy:
+		l.homeWeight = successorWeight
+	default:
+		l.homeWeight = primaryWeight
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 type Message struct {
 	// From is the publishing connection, 0 when the server itself publishes.
 	From ident.Conn
+	// Remote stands for the connection of a client whose server has forwarded the message to the leader of a stream, or is 0.
+	Remote uint64
 	// To is the subject routed to. The table sets it.
 	To []byte
 	// Subject is the subject that receivers see. It differs from To for consumer deliveries, which show the stored subject.
@@ -34,6 +36,8 @@ type Message struct {
 	Exported bool
 	// Logged marks a message of an MQTT client that has gone through the log of its account's sessions; see SessionsServed.
 	Logged bool
+	// Audience narrows the receivers of an MQTT client's message that crosses accounts or leaf connections.
+	Audience Audience
 	// Origin is the Link.Origin of the leaf connection on which the message entered the cluster, or empty. FromHub is its Link.Up.
 	Origin  []byte
 	FromHub bool
@@ -57,6 +61,9 @@ type Message struct {
 // FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
 // executing them would bypass permissions.
 func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
+
+// Sender returns a number that is the same for all messages of one connection, or 0 if that is not known.
+func (m *Message) Sender() uint64 { return uint64(m.From) | m.Remote }
 
 // SessionsServed reports whether the MQTT clients and the stream for which the message is routed get it by other means, with acknowledgements.
 func (m *Message) SessionsServed() bool { return m.Logged && !m.Imported && !m.Exported }
@@ -93,7 +100,7 @@ func (m *Message) Names(group string) bool {
 // or account, whose subscriptions that server did not consider.
 func (m *Message) Reroute() {
 	m.Near, m.SkipHome, m.Chosen, m.Groups = false, false, false, nil
-	m.Logged = false
+	m.Logged, m.Audience = false, 0
 }
 
 // LeaveAccount lets a message return to the spoke it came from, where it is new to the other account. A hub's message still does not

@@ -3,6 +3,7 @@ package subs
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"weir/spec/assert"
 )
@@ -17,7 +18,7 @@ const HomeGroup = " home"
 const HubGroup = " hub"
 
 // routeToQueue delivers m to one member of a group and reports whether that was done here. Otherwise it may select another server,
-// which forward then sends to. Local clients come first, then clients of the cluster, then members behind links.
+// which forward then sends to. All clients of the cluster are equally likely; members behind links come after them.
 func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 	switch {
 	case g.Name == HubGroup:
@@ -32,20 +33,82 @@ func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 			}
 			r.selected = append(r.selected, r.choose(g.Remotes))
 		}
-	case !m.Names(g.Name):
+	case m.Names(g.Name):
+		return r.routeToMember(g, m)
+	}
+	return false
+}
+
+// routeToMember is routeToQueue for a group that clients or links have joined.
+func (r *router) routeToMember(g *Group, m *Message) bool {
+	switch remote := r.drawRemote(g, m); {
+	case remote != nil:
+		r.selected = append(r.selected, remote)
 	case r.routeToGroup(g.Members, m):
 		return true
 	case len(g.Remotes) > 0 && !m.Near:
 		r.selected = append(r.selected, r.choose(g.Remotes))
 	default:
-		return r.routeToLinks(g.Links, m, false)
+		return r.routeToLinks(g, m, false)
 	}
 	return false
 }
 
+// drawRemote draws one of the group's clients in the cluster. It returns the interest of its server, or nil for this one.
+func (r *router) drawRemote(g *Group, m *Message) *Sub {
+	if len(g.Remotes) == 0 || m.Near {
+		return nil
+	}
+
+	weight := func(s *Sub) uint64 {
+		// A client is slowed down for the member that it sends to. A consumer goes on while any member keeps up, and would flood the others.
+		if m.From == 0 && !r.cluster.keepsUp(s.remote) {
+			return 0
+		}
+		return uint64(s.weight())
+	}
+	r.work += uint64(len(g.Remotes))
+	total := uint64(len(g.Members))
+	for _, s := range g.Remotes {
+		total += weight(s)
+	}
+
+	drawn := r.random.Uint64() % max(total, 1)
+	for _, s := range g.Remotes {
+		members := weight(s)
+		if drawn < members {
+			return s
+		}
+		drawn -= members
+	}
+	return nil
+}
+
 // routeToLocalQueue is routeToQueue for a message from another server.
-func (r *router) routeToLocalQueue(g *Group, m *Message) bool {
-	return r.routeToGroup(g.Members, m) || r.routeToLinks(g.Links, m, true)
+func (r *router) routeToLocalQueue(g *Group, in *Outgoing) bool {
+	if r.routeToGroup(g.Members, in.Message) {
+		return true
+	}
+	// A message that was passed on may have crossed these links already, and the plain subscriptions behind them would get it twice.
+	if in.Hops == 0 && r.routeToLinks(g, in.Message, true) {
+		return true
+	}
+	return r.passOn(g, in)
+}
+
+// passOn sends a message that no member here has taken to another server with members. So a worker that leaves does not take with it
+// what was on its way. The message goes round the servers in the order of their IDs, so that each gets its turn before it is dropped.
+func (r *router) passOn(g *Group, in *Outgoing) bool {
+	c := r.cluster
+	ofServers := g.Name == HomeGroup || g.Name == HubGroup
+	if ofServers || len(g.Remotes) == 0 || in.Hops >= uint64(len(c.peers)) {
+		return false
+	}
+
+	// The differences wrap around.
+	next := slices.MinFunc(g.Remotes, func(a, b *Sub) int { return cmp.Compare(a.remote.peer-c.Self, b.remote.peer-c.Self) }).remote
+	r.work += uint64(len(g.Remotes))
+	return c.mesh.Forward(next.peer, &Outgoing{To: in.To, Queues: [][]byte{next.queue}, Hops: in.Hops + 1, Publisher: in.Publisher, Message: in.Message})
 }
 
 // routeToGroup hands m to one member: the first that takes it, from a random one on.
@@ -78,7 +141,8 @@ func (r *router) relayHome(remotes []*Sub, m *Message) bool {
 
 // routeToLinks is routeToQueue for the members behind links, each of which is equally likely. forwarded is set for a message from
 // another server, which has chosen a spoke of this one.
-func (r *router) routeToLinks(links []*Sub, m *Message, forwarded bool) bool {
+func (r *router) routeToLinks(g *Group, m *Message, forwarded bool) bool {
+	links := g.Links
 	weight := func(s *Sub) uint64 {
 		if s.gone() || s.Origin == string(m.Origin) || s.remote != nil && (forwarded || m.Near) || s.Upstream && forwarded {
 			return 0
@@ -93,9 +157,16 @@ func (r *router) routeToLinks(links []*Sub, m *Message, forwarded bool) bool {
 	if total == 0 {
 		return false
 	}
-	for left := r.random.Uint64() % total; left >= weight(links[start]); start++ {
-		left -= weight(links[start])
+
+	if strings.HasPrefix(g.Name, SpokeGroupPrefix) {
+		// The weights rank the servers of a spoke cluster; see primaryWeight.
+		start = slices.Index(links, slices.MaxFunc(links, func(a, b *Sub) int { return cmp.Compare(weight(a), weight(b)) }))
+	} else {
+		for left := r.random.Uint64() % total; left >= weight(links[start]); start++ {
+			left -= weight(links[start])
+		}
 	}
+
 	for i := range links { // a link may refuse the subject
 		switch s := links[(start+i)%len(links)]; {
 		case weight(s) == 0:

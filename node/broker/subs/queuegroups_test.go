@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"weir/spec/ident"
 )
 
 func meshedCluster(servers int, seed uint64) *cluster {
@@ -43,10 +45,10 @@ func TestSpokeClusterSurvivesLostLinks(t *testing.T) {
 		c.publish(random.IntN(3), "inbox")
 		for i, s := range c.servers {
 			if delivered += len(s.got); links[i] != nil {
-				announced += strings.Trim(shownKeys(links[i].known), "[]")
+				announced += strings.Trim(shownKeys(links[i].known), "[]0123456789") // without the weight
 			}
 		}
-		if want := min(len(links), 1); delivered != want || announced != strings.Repeat("stream  home 1", want) {
+		if want := min(len(links), 1); delivered != want || announced != strings.Repeat("stream  home ", want) {
 			t.Fatalf("step %d, %d links: %d deliveries, announced %q", step, len(links), delivered, announced)
 		}
 	}
@@ -71,4 +73,105 @@ func TestQueueMembersBehindLinksAreEquallyLikely(t *testing.T) {
 			}
 		}
 	}
+}
+
+// shares sends 250 copies of a message on "a" from the first server, and returns the share of each server, rounded to a multiple of 20%.
+func (c *cluster) shares(m Message) string {
+	c.publish(0, "nothing") // clears what the servers got
+	for range 250 {
+		_, remainder := c.servers[0].table.RouteInParts([]byte("a"), &m)
+		for remainder != nil && remainder.Continue() {
+		}
+	}
+
+	var percent []int
+	for _, s := range c.servers {
+		percent = append(percent, (len(s.got)+25)/50*20)
+	}
+	return fmt.Sprint(percent)
+}
+
+func TestQueueMembersInAClusterAreEquallyLikely(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		members []int
+		message Message
+		full    ident.Server // the route to it
+		want    string
+	}{
+		{"a client", []int{1, 3, 1}, Message{From: 7}, 0, "[20 60 20]"},
+		{"the server", []int{3, 1, 1}, Message{}, 0, "[60 20 20]"},
+		{"no local member", []int{0, 4, 1}, Message{From: 7}, 0, "[0 80 20]"},
+		{"more than a slice", []int{GroupsMax, 3 * GroupsMax, GroupsMax}, Message{From: 7}, 0, "[20 60 20]"},
+		{"a hub has chosen the server", []int{1, 3, 1}, Message{From: 7, Near: true}, 0, "[100 0 0]"},
+		{"a client waits for a full route", []int{1, 3, 1}, Message{From: 7}, id(1), "[20 60 20]"},
+		{"the server avoids it", []int{2, 5, 3}, Message{}, id(1), "[40 0 60]"},
+	} {
+		cluster := meshedCluster(3, 1)
+		cluster.servers[0].table.Cluster.RouteKeepsUp = func(to ident.Server) bool { return to != c.full }
+		for i, s := range cluster.servers {
+			if i == 0 {
+				for range c.members[i] {
+					s.subscribe("a", "q", false)
+				}
+			} else {
+				s.table.SetMembers(s.subscribe("a", "q", false), uint32(c.members[i]))
+			}
+		}
+		if got := cluster.shares(c.message); got != c.want {
+			t.Errorf("%s: shares of %s%%, want %s", c.name, got, c.want)
+		}
+	}
+}
+
+// forbidden is a client that may not have any message.
+type forbidden struct{}
+
+func (forbidden) Deliver(*Sub, *Message) bool { return false }
+
+func TestRefusedMessageGoesRoundTheServersOnce(t *testing.T) {
+	c := meshedCluster(5, 1)
+	for _, s := range c.servers {
+		s.table.Subscribe(&Sub{Conn: 1, Receiver: forbidden{}, Pattern: "a", Queue: "q"})
+	}
+	if c.publish(0, "a"); c.frames != 5 {
+		t.Errorf("a message that nobody takes needs %d frames, want 5", c.frames)
+	}
+
+	for _, s := range c.servers {
+		willing := s.subscribe("a", "q", false)
+		if c.shares(Message{From: 7}); len(s.got) != 250 {
+			t.Errorf("the only willing member, on server %d, gets %d of 250 messages", s.number, len(s.got))
+		}
+		s.table.Unsubscribe(willing)
+	}
+}
+
+func TestSuccessorOutweighsASilentPrimary(t *testing.T) {
+	spoke := meshedCluster(2, 1)
+	var links []*recorder
+	for i, s := range spoke.servers {
+		links = append(links, newRecorder(9, true))
+		links[i].link.Self = id(i)
+		s.table.Leafs.Link(&links[i].link)
+		s.table.Subscribe(&Sub{Conn: 9, Receiver: s, Pattern: "inbox", Link: true, Upstream: true, Home: true, Origin: "9"})
+		s.subscribe("a", "", true)
+	}
+	expect := func(when, want string) {
+		hub := meshedCluster(2, 1)
+		for i, s := range hub.servers {
+			if weight := links[i].known["a "+HomeGroup]; weight > 0 {
+				s.table.Subscribe(&Sub{Conn: 9, Receiver: s, Pattern: "a", Queue: SpokeGroupPrefix + "x", Link: true, Members: uint32(weight), Origin: "x"})
+			}
+		}
+		if got := hub.shares(Message{From: 7}); got != want {
+			t.Errorf("%s: shares of %s%%, want %s", when, got, want)
+		}
+	}
+
+	expect("at first", "[100 0]")
+	spoke.link(0, 1, false)
+	expect("without the primary", "[0 100]")
+	spoke.servers[1].table.Leafs.SetMinority(true)
+	expect("with the successor in a minority", "[100 0]")
 }

@@ -112,7 +112,7 @@ func (r *Result) add(matched []*Sub) {
 		case s.Queue == "":
 			r.Plain = append(r.Plain, s)
 			r.upstream = r.upstream || s.Upstream
-		case s.Link:
+		case s.Link || s.Origin == importedOrigin:
 			g := r.group(s.Queue)
 			g.Links = append(g.Links, s)
 		default:

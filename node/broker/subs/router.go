@@ -147,7 +147,7 @@ func (r *router) deliverLocal(result *Result, in *Outgoing) int {
 		}
 	}
 	for _, queue := range in.Queues {
-		if g := result.groupNamed(string(queue)); g != nil && r.routeToLocalQueue(g, in.Message) {
+		if g := result.groupNamed(string(queue)); g != nil && r.routeToLocalQueue(g, in) {
 			taken++
 		}
 	}

@@ -4,7 +4,7 @@
 // operations and the supplied random numbers, and routing to a known subject does not allocate.
 //
 // In a cluster a table also holds the interest of other servers. Each gets a message at most once, for its plain subscriptions and for
-// queue groups without a local receiver. Messages from other servers reach only local subscriptions.
+// the queue groups whose chosen member it has. It passes a message on only for a group of which none of its members takes it.
 //
 // A Table is made of parts that own their state and do not refer to it:
 //
@@ -41,6 +41,9 @@ type Table struct {
 	Watches Watches
 	// Tracing configures message tracing in the account. The owner sets it.
 	Tracing msgtrace.Account
+	// OfferMQTT, which the owner may set, gives a message from a link to the MQTT sessions before it is routed. It returns the audience
+	// that remains for an ordinary one.
+	OfferMQTT func(LinkedMQTT) Audience
 
 	imports streamImports
 	// ending are the subscriptions of holders that have ended and that are still in the index.
@@ -105,6 +108,9 @@ func (t *Table) SetMembers(s *Sub, members uint32) {
 	s.Members = members
 	t.Cluster.change(s, s.weight()-before, lag)
 	t.Leafs.change(s, s.weight()-before)
+	for _, there := range t.imports.shadows[s] {
+		there.table.SetMembers(there, members)
+	}
 }
 
 // RemovedMax bounds how many subscriptions End and Sweep remove.

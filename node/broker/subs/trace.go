@@ -7,9 +7,17 @@ type Tracer interface {
 	Traces()
 }
 
-// receiver returns the receiver of a subscription for this message. A trace-only message reaches only Tracers, so a receiver that
-// knows nothing of tracing cannot act on one.
+// receiver returns the receiver of a subscription for this message.
 func (m *Message) receiver(s *Sub) Receiver {
+	if m.Audience != 0 && !m.Audience.includes(s) {
+		return excluded{}
+	}
+	return m.tracer(s)
+}
+
+// tracer is receiver for a subscription in the audience. A trace-only message reaches only Tracers, so a receiver that knows nothing of
+// tracing cannot act on one.
+func (m *Message) tracer(s *Sub) Receiver {
 	if m.Trace != nil && m.Trace.Only {
 		if _, traces := s.Receiver.(Tracer); !traces {
 			return discard{}

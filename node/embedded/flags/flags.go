@@ -16,6 +16,7 @@ import (
 type Flags struct {
 	File       string // configuration file
 	Check      bool   // only check it
+	TestReload string // with Check: the file that a server with this configuration would have to reload
 	Version    bool
 	Help       bool
 	Signal     string // signal to send to another process
@@ -86,6 +87,7 @@ func (f *Flags) register(set *flag.FlagSet) {
 		set.BoolVar(&f.Help, name, false, "")
 	}
 	set.BoolVar(&f.Check, "t", false, "")
+	set.StringVar(&f.TestReload, "test_reload", "", "")
 	set.Func("profile", "", func(text string) error {
 		f.Profile = text
 		if port, err := strconv.Atoi(text); err == nil {
@@ -225,10 +227,20 @@ func (f *Flags) registerTLS(set *flag.FlagSet) {
 			block(c)
 		}
 	})
-	f.switches(set, "tlsverify", func(c *config.Config, on bool) {
-		if on {
-			block(c).Verify = true
+	set.BoolFunc("tlsverify", "", func(text string) error {
+		optional := strings.EqualFold(text, "optional")
+		required, err := strconv.ParseBool(text)
+		if err != nil && !optional {
+			return errors.New("expected true, false or optional")
 		}
+		if required || optional {
+			f.settings = append(f.settings, func(c *config.Config) {
+				t := block(c)
+				t.Verify = required || t.VerifyAndMap
+				t.VerifyOptional = !t.Verify
+			})
+		}
+		return nil
 	})
 }
 

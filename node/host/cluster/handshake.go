@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"weir/node/event"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
@@ -200,6 +201,7 @@ func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 	case hello.ID == own.Server && g.Boot == m.self.Boot:
 		return refuse(peerwire.RefusedSelf, "both ends are the server %q", own.ServerName)
 	case hello.ID == own.Server:
+		m.reportTwin(hello)
 		return refuseTwin(own.ServerName, hello.Name)
 	case hello.Cluster != own.Cluster:
 		return refuse(peerwire.RefusedCluster, "the server %q is in cluster %q, not in %q", own.ServerName, own.Cluster, hello.Cluster)
@@ -219,6 +221,16 @@ func (m *Mesh) checkHello(s *session, g *peerwire.Greeting) *refusal {
 		return refuseVersion(err)
 	}
 	return nil
+}
+
+// reportTwin tells the engine of another process with this server's identity. No session follows.
+func (m *Mesh) reportTwin(hello *peerwire.Hello) {
+	m.server.Lock()
+	if hello.Cluster != m.self.Cluster || m.server.Stopping() {
+		m.server.Unlock()
+		return
+	}
+	m.server.Step(event.Input{Kind: event.TwinMet, Text: hello.Name}) // releases the lock
 }
 
 // authenticatesPeers reports whether the handshake proves membership by password or certificate. The cluster name is no secret.
@@ -309,7 +321,9 @@ func refuseTwin(one, other string) *refusal {
 // sameName returns a session with a different server of the same name, or nil. The engine lock is held.
 func (m *Mesh) sameName(s *session) *session {
 	for _, other := range m.sessions {
-		if other.hello.Name == s.hello.Name && other.hello.ID != s.hello.ID {
+		// A server outside the cluster needs a session to learn that, and must not keep the member of its name away.
+		namesake := other.hello.Name == s.hello.Name && other.hello.ID != s.hello.ID
+		if namesake && m.server.AdmitsBoth(other.hello, s.hello) {
 			return other
 		}
 	}

@@ -91,8 +91,12 @@ type Server interface {
 	sync.Locker
 	// Step passes inputs to the engine and flushes Mesh.TakeTouched. It is called with the lock held and releases it.
 	Step(in ...event.Input)
+	// Borrower returns who uses the reader of a session with that server between two reads, or nil.
+	Borrower(peer ident.Server) tcp.Borrower
 	// Hello returns the introduction of this server. The lock is held.
 	Hello() peerwire.Hello
+	// AdmitsBoth reports whether two other servers would take part in the cluster at the same time. The lock is held.
+	AdmitsBoth(a, b *peerwire.Hello) bool
 	// Expect reports that the routes name no more servers than this, including this one. The lock is held.
 	Expect(servers int)
 	// NextID allocates a connection ID. The lock is held.

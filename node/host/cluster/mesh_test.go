@@ -110,12 +110,15 @@ func link(t *testing.T, w who, c Options) *linked {
 	return s
 }
 
-func (s *linked) Hello() peerwire.Hello        { return s.hello }
-func (s *linked) NextID() ident.Conn           { s.lastID++; return s.lastID }
-func (s *linked) Expect(int)                   {}
-func (s *linked) Stopping() bool               { return false }
-func (s *linked) WriteDeadline() time.Duration { return patience }
-func (s *linked) Release([]byte)               {}
+func (s *linked) AdmitsBoth(_, _ *peerwire.Hello) bool { return true }
+
+func (s *linked) Hello() peerwire.Hello              { return s.hello }
+func (s *linked) NextID() ident.Conn                 { s.lastID++; return s.lastID }
+func (s *linked) Expect(int)                         {}
+func (s *linked) Borrower(ident.Server) tcp.Borrower { return nil }
+func (s *linked) Stopping() bool                     { return false }
+func (s *linked) WriteDeadline() time.Duration       { return patience }
+func (s *linked) Release([]byte)                     {}
 
 func (s *linked) Step(in ...event.Input) {
 	for i := range in {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -233,15 +234,25 @@ func (m *Mesh) hasConfiguredRoute(r *route) bool {
 	return false
 }
 
-// dial connects to a route and runs the session until it ends.
+// dial connects to a route, at the first of its addresses that answers, and runs the session until it ends.
 func (m *Mesh) dial(r *route) error {
-	o := m.peerOptions(m.options.Load().ClientTLS)
-	o.Avoid = r.own
-	if o.TLS != nil {
-		o.TLS = o.TLS.Clone()
-		o.TLS.ServerName = m.tlsName(r)
+	addresses, err := tcp.Resolve(m.context, lookupIP, r.Address, m.options.Load().Timeout)
+	if err != nil {
+		return err
 	}
-	conn, err := tcp.DialPeer(m.context, r.Address, o)
+
+	for _, address := range addresses {
+		err = m.dialAddress(r, address)
+		if _, refused := errors.AsType[*refusal](err); err == nil || refused {
+			break
+		}
+	}
+	return err
+}
+
+// dialAddress is dial for one address.
+func (m *Mesh) dialAddress(r *route, address string) error {
+	conn, err := m.connect(r, address)
 	if err != nil {
 		return err
 	}
@@ -261,18 +272,22 @@ func (m *Mesh) dial(r *route) error {
 	return nil
 }
 
-// tlsName returns the name to verify in a dialed server's certificate. Discovered addresses are often IP addresses, which certificates
-// rarely list, so the first configured host name stands in for them.
-func (m *Mesh) tlsName(r *route) string {
-	host, _, _ := net.SplitHostPort(r.Address)
-	if r.configured || net.ParseIP(host) == nil {
-		return host
+// connect opens a connection to one address of a route, with TLS if that is configured.
+func (m *Mesh) connect(r *route, address string) (conn *tcp.PeerConn, err error) {
+	options := m.options.Load()
+	var configured []string
+	for _, other := range options.Routes {
+		configured = append(configured, other.Address)
 	}
-	for _, configured := range m.options.Load().Routes {
-		name, _, _ := net.SplitHostPort(configured.Address)
-		if net.ParseIP(name) == nil {
-			return name
+
+	err = tcp.WithServerName(r.Address, configured, func(serverName string) (err error) {
+		o := m.peerOptions(options.ClientTLS.Clone())
+		o.Avoid = r.own
+		if o.TLS != nil {
+			o.TLS.ServerName = serverName
 		}
-	}
-	return host
+		conn, err = tcp.DialPeer(m.context, address, o)
+		return err
+	})
+	return conn, err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"weir/spec/ident"
+	"weir/spec/testseed"
 	"weir/transport/peerwire"
 )
 
@@ -19,7 +20,7 @@ import (
 // alternately, and at the end each pair has one.
 func TestSessionsComeAndGoInTurn(t *testing.T) {
 	const servers, rounds = 4, 8
-	seed := uint64(time.Now().UnixNano())
+	seed := testseed.Get()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	addresses := make([]string, servers)
@@ -250,7 +251,7 @@ func (a netAddr) String() string { return string(a) }
 
 // TestStrangersAreNotBelieved sends greetings in random order and with random contents, as well as garbage.
 func TestStrangersAreNotBelieved(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := testseed.Get()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	a := link(t, who{name: "a", id: 100, boot: 1}, Options{User: "u", Password: "p", Timeout: time.Second})

@@ -66,8 +66,10 @@ const framesMax = 512
 // run passes the frames of a session to the engine until the session ends.
 func (m *Mesh) run(s *session) {
 	in := make([]event.Input, 1)
+	s.conn.Lend(m.server.Borrower(s.hello.ID))
 	err := s.conn.Run(func(frames []byte) {
-		for len(frames) > 0 {
+		for more := true; more; more = len(frames) > 0 {
+			stillArriving := len(frames) == 0
 			var first []byte
 			first, frames = peerwire.Cut(frames, framesMax)
 			m.server.Lock()
@@ -75,7 +77,7 @@ func (m *Mesh) run(s *session) {
 				m.server.Unlock() // the session has been replaced
 				return
 			}
-			if first = m.consumeGossip(first); len(first) == 0 {
+			if first = m.consumeGossip(first); len(first) == 0 && !stillArriving {
 				m.server.Unlock()
 				continue
 			}
@@ -146,8 +148,8 @@ func closeReason(err error) string {
 	return err.Error()
 }
 
-// errProtocol closes a session whose frames the engine has rejected.
-var errProtocol = errors.New("protocol violation")
+// errDismissed closes a session that the engine has ended. The engine logs why.
+var errDismissed = errors.New("ended by this server")
 
 // Send queues frames for other servers; they are flushed after the step. Without a session they are lost, as the
 // engine expects.
@@ -160,7 +162,7 @@ func (m *Mesh) Send(out []event.PeerOut) {
 			s.conn.Queue(out[i].Frames)
 			m.touched = append(m.touched, s.conn)
 			if out[i].Close {
-				go s.conn.Close(errProtocol)
+				go s.conn.Close(errDismissed)
 			}
 		}
 	}

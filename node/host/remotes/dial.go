@@ -35,16 +35,43 @@ var errWrongPort = errors.New("it is not a port for leaf nodes; check the url of
 
 func timeout(nanos int64) time.Duration { return cmp.Or(time.Duration(nanos), defaultTimeout) }
 
-// dial connects to one server of the remote.
-func (r *Remote) dial(ctx context.Context, target config.LeafURL) (*Link, error) {
+// lookupIP resolves a name. Tests replace it.
+var lookupIP = net.DefaultResolver.LookupIP
+
+// dial connects to one URL of the remote, at the first of its addresses that answers.
+func (r *Remote) dial(ctx context.Context, target config.LeafURL) (link *Link, err error) {
+	next := target.Address
+	if r.Config.Proxy != nil {
+		next = r.Config.Proxy.Address
+	}
+	addresses, err := tcp.Resolve(ctx, lookupIP, next, timeout(r.Config.DialTimeoutNanos))
+	if err != nil {
+		return nil, err
+	}
+
+	var configured []string
+	for _, u := range r.Config.URLs {
+		configured = append(configured, u.Address)
+	}
+	for _, address := range addresses {
+		err = tcp.WithServerName(target.Address, configured, func(serverName string) (err error) {
+			link, err = r.dialAddress(ctx, address, target, serverName)
+			return err
+		})
+		if err == nil {
+			break
+		}
+	}
+	return link, err
+}
+
+// dialAddress connects to one address of the target, or of the proxy.
+func (r *Remote) dialAddress(ctx context.Context, address string, target config.LeafURL, serverName string) (*Link, error) {
 	uplink, err := r.uplink(target)
 	if err != nil {
 		return nil, err
 	}
-	address := target.Address
-	if r.Config.Proxy != nil {
-		address = r.Config.Proxy.Address
-	}
+
 	begin := time.Now()
 	sock, err := (&net.Dialer{Timeout: timeout(r.Config.DialTimeoutNanos)}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -52,7 +79,7 @@ func (r *Remote) dial(ctx context.Context, target config.LeafURL) (*Link, error)
 	}
 	defer context.AfterFunc(ctx, func() { _ = sock.Close() })()
 	link := &Link{TCP: sock.(*net.TCPConn), Conn: sock, Way: auth.LeafNode, Uplink: uplink}
-	if err := r.handshake(link, target, time.Since(begin)); err != nil {
+	if err := r.handshake(link, target, serverName, time.Since(begin)); err != nil {
 		_ = sock.Close() // the handshake's error is the one to report
 		return nil, err
 	}
@@ -98,7 +125,7 @@ func ReadCredentials(file string) (jwt, seed string, err error) {
 }
 
 // handshake stacks the configured layers on the link, reads the first INFO and negotiates compression.
-func (r *Remote) handshake(link *Link, target config.LeafURL, roundTrip time.Duration) error {
+func (r *Remote) handshake(link *Link, target config.LeafURL, serverName string, roundTrip time.Duration) error {
 	c := &r.Config
 	if c.Proxy != nil {
 		if err := r.tunnel(link, target.Address); err != nil {
@@ -108,7 +135,7 @@ func (r *Remote) handshake(link *Link, target config.LeafURL, roundTrip time.Dur
 	wantsTLS := c.Protected || c.TLS != nil
 	tlsFirst := c.WebSocket || c.TLS != nil && c.TLS.HandshakeFirst
 	if wantsTLS && tlsFirst {
-		if err := r.secure(link, target); err != nil {
+		if err := r.secure(link, serverName); err != nil {
 			return err
 		}
 	}
@@ -117,7 +144,7 @@ func (r *Remote) handshake(link *Link, target config.LeafURL, roundTrip time.Dur
 		return err
 	}
 	if !tlsFirst && (wantsTLS || info.TLSRequired) {
-		if err := r.secure(link, target); err != nil {
+		if err := r.secure(link, serverName); err != nil {
 			return err
 		}
 	}
@@ -143,7 +170,7 @@ func (r *Remote) readInfo(link *Link, target config.LeafURL) (info wire.LeafInfo
 	}
 	if c.WebSocket {
 		at := &url.URL{Host: target.Address, Path: strings.TrimSuffix(target.Path, "/") + tcp.LeafPath}
-		framed, deflating, err := tcp.RequestWebSocket(link.Conn, at, c.Deflate, c.NoMasking)
+		framed, deflating, err := tcp.RequestWebSocket(tcp.Resumable(link.Conn), at, c.Deflate, c.NoMasking)
 		if err != nil {
 			return info, err
 		}
@@ -177,8 +204,8 @@ func (r *Remote) tunnel(link *Link, address string) error {
 }
 
 // secure performs the TLS handshake with a server of the remote.
-func (r *Remote) secure(link *Link, target config.LeafURL) error {
-	if err := link.startTLS(r.TLS, r.Config.TLS, r.serverName(target)); err != nil {
+func (r *Remote) secure(link *Link, serverName string) error {
+	if err := link.startTLS(r.TLS, r.Config.TLS, serverName); err != nil {
 		return err
 	}
 	return r.Pins.Check(new(link.Conn.(*tls.Conn).ConnectionState()))
@@ -191,27 +218,12 @@ func (l *Link) startTLS(settings *tls.Config, block *config.TLS, serverName stri
 	if err := l.TCP.SetDeadline(time.Now().Add(timeout(cmp.Or(block, &config.TLS{}).TimeoutNanos))); err != nil {
 		return err
 	}
-	secured := tls.Client(l.Conn, settings)
+	secured := tls.Client(tcp.Resumable(l.Conn), settings)
 	if err := secured.Handshake(); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	l.Conn = secured
 	return nil
-}
-
-// serverName returns the name that the certificate of a server must carry. Discovered addresses are usually IP addresses, which
-// certificates rarely list, so the first configured host name stands in for them.
-func (r *Remote) serverName(target config.LeafURL) string {
-	name := hostOf(target.Address)
-	if net.ParseIP(name) == nil || slices.Contains(r.Config.URLs, target) {
-		return name
-	}
-	for _, u := range r.Config.URLs {
-		if configured := hostOf(u.Address); net.ParseIP(configured) == nil {
-			return configured
-		}
-	}
-	return name
 }
 
 func hostOf(address string) string {

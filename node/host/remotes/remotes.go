@@ -93,6 +93,13 @@ func (s *Set) Update(remotes []Remote) {
 	}
 }
 
+// Connected reports whether the remote is in the set and has accepted its connection.
+func (s *Set) Connected(r *Remote) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.dialers, func(d *dialer) bool { return d.linked.Load() && d.remote.Load().staysFor(r) })
+}
+
 // staysFor reports whether the connection to r can stay open for next.
 func (r *Remote) staysFor(next *Remote) bool {
 	return slices.Equal(r.Pins, next.Pins) && sameConnection(r.Config, next.Config)
@@ -127,6 +134,7 @@ func (s *Set) run(ctx context.Context, d *dialer) {
 				d.feedback(order)
 			}
 			s.serve(ctx, link)
+			d.linked.Store(false)
 		} else {
 			level := slog.LevelError
 			if failures++; failures > known || ctx.Err() != nil {
@@ -150,6 +158,7 @@ type dialer struct {
 	remote       atomic.Pointer[Remote]
 	cancel       context.CancelFunc
 	backoffNanos atomic.Int64
+	linked       atomic.Bool
 
 	mu sync.Mutex
 	// queue holds the configured and the discovered URLs, the one to try next first.
@@ -176,6 +185,9 @@ func (d *dialer) next() (config.LeafURL, int) {
 
 // feedback records a delay, and replaces the discovered URLs by those that the remote announces now.
 func (d *dialer) feedback(order *event.LeafOrder) {
+	if order.Linked {
+		d.linked.Store(true)
+	}
 	if order.BackoffNanos > 0 {
 		d.backoffNanos.Store(order.BackoffNanos)
 	}

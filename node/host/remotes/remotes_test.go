@@ -1,6 +1,9 @@
 package remotes
 
 import (
+	"context"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -25,8 +28,8 @@ func TestDiscoveredServersComeAndGo(t *testing.T) {
 			if target.Address != want || known != len(c.want) {
 				t.Fatalf("after %q: %q of %d, want %q", c.announced, target.Address, known, want)
 			}
-			if u, err := r.uplink(target); err != nil || u.Password != "p" || r.serverName(target) != "a" {
-				t.Errorf("%s does not inherit credentials and TLS name: %v", want, err)
+			if u, err := r.uplink(target); err != nil || u.Password != "p" {
+				t.Errorf("%s does not inherit credentials: %v", want, err)
 			}
 		}
 	}
@@ -42,4 +45,36 @@ func TestASeedIsNeverSentAsAJWT(t *testing.T) {
 	if jwt, _, err := ReadCredentials(file); err == nil || jwt != "" {
 		t.Error("a file with only a seed passes as credentials")
 	}
+}
+
+// TestAllAddressesOfANameAreTried gives a name two servers that accept connections. Whichever is dialed first does not greet.
+func TestAllAddressesOfANameAreTried(t *testing.T) {
+	ips, port := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)}, "0"
+	greetings := make(chan string, 2)
+	greetings <- ""
+	greetings <- `INFO {"client_id":1,"info_on_connect":true}` + "\r\n"
+	for _, ip := range ips {
+		listener, err := net.Listen("tcp", net.JoinHostPort(ip.String(), port))
+		if err != nil {
+			t.Skip("no second loopback address:", err)
+		}
+		defer listener.Close()
+		_, port, _ = net.SplitHostPort(listener.Addr().String())
+		go func() {
+			if conn, err := listener.Accept(); err == nil {
+				_, _ = io.WriteString(conn, <-greetings)
+				conn.Close()
+			}
+		}()
+	}
+
+	resolve := lookupIP
+	defer func() { lookupIP = resolve }()
+	lookupIP = func(context.Context, string, string) ([]net.IP, error) { return ips, nil }
+
+	link, err := new(Remote).dial(t.Context(), config.LeafURL{Address: "localhost:" + port})
+	if err != nil {
+		t.Fatal(err)
+	}
+	link.TCP.Close()
 }

@@ -75,6 +75,9 @@ func freeBytes(dir string) (int64, bool) {
 
 // heldBytes returns the disk usage of a directory. Inaccessible files are ignored.
 func heldBytes(dir string) (total int64) {
+	if target, err := filepath.EvalSymlinks(dir); err == nil {
+		dir = target // WalkDir follows no link, not even at its root
+	}
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return nil

@@ -38,6 +38,14 @@ func TestLimitOfTheDiskCountsWhatIsStored(t *testing.T) {
 	if got := heldBytes(filepath.Join(dir, "none")); got != 0 {
 		t.Errorf("a directory that is not there holds %d bytes", got)
 	}
+
+	link := filepath.Join(t.TempDir(), "jetstream")
+	if err := os.Symlink(dir, link); err != nil {
+		t.Skip(err) // Windows asks for a privilege
+	}
+	if got := heldBytes(link); got < size/2 || got > 2*size {
+		t.Errorf("a link to a directory with a file of %d bytes holds %d", size, got)
+	}
 }
 
 func TestMemoryLimitFollowsGOMEMLIMIT(t *testing.T) {

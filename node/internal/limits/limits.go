@@ -23,6 +23,7 @@ const (
 	ResponsePermissions
 	TraceEvents
 	PeerInterest
+	Backpressure
 	PeerWindow
 	PeerFrame
 	LeafSize
@@ -40,11 +41,16 @@ const (
 	DuplicateIDs
 	TerminatedAdvisories
 	DeletedDetails
+	FollowerBacklog
 
 	MQTTQueue
 	MQTTState
 	MQTTSubscriptions
 	MQTTPending
+	MQTTDeferred
+	MQTTSlowRoute
+	MQTTRefused
+	MQTTImports
 	MQTTUndeliverable
 
 	// Count is the number of limits.
@@ -61,6 +67,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	ResponsePermissions: {"response_permissions", "a client with allow_responses may no longer answer its oldest open request"},
 	TraceEvents:         {"trace_events", "the report of a traced message is incomplete"},
 	PeerInterest:        {"peer_interest", "another server has too many subscriptions, and some get no messages from this one"},
+	Backpressure:        {"backpressure", "a connection is not read for a while because it sends faster than a stream, a route or a leaf connection takes"},
 	PeerWindow:          {"peer_window", "messages to another server are dropped because it does not keep up"},
 	PeerFrame:           {"peer_frame", "a message is too large to be sent to another server"},
 	LeafSize:            {"leaf_size", "a message or subscription is too large for a leaf connection"},
@@ -78,11 +85,16 @@ var descriptions = [Count]struct{ name, effect string }{
 	DuplicateIDs:         {"duplicate_ids", "messages with an ID are refused with error 10023; shorten duplicate_window"},
 	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
 	DeletedDetails:       {"deleted_details", "a stream's info lists only the first of its deleted messages"},
+	FollowerBacklog:      {"follower_backlog", "replicas on this server fall behind their leaders because its disk does not keep up"},
 
-	MQTTQueue:         {"mqtt_queue", "the oldest messages for an MQTT session are dropped because too many wait; raise max_queued, or let sessions expire"},
+	MQTTQueue:         {"mqtt_queue", "messages for an MQTT session are dropped because too many wait or storage is short; `weir mqtt sessions` lists them"},
 	MQTTState:         {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because the sessions are too large, or storage is full"},
 	MQTTSubscriptions: {"mqtt_subscriptions", "an MQTT filter is refused, or misses messages at QoS 0, because of a limit on subscriptions"},
 	MQTTPending:       {"mqtt_pending", "MQTT clients are not read because too much of what they have sent waits for the disk or a majority"},
+	MQTTDeferred:      {"mqtt_deferred", "the oldest messages at QoS 0 for an MQTT client are dropped because too many wait behind its unacknowledged ones"},
+	MQTTSlowRoute:     {"mqtt_slow_route", "the route to a server is so slow that its MQTT clients may get a message at QoS 0 after later ones"},
+	MQTTRefused:       {"mqtt_refused", "a stream will never take a message of an MQTT client, so only subscribers get it; correct the stream or the device"},
+	MQTTImports:       {"mqtt_imports", "MQTT messages from another account or a leaf connection are not queued or retained, because the sessions lack room or a leader"},
 	MQTTUndeliverable: {"mqtt_undeliverable", "a message is withheld from an MQTT client because it exceeds its maximum packet size, or its subject is no topic"},
 }
 

@@ -14,6 +14,8 @@ const (
 	WindowBytes = 8 << 20
 	// WindowBytesMax is the level above which messages are dropped.
 	WindowBytesMax = 24 << 20
+	// OwnBytesMax takes its place for the replies and deliveries of the server itself, which have no publisher that could be slowed down.
+	OwnBytesMax = 64 << 20
 	// ReserveBytes is each account's allowance while the server is congested, so that one account filling the window does not cause drops
 	// for the others. At most ReservesMax accounts get one.
 	ReserveBytes = 2 << 20
@@ -71,14 +73,29 @@ func (t *Table) Pass(p *Peer, f *peerwire.Frame) bool {
 		p.flow.dropped++
 		return false
 	}
+	p.flow.sent += peerwire.MsgCost(f)
+	out := t.Frames(p.ID)
+	*out = peerwire.Append(*out, f)
+	return true
+}
+
+// PassOwn is Pass for a message of the server itself. It counts for HasRoom.
+func (t *Table) PassOwn(p *Peer, f *peerwire.Frame) bool {
+	if p.flow.underWay() > OwnBytesMax {
+		return t.Pass(p, f)
+	}
 	p.Count(f)
 	out := t.Frames(p.ID)
 	*out = peerwire.Append(*out, f)
 	return true
 }
 
-// Count counts a frame with a message that is sent to the server by Send.
-func (p *Peer) Count(f *peerwire.Frame) { p.flow.sent += peerwire.MsgCost(f) }
+// Count counts a frame with a message that this server sends at its own pace, by Send.
+func (p *Peer) Count(f *peerwire.Frame) {
+	cost := peerwire.MsgCost(f)
+	p.flow.sent += cost
+	p.sender.ownBytes += int(cost)
+}
 
 // Passed counts a received message frame and sends a window update when one is due.
 func (t *Table) Passed(p *Peer, f *peerwire.Frame) {

@@ -1,7 +1,9 @@
 // Package peers keeps one record per connected server: its handshake, its liveness, the frames queued for it in this step, and its flow
 // control window.
 //
-// Frames to a server are sent in order, and the bytes in flight to a slow server are bounded. The package does not interpret frames.
+// Two windows bound what is under way. That of flow.go counts messages until the other server has handled them, and slows down their
+// sources. That of window.go keeps the queues of the network short: what exceeds it waits in lanes (sender.go), where heartbeats overtake
+// it. The log of each Raft group, its snapshots, and all other frames together each keep their order.
 package peers
 
 import (
@@ -43,13 +45,15 @@ type Peer struct {
 	frames, beats []byte
 	filled        [][]byte        // output of this step that precedes frames
 	ready         bool            // in Table.ready
-	pieces        peerwire.Joiner // reassembles a large frame
+	pieces        peerwire.Joiner // reassembles large frames
 	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
-	untrusted bool
-	refused   bool          // untrusted, and it gets no more frames either
-	ended     bool          // the session is over
-	ownNewest rules.Version // Table.newest
-	flow      flow
+	untrusted  bool
+	refused    bool          // untrusted, and it gets no more frames either
+	ended      bool          // the session is over
+	ownNewest  rules.Version // Table.newest
+	flow       flow
+	sender     sender
+	congestion congestion
 }
 
 // Interest is the state of subscription propagation with a peer.
@@ -82,17 +86,20 @@ type Config struct {
 	Buffer func() []byte
 	// Take handles a received frame and must not retain it. An error ends the session.
 	Take func(p *Peer, f *peerwire.Frame) error
+	// Now returns the monotonic time of the step. The owner passes pongs to Table.Pong. If Now is nil, there are no send windows.
+	Now func() int64
 }
 
 // Table has the record of each server. It is not safe for concurrent use.
 type Table struct {
-	config Config
-	all    []*Peer // ascending by ID
-	byID   map[ident.Server]*Peer
-	ready  []*Peer // those with output of this step, each once
-	lost   []byte  // sink for frames to disconnected servers
-	frame  peerwire.Frame
-	newest rules.Version // see Speak
+	config   Config
+	all      []*Peer // ascending by ID
+	byID     map[ident.Server]*Peer
+	ready    []*Peer // those with output of this step, each once
+	lost     []byte  // sink for frames to disconnected servers
+	frame    peerwire.Frame
+	newest   rules.Version // see Speak
+	draining bool          // see Drain
 	// heard holds the monotonic time of the last frame from each disconnected server.
 	heard map[ident.Server]int64
 }
@@ -113,7 +120,7 @@ func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer 
 	p := &Peer{
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
 		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono, ownNewest: t.newest,
-		Interest: Interest{Unannounced: math.MaxInt},
+		Interest: Interest{Unannounced: math.MaxInt}, sender: sender{window: sendWindow{size: smallestWindow}},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
 	t.all = slices.Insert(t.all, at, p)
@@ -126,7 +133,7 @@ func (t *Table) End(p *Peer) {
 	delete(t.byID, p.ID)
 	p.ended = true
 	t.all = slices.DeleteFunc(slices.Clone(t.all), func(o *Peer) bool { return o == p })
-	p.frames, p.filled = nil, nil
+	p.frames, p.filled, p.sender.lanes = nil, nil, lanes{}
 	if len(t.heard) >= meta.ServersMax {
 		clear(t.heard)
 	}
@@ -164,7 +171,7 @@ func (t *Table) Ping(p *Peer, mono, patienceNanos int64, busy bool) {
 		return
 	}
 	p.pingedNanos = mono
-	t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(mono)})
+	t.Send(p.ID, &peerwire.Frame{Kind: peerwire.Ping, Token: p.sender.window.ping(mono)})
 }
 
 // Frames returns where encoded frames for a server are appended in this step. Without a session with it they are lost.
@@ -221,13 +228,18 @@ func (t *Table) Flush(out *event.Outputs) {
 			p.beats = p.beats[:0]
 		}
 		p.ready = false
-		if p.refused {
+		if followsGap := p.untrusted && p.Queued() > 0; p.refused || followsGap {
 			p.frames, p.filled = nil, nil
 		}
-		if (len(p.frames) > 0 || p.untrusted) && !p.ended {
-			for _, frames := range p.filled {
+		if t.config.Now != nil && !p.untrusted && !p.ended {
+			t.pace(p)
+		}
+		for _, frames := range p.filled {
+			if len(frames) > 0 {
 				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: frames})
 			}
+		}
+		if (len(p.frames) > 0 || p.untrusted) && !p.ended {
 			out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: p.frames, Close: p.untrusted})
 		}
 		p.frames, p.filled = nil, nil
@@ -241,6 +253,10 @@ func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 		return
 	}
 	p.HeardNanos, p.Silent = mono, false
+	if len(frames) == 0 {
+		p.congestion.arrived += cloggedBytes // a large frame is arriving
+	}
+
 	for len(frames) > 0 && !p.untrusted && !p.ended {
 		whole, rest, err := t.next(p, frames)
 		frames = rest
@@ -261,11 +277,16 @@ func (t *Table) next(p *Peer, frames []byte) (whole bool, rest []byte, err error
 	if err == nil {
 		err = peerwire.ParseVerified(frame, &t.frame)
 	}
+	if !urgent(t.frame.Kind) {
+		p.congestion.arrived += len(frame)
+	}
 	if err != nil || t.frame.Kind != peerwire.Piece {
 		return err == nil, rest, err
 	}
+
+	p.noteCongestion(p.HeardNanos)
 	if frame, err = p.pieces.Join(&t.frame); frame == nil || err != nil {
 		return false, rest, err
 	}
-	return true, rest, peerwire.Parse(frame, &t.frame)
+	return true, rest, peerwire.ParseVerified(frame, &t.frame)
 }

@@ -4,6 +4,7 @@ package step
 
 import (
 	"weir/node/event"
+	"weir/node/internal/backpressure"
 	"weir/node/internal/limits"
 )
 
@@ -15,6 +16,8 @@ type Context struct {
 	Timers     Timers
 	// Limits counts the limits that were reached.
 	Limits limits.Recorder
+	// Backpressure holds back the senders whose messages wait in congested queues.
+	Backpressure backpressure.Table
 
 	localWall int64
 	logs      []event.LogLine

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 func TestTimersFireInOrderAndNotEarly(t *testing.T) {

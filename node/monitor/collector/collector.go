@@ -86,7 +86,7 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 		}
 	}
 	if want.Usage {
-		s.MQTT = v.mqttSessions(accounts)
+		s.MQTT, s.MQTTLosses = v.mqttSessions(accounts)
 	}
 	if want.Remote {
 		s.Remote = remoteInterest(accounts)

@@ -1,6 +1,8 @@
 package collector
 
 import (
+	"time"
+
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
@@ -100,6 +102,9 @@ type JetStream struct {
 	Configured monitor.JetStream
 	// Failed blocks writes until a restart, Full until there is space, and Short all but deletions. Each is nil if it does not apply.
 	Failed, Full, Short error
+	// Stall explains that the disk does not respond, and StalledFor is for how long; "" and 0 if it does.
+	Stall      string
+	StalledFor time.Duration
 	// Recovering counts the groups that are not open yet after a start.
 	Recovering int
 }
@@ -136,7 +141,7 @@ type Cluster struct {
 	Known monitor.Cluster
 	// Removed says that the catalog has this server no more.
 	Removed bool
-	// Split explains that the other servers have another catalog.
+	// Split explains that the other servers have another catalog, or have given this one up.
 	Split string
 	// Awaited says what a server without a catalog is waiting for.
 	Awaited string

@@ -17,6 +17,7 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 	shown.APITotal, shown.APIErrors, shown.APILevel = total.Total, total.Errors, jsapi.APILevel
 	shown.Failure, shown.Recovering = j.trouble(), j.Recovering
 	shown.DiskFull = j.Failed == nil && shown.Failure != ""
+	shown.Stall, shown.StallNanos = j.Stall, int64(j.StalledFor)
 	if !v.want.Usage && !v.want.Streams {
 		return &shown
 	}
@@ -36,6 +37,7 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 	}
 	if v.want.Streams {
 		shown.Orphans = v.orphans()
+		shown.Unreplaced = v.unreplaced()
 	}
 	if self := v.env.Self(); self.Cluster != "" {
 		here := v.env.Catalog().Load(self.ID)
@@ -123,6 +125,17 @@ func (v *survey) orphans() (shown []monitor.Orphan) {
 	return shown
 }
 
+// unreplaced describes a stream that is short of a replica since this server replaced another. The next server must not be stopped then.
+func (v *survey) unreplaced() *monitor.Orphan {
+	entry := v.env.Catalog().Unreplaced(v.env.Self().ID)
+	if entry == nil || v.want.Account != "" && v.want.Account != entry.Account {
+		return nil
+	}
+	return &monitor.Orphan{Account: entry.Account, Stream: entry.Name, Failure: "it lacks the replica of the server that this one has " +
+		"replaced; unless another server takes that over, give this one the storage, tags and cluster name that the stream needs, or " +
+		"update the stream's placement, max_bytes or replicas"}
+}
+
 // addUsage adds a stream to the totals.
 func (v *Collector) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Account) {
 	state := g.Stream.State()
@@ -148,7 +161,7 @@ func (v *Collector) addUsage(g *Group, shown *monitor.JetStream, account *monito
 // isNew reports whether a stream was just created, after this server had started. That it has no leader yet says nothing about the server,
 // and any client could otherwise make its probes fail.
 func (v *Collector) isNew(g *Group) bool {
-	return g.Entry.Created > v.env.Self().Server.StartNanos && time.Duration(v.step.Wall-g.Entry.Created) < multiraft.FirstElectionTimeout
+	return g.Entry.Created > v.env.Self().Server.StartNanos && time.Duration(v.step.Wall-g.Entry.Created).Abs() < multiraft.FirstElectionTimeout
 }
 
 // stream describes a served stream. It returns nil for a healthy one if only the others are wanted.

@@ -6,6 +6,7 @@ import (
 	"weir/node/broker"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
+	"weir/node/internal/admission"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/jetstream"
@@ -32,6 +33,7 @@ type Deps struct {
 	Accounts *multiraft.Accounts
 	Groups   *multiraft.Groups
 	Peers    *peers.Table
+	Gate     *admission.Gate
 	Broker   *broker.Broker
 	Service  *jetstream.Service
 }
@@ -110,6 +112,7 @@ func (s *subsystems) JetStream() *JetStream {
 	}
 	j := &JetStream{Recovering: s.Groups.Recovering(), Configured: *configured}
 	j.Failed, j.Full, j.Short = s.Groups.LogErrors()
+	j.Stall, j.StalledFor = s.Groups.DiskStall()
 	return j
 }
 
@@ -132,7 +135,7 @@ func (s *subsystems) Group(id ident.Group) *Group {
 	if g.Entry != nil {
 		shown.PlacedAt = g.PlacedAt()
 	}
-	if s.Groups.Lost(g) {
+	if s.Groups.OutOfReach(g) {
 		shown.Lost = s.Groups.DescribeLoss(g)
 	}
 	if g.Health.Stopped() {
@@ -153,14 +156,14 @@ func (s *subsystems) Cluster() *Cluster {
 	}
 	peers := map[string]monitor.Peer{}
 	for _, p := range s.Peers.All() {
-		peers[p.Hello.Name] = monitor.Peer{ID: p.ID, RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count}
+		peers[p.Hello.Name] = monitor.Peer{ID: p.ID, RTTNanos: p.RTTNanos, Subscriptions: p.Interest.Count, Queued: p.Queued()}
 	}
 	known := monitor.Cluster{
 		Name: s.ClusterName, ActiveServers: 1 + len(s.Peers.All()), Peers: peers,
 		ClientURLs: s.Broker.Sessions().Info.ConnectURLs, WebURLs: s.Broker.Sessions().WebURLs, Clock: s.Groups.ClockWarning(),
 	}
 	return &Cluster{
-		Removed: s.Groups.Removed(), Split: s.Groups.Split(), Awaited: s.Groups.Awaited(), Undecided: undecided, View: s.Groups.View, Known: known,
+		Removed: s.Groups.Removed(), Split: s.Gate.Split(), Awaited: s.Groups.Awaited(), Undecided: undecided, View: s.Groups.View, Known: known,
 	}
 }
 

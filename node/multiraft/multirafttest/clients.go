@@ -7,6 +7,7 @@ import (
 
 	"weir/model/jsapi/advisory"
 	"weir/node/broker/bridge"
+	"weir/node/internal/backpressure"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -71,6 +72,9 @@ func (c *Clients) Name() string { return "A" }
 // Leafs implements bridge.Account.
 func (c *Clients) Leafs() int { return 0 }
 
+// LeafReceivedAt implements bridge.Account.
+func (c *Clients) LeafReceivedAt() int64 { return 0 }
+
 // Capture implements bridge.Account.
 func (c *Clients) Capture(ident.Group, []string) {}
 
@@ -121,3 +125,6 @@ func (c *Clients) Pass(_ ident.Server, f *peerwire.Frame, _ ident.Conn) bool {
 	c.Passed = append(c.Passed, *f)
 	return true
 }
+
+// Sender implements bridge.Broker.
+func (c *Clients) Sender(ident.Conn) backpressure.Sender { return nil }

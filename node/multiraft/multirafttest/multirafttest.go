@@ -146,6 +146,8 @@ func (defaultObserver) Applied(*multiraft.Group, bool, bool) {}
 
 func (defaultObserver) Elected(*multiraft.Group) {}
 
+func (defaultObserver) LeadershipLost(*multiraft.Group, bool) {}
+
 func (defaultObserver) StreamServed(*multiraft.Group) {}
 
 func (defaultObserver) StreamCreated(*meta.Stream) {}
@@ -153,6 +155,8 @@ func (defaultObserver) StreamCreated(*meta.Stream) {}
 func (defaultObserver) StreamChanging(*multiraft.Group, *meta.Stream) {}
 
 func (defaultObserver) ProposingConfig(*multiraft.Group) {}
+
+func (defaultObserver) Transferring(*multiraft.Group) {}
 
 func (defaultObserver) Release(*multiraft.Group) {}
 

@@ -73,6 +73,10 @@ func render(t *testing.T, c *Console, filter string) string {
 }
 
 func TestChromiumShowsABadDayWithNamesAsText(t *testing.T) {
+	if testing.Short() {
+		t.Skip("starts a process")
+	}
+
 	hostile := stream(`<img src=x onerror="alert(1)">keep`, "n1", true, &jsapi.PeerInfo{Name: "n2", Lag: 7}, &jsapi.PeerInfo{Name: "n3", Offline: true})
 	hostile.Consumers = []jsapi.ConsumerInfo{consumer(func(c *jsapi.ConsumerInfo) {
 		c.Name = "<b>keep</b>"

@@ -40,6 +40,8 @@ func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
 		}}}}},
 	}
 	s.Versions = monitor.Versions{Active: 5, Servers: []monitor.ServerVersions{{Name: "a", Oldest: 5, Newest: 6}, {Name: "b", Offline: true}}}
+	s.JetStream.StallNanos = 4500e6
+	s.Busy = monitor.BusyTimes{EngineNanos: 15e8, LogNanos: 2e9, StoreNanos: 3e9}
 	s.Syncs.Add(3e6)
 	s.Syncs.Add(60e9)
 	return s
@@ -75,10 +77,14 @@ func TestMetricsIncludeServerInternals(t *testing.T) {
 		`weir_replica_lag_entries{account="A",replica="b",server_id="NID",stream_name="S?"} 7`,
 		`weir_stream_replicas_missing{account="A",server_id="NID",stream_name="S?"} 2`,
 		`weir_replica_lag_entries{account="",replica="b",server_id="NID",stream_name=""} 7`,
+		`weir_busy_seconds_total{part="engine",server_id="NID"} 1.5`,
+		`weir_busy_seconds_total{part="log",server_id="NID"} 2`,
+		`weir_busy_seconds_total{part="store",server_id="NID"} 3`,
 		`weir_queue_pending{queue="Writes",server_id="NID"} 3`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="0.0025"} 0`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="0.005"} 1`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="+Inf"} 2`,
+		`weir_disk_stalled_seconds{server_id="NID"} 4.5`,
 		`weir_log_sync_seconds_sum{server_id="NID"} 60.003`,
 		`weir_storage_writable{server_id="NID"} 1`,
 		`weir_build_info{commit="abc1234",release="0.2.0",server_id="NID"} 1`,

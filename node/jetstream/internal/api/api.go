@@ -1,7 +1,7 @@
 // Package api answers requests on $JS.API: it reads the request, checks it in the order of the reference server, and
 // answers from the state of the catalog and the streams, or proposes a command whose result completes the answer.
 //
-// A change is answered only after it is committed and applied, reads wait for a barrier of their group, and unsupported requests get an
+// A change is answered only after Backend.Propose has completed, reads wait for a barrier of their group, and unsupported requests get an
 // explicit error. The package keeps no replicated state: it reads what it needs through Backend each time. Pull requests are only routed to
 // their consumer, not served here.
 //
@@ -52,6 +52,8 @@ type Groups interface {
 	// Barrier calls then once everything that was committed in the group before the call is applied here, or with the
 	// reason for which that cannot be known. bytes is the size of the account's request that waits; account is "" for the server's own reads.
 	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
+	// ReadBarrier is Barrier for a request about a stream. It waits for fewer of the commands that are not committed yet.
+	ReadBarrier(group ident.Group, read Read, then func(*jsapi.Error))
 	// ConfirmLeadership calls done with whether this node leads the group and a majority of it answers.
 	ConfirmLeadership(group ident.Group, done func(bool))
 	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome
@@ -111,6 +113,9 @@ type Request struct {
 	Reply string
 	// Header and Body are valid during Handle only.
 	Header, Body []byte
+	// From is the connection of the requester if it is on this server. Sender identifies it on any server. Either may be 0.
+	From   ident.Conn
+	Sender uint64
 	// Client describes the requester for the audit; nil leaves it out.
 	Client func() *advisory.ClientInfo
 }
@@ -295,7 +300,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 }
 
 func (a *API) call(e *endpoint, args arguments, r *Request) *call {
-	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply}
+	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply, sender: r.Sender}
 	c.bytes = len(r.Header) + len(r.Body)
 	c.stream, c.consumer, c.tail = args.stream, args.consumer, args.tail
 	return c

@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/jetstream/internal/backup"
 )
@@ -19,6 +20,7 @@ func (c *call) snapshot(body []byte) {
 		return
 	}
 	body = slices.Clone(body) // errors in it are reported after those of the lookup, which may wait
+	c.showsConsumers = true
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		var request jsapi.SnapshotRequest
 		if !c.decode(body, &request) {
@@ -32,16 +34,27 @@ func (c *call) snapshot(body []byte) {
 			Account: c.account, Stream: entry.Name, Group: entry.Group, State: archive.State{StreamState: s.State()},
 			Deliver: request.DeliverSubject, ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
 		}
+		if sessions := s.MQTT(); sessions != nil {
+			capture, work := sessions.Capture()
+			c.backend.Charge(c.account, work)
+			if capture.Bytes > archive.MQTTBytesMax {
+				c.refuse(jsapi.CodeStreamSnapshot.With("the MQTT sessions and their queues are too large for an archive; see `weir mqtt sessions`"))
+				return
+			}
+			order.State.EncodeMQTT = capture.Archive
+			order.State.MQTTOptional = !c.backend.Catalog().Version().Has(rules.MQTTControls)
+		}
 		if !request.NoConsumers {
 			captures := s.Preparer().CaptureConsumers()
 			order.Capture = captures.Step
-			for i, state := range s.Consumers() {
+			for _, state := range s.Consumers() {
 				config := archive.FitReplicas(state.Config(), s.Config()) // or nats-server would refuse it
-				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: config, Capture: captures.All[i]})
+				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: config, Capture: captures.Of(state)})
 			}
 		}
 		order.State.Consumers = len(order.Consumers)
 		order.State.SourceSeqs, order.State.SourceTimes = s.SourcePositions()
+		order.State.SourceHistories = s.SourceHistories()
 		config, start := s.Config(), jsapi.Time(c.api.step.Wall)
 		order.Began = func(err error) {
 			if err != nil {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"slices"
 
 	"weir/model/command"
 	"weir/model/effect"
@@ -24,6 +25,9 @@ type call struct {
 	stream, consumer, tail  string
 	bytes                   int // size of the header and body, which are kept while the request waits
 
+	// sender is Request.Sender. showsConsumers is set if the answer depends on the progress of all consumers of the stream.
+	sender         uint64
+	showsConsumers bool
 	// limits are the limits of the account, once admitted.
 	limits *jsapi.Limits
 	// create is the decoded body of a consumer create, nil for other requests.
@@ -38,6 +42,9 @@ type call struct {
 	// expected is the stream identity that the request requires; identity is returned in the response header. Both are "" if unused.
 	expected, identity string
 	client             func() *advisory.ClientInfo
+	// shared is the value of header.StreamShared for the response, or "". wantsShared is set if the request has that field.
+	shared      string
+	wantsShared bool
 	// missing, if set, is called by lookup when the stream does not exist. It reports whether it answered the request.
 	missing func() bool
 	// kept is a copy of the request for forwarding after a leader change; nil if it cannot be forwarded.
@@ -64,6 +71,7 @@ func (c *call) admit(r *Request) bool {
 	}
 	c.limited = header.Has(r.Header, header.LimitedClient)
 	c.expected = string(header.Get(r.Header, header.StreamIdentity))
+	c.wantsShared = header.Has(r.Header, header.StreamShared)
 	if c.endpoint.system {
 		return true
 	}
@@ -108,6 +116,9 @@ func (c *call) sendBody(body []byte, audited bool) {
 		var hdr []byte
 		if c.identity != "" {
 			hdr = header.Append(nil, header.StreamIdentity, c.identity)
+		}
+		if c.shared != "" {
+			hdr = header.Set(hdr, header.StreamShared, c.shared)
 		}
 		c.backend.Reply(c.account, c.reply, hdr, body)
 	}
@@ -186,7 +197,7 @@ func (c *call) lookup(then func(*meta.Stream)) {
 
 // current runs then with the state of the entry's group once it is current, or refuses.
 func (c *call) current(entry *meta.Stream, then func(Stream)) {
-	c.backend.Barrier(entry.Group, c.account, c.bytes, func(err *jsapi.Error) {
+	c.barrier(entry.Group, func(err *jsapi.Error) {
 		if transient(err) && c.kept != nil && !c.endpoint.catalog && !c.backend.Leads(entry.Group) {
 			c.backend.Forward(c.kept) // this node has lost the stream meanwhile
 			return
@@ -250,6 +261,20 @@ func (c *call) view(entry *meta.Stream) *meta.View {
 	v := &meta.View{Online: c.backend.Servers(), Cluster: c.api.config.Cluster, UniqueTag: c.api.config.UniqueTag}
 	if entry != nil {
 		v.Leader = c.backend.Leader(entry.Group)
+	}
+	return v
+}
+
+// creationView is the view for a new stream. Servers whose disks have stalled count as offline, as long as they are a minority, so that they
+// get a replica only if no other can.
+func (c *call) creationView() *meta.View {
+	v := c.view(nil)
+	well := slices.DeleteFunc(slices.Clone(v.Online), func(server ident.Server) bool {
+		log, store := c.backend.Stalled(server)
+		return log || store
+	})
+	if len(well) > len(v.Online)/2 {
+		v.Online = well
 	}
 	return v
 }

@@ -20,6 +20,8 @@ type Cluster interface {
 	Leader(group ident.Group) ident.Server
 	// Servers are the ids of the servers with JetStream that can be reached now, this one included, ascending.
 	Servers() []ident.Server
+	// Stalled reports whether the write-ahead log and the message store of a server are waiting for a disk that has stalled.
+	Stalled(server ident.Server) (log, store bool)
 	// Query sends the query to the leader of its group, or to its server. For up to WaitNanos it waits for a leader and retries if the
 	// recipient cannot answer or is lost. It calls done with the result of API.HandleQuery, or nil on timeout. Query takes ownership of q.
 	Query(q *Query, done func(answer []byte))

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	_ "weir/spec/testseed"
 )
 
 // timeout is how long the reference server may take for an answer; it is never reached.

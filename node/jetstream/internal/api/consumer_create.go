@@ -69,7 +69,7 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 			return
 		}
 		put := func(ended func()) { c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), ended) }
-		if s.State().NumSubjects > fewSubjects && scansSubjects(config) {
+		if needsPreparation(config, s.State()) {
 			c.scan(&preparation{call: c, stream: s, filters: config.Filters(), propose: put})
 			return
 		}
@@ -221,7 +221,7 @@ func (c *call) respondCreated(entry *meta.Stream) {
 	info := c.describeConsumer(entry, state)
 	info.Config = info.Config.ForResponse()
 	if copies(&c.create.Config) {
-		c.identity = c.backend.Identity(entry)
+		c.identify(entry)
 	}
 	c.respond(jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
 }

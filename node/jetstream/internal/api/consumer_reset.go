@@ -1,6 +1,8 @@
 package api
 
 import (
+	"cmp"
+
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/header"
@@ -40,10 +42,11 @@ func (c *call) reset(r *Request) Outcome {
 			c.refuseReset(c.orGone(entry, result.Err))
 			return
 		}
-		info := c.describeConsumer(entry, state)
+		// A local consumer has been replaced by a replicated one.
+		info := c.describeConsumer(entry, cmp.Or(s.ConsumerByName(c.consumer), state))
 		info.Config = info.Config.ForResponse()
 		if asked {
-			c.identity = c.backend.Identity(entry)
+			c.identify(entry)
 		}
 		c.respondQuietly(jsapi.ResetResponse{Response: c.response(), ConsumerInfo: info, ResetSeq: result.Seq})
 	})

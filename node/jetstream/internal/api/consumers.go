@@ -77,6 +77,7 @@ func (c *call) consumerList(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
+	c.showsConsumers = true
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		response := &jsapi.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
 		var states []*consumer.State

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/spec/assert"
 )
 
@@ -18,6 +19,8 @@ type endpoint struct {
 	words string
 	// form says which arguments follow.
 	form form
+	// stream is the one that a request without arguments is about, if any.
+	stream string
 	// catalog says that the leader of the catalog answers, not that of the stream's group.
 	catalog bool
 	// system restricts the endpoint to the system account.
@@ -138,6 +141,11 @@ func endpoints() []endpoint {
 			run: (*call).consumerUnpin},
 		{words: "CONSUMER.RESET.", form: consumerArgs, kind: jsapi.TypeConsumerReset, failed: failedReset,
 			direct: (*call).reset},
+
+		{words: "MQTT.SESSION.LIST", stream: mqtt.StreamName, kind: jsapi.TypeMQTTSessions, failed: bare, run: (*call).mqttSessionList},
+		{words: "MQTT.SESSION.DELETE", stream: mqtt.StreamName, kind: jsapi.TypeMQTTDelete, failed: bare, run: (*call).mqttSessionDelete},
+		{words: "MQTT.RETAINED.LIST", stream: mqtt.StreamName, kind: jsapi.TypeMQTTRetained, failed: bare, run: (*call).mqttRetainedList},
+		{words: "MQTT.RETAINED.DELETE", stream: mqtt.StreamName, kind: jsapi.TypeMQTTDelete, failed: bare, run: (*call).mqttRetainedDelete},
 	}
 }
 
@@ -186,7 +194,7 @@ func find(subject string) (*endpoint, arguments, bool) {
 		e := &table[i]
 		if e.form == noArgs {
 			if rest == e.words {
-				return e, arguments{}, true
+				return e, arguments{stream: e.stream}, true
 			}
 			continue
 		}

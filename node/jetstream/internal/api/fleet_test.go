@@ -110,6 +110,10 @@ func (n *node) ConfirmLeadership(group ident.Group, done func(bool)) {
 	n.later(func() { done(n.leads(group) == uint64(n.id)) })
 }
 
+func (n *node) ReadBarrier(group ident.Group, read Read, then func(*jsapi.Error)) {
+	n.Barrier(group, read.Account, read.Bytes, then)
+}
+
 func (n *node) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	if n.leads(group) != uint64(n.id) || n.lossy {
 		n.later(func() { done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}) })
@@ -150,6 +154,8 @@ func (n *node) Leads(group ident.Group) bool { return n.leads(group) == uint64(n
 func (n *node) CanPropose(group ident.Group) bool { return n.Leads(group) }
 
 func (n *node) Leader(group ident.Group) ident.Server { return ident.Server(n.leads(group)) }
+
+func (n *node) Stalled(ident.Server) (log, store bool) { return false, false }
 
 func (n *node) Servers() []ident.Server {
 	var ids []ident.Server

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 
@@ -200,18 +201,18 @@ func (a *API) checkConsumerLimits(group ident.Group, body []byte, done func(*jsa
 		case !ok:
 			done(jsapi.CodeStreamOffline.Err())
 		default:
-			done(checkConsumerLimits(&config, s))
+			done(cmp.Or(checkConsumerLimits(&config, s), checkSessionStream(&config, s)))
 		}
 	})
 }
 
-// checkLimits checks a new stream configuration against the stream's consumers and calls done with the result.
+// checkLimits checks a new stream configuration against the stream's consumers and MQTT sessions, and calls done with the result.
 func (c *call) checkLimits(entry *meta.Stream, config *jsapi.StreamConfig, done func(*jsapi.Error)) {
 	if !c.api.clustered() {
-		c.current(entry, func(s Stream) { done(checkConsumerLimits(config, s)) })
+		c.current(entry, func(s Stream) { done(cmp.Or(checkConsumerLimits(config, s), checkSessionStream(config, s))) })
 		return
 	}
-	if !config.ConsumerLimits.Changes(entry.Config.ConsumerLimits) {
+	if !config.ConsumerLimits.Changes(entry.Config.ConsumerLimits) && !changesSessionLimits(entry.Config, config) {
 		done(nil)
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"weir/model/archive"
@@ -71,11 +72,11 @@ func (c *call) proposeRestore(config *jsapi.StreamConfig, err *jsapi.Error) {
 		return
 	}
 	token := jsapi.EventID(c.api.step.Random.Uint64(), c.api.step.Random.Uint64())
-	proposal := c.view(nil).Create(c.account, config.ForRestore(token), c.limits)
+	proposal := c.creationView().Create(c.account, config.ForRestore(token), c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		switch {
 		case jsapi.CodeStreamNameExist.Is(r.Err):
-			c.refuse(jsapi.CodeStreamNameExistRestoreFailed.Err())
+			c.refuse(restoreNameInUse(config.Name))
 		case r.Err != nil:
 			c.refuse(r.Err)
 		default:
@@ -181,6 +182,8 @@ func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
 	c.backend.Query(q, answered)
 }
 
+var restoreCommands = []command.Kind{command.Copy, command.FollowSource, command.RestoreConsumer, command.MQTTControl}
+
 // handleRestoreQuery answers QueryRestore. Commands that were applied before change nothing.
 func (a *API) handleRestoreQuery(q *Query, done func(*jsapi.Error)) {
 	s, ok := a.backend.Stream(q.Group)
@@ -209,7 +212,7 @@ func (a *API) handleRestoreQuery(q *Query, done func(*jsapi.Error)) {
 	}
 	var next command.Command
 	for reader.Next(&next) {
-		if next.Kind != command.Copy && next.Kind != command.FollowSource && next.Kind != command.RestoreConsumer {
+		if !slices.Contains(restoreCommands, next.Kind) {
 			refused = jsapi.CodeBadRequest.Err()
 			break
 		}

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"weir/model/meta"
 	"weir/spec/ident"
@@ -21,7 +22,10 @@ func (a *API) routed(entry *meta.Stream, done func()) {
 		return
 	}
 	body := encodeChange(entry.Group, a.backend.Catalog().Applied())
-	servers := a.backend.Servers()
+	servers := slices.DeleteFunc(a.backend.Servers(), func(server ident.Server) bool {
+		logStalled, _ := a.backend.Stalled(server)
+		return logStalled // it applies nothing, so the wait could only time out
+	})
 	open := len(servers) + 1
 	answered := func([]byte) {
 		open--

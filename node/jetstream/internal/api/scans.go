@@ -142,6 +142,15 @@ func (s *subjectsInfo) count() (done bool) {
 	return done && (len(s.census.Page) == 0 || len(s.members) >= subjectsBytesMax)
 }
 
+// needsPreparation reports whether the filters of a new consumer are to be indexed in slices before it is proposed.
+func needsPreparation(config *jsapi.ConsumerConfig, state jsapi.StreamState) bool {
+	if state.NumSubjects > fewSubjects && scansSubjects(config) {
+		return true
+	}
+	// The entry of another consumer waits while many messages on few subjects are indexed. An ordered one has no entry.
+	return config.Ordered() && state.Msgs > fillBudget && (scansSubjects(config) || len(config.Filters()) > 1)
+}
+
 // scansSubjects reports whether creating a consumer may visit many subjects of its stream.
 func scansSubjects(config *jsapi.ConsumerConfig) bool {
 	filters := config.Filters()

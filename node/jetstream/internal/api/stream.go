@@ -3,6 +3,7 @@ package api
 import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/model/stream"
 	"weir/node/jetstream/internal/api/msgget"
 )
@@ -25,12 +26,18 @@ type Stream interface {
 	Preparer() *stream.Preparer
 	// SourcePositions returns how far each source has been copied, as an archive records it.
 	SourcePositions() (seqs map[string]uint64, times map[string]int64)
+	// SourceHistories returns which messages each source has taken, as an archive records it.
+	SourceHistories() map[string][]byte
+	// Epoch returns the time in which the stream has used no sequence twice.
+	Epoch() stream.Epoch
 	// Consumers returns the states of all consumers, ascending by name.
 	Consumers() []*consumer.State
 	// ConsumersFull reports whether a limit on the number of consumers keeps out a new one.
 	ConsumersFull(config *jsapi.ConsumerConfig, limit int) bool
 	// ConsumerByName returns the state of the consumer, nil when there is none.
 	ConsumerByName(name string) *consumer.State
+	// MQTT returns the sessions that the stream holds, or nil.
+	MQTT() *mqtt.Table
 	// Scale is that of its thresholds.
 	Scale() consumer.Scale
 }

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/spec/ident"
 )
 
@@ -43,7 +44,7 @@ func (c *call) proposeCreate(config *jsapi.StreamConfig, err *jsapi.Error) {
 
 // addToCatalog proposes a stream, and calls then unless the catalog refuses it.
 func (c *call) addToCatalog(config *jsapi.StreamConfig, then func(group ident.Group, isNew bool)) {
-	proposal := c.view(nil).Create(c.account, config, c.limits)
+	proposal := c.creationView().Create(c.account, config, c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(r.Err)
@@ -60,12 +61,20 @@ func (c *call) deleteIfLost(then func(deleted bool)) {
 		then(false)
 		return
 	}
+	if entry.IsConverged() { // its server runs on an old volume, and a deletion would reach the newer one too
+		then(false)
+		return
+	}
 	c.backend.ConfirmLost(entry, func(lost bool) {
 		if !lost {
 			then(c.backend.Catalog().ByGroup(entry.Group) == nil) // a concurrent request may have been faster
 			return
 		}
-		c.propose(meta.Group, new(meta.Delete(entry)), func(r *effect.Effect) {
+		removal := meta.Delete(entry)
+		if catalog := c.backend.Catalog(); catalog.Version().Has(rules.VolumesReturn) && catalog.Stranded(entry) {
+			removal = meta.Shelve(entry)
+		}
+		c.propose(meta.Group, &removal, func(r *effect.Effect) {
 			if r.Err != nil && !jsapi.CodeStreamNotFound.Is(r.Err) {
 				c.refuse(r.Err)
 				return
@@ -109,6 +118,13 @@ func (c *call) created(group ident.Group, isNew bool) {
 		c.refuse(jsapi.CodeStreamNotFound.Err())
 		return
 	}
+	if c.api.clustered() {
+		if offline := c.backend.CheckLost(group); offline != nil {
+			c.refuse(offline)
+			return
+		}
+	}
+
 	c.info(entry, 0, createWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {
 		if err != nil {
 			c.refuse(c.orGone(entry, err))

@@ -136,6 +136,10 @@ func (w *world) Barrier(_ ident.Group, _ string, _ int, then func(*jsapi.Error))
 	w.later(func() { then(nil) })
 }
 
+func (w *world) ReadBarrier(group ident.Group, read Read, then func(*jsapi.Error)) {
+	w.Barrier(group, read.Account, read.Bytes, then)
+}
+
 func (w *world) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	batch := command.Append(command.AppendHeader(nil, w.step.Wall, 1), c)
 	w.later(func() {

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"weir/model/archive"
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
@@ -75,6 +77,7 @@ type receiving struct {
 	last                uint64 // sequence up to which commands were made
 	consumers           [][]byte
 	consumerBytes       int
+	records             uint64 // of state.MQTT, for which commands were made
 	closing             bool   // the consumers are being restored
 	retry               []byte // commands that the stream could not take yet
 	retryUntil          int64  // monotonic deadline for retry
@@ -253,6 +256,9 @@ func (r *receiving) through(seq uint64, time int64) {
 func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
+		if err := r.checkSessions(); err != nil {
+			return err
+		}
 		switch {
 		case b.State.FirstSeq == 1 && b.State.LastSeq == 0: // a new stream would start at 0
 			r.add(&command.Command{Kind: command.Copy})
@@ -281,6 +287,24 @@ func (r *receiving) take(b *archive.Batch) error {
 			return err
 		}
 	}
+	return nil
+}
+
+// checkSessions decides about the MQTT sessions of the archive. Under another name a stream has only their messages.
+func (r *receiving) checkSessions() error {
+	if r.order.Stream != mqtt.StreamName {
+		r.state.MQTT = nil
+	}
+	if len(r.state.MQTT) == 0 || r.order.Version.Has(rules.MQTTControls) {
+		return nil
+	}
+
+	err := fmt.Errorf("its MQTT sessions need cluster version %d: upgrade all servers and remove hold_version", rules.MQTTControls)
+	if !r.state.MQTTOptional {
+		return err
+	}
+	r.state.MQTT = nil
+	r.sessions.step.Log(event.Warn, fmt.Sprintf("Restore of stream '%s > %s' brings only messages, because %v", r.order.Account, r.order.Stream, err))
 	return nil
 }
 
@@ -325,6 +349,9 @@ func (r *receiving) setPosition(name string) {
 	if r.order.Version.Has(rules.RestoreChecksOrigins) {
 		position.Time = max(r.state.SourceTimes[name], 0)
 	}
+	if r.order.Version.Has(rules.SourcesKeepHistory) {
+		position.History = string(r.state.SourceHistories[name])
+	}
 	r.add(new(position.Command()))
 }
 
@@ -341,6 +368,10 @@ func (r *receiving) takeConsumer(c *archive.Consumer) error {
 	config.Name = c.Name
 	if refused := r.order.Consumer(config); refused != nil {
 		return fmt.Errorf("consumer %q: %s", c.Name, refused.Description)
+	}
+	if config.Sourcing && config.DeliverSubject != "" && !strings.HasSuffix(config.DeliverSubject, "_") {
+		// An external copy may still listen there. It has to connect again, or would not learn that the stream has a new identity.
+		config.DeliverSubject += "_"
 	}
 	if !r.order.Version.Has(rules.RestoreKeepsDelays) {
 		for i := range c.Progress.Pending {
@@ -370,8 +401,19 @@ func (r *receiving) complete() {
 	r.restoreConsumers()
 }
 
-// restoreConsumers proposes the next batch of consumers, and ends the restore when none is left.
+// restoreConsumers proposes the next batch of MQTT sessions and consumers, and ends the restore when none is left.
 func (r *receiving) restoreConsumers() {
+	for len(r.state.MQTT) > 0 && len(r.batch) < archive.BatchBytesMax {
+		r.records++
+		control, rest := mqtt.NextRecord(r.state.MQTT, r.records)
+		if control == nil {
+			r.fail(fmt.Errorf("%w: record %d of its MQTT sessions", archive.ErrMalformed, r.records), r.final)
+			return
+		}
+		r.add(new(command.MQTTControlArgs{Control: control}.Command()))
+		r.state.MQTT = rest
+	}
+
 	for len(r.consumers) > 0 && len(r.batch) < archive.BatchBytesMax {
 		if len(r.batch) == 0 {
 			r.batch = command.AppendHeader(nil, 0, 0)

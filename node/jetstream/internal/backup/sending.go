@@ -193,7 +193,8 @@ func (s *sending) pack() {
 	order := &event.Packing{Pin: s.pin, First: s.first, Now: s.sessions.step.Wall}
 	if s.first {
 		s.order.State.Time = order.Now
-		order.Entries = s.order.State.Append(nil)
+		order.State = new(s.order.State)
+		s.order.State.EncodeMQTT = nil
 		order.Consumers = s.order.Consumers
 		s.order.Consumers, s.order.Capture = nil, nil
 	}

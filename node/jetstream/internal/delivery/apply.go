@@ -57,8 +57,19 @@ func (d *Dispatcher) handoff(group ident.Group, e *effect.Effect) {
 		c.rate.handed(e.Seq, e.Time)
 	}
 	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
+	it.proposedAt, it.handedAt = d.now, d.now
+
+	p := c.proposed(e.Token)
+	if p != nil {
+		if p.recalled {
+			c.out.recall(it)
+			return
+		}
+		it.proposedAt = p.proposedAt
+	}
+
 	if c.push == nil {
-		if p := c.proposed(e.Token); p != nil {
+		if p != nil {
 			p.count--
 			it.request = c.pull.assign(p)
 		}
@@ -67,6 +78,8 @@ func (d *Dispatcher) handoff(group ident.Group, e *effect.Effect) {
 			return
 		}
 	}
+
+	c.out.adoptRecalled(&it)
 	c.out.push(it)
 	if c.out.len() == 1 {
 		c.out.drain()
@@ -84,7 +97,13 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 		return
 	}
 	r, missing := p.exclusive, p.count
+	if p.recalled {
+		r = nil // it has got none of the bytes that were counted
+	}
 	c.withdraw(e.Token)
+	if e.Count == 0 {
+		c.unblocked = unblocked{}
+	}
 	if c.push != nil {
 		c.push.stopped(e)
 	}

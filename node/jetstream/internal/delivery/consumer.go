@@ -18,6 +18,7 @@ type activeConsumer struct {
 	stream, name string
 	scopeBytes   int
 	config       *jsapi.ConsumerConfig
+	ackWait      int64 // see shortestWait
 
 	pull puller  // stays empty for a push consumer
 	push *pusher // nil for a pull consumer
@@ -37,6 +38,8 @@ type activeConsumer struct {
 	overdue bool
 	// expected says that a message for the consumer was proposed in this step; see Dispatcher.Expect.
 	expected bool
+	// unblocked is what the acks that no Deliver has followed yet will allow; see Dispatcher.ExpectAck.
+	unblocked unblocked
 	// marked says that the consumer is in the list of those that may propose.
 	marked, closed bool
 }
@@ -57,6 +60,7 @@ func (c *activeConsumer) state() *consumer.State { return c.env.Consumer(c.key.g
 func (c *activeConsumer) configure(state *consumer.State) {
 	before := c.config
 	c.config = state.Config()
+	c.ackWait = shortestWait(c.config)
 	if before != nil && before.InactiveThreshold != c.config.InactiveThreshold {
 		c.active = c.now // otherwise a new inactive threshold could delete an idle consumer immediately
 		if c.push != nil {
@@ -88,7 +92,10 @@ type proposal struct {
 	// count is how many more messages it may bring.
 	count int
 	// exclusive is the only request that the proposal serves, or nil if it is shared. An exclusive proposal is the only one in flight.
-	exclusive *request
+	exclusive  *request
+	proposedAt int64
+	// recalled says that its deliveries are to be taken back as soon as they are applied.
+	recalled bool
 }
 
 // proposed returns the proposal with the token, nil when it is not under way.
@@ -115,6 +122,12 @@ func (c *activeConsumer) promised() int {
 	return total
 }
 
+// saturated reports whether enough Delivers are under way.
+func (c *activeConsumer) saturated() bool {
+	n := len(c.proposals)
+	return n == InFlightMax || n >= 2 && c.promised() >= DeliverBatchMax
+}
+
 // exclusive returns the request that has a proposal of its own under way, or nil.
 func (c *activeConsumer) exclusive() *request {
 	if len(c.proposals) == 0 {
@@ -131,7 +144,7 @@ func (c *activeConsumer) pump() {
 		c.out.confirmSent()
 	}
 	switch {
-	case len(c.proposals) == InFlightMax || c.exclusive() != nil:
+	case c.saturated() || c.exclusive() != nil:
 		return
 	case c.rate.waitUntil > c.now && !c.rate.inGap: // a gap is measured again, as another message may be next by now
 		return
@@ -142,6 +155,7 @@ func (c *activeConsumer) pump() {
 	if state == nil {
 		return
 	}
+	c.out.pruneRecalled(state)
 	expected = expected && c.waits(state)
 	if c.push != nil {
 		c.push.pump(state, expected)
@@ -152,6 +166,12 @@ func (c *activeConsumer) pump() {
 
 // allowed returns how many of the wanted messages may be proposed now.
 func (c *activeConsumer) allowed(state *consumer.State, wanted int) int {
+	if len(c.out.recalled) > 0 {
+		wanted = min(wanted, c.out.readRecalled())
+		if wanted <= 0 {
+			return 0
+		}
+	}
 	if state.NumAckPending() >= consumer.AckPendingMax && state.AtMaxAckPending() {
 		// Deliver does not enforce this bound, and would continue with new messages after the redeliveries.
 		wanted = min(wanted, state.NumQueued()-c.promised())
@@ -167,8 +187,9 @@ func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) {
 	c.lastToken++
 	token := c.lastToken
 	count = min(count, DeliverBatchMax)
+	c.unblocked.use(count)
 	assert.True(exclusive == nil || len(c.proposals) == 0, "a request with its own Deliver is served alone")
-	c.proposals = append(c.proposals, proposal{token: token, count: count, exclusive: exclusive})
+	c.proposals = append(c.proposals, proposal{token: token, count: count, exclusive: exclusive, proposedAt: c.now})
 	c.command = command.Command{Kind: command.Deliver, Consumer: c.key.id, Token: token, Count: uint64(count),
 		MaxBytes: uint64(maxBytes), Span: consumer.SpanMax}
 	if !c.env.Propose(c.key.group, &c.command) {
@@ -218,6 +239,7 @@ func (c *activeConsumer) tick() {
 	if c.out.heldUntil != 0 && c.now >= c.out.heldUntil {
 		c.out.drain()
 	}
+	c.out.recallIfDue()
 	c.pull.expirePin()
 	if len(c.proposals) > 0 {
 		c.overdue = true
@@ -243,6 +265,7 @@ func (c *activeConsumer) deadline() int64 {
 	}
 	at(c.rate.waitUntil)
 	at(c.out.heldUntil)
+	at(c.out.recallAt())
 	at(c.pull.pin.until)
 	for _, r := range c.pull.waiting.all() {
 		if !c.overdue {

@@ -1,11 +1,11 @@
 // Package delivery holds a stream leader's soft state about the clients of its consumers: waiting pull requests, bound push subscriptions,
 // flow control, heartbeats and inactivity (ADR-13, ADR-15). The state may be lost at any time.
 //
-// It guarantees that a request never gets more messages or bytes than it asked for; that a message is recorded as delivered before it is
+// It guarantees that a request never gets more messages or bytes than it asked for; that a Deliver is applied before its messages are
 // sent; that a consumer's messages are sent in handoff order, even if some must be read from disk; that a message that reached no
-// subscriber is released; and that waiting requests are ended with the same statuses as in the reference server.
+// subscriber, or waits long to be sent, is released; and that waiting requests are ended with the statuses of the reference server.
 //
-// It makes no durable decisions: it proposes Deliver, Release and DeleteConsumer commands and executes the resulting Handoff effects. It
+// It makes no durable decisions: it proposes Deliver, Release, Progress and DeleteConsumer commands and executes the resulting Handoff effects. It
 // reads no clock: callers pass monotonic nanoseconds. Transport and permissions are outside its scope.
 //
 // A Dispatcher is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
@@ -33,8 +33,9 @@ import (
 const (
 	// DeliverBatchMax bounds the messages of one Deliver.
 	DeliverBatchMax = 512
-	// InFlightMax bounds the Delivers of one consumer that are proposed and not yet applied.
-	InFlightMax = 2
+	// InFlightMax bounds the Delivers of one consumer that are proposed and not yet applied. Requests that arrive one by one each
+	// get their own, and share a sync. Beyond two, they may not ask for more than DeliverBatchMax messages together.
+	InFlightMax = 64
 	// OutgoingMax bounds the messages of one consumer that wait to be sent: beyond it nothing more is proposed.
 	OutgoingMax = 256
 	// queuedMax bounds the statuses that wait behind the messages of other requests. Further ones are sent ahead of these.
@@ -272,6 +273,9 @@ func (d *Dispatcher) close(c *activeConsumer, why status) {
 		}
 	}
 	c.out.reset()
+	for len(c.out.recalled) > 0 {
+		c.out.popRecalled()
+	}
 	delete(d.consumers, c.key)
 	if d.last == c {
 		d.last = nil

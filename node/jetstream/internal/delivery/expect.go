@@ -3,7 +3,9 @@ package delivery
 import (
 	"slices"
 
+	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/ident"
 )
@@ -24,7 +26,7 @@ func (d *Dispatcher) Expect(group ident.Group, to []byte) {
 	selects := func(filter string) bool { return subject.Matches(to, filter) }
 	for _, c := range g.consumers {
 		state := c.state()
-		if state == nil || !c.waits(state) {
+		if state == nil || stream.IsLocal(state.ID()) || !c.waits(state) {
 			continue
 		}
 		if filters := state.Filters(); len(filters) == 0 || len(filters) <= expectMax && slices.ContainsFunc(filters, selects) {
@@ -44,4 +46,59 @@ func (c *activeConsumer) waits(state *consumer.State) bool {
 		return c.push.active
 	}
 	return c.pull.waiting.len() > 0 && !c.pull.grouped()
+}
+
+// unblocked estimates what a Deliver will find behind acks that may not be applied yet. The state machine enforces all limits, so a wrong
+// estimate costs one Deliver that finds nothing.
+type unblocked struct {
+	// room is the number of places under max_ack_pending, and due that of pending messages that become deliverable.
+	room, due int
+}
+
+// use deducts a Deliver of count messages.
+func (u *unblocked) use(count int) {
+	u.room = max(u.room-count, 0)
+	u.due = max(u.due-count, 0)
+}
+
+// ExpectAck reports that an ack of any kind is about to be proposed. The Deliver that it makes possible then follows it without waiting
+// for its commit, and both share one sync. urgent is set if a client may be waiting for that commit all the same.
+func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent bool) {
+	c := d.find(group, ack.Consumer)
+	if c == nil {
+		return true
+	}
+	state := c.state()
+	if c.pull.grouped() || !state.Outstanding(ack.StreamSeq, ack.Deliveries) {
+		return state.AtMaxAckPending()
+	}
+
+	ends := ack.Kind == command.Ack || ack.Kind == command.Term
+	comesAgain := ack.Kind == command.Nak && ack.Delay == 0 && state.RedeliversAtOnce(ack.Deliveries)
+	if ends {
+		c.unblocked.room++
+	}
+	if comesAgain || ends && state.HoldsBack(ack.StreamSeq) {
+		c.unblocked.due++
+	}
+	if c.unblocked.due > 0 || state.AtMaxAckPending() {
+		c.mark()
+	}
+
+	// A worker that acks and then fetches has no request waiting yet. Its ack waits for that.
+	return state.AtMaxAckPending() && (c.push != nil || c.pull.waiting.len() > 0)
+}
+
+// available returns how many messages a Deliver may find.
+func (c *activeConsumer) available(state *consumer.State) uint64 {
+	coming := c.unblocked
+	if c.pull.grouped() || state.AtServerLimit() || state.NumAckPending() == 0 {
+		coming = unblocked{}
+	}
+
+	available := uint64(max(state.NumQueued(), coming.due))
+	if !state.AtMaxAckPending() || coming.room > 0 {
+		available += state.NumPending()
+	}
+	return available
 }

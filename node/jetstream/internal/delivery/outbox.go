@@ -36,6 +36,8 @@ type item struct {
 	// The handoff: which message, in which delivery, how many are left, when it was stored.
 	streamSeq, consumerSeq, deliveries, pending uint64
 	timeNanos                                   int64
+	// proposedAt and handedAt are when its Deliver was proposed and applied.
+	proposedAt, handedAt int64
 }
 
 // outbox sends the messages and statuses of one consumer in order, reading messages from the disk where necessary.
@@ -43,10 +45,14 @@ type outbox struct {
 	*shared
 	consumer *activeConsumer
 
-	// items[head:] is the queue; reading counts its items in phase itemReading.
+	// items[head:] is the queue; reading counts its items in phase itemReading, and those of recalled.
 	items   []item
 	head    int
 	reading int
+	// recalled are the messages whose deliveries were taken back, by stream sequence; see recall.go. While there are any, beforeRecall is the
+	// consumer sequence of the last delivery that stands.
+	recalled     []item
+	beforeRecall uint64
 	// releases are Release commands that were refused. Nothing new is proposed while there are any, which bounds them.
 	releases []command.Command
 	// sentStream is the sequence of the message that was sent last.
@@ -108,6 +114,11 @@ func (o *outbox) dismiss(why status) {
 
 // drain sends what is at the head of the queue until something has to be read first, or a client does not keep up.
 func (o *outbox) drain() {
+	o.sendReady()
+	o.consumer.arm(o.recallAt())
+}
+
+func (o *outbox) sendReady() {
 	o.heldUntil = 0
 	for !o.consumer.closed && o.len() > 0 {
 		it := &o.items[o.head]
@@ -187,17 +198,22 @@ func (o *outbox) readAhead() {
 		if it.status != statusNone || it.phase != itemNew {
 			continue
 		}
-		o.lastTicket++
-		_, there := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
-		switch there {
-		case Cached: // Fetch it again when its turn comes: the bytes are valid only until the next call.
-		case Deleted:
-			it.phase = itemDeleted
-		case Loading:
-			o.startRead(it)
-		default:
-			assert.Unreachable("presence of a message", uint64(there))
-		}
+		o.prefetch(it)
+	}
+}
+
+// prefetch starts to read a message, unless it is in memory.
+func (o *outbox) prefetch(it *item) {
+	o.lastTicket++
+	_, there := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
+	switch there {
+	case Cached: // Fetch it again when its turn comes: the bytes are valid only until the next call.
+	case Deleted:
+		it.phase = itemDeleted
+	case Loading:
+		o.startRead(it)
+	default:
+		assert.Unreachable("presence of a message", uint64(there))
 	}
 }
 
@@ -222,18 +238,25 @@ func (d *Dispatcher) Fetched(now int64, ticket uint64, m *msgstore.Msg) {
 		return
 	}
 	c.out.reading--
-	for i := c.out.head; i < len(c.out.items); i++ {
-		it := &c.out.items[i]
-		if it.phase != itemReading || it.ticket != ticket {
-			continue
-		}
+	if it := c.out.awaiting(ticket); it != nil {
 		it.phase, it.stored = itemRead, stored
 		if m == nil {
 			it.phase = itemDeleted
 		}
-		break
 	}
 	c.out.drain()
+}
+
+// awaiting returns the message that a read is for, or nil.
+func (o *outbox) awaiting(ticket uint64) *item {
+	for _, items := range [...][]item{o.items[o.head:], o.recalled} {
+		for i := range items {
+			if it := &items[i]; it.phase == itemReading && it.ticket == ticket {
+				return it
+			}
+		}
+	}
+	return nil
 }
 
 // deliver sends one message. If its request has lost interest, the message goes to another request.
@@ -254,6 +277,7 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 		o.consumer.pull.refuseOversized(r)
 		return
 	}
+	o.restartAckWait(it)
 	o.sentStream, o.consumer.delivered = it.streamSeq, o.now
 	o.unchecked += size
 	if it.request == nil {

@@ -10,6 +10,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	_ "weir/spec/testseed"
 )
 
 // client is the property test's record of one pull request.

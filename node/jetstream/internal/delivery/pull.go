@@ -116,7 +116,7 @@ func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
 	if state == nil {
 		return statusConsumerDeleted
 	}
-	pending := state.NumPending() + uint64(state.NumQueued())
+	pending := state.NumPending() + uint64(max(state.NumQueued(), len(p.consumer.out.recalled)))
 	if pending == 0 {
 		if r.Expires == 0 {
 			return statusNoMessages
@@ -159,15 +159,12 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		}
 		return
 	}
-	available := uint64(state.NumQueued())
-	if !state.AtMaxAckPending() {
-		available += state.NumPending()
-	}
+	available := p.consumer.available(state)
 	if expected {
 		available++
 	}
 	if available == 0 {
-		if nothingLeft(state) && len(p.consumer.proposals) == 0 {
+		if nothingLeft(state) && len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0 {
 			p.endNoWait()
 		}
 		return
@@ -262,15 +259,31 @@ func (p *puller) take(r *request) *request {
 
 // unassign takes back a message that a request will not get, so that it may have another.
 func (p *puller) unassign(r *request) {
+	if p.giveTurnBack(r) {
+		p.consumer.rearm()
+	}
+}
+
+// giveTurnBack is unassign without arming the deadlines of the request. It reports whether the request has joined the queue again.
+func (p *puller) giveTurnBack(r *request) (joined bool) {
 	r.unsent--
 	r.left++ // also if the request has ended: its status has yet to be sent, and says how many messages are missing
 	switch {
 	case r.ended || r.lost:
 	case r.left == 1:
 		p.waiting.push(r)
-		p.consumer.rearm()
+		return true
 	default:
 		p.waiting.wanted++ // it is still queued
+	}
+	return false
+}
+
+// reopen queues an ended request again, whose status has not been sent.
+func (p *puller) reopen(r *request) {
+	if !r.lost && r.left > 0 {
+		r.ended = false
+		p.waiting.push(r)
 	}
 }
 
@@ -372,7 +385,7 @@ func (p *puller) dismiss(s status) {
 // heartbeat sends due heartbeats to idle requests. A no_wait request that is still blocked by max_ack_pending is ended instead: it has
 // waited long enough for an ack.
 func (p *puller) heartbeat() {
-	if len(p.consumer.proposals) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
+	if len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
 		return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt
 	}) {
 		p.endNoWait()

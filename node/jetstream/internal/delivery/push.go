@@ -3,6 +3,7 @@ package delivery
 import (
 	"bytes"
 	"strconv"
+	"time"
 
 	"weir/model/command"
 	"weir/model/consumer"
@@ -12,13 +13,6 @@ import (
 	"weir/node/broker/bridge"
 	"weir/spec/assert"
 	"weir/spec/ident"
-)
-
-const (
-	// windowStart and windowMax bound, in bytes, what a push consumer with flow control sends ahead of the client's
-	// answers, at first and after many answers.
-	windowStart = windowMax / 16
-	windowMax   = 32 << 20
 )
 
 // pusher tracks the interest in the deliver subject of a push consumer, its heartbeats and its flow control window.
@@ -40,6 +34,9 @@ type pusher struct {
 	// flow is the reply subject of the outstanding flow control request, or empty. Its response covers flowBytes.
 	flow      []byte
 	flowBytes int
+	// flowAt is when that request was sent. filled says that the window has held messages back since the last answer.
+	flowAt int64
+	filled bool
 	// single says that the next message did not fit into what was left of the window: it is to be sent alone.
 	single bool
 }
@@ -52,7 +49,7 @@ func (c *activeConsumer) configurePush() {
 	c.forgetFlow()
 	c.push = &pusher{
 		shared: c.shared, consumer: c,
-		subject: []byte(c.config.DeliverSubject), group: c.config.DeliverGroup, window: windowStart, idleSince: c.now,
+		subject: []byte(c.config.DeliverSubject), group: c.config.DeliverGroup, window: firstWindow(c.config), idleSince: c.now,
 	}
 	active := c.env.Watch(c.key.group, c.key.id, c.config.DeliverSubject, c.config.DeliverGroup)
 	c.push.setActive(active)
@@ -80,7 +77,7 @@ func (p *pusher) setActive(active bool) {
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
 // when the window is not yet used up, which lets any message through.
 func (p *pusher) pump(state *consumer.State, expected bool) {
-	if !p.active || !expected && !state.Deliverable() {
+	if !p.active || state.Paused() || !expected && p.consumer.available(state) == 0 {
 		return
 	}
 	if (p.consumer.config.FlowControl || p.consumer.rate.rate > 0) && len(p.consumer.proposals)+p.consumer.out.len() > 0 {
@@ -97,6 +94,10 @@ func (p *pusher) pump(state *consumer.State, expected bool) {
 	if p.consumer.config.FlowControl {
 		left := p.window - p.unanswered
 		if left < 0 {
+			p.filled = true
+			if len(p.flow) == 0 {
+				p.requestFlow() // the window has shrunk below what is under way
+			}
 			return
 		}
 		// A window that is exactly used up lets one more message through.
@@ -115,6 +116,7 @@ func (p *pusher) pump(state *consumer.State, expected bool) {
 // sent alone regardless of size; otherwise it waits for the rate limit.
 func (p *pusher) stopped(e *effect.Effect) {
 	p.single = false
+	p.filled = p.filled || e.Stop == effect.StopBytes
 	if e.Stop != effect.StopBytes || e.Count > 0 {
 		return
 	}
@@ -158,7 +160,7 @@ func (p *pusher) requestFlow() {
 		p.flow = append(p.flow, base62[n%uint64(len(base62))])
 		n /= uint64(len(base62))
 	}
-	p.flowBytes = p.unanswered
+	p.flowBytes, p.flowAt = p.unanswered, p.now
 	p.flows[string(p.flow)] = p.consumer
 	p.header = append(append(p.header[:0], statusPrefix...), jsapi.StatusFlowControl...)
 	p.header = append(p.header, "\r\n\r\n"...)
@@ -178,7 +180,12 @@ func (d *Dispatcher) FlowControl(now int64, group ident.Group, subject, hdr []by
 	delete(d.flows, string(subject))
 	p := c.push
 	assert.True(bytes.Equal(p.flow, subject), "a consumer waits for one answer", uint64(c.key.group), c.key.id)
-	p.window = min(2*p.window, windowMax)
+	if servesCopy(c.config) {
+		p.window = nextCopyWindow(p.window, time.Duration(now-p.flowAt), p.filled)
+	} else {
+		p.window = min(2*p.window, windowMax)
+	}
+	p.filled = false
 	p.unanswered = max(p.unanswered-p.flowBytes, 0)
 	p.flow, p.flowBytes = p.flow[:0], 0
 	if c.config.AckPolicy == jsapi.AckFlowControl {

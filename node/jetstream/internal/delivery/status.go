@@ -84,7 +84,14 @@ func (o *outbox) sendHeartbeat(to, stalled []byte) {
 	consumerSeq, streamSeq := at.Consumer, at.Stream
 	if head := o.firstMessage(); head != nil {
 		consumerSeq, streamSeq = head.consumerSeq-1, o.sentStream
+	} else if len(o.recalled) > 0 {
+		consumerSeq, streamSeq = o.beforeRecall, o.sentStream
 	}
+	o.sendPosition(to, consumerSeq, streamSeq, stalled)
+}
+
+// sendPosition sends a heartbeat with the given sequences.
+func (o *outbox) sendPosition(to []byte, consumerSeq, streamSeq uint64, stalled []byte) {
 	o.header = append(append(o.header[:0], statusPrefix...), jsapi.StatusIdleHeartbeat...)
 	o.header = append(o.header, "\r\n"...)
 	o.header = header.AppendUintField(o.header, header.LastConsumer, o.number(consumerSeq))

@@ -262,6 +262,8 @@ func (w *fakeWorld) apply(b *consumer.Batch, c *command.Command) {
 		s.Deliver(b, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes})
 	case command.Release:
 		s.Release(b, d)
+	case command.Progress:
+		s.Progress(b, d)
 	case command.Ack:
 		s.Ack(b, d)
 	case command.Nak:

@@ -8,6 +8,7 @@ package forward
 import (
 	"bytes"
 	"fmt"
+	"math/bits"
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
@@ -60,8 +61,9 @@ type Forwarder struct {
 	Queries *Queries
 
 	origins    map[origin]ident.Server // the senders of forwarded requests
-	retryArmed bool                    // the retry timer is set
-	returnedAt int64                   // monotonic time at which a message was last returned to its sender
+	repeats    repeats
+	retryArmed bool  // the retry timer is set
+	returnedAt int64 // monotonic time at which a message was last returned to its sender
 
 	// Scratch space, so that forwarding a message allocates nothing.
 	frame    peerwire.Frame
@@ -97,13 +99,28 @@ func (fw *Forwarder) Local(g *multiraft.Group) bool {
 	return !fw.Clustered || fw.Groups.CanPropose(g) && !fw.Relay.Busy(g.ID)
 }
 
-// Publish forwards a message to the leader of a stream. It returns false if the stream has neither a leader nor a quorum.
+// Publish forwards a message to the leader of a stream. It returns false for no-responders, if the stream has neither a leader nor a quorum.
 func (fw *Forwarder) Publish(g *multiraft.Group, m *bridge.Message) bool {
-	if fw.Groups.Leader(g.ID) == 0 && !fw.mayBeLed(g) {
+	if !fw.Down(g.ID) {
+		fw.publish(g.Account, g.ID, m)
+		return true
+	}
+	if len(m.Reply) == 0 {
 		return false
 	}
-	fw.send(g.ID, g.Account, m, Message{})
+
+	fw.Relay.RefusePublishes(g.ID) // the earlier ones come first
+	if fw.expectRepeat(g.ID, &Message{From: m.From, Subject: m.To, Reply: m.Reply, Payload: m.Payload}) {
+		return false
+	}
+	fw.refusePublish(g.Account, g.ID, m.Reply, jsapi.NotStored())
 	return true
+}
+
+func (fw *Forwarder) publish(a *multiraft.Account, stream ident.Group, m *bridge.Message) {
+	if !fw.RefuseOvertaken(a, stream, m) {
+		fw.send(stream, a, m, Message{})
+	}
 }
 
 // PublishRemote is Publish on a server without JetStream, which knows a stream only from the announcements of its leaders. It returns false
@@ -111,7 +128,7 @@ func (fw *Forwarder) Publish(g *multiraft.Group, m *bridge.Message) bool {
 func (fw *Forwarder) PublishRemote(a *multiraft.Account, stream ident.Group, m *bridge.Message) bool {
 	_, known := fw.Groups.AnnouncedLeader(stream)
 	if known {
-		fw.send(stream, a, m, Message{})
+		fw.publish(a, stream, m)
 	}
 	return known
 }
@@ -150,17 +167,6 @@ func (fw *Forwarder) armRelay() {
 	}
 }
 
-// mayBeLed reports whether a majority of the stream's servers is online, so that a leader can be expected soon.
-func (fw *Forwarder) mayBeLed(g *multiraft.Group) bool {
-	there := 0
-	for _, r := range g.Entry.Replicas {
-		if fw.Groups.Online(r.Server) {
-			there++
-		}
-	}
-	return there > len(g.Entry.Replicas)/2
-}
-
 // HandleForwarded handles a forwarded message, or returns it if this server is not the leader.
 func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	g, a := fw.Groups.Get(f.Group), fw.Accounts.Account(string(f.Account))
@@ -168,9 +174,15 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 		To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload,
 	})
 	defer fw.incoming.Put(m)
+	if f.Conn != 0 {
+		m.Remote = bits.RotateLeft64(uint64(p.ID), 32) ^ f.Conn // clients that share a number only wait for each other
+	}
 	var term uint64
 	if g != nil && a != nil && fw.JetStream && fw.Groups.CanPropose(g) {
 		term = g.Replica.Term()
+	}
+	if sentIn := f.Index; sentIn != 0 && sentIn < term {
+		term = 0 // later messages may have gone to a leader in between
 	}
 	switch {
 	case !fw.Relay.Accepts(p.ID, f.Group, term):
@@ -213,7 +225,7 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
 		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
 	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
-		fw.Refuse(f.Group, &m)
+		fw.Refuse(f.Group, &m, groupDeleted)
 	default:
 		fw.Relay.Returned(fw.Step.Mono, p.ID, f.Group, &m)
 		fw.armRelay()

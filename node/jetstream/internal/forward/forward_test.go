@@ -75,6 +75,25 @@ func TestReturnedMessageIsNotOvertakenBeforeTheBarrier(t *testing.T) {
 	}
 }
 
+func TestPublishOfAnEarlierTermIsReturned(t *testing.T) {
+	x := start()
+	sentIn := x.Stream.Replica.Term()
+	x.Stream.Replica.DropWaiting(x.Groups) // begins a new term
+	x.Sync()
+	x.Peers.Flush(&event.Outputs{})
+
+	publish := &peerwire.Frame{Kind: peerwire.Publish, Group: x.Stream.ID, Account: []byte("A"), Index: sentIn}
+	x.fw.HandleForwarded(x.peer, publish)
+	x.sent(t, peerwire.NotLeader)
+
+	x.fw.Relay.HandleBarrier(x.peer.ID, x.Stream.ID)
+	publish.Index = x.Groups.NewestTerm(x.Stream.ID)
+	x.fw.HandleForwarded(x.peer, publish)
+	if len(x.executed) != 1 {
+		t.Errorf("executed %q, want only the publish of the present term", x.executed)
+	}
+}
+
 func TestPeerCannotPublishToTheCatalog(t *testing.T) {
 	x := start()
 	x.receive(peerwire.Publish, multiraft.CatalogID, "A", "x")

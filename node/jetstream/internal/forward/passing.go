@@ -5,15 +5,42 @@ import (
 	"encoding/json"
 
 	"weir/model/jsapi/advisory"
+	"weir/model/rules"
 	"weir/node/broker/bridge"
-	"weir/node/internal/limits"
+	"weir/node/internal/backpressure"
 	"weir/node/jetstream/internal/api"
-	"weir/node/multiraft"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
 func (fw *Forwarder) Self() ident.Server { return fw.Server }
+
+func (fw *Forwarder) Now() int64 { return fw.Step.Mono }
+
+func (fw *Forwarder) Alive(server ident.Server) bool {
+	p := fw.Peers.Get(server)
+	return p != nil && !p.Silent
+}
+
+func (fw *Forwarder) Congested(server ident.Server) bool {
+	p := fw.Peers.Get(server)
+	return p != nil && backpressure.Congested(p)
+}
+
+func (fw *Forwarder) Backlogged(server ident.Server) bool {
+	p := fw.Peers.Get(server)
+	return p != nil && p.Congested(fw.Step.Mono)
+}
+
+func (fw *Forwarder) Charge(q backpressure.Queue, m *Message) {
+	fw.Step.Backpressure.Charge(fw.Step.Mono, q, fw.Broker.Sender(m.From), m.bytes())
+}
+
+// speaks reports whether there is a session with a server that knows a change.
+func (fw *Forwarder) speaks(server ident.Server, change rules.Change) bool {
+	p := fw.Peers.Get(server)
+	return p != nil && p.Version().Has(change)
+}
 
 func (fw *Forwarder) Leader(id ident.Group) ident.Server {
 	if !fw.JetStream {
@@ -51,10 +78,15 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 	fw.account = append(fw.account[:0], m.Account...)
 	fw.frame = peerwire.Frame{
 		Kind: peerwire.Publish, Group: id, Account: fw.account, Subject: m.Subject, Reply: m.Reply, Header: m.Header,
-		MsgSubject: m.MsgSubject, Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Hops: 1,
+		MsgSubject: m.MsgSubject, Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Conn: 1,
+	}
+	if fw.speaks(to, rules.ForwardNamesConn) {
+		fw.frame.Conn = uint64(m.From)
 	}
 	if m.Request {
 		fw.frame.Kind = peerwire.Request
+	} else if fw.speaks(to, rules.PublishNamesTerm) {
+		fw.frame.Index = fw.Groups.NewestTerm(id)
 	}
 	passed := fw.Broker.Pass(to, &fw.frame, m.From)
 	fw.frame = peerwire.Frame{}
@@ -65,57 +97,42 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 // returned. Its body is the group whose messages may be accepted again, as a uvarint, or empty.
 const barrierQuery = "settle"
 
-// barrierNanos is the time after which a server that has not answered the barrier is overdue, and overdueNanos the time after which it is
-// asked again. Publishes that an overdue server returns are refused; requests may be reordered.
-const (
-	barrierNanos = int64(500e6)
-	overdueNanos = int64(30e9)
-)
+// probeQuery is the topic of a probe; see window. Its body is the group, as a uvarint.
+const probeQuery = "room"
+
+// yieldAnswer answers a probe if the publishers of another server wait longer. Otherwise the answer is empty.
+const yieldAnswer = "yield"
+
+// sessionNanos is the timeout of barriers and probes. They are lost only with their session, however slow that is.
+const sessionNanos = int64(1) << 60
 
 func (fw *Forwarder) SendBarrier(server ident.Server, id ident.Group) {
-	fw.sendBarrier(server, id, barrierNanos)
+	q := &api.Query{Topic: barrierQuery, Server: server, Body: binary.AppendUvarint(nil, uint64(id)), WaitNanos: sessionNanos}
+	fw.Query(q, func([]byte) { fw.Relay.Drained(server, id) })
 }
 
-// sendBarrier repeats the barrier until the server answers or its session ends.
-func (fw *Forwarder) sendBarrier(server ident.Server, id ident.Group, waitNanos int64) {
-	q := &api.Query{Topic: barrierQuery, Server: server, Body: binary.AppendUvarint(nil, uint64(id)), WaitNanos: waitNanos}
-	deadline := fw.Step.Mono + waitNanos
-	fw.Query(q, func(answer []byte) {
-		if timedOut := answer == nil && fw.Step.Mono >= deadline && fw.Groups.Online(server); !timedOut {
-			fw.Relay.Drained(server, id)
-			return
-		}
-		// Giving up on a silent server only helps if another one leads.
-		if leader := fw.Leader(id); leader != 0 && leader != server {
-			fw.Relay.Overdue(server, id)
-			waitNanos = overdueNanos
-		}
-		fw.sendBarrier(server, id, waitNanos)
-	})
+func (fw *Forwarder) SendProbe(server ident.Server, id ident.Group, waitedNanos int64, done func(yield bool)) {
+	q := &api.Query{Topic: barrierQuery, Server: server, WaitNanos: sessionNanos} // an earlier version at least shows the pace of the route
+	if fw.speaks(server, rules.RelayProbes) {
+		q.Topic, q.Body = probeQuery, binary.AppendVarint(binary.AppendUvarint(nil, uint64(id)), waitedNanos)
+	}
+	fw.Query(q, func(answer []byte) { done(string(answer) == yieldAnswer) })
 }
 
-func (fw *Forwarder) Refuse(_ ident.Group, m *Message) {
-	a := fw.Accounts.Account(m.Account)
-	if a == nil {
+// handleProbe calls answer once the log of a group has room for what it has been given so far.
+func (fw *Forwarder) handleProbe(from ident.Server, body []byte, answer func([]byte)) {
+	id, n := binary.Uvarint(body) // 0, which is no group, if malformed
+	verdict := []byte{}
+	g := fw.Groups.Get(ident.Group(id))
+	if g == nil || !g.Leads() {
+		answer(verdict)
 		return
 	}
-	fw.Step.Reached(limits.ForwardedMessages, a.Name())
-	if m.Request && fw.JetStream {
-		r := api.Request{
-			Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: clientOf(m.Client),
-		}
-		if fw.Handler.Unavailable(&r) != api.NoResponders {
-			return
-		}
-	}
-	sendNoResponders(a, string(m.Reply))
-}
 
-// sendNoResponders sends a no-responders status to reply.
-func sendNoResponders(a *multiraft.Account, reply string) {
-	if a != nil {
-		a.SendNoResponders([]byte(reply))
+	if waitedNanos, _ := binary.Varint(body[n:]); fw.Relay.compareWait(from, ident.Group(id), waitedNanos) {
+		verdict = []byte(yieldAnswer)
 	}
+	fw.Step.Backpressure.Await(fw.Step.Mono, &g.Replica.Proposals, func() { answer(verdict) })
 }
 
 // clientOf decodes the client information of a forwarded request. It returns nil if there is none.

@@ -32,6 +32,10 @@ func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
 	answer := func(answer []byte) {
 		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: answer != nil, Payload: answer})
 	}
+	if string(f.Topic) == probeQuery {
+		fw.handleProbe(from, f.Payload, answer)
+		return
+	}
 	if !fw.JetStream {
 		answer(nil)
 		return
@@ -98,6 +102,15 @@ func (w queryTransport) Deleted(group ident.Group) bool {
 
 func (w queryTransport) Reachable(server ident.Server) bool { return w.Peers.Get(server) != nil }
 
-func (w queryTransport) Send(to ident.Server, f *peerwire.Frame) { w.Peers.Send(to, f) }
+func (w queryTransport) Send(to ident.Server, f *peerwire.Frame) {
+	if string(f.Topic) != probeQuery {
+		w.Peers.Send(to, f)
+		return
+	}
+
+	// Send may begin another buffer, and so divide the publishes around a probe, which the leader should propose together.
+	out := w.Peers.Frames(to)
+	*out = peerwire.Append(*out, f)
+}
 
 func (w queryTransport) Handle(q *api.Query, done func([]byte)) { w.Handler.HandleQuery(q, done) }

@@ -3,35 +3,29 @@ package forward
 import (
 	"slices"
 
+	"weir/node/internal/backpressure"
 	"weir/spec/ident"
 )
 
-// Only the server that received a message from the client queues it, for a bounded time; the target accepts or returns it immediately. To
+// Only the server that received a message from the client queues it; the target accepts or returns it immediately. To
 // preserve order, nothing is sent to a new leader until the previous one is drained: it has answered a barrier, and so has accepted or
 // returned everything sent to it.
 //
 // If that takes too long, the previous leader is overdue: later messages go on, and the publishes that it still returns are refused.
-// Order is lost in one case: none of the messages has reached the overdue server yet, and it leads again when they do.
+// It returns them even if it leads again by then, since each names the term in which it was sent.
 //
 // A message is resent only if it was returned. One that was lost with a server may have been stored.
+//
+// Publishes leave at the pace of the route and of the leader (window.go), and those that wait slow their connections down.
 
-// Limits on the queued messages of all groups. The timeout covers an election or two and is shorter than clients wait.
+// Limits on the queued messages of all groups and of one. Backpressure keeps a queue far below them, unless it is stuck.
 const (
-	RelayWaitingMax      = 10_000
-	RelayWaitingBytesMax = 64 << 20
-	RelayWaitNanos       = int64(4e9)
+	RelayWaitingBytesMax = 256 << 20
+	queueBytesMax        = RelayWaitingBytesMax / 2
 )
 
-// reserveDivisor gives the part of these limits that each account may use even if others have exhausted them.
-const reserveDivisor = 8
-
-// usage counts queued messages and their bytes.
-type usage struct{ waiting, bytes int }
-
-// admits reports whether m fits within 1/divisor of the limits.
-func (u usage) admits(m *Message, divisor int) bool {
-	return u.waiting < RelayWaitingMax/divisor && u.bytes+m.bytes() <= RelayWaitingBytesMax/divisor
-}
+// reserveBytes is what each account may queue even if others have exhausted these limits.
+const reserveBytes = 8 << 20
 
 // Message is a client message for the leader of a group. Its slices are valid only during the call.
 type Message struct {
@@ -55,21 +49,39 @@ func (m *Message) bytes() int {
 	return len(m.Account) + len(m.Subject) + len(m.MsgSubject) + len(m.Reply) + len(m.Header) + len(m.Payload) + len(m.Client)
 }
 
+// cost estimates the memory of a queued message.
+func (m *Message) cost() int { return m.bytes() + backpressure.MessageBytes }
+
+func (m *Message) awaitsPubAck() bool { return !m.Request && len(m.Reply) > 0 }
+
 // relayEnv is the part of the server that a relay uses.
 type relayEnv interface {
 	// Self is this server.
 	Self() ident.Server
+	// Now is the monotonic time.
+	Now() int64
+	// Down reports whether a stream has no leader, and too few of its servers are online to elect one.
+	Down(group ident.Group) bool
+	// Alive reports whether another server is being heard, and Congested whether too much is under way to it.
+	Alive(server ident.Server) bool
+	Congested(server ident.Server) bool
+	// Backlogged reports whether frames of any kind queue up on the route to a server.
+	Backlogged(server ident.Server) bool
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
 	Leader(group ident.Group) ident.Server
 	// Execute executes a message on this server, which leads the group.
 	Execute(group ident.Group, m *Message)
 	// Pass sends a message to another server. It returns false if the flow control window is full.
 	Pass(to ident.Server, group ident.Group, m *Message) bool
-	// SendBarrier calls Relay.Drained once the server has taken or returned all that was passed to it, or is gone. It may call
-	// Relay.Overdue before that.
+	// SendBarrier calls Relay.Drained once the server has taken or returned all that was passed to it, or is gone.
 	SendBarrier(server ident.Server, group ident.Group)
+	// SendProbe calls done once the server has room for the publishes that were passed to it, or is gone. waitedNanos is how
+	// long the last of them was queued here, and yield says that those of another server wait longer.
+	SendProbe(server ident.Server, group ident.Group, waitedNanos int64, done func(yield bool))
+	// Charge slows down the sender of a message that has entered a queue.
+	Charge(q backpressure.Queue, m *Message)
 	// Refuse tells the client that its message could not be delivered.
-	Refuse(group ident.Group, m *Message)
+	Refuse(group ident.Group, m *Message, why refusal)
 }
 
 // Relay is the relay of one server. It is not safe for concurrent use.
@@ -78,37 +90,32 @@ type Relay struct {
 	queues map[ident.Group]*queue
 	// busy are the groups whose messages have to wait behind others.
 	busy map[ident.Group]bool
-	// usage is the sum over accounts.
-	usage
-	accounts map[string]usage
+	// waiting counts the queued messages. bytes is their cost, and accounts divides that.
+	waiting, bytes int
+	accounts       map[string]int
 	// senders are the servers that pass messages to this one.
 	senders map[ident.Group][]sender
-}
-
-// queue is the queue for the leader of one group.
-type queue struct {
-	// last is the server that has been sent messages and has not been drained since; 0: none.
-	last ident.Server
-	// overdue are the servers that were sent a barrier and are no longer waited for. They get nothing until they are drained, so that
-	// their late returns cannot be mistaken for returns of newer messages.
-	overdue []ident.Server
-	// draining says that last was sent a barrier, forwarding that held is being passed on.
-	draining, forwarding bool
-	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
-	backoff ident.Server
-	// returned are the messages that came back since last was sent a barrier, held those behind them, in order.
-	returned, held []Message
 }
 
 // newRelay makes the relay of a server.
 func newRelay(w relayEnv) *Relay {
 	return &Relay{
-		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]usage{}, senders: map[ident.Group][]sender{},
+		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]int{}, senders: map[ident.Group][]sender{},
 	}
 }
 
 // Waiting is how many messages wait.
 func (r *Relay) Waiting() int { return r.waiting }
+
+// Sending reports whether messages wait that will leave without an election, so that a server which stops should let them.
+func (r *Relay) Sending() bool {
+	for group := range r.busy { // order-free: any one decides
+		if l := r.queues[group]; l.paced || l.draining {
+			return true
+		}
+	}
+	return false
+}
 
 // Busy reports whether the group has queued messages, so that new ones must use the relay even on the leader.
 func (r *Relay) Busy(group ident.Group) bool { return len(r.busy) > 0 && r.busy[group] }
@@ -118,7 +125,8 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	if m.Until == 0 {
 		m.Until = now + RelayWaitNanos
 	}
-	if !r.Busy(group) && r.deliver(group, m) {
+	first := !r.Busy(group) || r.queues[group].letsPass(m)
+	if first && r.deliver(group, m) {
 		return
 	}
 	r.keep(group, m, false)
@@ -138,7 +146,7 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 	case m.Request:
 		r.keep(group, m, false)
 	default: // that server is overdue, so later publishes may have been stored already
-		r.env.Refuse(group, m)
+		r.env.Refuse(group, m, tooLate)
 	}
 }
 
@@ -166,6 +174,7 @@ func (r *Relay) Overdue(server ident.Server, group ident.Group) {
 // resume ends the wait for the last server, and forwards what it has returned before the messages that were held back.
 func (r *Relay) resume(group ident.Group, l *queue) {
 	l.draining, l.last = false, 0
+	l.window.restart()
 	l.held = append(l.returned, l.held...)
 	l.returned = nil
 	r.forward(group, l)
@@ -174,42 +183,7 @@ func (r *Relay) resume(group ident.Group, l *queue) {
 // LeaderChanged forwards the group's queued messages. Call it before sending anything else to the new leader.
 func (r *Relay) LeaderChanged(group ident.Group) {
 	if l := r.queues[group]; l != nil {
-		l.backoff = 0
-		r.forward(group, l)
-	}
-}
-
-// Forget rejects the queued messages of a deleted group.
-func (r *Relay) Forget(group ident.Group) {
-	delete(r.senders, group)
-	l := r.queues[group]
-	if l == nil {
-		return
-	}
-	delete(r.queues, group)
-	delete(r.busy, group)
-	ended := append(l.returned, l.held...)
-	l.returned, l.held = nil, nil
-	r.drop(group, ended)
-}
-
-// Tick retries queued messages and rejects expired ones. Call it several times a second while any are waiting.
-func (r *Relay) Tick(now int64) {
-	groups := make([]ident.Group, 0, len(r.busy))
-	for group := range r.busy { // order-free: sorted below
-		groups = append(groups, group)
-	}
-	slices.Sort(groups)
-	for _, group := range groups {
-		l := r.queues[group]
-		if l == nil {
-			continue // an earlier rejection removed the group
-		}
-		l.backoff = 0
-		var late []Message
-		l.returned, late = expire(now, l.returned, late)
-		l.held, late = expire(now, l.held, late)
-		r.drop(group, late)
+		l.backoff, l.leaderless = 0, false
 		r.forward(group, l)
 	}
 }
@@ -217,7 +191,7 @@ func (r *Relay) Tick(now int64) {
 func (r *Relay) queue(group ident.Group) *queue {
 	l := r.queues[group]
 	if l == nil {
-		l = &queue{}
+		l = &queue{byConn: map[ident.Conn]int{}}
 		r.queues[group] = l
 	}
 	return l
@@ -240,27 +214,51 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 		r.env.Execute(group, m)
 		return true
 	}
-	if !r.env.Pass(to, group, m) {
-		return false
-	}
 	if l == nil {
 		l = r.queue(group)
 	}
-	l.last = to
+	return r.pass(to, group, l, m)
+}
+
+// pass sends a message to another server, unless it has to wait for the window.
+func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) bool {
+	if r.waitsForWindow(l, m) || !r.env.Pass(to, group, m) {
+		return false
+	}
+	l.last, l.leaderless = to, false
+
+	if !m.Request && l.window.add(m.bytes()) {
+		position, sentAt := l.window.sent, r.env.Now()
+		receivedAt := m.Until - RelayWaitNanos
+		r.env.SendProbe(to, group, sentAt-receivedAt, func(yield bool) {
+			l.window.confirm(position, r.env.Now()-sentAt, yield)
+			if len(l.held) > 0 {
+				r.forward(group, l)
+			}
+		})
+	}
 	return true
+}
+
+// waitsForWindow reports whether m must wait for the answer to a probe. On a congested route each stream gets one probe at a time, or the
+// windows of many would overflow it.
+func (r *Relay) waitsForWindow(l *queue, m *Message) bool {
+	return !m.Request && l.window.probing() && (l.window.full() || r.env.Congested(l.last))
 }
 
 // keep queues a message if the limits allow it.
 func (r *Relay) keep(group ident.Group, m *Message, back bool) {
-	if !r.admits(m, 1) && !r.accounts[m.Account].admits(m, reserveDivisor) {
-		r.env.Refuse(group, m)
+	l := r.queue(group)
+	fits := r.bytes+m.cost() <= RelayWaitingBytesMax && l.bytes+m.cost() <= queueBytesMax
+	if !fits && r.accounts[m.Account]+m.cost() > reserveBytes {
+		r.env.Refuse(group, m, queueFull)
 		return
 	}
-	kept := *m
-	kept.Subject, kept.Reply, kept.Client = slices.Clone(m.Subject), slices.Clone(m.Reply), slices.Clone(m.Client)
-	kept.MsgSubject, kept.Header, kept.Payload = slices.Clone(m.MsgSubject), slices.Clone(m.Header), slices.Clone(m.Payload)
-	r.count(&kept, 1)
-	l := r.queue(group)
+
+	kept := l.clone(m)
+	r.count(l, &kept, 1)
+	r.env.Charge(l, m)
+
 	if back {
 		l.returned = append(l.returned, kept)
 	} else {
@@ -273,18 +271,32 @@ func (r *Relay) keep(group ident.Group, m *Message, back bool) {
 }
 
 // count adds m to the usage (sign 1) or subtracts it (-1).
-func (r *Relay) count(m *Message, sign int) {
-	own, bytes := r.accounts[m.Account], sign*m.bytes()
-	r.usage = usage{r.waiting + sign, r.bytes + bytes}
-	if r.accounts[m.Account] = (usage{own.waiting + sign, own.bytes + bytes}); own.waiting+sign == 0 {
-		delete(r.accounts, m.Account)
+func (r *Relay) count(l *queue, m *Message, sign int) {
+	bytes := sign * m.cost()
+	r.waiting += sign
+	r.bytes += bytes
+	addCount(r.accounts, m.Account, bytes)
+
+	l.bytes += bytes
+	addCount(l.byConn, m.From, sign)
+	if m.awaitsPubAck() {
+		l.awaited += sign
+	}
+}
+
+// addCount changes a count in a map that holds no zeros.
+func addCount[K comparable](counts map[K]int, key K, delta int) {
+	counts[key] += delta
+	if counts[key] == 0 {
+		delete(counts, key)
 	}
 }
 
 // drain sends the last server a barrier, once.
 func (r *Relay) drain(group ident.Group, l *queue) {
 	if l.last != 0 && !l.draining {
-		l.draining = true
+		l.draining, l.paced = true, false
+		l.barrierAt, l.loaded = r.env.Now(), l.window.probing()
 		r.busy[group] = true
 		r.env.SendBarrier(l.last, group)
 	}
@@ -302,36 +314,15 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 	}
 	l.forwarding = true // executing a message may produce more
 	for len(l.held) > 0 && r.deliver(group, &l.held[0]) {
-		r.count(&l.held[0], -1)
+		r.count(l, &l.held[0], -1)
+		l.deliveredBytes += uint64(l.held[0].cost())
 		l.held[0] = Message{}
 		l.held = l.held[1:]
 	}
 	l.forwarding = false
+	l.paced = len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0])
 	if len(l.held) == 0 && !l.draining {
-		l.held = nil
+		l.held, l.arena = nil, nil
 		delete(r.busy, group)
-	}
-}
-
-// expire divides messages into those that wait on and those whose time is over, which it appends to late.
-func expire(now int64, all, late []Message) (left, _ []Message) {
-	left = all[:0]
-	for i := range all {
-		if all[i].Until > now {
-			left = append(left, all[i])
-		} else {
-			late = append(late, all[i])
-		}
-	}
-	clear(all[len(left):])
-	return left, late
-}
-
-// drop rejects messages that are already unlinked from their queue. They must be, because Refuse can re-enter Send: a reply subject may
-// belong to the same stream.
-func (r *Relay) drop(group ident.Group, messages []Message) {
-	for i := range messages {
-		r.count(&messages[i], -1)
-		r.env.Refuse(group, &messages[i])
 	}
 }

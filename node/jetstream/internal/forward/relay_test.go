@@ -7,7 +7,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"weir/node/internal/backpressure"
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 )
 
 // mesh is a set of servers that relay messages to each other. Each connection keeps the order, and a server accepts a group's messages
@@ -25,6 +27,7 @@ type mesh struct {
 
 // node is one server of a mesh; knows is the leader that it knows.
 type node struct {
+	calm
 	mesh  *mesh
 	id    ident.Server
 	relay *Relay
@@ -34,6 +37,20 @@ type node struct {
 }
 
 const group = 7
+
+// calm is the part of a relayEnv in which no time passes, no server is missing, routes are busy and every probe is answered at once.
+type calm struct{}
+
+func (calm) Now() int64                                                        { return 1 }
+func (calm) Down(ident.Group) bool                                             { return false }
+func (calm) Alive(ident.Server) bool                                           { return true }
+func (calm) Congested(ident.Server) bool                                       { return false }
+func (calm) Backlogged(ident.Server) bool                                      { return true }
+func (calm) Charge(backpressure.Queue, *Message)                               {}
+func (calm) SendProbe(_ ident.Server, _ ident.Group, _ int64, done func(bool)) { done(false) }
+
+// padding makes messages so large that two fill a new window.
+var padding = make([]byte, windowBytesMin/2)
 
 func newMesh(t *rapid.T, servers int) *mesh {
 	m := &mesh{t: t, now: 1, nodes: map[ident.Server]*node{}, taken: map[ident.Server][]int{}, refused: map[ident.Server][]int{}}
@@ -96,7 +113,14 @@ func (n *node) SendBarrier(server ident.Server, _ ident.Group) {
 	})
 }
 
-func (n *node) Refuse(_ ident.Group, m *Message) {
+func (n *node) SendProbe(server ident.Server, _ ident.Group, _ int64, done func(bool)) {
+	n.links[server] = append(n.links[server], func() {
+		other := n.mesh.nodes[server]
+		other.links[n.id] = append(other.links[n.id], func() { done(false) })
+	})
+}
+
+func (n *node) Refuse(_ ident.Group, m *Message, _ refusal) {
 	var number int
 	if _, err := fmt.Sscan(string(m.Payload), &number); err != nil {
 		n.mesh.t.Fatal(err)
@@ -137,7 +161,7 @@ func play(t *rapid.T, impatient bool) *mesh {
 			n.relay.Send(m.now, group, &Message{Request: true})
 		case step <= 3:
 			n.sent++
-			n.relay.Send(m.now, group, &Message{Payload: []byte(fmt.Sprint(n.sent))})
+			n.relay.Send(m.now, group, &Message{Header: padding[:step/3*len(padding)], Payload: []byte(fmt.Sprint(n.sent))})
 		case step <= 6:
 			n.arrive(other)
 		case step == 7:
@@ -165,7 +189,8 @@ func play(t *rapid.T, impatient bool) *mesh {
 
 func (m *mesh) elect(leader ident.Server) { m.leader, m.term, m.yields = leader, m.term+1, false }
 
-// giveUp stops waiting for a server, provided that it has seen a message of this one since its last barrier. See relay.go.
+// giveUp stops waiting for a server, provided that it has seen a message of this one since its last barrier. Otherwise order
+// rests on the terms in the frames, which a mesh does not have.
 func (n *node) giveUp(server ident.Server) {
 	if slices.ContainsFunc(n.mesh.nodes[server].relay.senders[group], func(s sender) bool { return s.server == n.id }) && n.knows != server {
 		n.relay.Overdue(server, group)
@@ -199,9 +224,10 @@ func (m *mesh) converge() {
 
 // TestWaitingIsBounded sends more than may wait for a leader, and lets the time pass.
 func TestWaitingIsBounded(t *testing.T) {
-	large := make([]byte, RelayWaitingBytesMax+1)
+	const largest = queueBytesMax - backpressure.MessageBytes - 1
+	large := make([]byte, largest+1)
 	for _, c := range []struct{ size, count, wait int }{
-		{0, RelayWaitingMax + 2, RelayWaitingMax}, {RelayWaitingBytesMax/2 + 1, 3, 1}, {RelayWaitingBytesMax - 1, 2, 1}, {RelayWaitingBytesMax, 2, 0},
+		{queueBytesMax / 2, 3, 1}, {largest, 2, 1}, {largest + 1, 2, 0},
 	} {
 		n := newMesh(nil, 1).nodes[1]
 		for range c.count {
@@ -219,6 +245,7 @@ func TestWaitingIsBounded(t *testing.T) {
 
 // echo is a server whose error responses are messages for the same group.
 type echo struct {
+	calm
 	relay          *Relay
 	leader         ident.Server
 	taken, refused []string
@@ -229,7 +256,7 @@ func (e *echo) Leader(ident.Group) ident.Server                    { return e.le
 func (e *echo) Execute(_ ident.Group, m *Message)                  { e.taken = append(e.taken, string(m.Payload)) }
 func (e *echo) Pass(ident.Server, ident.Group, *Message) bool      { return false }
 func (e *echo) SendBarrier(server ident.Server, which ident.Group) { e.relay.Drained(server, which) }
-func (e *echo) Refuse(which ident.Group, m *Message) {
+func (e *echo) Refuse(which ident.Group, m *Message, _ refusal) {
 	e.refused = append(e.refused, string(m.Payload))
 	if len(m.Reply) > 0 {
 		e.relay.Send(RelayWaitNanos+1, which, &Message{Payload: []byte("refusal of " + string(m.Payload))})
@@ -296,16 +323,51 @@ func TestOverdueLeaderGetsNothingUntilItIsDrained(t *testing.T) {
 func TestAccountKeepsItsReserveInAFullRelay(t *testing.T) {
 	e := &echo{}
 	e.relay = newRelay(e)
-	for _, account := range []string{"GREEDY", "OTHER"} {
-		for range RelayWaitingMax + 1 {
-			e.relay.Send(1, group, &Message{Account: account})
+	const cost = 1 << 20
+	payload := make([]byte, cost-backpressure.MessageBytes-1)
+	for i, account := range []string{"A", "A", "A", "B"} {
+		for range queueBytesMax / cost {
+			e.relay.Send(1, ident.Group(i), &Message{Account: account, Header: payload})
 		}
 	}
-	if got := e.relay.Waiting(); got != RelayWaitingMax+RelayWaitingMax/reserveDivisor {
-		t.Errorf("%d messages wait", got)
+	if got := e.relay.accounts; got["A"] != RelayWaitingBytesMax || got["B"] != reserveBytes {
+		t.Errorf("waiting bytes: %v", got)
 	}
 	e.leader = 1
-	if e.relay.LeaderChanged(group); len(e.relay.accounts) != 0 {
+	if e.relay.Tick(1); len(e.relay.accounts) != 0 {
 		t.Errorf("usage of an empty relay: %v", e.relay.accounts)
+	}
+}
+
+func TestOutageDoesNotCountAsCongestion(t *testing.T) {
+	e := &echo{}
+	e.relay = newRelay(e)
+	for i, want := range []bool{true, false} {
+		now := 1 + int64(i)*RelayWaitNanos
+		e.relay.Tick(now)
+		e.relay.Send(now, group, &Message{Request: true})
+		if got := backpressure.Congested(e.relay.queues[group]); got != want || e.relay.Sending() {
+			t.Errorf("after %d expiries: congested %v, sending %v", i, got, e.relay.Sending())
+		}
+	}
+}
+
+func TestFormerLeaderBehindABusyRouteIsWaitedFor(t *testing.T) {
+	m := newMesh(nil, 3)
+	from := m.nodes[1]
+	for _, leader := range []ident.Server{2, 3} {
+		m.elect(leader)
+		from.knows = leader
+		from.relay.Send(m.now, group, &Message{Payload: fmt.Append(nil, int(leader))})
+	}
+
+	m.now += 2 * RelayWaitNanos
+	from.relay.Tick(m.now)
+	if !from.relay.Sending() {
+		t.Error("a stop would not wait for the messages")
+	}
+	m.converge()
+	if !slices.Equal(m.taken[1], []int{2, 3}) {
+		t.Errorf("taken %v, refused %v", m.taken[1], m.refused[1])
 	}
 }

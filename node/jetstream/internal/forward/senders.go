@@ -15,6 +15,8 @@ type sender struct {
 	server ident.Server
 	// term is the Raft term in which its messages are accepted, or 0 once one has been returned.
 	term uint64
+	// claimUntil is the time of its last probe plus the wait that the probe reported. So its claim fades when it stops sending.
+	claimUntil int64
 }
 
 // Accepts reports whether this server may accept a forwarded message. term is the one in which it leads the group, or 0 if it does not.
@@ -34,8 +36,25 @@ func (r *Relay) Accepts(from ident.Server, group ident.Group, term uint64) bool 
 	if len(r.senders) >= SenderGroupsMax {
 		clear(r.senders) // bounded memory takes priority over ordering
 	}
-	r.senders[group] = append(senders, sender{from, term})
+	r.senders[group] = append(senders, sender{server: from, term: term})
 	return term != 0
+}
+
+// unfairNanos is the difference between the waits on two servers from which one yields to the other.
+const unfairNanos = int64(25e6)
+
+// compareWait notes how long publishes wait on a server, and reports whether that server should yield to one where they wait longer. All
+// connections may queue the same amount, so equal waits are equal shares. TCP alone would divide the leader's link by routes, and unevenly.
+func (r *Relay) compareWait(from ident.Server, group ident.Group, waitedNanos int64) (yield bool) {
+	claimUntil := r.env.Now() + waitedNanos
+	senders := r.senders[group]
+	for i := range senders {
+		if senders[i].server == from {
+			senders[i].claimUntil = claimUntil
+		}
+		yield = yield || senders[i].claimUntil > claimUntil+unfairNanos
+	}
+	return yield
 }
 
 // HandleBarrier handles a barrier of another server.

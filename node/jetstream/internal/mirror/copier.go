@@ -80,6 +80,8 @@ type Env interface {
 	KeepsUp(server ident.Server) bool
 	// Heard returns the monotonic time of the last frame from a server, or 0 without a session.
 	Heard(server ident.Server) int64
+	// LeafReceivedAt returns the monotonic time at which bytes of a message last arrived on a leaf connection of the stream's account, or 0.
+	LeafReceivedAt(group ident.Group) int64
 	// Send sends a frame to another server, which keeps nothing of f. Without a session with that server the frame is lost.
 	// It reports false, and sends nothing, when f has messages and too many bytes are already on their way there.
 	Send(to ident.Server, f *peerwire.Frame) bool
@@ -104,8 +106,11 @@ type Copier struct {
 	timers heap.Heap[timer]
 
 	followers map[ident.Group][]*follower // by the group of the mirror, or of the stream with sources
-	requests  map[uint64]*follower        // by the token of the open request
+	// unsettled counts, by group, the followers that have ended while they have open proposals.
+	unsettled map[ident.Group]int
+	requests  map[uint64]*follower // by the token of the open request
 	lastToken uint64
+	keptBytes int // in the buffers of all followers of external origins
 
 	due     []*request                 // requests to be answered, the oldest first
 	waiting map[ident.Group][]*request // requests that wait for new messages, by the group of the origin
@@ -123,7 +128,7 @@ func New(env Env, context *step.Context, config Config) *Copier {
 	return &Copier{
 		env: env, step: context, config: config, lastToken: config.Boot << 24,
 		followers: map[ident.Group][]*follower{}, requests: map[uint64]*follower{}, waiting: map[ident.Group][]*request{},
-		feeds: map[ident.Group]*feeds{},
+		feeds: map[ident.Group]*feeds{}, unsettled: map[ident.Group]int{},
 	}
 }
 
@@ -166,10 +171,13 @@ func (c *Copier) Configure(group ident.Group) {
 	for _, f := range c.followers[group] { // in a fixed order, since stopping one sends frames
 		if before[f.source] == f {
 			c.end(f)
+			c.awaitProposals(f)
 		}
 		c.releaseConsumer(f)
 	}
-	handOver(c.followers[group], all)
+	if f := c.releaser(group); f != nil {
+		all, begin = append(all, f), append(begin, f)
+	}
 	c.followers[group] = all
 	if len(all) == 0 {
 		delete(c.followers, group)

@@ -1,12 +1,9 @@
 package mirror
 
 import (
-	"bytes"
-	"slices"
 	"strconv"
 
 	"weir/model/command"
-	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
@@ -16,19 +13,22 @@ import (
 // messages, which are buffered here until the follower requests them. The follower treats it like any other origin.
 //
 // On an interest or work queue stream the consumer is durable, and flow control responses acknowledge its messages (ADR-60). A response is
-// sent only after the copy has committed those messages. external_consumer.go creates and deletes the consumer.
+// sent only after the copy has committed those messages. external_consumer.go creates and deletes the consumer,
+// external_flow.go paces it, and external_probe.go finds out whether it still exists.
 
 // Limits for external origins.
 const (
-	// keptMax and keptBytesMax bound the buffer. Flow control is not available across all accounts, so on overflow the follower disconnects
-	// until the buffer has been copied.
+	// keptMax and keptBytesMax bound the buffer that a follower can always have. On overflow it disconnects until that has been copied.
 	keptMax      = 8192
 	keptBytesMax = 8 << 20
-	// heartbeatNanos is the consumer's idle heartbeat interval, the only one that ack policy flow_control allows. silenceNanos is the timeout.
+	// With flow control the buffer may take the largest window of an origin, 32 MiB and a message, while those of all followers together
+	// are below allKeptBytesMax.
+	windowBytesMax  = 40 << 20
+	allKeptBytesMax = 256 << 20
+	// heartbeatNanos is the consumer's idle heartbeat interval, the only one that ack policy flow_control allows.
+	// silenceNanos is the time without one after which the origin is probed.
 	heartbeatNanos = int64(1e9)
 	silenceNanos   = int64(7e9)
-	// flowSubjectBytesMax bounds the reply subject of a flow control request.
-	flowSubjectBytesMax = 1024
 )
 
 // external is the state of a follower that reads an external origin.
@@ -41,6 +41,9 @@ type external struct {
 	ready       bool
 	// heard is the time of the API request or of the last delivery.
 	heard int64
+	// began is the time of the first API request, and responseNanos how long the last one took.
+	began, responseNanos int64
+	probe                probe
 
 	// incarnation identifies the origin; 0 until it has responded. recreated is set while the copy's position belongs to an earlier one.
 	incarnation uint64
@@ -52,6 +55,8 @@ type external struct {
 	userOwned bool
 	// requested is the name that was asked for, unless the origin is legacy.
 	requested string
+	// name is the one that the origin has given the consumer, whatever its kind.
+	name string
 
 	// The buffer covers the stream sequences (base, through]. Everything up to base is committed in the copy.
 	base, through uint64
@@ -59,9 +64,12 @@ type external struct {
 	keptBytes     int
 	lag           uint64
 
-	// last is the last delivery since connecting. flowReply is the subject of an unanswered flow control request, which came after flowAt.
-	last, flowAt position
-	flowReply    string
+	// last is the last delivery since connecting.
+	last  position
+	flow  flowRequest
+	burst burst
+	// withoutFlow is set once answers to flow control have turned out not to reach the origin.
+	withoutFlow bool
 	// seen is the stream sequence of the last delivery or, before the first one, the ack floor of the consumer.
 	seen uint64
 	// connectedFor is the request with which it has connected.
@@ -70,6 +78,14 @@ type external struct {
 	archivedThrough uint64
 	// startsBySequence is set once the origin has shown that it has not used those sequences again.
 	startsBySequence bool
+	overlap          overlap
+	succession       succession
+	// shared is the sequence up to which the origin may have messages of an earlier incarnation.
+	shared uint64
+	// ackFloor and ackPendingMax are those of a consumer that takes acknowledgements, when the copy connected.
+	ackFloor, ackPendingMax uint64
+	// released is a sequence up to which the origin has got the acknowledgements.
+	released uint64
 }
 
 // position holds the sequences of a delivery.
@@ -84,12 +100,12 @@ type keptMessage struct {
 // requestExternal serves a follower's request from its external consumer, and reconnects if that is at another position.
 func (c *Copier) requestExternal(f *follower, q *request) {
 	if f.external == nil {
-		f.external = &external{f: f}
+		f.external = &external{f: f, began: c.step.Mono}
 	}
 	a := f.external
 	a.waiting = q
 	if q.incarnation == formerIncarnation && !a.recreated {
-		a.drop(a.through) // the buffer does not begin where the origin does
+		c.drop(a, a.through) // the buffer does not begin where the origin does
 		c.originRecreated(a)
 		return
 	}
@@ -97,7 +113,7 @@ func (c *Copier) requestExternal(f *follower, q *request) {
 	elsewhere := begun && (q.after < a.base || q.after > a.through)
 	a.recreated = a.recreated && !begun
 	if begun && !elsewhere {
-		a.drop(q.after)
+		c.drop(a, q.after)
 	}
 	c.setAlarm(f, silenceNanos)
 	c.answerFlow(a)
@@ -105,8 +121,10 @@ func (c *Copier) requestExternal(f *follower, q *request) {
 		return // publishing has led to a response
 	}
 	connected := a.unsubscribe != nil
-	if elsewhere || connected && c.step.Mono-a.heard >= silenceNanos || !connected && len(a.kept) == 0 {
+	if elsewhere || !connected && len(a.kept) == 0 {
 		c.connect(a, q)
+	} else if connected {
+		c.probeIfSilent(a)
 	}
 	c.serveBuffered(a)
 }
@@ -117,6 +135,7 @@ func (a *external) disconnect() {
 		a.unsubscribe()
 	}
 	a.unsubscribe, a.ready = nil, false
+	a.probe.cancel()
 }
 
 // reconnect disconnects, and connects again once the buffer has been copied.
@@ -130,7 +149,10 @@ func (c *Copier) reconnect(a *external) {
 
 // delivered handles a message, heartbeat or flow control request from the consumer.
 func (c *Copier) delivered(a *external, m *bridge.Message) {
-	a.heard, a.f.heard = c.step.Mono, max(c.step.Mono, 1)
+	a.f.heard = max(c.step.Mono, 1)
+	if a.lag == 0 {
+		a.probe.fruitless = 0
+	}
 	// The reply subject decides, because a stored message can have a status header, too.
 	at, ok := jsapi.ParseAckReply(string(m.Reply))
 	switch {
@@ -144,17 +166,25 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 		c.reconnect(a) // the origin may have started over under its consumers; if so, it has another identity
 		return
 	}
+	a.noteAlive(c.step.Mono)
+	a.burst.add(m, at.Pending, c.step.Mono)
 	a.seen = at.StreamSeq
 	a.last, a.lag = position{at.ConsumerSeq, at.StreamSeq}, at.Pending
-	copiedAt := a.connectedFor.copiedAt
-	switch {
-	case at.StreamSeq <= a.through && a.connectedFor.incarnation != 0 && a.connectedFor.hasMissed(at.StreamSeq, at.TimeNanos):
-		c.sequencesReused(a)
+	if a.succession != notChecking {
+		c.checkSuccession(a, at.StreamSeq, at.TimeNanos)
 		return
+	}
+	if c.checkOverlap(a, at.StreamSeq, at.TimeNanos) {
+		return
+	}
+
+	copiedAt := a.connectedFor.copiedAt
+	tooOld := at.TimeNanos < copiedAt && !a.overlap.sameStream
+	switch {
 	case at.StreamSeq <= a.through: // a durable consumer restarts at its ack floor
 		c.serveBuffered(a)
 		return
-	case a.connectedFor.resumes() && a.base > 0 && at.StreamSeq > a.connectedFor.after && at.TimeNanos < copiedAt:
+	case a.connectedFor.resumes() && a.base > 0 && at.StreamSeq > a.connectedFor.after && tooOld:
 		// What follows the messages of a restored copy cannot be older than these, unless this is another stream.
 		a.startsBySequence = true
 		a.recreated = true
@@ -180,10 +210,19 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 	})
 	a.kept = append(a.kept, keptMessage{at.StreamSeq, at.Pending, message})
 	a.keptBytes += len(message)
-	if len(a.kept) >= keptMax || a.keptBytes >= keptBytesMax {
+	c.keptBytes += len(message)
+	if c.overflows(a) {
 		a.disconnect()
 	}
 	c.serveBuffered(a)
+}
+
+// overflows reports whether a follower's buffer is full.
+func (c *Copier) overflows(a *external) bool {
+	if !a.withoutFlow && c.keptBytes < allKeptBytesMax {
+		return a.keptBytes >= windowBytesMax
+	}
+	return len(a.kept) >= keptMax || a.keptBytes >= keptBytesMax
 }
 
 // sequencesReused tells the follower that the origin has other messages under sequences that it has passed.
@@ -191,47 +230,11 @@ func (c *Copier) sequencesReused(a *external) {
 	a.disconnect()
 	a.incarnation = 0
 	a.startsBySequence = false
+	a.overlap.reused = true
 	if q := a.waiting; q != nil { // otherwise the next connection shows it again
 		a.waiting = nil
 		c.respond(q, &response{incarnation: formerIncarnation, through: q.after})
 	}
-}
-
-// handleStatus handles a heartbeat or a flow control request.
-func (c *Copier) handleStatus(a *external, m *bridge.Message) {
-	if last := header.Get(m.Header, header.LastConsumer); len(last) > 0 && string(last) != strconv.FormatUint(a.last.consumer, 10) {
-		c.reconnect(a) // the last deliveries were lost
-		return
-	}
-	reply := m.Reply
-	if len(reply) == 0 {
-		reply = header.Get(m.Header, header.ConsumerStalled)
-	}
-	if !a.isFlowSubject(reply) || string(reply) == a.flowReply {
-		return
-	}
-	a.flowReply, a.flowAt = string(reply), a.last
-	if a.waiting != nil {
-		c.setAlarm(a.f, 1) // answer in another step: the consumer may be on this server, and is still sending
-	}
-}
-
-// isFlowSubject reports whether a subject is for the flow control of this consumer. The origin must not make the server publish elsewhere.
-func (a *external) isFlowSubject(to []byte) bool {
-	return a.consumer != "" && len(to) <= flowSubjectBytesMax && bytes.HasPrefix(to, []byte("$JS.FC.")) && subject.ValidLiteral(to) &&
-		bytes.HasSuffix(to[:bytes.LastIndexByte(to, '.')], []byte("."+a.f.config.Name+"."+a.consumer))
-}
-
-// answerFlow answers the flow control request once the messages before it are committed, and so acknowledges them.
-func (c *Copier) answerFlow(a *external) {
-	if a.flowReply == "" || a.flowAt.stream > a.base {
-		return
-	}
-	m := bridge.Message{Subject: []byte(a.flowReply)}
-	m.Header = header.Set(m.Header, header.LastConsumer, strconv.FormatUint(a.flowAt.consumer, 10))
-	m.Header = header.Set(m.Header, header.LastStream, strconv.FormatUint(a.flowAt.stream, 10))
-	a.flowReply = ""
-	c.env.Publish(a.f.group, &m) // if it is lost, the next heartbeat repeats the request
 }
 
 // serveBuffered answers the follower's request from the buffer.
@@ -244,7 +247,7 @@ func (c *Copier) serveBuffered(a *external) {
 		// The first message reveals where the stream starts.
 		if len(a.kept) > 0 {
 			a.waiting = nil
-			c.respond(q, &response{incarnation: a.incarnation, through: a.kept[0].seq - 1, lag: a.kept[0].lag + 1})
+			c.respond(q, &response{incarnation: a.incarnation, through: a.kept[0].seq - 1, lag: a.kept[0].lag + 1, shared: a.shared})
 		}
 		return
 	}
@@ -255,7 +258,7 @@ func (c *Copier) serveBuffered(a *external) {
 		}
 		return
 	}
-	out := response{incarnation: a.incarnation, batch: command.AppendHeader(nil, 0, 0)}
+	out := response{incarnation: a.incarnation, withheld: a.ackFloor, batch: command.AppendHeader(nil, 0, 0)}
 	for _, k := range a.kept[:min(len(a.kept), CountMax)] {
 		if len(out.batch) > BytesMax {
 			break
@@ -268,12 +271,17 @@ func (c *Copier) serveBuffered(a *external) {
 }
 
 // drop forgets messages that have been copied.
-func (a *external) drop(through uint64) {
+func (c *Copier) drop(a *external, through uint64) {
 	n := 0
 	for n < len(a.kept) && a.kept[n].seq <= through {
 		a.keptBytes -= len(a.kept[n].command)
+		c.keptBytes -= len(a.kept[n].command)
 		n++
 	}
-	a.kept = slices.Delete(a.kept, 0, n)
+	clear(a.kept[:n])
+	a.kept = a.kept[n:]
+	if len(a.kept) == 0 {
+		a.kept = nil // a whole window may have been in it
+	}
 	a.base = max(a.base, through)
 }

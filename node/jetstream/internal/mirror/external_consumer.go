@@ -47,6 +47,7 @@ type attempt struct {
 func (c *Copier) connect(a *external, q *request) {
 	f := a.f
 	a.disconnect()
+	c.drop(a, a.through)
 	var try attempt
 	a.base = 0
 	if !a.recreated {
@@ -60,7 +61,8 @@ func (c *Copier) connect(a *external, q *request) {
 		a.archivedThrough = q.after
 		a.base = 0
 	}
-	a.through, a.kept, a.keptBytes, a.last, a.flowReply, a.heard = a.base, nil, 0, position{}, "", c.step.Mono
+	a.through, a.last, a.flow, a.heard = a.base, position{}, flowRequest{}, c.step.Mono
+	a.burst, a.overlap = burst{}, overlap{reused: a.overlap.reused, attempts: a.overlap.attempts}
 	copier := c.copierOf(f.group)
 	if copier == nil {
 		c.reconnect(a)
@@ -79,6 +81,11 @@ func (c *Copier) connect(a *external, q *request) {
 	if try.identity != "" || f.config.Consumer != nil { // a reset reports the identity only if the request has the header
 		m.Header = header.Set(m.Header, header.StreamIdentity, try.identity)
 	}
+	if try.identity == "" {
+		m.Header = header.Set(m.Header, header.StreamShared, "?")
+		a.released = 0
+	}
+	a.probe.subject = m.Subject
 	m.Reply = []byte("$JS.M." + c.token())
 	a.unsubscribe = c.env.Listen(f.group, string(m.Reply), func(m *bridge.Message) { c.connected(a, &try, m) })
 	if !c.env.Publish(f.group, &m) {
@@ -100,14 +107,18 @@ func (c *Copier) copierOf(group ident.Group) *jsapi.Copier {
 func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string) *jsapi.ConsumerConfig {
 	config := copier.ConsumerConfig(a.f.config)
 	config.Durable, config.AckPolicy, config.MaxDeliver, config.Direct = "", jsapi.AckNone, 1, true
-	config.IdleHeartbeat, config.InactiveThreshold = time.Duration(heartbeatNanos), time.Duration(silenceNanos)
+	config.IdleHeartbeat, config.InactiveThreshold = time.Duration(heartbeatNanos), a.inactiveThreshold()
+	config.FlowControl = !a.withoutFlow
 	config.DeliverSubject = cmp.Or(strings.TrimSuffix(a.f.config.External.DeliverPrefix, "."), "$JS.M") + "." + token
 	if a.legacy {
 		config.Name, config.Sourcing = config.Name+"_"+token, false
 	}
 	switch {
-	case a.archivedThrough != 0:
+	case a.archivedThrough != 0, a.succession == checkingFromLast:
 		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(q.copiedAt))
+	case a.base > 0 && q.runFirst != 0 && a.consumer != "" && a.consumer != config.Name:
+		// The consumer replaces one that has not got all acknowledgements.
+		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, min(max(q.runFirst, a.released+1), a.base)
 	case a.base >= max(q.start, 1) && q.incarnation != 0 && q.copiedAt != 0:
 		// The last message that was copied comes again, and shows whether its sequence is still the same message.
 		config.DeliverPolicy, config.OptStartSeq = jsapi.DeliverByStartSequence, a.base
@@ -119,6 +130,11 @@ func (a *external) consumerConfig(copier *jsapi.Copier, q *request, token string
 		config.DeliverPolicy, config.OptStartTime = jsapi.DeliverByStartTime, new(jsapi.Time(q.startTime))
 	}
 	return config
+}
+
+// inactiveThreshold returns how long an ephemeral consumer is to wait for its subscriber, who comes after the response has crossed the link.
+func (a *external) inactiveThreshold() time.Duration {
+	return time.Duration(max(silenceNanos, 4*a.responseNanos))
 }
 
 // createRequest returns the request for a consumer. Its subject is the one that nats-server uses, since exports are written for that.
@@ -136,6 +152,7 @@ func createRequest(origin *jsapi.StreamSource, config *jsapi.ConsumerConfig) bri
 // consumerResponse is the response to a create or reset request.
 type consumerResponse struct {
 	Error     *jsapi.Error `json:"error"`
+	Name      string       `json:"name"`
 	Pending   uint64       `json:"num_pending"`
 	Delivered struct {
 		Stream uint64 `json:"stream_seq"`
@@ -144,8 +161,9 @@ type consumerResponse struct {
 		Stream uint64 `json:"stream_seq"`
 	} `json:"ack_floor"`
 	Config struct {
-		AckPolicy string `json:"ack_policy"`
-		Sourcing  bool   `json:"sourcing"`
+		AckPolicy     string `json:"ack_policy"`
+		MaxAckPending int    `json:"max_ack_pending"`
+		Sourcing      bool   `json:"sourcing"`
 	} `json:"config"`
 }
 
@@ -154,13 +172,16 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 	var r consumerResponse
 	f, malformed := a.f, json.Unmarshal(m.Payload, &r)
 	identity, acked := parseIdentity(m.Header), r.Config.AckPolicy == "flow_control"
+	expired := !acked && time.Duration(c.step.Mono-a.heard) >= a.inactiveThreshold()
+	a.responseNanos = c.step.Mono - a.heard
+
 	switch status, _ := header.Status(m.Header); {
 	case len(status) > 0:
 		c.failExternal(a, "no responders on "+f.config.External.APIPrefix)
 	case malformed != nil:
 		c.failExternal(a, "malformed response from "+f.config.External.APIPrefix)
 	case try.identity != "" && (jsapi.CodeConsumerStreamIdentityMismatch.Is(r.Error) || identity != "" && identity != try.identity):
-		c.originRecreated(a)
+		c.identityChanged(a)
 	case !a.legacy && (jsapi.CodeRequiredApiLevel.Is(r.Error) || jsapi.CodeInvalidJSON.Is(r.Error)):
 		a.legacy = true
 		c.reconnect(a)
@@ -172,8 +193,11 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 		c.reconnect(a)
 	case f.config.Consumer != nil && !acked:
 		c.failExternal(a, reasonAckPolicy)
+	case expired:
+		c.reconnect(a)
 	default:
 		a.disconnect()
+		a.name = cmp.Or(r.Name, try.consumer)
 		a.incarnation = cmp.Or(try.incarnation, anonymousIncarnation(f.config))
 		if try.incarnation == 0 && identity != "" {
 			a.incarnation = binary.BigEndian.Uint64([]byte(identity))
@@ -181,8 +205,9 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 		if a.consumer != "" && a.consumer != try.consumer {
 			c.deleteConsumer(f, a.consumer) // its successor exists, so the origin keeps the messages
 		}
-		a.consumer = ""
+		a.consumer, a.ackFloor, a.ackPendingMax = "", 0, 0
 		if acked {
+			a.ackFloor, a.ackPendingMax = r.AckFloor.Stream, uint64(max(r.Config.MaxAckPending, 0))
 			a.consumer, a.userOwned = try.consumer, f.config.Consumer != nil
 		}
 		a.legacy = f.config.Consumer == nil && !r.Config.Sourcing // the oldest servers ignore unknown fields
@@ -193,9 +218,25 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 		a.seen = r.AckFloor.Stream
 		a.ready, a.heard, a.lag = true, c.step.Mono, r.Pending
 		f.identity, f.err, f.heard = identity, nil, max(a.heard, 1)
-		a.unsubscribe = c.env.Listen(f.group, try.deliver, func(m *bridge.Message) { c.delivered(a, m) })
-		c.serveBuffered(a)
+		a.shared = parseShared(m.Header)
+		c.subscribe(a, try.deliver)
 	}
+}
+
+// subscribe begins to take the deliveries of a consumer that the origin has confirmed.
+func (c *Copier) subscribe(a *external, deliver string) {
+	if c.mustRewind(a.f) {
+		a.succession = notChecking
+		c.reconnect(a)
+		return
+	}
+
+	a.unsubscribe = c.env.Listen(a.f.group, deliver, func(m *bridge.Message) { c.delivered(a, m) })
+	if a.succession != notChecking {
+		c.beginSuccessionCheck(a)
+		return
+	}
+	c.serveBuffered(a)
 }
 
 // parseIdentity returns the stream identity in a header, or "" if it is missing or malformed.
@@ -222,7 +263,7 @@ func (c *Copier) originRecreated(a *external) {
 // failExternal reports an error to the follower, which retries later.
 func (c *Copier) failExternal(a *external, reason string) {
 	a.disconnect()
-	a.legacy = false // the origin may come back upgraded
+	a.legacy, a.withoutFlow = false, false // the origin may come back upgraded, or with other exports
 	if q := a.waiting; q != nil {
 		a.waiting = nil
 		c.respond(q, &response{failed: reason})

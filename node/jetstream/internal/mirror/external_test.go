@@ -25,6 +25,9 @@ type foreign struct {
 	loses    int // one message in so many is lost, 0: none
 	// reusedFrom is the first sequence that was used again, at a later time; 0: none.
 	reusedFrom uint64
+	// aheadThrough is the last sequence from a clock that was ahead. With fromFirst, consumers start as if nothing was acknowledged.
+	aheadThrough uint64
+	fromFirst    bool
 
 	listeners map[string]func(m *bridge.Message)
 	consumer  struct {
@@ -32,8 +35,17 @@ type foreign struct {
 		next, delivered uint64
 		filter          string
 	}
-	made    int
-	answers []func()
+	made   int
+	config jsapi.ConsumerConfig // of the last consumer
+	paused bool                 // nothing crosses the link
+	// receivedAt is when bytes last arrived on the link.
+	receivedAt int64
+	// flowAnswers counts the answers to flow control. flowSubscribed says whether they have a subscriber.
+	flowAnswers    int
+	flowSubscribed bool
+	flowHeader     string // of the last answer
+	leaderless     bool   // valid requests get no response
+	answers        []func()
 }
 
 func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *bridge.Message)) (stop func()) {
@@ -47,6 +59,11 @@ func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *bridge.M
 
 func (s *fakeServer) Publish(_ ident.Group, m *bridge.Message) bool {
 	f, to, reply, payload := &s.external, string(m.Subject), string(m.Reply), m.Payload
+	if strings.HasPrefix(to, "$JS.FC.") {
+		f.flowAnswers++
+		f.flowHeader = string(m.Header)
+		return f.flowSubscribed
+	}
 	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O") {
 		return false
 	}
@@ -55,6 +72,14 @@ func (s *fakeServer) Publish(_ ident.Group, m *bridge.Message) bool {
 		panic(err)
 	}
 	f.answers = append(f.answers, func() {
+		if request.Config.DeliverSubject == "" {
+			f.send(reply, &bridge.Message{Payload: []byte(`{"error":{"code":400,"err_code":10078,"description":"consumer config required"}}`)})
+			return
+		}
+		if f.leaderless {
+			return
+		}
+		f.config = request.Config
 		answer := `{"num_pending":1}`
 		if f.strict && request.Config.Sourcing {
 			answer = `{"error":{"code":400,"err_code":10025,"description":"unknown field"}}`
@@ -63,12 +88,17 @@ func (s *fakeServer) Publish(_ ident.Group, m *bridge.Message) bool {
 		} else {
 			f.consumer.deliver, f.consumer.next, f.consumer.delivered = request.Config.DeliverSubject, max(f.first, request.Config.OptStartSeq), 0
 			f.consumer.filter = request.Config.FilterSubject
+			if f.fromFirst {
+				f.consumer.next = f.first
+			}
 			f.made++
 		}
 		f.send(reply, &bridge.Message{Payload: []byte(answer)})
 	})
 	return true
 }
+
+func (s *fakeServer) LeafReceivedAt(ident.Group) int64 { return s.external.receivedAt }
 
 func (f *foreign) send(to string, m *bridge.Message) {
 	if take := f.listeners[to]; take != nil {
@@ -78,12 +108,20 @@ func (f *foreign) send(to string, m *bridge.Message) {
 
 // deliver answers requests and has the consumer send one message.
 func (f *foreign) deliver() bool {
+	if f.paused {
+		return false
+	}
 	if len(f.answers) > 0 {
 		answer := f.answers[0]
 		f.answers = f.answers[1:]
 		answer()
 		return true
 	}
+	return f.deliverNext()
+}
+
+// deliverNext has the consumer send one message.
+func (f *foreign) deliverNext() bool {
 	c, last := &f.consumer, f.first+uint64(len(f.subjects))
 	if f.listeners[c.deliver] == nil || c.next >= last {
 		return false
@@ -99,7 +137,7 @@ func (f *foreign) deliver() bool {
 		return true
 	}
 	time := seq * 10
-	if f.reusedFrom != 0 && seq >= f.reusedFrom {
+	if f.reusedFrom != 0 && seq >= f.reusedFrom || seq <= f.aheadThrough {
 		time += 1e6
 	}
 	f.send(c.deliver, &bridge.Message{
@@ -181,7 +219,7 @@ func TestAMirrorSaysWhyAnotherDomainGivesNothing(t *testing.T) {
 }
 
 func TestFlowControlGoesOnlyToTheConsumer(t *testing.T) {
-	a := external{f: &follower{config: foreignMirror("").Mirror}, consumer: "C"}
+	a := external{f: &follower{config: foreignMirror("").Mirror}, name: "C"}
 	for to, want := range map[string]bool{
 		"$JS.FC.O.C.x": true, "$JS.FC.hub.hash.O.C.x": true,
 		"": false, "$JS.FC.O.D.x": false, "$JS.FC.O.C.*": false, "$JS.FC.O.C.x y": false, "$JS.API.CONSUMER.DELETE.O.C.x": false,

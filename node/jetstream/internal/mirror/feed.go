@@ -37,6 +37,9 @@ type feeds struct {
 	// has failed.
 	changing, deleting int
 	failed             bool
+	// superseded holds the copies of a work queue that have a feed which they no longer use. Their acknowledgements wait for its deletion,
+	// since a job that it still waits for would stay in the queue for good.
+	superseded map[ident.Group]bool
 	// scheduled is set while the timer of reconcileLater runs.
 	scheduled bool
 }
@@ -118,7 +121,7 @@ func (c *Copier) awaitFeed(q *request, change func(failed func(*jsapi.Error))) {
 func (c *Copier) feedStart(q *request) uint64 {
 	switch {
 	case q.incarnation == c.env.Incarnation(q.group):
-		return q.after + 1
+		return cmp.Or(q.runFirst, q.after+1) // its former feed may not have acknowledged all that it has
 	case q.resumes() || c.continues(q):
 		return c.startOf(q, nil) + 1 // earlier jobs may be ones that it has passed over, and must not be acknowledged
 	}
@@ -191,7 +194,7 @@ func (q *request) sourceOf(copier *meta.Stream) *jsapi.StreamSource {
 
 // ackCopied acknowledges what the copy has stored, once for each request.
 func (c *Copier) ackCopied(q *request, feed *consumer.State) {
-	if q.acked || feed.LowestOwed() > q.after {
+	if q.acked || feed.LowestOwed() > q.after || c.feedsOf(q.group).superseded[q.mirror] {
 		return
 	}
 	q.acked = true

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -8,6 +9,8 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -41,6 +44,13 @@ type follower struct {
 	// token identifies the open request, 0: none; to is the server that it was sent to.
 	token uint64
 	to    ident.Server
+	// askedAt is when it was first sent. repeats counts the requests that were sent again since the copy was last up to date.
+	askedAt int64
+	repeats int
+	// responseBytes is the size of response that it asks of another server; see pace.go.
+	responseBytes int
+	// leaderlessSince is when the origin was first found without a leader that can be reached, or 0 if it has one.
+	leaderlessSince int64
 	// proposed counts the commands that are proposed and not applied; refused is the error of the first that was refused.
 	proposed int
 	refused  *jsapi.Error
@@ -52,7 +62,7 @@ type follower struct {
 	scanned uint64
 	// stopped says that nothing can be copied before the mirror or its origin changes.
 	stopped bool
-	// diverged is set from when a mirror stops at a recreation until it follows the new origin.
+	// diverged is set from when a mirror learns of another incarnation of its origin until it follows that.
 	diverged bool
 	// alarm is the time at which the request is sent (again), 0: never. armed is the time of the timer for it, which may fire
 	// earlier: a busy mirror sends thousands of requests in the life of one timer.
@@ -61,8 +71,12 @@ type follower struct {
 
 	// external is set for an origin in another account or domain.
 	external *external
-	// recent is set for a source with a feed. inherited is that of the source which had the feed before an update, or nil.
-	recent, inherited *recentCopies
+	// taken is what a source passes over in this incarnation, or nil before its first messages; see handover.go.
+	taken *stream.Taken
+	// awaited is set if it counts in Copier.unsettled.
+	awaited bool
+	// unreleased is what is left to do for the follower that releases jobs; see release.go.
+	unreleased []stream.SourceSpan
 
 	// For Info: the current error, the lag at the last response, and the time of that response (0 before the first).
 	err   *jsapi.Error
@@ -86,6 +100,7 @@ func (c *Copier) end(f *follower) {
 	if f.external != nil {
 		f.external.waiting = nil
 		f.external.disconnect()
+		c.drop(f.external, f.external.through)
 	}
 }
 
@@ -96,9 +111,23 @@ func (c *Copier) closeRequest(f *follower) {
 
 // request asks the origin for the next messages, unless a request is open or messages are still being applied.
 func (c *Copier) request(f *follower) {
-	if f.ended || f.token != 0 || f.proposed > 0 {
+	if !f.ended && f.token == 0 && f.proposed == 0 {
+		c.ask(f)
+	}
+}
+
+// ask sends a request. If it repeats the open one, the response to either counts: the first may just be slow to cross its route.
+func (c *Copier) ask(f *follower) {
+	token, askedOf, askedFor := f.token, f.to, f.origin
+	c.closeRequest(f)
+	if c.unsettled[f.group] > 0 {
+		return // settled resumes it
+	}
+	if f.releases() {
+		c.askRelease(f)
 		return
 	}
+
 	mirror := c.env.Stream(f.group)
 	config := f.config
 	origin, leader := ident.Group(0), c.config.Server
@@ -109,7 +138,13 @@ func (c *Copier) request(f *follower) {
 		f.err, f.alarm = jsapi.CodeStreamNotFound.Err(), 0
 		return // OriginFound resumes it
 	}
-	if leader == 0 || !c.hasStorage(f) {
+	if leader == 0 || leader != c.config.Server && c.env.Heard(leader) == 0 {
+		f.leaderlessSince = cmp.Or(f.leaderlessSince, c.step.Mono)
+		c.retry(f)
+		return
+	}
+	f.leaderlessSince = 0
+	if !c.hasStorage(f) {
 		c.retry(f)
 		return
 	}
@@ -118,10 +153,18 @@ func (c *Copier) request(f *follower) {
 		f.origin, f.incarnation = origin, copied.Incarnation
 		f.identity = c.env.Identity(origin, copied.Incarnation)
 	}
+	if c.mustRewind(f) {
+		c.begin(f, &response{incarnation: formerIncarnation})
+		return
+	}
+
 	q := request{
 		from: c.config.Server, mirror: f.group, source: f.source, group: origin, incarnation: copied.Incarnation,
 		after: max(copied.Through, f.scanned), filters: config.Filters(),
 		behind: f.lag > 0 || f.err != nil, copiedAt: f.copiedAt(mirror),
+	}
+	if mirror.Version().Has(rules.SourcesKeepHistory) && config.Consumer == nil {
+		q.runFirst = mirror.SourceRun(f.source).First
 	}
 	if f.source != "" && q.incarnation == formerIncarnation {
 		q.incarnation = 0
@@ -138,10 +181,21 @@ func (c *Copier) request(f *follower) {
 	} else {
 		q.start = mirror.State().LastSeq + 1
 	}
-	c.lastToken++
-	q.token, f.token, f.to = c.lastToken, c.lastToken, leader
+
+	repeated := token != 0 && config.External == nil && leader == askedOf && origin == askedFor
+	if !repeated {
+		c.lastToken++
+		token, f.askedAt = c.lastToken, c.step.Mono
+	}
+	if f.lag == 0 {
+		f.repeats = 0
+	} else if repeated {
+		f.repeats = min(f.repeats+1, patienceDoublings) // each repetition may put the same messages on the route again
+	}
+	q.token, f.token, f.to = token, token, leader
 	c.requests[f.token] = f
-	c.setAlarm(f, requestNanos)
+	c.setAlarm(f, requestNanos<<f.repeats)
+
 	if config.External != nil {
 		c.requestExternal(f, &q)
 		return
@@ -149,6 +203,9 @@ func (c *Copier) request(f *follower) {
 	if leader == c.config.Server {
 		c.take(&q)
 		return
+	}
+	if mirror.Version().Has(rules.FollowNamesSize) {
+		q.bytes = f.responseBytes
 	}
 	c.env.Send(leader, q.frame())
 }
@@ -194,8 +251,9 @@ func (c *Copier) tick(t timer) {
 		return
 	}
 	f.alarm, f.stopped = 0, false
-	c.closeRequest(f)
-	c.request(f)
+	if f.proposed == 0 && !f.ended {
+		c.ask(f)
+	}
 }
 
 // receive handles a response. Responses to superseded requests are ignored.
@@ -206,6 +264,10 @@ func (c *Copier) receive(from ident.Server, r *response) {
 	}
 	c.closeRequest(f)
 	f.alarm = 0
+	if f.releases() && !r.unknown {
+		c.released(f)
+		return
+	}
 	if r.unknown || !c.hasStorage(f) {
 		c.retry(f)
 		return
@@ -216,6 +278,9 @@ func (c *Copier) receive(from ident.Server, r *response) {
 		f.failures = failuresMax
 		c.retry(f)
 		return
+	}
+	if f.lag > 0 && r.lag > 0 && from != c.config.Server { // the response is full, and has not waited for a publish
+		f.responseBytes = nextResponseBytes(f.responseBytes, time.Duration(c.step.Mono-f.askedAt))
 	}
 	f.lag, f.failures = r.lag, 0
 	if r.incarnation != f.copied(c.env.Stream(f.group)).Incarnation {
@@ -241,6 +306,12 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 func (c *Copier) begin(f *follower, r *response) {
 	into := c.env.Stream(f.group)
 	before := f.copied(into).Incarnation
+	if f.source == "" && before != 0 && r.shared > 0 && !f.diverged && into.State().Msgs == 0 {
+		// Only now does an empty mirror name the time of its last message, by which a restored origin recognizes it.
+		f.diverged = true
+		c.request(f)
+		return
+	}
 	continues := r.continues && r.through >= into.State().LastSeq // this only matters to a mirror
 	if before != 0 && !continues && c.stopAtRecreation(f) {
 		return
@@ -251,16 +322,18 @@ func (c *Copier) begin(f *follower, r *response) {
 	}
 	f.scanned = 0
 	f.diverged = false
-	f.recent = nil
-	c.propose(f, new(f.followCommand(r.incarnation, before, r.through, continues)), c.applied(f))
+	f.taken = nil
+	if !into.Version().Has(rules.SourcesKeepHistory) {
+		r.shared = 0
+	}
+	c.propose(f, new(f.followCommand(r, before, continues)), c.applied(f))
 }
 
 // proposeMessages proposes the messages of a response. Each names the sequence of the one before, so that it is refused when
 // that was not applied.
 func (c *Copier) proposeMessages(f *follower, r *response) {
-	if !c.prepareRecent(f, r.incarnation) {
-		c.retry(f)
-		return
+	if f.taken == nil {
+		f.taken = c.env.Stream(f.group).SourceTaken(f.source, c.hasFeed(f) || f.config.Consumer != nil)
 	}
 	through := f.copied(c.env.Stream(f.group)).Through
 	var batch command.Reader
@@ -274,6 +347,14 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 	}
 	f.scanned = max(f.scanned, r.through)
 	done := c.applied(f)
+	passOver := func(seq uint64) {
+		origin := command.Origin{Source: []byte(f.source), Incarnation: r.incarnation, After: through, Seq: seq}
+		through = seq
+		c.propose(f, &command.Command{Kind: f.copyKind(), Origin: origin}, done)
+	}
+	if f.source != "" && r.withheld > through {
+		passOver(r.withheld) // or its history would claim these messages
+	}
 	for m := (command.Command{}); batch.Next(&m); {
 		if m.Kind != command.Copy || m.Origin.Seq <= through || m.Origin.Seq > r.through || m.Origin.Incarnation != r.incarnation {
 			continue // a purge has moved the mirror beyond it, or it is not what was asked for
@@ -281,11 +362,11 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		// The origin has checked expectations, and that batches are whole. They mean nothing in the mirror.
 		m.Header = header.DeletePrefix(header.DeletePrefix(m.Header, "Nats-Expected-"), "Nats-Batch-")
 		m.Origin.After, through = through, m.Origin.Seq
-		f.recent.propose(&m.Origin)
 		switch {
-		case f.inherited.has(&m.Origin):
+		case f.taken.Has(m.Origin.Seq, m.Origin.Time, m.Subject):
 			m = command.Command{Kind: command.CopySource, Origin: m.Origin} // only the position moves
-			m.Origin.Source = []byte(f.source)
+			f.scratch = append(f.scratch[:0], f.source...)
+			m.Origin.Source = f.scratch
 		case f.source != "":
 			f.convertSourced(&m)
 		}
@@ -300,10 +381,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		c.retry(f)
 	case f.scanned-through > uint64(c.env.Stream(f.group).Scale().Of(skipMax)):
 		// Nothing matches the filter for long: record the position, so that the next leader need not scan all that again.
-		kind := f.copyKind()
-		c.propose(f, &command.Command{
-			Kind: kind, Origin: command.Origin{Source: []byte(f.source), Incarnation: r.incarnation, After: through, Seq: f.scanned},
-		}, done)
+		passOver(f.scanned)
 	default:
 		f.err = nil
 		c.request(f)
@@ -330,9 +408,12 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 		if f.proposed > 0 {
 			return
 		}
-		c.settleRecent(f)
 		if f.ended {
+			c.settled(f)
 			return
+		}
+		if f.refused != nil {
+			f.taken = nil // it has seen messages that will come again
 		}
 		switch refused := f.refused; {
 		case refused == nil:
@@ -395,7 +476,7 @@ func (c *Copier) describe(f *follower, config *jsapi.StreamSource) *jsapi.Stream
 	if f.source != "" {
 		info.Seq = f.copied(c.env.Stream(f.group)).Through
 	}
-	info.Lag, info.Error = f.lag, f.err
+	info.Lag, info.Error = f.lag, cmp.Or(f.err, c.stall(f))
 	heard := f.heard
 	switch {
 	case heard == 0:

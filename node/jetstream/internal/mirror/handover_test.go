@@ -1,9 +1,13 @@
 package mirror
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"testing"
 
+	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/spec/testseed"
 )
 
 func TestUpdatedSourceDoesNotCopyAgainWhatItCouldNotAcknowledge(t *testing.T) {
@@ -44,5 +48,57 @@ func TestUpdatedSourceCopiesWhatItsPredecessorWasRefused(t *testing.T) {
 	w.tick(2 * retryMaxNanos)
 	if got, left := w.byName("M").subjects(), origin.subjects(); got != "a a a" || left != "" {
 		t.Errorf("the copy has %q, and the queue %q", got, left)
+	}
+}
+
+// Updates, publishes and changes of both leaders meet copies and acknowledgements at each stage of their way.
+func TestEachJobIsCopiedOnceWhateverChanges(t *testing.T) {
+	selections := [][]string{{"a"}, {"b"}, {""}, {"*"}, {"a", "b"}, {"a", "c"}, {}}
+	for seed := range uint64(100) {
+		r := rand.New(rand.NewPCG(seed, testseed.Get()))
+		w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+		copied, jobs := w.byName("M"), 0
+		origin.raise()
+		copied.raise()
+		w.settle()
+
+		for range 120 {
+			stream, server := w.streams[r.IntN(2)], w.servers[r.IntN(2)]
+			switch what := r.IntN(20); {
+			case what < 4:
+				origin.propose(&command.Command{Kind: command.Publish, Subject: []byte{"ab"[r.IntN(2)]}, Payload: fmt.Append(nil, jobs)}, nil)
+				jobs++
+			case what < 6:
+				w.update("M", copying(selections[r.IntN(len(selections))]...))
+			case what == 6:
+				w.lead(stream.machine.Name(), 0)
+				w.apply(stream)
+				w.lead(stream.machine.Name(), server.id)
+			case what == 7:
+				w.tick(1e8)
+			case what < 13:
+				w.apply(stream)
+			default:
+				server.work()
+			}
+		}
+		w.settle()
+		w.tick(4 * retryMaxNanos)
+
+		places := map[string]string{}
+		for _, s := range w.streams {
+			for _, m := range s.stored {
+				places[string(m.Payload)] += s.machine.Name()
+			}
+		}
+		for job := range jobs {
+			if in := places[fmt.Sprint(job)]; len(in) != 1 {
+				t.Errorf("seed %d: job %d is in the streams %q, want it once\n%s", seed, job, in, w.show())
+				break
+			}
+		}
+		if feeds, want := len(origin.machine.Consumers()), len(copied.machine.Config().Sources); feeds != want {
+			t.Errorf("seed %d: %d feeds are left, want %d\n%s", seed, feeds, want, w.show())
+		}
 	}
 }

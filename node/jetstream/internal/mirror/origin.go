@@ -1,11 +1,13 @@
 package mirror
 
 import (
+	"cmp"
 	"slices"
 
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/ident"
@@ -80,13 +82,24 @@ func (c *Copier) answer(q *request) (more bool) {
 		return false
 	}
 	origin, incarnation := c.env.Stream(q.group), c.env.Incarnation(q.group)
+	if origin.Config().Restoring() {
+		c.wait(q) // the catalog shows it already, but only the end of the restore says what it shares with an earlier stream
+		return false
+	}
+	if q.source == releaserName {
+		return c.release(q, origin)
+	}
 	feed, ready := c.feed(q, origin)
 	if !ready {
 		return false
 	}
 	if q.incarnation != incarnation {
 		begin := c.startOf(q, feed)
-		c.respond(q, &response{incarnation: incarnation, through: begin, lag: origin.Behind(begin), continues: c.continues(q)})
+		out := response{incarnation: incarnation, through: begin, lag: origin.Behind(begin), continues: c.continues(q)}
+		if origin.Version().Has(rules.SourcesKeepHistory) {
+			out.shared = origin.Epoch().Shared
+		}
+		c.respond(q, &out)
 		return false
 	}
 	if !q.verify(origin, feed) {
@@ -141,10 +154,11 @@ type read struct {
 
 // add adds a message to the response and reports false if the response is full.
 func (r *reading) add(m stream.Meta) bool {
-	if r.feed != nil && !r.feed.Owes(m.Seq) {
+	// A run has no gaps, even if the source has changed to a feed that is ahead of it.
+	if r.feed != nil && r.request.runFirst == 0 && !r.feed.Owes(m.Seq) {
 		return true // before the consumer's start, or already acknowledged
 	}
-	if len(r.known) >= CountMax || len(r.known) > 0 && r.bytes+m.Size > BytesMax {
+	if len(r.known) >= CountMax || len(r.known) > 0 && r.bytes+m.Size > cmp.Or(r.request.bytes, BytesMax) {
 		return false
 	}
 	r.known = append(r.known, m)

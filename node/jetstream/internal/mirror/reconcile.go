@@ -136,12 +136,18 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		}
 	}
 
+	superseded := map[ident.Group]bool{}
 	for _, state := range origin.Consumers() {
 		if used[state.Name()] || !isFeed(entry, state) {
 			continue
 		}
 		// The name of a feed depends on the other sources of its copy. Its successor must exist first, or messages would be missed.
-		if of := stampOf(entry, state).copy; incomplete[of] || of == 0 && len(incomplete) > 0 {
+		of := stampOf(entry, state).copy
+		awaitsSuccessor := incomplete[of] || of == 0 && len(incomplete) > 0
+		if workQueue && (awaitsSuccessor || !current) {
+			superseded[of] = true
+		}
+		if awaitsSuccessor {
 			continue
 		}
 		if current {
@@ -149,6 +155,10 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		} else {
 			needsBarrier = true
 		}
+	}
+	if workQueue && !maps.Equal(superseded, c.feedsOf(group).superseded) {
+		c.feedsOf(group).superseded = superseded
+		c.Stored(group)
 	}
 	if f := c.feeds[group]; f != nil {
 		maps.DeleteFunc(f.filters, func(name string, _ []string) bool { return !used[name] })
@@ -174,7 +184,7 @@ func isFeed(origin *meta.Stream, state *consumer.State) bool {
 	if !config.Sourcing || config.DeliverSubject != jsapi.SourcingSubject(state.Name(), origin.Name) {
 		return stampOf(origin, state) != stamp{}
 	}
-	return !wasRestored(origin)
+	return !origin.WasRestored()
 }
 
 // reconcileLater reconciles the feeds of an origin behind a read barrier of the catalog, after at least the given delay.

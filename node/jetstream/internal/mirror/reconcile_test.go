@@ -26,6 +26,7 @@ func fedWorld(retention jsapi.RetentionPolicy, filters ...string) (*fakeWorld, *
 	w := newWorld()
 	w.create(&jsapi.StreamConfig{
 		Name: "O", Subjects: []string{"*"}, Retention: retention, MaxConsumers: -1, MaxMsgs: -1, MaxBytes: -1, MaxMsgsPerSubject: -1,
+		MaxMsgSize: -1,
 	}, 1)
 	w.create(copying(filters...), 1)
 	w.tick(1e9)

@@ -34,6 +34,10 @@ type request struct {
 	// copiedAt is when the origin stored the last message that the copy has, or 0. Newer messages are none that it has, whatever their
 	// sequences; see resume.go.
 	copiedAt int64
+	// bytes lowers BytesMax for the response, unless it is 0.
+	bytes int
+	// runFirst is the sequence from which a source has taken all that it selects, or 0.
+	runFirst uint64
 
 	// feed is the sourcing consumer at the origin (0: none); acked is set once this request has acknowledged it. Both are local to the
 	// responder.
@@ -43,6 +47,8 @@ type request struct {
 	position uint64
 	// verified is set once the responder has found position to be right.
 	verified bool
+	// removing counts the removals that a release has proposed, and that are not applied.
+	removing int
 }
 
 // response answers a request.
@@ -61,10 +67,18 @@ type response struct {
 	batch []byte
 	// continues says that the new incarnation has the same messages up to through as the one that the request named.
 	continues bool
+	// shared is the sequence up to which the new incarnation may have messages of earlier ones.
+	shared uint64
+	// withheld is the ack floor of an external consumer. It may have passed messages that the source selects and was never offered.
+	withheld uint64
 }
 
-// continuesPayload stands for response.continues in a frame, and is too short for a batch. Only a request with copiedAt is answered so.
-const continuesPayload = "+"
+// In place of a batch, a frame can have one of these bytes for response.continues, and then response.shared unless that is 0. Only a request
+// with copiedAt is answered with continues, and only with rules.SourcesKeepHistory is there a shared sequence.
+const (
+	continuesMark = '+'
+	beginsMark    = '-'
+)
 
 // frame encodes the request for another server.
 func (q *request) frame() *peerwire.Frame {
@@ -75,8 +89,14 @@ func (q *request) frame() *peerwire.Frame {
 	if q.source != "" {
 		body = append(body, q.source...)
 	}
-	if q.copiedAt != 0 { // only once all servers have rules.RestoreChecksOrigins
+	if q.copiedAt != 0 || q.bytes != 0 { // only once all servers have rules.RestoreChecksOrigins
 		body = strconv.AppendInt(append(body, '\n'), q.copiedAt, 10)
+	}
+	if q.bytes != 0 { // only once they have rules.FollowNamesSize
+		body = strconv.AppendInt(append(body, '\n'), int64(q.bytes), 10)
+	}
+	if q.runFirst != 0 { // only once they have rules.SourcesKeepHistory, which implies the fields before
+		body = strconv.AppendUint(append(body, '\n'), q.runFirst, 10)
 	}
 	return &peerwire.Frame{
 		Kind: peerwire.Follow, Token: q.token, Group: q.group, Mirror: peerwire.MirrorPosition{Seq: q.after, NoWait: q.behind},
@@ -94,10 +114,19 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 	var copiedAt string
 	var err error
 	q.source, copiedAt, _ = strings.Cut(string(r.Rest()), "\n")
+	copiedAt, size, _ := strings.Cut(copiedAt, "\n")
+	size, runFirst, _ := strings.Cut(size, "\n")
 	if copiedAt != "" {
 		q.copiedAt, err = strconv.ParseInt(copiedAt, 10, 64)
 	}
-	if !r.Done() || err != nil {
+	if size != "" && err == nil {
+		q.bytes, err = strconv.Atoi(size)
+		q.bytes = min(q.bytes, BytesMax)
+	}
+	if runFirst != "" && err == nil {
+		q.runFirst, err = strconv.ParseUint(runFirst, 10, 64)
+	}
+	if !r.Done() || err != nil || q.bytes < 0 {
 		return fmt.Errorf("%w: request of a mirror", peerwire.ErrMalformed)
 	}
 	c.take(&q)
@@ -108,7 +137,12 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 func (r *response) frame() *peerwire.Frame {
 	payload := r.batch
 	if r.continues {
-		payload = []byte(continuesPayload)
+		payload = []byte{continuesMark}
+	} else if r.shared != 0 {
+		payload = []byte{beginsMark}
+	}
+	if r.shared != 0 {
+		payload = binary.AppendUvarint(payload, r.shared)
 	}
 	return &peerwire.Frame{
 		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: ident.Group(r.incarnation),
@@ -118,8 +152,12 @@ func (r *response) frame() *peerwire.Frame {
 
 // HandleResponse takes a frame of kind Copies from another server.
 func (c *Copier) HandleResponse(from ident.Server, f *peerwire.Frame) {
-	c.receive(from, &response{
+	r := response{
 		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: uint64(f.Group), through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
-		continues: string(f.Payload) == continuesPayload,
-	})
+	}
+	if p := f.Payload; len(p) > 0 && (p[0] == continuesMark || p[0] == beginsMark) {
+		r.continues = p[0] == continuesMark
+		r.shared, _ = binary.Uvarint(p[1:]) // 0 if there is none
+	}
+	c.receive(from, &r)
 }

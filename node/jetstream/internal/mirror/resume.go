@@ -2,8 +2,6 @@ package mirror
 
 import (
 	"weir/model/consumer"
-	"weir/model/jsapi"
-	"weir/model/meta"
 	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
@@ -11,7 +9,7 @@ import (
 
 // A position is a sequence in an incarnation of the origin. In two cases that says too little: a restored copy knows no incarnation, and an
 // origin with sync_interval keeps its own when a power cut takes its last messages. So a request also says when the last message that was
-// copied had been stored. Timestamps never decrease within a stream, and survive backups and mirrors.
+// copied had been stored. Timestamps survive backups and mirrors, and the effective times for them never decrease within a stream.
 
 // formerIncarnation stands for an origin that is known to have used the sequences of a copy again. A mirror then takes it for recreated.
 // A source looks for its position by time, as after a restore. As an identity it reads "restored".
@@ -25,6 +23,11 @@ func (q *request) hasMissed(seq uint64, time int64) bool {
 	return q.copiedAt != 0 && time > q.copiedAt && seq <= q.position && seq >= q.start && time >= q.startTime
 }
 
+// firstNewer returns the first message of the origin that is newer than the last one copied up to a position.
+func (q *request) firstNewer(origin *stream.Machine, position uint64) uint64 {
+	return origin.SeqAtTime(origin.EffectiveTime(position, q.copiedAt) + 1)
+}
+
 // verify reports false if the origin has used sequences up to the position of the copy again. That an origin ends before the position
 // proves nothing, since its leader may have been deposed. It is then asked again when it has grown.
 func (q *request) verify(origin *stream.Machine, feed *consumer.State) bool {
@@ -32,7 +35,7 @@ func (q *request) verify(origin *stream.Machine, feed *consumer.State) bool {
 		return true
 	}
 	missed := false
-	if newer := origin.SeqAtTime(q.copiedAt + 1); newer <= q.position {
+	if newer := q.firstNewer(origin, q.position); newer <= q.position {
 		origin.Scan(q.patterns, newer, scanMax, func(m stream.Meta) bool {
 			missed = q.hasMissed(m.Seq, m.Time) && (feed == nil || feed.Owes(m.Seq))
 			return !missed && m.Seq < q.position
@@ -49,14 +52,14 @@ func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
 	first := state.FirstSeq
 	previous, shared := c.env.Predecessor(q.group)
 	switch {
-	case previous != 0 && previous == q.incarnation && q.source != "":
+	case previous != 0 && previous == q.incarnation && (q.source != "" || c.continues(q)):
 		return min(q.position, shared) // the copy has the messages up to there already
 	case c.continues(q) || q.resumes() && !c.isAnotherStream(q):
 		// The origin may come from an older archive than the copy.
 		next := min(q.after, state.LastSeq) + 1
 		if q.copiedAt != 0 {
 			// It may also have used these sequences again.
-			next = min(next, max(origin.SeqAtTime(q.copiedAt+1), q.start))
+			next = min(next, max(q.firstNewer(origin, q.after), q.start))
 		}
 		first = max(next, first)
 	case feed != nil:
@@ -70,21 +73,29 @@ func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
 }
 
 // continues reports whether the origin was restored from a backup of the incarnation that the request names. The proof is that the backup
-// has the timestamp of the last message that was copied. An older backup cannot be told from one of another stream.
+// has the timestamp of the last message that was copied. If that message is gone, it is enough for a mirror that the backup has all its
+// sequences and no timestamp that contradicts them. A source needs no such trust, since it recognizes each message. What is left of
+// an origin that was rescued or went back in time counts as such a backup.
 func (c *Copier) continues(q *request) bool {
 	origin, entry := c.env.Stream(q.group), c.env.Entry(q.group)
-	if q.incarnation == 0 || q.incarnation == formerIncarnation || q.copiedAt == 0 || origin.Epoch().ID != 0 {
+	if q.incarnation == 0 || q.incarnation == formerIncarnation || q.copiedAt == 0 {
 		return false
 	}
 	// With a clock that is behind, messages from after the restore get that timestamp too.
-	if entry.Created <= q.copiedAt || !wasRestored(entry) {
+	restored := origin.Epoch().ID == 0 && entry.WasRestored() && entry.Created > q.copiedAt
+	if previous, _ := c.env.Predecessor(q.group); !restored && previous != q.incarnation {
 		return false
 	}
+
 	if state := origin.State(); int64(state.LastTime) == q.copiedAt { // a work queue may have removed the message
 		return true
 	}
-	m, stored := origin.Get(origin.SeqAtTime(q.copiedAt))
-	return stored && m.Time == q.copiedAt && m.Seq <= q.position
+	if m, stored := origin.Get(origin.SeqAtTime(q.copiedAt)); stored && m.Seq <= q.position {
+		return m.Time == q.copiedAt
+	}
+
+	_, stored := origin.Get(q.position)
+	return q.source == "" && !stored && origin.Epoch().Shared >= q.position && !c.isAnotherStream(q)
 }
 
 // isAnotherStream reports whether the origin of a restored copy is not the one that it has copied, although it has messages that are as old.
@@ -96,11 +107,11 @@ func (c *Copier) isAnotherStream(q *request) bool {
 	origin := c.env.Stream(q.group)
 	state := origin.State()
 	if state.LastSeq <= q.after {
-		return origin.Config().Mirror != nil && int64(state.LastTime) < q.copiedAt && !wasRestored(c.env.Entry(q.group))
+		return origin.Config().Mirror != nil && int64(state.LastTime) < q.copiedAt && !c.env.Entry(q.group).WasRestored()
 	}
 	older := false
 	origin.Scan(subject.NewPatterns(nil), q.after+1, 1, func(m stream.Meta) bool {
-		older = m.Time < q.copiedAt
+		older = origin.EffectiveTime(m.Seq, m.Time) < origin.EffectiveTime(q.after, q.copiedAt)
 		return true
 	})
 	return older
@@ -112,11 +123,5 @@ func (c *Copier) restoredUnused(f *follower) bool {
 	mirror, entry := c.env.Stream(f.group), c.env.Entry(f.group)
 	state := mirror.State()
 	unused := state.Msgs == 0 && state.LastTime == 0
-	return unused && mirror.Version().Has(rules.RestoreChecksOrigins) && entry != nil && wasRestored(entry)
-}
-
-// wasRestored reports whether a stream has come from an archive.
-func wasRestored(entry *meta.Stream) bool {
-	first, err := jsapi.ParseStreamConfig(entry.InitialJSON)
-	return err != nil || first.Restoring()
+	return unused && mirror.Version().Has(rules.RestoreChecksOrigins) && entry != nil && entry.WasRestored()
 }

@@ -111,6 +111,11 @@ func (w *fakeWorld) restore(f *fakeStream, between func()) {
 	name, load := f.machine.Name(), w.save(f)
 	between()
 	load()
+	f.raise()
+	for i, config := range []*jsapi.StreamConfig{f.entry.Config.ForRestore("token"), f.entry.Config} {
+		f.propose(new(command.PutStreamArgs{Config: config.AppendJSON(nil), Version: f.machine.ConfigVersion() + uint64(i+1)}.Command()), nil)
+	}
+	w.apply(f)
 	w.step.Mono++
 	w.groups++
 	entry := *f.entry
@@ -132,7 +137,7 @@ func TestRunningCopiesGoOnAfterTheirOriginIsRestored(t *testing.T) {
 		{"source", jsapi.LimitsRetention, false, "", "a b x"},
 		{"mirror", jsapi.LimitsRetention, true, "", "a b x"},
 		{"mirror of a work queue", jsapi.WorkQueueRetention, true, "", "a b x"},
-		{"source ahead of the backup", jsapi.LimitsRetention, false, "c", "a b c a b x"},
+		{"source ahead of the backup", jsapi.LimitsRetention, false, "c", "a b c x"},
 		{"mirror ahead of the backup", jsapi.LimitsRetention, true, "c", "a b c"},
 	} {
 		w, origin := fedWorld(test.retention)

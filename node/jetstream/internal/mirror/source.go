@@ -18,7 +18,10 @@ import (
 func newFollower(group ident.Group, source string) *follower {
 	_, selection, _ := strings.Cut(source, " ")
 	filter, transform, _ := strings.Cut(selection, " ")
-	return &follower{group: group, source: source, selection: filter + " " + strings.ReplaceAll(transform, " ", header.SourceSpace)}
+	return &follower{
+		group: group, source: source, responseBytes: firstResponseBytes,
+		selection: filter + " " + strings.ReplaceAll(transform, " ", header.SourceSpace),
+	}
 }
 
 // transforms compiles the subject transforms of a source on first use. A mirror renames messages when they are applied instead.
@@ -62,12 +65,12 @@ func (f *follower) copiedAt(into *stream.Machine) int64 {
 	return int64(state.LastTime) // a mirror keeps the timestamps
 }
 
-// followCommand returns the command that switches from the incarnation previous to another one. See command.FollowArgs.
-func (f *follower) followCommand(incarnation, previous, after uint64, continues bool) command.Command {
+// followCommand returns the command that switches from the incarnation previous to that of a response. See command.FollowArgs.
+func (f *follower) followCommand(r *response, previous uint64, continues bool) command.Command {
 	if f.source == "" {
-		return command.FollowArgs{Incarnation: incarnation, Previous: previous, After: after, Continues: continues}.Command()
+		return command.FollowArgs{Incarnation: r.incarnation, Previous: previous, After: r.through, Continues: continues}.Command()
 	}
-	return command.FollowSourceArgs{Source: f.source, Incarnation: incarnation, Previous: previous, After: after}.Command()
+	return command.FollowSourceArgs{Source: f.source, Incarnation: r.incarnation, Previous: previous, After: r.through, Shared: r.shared}.Command()
 }
 
 // copyKind returns the kind of command that copies a message.

@@ -217,23 +217,28 @@ func (s *fakeServer) Send(to ident.Server, f *peerwire.Frame) bool {
 	return true
 }
 
+// work runs one step of a server, and reports whether it may have more to do.
+func (s *fakeServer) work() (busy bool) {
+	frames := s.in
+	s.in = nil
+	for i := range frames {
+		busy = true
+		if frames[i].frame.Kind == peerwire.Copies {
+			s.copier.HandleResponse(frames[i].from, &frames[i].frame)
+		} else if err := s.copier.HandleRequest(frames[i].from, &frames[i].frame); err != nil {
+			panic(err)
+		}
+	}
+	s.copier.Tick()
+	return s.copier.Flush() || busy
+}
+
 // settle runs all pending work without advancing time.
 func (w *fakeWorld) settle() {
 	for busy := true; busy; {
 		busy = false
 		for _, s := range w.servers {
-			frames := s.in
-			s.in = nil
-			for i := range frames {
-				busy = true
-				if frames[i].frame.Kind == peerwire.Copies {
-					s.copier.HandleResponse(frames[i].from, &frames[i].frame)
-				} else if err := s.copier.HandleRequest(frames[i].from, &frames[i].frame); err != nil {
-					panic(err)
-				}
-			}
-			s.copier.Tick()
-			busy = s.copier.Flush() || busy
+			busy = s.work() || busy
 		}
 		for _, f := range slices.Clone(w.streams) {
 			busy = w.apply(f) || busy

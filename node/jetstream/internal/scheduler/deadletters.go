@@ -99,7 +99,7 @@ func (s *Scheduler) proposeWithLetter(f failure, last *lastFailure) {
 // letters, unless the last round has failed or the stream is being restored: the other timers must not wait until a letter can be stored.
 func (s *Scheduler) TickKind(group ident.Group) command.Kind {
 	last, machine := s.rounds[group], s.env.Stream(group)
-	if last != nil && last.failed && last.again > s.env.Time(group) || !machine.HasDeadLetters() || machine.Config().Restoring() {
+	if last.delays(s.env.Time(group)) && last.failed || !machine.HasDeadLetters() || machine.Config().Restoring() {
 		return command.Tick
 	}
 	return command.TickToFailure

@@ -71,6 +71,10 @@ type round struct {
 	sourceBytes int
 }
 
+// delays reports whether the next round has to wait for this one, which may be nil. A longer wait than retryNanos comes from a clock that
+// has been set back since.
+func (r *round) delays(now int64) bool { return r != nil && now < r.again && r.again <= now+retryNanos }
+
 // New returns a Scheduler.
 func New(env Env) *Scheduler {
 	return &Scheduler{env: env, rounds: make(map[ident.Group]*round), failing: make(map[failure]*lastFailure)}
@@ -84,7 +88,7 @@ func (s *Scheduler) Deadline(group ident.Group) int64 {
 	if machine.HasDeadLetters() && len(machine.FailedMessages(s.env.Time(group), 1)) > 0 {
 		at = 1 // dead letters are due at once
 	}
-	if last := s.rounds[group]; at != 0 && last != nil {
+	if last := s.rounds[group]; at != 0 && last.delays(s.env.Time(group)) {
 		return max(at, last.again)
 	}
 	return at
@@ -183,7 +187,9 @@ func (s *Scheduler) publish(in *round, due stream.DueSchedule, scheduled, conten
 	}
 	d := schedule.Due{Subject: due.Subject, Header: scheduled.Header, At: due.Due, Now: s.env.Time(in.group)}
 	c := command.Command{Kind: command.Fire, StreamSeq: due.Seq, Due: due.Due}
-	if target, hdr, ok := d.Message(content.Header); ok {
+	if hdr, underReview := d.Review(); underReview {
+		c.Header = hdr
+	} else if target, hdr, ok := d.Message(content.Header); ok {
 		c.Subject, c.Header, c.Payload = target, hdr, content.Payload
 	}
 	s.env.Propose(in.group, &c, func(*effect.Effect) { s.done(in) })

@@ -35,7 +35,8 @@ type attachment struct {
 	ready, reading, unreadable []ident.Conn
 	reads                      int
 	// events are encoded and not yet sent.
-	events []byte
+	events    []byte
+	positions positions
 }
 
 // cursor is how far a connection has been sent its deliveries.
@@ -65,6 +66,7 @@ func (a *attachment) session(conn ident.Conn) *mqtt.Session {
 
 // wake has the deliveries of a connection looked at.
 func (a *attachment) wake(conn ident.Conn) {
+	a.noteWoken(conn)
 	c := a.cursors[conn]
 	if !c.waits {
 		a.cursors[conn] = cursor{sent: c.sent, waits: true}
@@ -84,11 +86,17 @@ func (a *attachment) keepsUp() bool {
 
 // due reports whether flush has something to do.
 func (a *attachment) due() bool {
-	return a.progressed || len(a.events) > 0 || len(a.ready) > 0 && a.keepsUp()
+	canDeliver := len(a.ready) > 0 && a.keepsUp()
+	return a.progressed || len(a.events) > 0 || canDeliver || a.owesPosition()
 }
 
 // flush sends the outcomes of operations, and then deliveries for about so much work. Connections take turns.
 func (a *attachment) flush(budget cost.Work) {
+	if !a.due() {
+		return
+	}
+
+	a.addStored()
 	if a.progressed {
 		a.progressed = false
 		a.addProgress()
@@ -96,12 +104,14 @@ func (a *attachment) flush(budget cost.Work) {
 	served := 0
 	for ; served < len(a.ready) && budget > 0 && a.keepsUp(); served++ {
 		budget -= a.serve(a.ready[served], budget)
+		a.addLag(a.ready[served])
 	}
 	if served == len(a.ready) {
 		a.ready = a.ready[:0]
 	} else {
 		a.ready = a.ready[served:]
 	}
+	a.addSettled()
 	a.send()
 }
 
@@ -194,6 +204,9 @@ func (a *attachment) appendDelivery(dst []byte, conn ident.Conn, s *mqtt.Session
 		Group:   []byte(a.hub.group.Stream.MQTT().SharedFilter(&d.Queued).Group),
 		Subject: bytes.TrimPrefix(m.Subject, []byte(stream.MQTTPrefix)), Header: m.Header, Payload: m.Payload,
 	}}
+	if a.positions.enabled {
+		e.Kind, e.Delivery.Seq = linkwire.DeliverAt, d.Seq
+	}
 	if d.Expires != 0 {
 		left := time.Duration(d.Expires - a.hub.leader.Groups.Time(a.hub.group))
 		e.Delivery.Remaining = uint32(max((left+time.Second-1)/time.Second, 1))

@@ -32,6 +32,11 @@ type hub struct {
 	// entryWork estimates the commands since the hub last ended an entry.
 	entryWork cost.Work
 	busy      bool // in Leader.busy
+
+	room   room
+	losses losses
+	// limiting is set while new limits are proposed, and relieving while the eviction of a follower is.
+	limiting, relieving bool
 }
 
 // current reports whether the term of the hub goes on.
@@ -40,7 +45,7 @@ func (h *hub) current() bool { return h.group.Leads() && h.group.Replica.Term() 
 // writable reports whether operations can be proposed.
 func (h *hub) writable() bool {
 	groups := h.leader.Groups
-	return groups.Version().Has(rules.MQTTSessions) && groups.CheckWritable(h.group) == nil
+	return groups.Version().Has(rules.MQTTSessions) && !h.group.Stream.Config().Restoring() && groups.CheckWritable(h.group) == nil
 }
 
 func (h *hub) markBusy() {
@@ -119,23 +124,47 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			}
 		}
 		*op = mqtt.Op{}
-		groups := h.leader.Groups
-		b.Full = stored > 0 && (groups.CheckPublishable(h.group) != nil || groups.CheckStorageLimits(h.group, stored) != nil)
+		b.Full = stored > 0 && h.full(stored)
+		var done func(*effect.Effect)
+		if !lazy {
+			done = h.room.expect(int64(stored))
+		}
 		end := len(ops) - r.Len()
-		h.proposeCommand(&b, ops[:end], from, lazy, work)
+		if b.Full {
+			h.proposeCommand(&b, withoutPayloads(ops[:end]), from, done)
+		} else {
+			h.proposeCommand(&b, ops[:end], from, done)
+			// Only the table knows what will be stored. One byte makes the command wait for room in the log, as any publish does.
+			h.group.Replica.Proposals.Reserve(min(stored, 1))
+		}
+		h.addWork(work)
 		b.First += count
 		ops = ops[end:]
 	}
 	return nil
 }
 
+// withoutPayloads shortens the operations of a batch that is Full, so that devices which repeat refused messages do not use up the log's
+// reserve. The table stores none of these payloads, and asks only whether they are empty. The gateway still has them.
+func withoutPayloads(ops []byte) (short []byte) {
+	var op mqtt.Op
+	for r := fields.NewReader(ops); r.Len() > 0; {
+		op.Read(&r)
+		if m := &op.Message; len(m.Payload) > 1 {
+			m.Payload = m.Payload[:1]
+		}
+		short = op.Append(short)
+	}
+	return short
+}
+
 // storedSize returns the bytes that an operation may have the stream store, at once or as a will.
 func (h *hub) storedSize(op *mqtt.Op) uint64 {
 	var m *mqtt.Message
 	switch op.Kind {
-	case mqtt.Publish:
+	case mqtt.Publish, mqtt.Import:
 		m = &op.Message
-	case mqtt.Connect:
+	case mqtt.Connect, mqtt.TryConnect:
 		m = op.Login.Will
 	}
 	if m == nil {
@@ -144,16 +173,16 @@ func (h *hub) storedSize(op *mqtt.Op) uint64 {
 	return h.group.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload)
 }
 
-// proposeCommand proposes one command, of which from is a local client that waits for it, or 0.
-func (h *hub) proposeCommand(b *mqtt.Batch, ops []byte, from ident.Conn, lazy bool, work cost.Work) {
+// proposeCommand proposes one command, of which from is a local client that waits for it, or 0. Without done it may wait for others.
+func (h *hub) proposeCommand(b *mqtt.Batch, ops []byte, from ident.Conn, done func(*effect.Effect)) {
 	l := h.leader
 	l.header = b.Append(l.header[:0])
 	c := command.Command{Kind: command.MQTT, Header: l.header, Payload: ops}
-	if lazy {
-		l.Groups.ProposeLazily(h.group, from, &c, nil)
-	} else {
-		l.Groups.ProposeLazily(h.group, from, &c, ignoreResult)
-	}
+	l.Groups.ProposeLazily(h.group, from, &c, done)
+}
+
+// addWork ends the entry once its commands take a slice to apply.
+func (h *hub) addWork(work cost.Work) {
 	h.entryWork += work
 	if h.entryWork >= cost.Slice {
 		h.entryWork = 0
@@ -167,6 +196,7 @@ func ignoreResult(*effect.Effect) {}
 // flush sends events, and deliveries for about so much work.
 func (h *hub) flush(budget cost.Work) {
 	for _, a := range h.attachments {
+		a.enablePositions()
 		a.flush(budget / cost.Work(len(h.attachments)))
 		if len(a.ready) > 0 {
 			h.markBusy()
@@ -183,6 +213,7 @@ func (h *hub) check() {
 	for _, a := range h.attachments {
 		a.retryReads()
 	}
+	h.adviseLosses()
 	for _, gateway := range table.Gateways() {
 		present := gateway.Connected() == 0 || h.present(gateway)
 		if gateway.Connected() > 0 && (!present || gateway.Server != l.Self) {
@@ -213,5 +244,6 @@ func (h *hub) present(gateway *mqtt.Gateway) bool {
 func (h *hub) expel(gateway *mqtt.Gateway) {
 	h.leader.Step.Log(event.Info, fmt.Sprintf("MQTT: %d connections of account %q count as broken, because server %s has not kept them for %v",
 		gateway.Connected(), h.account, gateway.Server.Short(), AbsenceMax))
-	h.proposeCommand(&mqtt.Batch{Server: gateway.Server, Epoch: gateway.Epoch, Expel: true}, nil, 0, false, cost.Slice)
+	h.proposeCommand(&mqtt.Batch{Server: gateway.Server, Epoch: gateway.Epoch, Expel: true}, nil, 0, ignoreResult)
+	h.addWork(cost.Slice)
 }

@@ -5,7 +5,10 @@
 //
 //	leader.go      the streams that are led, and the end of a step
 //	hub.go         one stream: attachments, proposals, absent gateways
+//	room.go        storage, and the evictions that keep some of it free; follower.go does so on the other servers
+//	upkeep.go      limits for absent sessions, and reports of their losses
 //	attachment.go  one gateway: progress and deliveries
+//	position.go    how far the stream has come, and which connections lag
 package leader
 
 import (
@@ -17,7 +20,6 @@ import (
 	"weir/model/effect"
 	"weir/model/fields"
 	"weir/model/mqtt"
-	"weir/node/internal/limits"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/mqtt/internal/linkwire"
@@ -33,6 +35,8 @@ type Deps struct {
 	Accounts *multiraft.Accounts
 	Groups   *multiraft.Groups
 	Peers    *peers.Table
+	// Limits returns those of this server, or zero if it leaves them to others.
+	Limits func() mqtt.Limits
 	// Send sends a message to a gateway, which may be this server. It does not call the Leader.
 	Send func(to ident.Server, m *linkwire.Message)
 }
@@ -45,6 +49,13 @@ type Leader struct {
 	busy []*hub
 	// checkAt is the monotonic time at which the hubs look for absent gateways, or 0.
 	checkAt int64
+	// upkeepAt is the monotonic time before which there is no upkeep, and limits are those at the last.
+	upkeepAt int64
+	limits   mqtt.Limits
+	// followersAt is the same for relieveFollowers.
+	followersAt int64
+	// fullUntil has the monotonic time until which the disk of another server counts as full.
+	fullUntil map[ident.Server]int64
 
 	// Scratch space.
 	message linkwire.Message
@@ -53,7 +64,9 @@ type Leader struct {
 }
 
 // New returns a Leader that leads nothing.
-func New(deps Deps) *Leader { return &Leader{Deps: deps, hubs: map[ident.Group]*hub{}} }
+func New(deps Deps) *Leader {
+	return &Leader{Deps: deps, hubs: map[ident.Group]*hub{}, fullUntil: map[ident.Server]int64{}}
+}
 
 // Serve begins to serve a session stream that this server leads, unless it does already.
 func (l *Leader) Serve(g *multiraft.Group) {
@@ -113,6 +126,7 @@ func (l *Leader) Handle(from ident.Server, m *linkwire.Message) error {
 
 // ServerDown forgets the attachments of a server whose session has ended.
 func (l *Leader) ServerDown(server ident.Server) {
+	delete(l.fullUntil, server)
 	for _, h := range l.hubs { // order-free: each by itself, and nothing is sent
 		if a := h.attachment(server); a != nil {
 			h.drop(a)
@@ -129,7 +143,7 @@ func (l *Leader) Effect(g *multiraft.Group, f *effect.Effect) {
 	a := h.attachment(f.Server)
 	switch {
 	case f.Kind == effect.MQTTDropped:
-		l.Step.Reached(limits.MQTTQueue, g.Entry.Account, f.Name)
+		h.noteLoss(f)
 	case f.Kind == effect.MQTTWake && a != nil:
 		for r := fields.NewReader(f.Payload); r.Len() > 0; {
 			a.wake(ident.Conn(r.Uvarint()))
@@ -159,6 +173,8 @@ func (l *Leader) Flush() {
 			}
 		}
 	}
+	l.upkeep()
+	l.relieveFollowers()
 	busy := len(l.busy)
 	for _, h := range l.busy[:busy] {
 		h.busy = false

@@ -13,11 +13,16 @@ func _() {
 	_ = x[LazyOps-3]
 	_ = x[Events-4]
 	_ = x[Detached-5]
+	_ = x[Position-6]
+	_ = x[Flush-7]
+	_ = x[Flushed-8]
+	_ = x[Evict-9]
+	_ = x[DiskFull-10]
 }
 
-const _Kind_name = "AttachOpsLazyOpsEventsDetached"
+const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFull"
 
-var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30}
+var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63}
 
 func (i Kind) String() string {
 	idx := int(i) - 1
@@ -34,11 +39,16 @@ func _() {
 	_ = x[Expelled-2]
 	_ = x[Noticed-3]
 	_ = x[Deliver-4]
+	_ = x[DeliverAt-5]
+	_ = x[Stored-6]
+	_ = x[Lagging-7]
+	_ = x[CaughtUp-8]
+	_ = x[Settled-9]
 }
 
-const _EventKind_name = "AppliedExpelledNoticedDeliver"
+const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettled"
 
-var _EventKind_index = [...]uint8{0, 7, 15, 22, 29}
+var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66}
 
 func (i EventKind) String() string {
 	idx := int(i) - 1

@@ -31,6 +31,19 @@ const (
 	Events
 	// Detached refuses or ends an attachment.
 	Detached
+
+	// The following go from one gateway to another, under rules.MQTTOrder. They belong to no attachment.
+
+	// Position says that the sender's next messages of core NATS follow the sequence Attempt, as the leader of Group in Term has reported it.
+	Position
+	// Flush asks for Flushed, with the same Attempt and Term, once the sender's earlier messages of core NATS have been handed out.
+	Flush
+	Flushed
+
+	// Evict goes from a follower to the leader, under rules.MQTTControls. Its body is the control of an mqtt.Eviction.
+	Evict
+	// DiskFull goes the same way, again and again while the follower's disk is full.
+	DiskFull
 )
 
 // Message is one message between a gateway and a leader, which may be the same server. Its slices are valid only during a call.
@@ -54,7 +67,7 @@ func (m *Message) Frame() peerwire.Frame {
 
 // FromFrame undoes Frame.
 func FromFrame(f *peerwire.Frame) (Message, error) {
-	if f.Hops < uint64(Attach) || f.Hops > uint64(Detached) {
+	if f.Hops < uint64(Attach) || f.Hops > uint64(DiskFull) {
 		return Message{}, Malformed("kind")
 	}
 	return Message{Kind: Kind(f.Hops), Account: f.Account, Group: f.Group, Attempt: f.Token, Term: f.Index, Batch: f.Header, Body: f.Payload}, nil
@@ -78,6 +91,18 @@ const (
 	Noticed
 	// Deliver is a delivery for a connection: Conn, Number, Delivery.
 	Deliver
+
+	// The following need rules.MQTTOrder.
+
+	// DeliverAt is Deliver with Delivery.Seq.
+	DeliverAt
+	// Stored has the last sequence of the stream: Number.
+	Stored
+	// Lagging says that messages wait for a connection and have not been sent, and CaughtUp that none do any more: Number, the connection.
+	Lagging
+	CaughtUp
+	// Settled says that the connections that do not lag have been sent their deliveries up to the last Stored.
+	Settled
 )
 
 // Event is one thing that a leader tells a gateway. After Read its slices alias the input.
@@ -92,6 +117,8 @@ type Event struct {
 
 // Delivery is a message in flight to a client.
 type Delivery struct {
+	// Seq is the sequence of the message in the stream, or 0.
+	Seq uint64
 	QoS uint8
 	// Redelivered is set if an earlier connection may have got it.
 	Retain, Redelivered bool
@@ -116,7 +143,7 @@ func (e *Event) Append(dst []byte) []byte {
 		for _, sub := range e.Subscriptions {
 			dst = sub.Options.Append(sub.Filter.Append(dst))
 		}
-	case Deliver:
+	case Deliver, DeliverAt:
 		d := &e.Delivery
 		dst = append(binary.AppendUvarint(dst, uint64(e.Conn)), d.QoS)
 		for _, flag := range [...]bool{d.Retain, d.Redelivered, d.Received, d.Behind} {
@@ -126,6 +153,9 @@ func (e *Event) Append(dst []byte) []byte {
 		for _, field := range [...][]byte{d.Group, d.Subject, d.Header, d.Payload} {
 			dst = fields.AppendBytes(dst, field)
 		}
+		if e.Kind == DeliverAt {
+			dst = binary.AppendUvarint(dst, d.Seq)
+		}
 	}
 	return dst
 }
@@ -134,17 +164,20 @@ func (e *Event) Append(dst []byte) []byte {
 func (e *Event) Read(r *fields.Reader) {
 	*e = Event{Kind: EventKind(r.Byte()), Number: r.Uvarint()}
 	switch e.Kind {
-	case Applied, Expelled:
+	case Applied, Expelled, Stored, Lagging, CaughtUp, Settled:
 	case Noticed:
 		e.Notice = mqtt.ReadNotice(r)
 		for range r.Count() {
 			e.Subscriptions = append(e.Subscriptions, &mqtt.Subscription{Filter: mqtt.ReadFilter(r), Options: mqtt.ReadOptions(r)})
 		}
-	case Deliver:
+	case Deliver, DeliverAt:
 		e.Conn = ident.Conn(r.Uvarint())
 		e.Delivery = Delivery{
 			QoS: r.Byte(), Retain: r.Bool(), Redelivered: r.Bool(), Received: r.Bool(), Behind: r.Bool(),
 			Identifier: uint32(r.Uvarint()), Remaining: uint32(r.Uvarint()), Group: r.Bytes(), Subject: r.Bytes(), Header: r.Bytes(), Payload: r.Bytes(),
+		}
+		if e.Kind == DeliverAt {
+			e.Delivery.Seq = r.Uvarint()
 		}
 	default:
 		r.Fail()

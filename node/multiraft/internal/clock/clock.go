@@ -63,7 +63,7 @@ func New(mono, wall int64) Clock {
 	return Clock{own: wall - mono, trusted: wall - mono, last: wall, lastMono: mono}
 }
 
-// Read returns the cluster time. It moves backwards only when the local clock, in use until then, is found to be wrong.
+// Read returns the cluster time. It moves backwards only by more than Tolerance, when the clocks that it follows do.
 func (c *Clock) Read(mono, wall int64) int64 {
 	jumped := wall - mono - c.own
 	c.own = wall - mono
@@ -73,6 +73,9 @@ func (c *Clock) Read(mono, wall int64) int64 {
 		c.trusted = c.own
 	}
 	c.last = max(mono+c.trusted, c.last+max(mono-c.lastMono, 0))
+	if c.last-(mono+c.trusted) > Tolerance {
+		c.last = mono + c.trusted
+	}
 	c.lastMono = mono
 	return c.last
 }
@@ -88,13 +91,35 @@ func (c *Clock) Heard(server ident.Server, sent, mono, wall int64) {
 		c.peers = append(c.peers, peer{server: server})
 	}
 	p := &c.peers[at]
-	p.samples[p.count%samplesMax] = sample{offset: wall - sent - (mono-sent)/2, round: mono - sent}
+	s := sample{offset: wall - sent - (mono-sent)/2, round: mono - sent}
+	if !agree(s.offset, p.offset()) {
+		p.count = 0 // no round trip explains that, so the clock has stepped
+	}
+	p.samples[p.count%samplesMax] = s
 	p.count++
 	c.decide()
 }
 
 // Logged records the timestamp of a log entry, which is a lower bound for the current time.
 func (c *Clock) Logged(wall int64) { c.logged = max(c.logged, wall) }
+
+// LoggedSetback records that a log has been set back to a time, and so that later timestamps were wrong.
+func (c *Clock) LoggedSetback(wall int64) { c.logged = min(c.logged, wall) }
+
+// Witnesses counts the clocks that show the cluster time now, including the local one.
+func (c *Clock) Witnesses() (count int) {
+	if !c.wrong {
+		count++
+	}
+	for i := range c.peers {
+		if agree(c.peers[i].offset(), c.trusted) {
+			count++
+		}
+	}
+	return count
+}
+
+func agree(a, b int64) bool { return max(a-b, b-a) <= Tolerance }
 
 // Others is the number of other servers whose clocks are known now.
 func (c *Clock) Others() int { return len(c.peers) }

@@ -2,6 +2,8 @@
 //
 // Each callback runs exactly once, in a later step: with the message, with nil if it has been removed, or with an error if it is unreadable
 // or this server no longer holds the stream. An unavailable message is never reported as removed.
+//
+// The reads of a stream run side by side, but call back in the order of their requests, unless one has to be repeated.
 package fetch
 
 import (
@@ -46,6 +48,9 @@ type Queue struct {
 	accounts map[string]*accountQueue // by account, while it has reads queued or in flight
 	ready    []*accountQueue          // those with queued reads, least recently served first
 	missing  []read                   // reads whose message could not be located
+
+	order map[ident.Group][]event.Ticket     // the reads in flight of each stream, oldest first
+	early map[event.Ticket]*event.Completion // those that have ended before an older one
 }
 
 // accountQueue holds the reads of one account.
@@ -62,6 +67,8 @@ type read struct {
 	bytes int
 	done  func(m *msgstore.Msg, err error)
 	err   error // why the message is not here
+	// ordered makes it wait for the writes of its stream, after it has failed beside them.
+	ordered bool
 }
 
 // answer calls back without a message.
@@ -74,7 +81,10 @@ func (r *read) answer(err error) {
 
 // New returns a queue with at most the given number of reads in flight.
 func New(env Env, most int) *Queue {
-	return &Queue{env: env, most: most, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{}}
+	return &Queue{
+		env: env, most: most, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{},
+		order: map[ident.Group][]event.Ticket{}, early: map[event.Ticket]*event.Completion{},
+	}
 }
 
 // Waiting returns the number of queued reads.
@@ -104,10 +114,14 @@ func (q *Queue) Add(r Request, done func(m *msgstore.Msg, err error)) {
 		l = &accountQueue{account: r.Account}
 		q.accounts[r.Account] = l
 	}
-	if len(l.queued) == 0 {
-		q.ready = append(q.ready, l)
+	q.enqueue(read{line: l, group: r.Group, seq: r.Seq, bytes: r.Bytes, done: done})
+}
+
+func (q *Queue) enqueue(r read) {
+	if len(r.line.queued) == 0 {
+		q.ready = append(q.ready, r.line)
 	}
-	l.queued = append(l.queued, read{line: l, group: r.Group, seq: r.Seq, bytes: r.Bytes, done: done})
+	r.line.queued = append(r.line.queued, r)
 	q.waiting++
 }
 
@@ -148,7 +162,11 @@ func (q *Queue) Flush(ops []event.Op) (_ []event.Op, missing bool) {
 			q.release(r.line)
 			continue
 		}
+		if r.ordered {
+			loc = loc.Ordered()
+		}
 		ticket := q.env.Ticket()
+		q.order[r.group] = append(q.order[r.group], ticket)
 		q.inFlight[ticket] = r
 		q.bytes += r.bytes
 		r.line.inFlight++
@@ -173,10 +191,38 @@ func (q *Queue) Done(c *event.Completion) {
 	if !ok {
 		return
 	}
+	if q.order[r.group][0] != c.Ticket {
+		q.early[c.Ticket] = new(*c)
+		return
+	}
+
+	q.finish(c)
+	for len(q.order[r.group]) > 0 {
+		next := q.order[r.group][0]
+		done, ended := q.early[next]
+		if !ended {
+			return
+		}
+		delete(q.early, next)
+		q.finish(done)
+	}
+	delete(q.order, r.group)
+}
+
+// finish ends the oldest read of a stream.
+func (q *Queue) finish(c *event.Completion) {
+	r := q.inFlight[c.Ticket]
+	q.order[r.group] = q.order[r.group][1:]
 	delete(q.inFlight, c.Ticket)
 	q.bytes -= r.bytes
 	r.line.inFlight--
 	r.line.bytes -= r.bytes
+	if c.Err != nil && c.Unordered { // a rewrite or an erase may have overtaken it
+		r.ordered = true
+		q.enqueue(r)
+		return
+	}
+
 	q.release(r.line)
 	if c.Err == nil {
 		q.env.Succeeded(r.group)

@@ -95,6 +95,7 @@ func (j *Journal) flushRetries(out *event.Outputs) {
 		p := j.retries[i]
 		out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Resume: i == 0})
 		j.appends = append(j.appends, p)
+		j.appendBytes += p.bytes
 	}
 	clear(j.retries)
 	j.retries = j.retries[:0]

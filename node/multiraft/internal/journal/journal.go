@@ -56,7 +56,8 @@ type Journal struct {
 	full         error        // why the log can not be written at the moment
 	fullNanos    int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
 
-	space space
+	appendBytes int // of appends
+	space       space
 }
 
 // persisting is an append under way.
@@ -80,6 +81,12 @@ const StepBytesMax = 32 << 20
 
 // AppendFull reports whether this step's append has reached StepBytesMax.
 func (j *Journal) AppendFull() bool { return j.writeBytes >= StepBytesMax }
+
+// backlogBytes is the size of the appends under way from which followers take no more entries.
+const backlogBytes = 4 * StepBytesMax
+
+// Backlogged reports whether the disk is so far behind that followers must leave further entries with their leaders.
+func (j *Journal) Backlogged() bool { return j.appendBytes >= backlogBytes }
 
 // Load returns the log's load statistics, which all replicas share.
 func (j *Journal) Load() *replica.Load { return &j.load }
@@ -147,6 +154,7 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 				j.load.NoteBegun(p.ticket)
 			}
 			j.appends = append(j.appends, p)
+			j.appendBytes += p.bytes
 		}
 		j.background = false
 		j.prewritten = nil // an append that is retried keeps its payloads in the log
@@ -162,6 +170,7 @@ func (j *Journal) Persisted(c *event.Completion) {
 	n := copy(j.appends, j.appends[1:])
 	j.appends[n] = persisting{}
 	j.appends = j.appends[:n]
+	j.appendBytes -= p.bytes
 	j.syncs.End(p.accounts, j.step.Mono)
 	p.accounts = nil
 	if c.Err != nil {

@@ -35,6 +35,8 @@ const (
 	// shortDwell is how long space stays short unless messages are removed. What the log gives back at first would soon be taken again, and
 	// each change moves leaders.
 	shortDwell = 5 * time.Second
+	// unreclaimedInterval is the time between two warnings that the log exceeds its bound.
+	unreclaimedInterval = time.Minute
 )
 
 // errShort is reported while the disk has space only for deletions.
@@ -44,12 +46,14 @@ var errShort = errors.New("the disk is full: new messages are rejected, purges a
 type space struct {
 	event.LogSpace
 	short      bool
-	shortUntil int64      // monotonic time before which short stays set
-	timed      bool       // the timer for the next probe is set
-	probe      bool       // probe with the next Flush
-	trim       bool       // that probe trims the log
-	waiting    []func()   // for that probe
-	probes     [][]func() // those that wait for each probe under way, oldest first
+	shortUntil int64                       // monotonic time before which short stays set
+	timed      bool                        // the timer for the next probe is set
+	probe      bool                        // probe with the next Flush
+	trim       bool                        // that probe trims the log
+	erasure    event.LogErasure            // what else it does
+	waiting    []func(*event.Completion)   // for that probe
+	probes     [][]func(*event.Completion) // those that wait for each probe under way, oldest first
+	quietUntil int64                       // monotonic time before which no further failure to reclaim segments is logged
 }
 
 // Short returns an error while the disk has space only for writes that free space, and nil otherwise.
@@ -83,6 +87,11 @@ func (j *Journal) HasRoom(claim Claim, bytes int) bool {
 func (j *Journal) noteLeft(c *event.Completion) {
 	s := &j.space
 	s.LogSpace = c.Space
+	if c.Unreclaimed != nil && j.step.Mono >= s.quietUntil {
+		s.quietUntil = j.step.Mono + int64(unreclaimedInterval)
+		j.step.Log(event.Warn, "The log cannot give back its oldest segments: "+c.Unreclaimed.Error())
+	}
+
 	short := c.Short || j.step.Mono < s.shortUntil
 	if short && !s.timed {
 		s.timed = true
@@ -129,6 +138,16 @@ func (j *Journal) Barrier(w wal.Write, then func()) {
 
 func (j *Journal) afterProbe(then func()) {
 	j.space.probe = true
+	j.space.waiting = append(j.space.waiting, func(c *event.Completion) {
+		if c.Err == nil { // the next append reports a log that has failed
+			then()
+		}
+	})
+}
+
+// Erase makes the next Flush take a step towards removing erased messages from the log. The caller waits for then before it asks for another.
+func (j *Journal) Erase(erasure event.LogErasure, then func(*event.Completion)) {
+	j.space.probe, j.space.erasure = true, erasure
 	j.space.waiting = append(j.space.waiting, then)
 }
 
@@ -137,11 +156,11 @@ func (j *Journal) flushProbe(out *event.Outputs) {
 	if !s.probe || j.full != nil || j.failure != nil {
 		return
 	}
-	out.Storage = append(out.Storage, event.Op{Kind: event.Probe, Ticket: j.Ticket(), Trim: s.trim})
+	out.Storage = append(out.Storage, event.Op{Kind: event.Probe, Ticket: j.Ticket(), Trim: s.trim, Erasure: s.erasure})
 	s.probes = append(s.probes, s.waiting)
 	s.waiting = nil
 	s.probe = false
-	s.trim = false
+	s.trim, s.erasure = false, 0
 }
 
 // Probed handles the completion of a probe.
@@ -149,10 +168,7 @@ func (j *Journal) Probed(c *event.Completion) {
 	waiting := j.space.probes[0]
 	j.space.probes = j.space.probes[1:]
 	j.noteLeft(c)
-	if c.Err != nil {
-		return // the next append reports a log that has failed
-	}
 	for _, then := range waiting {
-		then()
+		then(c)
 	}
 }

@@ -34,6 +34,9 @@ func (c *Controller) balance() {
 		if server == c.config.Server || led[c.config.Server]-led[server] < balanceGap || c.compareUplinks(entry.Account, server) < 0 {
 			continue
 		}
+		if c.lagsInGroup(group, server) {
+			continue
+		}
 		own := c.env.Replica(group)
 		p, ok := own.Progress(preferred.ID)
 		if to := c.Successor(group, server); ok && to != 0 && p.Match == own.LastIndex() {

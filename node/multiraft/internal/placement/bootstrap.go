@@ -28,6 +28,8 @@ type InitialState struct {
 	Members []replica.Member `json:"members"`
 	// Servers is the number of configured JetStream servers at bootstrap. It is 0 in old logs, where the current configuration is used.
 	Servers int `json:"servers,omitempty"`
+	// SetAside marks the catalog of a stream that was set aside. The members in that stream's checkpoint do not count.
+	SetAside bool `json:"set_aside,omitempty"`
 }
 
 // bootstrapState is this server's view of the catalog's bootstrap.
@@ -63,6 +65,11 @@ func (c *Controller) Replacement(id uint64) *InitialState {
 
 // Founder returns the server that founded the catalog, or 0 as long as this server has no replica of it.
 func (c *Controller) Founder() ident.Server { return c.founder }
+
+// NeverClustered reports whether this server has created its catalog alone, and has not even registered itself there.
+func (c *Controller) NeverClustered() bool {
+	return c.founder != 0 && c.founder == c.config.Server && c.servers == 0 && c.env.Catalog().Registrations() == 0
+}
 
 // Damaged reports whether the disk has a replica of the catalog that is not usable.
 func (c *Controller) Damaged() bool { return c.damaged }
@@ -174,23 +181,22 @@ func introduction(hello *peerwire.Hello) []byte {
 	return jsapi.AppendJSON(nil, hello)
 }
 
+// hasApplied reports whether the local catalog has reached an index, which is 0 if it is unknown.
+func (c *Controller) hasApplied(index uint64) bool {
+	return index != 0 && c.founder != 0 && c.env.Catalog().Applied() >= index
+}
+
 // Introduced handles another server's updated handshake or its invitation to the catalog. The error wraps peerwire.ErrMalformed.
 func (c *Controller) Introduced(p *peers.Peer, f *peerwire.Frame) error {
-	hello := &peerwire.Hello{}
-	if err := json.Unmarshal(f.Payload, hello); err != nil {
-		return fmt.Errorf("%w: introduction: %w", peerwire.ErrMalformed, err)
-	}
-	if err := hello.Check(); err != nil {
+	hello, err := peerwire.ParseIntroduction(f.Payload, p.ID)
+	if err != nil {
 		return err
-	}
-	if hello.ID != p.ID {
-		return fmt.Errorf("%w: introduction of another server", peerwire.ErrMalformed)
 	}
 	if strings.HasPrefix(hello.Address, ":") {
 		hello.Address = p.Hello.Address // the handshake has completed it with the host that it came from
 	}
 	p.Hello = hello
-	if hello.Removed == c.config.Server && hello.Catalog == c.founder {
+	if hello.Removed == c.config.Server && hello.Catalog == c.founder && !hello.GivenUp && !c.hasApplied(hello.RemovedAsOf) {
 		c.NoteRemoved()
 		c.released = hello.Released
 	}

@@ -64,7 +64,10 @@ func (c *Controller) leaving(dst []replica.Member) []replica.Member {
 	}
 	for _, id := range known.Removed() {
 		p, s := c.peers.Get(id), known.Server(id)
-		if p != nil && p.Hello.Catalog == c.founder && p.Hello.Replica == s.Replica && !replica.HasMember(dst, s.Replica) && known.Holds(id) {
+		if p == nil || c.returns(p.Hello) {
+			continue
+		}
+		if p.Hello.Catalog == c.founder && p.Hello.Replica == s.Replica && !replica.HasMember(dst, s.Replica) && known.Holds(id) {
 			dst = append(dst, replica.Member{ID: s.Replica, Server: id, Learner: true})
 		}
 	}
@@ -145,6 +148,10 @@ func (c *Controller) membership(group ident.Group, want []replica.Member) Member
 	own := c.env.Replica(group)
 	m := Membership{
 		Self: own.ID(), Have: own.EffectiveMembers(), Want: want, Commit: own.Commit(), Progress: own.Progress, Online: c.online,
+		MayReturn: func(id ident.Server) bool {
+			s := c.env.Catalog().Server(id)
+			return s != nil && !s.Removed
+		},
 	}
 	if group == catalog {
 		m.Bootstrap = &Bootstrap{Formed: c.env.Catalog().Formed(), Founders: c.founders()}
@@ -189,16 +196,30 @@ func (c *Controller) handOver(group ident.Group, among []replica.Member) {
 }
 
 // Successor returns the Raft id of the voter that is most up to date and whose server has a session and stays; 0 without one. With
-// preferred, it is that server or none.
+// preferred, it is that server or none. Servers with slow disks come last.
 func (c *Controller) Successor(group ident.Group, preferred ident.Server) uint64 {
 	return c.successor(group, c.env.Replica(group).Members(), preferred)
 }
 
 func (c *Controller) successor(group ident.Group, among []replica.Member, preferred ident.Server) uint64 {
 	m := c.membership(group, among)
-	m.Online = func(server ident.Server) bool {
+	willing := func(server ident.Server) bool {
 		p := c.peers.Get(server)
-		return p != nil && !p.Hello.Leaving // two servers that are leaving would hand a group back and forth
+		// Two servers that are leaving would hand a group back and forth. One that cannot sync its vote would only depose this leader.
+		return p != nil && !p.Hello.Leaving && !p.Hello.Disk.LogStalled
 	}
+
+	m.Online = func(server ident.Server) bool { return willing(server) && !c.lagsInGroup(group, server) }
+	if fast := m.Successor(preferred); fast != 0 {
+		return fast
+	}
+	m.Online = willing
 	return m.Successor(preferred)
+}
+
+// lagsInGroup reports whether a reachable member of the group has a much faster disk than that server.
+func (c *Controller) lagsInGroup(group ident.Group, server ident.Server) bool {
+	return slices.ContainsFunc(c.env.Replica(group).Members(), func(m replica.Member) bool {
+		return c.online(m.Server) && c.env.DiskLags(server, m.Server)
+	})
 }

@@ -29,6 +29,8 @@ type Membership struct {
 	Progress func(id uint64) (replica.Progress, bool)
 	// Online reports whether a server can be reached, this one included.
 	Online func(server ident.Server) bool
+	// MayReturn reports whether a server that is offline is still in the cluster. If it is nil, none is.
+	MayReturn func(server ident.Server) bool
 }
 
 // Bootstrap is the bootstrap state of the catalog.
@@ -117,11 +119,22 @@ func (g *Membership) removableFirst() *replica.Member {
 			continue
 		}
 		replaced := slices.ContainsFunc(g.Want, func(w replica.Member) bool { return w.Server == m.Server })
-		if m.Learner || replaced || !g.Online(m.Server) {
+		if m.Learner || replaced || !g.Online(m.Server) && !g.needs(m) {
 			return m
 		}
 	}
 	return nil
+}
+
+// needs reports whether an offline voter keeps its vote: it may only be restarting, and nobody is ready to take its place.
+func (g *Membership) needs(leaving *replica.Member) bool {
+	others := 0
+	for _, m := range g.Have {
+		if m.ID != leaving.ID && (!m.Learner || g.caughtUp(m.ID)) {
+			others++
+		}
+	}
+	return others < len(g.Want) && g.MayReturn != nil && g.MayReturn(leaving.Server)
 }
 
 // remove removes a member only if the remaining online voters are a majority. A briefly disconnected voter may still be needed if another

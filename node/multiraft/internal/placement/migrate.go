@@ -55,7 +55,7 @@ func (c *Controller) linkedSuccessor(entry *meta.Stream) uint64 {
 		return 0
 	}
 	for _, r := range entry.Replicas {
-		if c.compareUplinks(entry.Account, r.Server) <= 0 {
+		if c.compareUplinks(entry.Account, r.Server) <= 0 || c.lagsInGroup(entry.Group, r.Server) {
 			continue
 		}
 		if to := c.Successor(entry.Group, r.Server); to != 0 {

@@ -2,8 +2,6 @@ package placement
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -20,6 +18,10 @@ func (c *Controller) admitServers() {
 	}
 	hello := c.env.Hello()
 	c.Register(&hello)
+	if c.NeverClustered() {
+		return // its owner may yet discard the catalog, and would strand those who have joined
+	}
+
 	for _, p := range c.peers.All() {
 		known := c.env.Catalog().Server(p.ID)
 		switch {
@@ -30,7 +32,7 @@ func (c *Controller) admitServers() {
 			c.invite(p)
 		case p.Hello.Catalog != c.founder:
 			c.logForeign(p)
-		case known != nil && known.Removed:
+		case known != nil && known.Removed && !c.returns(p.Hello):
 			c.announceRemoval(p, known)
 		default:
 			c.Register(p.Hello)
@@ -42,7 +44,7 @@ func (c *Controller) admitServers() {
 // Register proposes to add a server to the catalog or to update its entry.
 func (c *Controller) Register(h *peerwire.Hello) {
 	s := serverOf(h)
-	if known := c.env.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) {
+	if known := c.env.Catalog().Server(s.ID); known != nil && (known.Removed || known.Same(&s)) && !c.returns(h) {
 		return
 	}
 	if !c.env.CanChange(catalog) || c.registering[s.ID] > c.step.Mono {
@@ -54,6 +56,12 @@ func (c *Controller) Register(h *peerwire.Hello) {
 	c.env.Propose(&register)
 }
 
+// returns reports whether a server was replaced, and can be a member again because no other runs under its name.
+func (c *Controller) returns(h *peerwire.Hello) bool {
+	known, named := c.env.Catalog().Server(h.ID), c.env.Catalog().ServerNamed(h.Name)
+	return known != nil && known.MayReturn() && (named == nil || !c.online(named.ID))
+}
+
 func serverOf(h *peerwire.Hello) meta.Server {
 	return meta.Server{
 		ID: h.ID, Replica: h.Replica, Name: h.Name, Cluster: h.Cluster, Tags: h.Tags, StoreMax: h.StoreMax, MemoryMax: h.MemoryMax,
@@ -63,7 +71,7 @@ func serverOf(h *peerwire.Hello) meta.Server {
 // invite asks a server to start a catalog replica, which deletes any damaged one there. The leader first confirms that it has a majority;
 // without one, the damaged copies may be needed for manual recovery.
 func (c *Controller) invite(p *peers.Peer) {
-	if p.Catalog.Inviting {
+	if p.Catalog.Inviting || c.env.Hello().Leaving {
 		return
 	}
 	p.Catalog.Inviting = true
@@ -88,31 +96,8 @@ func (c *Controller) logForeign(p *peers.Peer) {
 		return
 	}
 	p.Catalog.Foreign = true
-	if split := c.Split(); split != "" {
-		c.step.Log(event.Error, "JetStream is split: "+split)
-		return
-	}
 	c.step.Log(event.Error, fmt.Sprintf("Server %q belongs to another JetStream cluster; remove its data directory to let it join this one",
 		p.Hello.Name))
-}
-
-// Split explains that this server may be the stray one: it meets as many servers of other catalogs as its own has. Otherwise it returns "".
-func (c *Controller) Split() string {
-	if c.founder == 0 {
-		return ""
-	}
-	var others []string
-	for _, p := range c.peers.All() {
-		if p.Hello.JetStream && p.Hello.Catalog != 0 && p.Hello.Catalog != c.founder {
-			others = append(others, p.Hello.Name)
-		}
-	}
-	if len(others) == 0 || len(others) < len(c.env.Catalog().Servers()) {
-		return ""
-	}
-	slices.Sort(others)
-	return fmt.Sprintf("this server has another catalog of streams than %s, perhaps because it started alone on an empty disk: find out which "+
-		"side has your streams, stop the servers of the other side, and move their data directories away", strings.Join(others, ", "))
 }
 
 // Bootstrapped reports whether all founding servers have joined the catalog. Until then it accepts no client commands, because they would be on
@@ -179,6 +164,14 @@ func (c *Controller) Removed() bool { return c.removed }
 
 // Released reports whether the cluster, having removed this server, needs nothing more of it.
 func (c *Controller) Released() bool { return c.released }
+
+// NoteReturned notes that this server is a member.
+func (c *Controller) NoteReturned() {
+	if c.removed {
+		c.removed, c.released = false, false
+		c.step.Log(event.Info, fmt.Sprintf("This server is a member of JetStream cluster %q again", c.config.Cluster))
+	}
+}
 
 // NoteRemoved notes that this server was removed from the cluster.
 func (c *Controller) NoteRemoved() {

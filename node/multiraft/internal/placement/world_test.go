@@ -176,6 +176,8 @@ func (s *fakeServer) CanChange(group ident.Group) bool { return s.Leads(group) }
 
 func (s *fakeServer) RaiseExpected() bool { return false }
 
+func (s *fakeServer) DiskLags(_, _ ident.Server) bool { return false }
+
 func (s *fakeServer) Wake(ident.Group) {}
 
 func (s *fakeServer) ProposeTick(group ident.Group) { s.groups[group].touched++ }

@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/jsapi"
+	_ "weir/spec/testseed"
 )
 
 // TestSumsAreThoseOfTheStreams changes streams of several accounts at random and compares the sums with a recount.

@@ -26,6 +26,8 @@ type Env interface {
 	Name(group ident.Group) string
 	// Online reports whether there is a session with another server.
 	Online(server ident.Server) bool
+	// Congested reports whether frames to or from another server have to wait for the route.
+	Congested(server ident.Server) bool
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
 	Send(to ident.Server, f *peerwire.Frame)
 	// Submit hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; Unpin and Unstage have none.
@@ -108,6 +110,9 @@ var (
 // IdleNanos is how long a transfer may stand still before it ends.
 const IdleNanos = int64(20e9)
 
+// congestedNanos is added to IdleNanos on a congested route, where a single piece can take longer than that.
+const congestedNanos = int64(300e9)
+
 // Transfers are all snapshots that a server sends and receives. They are not safe for concurrent use.
 type Transfers struct {
 	step          *step.Context
@@ -170,15 +175,23 @@ func (t *Transfers) Done(c *event.Completion) {
 // Tick aborts stalled transfers and those with disconnected servers. It is called on every Raft tick.
 func (t *Transfers) Tick() {
 	for _, s := range slices.Clone(t.sendings) {
-		if s.until <= t.step.Mono || !t.env.Online(s.to) || t.env.Replica(s.group) == nil {
+		if t.stalled(s.to, s.until) || t.env.Replica(s.group) == nil {
 			t.endSending(s, false)
 		}
 	}
 	for _, r := range slices.Clone(t.receivings) {
-		if !r.installing && (r.until <= t.step.Mono || !t.env.Online(r.from)) {
+		if !r.installing && t.stalled(r.from, r.until) {
 			t.endReceiving(r, nil)
 		}
 	}
+}
+
+// stalled reports whether a transfer with a server, which should have moved by the given time, is to be given up.
+func (t *Transfers) stalled(server ident.Server, until int64) bool {
+	if t.env.Congested(server) {
+		until += congestedNanos
+	}
+	return until <= t.step.Mono || !t.env.Online(server)
 }
 
 // Lost aborts the transfers with a server whose session has ended, because their frames may be lost. Tick alone would miss a session that

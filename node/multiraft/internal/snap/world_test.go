@@ -36,6 +36,7 @@ type fakeServer struct {
 	pins      int
 	staging   bool // its storage holds a snapshot open
 	down      bool
+	congested bool
 	halted    bool               // its disk does nothing
 	fails     map[string][]error // of the next operations of a name
 	last      bool               // HalfInstalled allows no other attempt
@@ -94,6 +95,8 @@ func (w *fakeWorld) note(format string, args ...any) {
 }
 
 func (s *fakeServer) Name(group ident.Group) string { return fmt.Sprint("group ", group) }
+
+func (s *fakeServer) Congested(ident.Server) bool { return s.congested }
 
 func (s *fakeServer) Online(server ident.Server) bool { return !s.down && !s.servers[server-1].down }
 

@@ -61,7 +61,7 @@ type Backlog struct {
 	Large bool
 	// Messages is set if the open batch holds a published message.
 	Messages bool
-	// Commands and Publishers count the messages and confirmed acks of the open batch, and the local clients that sent them.
+	// Commands and Publishers count the messages, confirmed acks and pull requests of the open batch, and the local clients that sent them.
 	Commands, Publishers int
 	// Uncommitted is set if an earlier batch is proposed and not yet applied.
 	Uncommitted bool
@@ -87,6 +87,7 @@ type Delay struct {
 
 	// With several voters:
 	proposedAt int64  // time of the newest proposal
+	syncedBy   int64  // when it is expected to be synced
 	counts     [2]int // number of commands in the two newest proposals
 	overlap    int    // commands that arrived before the newest proposal was committed
 	mergingAt  int64  // when awaitsAll began to wait, or 0
@@ -101,5 +102,6 @@ func (p *Delay) Deadline() int64 { return p.deadline }
 // Proposed records that the leader has proposed the given number of commands, counted as in Backlog.
 func (p *Delay) Proposed(commands int, now int64) {
 	p.proposedAt, p.deadline, p.overlap, p.mergingAt = now, 0, 0, 0
+	p.syncedBy = now + min(p.disk.syncNanos, slowSyncNanos)
 	p.counts[0], p.counts[1] = commands, p.counts[0]
 }

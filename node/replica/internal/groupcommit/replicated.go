@@ -4,8 +4,10 @@ package groupcommit
 // entry is being replicated wait for its commit, and then briefly for the publishers that the commit has acknowledged.
 
 const (
-	// commitWaitNanos bounds the wait for the commit of the previous entry.
+	// commitWaitNanos bounds the wait for the commit of the previous entry, beyond the time of a sync.
 	commitWaitNanos = int64(2e6)
+	// slowSyncNanos is the most that is allowed for that sync. An average above it stems from a stall.
+	slowSyncNanos = int64(50e6)
 	// publisherWaitNanos bounds the wait for other publishers.
 	publisherWaitNanos = int64(1e6)
 	// recentNanos is how long after a proposal its publishers are still expected to return.
@@ -22,12 +24,12 @@ func (p *Delay) MayReplicate(b Backlog, now int64) bool {
 	case !b.Messages:
 		return !b.Uncommitted || b.Appending == 0
 	case b.Uncommitted:
-		p.deadline, p.overlap = p.proposedAt+commitWaitNanos, b.Commands
+		p.deadline, p.overlap = p.syncedBy+commitWaitNanos, b.Commands
 	case p.awaitsAll(b, now):
 		return false
 	case p.mergingAt != 0 || b.Commands >= p.expected():
 		return true
-	case p.deadline == 0 || p.deadline == p.proposedAt+commitWaitNanos:
+	case p.deadline == 0 || p.deadline == p.syncedBy+commitWaitNanos:
 		// The time since the last proposal estimates a publisher's round trip. Wait for half of one.
 		p.deadline = now
 		if since := now - p.proposedAt; since < recentNanos {
@@ -42,7 +44,7 @@ func (p *Delay) MayReplicate(b Backlog, now int64) bool {
 // commands, because those on other servers have no identity here.
 func (p *Delay) awaitsAll(b Backlog, now int64) bool {
 	all := p.counts[0] + p.overlap
-	if b.Commands >= all || all < mergedMin || all > publishersMax || now-p.proposedAt >= recentNanos || !p.mayWaste(now) {
+	if b.Commands >= all || all < mergedMin || all > publishersMax || now-p.syncedBy >= recentNanos || !p.mayWaste(now) {
 		return false
 	}
 	if p.mergingAt == 0 {

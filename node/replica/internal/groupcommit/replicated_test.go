@@ -78,11 +78,13 @@ func TestMessageAfterAPauseIsNotDelayed(t *testing.T) {
 func TestMessageWaitsForTheEntryOnItsWayButNotLong(t *testing.T) {
 	r := replicating(1, 1, 1)
 	r.Uncommitted = true
-	r.proposedAt = 5
-	if r.MayReplicate(r.Backlog, 6) || r.Deadline() != 5+commitWaitNanos {
+	const sync = 3_000_000
+	r.disk = &Disk{syncNanos: sync}
+	r.Proposed(1, 5)
+	if r.MayReplicate(r.Backlog, 6) || r.Deadline() != 5+sync+commitWaitNanos {
 		t.Fatalf("it may leave at once, or at %d", r.Deadline())
 	}
-	if !r.MayReplicate(r.Backlog, 5+commitWaitNanos) {
+	if !r.MayReplicate(r.Backlog, 5+sync+commitWaitNanos) {
 		t.Error("it waits for ever")
 	}
 	r.Large = true

@@ -18,7 +18,6 @@ import (
 
 // Node is the part of the server that a Get uses. Package api documents the methods.
 type Node interface {
-	Barrier(group ident.Group, account string, bytes int, then func(*jsapi.Error))
 	Fetch(group ident.Group, seq uint64, done func(m *msgstore.Msg, err error))
 	Later(account string, bytes int, then func()) bool
 	Turn(account string) bool
@@ -29,6 +28,8 @@ type Node interface {
 
 // Source gives access to the applied state of streams.
 type Source interface {
+	// Barrier calls then once that state is recent enough for the request, or with the reason why this cannot be known.
+	Barrier(entry *meta.Stream, then func(*jsapi.Error))
 	// Stream returns the state of a stream, or the reason why it is not available. It is valid during the current step.
 	Stream(entry *meta.Stream) (Stream, *jsapi.Error)
 	// Panicked reports a panic during a read of that state, while its stack is still there.

@@ -1,0 +1,92 @@
+package session
+
+import (
+	"weir/node/broker/subs"
+	"weir/node/event"
+	"weir/node/internal/backpressure"
+	"weir/node/internal/limits"
+)
+
+// A connection is not read while it is charged with more than its allowance; see package backpressure. A leaf connection speaks for many
+// clients, which a single burst should not hold up.
+const (
+	allowanceBytes     = 256 << 10
+	leafAllowanceBytes = 4 << 20
+)
+
+// leafQueueShare is the divisor of the pending limit that gives the threshold of a leaf connection's output.
+const leafQueueShare = 16
+
+// reading holds the two reasons for not reading a connection.
+type reading struct {
+	backlogged bool // the last order of Read was to pause
+	charged    int  // the sum of Throttle
+}
+
+// Read pauses or resumes reading from the connection. A connection that is Throttled stays paused.
+func (s *Session) Read(order event.Reading) {
+	s.reading.backlogged = order == event.Paused
+	s.orderReading()
+}
+
+// Throttled reports whether the connection is not read because too many of its messages wait in congested queues.
+func (s *Session) Throttled() bool {
+	if s.leaf != nil {
+		return s.reading.charged > leafAllowanceBytes
+	}
+	return s.reading.charged > allowanceBytes
+}
+
+// Throttle implements backpressure.Sender.
+func (s *Session) Throttle(bytes int) {
+	before := s.Throttled()
+	s.reading.charged += bytes
+	if s.Throttled() == before {
+		return
+	}
+
+	if before {
+		s.timers.excuseSilence(s.step.Mono)
+	} else {
+		s.stats.Stalls++
+		s.step.Reached(limits.Backpressure, s.identity.Account)
+	}
+	s.orderReading()
+}
+
+func (s *Session) orderReading() {
+	if s.reason != 0 {
+		return
+	}
+
+	s.begin()
+	s.orders.Reading = event.Resumed
+	if s.reading.backlogged || s.Throttled() {
+		s.orders.Reading = event.Paused
+	}
+}
+
+// excuseSilence restarts the liveness check of a connection whose answers this server has not been reading.
+func (t *timers) excuseSilence(now int64) { t.lastIn, t.outstanding = now, 0 }
+
+// Congestion implements backpressure.Queue for the output of a leaf connection.
+func (l *leaf) Congestion() (excess int, drained uint64) {
+	s := l.session
+	if s.reason != 0 {
+		return 0, s.flushedBytes
+	}
+	return s.PendingBytes() - s.config.PendingBytesMax/leafQueueShare, s.flushedBytes
+}
+
+// chargeRequester slows down the sender of a request, such as a publish to a stream on the other side, before it overflows the link. Other
+// messages are not charged: one slow leaf node must not set the pace of a feed with many subscribers.
+func (l *leaf) chargeRequester(m *subs.Message, bytes int) {
+	if len(m.Reply) == 0 || !backpressure.Congested(l) {
+		return
+	}
+
+	s := l.session
+	if from := s.host.Session(m.From); from != nil {
+		s.step.Backpressure.Charge(s.step.Mono, l, from, bytes)
+	}
+}

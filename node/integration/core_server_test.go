@@ -1,0 +1,51 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+
+	"weir/node/engine"
+	"weir/node/event"
+)
+
+// TestServerWithoutJetStreamKeepsTheOrderOfPublishes delays a publish on its way to a leader that steps down meanwhile. The next one must not
+// reach the new leader first.
+func TestServerWithoutJetStreamKeepsTheOrderOfPublishes(t *testing.T) {
+	const core = 3
+	c := newCluster(t, core)
+	c.add(func(config *engine.Config) { config.JetStream = engine.JetStream{} })
+	for i := range core {
+		c.connect(core, i)
+	}
+	c.create("S", 3)
+	c.request(core, "S", "first")
+	old := 0
+	for !c.rigs[old].replica(16).IsLeader() {
+		old++
+	}
+
+	r, send := c.rigs[core], c.rigs[core].peers
+	var delayed []event.PeerOut
+	r.peers = func(out []event.PeerOut) {
+		for i, o := range out {
+			if o.To == c.rigs[old].config.Server {
+				delayed = append(delayed, o)
+			} else {
+				send(out[i : i+1])
+			}
+		}
+	}
+	r.pub(900, "S", "_INBOX.q.2", "second")
+	c.request(old, "$JS.API.STREAM.LEADER.STEPDOWN.S", "")
+	r.pub(900, "S", "_INBOX.q.3", "third")
+	c.settle()
+	r.peers = send
+	send(delayed)
+	c.run(2)
+	got := r.read(900)
+	for _, n := range []string{"2", "3"} {
+		if !strings.Contains(got, "_INBOX.q."+n+" 1 22\r\n"+`{"stream":"S","seq":`+n+"}") {
+			t.Errorf("publish %s: %q", n, got)
+		}
+	}
+}

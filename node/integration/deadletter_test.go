@@ -1,0 +1,134 @@
+package integration
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"weir/model/command"
+	"weir/node/event"
+)
+
+// entryKinds returns the kinds of the commands of each log entry in ops.
+func entryKinds(ops []event.Op) (entries [][]command.Kind) {
+	for _, op := range ops {
+		for _, w := range op.Writes {
+			for _, e := range w.Entries {
+				reader, err := command.Read(e.Data)
+				var kinds []command.Kind
+				for c := new(command.Command); err == nil && reader.Next(c); {
+					kinds = append(kinds, c.Kind)
+				}
+				entries = append(entries, kinds)
+			}
+		}
+	}
+	return entries
+}
+
+// wait lets time pass, and runs the timers that are due.
+func (r *rig) wait(nanos int64) {
+	r.now.Mono, r.now.Wall = r.now.Mono+nanos, r.now.Wall+nanos
+	r.node.Step(event.Input{Kind: event.Woke})
+	r.settle()
+}
+
+func TestDeadLetterIsInTheEntryOfTheLastFailure(t *testing.T) {
+	for _, test := range []struct {
+		ack  string // "" lets the delivery time out
+		want []command.Kind
+	}{
+		{"+TERM", []command.Kind{command.Term, command.DeadLetter}},
+		{"-NAK", []command.Kind{command.Nak, command.DeadLetter}},
+		{"", []command.Kind{command.DeadLetter}},
+	} {
+		for _, cached := range []bool{true, false} {
+			r := newRig(t, nil)
+			r.open(1, `"headers":true`)
+			r.send(1, "SUB in 1\r\n")
+			r.pub(1, "$JS.API.STREAM.CREATE.S", "in", `{"name":"S","subjects":["job","dead"],"retention":"workqueue"}`)
+			r.pub(1, "$JS.API.CONSUMER.CREATE.S.C", "in", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+				`"filter_subject":"job","max_deliver":1,"ack_wait":60000000000,"metadata":{"weir.dead_letter_subject":"dead"}}}`)
+			r.pub(1, "job", "in", strings.Repeat("x", 900_000)) // large commands normally get an entry of their own
+			r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.C", "in", "1")
+			reply := regexp.MustCompile(`\$JS\.ACK\S+`).FindString(r.read(1))
+			if !cached {
+				r.wait(15e9) // an idle stream is checkpointed
+				r.restart()
+				r.open(1, `"headers":true`)
+				r.send(1, "SUB in 1\r\n")
+			}
+			var entries [][]command.Kind
+			fetched := false
+			r.submitted = func(ops []event.Op) {
+				entries = append(entries, entryKinds(ops)...)
+				fetched = fetched || slices.ContainsFunc(ops, func(op event.Op) bool { return op.Kind == event.Fetch })
+			}
+			if test.ack == "" {
+				r.wait(61e9)
+			} else {
+				r.pub(1, reply, "in", test.ack)
+			}
+			entries = slices.DeleteFunc(entries, func(e []command.Kind) bool { return slices.Equal(e, []command.Kind{command.TickToFailure}) })
+			if len(entries) != 1 || !slices.Equal(entries[0], test.want) || !cached && !fetched {
+				t.Errorf("%q, cached %v, fetched %v: entries %v, want one with %v", test.ack, cached, fetched, entries, test.want)
+			}
+			r.pub(1, "$JS.API.STREAM.INFO.S", "in", `{"subjects_filter":">"}`)
+			if got := r.read(1); !strings.Contains(got, `"subjects":{"dead":1}`) {
+				t.Errorf("%q, cached %v: %s", test.ack, cached, got)
+			}
+		}
+	}
+}
+
+// The transport reuses the buffer of an ack while the message is read from the disk.
+func TestTermReasonOutlivesItsBuffer(t *testing.T) {
+	r := newRig(t, nil)
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	r.api("STREAM.CREATE.S", `{"name":"S","subjects":["job","dead"]}`)
+	r.api("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+		`"filter_subject":"job","metadata":{"weir.dead_letter_subject":"dead"}}}`)
+	r.pub(1, "job", "in", strings.Repeat("x", 900_000))
+	r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.C", "in", "1")
+	reply := regexp.MustCompile(`\$JS\.ACK\S+`).FindString(r.read(1))
+	r.wait(15e9)
+	r.restart()
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB $JS.EVENT.ADVISORY.CONSUMER.MSG_TERMINATED.> 1\r\n")
+	r.pub(1, reply, "in", "+TERM poison")
+	if got := r.read(1); !strings.Contains(got, `"reason":"poison"`) {
+		t.Errorf("advisory: %q", got)
+	}
+}
+
+// A client that does not wait for confirmations still expects its acks to count in the order in which it sent them.
+func TestTermIsNotOvertakenWhileItsMessageIsRead(t *testing.T) {
+	for _, later := range []string{"+ACK", "-NAK", "+TERM"} {
+		r := newRig(t, nil)
+		r.open(1, `"headers":true`)
+		r.send(1, "SUB in 1\r\n")
+		r.api("STREAM.CREATE.S", `{"name":"S","subjects":["job","dead"]}`)
+		r.api("CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit",`+
+			`"filter_subject":"job","metadata":{"weir.dead_letter_subject":"dead"}}}`)
+		r.pub(1, "job", "in", strings.Repeat("x", 900_000))
+		r.pub(1, "$JS.API.CONSUMER.MSG.NEXT.S.C", "in", "1")
+		reply := regexp.MustCompile(`\$JS\.ACK\S+`).FindString(r.read(1))
+		r.wait(15e9)
+		r.restart()
+		r.open(1, `"headers":true`)
+		r.send(1, "SUB in 1\r\nSUB confirmed 2\r\n")
+		var kinds []command.Kind
+		r.submitted = func(ops []event.Op) { kinds = append(kinds, slices.Concat(entryKinds(ops)...)...) }
+		r.send(1, fmt.Sprintf("PUB %s 5\r\n+TERM\r\nPUB %[1]s confirmed %d\r\n%s\r\n", reply, len(later), later))
+		if len(kinds) != 3 || kinds[0] != command.Term || kinds[1] != command.DeadLetter {
+			t.Errorf("%s: the log has %v", later, kinds)
+		}
+		r.pub(1, "$JS.API.STREAM.INFO.S", "in", `{"subjects_filter":"dead"}`)
+		if got := r.read(1); !strings.Contains(got, "MSG confirmed") || !strings.Contains(got, `"subjects":{"dead":1}`) {
+			t.Errorf("%s: want a confirmation and a dead letter, got %q", later, got)
+		}
+	}
+}

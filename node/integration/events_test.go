@@ -1,0 +1,34 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+
+	"weir/node/event"
+	"weir/transport/wire"
+)
+
+func TestTheSystemAccountLearnsOfClients(t *testing.T) {
+	r := twoAccounts(t)
+	r.open(1, `"user":"s"`)
+	r.send(1, "SUB $SYS.ACCOUNT.*.CONNECT c\r\nSUB $SYS.ACCOUNT.*.DISCONNECT d\r\nSUB $SYS.ACCOUNT.A.SERVER.CONNS n\r\nSUB in.* r\r\n")
+	r.open(2, `"user":"a","name":"mine"`)
+	got := r.read(1)
+	for _, want := range []string{"MSG $SYS.ACCOUNT.A.CONNECT c ", `"name":"mine"`, "MSG $SYS.ACCOUNT.A.SERVER.CONNS n ", `"conns":1`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("a client connects, without %s: %s", want, got)
+		}
+	}
+	r.pub(1, "$SYS.REQ.SERVER.NTEST.KICK", "in.k", `{"cid":2}`)
+	r.node.Step(event.Input{Kind: event.Closed, Conn: 2, Reason: wire.Kicked})
+	got = r.read(1)
+	for _, want := range []string{"MSG in.k r ", "MSG $SYS.ACCOUNT.A.DISCONNECT d ", `"reason":"Kicked"`} {
+		if !strings.Contains(got, want) {
+			t.Errorf("a client is kicked, without %s: %s", want, got)
+		}
+	}
+	r.pub(1, "$SYS.REQ.SERVER.NTEST.KICK", "in.k", `{"cid":2}`)
+	if got := r.read(1); !strings.Contains(got, "no such client") {
+		t.Errorf("a client that is gone is kicked: %s", got)
+	}
+}

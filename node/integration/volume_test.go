@@ -1,0 +1,254 @@
+package integration
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+
+	"weir/disk/memfs"
+	"weir/disk/vfs"
+	"weir/disk/wal"
+	"weir/model/rules"
+	"weir/node"
+	"weir/node/engine"
+	"weir/node/event"
+	"weir/node/storage"
+)
+
+// onVolume returns a server with the default sizes for a disk of that capacity, all of which streams may take, and a client that subscribes to "in".
+func onVolume(t *testing.T, bytes int64) *rig {
+	r := newRig(t, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = bytes })
+	r.volume = bytes
+	return r.onNewDisk(bytes)
+}
+
+// smallVolume is the capacity of onSmallVolume, and smallReserve the size of its reserve for checkpoints.
+const smallVolume, smallReserve = 12 << 20, 512 << 10
+
+// onSmallVolume is like onVolume with all sizes scaled down.
+func onSmallVolume(t *testing.T, hold rules.Version) *rig {
+	r := newRig(t, func(c *engine.Config) {
+		c.JetStream.BlockBytes = smallReserve / 2
+		c.JetStream.CheckpointBytes = smallReserve
+		c.HoldVersion = hold
+	})
+	r.storage = storage.Options{ReserveBytes: smallReserve, LogReserveBytes: smallReserve / 4, Log: wal.Options{SegmentBytes: 2 * smallReserve}}
+	return r.onNewDisk(smallVolume)
+}
+
+func (r *rig) onNewDisk(capacity int64) *rig {
+	r.disk = memfs.New(memfs.Options{CapacityBytes: capacity})
+	r.start()
+	return r.withClient()
+}
+
+func (r *rig) withClient() *rig {
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in 1\r\n")
+	return r
+}
+
+// mustAPI sends a request that must succeed, and returns the response.
+func (r *rig) mustAPI(subject, body string) string {
+	r.t.Helper()
+	r.pub(1, "$JS.API."+subject, "in", body)
+	got := r.read(1)
+	if got == "" || strings.Contains(got, `"error"`) {
+		r.t.Fatalf("%s: %q", subject, got)
+	}
+	return got
+}
+
+// burst publishes n messages before the disk does anything, on the subjects in turn, and returns how many were stored. The others must be refused for lack of space.
+func (r *rig) burst(n, size int, subjects ...string) (stored int) {
+	r.t.Helper()
+	var text strings.Builder
+	payload := strings.Repeat("x", size)
+	for i := range n {
+		fmt.Fprintf(&text, "PUB %s in %d\r\n%s\r\n", subjects[i%len(subjects)], size, payload)
+	}
+	for rest := []byte(text.String()); len(rest) > 0; {
+		ops, used, err := r.parsers[1].Feed(rest, nil)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		r.node.Step(event.Input{Kind: event.Ops, Conn: 1, Ops: ops})
+		rest = rest[used:]
+	}
+	r.settle()
+	got := r.read(1)
+	refused := strings.Count(got, `"err_code":10023`)
+	if answers := strings.Count(got, "MSG in "); answers != n || strings.Count(got, `"error"`) != refused {
+		r.t.Fatalf("%d messages have got %d answers: %.300s", n, answers, got)
+	}
+	return n - refused
+}
+
+// pass lets time pass, with the idle work that a host does.
+func (r *rig) pass(seconds int) {
+	for range seconds {
+		r.sleep(1e9)
+		for more := true; more; {
+			var err error
+			if more, err = r.node.Storage().IdleLog(); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestDiskFollowsTheData(t *testing.T) {
+	r := onVolume(t, node.VolumeBytesAmple)
+	const queues = 60
+	var subjects []string
+	for i := range queues {
+		subjects = append(subjects, fmt.Sprint("Q", i))
+		r.mustAPI("STREAM.CREATE."+subjects[i], `{"name":"`+subjects[i]+`","retention":"workqueue"}`)
+	}
+	r.burst(1, 128, "Q0")
+	r.pass(30)
+	small := r.disk.Used()
+	if small > 16e6 {
+		t.Errorf("one message takes %d bytes", small)
+	}
+	for range 8 {
+		r.burst(4*queues, 16<<10, subjects...)
+	}
+	if large := r.disk.Used(); large < small+50e6 {
+		t.Errorf("the log has not grown: %d bytes", large)
+	}
+	for _, name := range subjects {
+		r.mustAPI("STREAM.PURGE."+name, "")
+	}
+	r.pass(30)
+	if left := r.disk.Used(); left > small+1e6 || r.blockBytes() > 0 {
+		t.Errorf("emptied streams take %d bytes, %d of them in blocks; one message took %d", left, r.blockBytes(), small)
+	}
+}
+
+func TestStreamRunsOnTwiceItsLimit(t *testing.T) {
+	const volume = 64e6
+	r := onVolume(t, volume)
+	r.mustAPI("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","max_bytes":%d}`, int(volume/2)))
+	for _, size := range []int{8 << 10, 1 << 20} {
+		if n := volume * 3 / 4 / size; r.burst(n, size, "S") != n {
+			t.Fatalf("messages of %d bytes were refused with %d bytes in use", size, r.disk.Used())
+		}
+	}
+}
+
+// TestFullDiskRecovers fills the disk with a burst that does not fit, or lets another writer fill it. That one also takes the reserves.
+func TestFullDiskRecovers(t *testing.T) {
+	remedies := []struct {
+		name, subject, body string
+		rival               int64
+	}{
+		{"purge", "STREAM.PURGE.S", ``, 2 * smallReserve},
+		{"keep the newest", "STREAM.PURGE.S", `{"keep":150}`, 2 * smallReserve},
+		{"filter", "STREAM.PURGE.S", `{"filter":"s.most"}`, 0}, // every block has to be copied
+	}
+	for _, remedy := range remedies {
+		for _, foreign := range []bool{false, true} {
+			t.Run(fmt.Sprint(remedy.name, "/", foreign), func(t *testing.T) {
+				r := onSmallVolume(t, 0)
+				r.mustAPI("STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`)
+				subjects := []string{"s.most", "s.most", "s.most", "s.few"}
+				stored := r.burst(500, 12<<10, subjects...)
+				if foreign {
+					r.disk.SetCapacity(r.disk.Used())
+					r.disk.SetRival(math.MaxInt64)
+				}
+				stored += r.burst(1000, 12<<10, subjects...)
+				r.pass(3)
+				r.restart()
+				r.withClient().pass(3)
+				if got := r.mustAPI("STREAM.INFO.S", ""); stored == 1500 || !strings.Contains(got, fmt.Sprintf(`"messages":%d,`, stored)) {
+					t.Fatalf("%d messages were acknowledged: %s", stored, got)
+				}
+				r.disk.SetRival(remedy.rival)
+				r.mustAPI(remedy.subject, remedy.body)
+				r.pass(3)
+				if r.burst(50, 4<<10, "s.few") != 50 {
+					t.Fatalf("messages are refused with %d bytes in use: %s", r.disk.Used(), r.health())
+				}
+			})
+		}
+	}
+}
+
+// TestHollowedBlocksSurviveARestart gives the other writer all that a purge frees, so that no checkpoint can follow it.
+func TestHollowedBlocksSurviveARestart(t *testing.T) {
+	for _, hold := range []rules.Version{0, rules.Base} {
+		r := onSmallVolume(t, hold)
+		hollows := 0
+		r.submitted = func(ops []event.Op) {
+			for i := range ops {
+				if ops[i].Kind == event.Hollow {
+					hollows++
+				}
+			}
+		}
+		r.mustAPI("STREAM.CREATE.S", `{"name":"S","allow_direct":true}`)
+		r.burst(500, 12<<10, "S")
+		r.pass(30)
+		before := r.disk.Used()
+		r.disk.SetCapacity(before)
+		r.disk.SetRival(math.MaxInt64)
+		r.burst(100, 12<<10, "S")
+		r.mustAPI("STREAM.PURGE.S", `{"seq":490}`)
+		r.pass(3)
+		if freed := before - r.disk.Used(); hold == 0 && freed < 5<<20 || hold != 0 && hollows > 0 {
+			t.Errorf("held at %d: %d bytes were freed in %d attempts", hold, freed, hollows)
+		}
+		r.restart()
+		r.withClient().pass(30)
+		r.disk.SetCapacity(0)
+		r.pass(30)
+		if got := r.mustAPI("STREAM.MSG.GET.S", `{"seq":1,"next_by_subj":"S"}`); !strings.Contains(got, `"seq":490`) || r.health() != healthy {
+			t.Errorf("held at %d: %s; the first message is %.200s", hold, r.health(), got)
+		}
+	}
+}
+
+func TestRaisingTheVersionHollowsWhatAHoldHasKept(t *testing.T) {
+	r := onSmallVolume(t, rules.Base)
+	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
+	r.burst(500, 12<<10, "S")
+	r.pass(30)
+	before := r.disk.Used()
+	r.disk.SetCapacity(before)
+	r.disk.SetRival(math.MaxInt64)
+	r.burst(100, 12<<10, "S")
+	r.mustAPI("STREAM.PURGE.S", `{"seq":490}`)
+	r.pass(3)
+	held := r.disk.Used()
+	r.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/groups/10/checkpoint", Err: vfs.ErrNoSpace})
+	r.disk.SetCapacity(0) // for the file that names the format
+	r.setHold(0)
+	r.pass(30)
+	if freed := held - r.disk.Used(); freed < 2<<20 {
+		t.Errorf("%d bytes were freed", freed)
+	}
+}
+
+// TestStartRemovesTheBlocksThatAKillHasLeft stops the server between a checkpoint and the removal of its blocks.
+func TestStartRemovesTheBlocksThatAKillHasLeft(t *testing.T) {
+	r := onSmallVolume(t, 0)
+	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
+	r.burst(100, 12<<10, "S")
+	r.pass(30)
+	var killed *memfs.FS
+	r.disk.OnOp(func(op memfs.Op) {
+		if killed == nil && op.Kind == memfs.OpRemove && strings.Contains(op.Name, "/msgs/") {
+			killed = r.disk.Crash(memfs.KeepAll, 0)
+		}
+	})
+	r.mustAPI("STREAM.PURGE.S", "")
+	r.pass(30)
+	r.disk = killed
+	r.restart()
+	if r.pass(30); r.blockBytes() > 0 {
+		t.Errorf("an empty stream has %d bytes of blocks", r.blockBytes())
+	}
+}

@@ -1,0 +1,138 @@
+// Package backpressure slows senders down to the pace of the queues that they fill.
+//
+// A message that enters a congested queue is charged to its sender until the excess ahead of it has drained. A connection with too much
+// on its account is not read. So only heavy senders are paused, they take turns, and a queue exceeds its threshold by a fixed amount for each.
+//
+// A queue that does not move at all lets its senders go after PatienceNanos, since they have other traffic too. That also ends any cycle of
+// connections that wait for each other. The queue's own bound then applies.
+package backpressure
+
+import "slices"
+
+// PatienceNanos is how long senders wait for a queue that does not move. It is below the default write deadline of a leaf node.
+const PatienceNanos = int64(8e9)
+
+const (
+	// MessageBytes is what a waiting message costs beside its content.
+	MessageBytes = 256
+	// A message is charged once more for each surchargeBytes of excess, so that each of many senders may have less waiting.
+	surchargeBytes = 4 << 20
+	// pollNanos is how often the queues are looked at without other input. The host reports written bytes only with the next step.
+	pollNanos = int64(20e6)
+)
+
+// Queue is a place where messages wait in order. Implementations must be comparable.
+type Queue interface {
+	// Congestion returns by how many bytes the queue exceeds its threshold, and how many have left it so far. A queue that has ended has
+	// no excess.
+	Congestion() (excess int, drained uint64)
+}
+
+// Sender is a source of messages that can be slowed down.
+type Sender interface {
+	// Throttle adds bytes to the sender's account, or takes them off if negative. It must not call the Table.
+	Throttle(bytes int)
+}
+
+// Table holds the charges for all congested queues of a server. The zero value is ready to use. Times are monotonic.
+type Table struct {
+	ledgers []*ledger
+	byQueue map[Queue]*ledger
+}
+
+// ledger holds the charges for one queue, oldest first.
+type ledger struct {
+	queue   Queue
+	charges []charge
+	drained uint64
+	movedAt int64 // when drained last changed
+}
+
+func (l *ledger) stuck(now int64) bool { return now-l.movedAt >= PatienceNanos }
+
+// charge is lifted when its queue has drained up to due.
+type charge struct {
+	sender Sender
+	bytes  int
+	due    uint64
+}
+
+// Congested reports whether a queue exceeds its threshold. Hot paths ask it before they look up a sender.
+func Congested(q Queue) bool {
+	excess, _ := q.Congestion()
+	return excess > 0
+}
+
+// Charge charges a sender for the message of that size which has just entered a queue. It does nothing, and returns false, if the sender is
+// nil or the queue is stuck or not congested.
+func (t *Table) Charge(now int64, q Queue, sender Sender, bytes int) bool {
+	excess, drained := q.Congestion()
+	if excess <= 0 || sender == nil {
+		return false
+	}
+
+	l := t.byQueue[q]
+	if l == nil {
+		if t.byQueue == nil {
+			t.byQueue = map[Queue]*ledger{}
+		}
+		l = &ledger{queue: q, drained: drained, movedAt: now}
+		t.byQueue[q] = l
+		t.ledgers = append(t.ledgers, l)
+	}
+	if l.stuck(now) {
+		return false
+	}
+
+	bytes = (bytes + MessageBytes) * (1 + excess/surchargeBytes)
+	l.charges = append(l.charges, charge{sender, bytes, drained + uint64(excess)})
+	sender.Throttle(bytes)
+	return true
+}
+
+// Await calls done when a charge made now would be lifted, which may be at once. done must not call the Table.
+func (t *Table) Await(now int64, q Queue, done func()) {
+	if !t.Charge(now, q, callback(done), 0) {
+		done()
+	}
+}
+
+// callback is a Sender that only wants to know when its charge is lifted.
+type callback func()
+
+func (done callback) Throttle(bytes int) {
+	if bytes < 0 {
+		done()
+	}
+}
+
+// Release lifts the charges that are due. Call it at the end of each step. It returns the time by which it must be called again, or 0.
+func (t *Table) Release(now int64) (deadline int64) {
+	t.ledgers = slices.DeleteFunc(t.ledgers, func(l *ledger) bool {
+		congested := l.release(now)
+		if !congested {
+			delete(t.byQueue, l.queue)
+		}
+		if len(l.charges) > 0 {
+			deadline = now + pollNanos
+		}
+		return !congested
+	})
+	return deadline
+}
+
+func (l *ledger) release(now int64) (congested bool) {
+	excess, drained := l.queue.Congestion()
+	if drained != l.drained {
+		l.drained, l.movedAt = drained, now
+	}
+
+	all := excess <= 0 || l.stuck(now)
+	for len(l.charges) > 0 && (all || l.charges[0].due <= drained) {
+		c := l.charges[0]
+		l.charges[0] = charge{}
+		l.charges = l.charges[1:]
+		c.sender.Throttle(-c.bytes)
+	}
+	return excess > 0
+}

@@ -1,0 +1,170 @@
+package peers
+
+import (
+	"fmt"
+	"time"
+
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/spec/assert"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// Bounds on the frames that wait for one server.
+const (
+	// RaftQueueBytesMax is the level above which a group that has Raft messages waiting loses further ones. Raft repeats them.
+	RaftQueueBytesMax = 64 << 20
+	// QueueBytesMax is the level above which the session ends. The largest frame does not count, since it may be larger.
+	QueueBytesMax = 512 << 20
+	// StandstillMax is how long frames wait for a server that sends nothing before the session ends.
+	StandstillMax = 30 * time.Second
+)
+
+// sender decides when the frames for a server leave. While they fit the window, they leave in the step that made them. Otherwise they wait
+// in lanes, and heartbeats overtake them.
+type sender struct {
+	window sendWindow
+	lanes  lanes
+	// oneLane is set for a server that can join the pieces of only one frame at a time.
+	oneLane bool
+	// largest is the size of the largest frame since the lanes were empty.
+	largest int
+	// oversized undoes the cutting of a frame above peerwire.FrameBytesMax, whose pieces are too large for a turn.
+	oversized peerwire.Joiner
+	// ownBytes estimates how much of the message lane the server has produced at its own pace; see HasRoom.
+	ownBytes int
+}
+
+// urgent reports whether frames of a kind overtake those that wait. Join announces the cluster version, which the other server must know
+// before it stores entries from any lane.
+func urgent(kind peerwire.Kind) bool {
+	return kind == peerwire.Beat || kind == peerwire.Ping || kind == peerwire.Pong || kind == peerwire.Taken || kind == peerwire.Join
+}
+
+// submit takes frames of this step, and returns those that leave at once, in the same memory.
+func (s *sender) submit(frames []byte, version rules.Version) []byte {
+	if s.lanes.bytes == 0 {
+		if len(frames) <= s.window.room() {
+			s.window.sent += len(frames)
+			return frames
+		}
+		// The version can change during a session, but a frame must find those before it in its own lane.
+		s.oneLane, s.largest = !version.Has(rules.RouteLanes), 0
+	}
+
+	leaving := frames[:0]
+	for len(frames) > 0 {
+		frame := frames[:frameBytes(frames)]
+		frames = frames[len(frame):]
+		if urgent(peerwire.KindOf(frame)) {
+			leaving = append(leaving, frame...)
+		} else {
+			s.enqueue(frame)
+		}
+	}
+	return leaving
+}
+
+func (s *sender) enqueue(frame []byte) {
+	if peerwire.KindOf(frame) == peerwire.Piece {
+		if frame = s.rejoin(frame); frame == nil {
+			return
+		}
+	}
+
+	id := messageLane
+	if !s.oneLane {
+		id = laneOf(frame)
+	}
+	crowded := s.lanes.bytes > RaftQueueBytesMax && s.lanes.waiting(id) > smallestWindow
+	if crowded && peerwire.KindOf(frame) == peerwire.Raft {
+		return
+	}
+
+	s.largest = max(s.largest, len(frame))
+	s.lanes.push(id, frame)
+}
+
+// rejoin takes a piece of an oversized frame, and returns that frame with the last one.
+func (s *sender) rejoin(piece []byte) (whole []byte) {
+	var f peerwire.Frame
+	err := peerwire.ParseVerified(piece, &f)
+	if err == nil {
+		whole, err = s.oversized.Join(&f)
+	}
+	assert.True(err == nil, "a server can join its own pieces")
+	return whole
+}
+
+// release appends the waiting frames for which the window has room, or all of them, and the pings that will confirm them.
+func (s *sender) release(dst []byte, mono int64, all bool) []byte {
+	w := &s.window
+	messages := s.lanes.waiting(messageLane)
+
+	for {
+		if w.pingDue() {
+			dst = peerwire.Append(dst, &peerwire.Frame{Kind: peerwire.Ping, Token: w.ping(mono)})
+		}
+		if full := w.room() <= 0 && !all; full || s.lanes.bytes == 0 {
+			break
+		}
+		before := len(dst)
+		dst = s.lanes.next(dst, w.pieceBytes())
+		w.sent += len(dst) - before
+	}
+
+	s.ownBytes = scale(s.ownBytes, int64(s.lanes.waiting(messageLane)), int64(max(messages, 1)))
+	return dst
+}
+
+// pace replaces a peer's output of this step by the frames that may leave now.
+func (t *Table) pace(p *Peer) {
+	s, mono := &p.sender, t.config.Now()
+	for i := range p.filled {
+		p.filled[i] = s.submit(p.filled[i], p.Version())
+	}
+	p.frames = s.release(s.submit(p.frames, p.Version()), mono, t.draining)
+	if s.lanes.bytes == 0 {
+		return
+	}
+
+	p.noteCongestion(mono)
+	if s.lanes.bytes-s.largest > QueueBytesMax || mono-p.HeardNanos > int64(StandstillMax) {
+		t.config.Log(event.Error, fmt.Sprintf("Closing the session with server %q: it reads too slowly, %d bytes wait", p.Hello.Name, s.lanes.bytes))
+		p.untrusted = true
+	}
+}
+
+// Pong handles the answer to a ping.
+func (t *Table) Pong(p *Peer, f *peerwire.Frame, mono int64) {
+	p.RTTNanos = max(mono-int64(f.Token), 0)
+	p.sender.window.pong(int64(f.Token), int64(f.Clock), mono)
+	if p.Queued() > 0 {
+		t.Frames(p.ID) // so that Flush uses the room
+	}
+}
+
+// Drain lifts the windows, because the server stops and will see no more pongs.
+func (t *Table) Drain() {
+	t.draining = true
+	for _, p := range t.all {
+		t.Frames(p.ID)
+	}
+}
+
+// Queued returns how many bytes wait for room in the window.
+func (p *Peer) Queued() int { return p.sender.lanes.bytes }
+
+// DiscardRaft drops the Raft messages of a group that wait from earlier steps, because the server would have no use for them.
+func (p *Peer) DiscardRaft(group ident.Group) { p.sender.lanes.discard(raftLane(group)) }
+
+// HasRoom reports whether a server should be sent more of the messages that can as well wait in their stream. It keeps them to what the
+// route carries in a moment, because replies to other clients queue behind them.
+func (t *Table) HasRoom(id ident.Server) bool {
+	if !t.KeepsUp(id) {
+		return false
+	}
+	s := &t.byID[id].sender
+	return t.config.Now == nil || s.ownBytes <= s.window.backlogBytes(t.config.Now())
+}

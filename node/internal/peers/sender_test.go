@@ -1,0 +1,222 @@
+package peers
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+	"time"
+
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// route is a sending table, and a receiving one that answers pings when the test says so.
+type route struct {
+	mono             int64
+	sender, receiver *Table
+	peer             *Peer // at the sender
+	pings            []uint64
+	taken            []peerwire.Frame
+	closed           bool
+}
+
+func newRoute(version rules.Version) *route {
+	r := &route{mono: second}
+	config := Config{Log: func(event.Level, string) {}, Buffer: func() []byte { return nil }, Now: func() int64 { return r.mono }}
+	config.Take = func(_ *Peer, f *peerwire.Frame) error {
+		if f.Kind == peerwire.Ping {
+			r.pings = append(r.pings, f.Token)
+		} else {
+			r.taken = append(r.taken, peerwire.Frame{Kind: f.Kind, Group: f.Group, Payload: bytes.Clone(f.Payload)})
+		}
+		return nil
+	}
+
+	r.sender, r.receiver = New(config), New(config)
+	hello := &peerwire.Hello{}
+	hello.Versions.Oldest, hello.Versions.Newest = 5, 100
+	r.sender.Speak(version)
+	r.peer = r.sender.Begin(2, hello, r.mono)
+	r.receiver.Begin(1, hello, r.mono)
+	return r
+}
+
+func (r *route) send(kind peerwire.Kind, group ident.Group, size int) {
+	r.sender.Send(2, &peerwire.Frame{Kind: kind, Group: group, Payload: bytes.Repeat([]byte{byte(group)}, size)})
+}
+
+func (r *route) flush() {
+	var out event.Outputs
+	r.sender.Flush(&out)
+	for _, o := range out.Peers {
+		r.receiver.Receive(r.receiver.Get(1), o.Frames, r.mono)
+		r.closed = r.closed || o.Close
+	}
+}
+
+// expect answers pings until nothing waits, and compares the groups of the frames that have arrived.
+func (r *route) expect(t *testing.T, want ...ident.Group) {
+	t.Helper()
+	for r.flush(); len(r.pings) > 0; r.flush() {
+		r.mono += 1000
+		r.sender.Pong(r.peer, &peerwire.Frame{Token: r.pings[0], Clock: uint64(r.mono)}, r.mono)
+		r.pings = r.pings[1:]
+	}
+
+	var got []ident.Group
+	for _, f := range r.taken {
+		got = append(got, f.Group)
+		if bytes.Count(f.Payload, []byte{byte(f.Group)}) != len(f.Payload) {
+			t.Errorf("the frame of group %d has bytes of another", f.Group)
+		}
+	}
+	if !slices.Equal(got, want) || r.peer.Queued() != 0 {
+		t.Errorf("frames arrive as %v, want %v; %d bytes wait", got, want, r.peer.Queued())
+	}
+}
+
+func TestHeartbeatsOvertakeAndLanesTakeTurns(t *testing.T) {
+	for version, want := range map[rules.Version][]ident.Group{6: {5, 1, 2, 3, 4}, 7: {5, 4, 3, 1, 2}} {
+		r := newRoute(version)
+		r.send(peerwire.Msg, 1, message)
+		r.send(peerwire.Publish, 2, 1)
+		r.send(peerwire.Raft, 3, message/4)
+		r.flush()
+		r.send(peerwire.Raft, 4, 1)
+		r.send(peerwire.Beat, 5, 1)
+		r.expect(t, want...)
+	}
+}
+
+func TestEntriesDoNotOvertakeTheAnnouncementOfTheirVersion(t *testing.T) {
+	r := newRoute(rules.Latest)
+	r.send(peerwire.Msg, 1, message)
+	r.send(peerwire.Join, 2, 1)
+	r.send(peerwire.Raft, 3, 1)
+	r.expect(t, 2, 3, 1)
+}
+
+func TestClosingSessionSendsNothingPastFramesThatWait(t *testing.T) {
+	r := newRoute(rules.Latest)
+	r.send(peerwire.Publish, 1, message)
+	r.flush()
+
+	r.sender.Receive(r.peer, []byte("no frame"), r.mono)
+	r.send(peerwire.Publish, 2, 1)
+	r.flush()
+	if !r.closed || len(r.taken) != 0 {
+		t.Errorf("closed is %t and %d frames have arrived, want true and 0", r.closed, len(r.taken))
+	}
+}
+
+func TestFrameThatWasCutKeepsItsPlaceInItsLane(t *testing.T) {
+	r := newRoute(rules.Latest)
+	whole := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Raft, Group: 1, Payload: bytes.Repeat([]byte{1}, message)})
+	r.sender.Send(2, &peerwire.Frame{Kind: peerwire.Piece, Payload: whole[peerwire.HeadBytes : message/2]})
+	r.sender.Send(2, &peerwire.Frame{Kind: peerwire.Piece, Payload: whole[message/2:], Last: true})
+	r.send(peerwire.Raft, 1, 1)
+
+	r.expect(t, 1, 1)
+	if got := len(r.taken[0].Payload); got != message {
+		t.Errorf("the first frame has %d bytes, want %d", got, message)
+	}
+}
+
+func TestDiscardSparesTheFrameThatHasBegun(t *testing.T) {
+	r := newRoute(rules.Latest)
+	r.send(peerwire.Raft, 1, message)
+	r.send(peerwire.Raft, 1, message)
+	r.flush()
+	r.peer.DiscardRaft(1)
+	r.expect(t, 1)
+}
+
+func TestStoppingServerSendsWhatWaits(t *testing.T) {
+	r := newRoute(rules.Latest)
+	r.send(peerwire.Msg, 1, message)
+	r.flush()
+	r.sender.Drain()
+	r.flush()
+	if len(r.taken) != 1 {
+		t.Errorf("%d frames have arrived, want 1", len(r.taken))
+	}
+}
+
+func TestCrowdedRouteDropsOnlyRaftMessagesOfBusyGroups(t *testing.T) {
+	r := newRoute(rules.Latest)
+	r.send(peerwire.Raft, 1, message)
+	r.flush()
+
+	r.peer.sender.lanes.bytes += RaftQueueBytesMax
+	r.send(peerwire.Raft, 1, 1)
+	r.send(peerwire.Raft, 2, 1)
+	r.send(peerwire.Msg, 3, 1)
+	r.flush()
+	r.peer.sender.lanes.bytes -= RaftQueueBytesMax
+	r.expect(t, 2, 3, 1)
+}
+
+func TestSessionEndsBeyondTheBoundsOfItsQueue(t *testing.T) {
+	for _, c := range []struct {
+		bytes   int
+		silence time.Duration
+		closed  bool
+	}{{QueueBytesMax, StandstillMax, false}, {QueueBytesMax + message, 0, true}, {0, StandstillMax + 1, true}} {
+		r := newRoute(rules.Latest)
+		r.send(peerwire.Msg, 1, message)
+		r.flush()
+
+		r.peer.sender.lanes.bytes += c.bytes
+		r.mono += int64(c.silence)
+		r.sender.Ping(r.peer, r.mono, second, true)
+		r.flush()
+		if r.closed != c.closed {
+			t.Errorf("%+v: closed is %t", c, r.closed)
+		}
+	}
+}
+
+func TestRepliesHaveABoundOfTheirOwn(t *testing.T) {
+	r := newRoute(rules.Latest)
+	reply := &peerwire.Frame{Kind: peerwire.Msg, Payload: make([]byte, ReserveBytes)}
+	r.peer.flow.sent = OwnBytesMax
+	got := []bool{r.sender.Pass(r.peer, reply), r.sender.PassOwn(r.peer, reply), r.sender.PassOwn(r.peer, reply)}
+	if want := []bool{false, true, false}; !slices.Equal(got, want) {
+		t.Errorf("passed: %v, want %v", got, want)
+	}
+}
+
+// The window must keep a link busy and its queue short, whatever happens to the other clock halfway.
+func TestWindowFollowsTheLink(t *testing.T) {
+	const ms, seconds = second / 1000, 40
+	for _, c := range []struct{ bytesPerSecond, roundTrip, clockStep int64 }{
+		{250e3, ms, 0}, {2.5e6, ms, 0}, {125e6, ms, 0}, {12.5e6, 300 * ms, 0},
+		{2.5e6, 200 * ms, 3600 * second}, {2.5e6, 20 * ms, -3600 * second},
+	} {
+		type pong struct{ token, arrived int64 }
+		var pongs []pong
+		var freeAt, longest int64
+		w := sendWindow{size: smallestWindow}
+
+		for now := int64(0); now < seconds*second; pongs = pongs[1:] {
+			for w.room() > 0 {
+				w.sent += w.pieceBytes()
+				freeAt = max(freeAt, now) + int64(w.pieceBytes())*second/c.bytesPerSecond
+				if w.pingDue() {
+					pongs = append(pongs, pong{int64(w.ping(now)), freeAt})
+				}
+			}
+			longest = max(longest, freeAt-now)
+			now = pongs[0].arrived + c.roundTrip
+			w.pong(pongs[0].token, pongs[0].arrived+now/(seconds/2*second)*c.clockStep, now)
+		}
+
+		used := 100 * int64(w.confirmed) / (seconds * c.bytesPerSecond)
+		t.Logf("%+v: %d%% used, longest queue %d ms", c, used, longest/ms)
+		if used < 80 || longest > 500*ms {
+			t.Error("want at least 80% and at most 500 ms")
+		}
+	}
+}

@@ -1,0 +1,48 @@
+package delivery
+
+import "weir/spec/ident"
+
+// The owner may apply the commands of a consumer itself, without the log. The Dispatcher serves such a local consumer like any other.
+
+// Sending reports whether a message is being sent, during which no effect may be applied.
+func (d *Dispatcher) Sending() bool { return d.sending > 0 }
+
+// Outgoing returns by how much the consumer sequence that clients see is below that of the state, and whether any message has yet to
+// be sent.
+func (d *Dispatcher) Outgoing(group ident.Group, id uint64) (skipped uint64, unsent bool) {
+	c := d.find(group, id)
+	if c == nil {
+		return 0, false
+	}
+	return c.out.skipped, c.out.firstMessage() != nil
+}
+
+// ChangeID continues to serve a consumer, with its requests, messages and proposals, under another ID.
+func (d *Dispatcher) ChangeID(now int64, group ident.Group, from, to uint64) {
+	d.now = now
+	c := d.find(group, from)
+	if c == nil {
+		return
+	}
+
+	delete(d.consumers, c.key)
+	c.key.id = to
+	d.consumers[c.key] = c
+
+	if c.push != nil {
+		d.env.Watch(group, from, "", "")
+		d.Interest(now, group, to, d.env.Watch(group, to, string(c.push.subject), c.push.group))
+	}
+	c.armed = 0 // the timer has the old ID
+	c.rearm()
+	c.mark()
+}
+
+// AnnounceGap sends a heartbeat that is one message ahead. The client of an ordered push consumer then makes a new one at once, and does
+// not wait until it misses heartbeats. Other clients need none: their next pull request finds no responders.
+func (d *Dispatcher) AnnounceGap(group ident.Group, id uint64) {
+	c := d.find(group, id)
+	if c != nil && c.push != nil && c.config.IdleHeartbeat > 0 {
+		c.out.sendPosition(c.push.subject, c.out.handed+1, c.out.sentStream, nil)
+	}
+}

@@ -1,0 +1,128 @@
+package forward
+
+import (
+	"maps"
+	"slices"
+
+	"weir/spec/ident"
+)
+
+// RelayWaitNanos is how long a message waits for a leader. It covers an election or two and is shorter than clients wait. A leader or a
+// route that is merely slow is waited for without a limit.
+const RelayWaitNanos = int64(4e9)
+
+// barrierNanos is the time after which a server that has not answered a barrier is overdue, unless the barrier is behind much traffic.
+const barrierNanos = int64(500e6)
+
+// Tick retries queued messages and rejects expired ones. Call it several times a second while messages or barriers are waiting.
+func (r *Relay) Tick(now int64) {
+	for _, group := range slices.Sorted(maps.Keys(r.busy)) {
+		l := r.queues[group]
+		if l == nil {
+			continue // an earlier rejection removed the group
+		}
+		l.backoff = 0
+
+		l.loaded = l.loaded || l.draining && r.env.Backlogged(l.last)
+		drainsSlowly := l.draining && l.loaded && r.env.Alive(l.last)
+		if l.paced || drainsSlowly {
+			l.extendedUntil = now + RelayWaitNanos
+		}
+
+		// Giving up on a silent server only helps if another one leads.
+		leader := r.env.Leader(group)
+		replaced := l.draining && leader != 0 && leader != l.last
+		if replaced && !drainsSlowly && now-l.barrierAt >= barrierNanos {
+			r.Overdue(l.last, group)
+		}
+
+		if r.env.Down(group) {
+			l.leaderless = true
+			r.RefusePublishes(group)
+		}
+		r.expire(now, group, l)
+		r.forward(group, l)
+	}
+}
+
+// RefusePublishes rejects the queued publishes of a stream that is down, if their senders wait for an answer. The others lose nothing by
+// waiting on.
+func (r *Relay) RefusePublishes(group ident.Group) {
+	l := r.queues[group]
+	if l == nil || l.awaited == 0 {
+		return
+	}
+
+	for _, m := range r.remove(l, (*Message).awaitsPubAck) {
+		if m.From == 0 { // its repeat would not be recognized
+			r.env.Refuse(group, &m, tooLate)
+		} else {
+			r.env.Refuse(group, &m, groupDown)
+		}
+	}
+}
+
+// expire rejects the messages whose time is over. With a publish go the later ones of its connection, which would overtake a second attempt.
+func (r *Relay) expire(now int64, group ident.Group, l *queue) {
+	beginsLate := func(messages []Message) bool { return len(messages) > 0 && messages[0].Until <= now }
+	anyLate := beginsLate(l.returned) || beginsLate(l.held)
+	if !anyLate || now < l.extendedUntil {
+		return
+	}
+
+	l.leaderless = true
+	failed := map[ident.Conn]int{}
+	late := r.remove(l, func(m *Message) bool {
+		if !m.awaitsPubAck() || m.From == 0 {
+			return m.Until <= now
+		}
+		if m.Until <= now || failed[m.From] > 0 {
+			failed[m.From]++
+		}
+		return failed[m.From] > 0
+	})
+
+	// A leader may be elected at any moment, so only a client that sends one message at a time is invited to repeat it.
+	leaderless := r.env.Leader(group) == 0
+	for i := range late {
+		if m := &late[i]; leaderless && failed[m.From] == 1 {
+			r.env.Refuse(group, m, groupDown)
+		} else {
+			r.env.Refuse(group, m, tooLate)
+		}
+	}
+}
+
+// Forget rejects the queued messages of a deleted group.
+func (r *Relay) Forget(group ident.Group) {
+	delete(r.senders, group)
+	l := r.queues[group]
+	if l == nil {
+		return
+	}
+
+	delete(r.queues, group)
+	delete(r.busy, group)
+	for _, m := range r.remove(l, func(*Message) bool { return true }) {
+		r.env.Refuse(group, &m, groupDeleted)
+	}
+}
+
+// remove takes the chosen messages out of a queue, in order. That must precede their refusal, which can re-enter Send: a reply subject may
+// belong to the same stream.
+func (r *Relay) remove(l *queue, chosen func(*Message) bool) (removed []Message) {
+	for _, list := range [...]*[]Message{&l.returned, &l.held} {
+		all := *list
+		*list = all[:0]
+		for i := range all {
+			if m := &all[i]; chosen(m) {
+				r.count(l, m, -1)
+				removed = append(removed, *m)
+			} else {
+				*list = append(*list, *m)
+			}
+		}
+		clear(all[len(*list):])
+	}
+	return removed
+}

@@ -1,0 +1,79 @@
+package forward
+
+import (
+	"slices"
+
+	"weir/spec/ident"
+)
+
+// queue is the queue for the leader of one group.
+type queue struct {
+	// last is the server that has been sent messages and has not been drained since; 0: none.
+	last ident.Server
+	// overdue are the servers that were sent a barrier and are no longer waited for. They get nothing until they are drained, so that
+	// their late returns cannot be mistaken for returns of newer messages.
+	overdue []ident.Server
+	// draining says that last was sent a barrier, forwarding that held is being passed on.
+	draining, forwarding bool
+	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
+	backoff ident.Server
+	// returned are the messages that came back since last was sent a barrier, held those behind them, in order.
+	returned, held []Message
+	// arena is the memory that the newest of them share.
+	arena []byte
+
+	// barrierAt is when last was sent the barrier. loaded says that it followed enough traffic to take a while.
+	barrierAt int64
+	loaded    bool
+
+	window window
+	// paced says that the first of held waits for the window and for nothing else.
+	paced bool
+	// leaderless says that no leader is expected soon: the group is down, or messages have expired since the last one left.
+	leaderless bool
+	// extendedUntil is the time before which no message expires, because the leader was only slow.
+	extendedUntil int64
+
+	// bytes is the cost of the queued messages, and deliveredBytes that of all which have left the queue for a leader.
+	bytes          int
+	deliveredBytes uint64
+	// byConn counts the queued messages by Message.From, awaited those whose senders wait for a PubAck.
+	byConn  map[ident.Conn]int
+	awaited int
+}
+
+// Congestion implements backpressure.Queue. An outage is no congestion: pausing would only hold up the other traffic of the senders.
+func (l *queue) Congestion() (excess int, drained uint64) {
+	if l.leaderless {
+		return 0, l.deliveredBytes
+	}
+	return l.bytes, l.deliveredBytes
+}
+
+// arenaBytes is the size up to which the arenas of a queue grow with it.
+const arenaBytes = 64 << 10
+
+// clone copies a message for the queue. Small ones share an allocation.
+func (l *queue) clone(m *Message) Message {
+	if size := m.bytes(); size > cap(l.arena)-len(l.arena) {
+		if size < arenaBytes/8 {
+			size = min(size+l.bytes, arenaBytes)
+		}
+		l.arena = make([]byte, 0, size)
+	}
+
+	kept := *m
+	for _, field := range [...]*[]byte{&kept.Subject, &kept.MsgSubject, &kept.Reply, &kept.Header, &kept.Payload, &kept.Client} {
+		if *field != nil {
+			start := len(l.arena)
+			l.arena = append(l.arena, *field...)
+			*field = slices.Clip(l.arena[start:])
+		}
+	}
+	return kept
+}
+
+// letsPass reports whether m may go ahead of the queue. Acks and requests need not wait for the publishes of other connections.
+func (l *queue) letsPass(m *Message) bool {
+	return m.Request && l.paced && l.byConn[m.From] == 0 && l.byConn[0] == 0
+}

@@ -1,0 +1,28 @@
+package forward
+
+import (
+	"strconv"
+	"testing"
+)
+
+func TestExpectedRepeatsAreBoundedAndForgotten(t *testing.T) {
+	var r repeats
+	for i := range repeatsMax + 1 {
+		if got := r.expect(1, publisher{}, strconv.AppendInt(nil, int64(i), 10), nil); got != (i < repeatsMax) {
+			t.Fatalf("publish %d is remembered: %v", i, got)
+		}
+	}
+	if !r.expect(1+repeatNanos, publisher{conn: 1}, nil, nil) || r.count != 1 || len(r.publishers) != 1 {
+		t.Errorf("later %d publishes of %d publishers are remembered, want only the new one", r.count, len(r.publishers))
+	}
+}
+
+func TestSameMessageIsNewOnceItsRepeatIsStored(t *testing.T) {
+	var r repeats
+	r.expect(1, publisher{}, nil, []byte("x"))
+	for i, payload := range []string{"x", "y", "x"} {
+		if !r.admit(1, publisher{}, nil, []byte(payload)) {
+			t.Errorf("message %d is refused", i)
+		}
+	}
+}

@@ -1,0 +1,71 @@
+package forward
+
+// The sizes of a window. It is kept small, because the requests of other clients wait behind it, and a change of leader waits for it to come
+// back. It holds no more than the route and the leader take in windowNanos. Beyond fairBytes, which it does not yield to other traffic, it
+// grows only to fill a long round trip: while probes take at most queueingNanos longer than the fastest did.
+//
+// It yields to another server of the stream only if its own probes are delayed by contendedNanos, or one thin route would slow down all.
+const (
+	windowBytesMin = 256 << 10
+	fairBytes      = 1 << 20
+	windowBytesMax = 8 << 20
+
+	windowNanos    = int64(1e9)
+	queueingNanos  = int64(100e6)
+	contendedNanos = int64(10e6)
+)
+
+// probesPerWindow is the number of probes in a full window, so that sending goes on while the first is answered.
+const probesPerWindow = 4
+
+// window is the flow control for the publishes that a server passes to the leader of one stream. Probes travel between them, and the leader
+// answers each when its log has room for what came before. The zero value is a window of the smallest size.
+type window struct {
+	// Positions in the bytes passed so far. Invariant: confirmed <= probed <= sent.
+	sent, probed, confirmed uint64
+	growth                  uint64 // the size beyond windowBytesMin
+	fastestNanos            int64  // the shortest time that a probe took; 0 before the first
+}
+
+func (w *window) size() uint64 { return windowBytesMin + w.growth }
+
+// probing reports whether the answer to a probe is due.
+func (w *window) probing() bool { return w.confirmed < w.probed }
+
+// full reports whether publishes must wait for that answer.
+func (w *window) full() bool { return w.probing() && w.sent-w.confirmed >= w.size() }
+
+// add counts a publish, and reports whether a probe must follow it.
+func (w *window) add(bytes int) (probe bool) {
+	w.sent += uint64(bytes)
+	if w.sent-w.probed < w.size()/probesPerWindow {
+		return false
+	}
+	w.probed = w.sent
+	return true
+}
+
+// confirm handles the answer to the probe at a position.
+func (w *window) confirm(position uint64, tookNanos int64, yield bool) {
+	if position <= w.confirmed {
+		return
+	}
+
+	if w.fastestNanos == 0 || tookNanos < w.fastestNanos {
+		w.fastestNanos = tookNanos
+	}
+	queueing := tookNanos > w.fastestNanos+queueingNanos
+	contended := tookNanos > w.fastestNanos+contendedNanos
+
+	bytes := position - w.confirmed
+	switch {
+	case tookNanos > windowNanos, queueing && w.size() > fairBytes, yield && contended:
+		w.growth -= min(w.growth, bytes/2)
+	case w.full(): // a window that is not used up says nothing about a larger one
+		w.growth = min(w.growth+bytes, windowBytesMax-windowBytesMin)
+	}
+	w.confirmed = position
+}
+
+// restart begins anew for another leader. Answers to earlier probes are ignored.
+func (w *window) restart() { *w = window{sent: w.sent, probed: w.sent, confirmed: w.sent} }

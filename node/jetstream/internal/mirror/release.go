@@ -1,0 +1,147 @@
+package mirror
+
+import (
+	"slices"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream"
+	"weir/model/subject"
+	"weir/spec/ident"
+)
+
+// A source that an update removes has copied jobs that it has not acknowledged yet, and its feed is gone or has other filters. They would
+// stay in the work queue, and be worked on twice. So each leader of the copy sends a last request for what such a source has taken, a
+// release. The origin removes those of the jobs that no consumer waits for.
+//
+// A release names sequences from runFirst to after, timestamps from startTime to copiedAt, and in start the version of the copy's configuration.
+
+// releaserName is the source of the follower that sends the releases of a stream, one after the other: no source has the name.
+const releaserName = "release"
+
+func (f *follower) releases() bool { return f.source == releaserName }
+
+// releaser returns a follower for the releases of a stream, or nil if it needs none.
+func (c *Copier) releaser(group ident.Group) *follower {
+	into := c.env.Stream(group)
+	if !into.Version().Has(rules.SourcesKeepHistory) || c.unsettled[group] == 0 && len(into.FinishedSpans()) == 0 {
+		return nil
+	}
+	f := newFollower(group, releaserName)
+	f.config = &jsapi.StreamSource{}
+	return f
+}
+
+// askRelease sends the next release, or ends the follower after the last.
+func (c *Copier) askRelease(f *follower) {
+	if f.unreleased == nil {
+		f.unreleased = c.env.Stream(f.group).FinishedSpans()
+	}
+	if f.failures > 0 { // an origin without a leader must not hold up the others
+		f.unreleased = append(f.unreleased[1:], f.unreleased[0])
+	}
+
+	for ; len(f.unreleased) > 0; f.unreleased = f.unreleased[1:] {
+		span := f.unreleased[0]
+		name, filters := jsapi.SplitIndexName(span.Source)
+		origin, leader := c.env.Origin(f.group, name)
+		if entry := c.env.Entry(origin); entry == nil || entry.Config.Retention != jsapi.WorkQueueRetention || len(filters) == 0 {
+			continue
+		}
+		if leader == 0 || leader != c.config.Server && c.env.Heard(leader) == 0 {
+			c.retry(f)
+			return
+		}
+
+		c.lastToken++
+		f.config.Name, f.origin, f.token, f.to = name, origin, c.lastToken, leader
+		c.requests[f.token] = f
+		c.setAlarm(f, requestNanos)
+
+		q := request{
+			from: c.config.Server, mirror: f.group, source: f.source, token: f.token, group: origin, bytes: f.responseBytes, filters: filters,
+			incarnation: span.Incarnation, runFirst: span.First, after: span.Last, startTime: span.FirstTime, copiedAt: span.LastTime,
+			start: c.env.Stream(f.group).ConfigVersion(),
+		}
+		if leader == c.config.Server {
+			c.take(&q)
+		} else {
+			c.env.Send(leader, q.frame())
+		}
+		return
+	}
+	c.end(f)
+}
+
+// released goes on after the response to a release.
+func (c *Copier) released(f *follower) {
+	f.unreleased, f.failures = f.unreleased[1:], 0
+	c.setAlarm(f, 1)
+}
+
+// release answers a release, in as many steps as it takes. It reports whether the next one can follow at once.
+func (c *Copier) release(q *request, origin *stream.Machine) (more bool) {
+	requester, feeds := c.env.Entry(q.mirror), c.feedsOf(q.group)
+	catalogLags := requester == nil || requester.Version < q.start
+	if catalogLags || !c.env.CanPropose(q.group) {
+		c.respond(q, &response{unknown: true})
+		return false
+	}
+	if q.incarnation != c.env.Incarnation(q.group) || q.runFirst > min(q.position, origin.State().LastSeq) || origin.Config().DenyDelete {
+		c.respond(q, &response{})
+		return false
+	}
+	if feeds.changing > 0 || feeds.superseded[q.mirror] {
+		c.wait(q) // the former feed still waits for the jobs
+		return false
+	}
+
+	var jobs []stream.Meta
+	q.runFirst = 1 + origin.Scan(q.patterns, q.runFirst, origin.Scale().Of(CountMax), func(m stream.Meta) bool {
+		// After a power cut, or in another cluster, the sequences may be those of other jobs.
+		if m.Seq <= q.position && m.Time >= q.startTime && m.Time <= q.copiedAt {
+			jobs = append(jobs, m)
+		}
+		return m.Seq <= q.position
+	})
+	for _, job := range unowed(origin, jobs) {
+		c.env.Propose(q.group, new(command.DeleteMsgArgs{Seq: job.Seq, NoErase: true}.Command()), c.awaitRemoval(q))
+	}
+
+	if q.removing > 0 {
+		return false
+	}
+	c.due = append(c.due, q)
+	return true
+}
+
+// awaitRemoval returns the callback for the removal of a job. The release goes on after the last.
+func (c *Copier) awaitRemoval(q *request) func(*effect.Effect) {
+	q.removing++
+	return func(result *effect.Effect) {
+		q.removing--
+		switch {
+		case q.removing > 0:
+		case result == nil:
+			c.respond(q, &response{unknown: true})
+		default:
+			c.postpone(q)
+		}
+	}
+}
+
+// unowed returns the jobs that no consumer waits for. The others go with their last acknowledgement.
+func unowed(origin *stream.Machine, jobs []stream.Meta) []stream.Meta {
+	for _, state := range origin.Consumers() {
+		if len(jobs) == 0 || state.LowestOwed() > jobs[len(jobs)-1].Seq {
+			continue
+		}
+		patterns := subject.NewPatterns(state.Filters())
+		jobs = slices.DeleteFunc(jobs, func(m stream.Meta) bool {
+			return state.Owes(m.Seq) && (patterns.Len() == 0 || patterns.Matches([]byte(m.Subject)))
+		})
+	}
+	return jobs
+}

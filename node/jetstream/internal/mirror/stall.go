@@ -1,0 +1,43 @@
+package mirror
+
+import (
+	"fmt"
+	"time"
+
+	"weir/model/jsapi"
+)
+
+const (
+	// stalledAfter is how long a copy hears nothing from the direction of its origin before its info shows an error.
+	stalledAfter = 10 * time.Second
+	// starvedAfter is the same while bytes arrive from there, which may be those of its next message.
+	starvedAfter = 2 * time.Minute
+)
+
+// stall returns the error of a follower that gets nothing from its origin although no request has failed, or nil.
+func (c *Copier) stall(f *follower) *jsapi.Error {
+	since := func(at int64) time.Duration { return time.Duration(c.step.Mono - at).Truncate(time.Second) }
+
+	var waited, silent time.Duration
+	switch {
+	case f.external != nil && f.external.flow.blocked:
+		return jsapi.CodeSourceConsumerFlowControlStalled.Err()
+	case f.external != nil:
+		waited = since(max(f.heard, f.external.began))
+		silent = min(waited, since(c.env.LeafReceivedAt(f.group)))
+	case f.leaderlessSince != 0 && since(f.leaderlessSince) >= stalledAfter:
+		return f.failure(fmt.Sprintf("stream '%s' has had no reachable leader for %v; check its servers", f.config.Name, since(f.leaderlessSince)))
+	case f.token != 0:
+		if f.lag > 0 { // otherwise the request waits for a publish
+			waited = since(f.askedAt)
+		}
+		if f.to != c.config.Server {
+			silent = since(max(f.askedAt, c.env.Heard(f.to)))
+		}
+	}
+
+	if silent < stalledAfter && waited < starvedAfter {
+		return nil
+	}
+	return f.failure(fmt.Sprintf("nothing has arrived from stream '%s' for %v; check its server and the link to it", f.config.Name, max(waited, silent)))
+}

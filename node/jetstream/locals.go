@@ -1,0 +1,305 @@
+package jetstream
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"weir/model/command"
+	"weir/model/consumer"
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream"
+	"weir/node/internal/step"
+	"weir/node/jetstream/internal/api"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// locals serves ordered consumers without the log. It takes the commands that would create, advance and delete them, and applies those to
+// stream.Locals on the leader alone. The API has passed a read barrier before it creates a consumer, so this sees all that was acknowledged
+// by then; and it reads applied state, so it sees nothing uncommitted.
+//
+// Whatever else concerns such a consumer is left to the log, after a handover; see locals_record.go.
+type locals struct {
+	*shared
+	deliveries *deliveries
+	advisories *api.Advisories
+
+	streams map[ident.Group]*localStream
+	// ready are the consumers whose Delivers are to be applied, in turn. Those in resting wait until restUntil, because their account has
+	// had its share of the server's time or they have sent their first burst.
+	ready, resting []*localConsumer
+	restUntil      int64
+	// changed are the consumers that may need a new record, by their recordAt.
+	changed []*localConsumer
+	// young are the new push consumers, by their watcherAt.
+	young []*localConsumer
+	// spent is the number of effects that Delivers have had in this step.
+	spent   int
+	effects effect.List
+}
+
+// localStream holds the local consumers of a stream that is led here.
+type localStream struct {
+	group *multiraft.Group
+	// machine has their states. The group gets another one if its replica is replaced.
+	machine *stream.Machine
+	byID    map[uint64]*localConsumer
+	// changing counts by name the commands in the log that will create, update or delete a consumer.
+	changing map[string]int
+}
+
+// localConsumer is one consumer of a localStream.
+type localConsumer struct {
+	stream *localStream
+	state  *consumer.State
+	// delivers are the Delivers that are not applied yet. queued is set while the consumer is in locals.ready or locals.resting.
+	delivers []consumer.Request
+	queued   bool
+	removed  bool
+	// fresh is set until a new push consumer has sent its first burst. It then rests until notBefore.
+	fresh     bool
+	notBefore int64
+	recording
+}
+
+// localEffectsPerStep is the number of effects, mostly messages, after which further Delivers wait for the next step.
+const localEffectsPerStep = 2048
+
+// A new push consumer sends firstBurstBytes, enough for one chunk of an object, and pauses for firstBurstPause if it has more. Clients set the
+// limits of a subscription only when they have the response, which megabytes in the same write would keep them from reading in time.
+const (
+	firstBurstBytes = 160 << 10
+	firstBurstPause = time.Millisecond
+)
+
+// allowsLocals reports whether consumers of a stream can do without the log, now and after the updates that are under way.
+func allowsLocals(g *multiraft.Group) bool {
+	config := g.Stream.Config()
+	settled := g.Stream.ConfigVersion() >= g.Entry.Version && !config.Restoring()
+	// With other retention a delivery removes messages. With async persistence the applied state has messages that a crash takes back.
+	onlyReads := config.Retention == jsapi.LimitsRetention && config.PersistMode != jsapi.AsyncPersist
+	return settled && onlyReads && g.Stream.Version().Has(rules.LocalConsumers)
+}
+
+// mayStartOver reports whether it is safe to leave it to the client of an ordered consumer to make a new one after a crash. A single
+// server always does.
+func (l *locals) mayStartOver(g *multiraft.Group, config *jsapi.ConsumerConfig) bool {
+	if !l.clustered() {
+		return true
+	}
+
+	// Client libraries ask for one replica and for heartbeats. Without these, a client is not prepared for the end of its consumer.
+	prepared := config.Replicas == 1 && (!config.Push() || config.IdleHeartbeat > 0)
+	// Until it has a message, such a client would start over at the new end of the stream. On a full disk that is better than a refusal.
+	wouldSkip := config.StartsAtEnd() && !l.diskFull(g)
+	return prepared && !wouldSkip
+}
+
+func (l *locals) diskFull(g *multiraft.Group) bool {
+	return jsapi.CodeInsufficientResources.Is(l.groups.CheckWritable(g))
+}
+
+// streamOf returns the entry of a stream that is led here, and adds it if necessary.
+func (l *locals) streamOf(g *multiraft.Group) *localStream {
+	s := l.streams[g.ID]
+	if s == nil {
+		s = &localStream{group: g, machine: g.Stream, byID: map[uint64]*localConsumer{}, changing: map[string]int{}}
+		l.streams[g.ID] = s
+	}
+	return s
+}
+
+func (s *localStream) add(state *consumer.State) *localConsumer {
+	c := &localConsumer{stream: s, state: state}
+	s.byID[state.ID()] = c
+	return c
+}
+
+func (s *localStream) remove(c *localConsumer) {
+	c.removed = true
+	delete(s.byID, c.state.ID())
+	s.machine.Locals().Remove(c.state.ID())
+}
+
+// named returns a local consumer, or nil.
+func (s *localStream) named(name string) *localConsumer {
+	if state := s.machine.Locals().ByName(name); state != nil {
+		return s.byID[state.ID()]
+	}
+	return nil
+}
+
+// all returns the local consumers by name.
+func (s *localStream) all() (all []*localConsumer) {
+	for _, state := range s.machine.Locals().Merge(nil) {
+		all = append(all, s.byID[state.ID()])
+	}
+	return all
+}
+
+// mayExceed reports whether a new consumer may be one too many by the time that the commands in the log are applied.
+func (s *localStream) mayExceed(limit uint64) bool {
+	left := int(limit) - len(s.changing)
+	return limit > 0 && (left <= 0 || s.machine.ConsumersFull(&jsapi.ConsumerConfig{}, left))
+}
+
+// tryCommand carries out a command of the API if it does not need the log, and reports whether it has.
+func (l *locals) tryCommand(g *multiraft.Group, c *command.Command) bool {
+	if g.Health.Stopped() || !g.Serving() || !l.groups.CanPropose(g) || l.deliveries.dispatcher.Sending() {
+		return false
+	}
+
+	switch args := c.Args.(type) {
+	case command.PutConsumerArgs:
+		return l.tryCreate(l.streamOf(g), args)
+	case command.DeleteConsumerArgs:
+		if local := l.streamOf(g).named(args.Name); local != nil && !local.inLog {
+			l.delete(local)
+			return true
+		}
+	}
+	return false
+}
+
+func (l *locals) tryCreate(s *localStream, put command.PutConsumerArgs) bool {
+	g := s.group
+	// A large configuration is decoded and indexed in slices, which only the log can do.
+	if put.Action == command.Pause || len(put.Config) >= largeConfigBytes || s.changing[put.Name] > 0 || !allowsLocals(g) {
+		return false
+	}
+	config, err := jsapi.ParseConsumerConfig(put.Config)
+	if err != nil {
+		return false
+	}
+
+	if existing := s.machine.ConsumerByName(put.Name); existing != nil {
+		return stream.IsLocal(existing.ID()) && existing.Config().Equal(config) // creating is idempotent
+	}
+	if put.Action == command.UpdateOnly || !l.mayStartOver(g, config) || !s.machine.Locals().Suits(config) || s.mayExceed(put.AccountMax) {
+		return false
+	}
+
+	c := s.add(s.machine.Locals().Create(put.Name, config, l.now(s)))
+	c.fresh = config.Push() && c.state.NumPending() > 0
+	l.noteCreated(c)
+	l.deliveries.dispatcher.Apply(l.step.Mono, g.ID, &effect.Effect{Kind: effect.ConsumerCreated, Consumer: c.state.ID()})
+	l.advisories.ConsumerCreated(g.Entry.Account, g.Entry.Name, put.Name)
+	return true
+}
+
+// now returns the time of a stream in Unix nanoseconds.
+func (l *locals) now(s *localStream) int64 { return max(l.step.Wall, s.machine.LastTime()) }
+
+// delete deletes a consumer that has no record.
+func (l *locals) delete(c *localConsumer) {
+	g := c.stream.group
+	c.stream.remove(c)
+	l.deliveries.dispatcher.Apply(l.step.Mono, g.ID, &effect.Effect{Kind: effect.ConsumerDeleted, Consumer: c.state.ID()})
+	l.advisories.ConsumerDeleted(g.Entry.Account, g.Entry.Name, c.state.Name())
+	c.endHandover(0)
+}
+
+// retire deletes an inactive consumer.
+func (l *locals) retire(g *multiraft.Group, id uint64) {
+	switch c := l.streams[g.ID].byID[id]; {
+	case !c.inLog:
+		l.delete(c)
+	case !c.leaving && l.groups.CheckWritable(g) == nil:
+		l.propose(g, new(command.DeleteConsumerArgs{Name: c.state.Name()}.Command()), func(*effect.Effect) {})
+	}
+}
+
+// queue takes a Deliver for a local consumer.
+func (l *locals) queue(g *multiraft.Group, deliver *command.Command) {
+	c := l.streams[g.ID].byID[deliver.Consumer]
+	c.delivers = append(c.delivers, consumer.Request{Token: deliver.Token, Count: deliver.Count, MaxBytes: deliver.MaxBytes, Span: deliver.Span})
+	l.schedule(c)
+}
+
+func (l *locals) schedule(c *localConsumer) {
+	if !c.queued && len(c.delivers) > 0 {
+		c.queued = true
+		l.ready = append(l.ready, c)
+	}
+}
+
+// deliver applies the Delivers that this step has time for, and reports whether there were any.
+func (l *locals) deliver() (delivered bool) {
+	if l.restUntil != 0 && l.restUntil <= l.step.Mono {
+		l.ready = append(l.ready, l.resting...)
+		l.resting, l.restUntil = nil, 0
+	}
+
+	served := 0
+	for ; served < len(l.ready) && !l.stepSpent(); served++ {
+		c := l.ready[served]
+		if rest := max(l.deliveries.ThrottleDelay(c.stream.group.ID), c.notBefore-l.step.Mono); rest > 0 {
+			l.resting = append(l.resting, c)
+			l.restUntil = step.Earliest(l.restUntil, l.step.Mono+rest)
+			continue
+		}
+
+		c.queued = false
+		for len(c.delivers) > 0 && !c.removed && !c.frozen {
+			l.deliverNext(c)
+			delivered = true
+		}
+	}
+	l.ready = slices.Delete(l.ready, 0, served)
+	return delivered
+}
+
+func (l *locals) stepSpent() bool {
+	return l.spent >= localEffectsPerStep || l.spent > 0 && l.accounts.Turns.Over()
+}
+
+// deliverNext applies the oldest Deliver of a consumer, and sends its messages.
+func (l *locals) deliverNext(c *localConsumer) {
+	s, request := c.stream, c.delivers[0]
+	c.delivers = slices.Delete(c.delivers, 0, 1)
+	first := c.fresh
+	if first {
+		c.fresh = false
+		request.MaxBytes = min(cmp.Or(request.MaxBytes, firstBurstBytes), firstBurstBytes)
+	}
+
+	l.effects.Reset()
+	s.group.Replica.Guard(func() { s.machine.Locals().Deliver(c.state.ID(), request, l.now(s), &l.effects) })
+	l.spent += len(l.effects.Effects)
+	l.noteChanged(c)
+
+	for i := range l.effects.Effects {
+		f := &l.effects.Effects[i]
+		if first && f.Stop == effect.StopBytes {
+			c.notBefore = l.step.Mono + int64(firstBurstPause)
+		}
+		l.deliveries.dispatcher.Apply(l.step.Mono, s.group.ID, f)
+	}
+}
+
+// wake passes on which local consumers have got messages by the entry that was just applied.
+func (l *locals) wake(g *multiraft.Group) {
+	woken := g.Stream.Locals().Woken()
+	for i := range woken {
+		l.deliveries.dispatcher.Apply(l.step.Mono, g.ID, &woken[i])
+	}
+}
+
+// deadline returns the monotonic time at which deliver, recordWatchers or recordChanged has work, or 0 for never.
+func (l *locals) deadline() int64 {
+	if len(l.ready) > 0 {
+		return l.step.Mono
+	}
+
+	at := l.restUntil
+	if len(l.changed) > 0 {
+		at = step.Earliest(at, l.changed[0].recordAt)
+	}
+	if len(l.young) > 0 {
+		at = step.Earliest(at, l.young[0].watcherAt)
+	}
+	return at
+}

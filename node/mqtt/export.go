@@ -1,0 +1,78 @@
+package mqtt
+
+import (
+	"slices"
+
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/broker"
+	"weir/node/broker/subs"
+	"weir/node/internal/mapping"
+	"weir/spec/ident"
+)
+
+// exporter holds the scratch space for messages that go to the sessions of other accounts and systems.
+type exporter struct {
+	importers                        []*broker.Importer
+	renamed, copySubject, copyHeader []byte
+}
+
+// export precedes the routing of a message of a local client, or of its will. It gives the message to the sessions behind leaf connections
+// and in importing accounts, and returns the audience that remains.
+func (s *Service) export(a *broker.Account, m *mqtt.Message, from ident.Conn, reply []byte) subs.Audience {
+	if !s.Groups.Version().Has(rules.MQTTImports) {
+		return 0
+	}
+
+	s.sendCopies(a, m, from)
+	importers := s.importersOf(a, m.Subject)
+	for _, i := range importers {
+		renamed := s.rename(foreignMessage{Message: *m, from: from, reply: reply}, i)
+		s.sendCopies(i.Account, &renamed.Message, from)
+		s.importInto(i.Account, renamed)
+	}
+
+	if len(importers) == 0 {
+		return 0
+	}
+	return subs.NotImportingMQTT
+}
+
+// importersOf returns the imports of a subject by accounts that have sessions, or links to some. The slice is valid until the next call.
+func (s *Service) importersOf(a *broker.Account, to []byte) []*broker.Importer {
+	s.importers = slices.DeleteFunc(a.AppendImporters(s.importers[:0], to), func(i *broker.Importer) bool {
+		return !s.hasSessions(i.Account) && !i.Account.Routes().LinksMQTT()
+	})
+	return s.importers
+}
+
+func (s *Service) hasSessions(a *broker.Account) bool {
+	return s.Groups.Named(a.Name(), StreamName) != nil
+}
+
+// rename returns a message as an importer sees it. Its subject is valid until the next call.
+func (s *Service) rename(m foreignMessage, i *broker.Importer) foreignMessage {
+	s.renamed = i.Names.AppendHere(s.renamed[:0], m.Subject)
+	m.Subject = s.renamed
+	return m
+}
+
+// sendCopies publishes the session copies of a message. The retained one comes first, since only it has the retain flag, and the far end
+// acts on the first form that it gets.
+func (s *Service) sendCopies(a *broker.Account, m *mqtt.Message, from ident.Conn) {
+	if !a.Routes().LinksMQTT() {
+		return
+	}
+
+	send := func(prefix string, hdr []byte) {
+		s.copySubject = append(append(s.copySubject[:0], prefix...), m.Subject...)
+		a.Publish(s.copySubject, subs.Message{From: from, Subject: s.copySubject, Header: hdr, Payload: m.Payload, Audience: subs.OnlySessions})
+	}
+	if m.Retain {
+		s.copyHeader = mapping.AppendRetainedHeader(s.copyHeader[:0], m.Header, m.QoS, len(m.Payload) == 0)
+		send(subs.RetainedPrefix, s.copyHeader)
+	}
+	if m.QoS > 0 {
+		send(subs.QueuedPrefix, m.Header)
+	}
+}

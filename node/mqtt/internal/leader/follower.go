@@ -1,0 +1,113 @@
+package leader
+
+import (
+	"time"
+
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// The server of a follower may run short of storage while the leader's does not, because it has a lower limit or other streams. It then
+// plans the eviction on its own replica, and asks the leader to propose it. One that is lost or late does no harm.
+
+// followerInterval is the least time between two looks at the storage of followers.
+const followerInterval = 20 * time.Millisecond
+
+func (l *Leader) relieveFollowers() {
+	if l.Step.Mono < l.followersAt || len(l.Peers.All()) == 0 {
+		return
+	}
+
+	groups := l.Groups.All()
+	steps := len(groups)
+	for _, g := range groups {
+		if evictable(g) && !g.Leads() {
+			steps += l.relieveFollower(g)
+		}
+	}
+	l.followersAt = l.Step.Mono + int64(followerInterval) + int64(steps)*int64(pausePerStep)
+}
+
+// relieveFollower returns the steps that it has taken.
+func (l *Leader) relieveFollower(g *multiraft.Group) int {
+	leader := l.Groups.Leader(g.ID)
+	if leader == 0 || leader == l.Self {
+		return 0
+	}
+	if l.Groups.DiskShort() {
+		l.Send(leader, &linkwire.Message{Kind: linkwire.DiskFull, Account: []byte(g.Entry.Account), Group: g.ID})
+	}
+
+	server, _ := l.Groups.Room(g)
+	short := shortageOf(server, 0)
+	spared := short.headroom / sparedShare
+	if short.bytes <= 0 || int64(g.Stream.Bytes()) <= spared || l.Groups.Recovering() > 0 {
+		return 0
+	}
+
+	largest, steps := l.hasLargestSession(g, spared)
+	if !largest {
+		return steps
+	}
+
+	plan := g.Stream.MQTT().PlanEviction(short.bytes+spared, spared)
+	if plan.Control != nil {
+		l.Send(leader, &linkwire.Message{Kind: linkwire.Evict, Account: []byte(g.Entry.Account), Group: g.ID, Body: plan.Control})
+	}
+	return steps + plan.Steps
+}
+
+// Evict handles the request of a follower. After an error the session with its server has to end.
+func (l *Leader) Evict(m *linkwire.Message) error {
+	if !mqtt.IsEviction(m.Body) {
+		return linkwire.Malformed("eviction")
+	}
+
+	if h := l.hub(m.Group); h != nil && !h.relieving && evictable(h.group) && h.controllable() {
+		h.relieving = true
+		h.control(m.Body, func() { h.relieving = false })
+	}
+	return nil
+}
+
+// diskFullLife is how long a report of a full disk holds. Such a server probes its disk each second, and so takes a step.
+const diskFullLife = 2 * time.Second
+
+// DiskFull handles the report of a follower.
+func (l *Leader) DiskFull(server ident.Server) {
+	l.fullUntil[server] = l.Step.Mono + int64(diskFullLife)
+}
+
+// disksFull reports whether the disk of the leader is full, or so many others that the rest is no majority. What the logs there still take
+// is then needed for an eviction. Fewer full disks cost no session a message.
+func (h *hub) disksFull() bool {
+	l := h.leader
+	if full := l.Groups.DiskShort(); full || len(l.fullUntil) == 0 {
+		return full
+	}
+
+	voters, withSpace := 0, 0
+	for _, m := range h.group.Replica.Members() {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if l.fullUntil[m.Server] <= l.Step.Mono {
+			withSpace++
+		}
+	}
+	return withSpace <= voters/2
+}
+
+// evictable reports whether a group has a replica of MQTT sessions here that can be made to free storage.
+func evictable(g *multiraft.Group) bool {
+	if g.Stream == nil || g.Stream.MQTT() == nil || g.Entry == nil || g.Account == nil {
+		return false
+	}
+
+	config := g.Stream.Config()
+	return g.Stream.Version().Has(rules.MQTTControls) && !config.Restoring() && !refusesWhenFull(config)
+}

@@ -1,0 +1,92 @@
+package leader
+
+import (
+	"weir/model/rules"
+	"weir/node/mqtt/internal/linkwire"
+	"weir/spec/ident"
+)
+
+// A gateway merges deliveries with the messages that reach its clients as core NATS. For that it has to know how far the stream has come,
+// and which of its connections have not been sent their part of it. Each flush therefore begins with Stored and ends with Settled, and
+// in between reports the connections that have begun or ceased to lag.
+
+// positions is what a gateway has been told of that.
+type positions struct {
+	// enabled is set from the first flush under rules.MQTTOrder.
+	enabled bool
+	stored  uint64
+	lagging map[ident.Conn]bool
+	// woken are the connections whose deliveries have changed since the last flush.
+	woken []ident.Conn
+}
+
+// enablePositions begins the reports as soon as the version of the cluster has them.
+func (a *attachment) enablePositions() {
+	if a.positions.enabled || !a.hub.leader.Groups.Version().Has(rules.MQTTOrder) {
+		return
+	}
+
+	a.positions = positions{enabled: true, lagging: map[ident.Conn]bool{}}
+	a.progressed = true
+	a.addStored() // the list may fill several frames
+	if gateway := a.gateway(); gateway != nil {
+		for _, conn := range gateway.Conns() {
+			a.addLag(conn)
+		}
+	}
+}
+
+// owesPosition reports whether the stream or a connection has changed since the last flush.
+func (a *attachment) owesPosition() bool {
+	p := &a.positions
+	return p.enabled && (len(p.woken) > 0 || p.stored != a.hub.group.Stream.LastSeq())
+}
+
+func (a *attachment) noteWoken(conn ident.Conn) {
+	if p := &a.positions; p.enabled {
+		p.woken = append(p.woken, conn)
+		a.hub.markBusy()
+	}
+}
+
+func (a *attachment) addStored() {
+	if p := &a.positions; p.enabled {
+		p.stored = a.hub.group.Stream.LastSeq()
+		a.add(&linkwire.Event{Kind: linkwire.Stored, Number: p.stored})
+	}
+}
+
+// addLag tells the gateway whether messages wait for a connection, if that has changed.
+func (a *attachment) addLag(conn ident.Conn) {
+	p := &a.positions
+	if !p.enabled {
+		return
+	}
+
+	s := a.session(conn)
+	lags := s != nil && (s.Behind() || len(s.Offered(a.cursors[conn].sent)) > 0)
+	switch {
+	case lags == p.lagging[conn]:
+	case lags:
+		p.lagging[conn] = true
+		a.add(&linkwire.Event{Kind: linkwire.Lagging, Number: uint64(conn)})
+	default:
+		delete(p.lagging, conn)
+		a.add(&linkwire.Event{Kind: linkwire.CaughtUp, Number: uint64(conn)})
+	}
+}
+
+func (a *attachment) addSettled() {
+	p := &a.positions
+	if !p.enabled {
+		return
+	}
+
+	if len(a.ready) > 0 { // otherwise each was looked at in its turn
+		for _, conn := range p.woken {
+			a.addLag(conn)
+		}
+	}
+	p.woken = p.woken[:0]
+	a.add(&linkwire.Event{Kind: linkwire.Settled})
+}

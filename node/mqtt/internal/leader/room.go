@@ -1,0 +1,209 @@
+package leader
+
+import (
+	"math"
+	"time"
+
+	"weir/model/effect"
+	"weir/model/jsapi"
+	"weir/node/multiraft"
+)
+
+// The leader keeps a little of each storage limit free at the cost of absent sessions. It acts before the limit is reached, so that neither
+// devices nor other streams are refused while the eviction commits.
+
+const (
+	// The headroom is this part of a limit, but at most headroomBytes.
+	headroomShare = 16
+	headroomBytes = 1 << 30
+	// diskHeadroomBytes is the headroom of a full disk: enough for whole blocks to go, and for publishing to resume.
+	diskHeadroomBytes = 16 << 20
+	// sparedShare is the part of the headroom that absent sessions may hold in any case.
+	sparedShare = 4
+	// diskPatience is how long a disk has to be full before each eviction. Another server may take over, and files shrink only later.
+	diskPatience = 5 * time.Second
+	// pausePerStep is how long planning rests for each step of a plan that has gained nothing.
+	pausePerStep = 10 * time.Microsecond
+)
+
+// room is what a hub knows of the storage that its proposals will take and free.
+type room struct {
+	// commands has the bytes that each proposed command may store, in order, and storing their sum. applied removes the first.
+	commands []int64
+	storing  int64
+	applied  func(*effect.Effect)
+	// evictions counts those that are proposed, and freeing is what they gain together.
+	evictions int
+	freeing   int64
+	// Monotonic times: before planAt no eviction is planned, and the disk has been full since diskFullAt, unless that is 0.
+	planAt, diskFullAt int64
+}
+
+// expect notes a command that may store so many bytes, and returns the function for its result.
+func (r *room) expect(bytes int64) func(*effect.Effect) {
+	if r.applied == nil {
+		r.applied = func(*effect.Effect) {
+			r.storing -= r.commands[0]
+			r.commands = r.commands[:copy(r.commands, r.commands[1:])]
+		}
+	}
+
+	r.commands = append(r.commands, bytes)
+	r.storing += bytes
+	return r.applied
+}
+
+// shortage is how far the free storage is below the headroom of a limit.
+type shortage struct {
+	bytes, headroom int64
+	// coming is the part of bytes that is proposed and not stored yet.
+	coming int64
+}
+
+func shortageOf(r multiraft.Room, coming int64) shortage {
+	if r.Limit < 0 {
+		return shortage{bytes: math.MinInt64, headroom: headroomBytes}
+	}
+	headroom := min(r.Limit/headroomShare, headroomBytes)
+	coming = min(coming, r.Limit/3) // no eviction makes room for a burst that is as large as the limit
+	return shortage{bytes: headroom + coming - r.Free, headroom: headroom, coming: coming}
+}
+
+// onFullDisk returns the shortage of a server whose disk is full. Its limit may be far above the size of that disk.
+func (s shortage) onFullDisk() shortage {
+	s.headroom = min(s.headroom, diskHeadroomBytes)
+	s.bytes = max(s.bytes, s.headroom)
+	return s
+}
+
+// full makes room for so many bytes if it can, and reports whether they have to be refused.
+func (h *hub) full(bytes uint64) bool {
+	groups := h.leader.Groups
+	h.makeRoom(int64(bytes))
+	if groups.CheckPublishable(h.group) != nil || h.disksFull() {
+		return true
+	}
+
+	// An eviction precedes the messages in the log.
+	if freeing := h.room.freeing; freeing > 0 {
+		server, account := groups.Room(h.group)
+		if server.Admits(int64(bytes)-freeing) && account.Admits(int64(bytes)-freeing) {
+			return false
+		}
+	}
+	return groups.CheckStorageLimits(h.group, bytes) != nil
+}
+
+// makeRoom proposes an eviction if storage would be short after so many more bytes.
+func (h *hub) makeRoom(bytes int64) {
+	l, r, stream := h.leader, &h.room, h.group.Stream
+	if !evictable(h.group) || l.Step.Mono < r.planAt {
+		return
+	}
+
+	short := h.shortage(r.storing + bytes)
+	// A plan starts from the applied state, so it includes those that are under way. Another is of use only if it can go further.
+	covered := short.bytes <= r.freeing || r.evictions > 0 && bytes == 0
+	spared := short.headroom / sparedShare
+	if covered || int64(stream.Bytes()) <= spared || !h.controllable() {
+		return
+	}
+
+	// A little more than is missing saves planning for each message. Sessions that hold less than is coming do not pay for it in
+	// advance: it may be for one that then holds most.
+	plan := stream.MQTT().PlanEviction(short.bytes+spared, spared+short.coming)
+	if plan.Control == nil || r.evictions > 0 && plan.Bytes <= r.freeing {
+		h.pausePlanning(plan.Steps)
+		return
+	}
+
+	r.evictions++
+	r.freeing = plan.Bytes
+	r.diskFullAt = 0
+	h.control(plan.Control, func() {
+		r.evictions--
+		r.freeing = max(r.freeing-plan.Bytes, 0)
+		if r.evictions == 0 {
+			r.freeing, r.planAt = 0, 0
+			l.upkeepAt = 0 // one command may not have been enough
+		}
+	})
+}
+
+func (h *hub) pausePlanning(steps int) {
+	h.room.planAt = h.leader.Step.Mono + int64(steps)*int64(pausePerStep)
+}
+
+// shortage returns the worst shortage for which the sessions of this account have to pay.
+func (h *hub) shortage(coming int64) shortage {
+	server, account := h.leader.Groups.Room(h.group)
+	worst := shortageOf(account, coming)
+
+	if most := h.group.Stream.Config().MaxBytes; most > 0 {
+		own := shortageOf(multiraft.Room{Limit: most, Free: most - int64(h.group.Stream.Bytes())}, coming)
+		if own.bytes > worst.bytes {
+			worst = own
+		}
+	}
+
+	common := shortageOf(server, coming)
+	if h.diskStaysFull() {
+		common = common.onFullDisk()
+	}
+	holdsLittle := int64(h.group.Stream.Bytes()) <= common.headroom/sparedShare
+	if holdsLittle || common.bytes <= max(worst.bytes, h.room.freeing) {
+		return worst
+	}
+
+	if largest, steps := h.leader.hasLargestSession(h.group, common.headroom/sparedShare); !largest {
+		h.pausePlanning(steps)
+		return worst
+	}
+	return common
+}
+
+func (h *hub) diskStaysFull() bool {
+	l, r := h.leader, &h.room
+	if !h.disksFull() {
+		r.diskFullAt = 0
+		return false
+	}
+
+	if r.diskFullAt == 0 {
+		r.diskFullAt = l.Step.Mono
+	}
+	waited := time.Duration(l.Step.Mono-r.diskFullAt) >= diskPatience
+	if !waited {
+		l.armCheck()
+	}
+	return waited
+}
+
+// hasLargestSession reports whether no other account on this server has an absent session that holds more, and can be made to pay. One
+// whose sessions are spared, or would free nothing, must not keep the others from paying.
+func (l *Leader) hasLargestSession(own *multiraft.Group, spared int64) (_ bool, steps int) {
+	largest := func(g *multiraft.Group) int64 {
+		plan := g.Stream.MQTT().PlanEviction(1, spared)
+		steps += plan.Steps
+		if plan.Control == nil {
+			return 0
+		}
+		return plan.Largest
+	}
+
+	others := int64(0)
+	for _, g := range l.Groups.All() {
+		steps++
+		if g != own && evictable(g) && int64(g.Stream.Bytes()) > spared {
+			others = max(others, largest(g))
+		}
+	}
+
+	pays := others == 0 || others <= largest(own)
+	return pays, steps
+}
+
+// refusesWhenFull reports whether the operator prefers refused publishes to evictions.
+func refusesWhenFull(c *jsapi.StreamConfig) bool {
+	return c.MaxBytes > 0 && c.Discard == jsapi.DiscardNew
+}

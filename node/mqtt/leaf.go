@@ -1,0 +1,126 @@
+package mqtt
+
+import (
+	"bytes"
+	"time"
+
+	"weir/model/header"
+	"weir/model/mqtt"
+	"weir/model/rules"
+	"weir/node/broker"
+	"weir/node/broker/exports"
+	"weir/node/broker/subs"
+	"weir/node/internal/mapping"
+	"weir/node/mqtt/internal/forms"
+)
+
+// A message crosses a leaf connection in up to three forms; see subs.Form. Which of them come depends on interest, on permissions and on
+// the server at the far end. So the first is imported, whichever it is, and the others are recognized and skipped.
+//
+// In a cluster of leaf nodes every server gets all forms, and the one that serves the streams imports the session copies. An ordinary
+// message that comes first cannot be imported, since no server knows which others have got it. It waits for its copy for a moment, and
+// without one goes to the server's own clients at QoS 0.
+
+// copyWait is that moment.
+const copyWait = 500 * time.Millisecond
+
+// served is the audience of an ordinary message that the MQTT clients get by import.
+const served = subs.NotOwnMQTT | subs.NotImportingMQTT
+
+// leafArrivals is the state of a server for the messages from its leaf connections.
+type leafArrivals struct {
+	forms forms.Matcher
+	// uncopied are the ordinary messages that wait for their copies, oldest first.
+	uncopied      []uncopiedMessage
+	uncopiedBytes int
+}
+
+type uncopiedMessage struct {
+	foreignMessage
+	account  *broker.Account
+	key      forms.Key
+	deadline int64
+}
+
+// Offer implements broker.Sessions.
+func (s *Service) Offer(a *broker.Account, in subs.LinkedMQTT) subs.Audience {
+	wanted := s.hasSessions(a) || len(s.importersOf(a, in.Mapped)) > 0
+	if s.stopped || !wanted || !s.Broker.Sessions().Info.JetStream || !s.Groups.Version().Has(rules.MQTTImports) {
+		return 0
+	}
+	m, ok := foreignMessageOf(&in)
+	if !ok {
+		return 0
+	}
+
+	key := forms.KeyOf(a.Number(), in.Origin, in.Sent, m.Payload, m.QoS)
+	s.forms.Advance(s.Step.Mono)
+	switch {
+	case s.forms.Repeats(key, in.Form):
+	case in.Form == subs.Ordinary && in.EveryServer:
+		if m.QoS == 0 || !in.Copies || s.uncopiedBytes >= ImportBytesMax {
+			return 0
+		}
+		s.awaitCopy(a, key, m)
+	default:
+		s.forms.First(key, in.Form)
+		if !in.SkipHome {
+			s.importFromLink(a, m)
+		}
+	}
+	return served
+}
+
+// foreignMessageOf reports false for a message that does not come straight from an MQTT client.
+func foreignMessageOf(in *subs.LinkedMQTT) (m foreignMessage, ok bool) {
+	m = foreignMessage{Message: mqtt.Message{Subject: in.Mapped, Header: in.Header, Payload: in.Payload}, from: in.From}
+	switch in.Form {
+	case subs.RetainedCopy:
+		m.Header, m.Retain = mapping.FromRetainedHeader(in.Header), true
+	case subs.Ordinary:
+		fromStream := !bytes.Equal(in.To, in.Subject) || bytes.HasPrefix(in.Reply, []byte("$JS.")) || header.Has(in.Header, header.Stream)
+		// The response to an imported service needs the reply subject, which the log does not keep.
+		if fromStream || bytes.HasPrefix(in.Reply, []byte(exports.ReplyPrefix)) {
+			return m, false
+		}
+		m.reply, m.chosen, m.groups = in.Reply, in.Chosen, in.Groups
+	}
+
+	m.Expiry = mapping.Expiry(m.Header)
+	m.QoS, ok = mapping.QoS(m.Header)
+	return m, ok && header.Valid(m.Header)
+}
+
+// importFromLink gives a message to the account of a link, and to those that import its subject. Further links get the forms themselves.
+func (s *Service) importFromLink(a *broker.Account, m foreignMessage) {
+	s.importInto(a, m)
+	for _, i := range s.importersOf(a, m.Subject) {
+		s.importInto(i.Account, s.rename(m, i))
+	}
+}
+
+func (s *Service) awaitCopy(a *broker.Account, key forms.Key, m foreignMessage) {
+	m.near = true
+	m.own()
+	s.uncopied = append(s.uncopied, uncopiedMessage{foreignMessage: m, account: a, key: key, deadline: s.Step.Mono + int64(copyWait)})
+	s.uncopiedBytes += m.bytes()
+	s.tickAfter(copyWait)
+}
+
+// expireUncopied delivers the ordinary messages whose copies have not come.
+func (s *Service) expireUncopied() {
+	for len(s.uncopied) > 0 {
+		m := s.uncopied[0]
+		if m.deadline > s.Step.Mono {
+			s.tickAfter(max(time.Duration(m.deadline-s.Step.Mono), retryInterval))
+			return
+		}
+
+		s.uncopied[0] = uncopiedMessage{}
+		s.uncopied = s.uncopied[1:]
+		s.uncopiedBytes -= m.bytes()
+		if !s.forms.Repeats(m.key, subs.Ordinary) {
+			s.importFromLink(m.account, m.foreignMessage)
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package mqtt
+
+import (
+	"cmp"
+	"slices"
+
+	"weir/node/mqtt/internal/linkwire"
+	"weir/spec/ident"
+)
+
+// position is how far a session stream has come, by the word of the leader of a term.
+type position struct {
+	group     ident.Group
+	term, seq uint64
+}
+
+// progress is what a link knows of the position of its stream. merge.go uses it.
+type progress struct {
+	// reported is set if the leader reports positions, as it does under rules.MQTTOrder.
+	reported bool
+	// own comes from the leader. Unless unsettled is set, the clients that do not lag have got their deliveries up to there.
+	own       position
+	unsettled bool
+	// heard is the furthest that another gateway has announced.
+	heard position
+	// announced is what this gateway has last announced, when it had so many peers.
+	announced position
+	peers     int
+	// merging are the clients with deferred messages that the next Settled may release, each once.
+	merging []*client
+}
+
+// horizon returns the sequence up to which the stream precedes a message that arrives as core NATS now.
+func (p *progress) horizon() uint64 {
+	// The leader of a later term has all that an earlier one has reported, unless a rescue has given that up for good.
+	if p.heard.group == p.own.group && p.heard.term >= p.own.term {
+		return max(p.own.seq, p.heard.seq)
+	}
+	return p.own.seq
+}
+
+// hear takes the announcement of another gateway.
+func (p *progress) hear(m *linkwire.Message) {
+	further := cmp.Or(cmp.Compare(m.Group, p.heard.group), cmp.Compare(m.Term, p.heard.term), cmp.Compare(m.Attempt, p.heard.seq)) > 0
+	if further {
+		p.heard = position{group: m.Group, term: m.Term, seq: m.Attempt}
+	}
+}
+
+// announce tells the other gateways the position, if it is new to them. It travels on the routes ahead of the next message of a client,
+// and so keeps that behind the client's will and earlier messages even where the leader's events come late.
+func (l *link) announce() {
+	s, p := l.service, &l.progress
+	peers := s.Peers.All()
+	known := p.announced == p.own && p.peers == len(peers)
+	if known || !p.reported {
+		return
+	}
+
+	p.announced, p.peers = p.own, len(peers)
+	for _, peer := range peers {
+		if keepsOrder(peer) {
+			s.sendToPeer(peer, &linkwire.Message{Kind: linkwire.Position, Account: l.name, Group: p.own.group, Term: p.own.term, Attempt: p.own.seq})
+		}
+	}
+}
+
+// trackPosition handles the events Stored, Lagging, CaughtUp and Settled.
+func (l *link) trackPosition(e *linkwire.Event) {
+	p := &l.progress
+	switch e.Kind {
+	case linkwire.Stored:
+		p.own = position{group: l.group, term: l.term, seq: e.Number}
+		p.reported, p.unsettled = true, true
+	case linkwire.Settled:
+		l.settle()
+	default:
+		if c := l.clients[ident.Conn(e.Number)]; c != nil {
+			c.lagging = e.Kind == linkwire.Lagging
+			c.awaitSettled()
+		}
+	}
+}
+
+// settle sends the deferred messages that nothing precedes any more.
+func (l *link) settle() {
+	p := &l.progress
+	p.unsettled = false
+
+	count := len(p.merging)
+	for i := range count {
+		c := p.merging[i]
+		c.merging = false
+		c.sendDue()
+		c.awaitSettled()
+	}
+	p.merging = slices.Delete(p.merging, 0, count)
+}
+
+// forgetLags begins an attachment, whose leader reports anew which connections lag.
+func (l *link) forgetLags() {
+	p := &l.progress
+	p.reported = false
+	for _, c := range l.clients { // order-free: sorted below
+		c.lagging = false
+		c.awaitSettled()
+	}
+	slices.SortFunc(p.merging, func(a, b *client) int { return cmp.Compare(a.id, b.id) })
+}

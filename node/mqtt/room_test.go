@@ -1,0 +1,131 @@
+package mqtt_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/model/stream"
+	"weir/node/engine"
+)
+
+// Whichever server has the lowest limit, leader or follower, an absent session leaves it room.
+func TestAnAbsentSessionFillsNoServer(t *testing.T) {
+	const limit, published = 64_000, 40
+	for _, small := range []string{"n1", "n2", "n3"} {
+		s := storyOn(t, 3, func(c *engine.Config) {
+			if c.ServerName == small {
+				c.JetStream.Limits.ServerMaxStore = limit
+			}
+		})
+
+		for _, line := range []string{"s connect keep", "wait 2s", "s sub t qos=1", "s drop", "p connect"} {
+			s.run(line)
+		}
+		for range published {
+			s.run("p pub t x3000 qos=1")
+		}
+		s.wait(time.Second)
+
+		stored := s.leader().sessionStream().Machine().(*stream.Machine).Bytes()
+		if acks := strings.Count(s.out.String(), "p < PUBACK"); acks != published || stored > limit*15/16 || stored < limit*3/4 {
+			t.Errorf("with the limit on %s, %d of %d messages are accepted and %d bytes stored", small, acks, published, stored)
+		}
+	}
+}
+
+func storyOn(t *testing.T, servers int, change func(*engine.Config)) *story {
+	s := &story{cluster: newCluster(t, servers, change), devices: map[string]*device{}, natives: map[string]*native{}}
+	s.named = map[string]*server{"L": s.servers[0]}
+	return s
+}
+
+// play runs lines, and returns what the clients get meanwhile.
+func (s *story) play(lines ...string) string {
+	s.out.Reset()
+	for _, line := range lines {
+		s.run(line)
+	}
+	return s.out.String()
+}
+
+func TestAWillBeyondMaxBytesDisplacesNothing(t *testing.T) {
+	const config = `$MQTT_weir _INBOX.1|{"name":"$MQTT_weir","subjects":["$MQTT.weir.>"],"max_bytes":1000`
+	s := storyOn(t, 1, func(*engine.Config) {})
+	s.play("n nats", "n send SUB _INBOX.1 1", "n send PUB $JS.API.STREAM.CREATE."+config+"}")
+	s.play("p connect will=state:x500 retain", "p pub setting x800 qos=1 retain", "p drop")
+
+	got := s.play("n send PUB $JS.API.STREAM.UPDATE."+config+`,"description":"edited"}`, "s connect", "s sub #")
+	for _, want := range []string{"_INBOX.1 ok", "PUBLISH setting", "PUBLISH state"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing from:\n%s", want, got)
+		}
+	}
+}
+
+// At the limit of a server, account B fills the storage with a fleet of small sessions. Account A has one larger session.
+func TestEvictionBetweenAccounts(t *testing.T) {
+	const limit, fleet = 64_000, 130
+	for name, c := range map[string]struct {
+		message string
+		kept    int
+	}{
+		"the largest session pays":      {"x20000", 0},
+		"it is within what is spared":   {"x800", 1},
+		"its loss would not free space": {"x20000 retain", 1},
+	} {
+		s := storyOn(t, 1, func(c *engine.Config) {
+			configure(t, c, parseOptions([]string{"users"}))
+			c.JetStream.Limits.ServerMaxStore = limit
+		})
+		s.play("s connect keep user=a", "s sub t qos=1", "s drop", "p connect user=a", "p pub t qos=1 "+c.message, "q connect user=b")
+
+		for i := range fleet {
+			got := s.play(fmt.Sprint("d connect keep user=b id=", i), fmt.Sprint("d sub qos=1 ", i), "d drop", fmt.Sprint("q pub ", i, " x500 qos=1"))
+			if !strings.Contains(got, "q < PUBACK") {
+				t.Fatalf("%s: message %d is refused:\n%s", name, i, got)
+			}
+		}
+		if kept := strings.Count(s.play("s connect keep user=a"), "PUBLISH"); kept != c.kept {
+			t.Errorf("%s: account A keeps %d messages, want %d", name, kept, c.kept)
+		}
+	}
+}
+
+// The disks fill up far below max_file_store. Publishing goes on after a pause, and the session keeps a part of its queue.
+func TestAnAbsentSessionFillsNoDisk(t *testing.T) {
+	for _, c := range []struct {
+		megabytes []int64
+		burst     int
+	}{{[]int64{48}, 32}, {[]int64{0, 48, 48}, 1}} {
+		megabytes, burst := c.megabytes, slices.Repeat([]string{"&p pub t x250000 qos=1"}, c.burst)
+		s := storyOn(t, len(megabytes), func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 100 << 30 })
+		for i, server := range s.servers {
+			server.kill()
+			server.disk.SetCapacity(megabytes[i] << 20)
+			s.settle()
+			server.start()
+			s.wait(5 * time.Second)
+		}
+		s.play("s connect keep", "wait 2s", "s sub t qos=1", "s drop")
+
+		refusals := 0
+		for accepted := 0; accepted < 200; {
+			s.play("p connect")
+			s.play(burst...)
+			if acks := strings.Count(s.play("wait 500ms"), "PUBACK"); acks > 0 {
+				accepted += acks
+			} else if refusals++; refusals > 40 {
+				t.Errorf("disks of %v MiB stay full after %d messages: %.200q", megabytes, accepted, s.logs[max(len(s.logs)-8, 0):])
+				break
+			}
+		}
+
+		queued := s.leader().sessionStream().Machine().(*stream.Machine).MQTT().Stats().Queued
+		if queued < 20 {
+			t.Errorf("on disks of %v MiB the session keeps only %d messages", megabytes, queued)
+		}
+	}
+}

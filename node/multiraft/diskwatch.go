@@ -1,0 +1,166 @@
+package multiraft
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/node/internal/limits"
+	"weir/node/internal/peers"
+	"weir/node/multiraft/internal/diskwatch"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// A leader applies only what it has synced itself, and serves all reads. So its disk sets the pace of the group, however fast the others
+// are, and a server whose disk is clearly slower than theirs gives its leaderships away.
+
+// slowLeaderTenure is how long a slow server leads a group before it hands it over, or tries again. A transfer holds up writes.
+const slowLeaderTenure = 2 * time.Second
+
+// firstWithDiskReports is the newest version of the first release that fills Hello.Disk, which it does whatever version is in force.
+const firstWithDiskReports rules.Version = 7
+
+// diskState is what a server knows of its disk.
+type diskState struct {
+	*diskwatch.Watch
+	slowerThan map[ident.Server]int // confirmations, for the servers that have any
+	loggedSlow bool
+}
+
+// comparesWith reports whether a server can turn out to be faster. One that does not report on its disk may be just as slow, and its
+// balancing would return each leadership. It is only better than a stall.
+func (d *diskState) comparesWith(p *peers.Peer) bool {
+	reports := rules.Version(p.Hello.Speaks().Newest) >= firstWithDiskReports
+	return p.Hello.JetStream && (reports || d.State().Stalled())
+}
+
+// DiskBegan records the start of a storage operation.
+func (gs *Groups) DiskBegan(queue event.DiskQueue) { gs.disk.Begin(queue) }
+
+// DiskEnded follows each DiskBegan.
+func (gs *Groups) DiskEnded(queue event.DiskQueue, kind event.OpKind) { gs.disk.End(queue, kind) }
+
+// DiskStall describes the present stall of the disk and says how long it has lasted, or returns "" and 0.
+func (gs *Groups) DiskStall() (text string, lasted time.Duration) { return gs.disk.Stall() }
+
+// DiskOf returns what a server, which may be this one, has last said of its disk.
+func (gs *Groups) DiskOf(server ident.Server) peerwire.Disk {
+	if server == gs.config.Server {
+		return gs.disk.State()
+	}
+	if p := gs.peers.Get(server); p != nil {
+		return p.Hello.Disk
+	}
+	return peerwire.Disk{}
+}
+
+// checkDisk looks at the disk if that is due, and gives way to the servers that are clearly faster.
+func (gs *Groups) checkDisk() {
+	d := &gs.disk
+	if !d.Check() || !gs.config.clustered() {
+		return
+	}
+
+	before := d.slowerThan
+	d.slowerThan = map[ident.Server]int{}
+	slow := false
+	for _, p := range gs.peers.All() {
+		if count := d.Confirm(p.Hello.Disk, before[p.ID]); count > 0 && d.comparesWith(p) {
+			d.slowerThan[p.ID] = count
+			slow = slow || count == diskwatch.Confirmations
+		}
+	}
+	gs.logSlowness(slow)
+
+	if !slow {
+		return
+	}
+	for _, g := range gs.running {
+		settled := time.Duration(gs.step.Mono-g.ledSince) >= slowLeaderTenure
+		if g.Leads() && settled && !g.Replica.Transferring() {
+			gs.yieldToFaster(g)
+		}
+	}
+}
+
+// logSlowness tells the operator when this disk becomes slower than others, and when that is over. A stall is logged already.
+func (gs *Groups) logSlowness(slow bool) {
+	d := &gs.disk
+	switch {
+	case slow && d.State().Stalled():
+		d.loggedSlow = true
+	case slow && !d.loggedSlow:
+		d.loggedSlow = true
+		gs.step.Log(event.Warn, fmt.Sprintf("The disk is slower than those of other servers: an append takes about %v; check the volume; "+
+			"leaderships move to faster replicas", d.State().Latency.Round(time.Millisecond)))
+	case d.loggedSlow && len(d.slowerThan) == 0:
+		d.loggedSlow = false
+		gs.step.Log(event.Info, "The disk is no longer slower than those of the other servers")
+	}
+}
+
+// yieldToFaster transfers a leadership to a faster replica, if those are a majority. Otherwise the election, and every commit after it, would
+// still wait for a slow disk.
+func (gs *Groups) yieldToFaster(g *Group) {
+	voters := 0
+	var faster []ident.Server
+	for _, m := range g.Replica.Members() {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if gs.disk.slowerThan[m.Server] == diskwatch.Confirmations && gs.Dependable(m.Server, g.ID) {
+			faster = append(faster, m.Server)
+		}
+	}
+
+	votes := len(faster)
+	if own := gs.disk.State(); own.StoreStalled && !own.LogStalled {
+		votes++ // a follower needs only its log
+	}
+	if votes <= voters/2 {
+		return
+	}
+
+	for i := range faster {
+		server := faster[(uint64(g.ID)+uint64(i))%uint64(len(faster))] // spreads the groups
+		if to := gs.placement.Successor(g.ID, server); to != 0 && gs.transferLeadership(g, to) {
+			g.Replica.HurryTransfer()
+			return
+		}
+	}
+}
+
+// sampleDisk appends to an idle log that seems slow. Without that, a server would stay slow in the eyes of the others until it has work again.
+func (gs *Groups) sampleDisk() {
+	needed := slices.ContainsFunc(gs.peers.All(), func(p *peers.Peer) bool { return p.Hello.JetStream && gs.disk.NeedsSample(p.Hello.Disk) })
+	if !needed || gs.status.stopping || !gs.hasCatalog() {
+		return
+	}
+
+	failed, full, short := gs.LogErrors()
+	writable := failed == nil && full == nil && short == nil
+	if catalog := gs.catalogGroup; writable && catalog.Replica.Broken() == nil && gs.Behind(catalog) == "" {
+		gs.journal.Append(catalog.Replica.CommitWrite())
+	}
+}
+
+// outrunsDisk reports whether a follower must drop a message of its leader, which will send it again. Raft bounds what is in flight only for
+// each group, and even an empty append leaves a response that waits for the log.
+func (gs *Groups) outrunsDisk(g *Group, m *pb.Message) bool {
+	writes := m.GetType() == pb.MsgApp || m.GetType() == pb.MsgSnap
+	if !writes {
+		return false
+	}
+
+	if g.ID != CatalogID && gs.journal.Backlogged() {
+		g.Reached(gs.step, limits.FollowerBacklog)
+		return true
+	}
+	return gs.disk.State().LogStalled
+}

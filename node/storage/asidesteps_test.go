@@ -1,0 +1,51 @@
+package storage
+
+import (
+	"slices"
+	"testing"
+
+	"weir/disk/checkpoint"
+	"weir/disk/memfs"
+	"weir/disk/wal"
+	"weir/node/event"
+)
+
+func TestGroupThatIsBeingSetAsideStaysWholeInACrash(t *testing.T) {
+	asides := []event.Aside{{
+		Group: 0x1a, Dir: event.AsideDir("today-1a"), Meta: []byte("stream"),
+		Catalog: checkpoint.Update{Index: 1, Term: 1, Whole: true}, CatalogMeta: []byte("catalog"),
+	}}
+	logHalf := event.Op{Kind: event.Persist, Asides: asides, Writes: []wal.Write{{Group: 0x1a, Drop: true}}}
+	filesHalf := event.Op{Kind: event.Drop, Asides: asides, Group: 0x1a}
+
+	for name, c := range map[string]struct {
+		done    []event.Op
+		wholeIn string
+	}{
+		"files": {[]event.Op{filesHalf}, "data"},
+		"log":   {[]event.Op{logHalf}, "data/" + asides[0].Dir},
+		"both":  {[]event.Op{filesHalf, logHalf}, "data/" + asides[0].Dir},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fs := memfs.New(memfs.Options{})
+			s, _ := open(t, fs)
+			must(t, do(t, s, event.Op{Kind: event.Persist, Writes: []wal.Write{{Group: 0x1a, Entries: entries(1, 3)}}}))
+			save(t, s, 0x1a, 2)
+			must(t, do(t, s, event.Op{Kind: event.Persist, Writes: []wal.Write{{Group: 0x1a, Compact: 2}}}))
+			for _, op := range c.done {
+				must(t, do(t, s, op))
+			}
+
+			fs = fs.Crash(memfs.KeepAll, 0)
+			s, _ = open(t, fs)
+			must(t, s.Close())
+
+			_, groups, err := Open(fs, c.wholeIn, Options{})
+			must(t, err)
+			whole := func(g event.Group) bool { return g.Damage == nil && g.Checkpoint.Index == 2 && len(g.Log.Entries) == 1 }
+			if !slices.ContainsFunc(groups, whole) {
+				t.Fatalf("%s has %+v", c.wholeIn, groups)
+			}
+		})
+	}
+}
