@@ -76,6 +76,8 @@ type judge struct {
 	final   *history.Final
 	// bySeq maps a sequence to the publish that is known to have written it.
 	bySeq map[uint64]*history.Record
+	// bySubject has the same publishes by their subject.
+	bySubject map[string][]*history.Record
 	// byID maps an ID to its publish.
 	byID map[uint64]*history.Record
 	// unresolved are the publishes that may or may not have happened, unseen.
@@ -109,7 +111,7 @@ func newJudge(records []history.Record, final *history.Final, rules *Rules) *jud
 	j := &judge{
 		rules: rules, final: final, records: history.Resolve(own, final, complete),
 		bySeq: make(map[uint64]*history.Record), byID: make(map[uint64]*history.Record),
-		writes: make(map[string][]*history.Record),
+		bySubject: make(map[string][]*history.Record), writes: make(map[string][]*history.Record),
 	}
 	for i := range j.records {
 		r := &j.records[i]
@@ -129,6 +131,7 @@ func newJudge(records []history.Record, final *history.Final, rules *Rules) *jud
 				j.fail(Invented, r.Return, "publishes #%d and #%d were both given sequence %d", other.ID, r.ID, r.Seq)
 			}
 			j.bySeq[r.Seq] = r
+			j.bySubject[r.Subject] = append(j.bySubject[r.Subject], r)
 		case r.Outcome == history.Unknown:
 			j.unresolved = append(j.unresolved, r)
 		}

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/linearizability/history"
+	_ "weir/spec/testseed"
 )
 
 // run is a small history with the truth from which it was made.

@@ -3,6 +3,7 @@ package check
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"weir/linearizability/history"
 	"weir/linearizability/models"
@@ -13,10 +14,15 @@ func (j *judge) writesOn(filter string) []*history.Record {
 	if cached, ok := j.writes[filter]; ok {
 		return cached
 	}
-	var writes []*history.Record
-	for i := range j.records {
-		if r := &j.records[i]; r.Stored() && models.Covers(filter, r.Subject) {
-			writes = append(writes, r)
+
+	// A history may have as many subjects as messages, so only a wildcard is worth a pass over all of it.
+	writes := j.bySubject[filter]
+	if strings.ContainsAny(filter, "*>") {
+		writes = nil
+		for i := range j.records {
+			if r := &j.records[i]; r.Stored() && models.Covers(filter, r.Subject) {
+				writes = append(writes, r)
+			}
 		}
 	}
 	slices.SortFunc(writes, func(a, b *history.Record) int { return cmp.Compare(a.Seq, b.Seq) })

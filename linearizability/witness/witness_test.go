@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/linearizability/history"
+	_ "weir/spec/testseed"
 )
 
 func op(kind history.Kind, subject string, seq uint64, changes ...func(*Op)) *Op {

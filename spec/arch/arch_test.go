@@ -115,6 +115,7 @@ func check(m *module) []finding {
 		checkPlants(r, s)
 	}
 	checkPackageDocs(r, m)
+	checkSeeds(r, m)
 	checkEnums(r, m)
 	checkExcuses(r, m)
 	slices.SortStableFunc(r.findings, func(a, b finding) int {

@@ -19,6 +19,7 @@ var layers = map[string][]string{
 	"sim":             {"model", "disk", "transport", "node", "spec", "linearizability"},
 	"cmd":             {"model", "disk", "transport", "node", "spec", "linearizability", "sim", "docs"},
 	"docs":            {},
+	"examples":        {"node", "sim"},
 }
 
 // leaves import nothing of this module but other leaves, and every package may import them.
@@ -26,11 +27,12 @@ var leaves = []string{"spec/assert", "spec/ident", "spec/splitmix", "model/seqse
 
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
 var edges = []string{
-	"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/remotes", "node/host/sysinfo", "sim/weirtest", "sim/weirtest/faultgen", "sim/mqttspec",
+	"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/logqueue", "node/host/remotes", "node/host/sysinfo",
+	"sim/weirtest", "sim/weirtest/faultgen", "sim/mqttspec",
 }
 
 // edgeTrees are edges with everything below them.
-var edgeTrees = []string{"cmd", "node/embedded"}
+var edgeTrees = []string{"cmd", "examples", "node/embedded"}
 
 // vagueNames are package names that name no concept.
 var vagueNames = []string{"util", "utils", "common", "helper", "helpers", "misc", "types", "base", "shared"}
@@ -59,7 +61,7 @@ func checkLayers(r *report, m *module, s *source) {
 	own := top(s.dir)
 	if _, known := layers[own]; !known {
 		r.add(s, s.file.Package, "layer", "directory "+strconv.Quote(own)+" is not part of the tree; move the code under model, "+
-			"disk, transport, node, spec, linearizability, sim, docs or cmd")
+			"disk, transport, node, spec, linearizability, sim, docs, examples or cmd")
 		return
 	}
 	if slices.Contains(vagueNames, path.Base(s.dir)) {

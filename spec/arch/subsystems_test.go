@@ -10,7 +10,8 @@ import (
 
 // subsystems are the directories of node, in the order of ARCHITECTURE.md. Each imports only those after it.
 var subsystems = []string{
-	"embedded", "host", "engine", "config", "monitor", "mqtt", "jetstream", "multiraft", "replica", "broker", "storage", "internal", "event", "auth",
+	"integration", "embedded", "host", "engine", "config", "monitor", "mqtt", "jetstream", "multiraft", "replica", "broker", "storage",
+	"internal", "event", "auth",
 }
 
 // forwarding are the directories of node that hold only aliases for programs written against earlier releases.

@@ -13,6 +13,7 @@ import (
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/spec/oracle"
+	_ "weir/spec/testseed"
 )
 
 // batchAck is anything that a publisher of a batch may be told.
@@ -196,11 +197,7 @@ func (r *streamRun) publishFast(sub *nats.Subscription, inbox string, place comm
 
 // TestBatchesAgreeWithOracle publishes batches among other messages.
 func TestBatchesAgreeWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := newStreamRun(t)
 		defer r.close()
 		for range rapid.IntRange(3, 15).Draw(t, "steps") {

@@ -141,11 +141,7 @@ func TestBucketAgreesWithOracle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		defer cancel()
 		name, history := uniqueName("B"), oneOf(t, "history", 1, 2, 5)

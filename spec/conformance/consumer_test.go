@@ -291,11 +291,7 @@ func (r *consumerRun) consumerState(name string) string {
 }
 
 func TestConsumersAgreeWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := newConsumerRun(t)
 		defer r.close()
 		for range rapid.IntRange(5, 30).Draw(t, "steps") {

@@ -10,11 +10,7 @@ import (
 
 // TestCountersAgreeWithOracle publishes increments, and what a counter refuses.
 func TestCountersAgreeWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := &streamRun{t: t, name: uniqueName("S"), now: 1}
 		r.config = map[string]any{
 			"name": r.name, "subjects": []string{r.name + ".>"}, "storage": oneOf(t, "storage", "memory", "file"), "allow_msg_counter": true,

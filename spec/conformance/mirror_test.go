@@ -180,11 +180,7 @@ func (r *mirrorRun) close() {
 
 // TestMirrorAgreesWithOracle changes a stream and its mirror, and compares what the mirror holds.
 func TestMirrorAgreesWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := newMirrorRun(t)
 		defer r.close()
 		for range rapid.IntRange(3, 25).Draw(t, "steps") {

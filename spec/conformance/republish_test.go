@@ -10,11 +10,7 @@ import (
 
 // TestRepublishAgreesWithOracle compares what a stream publishes again, and what it says of it.
 func TestRepublishAgreesWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := &streamRun{t: t, name: uniqueName("S"), now: 1, config: drawStreamConfig(t)}
 		headersOnly := oneOf(t, "headers_only", false, true)
 		r.config["name"], r.config["subjects"] = r.name, []string{r.name + ".>"}

@@ -123,11 +123,7 @@ func (r *consumerRun) checkMessages() {
 
 // TestRetentionAgreesWithOracle compares which messages streams with interest and work queue retention keep.
 func TestRetentionAgreesWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := newRetentionRun(t)
 		defer r.close()
 		for range rapid.IntRange(5, 30).Draw(t, "steps") {

@@ -47,11 +47,7 @@ func (r *streamRun) drawSchedule() [][2]string {
 
 // TestScheduleChecksAgreeWithOracle publishes schedules with all kinds of mistakes.
 func TestScheduleChecksAgreeWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := &streamRun{t: t, name: uniqueName("S"), now: time.Now().UnixNano()}
 		r.config = map[string]any{
 			"name": r.name, "subjects": []string{r.name + ".>"}, "storage": oneOf(t, "storage", "memory", "file"),

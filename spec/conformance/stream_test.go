@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"pgregory.net/rapid"
@@ -288,11 +287,7 @@ func (r *streamRun) check() {
 }
 
 func TestStreamAgreesWithOracle(t *testing.T) {
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := newStreamRun(t)
 		defer r.close()
 		for range rapid.IntRange(5, 30).Draw(t, "steps") {
@@ -312,13 +307,6 @@ func TestStreamAgreesWithOracle(t *testing.T) {
 		}
 	})
 }
-
-// budget ends a test's runs after some seconds, unless -long is given.
-type budget struct{ end time.Time }
-
-func newBudget() budget { return budget{time.Now().Add(budgetSeconds * time.Second)} }
-
-func (b budget) spent() bool { return !*long && time.Now().After(b.end) }
 
 // bySubject is a list of counts as the oracle has it.
 func bySubject(counts jsapi.SubjectCounts) map[string]uint64 {

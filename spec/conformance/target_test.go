@@ -17,13 +17,7 @@ import (
 	"weir/model/jsapi"
 )
 
-var (
-	target = flag.String("target", "", "URL of the server to drive; the reference server in process when empty")
-	long   = flag.Bool("long", false, "make all runs that -rapid.checks asks for, however long they take")
-)
-
-// budgetSeconds bounds each random test without -long.
-const budgetSeconds = 3
+var target = flag.String("target", "", "URL of the server to drive; the reference server in process when empty")
 
 // conn is the connection that all tests share: to the target. reference is the one to the reference server.
 var conn, reference *nats.Conn
@@ -34,7 +28,7 @@ const requestTimeout = 10 * time.Second
 func TestMain(m *testing.M) {
 	// A failing run is printed whole; files of it would only lie about. -rapid.checks asks for more or fewer runs, -rapid.seed for
 	// others.
-	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.checks": "1000", "rapid.seed": "5"} { // order-free: flags
+	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.checks": "200"} { // order-free: flags
 		if err := flag.Set(name, value); err != nil {
 			panic(err)
 		}

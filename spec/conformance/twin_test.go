@@ -328,11 +328,7 @@ func TestTargetAgreesWithReference(t *testing.T) {
 	if *target == "" {
 		t.Skip("there is no -target to compare with the reference server")
 	}
-	bound := newBudget()
 	rapid.Check(t, func(t *rapid.T) {
-		if bound.spent() {
-			return
-		}
 		r := &twinRun{t: t, prefix: uniqueName("P")}
 		defer func() {
 			for _, name := range []string{"A", "B", "C"} {

@@ -23,7 +23,7 @@ func (s *Stream) PublishBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) 
 	var before []Message
 	for _, d := range drafts {
 		header := withoutStatus(d.Header)
-		m := Message{Seq: s.Last + 1 + uint64(len(before)), Time: max(now, s.LastTime), Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
+		m := Message{Seq: s.Last + 1 + uint64(len(before)), Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 		fields := parseFields(header)
 		if fields["Nats-Expected-Last-Msg-Id"] != "" {
 			return 0, jsapi.CodeAtomicPublishUnsupportedHeaderBatch.With("Nats-Expected-Last-Msg-Id")

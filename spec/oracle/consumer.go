@@ -245,7 +245,7 @@ func (s *Stream) Deadline() int64 {
 	for i := range s.Messages {
 		m := &s.Messages[i]
 		if s.Config.MaxAge > 0 && m.Life >= 0 {
-			consider(m.Time + int64(s.Config.MaxAge))
+			consider(m.since + int64(s.Config.MaxAge))
 		}
 		if m.ends() != math.MaxInt64 {
 			consider(m.ends())

@@ -7,6 +7,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Deliver hands out up to count messages of up to maxBytes in all (0: any): those that are due again first, in ascending
@@ -257,6 +258,9 @@ func (c *Consumer) Nak(now int64, seq, consumerSeq uint64, delay int64) {
 	}
 	if delay > 0 {
 		p.Queued, p.Delayed, p.Due = false, true, now+delay
+		if c.stream.Version.Has(rules.ClockCorrections) && now > c.dueAt(p.Last, p.Deliveries) {
+			p.Last = now
+		}
 		return
 	}
 	if !p.Queued {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"weir/spec/testseed"
 )
 
 // dice makes the uniform random choices of a comparison that needs too many of them for rapid. Its seed reproduces a failure.
@@ -30,7 +32,7 @@ func share(per int) int {
 // forSeeds runs a comparison share(per) times.
 func forSeeds(t *testing.T, per int, run func(*dice)) {
 	for seed := range share(per) {
-		run(&dice{Rand: rand.New(rand.NewPCG(uint64(seed), 0)), t: t, seed: seed})
+		run(&dice{Rand: rand.New(rand.NewPCG(uint64(seed), testseed.Get())), t: t, seed: seed})
 	}
 }
 

@@ -45,17 +45,17 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 
 // ends returns when the message's own TTL expires; never if it has none.
 func (m *Message) ends() int64 {
-	if m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-m.Time/int64(time.Second)-1 {
+	if m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-m.since/int64(time.Second)-1 {
 		return math.MaxInt64
 	}
-	return m.Time + m.Life*int64(time.Second)
+	return m.since + m.Life*int64(time.Second)
 }
 
 // expire removes the messages past max_age, then those past their TTL. The latter go in groups of 1024 sequences, the group with the
 // earliest expiry first. Each of the two ends when it has used up the span, of which a group takes 16 after what its messages take.
 func (s *Stream) expire(now int64, span uint64) {
 	if age := int64(s.Config.MaxAge); age > 0 {
-		s.end(now, span, func(m Message) bool { return m.Time+age <= now && m.Life >= 0 })
+		s.end(now, span, func(m Message) bool { return m.since+age <= now && m.Life >= 0 })
 	}
 	for span > 0 {
 		var first *Message
@@ -104,7 +104,7 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 			continue // removed by a limit
 		}
 		s.keepMember(now, Message{
-			Seq: s.Last + 1, Time: max(now, s.LastTime), Subject: m.Subject,
+			Seq: s.Last + 1, Time: now, Subject: m.Subject,
 			Header: fmt.Sprintf("NATS/1.0\r\nNats-Marker-Reason: MaxAge\r\nNats-TTL: %v\r\nNats-Rollup: sub\r\n\r\n", life),
 		})
 	}

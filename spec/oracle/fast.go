@@ -130,7 +130,7 @@ func (t *fastTalk) ping(place command.Fast) []string {
 func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	s, b := t.stream, t.batch
 	header := withoutStatus(d.Header)
-	m := Message{Seq: s.Last + 1, Time: max(now, s.LastTime), Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
+	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 	fields := parseFields(header)
 	alone := !b.GapOK && b.Last == 1
 	err := s.checkMemberForm(m, fields)
@@ -147,7 +147,7 @@ func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 		return t.end()
 	}
 	if want := fields["Nats-Expected-Last-Msg-Id"]; err == nil && want != "" && want != s.lastID {
-		err = jsapi.CodeStreamWrongLastMsgID.With(s.lastID)
+		err = jsapi.CodeStreamWrongLastMsgID.With(s.shownID)
 	}
 	if err == nil {
 		err = s.checkMember(now, &m, fields, nil)

@@ -26,7 +26,7 @@ func (r *machineRun) sameID() {
 		if err == nil {
 			r.compare("the id is known", fmt.Sprint(r.machine.Original([]byte("again"), 0) != 0), fmt.Sprint(r.config.DuplicateWindow > 0))
 		}
-		r.now += int64(oneOf(r.t, "later", time.Second, 3*time.Second, 6*time.Second))
+		r.advance(oneOf(r.t, "later", time.Second, 3*time.Second, 6*time.Second))
 	}
 }
 
@@ -46,8 +46,7 @@ func startKeys(t *rapid.T) *machineRun {
 func (r *machineRun) reuseIDs() {
 	const count = 20
 	r.flood(count, 3, true)
-	r.now += int64(r.config.DuplicateWindow)
-	r.oracle.Clock = r.now
+	r.advance(r.config.DuplicateWindow)
 	for range 4 {
 		r.publishMessage("S.a", fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", count-oneOf(r.t, "age", 1, 2)), "")
 	}

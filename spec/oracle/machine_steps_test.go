@@ -89,7 +89,7 @@ func (r *machineRun) step() {
 		"consumer": r.putConsumer, "delete consumer": r.deleteConsumer, "deliver": r.deliver, "ack": r.ack,
 		"pause": r.pause, "flush": r.pass, "bulk": r.bulk, "checkpoint": func() { r.flush(); r.checkpoint() }, "restart": func() { r.flush(); r.restart() },
 		"batch": r.atomicBatch, "fast": r.fastBatch, "schedule": r.schedule, "fire": r.fire,
-		"reset": r.reset, "read": r.read, "archive": r.archive,
+		"reset": r.reset, "read": r.read, "archive": r.archive, "clock": r.stepClock,
 		"same id": r.sameID, "ack together": r.ackTogether, "deliver all": r.deliverAll, "dead letters": r.deadLetters,
 		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged, "reuse ids": r.reuseIDs, "watch": r.watch,
 	}
@@ -112,8 +112,7 @@ func (r *machineRun) step() {
 // pass applies the batch and lets time pass.
 func (r *machineRun) pass() {
 	r.flush()
-	r.now += int64(oneOf(r.t, "pass", time.Nanosecond, time.Millisecond, 900*time.Millisecond, 3*time.Second, 6*time.Second))
-	r.oracle.Clock = r.now
+	r.advance(oneOf(r.t, "pass", time.Nanosecond, time.Millisecond, 900*time.Millisecond, 3*time.Second, 6*time.Second))
 }
 
 func (r *machineRun) drawSubject() string {
@@ -275,7 +274,7 @@ func (r *machineRun) bulk() {
 
 func (r *machineRun) delete() {
 	seq := r.drawSeq("delete")
-	r.do(command.DeleteMsgArgs{Seq: seq}.Command(), fmt.Sprint("delete ", seq), text(r.oracle.Delete(seq), ""))
+	r.do(command.DeleteMsgArgs{Seq: seq}.Command(), fmt.Sprint("delete ", seq), text(r.oracle.Erase(seq), ""))
 }
 
 func (r *machineRun) purge() {
@@ -342,16 +341,16 @@ func (r *machineRun) update() {
 
 func (r *machineRun) tick() {
 	r.flush()
-	r.now += int64(oneOf(r.t, "wait", 6*time.Second, 0, time.Second))
-	r.oracle.Clock = r.now
+	r.advance(oneOf(r.t, "wait", 6*time.Second, 0, time.Second))
 	limit, span := oneOf[uint64](r.t, "limit", 0, 0, 1, 3), oneOf[uint64](r.t, "span", 0, 0, 1, 2, 18)
+	due := oneOf(r.t, "horizon", 0, r.now, r.now-int64(2*time.Second))
 	if r.extended && oneOf(r.t, "to failure", true, false) {
-		r.oracle.TickUpTo(r.now, true, limit, span)
-		r.do(command.Command{Kind: command.TickToFailure, Count: limit, Span: span}, fmt.Sprint("tick to failure, limit ", limit, ", span ", span), "")
+		r.oracle.TickUpTo(r.now, true, limit, span, due)
+		r.do(command.Command{Kind: command.TickToFailure, Count: limit, Span: span, Due: due}, fmt.Sprint("tick to failure, limit ", limit, ", span ", span, ", due ", due), "")
 		oneOf(r.t, "then", r.deadLetters, r.flush)()
 	} else {
-		r.oracle.TickUpTo(r.now, false, limit, span)
-		r.do(command.Command{Kind: command.Tick, Count: limit, Span: span}, fmt.Sprint("tick, limit ", limit, ", span ", span), "")
+		r.oracle.TickUpTo(r.now, false, limit, span, due)
+		r.do(command.Command{Kind: command.Tick, Count: limit, Span: span, Due: due}, fmt.Sprint("tick, limit ", limit, ", span ", span, ", due ", due), "")
 	}
 	r.flush()
 }

@@ -23,7 +23,7 @@ import (
 func TestMain(m *testing.M) {
 	// A failing run is printed whole; files of it would only lie about. -rapid.checks asks for more or fewer runs, -rapid.seed for
 	// others: without it the same code makes the same runs.
-	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.checks": "2000", "rapid.seed": "1"} { // order-free: flags
+	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.checks": "2000"} { // order-free: flags
 		if err := flag.Set(name, value); err != nil {
 			panic(err)
 		}
@@ -410,7 +410,7 @@ func TestMachineAgreesWithOracle(t *testing.T) {
 }
 
 // starts are the kinds of sequences that take turns in a long run.
-var starts = []func(*rapid.T) *machineRun{startMachine, startExtensions, startMachine, startSchedules, startCounters, startSourced}
+var starts = []func(*rapid.T) *machineRun{startMachine, startExtensions, startMachine, startSchedules, startCounters, startSourced, startClockSteps}
 
 func startMachine(t *rapid.T) *machineRun { return newMachineRun(t, drawConfig(t)) }
 

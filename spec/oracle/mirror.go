@@ -21,6 +21,7 @@ func (s *Stream) Follow(incarnation, before, after uint64) *jsapi.Error {
 	}
 	if before != 0 { // the mirror starts over
 		s.Last, s.First, s.LastTime = after, after+1, 0
+		s.times.last, s.times.floor, s.times.setBack = age{}, 0, false
 		for _, c := range s.Consumers {
 			c.cursor, c.chosen, c.Pending, c.unsentFrom = after+1, nil, nil, 0
 			if s.Version.Has(rules.RestartBreaksCopyConsumers) && (c.Config.Direct || c.Config.AckPolicy == jsapi.AckFlowControl) {
@@ -69,7 +70,6 @@ func (s *Stream) Copy(incarnation, from uint64, m Message) *jsapi.Error {
 		return err
 	}
 	s.Copied.Through = m.Seq
-	m.Time = max(m.Time, s.LastTime)
 	s.keep(m, fields)
 	return nil
 }

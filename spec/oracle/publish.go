@@ -21,7 +21,7 @@ type PubAck struct {
 func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *jsapi.Error) {
 	header, subject = withoutStatus(header), s.rename(subject)
 	fields := parseFields(header)
-	m := Message{Seq: s.Last + 1, Time: max(now, s.LastTime), Subject: subject, Header: header, Payload: payload}
+	m := Message{Seq: s.Last + 1, Time: now, Subject: subject, Header: header, Payload: payload}
 	if err := s.checkForm(m, fields); err != nil {
 		return PubAck{}, err
 	}
@@ -75,8 +75,10 @@ func (s *Stream) duplicateOf(id string, now int64) (PubAck, bool) {
 
 // keep stores a message that passed every check.
 func (s *Stream) keep(m Message, fields map[string]string) {
+	s.stamp(&m)
 	s.give(&m, fields)
 	s.Last, s.LastTime, s.lastID = m.Seq, m.Time, fields["Nats-Msg-Id"]
+	s.shownID = s.lastID
 	if s.Config.Retention != jsapi.InterestRetention || s.wanted(m) {
 		s.republish(m)
 		s.schedule(&m, fields)
@@ -158,7 +160,7 @@ func (s *Stream) checkExpected(m Message, fields map[string]string) *jsapi.Error
 // checkStore makes the checks of a message that is no duplicate: last message id, rollup, and the room that there is.
 func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if want := fields["Nats-Expected-Last-Msg-Id"]; want != "" && want != s.lastID {
-		return jsapi.CodeStreamWrongLastMsgID.With(s.lastID)
+		return jsapi.CodeStreamWrongLastMsgID.With(s.shownID)
 	}
 	if rollup := strings.ToLower(fields["Nats-Rollup"]); rollup != "" {
 		if !s.Config.AllowRollup || s.Config.DenyPurge {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // enforceLimits drops old messages until the limits hold: of one subject, then in number, then in bytes. A stream that
@@ -32,11 +33,12 @@ func (s *Stream) enforceLimits() {
 }
 
 // Tick acts on all deadlines that have passed: messages older than max_age go, ack waits and delays end.
-func (s *Stream) Tick(now int64) { s.TickUpTo(now, false, 0, 0) }
+func (s *Stream) Tick(now int64) { s.TickUpTo(now, false, 0, 0, 0) }
 
 // TickUpTo is like Tick. With toFailure, each consumer stops at the first timeout that needs a dead letter. With a limit other than 0,
 // the consumers take turns in the order of their deadlines until that many messages have timed out. A span other than 0 limits expiry.
-func (s *Stream) TickUpTo(now int64, toFailure bool, limit, span uint64) {
+// With a horizon other than 0, it is no later than that for the consumers.
+func (s *Stream) TickUpTo(now int64, toFailure bool, limit, span uint64, horizon int64) {
 	s.expire(now, cmp.Or(span, math.MaxUint64))
 	for _, b := range s.Fast {
 		if b.Until <= now {
@@ -47,7 +49,7 @@ func (s *Stream) TickUpTo(now int64, toFailure bool, limit, span uint64) {
 	slices.SortStableFunc(turns, func(a, b *Consumer) int { return cmp.Compare(a.deadline(), b.deadline()) })
 	for _, c := range turns {
 		if limit == 0 || timeouts < limit {
-			timeouts += c.tick(now, toFailure)
+			timeouts += c.tick(min(now, cmp.Or(horizon, now)), toFailure)
 		}
 	}
 }
@@ -68,6 +70,15 @@ func (s *Stream) Delete(seq uint64) *jsapi.Error {
 	}
 	s.remove(func(m Message) bool { return m.Seq == seq })
 	return nil
+}
+
+// Erase is Delete, after which no error tells the id of the message.
+func (s *Stream) Erase(seq uint64) *jsapi.Error {
+	err := s.Delete(seq)
+	if err == nil && seq == s.Last && s.Version.Has(rules.ErasureHidesLastID) {
+		s.shownID = ""
+	}
+	return err
 }
 
 // Purge removes what the filter selects ("" selects all): everything, or what lies below seq, or all but the last keep.

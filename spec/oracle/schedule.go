@@ -221,18 +221,19 @@ func (s *Stream) Firing(now int64, of Message) Draft {
 	return Draft{Subject: fields["Nats-Schedule-Target"], Header: header + "\r\n", Payload: content.Payload}
 }
 
-// Fire stores what a schedule publishes at its due time, once. What the stream can not store is left out.
+// Fire stores what a schedule publishes at its due time, once. What the stream can not store is left out. A draft
+// without a subject only names the next time.
 func (s *Stream) Fire(now int64, of Message, d Draft) *jsapi.Error {
 	due := slices.ContainsFunc(s.Due(now), func(m Message) bool { return m.Seq == of.Seq && m.Due == of.Due })
 	if !due {
 		return jsapi.CodeStreamSequenceNotMatch.Err()
 	}
-	m := Message{Seq: s.Last + 1, Time: max(now, s.LastTime), Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
+	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
 	fields := parseFields(d.Header)
 	var refused *jsapi.Error
-	if limit := int(s.Config.MaxMsgSize); limit >= 0 && len(m.Header)+len(m.Payload) > limit {
+	if limit := int(s.Config.MaxMsgSize); d.Subject != "" && limit >= 0 && len(m.Header)+len(m.Payload) > limit {
 		refused = jsapi.CodeStreamMessageExceedsMaximum.Err()
-	} else {
+	} else if d.Subject != "" {
 		s.keep(m, fields)
 	}
 	if old := s.at(of.Seq); old != nil && old.Scheduled && old.Due == of.Due { // nothing was stored that says so

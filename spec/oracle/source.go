@@ -58,7 +58,7 @@ func (s *Stream) CopySource(now int64, d SourceMessage) *jsapi.Error {
 	}
 	fields := parseFields(d.Header)
 	if id := fields["Nats-Msg-Id"]; d.Subject != "" && s.stored(now, id) == 0 {
-		m := Message{Seq: s.Last + 1, Time: max(now, s.LastTime), Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
+		m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: d.Header, Payload: d.Payload}
 		if err := s.checkCopy(m, fields); err != nil {
 			return err
 		}

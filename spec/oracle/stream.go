@@ -2,7 +2,7 @@
 //
 // It is written from the description of the protocol, with slices and full scans, and shares no logic with the state
 // machines it judges: no index, no cache, no shortcut. It promises answers, not speed. Time is an argument, unix
-// nanoseconds, and never decreases from call to call. What it does not know: requests that wait, heartbeats, flow
+// nanoseconds, and decreases only by SetClockBack. What it does not know: requests that wait, heartbeats, flow
 // control, and storage. Package catalog specifies the catalog of streams.
 package oracle
 
@@ -27,6 +27,8 @@ type Message struct {
 	// Scheduled says that the message is a schedule, which is due next at Due, unix nanoseconds.
 	Scheduled bool
 	Due       int64
+
+	age
 }
 
 // Stream is a stream and its consumers. Callers may read its fields but not modify them.
@@ -56,8 +58,9 @@ type Stream struct {
 
 	// seen are the message ids of the duplicate window, in order.
 	seen []seenID
-	// lastID is the message id of the last stored message.
-	lastID string
+	// lastID is the message id of the last stored message, shownID what errors say of it.
+	lastID, shownID string
+	times           times
 }
 
 type seenID struct {
@@ -149,7 +152,7 @@ func (s *Stream) NextBySubject(filter string, seq uint64) *Message {
 // SeqAtTime is the first sequence stored at or after the time, Last+1 when there is none.
 func (s *Stream) SeqAtTime(time int64) uint64 {
 	for _, m := range s.Messages {
-		if m.Time >= time {
+		if m.since >= time || m.Time == time {
 			return m.Seq
 		}
 	}

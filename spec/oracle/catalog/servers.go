@@ -20,12 +20,16 @@ func (c *Catalog) Members() []*meta.Server {
 
 // Register adds or updates a server. A new server succeeds an offline one of the same name.
 func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
+	server.Removed, server.Replaced = false, false // only the catalog sets these
 	known := c.Server(server.ID)
 	namesake := find(c.Members(), func(s *meta.Server) bool { return s.Name == server.Name && s.ID != server.ID })
+	if known != nil && !known.Removed && namesake != nil { // two members exchange their names
+		namesake.Name, namesake = known.Name, nil
+	}
 	switch {
-	case known != nil && known.Removed:
+	case known != nil && known.Removed && (!known.Replaced || known.Lost):
 		return jsapi.CodeClusterServerNotMember
-	case namesake != nil && (known != nil || slices.Contains(view.Online, namesake.ID)):
+	case namesake != nil && slices.Contains(view.Online, namesake.ID):
 		return jsapi.CodeRaftGeneral
 	case known != nil:
 		server.Registered = known.Registered
@@ -39,8 +43,8 @@ func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 		view.Online = append(slices.Clone(view.Online), server.ID)
 	}
 	if namesake != nil {
-		namesake.Removed = true
-		server.Drain = namesake.Drain
+		namesake.Removed, namesake.Replaced = true, true
+		server.Drain = namesake.Drain // a server that returns has been stored with its own
 		c.succeed(namesake.ID, server.ID, &view)
 	}
 	for _, s := range c.Streams {

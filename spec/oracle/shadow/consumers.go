@@ -4,9 +4,11 @@ import (
 	"fmt"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/stream"
+	"weir/spec/oracle"
 )
 
 func (s *Shadow) forget(name string) {
@@ -56,6 +58,18 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 			config.CheckUpdate(existing.Config) == nil {
 			existing.UpdateConfig(config)
 		}
+	}
+	return ""
+}
+
+// seekConsumer moves a consumer to where its leader has served it.
+func (s *Shadow) seekConsumer(c command.SeekConsumerArgs) (lost string) {
+	to, err := consumer.ParseProgress(c.Progress)
+	if err != nil {
+		return err.Error()
+	}
+	if of := s.stream.Consumer(c.Name); of != nil {
+		of.Seek(oracle.Position{Consumer: to.Delivered.Consumer, Stream: to.Delivered.Stream}, to.Selected, to.Next)
 	}
 	return ""
 }
@@ -128,7 +142,7 @@ type (
 // compare says how the stream differs from what the oracle has, "" when it does not.
 func (s *Shadow) compare(m *stream.Machine) string {
 	o, state := s.stream, m.State()
-	got := streamSummary{state.Msgs, state.Bytes, state.FirstSeq, state.LastSeq, state.Consumers}
+	got := streamSummary{state.Msgs, state.Bytes, state.FirstSeq, state.LastSeq, state.Consumers - m.Locals().Unrecorded()}
 	want := streamSummary{uint64(len(o.Messages)), o.Bytes(), o.First, o.Last, len(o.Consumers)}
 	if got != want {
 		return differ("the stream has", got, want)
@@ -146,7 +160,7 @@ func (s *Shadow) compare(m *stream.Machine) string {
 		return differ("the next schedule is due at", m.ScheduleDeadline(), o.NextDue())
 	}
 	for _, c := range o.Consumers {
-		has := m.ConsumerByName(c.Name)
+		has := m.ReplicatedConsumer(c.Name)
 		if has == nil {
 			return "consumer " + c.Name + " is not there"
 		}

@@ -65,7 +65,7 @@ func (s *Shadow) compareEffects(m *stream.Machine, effects []effect.Effect) stri
 		return differ("the deliveries are", handoffs, s.expected.handoffs)
 	}
 	for _, c := range s.expected.idle {
-		if s.stream.Consumer(c.Name) == c && c.Deliverable() && !slices.Contains(woken, m.ConsumerByName(c.Name).ID()) {
+		if s.stream.Consumer(c.Name) == c && c.Deliverable() && !slices.Contains(woken, m.ReplicatedConsumer(c.Name).ID()) {
 			return "consumer " + c.Name + " has something to deliver now and is not woken"
 		}
 	}

@@ -64,8 +64,8 @@ func (s *Shadow) Apply(entry []byte, m *stream.Machine, effects []effect.Effect)
 	if err != nil {
 		return err
 	}
-	s.clock = max(s.clock, batch.Time())
-	s.stream.Clock = s.clock
+	s.stream.BeginEntry(batch.Time())
+	s.clock = s.stream.Clock
 	var last command.Command
 	s.expected.reset(s.stream)
 	for c := (command.Command{}); batch.Next(&c); {
@@ -104,25 +104,31 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 	case command.PublishFast:
 		o.PublishFast(now, c.Fast, oracle.Draft{Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)})
 	case command.Tick, command.TickToFailure:
-		o.TickUpTo(now, c.Kind == command.TickToFailure, c.Count, c.Span)
+		o.TickUpTo(now, c.Kind == command.TickToFailure, c.Count, c.Span, c.Due)
 	case command.Purge:
 		c := c.Args.(command.PurgeArgs)
 		purged, err := o.Purge(c.Filter, c.Below, c.Keep)
 		s.expected.result(effect.Effect{Count: purged, Err: err})
 	case command.DeleteMsg:
 		c := c.Args.(command.DeleteMsgArgs)
-		_ = o.Delete(c.Seq)
+		if c.NoErase {
+			_ = o.Delete(c.Seq)
+		} else {
+			_ = o.Erase(c.Seq)
+		}
 	case command.PutStream:
 		return s.update(c.Args.(command.PutStreamArgs))
 	case command.Follow, command.Copy, command.FollowSource, command.CopySource:
 		s.copy(c)
 	case command.Fire:
-		if len(c.Subject) == 0 {
+		if len(c.Subject) == 0 && len(c.Header) == 0 {
 			return "a schedule is never due again"
 		}
 		_ = o.Fire(now, oracle.Message{Seq: c.StreamSeq, Due: c.Due}, draftOf(c))
 	case command.PutConsumer:
 		return s.putConsumer(c.Args.(command.PutConsumerArgs))
+	case command.SeekConsumer:
+		return s.seekConsumer(c.Args.(command.SeekConsumerArgs))
 	case command.DeleteConsumer:
 		c := c.Args.(command.DeleteConsumerArgs)
 		name := c.Name
@@ -131,9 +137,11 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			s.forget(name)
 		}
 	case command.BeginEpoch: // only copies can tell
+	case command.SetClockBack:
+		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:
 		o.Version = max(o.Version, c.Args.(command.RaiseVersionArgs).To)
-	case command.RestoreConsumer, command.AckCopied, command.MQTT:
+	case command.RestoreConsumer, command.AckCopied, command.MQTT, command.MQTTControl:
 		return "the oracle does not know the command"
 	default:
 		s.consumer(c)

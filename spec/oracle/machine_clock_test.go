@@ -1,0 +1,70 @@
+package oracle_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"weir/model/command"
+	"weir/model/rules"
+	"weir/model/schedule"
+	"weir/spec/oracle"
+)
+
+func TestClockStepsAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startClockSteps)) }
+
+// startClockSteps begins a run whose clock steps in both directions.
+func startClockSteps(t *rapid.T) *machineRun {
+	r := startMachine(t)
+	r.oracle.Version = rules.Latest
+	r.do(command.RaiseVersionArgs{To: rules.Latest}.Command(), "raise", "")
+	r.flush()
+	r.oracle.BeginEntry(r.now)
+	r.often = slices.Repeat([]string{"clock"}, 8)
+	return r
+}
+
+// advance lets time pass. Where steps of the clock count, an entry without commands tells the machine as well.
+func (r *machineRun) advance(by time.Duration) {
+	r.now += int64(by)
+	r.oracle.BeginEntry(r.now)
+	if r.oracle.Version.Has(rules.ClockCorrections) {
+		r.apply()
+	}
+}
+
+func (r *machineRun) stepClock() {
+	r.flush()
+	by := oneOf(r.t, "by", 3*time.Second, 20*time.Second, time.Hour)
+	if oneOf(r.t, "forward", false, true) {
+		r.advance(by)
+	} else {
+		r.now += int64(oneOf(r.t, "idle", 0, 2*time.Second))
+		r.oracle.BeginEntry(r.now)
+		r.oracle.SetClockBack(int64(by))
+		r.do(command.SetClockBackArgs{By: by}.Command(), fmt.Sprint("set back by ", by), "")
+		r.flush()
+		r.now -= int64(by)
+		r.advance(0)
+		r.reviewSchedules()
+	}
+
+	for _, m := range r.oracle.Messages[:min(len(r.oracle.Messages), 8)] {
+		for at := m.Time - 1; at <= m.Time+1; at++ {
+			r.compare(fmt.Sprint("first message at ", at), fmt.Sprint(r.machine.SeqAtTime(at)), fmt.Sprint(r.oracle.SeqAtTime(at)))
+		}
+	}
+}
+
+func (r *machineRun) reviewSchedules() {
+	for _, m := range r.oracle.Due(r.now) {
+		due := schedule.Due{Header: []byte(m.Header), At: m.Due, Now: r.now}
+		if hdr, underReview := due.Review(); underReview {
+			err := r.oracle.Fire(r.now, m, oracle.Draft{Header: string(hdr)})
+			r.do(command.Command{Kind: command.Fire, StreamSeq: m.Seq, Due: m.Due, Header: hdr}, fmt.Sprint("review ", m.Seq), text(err, ""))
+		}
+	}
+}
