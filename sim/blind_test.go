@@ -12,6 +12,10 @@ import (
 // TestNothingIsLostWhileCatalogsAreDamaged temporarily damages the catalog on most or all servers. No server mistakes that for absence, the
 // damage is logged, and once the bytes are restored every acknowledged write is back.
 func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	struck := map[bool]int{}
 	for seed := range uint64(12) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

@@ -13,6 +13,10 @@ import (
 const clusterSeeds = 8
 
 func TestClustersPassAndRepeatByteForByte(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	for seed := range uint64(clusterSeeds) {
 		options := plan.Options{Swarm: true, Nodes: 3 + 2*int(seed%4/3)}
 		first := Run(plan.Generate(seed, options), Options{})
@@ -34,6 +38,10 @@ func TestCalmClusterLosesNothing(t *testing.T) {
 // TestClientsOfAServerWithoutJetStreamAreAnswered has one of five servers without JetStream, to which a fifth of the clients
 // are connected.
 func TestClientsOfAServerWithoutJetStreamAreAnswered(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	for bare := 1; bare <= 5; bare += 2 {
 		p := plan.Generate(3, plan.Options{Nodes: 5, Profile: "calm"})
 		p.Cluster.Bare = bare
@@ -47,6 +55,10 @@ func TestClientsOfAServerWithoutJetStreamAreAnswered(t *testing.T) {
 // TestPublishesAreAnsweredWhileLeadersStepDown has leaders of streams and of the catalog asked to step down all the time,
 // without any fault.
 func TestPublishesAreAnsweredWhileLeadersStepDown(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	publishes := 0
 	for seed := range uint64(4) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

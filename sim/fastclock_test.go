@@ -10,6 +10,10 @@ import (
 // TestOneWrongClockExpiresNothing has the clock of one server step by an hour, and that server lead a stream with a max_age: what was
 // published a moment ago is found, as the verdict on early expiry says.
 func TestOneWrongClockExpiresNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	noticed := 0
 	for seed := range uint64(10) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

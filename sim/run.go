@@ -9,6 +9,8 @@ package sim
 import (
 	"fmt"
 
+	"weir/sim/internal/scenario"
+	"weir/sim/internal/table"
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/verdict"
@@ -123,7 +125,12 @@ func panicClass(v any) string {
 
 // phases runs the plan: faults, then rest within bounds, then the read-back, then the judgement.
 func (r *run) phases() []verdict.Finding {
+	if err := table.Validate(r.plan); err != nil {
+		return []verdict.Finding{{Class: "invalid-plan", Detail: err.Error()}}
+	}
+
 	heal := r.plan.HealMillis * 1_000_000
+	r.load.Prepare()
 	r.world.Start(r.load)
 	r.load.Start()
 	r.world.RunUntil(heal, r.interrupted)
@@ -135,6 +142,7 @@ func (r *run) phases() []verdict.Finding {
 		return f
 	}
 	if r.world.Refused() != nil {
+		r.load.Judge()
 		return verdict.Judge(r.plan, &r.load.Observations)
 	}
 	if r.plan.RunsOn {
@@ -173,12 +181,6 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.trouble("mirrors", mirrored); f != nil {
 		return f
 	}
-	emptied := false
-	r.load.ReadQueues(&emptied)
-	r.world.RunUntil(r.world.Now()+ReadBackMax, func() bool { return emptied || r.stopped() })
-	if f := r.trouble("queues", emptied); f != nil {
-		return f
-	}
 	r.world.RunUntil(r.world.Now()+WatchMax, func() bool { return r.load.CaughtUp() || r.stopped() })
 	r.phase(3)
 	r.load.Close()
@@ -187,31 +189,28 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.trouble("everything", true); f != nil {
 		found = append(f, found...)
 	}
+	r.load.Judge()
 	found = append(found, verdict.Judge(r.plan, &r.load.Observations)...)
-	if len(found) > 0 {
-		return found
-	}
-	if r.plan.RoundTrip != nil {
-		found = r.epilogue("the round trip", r.load.RoundTrip)
-	}
-	if r.plan.LastByte != nil && len(found) == 0 && len(r.world.Gone()) == 0 {
-		found = r.epilogue("the full disk", r.load.LastByte)
+	for _, row := range table.Of(r.plan) {
+		if row.Epilogue && len(found) == 0 {
+			found = r.epilogue(row)
+		}
 	}
 	return found
 }
 
 // epilogue runs a script that comes after the verdict, because it deletes streams or crashes servers.
-func (r *run) epilogue(what string, start func() (done func() bool)) []verdict.Finding {
-	if r.world.Rotten() || r.stopped() {
+func (r *run) epilogue(row *scenario.Row) []verdict.Finding {
+	if r.world.Damaged(func(string) bool { return !row.AvoidsDamage }) || r.stopped() {
 		return nil
 	}
-	done := start()
+	done := r.load.StartEpilogue(row)
 	r.world.RunUntil(r.world.Now()+DrainMax, func() bool { return done() || len(r.load.Wrong) > 0 || r.stopped() })
 	if len(r.load.Wrong) > 0 {
 		w := r.load.Wrong[0]
 		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
 	}
-	return r.trouble(what, done())
+	return r.trouble("the scenario "+row.Name, done())
 }
 
 // scaledLoadsNanos returns the time that the loads of plan.Bounds may add to DrainMax. Where thresholds are scaled down, a mirror copies
@@ -292,7 +291,12 @@ func (r *run) residue() []verdict.Finding {
 func (r *run) phase(n uint64) { r.trace.Add(trace.Phase, n, 0, nil) }
 
 // stopped says that going on is pointless.
-func (r *run) stopped() bool { return r.world.Refused() != nil || r.world.Invariants.Violated() != nil }
+func (r *run) stopped() bool {
+	return r.world.Refused() != nil || r.world.Invariants.Violated() != nil || r.scenarioFailed()
+}
+
+// scenarioFailed says that a scenario that has the run to itself has a finding.
+func (r *run) scenarioFailed() bool { return len(r.load.Wrong) > 0 && r.plan.TakenOver() }
 
 // interrupted says that the clients are not to finish their operations.
 func (r *run) interrupted() bool { return r.stopped() && (!r.plan.RunsOn || r.world.Refused() != nil) }
@@ -304,6 +308,9 @@ func (r *run) trouble(what string, done bool) []verdict.Finding {
 	case r.world.Invariants.Violated() != nil:
 		v := r.world.Invariants.Violated()
 		finding = verdict.Finding{Class: v.Class, Detail: v.Detail, At: v.At}
+	case r.scenarioFailed():
+		w := r.load.Wrong[0]
+		finding = verdict.Finding{Class: w.Class, Detail: w.Detail, At: w.At}
 	case r.world.Refused() != nil && !r.world.Rotten():
 		finding.Class, finding.Detail = "refuses-to-start", r.world.Refused().Error()
 	case r.world.Refused() != nil || done:

@@ -12,6 +12,10 @@ import (
 const seeds = 60
 
 func TestSeedsPassAndRepeatByteForByte(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	for seed := range uint64(seeds) {
 		options := plan.Options{Swarm: true}
 		first := Run(plan.Generate(seed, options), Options{})
@@ -38,6 +42,10 @@ func TestDifferentSeedsAreDifferentRuns(t *testing.T) {
 
 // TestPlansThatFailedOnceStayFixed replays the corpus: plans that a defect once failed, made small.
 func TestPlansThatFailedOnceStayFixed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many runs")
+	}
+
 	files, err := filepath.Glob("testdata/seeds/*.json")
 	if err != nil {
 		t.Fatal(err)

@@ -69,6 +69,9 @@ const lazyShare = 4
 // One workload in encryptedShare is encrypted.
 const encryptedShare = 7
 
+// One workload in gapsShare skips sequences.
+const gapsShare = 5
+
 // segmentBytes is the size of log segments, small so that workloads fill several.
 const segmentBytes = 8192
 
@@ -126,6 +129,9 @@ func (e *enumerator) planted(damages int) {
 // workload runs a workload, if asked for with crashes at every call, then tries damage.
 func (e *enumerator) workload(damages int, crashes bool) {
 	seed := memfs.Hash(e.number, "crash")
+	if e.number%gapsShare == gapsShare/2 {
+		seed = seed<<8 | gapsMark
+	}
 	fs := e.newDisk(seed)
 	l := &ledger{seed: seed}
 	busy := false

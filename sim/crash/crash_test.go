@@ -36,6 +36,10 @@ const batch = 20
 // TestCrashesAndDamageBreakNoPromise runs a few workloads; CRASH_WORKLOADS=1000 and CRASH_FROM ask for others, and
 // CRASH_ENCRYPTED=1 encrypts all of them.
 func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
+	if testing.Short() {
+		t.Skip("recovers thousands of disks")
+	}
+
 	from, workloads := number(t, "CRASH_FROM", 0), number(t, "CRASH_WORKLOADS", 4)
 	for first := from; first < from+workloads; first += batch {
 		last := min(first+batch, from+workloads) - 1
@@ -57,6 +61,10 @@ func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
 // 529: of a block pieces were staged, then the replica wrote it itself; the pieces were installed over it.
 // 11: a start removed a draft for a checkpoint that a killed process had not synced.
 func TestWorkloadsThatFailedOnce(t *testing.T) {
+	if testing.Short() {
+		t.Skip("recovers thousands of disks")
+	}
+
 	t.Parallel()
 	for _, number := range []uint64{529, 11} {
 		r := Run(Options{Workloads: 1, From: number})
@@ -80,6 +88,10 @@ func TestWorkloadWithDrafts(t *testing.T) {
 
 // TestEncryptedWorkloads runs a workload whose directory is encrypted afterwards, and an encrypted one with drafts whose key is rotated.
 func TestEncryptedWorkloads(t *testing.T) {
+	if testing.Short() {
+		t.Skip("recovers thousands of disks")
+	}
+
 	t.Parallel()
 	for _, f := range Run(Options{Workloads: 2, From: 3, Encrypted: true}).Failures {
 		t.Error(f)

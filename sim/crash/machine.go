@@ -120,7 +120,7 @@ func (m *machine) apply(index uint64, e *effects) {
 	c := commandAt(m.seed, m.id, index)
 	m.applied = index
 	for n := range c.messages {
-		m.last++
+		m.last += 1 + m.gapBefore(&c, n)
 		m.living = append(m.living, stored{m.last, index, n})
 		m.touch(m.last)
 		if e != nil {
@@ -133,6 +133,22 @@ func (m *machine) apply(index uint64, e *effects) {
 	if n := uint64(len(m.living)); c.skip > 0 && n > 0 {
 		m.remove(int(c.skip%n), e)
 	}
+}
+
+// usesGaps reports whether the streams of a workload skip sequences, as mirrors and restored buckets do.
+func usesGaps(seed uint64) bool { return seed&0xff == gapsMark }
+
+// gapsMark ends the seed of such a workload. None of those whose disks are recorded in testdata has it.
+const gapsMark = 0x5a
+
+// gapBefore returns how many sequences are skipped before the nth message of a command: none, as many as a dense table of a block can
+// take, more than that, or more than any block can span.
+func (m *machine) gapBefore(c *command, n int) uint64 {
+	if !usesGaps(m.seed) {
+		return 0
+	}
+	gaps := [...]uint64{0, 0, 0, 0, 0, 0, 0, 2, 1500, 5000, 1 << 21, 1 << 31}
+	return gaps[memfs.Hash(c.key, "gap", uint64(n))%uint64(len(gaps))]
 }
 
 func (m *machine) remove(i int, e *effects) {

@@ -27,6 +27,7 @@ type node struct {
 	storage *storage.Storage
 	groups  []*group // ascending by id
 	next    event.Ticket
+	retired bool // the log has files to expunge
 }
 
 // group is one group of the node.
@@ -44,9 +45,10 @@ const blockBytes = 2048
 
 func (n *node) newIndex(id ident.Group) *msgstore.Index {
 	options := msgstore.IndexOptions{BlockBytes: blockBytes, Compress: !n.drafts, Group: id, Secrets: n.secrets}
-	if id%4 != 0 { // the others write the forms of the previous release
+	if id%4 != 0 { // the others write the forms of earlier releases
 		options.Summaries = true
 		options.Runs = true
+		options.SparseTail = id%4 != 2
 	}
 	return msgstore.NewIndex(options)
 }
@@ -170,7 +172,7 @@ func (n *node) keep(g *group) {
 // save makes a checkpoint of the group.
 func (n *node) save(g *group) error {
 	n.keep(g)
-	u := checkpoint.Update{Index: g.machine.applied, Term: 1}
+	u := checkpoint.Update{Index: g.machine.applied, Term: 1, Rewrite: n.rewrites(g)}
 	u.Put, u.Delete = g.machine.sections()
 	for _, s := range g.index.TakeState() {
 		if s.Data == nil {
@@ -186,6 +188,7 @@ func (n *node) save(g *group) error {
 		}
 	}
 	g.saved = u.Index
+	g.index.StateSaved()
 	return nil
 }
 
@@ -236,6 +239,9 @@ func (n *node) read(g *group, seq uint64) (msgstore.Msg, error) {
 	}
 	n.keep(g)
 	c := n.do(event.Op{Kind: event.Fetch, Group: g.id, Loc: loc})[0]
+	if c.Err != nil && c.Unordered {
+		c = n.do(event.Op{Kind: event.Fetch, Group: g.id, Loc: loc.Ordered()})[0]
+	}
 	return c.Message, c.Err
 }
 

@@ -36,6 +36,9 @@ func (s *script) run() error {
 		if err := s.one(); err != nil {
 			return err
 		}
+		if err := s.expunge(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -1,7 +1,11 @@
 package explorer
 
 import (
+	"flag"
+	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -58,6 +62,8 @@ func lastOfThePlan(r *sim.Result) (last history.Record) {
 // seedsMax bounds the search for another seed for a lesson whose run has shifted.
 const seedsMax = 1000
 
+var renew = flag.Bool("renew", false, "write another seed into each lesson whose run has shifted")
+
 func TestPlantsOfLessonsHarmAClient(t *testing.T) {
 	for _, l := range Lessons() {
 		t.Run(l.Name, func(t *testing.T) {
@@ -65,17 +71,56 @@ func TestPlantsOfLessonsHarmAClient(t *testing.T) {
 			p := planOf(t, &l)
 			p.Plant = l.Plant
 			got := harmOf(p)
-			if got == l.Shows {
+			if got == l.Shows && servedWithTheRule(&l, p) {
 				return
 			}
 			for p.Seed = range seedsMax {
-				if harmOf(p) == l.Shows {
-					t.Fatalf("a client sees %q, want %q; give the lesson the seed %d, which shows that", got, l.Shows, p.Seed)
+				if harmOf(p) != l.Shows || !servedWithTheRule(&l, p) {
+					continue
 				}
+				if !*renew {
+					t.Fatalf("a client sees %q, want %q; `make seeds` gives the lesson the seed %d, which shows that", got, l.Shows, p.Seed)
+				}
+				writeSeed(t, &l, p.Seed)
+				return
 			}
 			t.Errorf("a client sees %q, want %q, which none of %d seeds shows; change the plan", got, l.Shows, seedsMax)
 		})
 	}
+}
+
+// servedWithTheRule reports whether the client of a lesson about an outage is served once the active plant is taken out.
+func servedWithTheRule(l *Lesson, planted *plan.Plan) bool {
+	if l.Shows != recording.Unserved {
+		return true
+	}
+
+	plant, _ := plants.Find(l.Plant)
+	plants.Activate(nil)
+	defer plants.Activate(&plant)
+
+	p := planted.Clone()
+	p.Plant = ""
+	return lastOfThePlan(sim.Run(p, sim.Options{})).Outcome == history.OK
+}
+
+// writeSeed replaces the seed in the file of a lesson.
+func writeSeed(t *testing.T, l *Lesson, seed uint64) {
+	t.Helper()
+	names, err := filepath.Glob("lessons/??-" + l.Name + ".lesson")
+	if err != nil || len(names) != 1 {
+		t.Fatalf("the lesson has the files %q: %v", names, err)
+	}
+	text, err := os.ReadFile(names[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	text = regexp.MustCompile(`"seed": \d+`).ReplaceAllLiteral(text, fmt.Appendf(nil, `"seed": %d`, seed))
+	if err := os.WriteFile(names[0], text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("the seed is now %d; check that the run still does what the text says", seed)
 }
 
 // harmOf returns the class of what a client comes to see in a run.

@@ -20,7 +20,7 @@ func harmless(f plan.Fault) bool {
 
 // staged reports whether a plan depends on the exact sequence of its faults, or on having few.
 func staged(p *plan.Plan) bool {
-	return p.Porcupine || p.Cluster.LazyMillis > 0 || p.Cluster.AloneMillis > 0 || slices.ContainsFunc(p.Faults, func(f plan.Fault) bool {
+	return p.TakenOver() || p.Porcupine || p.Cluster.LazyMillis > 0 || p.Cluster.AloneMillis > 0 || slices.ContainsFunc(p.Faults, func(f plan.Fault) bool {
 		return f.On == plan.Beyond || f.Kind == plan.FaultBlind || f.Kind == plan.FaultMemory || f.Kind == plan.FaultRollout
 	})
 }

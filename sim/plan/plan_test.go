@@ -50,3 +50,24 @@ func TestPlansThatCannotRunAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestRewritesRemoveAScenarioThatRunsAlone(t *testing.T) {
+	rewrites := []func(*Plan){
+		(*Plan).Still, (*Plan).Lazy, (*Plan).Blackout, (*Plan).FastClock, (*Plan).Grown, (*Plan).Shrunk, (*Plan).Silence,
+		(*Plan).SpoilStream, (*Plan).MakeRollout,
+	}
+	for _, name := range Scenarios() {
+		generated := Generate(1, Options{Nodes: 3, Scenario: name})
+		if !generated.TakenOver() || generated.Nodes < 3 {
+			continue
+		}
+
+		for i, rewrite := range rewrites {
+			p := generated.Clone()
+			rewrite(p)
+			if err := p.Validate(); err != nil || p.TakenOver() {
+				t.Errorf("rewrite %d of %s leaves the scenarios %v: %v", i, name, ScenariosOf(p), err)
+			}
+		}
+	}
+}

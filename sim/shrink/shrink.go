@@ -26,6 +26,12 @@ type shrinker struct {
 func Shrink(p *plan.Plan, class string, budget int, judge func(*plan.Plan) string) (*plan.Plan, int) {
 	s := &shrinker{best: p.Clone(), class: class, judge: judge, budget: budget - budget/20}
 	s.best.Profile += "-shrunk"
+	if p.TakenOver() {
+		// A judge of progress could fail without a bug if the settings or the faults were others.
+		s.cutAll(fine)
+		return s.best, s.runs
+	}
+
 	s.isolate()
 	s.cutAll(coarse)
 	s.nodes()
@@ -65,6 +71,9 @@ func (s *shrinker) size() int {
 // try keeps a candidate if it is valid and fails in the same way.
 func (s *shrinker) try(candidate *plan.Plan) bool {
 	if s.runs >= s.budget || candidate.Validate() != nil || splitsBlackout(s.best, candidate) {
+		return false
+	}
+	if candidate.TakenOver() && len(candidate.Faults) != len(s.best.Faults) {
 		return false
 	}
 	s.runs++

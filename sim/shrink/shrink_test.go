@@ -1,6 +1,7 @@
 package shrink
 
 import (
+	"slices"
 	"testing"
 
 	"weir/sim/plan"
@@ -105,5 +106,26 @@ func TestSizeCountsSideWorkloads(t *testing.T) {
 	p := &plan.Plan{Ops: make([]plan.Op, 2), Gone: 1, Queues: []plan.Queue{{Count: 10}}, Medley: &plan.RandomConfig{Steps: make([]uint64, 3)}}
 	if faults, ops := Size(p); faults != 1 || ops != 2+1+10+1+3 {
 		t.Errorf("got %d faults and %d operations", faults, ops)
+	}
+}
+
+func TestScenariosShrinkToTheStepThatFails(t *testing.T) {
+	for _, alone := range []bool{false, true} {
+		p := plan.Generate(2, plan.Options{Nodes: 3, Profile: "crashes", Scenario: "reload"})
+		p.Scenario("reload").Alone = alone
+		step := p.Scenario("reload").Steps[7]
+
+		small, _ := Shrink(p, "x", 300, func(p *plan.Plan) string {
+			if s := p.Scenario("reload"); s != nil && slices.Contains(s.Steps, step) {
+				return "x"
+			}
+			return ""
+		})
+		if steps := small.Scenario("reload").Steps; len(steps) != 1 {
+			t.Errorf("alone %v: the steps %v are left", alone, steps)
+		}
+		if keepsFaults := len(small.Faults) == len(p.Faults); keepsFaults != alone {
+			t.Errorf("alone %v: %d of %d faults are left", alone, len(small.Faults), len(p.Faults))
+		}
 	}
 }

@@ -7,6 +7,7 @@ package trace
 import (
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"io"
 	"strings"
 
@@ -64,13 +65,15 @@ const (
 	PeerDown Code = 22
 	// Role: a replica of the server with the life A has another role or term; B is the group, the text says which.
 	Role Code = 23
+	// Site: something happened at a site that a scenario runs by itself; A is the time there, and B the hash of the site so far.
+	Site Code = 24
 )
 
 // String names the code.
 func (c Code) String() string {
 	names := [...]string{"?", "to-node", "to-client", "opened", "closed", "woke", "disk-start", "disk-end", "boot", "crash",
 		"fault", "fault-end", "call", "return", "unknown", "deliver", "log", "digest", "phase",
-		"to-peer", "from-peer", "peer-up", "peer-down", "role"}
+		"to-peer", "from-peer", "peer-up", "peer-down", "role", "site"}
 	if int(c) < len(names) {
 		return names[c]
 	}
@@ -109,7 +112,13 @@ type Trace struct {
 	Observe func(code Code, a, b uint64)
 
 	hash uint64
+	// outer is the trace that takes the records of a site.
+	outer *Trace
+	site  string
 }
+
+// OfSite returns the trace of a site, whose records become Site records of t.
+func (t *Trace) OfSite(name string) *Trace { return &Trace{outer: t, site: name} }
 
 // Add notes that something happened now, with the bytes that it is about.
 func (t *Trace) Add(code Code, a, b uint64, data []byte) {
@@ -120,6 +129,12 @@ func (t *Trace) Add(code Code, a, b uint64, data []byte) {
 	h = mix(h ^ b)
 	h = hashBytes(h, data)
 	t.hash = h
+	if t.outer != nil {
+		t.outer.Add(Site, uint64(at), h, nil)
+		if t.outer.Keep {
+			t.outer.Note(fmt.Sprintf("%s %v %d %d %.400s", t.site, code, a, b, data))
+		}
+	}
 	if t.Observe != nil {
 		t.Observe(code, a, b)
 	}

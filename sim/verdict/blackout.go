@@ -2,7 +2,7 @@ package verdict
 
 import (
 	"weir/linearizability/history"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 

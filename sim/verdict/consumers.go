@@ -3,11 +3,13 @@ package verdict
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"weir/linearizability/history"
 	"weir/linearizability/models"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/workload"
 	"weir/sim/world"
 )
@@ -16,12 +18,12 @@ var sprintf = fmt.Sprintf
 
 // observed holds the observations of one consumer.
 type observed struct {
-	plan    *plan.Plan
-	all     *workload.Observations
-	index   int
-	spec    *plan.Consumer
-	filter  string
-	removes bool
+	plan     *plan.Plan
+	all      *workload.Observations
+	index    int
+	spec     *plan.Consumer
+	filter   string
+	removals *removals
 	// deliveries are by consumer sequence: the order in which the server recorded them.
 	deliveries []delivery
 	found      []Finding
@@ -37,7 +39,7 @@ type delivery struct {
 func consumer(p *plan.Plan, all *workload.Observations, index int) []Finding {
 	spec := &p.Consumers[index]
 	stream := &p.Streams[spec.Stream]
-	o := &observed{plan: p, all: all, index: index, spec: spec, filter: stream.Prefix + ".>", removes: removes(p, all, spec.Stream)}
+	o := &observed{plan: p, all: all, index: index, spec: spec, filter: stream.Prefix + ".>", removals: removalsOf(p, all, spec.Stream)}
 	if spec.Key >= 0 {
 		o.filter = stream.Subject(spec.Key)
 	}
@@ -82,9 +84,9 @@ func (o *observed) contents() {
 
 // order checks that consumer sequences are unique, that first deliveries are in stream order, and that a message's delivery count grows and
 // never exceeds max_deliver. A delivery that reached no client is released and repeated with the same count and a new sequence, so each
-// sequence that no client saw excuses one late first delivery.
+// sequence that no client saw excuses one late first delivery, of a message that was overtaken after it.
 func (o *observed) order() {
-	first, late := uint64(0), uint64(0)
+	late := make([]uint64, len(o.deliveries)) // by the first delivery that has overtaken them
 	counts := map[uint64]uint64{}
 	for i, d := range o.deliveries {
 		if i > 0 && d.ConsumerSeq == o.deliveries[i-1].ConsumerSeq {
@@ -95,20 +97,46 @@ func (o *observed) order() {
 			o.fail("consumer-count", d.At, "delivery %d of sequence %d came after delivery %d", d.Count, d.StreamSeq, counts[d.StreamSeq])
 		}
 		counts[d.StreamSeq] = d.Count
-		if d.Count == 1 {
-			if d.StreamSeq < first {
-				late++
-			}
-			if unseen := d.ConsumerSeq - uint64(i+1); d.StreamSeq < first && late > unseen {
-				o.fail("consumer-order", d.At, "first delivery of sequence %d came after that of %d", d.StreamSeq, first)
-			}
-			first = max(first, d.StreamSeq)
+		overtakes := func(e delivery) bool { return e.Count == 1 && e.StreamSeq > d.StreamSeq }
+		if by := slices.IndexFunc(o.deliveries[:i], overtakes); d.Count == 1 && by >= 0 {
+			late[by]++
 		}
 		if o.spec.MaxDeliver > 0 && d.Count > uint64(o.spec.MaxDeliver) {
 			o.fail("consumer-max-deliver", d.At, "sequence %d was delivered %d times, max_deliver is %d",
 				d.StreamSeq, d.Count, o.spec.MaxDeliver)
 		}
 	}
+
+	overtaken := uint64(0)
+	for i, d := range o.deliveries {
+		overtaken += late[i]
+		if unseen := d.ConsumerSeq - uint64(i+1); overtaken > unseen {
+			o.fail("consumer-order", d.At, "the first delivery of sequence %d came before that of a lower one", d.StreamSeq)
+			return
+		}
+	}
+}
+
+// unseen returns the number of deliveries that reached no client, or the highest number if the final state is not known.
+func (o *observed) unseen() uint64 {
+	state := o.all.Consumers[o.index]
+	if state == nil {
+		return math.MaxUint64
+	}
+	return state.Delivered.Consumer - min(uint64(len(o.deliveries)), state.Delivered.Consumer)
+}
+
+// mayHaveEnded reports whether a delivered message can have been removed, or given up after max_deliver, by a time.
+func (o *observed) mayHaveEnded(d delivery, by int64) bool {
+	count := uint64(0)
+	for _, e := range o.deliveries {
+		if e.StreamSeq == d.StreamSeq && e.Asked <= by {
+			count = max(count, e.Count)
+		}
+	}
+	most := uint64(max(o.spec.MaxDeliver, 0))
+	givenUp := most > 0 && most-min(count, most) <= o.unseen()
+	return givenUp || o.removals.mayBeGone(d.StreamSeq, d.Subject, by)
 }
 
 // answered checks that no request made after a confirmed ack gets the message again, and that without a nak the n-th delivery comes at
@@ -128,35 +156,33 @@ func (o *observed) answered() {
 			}
 		}
 	}
-	clock := clocksOf(o.plan)
+	clock := plan.ClocksOf(o.plan)
 	for _, d := range o.deliveries {
 		if at, ok := confirmed[d.StreamSeq]; ok && d.Asked > at {
 			o.fail("consumer-redelivered", d.At, "sequence %d was acknowledged, confirmed at %d, and delivered to a request of %d",
 				d.StreamSeq, at, d.Asked)
 		}
-		earliest := clock.earliest(d.Time - world.Epoch + o.waits(d.Count-1))
-		if !clock.jump && !refused[d.StreamSeq] && d.At < earliest {
+		if !refused[d.StreamSeq] && clock.TooEarly(d.Time-world.Epoch+o.waits(d.Count-1), d.At) {
 			o.fail("consumer-early", d.At, "delivery %d of sequence %d, stored at %d, came before its ack waits of %d ms",
 				d.Count, d.StreamSeq, d.Time-world.Epoch, o.waits(d.Count-1)/1_000_000)
 		}
 	}
 }
 
-// outstanding: there are never more than max_ack_pending messages delivered and not answered. Where messages may have
-// been removed or given up, the clients cannot know how many still count.
+// outstanding: there are never more than max_ack_pending messages delivered and not answered. Those that may have
+// been removed or given up do not count.
 func (o *observed) outstanding() {
-	if o.removes || o.spec.MaxDeliver > 0 {
-		return
-	}
 	type edge struct {
 		at    int64
 		seq   uint64
 		taken bool
 	}
 	var edges []edge
+	bySeq := map[uint64]delivery{}
 	answered := map[uint64]int64{}
 	for _, d := range o.deliveries {
 		edges = append(edges, edge{d.At, d.StreamSeq, true})
+		bySeq[d.StreamSeq] = d
 		if d.ack != nil && d.ack.Ends() {
 			if at, twice := answered[d.StreamSeq]; !twice || d.ack.Call < at {
 				answered[d.StreamSeq] = d.ack.Call
@@ -178,6 +204,9 @@ func (o *observed) outstanding() {
 			open[e.seq] = true
 		} else {
 			delete(open, e.seq)
+		}
+		if len(open) > o.spec.MaxAckPending {
+			maps.DeleteFunc(open, func(seq uint64, _ bool) bool { return o.mayHaveEnded(bySeq[seq], e.at) })
 		}
 		if len(open) > o.spec.MaxAckPending {
 			o.fail("consumer-max-ack-pending", e.at, "%d messages are outstanding, max_ack_pending is %d",
@@ -217,11 +246,9 @@ func (o *observed) states() {
 				s.AckFloor, s.Delivered, before.AckFloor, before.Delivered)
 		}
 		before = s
-		if o.removes || o.spec.MaxDeliver > 0 {
-			continue // The message may have been removed or given up.
-		}
 		for _, d := range o.deliveries {
-			if at, ok := answered[d.StreamSeq]; d.StreamSeq <= s.AckFloor.Stream && (!ok || at > s.Return) {
+			at, ok := answered[d.StreamSeq]
+			if open := !ok || at > s.Return; open && d.StreamSeq <= s.AckFloor.Stream && !o.mayHaveEnded(d, s.Return) {
 				o.fail("consumer-floor", s.Return, "ack floor %v passed sequence %d, which nobody had acknowledged", s.AckFloor, d.StreamSeq)
 				break
 			}
@@ -236,24 +263,24 @@ func (o *observed) complete() {
 	if final == nil || final.Down != "" || len(final.Unread) > 0 || state == nil {
 		return
 	}
-	if o.spec.MaxDeliver > 0 {
-		return
-	}
-	delivered, answered := map[uint64]bool{}, map[uint64]bool{}
+	unseen, most := o.unseen(), uint64(max(o.spec.MaxDeliver, 0))
+	delivered, answered := map[uint64]uint64{}, map[uint64]bool{}
 	for _, d := range o.deliveries {
-		delivered[d.StreamSeq] = true
+		delivered[d.StreamSeq]++
 		if d.ack != nil && d.ack.Ends() {
 			answered[d.StreamSeq] = true
 		}
 	}
 	for i := range final.Messages {
 		m := &final.Messages[i]
-		switch {
-		case !models.Covers(o.filter, m.Subject):
-		case !delivered[m.Seq]:
+		switch lacking := most - min(delivered[m.Seq], most); {
+		case !models.Covers(o.filter, m.Subject) || answered[m.Seq]:
+		case most > 0 && lacking <= unseen:
+			unseen -= lacking // so many of its deliveries were lost on their way
+		case delivered[m.Seq] == 0:
 			o.fail("consumer-lost", 0, "sequence %d is stored and was never delivered", m.Seq)
 			return
-		case !answered[m.Seq]:
+		default:
 			o.fail("consumer-lost", 0, "sequence %d counts as acknowledged, but nobody acknowledged it", m.Seq)
 			return
 		}

@@ -1,7 +1,7 @@
 package verdict
 
 import (
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 

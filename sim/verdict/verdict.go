@@ -7,8 +7,8 @@ package verdict
 import (
 	"weir/linearizability/check"
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/workload"
 )
 
@@ -61,16 +61,8 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	for i := range p.Mirrors {
 		found = append(found, mirror(p, o, i)...)
 	}
-	found = append(found, batches(p, o)...)
-	found = append(found, ttls(p, o)...)
-	found = append(found, schedules(p, o)...)
-	found = append(found, move(p, o)...)
-	found = append(found, counters(p, o)...)
 	for _, b := range o.Rebirths {
 		found = append(found, recreated(b)...)
-	}
-	for _, q := range o.Queues {
-		found = append(found, queue(q, clocksOf(p))...)
 	}
 	found = append(found, unserved(p, o)...)
 	for _, w := range o.Wrong {
@@ -128,31 +120,25 @@ func Rules(p *plan.Plan, stream int) *check.Rules {
 			window = min(window, s.MaxAgeMillis)
 		}
 	}
-	forgets := window < p.HealMillis+restMillis && window != defaultWindowMillis || window < p.HealMillis || stepsClock(p) || p.Drifts()
+	// Clients repeat a message only while there are faults, and shortly after. The default window is ample for that.
+	clocks, end := plan.ClocksOf(p), (p.HealMillis+restMillis)*1_000_000
+	shortened := window != defaultWindowMillis && window < p.HealMillis+restMillis
+	forgets := shortened || clocks.MayHavePassed(window*1_000_000, p.HealMillis*1_000_000)
+	// The checker measures the window between timestamps.
+	setback := clocks.Setback(end)
 	return &check.Rules{
 		Name: s.Name, MaxMsgs: s.MaxMsgs, MaxMsgsPerSubject: s.MaxMsgsPerSubject,
 		Vanishes: s.MaxBytes != 0 || s.MaxAgeMillis != 0,
-		Window:   window * 1_000_000, Forgets: forgets,
+		Window:   window*1_000_000 - setback, Forgets: forgets,
 	}
-}
-
-func stepsClock(p *plan.Plan) bool {
-	if len(p.Cluster.ClocksMillis) > 0 {
-		return true // time steps when another server leads
-	}
-	for i := range p.Faults {
-		if p.Faults[i].Kind == plan.FaultClock {
-			return true
-		}
-	}
-	return false
 }
 
 // counted compares the number of messages in the stream's state with a recount.
 func counted(p *plan.Plan, stream int, final *workload.Final) *Finding {
 	s := &p.Streams[stream]
-	if s.MaxAgeMillis != 0 || final.Count == uint64(len(final.Messages)+len(final.Unread)) {
-		return nil // Messages may have expired between the two.
+	read := uint64(len(final.Messages) + len(final.Unread))
+	if expiredMeanwhile := s.MaxAgeMillis != 0 && read < final.Count; read == final.Count || expiredMeanwhile {
+		return nil
 	}
 	return &Finding{Class: "miscounted", Detail: sprintf("%s: the state counts %d messages, %d can be read",
 		s.Name, final.Count, len(final.Messages))}

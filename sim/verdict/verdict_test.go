@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/workload"
 	"weir/sim/world"
 )
@@ -104,6 +104,18 @@ func TestEachGuaranteeIsEnforced(t *testing.T) {
 			}
 			o.History.Records = append(o.History.Records, history.Record{
 				ID: 9, Kind: history.GetSeq, Stream: "S", At: 2, Outcome: history.OK, Call: 10_000, Return: 11_000})
+		}},
+		{"given up before max_deliver", "consumer-lost", func(p *plan.Plan, o *workload.Observations) {
+			p.Consumers[0].MaxDeliver, o.Acks = 2, o.Acks[:2]
+		}},
+		{"given up after a delivery that nobody saw", "", func(p *plan.Plan, o *workload.Observations) {
+			p.Consumers[0].MaxDeliver, o.Acks, o.Consumers[0].Delivered.Consumer = 2, o.Acks[:2], 4
+		}},
+		{"too many outstanding below a limit", "consumer-max-ack-pending", func(p *plan.Plan, o *workload.Observations) {
+			p.Streams[0].MaxMsgs, o.Acks = 10, nil
+		}},
+		{"gone far below max_bytes", "expired-early", func(p *plan.Plan, o *workload.Observations) {
+			p.Streams[0].MaxBytes, o.Finals[0].Messages, o.Finals[0].Count = 1000, o.Finals[0].Messages[1:], 2
 		}},
 		{"more than max_deliver", "consumer-max-deliver", func(p *plan.Plan, o *workload.Observations) {
 			p.Consumers[0].MaxDeliver = 1

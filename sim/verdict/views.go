@@ -1,13 +1,15 @@
 package verdict
 
 import (
+	"slices"
+
 	"weir/linearizability/history"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 
 // views checks that a multi-key read is a consistent snapshot: no key has a message between the one returned for it and the newest one in
-// the answer. Messages removed by clients are ignored.
+// the answer. Messages that may have been removed by then are ignored.
 func views(p *plan.Plan, o *workload.Observations) []Finding {
 	var found []Finding
 	for i := range o.Views {
@@ -19,18 +21,14 @@ func views(p *plan.Plan, o *workload.Observations) []Finding {
 			newest = max(newest, seq)
 			keys[s.Subject(key)] = seq
 		}
-		removed, missed := false, (*history.Record)(nil)
-		for j := range o.History.Records {
-			r := &o.History.Records[j]
-			if r.Stream != s.Name || r.Outcome == history.Rejected {
-				continue
-			}
-			removed = removed || r.Kind == history.Purge || r.Kind == history.DeleteMsg || r.Rollup
-			if seq, ok := keys[r.Subject]; ok && r.Stored() && seq < r.Seq && r.Seq < newest {
+		removals, missed := removalsOf(p, o, v.Stream), (*history.Record)(nil)
+		for _, r := range removals.publishes {
+			seq, ok := keys[r.Subject]
+			if between := ok && r.Stored() && seq < r.Seq && r.Seq < newest; between && !removals.mayLeaveNoSuccessor(r, v.Return) {
 				missed = r
 			}
 		}
-		if removed || missed == nil || s.MaxMsgs != 0 || s.MaxBytes != 0 || s.MaxAgeMillis != 0 {
+		if missed == nil {
 			continue
 		}
 		found = append(found, Finding{Class: "torn-view", At: v.Return, Detail: sprintf(
@@ -38,4 +36,20 @@ func views(p *plan.Plan, o *workload.Observations) []Finding {
 			s.Name, keys[missed.Subject], missed.Subject, newest, missed.Seq, missed.Subject)})
 	}
 	return found
+}
+
+// mayLeaveNoSuccessor reports whether a message can be gone by a time without a later one of its subject in its place. The limit for each
+// subject alone does not do that, but the message that has replaced it may have been deleted.
+func (rs *removals) mayLeaveNoSuccessor(message *history.Record, by int64) bool {
+	unlimited := *rs
+	unlimited.spec.MaxMsgsPerSubject = 0
+	if unlimited.mayBeGone(message.Seq, message.Subject, by) {
+		return true
+	}
+
+	deletesSuccessor := func(r *history.Record) bool {
+		deleted := rs.written[r.At]
+		return r.Kind == history.DeleteMsg && r.Call <= by && r.At > message.Seq && (deleted == nil || deleted.Subject == message.Subject)
+	}
+	return rs.mayBeGone(message.Seq, message.Subject, by) && slices.ContainsFunc(rs.requests, deletesSuccessor)
 }

@@ -2,6 +2,7 @@ package verdict
 
 import (
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 
@@ -20,8 +21,8 @@ func (o *observed) waits(n uint64) (nanos int64) {
 // postponed checks that after a confirmed delayed nak or in-progress ack, no later request gets the message before the delay has passed.
 // Only deliveries with a known successor count: one that reached no client is released, which makes its message due at once.
 func (o *observed) postponed() {
-	clock := clocksOf(o.plan)
-	if clock.jump || len(o.spec.BackoffMillis) > 0 {
+	clock := plan.ClocksOf(o.plan)
+	if len(o.spec.BackoffMillis) > 0 {
 		return
 	}
 	latest := map[uint64]int64{} // when the last answer to a message was confirmed, Never for one without
@@ -34,7 +35,7 @@ func (o *observed) postponed() {
 		if d.ack.WaitNanos == 0 || d.ack.Return == history.Never || answered && before > d.ack.Call {
 			continue // an answer to an earlier delivery may have come after this one
 		}
-		if d.ack.Kind == workload.Progressed && d.ack.Return >= clock.earliest(d.Asked+d.ack.WaitNanos) {
+		if d.ack.Kind == workload.Progressed && !clock.TooEarly(d.Asked+d.ack.WaitNanos, d.ack.Return) {
 			continue // it may have been due already
 		}
 		next := i + 1
@@ -46,7 +47,7 @@ func (o *observed) postponed() {
 		}
 		n := &o.deliveries[next]
 		known := n.ConsumerSeq-d.ConsumerSeq == uint64(next-i)
-		if known && n.Asked > d.ack.Return && n.At < clock.earliest(d.ack.Call+d.ack.WaitNanos) {
+		if known && n.Asked > d.ack.Return && clock.TooEarly(d.ack.Call+d.ack.WaitNanos, n.At) {
 			o.fail("consumer-early", n.At, "sequence %d was to wait for %d ms from %d on, which was confirmed", d.StreamSeq,
 				d.ack.WaitNanos/1_000_000, d.ack.Call)
 		}

@@ -3,7 +3,7 @@ package verdict
 import (
 	"weir/linearizability/history"
 	"weir/linearizability/models"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/workload"
 )
 

@@ -189,6 +189,7 @@ func (c *Cluster) collect(l *conn) {
 		return
 	}
 	l.toServer = max(l.toServer, c.now+c.latency(l, "to server", c.now))
+	l.toServer = c.overThinLink(l, l.toServer, len(data))
 	if len(data) > 0 {
 		s.push(sched.Event{At: l.toServer, Kind: evFeed, Conn: uint64(l.id), Bytes: data})
 	}
@@ -325,9 +326,15 @@ func (w *wires) Send(out []event.ConnOut) {
 // that the one before caused: whether nats.go pulls again after a status, for example, depends on how far its last pull has got.
 func (s *server) sendToClient(l *conn, data []byte) {
 	for len(data) > 0 {
-		at, n := l.toClient, len(data)
-		if s.c.virtual && l.packets == nil {
+		oneByOne := s.c.virtual && l.packets == nil
+		n := len(data)
+		if oneByOne {
 			n = firstOpLen(data)
+		}
+
+		l.toClient = s.c.overThinLink(l, l.toClient, n)
+		at := l.toClient
+		if oneByOne {
 			l.toClient += 2 // the clients' next instant; see Cluster.run
 		}
 		s.push(sched.Event{At: at, Kind: evToClient, Conn: uint64(l.id), Bytes: data[:n]})

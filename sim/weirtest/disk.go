@@ -17,6 +17,7 @@ const (
 type lane struct {
 	queue, batch []event.Op
 	batches      uint64
+	overdue      bool // the batch would have ended if the disk did not hang
 }
 
 // submitter adapts a server to node.Worker.
@@ -57,6 +58,11 @@ func (s *server) beginWork(at int) {
 // endWork carries out a batch and tells the node.
 func (s *server) endWork(at int) {
 	l := &s.lanes[at]
+	if s.hung {
+		l.overdue = true
+		return
+	}
+
 	completions := s.node.Storage().Do(l.batch, nil)
 	l.batch = nil
 	s.beginWork(at)
@@ -90,7 +96,9 @@ func (s *server) cutWork(at int) {
 // syncLazily makes the log durable, as soon as nothing else is under way there.
 func (s *server) syncLazily() {
 	again := int64(s.c.options.lazy)
-	if s.lanes[logLane].batch != nil {
+	if s.hung {
+		again = min(again, hungPoll)
+	} else if s.lanes[logLane].batch != nil {
 		again = workMin
 	} else if err := s.node.Storage().Sync(); err != nil {
 		s.c.note("%s: background sync of the log: %v", name(s.index), err)
@@ -107,5 +115,19 @@ func (s *server) fill(full bool) {
 	s.disk.Heal()
 	if full {
 		s.disk.Inject(memfs.Fault{On: memfs.OpWrite, Err: vfs.ErrNoSpace})
+	}
+}
+
+// hungPoll is the interval, in nanoseconds, at which a lazy sync tries a disk that hangs.
+const hungPoll = 100_000_000
+
+// hang turns the hung-disk fault on or off.
+func (s *server) hang(hung bool) {
+	s.hung = hung
+	for at := range s.lanes {
+		if l := &s.lanes[at]; l.overdue && !hung && s.node != nil {
+			l.overdue = false
+			s.push(sched.Event{At: s.c.now, Kind: evDisk, Conn: uint64(at)})
+		}
 	}
 }

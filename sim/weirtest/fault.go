@@ -22,11 +22,15 @@ const (
 	SlowDisk
 	DiskFull
 	Disconnect
+	HungDisk
+	ThinLink
 
 	kinds
 )
 
-var kindNames = [kinds]string{"power off", "pause", "partition", "partition one way", "slow disk", "disk full", "disconnect"}
+var kindNames = [kinds]string{
+	"power off", "pause", "partition", "partition one way", "slow disk", "disk full", "disconnect", "hung disk", "thin link",
+}
 
 // String returns the name in words.
 func (k Kind) String() string { return kindNames[k] }
@@ -39,13 +43,18 @@ type Fault struct {
 	Servers []int
 	// At is when the fault begins, counted from Play, and For is how long it lasts; 0 is until Heal.
 	At, For time.Duration
-	// By is how much longer each use of a SlowDisk takes.
+	// By is how much longer each use of a SlowDisk takes, or each way over a ThinLink.
 	By time.Duration
+	// BitsPerSecond is the bandwidth of a ThinLink; 0 is unlimited.
+	BitsPerSecond int64
 }
 
 // String describes the fault in words.
 func (f Fault) String() string {
 	text := f.Kind.String()
+	if f.BitsPerSecond > 0 {
+		text += fmt.Sprintf(" at %d bit/s", f.BitsPerSecond)
+	}
 	if f.By > 0 {
 		text += fmt.Sprintf(" by %v", f.By)
 	}
@@ -106,6 +115,9 @@ func (c *Cluster) Play(schedule Schedule) {
 	})
 }
 
+// drawnKinds is the number of kinds that RandomFaults draws. Another would change the run of every seed that a user has noted.
+const drawnKinds = int(Disconnect) + 1
+
 // The shape of drawn schedules.
 const (
 	gapMean  = 4 * time.Second // between the beginnings of two faults
@@ -122,7 +134,7 @@ func (c *Cluster) RandomFaults(during time.Duration) Schedule {
 	c.mu.Unlock()
 	var schedule Schedule
 	for at := span(r, gapMean); at < during; at += span(r, gapMean) {
-		f := Fault{Kind: Kind(r.Below(int(kinds))), At: at, For: min(span(r, lastMean), during-at)}
+		f := Fault{Kind: Kind(r.Below(drawnKinds)), At: at, For: min(span(r, lastMean), during-at)}
 		if !r.Chance(200) {
 			f.Servers = []int{r.Below(len(c.servers))}
 		}

@@ -68,6 +68,13 @@ func (c *Cluster) SlowDisk(by time.Duration, servers ...int) {
 	c.inject(Fault{Kind: SlowDisk, Servers: servers, By: by})
 }
 
+// HungDisk makes the disks of servers answer nothing until Heal, when the calls that have waited succeed. The servers keep running, and
+// other replicas take over their streams.
+func (c *Cluster) HungDisk(servers ...int) {
+	c.t.Helper()
+	c.inject(Fault{Kind: HungDisk, Servers: servers})
+}
+
 // DiskFull fills the disks of servers until Heal. Writes in progress may stay unanswered until then; later ones are refused.
 func (c *Cluster) DiskFull(servers ...int) {
 	c.t.Helper()
@@ -156,7 +163,7 @@ func (c *Cluster) apply() {
 		var in [kinds]bool
 		slow := time.Duration(0)
 		for _, f := range c.faults {
-			if f.hits(i) {
+			if f.hits(i) && f.Kind != ThinLink {
 				in[f.Kind] = true
 				slow = max(slow, f.By)
 			}
@@ -168,12 +175,14 @@ func (c *Cluster) apply() {
 		}
 		s.fill(in[DiskFull] && s.node != nil) // leave space for the writes of a start
 		s.slow = int64(slow)
+		s.hang(in[HungDisk])
 		s.pause(in[Pause])
 	}
 	for from := range c.servers {
 		for to := range c.servers {
 			if from != to {
 				c.link(direction{from, to})
+				c.mesh.Line(from, to).Reshape(c.shape(from, to))
 			}
 		}
 	}

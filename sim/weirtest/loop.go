@@ -126,7 +126,7 @@ func (c *Cluster) watch() {
 func (c *Cluster) handle(e *sched.Event) {
 	s := c.servers[e.Node]
 	switch e.Kind {
-	case network.Connect:
+	case network.Connect, network.Transmit:
 		c.mesh.Handle(e)
 		return
 	case evFault, evFaultEnd:

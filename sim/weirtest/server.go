@@ -35,6 +35,7 @@ type server struct {
 
 	disk  *memfs.FS
 	lanes [2]lane
+	hung  bool // no batch ends
 	full  bool
 	slow  int64 // nanoseconds added to all work of the disk
 

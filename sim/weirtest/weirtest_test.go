@@ -97,6 +97,7 @@ func TestEachFaultIsSurvived(t *testing.T) {
 		"partition":         func(c *weirtest.Cluster, leader int) { c.Partition(leader) },
 		"partition one way": func(c *weirtest.Cluster, leader int) { c.PartitionOneWay(leader) },
 		"slow disk":         func(c *weirtest.Cluster, leader int) { c.SlowDisk(100*time.Millisecond, leader) },
+		"hung disk":         func(c *weirtest.Cluster, leader int) { c.HungDisk(leader) },
 		"disk full":         func(c *weirtest.Cluster, leader int) { c.DiskFull(leader) },
 		"disconnect":        func(c *weirtest.Cluster, _ int) { c.Disconnect() },
 	} {

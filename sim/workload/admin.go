@@ -105,7 +105,7 @@ func (l *Workload) streamConfig(i int, description string) []byte {
 func (l *Workload) createConsumer(i int) {
 	if i == len(l.plan.Consumers) {
 		l.ready = true
-		l.startSideStreams()
+		l.startScenarios()
 		l.startMirrors()
 		for _, c := range l.clients[:l.plan.Clients] {
 			l.world.After(l.world.Now(), uint64(c.index), timerNext)
@@ -153,7 +153,7 @@ func (l *Workload) Drain(done *bool) { l.drain(0, l.world.Now(), done) }
 // drain drains the i-th consumer, begun at the given time, and everything after it.
 func (l *Workload) drain(i int, begun int64, done *bool) {
 	if i == len(l.plan.Consumers) {
-		l.awaitQueues(begun, done)
+		l.awaitScenarios(begun, done)
 		return
 	}
 	l.consumerInfo(i, func(state *ConsumerState) {

@@ -20,6 +20,9 @@ type client struct {
 	user   string
 	// checksItself is set for the clients of side streams that check all their answers themselves.
 	checksItself bool
+	// pinned makes it dial only the server home.
+	pinned bool
+	home   int
 
 	link      *world.Link
 	parser    *wire.Parser
@@ -84,6 +87,9 @@ const homeAgain = 600
 // server is the node that the client dials: at first the clients are spread evenly, later each tries any, most often its
 // first one.
 func (c *client) server() int {
+	if c.pinned {
+		return c.home
+	}
 	nodes := c.load.world.Machines()
 	if nodes == 1 || c.dials == 1 || c.load.world.Key().Chance(homeAgain, "home", uint64(c.index), c.dials) {
 		return c.index % max(c.load.plan.Nodes, 1)

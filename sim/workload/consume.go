@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/transport/wire"
 )

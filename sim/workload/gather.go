@@ -26,7 +26,7 @@ func (l *Workload) readGathered(i int, info *mirrorState, done, again func()) {
 		wanted := l.wantedOfMirror(i)
 		lacks := wanted >= max(l.plan.Mirrors[i].StartSeq, 1) && !slices.ContainsFunc(ofFirst, func(m history.Message) bool { return m.Seq >= wanted })
 		switch {
-		case lacks && !l.world.Rotten():
+		case lacks && !l.mirrorDamaged(i):
 			again()
 			return
 		case lacks:

@@ -87,7 +87,7 @@ func (l *Workload) createMirror(i int) {
 
 // ReadMirrors waits for mirrors and side streams to catch up, reads them back, and sets done.
 func (l *Workload) ReadMirrors(done *bool) {
-	l.readSideStreams(func() { l.readMirror(0, done) })
+	l.readScenarios(func() { l.readMirror(0, done) })
 }
 
 // mirrorState is the answer to STREAM.INFO for a mirror.
@@ -116,7 +116,7 @@ func (l *Workload) readMirror(i int, done *bool) {
 		}
 		final := &MirrorFinal{Last: info.State.Last}
 		switch {
-		case info.Error != nil && l.world.Rotten():
+		case info.Error != nil && l.mirrorDamaged(i):
 			next()
 		case info.Error != nil:
 			again()
@@ -124,7 +124,7 @@ func (l *Workload) readMirror(i int, done *bool) {
 			l.readGathered(i, &info, next, again)
 		case info.State.Last >= l.wantedOfMirror(i):
 			l.readMirrorAll(i, &info, final, next)
-		case info.Mirror.Error != nil && l.world.Rotten():
+		case info.Mirror.Error != nil && l.mirrorDamaged(i):
 			final.Behind = info.Mirror.Error.Description
 			l.readMirrorAll(i, &info, final, next)
 		default:

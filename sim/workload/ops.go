@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/trace"
 )
 
@@ -160,13 +160,14 @@ func (c *client) published(op *plan.Op, i int, m *message) *history.Record {
 		Seq       uint64          `json:"seq"`
 		Duplicate bool            `json:"duplicate"`
 	}
-	if m != nil && m.status == response.NoResponders {
+	parsed := m != nil && m.status == 0 && json.Unmarshal(m.payload, &ack) == nil
+	if ack.Error.NotStored() || m != nil && m.status == response.NoResponders {
 		// No stream stored it, regardless of its expectation.
 		r := c.end(i, history.Rejected)
 		r.Code, r.ExpectLast, r.ExpectSubject = response.NoResponders, history.Expected{}, history.Expected{}
 		return nil
 	}
-	if m == nil || m.status != 0 || json.Unmarshal(m.payload, &ack) != nil {
+	if !parsed {
 		return c.end(i, history.Unknown)
 	}
 	if ack.Error == nil {

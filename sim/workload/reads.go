@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 	"weir/sim/world"
 	"weir/transport/wire"
 )
@@ -194,7 +194,7 @@ func (c *client) getBatch(op *plan.Op) {
 	})
 }
 
-// getSince reads the messages from a time on: none of them is older.
+// getSince reads the messages from a time on: none of them is older, unless a clock was set back.
 func (c *client) getSince(op *plan.Op) {
 	l := c.load
 	name, call := l.plan.Streams[op.Stream].Name, l.world.Now()
@@ -206,7 +206,7 @@ func (c *client) getSince(op *plan.Op) {
 		}
 		for i := range messages {
 			f := &messages[i]
-			if f.time < since.UnixNano() {
+			if f.time < since.UnixNano()-plan.ClocksOf(l.plan).Setback(l.world.Now()) {
 				l.wrong("too-old", "%s: message %d of %d answers a read from %d on", name, f.seq, f.time, since.UnixNano())
 			}
 			c.observe(history.Record{Kind: history.GetSeq, Stream: name, At: f.seq}, call, f)

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 )
 
 // Recreated is a mirrored stream that is deleted and created again. It is abandoned after an unanswered request, which could

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/world"
 )
 

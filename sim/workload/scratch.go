@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
 
 // scratch runs two incarnations of a private stream under one name. The client can predict every answer, and nothing of the first

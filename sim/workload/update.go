@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/world"
 	"weir/transport/wire"
 )

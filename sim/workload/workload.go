@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/world"
 )
@@ -167,18 +167,17 @@ type ConsumerState struct {
 // Workload drives the clients of one run.
 type Workload struct {
 	Observations
-	plan          *plan.Plan
-	world         *world.World
-	trace         *trace.Trace
-	clients       []*client
-	system        *client                    // the operator of a cluster; nil for a single server
-	adminAt       int                        // index of the administrator in clients
-	awaited       []interface{ Done() bool } // side streams that must end before the read-back
-	singleClients []*client
-	ids           uint64
-	numbers       int // client numbers of the history
-	calls         map[uint64]*call
-	tokens        uint64
+	plan      *plan.Plan
+	world     *world.World
+	trace     *trace.Trace
+	clients   []*client
+	system    *client // the operator of a cluster; nil for a single server
+	adminAt   int     // index of the administrator in clients
+	scenarios []started
+	ids       uint64
+	numbers   int // client numbers of the history
+	calls     map[uint64]*call
+	tokens    uint64
 
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
@@ -216,13 +215,6 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	if w.Machines() > 1 {
 		l.system = &client{load: l, index: len(l.clients) - 1}
 		l.clients = append(l.clients[:l.system.index:l.system.index], l.system, &client{load: l, index: len(l.clients)})
-	}
-	for i := range p.Solos {
-		admin := l.clients[len(l.clients)-1]
-		c := &client{load: l, index: admin.index, user: p.Solos[i].Account, checksItself: true}
-		admin.index++
-		l.clients = append(l.clients[:c.index:c.index], c, admin)
-		l.singleClients = append(l.singleClients, c)
 	}
 	l.adminAt = len(l.clients) - 1
 	for i := range p.Ops {
@@ -264,6 +256,9 @@ func (l *Workload) Waiting() string {
 		if c.busy || len(c.ops) > 0 {
 			text += fmt.Sprintf(" client %d (connected %v, %d operations left)", c.index, c.connected, len(c.ops))
 		}
+	}
+	for _, name := range l.unfinished() {
+		text += " scenario " + name
 	}
 	if !l.ready {
 		text += " set-up is not complete"

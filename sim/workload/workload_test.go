@@ -3,8 +3,8 @@ package workload
 import (
 	"testing"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/world"
 )

@@ -1,6 +1,8 @@
 package world
 
 import (
+	"time"
+
 	"weir/node/event"
 	"weir/sim/internal/sched"
 )
@@ -22,6 +24,9 @@ func (m *machine) mono() int64 {
 func (m *machine) time() event.Time {
 	return event.Time{Mono: m.mono(), Wall: Epoch + m.w.now + m.wallOffset}
 }
+
+// StepClock moves the wall clock of a server, whether it runs or not.
+func (w *World) StepClock(server int, by time.Duration) { w.machines[server].wallOffset += int64(by) }
 
 // Now implements node.Clock.
 func (c *clock) Now() event.Time { return (*machine)(c).time() }

@@ -1,8 +1,8 @@
 package world
 
 import (
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
-	"weir/sim/plan"
 )
 
 // direction is one way between two machines.

@@ -11,13 +11,10 @@ import (
 	"weir/sim/trace"
 )
 
-// The workers.
-const (
-	logWorker   = 0
-	storeWorker = 1
-)
+const logWorker = int(event.LogQueue)
 
-// worker executes storage operations. A machine has one for the log and one for everything else.
+// worker executes storage operations. A machine has one for each event.DiskQueue. Each draws its own latencies, so the seed decides in which
+// order the queues get on.
 type worker struct {
 	queue []event.Op
 	batch []event.Op // in progress
@@ -28,8 +25,9 @@ type worker struct {
 	// idling is set while the log preallocates space.
 	idling bool
 	ends   uint64 // number of completed batches
-	// slow is set if the current batch was started during a FaultSlow.
-	slow bool
+	// slow is set if the current batch was started during a FaultSlow or a Slowdown.
+	slow  bool
+	began int64 // when the current batch did
 }
 
 // lane returns a number for a worker that is unique across machines.
@@ -45,16 +43,16 @@ func (s *submitter) Submit(ops []event.Op) {
 	m := (*machine)(s)
 	m.w.Watcher.Submits(m.Index, ops)
 	for i := range ops {
-		at := storeWorker
+		at := int(ops[i].Queue())
 		m.orderedSave(&ops[i])
 		if ops[i].Kind.Log() {
-			at = logWorker
 			m.submitted(&ops[i])
 		}
 		m.workers[at].queue = append(m.workers[at].queue, ops[i])
 	}
-	m.diskStart(logWorker)
-	m.diskStart(storeWorker)
+	for at := range m.workers {
+		m.diskStart(at)
+	}
 }
 
 // diskStart starts a batch of all queued operations if the worker is idle. The batch is executed only when it completes. That exposes
@@ -65,7 +63,11 @@ func (m *machine) diskStart(at int) {
 		return
 	}
 	k.batch, k.queue, k.spare = k.queue, k.spare, nil
-	if at == storeWorker {
+	switch event.DiskQueue(at) {
+	case event.LogQueue:
+	case event.ReadQueue:
+		m.holdBackReads(k)
+	default:
 		storage.ReadsFirst(k.batch)
 	}
 	m.w.trace.Add(trace.DiskStart, m.lane(at), uint64(len(k.batch)), nil)
@@ -75,12 +77,25 @@ func (m *machine) diskStart(at int) {
 	m.scheduleCompletion(at, uint64(k.batch[0].Ticket))
 }
 
+// holdBackReads sometimes returns the first reads of a batch to the queue, so that later ones overtake them, as on a host's several readers.
+func (m *machine) holdBackReads(k *worker) {
+	first := uint64(k.batch[0].Ticket)
+	slow := m.slow > 1 || m.diskDelay(int(event.ReadQueue)) > 0 // a second turn would double what the fault says
+	if slow || !m.w.key.Chance(300, "reads overtake", first, k.ends) {
+		return
+	}
+
+	held := m.w.key.Below(uint64(len(k.batch)), "reads held back", first, k.ends)
+	k.queue, k.batch = append(k.queue, k.batch[:held]...), k.batch[held:]
+}
+
 // opNames are for the timeline.
 var opNames = map[event.OpKind]string{
 	event.Persist: "persist", event.Probe: "probe", event.Keep: "keep", event.Fetch: "fetch", event.Save: "save", event.Rewrite: "rewrite",
 	event.Erase: "erase", event.Drop: "drop", event.Pin: "pin", event.ReadPart: "read-part", event.Unpin: "unpin",
 	event.Stage: "stage", event.StagePart: "stage-part", event.Unstage: "unstage", event.Install: "install", event.Scrub: "scrub",
-	event.SaveDigests: "save-digests", event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack", event.RaiseFormat: "raise-format",
+	event.SavePositions: "save-positions",
+	event.SaveDigests:   "save-digests", event.Hold: "hold", event.Pack: "pack", event.Unpack: "unpack", event.RaiseFormat: "raise-format",
 	event.Hollow: "hollow",
 }
 
@@ -101,11 +116,13 @@ func describe(ops []event.Op) string {
 func (m *machine) scheduleCompletion(at int, what uint64) {
 	d := m.w.plan.Disk
 	took := d.SyncMinMicros*1000 + m.w.key.Exp(d.SyncMeanMicros*1000, "disk", m.lane(at), what, uint64(m.w.now)>>20)
-	if at == storeWorker {
+	if at != logWorker {
 		took = 10_000 + m.w.key.Exp(d.WorkMeanMicros*1000, "disk", m.lane(at), what, uint64(m.w.now)>>20)
 	}
-	took *= m.slow
-	m.workers[at].slow = m.slow > 1
+	delay := m.diskDelay(at)
+	took = took*m.slow + delay
+	m.workers[at].slow = m.slow > 1 || delay > 0
+	m.workers[at].began = m.w.now
 	m.triggerCrash(at, took)
 	m.pushLife(sched.Event{At: m.w.now + took, Kind: evDisk, Conn: uint64(at)})
 }
@@ -118,7 +135,7 @@ func (m *machine) diskEnd(at int) {
 	if k.idling {
 		more = m.idleLog()
 	} else {
-		done = m.Node.Storage().Do(k.batch, k.done[:0])
+		done = m.execute(k.batch, k.done[:0])
 		m.account(k.batch, done)
 		m.monitor.Stored(k.batch, done)
 		k.spare, k.done = k.batch[:0], done
@@ -140,6 +157,13 @@ func (m *machine) diskEnd(at int) {
 		k.inputs = append(k.inputs, event.Input{Kind: event.Done, Done: done[i]})
 	}
 	m.step(k.inputs...)
+}
+
+// execute carries out a batch.
+func (m *machine) execute(batch []event.Op, done []event.Completion) []event.Completion {
+	m.executing = batch
+	defer func() { m.executing = nil }()
+	return m.Node.Storage().Do(batch, done)
 }
 
 // account reports finished operations to the checks.
@@ -218,7 +242,7 @@ func (m *machine) executeUntil(at int, c cut) {
 	if k := &m.workers[at]; k.idling {
 		m.idleLog()
 	} else {
-		m.Node.Storage().Do(k.batch, nil)
+		m.execute(k.batch, nil)
 	}
 	m.Disk.StopAfter(0)
 	m.syncsLeft = 0

@@ -9,8 +9,8 @@ import (
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/sim/internal/invariant"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/spec/ident"
 )

@@ -20,8 +20,8 @@ import (
 	"weir/node/replica"
 	"weir/node/storage"
 	"weir/sim/internal/invariant"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -51,7 +51,9 @@ type machine struct {
 	wallOffset int64
 	slow       int64
 	leaveUntil int64 // deadline of a graceful shutdown
-	workers    [2]worker
+	workers    [event.DiskQueues]worker
+	executing  []event.Op // the batch that is making disk calls
+	slowdowns  []Slowdown
 	inputs     []event.Input
 	written    []event.Input // write completions for the next step
 	spare      [][]byte
@@ -59,6 +61,7 @@ type machine struct {
 	backup *memfs.FS // of the FaultRestore in progress
 	// lastLogWrite is the last write to a segment of the log.
 	lastLogWrite memfs.Op
+	damage       damage
 	syncsLeft    uint64 // of a cut; 0: none
 	crashAimed   bool   // the current crash was aimed at the current batch
 	armed        []int  // crashes that wait for the disk, by number
@@ -129,13 +132,13 @@ func (m *machine) boot(again uint64) {
 	m.chooseBinary()
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
-	m.workers = [2]worker{}
+	m.workers = [event.DiskQueues]worker{}
 	m.written, m.spare = nil, nil
 	if again > 0 {
 		m.Disk.StopAfter(m.Disk.Ops() + again)
 	}
 	m.monitor.Starting()
-	n, err := node.New(m.env(), m.config())
+	n, err := node.New(m.env(), m.configured())
 	m.Disk.StopAfter(0)
 	switch {
 	case again > 0:
@@ -256,6 +259,9 @@ func (m *machine) config() node.Config {
 	if len(w.machines) > 1 && !m.Standalone && w.now >= w.plan.Cluster.AloneMillis*1_000_000 {
 		m.clustered(&c)
 	}
+	if w.site != nil {
+		w.site.apply(m.Index, &c.Engine)
+	}
 	if m.lazy() {
 		c.Storage.Log.Lazy, c.Engine.JetStream.SyncIntervalNanos = true, w.plan.Cluster.LazyMillis*1_000_000
 	}
@@ -357,7 +363,7 @@ func (m *machine) step(in ...event.Input) {
 // kill crashes the process. Batches in progress are partly executed, and strategy decides which unsynced data survives.
 func (m *machine) kill(strategy memfs.Strategy) {
 	life := m.Life()
-	first := int(m.w.key.Below(2, "first worker", life))
+	first := int(m.w.key.Below(uint64(len(m.workers)), "first worker", life))
 	for i := range m.workers {
 		at := (first + i) % len(m.workers)
 		if m.workers[at].busy() && m.w.key.Chance(800, "partial", life, uint64(at)) {

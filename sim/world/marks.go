@@ -79,7 +79,7 @@ func (c *coverage) follow(op *event.Op) {
 // because they replace the blocks. So is a Hollow without a Save: it syncs an earlier checkpoint, whose blocks were synced before it was written.
 func (m *machine) checkBlocksDurable(name string) {
 	has := func(kind event.OpKind) bool {
-		return slices.ContainsFunc(m.workers[storeWorker].batch, func(op event.Op) bool {
+		return slices.ContainsFunc(m.executing, func(op event.Op) bool {
 			return op.Kind == kind && (kind == event.Install || strings.Contains(name, "/"+storage.GroupDir(op.Group)+"/"))
 		})
 	}

@@ -27,8 +27,10 @@ type Link struct {
 	parser     *wire.Parser
 	device     *Device // of an MQTT connection, which has packets in the place of parser
 	packets    *mqttwire.Parser
+	leaf       bool // the other end is a server; see Uplink
 	refused    bool
 	sends      uint64
+	up, down   *network.Pipe // nil unless the client has lines; see ShapeClient
 }
 
 // Life is the incarnation of the node that the link leads to.
@@ -65,6 +67,7 @@ func (w *World) Dial(client, node int) *Link {
 		return l
 	}
 	l.nodeOpen = true
+	w.openPipes(l)
 	m.push(sched.Event{At: at, Kind: evOpened, Gen: l.gen, Conn: uint64(l.ID)})
 	return l
 }
@@ -86,6 +89,10 @@ func (w *World) Send(l *Link, data []byte) {
 	if !l.clientOpen || !l.nodeOpen {
 		return // The client finds out through Lost or a timeout.
 	}
+	if l.up != nil {
+		l.up.Write(data)
+		return
+	}
 	for len(data) > 0 {
 		piece := len(data)
 		if w.key.Chance(w.plan.Net.CutPerMille, "cut", uint64(l.Client), l.sends, uint64(len(data))) {
@@ -106,7 +113,9 @@ func (w *World) Hangup(l *Link) {
 		return
 	}
 	l.clientOpen = false
-	if l.nodeOpen {
+	if l.up != nil {
+		l.up.Close()
+	} else if l.nodeOpen {
 		l.toNode = max(l.toNode+1, w.now+w.latency(l, 0))
 		l.machine.push(sched.Event{At: l.toNode, Kind: evHangup, Gen: l.gen, Conn: uint64(l.ID), N: uint64(wire.ClientClosed)})
 	}
@@ -128,6 +137,10 @@ func (w *World) lose(l *Link) {
 	}
 	l.clientOpen = false
 	delete(w.links, l.ID)
+	if l.up != nil {
+		l.up.Abort()
+		l.down.Abort()
+	}
 	if l.device != nil {
 		l.device.Lost()
 		return
@@ -143,7 +156,9 @@ func (w *World) loseLinks(m *machine) {
 			continue
 		}
 		l.nodeOpen = false
-		if w.key.Chance(700, "reset seen", uint64(l.Client), m.Life()) {
+		if l.up != nil {
+			obey(&event.ConnOut{Close: true, Abort: true}, l.up, l.down)
+		} else if w.key.Chance(700, "reset seen", uint64(l.Client), m.Life()) {
 			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))
 			w.queue.Push(sched.Event{At: l.toClient, Kind: evLost, Conn: uint64(l.ID)})
 		}
@@ -188,6 +203,9 @@ func (m *machine) feed(e *sched.Event) {
 	for len(data) > 0 && !l.refused {
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
+		if l.leaf && len(ops) == 0 {
+			m.step(event.Input{Kind: event.Receiving, Conn: l.ID})
+		}
 		if ops = ops[m.readers.Route(l.ID, ops):]; len(ops) > 0 {
 			m.step(event.Input{Kind: event.Ops, Conn: l.ID, Ops: ops})
 		}
@@ -259,6 +277,10 @@ func (n *nic) Send(out []event.ConnOut) {
 			continue
 		}
 		l.control(o)
+		if l.up != nil {
+			m.sendThin(l, o)
+			continue
+		}
 		if len(o.Bytes) > 0 {
 			w.trace.Add(trace.ToClient, uint64(o.Conn), uint64(len(o.Bytes)), o.Bytes)
 			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))

@@ -3,8 +3,8 @@ package world
 import (
 	"weir/node/event"
 	"weir/sim/internal/network"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -69,7 +69,7 @@ func (p *peers) Push(e sched.Event) {
 
 // Running implements network.Host.
 func (p *peers) Running(node int) uint32 {
-	if m := p.machines[node]; m.Node != nil {
+	if m := p.machines[node]; m.Node != nil && !m.Standalone {
 		return m.Gen
 	}
 	return 0
@@ -86,7 +86,8 @@ func (p *peers) Hello(node int) *peerwire.Hello {
 func (p *peers) Up(node int, peer *peerwire.Hello) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerUp, m.Life(), uint64(p.servers[peer.ID]), nil)
-	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: m.meet(peer)})
+	m.meet(peer)
+	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: peer})
 }
 
 // Down implements network.Host.

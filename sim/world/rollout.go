@@ -1,11 +1,13 @@
 package world
 
 import (
+	"net/url"
 	"slices"
 
 	"weir/node/monitor"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
+	"weir/spec/assert"
 )
 
 // probeNanos is the interval at which a rollout asks for health. A short one catches a server that is healthy only for a moment.
@@ -35,7 +37,18 @@ func (w *World) rollOut(fault int) {
 
 // healthy reports whether the server answers /healthz with 200.
 func (m *machine) healthy() bool {
-	return m.Node != nil && !m.Paused && monitor.Handle("/healthz", nil, (*monitored)(m)).Status == 200
+	return m.w.Monitor(m.Index, "/healthz").Status == 200
+}
+
+// Monitor asks the monitoring port of a server for a path, which may have a query. The status is 0 if the server does not run.
+func (w *World) Monitor(node int, target string) monitor.Answer {
+	m := w.machines[node]
+	if m.Node == nil || m.Paused {
+		return monitor.Answer{}
+	}
+	parsed, err := url.Parse(target)
+	assert.True(err == nil, "a scenario asks for a valid URL")
+	return monitor.Handle(parsed.Path, parsed.Query(), (*monitored)(m))
 }
 
 // monitored is a running machine as a monitor.Source.

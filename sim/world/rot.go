@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"weir/disk/memfs"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 // rot corrupts a byte in a file of the kind that the fault names. The last append to the log is spared, because damage there cannot be told
@@ -49,6 +49,8 @@ func (m *machine) rot(f *plan.Fault) {
 	}
 	if err := m.Disk.Damage(names[at], kind, off); err == nil {
 		m.Rotten = true
+		m.damage.files = append(m.damage.files, names[at])
+		m.attributeDamage()
 		m.w.trace.Note("rot of " + names[at])
 	}
 }

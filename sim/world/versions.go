@@ -4,13 +4,13 @@ import (
 	"weir/disk/memfs"
 	"weir/model/rules"
 	"weir/node/event"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
-	"weir/sim/plan"
 	"weir/transport/peerwire"
 )
 
-// The previous release is today's server held at rules.Base, with what the real one does around that: it announces no versions, does not
-// start on a newer directory, and cannot read anything new. Package invariant fails the run where it would have to.
+// The previous release is today's server held at rules.Previous, with what the real one does around that: it does not call itself
+// held, does not start on a newer directory, and cannot read anything new. Package invariant fails the run where it would have to.
 
 // operatorNanos is how long the operator takes to upgrade a server that the cluster refuses.
 const operatorNanos = 500_000_000
@@ -20,7 +20,7 @@ func (m *machine) hold() rules.Version {
 	if m.Binary == plan.BinaryNew {
 		return 0
 	}
-	return rules.Base
+	return rules.Previous
 }
 
 // chooseBinary decides what the next incarnation runs.
@@ -57,22 +57,18 @@ func (m *machine) release() {
 	}
 }
 
-// asPrevious returns a handshake without what the previous release neither writes nor reads.
+// asPrevious returns a handshake as the previous release writes it.
 func asPrevious(h *peerwire.Hello) *peerwire.Hello {
 	previous := *h
-	previous.Versions = peerwire.Versions{}
+	previous.Versions.Held = false
 	return &previous
 }
 
-// meet returns the handshake of a peer as this machine understands it, and calls the operator if that peer will refuse it.
-func (m *machine) meet(peer *peerwire.Hello) *peerwire.Hello {
+// meet calls the operator if a peer will refuse this machine.
+func (m *machine) meet(peer *peerwire.Hello) {
 	if m.Binary != plan.BinaryNew && peer.Speaks().Oldest > m.hello().Speaks().Newest {
 		m.pushLife(sched.Event{At: m.w.now + operatorNanos, Kind: evUpgrade})
 	}
-	if m.Binary == plan.BinaryOld {
-		return asPrevious(peer)
-	}
-	return peer
 }
 
 // upgradeRefused is what the operator does to a server that the cluster refuses.

@@ -8,12 +8,13 @@ package world
 
 import (
 	"weir/disk/memfs"
+	"weir/node"
 	"weir/node/event"
 	"weir/sim/internal/invariant"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
-	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/watch"
 	"weir/spec/ident"
@@ -44,6 +45,8 @@ const (
 	evSync
 	evUpgrade
 	evRollout
+	evLine
+	evFlushed
 )
 
 // Clients is the other end of the connections.
@@ -81,9 +84,14 @@ type World struct {
 
 	events int // so far
 
+	site *SiteConfig // nil unless the world is one of Sites
+
 	clients Clients
 	links   map[ident.Conn]*Link
 	nextID  ident.Conn
+
+	lines       *network.Lines
+	clientLines map[int]clientLines
 
 	machines []*machine
 	mesh     *network.Mesh        // nil for a single server
@@ -94,6 +102,8 @@ type World struct {
 	healed   bool
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
+
+	configure []func(server int, c *node.Config) // see Configure
 
 	// Invariants checks the servers from the inside.
 	Invariants *invariant.Checker
@@ -110,6 +120,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 		links: map[ident.Conn]*Link{}, servers: map[ident.Server]int{}, damagedCatalogs: map[int][]catalogDamage{},
 		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{},
 	}
+	w.lines, w.clientLines = network.NewLines((*peers)(w), evLine), map[int]clientLines{}
 	w.Invariants = invariant.New(p, tr, w)
 	w.machines = make([]*machine, p.Machines())
 	for i := range w.machines {
@@ -256,7 +267,7 @@ func (w *World) RunUntil(limit int64, done func() bool) bool {
 func (w *World) handle(e *sched.Event) {
 	m := w.machines[e.Node]
 	switch e.Kind {
-	case evOpened, evToNode, evHangup, evClosed, evWake, evDisk, evIdle, evReaders, evSync, evUpgrade:
+	case evOpened, evToNode, evHangup, evClosed, evFlushed, evWake, evDisk, evIdle, evReaders, evSync, evUpgrade:
 		if e.Gen != m.Gen || m.Node == nil {
 			return
 		}
@@ -271,8 +282,10 @@ func (w *World) handle(e *sched.Event) {
 			return
 		}
 		w.mesh.Handle(e)
-	case network.Connect, network.Suspect:
+	case network.Connect, network.Suspect, network.Transmit:
 		w.mesh.Handle(e)
+	case evLine:
+		w.lines.Handle(e)
 	case evToClient, evLost:
 		w.toClient(e)
 	case evTimer:
@@ -312,6 +325,8 @@ func (m *machine) handle(e *sched.Event) {
 		m.feed(e)
 	case evHangup, evClosed:
 		m.close(e)
+	case evFlushed:
+		m.step(event.Input{Kind: event.Flushed, Conn: ident.Conn(e.Conn), N: int(e.N)})
 	case evWake:
 		if e.N == m.wakes {
 			m.wakeAt = 0

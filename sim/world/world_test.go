@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/trace"
 )
 

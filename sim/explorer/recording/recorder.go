@@ -144,15 +144,12 @@ func ofClient(code trace.Code) bool {
 }
 
 // workers is how many workers each server has for its disk.
-const workers = 2
+const workers = event.DiskQueues
 
 // Submits implements watch.Watcher.
 func (r *Recorder) Submits(node int, ops []event.Op) {
 	for i := range ops {
-		worker := node * workers
-		if !ops[i].Kind.Log() {
-			worker++
-		}
+		worker := node*workers + int(ops[i].Queue())
 		r.submits = append(r.submits, mark{r.event(), worker})
 	}
 }

@@ -3,11 +3,12 @@ package devices
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 )
 
 // capturedTopics begins the topics that the stream KEPT captures.
@@ -47,7 +48,8 @@ func (f *Fleet) judgeCapturingStream(done func()) {
 	stored := map[string]int{}
 	f.readCaptured(1, stored, func() {
 		// A clock that jumps can end the duplicate window.
-		windowHolds := f.plan.ClocksAgree() && !f.hasFault(plan.FaultClock)
+		skewed := slices.ContainsFunc(f.plan.Cluster.ClocksMillis, func(offset int64) bool { return offset != 0 })
+		windowHolds := (!skewed || f.plan.ClocksAgree()) && !f.hasFault(plan.FaultClock)
 		for _, m := range f.sent {
 			if strings.HasPrefix(m.topic, capturedTopics) {
 				f.expect(stored[m.payload] > 0 || !m.due, "mqtt-lost", "%s was acknowledged, and is not in the stream that captures it", m.payload)

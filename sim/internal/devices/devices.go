@@ -5,6 +5,7 @@
 //   - A durable session is never lost, and what it has not acknowledged comes first on its next connection, with the same packet ids.
 //   - A will is published once, and a connection that has lost its session is acknowledged nothing (owners.go).
 //   - Retained messages are linearizable, by Porcupine (retained.go).
+//   - A subscriber does not go back to an older value, whatever the QoS and retain flag of the newer one (gauge.go).
 package devices
 
 import (
@@ -12,8 +13,8 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 	"weir/transport/mqttwire"
 )
 
@@ -38,6 +39,7 @@ type Fleet struct {
 	testator    *testator
 	rivals      *rivals
 	registers   *registers
+	gauge       *gauge
 	// messages are all that were published, wills included, by their payload.
 	messages map[string]*message
 	sent     []*message
@@ -76,6 +78,7 @@ func (f *Fleet) begin() {
 	f.publishers = []*publisher{newPublisher(f, "a"), newPublisher(f, "b")}
 	f.testator = newTestator(f)
 	f.rivals = newRivals(f)
+	f.gauge = newGauge(f)
 	f.run(f.plan.MQTT.Steps)
 }
 
@@ -96,6 +99,7 @@ func (f *Fleet) step(r *keyed.Rand) {
 	}
 	switch r.Below(10) {
 	case 0:
+		p.publishUnder(capturedTopics, 2) // it misses the PUBREC, so the stream is given the message again
 		p.drop()
 	case 1, 2:
 		keyed.Pick(r, f.subscribers...).drop()
@@ -106,6 +110,7 @@ func (f *Fleet) step(r *keyed.Rand) {
 	}
 	f.rivals.publish()
 	f.registers.step(r)
+	f.gauge.step(r)
 }
 
 // conclude waits until everything has arrived, and judges the run.
@@ -117,7 +122,7 @@ func (f *Fleet) conclude() {
 		limit := f.client.Now() + int64(deliveryTime)
 		f.when(func() bool {
 			return f.subscribers[0].complete() && f.subscribers[1].complete() || f.client.Now() > limit
-		}, f.judge)
+		}, func() { f.gauge.conclude(f.judge) })
 	})
 }
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/transport/mqttwire"
 )
 
@@ -33,8 +33,11 @@ func newPublisher(f *Fleet, name string) *publisher {
 func (p *publisher) idle() bool { return len(p.flight) == 0 }
 
 func (p *publisher) publish(r *keyed.Rand) {
-	topic := keyed.Pick(r, "data/x/", "data/x/", "data/y/", capturedTopics) + p.id
-	o := &outgoing{message: p.fleet.newMessage(topic, uint8(r.Between(1, 2))), id: p.nextID()}
+	p.publishUnder(keyed.Pick(r, "data/x/", "data/x/", "data/y/", capturedTopics), uint8(r.Between(1, 2)))
+}
+
+func (p *publisher) publishUnder(prefix string, qos uint8) {
+	o := &outgoing{message: p.fleet.newMessage(prefix+p.id, qos), id: p.nextID()}
 	p.flight = append(p.flight, o)
 	if p.open {
 		p.transmit(o)

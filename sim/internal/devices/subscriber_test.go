@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 	"weir/transport/mqttwire"
 )
 

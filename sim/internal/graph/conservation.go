@@ -3,7 +3,6 @@ package graph
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // judge returns the first violation in what the owners have read last, or nil.
@@ -33,7 +32,8 @@ func (g *Graph) judge() *violation {
 	}
 	for _, o := range g.owners {
 		if s := o.stream; s != nil && !s.unknown {
-			for _, check := range []func() *violation{s.checkMirrored, s.checkConsumersExist, s.checkNoOrphans, s.checkFed} {
+			checks := []func() *violation{s.checkMirrored, s.checkConsumersExist, s.checkNoOrphans, s.checkFed, s.checkJobsArrived, s.checkJobsLeft}
+			for _, check := range checks {
 				if v := check(); v != nil {
 					return v
 				}
@@ -59,27 +59,6 @@ func (s *stream) checkConserved(arrivals []arrival) *violation {
 
 func (s *stream) has(a arrival) bool {
 	return slices.ContainsFunc(s.messages, func(m stored) bool { return m.message == a.message && (a.from == "" || m.source.origin == a.from) })
-}
-
-// mayHaveRemoved reports whether a request, a limit or the choice of memory storage accounts for the absence of a message.
-func (s *stream) mayHaveRemoved(a arrival) bool {
-	since := s.earliest(a.message)
-	later := int64(s.lastSeq - min(a.seq, s.lastSeq))
-	if s.wasMirror() {
-		later = never // its sequences may have begun again
-	}
-	limited := s.ever(since, func(v *streamVersion) bool {
-		return v.MaxAge > 0 || v.MaxBytes > 0 || v.MaxMsgs > 0 && later >= v.MaxMsgs || v.MaxPerSubject > 0 && later >= v.MaxPerSubject
-	})
-	return limited || s.removed[a.message] || since <= s.clearedAt || s.emptiedSince(since) || s.copiesMarkers()
-}
-
-// copiesMarkers reports whether the stream may have copied a delete marker, which is a rollup of its subject.
-func (s *stream) copiesMarkers() bool {
-	marks := func(origin *stream) bool {
-		return origin.ever(0, func(v *streamVersion) bool { return v.MarkerTTL > 0 }) || origin.copiesMarkers()
-	}
-	return slices.ContainsFunc(s.links, func(l *link) bool { return slices.ContainsFunc(l.origin.incarnations, marks) })
 }
 
 // keeper says why the retention policy had to keep a message. It returns "" if the policy may have let it go.
@@ -115,7 +94,7 @@ func (s *stream) owes(c *consumer, a arrival) bool {
 	if c.begun > since && first.DeliverPolicy != "all" {
 		return false
 	}
-	if s.mayHaveDeleted(c) {
+	if c.unknown || s.mayHaveDeleted(c) {
 		return false
 	}
 	for _, v := range c.configs {
@@ -147,7 +126,7 @@ func (s *stream) takers(a arrival) (takers []*link) {
 // servedBy returns the stream with which the link has to catch up, or nil if there is none.
 func (l *link) servedBy() *stream {
 	origin := l.origin.stream
-	if !l.current() || l.copy.blocked || origin == nil || origin.unknown || l.mayMissRecreation() {
+	if !l.current() || l.copy.blocked || origin == nil || origin.unknown {
 		return nil
 	}
 	return origin
@@ -165,6 +144,9 @@ func (l *link) mayMissRecreation() bool {
 // owed returns the messages that the link has to copy: those that the origin still has, and those that it had to keep for the copy.
 func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 	add := func(m *message, why string) {
+		if l.mayMissRecreation() && (m.sentAt <= l.copy.restoredAt || l.origin.graph.wrongClocks) {
+			return
+		}
 		a := arrival{message: m, why: fmt.Sprintf(why, origin.owner.name)}
 		if !l.copy.wasMirror() {
 			a.from = origin.owner.name
@@ -173,13 +155,13 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 	}
 	filters := l.config.filters()
 	for _, m := range origin.messages {
-		passed := l.continues && m.sentAt <= l.begun || origin.removesAcked() && m.sentAt <= l.inheritedAt
+		passed := origin.removesAcked() && m.sentAt <= l.inheritedAt
 		if m.selectedBy(filters) && m.seq >= l.startSeq && !passed {
 			add(m.message, "its origin %s has it")
 		}
 	}
 	for _, a := range arrivals {
-		if !a.selectedBy(filters) || l.startSeq > 0 || origin.has(a) || origin.mayHaveRemoved(a) {
+		if !a.selectedBy(filters) || a.seq < l.startSeq || origin.has(a) || origin.mayHaveRemoved(a) {
 			continue
 		}
 		since := origin.earliest(a.message)
@@ -194,13 +176,13 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 
 // checkMirrored checks that a mirror and its origin agree on the sequences that both have.
 func (s *stream) checkMirrored() *violation {
-	if s.config().Mirror == nil || s.links[0].servedBy() == nil {
+	if s.config().Mirror == nil || s.links[0].servedBy() == nil || s.links[0].mayMissRecreation() {
 		return nil
 	}
 	l := s.links[0]
 	origin := l.servedBy()
 	for _, theirs := range origin.messages {
-		if s.restoredAt != 0 && l.config.External != nil && !theirs.selectedBy(l.config.filters()) {
+		if max(s.restoredAt, origin.restoredAt) != 0 && l.config.External != nil && !theirs.selectedBy(l.config.filters()) {
 			continue // it learns that its origin is a new one only from the messages that it is sent
 		}
 		for _, ours := range s.messages {
@@ -211,54 +193,6 @@ func (s *stream) checkMirrored() *violation {
 		}
 	}
 	return nil
-}
-
-// checkCopiedOnce checks that the sources of a stream have copied only what they select, once and in order.
-func (s *stream) checkCopiedOnce() *violation {
-	last := map[string]uint64{} // by selection
-	type copied struct {
-		selection string
-		message   *message
-	}
-	seen := map[copied]bool{}
-	for _, m := range s.messages {
-		own := strings.HasPrefix(m.subject, s.owner.name)
-		selects := func(l *link) bool {
-			return (s.wasMirror() || l.origin.name == m.source.origin) && m.selectedBy(l.config.filters())
-		}
-		at := slices.IndexFunc(s.links, selects)
-		if !own && at < 0 {
-			return violated("copy-differs", "%s has message %d on %s, which it does not select", s.owner.name, m.id, m.subject)
-		}
-		if own || s.wasMirror() {
-			continue
-		}
-		source, origin := m.source, s.links[at].origin
-		if source.seq <= last[source.selection] && !origin.mayRenumber() {
-			return violated("copied-twice", "%s has sequence %d of %s after %d", s.owner.name, source.seq, source.origin, last[source.selection])
-		}
-		last[source.selection] = source.seq
-		key := copied{source.selection, m.message}
-		if seen[key] && !origin.mayRepeat() {
-			return violated("copied-twice", "%s has copied message %d of %s twice", s.owner.name, m.id, source.origin)
-		}
-		seen[key] = true
-	}
-	return nil
-}
-
-// mayRenumber reports whether the sequences under the owner's name may have begun again.
-func (o *owner) mayRenumber() bool {
-	s := o.incarnations[0]
-	if len(o.incarnations) > 1 || s.unknown || len(s.configs) == 0 {
-		return true
-	}
-	return s.restoredAt != 0 || s.emptiedSince(s.mayBegin) || s.wasMirror() && s.links[0].origin.mayRenumber()
-}
-
-// mayRepeat reports whether streams of the owner's name may have offered one message twice to their copies.
-func (o *owner) mayRepeat() bool {
-	return slices.ContainsFunc(o.incarnations, func(s *stream) bool { return len(s.links) > 0 || len(s.configs) == 0 || s.restoredAt != 0 })
 }
 
 // checkConsumersExist checks that the server has deleted no consumer by itself, except those that live in memory.

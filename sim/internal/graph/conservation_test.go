@@ -1,6 +1,9 @@
 package graph
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 // made is the period of something that was created at a time and still exists.
 func made(at int64) period { return period{mayBegin: at, begun: at + 1, mayEnd: never, ended: never} }
@@ -44,7 +47,27 @@ func (s *system) addConsumer(at int64) *consumer {
 }
 
 func (s *system) store(in *stream) {
-	in.messages = append(in.messages, stored{message: s.m, seq: 1, source: sourceField{origin: "G0", seq: 1}})
+	in.messages = append(in.messages, stored{message: s.m, seq: 1, source: sourceField{selection: s.links[0].config.selection(), seq: 1}})
+	in.noteRead()
+}
+
+// limit gives the origin limits, and a read at 200 that has found two sequences in use.
+func (s *system) limit(age time.Duration, bytes int64, firstSeq uint64) {
+	s.origin.config().MaxAge, s.origin.config().MaxBytes = age, bytes
+	s.origin.reading = reading{at: 200, firstSeq: firstSeq, lastSeq: 2}
+}
+
+func TestOnlyLimitsRetentionLetsAnUpdatedSourceCopyAgain(t *testing.T) {
+	for retention, allowed := range map[string]bool{limits: true, interest: false, workQueue: false} {
+		s := newSystem(retention, "")
+		s.copy.adopt(&streamVersion{period: made(200), Retention: limits, Sources: []*sourceConfig{{Name: "G0", Filter: "*.a.>"}}})
+		s.store(s.copy)
+		s.store(s.copy)
+		s.copy.messages[1].source.selection = s.links[1].config.selection()
+		if v := s.copy.checkCopiedOnce(); (v == nil) != allowed {
+			t.Errorf("%s: the verdict is %v", retention, v)
+		}
+	}
 }
 
 func TestVerdicts(t *testing.T) {
@@ -59,8 +82,24 @@ func TestVerdicts(t *testing.T) {
 		{"a limit that was not reached", limits, other, func(s *system) { s.origin.config().MaxMsgs = 1 }, lost},
 		{"a limit that was reached", limits, other, func(s *system) {
 			s.origin.config().MaxMsgs = 1
-			s.origin.lastSeq = 2
+			s.origin.reading = reading{at: 200, firstSeq: 2, lastSeq: 2}
 		}, ""},
+		{"too young for max_age", limits, other, func(s *system) { s.limit(101, 0, 2) }, lost},
+		{"old enough for max_age", limits, other, func(s *system) { s.limit(100, 0, 2) }, ""},
+		{"expired before an older message", limits, other, func(s *system) { s.limit(100, 0, 1) }, lost},
+		{"missed before it was old enough", limits, other, func(s *system) {
+			s.limit(100, 0, 2)
+			s.origin.missed = map[*message]reading{s.m: {at: 150, firstSeq: 2, lastSeq: 2}}
+		}, lost},
+		{"far below max_bytes", limits, other, func(s *system) { s.limit(0, 2000, 2) }, lost},
+		{"at max_bytes", limits, other, func(s *system) { s.limit(0, 400, 2) }, ""},
+		{"a job that a removed source lacks", workQueue, selects, func(s *system) {
+			s.links[0].mayEnd, s.links[0].ended, s.origin.listed = 200, 201, nil
+		}, lost},
+		{"a job in both streams", workQueue, selects, func(s *system) {
+			s.store(s.origin)
+			s.store(s.copy)
+		}, "job-stays"},
 		{"not copied", limits, selects, func(s *system) { s.store(s.origin) }, lost},
 		{"copied", limits, selects, func(s *system) {
 			s.store(s.origin)

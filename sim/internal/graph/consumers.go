@@ -58,7 +58,7 @@ func (o *owner) updateConsumer(r *keyed.Rand, done func()) {
 
 // putConsumer creates or updates a consumer, and records the configuration if it is accepted.
 func (o *owner) putConsumer(c *consumer, config object, done func()) {
-	s, v := o.stream, convert[consumerVersion](config)
+	v := convert[consumerVersion](config)
 	v.period = requested(o.client.Now())
 	if len(c.configs) > 0 && c.configs[len(c.configs)-1].DeliverSubject != v.DeliverSubject {
 		// A new deliver subject gets all pending messages at once, whatever their delays.
@@ -73,7 +73,7 @@ func (o *owner) putConsumer(c *consumer, config object, done func()) {
 			c.config = config
 			c.configs = append(c.configs, v)
 		} else if o.doubtAt != 0 && len(c.configs) > 0 {
-			s.unknown = true // the reason may not have held for an earlier attempt
+			c.unknown = true // the reason may not have held for an earlier attempt
 		}
 		done()
 	})

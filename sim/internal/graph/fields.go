@@ -10,7 +10,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/world"
 )
 

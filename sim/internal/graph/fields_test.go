@@ -9,7 +9,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 // stoppedClock is a client that can only tell the time.

@@ -7,6 +7,7 @@
 //
 //   - Conservation: a message that a stream has taken is still there, unless a limit, a request or its retention policy let it go.
 //   - Copies: a mirror or source has each message that it should, once and in order.
+//   - Jobs: what leaves a work queue was done or copied, and what a source has copied leaves it.
 //   - Identity: as long as a stream has one identity, it uses no sequence twice.
 //   - No orphans: each sourcing consumer belongs to a living copy and has its filters, and each copy that needs one has one.
 //
@@ -20,8 +21,8 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
-	"weir/sim/plan"
 )
 
 // Env is what the graph needs of the simulation.
@@ -43,6 +44,9 @@ type Graph struct {
 	servers int
 	// wrongClocks is set if a clock steps, or is wrong from the start.
 	wrongClocks bool
+	clocks      plan.Clocks
+	// mixedVersions is set if the run begins with the rules of the previous release.
+	mixedVersions bool
 	// scaled is set if the thresholds of the streams are lowered.
 	scaled bool
 	// owners are ordered so that a stream copies only earlier ones.
@@ -60,6 +64,7 @@ type Graph struct {
 // Start runs p.Graph.
 func Start(env Env, p *plan.Plan) *Graph {
 	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), wrongClocks: p.WrongClocks(), scaled: p.Node.Scale > 0, working: p.Graph.Streams}
+	g.clocks, g.mixedVersions = plan.ClocksOf(p), len(p.Binaries) > 0
 	for i := range g.spec.Streams {
 		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i), seen: map[place]*message{}}
 		if i == 0 && g.spec.Via == plan.ViaAccount {
@@ -78,10 +83,21 @@ func Start(env Env, p *plan.Plan) *Graph {
 	return g
 }
 
-// Done reports whether the graph has been judged, or cannot be because a disk is damaged.
+// Done reports whether the graph has been judged, or cannot be because one of its streams is damaged.
 func (g *Graph) Done() bool { return g.finished || g.client().Rotten() }
 
 func (g *Graph) client() Client { return g.owners[0].client }
+
+func (g *Graph) ownerOf(stream string) *owner {
+	return g.owners[slices.IndexFunc(g.owners, func(o *owner) bool { return o.name == stream })]
+}
+
+// newMessage records a message that is about to be sent.
+func (g *Graph) newMessage(subject string) *message {
+	m := &message{id: len(g.messages), subject: subject, sentAt: g.client().Now()}
+	g.messages = append(g.messages, m)
+	return m
+}
 
 // uses reports whether the plan allows a kind of step, a field of a configuration or a feature.
 func (g *Graph) uses(kind string) bool { return !slices.Contains(g.spec.Without, kind) }

@@ -1,8 +1,10 @@
 package graph
 
 import (
+	"cmp"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/model/subject"
@@ -49,9 +51,15 @@ type stored struct {
 
 // sourceField says where a source has copied a message from.
 type sourceField struct {
-	// origin is the name of the stream, and selection identifies the source among those of that name.
-	origin, selection string
-	seq               uint64
+	selection
+	identity string
+	seq      uint64
+}
+
+// selection identifies a source among those of a stream.
+type selection struct {
+	origin, filters      string
+	external, transforms bool
 }
 
 // arrival is a message that a stream has taken, or has to take.
@@ -59,6 +67,8 @@ type arrival struct {
 	*message
 	// seq is its sequence; 0 if that is not known.
 	seq uint64
+	// shownAs is the sequence at which a read has first found it, if seq is not known. The stream may have it more than once.
+	shownAs uint64
 	// from is the stream that a source has to copy it from; "" otherwise.
 	from string
 	// why completes "the stream should have it because".
@@ -71,6 +81,8 @@ type stream struct {
 	period
 	owner   *owner
 	configs []*streamVersion
+	// doubted are configurations that were refused in the end, and may have been in force all the same.
+	doubted []*streamVersion
 	links   []*link
 	// consumers are those of the owner, also the deleted ones.
 	consumers []*consumer
@@ -82,12 +94,17 @@ type stream struct {
 	clearedAt int64
 	// restoredAt is when its last restore was confirmed; never while one is awaited, and 0 without one.
 	restoredAt int64
-	// unknown is set if the owner could not find out whether a change was made. No rule applies then.
+	// archivedThrough is the last sequence of the shortest of its backups.
+	archivedThrough uint64
+	// missed holds, for the arrivals that are gone, the first read that lacked them.
+	missed map[*message]reading
+	// unknown is set if the owner could not find out whether its origins, its retention or its seal were changed. No rule applies then.
 	unknown bool
 
 	// The rest is what the last read found.
 	messages []stored
-	lastSeq  uint64
+	reading
+	identity string
 	listed   []listedConsumer
 	// fired is set if it holds a message that a schedule has fired.
 	fired bool
@@ -112,6 +129,8 @@ type streamVersion struct {
 	NoAck         bool            `json:"no_ack"`
 	Sealed        bool            `json:"sealed"`
 	DenyPurge     bool            `json:"deny_purge"`
+	DenyDelete    bool            `json:"deny_delete"`
+	Rollups       bool            `json:"allow_rollup_hdrs"`
 	Schedules     bool            `json:"allow_msg_schedules"`
 }
 
@@ -134,7 +153,8 @@ func (s *stream) config() *streamVersion { return s.configs[len(s.configs)-1] }
 
 // ever reports whether a configuration that may have been in force at or after a time has a property.
 func (s *stream) ever(since int64, has func(*streamVersion) bool) bool {
-	return slices.ContainsFunc(s.configs, func(v *streamVersion) bool { return v.ended >= since && has(v) })
+	counts := func(v *streamVersion) bool { return v.ended >= since && has(v) }
+	return slices.ContainsFunc(s.configs, counts) || slices.ContainsFunc(s.doubted, counts)
 }
 
 // wasMirror reports whether the stream was created as a mirror.
@@ -177,6 +197,12 @@ func (c *sourceConfig) filters() (filters []string) {
 	return filters
 }
 
+// selection returns the source as Nats-Stream-Source shows it.
+func (c *sourceConfig) selection() selection {
+	filters := cmp.Or(strings.Join(c.filters(), "\f"), ">")
+	return selection{origin: c.Name, filters: filters, external: c.External != nil, transforms: len(c.Transforms) > 0}
+}
+
 // sameSource reports whether an update from c to other keeps the source and its position.
 func (c *sourceConfig) sameSource(other *sourceConfig) bool {
 	return c.Name == other.Name && c.Filter == other.Filter && slices.Equal(c.Transforms, other.Transforms) &&
@@ -191,8 +217,6 @@ type link struct {
 	origin *owner
 	// startSeq is the highest opt_start_seq that it has had.
 	startSeq uint64
-	// continues is set if the stream has copied this origin before, and may go on where that ended.
-	continues bool
 	// inheritedAt is until when an earlier copy of the same name may have acknowledged messages through the same sourcing consumer.
 	inheritedAt int64
 	// steadySince is since when the copy has existed with this link without interruption; never while it does not.
@@ -212,6 +236,8 @@ type consumer struct {
 	// acked holds the messages for which an ack was sent, ackedThrough the highest sequence of a cumulative one.
 	acked        map[*message]bool
 	ackedThrough uint64
+	// unknown is set if the owner could not find out whether an update was made.
+	unknown bool
 	// asked is set once messages were requested.
 	asked bool
 	// withheld says, by sequence, why a message must not be delivered again.

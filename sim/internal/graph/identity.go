@@ -37,6 +37,7 @@ func (o *owner) read(done func()) {
 	o.identify(func(before string) {
 		o.readMessages(func() {
 			o.identify(func(after string) {
+				o.stream.identity = after
 				if before != "" && before == after {
 					o.checkSequencesNotReused(before)
 				}

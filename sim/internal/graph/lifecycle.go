@@ -1,8 +1,11 @@
 package graph
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
+	"strings"
+	"time"
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
@@ -12,7 +15,7 @@ import (
 // create creates a stream with a random configuration, and up to two consumers.
 func (o *owner) create(r *keyed.Rand, done func()) {
 	config := o.drawStream(r)
-	s := &stream{period: requested(o.client.Now()), owner: o, removed: map[*message]bool{}, clearedAt: -1}
+	s := &stream{period: requested(o.client.Now()), owner: o, removed: map[*message]bool{}, missed: map[*message]reading{}, clearedAt: -1}
 	o.incarnations = append(o.incarnations, s)
 	o.configure(s, "STREAM.CREATE.", config, func(refusal *response.Error) {
 		if refusal != nil {
@@ -40,6 +43,40 @@ func (o *owner) update(r *keyed.Rand, fields []string, done func()) {
 		return
 	}
 	o.put(d.config, done)
+}
+
+// reselect changes the filter or transforms of a source while messages that it selects before and after are on their way. Steps of two
+// owners seldom come that close.
+func (o *owner) reselect(r *keyed.Rand, done func()) {
+	sources, _ := o.config["sources"].([]object)
+	if len(sources) == 0 {
+		o.publish(r, done)
+		return
+	}
+	at := r.Below(len(sources))
+	source := clone(sources[at])
+	before := convert[sourceConfig](source)
+
+	key := keyed.Pick(r, keys...)
+	delete(source, "filter_subject")
+	delete(source, "subject_transforms")
+	if filters := before.filters(); len(filters) > 0 {
+		key = strings.Split(filters[0], ".")[1]
+	} else {
+		source["filter_subject"] = keyFilter(key)
+	}
+
+	// Nobody waits for the acknowledgement, so to the origin's owner this is like a publish of its own that comes late.
+	origin := o.graph.ownerOf(before.Name)
+	for origin.stream != nil && len(origin.stream.config().Subjects) == 0 && len(origin.stream.links) > 0 {
+		origin = origin.stream.links[0].origin
+	}
+	m := o.graph.newMessage(origin.name + "." + key + ".x")
+	origin.client.Publish(request{Subject: m.subject, Body: fmt.Append(nil, m.id)})
+
+	config := clone(o.config)
+	config["sources"] = slices.Replace(slices.Clone(sources), at, at+1, source)
+	o.client.At(o.client.Now()+int64(r.LogBetween(1000, 100_000))*int64(time.Microsecond), func() { o.put(config, done) })
 }
 
 // put updates the stream.
@@ -82,14 +119,27 @@ func (o *owner) configure(s *stream, api string, config object, done func(refusa
 			o.config = config
 			s.adopt(v)
 		} else if o.doubtAt != 0 && refusal.ErrCode != streamInvalid {
-			// The reason may not have held for an earlier attempt, whose origins are then copied.
-			s.unknown = true
-			for _, source := range v.origins() {
-				s.addLink(source, v.period)
-			}
+			s.doubt(v)
 		}
 		done(refusal)
 	})
+}
+
+// doubt records a configuration that was refused for a reason which may not have held for an earlier attempt.
+func (s *stream) doubt(v *streamVersion) {
+	s.doubted = append(s.doubted, v)
+	if len(s.configs) > 0 {
+		known := s.config()
+		sameLimits := v.Sealed == known.Sealed && v.Discard == known.Discard && v.DenyPurge == known.DenyPurge
+		if sameLimits && v.Retention == known.Retention && reflect.DeepEqual(v.origins(), known.origins()) {
+			return
+		}
+	}
+
+	s.unknown = true
+	for _, source := range v.origins() {
+		s.addLink(source, v.period)
+	}
 }
 
 // adopt records a configuration that was accepted.
@@ -120,11 +170,10 @@ func (s *stream) adopt(v *streamVersion) {
 
 func (s *stream) addLink(source *sourceConfig, p period) {
 	g := s.owner.graph
-	origin := g.owners[slices.IndexFunc(g.owners, func(o *owner) bool { return o.name == source.Name })]
+	origin := g.ownerOf(source.Name)
 	l := &link{period: p, config: source, copy: s, origin: origin, startSeq: source.StartSeq, inheritedAt: -1, steadySince: p.begun, fedSince: never}
 	for _, earlier := range g.links {
 		if earlier.origin == origin && earlier.copy.owner == s.owner && earlier.mayBegin < p.mayBegin {
-			l.continues = l.continues || earlier.copy == s
 			l.inheritedAt = p.begun
 			l.startSeq = max(l.startSeq, earlier.startSeq)
 		}
@@ -202,6 +251,9 @@ func (o *owner) backUpAndDelete(_ *keyed.Rand, done func()) {
 	scenario.TakeBackup(o.client, o.name, true, func(archive *scenario.Archive) {
 		o.remove(func() {
 			o.archive = archive
+			if last := archive.LastSeq; s.restoredAt == 0 || last < s.archivedThrough {
+				s.archivedThrough = last
+			}
 			s.restoredAt = never
 			for _, l := range s.links {
 				l.inheritedAt = o.client.Now() // what it has acknowledged since the backup is gone with it

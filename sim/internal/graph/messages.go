@@ -27,8 +27,7 @@ func (o *owner) publish(r *keyed.Rand, done func()) {
 	for range r.Between(1, 4) * min(len(subjects), 1) {
 		sends = append(sends, func(done func()) {
 			root := strings.TrimSuffix(keyed.Pick(r, subjects...), ">")
-			m := &message{id: len(o.graph.messages), subject: root + keyed.Pick(r, keys...) + ".x", sentAt: o.client.Now()}
-			o.graph.messages = append(o.graph.messages, m)
+			m := o.graph.newMessage(root + keyed.Pick(r, keys...) + ".x")
 			o.send(request{Subject: m.subject, Body: fmt.Append(nil, m.id)}, func(seq uint64) {
 				if seq != 0 {
 					s.arrivals = append(s.arrivals, arrival{message: m, seq: seq, why: fmt.Sprint("it acknowledged it as sequence ", seq)})
@@ -128,12 +127,8 @@ func (o *owner) readMessages(done func()) {
 func (o *owner) finishRead(done func()) {
 	s := o.stream
 	o.query("STREAM.INFO."+o.name, nil, 0, func(r *reply) {
-		s.lastSeq = r.State.Last
-		for _, m := range s.messages {
-			if !slices.ContainsFunc(s.arrivals, func(a arrival) bool { return a.message == m.message }) {
-				s.arrivals = append(s.arrivals, arrival{message: m.message, why: fmt.Sprint("it has shown it as sequence ", m.seq)})
-			}
-		}
+		s.reading = reading{at: o.client.Now(), firstSeq: r.State.First, lastSeq: r.State.Last}
+		s.noteRead()
 		// A memory stream may have begun anew in the middle of the read.
 		if !s.unknown && !s.emptiedSince(s.mayBegin) {
 			if v := s.checkCopiedOnce(); v != nil {
@@ -150,9 +145,9 @@ func parseSource(field string) sourceField {
 	if len(parts) != 6 {
 		return sourceField{}
 	}
-	name, _, _ := strings.Cut(parts[0], ":")
+	name, _, external := strings.Cut(parts[0], ":")
 	seq, _ := strconv.ParseUint(parts[1], 10, 64) // 0 is reported as out of order
-	return sourceField{origin: name, selection: parts[0] + " " + parts[2] + " " + parts[3], seq: seq}
+	return sourceField{selection{origin: name, filters: parts[2], external: external, transforms: parts[3] != ">"}, parts[5], seq}
 }
 
 // purge removes the messages up to one of those stored, of one key or of all.
@@ -196,7 +191,7 @@ func (o *owner) sendRemoval(api string, body object, began int64, removes func(s
 		drains := s.removesAcked() || s.ever(0, func(v *streamVersion) bool { return v.MaxAge > 0 })
 		switch {
 		case s.wasMirror() && o.doubtAt != 0:
-			s.clearedAt = never
+			s.clearedAt = never // until whenCertain
 		case s.wasMirror() && drains, s.emptiedSince(began):
 			s.clearedAt = max(s.clearedAt, o.client.Now())
 		}
@@ -209,6 +204,9 @@ func (o *owner) inspect(done func()) {
 	s, began := o.stream, o.client.Now()
 	o.query("STREAM.INFO."+o.name, nil, 0, func(r *reply) {
 		stopped := r.Mirror.Error != nil && strings.Contains(r.Mirror.Error.Description, "recreated") && r.State.Messages > 0
+		if stopped && !s.links[0].origin.mayStopMirror(r.State.Last) {
+			o.graph.report(violated("copy-cut-off", "%s stops at sequence %d for no reason: %s", o.name, r.State.Last, r.Mirror.Error.Description))
+		}
 		s.blocked = s.config().Sealed || stopped && s.config().DenyPurge
 		if !stopped || s.blocked {
 			done()

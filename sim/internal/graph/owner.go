@@ -64,6 +64,7 @@ func actions() []action {
 		{"update", 8, true, (*owner).updateAny},
 		{"retention", 4, true, update("retention")},
 		{"sources", 6, true, update("sources")},
+		{"reselect", 4, true, (*owner).reselect},
 		{"subjects", 3, true, update("subjects")},
 		{"mirror", 1, true, update("mirror")},
 		{"add-consumer", 5, true, (*owner).addConsumer},
@@ -139,6 +140,9 @@ func (o *owner) revive() {
 		}
 		o.publish(r, o.finish)
 	}
+	acknowledges := func(l *link) bool {
+		return l.current() && !l.copy.wasMirror() && l.origin.stream != nil && l.origin.stream.config().Retention != limits
+	}
 	switch {
 	case o.archive != nil:
 		o.restore(r, publish)
@@ -146,6 +150,8 @@ func (o *owner) revive() {
 		o.create(r, publish)
 	case o.graph.uses("sources") && r.Chance(300):
 		o.update(r, []string{"sources"}, publish)
+	case o.graph.uses("reselect") && slices.ContainsFunc(o.stream.links, acknowledges):
+		o.reselect(r, publish)
 	default:
 		publish()
 	}

@@ -140,6 +140,9 @@ func (o *owner) whenCertain(f func()) {
 	default:
 		o.client.At(max(o.doubtAt+int64(lateAfterDoubtMax), o.client.Now()+int64(lateAfterFaultsMax)), func() {
 			o.doubtAt = 0
+			for _, s := range o.incarnations {
+				s.clearedAt = min(s.clearedAt, o.client.Now())
+			}
 			f()
 		})
 	}

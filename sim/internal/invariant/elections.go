@@ -89,7 +89,9 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 func (ch *Checker) majorityWell(all []hosted) (since int64, found bool) {
 	able := uint64(0)
 	for _, h := range all {
-		if ch.elections.well.Well(h.machine.Index) && h.replica.Broken() == nil {
+		// The only voter of a stream waits for a current catalog, without which it could not serve.
+		waits := h.replica.SoleVoter() && h.replica.Group() != CatalogGroup && h.machine.Node.Engine().Hello().Unready
+		if ch.elections.well.Well(h.machine.Index) && h.replica.Broken() == nil && !waits {
 			able |= 1 << h.machine.Index
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"weir/node"
 	"weir/node/event"
 	"weir/node/storage"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/sim/trace"
 	"weir/spec/ident"
 )
@@ -108,7 +108,8 @@ type Checker struct {
 	decisions    decisions
 	elections    elections
 	versions     versions
-	catalogOf    ident.Server // founder of the catalog; 0 before it is founded
+	rescued      []ident.Group // see Rescuing
+	catalogOf    ident.Server  // founder of the catalog; 0 before it is founded
 
 	violation *Violation
 	deferred  *Violation // reported by Conclude

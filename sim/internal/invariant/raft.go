@@ -218,7 +218,7 @@ func (ch *Checker) countCopies(m *Monitor, r *replica.Replica, before []replica.
 	if e == nil {
 		return
 	}
-	copies, voters := ch.copies(at, e.term, r.Members())
+	copies, voters := ch.copies(at, e.term, ch.deciding(r))
 	if copies > voters/2 {
 		return
 	}

@@ -12,14 +12,14 @@ import (
 func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 	ch, group := m.checker, r.Group()
 	committed, at := ch.raft.commits[group], ch.world.Now()
-	needsQuorum := !ch.plan.Cluster.ReadLease && voters(r) > 1
+	needsQuorum := !ch.plan.Cluster.ReadLease && ch.voters(r) > 1
 	return func() {
 		if ch.hidden(group) || r.Volatile() {
 			return
 		}
 		// An unconfirmed read is only stale in rare schedules, but it is always too fast. The run continues, because a stale read would
 		// be the better report.
-		if took := ch.world.Now() - at; needsQuorum && voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
+		if took := ch.world.Now() - at; needsQuorum && ch.voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
 			detail := fmt.Sprintf("group %d: node %d answers a read of %d ms after %d ns, less than a round trip", group, m.Index, at/1_000_000, took)
 			ch.deferred = cmp.Or(ch.deferred, &Violation{Class: "read-unconfirmed", Detail: detail})
 		}
@@ -33,8 +33,8 @@ func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 	}
 }
 
-func voters(r *replica.Replica) (n int) {
-	for _, member := range r.Members() {
+func (ch *Checker) voters(r *replica.Replica) (n int) {
+	for _, member := range ch.deciding(r) {
 		if !member.Learner {
 			n++
 		}

@@ -42,7 +42,7 @@ func (ch *Checker) checkRestore(m *Monitor, at applied) {
 // consumersOf is a sum over the complete states of the consumers.
 func consumersOf(s *stream.Machine) uint64 {
 	var state []byte
-	for _, c := range s.Consumers() {
+	for _, c := range s.ReplicatedConsumers() {
 		state = c.AppendState(state)
 	}
 	return sumOfBytes(state)

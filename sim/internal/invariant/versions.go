@@ -14,7 +14,7 @@ import (
 	"weir/model/meta"
 	"weir/model/rules"
 	"weir/node/event"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -104,7 +104,7 @@ func (m *Monitor) checkSubmittedVersion(op *event.Op) {
 	if !m.checker.mixed() {
 		return
 	}
-	if op.Kind == event.RaiseFormat {
+	if op.Kind == event.RaiseFormat && op.Format > rules.Previous {
 		m.checkFormatRaise()
 	}
 	m.noteBegunRaised(op)
@@ -138,7 +138,7 @@ func (m *Monitor) noteBegunRaised(op *event.Op) {
 	}
 	for i := range op.Writes {
 		group := op.Writes[i].Group
-		if entry := catalog.ByGroup(group); entry != nil && entry.InitialRules > rules.Base && entry.InitialRules <= catalog.Version() {
+		if entry := catalog.ByGroup(group); entry != nil && entry.InitialRules > rules.Previous && entry.InitialRules <= catalog.Version() {
 			m.checker.versions.raisedAt[group] = 1
 		}
 	}

@@ -87,3 +87,21 @@ func (r *Rand) LogBetween(lo, hi int) int {
 
 // Pick returns one of the values.
 func Pick[T any](r *Rand, values ...T) T { return values[r.Below(len(values))] }
+
+// Weighted picks one of the kinds by weight; "" when all weights are 0.
+func Weighted(r *Rand, order []string, weights map[string]int) string {
+	total := 0
+	for _, kind := range order {
+		total += weights[kind]
+	}
+	if total == 0 {
+		return ""
+	}
+	at := r.Below(total)
+	for _, kind := range order {
+		if at -= weights[kind]; at < 0 {
+			return kind
+		}
+	}
+	panic("keyed: a draw below the sum of weights hits none")
+}

@@ -50,6 +50,15 @@ func (m *Mesh) Send(from, to int, peer ident.Server, frames []byte) {
 	if s == nil || s.other(from).hello.ID != peer {
 		return
 	}
+	if m.thin(s, from, to) {
+		m.pipe(s, from, to).Write(frames)
+		return
+	}
+	m.carry(s, from, to, frames)
+}
+
+// carry exposes frames to the latency and the faults of the mesh.
+func (m *Mesh) carry(s *session, from, to int, frames []byte) {
 	ordered := 0 // bytes of ordered frames that go together
 	rest := frames
 	for len(rest) > 0 {
@@ -158,7 +167,7 @@ func (m *Mesh) deliver(e *sched.Event) {
 		return
 	}
 	if now.id != e.Conn || now.dead {
-		if !peerwire.KindOf(e.Bytes).Datagram() || m.config.Ordered {
+		if len(e.Bytes) == 0 || !peerwire.KindOf(e.Bytes).Datagram() || m.config.Ordered {
 			return
 		}
 	}

@@ -140,6 +140,9 @@ func (m *Mesh) Whole(a, b int) (session uint64, since int64) {
 	if to.cuts+from.cuts+len(to.factors)+len(from.factors)+len(to.loss)+len(from.loss) > 0 {
 		return 0, 0
 	}
+	if s := m.sessions[id]; m.thin(s, a, b) || m.thin(s, b, a) {
+		return 0, 0
+	}
 	if m.config.Ordered && m.host.Now() < max(to.drained, from.drained) {
 		return 0, 0 // the fault has ended, but Raft messages still queue behind the frames that it delayed
 	}

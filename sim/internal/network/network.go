@@ -6,6 +6,8 @@
 // class (peerwire.Kind.Datagram) may in addition be lost, repeated, reordered, or come so late that the sender or the
 // session no longer exist. The package promises that every draw is keyed by content. It knows nothing of what the frames
 // say, and it runs no events: the owner of virtual time hands each one back to Handle.
+//
+// A Line adds a bandwidth, a delay and bounded buffers, to routes and to any other connection (Pipe).
 package network
 
 import (
@@ -31,6 +33,8 @@ const (
 	Deliver
 	// Suspect: session Conn breaks for the end Node unless the links have been whole since N.
 	Suspect
+	// Transmit: a timer of the lines between servers.
+	Transmit
 )
 
 // Host is the world that a mesh belongs to.
@@ -44,7 +48,7 @@ type Host interface {
 	// Hello returns the current handshake of a running server.
 	Hello(node int) *peerwire.Hello
 	// Up, Down and Frames tell a running server that a session with a peer opened, broke or delivered frames. The bytes are valid during
-	// the call.
+	// the call, and empty while a large frame is still arriving.
 	Up(node int, peer *peerwire.Hello)
 	Down(node int, peer ident.Server)
 	Frames(node int, peer ident.Server, frames []byte)
@@ -83,6 +87,7 @@ const (
 
 // link is one direction between two servers.
 type link struct {
+	line    *Line
 	cuts    int   // faults that block it
 	holds   int   // those of them that let no session break
 	whole   int64 // since when it has not been cut, if it is not
@@ -103,6 +108,7 @@ type end struct {
 	gen   uint32          // incarnation of its process
 	hello *peerwire.Hello // of this end
 	state endState
+	pipe  *Pipe // on which it sends; nil until its line has a shape
 	last  int64 // arrival of the newest ordered frames at this end
 	up    int64 // when this end learns of the session
 }
@@ -144,6 +150,7 @@ type Mesh struct {
 	config   Config
 	key      keyed.Key
 	host     Host
+	lines    *Lines
 	sessions map[uint64]*session
 	next     uint64
 	links    []link   // by from*Nodes+to
@@ -158,10 +165,14 @@ type Mesh struct {
 // New returns a mesh whose servers do not run yet.
 func New(config Config, key keyed.Key, host Host) *Mesh {
 	pairs := config.Nodes * config.Nodes
-	return &Mesh{
-		config: config, key: key, host: host, sessions: map[uint64]*session{},
+	m := &Mesh{
+		config: config, key: key, host: host, lines: NewLines(host, Transmit), sessions: map[uint64]*session{},
 		links: make([]link, pairs), current: make([]uint64, pairs), dialing: make([]bool, pairs), known: make([]bool, pairs),
 	}
+	for i := range m.links {
+		m.links[i].line = m.lines.New(Shape{})
+	}
+	return m
 }
 
 func (m *Mesh) at(from, to int) int { return from*m.config.Nodes + to }
@@ -236,7 +247,7 @@ func (m *Mesh) connect(pair int) {
 	if mine != 0 && theirs != 0 && !m.sessions[mine].dead && mine == theirs {
 		return
 	}
-	if mine != 0 && theirs != 0 || m.link(a, b).cuts > 0 || m.link(b, a).cuts > 0 || !m.knows(a, b) {
+	if mine != 0 && theirs != 0 || m.link(a, b).blocked() || m.link(b, a).blocked() || !m.knows(a, b) {
 		m.again(a, b)
 		return
 	}
@@ -274,6 +285,10 @@ func (m *Mesh) kill(s *session, why string) {
 func (m *Mesh) Handle(e *sched.Event) {
 	if e.Kind == Connect {
 		m.connect(int(e.N))
+		return
+	}
+	if e.Kind == Transmit {
+		m.lines.Handle(e)
 		return
 	}
 	if e.Kind == Deliver {

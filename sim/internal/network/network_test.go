@@ -10,6 +10,7 @@ import (
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/sched"
 	"weir/spec/ident"
+	_ "weir/spec/testseed"
 	"weir/transport/peerwire"
 )
 

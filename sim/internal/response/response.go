@@ -24,6 +24,11 @@ func (e *Error) IsUnconfirmedDeletion() bool {
 	return strings.HasPrefix(e.Description, "the stream is deleted")
 }
 
+// NotStored reports whether a publish found no leader to store it. Like NoResponders it says nothing about the stream. e may be nil.
+func (e *Error) NotStored() bool {
+	return e != nil && e.ErrCode == 10008 && strings.HasSuffix(e.Description, "the message was not stored")
+}
+
 // Definite reports whether the error proves that the operation did not take effect.
 func (e *Error) Definite() bool { return e.Code < 500 || e.ErrCode == 10077 || e.ErrCode == 10057 }
 

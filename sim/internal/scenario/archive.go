@@ -13,6 +13,8 @@ import (
 type Archive struct {
 	// Config is the configuration with which it is restored.
 	Config object
+	// LastSeq is the last sequence of the stream at the backup.
+	LastSeq uint64
 	// ChunkBytes is the size of the chunks in which it is restored, and Pause the time between two of them.
 	ChunkBytes int
 	Pause      time.Duration
@@ -68,8 +70,8 @@ func TakeBackup(client Client, stream string, consumers bool, done func(*Archive
 			options["window_size"] = archiveChunkBytes
 		}
 		client.Once(apiRequest("STREAM.SNAPSHOT."+stream, options), func(a *Answer) {
-			if _, ok := succeeded(a); ok {
-				taken.Config = configOf(a.Payload)
+			if begun, ok := succeeded(a); ok {
+				taken.Config, taken.LastSeq = configOf(a.Payload), begun.State.Last
 			}
 			finish()
 			watch()

@@ -3,8 +3,19 @@ package scenario
 import (
 	"strconv"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
+
+// AsyncRow is a stream with persist_mode async, which can have only one replica.
+var AsyncRow = Row{
+	Name: "async", PerMille: 80,
+	Excludes: []Condition{Growth, Blackout, plan.DestroysData},
+	In:       func(p *plan.Plan) bool { return p.Async != nil },
+	Draw:     func(d *Draw) { d.Plan.Async = new(d.Spread(d.Rand.Between(8, 30))) },
+	Start: func(e *Env) Running {
+		return Running{Done: StartAsync(e.Connect(""), e.Plan.Async, e.World.Crashes).Done}
+	},
+}
 
 const (
 	asyncStream   = "ASYNC"

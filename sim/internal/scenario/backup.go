@@ -5,8 +5,26 @@ import (
 	"slices"
 
 	"weir/model/archive"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
+
+// BackupRow is a backup and a restore under faults.
+var BackupRow = Row{
+	Name: "backup", PerMille: 150,
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{"restore-"},
+	In:       func(p *plan.Plan) bool { return p.Backup != nil },
+	Draw:     drawBackup,
+	Start:    func(e *Env) Running { return Running{Done: StartBackup(e.Admin(), e.Plan.Backup).Done} },
+}
+
+func drawBackup(d *Draw) {
+	p, r := d.Plan, d.Rand
+	p.Backup = &plan.Backup{
+		Name: "BACKUP", Replicas: min(max(p.Nodes, 1), 3), Count: r.Between(plan.BackupCountMin, 16),
+		AtMillis: int64(r.Below(int(p.HealMillis)*2/3 + 1)), EveryMillis: int64(r.LogBetween(5, 1000)),
+	}
+}
 
 // Backup backs up a stream and restores it under another name. It checks that the copy, whenever it appears, equals the original.
 //
@@ -27,10 +45,8 @@ const (
 
 // StartBackup creates and fills the original.
 func StartBackup(client Client, spec *plan.Backup) *Backup {
-	b := &Backup{script: script{client: client, finished: spec == nil}, spec: spec}
-	if spec != nil {
-		b.call(apiRequest("STREAM.CREATE."+spec.Name, b.config(spec.Name)), 0, func(*reply) { b.publish(0) })
-	}
+	b := &Backup{script: script{client: client}, spec: spec}
+	b.call(apiRequest("STREAM.CREATE."+spec.Name, b.config(spec.Name)), 0, func(*reply) { b.publish(0) })
 	return b
 }
 

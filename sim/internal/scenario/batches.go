@@ -7,9 +7,47 @@ import (
 	"strconv"
 	"strings"
 
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
+
+// BatchesRow is atomic and fast batches.
+var BatchesRow = Row{
+	Name: "batches", PerMille: 300,
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{plan.HalfBatch, plan.BatchAgain},
+	In:       func(p *plan.Plan) bool { return p.Batches != nil },
+	Draw:     drawBatches,
+	Start: func(e *Env) Running {
+		b := StartBatches(e.Admin(), e.Plan.Batches)
+		return Running{Seen: b, ReadBack: b.Read, Judge: func() { judgeBatches(e, b.Final) }}
+	},
+}
+
+func drawBatches(d *Draw) {
+	p, r := d.Plan, d.Rand
+	b := &plan.Batches{Name: "BATCHES"}
+	if p.Nodes > 1 {
+		b.Replicas = 3
+	}
+	for range r.Between(4, 24) {
+		batch := plan.Batch{
+			AtMillis: int64(r.Below(int(p.HealMillis) + 1)), GapMillis: int64(keyed.Pick(r, 0, 0, r.LogBetween(1, 300))),
+			Count: r.Between(1, 6), Fast: r.Chance(300),
+		}
+		if !batch.Fast {
+			batch.End, batch.Plain = r.Chance(300), r.Chance(300) || p.Plant == plan.BatchAgain
+			if r.Chance(250) {
+				batch.Spoiled = r.Between(1, batch.Count)
+			} else if r.Chance(200) {
+				batch.Lost = r.Below(batch.Count)
+			}
+		}
+		b.Batches = append(b.Batches, batch)
+	}
+	p.Batches = b
+}
 
 // BatchAttempt is one attempt to publish a batch. The messages of an atomic batch have the same message ids in every attempt.
 type BatchAttempt struct {
@@ -53,11 +91,8 @@ type Batches struct {
 	busy     int
 }
 
-// StartBatches creates the stream and publishes the batches at their times. It returns nil without a plan.
+// StartBatches creates the stream and publishes the batches at their times.
 func StartBatches(client Client, spec *plan.Batches) *Batches {
-	if spec == nil {
-		return nil
-	}
 	b := &Batches{client: client, spec: spec}
 	b.create()
 	return b
@@ -149,6 +184,8 @@ func (b *Batches) answered(a *BatchAttempt, m *Answer) {
 	case m == nil || m.Status != 0 || json.Unmarshal(m.Payload, &ack) != nil:
 	case ack.Error == nil:
 		a.Acked, a.Seq, a.Count, again = true, ack.Seq, ack.Count, false
+	case ack.Error.NotStored():
+		a.Refused = true
 	case ack.Error.Definite():
 		a.Refused = true
 		again = ack.Error.ErrCode == incompleteBatch
@@ -211,10 +248,6 @@ func (b *Batches) flowed(a *BatchAttempt, m *Answer) {
 
 // Read reads the stream with batches back once all of them are over.
 func (b *Batches) Read(done func()) {
-	if b == nil {
-		done()
-		return
-	}
 	again := func() { b.client.Later(func() { b.Read(done) }) }
 	if b.busy > 0 {
 		again()
@@ -266,4 +299,54 @@ func (b *Batches) read(seq uint64, final *BatchesFinal, done func()) {
 		final.Members = append(final.Members, member)
 		done()
 	})
+}
+
+// judgeBatches checks the batch stream. An atomic batch is stored contiguously in full or not at all; a fast batch is stored as a prefix.
+// Acknowledged batches are at the acknowledged sequences, refused ones are absent, and none is stored twice.
+func judgeBatches(e *Env, final *BatchesFinal) {
+	if final == nil || !final.Whole {
+		return
+	}
+
+	p := e.Plan
+	add := func(class, format string, args ...any) {
+		e.Wrong(class, "%s: %s", p.Batches.Name, fmt.Sprintf(format, args...))
+	}
+	type attempt struct{ batch, number int }
+	stored := map[attempt][]StoredMember{}
+	for _, m := range final.Members {
+		key := attempt{m.Batch, m.Attempt}
+		stored[key] = append(stored[key], m)
+	}
+	times := map[int]int{}
+	for _, a := range final.Attempts {
+		spec, members := &p.Batches.Batches[a.Batch], stored[attempt{a.Batch, a.Number}]
+		if len(members) > 0 {
+			times[a.Batch]++
+		}
+		for i, m := range members {
+			if m.Number != i+1 || !spec.Fast && m.Seq != members[0].Seq+uint64(i) {
+				add("batch-torn", "batch %d, attempt %d, is stored as %v", a.Batch, a.Number, members)
+				break
+			}
+		}
+		switch {
+		case !spec.Fast && len(members) != 0 && len(members) != spec.Count:
+			add("batch-half", "%d of %d messages of batch %d, attempt %d, are stored", len(members), spec.Count, a.Batch, a.Number)
+		case a.Refused && len(members) != 0:
+			add("batch-refused-stored", "batch %d, attempt %d, was refused and is stored as %v", a.Batch, a.Number, members)
+		case a.Acked && (len(members) != a.Count || a.Count > 0 && members[a.Count-1].Seq != a.Seq):
+			add("batch-lost", "batch %d, attempt %d, was acknowledged with %d messages up to %d, stored is %v", a.Batch, a.Number, a.Count, a.Seq, members)
+		case a.Flow > len(members):
+			add("batch-lost", "%d messages of fast batch %d were acknowledged, stored is %v", a.Flow, a.Batch, members)
+		}
+	}
+	if p.WrongClocks() || p.Drifts() {
+		return // the duplicate window may have passed between two attempts
+	}
+	for i := range p.Batches.Batches {
+		if times[i] > 1 {
+			add("batch-twice", "%d attempts of batch %d are stored, with the same message ids", times[i], i)
+		}
+	}
 }

@@ -14,10 +14,24 @@ import (
 	"weir/node/jetstream"
 	"weir/node/replica"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/transport/wire"
 )
+
+// BoundsRow tries sizes around the limits of the server.
+var BoundsRow = Row{
+	Name: "bounds", PerMille: 60,
+	Excludes: []Condition{Growth, Blackout, sparedBounds},
+	In:       func(p *plan.Plan) bool { return p.Bounds != nil },
+	Draw:     func(d *Draw) { d.Plan.Bounds = new(d.Burst(2, 4)) },
+	Start:    func(e *Env) Running { return Running{Done: StartBounds(e.Connect(""), e.Plan).Done} },
+}
+
+// sparedBounds holds for most clusters: the messages are many or large, and each replica multiplies the cost.
+func sparedBounds(p *plan.Plan) bool {
+	return keyed.Key(p.Seed).Below(uint64(p.SafeReplicas()), "spared bounds") > 0
+}
 
 // countBounds are the numbers of messages at which some part of the server splits its work or switches to another method.
 var countBounds = []int{

@@ -1,9 +1,6 @@
-// Package scenario holds the clients that run beside the operations whose history is checked for linearizability. Each has streams of its
-// own, and is started with a Client and its part of the plan.
-//
-// Some exercise one feature and record what package verdict needs: batches, counters, message TTLs, schedules, queues, a move. Some are
-// compared with the oracle: a single client, and a stream with a random configuration. The others are small applications that check their
-// own results: a job queue, a backup, an object store, a stream that copies another one, and a publisher with persist_mode async.
+// Package scenario defines what a scenario of the simulator is (Row) and what its clients can do (Client), and holds the scenarios that
+// need no package of their own. Each begins with its row, and draws, runs and judges itself, beside the operations whose history is
+// checked for linearizability.
 package scenario
 
 import (
@@ -12,14 +9,14 @@ import (
 	"strings"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
 
 // Client is a client of the simulated servers, with the clock of the simulation in nanoseconds.
 type Client interface {
 	Now() int64
-	// Rotten reports whether faults have gone so far that nothing can be read back.
+	// Rotten reports whether damage to the disk of a single server may reach a stream that the scenario has named to the API.
 	Rotten() bool
 	// At runs f at a time, or at once if it has passed.
 	At(time int64, f func())

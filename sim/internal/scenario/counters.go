@@ -5,8 +5,35 @@ import (
 	"fmt"
 	"math/big"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
+
+// CountersRow is a counter stream.
+var CountersRow = Row{
+	Name: "counters", PerMille: 150,
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{"counter-"},
+	In:       func(p *plan.Plan) bool { return p.Counters != nil },
+	Draw:     drawCounters,
+	Start: func(e *Env) Running {
+		c := StartCounters(e.Admin(), e.Plan.Counters)
+		return Running{Seen: c, ReadBack: c.Read, Judge: func() { judgeCounters(e, c.Final) }}
+	},
+}
+
+func drawCounters(d *Draw) {
+	p, r := d.Plan, d.Rand
+	c := &plan.Counters{Name: "COUNTERS"}
+	if p.Nodes > 1 {
+		c.Replicas = 3
+	}
+	for range r.Between(4, 40) {
+		add := plan.Addition{AtMillis: int64(r.Below(int(p.HealMillis) + 1)), Batch: r.Chance(500)}
+		add.Spoiled = add.Batch && r.Chance(300)
+		c.Adds = append(c.Adds, add)
+	}
+	p.Counters = c
+}
 
 //go:generate go tool stringer -type=AdditionSeen,TTLState -output=enum_string.go
 
@@ -39,11 +66,8 @@ type Counters struct {
 	busy   int
 }
 
-// StartCounters creates the stream and publishes the additions at their times. It returns nil without a plan.
+// StartCounters creates the stream and publishes the additions at their times.
 func StartCounters(client Client, spec *plan.Counters) *Counters {
-	if spec == nil {
-		return nil
-	}
 	c := &Counters{client: client, spec: spec, busy: 1}
 	c.create()
 	return c
@@ -95,7 +119,7 @@ func (c *Counters) add(i int) {
 
 // Read reads the totals back.
 func (c *Counters) Read(done func()) {
-	if c == nil || c.client.Rotten() {
+	if c.client.Rotten() {
 		done()
 		return
 	}
@@ -127,4 +151,35 @@ func (c *Counters) read(n int, done func()) {
 		}
 		done()
 	})
+}
+
+// judgeCounters checks a counter stream: acknowledged additions are applied once, refused ones never, and an atomic batch adds to both counters
+// or neither.
+func judgeCounters(e *Env, final *CountersFinal) {
+	if final == nil {
+		return
+	}
+
+	p := e.Plan
+	add := func(class, format string, args ...any) {
+		e.Wrong(class, "%s: %s", p.Counters.Name, fmt.Sprintf(format, args...))
+	}
+	// digit is how often an addition was made to a counter.
+	digit := func(counter, i int) int64 {
+		rest := new(big.Int).Rsh(final.Totals[counter], uint(2*i))
+		return rest.And(rest, big.NewInt(3)).Int64()
+	}
+	for i, seen := range final.Seen {
+		first, second := digit(0, i), digit(1, i)
+		switch {
+		case first > 1 || second > 1:
+			add("counted-twice", "addition %d was made %d and %d times", i, first, second)
+		case seen == AdditionMade && first == 0:
+			add("count-lost", "addition %d was acknowledged, and is not in the total", i)
+		case seen == AdditionRefused && first+second > 0, p.Counters.Adds[i].Spoiled && first+second > 0:
+			add("count-refused", "addition %d was refused, and is in the total", i)
+		case p.Counters.Adds[i].Batch && first != second, !p.Counters.Adds[i].Batch && second > 0:
+			add("count-halved", "addition %d is in one of the totals alone", i)
+		}
+	}
 }

@@ -2,7 +2,7 @@ package scenario
 
 import (
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 // inactivity checks the inactive threshold of a pull consumer without acks. A request waits for longer than the threshold before it

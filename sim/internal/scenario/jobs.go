@@ -4,9 +4,29 @@ import (
 	"fmt"
 	"strconv"
 
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
+
+// JobsRow is a work queue with dead letters.
+var JobsRow = Row{
+	Name: "jobs", PerMille: 200,
+	Excludes: []Condition{Growth, Blackout},
+	In:       func(p *plan.Plan) bool { return p.Jobs != nil },
+	Draw:     drawJobs,
+	Start:    func(e *Env) Running { return Running{Done: StartJobs(e.Admin(), e.Plan.Jobs).Done} },
+}
+
+func drawJobs(d *Draw) {
+	p, r := d.Plan, d.Rand
+	count := r.Between(5, 30)
+	p.Jobs = &plan.Jobs{
+		Name: "JOBS", Replicas: min(max(p.Nodes, 1), 3), Count: count, Keys: r.Between(1, 4), Workers: r.Between(2, 3),
+		EveryMillis: int64(r.Below(int(p.HealMillis)/count + 1)), Ordered: r.Chance(700),
+		Policy: keyed.Pick(r, "", "overflow", "prioritized", "pinned_client"),
+	}
+}
 
 // Jobs drives a work queue with unreliable workers. It checks that every job is acknowledged or has exactly one dead letter, that jobs
 // of one subject are delivered one after the other, and that a pin belongs to one worker.
@@ -34,10 +54,7 @@ const jobDeliveriesMax = 3
 
 // StartJobs creates the queue and starts its publisher and workers.
 func StartJobs(client Client, spec *plan.Jobs) *Jobs {
-	j := &Jobs{script: script{client: client, finished: spec == nil}, spec: spec}
-	if spec == nil {
-		return j
-	}
+	j := &Jobs{script: script{client: client}, spec: spec}
 	j.acked, j.pins, j.owners = map[uint64]bool{}, make([]string, spec.Workers), map[string]int{}
 	stream := object{"name": spec.Name, "subjects": []string{spec.Name + ".>"}, "retention": "workqueue", "num_replicas": spec.Replicas}
 	consumer := object{

@@ -4,8 +4,37 @@ import (
 	"bytes"
 	"math"
 
-	"weir/sim/plan"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 )
+
+// LastByteRow ends a run with full disks.
+var LastByteRow = Row{
+	Name: "last-byte", PerMille: 120, Key: "last byte", Profile: "full", Epilogue: true,
+	Excludes: []Condition{func(p *plan.Plan) bool { return p.Node.Reconfigured || p.Cluster.EndsAlone > 0 }},
+	In:       func(p *plan.Plan) bool { return p.LastByte != nil },
+	Draw:     drawLastByte,
+	Start: func(e *Env) Running {
+		if len(e.World.Gone()) > 0 {
+			return Running{}
+		}
+		return Running{Done: StartLastByte(e.Connect(""), e.World, e.Plan.LastByte).Done}
+	},
+}
+
+// drawLastByte also chooses sizes with which a few hundred messages are many times what the server keeps beside them.
+func drawLastByte(d *Draw) {
+	p, r := d.Plan, d.Rand
+	p.Node.ReserveBytes = plan.LastByteReserveBytes
+	p.Node.SegmentBytes = max(p.Node.SegmentBytes, 4*plan.LastByteReserveBytes)
+	p.Node.BlockBytes = 16 << 10
+	p.Node.CheckpointBytes = min(p.Node.CheckpointBytes, 32<<10)
+	p.Node.CheckpointLagBytes = keyed.Pick(r, 0, 32<<10)
+	p.LastByte = &plan.LastByte{Remedy: keyed.Pick(r, plan.Remedies...), Replicas: keyed.Pick(r, 1, p.SafeReplicas())}
+	if r.Chance(500) {
+		p.LastByte.CrashMicros = int64(r.LogBetween(1, 100_000))
+	}
+}
 
 // Disks are the disks of all servers.
 type Disks interface {

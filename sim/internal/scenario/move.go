@@ -5,8 +5,35 @@ import (
 	"fmt"
 	"strconv"
 
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
+
+// MoveRow is a queue that another stream empties.
+var MoveRow = Row{
+	Name: "moves", PerMille: 200,
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{"move-"},
+	In:       func(p *plan.Plan) bool { return p.Move != nil },
+	Draw:     drawMove,
+	Start: func(e *Env) Running {
+		m := StartMove(e.Admin(), e.Plan.Move)
+		return Running{Seen: m, ReadBack: m.Read, Judge: func() { judgeMove(e, m.Final()) }}
+	},
+}
+
+func drawMove(d *Draw) {
+	p, r := d.Plan, d.Rand
+	m := &plan.Move{
+		Name: "MOVED", Count: r.LogBetween(4, 64), Interest: r.Chance(400), Mirrors: r.Chance(300), AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)),
+	}
+	if p.Nodes > 1 {
+		m.Replicas = 3
+		for range r.Below(5) {
+			m.StepMillis = append(m.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+		}
+	}
+	p.Move = m
+}
 
 // MoveFinal is the final state of a queue that another stream has drained.
 type MoveFinal struct {
@@ -38,11 +65,8 @@ func (m *Move) to() string { return "TO" + m.spec.Name }
 // moveWindowNanos is a duplicate window that outlasts every step of the clocks, so that the retry of a publish is never stored again.
 const moveWindowNanos = 100 * 24 * 3600 * int64(1e9)
 
-// StartMove creates both streams, publishes, and asks their leaders to step down. It returns nil for a plan without a Move.
+// StartMove creates both streams, publishes, and asks their leaders to step down.
 func StartMove(client Client, spec *plan.Move) *Move {
-	if spec == nil {
-		return nil
-	}
 	m := &Move{script: script{client: client}, spec: spec}
 	retention, copies := "workqueue", `"sources":[{"name":%q}]`
 	if m.spec.Interest {
@@ -125,7 +149,7 @@ func (m *Move) publish() {
 
 // Read reads the other stream once it has everything and the first one is empty.
 func (m *Move) Read(done func()) {
-	if m == nil || m.client.Rotten() {
+	if m.client.Rotten() {
 		done()
 		return
 	}
@@ -163,4 +187,27 @@ func (m *Move) readNext(seq, last uint64, final *MoveFinal, done func()) {
 		}
 		m.readNext(seq+1, last, final, done)
 	})
+}
+
+// judgeMove judges a stream that has taken over the messages of another one, which is empty now: it has each that was acknowledged, once
+// and in order.
+func judgeMove(e *Env, final *MoveFinal) {
+	if final == nil {
+		return
+	}
+
+	p := e.Plan
+	for i, number := range final.Taken {
+		if number != i+1 {
+			class := "move-loses"
+			if number <= i {
+				class = "move-repeats"
+			}
+			e.Wrong(class, "%s: message %d of the copy is number %d", p.Move.Name, i+1, number)
+			return
+		}
+	}
+	if len(final.Taken) != final.Sent {
+		e.Wrong("move-loses", "%s: the copy has %d of %d messages", p.Move.Name, len(final.Taken), final.Sent)
+	}
 }

@@ -7,9 +7,18 @@ import (
 	"strconv"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
+
+// ObjectsRow is an object store.
+var ObjectsRow = Row{
+	Name: "objects", PerMille: 60,
+	Excludes: []Condition{Growth, Blackout},
+	In:       func(p *plan.Plan) bool { return p.Objects != nil },
+	Draw:     func(d *Draw) { d.Plan.Objects = new(d.Spread(d.Rand.Between(4, 12))) },
+	Start:    func(e *Env) Running { return Running{Done: StartObjects(e.Connect(""), e.Plan).Done} },
+}
 
 const (
 	objectStream = "OBJ_files"

@@ -7,9 +7,42 @@ import (
 	"strconv"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
+
+// PipelineRow publishes and consumes without waiting for answers.
+var PipelineRow = Row{
+	Name: "pipeline", PerMille: 300,
+	Excludes: []Condition{Growth, Blackout},
+	In:       func(p *plan.Plan) bool { return p.Pipeline != nil },
+	Draw:     drawPipeline,
+	Start:    func(e *Env) Running { return Running{Done: StartPipeline(e.Connect(""), e.Plan).Done} },
+}
+
+func drawPipeline(d *Draw) {
+	d.Plan.Pipeline = new(d.Burst(20, 80))
+	if len(d.Plan.Faults) > 1 { // plans that isolate one fault stay as they are
+		slowDown(d.Plan, d.Plan.Pipeline)
+	}
+}
+
+// slowDown delays part of the system while a script runs, so that operations in flight can overtake each other: some links
+// of a cluster, or the reads of a single server.
+func slowDown(p *plan.Plan, s *plan.Script) {
+	r := keyed.Key(p.Seed).Rand("slow down")
+	switch {
+	case r.Chance(500):
+	case p.Nodes > 1:
+		p.Faults = append(p.Faults, plan.Fault{
+			AtMillis: s.AtMillis, DurMillis: p.HealMillis - s.AtMillis - 1, Kind: plan.FaultGray,
+			On:    keyed.Pick(r, plan.ShapeIn, plan.ShapeOut, plan.ShapeBridge),
+			Nodes: 1 << r.Below(p.Nodes), N: int64(r.LogBetween(5, 50)),
+		})
+	default:
+		p.Node.CacheBytes, p.Node.CheckpointBytes = 1, 2<<10
+	}
+}
 
 // pipelineStream is the name of the Pipeline's stream.
 const pipelineStream = "PIPELINE"
@@ -132,7 +165,7 @@ func (l *Pipeline) publish() {
 		if result, ok := ackOf(a); ok && result.Error == nil {
 			l.stored(i, result.Seq)
 		} else {
-			l.sent[i].refused = ok && result.Error.Definite() || a != nil && a.Status == response.NoResponders
+			l.sent[i].refused = ok && (result.Error.Definite() || result.Error.NotStored()) || a != nil && a.Status == response.NoResponders
 		}
 	})
 }

@@ -9,8 +9,19 @@ import (
 	"strings"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
+
+// PubSubRow is core subscriptions and queue groups.
+var PubSubRow = Row{
+	Name: "pubsub", PerMille: 300,
+	In:   func(p *plan.Plan) bool { return p.PubSub != nil },
+	Draw: func(d *Draw) { d.Plan.PubSub = new(d.Burst(20, 80)) },
+	Start: func(e *Env) Running {
+		StartPubSub([]Client{e.Connect(""), e.Connect(""), e.Connect("")}, e.Plan)
+		return Running{}
+	},
+}
 
 // pubSub exercises core NATS: several clients subscribe, join queue groups, unsubscribe and publish, one step at a time.
 //
@@ -28,6 +39,7 @@ type pubSub struct {
 type endpoint struct {
 	client     Client
 	connection uint64
+	server     int
 }
 
 func (e endpoint) open() bool { return e.client.Connection() == e.connection }
@@ -36,8 +48,9 @@ type subscription struct {
 	endpoint
 	sid, pattern, queue string
 	// left is the number of messages that it may still get.
-	left   int
-	newest map[endpoint]int // 1 + the index of the last message of each publisher
+	left         int
+	unsubscribed bool  // its UNSUB has been sent
+	received     []int // indexes into pubSub.sent
 }
 
 type coreMessage struct {
@@ -73,7 +86,7 @@ func (ps *pubSub) step(at int) {
 	}
 	c := keyed.Pick(r, ps.clients...)
 	c.WhenReady(func() {
-		from, check := endpoint{c, c.Connection()}, func() {}
+		from, check := endpoint{c, c.Connection(), c.Server()}, func() {}
 		switch what := r.Below(10); {
 		case what < 3:
 			ps.subscribe(r, from)
@@ -111,7 +124,7 @@ func (ps *pubSub) subject(r *keyed.Rand) string {
 func (ps *pubSub) subscribe(r *keyed.Rand, at endpoint) {
 	s := &subscription{
 		endpoint: at, sid: fmt.Sprint("c", len(ps.subs)), pattern: ps.subject(r), queue: keyed.Pick(r, "", "", "red", "blue"),
-		left: math.MaxInt, newest: map[endpoint]int{},
+		left: math.MaxInt,
 	}
 	if r.Chance(300) {
 		s.pattern = keyed.Pick(r, "core.>", "core.*", "core.*.b", ps.prefix+"*", ps.prefix+">")
@@ -132,6 +145,7 @@ func (ps *pubSub) unsubscribe(r *keyed.Rand, at endpoint) func() {
 	}
 	s := keyed.Pick(r, own...)
 	at.client.Unsubscribe(s.sid, 0)
+	s.unsubscribed = true
 	return func() { s.left = 0 }
 }
 
@@ -162,6 +176,28 @@ func (ps *pubSub) reliable(from endpoint, receiver string) bool {
 	})
 }
 
+// mayBePassedOn reports whether a message may have crossed a route for a member of the subscription's queue group that has left. As in
+// nats-server it then reaches another member by a detour. Without faults, all servers know of a departure before the next message.
+func (ps *pubSub) mayBePassedOn(m *coreMessage, s *subscription) bool {
+	missed := func(o *subscription) bool {
+		couldBeChosen := o != s && o.receiver() == s.receiver() && o.matches(m.subject)
+		return couldBeChosen && o.server != m.from.server && (o.unsubscribed || !o.open())
+	}
+	return !ps.plan.Faultless() && slices.ContainsFunc(ps.subs, missed)
+}
+
+// checkOrder requires the messages of a connection that took no detour to arrive in order. i is the one that has just arrived.
+func (ps *pubSub) checkOrder(s *subscription, i int) {
+	m := ps.sent[i]
+	for _, j := range s.received {
+		overtook := j > i && ps.sent[j].from == m.from
+		if overtook && !ps.mayBePassedOn(m, s) && !ps.mayBePassedOn(ps.sent[j], s) {
+			s.client.Wrong("core-order", "message %d reached %s after message %d of the same connection", i, s.sid, j)
+			return
+		}
+	}
+}
+
 func (ps *pubSub) receive(s *subscription, a *Answer) {
 	i, err := strconv.Atoi(string(a.Payload))
 	if err != nil || i < 0 || i >= len(ps.sent) || !s.matches(ps.sent[i].subject) || s.left == 0 {
@@ -171,9 +207,9 @@ func (ps *pubSub) receive(s *subscription, a *Answer) {
 	m := ps.sent[i]
 	if m.reached[s.receiver()] {
 		s.client.Wrong("core-duplicate", "message %d on %s reached %s twice", i, m.subject, s.receiver())
-	} else if i < s.newest[m.from] {
-		s.client.Wrong("core-order", "message %d reached %s after message %d of the same connection", i, s.sid, s.newest[m.from]-1)
+	} else {
+		ps.checkOrder(s, i)
 	}
-	m.reached[s.receiver()], s.newest[m.from] = true, i+1
+	m.reached[s.receiver()], s.received = true, append(s.received, i)
 	s.left--
 }

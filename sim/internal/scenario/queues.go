@@ -3,14 +3,100 @@ package scenario
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/world"
 )
+
+// QueuesRow is work queues and streams with interest retention.
+var QueuesRow = Row{
+	Name: "queues", PerMille: 300,
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{plan.RemovedOnDelivery, plan.InterestRace, plan.UnwantedKept, plan.DeliveriesForgot, plan.PauseEndsEarly},
+	In:       func(p *plan.Plan) bool { return len(p.Queues) > 0 },
+	Draw:     drawQueues,
+	Start:    startQueues,
+}
+
+func drawQueues(d *Draw) {
+	p, r := d.Plan, d.Rand
+	for i := range r.Between(1, plan.QueuesMax) {
+		q := plan.Queue{
+			Name: fmt.Sprintf("QUEUE%d", i), Work: r.Chance(500), Count: r.LogBetween(4, 60), Keys: r.Between(1, 3),
+			AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(1, 200)),
+		}
+		if p.Nodes > 1 {
+			q.Replicas = keyed.Pick(r, 1, 3, 3)
+			if plan.DestroysData(p) {
+				q.Replicas = 3
+			}
+			for range r.Below(4) {
+				q.StepMillis = append(q.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+			}
+		}
+		drawQueueConsumers(&q, r)
+		if r.Chance(250) {
+			q.DropMillis = q.AtMillis + int64(r.Below(int(q.EveryMillis)*q.Count+1000))
+		}
+		if r.Chance(300) {
+			q.PauseMillis = q.AtMillis + int64(r.Below(int(q.EveryMillis)*q.Count+1000))
+			q.PauseForMillis = int64(r.LogBetween(100, 5_000))
+		}
+		p.Queues = append(p.Queues, q)
+	}
+}
+
+// drawQueueConsumers draws the consumers. A work queue gets one per subject, for some or all subjects, or a single one for all; an interest stream
+// gets arbitrary ones.
+func drawQueueConsumers(q *plan.Queue, r *keyed.Rand) {
+	keys := []int{-1}
+	switch {
+	case q.Work && r.Chance(500):
+		keys = keys[:0]
+		for key := range r.Between(1, q.Keys) {
+			keys = append(keys, key)
+		}
+	case !q.Work:
+		for range r.Between(0, 2) {
+			keys = append(keys, keyed.Pick(r, -1, r.Below(q.Keys)))
+		}
+		if r.Chance(300) {
+			keys[0] = r.Below(q.Keys)
+		}
+	}
+	for _, key := range keys {
+		q.Consumers = append(q.Consumers, plan.QueueConsumer{
+			Key: key, AckWaitMillis: int64(r.LogBetween(50, 2_000)), MaxDeliver: keyed.Pick(r, -1, -1, 1, 2, 3),
+			VanishPerMille: uint64(r.Below(300)), NakPerMille: uint64(r.Below(200)),
+		})
+	}
+}
+
+func startQueues(e *Env) Running {
+	var queues []*Queue
+	var reads []func(func())
+	for i := range e.Plan.Queues {
+		q := StartQueue(e.Admin(), &e.Plan.Queues[i])
+		queues, reads = append(queues, q), append(reads, q.ReadBack)
+	}
+
+	return Running{
+		Seen:     queues,
+		Done:     func() bool { return !slices.ContainsFunc(queues, func(q *Queue) bool { return !q.Done() }) },
+		ReadBack: func(done func()) { InTurn(reads, done) },
+		Judge: func() {
+			for _, q := range queues {
+				judgeQueue(q, plan.ClocksOf(e.Plan), e.WrongAt)
+			}
+		},
+	}
+}
 
 // Queue holds the observations of a stream with interest or work queue retention. Its messages are numbered from 1 in publish order; the
 // payload is the number.
@@ -285,6 +371,7 @@ func (q *Queue) peek(number int, seq uint64, done func()) {
 
 // ReadBack reads the messages that a settled queue still holds, then calls next.
 func (q *Queue) ReadBack(next func()) {
+	q.Settled = q.Done()
 	if !q.Settled {
 		next()
 		return
@@ -341,4 +428,138 @@ func (q *Queue) readSeq(seq uint64, done func()) {
 		}
 		done()
 	})
+}
+
+// judgeQueue checks a stream with interest or work queue retention. A message stays until every matching consumer has acknowledged it and is
+// then removed; one that reached max_deliver stays. A message that matches no consumer stays in a work queue but not in an interest stream.
+//
+// Without clocks that step, a consumer that is paused delivers nothing that is asked for meanwhile.
+func judgeQueue(q *Queue, clock plan.Clocks, wrong func(at int64, class, format string, args ...any)) {
+	j := &queueJudge{Queue: q, wrong: wrong}
+	for _, d := range q.Deliveries[0] {
+		if !clock.JumpAhead && q.Paused > 0 && d.Asked > q.Paused && d.At < clock.Earliest(q.PausedUntil) {
+			j.fail("queue-paused", d.At, "message %d was delivered, though the consumer was paused until %d", d.Number, q.PausedUntil)
+		}
+	}
+	for i := range q.Spec.Consumers {
+		j.deliveries(i)
+	}
+	for _, p := range q.Peeks {
+		j.peek(p)
+	}
+	if q.Read {
+		for number := 1; number <= len(q.Sent); number++ {
+			j.final(number)
+		}
+	}
+}
+
+type queueJudge struct {
+	*Queue
+	wrong func(at int64, class, format string, args ...any)
+}
+
+func (j *queueJudge) fail(class string, at int64, format string, args ...any) {
+	j.wrong(at, class, "%s: %s", j.Spec.Name, fmt.Sprintf(format, args...))
+}
+
+// deliveries: no message comes more often than max_deliver says, nor to a request that was made after its acknowledgement
+// was confirmed.
+func (j *queueJudge) deliveries(i int) {
+	spec := &j.Spec.Consumers[i]
+	counts, confirmed := map[int]int{}, map[int]int64{}
+	for _, d := range j.Deliveries[i] {
+		if !wants(spec, &j.Sent[d.Number-1]) {
+			j.fail("queue-invented", d.At, "consumer %d got message %d, which it does not want", i, d.Number)
+		}
+		counts[d.Number]++
+		if spec.MaxDeliver > 0 && max(d.Count, counts[d.Number]) > spec.MaxDeliver {
+			j.fail("queue-max-deliver", d.At, "consumer %d got message %d %d times, as delivery %d; max_deliver is %d", i, d.Number,
+				counts[d.Number], d.Count, spec.MaxDeliver)
+		}
+		if at, ok := confirmed[d.Number]; ok && d.Asked > at {
+			j.fail("queue-redelivered", d.At, "consumer %d got message %d again, whose acknowledgement was confirmed at %d", i, d.Number, at)
+		}
+		if at, known := confirmed[d.Number]; d.Confirmed != history.Never && (!known || d.Confirmed < at) {
+			confirmed[d.Number] = d.Confirmed
+		}
+	}
+}
+
+func wants(c *plan.QueueConsumer, m *QueueMessage) bool {
+	return c.Key < 0 || c.Key == m.Key
+}
+
+// acked returns when a consumer first acknowledged a message, and when that was first confirmed.
+func (j *queueJudge) acked(i, number int) (call, confirmed int64) {
+	call, confirmed = history.Never, history.Never
+	for _, d := range j.Deliveries[i] {
+		if d.Number == number {
+			call, confirmed = min(call, d.Acked), min(confirmed, d.Confirmed)
+		}
+	}
+	return call, confirmed
+}
+
+// stays reports whether the message must have been there until a time: a consumer that wants it had not acknowledged it. In a
+// work queue it stays also when its consumer is deleted, or when there is none.
+func (j *queueJudge) stays(number int, until int64) bool {
+	wanted := j.Spec.Work
+	for i := range j.Spec.Consumers {
+		call, _ := j.acked(i, number)
+		switch {
+		case !wants(&j.Spec.Consumers[i], &j.Sent[number-1]):
+		case j.Spec.Work:
+			wanted = wanted && call > until
+		case i < len(j.Spec.Consumers)-1 || j.Dropped > until:
+			wanted = wanted || call > until
+		}
+	}
+	return wanted
+}
+
+// goes reports whether the message must have been gone from a time on: every consumer that wants it has acknowledged it or
+// was deleted. done says of a consumer whether it has settled the message otherwise.
+func (j *queueJudge) goes(number int, from int64, done func(*plan.QueueConsumer) bool) bool {
+	wanted := false
+	for i := range j.Spec.Consumers {
+		c := &j.Spec.Consumers[i]
+		if !wants(c, &j.Sent[number-1]) {
+			continue
+		}
+		if i == len(j.Spec.Consumers)-1 && j.Revived && !j.Spec.Work {
+			return false // the new consumer wants whatever it found
+		}
+		wanted = true
+		_, confirmed := j.acked(i, number)
+		deleted := i == len(j.Spec.Consumers)-1 && j.Gone < from
+		if confirmed >= from && !(deleted && !j.Spec.Work) && (deleted || !done(c)) {
+			return false
+		}
+	}
+	return wanted || !j.Spec.Work
+}
+
+func (j *queueJudge) peek(p QueuePeek) {
+	if !p.Found && j.stays(p.Number, p.Return) {
+		j.fail("queue-lost", p.Return, "message %d was not there, though a consumer has not acknowledged it", p.Number)
+	}
+	if p.Found && j.goes(p.Number, p.Call, func(*plan.QueueConsumer) bool { return false }) {
+		j.fail("queue-kept", p.Return, "message %d was there, though nobody wants it any more", p.Number)
+	}
+}
+
+// final checks a message once no consumer has undelivered or unacknowledged messages. By then, consumers without max_deliver have
+// acknowledged everything.
+func (j *queueJudge) final(number int) {
+	if j.Sent[number-1].Seq == 0 {
+		return // it may have been stored late, or not at all
+	}
+	held := slices.Contains(j.Held, number)
+	if held && j.goes(number, history.Never, func(c *plan.QueueConsumer) bool { return c.MaxDeliver <= 0 }) {
+		j.fail("queue-kept", 0, "message %d is stored, though nobody wants it any more", number)
+	}
+	if !held && j.stays(number, history.Never-1) {
+		j.fail("queue-lost", 0, "message %d is gone, though a consumer has not acknowledged it", number)
+	}
 }

@@ -4,9 +4,31 @@ import (
 	"fmt"
 	"time"
 
-	"weir/sim/plan"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/world"
 )
+
+// QuietRow is a stream that only a timer can wake.
+var QuietRow = Row{
+	Name: "quiet", PerMille: 200,
+	Excludes: []Condition{Growth, Blackout, (*plan.Plan).WrongClocks, func(p *plan.Plan) bool { return len(p.Faults) == 0 }},
+	In:       func(p *plan.Plan) bool { return p.Quiet != nil },
+	Draw:     drawQuiet,
+	Start:    func(e *Env) Running { return Running{Done: StartQuiet(e.Connect(""), e.Plan.Quiet).Done} },
+}
+
+func drawQuiet(d *Draw) {
+	p, r := d.Plan, d.Rand
+	// The later the fault, the fewer follow that could wake the stream by making it elect a leader.
+	f := p.Faults[max(len(p.Faults)-1-r.Exp(2), 0)]
+	p.Quiet = &plan.Quiet{
+		Timer: keyed.Pick(r, plan.Timers...), Replicas: p.SafeReplicas(), DueMillis: f.AtMillis + int64(r.Below(int(f.DurMillis)+1)),
+	}
+	if !plan.DestroysData(p) && p.Cluster.LazyMillis == 0 && r.Chance(300) {
+		p.Quiet.Replicas = 1
+	}
+}
 
 // Quiet starts one timer in a stream and then leaves the stream alone until long after the faults. The timer must have fired by itself.
 //

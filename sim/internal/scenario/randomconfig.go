@@ -9,10 +9,37 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/world"
 )
+
+// RandomConfigRow is a stream with a random configuration, which the oracle judges.
+var RandomConfigRow = Row{
+	Name: "random-config", PerMille: 500, Key: "medley", AnyPlant: true,
+	Excludes: []Condition{Growth, Blackout},
+	In:       func(p *plan.Plan) bool { return p.Medley != nil },
+	Draw:     drawRandomConfig,
+	Start: func(e *Env) Running {
+		StartRandomConfig(e.Admin(), e.Plan.Medley)
+		return Running{}
+	},
+}
+
+func drawRandomConfig(d *Draw) {
+	p, r := d.Plan, d.Rand
+	m := &plan.RandomConfig{
+		Name: "MEDLEY", AtMillis: int64(r.Below(int(p.HealMillis/3) + 1)), EveryMillis: int64(r.LogBetween(5, 100)), Config: r.Uint64() >> 32,
+	}
+	if p.Nodes > 1 {
+		m.Replicas = 3
+	}
+	for range r.LogBetween(60, 600) / p.SafeReplicas() {
+		m.Steps = append(m.Steps, r.Uint64()>>32)
+	}
+	m.Rare = r.Chance(250)
+	p.Medley = m
+}
 
 // randomConfig is the client of a stream with a random configuration.
 type randomConfig struct {
@@ -28,11 +55,8 @@ type randomConfig struct {
 	open []string
 }
 
-// StartRandomConfig creates the stream and sends drawn requests at the times of the plan. It does nothing without a plan.
+// StartRandomConfig creates the stream and sends drawn requests at the times of the plan.
 func StartRandomConfig(client Client, spec *plan.RandomConfig) {
-	if spec == nil {
-		return
-	}
 	m := &randomConfig{client: client, spec: spec, consumers: map[string]map[string]any{}}
 	client.At(spec.AtMillis*1_000_000, func() {
 		m.configure(keyed.Key(spec.Config).Rand("medley"))

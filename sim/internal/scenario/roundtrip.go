@@ -1,17 +1,24 @@
 package scenario
 
 import (
-	"cmp"
 	"encoding/json"
-	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
+	"weir/model/jsapi"
 	"weir/model/subject"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
+	"weir/sim/world"
 )
+
+// RoundTripRow ends a run with the backup, deletion and restore of its streams.
+var RoundTripRow = Row{
+	Name: "round-trip", PerMille: 1000, Epilogue: true, AvoidsDamage: true,
+	In:    func(p *plan.Plan) bool { return p.RoundTrip != nil },
+	Draw:  func(d *Draw) { d.Plan.RoundTrip = &plan.RoundTrip{} },
+	Start: func(e *Env) Running { return Running{Done: StartRoundTrip(e).Done} },
+}
 
 // RoundTrip checks that whatever state a run has reached can be backed up and restored. It backs up all streams of an account, deletes them,
 // and then restores one at a time, so that none has an origin or a copy. What clients can see must be as before, and consumers must go on.
@@ -23,6 +30,10 @@ type RoundTrip struct {
 	without []string
 	// abroad is set if external origins are in another account, where they stay.
 	abroad bool
+	clocks plan.Clocks
+	world  *world.World
+	// retentions has the policy of each stream.
+	retentions map[string]string
 }
 
 // The checks of a RoundTrip that a plan can leave out.
@@ -38,8 +49,10 @@ const roundTripBytesMax = 256 << 10
 const lastRequestsMax = time.Second
 
 // StartRoundTrip starts the round trip. The faults and all other clients must have ended.
-func StartRoundTrip(client Client, p *plan.Plan) *RoundTrip {
+func StartRoundTrip(e *Env) *RoundTrip {
+	client, p := e.Connect(""), e.Plan
 	t := &RoundTrip{script: script{client: client}, without: p.RoundTrip.Without, abroad: p.Via() == plan.ViaAccount}
+	t.clocks, t.world, t.retentions = plan.ClocksOf(p), e.World, map[string]string{}
 	client.At(client.Now()+int64(lastRequestsMax), t.begin)
 	return t
 }
@@ -50,7 +63,9 @@ func (t *RoundTrip) begin() {
 		for _, s := range list.Streams {
 			trip := &trip{RoundTrip: t, name: s.Config.Name}
 			deletions = append(deletions, trip.delete)
-			if s.State.Bytes <= roundTripBytesMax {
+			t.retentions[trip.name] = s.Config.Retention
+			damaged := t.world.Damaged(func(stream string) bool { return stream == trip.name })
+			if s.State.Bytes <= roundTripBytesMax && !damaged {
 				backups = append(backups, trip.backUp)
 				restores = append(restores, trip.restore)
 			}
@@ -80,11 +95,15 @@ func query[T any](s *script, api string, done func(*T)) {
 // streamInfo is what STREAM.INFO says, as far as it is compared.
 type streamInfo struct {
 	Config struct {
-		Name      string        `json:"name"`
-		Retention string        `json:"retention"`
-		MaxAge    time.Duration `json:"max_age"`
-		TTL       bool          `json:"allow_msg_ttl"`
-		Schedules bool          `json:"allow_msg_schedules"`
+		Name          string        `json:"name"`
+		Retention     string        `json:"retention"`
+		MaxAge        time.Duration `json:"max_age"`
+		MaxMsgs       int64         `json:"max_msgs"`
+		MaxPerSubject int64         `json:"max_msgs_per_subject"`
+		MaxBytes      int64         `json:"max_bytes"`
+		Rollups       bool          `json:"allow_rollup_hdrs"`
+		TTL           bool          `json:"allow_msg_ttl"`
+		Schedules     bool          `json:"allow_msg_schedules"`
 	} `json:"config"`
 	State struct {
 		response.StreamState
@@ -96,9 +115,8 @@ type streamInfo struct {
 
 // originInfo describes a mirror or a source.
 type originInfo struct {
-	Name     string    `json:"name"`
-	External *struct{} `json:"external"`
-	Seq      uint64    `json:"seq"`
+	jsapi.StreamSource
+	Seq uint64 `json:"seq"`
 }
 
 func (s *streamInfo) hasExternalOrigin() bool {
@@ -132,6 +150,7 @@ func (p consumerProgress) continues(before consumerProgress) bool {
 type consumerOptions struct {
 	Filter         string            `json:"filter_subject"`
 	Filters        []string          `json:"filter_subjects"`
+	AckPolicy      string            `json:"ack_policy"`
 	DeliverSubject string            `json:"deliver_subject"`
 	MaxDeliver     int               `json:"max_deliver"`
 	MaxAckPending  int               `json:"max_ack_pending"`
@@ -154,23 +173,27 @@ func (c *consumerInfo) mayEnd() bool {
 	return o.Sourcing || o.Inactive > 0
 }
 
-// mayAdvance reports whether the consumer may deliver or give up messages without a request.
+// mayAdvance reports whether the consumer may deliver or give up messages without a request. The clients have left, so only a copy still
+// takes deliveries.
 func (c *consumerInfo) mayAdvance() bool {
 	o := c.options()
-	return o.DeliverSubject != "" || o.MaxDeliver > 0 && c.AckPending > 0
+	return o.AckPolicy == "flow_control" || o.MaxDeliver > 0 && c.AckPending > 0
 }
 
 // mayWaitForUnselected reports whether the consumer may wait for the ack of a message that its filters have selected before an update.
 // It would never deliver that again, and a restore drops it.
 func (c *consumerInfo) mayWaitForUnselected(messages []archived) bool {
+	return c.AckPending > 0 && slices.ContainsFunc(messages, func(m archived) bool {
+		return m.seq > c.AckFloor.Stream && m.seq <= c.Delivered.Stream && !c.selects(m)
+	})
+}
+
+func (c *consumerInfo) selects(m archived) bool {
 	o := c.options()
 	if o.Filter != "" {
 		o.Filters = []string{o.Filter}
 	}
-	return c.AckPending > 0 && len(o.Filters) > 0 && slices.ContainsFunc(messages, func(m archived) bool {
-		selects := func(filter string) bool { return subject.Matches(m.subject, filter) }
-		return m.seq > c.AckFloor.Stream && m.seq <= c.Delivered.Stream && !slices.ContainsFunc(o.Filters, selects)
-	})
+	return len(o.Filters) == 0 || slices.ContainsFunc(o.Filters, func(filter string) bool { return subject.Matches(m.subject, filter) })
 }
 
 // view is a stream as clients see it.
@@ -239,70 +262,6 @@ func (t *trip) restore(done func()) {
 			InTurn(pulls, func() { t.delete(done) })
 		})
 	})
-}
-
-// expires reports whether time alone may add or remove messages.
-func (v *view) expires() bool {
-	c := &v.Config
-	return c.MaxAge > 0 || c.TTL || c.Schedules || slices.ContainsFunc(v.consumers, func(c consumerInfo) bool {
-		return c.mayAdvance() && c.options().Metadata["weir.dead_letter_subject"] != ""
-	})
-}
-
-// compare returns how the restored stream differs from the original, or "".
-func (t *trip) compare(after *view) string {
-	before := t.before
-	want, _ := before.archive.contents()
-	got, _ := after.archive.contents()
-	// A stream whose origin is still there goes on copying, and may make room for that.
-	copies := t.abroad && before.hasExternalOrigin()
-	overtaken := copies && (after.State.Last > before.State.Last || len(got) > 0 && got[len(got)-1].seq > before.State.Last)
-	for _, m := range got {
-		at, found := slices.BinarySearchFunc(want, m.seq, func(m archived, seq uint64) int { return cmp.Compare(m.seq, seq) })
-		if found && want[at] != m || !found && m.seq <= before.State.Last {
-			return fmt.Sprintf("it has the message %+.40v", m)
-		}
-	}
-	// A consumer that ends or advances may release messages, unless the stream keeps them regardless.
-	releases := t.withConsumers && before.Config.Retention != "limits" &&
-		slices.ContainsFunc(before.consumers, func(c consumerInfo) bool { return c.mayEnd() || c.options().DeliverSubject != "" })
-	unchanged := before.State == after.State && slices.Equal(want, got)
-	if !unchanged && !before.expires() && !releases && !overtaken {
-		return fmt.Sprintf("it has %+v and %d messages in its archive, want %+v and %d", after.State, len(got), before.State, len(want))
-	}
-	for i, source := range before.Sources {
-		// A source that has copied nothing yet begins as it is configured.
-		if seq := after.Sources[i].Seq; seq != source.Seq && seq != 0 && unchanged && !copies {
-			return fmt.Sprintf("it goes on after sequence %d of its source %s, want %d", seq, source.Name, source.Seq)
-		}
-	}
-	if !t.withConsumers {
-		return ""
-	}
-	for _, c := range before.consumers {
-		at := slices.IndexFunc(after.consumers, func(restored consumerInfo) bool { return restored.Name == c.Name })
-		switch {
-		case c.mayEnd():
-		case at < 0:
-			return "it lacks consumer " + c.Name
-		case !sameOptions(c.Config, after.consumers[at].Config):
-			return fmt.Sprintf("consumer %s has the configuration %s, want %s", c.Name, after.consumers[at].Config, c.Config)
-		case unchanged && !before.expires() && !c.mayAdvance() && !c.mayWaitForUnselected(want) && !after.consumers[at].continues(c.consumerProgress):
-			return fmt.Sprintf("consumer %s is at %+v, want %+v", c.Name, after.consumers[at].consumerProgress, c.consumerProgress)
-		}
-	}
-	return ""
-}
-
-// sameOptions compares two configurations of a consumer, except for the number of replicas.
-func sameOptions(a, b json.RawMessage) bool {
-	var first, second object
-	if json.Unmarshal(a, &first) != nil || json.Unmarshal(b, &second) != nil {
-		return false
-	}
-	delete(first, "num_replicas")
-	delete(second, "num_replicas")
-	return reflect.DeepEqual(first, second)
 }
 
 // goOn pulls from a restored consumer. It must deliver nothing that was acknowledged, and something if it has messages and may.

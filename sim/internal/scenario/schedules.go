@@ -6,10 +6,38 @@ import (
 	"strconv"
 	"time"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/sim/world"
 )
+
+// SchedulesRow is scheduled messages.
+var SchedulesRow = Row{
+	Name: "schedules", PerMille: 200,
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{"schedule-"},
+	In:       func(p *plan.Plan) bool { return p.Schedules != nil },
+	Draw:     drawSchedules,
+	Start: func(e *Env) Running {
+		s := StartSchedules(e.Admin(), e.Plan.Schedules)
+		return Running{Seen: s, ReadBack: s.Read, Judge: func() { judgeSchedules(e, s.Final) }}
+	},
+}
+
+func drawSchedules(d *Draw) {
+	p, r := d.Plan, d.Rand
+	s := &plan.Schedules{Name: "SCHEDULES"}
+	if p.Nodes > 1 {
+		s.Replicas = 3
+	}
+	for range r.Between(1, 8) {
+		s.Each = append(s.Each, plan.Schedule{
+			AtMillis: int64(r.Below(int(p.HealMillis) + 1)), Seconds: r.LogBetween(1, 20), Repeats: r.Chance(500),
+			Sourced: r.Chance(300),
+		})
+	}
+	p.Schedules = s
+}
 
 // ScheduleSeen holds the observations of one schedule. Times are virtual nanoseconds.
 type ScheduleSeen struct {
@@ -49,11 +77,8 @@ type Schedules struct {
 	end    int64 // when the repeating schedules were ended
 }
 
-// StartSchedules creates the stream and publishes the schedules at their times. It returns nil without a plan.
+// StartSchedules creates the stream and publishes the schedules at their times.
 func StartSchedules(client Client, spec *plan.Schedules) *Schedules {
-	if spec == nil {
-		return nil
-	}
 	s := &Schedules{client: client, spec: spec, busy: 1}
 	s.create()
 	return s
@@ -115,7 +140,7 @@ func (s *Schedules) due(i int) int64 {
 
 // Read reads the stream back, once the schedules that do not repeat have fired, or are overdue.
 func (s *Schedules) Read(done func()) {
-	if s == nil || s.client.Rotten() {
+	if s.client.Rotten() {
 		done()
 		return
 	}
@@ -185,4 +210,44 @@ func (s *Schedules) read(seq uint64, done func()) {
 		s.seen[i].Fired = append(s.seen[i].Fired, fired)
 		s.read(found+1, done)
 	})
+}
+
+// judgeSchedules checks scheduled messages: each due time fires once and never early, and missed times are coalesced into one message. If clocks
+// jump, the first and last firing times may be off by that much.
+func judgeSchedules(e *Env, final *SchedulesFinal) {
+	if final == nil {
+		return
+	}
+
+	p := e.Plan
+	add := func(at int64, class, format string, args ...any) {
+		e.WrongAt(at, class, "%s: %s", p.Schedules.Name, fmt.Sprintf(format, args...))
+	}
+	clock := plan.ClocksOf(p)
+	leap := clock.Leap(final.At)
+	for i, seen := range final.Seen {
+		spec := &p.Schedules.Each[i]
+		every := int64(spec.Seconds) * second
+		next := spec.AtMillis*1_000_000 + every // when it is due first, at the earliest
+		if spec.Repeats {
+			next -= second / 2 // counted from the nearest second
+		}
+		for n, fired := range seen.Fired {
+			// After a step back, a schedule goes on from the new time.
+			rescheduled := clock.Jump && fired.Next != next && fired.At >= next-clock.Setback(final.At)
+			switch {
+			case n > 0 && !spec.Repeats, n > 0 && fired.At < next && !rescheduled:
+				add(fired.At, "fired-twice", "schedule %d published again at %d ms, it was due at %d ms", i, fired.At/1_000_000, next/1_000_000)
+			case fired.At < clock.Earliest(next)-leap:
+				add(fired.At, "fired-early", "schedule %d published %d ms before its time", i, (next-fired.At)/1_000_000)
+			case spec.Repeats && fired.Next < fired.At-second:
+				add(fired.At, "fired-for-the-past", "schedule %d is due next %d ms before it has published", i, (fired.At-fired.Next)/1_000_000)
+			}
+			next = fired.Next
+		}
+		missing := len(seen.Fired) == 0 || spec.Repeats
+		if late := final.At - clock.Latest(max(next, seen.AckedAt)); seen.AckedAt != 0 && missing && late > ScheduleOverdue+leap {
+			add(final.At, "schedule-overdue", "schedule %d has not published for %d ms", i, late/1_000_000)
+		}
+	}
 }

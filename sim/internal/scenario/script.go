@@ -18,6 +18,7 @@ const (
 	consumerNotFound  = 10014
 	messageNotFound   = 10037
 	sequenceNotFound  = 10043
+	deleteFailed      = 10057
 	streamNotFound    = 10059
 	wrongLastSequence = 10071
 )

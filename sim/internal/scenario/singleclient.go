@@ -10,10 +10,66 @@ import (
 
 	"weir/model/jsapi"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/spec/oracle"
 )
+
+// SingleClientRow is streams with one client each, whose answers the oracle predicts.
+var SingleClientRow = Row{
+	Name: "single-client", PerMille: 250, Key: "solos",
+	Excludes: []Condition{Growth, Blackout},
+	In:       func(p *plan.Plan) bool { return len(p.Solos) > 0 },
+	Draw:     drawSingleClients,
+	Start:    startSingleClients,
+}
+
+var (
+	stepKinds = []string{
+		plan.StepPublish, plan.StepRead, plan.StepInfo, plan.StepUpdate, plan.StepPurge, plan.StepDelete,
+		plan.StepConsumer, plan.StepFetch, plan.StepAck,
+	}
+	stepWeights = map[string]int{
+		plan.StepPublish: 40, plan.StepRead: 6, plan.StepInfo: 4, plan.StepUpdate: 12, plan.StepPurge: 2, plan.StepDelete: 3,
+		plan.StepConsumer: 12, plan.StepFetch: 15, plan.StepAck: 12,
+	}
+)
+
+func drawSingleClients(d *Draw) {
+	p, r := d.Plan, d.Rand
+	for i := range r.Between(1, 2) {
+		s := plan.SingleClient{
+			Name: fmt.Sprintf("SOLO%d", i), Memory: r.Chance(400),
+			AtMillis: int64(r.Below(int(p.HealMillis/2) + 1)), EveryMillis: int64(r.LogBetween(1, 60)),
+		}
+		if p.Nodes > 1 {
+			s.Replicas = keyed.Pick(r, 1, 3, 3)
+			if plan.DestroysData(p) {
+				s.Replicas = 3
+			}
+		}
+		if r.Chance(400) {
+			// Reuse the name of a stream in the other account to test isolation.
+			s.Name, s.Account = p.Streams[0].Name, fmt.Sprintf("TENANT%d", i)
+			s.AccountBytes = r.LogBetween(plan.SingleClientMaxBytes, 6*plan.SingleClientMaxBytes) * max(s.Replicas, 1)
+		}
+		for range r.LogBetween(10, 60) {
+			s.Steps = append(s.Steps, plan.SingleClientStep{Kind: keyed.Weighted(r, stepKinds, stepWeights), Draw: r.Uint64() >> 32})
+		}
+		p.Solos = append(p.Solos, s)
+	}
+}
+
+func startSingleClients(e *Env) Running {
+	var all []*SingleClient
+	for i := range e.Plan.Solos {
+		spec := &e.Plan.Solos[i]
+		all = append(all, StartSingleClient(e.Connect(spec.Account), e.Plan, spec))
+	}
+
+	busy := func(s *SingleClient) bool { return !s.Done() }
+	return Running{Done: func() bool { return !slices.ContainsFunc(all, busy) }}
+}
 
 // SingleClient is the only client of a stream. Every request is idempotent and repeated until it gets a definite answer, so the client always knows
 // the stream's state and can compare each answer with the oracle's.

@@ -8,8 +8,8 @@ import (
 
 	"weir/model/jsapi"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 	"weir/spec/oracle"
 )
 

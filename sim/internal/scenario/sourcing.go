@@ -5,9 +5,53 @@ import (
 	"slices"
 	"strconv"
 
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
+
+// SourcingRow is a stream that another one copies, also across accounts and domains.
+var SourcingRow = Row{
+	Name: "sourcing", PerMille: 120,
+	Excludes: []Condition{Growth, Blackout},
+	In:       func(p *plan.Plan) bool { return p.Sourcing != nil },
+	Draw:     drawSourcing,
+	Start: func(e *Env) Running {
+		return Running{Done: StartSourcing(e.Connect(e.Plan.Sourcing.Account()), e.Connect(""), e.Plan).Done}
+	},
+}
+
+func drawSourcing(d *Draw) {
+	p, r := d.Plan, d.Rand
+	s := &plan.Sourcing{
+		Via: keyed.Pick(r, "", plan.ViaAccount, plan.ViaAccount, plan.ViaDomain), Retention: keyed.Pick(r, plan.Retentions...),
+		Mirror: r.Chance(350), Durable: r.Chance(400), Count: r.Between(15, 50),
+	}
+	s.Split = !s.Mirror && !s.Durable && r.Chance(600)
+	s.EveryMillis = p.HealMillis / int64(s.Count)
+	if p.Nodes > 1 {
+		for range r.Below(5) {
+			s.StepMillis = append(s.StepMillis, int64(r.Below(int(p.HealMillis)+1)))
+		}
+	}
+	p.Sourcing = s
+	dropDeliveries(p, r)
+}
+
+// dropDeliveries makes an external origin lose deliveries without losing its leader, which random faults rarely do: frames to one
+// server are held for a moment, and then its sessions are reset.
+func dropDeliveries(p *plan.Plan, r *keyed.Rand) {
+	if p.Nodes < 2 || p.Sourcing.Via == "" || len(p.Faults) < 2 { // plans that isolate one fault stay as they are
+		return
+	}
+	hold := min(p.Sourcing.EveryMillis+p.Cluster.TickMillis, p.HealMillis/8)
+	for node := range p.Nodes {
+		at := p.HealMillis/2 + int64(r.Below(int(p.HealMillis/3)))
+		p.Faults = append(p.Faults,
+			plan.Fault{AtMillis: at, DurMillis: hold + 1, Kind: plan.FaultPartition, On: plan.ShapeIn, Hold: true, Nodes: 1 << node},
+			plan.Fault{AtMillis: at + hold, Kind: plan.FaultSessions, Nodes: 1 << node})
+	}
+}
 
 const (
 	copyStream = "COPY"

@@ -5,9 +5,38 @@ import (
 	"fmt"
 	"strings"
 
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
-	"weir/sim/plan"
 )
+
+// TTLRow is messages with TTLs.
+var TTLRow = Row{
+	Name: "ttl", PerMille: 200, Key: "lives",
+	Excludes: []Condition{Growth, Blackout},
+	Plants:   []string{plan.EndsEarly, plan.MarksTwice},
+	In:       func(p *plan.Plan) bool { return p.Lives != nil },
+	Draw:     drawTTLs,
+	Start: func(e *Env) Running {
+		s := StartTTLStream(e.Admin(), e.Plan.Lives)
+		return Running{Seen: s, ReadBack: s.Read, Judge: func() { judgeTTLs(e, s.Final) }}
+	},
+}
+
+func drawTTLs(d *Draw) {
+	p, r := d.Plan, d.Rand
+	l := &plan.TTLStream{Name: "LIVES"}
+	if p.Nodes > 1 {
+		l.Replicas = 3
+	}
+	for range r.Between(4, 24) {
+		life := plan.TTLMessage{AtMillis: int64(r.Below(int(p.HealMillis) + 1)), Seconds: r.LogBetween(1, 20)}
+		if r.Chance(150) {
+			life.Seconds = 0
+		}
+		l.Messages = append(l.Messages, life)
+	}
+	p.Lives = l
+}
 
 // TTLSeen holds the observations of one message with a TTL. Times are virtual nanoseconds.
 type TTLSeen struct {
@@ -51,11 +80,8 @@ type TTLStream struct {
 	busy   int
 }
 
-// StartTTLStream creates the stream and publishes the messages at their times. It returns nil without a plan.
+// StartTTLStream creates the stream and publishes the messages at their times.
 func StartTTLStream(client Client, spec *plan.TTLStream) *TTLStream {
-	if spec == nil {
-		return nil
-	}
 	v := &TTLStream{client: client, spec: spec, busy: 1}
 	v.create()
 	return v
@@ -131,7 +157,7 @@ func (v *TTLStream) look(i int, done func(TTLState)) {
 
 // Read reads the TTL stream back once every expiring message is gone or overdue.
 func (v *TTLStream) Read(done func()) {
-	if v == nil || v.client.Rotten() {
+	if v.client.Rotten() {
 		done()
 		return
 	}
@@ -173,4 +199,42 @@ func (v *TTLStream) readLast(done func()) {
 		v.Final = &TTLFinal{Seen: v.seen, Last: info.State.Last}
 		done()
 	})
+}
+
+// judgeTTLs checks messages with TTLs: none expires early or remains long after its TTL, and exactly one marker replaces it. If clocks jump,
+// it may end late by that much, or early after a jump ahead, and the marker may have expired too.
+func judgeTTLs(e *Env, final *TTLFinal) {
+	if final == nil {
+		return
+	}
+
+	p := e.Plan
+	add := func(at int64, class, format string, args ...any) {
+		e.WrongAt(at, class, "%s: %s", p.Lives.Name, fmt.Sprintf(format, args...))
+	}
+	clock := plan.ClocksOf(p)
+	timed := !clock.Jump
+	least, most := uint64(0), uint64(0) // bounds of the last sequence: a message and its marker take one each
+	for i, seen := range final.Seen {
+		ttl := int64(p.Lives.Messages[i].Seconds) * 1_000_000_000
+		least, most = least+uint64(seen.Final), most+uint64(seen.Final)
+		if clock.Jump && ttl > 0 && seen.Final == TTLNone && seen.SentAt != 0 {
+			most += uint64(TTLMarked)
+			if seen.AckedAt != 0 {
+				least += uint64(TTLStored)
+			}
+		}
+		switch {
+		case seen.AckedAt == 0:
+		case seen.Final == TTLNone && (timed || ttl == 0), ttl == 0 && seen.Final != TTLStored:
+			add(seen.FinalAt, "life-lost", "message %d, for %d s, has left nothing that it should", i, ttl/1_000_000_000)
+		case ttl > 0 && seen.GoneAt != 0 && clock.TooEarly(seen.SentAt+ttl, seen.GoneAt):
+			add(seen.GoneAt, "life-short", "message %d ended %d ms before its time", i, (seen.SentAt+ttl-seen.GoneAt)/1_000_000)
+		case ttl > 0 && seen.Final == TTLStored && seen.FinalAt > clock.Latest(seen.AckedAt+ttl)+clock.Leap(seen.FinalAt):
+			add(seen.FinalAt, "life-overdue", "message %d is there %d ms after its end", i, (seen.FinalAt-seen.AckedAt-ttl)/1_000_000)
+		}
+	}
+	if final.Last < least || final.Last > most {
+		add(0, "marked-twice", "the last sequence is %d, messages and markers have %d to %d", final.Last, least, most)
+	}
 }

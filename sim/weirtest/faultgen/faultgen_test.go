@@ -12,6 +12,7 @@ import (
 
 	"weir/sim/weirtest"
 	"weir/sim/weirtest/faultgen"
+	_ "weir/spec/testseed"
 )
 
 func TestMain(m *testing.M) {

@@ -1,0 +1,132 @@
+package clocksteps
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/sim/internal/scenario"
+)
+
+// timer is one kind of timer, on a stream of its own.
+type timer struct {
+	name string
+	// begin returns the steps that start it, and ended asks whether it has run out.
+	begin func(r *run, stream string, length time.Duration) []func(func())
+	ended func(r *run, stream string, done func(bool))
+}
+
+// waits are given as a span of time.
+var waits = []timer{
+	{"AGE", func(r *run, stream string, length time.Duration) []func(func()) {
+		return steps(r.do(r.putStream("UPDATE", stream, fmt.Sprintf(`,"max_age":%d`, length))), r.publish(stream+".x"))
+	}, (*run).gone},
+	{"TTL", func(r *run, stream string, length time.Duration) []func(func()) {
+		return steps(r.publish(stream+".x", "Nats-TTL: "+length.String()))
+	}, (*run).gone},
+	{"WINDOW", func(r *run, stream string, length time.Duration) []func(func()) {
+		return steps(r.do(r.putStream("UPDATE", stream, fmt.Sprintf(`,"duplicate_window":%d`, length))), r.publish(stream+".x", messageID))
+	}, (*run).forgotten},
+	{"ACKWAIT", func(r *run, stream string, length time.Duration) []func(func()) {
+		deliver := func(done func()) { r.awaitDelivery(stream, done) }
+		return steps(r.publish(stream+".x", messageID), r.createConsumer(stream, fmt.Sprintf(`"max_deliver":2,"ack_wait":%d`, length)), deliver)
+	}, (*run).delivers},
+}
+
+// dates are given as a point in time.
+var dates = []timer{
+	{"PAUSE", func(r *run, stream string, length time.Duration) []func(func()) {
+		return steps(r.publish(stream+".x"), r.createConsumer(stream, fmt.Sprintf(`"pause_until":%q`, date(r.now()+length))))
+	}, (*run).delivers},
+	{"SCHEDULE", func(r *run, stream string, length time.Duration) []func(func()) {
+		return steps(r.publish(stream+".x", "Nats-Schedule: @at "+date(r.now()+length), "Nats-Schedule-Target: "+stream+".fired"))
+	}, (*run).gone},
+}
+
+const messageID = "Nats-Msg-Id: same"
+
+func steps(all ...func(func())) []func(func()) { return all }
+
+func (r *run) createConsumer(stream, options string) func(done func()) {
+	return r.do(api("CONSUMER.DURABLE.CREATE."+stream+".c",
+		`{"stream_name":%q,"config":{"durable_name":"c","ack_policy":"explicit","filter_subject":"%[1]s.x",%s}}`, stream, options))
+}
+
+func (r *run) gone(stream string, done func(bool)) {
+	r.last(stream, "x", func(got *reply) { done(got.Error != nil) })
+}
+
+func (r *run) forgotten(stream string, done func(bool)) {
+	r.ask(message(stream+".x", messageID), func(got *reply) { done(!got.Duplicate) })
+}
+
+func (r *run) delivers(stream string, done func(bool)) {
+	delivered := false
+	pull := scenario.Pull{Consumer: stream + ".c", Inbox: "_B.k", Batch: 1, Each: func(*scenario.Answer) { delivered = true }}
+	r.client.Pull(pull, func(*scenario.Answer) { done(delivered) })
+}
+
+// awaitDelivery pulls until a message comes, since a change of leader can end a request.
+func (r *run) awaitDelivery(stream string, done func()) {
+	r.delivers(stream, func(delivered bool) {
+		if delivered {
+			done()
+			return
+		}
+		r.client.Later(func() { r.awaitDelivery(stream, done) })
+	})
+}
+
+// forEach returns a step that does something for the streams of some timers in a phase, all at once.
+func forEach(phase string, kinds [][]timer, do func(t timer, stream string, done func())) func(done func()) {
+	var all []func(func())
+	for _, t := range slices.Concat(kinds...) {
+		all = append(all, func(done func()) { do(t, phase+"_"+t.name, done) })
+	}
+	return func(done func()) { scenario.Together(all, done) }
+}
+
+func (r *run) createAll(phase string) func(done func()) {
+	return forEach(phase, [][]timer{waits, dates}, func(_ timer, stream string, done func()) { r.createStream(stream)(done) })
+}
+
+// touchAll leaves the present time of the servers in the streams of a phase.
+func (r *run) touchAll(phase string) func(done func()) {
+	return forEach(phase, [][]timer{waits, dates}, func(_ timer, stream string, done func()) { r.publish(stream + ".other")(done) })
+}
+
+// beginAll starts timers, and watches them until they end.
+func (r *run) beginAll(phase string, length time.Duration, kinds ...[]timer) func(done func()) {
+	return forEach(phase, kinds, func(t timer, stream string, done func()) {
+		r.open++
+		asked := r.now()
+		scenario.InTurn(t.begin(r, stream, length), func() {
+			r.watch(&watched{timer: t, stream: stream, length: length, asked: asked, begun: r.now()})
+			done()
+		})
+	})
+}
+
+// watched is a timer that has started between asked and begun.
+type watched struct {
+	timer
+	stream               string
+	length, asked, begun time.Duration
+}
+
+// watch asks for a timer until it has ended. One that ran while the clocks were wrong may begin again at their correction.
+func (r *run) watch(w *watched) {
+	overdue := r.correctedAt != 0 && r.now() > max(w.begun, r.correctedAt)+w.length+precision
+	w.ended(r, w.stream, func(ended bool) {
+		switch passed := r.now() - w.asked; {
+		case ended && passed < w.length-precision:
+			r.Wrong("clock-early", "%s: a timer of %v has ended after %v", w.stream, w.length, passed)
+		case ended:
+			r.open--
+		case overdue:
+			r.Wrong("clock-late", "%s: a timer of %v has not ended after %v", w.stream, w.length, passed)
+		default:
+			r.after(precision, func() { r.watch(w) })
+		}
+	})
+}

@@ -1,0 +1,280 @@
+package devices
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/model/mqtt"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/scenario"
+	"weir/transport/mqttwire"
+)
+
+// SessionsRow is about what is stored for devices that are away:
+//
+//   - A session that never returns is sent more than the stream may hold. Publishes go on, and no other session pays.
+//   - The members of a shared subscription come and go, and one leaves for good. The others get all jobs.
+//   - After the faults the stream is backed up, deleted and restored. A sleeper then gets its queue, and a newcomer the retained messages.
+var SessionsRow = scenario.Row{
+	Name: "sessions", PerMille: 100,
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, scenario.MixedVersions, func(p *plan.Plan) bool { return p.MQTT != nil }},
+	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(15, 30)) },
+	Start:    startSessions,
+}
+
+const (
+	sessionStreamBytes = 48 << 10
+	// So many videos of this size are more than that.
+	videos     = 24
+	videoBytes = 3 << 10
+
+	jobFilter      = "$share/workers/jobs/#"
+	streamNotFound = 10059
+)
+
+// household is the clients of SessionsRow.
+type household struct {
+	*Fleet
+	env     *scenario.Env
+	sender  *sender
+	workers []*listener
+	// deserter is a worker that acknowledges nothing.
+	deserter, sleeper, forgotten *listener
+	videos                       int
+}
+
+func startSessions(e *scenario.Env) scenario.Running {
+	h := &household{env: e, Fleet: &Fleet{client: e.Connect(""), dial: dialer(e.World), plan: e.Plan, messages: map[string]*message{}}}
+
+	const config = `{"name":%q,"subjects":["$MQTT.weir.>"],"num_replicas":%d,"max_bytes":%d}`
+	h.call("STREAM.CREATE."+mqtt.StreamName, fmt.Sprintf(config, mqtt.StreamName, e.Plan.SafeReplicas(), sessionStreamBytes), h.subscribe)
+	return scenario.Running{Done: h.Done}
+}
+
+func (h *household) subscribe(*reply) {
+	h.workers = []*listener{newListener(h.Fleet, "worker-a", jobFilter), newListener(h.Fleet, "worker-b", jobFilter)}
+	h.deserter = newListener(h.Fleet, "deserter", jobFilter)
+	h.deserter.mute = true
+	h.sleeper = newListener(h.Fleet, "sleeper", "notes/#")
+	h.forgotten = newListener(h.Fleet, "forgotten", "videos/#")
+
+	all := append([]*listener{h.deserter, h.sleeper, h.forgotten}, h.workers...)
+	h.when(func() bool { return !slices.ContainsFunc(all, func(l *listener) bool { return !l.subscribed }) }, func() {
+		h.sleeper.retire()
+		h.forgotten.retire()
+		h.sender = newSender(h.Fleet)
+
+		// Until its connection has ended for the servers too, a session is not absent, and what it is sent is in flight.
+		h.whenAbsent(h.forgotten.id, func() {
+			h.env.EachStep(h.step, func() { h.when(h.client.Steady, h.fill) })
+		})
+	})
+}
+
+// whenAbsent runs do once the session of a client id has no connection. "" stands for all.
+func (h *household) whenAbsent(clientID string, do func()) {
+	list := scenario.Request{Subject: "$JS.API.MQTT.SESSION.LIST", Body: fmt.Appendf(nil, `{"client_id":%q}`, clientID)}
+	h.client.Ask(list, func(a *scenario.Answer) {
+		if text := string(a.Payload); strings.Contains(text, `"connected":false`) && !strings.Contains(text, `"connected":true`) {
+			do()
+			return
+		}
+		h.after(pollEvery, func() { h.whenAbsent(clientID, do) })
+	})
+}
+
+func (h *household) step(r *keyed.Rand) {
+	h.sender.add("jobs/")
+	h.sender.add(keyed.Pick(r, "jobs/", "notes/", "settings/"))
+	h.addVideo()
+
+	switch r.Below(8) {
+	case 0, 1:
+		keyed.Pick(r, h.workers...).retire()
+	case 2, 3:
+		keyed.Pick(r, h.workers...).comeBack()
+	case 4:
+		h.deserter.retire()
+	}
+}
+
+func (h *household) addVideo() {
+	if h.videos < videos {
+		h.videos++
+		h.sender.add("videos/")
+	}
+}
+
+// fill publishes the remaining videos, and has one worker finish the jobs.
+func (h *household) fill() {
+	for range videos {
+		h.addVideo()
+	}
+	h.deserter.retire()
+	h.workers[0].comeBack()
+	h.workers[1].retire()
+
+	accepted := func() bool { return len(h.sender.waiting) == 0 }
+	h.within(accepted, func() {
+		h.expect(accepted(), "mqtt-refused", "%d messages are not accepted beside a session that never returns", len(h.sender.waiting))
+		h.expectAll("jobs/", "mqtt-shared-lost", h.workers, h.leave)
+	})
+}
+
+// leave ends all connections. A server that has one, or has yet to hear that its end is recorded, would create the stream anew.
+func (h *household) leave() {
+	h.retireAll()
+	h.whenAbsent("", func() { h.after(time.Second, h.backUp) })
+}
+
+func (h *household) backUp() {
+	scenario.TakeBackup(h.client, mqtt.StreamName, true, func(archive *scenario.Archive) {
+		archive.Config["num_replicas"] = 1 // servers may have left
+		h.deleteSessions(func() { archive.Restore(h.client, h.restored) })
+	})
+}
+
+func (h *household) deleteSessions(done func()) {
+	h.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.DELETE." + mqtt.StreamName}, func(a *scenario.Answer) {
+		var r reply
+		if json.Unmarshal(a.Payload, &r) == nil && (r.Error == nil || r.Error.ErrCode == streamNotFound || r.Error.IsUnconfirmedDeletion()) {
+			done()
+			return
+		}
+		h.after(pollEvery, func() { h.deleteSessions(done) })
+	})
+}
+
+func (h *household) restored(refusal string) {
+	h.expect(refusal == "", "restore-refused", "the backup of the MQTT sessions cannot be restored: %s", refusal)
+
+	h.sleeper.comeBack()
+	newcomer := newListener(h.Fleet, "newcomer", "settings/#")
+	h.expectAll("notes/", "mqtt-queue-lost", []*listener{h.sleeper}, func() {
+		h.expectAll("settings/", "mqtt-retained-lost", []*listener{newcomer}, func() {
+			h.retireAll()
+			h.finished = true
+		})
+	})
+}
+
+func (h *household) retireAll() {
+	for _, d := range h.all {
+		d.retire()
+	}
+}
+
+// expectAll waits until each acknowledged message under a prefix has reached one of the listeners, and reports one that does not.
+func (h *household) expectAll(prefix, class string, listeners []*listener, done func()) {
+	missing := func(m *message) bool {
+		return m.due && strings.HasPrefix(m.topic, prefix) && !slices.ContainsFunc(listeners, func(l *listener) bool { return l.got[m.topic] })
+	}
+
+	h.within(func() bool { return !slices.ContainsFunc(h.sent, missing) }, func() {
+		if at := slices.IndexFunc(h.sent, missing); at >= 0 {
+			h.expect(false, class, "%s was acknowledged, and has not arrived for %s", h.sent[at].topic, listeners[0].filter)
+		}
+		done()
+	})
+}
+
+// within runs do once a condition holds, or after deliveryTime.
+func (h *household) within(holds func() bool, do func()) {
+	limit := h.client.Now() + int64(deliveryTime)
+	h.when(func() bool { return holds() || h.client.Now() > limit }, do)
+}
+
+// listener is a durable session with one filter at QoS 1.
+type listener struct {
+	*device
+	filter           string
+	subscribed, mute bool
+	// got has the topics of its messages.
+	got map[string]bool
+}
+
+func newListener(f *Fleet, id, filter string) *listener {
+	l := &listener{filter: filter, got: map[string]bool{}}
+	l.device = newDevice(f, id, l)
+	l.durable = true
+	l.connect()
+	return l
+}
+
+func (l *listener) comeBack() {
+	l.once = false
+	l.connect()
+}
+
+func (l *listener) connecting(p *mqttwire.Packet) {
+	p.Properties = p.Properties.AppendInt(mqttwire.ReceiveMaximum, 3) // so that messages wait, in version 5
+}
+
+func (l *listener) connected() {
+	if !l.subscribed {
+		l.send(&mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: l.nextID(), Filters: []mqttwire.Filter{{Topic: []byte(l.filter), QoS: 1}}})
+	}
+}
+
+func (l *listener) received(p *mqttwire.Packet) {
+	switch {
+	case p.Type == mqttwire.SUBACK:
+		l.subscribed = true
+	case p.Type == mqttwire.PUBLISH && !l.mute:
+		l.got[string(p.Topic)] = true
+		l.send(&mqttwire.Packet{Type: mqttwire.PUBACK, ID: p.ID})
+	}
+}
+
+// sender publishes one message at a time at QoS 1, each on a topic of its own, and repeats it until it is accepted.
+type sender struct {
+	*device
+	waiting []*message
+}
+
+func newSender(f *Fleet) *sender {
+	s := &sender{}
+	s.device = newDevice(f, "sender", s)
+	s.connect()
+	return s
+}
+
+func (s *sender) add(prefix string) {
+	s.waiting = append(s.waiting, s.fleet.newMessage(prefix+digits(len(s.fleet.sent)), 1))
+	if s.open && len(s.waiting) == 1 {
+		s.transmit()
+	}
+}
+
+func (s *sender) transmit() {
+	if len(s.waiting) == 0 {
+		return
+	}
+
+	m := s.waiting[0]
+	p := m.packet(s.nextID())
+	p.Retain = strings.HasPrefix(m.topic, "settings/")
+	if strings.HasPrefix(m.topic, "videos/") {
+		p.Payload = make([]byte, videoBytes)
+	}
+	s.send(p)
+}
+
+func (s *sender) connecting(*mqttwire.Packet) {}
+
+func (s *sender) connected() { s.transmit() }
+
+func (s *sender) received(p *mqttwire.Packet) {
+	if p.Reason.Failed() {
+		s.later(pollEvery, s.transmit)
+		return
+	}
+
+	s.waiting[0].due = true
+	s.waiting = s.waiting[1:]
+	s.transmit()
+}

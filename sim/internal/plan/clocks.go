@@ -1,0 +1,99 @@
+package plan
+
+import "slices"
+
+// million is the scale of drifts.
+const million = 1_000_000
+
+// ClockSlack is the error allowed for servers that follow each other's clocks.
+const ClockSlack = 3_000_000_000
+
+// Clocks bounds the servers' deviation from true time in a run. Times are virtual nanoseconds.
+type Clocks struct {
+	// Jump is set if the time of the servers may step, so that deadlines can pass late. With JumpAhead they can pass early too.
+	Jump, JumpAhead bool
+	// fast is how much faster than the true time servers may count, in millionths. None is slower: each reads its wall clock too.
+	fast int64
+	// slack is an additional tolerance in both directions.
+	slack int64
+	// stepped is steppedNanos, or 0 without Jump.
+	stepped int64
+	// errors are the offsets and steps of the clocks, or nil without Jump.
+	errors []Fault
+}
+
+// ClocksOf returns the bounds of the clocks in a plan.
+func ClocksOf(p *Plan) Clocks {
+	outvoted := p.WrongClocks() && p.ClocksAgree()
+	c := Clocks{Jump: p.WrongClocks() && !outvoted}
+	// In a cluster, even a step back makes the time leap: when a server with the right clock takes over from one that cannot compare.
+	stepsAhead := func(f Fault) bool { return f.Kind == FaultClock && f.N > 0 }
+	c.JumpAhead = c.Jump && (p.Machines() > 1 || slices.ContainsFunc(p.Faults, stepsAhead))
+	if c.Jump {
+		c.stepped = steppedNanos(p)
+		c.errors = slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool { return f.Kind != FaultClock })
+		for _, offset := range p.Cluster.ClocksMillis {
+			c.errors = append(c.errors, Fault{N: offset})
+		}
+	}
+
+	for node := range p.Machines() {
+		c.fast = max(c.fast, p.Drift(node))
+	}
+	if outvoted || p.Drifts() && p.Machines() > 1 {
+		c.slack = ClockSlack
+	}
+	return c
+}
+
+// Earliest returns the true time before which no server considers a deadline passed.
+func (c Clocks) Earliest(due int64) int64 {
+	rate := million + c.fast
+	return due/rate*million + due%rate*million/rate - c.slack
+}
+
+// Latest returns the true time by which every server considers a deadline passed that was derived from a local event.
+func (c Clocks) Latest(due int64) int64 { return due + due/million*c.fast + c.slack }
+
+// Leap bounds by how much the steps of clocks up to a time of the run can have moved a deadline. Each counts twice, since servers may follow it
+// and take it back.
+func (c Clocks) Leap(now int64) (nanos int64) {
+	for i := range c.errors {
+		if f := &c.errors[i]; f.AtMillis*million <= now {
+			nanos += 2 * max(f.N, -f.N) * million
+		}
+	}
+	return nanos
+}
+
+// MayHavePassed reports whether a server can consider a deadline passed at a true time.
+func (c Clocks) MayHavePassed(due, now int64) bool { return now >= c.Earliest(due)-c.Leap(now) }
+
+// TooEarly is the opposite, for a timer that a step back cannot shorten.
+func (c Clocks) TooEarly(due, now int64) bool {
+	return !c.MayHavePassed(due, now) || !c.JumpAhead && now < c.Earliest(due)
+}
+
+// Setback bounds how far the timestamps of a stream can have gone back, in all, by a time of the run.
+func (c Clocks) Setback(now int64) int64 {
+	// A fast monotonic clock carries a stream ahead, which is corrected from two seconds on.
+	const tolerated = 2_000_000_000
+	if ahead := c.stepped + now/million*c.fast; ahead > tolerated {
+		return ahead
+	}
+	return 0
+}
+
+// steppedNanos adds up the errors of wall clocks that servers may follow and take back.
+func steppedNanos(p *Plan) int64 {
+	millis := int64(0)
+	for _, offset := range p.Cluster.ClocksMillis {
+		millis += max(offset, -offset)
+	}
+	for _, f := range p.Faults {
+		if f.Kind == FaultClock && (f.N < 0 || p.Machines() > 1) {
+			millis += max(f.N, -f.N)
+		}
+	}
+	return millis * million
+}

@@ -1,0 +1,40 @@
+package reload
+
+import "testing"
+
+// In each case user 1 has subscribed at 10, user 0 publishes at 30, and the outcome is known at 40.
+func TestJudge(t *testing.T) {
+	denied := [subjects]bool{true}
+	mute, blind, removed := [users]grant{{denyPublish: denied}}, [users]grant{1: {denySubscribe: denied}}, [users]grant{{removed: true}}
+	for _, c := range []struct {
+		name, want      string
+		loads           []load
+		subject         int
+		arrives, closed bool
+	}{
+		{name: "permitted and received", arrives: true},
+		{name: "permitted and missing", want: "reload-denies"},
+		{name: "published after a denial", want: "reload-permits", loads: []load{{20, mute}}, arrives: true},
+		{name: "seen after a denial", want: "reload-permits", loads: []load{{20, blind}}, arrives: true},
+		{name: "denied on the way and received", loads: []load{{35, blind}}, arrives: true},
+		{name: "denied on the way and missing", loads: []load{{35, blind}}},
+		{name: "subscription ended by an earlier denial", loads: []load{{15, blind}, {at: 20}}},
+		{name: "wildcard ended by an earlier denial", want: "reload-denies", loads: []load{{15, blind}, {at: 20}}, subject: wildcard},
+		{name: "removed and served", want: "reload-keeps-user", loads: []load{{20, removed}}},
+		{name: "removed and closed", loads: []load{{20, removed}}, closed: true},
+		{name: "closed for no reason", want: "reload-disconnects", arrives: true, closed: true},
+	} {
+		m := &message{act: act{at: 30}}
+		sub := &subscription{act: act{user: 1, at: 10}, subject: c.subject, due: []arrival{{m, 40}}}
+		if c.arrives {
+			sub.received = sub.due
+		}
+		r := record{loads: [][]load{append([]load{{}}, c.loads...)}, subscriptions: []*subscription{sub}, pings: []ping{{m.act, 40, !c.closed}}}
+
+		got := ""
+		r.judge(true, func(_ int64, class, _ string, _ ...any) { got += class })
+		if got != c.want {
+			t.Errorf("%s: found %q, want %q", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,203 @@
+// Package reload is the scenario in which an operator changes users and their permissions, and reloads one server after another, while
+// these users publish and subscribe. What counts for a client is what its own server has loaded:
+//
+//   - No message arrives that its sender may not publish, or its receiver may not see, also through a subscription from before the reload.
+//   - What is permitted arrives at the subscribers on the same server, whatever else a reload changes.
+//   - A user who was removed loses its connection. Without faults, nobody else does.
+package reload
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"weir/node"
+	"weir/node/auth"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/scenario"
+	"weir/spec/assert"
+)
+
+// Row is the scenario.
+var Row = scenario.Row{
+	Name: "reload", PerMille: 150,
+	Excludes: []scenario.Condition{scenario.Blackout}, // its verdict is only about stored messages
+	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(20, 60)) },
+	Start:    start,
+}
+
+const (
+	// users is more than the servers of most clusters, so that some share one.
+	users    = 4
+	subjects = 3
+	// wildcard stands for a subscription to all subjects.
+	wildcard = -1
+)
+
+func userName(user int) string { return fmt.Sprint("user", user) }
+
+func subjectName(subject int) string {
+	if subject == wildcard {
+		return "reload.*"
+	}
+	return fmt.Sprint("reload.", subject)
+}
+
+// grant is what the configuration says of one user. The zero value permits everything.
+type grant struct {
+	removed                    bool
+	denyPublish, denySubscribe [subjects]bool
+}
+
+// run is the operator and the users.
+type run struct {
+	*scenario.Env
+	record
+	// file is the configuration that all servers share. Each reads it when it starts or is reloaded.
+	file    [users]grant
+	clients [users]scenario.Client
+	done    bool
+}
+
+func start(e *scenario.Env) scenario.Running {
+	s := &run{Env: e, record: record{loads: make([][]load, e.World.Machines())}}
+	e.World.Configure(s.configure)
+	s.reloadAll()
+	for user := range users {
+		s.clients[user] = e.Connect(userName(user))
+	}
+
+	e.EachStep(s.step, func() {
+		// Users who stayed removed would dial for the rest of the run.
+		s.file = [users]grant{}
+		s.reloadAll()
+		s.done = true
+	})
+	return scenario.Running{
+		Done:  func() bool { return s.done },
+		Judge: func() { s.judge(e.Plan.Faultless(), e.WrongAt) },
+	}
+}
+
+// configure gives a server the users of the file.
+func (s *run) configure(server int, c *node.Config) {
+	var all []auth.User
+	for user, g := range s.file {
+		if !g.removed {
+			all = append(all, auth.User{Name: userName(user), Password: userName(user), Permissions: g.permissions()})
+		}
+	}
+	c.Engine.Auth = s.World.Authenticator(all...)
+	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file})
+}
+
+func (g grant) permissions() *auth.Permissions {
+	if g == (grant{}) {
+		return nil
+	}
+
+	var c auth.PermissionsConfig
+	for subject := range subjects {
+		if g.denyPublish[subject] {
+			c.Publish.Deny = append(c.Publish.Deny, subjectName(subject))
+		}
+		if g.denySubscribe[subject] {
+			c.Subscribe.Deny = append(c.Subscribe.Deny, subjectName(subject))
+		}
+	}
+	p, err := auth.NewPermissions(c)
+	assert.True(err == nil, "the permissions are valid")
+	return p
+}
+
+func (s *run) reloadAll() {
+	for server := range s.World.Machines() {
+		s.World.Reload(server)
+	}
+}
+
+func (s *run) step(r *keyed.Rand) {
+	if r.Chance(400) {
+		s.edit(r)
+	}
+
+	for user, c := range s.clients {
+		if c.Connection() == 0 {
+			continue
+		}
+		if r.Chance(150) {
+			s.subscribe(user, keyed.Pick(r, wildcard, r.Below(subjects)), r.Chance(300))
+		}
+		if r.Chance(400) {
+			s.publish(user, r.Below(subjects))
+		}
+	}
+}
+
+// edit changes one user in the file. The servers are reloaded before the next step, each at another time.
+func (s *run) edit(r *keyed.Rand) {
+	g := grant{removed: r.Chance(100)}
+	for subject := range subjects {
+		g.denyPublish[subject], g.denySubscribe[subject] = r.Chance(200), r.Chance(200)
+	}
+	s.file[r.Below(users)] = g
+
+	for server := range s.World.Machines() {
+		delay := int64(r.Below(int(s.EveryMillis)+1)) * 1_000_000
+		s.At(s.World.Now()+delay, func() { s.World.Reload(server) })
+	}
+}
+
+// flush sends a PING on the connection of a user, records the outcome, and calls answered after the PONG.
+func (s *run) flush(user int, answered func()) {
+	c := s.clients[user]
+	connection, p := c.Connection(), ping{act: s.act(user)}
+	c.Flush(func() {
+		p.until, p.answered = s.World.Now(), c.Connection() == connection
+		s.pings = append(s.pings, p)
+		if p.answered {
+			answered()
+		}
+	})
+}
+
+func (s *run) act(user int) act {
+	return act{user: user, server: s.clients[user].Server(), at: s.World.Now()}
+}
+
+// subscribe adds a subscription, which may be the only member of a queue group.
+func (s *run) subscribe(user, subject int, inQueue bool) {
+	c := s.clients[user]
+	sub := &subscription{act: s.act(user), subject: subject, connection: c.Connection()}
+	s.subscriptions = append(s.subscriptions, sub)
+
+	sid, queue := strconv.Itoa(len(s.subscriptions)), ""
+	if inQueue {
+		queue = "queue" + sid
+	}
+	c.QueueSubscribe(sid, subjectName(subject), queue, func(a *scenario.Answer) {
+		number, err := strconv.Atoi(string(a.Payload))
+		assert.True(err == nil, "only numbers are published")
+		sub.received = append(sub.received, arrival{s.messages[number], s.World.Now()})
+	})
+	s.flush(user, func() { sub.confirmed = true })
+}
+
+// publish sends a message. Once the server has handled it, a PONG to a subscriber on the same server cannot overtake it.
+func (s *run) publish(user, subject int) {
+	m := &message{act: s.act(user), subject: subject}
+	s.clients[user].Publish(scenario.Request{Subject: subjectName(subject), Body: fmt.Append(nil, len(s.messages))})
+	s.messages = append(s.messages, m)
+
+	listeners := slices.DeleteFunc(slices.Clone(s.subscriptions), func(sub *subscription) bool {
+		matches := sub.subject == wildcard || sub.subject == subject
+		return !matches || !sub.confirmed || sub.server != m.server
+	})
+	s.flush(user, func() {
+		for _, sub := range listeners {
+			if s.clients[sub.user].Connection() == sub.connection {
+				s.flush(sub.user, func() { sub.due = append(sub.due, arrival{m, s.World.Now()}) })
+			}
+		}
+	})
+}

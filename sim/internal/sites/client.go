@@ -1,0 +1,168 @@
+package sites
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+
+	"weir/sim/internal/response"
+	"weir/sim/world"
+	"weir/spec/assert"
+	"weir/transport/wire"
+)
+
+// Client is one connection to one server. It does not reconnect.
+type Client struct {
+	site   *Site
+	link   *world.Link
+	parser *wire.Parser
+	pongs  int
+	// expectsError keeps an -ERR from failing the run.
+	expectsError bool
+	// subscriptions holds the handlers by sid, and requests by the last token of the reply subject.
+	subscriptions, requests []func(*Message)
+	inbox                   string
+}
+
+// Message is a received message, which the handler may keep.
+type Message struct {
+	Subject, Reply  string
+	Header, Payload []byte
+}
+
+// String returns the header and the payload of m, which may be nil.
+func (m *Message) String() string {
+	if m == nil {
+		return "no answer"
+	}
+	return string(m.Header) + string(m.Payload)
+}
+
+// Succeeded reports whether m, which may be nil, is a JetStream response without an error.
+func (m *Message) Succeeded() bool {
+	var result struct{ Error *response.Error }
+	return m != nil && json.Unmarshal(m.Payload, &result) == nil && result.Error == nil
+}
+
+// Connect returns a client of the global account at a running server.
+func (s *Site) Connect(server int) *Client { return s.ConnectAs(server, "") }
+
+// ConnectAs is like Connect for a user whose password is its name.
+func (s *Site) ConnectAs(server int, user string) *Client {
+	c := s.dial(server, user)
+	c.Flush()
+	return c
+}
+
+// dial begins a connection without waiting for the server.
+func (s *Site) dial(server int, user string) *Client {
+	c := &Client{site: s, link: s.Dial(len(s.clients), server), inbox: fmt.Sprintf("_INBOX.%s%d.", s.Name, len(s.clients))}
+	c.parser = wire.NewClientParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
+	s.clients = append(s.clients, c)
+
+	c.send(wire.AppendConnect(nil, &wire.Connect{Echo: true, Headers: true, NoResponders: true, User: user, Password: user}))
+	c.Subscribe(c.inbox+"*", "", func(m *Message) { dispatch(c.requests, m.Subject[len(c.inbox):], m) })
+	return c
+}
+
+func (c *Client) send(data []byte) { c.site.Send(c.link, data) }
+
+// Subscribe subscribes, in a queue group unless queue is empty. The handler must not wait.
+func (c *Client) Subscribe(subject, queue string, each func(*Message)) (unsubscribe func()) {
+	sid := []byte(strconv.Itoa(len(c.subscriptions)))
+	c.send(wire.AppendSub(nil, []byte(subject), []byte(queue), sid))
+	c.subscriptions = append(c.subscriptions, each)
+	return func() { c.send(wire.AppendUnsub(nil, sid, 0)) }
+}
+
+// Flush waits until the server has processed everything sent so far.
+func (c *Client) Flush() {
+	before := c.pongs
+	c.send(wire.AppendPing(nil))
+	c.site.pair.Expect("a PONG from the "+c.site.Name, func() bool { return c.pongs > before })
+}
+
+// Publish sends a message.
+func (c *Client) Publish(subject string, payload []byte) {
+	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Payload: payload}))
+}
+
+// PublishRequest sends a message with a reply subject of the caller's choice.
+func (c *Client) PublishRequest(subject, reply string, payload []byte) {
+	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Reply: []byte(reply), Payload: payload}))
+}
+
+// RequestAsync sends a request, whose answers go to a handler that must not wait.
+func (c *Client) RequestAsync(subject string, payload []byte, each func(*Message)) {
+	reply := c.inbox + strconv.Itoa(len(c.requests))
+	c.requests = append(c.requests, each)
+	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Reply: []byte(reply), Payload: payload}))
+}
+
+// Request returns the answer to a request, or nil after the timeout.
+func (c *Client) Request(subject string, payload []byte, timeout time.Duration) *Message {
+	var answer *Message
+	c.RequestAsync(subject, payload, func(m *Message) { answer = m })
+	c.site.pair.Await(timeout, func() bool { return answer != nil })
+	return answer
+}
+
+// API repeats an idempotent JetStream request until it succeeds, and decodes the response into result unless that is nil.
+func (c *Client) API(subject, body string, result any) {
+	p := c.site.pair
+	var answer *Message
+	for end := p.Now() + setupTime; p.Now() < end && !p.Failed(); p.Sleep(time.Second / 4) {
+		answer = c.Request(subject, []byte(body), 5*time.Second)
+		if answer.Succeeded() && (result == nil || json.Unmarshal(answer.Payload, result) == nil) {
+			return
+		}
+	}
+	p.Fail("no-progress", "%s at the %s has not succeeded after %v; the last answer is %q", subject, c.site.Name, setupTime, answer)
+}
+
+func (c *Client) handle(op *wire.Op) {
+	switch op.Kind {
+	case wire.KindPing:
+		c.send(wire.AppendPong(nil))
+	case wire.KindPong:
+		c.pongs++
+	case wire.KindMsg:
+		m := &Message{Subject: string(op.Subject), Reply: string(op.Reply), Header: bytes.Clone(op.Header), Payload: bytes.Clone(op.Payload)}
+		dispatch(c.subscriptions, string(op.Sid), m)
+	case wire.KindErr:
+		if !c.expectsError {
+			c.site.pair.Fail("client-error", "a server of the %s says %s", c.site.Name, op.Args)
+		}
+	}
+}
+
+// dispatch calls the handler with a decimal index.
+func dispatch(handlers []func(*Message), index string, m *Message) {
+	i, err := strconv.Atoi(index)
+	assert.True(err == nil && i < len(handlers), "a message is for a subscription or a request of the client")
+	handlers[i](m)
+}
+
+// clients are those of one site, by their number.
+type clients []*Client
+
+// Receive implements world.Clients.
+func (cs *clients) Receive(link *world.Link, data []byte) {
+	c := (*cs)[link.Client]
+	for len(data) > 0 {
+		ops, used, err := c.parser.Feed(data, nil)
+		assert.True(err == nil, "the server speaks the protocol")
+		data = data[used:]
+		for i := range ops {
+			c.handle(&ops[i])
+		}
+	}
+}
+
+// Lost implements world.Clients. The requests of the client time out.
+func (*clients) Lost(*world.Link) {}
+
+// Timer implements world.Clients. These clients set none.
+func (*clients) Timer(_, _ uint64) {}

@@ -1,0 +1,133 @@
+// Package sites gives a scenario a hub and an edge of its own, joined by leaf links, and clients whose calls block.
+//
+// The scenario is straight-line code: virtual time passes inside Sleep, Await and the calls that wait for an answer. After the first
+// failure no more time passes and all waiting ends at once, so that a scenario need not check each step.
+package sites
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/node/engine"
+	"weir/sim/internal/invariant"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/network"
+	"weir/sim/world"
+)
+
+// setupTime is what servers without faults get to form their clusters, to connect, and to answer.
+const setupTime = 30 * time.Second
+
+// Config describes a Pair.
+type Config struct {
+	// Key keys all random draws of the sites.
+	Key keyed.Key
+	// HubServers and EdgeServers are at least 1.
+	HubServers, EdgeServers int
+	// Shape is that of each direction of every leaf link.
+	Shape network.Shape
+	// Configure, unless nil, changes the configuration of a server. Its JetStream domain names the site.
+	Configure func(server int, c *engine.Config)
+}
+
+// Pair is two sites with the JetStream domains "hub" and "edge".
+type Pair struct {
+	Hub, Edge *Site
+	// Uplinks holds the link of each server of the edge.
+	Uplinks []*world.Uplink
+
+	sites   *world.Sites
+	failure *invariant.Violation
+}
+
+// Site is the hub or the edge.
+type Site struct {
+	*world.World
+	// Name is the JetStream domain.
+	Name string
+
+	pair    *Pair
+	clients clients
+}
+
+// Start returns a pair whose servers are linked and answer the JetStream API. Its events go into the trace of outer.
+func Start(outer *world.World, c Config) *Pair {
+	p := &Pair{sites: outer.NewSites(c.Key)}
+	p.Hub = p.add(world.SiteConfig{Name: "hub", Servers: c.HubServers, Configure: c.Configure})
+	p.Edge = p.add(world.SiteConfig{Name: "edge", Servers: c.EdgeServers, Configure: c.Configure})
+	for server := range c.EdgeServers {
+		p.Uplinks = append(p.Uplinks, p.Edge.NewUplink(server, p.Hub.World, c.Shape))
+	}
+
+	p.Expect("the start of the servers", func() bool {
+		unlinked := slices.ContainsFunc(p.Uplinks, func(u *world.Uplink) bool { return !u.Connected() })
+		return !unlinked && p.Hub.Up() == c.HubServers
+	})
+	p.Hub.Connect(0).API("$JS.edge.API.STREAM.NAMES", "", nil)
+	for server := range c.EdgeServers {
+		p.Edge.Connect(server).API("$JS.hub.API.STREAM.NAMES", "", nil)
+	}
+	return p
+}
+
+func (p *Pair) add(c world.SiteConfig) *Site {
+	s := &Site{Name: c.Name, pair: p}
+	s.World = p.sites.Add(c, &s.clients)
+	return s
+}
+
+// Reshape gives each direction of every leaf link the same shape.
+func (p *Pair) Reshape(shape network.Shape) {
+	for _, u := range p.Uplinks {
+		for _, line := range slices.Concat(u.Up, u.Down) {
+			line.Reshape(shape)
+		}
+	}
+}
+
+// Carried returns how many bytes have crossed the leaf links so far.
+func (p *Pair) Carried() (toHub, toEdge int64) {
+	for _, u := range p.Uplinks {
+		for hub := range u.Up {
+			toHub += u.Up[hub].Carried()
+			toEdge += u.Down[hub].Carried()
+		}
+	}
+	return toHub, toEdge
+}
+
+// Now returns the time since Start began.
+func (p *Pair) Now() time.Duration { return time.Duration(p.sites.Now()) }
+
+// Sleep lets time pass.
+func (p *Pair) Sleep(d time.Duration) { p.Await(d, func() bool { return false }) }
+
+// Await lets time pass until done, which must not wait itself, returns true. It reports whether that came within the limit.
+func (p *Pair) Await(limit time.Duration, done func() bool) bool {
+	p.sites.RunUntil(int64(p.Now()+limit), func() bool { return p.Failed() || done() })
+	return done()
+}
+
+// Expect awaits something that servers without faults do soon, and fails if it does not come.
+func (p *Pair) Expect(what string, done func() bool) {
+	if !p.Await(setupTime, done) {
+		p.Fail("no-progress", "%s has not come after %v", what, setupTime)
+	}
+}
+
+// Fail records a broken promise. Only the first one is kept.
+func (p *Pair) Fail(class, format string, args ...any) {
+	if !p.Failed() {
+		p.failure = &invariant.Violation{Class: class, Detail: fmt.Sprintf(format, args...), At: p.sites.Now()}
+	}
+}
+
+// Failed reports whether there is a Failure. A loop that waits for a time has to end then.
+func (p *Pair) Failed() bool { return p.Failure() != nil }
+
+// Failure returns what was given to Fail, or a broken invariant of a site, or nil.
+func (p *Pair) Failure() *invariant.Violation {
+	return cmp.Or(p.failure, p.Hub.Invariants.Violated(), p.Edge.Invariants.Violated())
+}

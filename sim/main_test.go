@@ -1,0 +1,11 @@
+package sim
+
+import (
+	"runtime/debug"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // a run keeps little and throws much away
+	m.Run()
+}

@@ -1,0 +1,142 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+
+	"weir/sim/internal/scenario"
+	"weir/sim/internal/table"
+)
+
+// started is a scenario of the run.
+type started struct {
+	name  string
+	reach *reach
+	scenario.Running
+}
+
+func (l *Workload) env(row *scenario.Row) *scenario.Env {
+	clients := sideClients{load: l}
+	if !row.AvoidsDamage {
+		clients.reach = &reach{named: map[string]bool{}}
+	}
+	return &scenario.Env{Scenario: l.plan.Scenario(row.Name), Plan: l.plan, World: l.world, Trace: l.trace, Clients: clients}
+}
+
+// Prepare lets the plan's scenarios change the world before its servers start.
+func (l *Workload) Prepare() {
+	for _, row := range table.Of(l.plan) {
+		if row.Prepare != nil {
+			row.Prepare(l.env(row))
+		}
+	}
+}
+
+func (l *Workload) startScenarios() {
+	for _, row := range table.Of(l.plan) {
+		if row.Start != nil && !row.Epilogue {
+			l.start(row)
+		}
+	}
+}
+
+func (l *Workload) start(row *scenario.Row) {
+	env := l.env(row)
+	running := row.Start(env)
+	l.scenarios = append(l.scenarios, started{row.Name, env.Clients.(sideClients).reach, running})
+
+	switch seen := running.Seen.(type) {
+	case []*scenario.Queue:
+		l.Queues = seen
+	case *scenario.Batches:
+		l.Batches = seen
+	case *scenario.TTLStream:
+		l.Lives = seen
+	case *scenario.Move:
+		l.Move = seen
+	case *scenario.Schedules:
+		l.Schedules = seen
+	case *scenario.Counters:
+		l.Counters = seen
+	}
+}
+
+// StartEpilogue dismisses all clients and starts a row, whose Done it returns.
+func (l *Workload) StartEpilogue(row *scenario.Row) (done func() bool) {
+	for _, c := range l.clients {
+		c.dismiss()
+	}
+	if done = row.Start(l.env(row)).Done; done == nil {
+		return func() bool { return true }
+	}
+	return done
+}
+
+// awaitScenarios sets done once all scenarios have finished, or have had their time on a damaged stream.
+func (l *Workload) awaitScenarios(begun int64, done *bool) {
+	awaited := func(s started) bool {
+		givenUp := l.world.Now()-begun >= rottenDrainMax && l.world.Damaged(s.reach.has)
+		return s.Done != nil && !s.Done() && !givenUp
+	}
+	if slices.ContainsFunc(l.scenarios, awaited) {
+		l.later(func() { l.awaitScenarios(begun, done) })
+		return
+	}
+	*done = true
+}
+
+// readScenarios lets one scenario after the other read its streams back, then calls done.
+func (l *Workload) readScenarios(done func()) {
+	var reads []func(func())
+	for _, s := range l.scenarios {
+		if s.ReadBack != nil {
+			reads = append(reads, s.ReadBack)
+		}
+	}
+	scenario.InTurn(reads, done)
+}
+
+// unfinished returns the names of the scenarios whose clients are still at work.
+func (l *Workload) unfinished() (names []string) {
+	for _, s := range l.scenarios {
+		if s.Done != nil && !s.Done() {
+			names = append(names, s.name)
+		}
+	}
+	return names
+}
+
+// Judge lets the scenarios add their findings to Wrong.
+func (l *Workload) Judge() {
+	for _, s := range l.scenarios {
+		if s.Judge != nil {
+			s.Judge()
+		}
+	}
+}
+
+// sideClients implements scenario.Clients.
+type sideClients struct {
+	load  *Workload
+	reach *reach
+}
+
+func (s sideClients) At(time int64, f func()) { s.load.at(time, f) }
+
+func (s sideClients) Wrong(class, format string, args ...any) {
+	s.load.wrong(class, format, args...)
+}
+
+func (s sideClients) WrongAt(time int64, class, format string, args ...any) {
+	s.load.Wrong = append(s.load.Wrong, Wrong{Class: class, At: time, Detail: fmt.Sprintf(format, args...)})
+}
+
+func (s sideClients) Connect(user string) scenario.Client {
+	return s.load.add(&client{user: user}, s.reach)
+}
+
+func (s sideClients) Admin() scenario.Client { return sideClient{s.load.admin(), s.reach} }
+
+func (s sideClients) ConnectTo(server int, user string) scenario.Client {
+	return s.load.add(&client{user: user, pinned: true, home: server}, s.reach)
+}

@@ -1,0 +1,104 @@
+package world
+
+import (
+	"time"
+
+	"weir/node/auth"
+	"weir/node/event"
+	"weir/sim/internal/network"
+	"weir/sim/internal/sched"
+	"weir/sim/trace"
+	"weir/transport/wire"
+)
+
+// The defaults of package remotes, whose part an Uplink plays.
+const (
+	leafReconnect   = time.Second
+	leafDialTimeout = 5 * time.Second
+)
+
+// Uplink keeps one server of an edge site connected to any server of a hub, in the global account.
+type Uplink struct {
+	// Up and Down hold the lines to and from each server of the hub.
+	Up, Down []*network.Line
+	// Hub is the server that was dialed last, and Connections counts the connections so far.
+	Hub, Connections int
+
+	edge *machine
+	hub  *World
+	link *Link // the edge's end of the latest connection
+}
+
+// NewUplink makes a server dial a hub, which is another world of the same Sites. All lines begin with the given shape.
+func (w *World) NewUplink(server int, hub *World, shape network.Shape) *Uplink {
+	u := &Uplink{edge: w.machines[server], hub: hub, link: &Link{}}
+	u.Hub = int(w.key.Below(uint64(hub.Machines()), "first hub", uint64(server)))
+	for range hub.machines {
+		u.Up, u.Down = append(u.Up, w.NewLine(shape)), append(u.Down, w.NewLine(shape))
+	}
+	u.redialAfter(leafReconnect / 2)
+	return u
+}
+
+// Connected reports whether the server of the edge has a connection, which may be dead without its knowledge.
+func (u *Uplink) Connected() bool { return u.link.nodeOpen }
+
+func (u *Uplink) redialAfter(d time.Duration) { u.edge.w.lines.After(d, u.redial) }
+
+// redial tries the next server of the hub if there is no connection.
+func (u *Uplink) redial() {
+	if u.Connected() || !admits(u.edge) {
+		u.redialAfter(leafReconnect)
+		return
+	}
+
+	u.Hub = (u.Hub + 1) % u.hub.Machines()
+	if u.Up[u.Hub].Shape().Silent || u.Down[u.Hub].Shape().Silent {
+		u.redialAfter(leafDialTimeout)
+		return
+	}
+	if hub := u.hub.machines[u.Hub]; admits(hub) {
+		u.connect(hub)
+	}
+	u.redialAfter(leafReconnect)
+}
+
+func (u *Uplink) connect(hub *machine) {
+	dialed, accepted := u.edge.newLeafLink(), hub.newLeafLink()
+	joinLinks(dialed, accepted, u.Up[u.Hub])
+	joinLinks(accepted, dialed, u.Down[u.Hub])
+	u.link = dialed
+	u.Connections++
+
+	remote := &event.Uplink{Account: "$G", Compression: wire.Compression{Mode: wire.CompressionOff}, Negotiated: wire.CompressionOff}
+	u.edge.step(event.Input{Kind: event.Opened, Conn: dialed.ID, Text: clientAddress, ConnType: auth.LeafNode, Uplink: remote})
+	hub.step(event.Input{Kind: event.Opened, Conn: accepted.ID, Text: clientAddress, ConnType: auth.LeafNode})
+}
+
+// newLeafLink returns one end of a leaf connection. It has no client.
+func (m *machine) newLeafLink() *Link {
+	w := m.w
+	w.nextID++
+	l := &Link{ID: w.nextID, machine: m, gen: m.Gen, nodeOpen: true, leaf: true}
+	l.parser = wire.NewLeafParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
+	w.links[l.ID] = l
+	w.trace.Add(trace.Opened, uint64(l.ID), 0, []byte("leaf connection of "+m.Name))
+	return l
+}
+
+// joinLinks leads what one server writes over a line to another.
+func joinLinks(from, to *Link, line *network.Line) {
+	pipe := line.Pipe(network.Ends{
+		Receive: func(data []byte) { to.tellServer(sched.Event{Kind: evToNode, Bytes: data}) },
+		Written: func(n int) { from.tellServer(sched.Event{Kind: evFlushed, N: uint64(n)}) },
+		Closed:  func() { to.tellServer(sched.Event{Kind: evHangup, N: uint64(wire.ClientClosed)}) },
+	})
+	from.down, to.up = pipe, pipe
+}
+
+// tellServer handles an event of the link at once.
+func (l *Link) tellServer(e sched.Event) {
+	w := l.machine.w
+	e.At, e.Node, e.Gen, e.Conn = w.now, uint32(l.machine.Index), l.gen, uint64(l.ID)
+	w.handle(&e)
+}

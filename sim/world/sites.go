@@ -1,0 +1,118 @@
+package world
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"weir/disk/memfs"
+	"weir/node/engine"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
+	"weir/sim/trace"
+	"weir/transport/wire"
+)
+
+// SiteConfig describes a single server or a cluster.
+type SiteConfig struct {
+	// Name is the name of the cluster and of its JetStream domain.
+	Name    string
+	Servers int
+	// Spares are further machines, which the owner may start.
+	Spares int
+	// Configure, unless nil, changes the configuration of a server each time it starts.
+	Configure func(server int, c *engine.Config)
+}
+
+// Sites are worlds that share one virtual time, so that leaf links can join them. Their servers have production settings, and no faults
+// other than those that the owner causes. They are independent of the world that made them, whose time stands still while they run.
+type Sites struct {
+	key    keyed.Key
+	trace  *trace.Trace
+	now    int64
+	worlds []*World
+}
+
+// NewSites returns an empty set of sites whose events go into the trace of w.
+func (w *World) NewSites(key keyed.Key) *Sites { return &Sites{key: key, trace: w.trace} }
+
+// Add starts the servers of a site. The result runs through Sites.RunUntil, not through its own.
+func (s *Sites) Add(c SiteConfig, clients Clients) *World {
+	p := &plan.Plan{
+		Seed: s.key.Draw("site " + c.Name), Tie: "random", Nodes: c.Servers, Spares: c.Spares,
+		Cluster: plan.Cluster{TickMillis: 100, ElectionTicks: 10, LatencyMinMicros: 100, LatencyMeanMicros: 100, Ordered: true},
+		Node:    plan.Node{SegmentBytes: 1 << 20, BlockBytes: 1 << 20},
+		Net:     plan.Net{LatencyMinMicros: 50, LatencyMeanMicros: 50},
+		Disk:    plan.Disk{SyncMinMicros: 200, SyncMeanMicros: 500, WorkMeanMicros: 200, SectorBytes: 4096},
+	}
+	w := New(p, s.trace.OfSite(c.Name))
+	w.site, w.now = &c, s.now
+	for _, m := range w.machines {
+		m.Name = fmt.Sprintf("%s-%d", c.Name, m.Index+1)
+	}
+
+	s.worlds = append(s.worlds, w)
+	w.Start(clients)
+	return w
+}
+
+// apply turns the configuration of a simulated server into that of a server of the site.
+func (site *SiteConfig) apply(server int, c *engine.Config) {
+	c.ServerID = site.Name + c.ServerID[len(site.Name):]
+	c.JetStream.Domain = site.Name
+	c.Linked = true
+	c.LeafNodes.Compression.Mode = wire.CompressionOff
+	if c.Cluster.Name != "" {
+		c.Cluster.Name = site.Name
+	}
+	if site.Configure != nil {
+		site.Configure(server, c)
+	}
+}
+
+// Now is the virtual time of the sites in nanoseconds.
+func (s *Sites) Now() int64 { return s.now }
+
+// RunUntil is World.RunUntil for all sites together.
+func (s *Sites) RunUntil(limit int64, done func() bool) bool {
+	for !done() {
+		next, at := s.earliest()
+		s.now = max(s.now, min(at, limit))
+		for _, w := range s.worlds {
+			w.now, w.trace.Time = s.now, s.now
+		}
+		if at > limit {
+			return false
+		}
+		next.RunUntil(at, done)
+	}
+	return true
+}
+
+// earliest returns the site whose event comes next, and its time.
+func (s *Sites) earliest() (next *World, at int64) {
+	at = math.MaxInt64
+	for _, w := range s.worlds {
+		if w.queue.Len() > 0 && w.queue.Next() < at {
+			next, at = w, w.queue.Next()
+		}
+	}
+	return next, at
+}
+
+// PowerOff ends a running server with the loss of all that it has not synced, and starts it again after a time.
+func (w *World) PowerOff(server int, down time.Duration) {
+	m := w.machines[server]
+	m.kill(memfs.LoseAll)
+	m.restartAfter(int64(down), 0)
+}
+
+// Isolate cuts all routes of a server for good.
+func (w *World) Isolate(server int) {
+	for other := range w.machines {
+		if other != server {
+			w.mesh.Cut(server, other, false)
+			w.mesh.Cut(other, server, false)
+		}
+	}
+}
