@@ -58,9 +58,10 @@ func benchCommand() *cobra.Command {
 	c.Flags().StringVar(&f.binary, "weir", "", "measure this binary of Weir (default: the one that runs)")
 	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas (default: all)")
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
+	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each sync of all servers, as on a cloud volume: 2ms, for example (Linux only)")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds per work and server (default: %d, with --replicas 3 %d)", rounds, clusterRounds))
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")
-	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk and replay follow it")
+	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk, replay and workers follow it")
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
 	c.Flags().StringVar(&f.Profile, "profile", "", "write profiles of Weir to profiles/WORK: cpu, mem, heap, allocs, block, mutex, goroutine, trace")
 	return c

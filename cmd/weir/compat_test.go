@@ -34,7 +34,8 @@ func commandLine(root *cobra.Command) compat.Facts {
 
 func describeCommand(facts compat.Facts, path string, c *cobra.Command) {
 	facts[path] = "command"
-	if c.IsAdditionalHelpTopicCommand() {
+	// A page of the manual may have commands below it.
+	if slices.ContainsFunc(helpTopics(), func(page *cobra.Command) bool { return page.Long == c.Long }) {
 		facts[path] = "help topic"
 	}
 	describeFlag := func(f *pflag.Flag) {

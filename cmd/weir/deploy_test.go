@@ -19,7 +19,7 @@ func TestExamplesStart(t *testing.T) {
 	for name, value := range map[string]string{"WEIR_PASSWORD": "secret-of-a-test", "WEIR_SECRET": "another", "WEIR_NAME": "weir-1"} {
 		t.Setenv(name, value)
 	}
-	examples, err := filepath.Glob("deploy/examples/*.conf")
+	examples, err := filepath.Glob("../../deploy/examples/*.conf")
 	if err != nil || len(examples) == 0 {
 		t.Fatalf("examples %v: %v", examples, err)
 	}
@@ -58,7 +58,7 @@ func TestDashboardsShowWhatThereIs(t *testing.T) {
 	}
 	shown := get(t, s.http+"/metrics")
 	names := regexp.MustCompile(`\b(?:gnatsd|jetstream|weir)_[a-z_]+`)
-	for _, file := range []string{"deploy/dashboard.json", "deploy/alerts.yml"} {
+	for _, file := range []string{"../../deploy/dashboard.json", "../../deploy/alerts.yml"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -71,6 +71,23 @@ func TestDashboardsShowWhatThereIs(t *testing.T) {
 			if !strings.Contains(shown, "\n"+name+"{") {
 				t.Errorf("%s shows %s, which there is not", file, name)
 			}
+		}
+	}
+}
+
+func TestDeploymentFilesAreAlsoBelowTheCommand(t *testing.T) {
+	for _, name := range []string{
+		"Dockerfile", "deploy/alerts.yml", "deploy/compose.yaml", "deploy/dashboard.json", "deploy/examples/single.conf",
+		"deploy/helm-values.yaml", "deploy/weir.service",
+	} {
+		want, err := os.ReadFile("../../" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		alias := "deploy/" + strings.TrimPrefix(name, "deploy/")
+		if got, err := os.ReadFile(alias); err != nil || string(got) != string(want) {
+			t.Errorf("cmd/weir/%s must be the same as %s (%v)", alias, name, err)
 		}
 	}
 }

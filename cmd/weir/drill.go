@@ -25,7 +25,8 @@ func drillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drill restart|kill|stop",
 		Short: "Stop servers under load and measure the effect on clients",
-		Long: "Starts servers on free ports, stops them under client load, and reports the outcome of every request.\n\n" +
+		Long: "Starts servers on free ports, stops them under client load, and reports the outcome of every request.\n" +
+			"Then it reads every acknowledged message back, and judges what the clients saw as weir check does.\n\n" +
 			"  restart  rolling restart of three servers with SIGTERM: no request fails or goes unanswered\n" +
 			"  kill     the leader of a stream is killed: publishes wait for the next one, and none is refused\n" +
 			"  stop     SIGTERM to a server with an overloaded disk: it exits in time and keeps all acknowledged messages\n\n" +

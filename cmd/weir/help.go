@@ -11,6 +11,9 @@ func helpTopics() []*cobra.Command {
 	var topics []*cobra.Command
 	for _, page := range docs.Pages() {
 		topics = append(topics, &cobra.Command{Use: page.Topic, Short: page.Title, Long: page.Text})
+		if page.Topic == "mqtt" {
+			addMQTTCommands(topics[len(topics)-1])
+		}
 	}
 	return topics
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/testseed"
 )
 
 var kills = flag.Int("kills", 3, "how often TestKilledServerKeepsWhatItAcknowledged kills the server")
@@ -25,8 +27,10 @@ func TestKilledServerKeepsWhatItAcknowledged(t *testing.T) {
 	s := startServer(t, t.TempDir())
 	acked := map[string]uint64{} // id -> sequence
 	next, checked := 0, uint64(0)
+	random := rand.New(rand.NewPCG(testseed.Get(), 0))
 	for round := range *kills {
-		next = publishUntilKilled(t, s, next, acked)
+		lifetime := time.Duration(50+random.IntN(250)) * time.Millisecond
+		next = publishUntilKilled(t, s, lifetime, next, acked)
 		s.start()
 		checked = checkAcked(t, s, acked, checked)
 		if t.Failed() {
@@ -36,9 +40,9 @@ func TestKilledServerKeepsWhatItAcknowledged(t *testing.T) {
 	t.Logf("%d acknowledged messages survived %d kills", len(acked), *kills)
 }
 
-// publishUntilKilled publishes with ids until the server is killed at a random moment, notes the acknowledgements, and
+// publishUntilKilled publishes with ids until the server is killed after lifetime, notes the acknowledgements, and
 // returns the number of the next id.
-func publishUntilKilled(t *testing.T, s *server, next int, acked map[string]uint64) int {
+func publishUntilKilled(t *testing.T, s *server, lifetime time.Duration, next int, acked map[string]uint64) int {
 	t.Helper()
 	nc := s.connect(nats.NoReconnect())
 	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(256), jetstream.WithPublishAsyncTimeout(patience))
@@ -51,7 +55,7 @@ func publishUntilKilled(t *testing.T, s *server, next int, acked map[string]uint
 	if err != nil {
 		t.Fatalf("%v:\n%s", err, s.log)
 	}
-	killed := time.AfterFunc(time.Duration(50+rand.IntN(250))*time.Millisecond, func() {
+	killed := time.AfterFunc(lifetime, func() {
 		_ = s.cmd.Process.Signal(syscall.SIGKILL)
 	})
 	defer killed.Stop()

@@ -138,7 +138,7 @@ func TestManualCommandsRun(t *testing.T) {
 var (
 	importSource = regexp.MustCompile(`--from \S+`)
 	importTarget = regexp.MustCompile(`--to \S+`)
-	configFile   = regexp.MustCompile(`-c \S+`)
+	configFile   = regexp.MustCompile(`(-c|--test_reload) \S+`)
 	monitorPort  = regexp.MustCompile(`http://\S+:8222`)
 )
 
@@ -165,7 +165,7 @@ func runPage(t *testing.T, lines []string) {
 		}
 		script := importSource.ReplaceAllLiteralString(line, "--from "+s.url)
 		script = importTarget.ReplaceAllLiteralString(script, "--to "+target.url)
-		script = configFile.ReplaceAllLiteralString(script, "-c "+config)
+		script = configFile.ReplaceAllString(script, "${1} "+config)
 		script = monitorPort.ReplaceAllLiteralString(script, s.http)
 		if script == "weir health" {
 			script += " " + s.http

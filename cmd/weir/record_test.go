@@ -25,12 +25,12 @@ import (
 
 var (
 	recordWith  = flag.String("record-with", "", "record data directories with this binary of a release")
-	recordTo    = flag.String("record-to", "../../node/testdata/releases", "where the recordings go")
+	recordTo    = flag.String("record-to", "../../node/integration/testdata/releases", "where the recordings go")
 	recordKey   = flag.String("record-key", "", "encrypt the directories of the servers that are killed")
 	recordSeeds = flag.Uint64("record-seeds", 1, "the number of histories for each kind of recording")
 )
 
-// recordedDirectories is what TestDirectoriesOfReleases of package node reads.
+// recordedDirectories is what TestDirectoriesOfReleases of node/integration reads.
 type recordedDirectories struct {
 	Key  string
 	Wall int64
@@ -38,6 +38,7 @@ type recordedDirectories struct {
 	Disks []map[string]recordedFile
 	// Seen are the last requests of a client, and the responses.
 	Seen []recordedRequest
+	MQTT *recordedMQTT
 }
 
 // recordedFile has Size bytes: Data, and then zeros.
@@ -82,7 +83,8 @@ func recordDirectories(t *testing.T, seed uint64, nodes int, killed bool) {
 	c, err := testbed.New(options)
 	check(err)
 	defer c.KillAll()
-	for i, s := range c.Servers { // the identities that the tests of package node give their servers
+	for i, s := range c.Servers { // the identities that the tests of node/integration give their servers
+		check(s.Configure(s.MQTTBlock()))
 		line := fmt.Sprintf("weir server %016x", 101+i)
 		check(os.MkdirAll(filepath.Join(s.DataDir(), "jetstream"), 0o700))
 		check(os.WriteFile(filepath.Join(s.DataDir(), "jetstream/identity"), fmt.Appendf(nil, "%s %08x\n", line, record.Checksum(0, []byte(line))), 0o600))
@@ -97,7 +99,9 @@ func recordDirectories(t *testing.T, seed uint64, nodes int, killed bool) {
 
 	h.createStreams("A", "B", "C")
 	h.run(150)
-	// The stop checkpoints the stream with the large message, and leaves the others to their logs.
+	result.MQTT = h.createSessions(c.Servers[0])
+	h.publishMQTT(c.Servers[0], result.MQTT, 4<<10)
+	// The stop checkpoints the streams with large messages, and leaves the others to their logs.
 	h.request("A.large", strings.Repeat("x", 70<<10), nil)
 	for _, s := range c.Servers {
 		check(s.Stop())
@@ -111,6 +115,7 @@ func recordDirectories(t *testing.T, seed uint64, nodes int, killed bool) {
 	h.createStreams("D")
 	h.lowerLimit()
 	h.run(100)
+	h.publishMQTT(c.Servers[0], result.MQTT, 3)
 	result.Seen = h.observe()
 	for _, s := range c.Servers {
 		if killed {

@@ -66,6 +66,8 @@ func simCommand() *cobra.Command {
 	flags.IntVar(&o.Procs, "procs", runtime.NumCPU(), "number of parallel runs")
 	flags.StringVar(&o.Plant, "plant", "", "deliberate fault of the server; see --list-plants")
 	flags.StringVar(&o.Profile, "profile", "", "let every seed use this tuned profile of operations and faults; a wrong name lists them")
+	flags.StringVar(&o.Scenario, "scenario", "", "let every seed draw this scenario; see --list-scenarios")
+	flags.BoolVar(&o.ListScenarios, "list-scenarios", false, "list the scenarios and which of the seeds draw each, without running them")
 	flags.StringVar(&swarm, "swarm", "on", "on: half of the seeds draw which kinds of faults they use; off: tuned profiles only")
 	flags.BoolVar(&o.Twice, "twice", false, "run every seed twice and compare the hashes")
 	flags.BoolVar(&o.Hash, "hash", false, "print SEED HASH for each seed")
@@ -90,7 +92,8 @@ func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags.StringVar(&o.Exhaust, "exhaust", "", "check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
 	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
 	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the plan that catches it; with --plant known, print the sizes for all")
-	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "shrink")
+	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: write the seed that catches each plant into its file")
+	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "shrink", "renew")
 	c.AddCommand(&cobra.Command{
 		Use:    simulate.WorkerCommand,
 		Short:  "Run the plans of a campaign from the standard input",

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -33,16 +34,32 @@ const tortureHelp = "Starts servers as processes, each in a network namespace of
 	"may grow at most fivefold. The hostile clients run at a lower priority, because a real attacker uses a separate\n" +
 	"machine: the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  "
 
+// The range and the unit of --link-mbits.
+const (
+	linkMbitsMin = 0.001
+	linkMbitsMax = 10_000
+	bytesPerMbit = 125_000.0
+)
+
 // tortureCommand runs a real cluster under faults and judges it.
 func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
 	binary, hostile := "", false
+	var linkMbits float64
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
 		Short: "Run a real cluster under clients and faults, and judge what the clients saw",
 		Long:  tortureHelp + strings.Join(nemesis.Kinds(), " "),
 		Args:  programArgs,
 		RunE: func(c *cobra.Command, program []string) error {
+			if valid := linkMbits >= linkMbitsMin && linkMbits <= linkMbitsMax; !valid {
+				return fmt.Errorf("--link-mbits takes a bandwidth from %v to %v Mbit/s", linkMbitsMin, linkMbitsMax)
+			}
+			o.Nemesis.LinkRate = int(linkMbits * bytesPerMbit)
+			if slices.Equal(o.Nemesis.Faults, []string{"all"}) {
+				o.Nemesis.Faults = nemesis.Kinds()
+			}
+
 			self, err := os.Executable()
 			if err != nil {
 				return fmt.Errorf("find the program to start: %w", err)
@@ -87,9 +104,10 @@ func tortureCommand() *cobra.Command {
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
 	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range
-	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas (default: all)")
+	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas, or all (default: all but thin-link and hung-disk)")
 	f.DurationVar(&o.Nemesis.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
 	f.DurationVar(&o.Nemesis.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
+	f.Float64Var(&linkMbits, "link-mbits", nemesis.DefaultLinkRate/bytesPerMbit, "bandwidth of a route during the fault thin-link, in Mbit/s")
 	return c
 }
 

@@ -32,6 +32,8 @@ type Options struct {
 	Port int
 	// Dir is where data directories are made; it decides which disk is measured.
 	Dir string
+	// SyncDelay is added to each sync of every server, as on a slower disk.
+	SyncDelay time.Duration
 	// Only limits the run to the works of these names. Empty means all.
 	Only []string
 	// Rounds is how often each work is measured on each server.
@@ -69,6 +71,9 @@ type Row struct {
 	// WeirCPU and PeerCPU are microseconds of processor time per operation that the server used, nil where unknown.
 	WeirCPU *float64 `json:"weir_cpu_us,omitempty"`
 	PeerCPU *float64 `json:"peer_cpu_us,omitempty"`
+	// WeirSyncs are the syncs of Weir's log per operation, and WeirLock the microseconds under the lock of its engine, over all servers.
+	WeirSyncs *float64 `json:"weir_syncs,omitempty"`
+	WeirLock  *float64 `json:"weir_lock_us,omitempty"`
 
 	target string
 }
@@ -100,6 +105,9 @@ const maxRounds = 99
 func Run(ctx context.Context, o Options) ([]Row, error) {
 	if o.Rounds < 1 || o.Rounds > maxRounds {
 		return nil, fmt.Errorf("rounds: %d is not within 1 and %d", o.Rounds, maxRounds)
+	}
+	if o.SyncDelay < 0 {
+		return nil, fmt.Errorf("sync delay: %v is negative", o.SyncDelay)
 	}
 	works, err := choose(o.Only, worksOf(o.Replicas))
 	if err != nil {
@@ -224,11 +232,22 @@ func (r *run) sample(w work, server *contender, round int, limit time.Duration) 
 
 // figure is one number that a measurement yields.
 type figure struct {
-	work  string
-	unit  string
-	value float64
-	cpu   float64 // microseconds per operation, 0 when unknown
+	work    string
+	unit    string
+	value   float64
+	cpu     float64 // microseconds per operation, 0 when unknown
+	lock    float64 // the same under the lock of Weir's engine
+	syncs   float64 // of Weir's log per operation, if counted is set
+	counted bool
 }
+
+// quantity picks a number from a figure, and reports whether it was measured.
+type quantity func(figure) (float64, bool)
+
+func valueOf(f figure) (float64, bool) { return f.value, true }
+func cpuOf(f figure) (float64, bool)   { return f.cpu, f.cpu > 0 }
+func lockOf(f figure) (float64, bool)  { return f.lock, f.lock > 0 }
+func syncsOf(f figure) (float64, bool) { return f.syncs, f.counted }
 
 // sample is the result of one measurement, usually a single figure.
 type sample []figure
@@ -248,17 +267,19 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 	var rows []Row
 	for i, first := range samples[weirColumn][0] {
 		row := Row{Work: first.work, Unit: first.unit, target: w.targets[first.work]}
-		row.Weir = median(samples[weirColumn], i, false)
-		row.WeirCPU = median(samples[weirColumn], i, true)
-		row.PeerDefault = median(samples[defaultColumn], i, false)
-		row.PeerCPU = median(samples[defaultColumn], i, true)
-		row.PeerAlways = median(samples[alwaysColumn], i, false)
-		row.WeirLazy = median(samples[lazyColumn], i, false)
+		row.Weir = median(samples[weirColumn], i, valueOf)
+		row.WeirCPU = median(samples[weirColumn], i, cpuOf)
+		row.WeirSyncs = median(samples[weirColumn], i, syncsOf)
+		row.WeirLock = median(samples[weirColumn], i, lockOf)
+		row.PeerDefault = median(samples[defaultColumn], i, valueOf)
+		row.PeerCPU = median(samples[defaultColumn], i, cpuOf)
+		row.PeerAlways = median(samples[alwaysColumn], i, valueOf)
+		row.WeirLazy = median(samples[lazyColumn], i, valueOf)
 		more := first.unit == "op/s" || first.unit == "MB/s"
 		row.RatioDefault = ratio(row.Weir, row.PeerDefault, more)
 		row.RatioAlways = ratio(row.Weir, row.PeerAlways, more)
 		row.RatioLazy = ratio(row.WeirLazy, row.PeerDefault, more)
-		row.Mosquitto = median(samples[mosquittoColumn], i, false)
+		row.Mosquitto = median(samples[mosquittoColumn], i, valueOf)
 		row.RatioMosquitto = ratio(row.Weir, row.Mosquitto, more)
 		rows = append(rows, row)
 	}
@@ -284,19 +305,17 @@ func worstRow(w work, medians *Row, rounds []sample) Row {
 
 // median returns the middle value of a figure over the samples, the lower one of two middle values, or nil when no
 // sample has it.
-func median(samples []sample, i int, cpu bool) *float64 {
+func median(samples []sample, i int, of quantity) *float64 {
 	var values []float64
 	for _, s := range samples {
 		if i >= len(s) {
 			continue
 		}
-		if cpu {
-			values = append(values, s[i].cpu)
-		} else {
-			values = append(values, s[i].value)
+		if value, measured := of(s[i]); measured {
+			values = append(values, value)
 		}
 	}
-	if len(values) == 0 || cpu && slices.Max(values) == 0 {
+	if len(values) == 0 {
 		return nil
 	}
 	slices.Sort(values)

@@ -26,14 +26,30 @@ func TestRatioIsAboveOneWhenWeirIsBetter(t *testing.T) {
 
 func TestMedianOfRounds(t *testing.T) {
 	samples := []sample{{{value: 9}}, {{value: 1}}, {{value: 5}}}
-	if m := median(samples, 0, false); *m != 5 {
+	if m := median(samples, 0, valueOf); *m != 5 {
 		t.Errorf("median of 9, 1, 5 is %v", *m)
 	}
-	if m := median(samples[:2], 0, false); *m != 1 {
+	if m := median(samples[:2], 0, valueOf); *m != 1 {
 		t.Errorf("the lower of two middle values of 9, 1 is %v", *m)
 	}
-	if median(nil, 0, false) != nil || median(samples, 0, true) != nil {
+	if median(nil, 0, valueOf) != nil || median(samples, 0, cpuOf) != nil {
 		t.Error("nothing measured gives a median")
+	}
+}
+
+func TestNoSyncsDiffersFromSyncsNotCounted(t *testing.T) {
+	var samples [columnCount][]sample
+	samples[weirColumn] = []sample{{{counted: true, lock: 3}, {}}}
+	rows := rowsOf(work{}, samples)
+	if *rows[0].WeirSyncs != 0 || *rows[0].WeirLock != 3 || rows[1].WeirSyncs != nil || rows[1].WeirLock != nil {
+		t.Errorf("rows are %+v", rows)
+	}
+}
+
+func TestSeriesValue(t *testing.T) {
+	const metrics = "# HELP a 1\na{b=\"c d\"} 2.5e+06\nb{} 7\n"
+	if a, c := seriesValue(metrics, "a{"), seriesValue(metrics, "c{"); a != 2.5e6 || c != 0 {
+		t.Errorf("a series gives %v, and a missing one %v", a, c)
 	}
 }
 

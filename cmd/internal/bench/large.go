@@ -75,7 +75,7 @@ func (l largeWork) drive(t *trial) (sample, error) {
 	s = append(s,
 		figure{work: l.writtenRow(), unit: "B/B", value: (after - before) / float64(max(published, 1)*t.Replicas) / float64(l.bytes)},
 		figure{work: l.memoryRow(), unit: "B/B", value: t.peakBytes() / float64(largeClients*l.inFlight*l.bytes)})
-	if t.server != t.servers[weirColumn] || t.Replicas > 1 {
+	if !t.measuresBare() {
 		return s, nil
 	}
 	bare, err := loopLarge(t.dir, t.Span)

@@ -39,6 +39,11 @@ func (t *trial) timed(name string, do func(until time.Time) (int, error)) (sampl
 
 // once times a run that counts its own operations.
 func (t *trial) once(name string, do func() (int, error)) (sample, error) {
+	before, err := t.counters()
+	if err != nil {
+		return nil, err
+	}
+
 	cpu, begin := t.cpu(), time.Now()
 	n, err := do()
 	if err != nil {
@@ -46,11 +51,17 @@ func (t *trial) once(name string, do func() (int, error)) (sample, error) {
 	}
 	took := time.Since(begin)
 	cpu = t.cpu() - cpu
+
+	after, err := t.counters()
+	ops := float64(max(n, 1))
 	return sample{{
 		work: name, unit: "op/s",
-		value: float64(n) / took.Seconds(),
-		cpu:   cpu.Seconds() * 1e6 / float64(max(n, 1)),
-	}}, nil
+		value:   float64(n) / took.Seconds(),
+		cpu:     cpu.Seconds() * 1e6 / ops,
+		lock:    (after.lockSeconds - before.lockSeconds) * 1e6 / ops,
+		syncs:   (after.logSyncs - before.logSyncs) / ops,
+		counted: after != counters{},
+	}}, err
 }
 
 // window publishes asynchronously and keeps the acknowledgements that are due, at most inFlight of them.
@@ -63,7 +74,7 @@ type window struct {
 	payload []byte // nil: that of most works
 }
 
-func (w *window) publish(subject string) error {
+func (w *window) publish(subject string, opts ...jetstream.PublishOpt) error {
 	if w.sent-w.waited == cmp.Or(w.limit, inFlight) {
 		if err := w.wait(); err != nil {
 			return err
@@ -73,7 +84,7 @@ func (w *window) publish(subject string) error {
 	if data == nil {
 		data = payload
 	}
-	future, err := w.js.PublishAsync(subject, data)
+	future, err := w.js.PublishAsync(subject, data, opts...)
 	if err != nil {
 		return err
 	}
@@ -124,10 +135,15 @@ func drivePublishAsync(t *trial) (sample, error) {
 	})
 }
 
+// measuresBare reports whether the disk is also measured without a server. Those syncs would not be delayed.
+func (t *trial) measuresBare() bool {
+	return t.server == t.servers[weirColumn] && t.Replicas == 1 && t.SyncDelay == 0
+}
+
 // drivePublishSync1 measures one synchronous publisher. On Weir's turn it then measures the disk without a server.
 func drivePublishSync1(t *trial) (sample, error) {
 	s, err := publishSync(t, publishSync1, 1)
-	if err != nil || t.server != t.servers[weirColumn] || t.Replicas > 1 {
+	if err != nil || !t.measuresBare() {
 		return s, err
 	}
 	grown, err := loopAppend(t.dir, t.Span)

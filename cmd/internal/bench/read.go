@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
@@ -91,26 +92,29 @@ func driveFetch(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.once(fetch, func() (int, error) {
-		n := 0
-		for n < consumed {
-			batch, err := consumer.Fetch(fetchBatch, jetstream.FetchMaxWait(ackMax))
-			if err != nil {
-				return 0, err
-			}
-			before := n
-			for m := range batch.Messages() {
-				n++
-				if err := t.acknowledge(m, n == consumed); err != nil {
-					return 0, err
-				}
-			}
-			if err := batch.Error(); err != nil || n == before {
-				return 0, fmt.Errorf("after %d messages a fetch ended empty: %w", n, err)
+	return t.once(fetch, func() (int, error) { return consumed, t.fetchAll(consumer, consumed, fetchBatch) })
+}
+
+// fetchAll fetches and acknowledges count messages, in batches of a size.
+func (t *trial) fetchAll(consumer jetstream.Consumer, count, size int) error {
+	for n := 0; n < count; {
+		batch, err := consumer.Fetch(size, jetstream.FetchMaxWait(ackMax))
+		if err != nil {
+			return err
+		}
+
+		before := n
+		for m := range batch.Messages() {
+			n++
+			if err := t.acknowledge(m, n == count); err != nil {
+				return err
 			}
 		}
-		return n, nil
-	})
+		if err := batch.Error(); err != nil || n == before {
+			return errors.Join(fmt.Errorf("after %d messages a fetch ended empty", n), err)
+		}
+	}
+	return nil
 }
 
 // bucket makes the one bucket of a work and returns it as a client sees it.
@@ -163,11 +167,8 @@ func driveKVPut16(t *trial) (sample, error) {
 	buckets := make([]jetstream.KeyValue, clients)
 	puts := make([]int, clients)
 	for i := range buckets {
-		js, err := t.jetStream()
-		if err != nil {
-			return nil, err
-		}
-		if buckets[i], err = js.KeyValue(t.ctx, bucket); err != nil {
+		var err error
+		if buckets[i], err = t.openBucket(); err != nil {
 			return nil, err
 		}
 	}

@@ -14,7 +14,8 @@ import (
 // and fdatasync of the same run. "always" compares servers that both sync before they acknowledge, "lazy" servers that both do not.
 func WriteTable(out io.Writer, rows []Row) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(w, "work\tunit\tweir\treference\tratio\tref. always\tratio always\tweir lazy\tratio lazy\tweir CPU us\tref. CPU us\t  target\t")
+	fmt.Fprintln(w, "work\tunit\tweir\treference\tratio\tref. always\tratio always\tweir lazy\tratio lazy\tweir CPU us\tref. CPU us\t"+
+		"weir syncs\tweir lock us\t  target\t")
 	for _, row := range rows {
 		target := row.target
 		if row.RatioBare != nil {
@@ -25,7 +26,7 @@ func WriteTable(out io.Writer, rows []Row) error {
 		}
 		cells := []string{
 			row.Work, row.Unit, number(row.Weir), number(row.PeerDefault), times(row.RatioDefault), number(row.PeerAlways), times(row.RatioAlways),
-			number(row.WeirLazy), times(row.RatioLazy), times(row.WeirCPU), times(row.PeerCPU), "  " + target,
+			number(row.WeirLazy), times(row.RatioLazy), times(row.WeirCPU), times(row.PeerCPU), fraction(row.WeirSyncs), times(row.WeirLock), "  " + target,
 		}
 		fmt.Fprintln(w, strings.Join(cells, "\t")+"\t")
 	}
@@ -44,6 +45,13 @@ func times(v *float64) string {
 		return "-"
 	}
 	return strconv.FormatFloat(*v, 'f', 2, 64)
+}
+
+func fraction(v *float64) string {
+	if v == nil {
+		return "-"
+	}
+	return strconv.FormatFloat(*v, 'f', 4, 64)
 }
 
 // format prints a figure with the digits that a noisy machine can justify.

@@ -71,7 +71,7 @@ func (t *trial) configure() (*testbed.Cluster, error) {
 	}
 	o := testbed.Options{
 		Nodes: t.Replicas, Dir: t.dir, Addresses: addresses, Command: append([]string{t.server.binary}, t.server.args...),
-		Name: "bench", Prefix: "bench", Anonymous: true, JetStream: t.server.extra,
+		Name: "bench", Prefix: "bench", Anonymous: true, JetStream: t.server.extra, SyncDelay: t.SyncDelay,
 	}
 	if t.payloadMax > 1<<20 {
 		o.Settings = fmt.Sprintf("max_payload: %d", t.payloadMax)

@@ -178,9 +178,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, mqttWorks)
+		return slices.Concat(works, applicationWorks, mqttWorks)
 	}
-	return clusterWorks
+	return slices.Concat(clusterWorks, applicationWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.

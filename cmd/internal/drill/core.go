@@ -27,7 +27,7 @@ type coreFlow struct {
 }
 
 // withCoreTraffic runs f while core messages flow from each of the servers to each other one, and counts what became of them.
-func withCoreTraffic(ctx context.Context, servers []*testbed.Server, count *counter, f func() error) error {
+func (r *run) withCoreTraffic(ctx context.Context, servers []*testbed.Server, f func() error) error {
 	var connections []*nats.Conn
 	for _, s := range servers {
 		nc, err := nats.Connect(s.URL(), nats.NoReconnect())
@@ -62,7 +62,7 @@ func withCoreTraffic(ctx context.Context, servers []*testbed.Server, count *coun
 		case <-tick.C:
 		case err := <-result:
 			for _, flow := range flows {
-				flow.receive(sent, count)
+				flow.receive(sent, r)
 			}
 			return err
 		}
@@ -88,17 +88,17 @@ func (f *coreFlow) open(ctx context.Context, subscriber *nats.Conn) (err error) 
 }
 
 // receive expects the numbers from 1 to sent, in order.
-func (f *coreFlow) receive(sent int, count *counter) {
+func (f *coreFlow) receive(sent int, r *run) {
 	for want := 1; want <= sent; {
 		m, err := f.sub.NextMsg(requestMax)
 		if err == nil && len(m.Data) == 0 {
 			continue // left over from open
 		}
 		if err != nil || string(m.Data) != fmt.Sprint(want) {
-			count.note(routed, fmt.Errorf("one from %s is missing", f.name))
+			r.count(routed, fmt.Errorf("one from %s is missing", f.name))
 			return
 		}
-		count.note(routed, nil)
+		r.count(routed, nil)
 		want++
 	}
 }

@@ -2,15 +2,18 @@
 
 // Package drill stops servers under client load and measures the effect on the clients.
 //
-// A run starts server processes on free ports, ends them in one of three ways (Restart, Kill, Stop), and counts the outcome of every
-// request. No other faults are injected: this package measures the cost of a planned outage, while package torture tests what a cluster
-// survives. Leaf and LeafSpeed do the same for the link between a hub and a leaf node. Wipe and Found check a rollout on empty disks and the
-// first start of a cluster.
+// A drill is a schedule of faults under one workload (traffic.go), whose clients are those of package record. Afterwards every acknowledged
+// message is read back, and package judge decides (run.go). The outcome of every request is counted too: this package measures the cost of
+// one kind of outage, while package torture tests what a cluster survives.
+//
+// Restart, Kill and Stop end servers. Upgrade changes their binary, Wipe empties their disks, and MQTT adds devices to the workload. Leaf
+// has a workload of its own, across the link between a hub and a leaf node. LeafSpeed and Found store no messages.
 package drill
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -53,6 +56,8 @@ const (
 	// requestMax is how long a client waits for an answer, readyMax how long servers may take to be ready.
 	requestMax = 5 * time.Second
 	readyMax   = time.Minute
+	// pollEvery is the time between two looks at whether something is ready.
+	pollEvery = 20 * time.Millisecond
 )
 
 // Drills are the kinds of drills, by name.
@@ -101,13 +106,14 @@ func (r *Report) String() string {
 	return text
 }
 
-// check reports every outcome other than the given ones as wrong. A request that went unanswered because its client switched servers more
-// slowly than servers wait for counts as late instead.
+// check reports every outcome other than the successes of the traffic and the given ones as wrong. A request that went unanswered because
+// its client switched servers more slowly than servers wait for counts as late instead.
 func (r *Report) check(fine ...string) {
+	fine = append(fine, published, got, put, readBack)
 	for _, name := range slices.Sorted(maps.Keys(r.Counts)) {
 		what := fmt.Sprintf("%d times: %s", r.Counts[name], name)
 		switch {
-		case slices.Contains(fine, name):
+		case slices.Contains(fine, name), strings.HasSuffix(name, allowed):
 		case strings.HasSuffix(name, moving):
 			r.Late = append(r.Late, what)
 		default:
@@ -116,21 +122,35 @@ func (r *Report) check(fine ...string) {
 	}
 }
 
-// withDir runs f with a directory, and removes it afterwards if that was a temporary one and nothing is wrong.
-func withDir(o Options, f func(dir string) (*Report, error)) (*Report, error) {
-	if o.Dir != "" {
-		return f(o.Dir)
+// checkEnds reports a server that took too long to end.
+func (r *Report) checkEnds() {
+	if slowest := r.Percentile(100); slowest > EndMax {
+		r.Late = append(r.Late, fmt.Sprintf("a server took %v to end", slowest))
 	}
-	dir, err := os.MkdirTemp("", "weir-drill-")
-	if err != nil {
-		return nil, err
+}
+
+// withDir runs f with a directory and an empty report. It removes the directory if that is a temporary one and nothing is wrong.
+func withDir(o Options, f func(dir string, report *Report) error) (report *Report, err error) {
+	dir := o.Dir
+	if dir == "" {
+		if dir, err = os.MkdirTemp("", "weir-drill-"); err != nil {
+			return nil, err
+		}
 	}
-	r, err := f(dir)
-	if err != nil || !r.OK() {
+
+	report = &Report{Counts: map[string]int{}}
+	if err = f(dir, report); errors.Is(err, errViolated) {
+		err = nil
+	}
+
+	switch {
+	case o.Dir != "":
+	case err == nil && report.OK():
+		err = os.RemoveAll(dir)
+	default:
 		_, _ = fmt.Fprintln(o.Out, "data and logs are in", dir)
-		return r, err
 	}
-	return r, os.RemoveAll(dir)
+	return report, err
 }
 
 // startCluster starts n servers without accounts and waits until they are healthy. The caller kills them.

@@ -3,9 +3,11 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,157 +22,108 @@ const clusterSize = 3
 // Restart ends the servers of a cluster one after the other, by SIGTERM, while clients work, and starts each again. No
 // request may fail or stay without an answer.
 func Restart(ctx context.Context, o Options) (*Report, error) {
-	return withDir(o, func(dir string) (*Report, error) {
-		cluster, err := startCluster(ctx, &o, dir, clusterSize)
-		if err != nil {
-			return nil, err
-		}
-		defer cluster.KillAll()
-		if err := prepare(ctx, cluster, clusterSize); err != nil {
-			return nil, err
-		}
-		crew, err := startLoad(ctx, &o, cluster)
-		defer crew.finish()
-		if err != nil {
-			return nil, err
-		}
-		r := &Report{}
-		for round := range o.Rounds {
-			for _, s := range cluster.Servers {
+	return onNewCluster(ctx, o, clusterSize, func(r *run) error {
+		err := r.underLoad(ctx, traffic{clients: o.Clients}, func() error {
+			return r.eachServer("round %d: %v", func(s *testbed.Server, _ int) (time.Duration, error) {
 				took, err := stop(s)
-				if err != nil {
-					return r, err
-				}
-				r.Times = append(r.Times, took)
-				if err := startAll(ctx, cluster); err != nil {
-					return r, err
-				}
-			}
-			_, _ = fmt.Fprintf(o.Out, "round %d: %v\n", round+1, r.Times[len(r.Times)-clusterSize:])
-		}
-		r.Counts = crew.finish()
-		r.check(published, got, put)
-		return r, r.ends(ctx, crew, cluster)
+				return took, errors.Join(err, startAll(ctx, r.cluster))
+			})
+		})
+
+		r.report.check()
+		r.report.checkEnds()
+		return err
 	})
 }
 
-// ends checks that servers ended in time and only when asked, and that nothing acknowledged is lost.
-func (r *Report) ends(ctx context.Context, c *load, cluster *testbed.Cluster) error {
-	r.Wrong = append(r.Wrong, cluster.Crashes()...)
-	if slowest := r.Percentile(100); slowest > EndMax {
-		r.Late = append(r.Late, fmt.Sprintf("a server took %v to end", slowest))
-	}
-	lost, err := c.lost(ctx, cluster)
-	if lost > 0 {
-		r.Wrong = append(r.Wrong, fmt.Sprintf("%d acknowledged messages are lost", lost))
-	}
-	return err
-}
-
-// Kill kills the leader of a stream again and again while a client of another server publishes, and measures how long it
-// takes from then on until a publish is acknowledged. No publish may be refused.
-func Kill(ctx context.Context, o Options) (*Report, error) {
-	return withDir(o, func(dir string) (*Report, error) {
-		cluster, err := startCluster(ctx, &o, dir, clusterSize)
-		if err != nil {
-			return nil, err
-		}
-		defer cluster.KillAll()
-		if err := prepare(ctx, cluster, clusterSize); err != nil {
-			return nil, err
-		}
-		r := &Report{}
-		count := counter{counts: map[string]int{}}
-		for round := range o.Rounds {
-			took, err := killLeader(ctx, cluster, &count)
+// eachServer applies a fault to one server after the other in each round, counted from 0, and notes the times that it returns. It prints
+// the number and the times of each round in a format.
+func (r *run) eachServer(format string, fault func(s *testbed.Server, round int) (time.Duration, error)) error {
+	for round := range r.options.Rounds {
+		first := len(r.report.Times)
+		for _, s := range r.cluster.Servers {
+			took, err := fault(s, round)
 			if err != nil {
-				return r, err
+				return err
 			}
-			r.Times = append(r.Times, took)
-			_, _ = fmt.Fprintf(o.Out, "round %d: the next acknowledgement came after %v\n", round+1, took.Round(time.Millisecond))
+			r.report.Times = append(r.report.Times, took.Round(time.Millisecond))
 		}
-		r.Counts = count.counts
-		r.check(published)
-		if slowest := r.Percentile(100); slowest > FirstAckMax {
-			r.Late = append(r.Late, fmt.Sprintf("the next acknowledgement took %v", slowest))
+		r.say(format, round+1, r.report.Times[first:])
+	}
+	return nil
+}
+
+// eachRound applies a fault once in each round, under new clients, and notes the time that it returns. Then it starts the
+// servers that are down.
+func (r *run) eachRound(ctx context.Context, t traffic, measured string, fault func() (time.Duration, error)) error {
+	for round := range r.options.Rounds {
+		err := r.underLoad(ctx, t, func() error {
+			took, err := fault()
+			if err == nil {
+				r.report.Times = append(r.report.Times, took)
+				r.say("round %d: %s after %v", round+1, measured, took.Round(time.Millisecond))
+			}
+			return errors.Join(err, startAll(ctx, r.cluster))
+		})
+		if err != nil {
+			return err
 		}
-		if most := r.Percentile(90); most > MostAcksMax {
-			r.Late = append(r.Late, fmt.Sprintf("one acknowledgement of ten took %v or more", most))
+	}
+	return nil
+}
+
+// Kill kills the leader of a stream again and again, and measures how long it takes from then on until a publish through another server is
+// acknowledged. None of these publishes may be refused; requests that were under way may fail.
+func Kill(ctx context.Context, o Options) (*Report, error) {
+	return onNewCluster(ctx, o, clusterSize, func(r *run) error {
+		light := traffic{clients: o.Clients, pause: lightPause, interruptible: true}
+		err := r.eachRound(ctx, light, "the next acknowledgement came", func() (time.Duration, error) { return r.killLeader(ctx) })
+
+		report := r.report
+		report.check()
+		if slowest := report.Percentile(100); slowest > FirstAckMax {
+			report.Late = append(report.Late, fmt.Sprintf("the next acknowledgement took %v", slowest))
 		}
-		return r, nil
+		if most := report.Percentile(90); most > MostAcksMax {
+			report.Late = append(report.Late, fmt.Sprintf("one acknowledgement of ten took %v or more", most))
+		}
+		return err
 	})
 }
 
-// killLeader kills the stream's leader, publishes through another server until that is acknowledged, and restores the cluster.
-func killLeader(ctx context.Context, cluster *testbed.Cluster, count *counter) (took time.Duration, err error) {
-	leader, err := leaderOf(ctx, cluster)
+// killLeader kills the stream's leader, publishes through another server, and returns when the first acknowledgement came.
+func (r *run) killLeader(ctx context.Context) (took time.Duration, err error) {
+	leader, err := r.leaderOf(ctx, streamName)
 	if err != nil {
 		return 0, err
 	}
-	var others []*testbed.Server
-	for _, s := range cluster.Servers {
-		if s != leader {
-			others = append(others, s)
-		}
-	}
-	nc, err := nats.Connect(others[0].URL())
+	other := slices.IndexFunc(r.cluster.Servers, func(s *testbed.Server) bool { return s != leader })
+	client, err := r.connect(r.cluster.URL(other))
 	if err != nil {
 		return 0, err
 	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return 0, err
-	}
-	if _, err := js.Publish(ctx, "s.before", nil); err != nil {
-		return 0, err
-	}
+	defer client.Close()
+
+	r.count(published, publish(ctx, client, "before"))
 	leader.Kill()
 	begin := time.Now()
+
+	ctx, cancel := context.WithTimeout(ctx, requestMax)
+	defer cancel()
 	var first sync.Once
 	var publishing sync.WaitGroup
 	const publishers = 8
 	for range publishers { // concurrent, so that several requests wait for the new leader
 		publishing.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, requestMax)
-			defer cancel()
-			_, err := js.Publish(ctx, "s.after", nil, jetstream.WithRetryAttempts(0))
-			count.note(published, err)
+			err := publish(ctx, client, "after")
+			r.count(published, err)
 			if err == nil {
 				first.Do(func() { took = time.Since(begin) })
 			}
 		})
 	}
 	publishing.Wait()
-	if took == 0 {
-		took = time.Since(begin)
-	}
-	return took, startAll(ctx, cluster)
-}
-
-// leaderOf is the server that leads the stream S.
-func leaderOf(ctx context.Context, cluster *testbed.Cluster) (*testbed.Server, error) {
-	nc, err := nats.Connect(cluster.URLs())
-	if err != nil {
-		return nil, err
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, readyMax)
-	defer cancel()
-	stream, err := js.Stream(ctx, "S")
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range cluster.Servers {
-		if s.Name == stream.CachedInfo().Cluster.Leader {
-			return s, nil
-		}
-	}
-	return nil, errors.New("the stream has no leader")
+	return cmp.Or(took, time.Since(begin)), nil
 }
 
 // stopAfter is how long a server is under full load before it is stopped, largeBytes the size of a message that makes it so.
@@ -182,44 +135,22 @@ const (
 // Stop ends a single server by SIGTERM under more load than its disk takes, and starts it again. It has to end in time, with
 // everything that it acknowledged.
 func Stop(ctx context.Context, o Options) (*Report, error) {
-	return withDir(o, func(dir string) (*Report, error) {
-		cluster, err := startCluster(ctx, &o, dir, 1)
-		if err != nil {
-			return nil, err
-		}
-		defer cluster.KillAll()
-		if err := prepare(ctx, cluster, 1); err != nil {
-			return nil, err
-		}
-		r := &Report{Counts: map[string]int{}}
-		for round := range o.Rounds {
-			crew, err := startLoad(ctx, &o, cluster)
+	return onNewCluster(ctx, o, 1, func(r *run) error {
+		defer r.report.checkEnds()
+		return r.eachRound(ctx, traffic{clients: o.Clients, interruptible: true}, "ended", func() (time.Duration, error) {
+			endFlood, err := newFlood(ctx, r.cluster)
+			defer endFlood()
 			if err != nil {
-				crew.finish()
-				return r, err
+				return 0, err
 			}
-			flood, err := newFlood(ctx, cluster)
-			if err != nil {
-				crew.finish()
-				return r, err
-			}
+
 			time.Sleep(stopAfter)
-			took, err := stop(cluster.Servers[0])
-			flood()
+			took, err := stop(r.cluster.Servers[0])
 			if err != nil {
-				r.Wrong = append(r.Wrong, err.Error())
+				r.report.Wrong = append(r.report.Wrong, err.Error())
 			}
-			r.Times = append(r.Times, took)
-			if err := startAll(ctx, cluster); err != nil {
-				return r, err
-			}
-			r.Counts[published] += crew.finish()[published]
-			if err := r.ends(ctx, crew, cluster); err != nil {
-				return r, err
-			}
-			_, _ = fmt.Fprintf(o.Out, "round %d: ended after %v\n", round+1, took.Round(time.Millisecond))
-		}
-		return r, nil
+			return took, nil
+		})
 	})
 }
 

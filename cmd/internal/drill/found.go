@@ -46,30 +46,29 @@ const (
 // Found starts new clusters from partial route lists, with random delays and pauses. Each time there must be one cluster with all servers.
 // It stops at the first round that is wrong, whose logs it keeps.
 func Found(ctx context.Context, o FoundOptions) (*Report, error) {
-	return withDir(o.Options, func(dir string) (*Report, error) {
-		r := &Report{Counts: map[string]int{}}
+	return withDir(o.Options, func(dir string, r *Report) error {
 		for round := range o.Rounds {
 			for _, shape := range o.Shapes {
 				begin, own := time.Now(), filepath.Join(dir, fmt.Sprintf("%s-%d", shape, round+1))
 				cluster, err := o.configure(shape, own)
 				if err != nil {
-					return r, err
+					return err
 				}
 				err = found(ctx, cluster)
 				cluster.KillAll()
 				if err != nil {
 					r.Wrong = append(r.Wrong, fmt.Sprintf("%s: %v", own, err))
-					return r, ctx.Err()
+					return ctx.Err()
 				}
 				r.Times = append(r.Times, time.Since(begin))
 				r.Counts["times one cluster from the routes of shape "+shape]++
 				if err := os.RemoveAll(own); err != nil {
-					return r, err
+					return err
 				}
 			}
 			_, _ = fmt.Fprintf(o.Out, "round %d: one cluster each time\n", round+1)
 		}
-		return r, nil
+		return nil
 	})
 }
 

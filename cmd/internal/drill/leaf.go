@@ -119,15 +119,15 @@ func Leaf(ctx context.Context, o LeafOptions) (*Report, error) {
 	if o.Cuts < 1 || o.Nodes < 1 {
 		return nil, errors.New("a leaf drill needs at least one cut and one server on each side")
 	}
-	return withDir(o.Options, func(dir string) (*Report, error) {
+	return withDir(o.Options, func(dir string, report *Report) error {
 		pairs := o.pairs()
 		for _, p := range pairs {
 			defer p.stop()
 			if err := p.start(ctx, dir, o.Nodes); err != nil {
-				return nil, err
+				return err
 			}
 		}
-		t, errs := &findings{report: Report{Counts: map[string]int{}}}, make([]error, len(pairs))
+		t, errs := &findings{report: report}, make([]error, len(pairs))
 		var running sync.WaitGroup
 		for i, p := range pairs {
 			running.Go(func() {
@@ -137,20 +137,20 @@ func Leaf(ctx context.Context, o LeafOptions) (*Report, error) {
 			})
 		}
 		running.Wait()
-		return &t.report, errors.Join(errs...)
+		return errors.Join(errs...)
 	})
 }
 
 // findings is a report that several goroutines add to.
 type findings struct {
 	mu     sync.Mutex
-	report Report
+	report *Report
 }
 
 func (f *findings) add(change func(*Report)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	change(&f.report)
+	change(f.report)
 }
 
 func (p *pair) run(ctx context.Context, o *LeafOptions, found *findings) error {

@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/judge"
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
 )
 
@@ -34,17 +36,16 @@ type flow struct {
 	from, to *side
 	found    *findings
 	// near and far hold one client for each server of from and of to.
-	near, far []jetstream.JetStream
+	near, far []*record.Client
 	bucket    jetstream.KeyValue
-	// published and put map acknowledged sequences to payloads.
-	published, put map[uint64]string
+	log       *record.Log
 	// ackedAt is when the latest acknowledged publish was sent.
 	ackedAt  atomic.Pointer[time.Time]
 	received sync.Map // receiver and payload of each core message
 }
 
 func newFlow(pair string, from, to *side, found *findings) *flow {
-	return &flow{pair: pair, from: from, to: to, found: found, published: map[uint64]string{}, put: map[uint64]string{}}
+	return &flow{pair: pair, from: from, to: to, found: found, log: record.NewLog()}
 }
 
 func (f *flow) count(what string, n int) {
@@ -60,39 +61,38 @@ func (f *flow) wrong(format string, args ...any) {
 }
 
 // clients connects one client to each server.
-func (s *side) clients() (all []jetstream.JetStream, err error) {
+func (s *side) clients(log *record.Log) (all []*record.Client, err error) {
 	for _, server := range s.cluster.Servers {
-		nc, err := nats.Connect(server.URL(), nats.Timeout(readyMax))
+		client, err := log.Connect(server.URL(), nats.Timeout(readyMax))
 		if err != nil {
 			return all, err
 		}
-		js, _ := jetstream.New(nc) // only options can fail
-		all = append(all, js)
+		all = append(all, client)
 	}
 	return all, nil
 }
 
 func (f *flow) close() {
-	for _, js := range slices.Concat(f.near, f.far) {
-		js.Conn().Close()
+	for _, client := range slices.Concat(f.near, f.far) {
+		client.Close()
 	}
 }
 
 // open connects the clients, subscribes the receivers and creates the streams.
 func (f *flow) open(ctx context.Context) (err error) {
-	if f.near, err = f.from.clients(); err != nil {
+	if f.near, err = f.from.clients(f.log); err != nil {
 		return err
 	}
-	if f.far, err = f.to.clients(); err != nil {
+	if f.far, err = f.to.clients(f.log); err != nil {
 		return err
 	}
-	for i, js := range slices.Concat(f.far, f.near) { // those on the near side would see an echo
-		if _, err := js.Conn().Subscribe(f.to.name+".>", func(m *nats.Msg) { f.receive(fmt.Sprint("subscriber ", i), m) }); err != nil {
+	for i, client := range slices.Concat(f.far, f.near) { // those on the near side would see an echo
+		if _, err := client.JS.Conn().Subscribe(f.to.name+".>", func(m *nats.Msg) { f.receive(fmt.Sprint("subscriber ", i), m) }); err != nil {
 			return err
 		}
 	}
-	for _, js := range f.far {
-		if _, err := js.Conn().QueueSubscribe(f.to.name+".echo", "workers", func(m *nats.Msg) {
+	for _, client := range f.far {
+		if _, err := client.JS.Conn().QueueSubscribe(f.to.name+".echo", "workers", func(m *nats.Msg) {
 			f.receive("the service", m)
 			_ = m.Respond(m.Data) // the requester counts a missing answer
 		}); err != nil {
@@ -113,14 +113,15 @@ func (f *flow) receive(receiver string, m *nats.Msg) {
 // createStreams creates the stream and the bucket across the link, and a mirror and a sourcing stream on the near side.
 func (f *flow) createStreams(ctx context.Context) error {
 	name, replicas := f.to.name, min(len(f.far), 3)
-	across, err := jetstream.NewWithDomain(f.near[0].Conn(), name)
+	across, err := jetstream.NewWithDomain(f.near[0].JS.Conn(), name)
 	if err != nil {
 		return err
 	}
 	if _, err := across.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".store"}, Replicas: replicas}); err != nil {
 		return err
 	}
-	if f.bucket, err = across.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, Replicas: replicas}); err != nil {
+	// With a history, a put that the link doubles does not replace itself.
+	if f.bucket, err = across.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, History: 2, Replicas: replicas}); err != nil {
 		return err
 	}
 	origin := &jetstream.StreamSource{Name: name, External: &jetstream.ExternalStream{APIPrefix: "$JS." + name + ".API"}}
@@ -133,7 +134,7 @@ func (f *flow) createStreams(ctx context.Context) error {
 
 // start runs each kind of operation on a goroutine of its own until ctx ends.
 func (f *flow) start(ctx context.Context, running *sync.WaitGroup) {
-	kinds := map[string]func(context.Context, jetstream.JetStream, string) error{"publishes": f.publish, "puts": f.putAndGet, "requests": f.request}
+	kinds := map[string]func(context.Context, *record.Client, string) error{"publishes": f.publish, "puts": f.putAndGet, "requests": f.request}
 	for kind, operate := range kinds {
 		running.Go(func() {
 			for n := 0; testbed.Sleep(ctx, flowPace); n++ {
@@ -149,38 +150,28 @@ func (f *flow) start(ctx context.Context, running *sync.WaitGroup) {
 	}
 }
 
-func (f *flow) publish(ctx context.Context, js jetstream.JetStream, payload string) error {
+func (f *flow) publish(ctx context.Context, client *record.Client, _ string) error {
 	sent := time.Now()
-	ack, err := js.Publish(ctx, f.to.name+".store", []byte(payload), jetstream.WithRetryAttempts(0))
+	_, err := client.Publish(ctx, record.Message{Stream: f.to.name, Subject: f.to.name + ".store"})
 	if err == nil {
-		f.acknowledged(f.published, ack.Sequence, payload)
 		f.ackedAt.Store(&sent)
 	}
 	return err
 }
 
-func (f *flow) acknowledged(acks map[uint64]string, sequence uint64, payload string) {
-	if other, taken := acks[sequence]; taken {
-		f.wrong("sequence %d was acknowledged for both %s and %s", sequence, other, payload)
-	}
-	acks[sequence] = payload
-}
-
-func (f *flow) putAndGet(ctx context.Context, _ jetstream.JetStream, payload string) error {
-	revision, err := f.bucket.PutString(ctx, payload, payload)
-	if err != nil {
+// putAndGet uses the first client, on whose connection the bucket was opened.
+func (f *flow) putAndGet(ctx context.Context, _ *record.Client, key string) error {
+	if err := f.near[0].Put(ctx, f.bucket, key, 0); err != nil {
 		return err
 	}
-	f.acknowledged(f.put, revision, payload)
+
 	// The get may fail: the link can be cut by now, and a replica of nats-server may not have the key yet.
-	if entry, err := f.bucket.Get(ctx, payload); err == nil && entry.Revision() != revision {
-		f.wrong("key %s was put once, as revision %d, and has revision %d", payload, revision, entry.Revision())
-	}
+	_ = f.near[0].Get(ctx, f.bucket, key)
 	return nil
 }
 
-func (f *flow) request(ctx context.Context, js jetstream.JetStream, payload string) error {
-	answer, err := js.Conn().RequestWithContext(ctx, f.to.name+".echo", []byte(payload))
+func (f *flow) request(ctx context.Context, client *record.Client, payload string) error {
+	answer, err := client.JS.Conn().RequestWithContext(ctx, f.to.name+".echo", []byte(payload))
 	if err == nil && string(answer.Data) != payload {
 		f.wrong("request %s got the answer %q", payload, answer.Data)
 	}
@@ -199,73 +190,47 @@ func (f *flow) awaitAck(ctx context.Context, since time.Time) error {
 	return fmt.Errorf("no publish to the %s is acknowledged: %w", f.to.name, ctx.Err())
 }
 
-// verify compares the stream and the bucket with the acknowledgements, and the copies with the stream.
+// verify judges the stream and the bucket, and compares the copies with the stream.
 func (f *flow) verify(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, catchUpMax)
-	defer cancel()
-	if _, err := f.verifyStream(ctx, "KV_"+f.to.name, f.put); err != nil {
-		return err
-	}
-	origin, err := f.verifyStream(ctx, f.to.name, f.published)
+	finals, err := f.far[0].ReadAll(ctx, f.to.name, "KV_"+f.to.name)
 	if err != nil {
 		return err
 	}
+	decided := judge.Decide(judge.Evidence{Log: f.log, Finals: finals})
+	f.count(readBack, decided.Intact)
+	for _, violations := range decided.Paragraphs() {
+		f.wrong("%s", violations)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, catchUpMax)
+	defer cancel()
+	origin := finals[f.to.name]
 	for _, name := range []string{"mirror", "source"} {
-		copied, err := readPayloads(ctx, f.near[0], name, len(origin))
+		copied, err := f.readCopy(ctx, name, origin.Count)
 		if err != nil {
 			return err
 		}
-		// A last unacknowledged publish may have been stored after the origin was read.
-		if !slices.Equal(copied[:len(origin)], origin) {
-			f.wrong("the %s differs from its origin", name)
+		if err := judge.Copied(origin, copied); err != nil {
+			f.wrong("the %s differs from its origin: %v", name, err)
 		}
-		f.checkUnique(name, copied)
-		f.count("messages compared in the "+name+"s", len(origin))
+		f.count("messages compared in the "+name+"s", len(origin.Messages))
 	}
 	return nil
 }
 
-func (f *flow) verifyStream(ctx context.Context, name string, acks map[uint64]string) ([]string, error) {
-	stored, err := readPayloads(ctx, f.far[0], name, 0)
-	if err != nil {
-		return nil, err
-	}
-	for sequence, payload := range acks {
-		if sequence-1 >= uint64(len(stored)) || stored[sequence-1] != payload {
-			f.wrong("stream %s has lost message %s, acknowledged as sequence %d", name, payload, sequence)
+// readCopy reads a stream of the near side back, once it has at least a number of messages.
+func (f *flow) readCopy(ctx context.Context, name string, want uint64) (*record.Final, error) {
+	err := testbed.Retry(ctx, func(ctx context.Context) error {
+		info, err := f.near[0].Info(ctx, name)
+		if err == nil && info.State.Msgs < want {
+			return fmt.Errorf("stream %s has %d of %d messages", name, info.State.Msgs, want)
 		}
-	}
-	f.checkUnique(name, stored)
-	return stored, nil
-}
-
-func (f *flow) checkUnique(stream string, payloads []string) {
-	if doubled := len(payloads) - len(slices.Compact(slices.Sorted(slices.Values(payloads)))); doubled > 0 {
-		f.wrong("stream %s holds %d duplicates", stream, doubled)
-	}
-}
-
-// readPayloads returns the payloads of a stream in order, waiting until there are at least want of them.
-func readPayloads(ctx context.Context, js jetstream.JetStream, name string, want int) (payloads []string, err error) {
-	stream, err := js.Stream(ctx, name)
-	if err != nil {
-		return nil, fmt.Errorf("stream %s: %w", name, err)
-	}
-	consumer, err := stream.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{})
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	messages, err := consumer.Messages()
-	if err != nil {
-		return nil, err
-	}
-	defer messages.Stop()
-	for want = max(want, int(stream.CachedInfo().State.Msgs)); len(payloads) < want; {
-		m, err := messages.Next(jetstream.NextContext(ctx))
-		if err != nil {
-			return nil, fmt.Errorf("stream %s has %d of %d messages: %w", name, len(payloads), want, err)
-		}
-		payloads = append(payloads, string(m.Data()))
-	}
-	return payloads, nil
+
+	finals, err := f.near[0].ReadAll(ctx, name)
+	return finals[name], err
 }

@@ -56,13 +56,13 @@ func LeafSpeed(ctx context.Context, o LeafOptions) (*Report, error) {
 	if o.Reference == "" || o.Rounds < 1 {
 		return nil, errors.New("the comparison needs the reference server and at least one round")
 	}
-	return withDir(o.Options, func(dir string) (*Report, error) {
-		table, report := tabwriter.NewWriter(o.Out, 0, 0, 3, ' ', 0), &Report{}
+	return withDir(o.Options, func(dir string, report *Report) error {
+		table := tabwriter.NewWriter(o.Out, 0, 0, 3, ' ', 0)
 		_, _ = fmt.Fprintln(table, "compression\tworkload\tweir, 1/s\treference, 1/s\tratio")
 		for _, mode := range []string{"s2_auto", "off"} {
 			rates, err := o.measure(ctx, dir, mode)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			for i, r := range rates {
 				_, _ = fmt.Fprintf(table, "%s\t%s\t%.0f\t%.0f\t%.2f\n", mode, workloads[i].name, r[0], r[1], r[0]/r[1])
@@ -71,7 +71,7 @@ func LeafSpeed(ctx context.Context, o LeafOptions) (*Report, error) {
 				}
 			}
 		}
-		return report, table.Flush()
+		return table.Flush()
 	})
 }
 

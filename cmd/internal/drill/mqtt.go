@@ -6,12 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
+	"weir/linearizability/history"
 	"weir/transport/mqttwire"
 )
 
@@ -28,31 +31,41 @@ const (
 	mqttPatience = 15 * time.Second
 )
 
+// The subscribers that must get every acknowledged message.
+const (
+	// itsDevice stands for the device to which a message is sent.
+	itsDevice = "its device"
+	// offlineSession subscribes to the messages of all devices, and connects only after each round. A device mostly has its message before
+	// the kill, so only this session shows whether the servers have kept it.
+	offlineSession = "the offline session"
+	offlineID      = "offline"
+)
+
 // MQTT gives each client a durable session with one QoS 1 filter on three servers. In each round every device is sent a message, and halfway
-// through the server that leads the sessions is killed. Every session has to go on, and to get its acknowledged messages in order. The times
+// through the server that leads the sessions is killed. Every session has to go on, and to get its acknowledged messages. The times
 // are from the kill until all devices are connected and have their message.
 func MQTT(ctx context.Context, o Options) (*Report, error) {
-	return withDir(o, func(dir string) (*Report, error) {
+	return withDir(o, func(dir string, report *Report) error {
 		cluster, err := newCluster(&o, dir, clusterSize, "")
 		if err != nil {
-			return nil, err
+			return err
 		}
 		defer cluster.KillAll()
 		for _, s := range cluster.Servers {
 			if err := s.Configure(s.MQTTBlock()); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if err := startAll(ctx, cluster); err != nil {
-			return nil, err
+			return err
 		}
-		f := &fleet{cluster: cluster, devices: make([]device, o.Clients), dialing: make(chan struct{}, dialsAtOnce), count: counter{counts: map[string]int{}}}
-		r := &Report{}
-		err = f.run(ctx, &o, r)
-		r.Counts = f.count.counts
-		r.check(sessionMade, sessionResumed, delivered, deliveredAgain)
-		r.Wrong = append(r.Wrong, cluster.Crashes()...)
-		return r, err
+
+		return runSchedule(ctx, &o, cluster, report, func(r *run) error {
+			r.subscribers = map[string][]string{sessionStream: {itsDevice, offlineSession}}
+			f := &fleet{run: r, devices: make([]device, o.Clients), dialing: make(chan struct{}, dialsAtOnce)}
+			defer report.check(sessionMade, sessionResumed, delivered, deliveredAgain)
+			return f.schedule(ctx)
+		})
 	})
 }
 
@@ -66,50 +79,112 @@ const (
 
 // fleet is the devices of the drill.
 type fleet struct {
-	cluster *testbed.Cluster
+	*run
 	devices []device
 	dialing chan struct{}
-	count   counter
 }
 
 // device is what the drill knows of one client.
 type device struct {
 	// server is the one that the device is connected to, or nil.
 	server atomic.Pointer[testbed.Server]
-	// round is that of its newest message.
-	round atomic.Int64
+	// sent is the ID of the newest publish to the device, and received that of the newest message that it has.
+	sent, received atomic.Uint64
 }
 
-func (f *fleet) run(ctx context.Context, o *Options, r *Report) error {
+// schedule connects the devices and runs the rounds.
+func (f *fleet) schedule(ctx context.Context) error {
+	if err := f.subscribeOffline(ctx); err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
+
 	begin := time.Now()
 	for i := range f.devices {
 		running.Go(func() { f.serve(ctx, i) })
 	}
-	if err := f.await(ctx, 0, nil); err != nil {
+	if err := f.await(ctx, nil); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(o.Out, "%d sessions after %v\n", len(f.devices), time.Since(begin).Round(time.Millisecond))
-	for round := 1; round <= o.Rounds; round++ {
-		took, err := f.killUnderLoad(ctx, round)
+	f.say("%d sessions after %v", len(f.devices), time.Since(begin).Round(time.Millisecond))
+
+	light := traffic{clients: clusterSize, pause: lightPause, interruptible: true}
+	err := f.eachRound(ctx, light, "all devices were back and had their message", func() (time.Duration, error) {
+		took, err := f.killUnderLoad(ctx)
+		return took, errors.Join(err, f.readOffline(ctx))
+	})
+	if errors.Is(err, errBehind) && ctx.Err() == nil {
+		f.report.Wrong = append(f.report.Wrong, err.Error())
+		return nil // The judge says which messages are missing.
+	}
+	return err
+}
+
+// subscribeOffline makes the offline session.
+func (f *fleet) subscribeOffline(ctx context.Context) error {
+	return retry(ctx, func(ctx context.Context) error {
+		// A clean start ends the session that an earlier drill has left in the directory.
+		clean, _, err := f.dial(ctx, offlineID, false, 0)
 		if err != nil {
 			return err
 		}
-		r.Times = append(r.Times, took)
-		_, _ = fmt.Fprintf(o.Out, "round %d: all devices were back and had their message after %v\n", round, took.Round(time.Millisecond))
-		if err := startAll(ctx, f.cluster); err != nil {
+		clean.Close()
+
+		c, _, err := f.dial(ctx, offlineID, true, 0)
+		if err != nil {
 			return err
 		}
-	}
-	return nil
+		defer c.Close()
+		return c.Subscribe("+/orders", 1)
+	})
 }
 
+// readOffline connects the offline session until it has the newest message of each device, or none has come for mqttPatience.
+func (f *fleet) readOffline(ctx context.Context) error {
+	missing := map[uint64]bool{}
+	for i := range f.devices {
+		missing[f.devices[i].sent.Load()] = true
+	}
+
+	client := f.log.NewClient()
+	return retry(ctx, func(ctx context.Context) error {
+		c, _, err := f.dial(ctx, offlineID, true, 0)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+
+		for len(missing) > 0 {
+			p, err := c.Receive()
+			if errors.Is(err, os.ErrDeadlineExceeded) {
+				break // The judge says which messages are missing.
+			}
+			if err != nil {
+				return err
+			}
+			delete(missing, recordDelivery(client, offlineSession, string(p.Topic), p.Payload))
+		}
+		return c.Flush()
+	})
+}
+
+// recordDelivery records a message that a subscriber has got, and returns the ID of its publish.
+func recordDelivery(client *record.Client, subscriber, topic string, payload []byte) uint64 {
+	op := client.Begin(history.Record{Kind: history.Deliver, Stream: sessionStream, Subject: topic, Value: record.Value(payload)})
+	op.Consumer = subscriber
+	client.Log.End(op, history.OK)
+	return op.Value
+}
+
+func topicOf(device int) string { return fmt.Sprintf("device%d/orders", device) }
+
 // killUnderLoad is one round.
-func (f *fleet) killUnderLoad(ctx context.Context, round int) (time.Duration, error) {
-	victim, err := f.leader(ctx)
+func (f *fleet) killUnderLoad(ctx context.Context) (time.Duration, error) {
+	victim, err := f.leaderOf(ctx, sessionStream)
 	if err != nil {
 		return 0, err
 	}
@@ -123,7 +198,7 @@ func (f *fleet) killUnderLoad(ctx context.Context, round int) (time.Duration, er
 	var sending sync.WaitGroup
 	for i := range senders {
 		sending.Go(func() {
-			errs[i] = f.send(ctx, i, round, func() {
+			errs[i] = f.send(ctx, i, func() {
 				if 2*acknowledged.Add(1) >= int64(len(f.devices)) {
 					kill()
 				}
@@ -134,50 +209,31 @@ func (f *fleet) killUnderLoad(ctx context.Context, round int) (time.Duration, er
 	if err := errors.Join(errs...); err != nil {
 		return 0, err
 	}
-	err = f.await(ctx, round, victim)
+	err = f.await(ctx, victim)
 	return time.Since(killed), err
 }
 
-// leader returns the server that leads the sessions.
-func (f *fleet) leader(ctx context.Context) (leader *testbed.Server, err error) {
-	admin, err := f.cluster.Admin(testbed.AppUser)
-	if err != nil {
-		return nil, err
-	}
-	defer admin.Conn.Close()
-	err = await(ctx, func(ctx context.Context) error {
-		return testbed.Retry(ctx, func(context.Context) error {
-			name, err := admin.Leader(sessionStream)
-			for _, s := range f.cluster.Servers {
-				if s.Name == name {
-					leader = s
-					return nil
-				}
-			}
-			return errors.Join(fmt.Errorf("%s has no leader", sessionStream), err)
-		})
-	})
-	return leader, err
-}
+// errBehind means that the devices have not recovered in time.
+var errBehind = errors.New("the devices are behind")
 
-// await waits until all devices have the message of a round, and are connected to a server other than dead.
-func (f *fleet) await(ctx context.Context, round int, dead *testbed.Server) error {
-	return await(ctx, func(ctx context.Context) error {
-		return testbed.Retry(ctx, func(context.Context) error {
-			away, lacking := 0, 0
-			for i := range f.devices {
-				if at := f.devices[i].server.Load(); at == nil || at == dead {
-					away++
-				}
-				if f.devices[i].round.Load() < int64(round) {
-					lacking++
-				}
+// await waits until all devices have their newest message, and are connected to a server other than dead.
+func (f *fleet) await(ctx context.Context, dead *testbed.Server) error {
+	return retry(ctx, func(context.Context) error {
+		away, lacking := 0, 0
+		for i := range f.devices {
+			d := &f.devices[i]
+			if at := d.server.Load(); at == nil || at == dead {
+				away++
 			}
-			if away+lacking > 0 {
-				return fmt.Errorf("%d devices are not connected, and %d lack an acknowledged message", away, lacking)
+			if d.received.Load() < d.sent.Load() {
+				lacking++
 			}
-			return nil
-		})
+		}
+
+		if away+lacking > 0 {
+			return fmt.Errorf("%w: %d are not connected, and %d lack an acknowledged message", errBehind, away, lacking)
+		}
+		return nil
 	})
 }
 
@@ -212,64 +268,69 @@ func (f *fleet) serve(ctx context.Context, i int) {
 				continue
 			}
 			subscribed = true
-			f.count.note(sessionMade, nil)
+			f.count(sessionMade, nil)
 		case c.Resumed:
-			f.count.note(sessionResumed, nil)
+			f.count(sessionResumed, nil)
 		default:
-			f.count.note("sessions lost", nil)
+			f.count("sessions lost", nil)
 		}
 		f.devices[i].server.Store(server)
-		f.receive(ctx, c, &f.devices[i])
+		f.receive(ctx, c, i)
 		f.devices[i].server.Store(nil)
 	}
 }
 
 // receive takes messages until the connection ends.
-func (f *fleet) receive(ctx context.Context, c *testbed.MQTTClient, d *device) {
+func (f *fleet) receive(ctx context.Context, c *testbed.MQTTClient, i int) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, c.Close)()
 	c.Patience = 0
+
+	d, client := &f.devices[i], f.log.NewClient()
 	for {
 		p, err := c.Receive()
 		if err != nil {
 			return
 		}
-		round, _ := strconv.ParseInt(string(p.Payload), 10, 64) // 0 for what is no round
-		switch newest := d.round.Load(); {
-		case round == newest+1:
-			f.count.note(delivered, nil)
-			d.round.Store(round)
-		case round > 0 && round <= newest:
-			f.count.note(deliveredAgain, nil)
-		default:
-			f.count.note("messages that were never sent", nil)
+
+		// It is recorded under the device's own topic, so that the message of another device counts as invented.
+		if id := recordDelivery(client, itsDevice, topicOf(i), p.Payload); id > d.received.Load() {
+			f.count(delivered, nil)
+			d.received.Store(id)
+		} else {
+			f.count(deliveredAgain, nil)
 		}
 	}
 }
 
 // send publishes the message of a round to one sender's share of the devices. After a broken connection it repeats the unacknowledged ones.
-func (f *fleet) send(ctx context.Context, sender, round int, acknowledged func()) error {
+func (f *fleet) send(ctx context.Context, sender int, acknowledged func()) error {
 	ctx, cancel := context.WithTimeout(ctx, readyMax)
 	defer cancel()
-	var waiting []int
+
+	client := f.log.NewClient()
+	var waiting []*record.Op
 	for i := sender; i < len(f.devices); i += senders {
-		waiting = append(waiting, i)
+		op := client.Begin(history.Record{Kind: history.Publish, Stream: sessionStream, Subject: topicOf(i)})
+		f.devices[i].sent.Store(op.ID)
+		waiting = append(waiting, op)
 	}
+
 	for len(waiting) > 0 {
-		c, _, err := f.dial(ctx, "sender"+strconv.Itoa(sender), false, sender)
+		c, server, err := f.dial(ctx, "sender"+strconv.Itoa(sender), false, sender)
 		if err != nil {
 			return err
 		}
 		for inFlight := 0; len(waiting) > 0; inFlight-- {
 			for ; inFlight < min(sendWindow, len(waiting)); inFlight++ {
-				to := waiting[inFlight]
-				c.Queue(&mqttwire.Packet{
-					Type: mqttwire.PUBLISH, QoS: 1, ID: uint16(1 + to/senders%sendWindow), Topic: fmt.Appendf(nil, "device%d/orders", to), Payload: []byte(strconv.Itoa(round)),
-				})
+				op, packetID := waiting[inFlight], uint16(1+(len(waiting)-inFlight)%sendWindow)
+				op.Server = server.Name
+				c.Queue(&mqttwire.Packet{Type: mqttwire.PUBLISH, QoS: 1, ID: packetID, Topic: []byte(op.Subject), Payload: record.Payload(op.ID, 0)})
 			}
 			if _, err := c.Expect(mqttwire.PUBACK); err != nil {
 				break
 			}
+			f.log.End(waiting[0], history.OK)
 			waiting = waiting[1:]
 			acknowledged()
 		}

@@ -4,19 +4,25 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"hash/crc32"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/judge"
+	"weir/cmd/internal/record"
 )
 
 // samples are small streams with a history of updates, deletions and acknowledgements, and what clients saw of each when it was made.
 type samples struct {
-	replicas int
-	seen     []string
+	run  *run
+	seen []sample
+}
+
+// sample is the messages of a stream, and a description of its consumer.
+type sample struct {
+	messages *record.Final
+	consumer string
 }
 
 // sampleAckWait outlasts a drill, so that no redelivery changes a sample.
@@ -27,23 +33,31 @@ func sampleName(i int) string { return fmt.Sprintf("SAMPLE%d", i) }
 // add makes another sample through a server.
 func (s *samples) add(ctx context.Context, url string) error {
 	name := sampleName(len(s.seen))
-	return withJetStream(ctx, url, func(ctx context.Context, js jetstream.JetStream) error {
-		if err := writeSample(ctx, js, name); err != nil {
-			return fmt.Errorf("write %s: %w", name, err)
-		}
-		seen, err := readSample(ctx, js, name)
-		if err != nil {
-			return err
-		}
-		s.seen = append(s.seen, seen)
-		return s.replicateEarlier(ctx, js)
-	})
+	client, err := s.run.connect(url)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, readyMax)
+	defer cancel()
+	if err := writeSample(ctx, client, name); err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	s.run.streams = append(s.run.streams, name)
+
+	seen, err := readSample(ctx, client, name)
+	if err != nil {
+		return err
+	}
+	s.seen = append(s.seen, seen)
+	return s.replicateEarlier(ctx, client.JS)
 }
 
-// replicateEarlier adds replicas to the sample that was made s.replicas samples ago. In a rolling restart its server has stopped since and
+// replicateEarlier adds replicas to the sample that was made one round of servers ago. In a rolling restart its server has stopped since and
 // written a checkpoint, so the new replicas need a snapshot, often from another release.
 func (s *samples) replicateEarlier(ctx context.Context, js jetstream.JetStream) error {
-	earlier := len(s.seen) - 1 - s.replicas
+	earlier := len(s.seen) - 1 - len(s.run.cluster.Servers)
 	if earlier < 0 {
 		return nil
 	}
@@ -52,7 +66,7 @@ func (s *samples) replicateEarlier(ctx context.Context, js jetstream.JetStream) 
 		return err
 	}
 	config := stream.CachedInfo().Config
-	config.Replicas = s.replicas
+	config.Replicas = len(s.run.cluster.Servers)
 	_, err = js.UpdateStream(ctx, config)
 	return err
 }
@@ -61,15 +75,16 @@ func (s *samples) replicateEarlier(ctx context.Context, js jetstream.JetStream) 
 const samplePadding = 4 << 10
 
 // writeSample creates a sample with one replica.
-func writeSample(ctx context.Context, js jetstream.JetStream, name string) error {
+func writeSample(ctx context.Context, client *record.Client, name string) error {
 	config := jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}}
-	stream, err := js.CreateStream(ctx, config)
+	stream, err := client.CreateStream(ctx, config)
 	if err != nil {
 		return err
 	}
 	const messages, subjects, kept, fetched = 24, 3, 5, 6
 	for i := range messages {
-		if _, err := js.Publish(ctx, fmt.Sprintf("%s.%d", name, i%subjects), fmt.Appendf(nil, "%-*d", samplePadding, i)); err != nil {
+		m := record.Message{Stream: name, Subject: fmt.Sprintf("%s.%d", name, i%subjects), Padding: samplePadding, Retry: true}
+		if _, err := client.Publish(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -78,7 +93,7 @@ func writeSample(ctx context.Context, js jetstream.JetStream, name string) error
 		return err
 	}
 	config.MaxMsgsPerSubject = kept
-	if _, err := js.UpdateStream(ctx, config); err != nil {
+	if _, err := client.JS.UpdateStream(ctx, config); err != nil {
 		return err
 	}
 	for i := range fetched {
@@ -90,47 +105,47 @@ func writeSample(ctx context.Context, js jetstream.JetStream, name string) error
 			return err
 		}
 	}
-	return stream.DeleteMsg(ctx, messages-1)
+	return client.DeleteMsg(ctx, name, messages-1)
 }
 
-// verify checks that every sample is as it was.
-func (s *samples) verify(ctx context.Context, url string) error {
-	return withJetStream(ctx, url, func(ctx context.Context, js jetstream.JetStream) error {
-		for i, want := range s.seen {
-			got, err := readSample(ctx, js, sampleName(i))
-			if err != nil {
-				return err
-			}
-			if got != want {
-				return fmt.Errorf("%s holds\n%s\nbut held\n%s", sampleName(i), got, want)
-			}
-		}
-		return nil
-	})
-}
-
-// readSample describes the messages and the consumer of a sample.
-func readSample(ctx context.Context, js jetstream.JetStream, name string) (string, error) {
-	stream, err := js.Stream(ctx, name)
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", name, err)
+// verify judges the run so far, and checks that every sample is as it was, down to its timestamps.
+func (s *samples) verify(ctx context.Context) error {
+	if err := s.run.judge(ctx); err != nil {
+		return err
 	}
-	var text strings.Builder
-	for seq := uint64(1); seq <= stream.CachedInfo().State.LastSeq; seq++ {
-		m, err := stream.GetMsg(ctx, seq)
-		if errors.Is(err, jetstream.ErrMsgNotFound) {
-			continue
-		}
+
+	client, err := s.run.connect(s.run.cluster.URLs())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	for i, want := range s.seen {
+		got, err := readSample(ctx, client, sampleName(i))
 		if err != nil {
-			return "", fmt.Errorf("read message %d of %s: %w", seq, name, err)
+			return err
 		}
-		fmt.Fprintf(&text, "%d %s %08x %d\n", seq, m.Subject, crc32.ChecksumIEEE(m.Data), m.Time.UnixNano())
+		if err := judge.Same(want.messages, got.messages); err != nil {
+			return fmt.Errorf("%s has changed: %w", sampleName(i), err)
+		}
+		if got.consumer != want.consumer {
+			return fmt.Errorf("the consumer of %s has %s, but had %s", sampleName(i), got.consumer, want.consumer)
+		}
 	}
-	consumer, err := stream.Consumer(ctx, "C")
+	return nil
+}
+
+func readSample(ctx context.Context, client *record.Client, name string) (sample, error) {
+	finals, err := client.ReadAll(ctx, name)
 	if err != nil {
-		return "", fmt.Errorf("read the consumer of %s: %w", name, err)
+		return sample{}, err
+	}
+
+	consumer, err := client.JS.Consumer(ctx, name, "C")
+	if err != nil {
+		return sample{}, fmt.Errorf("read the consumer of %s: %w", name, err)
 	}
 	c := consumer.CachedInfo()
-	fmt.Fprintf(&text, "delivered %d, ack floor %d, %d acks pending, %d messages pending", c.Delivered.Stream, c.AckFloor.Stream, c.NumAckPending, c.NumPending)
-	return text.String(), nil
+	state := fmt.Sprintf("delivered %d, ack floor %d, %d acks pending, %d messages pending", c.Delivered.Stream, c.AckFloor.Stream, c.NumAckPending, c.NumPending)
+	return sample{finals[name], state}, nil
 }

@@ -3,10 +3,12 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,50 +38,79 @@ type release struct {
 	reports bool
 }
 
-// upgrade is one run of Upgrade.
+// upgrade is the releases of one call of Upgrade.
 type upgrade struct {
-	options              *Options
 	previous, held, next release
-	report               Report
 }
 
 // Upgrade does what the manual tells operators, first to a single server and then to three under load: it tries the next release with the
 // version held, goes back to the previous one, and upgrades for good. Nothing that was acknowledged may be lost, servers of both releases
 // have to be healthy side by side, and afterwards the previous release has to be turned away.
 func Upgrade(ctx context.Context, o UpgradeOptions) (*Report, error) {
-	u := &upgrade{
-		options:  &o.Options,
-		previous: release{binary: o.Previous, newest: rules.Base},
-		held:     release{binary: o.Binary, settings: fmt.Sprintf("hold_version: %d", rules.Base), newest: rules.Base, reports: true},
-		next:     release{binary: o.Binary, newest: rules.Latest, reports: true},
-		report:   Report{Counts: map[string]int{}},
+	previous, err := o.previousRelease(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return withDir(o.Options, func(dir string) (*Report, error) {
-		if err := u.single(ctx, filepath.Join(dir, "single")); err != nil {
-			return &u.report, fmt.Errorf("single server: %w", err)
+	u := &upgrade{
+		previous: previous,
+		held:     release{binary: o.Binary, settings: fmt.Sprintf("hold_version: %d", previous.newest), newest: previous.newest, reports: true},
+		next:     release{binary: o.Binary, newest: rules.Latest, reports: true},
+	}
+
+	o.Binary = o.Previous
+	return withDir(o.Options, func(dir string, report *Report) error {
+		defer report.check(routed)
+		stage := func(name string, servers int, schedule func(context.Context, *run) error) error {
+			c, err := startCluster(ctx, &o.Options, filepath.Join(dir, name), servers)
+			if err != nil {
+				return err
+			}
+			defer c.KillAll()
+
+			if err := awaitVersion(ctx, c, previous); err != nil {
+				return err
+			}
+			return runSchedule(ctx, &o.Options, c, report, func(r *run) error { return schedule(ctx, r) })
 		}
-		if err := u.cluster(ctx, filepath.Join(dir, "cluster")); err != nil {
-			return &u.report, fmt.Errorf("cluster: %w", err)
+
+		if err := stage("single", 1, u.single); err != nil {
+			return fmt.Errorf("single server: %w", err)
 		}
-		return &u.report, nil
+		if err := stage("cluster", clusterSize, u.cluster); err != nil {
+			return fmt.Errorf("cluster: %w", err)
+		}
+		return nil
 	})
 }
 
-// startPrevious starts n servers of the previous release.
-func (u *upgrade) startPrevious(ctx context.Context, dir string, n int) (*testbed.Cluster, error) {
-	o := *u.options
-	o.Binary = u.previous.binary
-	return startCluster(ctx, &o, dir, n)
+// previousRelease asks the previous binary which cluster versions it knows.
+func (o *UpgradeOptions) previousRelease(ctx context.Context) (release, error) {
+	ask := exec.CommandContext(ctx, o.Previous, "-v")
+	ask.Env = append(os.Environ(), o.Env...)
+	line, err := ask.Output()
+	if err != nil {
+		return release{}, fmt.Errorf("ask %s for its version: %w", o.Previous, err)
+	}
+
+	// The release of the base version names none.
+	previous := release{binary: o.Previous, newest: rules.Base}
+	if _, versions, found := strings.Cut(string(line), "cluster versions "); found {
+		previous.reports = true
+		if _, err := fmt.Sscanf(versions, "%d to %d", new(int), &previous.newest); err != nil {
+			return release{}, fmt.Errorf("%s -v prints %q: %w", o.Previous, line, err)
+		}
+	}
+	if previous.newest >= rules.Latest {
+		return release{}, fmt.Errorf("%s knows cluster version %d; --previous needs a release from before version %d", o.Previous, previous.newest, rules.Latest)
+	}
+	return previous, nil
 }
 
 // single changes the binary of one server back and forth, after orderly stops and after kills.
-func (u *upgrade) single(ctx context.Context, dir string) error {
-	c, err := u.startPrevious(ctx, dir, 1)
-	if err != nil {
-		return err
-	}
-	defer c.KillAll()
-	s, data := c.Servers[0], &samples{replicas: 1}
+func (u *upgrade) single(ctx context.Context, r *run) error {
+	c := r.cluster
+	s, data := c.Servers[0], &samples{run: r}
+	load := traffic{clients: r.options.Clients, interruptible: true}
 	for _, step := range []struct {
 		end syscall.Signal
 		to  release
@@ -89,10 +120,13 @@ func (u *upgrade) single(ctx context.Context, dir string) error {
 		if err := data.add(ctx, s.URL()); err != nil {
 			return err
 		}
-		if err := replace(ctx, s, step.end, step.to); err != nil {
+		if err := r.underLoad(ctx, load, func() error { return replace(ctx, s, step.end, step.to) }); err != nil {
 			return err
 		}
-		if err := errors.Join(checkVersion(ctx, s, step.to, rules.Base), data.verify(ctx, s.URL())); err != nil {
+		if err := checkVersion(ctx, s, step.to, u.previous.newest); err != nil {
+			return err
+		}
+		if err := data.verify(ctx); err != nil {
 			return err
 		}
 	}
@@ -112,22 +146,14 @@ func (u *upgrade) single(ctx context.Context, dir string) error {
 	if err := start(ctx, s, u.next); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintln(u.options.Out, "single server: went forth and back with the version held, and raised it at a reload")
-	return data.verify(ctx, s.URL())
+	r.say("single server: went forth and back with the version held, and raised it at a reload")
+	return data.verify(ctx)
 }
 
 // cluster replaces the servers of a cluster one at a time.
-func (u *upgrade) cluster(ctx context.Context, dir string) error {
-	c, err := u.startPrevious(ctx, dir, clusterSize)
-	if err != nil {
-		return err
-	}
-	defer c.KillAll()
-	if err := prepare(ctx, c, clusterSize); err != nil {
-		return err
-	}
-	data := &samples{replicas: clusterSize}
-	usual, err := u.roll(ctx, c, data, "restart without an upgrade", u.previous)
+func (u *upgrade) cluster(ctx context.Context, r *run) error {
+	data := &samples{run: r}
+	usual, err := u.roll(ctx, r, data, "restart without an upgrade", u.previous)
 	if err != nil {
 		return err
 	}
@@ -135,53 +161,61 @@ func (u *upgrade) cluster(ctx context.Context, dir string) error {
 		name string
 		to   release
 	}{{"upgrade with the version held", u.held}, {"going back", u.previous}, {"upgrade", u.next}} {
-		slowest, err := u.roll(ctx, c, data, phase.name, phase.to)
+		slowest, err := u.roll(ctx, r, data, phase.name, phase.to)
 		if err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
 		}
 		if slowest > usual+UpgradeSlack {
-			u.report.Late = append(u.report.Late, fmt.Sprintf("%s: a publish waited %v, in a restart %v", phase.name, slowest, usual))
+			r.report.Late = append(r.report.Late, fmt.Sprintf("%s: a publish waited %v, in a restart %v", phase.name, slowest, usual))
 		}
 	}
-	u.report.check(published, got, put, routed)
-	if err := u.turnsAway(ctx, c, c.Servers[0]); err != nil {
+	if err := u.turnsAway(ctx, r, r.cluster.Servers[0]); err != nil {
 		return err
 	}
-	return errors.Join(data.verify(ctx, c.URLs()), checkLogs(c))
+	return cmp.Or(checkLogs(r.cluster), data.verify(ctx))
 }
 
 // roll restarts each server as another release while clients work, and returns the longest time that a publish took.
-func (u *upgrade) roll(ctx context.Context, c *testbed.Cluster, data *samples, name string, to release) (time.Duration, error) {
-	crew, err := startLoad(ctx, u.options, c)
-	defer crew.finish()
+func (u *upgrade) roll(ctx context.Context, r *run, data *samples, name string, to release) (slowest time.Duration, err error) {
+	earlier := len(r.log.Ops())
+	err = r.underLoad(ctx, traffic{clients: r.options.Clients}, func() error {
+		for i := range r.cluster.Servers {
+			if err := u.replaceMember(ctx, r, data, i, to); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 	if err != nil {
 		return 0, err
 	}
-	for i, s := range c.Servers {
-		others := slices.Concat(c.Servers[:i], c.Servers[i+1:])
-		err := withCoreTraffic(ctx, others, &crew.counter, func() error { return replace(ctx, s, syscall.SIGTERM, to) })
-		if err != nil {
-			return 0, err
-		}
-		err = withCoreTraffic(ctx, c.Servers, &crew.counter, func() error {
-			if err := errors.Join(await(ctx, c.AwaitHealthy), data.add(ctx, s.URL())); err != nil {
-				return err
-			}
-			if last := i == len(c.Servers)-1; last {
-				return awaitVersion(ctx, c, to)
-			}
-			return checkVersion(ctx, s, to, rules.Base)
-		})
-		if err != nil {
-			return 0, err
+
+	for _, op := range r.log.Ops()[earlier:] {
+		if op.Stream == streamName && op.Stored() {
+			slowest = max(slowest, time.Duration(op.Return-op.Call).Round(time.Millisecond))
 		}
 	}
-	for outcome, n := range crew.finish() {
-		u.report.Counts[outcome] += n
+	r.say("%s: version %d is active, the slowest publish took %v", name, to.newest, slowest)
+	return slowest, data.verify(ctx)
+}
+
+// replaceMember restarts server i as a release, while core messages flow between all servers that are up.
+func (u *upgrade) replaceMember(ctx context.Context, r *run, data *samples, i int, to release) error {
+	c := r.cluster
+	s, others := c.Servers[i], slices.Concat(c.Servers[:i], c.Servers[i+1:])
+	if err := r.withCoreTraffic(ctx, others, func() error { return replace(ctx, s, syscall.SIGTERM, to) }); err != nil {
+		return err
 	}
-	slowest := crew.slowest.Round(time.Millisecond)
-	_, _ = fmt.Fprintf(u.options.Out, "%s: version %d is active, the slowest publish took %v\n", name, to.newest, slowest)
-	return slowest, errors.Join(u.report.ends(ctx, crew, c), data.verify(ctx, c.URLs()))
+
+	return r.withCoreTraffic(ctx, c.Servers, func() error {
+		if err := errors.Join(await(ctx, c.AwaitHealthy), data.add(ctx, s.URL())); err != nil {
+			return err
+		}
+		if last := i == len(c.Servers)-1; last {
+			return awaitVersion(ctx, c, to)
+		}
+		return checkVersion(ctx, s, to, u.previous.newest)
+	})
 }
 
 // refusesToStart stops a server whose version has been raised, and checks that the previous release does not start on its directory.
@@ -189,6 +223,9 @@ func (u *upgrade) refusesToStart(ctx context.Context, s *testbed.Server) error {
 	if err := s.Stop(); err != nil {
 		return err
 	}
+
+	s.MayExit = true
+	defer func() { s.MayExit = false }()
 	if start(ctx, s, u.previous) == nil {
 		return fmt.Errorf("the previous release has started on the raised directory of %s", s.Name)
 	}
@@ -196,7 +233,7 @@ func (u *upgrade) refusesToStart(ctx context.Context, s *testbed.Server) error {
 }
 
 // turnsAway checks that the previous release can take the place of a server neither with its directory nor with an empty one.
-func (u *upgrade) turnsAway(ctx context.Context, c *testbed.Cluster, s *testbed.Server) error {
+func (u *upgrade) turnsAway(ctx context.Context, r *run, s *testbed.Server) error {
 	if err := u.refusesToStart(ctx, s); err != nil {
 		return err
 	}
@@ -214,8 +251,8 @@ func (u *upgrade) turnsAway(ctx context.Context, c *testbed.Cluster, s *testbed.
 	if err := errors.Join(s.Stop(), os.RemoveAll(storeOf(s)), os.Rename(aside, storeOf(s))); err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintln(u.options.Out, "the previous release is turned away, with the raised directory and with an empty one")
-	return errors.Join(start(ctx, s, u.next), await(ctx, c.AwaitHealthy))
+	r.say("the previous release is turned away, with the raised directory and with an empty one")
+	return errors.Join(start(ctx, s, u.next), await(ctx, r.cluster.AwaitHealthy))
 }
 
 // replace ends a server with a signal and starts it as a release.

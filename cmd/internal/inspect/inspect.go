@@ -72,13 +72,17 @@ func Run(o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	real, err := osfs.Existing(dir)
+	disk, err := osfs.Existing(dir)
 	if err != nil {
 		return err
 	}
-	lock, err := real.Lock("lock")
-	if err != nil {
+	real := disk.ReadOnly()
+	lock, err := real.Lock(storage.LockFile)
+	if errors.Is(err, vfs.ErrLocked) {
 		return fmt.Errorf("a server uses %s, stop it first: %w", dir, err)
+	}
+	if err != nil {
+		return fmt.Errorf("find out whether a server uses %s: %w", dir, err)
 	}
 	view, err := storage.View(real, ".", storage.Encryption{Key: o.Key})
 	if errors.Is(err, storage.ErrKeyMissing) || errors.Is(err, cryptfs.ErrWrongKey) {

@@ -29,9 +29,7 @@ func newShadow(real vfs.FS) *shadow {
 func (s *shadow) close() error {
 	var err error
 	for _, f := range s.files {
-		if f.base != nil {
-			err = errors.Join(err, f.base.Close())
-		}
+		err = errors.Join(err, f.Close())
 	}
 	return err
 }
@@ -66,6 +64,7 @@ func (s *shadow) Open(name string) (vfs.File, error) {
 		return nil, errors.Join(err, base.Close())
 	}
 	f := &shadowFile{base: base, baseSize: size, size: size, pages: map[int64][]byte{}}
+	f.reopen = func() (vfs.File, error) { return s.real.Open(name) }
 	s.files[name] = f
 	return f, nil
 }
@@ -125,8 +124,9 @@ func (s *shadow) Lock(string) (io.Closer, error) { return io.NopCloser(nil), nil
 
 // shadowFile overlays modified pages on a real file.
 type shadowFile struct {
-	base     vfs.File // nil for a file that was made
-	baseSize int64    // how much of base still counts
+	base     vfs.File // nil for a file that was made, or is closed
+	reopen   func() (vfs.File, error)
+	baseSize int64 // how much of base still counts
 	size     int64
 	pages    map[int64][]byte // by number; a page covers pageBytes
 }
@@ -154,6 +154,13 @@ func (f *shadowFile) ReadAt(p []byte, off int64) (int, error) {
 // readBase fills p from the real file, and with zeros behind it.
 func (f *shadowFile) readBase(p []byte, off int64) error {
 	real := max(min(int64(len(p)), f.baseSize-off), 0)
+	if real > 0 && f.base == nil {
+		base, err := f.reopen()
+		if err != nil {
+			return err
+		}
+		f.base = base
+	}
 	if real > 0 {
 		if err := vfs.ReadFull(f.base, p[:real], off); err != nil {
 			return err
@@ -203,7 +210,14 @@ func (f *shadowFile) Size() (int64, error) { return f.size, nil }
 // Sync implements vfs.File.
 func (f *shadowFile) Sync() error { return nil }
 
-// Close implements vfs.File; the shadow keeps the file, changed as it is.
-func (f *shadowFile) Close() error { return nil }
+// Close implements vfs.File. The shadow keeps the changes, but no descriptor: a directory may have more files than a process can open.
+func (f *shadowFile) Close() error {
+	base := f.base
+	if base == nil {
+		return nil
+	}
+	f.base = nil
+	return base.Close()
+}
 
 var _ vfs.FS = (*shadow)(nil)

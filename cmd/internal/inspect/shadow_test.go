@@ -9,13 +9,15 @@ import (
 	"slices"
 	"testing"
 
+	"weir/disk/memfs"
 	"weir/disk/osfs"
 	"weir/disk/vfs"
+	"weir/spec/testseed"
 )
 
 // TestShadowBehavesLikeTheDiskAndChangesNothing carries out random operations on a shadow and on a plain slice.
 func TestShadowBehavesLikeTheDiskAndChangesNothing(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testseed.Get()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	dir := t.TempDir()
@@ -114,4 +116,18 @@ func testShadow(t *testing.T, dir string) *shadow {
 		}
 	})
 	return s
+}
+
+func TestShadowKeepsNoClosedFileOpen(t *testing.T) {
+	disk := memfs.New(memfs.Options{})
+	if err := vfs.Replace(disk, "f", func(f vfs.File) error { return f.Truncate(3) }); err != nil {
+		t.Fatal(err)
+	}
+
+	s := newShadow(disk)
+	for range 2 {
+		if data, err := vfs.ReadFile(s, "f"); err != nil || len(data) != 3 || disk.OpenFiles() != 0 {
+			t.Errorf("read %q, %v; %d files are open", data, err, disk.OpenFiles())
+		}
+	}
 }

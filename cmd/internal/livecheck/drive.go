@@ -14,9 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/linearizability/check"
-	"weir/linearizability/history"
-	"weir/linearizability/witness"
+	"weir/cmd/internal/judge"
+	"weir/cmd/internal/record"
 )
 
 // Load describes the clients of Run.
@@ -131,13 +130,15 @@ func (s *session) addClients(ctx context.Context, w *workload, first int) error 
 			return fmt.Errorf("connect to %s: %w", server.Name, err)
 		}
 		c := &client{
-			log: s.log, load: &s.options.Load, workload: w, js: js, number: first + i, server: server.Name,
+			Client: record.Client{Log: s.log, JS: js, Number: first + i, Server: server.Name, AnyServer: true},
+			load:   &s.options.Load, workload: w,
 			position: i % len(s.servers), servers: min(len(s.servers), s.options.Load.Clients),
 			rng: rand.New(rand.NewPCG(s.options.Load.Seed, uint64(first+i))),
 		}
 		w.clients = append(w.clients, c)
-		if c.stream, err = js.Stream(ctx, w.config.Name); err == nil && w.kind == queueWorkload {
-			c.consumer, err = c.stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: workers, AckWait: ackWait})
+		stream, err := js.Stream(ctx, w.config.Name)
+		if err == nil && w.kind == queueWorkload {
+			c.consumer, err = stream.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: workers, AckWait: ackWait})
 		}
 		if err != nil {
 			return fmt.Errorf("open stream %s through %s: %w", w.config.Name, server.Name, err)
@@ -149,7 +150,7 @@ func (s *session) addClients(ctx context.Context, w *workload, first int) error 
 // remove closes the clients of a workload and deletes its stream.
 func (s *session) remove(w *workload) {
 	for _, c := range w.clients {
-		c.js.Conn().Close()
+		c.Close()
 	}
 	if err := s.admin.DeleteStream(context.Background(), w.config.Name); err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 		s.say("stream %s is left behind; delete it by hand: %v", w.config.Name, err)
@@ -158,45 +159,20 @@ func (s *session) remove(w *workload) {
 
 // judge reads the streams back and fills in the report.
 func (s *session) judge(workloads []*workload) {
-	known := map[*workload]witness.Stream{}
+	evidence := judge.Evidence{Log: s.log, Finals: map[string]*record.Final{}}
 	for _, w := range workloads {
-		stream := s.log.Rules(w.config.Name).Stream
-		stream.Final = s.readBack(w.config.Name, 1, valueOf)
-		if w.kind == queueWorkload {
-			err := w.clients[0].drain()
-			if stream.Drained = err == nil; err != nil {
-				s.report.Incomplete = true
-				s.note("Work queue %s was not checked for lost jobs, because it cannot be drained: %v.", w.config.Name, err)
-			}
+		name := w.config.Name
+		evidence.Finals[name] = s.readBack(name, 1)
+		if w.kind != queueWorkload {
+			continue
 		}
-		known[w] = stream
-	}
-	ops := s.report.count(s.log.Ops())
-	var found []witness.Finding
-	var others []Explanation
-	for _, w := range workloads {
-		proven := witness.Find(ops[w.config.Name], known[w])
-		found = append(found, proven...)
-		if len(proven) == 0 && w.kind != queueWorkload && known[w].Final != nil {
-			others = append(others, w.checkWhole(ops[w.config.Name], known[w].Final)...)
-		}
-	}
-	s.report.Violations = append(explain(found, s.log.Base), others...)
-}
 
-// checkWhole applies the rules that need a complete history, such as that no message is invented and that limits hold.
-func (w *workload) checkWhole(ops []*witness.Op, final *history.Final) []Explanation {
-	records := make([]history.Record, len(ops))
-	for i, op := range ops {
-		records[i] = op.Record
-	}
-	var groups []Explanation
-	for _, v := range check.Check(records, final, &check.Rules{Name: w.config.Name, MaxMsgsPerSubject: int(w.config.MaxMsgsPerSubject), Forgets: true}) {
-		if i := slices.IndexFunc(groups, func(g Explanation) bool { return g.Class == string(v.Class) }); i >= 0 {
-			groups[i].Count++
+		if err := w.clients[0].drain(); err != nil {
+			s.report.Incomplete = true
+			s.note("Work queue %s was not checked for lost jobs, because it cannot be drained: %v.", name, err)
 		} else {
-			groups = append(groups, Explanation{Class: string(v.Class), Count: 1, Examples: []Example{{Sentence: "In stream " + v.Detail + "."}}})
+			evidence.Drained = append(evidence.Drained, name)
 		}
 	}
-	return groups
+	s.report.decide(evidence)
 }

@@ -5,6 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/judge"
+	"weir/cmd/internal/record"
 	"weir/linearizability/history"
 	"weir/linearizability/witness"
 )
@@ -16,9 +20,13 @@ func TestLostMessageAndStaleRead(t *testing.T) {
 	}}
 	read := write
 	read.Server, read.Client, read.Kind, read.Call, read.Return, read.Seq = "n2", 8, history.GetLast, 80*ms, 113*ms, 1
-	found := witness.Find([]*witness.Op{&write, &read}, witness.Stream{Final: &history.Final{Last: 1}})
 	base := time.Date(2026, 1, 1, 12, 3, 7, 0, time.UTC)
-	groups := explain(found, base)
+	log := record.NewLog()
+	log.Base = base
+	log.Configure(&jetstream.StreamConfig{Name: "KV_B"})
+	log.Add(&record.Op{Op: write})
+	log.Add(&record.Op{Op: read})
+	groups := judge.Decide(judge.Evidence{Log: log, Finals: map[string]*record.Final{"KV_B": {Final: history.Final{Last: 1}}}}).Explain()
 	want := `lost message (1):
   At 12:03:07.040 client 7 (through n1) wrote key <a of bucket B as message 2. The message was acknowledged, and it is gone.
       12:03:07.030000 to 12:03:07.040000  client 7 (through n1): wrote key <a of bucket B as message 2

@@ -3,7 +3,7 @@
 // Run drives the servers with its own clients. Record is a proxy that watches the clients of an application instead. Both can inject
 // faults meanwhile, read the streams back at the end, and report each violation with the operations that prove it.
 //
-// Package proxy records the operations, package faults breaks the servers, and linearizability/witness and linearizability/check judge.
+// Packages record and proxy record the operations, package faults breaks the servers, and package judge decides.
 // Unlike package torture, it starts no server.
 package livecheck
 
@@ -21,8 +21,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/judge"
 	"weir/cmd/internal/livecheck/faults"
-	"weir/cmd/internal/livecheck/proxy"
+	"weir/cmd/internal/record"
 )
 
 // Options configure a check.
@@ -48,9 +49,7 @@ const (
 	// answerMax is how long clients wait for an answer. It exceeds the default length of a fault, because the most revealing answers
 	// are those of a server that has just resumed.
 	answerMax = 15 * time.Second
-	// settleMax is how long the servers may take to serve again after the last fault.
-	settleMax = time.Minute
-	// retryPause is the time between two attempts to reach them.
+	// retryPause is the time between two attempts to reach a server.
 	retryPause = 250 * time.Millisecond
 )
 
@@ -59,7 +58,7 @@ type session struct {
 	options Options
 	admin   jetstream.JetStream // for requests that are not part of the history
 	servers []server
-	log     *proxy.Log
+	log     *record.Log
 	report  Report
 	outMu   sync.Mutex
 }
@@ -72,7 +71,7 @@ type server struct {
 
 // open connects to the cluster and finds its servers. The caller closes s.api.Conn().
 func open(o Options) (*session, error) {
-	s := &session{options: o, log: proxy.NewLog()}
+	s := &session{options: o, log: record.NewLog()}
 	var err error
 	if s.admin, err = s.connect(o.Servers...); err != nil {
 		return nil, fmt.Errorf("connect to the servers that --server names: %w", err)
@@ -154,7 +153,7 @@ func (s *session) during(ctx context.Context, work func(context.Context) error) 
 	err = errors.Join(err, <-faultErr)
 	s.report.Ended = time.Now()
 	if s.log.Full() {
-		s.note("Recording stopped at the limit of %d operations.", proxy.OpsMax)
+		s.note("Recording stopped at the limit of %d operations.", record.OpsMax)
 	}
 	return err
 }
@@ -162,7 +161,7 @@ func (s *session) during(ctx context.Context, work func(context.Context) error) 
 func (s *session) say(format string, args ...any) {
 	s.outMu.Lock()
 	defer s.outMu.Unlock()
-	fmt.Fprintf(s.options.Out, "%s  %s\n", time.Now().Format(clockLayout), fmt.Sprintf(format, args...))
+	fmt.Fprintf(s.options.Out, "%s  %s\n", time.Now().Format(judge.ClockLayout), fmt.Sprintf(format, args...))
 }
 
 // note adds a limitation of the verdict to the report.
@@ -179,11 +178,19 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// persist repeats a request until it succeeds or settleMax is over.
-func persist(request func(context.Context) error) error {
-	for end := time.Now().Add(settleMax); ; time.Sleep(retryPause) {
-		if err := request(context.Background()); err == nil || time.Now().After(end) {
-			return err
-		}
+// readBack returns the messages of a stream from a sequence on. If the stream cannot be read, it marks the report as incomplete and
+// returns nil.
+func (s *session) readBack(name string, from uint64) (final *record.Final) {
+	s.say("reading stream %s back", name)
+
+	reader := record.Client{Log: s.log, JS: s.admin}
+	err := record.Persist(context.Background(), func(ctx context.Context) (err error) {
+		final, err = reader.ReadBack(ctx, name, from)
+		return err
+	})
+	if err != nil {
+		s.report.Incomplete = true
+		s.note("Stream %s was not checked for lost messages, because it cannot be read back: %v.", name, err)
 	}
+	return final
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"weir/cmd/internal/judge"
 )
 
 //go:embed page.html
@@ -21,7 +23,7 @@ func (r *Report) WriteHTML(w io.Writer) error {
 		return err
 	}
 	return page.Execute(w, map[string]any{
-		"Report": r, "Summary": strings.Split(r.summary(), "\n"), "Timeline": r.timeline(), "Clock": clockLayout,
+		"Report": r, "Summary": strings.Split(r.summary(), "\n"), "Timeline": r.timeline(), "Clock": judge.ClockLayout,
 		"Lasted": r.Ended.Sub(r.Began).Round(time.Second),
 	})
 }
@@ -71,12 +73,12 @@ func (r *Report) timeline() []row {
 
 // bar is a step placed on the time axis, in percent.
 type bar struct {
-	Step
+	judge.Step
 	Left, Width int
 }
 
 // bars spaces the calls and returns of a proof evenly. Only their order matters, and to scale a gap of microseconds would be invisible.
-func bars(steps []Step) []bar {
+func bars(steps []judge.Step) []bar {
 	var times []time.Time
 	for _, s := range steps {
 		times = append(times, s.Call, s.Return)

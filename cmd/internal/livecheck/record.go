@@ -8,9 +8,10 @@ import (
 	"net"
 	"slices"
 
+	"weir/cmd/internal/judge"
 	"weir/cmd/internal/livecheck/proxy"
+	"weir/cmd/internal/record"
 	"weir/linearizability/history"
-	"weir/linearizability/witness"
 )
 
 // Record forwards the clients that connect to listener, and judges their traffic when the time is over or ctx ends. It writes to no stream.
@@ -22,6 +23,7 @@ func Record(ctx context.Context, o Options, listener net.Listener) (*Report, err
 		return nil, err
 	}
 	defer s.admin.Conn().Close()
+	s.log.Partial = true
 	// A limit may be lifted while the proxy runs, so the configurations at the end are not enough.
 	for info := range s.admin.ListStreams(ctx).Info() {
 		s.log.Configure(&info.Config)
@@ -34,14 +36,13 @@ func Record(ctx context.Context, o Options, listener net.Listener) (*Report, err
 	if err := s.during(ctx, func(ctx context.Context) error { return proxy.Serve(ctx, listener) }); err != nil {
 		return nil, err
 	}
-	streams := s.report.count(s.log.Ops())
-	unattributed := streams[""] // rollups without an answer, which may have purged any stream
-	delete(streams, "")
-	var found []witness.Finding
+
+	streams := s.log.ByStream()
+	evidence := judge.Evidence{Log: s.log, Finals: map[string]*record.Final{}}
 	for _, name := range slices.Sorted(maps.Keys(streams)) {
-		found = append(found, s.judgeTraffic(name, append(streams[name], unattributed...))...)
+		evidence.Finals[name] = s.readTraffic(name, streams[name])
 	}
-	s.report.Violations = explain(found, s.log.Base)
+	s.report.decide(evidence)
 	return &s.report, nil
 }
 
@@ -55,26 +56,28 @@ func (s *session) account() string {
 	return info.Data.Account
 }
 
-// judgeTraffic returns the violations in the recorded operations of one stream.
-func (s *session) judgeTraffic(name string, ops []*witness.Op) []witness.Finding {
+// readTraffic reads back what the operations have stored in a stream; it returns nil if that would prove nothing. It clears the subject
+// and the value of publishes that the stream may have changed.
+func (s *session) readTraffic(name string, ops []*record.Op) *record.Final {
 	from := uint64(math.MaxUint64)
 	for _, op := range ops {
 		if op.Stored() {
 			from = min(from, op.Seq)
 		}
 	}
-	final := s.readBack(name, from, proxy.Hash)
+	final := s.readBack(name, from)
 	rules := s.log.Rules(name)
 	if !rules.Known && from != math.MaxUint64 {
 		s.report.Incomplete = true
 		s.note("Stream %s was not checked for lost messages: it is gone, or belongs to another account or domain.", name)
-	} else if !s.log.Full() { // Otherwise messages may have been purged since the recording stopped.
-		rules.Final = final
+		final = nil
+	} else if s.log.Full() { // Messages may have been purged since the recording stopped.
+		final = nil
 	}
 	for _, op := range ops {
 		if op.Kind == history.Publish && !rules.StoresUnchanged(op.Subject) {
 			op.Subject, op.Value = "", 0
 		}
 	}
-	return witness.Find(ops, rules.Stream)
+	return final
 }

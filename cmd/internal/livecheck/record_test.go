@@ -14,8 +14,8 @@ import (
 	"weir/sim/weirtest"
 )
 
-// record starts a proxy. It returns a function that connects an application to it, and one that ends the recording.
-func record(t *testing.T, c *weirtest.Cluster) (connect func() jetstream.JetStream, finish func() *Report) {
+// startProxy starts a proxy. It returns a function that connects an application to it, and one that ends the recording.
+func startProxy(t *testing.T, c *weirtest.Cluster) (connect func() jetstream.JetStream, finish func() *Report) {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan *Report, 1)
@@ -42,7 +42,7 @@ func must[T any](v T, err error) T {
 
 // TestProxyAcceptsLegitimateRemovals makes messages disappear and come again in ways that an application may ask for.
 func TestProxyAcceptsLegitimateRemovals(t *testing.T) {
-	connect, finish := record(t, weirtest.Start(t))
+	connect, finish := startProxy(t, weirtest.Start(t))
 	js, ctx := connect(), t.Context()
 	for _, config := range []jetstream.StreamConfig{
 		{Name: "A"}, {Name: "A", AllowDirect: true}, {Name: "B", MaxMsgs: 3}, {Name: "C", Retention: jetstream.WorkQueuePolicy},
@@ -75,7 +75,7 @@ func TestProxyAcceptsLegitimateRemovals(t *testing.T) {
 
 func TestProxyFindsWhatAPowerCutTakes(t *testing.T) {
 	c, ctx := weirtest.Start(t, weirtest.LazySync(time.Hour)), t.Context()
-	connect, finish := record(t, c)
+	connect, finish := startProxy(t, c)
 	must(must(connect().CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "K"})).Put(ctx, "a", nil))
 	c.PowerCut()
 	if _, err := must(connect().CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "K"})).Get(ctx, "a"); err == nil {
@@ -91,7 +91,7 @@ func TestProxyFindsWhatAPowerCutTakes(t *testing.T) {
 
 // TestAcksThatAServicePassesOnAreNotLoss answers requests with the acknowledgements of a local stream and of one that is out of reach.
 func TestAcksThatAServicePassesOnAreNotLoss(t *testing.T) {
-	connect, finish := record(t, weirtest.Start(t))
+	connect, finish := startProxy(t, weirtest.Start(t))
 	js, ctx := connect(), t.Context()
 	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "HERE"}))
 	must(js.Conn().Subscribe("local", func(m *nats.Msg) { must(0, js.Conn().PublishRequest("HERE", m.Reply, []byte("changed"))) }))

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"weir/cmd/internal/judge"
 	"weir/linearizability/history"
-	"weir/linearizability/witness"
 )
 
 // Report is the result of a check.
@@ -14,7 +14,7 @@ type Report struct {
 	// OK, Refused and Unknown count operations by their outcome.
 	OK, Refused, Unknown int
 	// Violations is empty if nothing is wrong.
-	Violations []Explanation
+	Violations []judge.Explanation
 	// Faults are those that were injected, in order.
 	Faults []Injected
 	// Servers are those that were checked.
@@ -59,11 +59,11 @@ func (r *Report) summary() string {
 	return strings.Join(lines, "\n")
 }
 
-// count counts the operations and returns them by stream.
-func (r *Report) count(ops []*witness.Op) map[string][]*witness.Op {
-	streams := map[string][]*witness.Op{}
-	for _, op := range ops {
-		streams[op.Stream] = append(streams[op.Stream], op)
+// decide judges the evidence, and counts its operations.
+func (r *Report) decide(evidence judge.Evidence) {
+	r.Violations = judge.Decide(evidence).Explain()
+
+	for _, op := range evidence.Log.Ops() {
 		switch op.Outcome {
 		case history.OK:
 			r.OK++
@@ -76,5 +76,4 @@ func (r *Report) count(ops []*witness.Op) map[string][]*witness.Op {
 	if r.OK == 0 {
 		r.Incomplete, r.Notes = true, append(r.Notes, "There is nothing to judge: no JetStream operation succeeded.")
 	}
-	return streams
 }

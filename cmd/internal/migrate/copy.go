@@ -136,15 +136,30 @@ func (m *migration) beginRestore(ctx context.Context, info *streamInfo) (*restor
 			m.say("is tried without its placement %s: %v", config["placement"], err)
 			delete(config, "placement")
 		case refused(err, jsapi.CodeStreamNameExistRestoreFailed) && time.Now().Before(deadline):
-			// The restore of a run that was killed holds the name until it times out.
-			select {
-			case <-ctx.Done():
-			case <-time.After(busyEvery):
+			if err := m.vacate(ctx); err != nil {
+				return nil, err
 			}
 		default:
 			return nil, err
 		}
 	}
+}
+
+// vacate deletes the stream whose name a restore needs, if it may, and otherwise gives an earlier restore time to end.
+func (m *migration) vacate(ctx context.Context) error {
+	if m.replace {
+		if err := m.target.call(ctx, "STREAM.DELETE."+m.name, struct{}{}, &struct{}{}); !refused(err, jsapi.CodeStreamNotFound) {
+			m.deleted = m.deleted || err == nil
+			return err
+		}
+	}
+
+	// The restore of a run that was killed holds the name until it times out.
+	select {
+	case <-ctx.Done():
+	case <-time.After(busyEvery):
+	}
+	return nil
 }
 
 // restore sends an archive to the target.
@@ -176,6 +191,11 @@ func (r *restore) finish(ctx context.Context) error {
 	if err := r.flush(ctx); err != nil {
 		return err
 	}
+	return r.confirm(ctx)
+}
+
+// confirm tells the target that it has the whole archive, and waits until the stream is restored.
+func (r *restore) confirm(ctx context.Context) error {
 	if err := r.send(ctx, nil); err != nil {
 		return err
 	}

@@ -100,6 +100,10 @@ type migration struct {
 	*Options
 	name           string
 	source, target api
+	// replace allows deleting a stream of that name at the target.
+	replace bool
+	// deleted says that a stream of the target was deleted to free the name.
+	deleted bool
 }
 
 func (m *migration) say(format string, args ...any) {

@@ -18,6 +18,7 @@ import (
 	"weir/node/embedded/flags"
 	"weir/node/embedded/release"
 	"weir/node/host"
+	"weir/node/host/logqueue"
 	"weir/node/host/sysinfo"
 )
 
@@ -39,6 +40,8 @@ func Run(args []string) int {
 		return 0
 	case f.Signal != "":
 		return exitCode(sendSignal(f.Signal))
+	case f.TestReload != "":
+		return testReload(f, args)
 	case f.Check:
 		return exitCode(check(f.File, args))
 	}
@@ -80,9 +83,33 @@ func check(file string, args []string) error {
 	return err
 }
 
+// exitRestartRequired is the exit code of --test_reload for a valid configuration that only a restart can apply.
+const exitRestartRequired = 3
+
+// testReload is the flag --test_reload. It returns the exit code.
+func testReload(f *flags.Flags, args []string) int {
+	if !f.Check {
+		return exitCode(errors.New("--test_reload can only be used together with -t"))
+	}
+	if err := check(f.File, args); err != nil {
+		return exitCode(err)
+	}
+
+	err := embedded.CheckReload(embedded.Options{Flags: args}, f.TestReload)
+	switch {
+	case errors.Is(err, embedded.ErrRestartRequired):
+		fmt.Fprintf(os.Stderr, "weir: %v\n", err)
+		return exitRestartRequired
+	case err == nil:
+		fmt.Fprintf(os.Stderr, "weir: configuration file %s can be reloaded\n", f.TestReload)
+	}
+	return exitCode(err)
+}
+
 // command connects a server to the process.
 type command struct {
 	sink   *logfile.Logger
+	queue  *logqueue.Queue // in front of sink
 	log    *slog.Logger
 	caught chan os.Signal
 }
@@ -93,8 +120,12 @@ func serve(args []string) int {
 		args = []string{"--port", strconv.Itoa(config.DefaultPort)}
 	}
 	sink := logfile.Unconfigured()
-	defer func() { _ = sink.Close() }() // there is no log left for the error
-	c := &command{sink: sink, log: slog.New(sink), caught: catch()}
+	queue := logqueue.For(sink)
+	defer func() {
+		queue.Flush()
+		_ = queue.Call("close the log", sink.Close) // there is no log left for the error
+	}()
+	c := &command{sink: sink, queue: queue, log: slog.New(queue), caught: catch()}
 	defer signal.Stop(c.caught)
 	host.AddProcessor()
 	var server *embedded.Server
@@ -194,7 +225,7 @@ func (c *command) obey(server *embedded.Server) error {
 }
 
 func (c *command) reopen() {
-	if err := c.sink.Reopen(); err != nil {
+	if err := c.queue.Call("reopen the log file", c.sink.Reopen); err != nil {
 		c.log.Error("Reopening the log file: " + err.Error())
 		return
 	}

@@ -15,6 +15,7 @@ Server options:
     -ms,--https_port <port>          Use port for https monitoring, with the certificate for clients
     -c, --config <file>              Configuration file
     -t                               Test configuration and exit
+        --test_reload <file>         With -t, test whether a reload could change to this file (exit code 3 if not)
     -sl,--signal <signal>=<pid>      Send signal to a weir process (ldm, stop, quit, term, reopen, reload)
                                      <pid> is a process id (e.g. 1) or the path of a PID file
         --client_advertise <string>  Client URL to advertise
@@ -48,7 +49,7 @@ TLS options:
         --tls                        Enable TLS without verifying client certificates
         --tlscert <file>             Certificate of the server
         --tlskey <file>              Private key of the certificate
-        --tlsverify                  Enable TLS, verify the certificates of clients
+        --tlsverify                  Enable TLS, verify the certificates of clients (=optional admits those without)
         --tlscacert <file>           CA certificates for verifying clients
 
 Cluster options:

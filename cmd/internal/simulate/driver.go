@@ -34,6 +34,9 @@ type Options struct {
 	Procs int
 	// Profile makes every seed use one profile; "" is all.
 	Profile string
+	// Scenario makes every seed draw one scenario. ListScenarios prints which of the seeds draw each, and runs none.
+	Scenario      string
+	ListScenarios bool
 	// Plant names a planted fault, "" is none; "all" and "known" survey them.
 	Plant string
 	// ordinary makes planted runs use the same plans as the same seeds without the plant.
@@ -58,6 +61,8 @@ type Options struct {
 	ListPlants bool
 	// Shrink also shrinks the plans that catch planted faults.
 	Shrink bool
+	// Renew writes the seeds that a survey of plants finds into their files.
+	Renew bool
 	// Exhaust is the scope of an exhaustive search, or "all"; "" is no search. StatesMax bounds it.
 	Exhaust   string
 	StatesMax int
@@ -112,6 +117,16 @@ func simulate(o *Options, stdout io.Writer) int {
 		fmt.Fprintf(stdout, "weir sim: there is no profile %q for %d nodes, there are %s\n", o.Profile, o.Nodes,
 			strings.Join(plan.Profiles(o.Nodes), ", "))
 		return 2
+	}
+	if err := checkScenario(o); err != nil {
+		fmt.Fprintf(stdout, "weir sim: %v\n", err)
+		return 2
+	}
+
+	switch {
+	case o.ListScenarios:
+		listScenarios(o, stdout)
+		return 0
 	case o.Exhaust != "":
 		return searchScopes(o, stdout)
 	case o.Campaign != "":
@@ -137,7 +152,7 @@ func (r *outcome) failed() bool { return r.differs || r.result.Class() != "" }
 
 // generate is how the options make plans of seeds.
 func (o *Options) generate() plan.Options {
-	return plan.Options{Plant: o.Plant, Ordinary: o.ordinary, Swarm: o.Swarm, Nodes: max(o.Nodes, 1), Profile: o.Profile}
+	return plan.Options{Plant: o.Plant, Ordinary: o.ordinary, Swarm: o.Swarm, Nodes: max(o.Nodes, 1), Profile: o.Profile, Scenario: o.Scenario}
 }
 
 // runSeed runs one seed.
@@ -289,6 +304,9 @@ func command(o *Options, seed uint64) string {
 	}
 	if o.Profile != "" {
 		text += " --profile " + o.Profile
+	}
+	if o.Scenario != "" {
+		text += " --scenario " + o.Scenario
 	}
 	if !o.Swarm {
 		text += " --swarm off"

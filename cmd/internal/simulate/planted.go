@@ -183,6 +183,12 @@ func surveyPlants(o *Options, stdout io.Writer) int {
 			row.tested, row.testErr = true, failsOnlyWith(&p)
 		}
 		fmt.Fprintln(stdout, row.text(&p))
+		if o.Renew && row.caught > 0 {
+			if err := renewSeed(&p, &row); err != nil {
+				fmt.Fprintf(stdout, "weir sim: renew the seed of %s: %v\n", p.Name, err)
+				return 2
+			}
+		}
 		all.add(&row)
 		if p.Ordinary && p.Checker != byCrashes {
 			ordinary.add(&row)

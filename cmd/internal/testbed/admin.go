@@ -4,13 +4,14 @@ package testbed
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/record"
 )
 
 const (
@@ -56,33 +57,9 @@ func (c *Cluster) Admin(user string) (Admin, error) {
 	return Admin{nc}, err
 }
 
-// Request sends request as JSON to "$JS.API." + subject and decodes the response into answer. Both may be nil. An error of
-// the API is returned as a *jetstream.APIError.
+// Request is record.Request on the connection.
 func (a Admin) Request(ctx context.Context, subject string, request, answer any) error {
-	var body []byte
-	if request != nil {
-		var err error
-		if body, err = json.Marshal(request); err != nil {
-			return err
-		}
-	}
-	m, err := a.Conn.RequestWithContext(ctx, "$JS.API."+subject, body)
-	if err != nil {
-		return err
-	}
-	var failed struct {
-		Error *jetstream.APIError `json:"error"`
-	}
-	if err := json.Unmarshal(m.Data, &failed); err != nil {
-		return fmt.Errorf("%s answered %q: %w", subject, m.Data, err)
-	}
-	if failed.Error != nil {
-		return failed.Error
-	}
-	if answer == nil {
-		return nil
-	}
-	return json.Unmarshal(m.Data, answer)
+	return record.Request(ctx, a.Conn, subject, request, answer)
 }
 
 // StreamInfo returns the info of a stream.

@@ -4,7 +4,7 @@
 //
 // Servers are numbered from 0. They either listen on addresses that the caller chose, or on a network that can be broken on purpose:
 // each in its own network namespace where the machine allows that, or else on loopback with a proxy between every two. The package
-// provides the primitives (signals, cut links, slow links); package nemesis combines them into faults.
+// provides the primitives (signals, cut links, slow and thin links, hung disks); package nemesis combines them into faults.
 package testbed
 
 import (
@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // The users of the cluster. The password of each is its name. Clients without credentials are AppUser.
@@ -47,6 +48,10 @@ type Options struct {
 	Network string
 	// Port is the first of the ports used on loopback with proxies; see FreePorts.
 	Port int
+	// HangingDisks allows Server.HangDisk. Every sync of a server then takes a detour through this process.
+	HangingDisks bool
+	// SyncDelay is added to every sync of a server, by the same detour. It needs Linux 5.5.
+	SyncDelay time.Duration
 
 	// Command starts a server when "-c", a configuration file and Flags are appended. Env is added to its environment.
 	Command, Flags, Env []string
@@ -77,7 +82,7 @@ func (o *Options) PrepareDir(prefix string) (temporary bool, err error) {
 	return temporary, err
 }
 
-// Cluster is a set of servers and the network between them. Cut, Unplug, Slow, HasQuorum and Heal must not be called
+// Cluster is a set of servers and the network between them. Cut, Unplug, Slow, Thin, HasQuorum and Heal must not be called
 // concurrently with each other.
 type Cluster struct {
 	// Servers does not change after New.
@@ -89,6 +94,7 @@ type Cluster struct {
 	cuts      map[[2]int]bool // by sender and receiver
 	unplugged map[int]bool
 	slowed    map[int]bool
+	thinned   map[int]bool
 
 	mu      sync.Mutex
 	crashes []string
@@ -100,7 +106,7 @@ func New(o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{options: o, net: net, cuts: map[[2]int]bool{}, unplugged: map[int]bool{}, slowed: map[int]bool{}}
+	c := &Cluster{options: o, net: net, cuts: map[[2]int]bool{}, unplugged: map[int]bool{}, slowed: map[int]bool{}, thinned: map[int]bool{}}
 	for i := range o.Nodes {
 		if err := c.addServer(i); err != nil {
 			return nil, errors.Join(err, net.close())
@@ -112,6 +118,7 @@ func New(o Options) (*Cluster, error) {
 func (c *Cluster) addServer(i int) error {
 	o := &c.options
 	s := &Server{Name: ServerName(i), Addresses: c.net.place(i).Addresses, Command: o.Command, Flags: o.Flags, cluster: c, index: i}
+	s.disk.delay = o.SyncDelay
 	if o.Prefix != "" {
 		s.Name = o.Prefix + strconv.Itoa(i+1)
 	}

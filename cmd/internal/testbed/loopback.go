@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os/exec"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -29,6 +30,7 @@ func (d direct) command(_ int, argv []string) *exec.Cmd { return exec.Command(ar
 func (d direct) cut(int, int, bool) error               { return errors.ErrUnsupported }
 func (d direct) unplug(int, bool) error                 { return errors.ErrUnsupported }
 func (d direct) slow(int, bool) error                   { return errors.ErrUnsupported }
+func (d direct) thin(int, int) error                    { return errors.ErrUnsupported }
 func (d direct) close() error                           { return nil }
 
 // proxies is a loopback network with one proxy for each pair of servers and dialing direction.
@@ -106,6 +108,15 @@ func (p *proxies) slow(server int, on bool) error {
 		if other != server {
 			p.between[[2]int{server, other}].Delay(ToTarget, delay)
 			p.between[[2]int{other, server}].Delay(FromTarget, delay)
+		}
+	}
+	return nil
+}
+
+func (p *proxies) thin(server, rate int) error {
+	for ends, proxy := range p.between {
+		if slices.Contains(ends[:], server) {
+			proxy.Limit(rate)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ package testbed
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -169,6 +170,39 @@ func (n *namespaces) rate(i int, on bool) error {
 		args = "netns exec " + n.space(i) + " tc qdisc add dev eth0 root tbf rate 2mbit burst 16kb latency 500ms"
 	}
 	return ip(args)
+}
+
+func (n *namespaces) thin(server, rate int) error {
+	var all error
+	for from := range n.nodes {
+		steps := []string{"qdisc del dev eth0 root"}
+		if rate > 0 {
+			steps = n.thinSteps(from, server, rate)
+		}
+		for _, step := range steps {
+			all = cmp.Or(all, ip("netns exec "+n.space(from)+" tc "+step))
+		}
+	}
+
+	if all != nil && rate > 0 {
+		_ = n.thin(server, 0) // It fails for the servers on which nothing was set up.
+		return fmt.Errorf("a thin link needs the command tc and a kernel with htb and u32, or else --netns off: %w", all)
+	}
+	return all
+}
+
+// thinSteps returns the arguments of tc that limit what from sends on the routes of server. What no filter matches is not limited.
+func (n *namespaces) thinSteps(from, server, rate int) []string {
+	steps := []string{"qdisc add dev eth0 root handle 1: htb"}
+	for to := range n.nodes {
+		if thin := (from == server) != (to == server); thin {
+			steps = append(steps,
+				fmt.Sprintf("class add dev eth0 parent 1: classid 1:%d htb rate %dbit quantum 1514", to+1, 8*int64(rate)),
+				fmt.Sprintf("filter add dev eth0 parent 1: protocol ip u32 match ip dst %s/32 flowid 1:%d", n.address(to), to+1),
+			)
+		}
+	}
+	return steps
 }
 
 func (n *namespaces) close() error {

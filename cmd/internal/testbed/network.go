@@ -23,6 +23,8 @@ type network interface {
 	unplug(server int, on bool) error
 	// slow makes everything that a server sends to others slow, or fast again; errors.ErrUnsupported where that cannot be done.
 	slow(server int, on bool) error
+	// thin limits each direction of each route of a server to a number of bytes a second; 0 lifts the limit.
+	thin(server, rate int) error
 	// close takes the network down.
 	close() error
 }
@@ -74,6 +76,12 @@ func (c *Cluster) Unplug(server int, on bool) error {
 // Slow delays everything that a server sends, or stops doing so. It may return errors.ErrUnsupported.
 func (c *Cluster) Slow(server int, on bool) error { return toggle(c.slowed, server, on, c.net.slow) }
 
+// Thin limits each direction of each route of a server to a number of bytes a second; 0 lifts the limit. Clients are not limited. At
+// most one server may be thin or slow at a time.
+func (c *Cluster) Thin(server, rate int) error {
+	return toggle(c.thinned, server, rate > 0, func(server int, _ bool) error { return c.net.thin(server, rate) })
+}
+
 // toggle switches a fault on or off with apply, unless it is in that state already, and records the new state.
 func toggle[K comparable](state map[K]bool, key K, on bool, apply func(K, bool) error) error {
 	if state[key] == on {
@@ -86,9 +94,9 @@ func toggle[K comparable](state map[K]bool, key K, on bool, apply func(K, bool) 
 	return nil
 }
 
-// HasQuorum reports whether some running server can talk in both directions with a majority of the servers.
+// HasQuorum reports whether some running server with a working disk can talk in both directions with a majority of such servers.
 func (c *Cluster) HasQuorum() bool {
-	up := func(i int) bool { return c.Servers[i].Running() && !c.unplugged[i] }
+	up := func(i int) bool { return c.Servers[i].Running() && !c.unplugged[i] && !c.Servers[i].disk.hangs() }
 	for center := range c.Servers {
 		count := 0
 		for other := range c.Servers {
@@ -103,14 +111,14 @@ func (c *Cluster) HasQuorum() bool {
 	return false
 }
 
-// Heal removes all network faults and gets all servers running.
+// Heal removes all faults of the network and the disks, and gets all servers running.
 func (c *Cluster) Heal() error {
 	var all error
 	for i := range c.Servers {
 		for other := range c.Servers {
 			all = errors.Join(all, c.Cut(i, other, false))
 		}
-		all = errors.Join(all, c.Unplug(i, false), c.Slow(i, false))
+		all = errors.Join(all, c.Unplug(i, false), c.Slow(i, false), c.Thin(i, 0), c.Servers[i].HangDisk(false))
 	}
 	return errors.Join(all, c.StartAll())
 }

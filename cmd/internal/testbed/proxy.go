@@ -3,6 +3,7 @@
 package testbed
 
 import (
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -29,6 +30,7 @@ type Proxy struct {
 	changed  *sync.Cond
 	stalled  map[Direction]bool
 	delay    map[Direction]time.Duration
+	lines    map[Direction]*line // nil without a limit
 	refusing bool
 	open     map[net.Conn]bool
 }
@@ -64,6 +66,16 @@ func (p *Proxy) Delay(d Direction, by time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.delay[d] = by
+}
+
+// Limit lets all connections together carry at most a number of bytes a second in each direction; 0 lifts the limit.
+func (p *Proxy) Limit(rate int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lines = nil
+	if rate > 0 {
+		p.lines = map[Direction]*line{ToTarget: {rate: rate}, FromTarget: {rate: rate}}
+	}
 }
 
 // Refuse closes all connections, with whatever is stalled in them, and from then on each new one. With false it accepts them again.
@@ -125,10 +137,51 @@ func (p *Proxy) move(to, from net.Conn, d Direction) {
 		if !p.pass(to, d) {
 			return
 		}
-		if _, err := to.Write(chunk[:n]); err != nil || readErr != nil {
+		if err := p.send(to, chunk[:n], d); err != nil || readErr != nil {
 			return
 		}
 	}
+}
+
+// send writes data as fast as the limit of its direction allows.
+func (p *Proxy) send(to io.Writer, data []byte, d Direction) error {
+	for len(data) > 0 {
+		n, wait := len(data), time.Duration(0)
+		p.mu.Lock()
+		if limited := p.lines[d]; limited != nil {
+			n, wait = limited.reserve(n, time.Now())
+		}
+		p.mu.Unlock()
+
+		time.Sleep(wait)
+		if _, err := to.Write(data[:n]); err != nil {
+			return err
+		}
+		data = data[n:]
+	}
+	return nil
+}
+
+// line is one direction of a link with a bandwidth.
+type line struct {
+	rate int // bytes a second
+	// busyUntil is when all that was reserved has crossed.
+	busyUntil time.Time
+}
+
+// lineSlice is the longest time that is reserved at once, so that bytes trickle and connections take turns. A line also makes up for
+// as much idle time, because sleeps end late.
+const lineSlice = 10 * time.Millisecond
+
+// reserve takes the line for some of n bytes, and returns for how many and when they have crossed.
+func (l *line) reserve(n int, now time.Time) (int, time.Duration) {
+	n = min(n, max(1, l.rate/int(time.Second/lineSlice)))
+	if earliest := now.Add(-lineSlice); l.busyUntil.Before(earliest) {
+		l.busyUntil = earliest
+	}
+
+	l.busyUntil = l.busyUntil.Add(time.Duration(n) * time.Second / time.Duration(l.rate))
+	return n, l.busyUntil.Sub(now)
 }
 
 // pass waits out the delay and the stall of a direction. It reports false if c has been closed.

@@ -4,11 +4,14 @@ package testbed
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net"
 	"os"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -120,4 +123,31 @@ func TestRefusingProxyDropsWhatWasStalled(t *testing.T) {
 	if got, _ := io.ReadAll(far); len(got) > 0 {
 		t.Errorf("the target received %q", got)
 	}
+}
+
+// TestConnectionsShareALimit runs on a virtual clock.
+func TestConnectionsShareALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 250_000
+		var p Proxy
+		for limit, want := range map[int]time.Duration{rate: 2*time.Second - lineSlice, 0: 0} {
+			p.Limit(limit)
+
+			begin := time.Now()
+			var sending sync.WaitGroup
+			for _, d := range []Direction{ToTarget, ToTarget, FromTarget} {
+				sending.Go(func() {
+					var got bytes.Buffer
+					if err := p.send(&got, make([]byte, rate), d); err != nil || got.Len() != rate {
+						t.Errorf("%d bytes have crossed: %v", got.Len(), err)
+					}
+				})
+			}
+			sending.Wait()
+
+			if took := time.Since(begin); took != want {
+				t.Errorf("with the limit %d they took %v, want %v", limit, took, want)
+			}
+		}
+	})
 }

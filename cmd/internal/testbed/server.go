@@ -36,12 +36,15 @@ type Server struct {
 	Addresses
 	// Start runs Command, followed by "-c", the configuration file and Flags. Both begin as in Options, and may change between starts.
 	Command, Flags []string
+	// MayExit says that the exit of a process that is started meanwhile is no crash.
+	MayExit bool
 
 	cluster  *Cluster
 	index    int
 	dir      string
 	settings string // see Configure
 	revision int    // see Reconfigure
+	disk     disk
 
 	mu      sync.Mutex
 	process *process // the last one; nil before the first start
@@ -96,12 +99,18 @@ func (s *Server) Start() error {
 	cmd.Stdout = output
 	cmd.Stderr = output
 	cmd.SysProcAttr = OwnProcessGroup()
-	if err := cmd.Start(); err != nil {
+	exited := make(chan struct{})
+	if s.cluster.options.HangingDisks || s.disk.delay > 0 {
+		err = s.disk.start(cmd, exited)
+	} else {
+		err = cmd.Start()
+	}
+	if err != nil {
 		return errors.Join(fmt.Errorf("start %s: %w", s.Name, err), output.Close())
 	}
-	p := &process{Process: cmd.Process, exited: make(chan struct{})}
+	p := &process{Process: cmd.Process, exited: exited}
 	s.process = p
-	s.wanted = true
+	s.wanted = !s.MayExit
 	s.paused = false
 	go func() {
 		defer close(p.exited)
@@ -219,23 +228,32 @@ func (s *Server) AwaitHealthy(ctx context.Context) error {
 
 // Get decodes a document of the monitoring port into doc. Any status but 200 is an error.
 func (s *Server) Get(ctx context.Context, path string, doc any) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.Monitor+path, nil)
+	text, err := s.Read(ctx, path)
 	if err != nil {
 		return err
 	}
+	return json.Unmarshal(text, doc)
+}
+
+// Read is Get without decoding.
+func (s *Server) Read(ctx context.Context, path string) ([]byte, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.Monitor+path, nil)
+	if err != nil {
+		return nil, err
+	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %s", path, response.Status, text)
+		return nil, fmt.Errorf("%s: %s: %s", path, response.Status, text)
 	}
-	return json.Unmarshal(text, doc)
+	return text, nil
 }
 
 // LogTail returns the last lines of the log file.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
 	"weir/sim/plan"
-	"weir/sim/workload"
 )
 
 // consumers are the run's durable pull consumers, in the form that the simulator's checker takes. Their stream is the first one of a plan.
@@ -54,7 +54,7 @@ func (c *client) consumer(ctx, until context.Context, index int) {
 	for until.Err() == nil {
 		if from == nil {
 			limit, cancel := context.WithTimeout(until, testbed.AnswerMax)
-			bound, err := c.js.Consumer(limit, mainStream, consumers[index].Name)
+			bound, err := c.JS.Consumer(limit, mainStream, consumers[index].Name)
 			cancel()
 			if err != nil {
 				if errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -68,15 +68,17 @@ func (c *client) consumer(ctx, until context.Context, index int) {
 			}
 			from = bound
 		}
-		before := c.nc
+		before := c.JS.Conn()
 		good := c.pull(from, index, ctx.Err() != nil)
 		if c.rng.IntN(statesPer) == 0 {
-			c.consumerState(index)
+			limit, cancel := c.limit()
+			_, _ = c.ConsumerInfo(limit, mainStream, consumers[index].Name) // The answer is for the judge.
+			cancel()
 		}
 		if c.refresh(!good) != nil {
 			return
 		}
-		if c.nc != before {
+		if c.JS.Conn() != before {
 			from = nil
 		}
 	}
@@ -84,7 +86,7 @@ func (c *client) consumer(ctx, until context.Context, index int) {
 
 // pull fetches some messages and answers each. steady acknowledges all of them.
 func (c *client) pull(from jetstream.Consumer, index int, steady bool) bool {
-	asked := c.run.log.now()
+	asked := c.run.log.Now()
 	var batch jetstream.MessageBatch
 	var err error
 	if c.rng.IntN(4) == 0 {
@@ -101,37 +103,25 @@ func (c *client) pull(from jetstream.Consumer, index int, steady bool) bool {
 		return false
 	}
 	good := true
-	var held []holding
+	var held []record.Delivery
 	for m := range batch.Messages() {
-		meta, err := m.Metadata()
+		d, err := c.Delivered(m, asked)
 		if err != nil {
-			c.run.wrong("%s: a delivery has the reply subject %q", c.name, m.Reply())
+			c.run.wrong("%s: %v", c.name, err)
 			continue
 		}
-		d := c.run.log.delivered(workload.Delivery{
-			At: c.run.log.now(), Asked: asked, Consumer: index, StreamSeq: meta.Sequence.Stream, ConsumerSeq: meta.Sequence.Consumer,
-			Count: meta.NumDelivered, Pending: meta.NumPending, Time: meta.Timestamp.UnixNano(),
-			Value: valueOf(m.Data(), m.Headers().Get(valueHeader)), Subject: m.Subject(),
-		})
-		h := holding{m, workload.Ack{Consumer: index, Delivery: d}}
 		if c.pinned {
-			held = append(held, h)
+			held = append(held, d)
 			continue
 		}
-		good = c.answer(h, steady) && good
+		good = c.answer(d, index, steady) == nil && good
 	}
-	return c.answerAll(held, steady) && good && batch.Error() == nil
-}
-
-// holding is a delivery and the answer to it.
-type holding struct {
-	m jetstream.Msg
-	a workload.Ack
+	return c.answerAll(held, index, steady) && good && batch.Error() == nil
 }
 
 // answerAll answers the deliveries together after a delay, so that a leader partitioned along with the client is asked to confirm acks
 // without a majority.
-func (c *client) answerAll(held []holding, steady bool) bool {
+func (c *client) answerAll(held []record.Delivery, index int, steady bool) bool {
 	if len(held) == 0 {
 		return true
 	}
@@ -140,10 +130,10 @@ func (c *client) answerAll(held []holding, steady bool) bool {
 	}
 	var all sync.WaitGroup
 	var failed atomic.Bool
-	for _, h := range held {
-		one := &client{run: c.run, rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))}
+	for _, d := range held {
+		one := &client{Client: c.Client, rng: rand.New(rand.NewPCG(c.rng.Uint64(), 0))}
 		all.Go(func() {
-			if !one.answer(h, steady) {
+			if one.answer(d, index, steady) != nil {
 				failed.Store(true)
 			}
 		})
@@ -153,56 +143,24 @@ func (c *client) answerAll(held []holding, steady bool) bool {
 }
 
 // answer answers a delivery, or does not.
-func (c *client) answer(h holding, steady bool) bool {
-	m, a := h.m, h.a
-	spec, roll := &consumers[a.Consumer], uint64(c.rng.IntN(1000))
+func (c *client) answer(d record.Delivery, index int, steady bool) error {
+	spec, roll := &consumers[index], uint64(c.rng.IntN(1000))
 	switch {
 	case steady:
 	case roll < spec.VanishPerMille:
-		return true
+		return nil
 	case roll < spec.VanishPerMille+spec.NakPerMille:
-		a.Kind = workload.Nacked
-		index := c.run.log.acking(a)
-		var err error
 		if c.rng.IntN(2) == 0 {
-			err = m.NakWithDelay(time.Duration(c.rng.IntN(400)) * time.Millisecond)
-		} else {
-			err = m.Nak()
+			return c.Nak(d, 0)
 		}
-		c.run.log.acked(index, false)
-		return err == nil
+		return c.Nak(d, time.Duration(c.rng.IntN(400))*time.Millisecond)
 	case roll < spec.VanishPerMille+spec.NakPerMille+spec.TermPerMille:
-		a.Kind = workload.Ended
-		index := c.run.log.acking(a)
-		err := m.Term()
-		c.run.log.acked(index, false)
-		return err == nil
+		return c.Term(d)
 	case roll%5 == 0:
-		index := c.run.log.acking(a)
-		err := m.Ack()
-		c.run.log.acked(index, false)
-		return err == nil
+		return c.Ack(d)
 	}
-	index := c.run.log.acking(a)
+
 	ctx, cancel := c.limit()
 	defer cancel()
-	err := m.DoubleAck(ctx)
-	c.run.log.acked(index, err == nil)
-	return err == nil
-}
-
-// consumerState fetches and records the state of a consumer.
-func (c *client) consumerState(index int) (*jetstream.ConsumerInfo, bool) {
-	call := c.run.log.now()
-	var info jetstream.ConsumerInfo
-	if c.ask("CONSUMER.INFO."+mainStream+"."+consumers[index].Name, nil, &info) != nil {
-		return nil, false
-	}
-	c.run.log.state(workload.ConsumerState{
-		Consumer: index, Call: call, Return: c.run.log.now(),
-		Delivered:  workload.SeqPair{Consumer: info.Delivered.Consumer, Stream: info.Delivered.Stream},
-		AckFloor:   workload.SeqPair{Consumer: info.AckFloor.Consumer, Stream: info.AckFloor.Stream},
-		AckPending: uint64(info.NumAckPending), Redelivered: uint64(info.NumRedelivered), Pending: info.NumPending,
-	})
-	return &info, true
+	return c.DoubleAck(ctx, d)
 }

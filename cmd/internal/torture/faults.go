@@ -42,7 +42,7 @@ func (l *load) Burst() {
 // observer implements nemesis.Observer.
 type observer struct{ run *run }
 
-func (o observer) Now() int64                        { return o.run.log.now() }
+func (o observer) Now() int64                        { return o.run.log.Now() }
 func (o observer) Logf(format string, args ...any)   { o.run.say(format, args...) }
 func (o observer) Changed(quorum bool, cause string) { o.run.outages.change(o.Now(), quorum, cause) }
 func (o observer) Scaling(on bool)                   { o.run.outages.excuse(o.Now(), on) }

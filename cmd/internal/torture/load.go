@@ -24,8 +24,8 @@ const (
 	perDurable = 3
 )
 
-// duplicateWindow is the window of all streams of the run: longer than any run looks back.
-const duplicateWindow = time.Hour
+// duplicateWindow is the window of all streams of the run. The judge relies on half of it, which is longer than any run looks back.
+const duplicateWindow = 2 * time.Hour
 
 // load is all clients.
 type load struct {
@@ -50,7 +50,7 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 	limit, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
 	err := testbed.Retry(limit, func(ctx context.Context) error {
-		_, err := l.admin.js.CreateStream(ctx, jetstream.StreamConfig{
+		_, err := l.admin.CreateStream(ctx, jetstream.StreamConfig{
 			Name: mainStream, Subjects: []string{mainPrefix + ".>"}, Replicas: r.options.most(), Duplicates: duplicateWindow, AllowDirect: true,
 		})
 		return err
@@ -59,7 +59,7 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 		return nil, err
 	}
 	err = testbed.Retry(limit, func(ctx context.Context) error {
-		_, err := l.admin.js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: bucketName, History: 1, Replicas: replicas})
+		_, err := l.admin.JS.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: bucketName, History: 1, Replicas: replicas})
 		return err
 	})
 	if err != nil {
@@ -68,7 +68,7 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 	for i := range r.options.Cluster.Nodes {
 		q := quiet(i)
 		err = testbed.Retry(limit, func(ctx context.Context) error {
-			_, err := l.admin.js.CreateStream(ctx, jetstream.StreamConfig{
+			_, err := l.admin.CreateStream(ctx, jetstream.StreamConfig{
 				Name: q.name, Subjects: []string{q.prefix + ".>"}, Replicas: replicas, Duplicates: duplicateWindow, AllowDirect: true,
 			})
 			return err
@@ -79,7 +79,7 @@ func (r *run) setUp(ctx context.Context) (*load, error) {
 	}
 	for i := range consumers {
 		err = testbed.Retry(limit, func(ctx context.Context) error {
-			_, err := l.admin.js.CreateConsumer(ctx, mainStream, consumerConfig(&consumers[i]))
+			_, err := l.admin.JS.CreateConsumer(ctx, mainStream, consumerConfig(&consumers[i]))
 			return err
 		})
 		if err != nil {
@@ -124,7 +124,7 @@ func (l *load) start() {
 	begin := func(group *sync.WaitGroup, name string, home int, work func(c *client)) {
 		c := l.run.newClient(name, home)
 		group.Go(func() {
-			defer c.close()
+			defer c.Close()
 			if err := c.connect(); err != nil {
 				l.run.wrong("%s cannot connect: %v", name, err)
 				return

@@ -65,7 +65,7 @@ func RunProgram(ctx context.Context, o ProgramOptions) (code int, err error) {
 		}
 	}
 	if len(o.Nemesis.Faults) == 0 {
-		o.Nemesis.Faults = slices.DeleteFunc(nemesis.Kinds(), func(kind string) bool { return slices.Contains(optional, kind) })
+		o.Nemesis.Faults = slices.DeleteFunc(nemesis.Kinds(), func(kind string) bool { return !o.Nemesis.Wants(kind) || slices.Contains(optional, kind) })
 	}
 	temporary, err := o.Cluster.PrepareDir("weir-torture-")
 	if err != nil {

@@ -33,6 +33,9 @@ func TestMain(m *testing.M) {
 }
 
 func TestProgramMeetsFaultsAndDecidesTheExitCode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it runs processes")
+	}
 	port, err := testbed.FreePorts()
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
 )
 
@@ -74,10 +75,9 @@ func (c *client) incarnate(ctx context.Context, l *incarnation) error {
 				return nil
 			}
 			limit, cancel := context.WithTimeout(ctx, testbed.AnswerMax)
-			ack, err := c.js.Publish(limit, l.name+".x", []byte(id), jetstream.WithMsgID(id))
+			ack, err := c.JS.Publish(limit, l.name+".x", []byte(id), jetstream.WithMsgID(id))
 			cancel()
-			var refused jetstream.JetStreamError
-			if errors.As(err, &refused) && refused.APIError() != nil && decides(refused.APIError()) {
+			if err != nil && record.Known(err) {
 				return fmt.Errorf("message %d was refused: %w", i, err)
 			}
 			if err != nil {
@@ -126,7 +126,7 @@ func (c *client) insist(ctx context.Context, l *incarnation, request call) error
 		if refused && api.ErrorCode == noPeers && testbed.Sleep(ctx, testbed.RetryEvery) {
 			continue // servers are down, and the request had no effect
 		}
-		if err == nil || ctx.Err() != nil || refused && decides(api) {
+		if record.Known(err) || ctx.Err() != nil {
 			return err
 		}
 		l.doubt = true

@@ -3,9 +3,6 @@
 package torture
 
 import (
-	"bufio"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -23,10 +20,7 @@ type Report struct {
 	Network, Dir string
 	// Torn is how long faults happened, Healed how long it took until all replicas were current after that.
 	Torn, Healed, Judged time.Duration
-	// OK, Refused and Unknown count operations by their outcome, Deliveries and the rest what consumers did.
-	OK, Refused, Unknown          uint64
-	Deliveries, Acks, Unconfirmed uint64
-	Nacked, Watched               uint64
+	Counts
 	// Kinds count the faults; Outages are the longest times without a successful publish while a majority of the servers
 	// could work, by the fault that began them.
 	Kinds   map[string]int
@@ -49,14 +43,12 @@ type Report struct {
 
 // count takes the numbers of the run.
 func (t *Report) count(r *run) {
-	c := &r.log.counts
-	t.OK, t.Refused, t.Unknown = c.ok, c.refused, c.unknown
-	t.Deliveries, t.Acks, t.Unconfirmed, t.Nacked, t.Watched = c.deliveries, c.acks, c.unconfirmed, c.nacked, c.watched
+	t.Counts = r.counts()
 	t.Torn, t.Kinds, t.Outages = r.options.Duration, map[string]int{}, map[string]time.Duration{}
 	for _, e := range r.faults {
 		t.Kinds[e.Kind]++
 		if e.Error != "" {
-			t.Failed = append(t.Failed, fmt.Sprintf("%.1fs %s %s: %s", r.log.since(e.From), e.Kind, e.What, e.Error))
+			t.Failed = append(t.Failed, fmt.Sprintf("%.1fs %s %s: %s", time.Duration(e.From).Seconds(), e.Kind, e.What, e.Error))
 		}
 	}
 	for cause, gap := range r.outages.byKind {
@@ -134,39 +126,4 @@ func (t *Report) write(r *run) error {
 		t.Files = append(t.Files, path)
 	}
 	return nil
-}
-
-// writeHistory writes findings, faults, operations, deliveries and acknowledgements, one JSON object per line. All times
-// are of one clock.
-func (t *Report) writeHistory(r *run, path string) (err error) {
-	file, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	out := bufio.NewWriter(file)
-	defer func() { err = errors.Join(err, out.Flush(), file.Close()) }()
-	lines := json.NewEncoder(out)
-	put := func(what string, item any) {
-		err = errors.Join(err, lines.Encode(map[string]any{what: item}))
-	}
-	put("start", r.log.offset)
-	for i := range t.Findings {
-		put("finding", t.Findings[i])
-	}
-	for i := range r.faults {
-		put("fault", r.faults[i])
-	}
-	for i := range r.log.history.Records {
-		put("operation", r.log.history.Records[i])
-	}
-	for i := range r.log.seen.Deliveries {
-		put("delivery", r.log.seen.Deliveries[i])
-	}
-	for i := range r.log.seen.Acks {
-		put("ack", r.log.seen.Acks[i])
-	}
-	for name, final := range r.finals {
-		put("final "+name, final)
-	}
-	return err
 }

@@ -4,22 +4,19 @@ package torture
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
-	"weir/linearizability/check"
-	"weir/linearizability/history"
 )
 
 // smallStream is a stream of a few hundred operations, few enough to search all their orders.
 type smallStream struct {
 	target
-	rules    check.Rules
 	replicas int
 }
 
@@ -40,12 +37,12 @@ func (c *client) smallStreams(l *load) {
 	defer tick.Stop()
 	for n := 0; n < smallMax && l.work.Err() == nil; n++ {
 		s := smallStream{target: target{name: fmt.Sprintf("S%d", n), prefix: fmt.Sprintf("s%d", n), keys: smallKeys}}
-		s.rules = check.Rules{Name: s.name, Window: int64(duplicateWindow)}
+		var maxMsgs, maxMsgsPerSubject int64
 		switch c.rng.IntN(3) {
 		case 0:
-			s.rules.MaxMsgs = 20
+			maxMsgs = 20
 		case 1:
-			s.rules.MaxMsgsPerSubject = 3
+			maxMsgsPerSubject = 3
 		}
 		replicas := c.run.options.usual()
 		if c.rng.IntN(5) == 0 && !c.run.options.Nemesis.Wants("wipe") && !c.run.options.Nemesis.Wants("rot") {
@@ -53,9 +50,9 @@ func (c *client) smallStreams(l *load) {
 		}
 		s.replicas = replicas
 		err := testbed.Retry(l.work, func(ctx context.Context) error {
-			_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{
+			_, err := c.CreateStream(ctx, jetstream.StreamConfig{
 				Name: s.name, Subjects: []string{s.prefix + ".>"}, Replicas: replicas, Duplicates: duplicateWindow, AllowDirect: true,
-				MaxMsgs: int64(s.rules.MaxMsgs), MaxMsgsPerSubject: int64(s.rules.MaxMsgsPerSubject), AllowRollup: true,
+				MaxMsgs: maxMsgs, MaxMsgsPerSubject: maxMsgsPerSubject, AllowRollup: true,
 			})
 			return err
 		})
@@ -80,7 +77,7 @@ func (c *client) smallStreams(l *load) {
 
 // small carries out some operations on a small stream.
 func (c *client) small(ctx context.Context, t *target) {
-	defer c.close()
+	defer c.Close()
 	if c.connect() != nil {
 		return
 	}
@@ -92,7 +89,7 @@ func (c *client) small(ctx context.Context, t *target) {
 		case 1:
 			good = c.deleteMsg(t)
 		case 2, 3, 4, 5, 6, 7:
-			good = c.read(t)
+			good = c.read(t) == nil
 		default:
 			good = c.publish(t)
 		}
@@ -105,44 +102,25 @@ func (c *client) small(ctx context.Context, t *target) {
 
 // purge removes messages.
 func (c *client) purge(t *target) bool {
-	r := history.Record{Client: c.number, Kind: history.Purge, Stream: t.name}
-	request := map[string]any{}
+	filter, keep := "", uint64(0)
 	if c.rng.IntN(2) == 0 {
-		r.Subject = t.subject(c.rng.IntN(t.keys))
-		request["filter"] = r.Subject
+		filter = t.subject(c.rng.IntN(t.keys))
 	}
 	if c.rng.IntN(3) == 0 {
-		r.Keep = uint64(1 + c.rng.IntN(2))
-		request["keep"] = r.Keep
+		keep = 1 + c.rng.Uint64N(2)
 	}
-	pos, _ := c.run.log.begin(r)
-	var answer struct {
-		Purged uint64 `json:"purged"`
-	}
-	err := c.ask("STREAM.PURGE."+t.name, request, &answer)
-	return c.changed(pos, err, func(r *history.Record) { r.Messages = answer.Purged })
+
+	ctx, cancel := c.limit()
+	defer cancel()
+	return record.Known(c.Purge(ctx, t.name, filter, keep))
 }
 
 // deleteMsg removes one message near the end.
 func (c *client) deleteMsg(t *target) bool {
-	newest := c.run.log.last(t.name, "")
-	at := max(1, newest+1-min(newest, uint64(c.rng.IntN(4))))
-	pos, _ := c.run.log.begin(history.Record{Client: c.number, Kind: history.DeleteMsg, Stream: t.name, At: at})
-	return c.changed(pos, c.ask("STREAM.MSG.DELETE."+t.name, map[string]any{"seq": at}, nil), nil)
-}
+	newest := c.run.tally.last(t.name, "")
+	seq := max(1, newest+1-min(newest, uint64(c.rng.IntN(4))))
 
-// changed writes down how a removal ended and says whether that is known.
-func (c *client) changed(pos int, err error, fill func(*history.Record)) bool {
-	var api *jetstream.APIError
-	switch {
-	case err == nil:
-		c.run.log.end(pos, history.OK, fill)
-		return true
-	case errors.As(err, &api) && decides(api):
-		c.run.log.end(pos, history.Rejected, func(r *history.Record) { r.Code = int(api.ErrorCode) })
-		return true
-	default:
-		c.unknown(pos)
-		return false
-	}
+	ctx, cancel := c.limit()
+	defer cancel()
+	return record.Known(c.DeleteMsg(ctx, t.name, seq))
 }

@@ -8,10 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats.go/jetstream"
-
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
-	"weir/linearizability/history"
 )
 
 // Steady clients are pinned to one server and send at a fixed rate without waiting for answers. A deposed leader therefore always gets
@@ -78,9 +76,9 @@ func (l *leaders) apart(stream, server string) bool {
 	return known && is.now != server && (is.before != server || time.Since(is.since) > readOnlyFor)
 }
 
-// steadily carries out one operation after the other on one server. Each is a client of its own, since they overlap; n
-// counts them.
-func (c *client) steadily(ctx context.Context, every time.Duration, operation func(one *client, n int)) {
+// steadily begins one operation after the other on one server; n counts them. They overlap, so they must not draw from c.rng.
+// Their outcomes matter only to the judge.
+func (c *client) steadily(ctx context.Context, every time.Duration, operation func(limit context.Context, n int)) {
 	c.pinned = true
 	if c.connect() != nil {
 		return
@@ -97,9 +95,10 @@ func (c *client) steadily(ctx context.Context, every time.Duration, operation fu
 		default:
 			continue
 		}
-		one := &client{run: c.run, name: c.name, number: c.run.log.number(), home: c.home, nc: c.nc, js: c.js}
 		open.Go(func() {
-			operation(one, n)
+			limit, cancel := context.WithTimeout(context.Background(), steadyMax)
+			defer cancel()
+			operation(limit, n)
 			<-places
 		})
 	}
@@ -108,27 +107,22 @@ func (c *client) steadily(ctx context.Context, every time.Duration, operation fu
 // prober publishes through one server to the main stream, to the bucket and to the quiet streams. So outages are measured
 // closely, and as soon as a new leader can write it does.
 func (c *client) prober(ctx context.Context, t *target) {
-	c.steadily(ctx, probeEvery, func(one *client, n int) {
-		if !one.nc.IsConnected() {
+	c.steadily(ctx, probeEvery, func(limit context.Context, n int) {
+		if !c.JS.Conn().IsConnected() {
 			return
 		}
-		to, subject := t, fmt.Sprintf("%s.p%d-%d", t.prefix, one.home, one.run.chapter())
+		to, subject := t, fmt.Sprintf("%s.p%d-%d", t.prefix, c.home, c.run.chapter())
 		switch n % 4 {
 		case 0:
 			to, subject = &bucket, bucket.subject(bucketKeys+n/4%probeKeys)
 		case 1, 2:
-			to = quiet((n/4*2 + n%4) % one.run.options.Cluster.Nodes)
-			subject = to.subject(one.run.chapter())
-			if !one.run.leaders.apart(to.name, testbed.ServerName(one.home)) && one.run.options.Cluster.Nodes > 1 {
+			to = quiet((n/4*2 + n%4) % c.run.options.Cluster.Nodes)
+			subject = to.subject(c.run.chapter())
+			if !c.run.leaders.apart(to.name, testbed.ServerName(c.home)) && c.run.options.Cluster.Nodes > 1 {
 				return
 			}
 		}
-		d := draft{record: history.Record{Kind: history.Publish, Stream: to.name, Subject: subject}}
-		pos, m := one.message(&d)
-		limit, cancel := context.WithTimeout(context.Background(), steadyMax)
-		defer cancel()
-		ack, err := one.js.PublishMsg(limit, m, jetstream.WithRetryAttempts(0))
-		one.published(pos, ack, err)
+		_, _ = c.Publish(limit, record.Message{Stream: to.name, Subject: subject})
 	})
 }
 
@@ -139,27 +133,18 @@ func (c *client) sentry(ctx context.Context, t *target) {
 	for i := range c.run.options.Cluster.Nodes {
 		streams = append(streams, quiet(i))
 	}
-	c.steadily(ctx, sentryEvery, func(one *client, n int) {
-		limit, cancel := context.WithTimeout(context.Background(), steadyMax)
-		defer cancel()
+	c.steadily(ctx, sentryEvery, func(limit context.Context, n int) {
 		of := streams[n%len(streams)]
 		all := of.prefix + ".>"
 		switch n / len(streams) % 4 {
 		case 0:
-			one.infoWithin(limit, of)
+			_ = c.info(limit, of)
 		case 1:
-			one.newest(of, all, func() (found, error) {
-				return one.directGet(limit, "$JS.API.DIRECT.GET."+of.name, fmt.Appendf(nil, `{"last_by_subj":%q}`, all))
-			})
+			_ = c.GetLast(limit, of.name, all, true)
 		case 2:
-			one.newest(of, all, func() (found, error) {
-				return one.msgGetWithin(limit, of.name, map[string]any{"last_by_subj": all})
-			})
+			_ = c.GetLast(limit, of.name, all, false)
 		default:
-			subject := one.probed(of, n)
-			one.newest(of, subject, func() (found, error) {
-				return one.directGet(limit, "$JS.API.DIRECT.GET."+of.name+"."+subject, nil)
-			})
+			_ = c.GetLast(limit, of.name, c.probed(of, n), true)
 		}
 	})
 }
@@ -174,11 +159,4 @@ func (c *client) probed(of *target, n int) string {
 	default:
 		return of.subject(c.run.chapter())
 	}
-}
-
-// newest reads the last message of a subject in the given way.
-func (c *client) newest(of *target, subject string, read func() (found, error)) {
-	pos, _ := c.run.log.begin(history.Record{Client: c.number, Kind: history.GetLast, Stream: of.name, Subject: subject})
-	m, err := read()
-	c.got(pos, m, err)
 }

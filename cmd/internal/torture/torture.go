@@ -1,10 +1,10 @@
 //go:build unix
 
-// Package torture runs a real cluster under real clients while everything around it breaks, and judges what the clients
-// saw with the checkers of the simulator.
+// Package torture runs a real cluster under real clients while everything around it breaks, and has package judge decide
+// about what the clients saw.
 //
 // Servers are processes of their own, on a network of their own where the machine allows that (package
-// testbed). Clients are those of nats.go: they publish with ids and expectations, ask again after an unknown outcome and
+// testbed). Clients are those of package record: they publish with ids and expectations, ask again after an unknown outcome and
 // long after a known one, use a bucket, watch it, and consume with confirmed acknowledgements. Others stay with one server
 // whatever happens to it and read and write there without waiting for answers, so that a deposed leader is asked while
 // its successor is written to. A nemesis kills, pauses, cuts off, and asks leaders to step down, by a schedule that a seed
@@ -27,9 +27,9 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
 	"weir/cmd/internal/testbed/nemesis"
-	"weir/sim/workload"
 )
 
 // Options configures a run.
@@ -66,18 +66,20 @@ type run struct {
 	options Options
 	started time.Time
 	cluster *testbed.Cluster
-	log     *recorder
+	log     *record.Log
+	tally   tally
 	outages *outages
 	faults  []nemesis.Event
 	report  *Report
 	leaders leaders
 	storm   chan struct{} // asks for a storm of publishes
 
-	// Results collected after the load: read-backs by stream, consumer states, and timeouts.
-	finals  map[string]*workload.Final
-	states  []*workload.ConsumerState
+	// Results collected after the load: read-backs by stream, the consumers that have nothing left, and timeouts.
+	finals  map[string]*record.Final
+	drained []string
 	crashes []string
-	mu      sync.Mutex // of late
+	mu      sync.Mutex // of late and wrongs
+	wrongs  []string
 	late    []string
 }
 
@@ -91,7 +93,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	o.Nemesis.Prepare(&o.Cluster)
 	ctx, enough := context.WithCancel(ctx)
 	defer enough()
-	r := &run{options: o, started: time.Now(), log: newRecorder(), outages: newOutages(), storm: make(chan struct{}, stormers)}
+	r := &run{options: o, started: time.Now(), log: record.NewLog(), outages: newOutages(), storm: make(chan struct{}, stormers)}
 	r.options.Cluster.Crashed = func(description string) {
 		enough()
 		r.say("%s", description)
@@ -133,7 +135,7 @@ func (r *run) whole(ctx context.Context) (err error) {
 	r.converge(load)
 	r.crashes = r.cluster.Crashes()
 	r.report.count(r)
-	r.judge(load)
+	r.judge()
 	return r.report.write(r)
 }
 
@@ -147,7 +149,7 @@ func (r *run) progress() chan struct{} {
 		for {
 			select {
 			case <-tick.C:
-				r.say("%s", r.log.summary())
+				r.say("%s", r.summary())
 			case <-stop:
 				return
 			}
@@ -175,7 +177,7 @@ func (r *run) pulse(stop chan struct{}) {
 			return
 		}
 		now := time.Now()
-		r.outages.alive(r.log.now(), now.Sub(last))
+		r.outages.alive(r.log.Now(), now.Sub(last))
 		last = now
 	}
 }

@@ -10,10 +10,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
 	"weir/cmd/internal/testbed/nemesis"
 	"weir/linearizability/history"
-	"weir/sim/workload"
 )
 
 func freePorts(t *testing.T) int {
@@ -76,19 +78,19 @@ func TestDataOfAnEarlierRunIsRefused(t *testing.T) {
 
 // TestOldIDsAreSentAgain: a resent id keeps its subject, but not its outdated expected sequences.
 func TestOldIDsAreSentAgain(t *testing.T) {
-	r := &run{options: Options{Cluster: testbed.Options{Nodes: 3}, Nemesis: nemesis.Options{Seed: 1}}, log: newRecorder()}
+	r := &run{options: Options{Cluster: testbed.Options{Nodes: 3}, Nemesis: nemesis.Options{Seed: 1}}, log: record.NewLog()}
 	c := r.newClient("publisher", 0)
 	subjects, again := map[string]string{}, 0
 	for range 3 * sentMax {
 		d := c.resend(&target{name: mainStream, prefix: mainPrefix, keys: mainKeys})
-		if subject, sent := subjects[d.record.MsgID]; sent && d.record.MsgID != "" {
+		if subject, sent := subjects[d.MsgID]; sent && d.MsgID != "" {
 			again++
-			if d.record.Subject != subject || d.record.ExpectLast.Set || d.record.ExpectSubject.Set {
-				t.Fatalf("%s was sent on %s, and again as %+v", d.record.MsgID, subject, d.record)
+			if d.Subject != subject || d.ExpectLast.Set || d.ExpectSubject.Set {
+				t.Fatalf("%s was sent on %s, and again as %+v", d.MsgID, subject, d)
 			}
 		}
-		subjects[d.record.MsgID] = d.record.Subject
-		c.remember(&d)
+		subjects[d.MsgID] = d.Subject
+		c.remember(d)
 	}
 	if again == 0 || len(c.sent) > sentMax {
 		t.Errorf("%d were sent again, %d are remembered", again, len(c.sent))
@@ -138,17 +140,16 @@ func TestStaleReadOfAQuietStreamIsSeen(t *testing.T) {
 		r.finals[q.name] = final(q.name, q.subject(0), first)
 		r.finals[q.name].Count, r.finals[q.name].Last = 2, 2
 		r.finals[q.name].Messages = append(r.finals[q.name].Messages, history.Message{Seq: 2, Subject: q.subject(0), Value: second})
-		stale.Stream, stale.Client = q.name, 9
-		pos, _ := r.log.begin(stale)
-		r.log.end(pos, history.OK, func(rec *history.Record) {
-			rec.Seq = 1
-			if rec.Kind == history.GetLast {
-				rec.Value = first
-			} else {
-				rec.First, rec.Messages = 1, 1
-			}
-		})
-		r.judge(&load{run: r})
+		stale.Stream = q.name
+		r.log.Configure(&jetstream.StreamConfig{Name: q.name})
+		stale.Seq = 1
+		if stale.Kind == history.GetLast {
+			stale.Value = first
+		} else {
+			stale.First, stale.Messages = 1, 1
+		}
+		succeed(r, stale)
+		r.judge()
 		if !slices.ContainsFunc(r.report.Findings, func(f Finding) bool { return f.Class == "not-linearizable" }) {
 			t.Errorf("found only %+v", r.report.Findings)
 		}
@@ -195,14 +196,15 @@ func TestJudgeSeesWhatIsWrong(t *testing.T) {
 			read(r, mainStream, 0, 0)
 		}},
 		{"consumer-redelivered", func(r *run) {
-			d := r.log.seen.Deliveries[0]
-			d.Asked, d.At, d.ConsumerSeq, d.Count = r.log.now(), r.log.now()+int64(time.Hour), 2, 2
-			r.log.delivered(d)
+			deliver(r, consumers[0].Name, 2).Return += int64(time.Hour)
 		}},
-		{"watch", func(r *run) { r.log.watches[0].seen = append(r.log.watches[0].seen, r.log.watches[0].seen[0]) }},
+		{"watch", func(r *run) {
+			w := r.log.Watches()[0]
+			w.Saw(1, bucket.subject(0), record.Payload(w.Updates()[0].Value, 0))
+		}},
 		{"created-over", func(r *run) {
 			id := write(r, bucket.name, bucket.subject(0), 2)
-			r.log.marks(id, &r.log.creates)
+			r.log.Ops()[id-1].CreatesKey = true
 			r.finals[bucket.name].Messages[0].Seq, r.finals[bucket.name].Messages[0].Value = 2, id
 			r.finals[bucket.name].Last = 2
 		}},
@@ -211,7 +213,7 @@ func TestJudgeSeesWhatIsWrong(t *testing.T) {
 	} {
 		r := rightRun()
 		c.plant(r)
-		r.judge(&load{run: r})
+		r.judge()
 		classes := map[string]bool{}
 		for _, f := range r.report.Findings {
 			classes[f.Class] = true
@@ -224,39 +226,51 @@ func TestJudgeSeesWhatIsWrong(t *testing.T) {
 
 // rightRun is a run of a correct cluster: one message, consumed and acknowledged, and one key, watched.
 func rightRun() *run {
-	r := &run{log: newRecorder(), report: &Report{}, finals: map[string]*workload.Final{}}
-	r.states = make([]*workload.ConsumerState, len(consumers))
+	r := &run{log: record.NewLog(), report: &Report{}, finals: map[string]*record.Final{}}
+	r.log.Configure(&jetstream.StreamConfig{Name: mainStream})
+	r.log.Configure(&jetstream.StreamConfig{Name: bucket.name, MaxMsgsPerSubject: 1})
 	subject := (&target{prefix: mainPrefix}).subject(3)
 	id := write(r, mainStream, subject, 1)
 	r.finals[mainStream] = final(mainStream, subject, id)
 	read(r, mainStream, 1, id)
 	for i := range consumers {
-		d := r.log.delivered(workload.Delivery{
-			At: r.log.now(), Asked: r.log.now(), Consumer: i, StreamSeq: 1, ConsumerSeq: 1, Count: 1, Value: id, Subject: subject,
-		})
-		r.log.acked(r.log.acking(workload.Ack{Consumer: i, Delivery: d}), true)
+		d := deliver(r, consumers[i].Name, 1)
+		ack := succeed(r, history.Record{Kind: history.Ack, Stream: mainStream, At: 1})
+		ack.Consumer, ack.Delivery = d.Consumer, d.ID
 	}
 	id = write(r, bucket.name, bucket.subject(0), 1)
 	r.finals[bucket.name] = final(bucket.name, bucket.subject(0), id)
-	r.log.watch(&watch{name: "w", of: &bucket, seen: []workload.Delivery{{StreamSeq: 1, Value: id, Subject: bucket.subject(0)}}})
+	r.log.Watch("w", bucket.name, 0).Saw(1, bucket.subject(0), record.Payload(id, 0))
 	return r
 }
 
-func final(_, subject string, id uint64) *workload.Final {
-	return &workload.Final{First: 1, Count: 1, Final: history.Final{
+func final(_, subject string, id uint64) *record.Final {
+	return &record.Final{First: 1, Count: 1, Final: history.Final{
 		Last: 1, Messages: []history.Message{{Seq: 1, Subject: subject, Value: id}},
 	}}
 }
 
 // write is a publish that was acknowledged.
 func write(r *run, stream, subject string, seq uint64) uint64 {
-	pos, id := r.log.begin(history.Record{Client: 1, Kind: history.Publish, Stream: stream, Subject: subject})
-	r.log.end(pos, history.OK, func(rec *history.Record) { rec.Seq = seq })
-	return id
+	return succeed(r, history.Record{Kind: history.Publish, Stream: stream, Subject: subject, Seq: seq}).ID
 }
 
 // read is a read of the last message of the stream.
 func read(r *run, stream string, seq, value uint64) {
-	pos, _ := r.log.begin(history.Record{Client: 2, Kind: history.GetLast, Stream: stream, Subject: (&target{prefix: mainPrefix}).subject(3)})
-	r.log.end(pos, history.OK, func(rec *history.Record) { rec.Seq, rec.Value = seq, value })
+	succeed(r, history.Record{Kind: history.GetLast, Stream: stream, Subject: (&target{prefix: mainPrefix}).subject(3), Seq: seq, Value: value})
+}
+
+// deliver is a delivery of the only message of the main stream.
+func deliver(r *run, consumer string, attempt uint64) *record.Op {
+	m := r.finals[mainStream].Messages[0]
+	op := succeed(r, history.Record{Kind: history.Deliver, Stream: mainStream, Subject: m.Subject, Seq: m.Seq, Value: m.Value})
+	op.Consumer, op.ConsumerSeq, op.Attempt = consumer, attempt, attempt
+	return op
+}
+
+// succeed records an operation that begins after all earlier ones have ended.
+func succeed(r *run, request history.Record) *record.Op {
+	op := r.log.NewClient().Begin(request)
+	op.Outcome, op.Call, op.Return = history.OK, int64(2*op.ID), int64(2*op.ID+1)
+	return op
 }

@@ -4,48 +4,13 @@ package torture
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
-	"weir/sim/workload"
 )
-
-// watch is one ordered read of a whole stream: a bucket watch, or an ordered consumer of the main stream.
-type watch struct {
-	mu    sync.Mutex
-	name  string
-	of    *target
-	from  uint64 // it begins at this sequence; 0 when it begins with the newest message of each subject
-	seen  []workload.Delivery
-	ended bool // the watch was stopped
-}
-
-// newest is the sequence of the last update.
-func (w *watch) newest() uint64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if len(w.seen) == 0 {
-		return 0
-	}
-	return w.seen[len(w.seen)-1].StreamSeq
-}
-
-// see records an update.
-func (w *watch) see(d *workload.Delivery) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.seen = append(w.seen, *d)
-}
-
-// end marks the watch as stopped.
-func (w *watch) end() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.ended = true
-}
 
 // watchLife is how long a watch lasts on average until the client begins another one.
 const watchLife = 40 * time.Second
@@ -57,26 +22,25 @@ func (c *client) watcher(ctx, until context.Context) {
 			return
 		}
 		limit, cancel := context.WithTimeout(until, testbed.AnswerMax)
-		kv, err := c.js.KeyValue(limit, bucketName)
+		kv, err := c.JS.KeyValue(limit, bucketName)
 		cancel()
 		if err != nil {
 			c.think()
 			continue
 		}
-		w := &watch{name: c.name, of: &bucket}
 		watcher, err := kv.WatchAll(until)
 		if err != nil {
 			c.think()
 			continue
 		}
-		c.run.log.watch(w)
+		w := c.Log.Watch(c.name, bucket.name, 0)
 		c.look(ctx, until, w, watcher)
-		w.end()
+		w.Stopped.Store(true)
 	}
 }
 
 // look records a watch's updates until its lifetime or the run ends.
-func (c *client) look(ctx, until context.Context, w *watch, from jetstream.KeyWatcher) {
+func (c *client) look(ctx, until context.Context, w *record.Watch, from jetstream.KeyWatcher) {
 	// Its connection may be gone, and then there is nothing to stop.
 	defer func() { _ = from.Stop() }()
 	life := time.NewTimer(watchLife/2 + time.Duration(c.rng.Int64N(int64(watchLife))))
@@ -96,10 +60,7 @@ func (c *client) look(ctx, until context.Context, w *watch, from jetstream.KeyWa
 			if e == nil {
 				continue // end of the initial values
 			}
-			c.run.log.watched()
-			w.see(&workload.Delivery{
-				At: c.run.log.now(), StreamSeq: e.Revision(), Value: valueOf(e.Value(), ""), Subject: bucket.prefix + "." + e.Key(),
-			})
+			w.Saw(e.Revision(), bucket.prefix+"."+e.Key(), e.Value())
 		}
 	}
 }
@@ -116,7 +77,7 @@ func (c *client) follower(ctx, until context.Context, t *target) {
 			next = 1
 		}
 		limit, cancel := context.WithTimeout(until, testbed.AnswerMax)
-		from, err := c.js.OrderedConsumer(limit, t.name, jetstream.OrderedConsumerConfig{
+		from, err := c.JS.OrderedConsumer(limit, t.name, jetstream.OrderedConsumerConfig{
 			DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: next,
 		})
 		cancel()
@@ -129,16 +90,15 @@ func (c *client) follower(ctx, until context.Context, t *target) {
 			c.think()
 			continue
 		}
-		w := &watch{name: c.name, of: t, from: next}
-		c.run.log.watch(w)
+		w := c.Log.Watch(c.name, t.name, next)
 		c.follow(ctx, until, w, messages)
-		w.end()
-		next = max(next, w.newest()+1)
+		w.Stopped.Store(true)
+		next = max(next, w.Newest()+1)
 	}
 }
 
 // follow records an ordered consumer's messages until its lifetime or the run ends.
-func (c *client) follow(ctx, until context.Context, w *watch, messages jetstream.MessagesContext) {
+func (c *client) follow(ctx, until context.Context, w *record.Watch, messages jetstream.MessagesContext) {
 	over := make(chan struct{})
 	defer close(over)
 	life := watchLife/2 + time.Duration(c.rng.Int64N(int64(watchLife)))
@@ -170,10 +130,6 @@ func (c *client) follow(ctx, until context.Context, w *watch, messages jetstream
 			c.run.wrong("%s: a delivery has the reply subject %q", c.name, m.Reply())
 			return
 		}
-		c.run.log.watched()
-		w.see(&workload.Delivery{
-			At: c.run.log.now(), StreamSeq: meta.Sequence.Stream, Value: valueOf(m.Data(), m.Headers().Get(valueHeader)),
-			Subject: m.Subject(),
-		})
+		w.Saw(meta.Sequence.Stream, m.Subject(), m.Data())
 	}
 }

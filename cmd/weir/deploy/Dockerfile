@@ -1,7 +1,7 @@
 # Images that take the place of the NATS images. Build them at the top of the source tree:
 #
-#     docker build -t weir -f cmd/weir/deploy/Dockerfile .                            # nothing but the server
-#     docker build -t weir:alpine -f cmd/weir/deploy/Dockerfile --target alpine .     # with a shell and wget
+#     docker build -t weir .                            # nothing but the server
+#     docker build -t weir:alpine --target alpine .     # with a shell and wget
 #     docker run -p 4222:4222 -v weir:/data weir
 #
 # The server is also there as nats-server and /nats-server, so that charts, operators and compose files for that start it.
@@ -10,7 +10,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /weir ./cmd/weir && cmd/weir/deploy/image/tree /weir /image
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /weir ./cmd/weir && deploy/image/tree /weir /image
 
 FROM alpine:3 AS alpine
 COPY --from=build /image/system /

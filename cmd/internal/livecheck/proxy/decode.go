@@ -3,13 +3,13 @@ package proxy
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/record"
 	"weir/linearizability/history"
 	"weir/linearizability/witness"
 	"weir/model/header"
@@ -22,7 +22,7 @@ const trackedMax = 1 << 16
 
 // decoder pairs the requests and answers of one connection.
 type decoder struct {
-	log    *Log
+	log    *record.Log
 	client int
 
 	mu         sync.Mutex
@@ -34,13 +34,13 @@ type decoder struct {
 
 // request is an operation that waits for its answer.
 type request struct {
-	op     *witness.Op
-	direct bool        // a direct get, which is answered with the message itself
-	logged bool        // op is in the log already
-	rollup *witness.Op // the purge that a publish implies
+	op     *record.Op
+	direct bool       // a direct get, which is answered with the message itself
+	logged bool       // op is in the log already
+	rollup *record.Op // the purge that a publish implies
 }
 
-func newDecoder(log *Log, client int) *decoder {
+func newDecoder(log *record.Log, client int) *decoder {
 	return &decoder{log: log, client: client, pending: map[string]*request{}, subscribed: map[string]int64{}}
 }
 
@@ -68,16 +68,17 @@ func (d *decoder) observe(m *wire.Op) {
 		} else if op := d.newOp(history.Deliver); parseAckSubject(string(m.Reply), op) {
 			op.Seq, op.Subject, op.Call = op.At, string(m.Subject), d.subscribed[string(m.Sid)]
 			if !header.Has(m.Header, header.MsgSize) { // Consumers with headers_only leave the payload out.
-				op.Value = Hash(m.Payload)
+				op.Value = record.Hash(m.Payload)
 			}
 			d.log.End(op, history.OK)
-			d.log.add(op)
+			d.log.Add(op)
 		}
 	}
 }
 
-func (d *decoder) newOp(kind history.Kind) *witness.Op {
-	return &witness.Op{Server: d.server, Record: history.Record{Kind: kind, Client: d.client, Call: d.log.Now(), Return: history.Never}}
+func (d *decoder) newOp(kind history.Kind) *record.Op {
+	request := history.Record{Kind: kind, Client: d.client, Call: d.log.Now(), Return: history.Never}
+	return &record.Op{Op: witness.Op{Server: d.server, Record: request}}
 }
 
 // request decodes a message from the client.
@@ -96,7 +97,7 @@ func (d *decoder) request(m *wire.Op) {
 		parsePublish(m, r.op)
 		if strings.EqualFold(string(header.Get(m.Header, header.Rollup)), "all") {
 			r.rollup = d.newOp(history.Purge) // of any stream, until the answer names one
-			d.log.add(r.rollup)
+			d.log.Add(r.rollup)
 		}
 	}
 	switch r.op.Kind {
@@ -104,7 +105,7 @@ func (d *decoder) request(m *wire.Op) {
 		return
 	case history.Purge, history.DeleteMsg, history.ResetConsumer, history.ResetStream:
 		// These may explain later observations even if they are never answered.
-		d.log.add(r.op)
+		d.log.Add(r.op)
 		r.logged = true
 	}
 	if len(m.Reply) == 0 {
@@ -120,7 +121,7 @@ func (d *decoder) request(m *wire.Op) {
 }
 
 // parseAckSubject reads $JS.ACK.[DOMAIN.ACCOUNT.]STREAM.CONSUMER.ATTEMPT.SEQUENCE... into op.
-func parseAckSubject(subject string, op *witness.Op) bool {
+func parseAckSubject(subject string, op *record.Op) bool {
 	rest, ok := strings.CutPrefix(subject, "$JS.ACK.")
 	if !ok {
 		return false
@@ -145,11 +146,11 @@ func number[T string | []byte](text T) history.Expected {
 	return history.Expected{Set: true, Seq: n}
 }
 
-func parsePublish(m *wire.Op, op *witness.Op) {
+func parsePublish(m *wire.Op, op *record.Op) {
 	if header.Has(m.Header, header.BatchID) || strings.HasSuffix(string(m.Reply), ".$FI") {
 		return // The acknowledgement of a batch is not about this message.
 	}
-	op.Kind, op.Subject, op.Value = history.Publish, string(m.Subject), Hash(m.Payload)
+	op.Kind, op.Subject, op.Value = history.Publish, string(m.Subject), record.Hash(m.Payload)
 	op.MsgID = string(header.Get(m.Header, header.MsgID))
 	last, ofSubject := number(header.Get(m.Header, header.ExpectedLastSeq)), number(header.Get(m.Header, header.ExpectedLastSubjectSeq))
 	// With two conditions a refusal does not say which one failed.
@@ -238,7 +239,7 @@ func (d *decoder) answer(r *request, m *wire.Op) {
 	}
 	d.log.End(op, outcome)
 	if !r.logged {
-		d.log.add(op)
+		d.log.Add(op)
 	}
 	if r.rollup != nil {
 		r.rollup.Stream, r.rollup.At = op.Stream, op.Seq
@@ -248,14 +249,14 @@ func (d *decoder) answer(r *request, m *wire.Op) {
 
 // parseDirect reads the answer to a direct get. It reports false unless the answer is clearly from the stream that was asked: a mirror may
 // answer too, and a republished message carries a second set of these headers.
-func parseDirect(m *wire.Op, op *witness.Op) bool {
+func parseDirect(m *wire.Op, op *record.Op) bool {
 	op.Subject, op.Seq = string(header.Get(m.Header, header.Subject)), number(header.Get(m.Header, header.Sequence)).Seq
-	op.Value = Hash(m.Payload)
+	op.Value = record.Hash(m.Payload)
 	return op.Seq != 0 && string(header.Get(m.Header, header.Stream)) == op.Stream && strings.Count(string(m.Header), header.Stream+":") == 1
 }
 
 // result copies a JSON answer into op and returns the outcome.
-func (d *decoder) result(op *witness.Op, body *response) history.Outcome {
+func (d *decoder) result(op *record.Op, body *response) history.Outcome {
 	reads := op.Kind == history.GetLast || op.Kind == history.GetSeq
 	if op.Kind == history.Publish {
 		op.Stream, op.Seq, op.Duplicate = body.Stream, body.Seq, body.Duplicate
@@ -265,10 +266,10 @@ func (d *decoder) result(op *witness.Op, body *response) history.Outcome {
 		return history.Unknown
 	case body.Error != nil:
 		if !reads || body.Error.ErrorCode != jetstream.JSErrCodeMessageNotFound {
-			return Refusal(op, body.Error)
+			return refusal(op, body.Error)
 		}
 	case reads && body.Message != nil:
-		op.Subject, op.Seq, op.Value = body.Message.Subject, body.Message.Seq, Hash(body.Message.Data)
+		op.Subject, op.Seq, op.Value = body.Message.Subject, body.Message.Seq, record.Hash(body.Message.Data)
 	case op.Kind == history.Info && body.Config != nil && body.State != nil:
 		d.log.Configure(body.Config)
 		op.Seq = body.State.LastSeq
@@ -278,13 +279,11 @@ func (d *decoder) result(op *witness.Op, body *response) history.Outcome {
 	return history.OK
 }
 
-// Refusal copies an error of the API into op and returns the outcome. Only client errors promise that the request had no effect.
-func Refusal(op *witness.Op, e *jetstream.APIError) history.Outcome {
+// refusal copies an error of the API into op and returns the outcome. Only client errors promise that any request had no effect.
+func refusal(op *record.Op, e *jetstream.APIError) history.Outcome {
 	if e.Code >= 500 {
 		return history.Unknown
 	}
-	op.Code = int(e.ErrorCode)
-	_, err := fmt.Sscanf(e.Description, "wrong last sequence: %d", &op.Seq)
-	op.Observed = err == nil
+	op.SetRefusal(e)
 	return history.Rejected
 }

@@ -1,3 +1,4 @@
+// Package proxy forwards the traffic of NATS clients, and decodes their JetStream operations into a record.Log.
 package proxy
 
 import (
@@ -14,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"weir/cmd/internal/record"
 	"weir/transport/wire"
 )
 
@@ -35,7 +37,7 @@ type Proxy struct {
 	// is empty, or servers do not name accounts, all connections are recorded.
 	Account string
 	// Log receives the operations.
-	Log *Log
+	Log *record.Log
 	// Say reports connections and their failures. It is called concurrently.
 	Say func(format string, args ...any)
 }

@@ -12,7 +12,8 @@ import (
 	"net/url"
 	"testing"
 
-	"weir/linearizability/witness"
+	"weir/cmd/internal/judge"
+	"weir/cmd/internal/record"
 	"weir/transport/wire"
 )
 
@@ -46,7 +47,7 @@ func TestProxy(t *testing.T) {
 			}
 		}()
 		p := &Proxy{
-			Servers: []*url.URL{{Host: "127.0.0.1:1"}, {Host: back.Addr().String()}}, Account: "APP", Log: NewLog(), Say: t.Logf,
+			Servers: []*url.URL{{Host: "127.0.0.1:1"}, {Host: back.Addr().String()}}, Account: "APP", Log: record.NewLog(), Say: t.Logf,
 			TLS: certificates.Client().Transport.(*http.Transport).TLSClientConfig,
 		}
 		ctx, stop := context.WithCancel(t.Context())
@@ -70,7 +71,7 @@ func TestProxy(t *testing.T) {
 }
 
 func TestAnswersToASharedInboxAreNotAttributed(t *testing.T) {
-	d := newDecoder(NewLog(), 1)
+	d := newDecoder(record.NewLog(), 1)
 	for _, subject := range []string{"a", "b"} {
 		d.observe(&wire.Op{Kind: wire.KindPub, Subject: []byte(subject), Reply: []byte("inbox")})
 	}
@@ -86,11 +87,12 @@ func FuzzDecoder(f *testing.F) {
 	f.Add("$JS.ACK.S.C.1.2.3.4.5", "+ACK", "", "")
 	f.Add("a", "", "NATS/1.0\r\nNats-Rollup: all\r\n\r\n", `{"stream":"S","error":{"code":400}}`)
 	f.Fuzz(func(_ *testing.T, subject, request, header, answer string) {
-		d, inbox := newDecoder(NewLog(), 1), []byte("inbox")
+		d, inbox := newDecoder(record.NewLog(), 1), []byte("inbox")
 		d.observe(&wire.Op{Kind: wire.KindPub, Subject: []byte(subject), Reply: inbox, Header: []byte(header), Payload: []byte(request)})
 		for range 2 {
 			d.observe(&wire.Op{Kind: wire.KindMsg, Subject: inbox, Reply: []byte(subject), Header: []byte(header), Payload: []byte(answer)})
 		}
-		witness.Find(d.log.Ops(), witness.Stream{})
+		d.log.Partial = true
+		judge.Decide(judge.Evidence{Log: d.log})
 	})
 }

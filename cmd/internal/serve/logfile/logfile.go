@@ -3,6 +3,7 @@ package logfile
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -43,6 +44,7 @@ type sink struct {
 	debug      atomic.Bool
 	trace      atomic.Bool
 	configured atomic.Bool
+	redirected atomic.Bool // to a file or to syslog
 
 	mu        sync.Mutex // guards the rest
 	withTime  bool
@@ -114,6 +116,7 @@ func (s *sink) Reload(c *config.Config) (err error) {
 	s.withTime, s.utc, s.limit, s.filesMax = c.Log.Time, c.Log.TimeUTC, c.Log.SizeLimitBytes, c.Log.FilesMax
 	s.debug.Store(c.Log.Debug)
 	s.trace.Store(c.Log.Trace)
+	s.redirected.Store(s.file != "" || daemon != nil)
 	s.configured.Store(true)
 	return nil
 }
@@ -158,12 +161,8 @@ func (s *sink) ToFile() bool {
 	return s.file != ""
 }
 
-// ToStderr reports whether the lines go to standard error.
-func (s *sink) ToStderr() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.file == "" && s.syslog == nil
-}
+// ToStderr reports whether the lines go to standard error. It does not wait for a blocked write.
+func (s *sink) ToStderr() bool { return !s.redirected.Load() }
 
 // Close flushes the lines that wait for a syslog daemon. Later ones go to standard error.
 func (s *sink) Close() (err error) {
@@ -171,6 +170,7 @@ func (s *sink) Close() (err error) {
 	defer s.mu.Unlock()
 	if s.syslog != nil {
 		err, s.syslog = s.syslog.Close(), nil
+		s.redirected.Store(false)
 	}
 	return err
 }
@@ -272,16 +272,17 @@ func appendLine(dst []byte, text string) []byte {
 // rotate moves the full file aside and starts another one under its name.
 func (s *sink) rotate(now time.Time) error {
 	aside := s.file + now.Format(".2006.01.02.15.04.05.000000000")
+	closeErr := s.opened.Close() // Windows does not rename the file while it is open
 	if err := os.Rename(s.file, aside); err != nil {
-		return err
+		return errors.Join(err, s.open())
 	}
-	old := s.opened
 	if err := s.open(); err != nil {
-		return err
+		return errors.Join(err, os.Rename(aside, s.file), s.open()) // the log goes on in the full file
 	}
-	if err := old.Close(); err != nil {
-		return err
+	if closeErr != nil {
+		return closeErr
 	}
+
 	if s.filesMax <= 0 {
 		return nil
 	}

@@ -23,8 +23,15 @@ const (
 	flapEvery = 300 * time.Millisecond
 )
 
-// Hostile is the kind of fault that needs Options.Attack.
-const Hostile = "hostile"
+// The kinds of faults that need something set up.
+const (
+	// Hostile needs Options.Attack.
+	Hostile = "hostile"
+	// ThinLink limits the routes of a server to Options.LinkRate.
+	ThinLink = "thin-link"
+	// HungDisk makes the syncs of a server wait. It needs Options.Prepare.
+	HungDisk = "hung-disk"
+)
 
 // kinds are all kinds of faults.
 var kinds = []kind{
@@ -52,6 +59,8 @@ var kinds = []kind{
 	{"flap", 5, 2, false, (*Nemesis).flap},
 	{"unplug", 5, 2, false, (*Nemesis).pull},
 	{"slow", 4, 2, false, (*Nemesis).slowDown},
+	{ThinLink, 4, 2, false, (*Nemesis).thinLink},
+	{HungDisk, 5, 1, false, (*Nemesis).hangDisk},
 	{"step-down", 8, 2, true, (*Nemesis).stepDown},
 	{"meta-step-down", 4, 2, true, (*Nemesis).metaStepDown},
 	{"consumer-step-down", 3, 2, true, (*Nemesis).consumerStepDown},
@@ -239,10 +248,7 @@ func (n *Nemesis) flap(f fault) (string, func() error, error) {
 
 // pull takes a server off the network altogether.
 func (n *Nemesis) pull(f fault) (string, func() error, error) {
-	server := n.some(f, 1)[0]
-	if f.at%2 == 0 {
-		server = n.leader(f)
-	}
+	server := n.leaderOrAny(f)
 	return testbed.ServerName(server), func() error { return n.cluster.Unplug(server, false) }, n.cluster.Unplug(server, true)
 }
 
@@ -253,6 +259,32 @@ func (n *Nemesis) slowDown(f fault) (string, func() error, error) {
 		return testbed.ServerName(server), nil, err
 	}
 	return testbed.ServerName(server), func() error { return n.cluster.Slow(server, false) }, nil
+}
+
+// thinLink limits the bandwidth between a server and the others.
+func (n *Nemesis) thinLink(f fault) (string, func() error, error) {
+	server := n.leaderOrAny(f)
+	if err := n.cluster.Thin(server, n.linkRate); err != nil {
+		return testbed.ServerName(server), nil, err
+	}
+	return testbed.ServerName(server), func() error { return n.cluster.Thin(server, 0) }, nil
+}
+
+// hangDisk makes the syncs of a server wait.
+func (n *Nemesis) hangDisk(f fault) (string, func() error, error) {
+	s := n.cluster.Servers[n.leaderOrAny(f)]
+	if err := s.HangDisk(true); err != nil {
+		return s.Name, nil, err
+	}
+	return s.Name, func() error { return s.HangDisk(false) }, nil
+}
+
+// leaderOrAny picks a leader for half of the faults, and any server for the others.
+func (n *Nemesis) leaderOrAny(f fault) int {
+	if f.at%2 == 0 {
+		return n.leader(f)
+	}
+	return n.some(f, 1)[0]
 }
 
 // stepDown asks the leader of a stream to step down, now and then for a certain server.

@@ -1,12 +1,14 @@
 //go:build unix
 
-// Package nemesis injects faults into a testbed cluster: it kills, pauses and partitions servers, damages their data, changes
-// their configuration, sends hostile clients, and requests changes of leaders and replicas. Equal seeds draw equal schedules of faults.
+// Package nemesis injects faults into a testbed cluster: it kills, pauses and partitions servers, thins their links, hangs their
+// disks, damages their data, changes their configuration, sends hostile clients, and requests changes of leaders and replicas.
+// Equal seeds draw equal schedules of faults.
 //
 // The package knows nothing about the clients of the cluster. A Workload tells it which streams to aim at.
 package nemesis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,16 +25,22 @@ import (
 type Options struct {
 	// Seed determines the schedule.
 	Seed uint64
-	// Faults names the Kinds to draw from; empty means all.
+	// Faults names the Kinds to draw from; empty means all but ThinLink and HungDisk.
 	Faults []string
 	// Quiet is the mean time between the end of a fault and the next one, Hold the mean duration of a fault.
 	Quiet, Hold time.Duration
+	// LinkRate is the bandwidth of a ThinLink in bytes a second; 0 means DefaultLinkRate.
+	LinkRate int
 	// Attack is a command that calls noisy.Run. Without one, Hostile faults are skipped.
 	Attack []string
 }
 
+// DefaultLinkRate is 2 Mbit/s.
+const DefaultLinkRate = 250_000
+
 // Prepare adds what the faults need to the options of a cluster that is yet to be created.
 func (o *Options) Prepare(cluster *testbed.Options) {
+	cluster.HangingDisks = o.Wants(HungDisk)
 	if len(o.Attack) > 0 && o.Wants(Hostile) {
 		noisy.AddAccount(cluster)
 	}
@@ -111,6 +119,7 @@ type Nemesis struct {
 	observer Observer
 	seed     uint64
 	attacker []string
+	linkRate int
 	breaks   schedule
 	asks     schedule
 
@@ -125,6 +134,7 @@ type Nemesis struct {
 // New returns a nemesis for the cluster.
 func New(cluster *testbed.Cluster, o Options, workload Workload, observer Observer) *Nemesis {
 	n := &Nemesis{cluster: cluster, workload: workload, observer: observer, seed: o.Seed, attacker: o.Attack}
+	n.linkRate = cmp.Or(o.LinkRate, DefaultLinkRate)
 	n.breaks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 1)), quiet: o.Quiet, hold: o.Hold}
 	n.asks = schedule{rng: rand.New(rand.NewPCG(o.Seed, 2)), quiet: askEvery * o.Quiet, hold: o.Hold}
 	for _, k := range kinds {
@@ -146,7 +156,11 @@ const askEvery = 3
 
 // Wants reports whether faults of the kind are enabled.
 func (o *Options) Wants(kind string) bool {
-	return len(o.Faults) == 0 || slices.Contains(o.Faults, kind)
+	if len(o.Faults) == 0 {
+		// One more kind in the default would change the schedule of every seed.
+		return kind != ThinLink && kind != HungDisk
+	}
+	return slices.Contains(o.Faults, kind)
 }
 
 // Kinds are the names of all kinds of faults.

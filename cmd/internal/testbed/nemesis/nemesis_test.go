@@ -34,3 +34,12 @@ func TestEqualSeedsDrawEqualFaults(t *testing.T) {
 		t.Error("two seeds drew one schedule")
 	}
 }
+
+// TestSeedsKeepTheirSchedules fails if a kind joins the default: the sum of the weights enters every draw.
+func TestSeedsKeepTheirSchedules(t *testing.T) {
+	const breaks, asks = 132, 32
+	n := New(&testbed.Cluster{Servers: make([]*testbed.Server, 3)}, Options{}, nil, nil)
+	if n.breaks.weight != breaks || n.asks.weight != asks {
+		t.Errorf("the default faults weigh %d and %d, want %d and %d", n.breaks.weight, n.asks.weight, breaks, asks)
+	}
+}

@@ -150,34 +150,41 @@ func (r *run) compare(ctx context.Context, report *Report) (err error) {
 	if err := r.cluster.StartAll(); err != nil {
 		return err
 	}
-	v, err := newVictim(ctx, r)
+	watch := newMemoryWatch(r)
+	defer watch.close()
+	rounds := max(r.options.Duration/roundFor, 1)
+	report.quiet.name, report.hostile.name = "without", "with"
+	for i := 0; i < int(rounds) && ctx.Err() == nil; i++ {
+		if err := r.round(ctx, report, r.options.Duration/rounds, i == int(rounds)-1); err != nil {
+			return err
+		}
+	}
+	slices.Sort(report.quiet.latencies)
+	slices.Sort(report.hostile.latencies)
+	report.bytes = watch.close()
+	report.judge(r)
+	return nil
+}
+
+// round is a quiet phase and a hostile one of length d; the last round ends with another quiet one. Each has a stream and a verdict of
+// its own, because the history of a whole run at full speed would not fit in memory.
+func (r *run) round(ctx context.Context, report *Report, d time.Duration, last bool) error {
+	v, err := newVictim(ctx, r, fmt.Sprint("V", report.attacks))
 	if err != nil {
 		return fmt.Errorf("set up the stream: %w\n%s", err, r.cluster.LogTails())
 	}
 	defer v.close()
-	watch := newMemoryWatch(r)
-	defer watch.close()
-	rounds := max(r.options.Duration/roundFor, 1)
-	quiet := max(r.options.Duration/rounds/10, quietMin)
-	report.quiet.name, report.hostile.name = "without", "with"
-	for range rounds {
-		if ctx.Err() != nil {
-			break
-		}
-		report.quiet.add(v.measure(ctx, quiet))
-		if err := r.attack(ctx, v, report, r.options.Duration/rounds); err != nil {
-			return err
-		}
-		testbed.Sleep(ctx, breathFor)
+
+	quiet := max(d/10, quietMin)
+	report.quiet.add(v.measure(ctx, quiet))
+	if err := r.attack(ctx, v, report, d); err != nil {
+		return err
 	}
-	if ctx.Err() == nil {
+	if testbed.Sleep(ctx, breathFor) && last {
 		report.quiet.add(v.measure(ctx, quiet))
 	}
-	slices.Sort(report.quiet.latencies)
-	slices.Sort(report.hostile.latencies)
-	lost := v.drain()
-	report.bytes = watch.close()
-	report.judge(r, lost)
+
+	report.Wrong = append(report.Wrong, v.drain()...)
 	return nil
 }
 
@@ -204,10 +211,9 @@ func (r *run) attack(ctx context.Context, v *victim, report *Report, d time.Dura
 }
 
 // judge notes what is wrong.
-func (t *Report) judge(r *run, lost []string) {
+func (t *Report) judge(r *run) {
 	wrong := func(format string, args ...any) { t.Wrong = append(t.Wrong, fmt.Sprintf(format, args...)) }
 	t.Wrong = append(t.Wrong, r.cluster.Crashes()...)
-	t.Wrong = append(t.Wrong, lost...)
 	for _, s := range r.cluster.Servers {
 		text, err := os.ReadFile(s.LogFile())
 		if err != nil {

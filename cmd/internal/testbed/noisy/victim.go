@@ -17,6 +17,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/cmd/internal/judge"
+	"weir/cmd/internal/record"
 	"weir/cmd/internal/testbed"
 )
 
@@ -24,7 +26,7 @@ import (
 const (
 	victimPublishers = 8
 	victimBytes      = 200
-	victimStream     = "V"
+	victimConsumer   = "c"
 )
 
 // How long the victim waits for the cluster to start, for an acknowledgement, and for its consumer to catch up at the end.
@@ -37,7 +39,9 @@ const (
 // victim is an account whose clients publish, each the next message after the last one was acknowledged, and consume.
 type victim struct {
 	run      *run
-	conns    []*nats.Conn
+	stream   string
+	log      *record.Log
+	clients  []*record.Client // the publishers, and last the consumer
 	consumer jetstream.ConsumeContext
 	stop     context.CancelFunc
 	work     sync.WaitGroup
@@ -45,36 +49,32 @@ type victim struct {
 	mu       sync.Mutex // of everything below
 	watched  *Process   // asked what went on when a publish was slow; nil in quiet phases
 	now      phase
-	acked    []uint64 // sequences
-	seen     map[uint64]bool
 	failures map[string]int
 	worst    time.Duration // slowest publish under attack
 }
 
-// newVictim makes the stream and its consumer, and sets the clients to work.
-func newVictim(ctx context.Context, r *run) (*victim, error) {
-	v := &victim{run: r, seen: map[uint64]bool{}, failures: map[string]int{}}
+// newVictim makes a stream and its consumer, and sets the clients to work.
+func newVictim(ctx context.Context, r *run, stream string) (*victim, error) {
+	v := &victim{run: r, stream: stream, log: record.NewLog(), failures: map[string]int{}}
 	ctx, v.stop = context.WithCancel(ctx)
 	setUp, cancel := context.WithTimeout(ctx, startMax)
 	defer cancel()
+
 	for i := range victimPublishers + 1 {
-		nc, err := nats.Connect(r.cluster.URL(i%r.options.Cluster.Nodes), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Name("victim "+strconv.Itoa(i)))
+		client, err := v.log.Connect(r.cluster.URL(i%r.options.Cluster.Nodes), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.Name("victim "+strconv.Itoa(i)))
 		if err != nil {
 			return nil, err
 		}
-		v.conns = append(v.conns, nc)
+		v.clients = append(v.clients, client)
 	}
-	js, err := jetstream.New(v.conns[victimPublishers])
-	if err != nil {
-		return nil, err
-	}
+
 	var consumer jetstream.Consumer
-	err = testbed.Retry(setUp, func(ctx context.Context) error {
-		s, err := js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: victimStream, Subjects: []string{"v.>"}, Replicas: min(3, r.options.Cluster.Nodes)})
+	err := testbed.Retry(setUp, func(ctx context.Context) error {
+		s, err := v.reader().CreateStream(ctx, jetstream.StreamConfig{Name: stream, Subjects: []string{stream + ".>"}, Replicas: min(3, r.options.Cluster.Nodes)})
 		if err != nil {
 			return err
 		}
-		consumer, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "c", AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10_000})
+		consumer, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: victimConsumer, AckPolicy: jetstream.AckExplicitPolicy, MaxAckPending: 10_000})
 		return err
 	})
 	if err != nil {
@@ -83,30 +83,27 @@ func newVictim(ctx context.Context, r *run) (*victim, error) {
 	if v.consumer, err = consumer.Consume(v.consume); err != nil {
 		return nil, err
 	}
-	for i := range victimPublishers {
-		js, err := jetstream.New(v.conns[i])
-		if err != nil {
-			return nil, err
-		}
-		v.work.Go(func() { v.publish(ctx, js, "v."+strconv.Itoa(i)) })
+
+	for i, client := range v.clients[:victimPublishers] {
+		v.work.Go(func() { v.publish(ctx, client, stream+"."+strconv.Itoa(i)) })
 	}
 	return v, nil
 }
 
+func (v *victim) reader() *record.Client { return v.clients[victimPublishers] }
+
 // publish publishes until the context ends.
-func (v *victim) publish(ctx context.Context, js jetstream.JetStream, subject string) {
-	payload := []byte(strings.Repeat("v", victimBytes))
+func (v *victim) publish(ctx context.Context, client *record.Client, subject string) {
 	for ctx.Err() == nil {
 		limit, cancel := context.WithTimeout(context.Background(), publishMax)
 		begin := time.Now()
-		ack, err := js.Publish(limit, subject, payload, jetstream.WithRetryAttempts(0))
+		_, err := client.Publish(limit, record.Message{Stream: v.stream, Subject: subject, Padding: victimBytes})
 		took := time.Since(begin)
 		cancel()
 		v.mu.Lock()
 		if err != nil {
 			v.failures[err.Error()]++
 		} else {
-			v.acked = append(v.acked, ack.Sequence)
 			v.now.latencies = append(v.now.latencies, took)
 		}
 		if v.watched != nil && took > v.worst {
@@ -129,13 +126,11 @@ func (v *victim) watch(a *Process) (worst time.Duration) {
 
 // consume takes a message.
 func (v *victim) consume(m jetstream.Msg) {
-	meta, err := m.Metadata()
-	if err != nil {
+	if _, err := v.reader().Delivered(m, 0); err != nil {
 		return // no message of a consumer
 	}
 	_ = m.Ack() // a lost ack only causes a redelivery
 	v.mu.Lock()
-	v.seen[meta.Sequence.Stream] = true
 	v.now.delivered++
 	v.mu.Unlock()
 }
@@ -167,27 +162,27 @@ func (p *phase) String() string {
 		p.percentile(990).Round(time.Microsecond), p.percentile(1000).Round(time.Microsecond))
 }
 
-// drain ends the publishers, waits until the consumer has seen everything, and returns what is wrong.
+// drain ends the publishers, waits until the consumer has seen everything, reads the stream back, and returns what is wrong.
 func (v *victim) drain() (wrong []string) {
 	v.stop()
 	v.work.Wait()
-	missing := 0
-	for end := time.Now().Add(drainMax); time.Now().Before(end); time.Sleep(testbed.RetryEvery) {
-		missing = 0
-		v.mu.Lock()
-		for _, seq := range v.acked {
-			if !v.seen[seq] {
-				missing++
-			}
-		}
-		v.mu.Unlock()
-		if missing == 0 {
-			break
-		}
+
+	ctx, cancel := context.WithTimeout(context.Background(), drainMax)
+	defer cancel()
+	if err := testbed.Retry(ctx, func(ctx context.Context) error { return v.reader().CheckDrained(ctx, v.stream, victimConsumer) }); err != nil {
+		wrong = append(wrong, fmt.Sprintf("the consumer does not catch up: %v", err))
 	}
-	if missing > 0 {
-		wrong = append(wrong, fmt.Sprintf("%d of %d acknowledged messages never reached the consumer", missing, len(v.acked)))
+	closed := v.consumer.Closed()
+	v.consumer.Stop()
+	<-closed
+
+	finals, err := v.reader().ReadAll(context.Background(), v.stream)
+	if err != nil {
+		wrong = append(wrong, err.Error())
 	}
+	evidence := judge.Evidence{Log: v.log, Finals: finals, Subscribers: map[string][]string{v.stream: {victimConsumer}}}
+	wrong = append(wrong, judge.Decide(evidence).Paragraphs()...)
+
 	for _, text := range slices.Sorted(maps.Keys(v.failures)) {
 		wrong = append(wrong, fmt.Sprintf("%d publishes failed: %s", v.failures[text], text))
 	}
@@ -198,8 +193,8 @@ func (v *victim) close() {
 	v.stop()
 	v.work.Wait()
 	v.consumer.Stop()
-	for _, nc := range v.conns {
-		nc.Close()
+	for _, client := range v.clients {
+		client.Close()
 	}
 }
 

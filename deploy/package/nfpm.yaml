@@ -15,7 +15,7 @@ contents:
   - { src: "${UNIT}", dst: /usr/lib/systemd/system/weir.service, expand: true }
   # Passwords and keys go into this file.
   - { dst: /etc/weir, type: dir }
-  - src: cmd/weir/deploy/package/weir.conf
+  - src: deploy/package/weir.conf
     dst: /etc/weir/weir.conf
     type: config|noreplace
     file_info: { mode: 0640, group: weir }
@@ -28,9 +28,9 @@ contents:
   - { src: "${SHARE}/zsh/site-functions/_weir", dst: /usr/share/zsh/site-functions/_weir, expand: true, packager: rpm }
 
 scripts:
-  preinstall: cmd/weir/deploy/package/preinstall
-  postinstall: cmd/weir/deploy/package/postinstall
-  preremove: cmd/weir/deploy/package/preremove
+  preinstall: deploy/package/preinstall
+  postinstall: deploy/package/postinstall
+  preremove: deploy/package/preremove
 
 rpm:
   buildhost: localhost

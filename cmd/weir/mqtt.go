@@ -1,0 +1,244 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/cobra"
+
+	"weir/cmd/internal/migrate"
+	"weir/model/jsapi"
+)
+
+// mqttClient holds the flags and the connection of the subcommands of mqtt.
+type mqttClient struct {
+	url, creds, ca, cert, key, domain string
+	timeout                           time.Duration
+	asJSON, replace                   bool
+
+	nc  *nats.Conn
+	out io.Writer
+}
+
+// addMQTTCommands puts the commands for MQTT sessions below the page of the manual that has their name.
+func addMQTTCommands(page *cobra.Command) {
+	page.Short = "List, remove and restore MQTT sessions and retained messages; the manual of MQTT"
+	page.Args = cobra.NoArgs
+	page.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+
+	var m mqttClient
+	restore := m.command("restore DIRECTORY", "Restore sessions and retained messages from a backup, also while devices connect", cobra.ExactArgs(1), m.restore)
+	restore.Flags().BoolVar(&m.replace, "replace", false, "delete the account's present sessions and retained messages")
+	page.AddCommand(
+		restore,
+		m.command("sessions [CLIENT_ID]", "List the sessions of an account, the largest queue first", cobra.MaximumNArgs(1), m.sessions),
+		m.command("end CLIENT_ID", "End a session, with its connection and its queue", cobra.ExactArgs(1), m.end),
+		m.command("retained [FILTER]", "List retained messages", cobra.MaximumNArgs(1), m.retained),
+		m.command("remove FILTER", "Remove the retained messages that match a topic filter", cobra.ExactArgs(1), m.remove),
+	)
+}
+
+func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, arg string) error) *cobra.Command {
+	c := &cobra.Command{Use: use, Short: short, Args: args}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := m.connect(); err != nil {
+			return fmt.Errorf("connect to %s: %w", m.url[strings.LastIndex(m.url, "@")+1:], err) // without the password
+		}
+		defer m.nc.Close()
+
+		m.out = c.OutOrStdout()
+		return run(c.Context(), cmp.Or(args...))
+	}
+
+	f := c.Flags()
+	f.StringVarP(&m.url, "server", "s", nats.DefaultURL, "URL of the NATS port of any server, with a user of the account and its password")
+	f.StringVar(&m.creds, "creds", "", "file with the credentials of a user of the account")
+	f.StringVar(&m.ca, "tlsca", "", "file with the certificate of the CA")
+	f.StringVar(&m.cert, "tlscert", "", "file with the certificate of the client")
+	f.StringVar(&m.key, "tlskey", "", "file with the key of that certificate")
+	f.StringVar(&m.domain, "js-domain", "", "JetStream domain that has the sessions, such as that of a leaf node")
+	f.DurationVar(&m.timeout, "timeout", 30*time.Second, "time for one response")
+	f.BoolVar(&m.asJSON, "json", false, "print JSON")
+	return c
+}
+
+func (m *mqttClient) connect() (err error) {
+	// A denied request gets no response. Closing ends the wait for it, and LastError has the reason.
+	options := []nats.Option{nats.Name("weir mqtt"), nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, _ error) { nc.Close() })}
+	if m.creds != "" {
+		options = append(options, nats.UserCredentials(m.creds))
+	}
+	if m.ca != "" {
+		options = append(options, nats.RootCAs(m.ca))
+	}
+	if m.cert != "" || m.key != "" {
+		options = append(options, nats.ClientCert(m.cert, m.key))
+	}
+
+	m.nc, err = nats.Connect(m.url, options...)
+	return err
+}
+
+func (m *mqttClient) call(ctx context.Context, words string, request, response any) error {
+	to := "$JS.API.MQTT." + words
+	if m.domain != "" {
+		to = "$JS." + m.domain + ".API.MQTT." + words
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+	defer cancel()
+	reply, err := m.nc.RequestWithContext(ctx, to, jsapi.AppendJSON(nil, request))
+	if err != nil {
+		return fmt.Errorf("request %s: %w; it needs JetStream, Weir 0.3.0 or later on all servers, and a user who may publish there",
+			to, cmp.Or(m.nc.LastError(), err))
+	}
+
+	var common jsapi.Response
+	if err := errors.Join(json.Unmarshal(reply.Data, &common), json.Unmarshal(reply.Data, response)); err != nil {
+		return fmt.Errorf("response to %s: %w", to, err)
+	}
+	if common.Error != nil {
+		return errors.New(common.Error.Description)
+	}
+	return nil
+}
+
+func (m *mqttClient) sessions(ctx context.Context, clientID string) error {
+	all := []jsapi.MQTTSession{}
+	request := jsapi.MQTTSessionRequest{ClientID: clientID}
+	for more := true; more; more = request.After != 0 {
+		var page jsapi.MQTTSessionsResponse
+		if err := m.call(ctx, "SESSION.LIST", request, &page); err != nil {
+			return err
+		}
+		all, request.After = append(all, page.Sessions...), page.Next
+	}
+	if clientID != "" && len(all) == 0 {
+		return errNoSession(clientID)
+	}
+	slices.SortStableFunc(all, func(a, b jsapi.MQTTSession) int { return cmp.Compare(b.QueuedBytes, a.QueuedBytes) })
+
+	return m.print(all, func(w io.Writer) {
+		fmt.Fprintln(w, "SESSION\tLAST SEEN\tEXPIRES\tQUEUED\tBYTES\tIN FLIGHT\tDROPPED\tFILTERS")
+		for _, s := range all {
+			seen := timeCell(s.Disconnected)
+			if s.Connected {
+				seen = "connected"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", textCell(s.ClientID+s.Shared), seen, timeCell(s.Expires),
+				s.Queued, s.QueuedBytes, s.InFlight, s.Dropped, filtersCell(&s, clientID != ""))
+		}
+	})
+}
+
+func errNoSession(clientID string) error {
+	if strings.HasPrefix(clientID, "$share/") {
+		return fmt.Errorf("%q names a shared subscription, whose queue ends with the last session that has this filter; "+
+			"`weir mqtt sessions` lists them", clientID)
+	}
+	return fmt.Errorf("the account has no session %q; `weir mqtt sessions` lists them", clientID)
+}
+
+func (m *mqttClient) end(ctx context.Context, clientID string) error {
+	var response jsapi.MQTTDeleteResponse
+	if err := m.call(ctx, "SESSION.DELETE", jsapi.MQTTSessionRequest{ClientID: clientID}, &response); err != nil {
+		return err
+	}
+	if response.Deleted == 0 {
+		return errNoSession(clientID)
+	}
+	return m.print(response, func(w io.Writer) { fmt.Fprintf(w, "Ended the session %q\n", clientID) })
+}
+
+func (m *mqttClient) retained(ctx context.Context, filter string) error {
+	all := []jsapi.MQTTRetained{}
+	request := jsapi.MQTTRetainedRequest{Filter: filter}
+	for more := true; more; more = request.After != 0 {
+		var page jsapi.MQTTRetainedResponse
+		if err := m.call(ctx, "RETAINED.LIST", request, &page); err != nil {
+			return err
+		}
+		all, request.After = append(all, page.Retained...), page.Next
+	}
+
+	return m.print(all, func(w io.Writer) {
+		fmt.Fprintln(w, "TOPIC\tQOS\tBYTES\tSTORED\tEXPIRES")
+		for _, r := range all {
+			fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\n", textCell(r.Topic), r.QoS, r.Bytes, timeCell(r.Time), timeCell(r.Expires))
+		}
+	})
+}
+
+func (m *mqttClient) remove(ctx context.Context, filter string) error {
+	var response jsapi.MQTTDeleteResponse
+	if err := m.call(ctx, "RETAINED.DELETE", jsapi.MQTTRetainedRequest{Filter: filter}, &response); err != nil {
+		return err
+	}
+	return m.print(response, func(w io.Writer) { fmt.Fprintf(w, "Retained messages removed: %d\n", response.Deleted) })
+}
+
+func (m *mqttClient) restore(ctx context.Context, dir string) error {
+	if m.domain != "" {
+		return errors.New("a restore does not cross a leaf connection: leave out --js-domain, and connect to a server of that domain")
+	}
+
+	progress := m.out
+	if m.asJSON {
+		progress = io.Discard
+	}
+	if err := migrate.RestoreSessions(ctx, m.nc, dir, m.replace, progress); err != nil {
+		return errors.Join(err, m.nc.LastError())
+	}
+	return m.print(map[string]bool{"restored": true}, func(w io.Writer) { fmt.Fprintln(w, "Restored the sessions and retained messages") })
+}
+
+// print prints a result as JSON, or has it written as a table.
+func (m *mqttClient) print(result any, table func(io.Writer)) error {
+	if m.asJSON {
+		return json.NewEncoder(m.out).Encode(result)
+	}
+
+	w := tabwriter.NewWriter(m.out, 0, 0, 2, ' ', 0)
+	table(w)
+	return w.Flush()
+}
+
+// textCell quotes a name if it has blanks or control characters, since devices choose it.
+func textCell(text string) string {
+	if quoted := strconv.Quote(text); len(quoted) != len(text)+2 || strings.Contains(text, " ") {
+		return quoted
+	}
+	return text
+}
+
+func timeCell(t jsapi.Time) string {
+	if t == 0 {
+		return "-"
+	}
+	return time.Unix(0, int64(t)).UTC().Format(time.RFC3339)
+}
+
+func filtersCell(s *jsapi.MQTTSession, all bool) string {
+	const few = 3
+	var cells []string
+	for _, filter := range s.Filters {
+		if all || len(cells) < few {
+			cells = append(cells, textCell(filter))
+		}
+	}
+
+	if hidden := s.Subscriptions - len(cells); hidden > 0 {
+		cells = append(cells, fmt.Sprintf("and %d more", hidden))
+	}
+	return cmp.Or(strings.Join(cells, " "), "-")
+}
