@@ -4,13 +4,17 @@
 #   make run [PORT=4222] [DIR=./data] [ARGS="-m 8222"]   build and serve with JetStream in DIR
 #   make cluster [NODES=3] [PORT=4222] [DIR=./data] [ARGS="-D"]  build and run a local cluster;
 #                                                        routes are on PORT+2000, monitoring is on PORT+4000
-#   make test [SEEDS=100]                                vet, staticcheck, all tests, simulated seeds
+#   make quick                                           after an edit: the short tests of the packages that it can affect
+#   make test [SEEDS=100]                                the gate: gofmt, vet, staticcheck, all tests, simulations; all seeds are fixed
+#   make soak [DURATION=10m] [SEED=] [PARTS=]            all plants, the race detector, other platforms, the manual's commands, and then
+#                                                        new seeds for DURATION; lists the functions that no seed entered
+#   make seeds                                           write new seeds into the plants and lessons whose runs have shifted
 #   make check                                           vet, staticcheck and the architecture test alone
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
-#   make upgrade [PREVIOUS=08de537e]                     build the previous release from git, upgrade its servers under load, and go back
+#   make upgrade [PREVIOUS=160f34e2]                     build the previous release from git, upgrade its servers under load, and go back
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
@@ -36,7 +40,7 @@ FUZZTIME ?= 60s
 WORKLOADS ?= 1000
 DURATION ?= 10m
 ARGS ?=
-PREVIOUS ?= 08de537e
+PREVIOUS ?= 160f34e2
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 PREFIX ?= /usr/local
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/embedded/release/release.go)
@@ -47,7 +51,7 @@ NATS ?= bin/tools/nats
 SITE ?=
 
 .PHONY: stage install uninstall installcheck manual mqtt
-.PHONY: run cluster build release test check race sim plants torture upgrade crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release quick test soak seeds check race sim plants torture upgrade crash oracle sidebyside coverage isolation bench fuzz
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -67,7 +71,7 @@ stage:
 	rm -rf bin/stage
 	$(STATIC) -o bin/stage/bin/weir ./cmd/weir
 	$(if $(SITE),,bin/stage/bin/weir sim --site bin/stage/site)
-	cmd/weir/deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/stage/site)" bin/stage
+	deploy/package/stage bin/stage/bin/weir "$(or $(SITE),bin/stage/site)" bin/stage
 
 # What an earlier installation has left goes first, but only once the build has succeeded.
 install: stage
@@ -85,13 +89,13 @@ release: stage $(if $(filter linux/%,$(PLATFORMS)),$(NFPM))
 	for platform in $(PLATFORMS); do \
 		os=$${platform%/*} arch=$${platform#*/}; \
 		GOOS=$$os GOARCH=$$arch $(STATIC) -o bin/$$platform/weir ./cmd/weir; \
-		cmd/weir/deploy/package/pack $$os $$arch bin/$$platform/weir bin/stage dist; \
+		deploy/package/pack $$os $$arch bin/$$platform/weir bin/stage dist; \
 	done; \
 	cd dist; sum=sha256sum; command -v sha256sum >/dev/null || sum="shasum -a 256"; $$sum weir* | tee SHA256SUMS
 
 installcheck: $(NATS)
 	$(MAKE) release PLATFORMS=linux/$$($(GO) env GOARCH)
-	PATH="$(abspath $(dir $(NATS))):$$PATH" cmd/weir/deploy/installcheck $(ARGS)
+	PATH="$(abspath $(dir $(NATS))):$$PATH" deploy/installcheck $(ARGS)
 
 manual: $(NATS)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" $(GO) test -count=1 -run Manual ./cmd/weir
@@ -113,8 +117,18 @@ check:
 	$(GO) tool staticcheck ./...
 	$(GO) test -count=1 ./spec/arch/
 
+quick:
+	.ci/quick
+
 test:
 	SEEDS=$(SEEDS) .ci/test
+
+soak:
+	DURATION=$(DURATION) SEED=$(SEED) .ci/soak $(PARTS)
+
+seeds: build
+	bin/weir sim --plant known --renew
+	$(GO) test -vet=off -v -overlay bin/_planted/overlay.json -run Plant ./sim/explorer -renew
 
 race:
 	$(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
