@@ -132,9 +132,7 @@ func TestCalloutServiceAssignsIdentities(t *testing.T) {
 			s.enters("", nats.UserInfo("APP", "shut"))
 			s.enters("", nats.UserInfo("auth", "wrong"))
 			s.enters("")
-			if !strings.Contains(s.log.String(), "the service refuses the client: not today") {
-				t.Errorf("the reason is not in the log:\n%s", s.log)
-			}
+			s.await("the service refuses the client: not today")
 			failed := make(chan error, 8)
 			client := s.connect(nats.UserInfo("APP", "open"), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { failed <- err }))
 			if _, err := client.SubscribeSync("secret.a"); err != nil {
