@@ -1,0 +1,188 @@
+// Package connect has the flags with which commands reach a server: URL, credentials, TLS, JetStream domain, and the contexts of the
+// nats tool. The flags have the names that they have there.
+//
+// Unlike the nats tool, it uses a context only if one is named, so that a command line alone says which servers it changes.
+package connect
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/spf13/pflag"
+)
+
+// Settings say how to reach one account. The JSON names are those in a context of the nats tool.
+type Settings struct {
+	// Context is the name or the file of a context, which fills in what the other fields leave open.
+	Context string `json:"-"`
+	// Server has URLs, separated by commas. Empty means this machine.
+	Server string `json:"url"`
+
+	Login
+
+	CA       string `json:"ca"`
+	Cert     string `json:"cert"`
+	Key      string `json:"key"`
+	TLSFirst bool   `json:"tls_first"`
+
+	Domain      string `json:"jetstream_domain"`
+	APIPrefix   string `json:"jetstream_api_prefix"`
+	InboxPrefix string `json:"inbox_prefix"`
+}
+
+// Login identifies a user. Creds and NKey are names of files.
+type Login struct {
+	User     string `json:"user"`
+	Password string `json:"password"`
+	Token    string `json:"token"`
+	Creds    string `json:"creds"`
+	NKey     string `json:"nkey"`
+	JWT      string `json:"user_jwt"`
+	Seed     string `json:"user_seed"`
+}
+
+// AddFlags adds --server and all other flags. account says whose user the command needs, such as "the system account".
+func (s *Settings) AddFlags(f *pflag.FlagSet, account string) {
+	f.StringVarP(&s.Server, "server", "s", "", "`URL` of any server, which may hold a user of "+account+" and its password (default "+nats.DefaultURL+")")
+	s.AddPrefixedFlags(f, "")
+}
+
+// AddPrefixedFlags adds all flags but the one for the URL, with a prefix such as "from-".
+func (s *Settings) AddPrefixedFlags(f *pflag.FlagSet, prefix string) {
+	f.StringVar(&s.Context, prefix+"context", "", "`NAME` or file of a context of the nats tool; other flags override it")
+	f.StringVar(&s.User, prefix+"user", "", "`NAME` of the user")
+	f.StringVar(&s.Password, prefix+"password", "", "`PASSWORD` of that user")
+	f.StringVar(&s.Token, prefix+"token", "", "authentication `TOKEN`")
+	f.StringVar(&s.Creds, prefix+"creds", "", "`FILE` with the credentials of a user")
+	f.StringVar(&s.NKey, prefix+"nkey", "", "`FILE` with the nkey seed of a user")
+	f.StringVar(&s.CA, prefix+"tlsca", "", "`FILE` with the certificates of trusted authorities")
+	f.StringVar(&s.Cert, prefix+"tlscert", "", "`FILE` with the client certificate")
+	f.StringVar(&s.Key, prefix+"tlskey", "", "`FILE` with the key of the client certificate")
+	f.BoolVar(&s.TLSFirst, prefix+"tlsfirst", false, "begin with the TLS handshake, for servers with handshake_first")
+	f.StringVar(&s.Domain, prefix+"js-domain", "", "JetStream `DOMAIN`, such as that of a leaf node")
+	f.StringVar(&s.InboxPrefix, prefix+"inbox-prefix", "", "`PREFIX` of reply subjects, for a user who may not subscribe to _INBOX")
+}
+
+// Conn is a connection that knows where its JetStream API is.
+type Conn struct {
+	*nats.Conn
+	// Prefix stands for "$JS.API" in requests, unless it is empty.
+	Prefix string
+}
+
+// API returns the subject of a JetStream request, such as "STREAM.LIST".
+func (c *Conn) API(request string) string { return cmp.Or(c.Prefix, "$JS.API") + "." + request }
+
+// Connect connects under a client name such as "weir import". Its errors hold no secret.
+func (s Settings) Connect(name string, more ...nats.Option) (*Conn, error) {
+	s, err := s.Resolve()
+	if err != nil {
+		return nil, err
+	}
+	options, err := s.Options()
+	if err != nil {
+		return nil, err
+	}
+
+	urls := cmp.Or(s.Server, nats.DefaultURL)
+	options = append(options, nats.Name(name))
+	nc, err := nats.Connect(urls, append(options, more...)...)
+	if err != nil {
+		return nil, connectError(urls, err)
+	}
+
+	if s.Domain != "" {
+		return &Conn{nc, "$JS." + s.Domain + ".API"}, nil
+	}
+	return &Conn{nc, strings.TrimSuffix(s.APIPrefix, ".")}, nil
+}
+
+func connectError(urls string, err error) error {
+	// The parser quotes what it cannot read, which may be a part of a password.
+	if _, malformed := errors.AsType[*url.Error](err); malformed {
+		err = errors.New("not a URL such as nats://127.0.0.1:4222; special characters in a password must be percent-encoded")
+	}
+	return fmt.Errorf("connect to %s: %w", urls[strings.LastIndex(urls, "@")+1:], err)
+}
+
+// Options returns the client's options for resolved settings: all but Server and the place of the API.
+func (s Settings) Options() ([]nats.Option, error) {
+	options, err := s.Login.options()
+	if err != nil {
+		return nil, err
+	}
+	config, err := s.TLS()
+	if err != nil {
+		return nil, err
+	}
+
+	if config != nil {
+		options = append(options, nats.Secure(config))
+	}
+	if s.TLSFirst {
+		options = append(options, nats.TLSHandshakeFirst())
+	}
+	if s.InboxPrefix != "" {
+		options = append(options, nats.CustomInboxPrefix(s.InboxPrefix))
+	}
+	return options, nil
+}
+
+func (l Login) options() ([]nats.Option, error) {
+	var options []nats.Option
+	if l.User != "" {
+		options = append(options, nats.UserInfo(l.User, l.Password))
+	}
+	if l.Token != "" {
+		options = append(options, nats.Token(l.Token))
+	}
+
+	switch {
+	case l.Creds != "":
+		options = append(options, nats.UserCredentials(l.Creds))
+	case l.JWT != "":
+		options = append(options, nats.UserJWTAndSeed(l.JWT, l.Seed))
+	case l.NKey != "":
+		option, err := nats.NkeyOptionFromSeed(l.NKey)
+		if err != nil {
+			return nil, fmt.Errorf("--nkey: %w", err)
+		}
+		options = append(options, option)
+	}
+	return options, nil
+}
+
+// TLS loads the certificates of resolved settings. It returns nil if they name none.
+func (s Settings) TLS() (*tls.Config, error) {
+	if s.CA == "" && s.Cert == "" && s.Key == "" {
+		return nil, nil
+	}
+
+	config := &tls.Config{}
+	if s.CA != "" {
+		pem, err := os.ReadFile(s.CA)
+		if err != nil {
+			return nil, fmt.Errorf("--tlsca: %w", err)
+		}
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("--tlsca: %s holds no certificate", s.CA)
+		}
+	}
+
+	if s.Cert != "" || s.Key != "" {
+		pair, err := tls.LoadX509KeyPair(s.Cert, s.Key)
+		if err != nil {
+			return nil, fmt.Errorf("--tlscert and --tlskey: %w", err)
+		}
+		config.Certificates = []tls.Certificate{pair}
+	}
+	return config, nil
+}

@@ -1,0 +1,53 @@
+package connect
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
+
+func TestFlagsOverrideTheirContext(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", "")
+	dir := filepath.Join(home, ".config", "nats", "context")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	saved := `{"description": "", "url": "a", "user": "app", "password": "old", "ca": "~/ca.pem", "jetstream_domain": "hub"}`
+	if err := os.WriteFile(filepath.Join(dir, "prod.json"), []byte(saved), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	ca := filepath.Join(home, "ca.pem")
+	for line, want := range map[string]Settings{
+		"":                                {},
+		"--context prod":                  {Server: "a", Login: Login{User: "app", Password: "old"}, CA: ca, Domain: "hub"},
+		"--context prod --password new":   {Server: "a", Login: Login{User: "app", Password: "new"}, CA: ca, Domain: "hub"},
+		"--context prod -s b --nkey seed": {Server: "b", Login: Login{NKey: "seed"}, CA: ca, Domain: "hub"},
+	} {
+		var s Settings
+		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+		s.AddFlags(flags, "the account")
+		if err := flags.Parse(strings.Fields(line)); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := s.Resolve(); err != nil || got != want {
+			t.Errorf("%q: %+v, %v; want %+v", line, got, err, want)
+		}
+	}
+
+	if _, err := (Settings{Context: "other"}).Resolve(); err == nil || !strings.Contains(err.Error(), "nats context ls") {
+		t.Errorf("an unknown context: %v", err)
+	}
+}
+
+func TestAMalformedURLDoesNotShowItsPassword(t *testing.T) {
+	_, err := Settings{Server: "nats://app:secret%zz@127.0.0.1:4222"}.Connect("test")
+	if err == nil || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "percent-encoded") {
+		t.Fatal(err)
+	}
+}
