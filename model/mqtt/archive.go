@@ -71,21 +71,33 @@ func (t *Table) Capture() (*Capture, cost.Work) {
 			continue
 		}
 		if s.backlogFor == 0 {
-			record = s.appendRecord(append(record[:0], recordSession))
-			c.sessions = fields.AppendBytes(c.sessions, record)
+			record = c.addSession(record, s)
 		}
 		c.addQueue(s)
 	}
 
 	for r := range t.matchRetained(Filter{}) {
-		record = fields.AppendText(append(record[:0], recordRetained), r.subject)
-		record = binary.AppendUvarint(append(record, r.qos), r.seq)
-		c.retained = fields.AppendBytes(c.retained, record)
+		record = c.addRetained(record, r.subject, r.seq, r.qos)
 	}
 
 	encoded := len(c.sessions) + len(c.retained)
 	c.Bytes += encoded + (len(c.messages)/messagesPerRecord+1)*recordOverhead
 	return c, cost.Of(encoded, cost.EncodeByte) + cost.Of(len(c.messages)+len(c.runs), cost.Visit)
+}
+
+// addSession encodes a recordSession in scratch, which it returns for reuse.
+func (c *Capture) addSession(scratch []byte, s *Session) []byte {
+	record := s.appendRecord(append(scratch[:0], recordSession))
+	c.sessions = fields.AppendBytes(c.sessions, record)
+	return record
+}
+
+// addRetained is addSession for a recordRetained.
+func (c *Capture) addRetained(scratch []byte, subject string, seq uint64, qos uint8) []byte {
+	record := fields.AppendText(append(scratch[:0], recordRetained), subject)
+	record = binary.AppendUvarint(append(record, qos), seq)
+	c.retained = fields.AppendBytes(c.retained, record)
+	return record
 }
 
 func (c *Capture) addQueue(s *Session) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"weir/model/mqtt"
@@ -77,7 +76,7 @@ func (c *client) publish(p *mqttwire.Packet) {
 		op := mqtt.Op{Kind: mqtt.Publish, PacketID: p.ID, Message: m, CloseIfRefused: m.QoS > 0 && !c.v5()}
 		if m.QoS == 2 {
 			c.reusePacketID(p.ID)
-			op.Checksum = checksum(topic, p.Payload)
+			op.Checksum = mapping.Checksum(topic, p.Payload)
 		}
 		c.link.submit(c, &op, true)
 		c.barrier = c.link.last()
@@ -102,13 +101,6 @@ func (c *client) logHeld() {
 		c.link.submit(c, &mqtt.Op{Kind: mqtt.Publish, Message: h.message}, true)
 		return true
 	})
-}
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// checksum returns mqtt.Op.Checksum. It is part of the rules, since all servers must compute the same.
-func checksum(topic, payload []byte) uint32 {
-	return crc32.Update(crc32.Checksum(topic, castagnoli)+uint32(len(topic)), castagnoli, payload)
 }
 
 // checkVersion5 holds a PUBLISH to the limits that CONNACK has announced, and returns its topic. It closes a client that exceeds one.

@@ -1,0 +1,69 @@
+package mqtt
+
+// Composer builds the records of an archive from the state of another system. It checks nothing, as the restore does. The zero value is empty.
+type Composer struct {
+	capture  Capture
+	sessions []*Session
+}
+
+// ComposedSession is a session of a Composer. It has no connection and never expires.
+type ComposedSession struct{ session *Session }
+
+// AddMessage declares a stored message, to which queues and topics may then refer.
+func (c *Composer) AddMessage(seq uint64) {
+	c.capture.messages = append(c.capture.messages, capturedMessage{seq: seq})
+}
+
+// Retain makes a message the retained one of its subject.
+func (c *Composer) Retain(subject string, seq uint64, qos uint8) {
+	c.capture.addRetained(nil, subject, seq, qos)
+}
+
+// AddSession adds a session whose queue may hold queueMax messages, or as many as it is given here.
+func (c *Composer) AddSession(clientID string, queueMax uint32) ComposedSession {
+	s := &Session{clientID: clientID, expiry: NeverExpires, unreleased: map[uint16]receipt{}}
+	s.queueMax = queueMax
+	c.sessions = append(c.sessions, s)
+	return ComposedSession{s}
+}
+
+// Subscribe adds a subscription that is not shared.
+func (c ComposedSession) Subscribe(pattern string, qos uint8) {
+	c.session.subscriptions = append(c.session.subscriptions, &Subscription{Filter: Filter{Pattern: pattern}, Options: Options{QoS: qos}})
+}
+
+// Queue adds a message to the end of the queue, and returns the length of that.
+func (c ComposedSession) Queue(seq uint64, qos uint8) int {
+	s := c.session
+	s.queue.push(Queued{Seq: seq, QoS: qos}, s.queue.length%messagesPerRecord == 0)
+	s.queueMax = max(s.queueMax, uint32(s.queue.length))
+	return s.queue.length
+}
+
+// AwaitRelease records a publish at QoS 2 whose PUBREL has not come. checksum is as in Op.
+func (c ComposedSession) AwaitRelease(packetID uint16, checksum uint32) {
+	c.session.unreleased[packetID] = receipt{checksum: checksum}
+}
+
+// AwaitComplete records a delivery at QoS 2 whose PUBCOMP has not come. Its PUBREL follows those of earlier calls.
+func (c ComposedSession) AwaitComplete(packetID uint16) {
+	s := c.session
+	if _, used := s.findPacketID(packetID); used || packetID == 0 {
+		return
+	}
+
+	s.lastNumber++
+	s.lastNumber += (packetIDs + uint64(packetID) - uint64(PacketID(s.lastNumber))) % packetIDs
+	s.flight = append(s.flight, Delivery{Queued: Queued{QoS: 2}, Number: s.lastNumber, Received: true})
+}
+
+// Archive returns the records, as Capture.Archive does.
+func (c *Composer) Archive() []byte {
+	capture := c.capture
+	var record []byte
+	for _, s := range c.sessions {
+		record = capture.addSession(record, s)
+		capture.addQueue(s)
+	}
+	return capture.Archive()
+}
