@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -18,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"weir/cmd/internal/connect"
 	"weir/cmd/internal/livecheck"
 	"weir/node/config"
 	"weir/node/embedded/release"
@@ -40,8 +39,8 @@ const checkExamples = `  weir check --server localhost:4222
 // checkFlags are the flags of weir check.
 type checkFlags struct {
 	livecheck.Options
-	creds, ca, cert, key string
-	proxy, page          string
+	server      connect.Settings
+	proxy, page string
 }
 
 func checkCommand() *cobra.Command {
@@ -69,10 +68,7 @@ func checkCommand() *cobra.Command {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringSliceVar(&o.Servers, "server", nil, "URLs of servers, with user and password if needed; the rest of the cluster is discovered")
-	f.StringVar(&o.creds, "creds", "", "credentials file")
-	f.StringVar(&o.ca, "tlsca", "", "file with the certificates of trusted authorities")
-	f.StringVar(&o.cert, "tlscert", "", "file with the client certificate")
-	f.StringVar(&o.key, "tlskey", "", "file with the key of the client certificate")
+	o.server.AddPrefixedFlags(f, "")
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report; the default one is written only if there are violations")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
@@ -105,6 +101,10 @@ func (o *checkFlags) validate() error {
 		return errors.New("--clients, --keys and --rate must be at least 1")
 	case len(o.Load.Workloads) == 0 || slices.ContainsFunc(o.Load.Workloads, unknown):
 		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(livecheck.Workloads, ", "))
+	case o.server.Domain != "" || o.server.APIPrefix != "":
+		return errors.New("a check connects to each server that it judges: leave out the JetStream domain, and name a server of that domain")
+	case o.server.TLSFirst && o.proxy != "":
+		return errors.New("--proxy does not work with --tlsfirst")
 	case o.Faults.HealCommand != "" && o.Faults.Command == "":
 		return errors.New("--heal needs --fault")
 	}
@@ -112,11 +112,8 @@ func (o *checkFlags) validate() error {
 }
 
 func (o *checkFlags) run() (*livecheck.Report, error) {
-	if err := errors.Join(o.validate(), o.loadTLS()); err != nil {
+	if err := errors.Join(o.loadConnection(), o.validate()); err != nil {
 		return nil, err
-	}
-	if o.creds != "" {
-		o.Connection = func() []nats.Option { return []nats.Option{nats.UserCredentials(o.creds)} }
 	}
 	o.Load.Seed = uint64(time.Now().UnixNano())
 	ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -129,34 +126,27 @@ func (o *checkFlags) run() (*livecheck.Report, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--proxy: %w", err)
 	}
-	if o.cert != "" && !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
+	if o.server.Cert != "" && !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		return nil, errors.Join(errors.New("--proxy lends --tlscert to all its clients, so it must listen on a loopback address"), listener.Close())
 	}
 	return livecheck.Record(ctx, o.Options, listener)
 }
 
-func (o *checkFlags) loadTLS() error {
-	if o.ca == "" && o.cert == "" && o.key == "" {
-		return nil
+func (o *checkFlags) loadConnection() (err error) {
+	if o.server, err = o.server.Resolve(); err != nil {
+		return err
 	}
-	o.TLS = &tls.Config{}
-	if o.ca != "" {
-		pem, err := os.ReadFile(o.ca)
-		if err != nil {
-			return fmt.Errorf("--tlsca: %w", err)
-		}
-		if o.TLS.RootCAs = x509.NewCertPool(); !o.TLS.RootCAs.AppendCertsFromPEM(pem) {
-			return fmt.Errorf("--tlsca: %s holds no certificate", o.ca)
-		}
+	if len(o.Servers) == 0 && o.server.Server != "" {
+		o.Servers = strings.Split(o.server.Server, ",")
 	}
-	if o.cert != "" || o.key != "" {
-		pair, err := tls.LoadX509KeyPair(o.cert, o.key)
-		if err != nil {
-			return fmt.Errorf("--tlscert and --tlskey: %w", err)
-		}
-		o.TLS.Certificates = []tls.Certificate{pair}
+
+	options, err := o.server.Options()
+	if err != nil {
+		return err
 	}
-	return nil
+	o.Connection = func() []nats.Option { return options }
+	o.TLS, err = o.server.TLS()
+	return err
 }
 
 // commandWithoutSecrets returns the command line for a report that others will read. It leaves out credentials in URLs, and shell commands,
@@ -172,7 +162,7 @@ func commandWithoutSecrets(flags *pflag.FlagSet) string {
 		for i, value := range values {
 			at := strings.LastIndexByte(value, '@')
 			switch {
-			case f.Name == "fault" || f.Name == "heal":
+			case f.Name == "fault" || f.Name == "heal" || f.Name == "password" || f.Name == "token":
 				values[i] = hidden
 			case f.Name == "server" && at >= 0:
 				values[i] = hidden + value[at:]

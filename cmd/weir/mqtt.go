@@ -16,17 +16,18 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/connect"
 	"weir/cmd/internal/migrate"
 	"weir/model/jsapi"
 )
 
 // mqttClient holds the flags and the connection of the subcommands of mqtt.
 type mqttClient struct {
-	url, creds, ca, cert, key, domain string
-	timeout                           time.Duration
-	asJSON, replace                   bool
+	server          connect.Settings
+	timeout         time.Duration
+	asJSON, replace bool
 
-	nc  *nats.Conn
+	nc  *connect.Conn
 	out io.Writer
 }
 
@@ -52,7 +53,7 @@ func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run f
 	c := &cobra.Command{Use: use, Short: short, Args: args}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := m.connect(); err != nil {
-			return fmt.Errorf("connect to %s: %w", m.url[strings.LastIndex(m.url, "@")+1:], err) // without the password
+			return err
 		}
 		defer m.nc.Close()
 
@@ -61,12 +62,7 @@ func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run f
 	}
 
 	f := c.Flags()
-	f.StringVarP(&m.url, "server", "s", nats.DefaultURL, "URL of the NATS port of any server, with a user of the account and its password")
-	f.StringVar(&m.creds, "creds", "", "file with the credentials of a user of the account")
-	f.StringVar(&m.ca, "tlsca", "", "file with the certificate of the CA")
-	f.StringVar(&m.cert, "tlscert", "", "file with the certificate of the client")
-	f.StringVar(&m.key, "tlskey", "", "file with the key of that certificate")
-	f.StringVar(&m.domain, "js-domain", "", "JetStream domain that has the sessions, such as that of a leaf node")
+	m.server.AddFlags(f, "the account")
 	f.DurationVar(&m.timeout, "timeout", 30*time.Second, "time for one response")
 	f.BoolVar(&m.asJSON, "json", false, "print JSON")
 	return c
@@ -74,27 +70,12 @@ func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run f
 
 func (m *mqttClient) connect() (err error) {
 	// A denied request gets no response. Closing ends the wait for it, and LastError has the reason.
-	options := []nats.Option{nats.Name("weir mqtt"), nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, _ error) { nc.Close() })}
-	if m.creds != "" {
-		options = append(options, nats.UserCredentials(m.creds))
-	}
-	if m.ca != "" {
-		options = append(options, nats.RootCAs(m.ca))
-	}
-	if m.cert != "" || m.key != "" {
-		options = append(options, nats.ClientCert(m.cert, m.key))
-	}
-
-	m.nc, err = nats.Connect(m.url, options...)
+	m.nc, err = m.server.Connect("weir mqtt", nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, _ error) { nc.Close() }))
 	return err
 }
 
 func (m *mqttClient) call(ctx context.Context, words string, request, response any) error {
-	to := "$JS.API.MQTT." + words
-	if m.domain != "" {
-		to = "$JS." + m.domain + ".API.MQTT." + words
-	}
-
+	to := m.nc.API("MQTT." + words)
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
 	reply, err := m.nc.RequestWithContext(ctx, to, jsapi.AppendJSON(nil, request))
@@ -188,7 +169,7 @@ func (m *mqttClient) remove(ctx context.Context, filter string) error {
 }
 
 func (m *mqttClient) restore(ctx context.Context, dir string) error {
-	if m.domain != "" {
+	if m.nc.Prefix != "" {
 		return errors.New("a restore does not cross a leaf connection: leave out --js-domain, and connect to a server of that domain")
 	}
 
@@ -196,7 +177,7 @@ func (m *mqttClient) restore(ctx context.Context, dir string) error {
 	if m.asJSON {
 		progress = io.Discard
 	}
-	if err := migrate.RestoreSessions(ctx, m.nc, dir, m.replace, progress); err != nil {
+	if err := migrate.RestoreSessions(ctx, m.nc.Conn, dir, m.replace, progress); err != nil {
 		return errors.Join(err, m.nc.LastError())
 	}
 	return m.print(map[string]bool{"restored": true}, func(w io.Writer) { fmt.Fprintln(w, "Restored the sessions and retained messages") })

@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/connect"
 	"weir/model/jsapi"
 	"weir/model/meta"
 )
@@ -27,19 +28,15 @@ const (
 
 // placementClient holds the flags that the commands drain, rebalance and placement share.
 type placementClient struct {
-	url, creds, ca, cert, key string
-	asJSON                    bool
-	wait                      time.Duration
-	throttle                  jsapi.Throttle
+	server   connect.Settings
+	asJSON   bool
+	wait     time.Duration
+	throttle jsapi.Throttle
 }
 
 func (p *placementClient) addFlags(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVarP(&p.url, "server", "s", nats.DefaultURL, "URL of any server, with a user of the system account and its password")
-	f.StringVar(&p.creds, "creds", "", "file with the credentials of a user of the system account")
-	f.StringVar(&p.ca, "tlsca", "", "file with the certificate of the CA")
-	f.StringVar(&p.cert, "tlscert", "", "file with the certificate of the client")
-	f.StringVar(&p.key, "tlskey", "", "file with the key of that certificate")
+	p.server.AddFlags(f, "the system account")
 	f.BoolVar(&p.asJSON, "json", false, "print the report as JSON")
 }
 
@@ -147,26 +144,16 @@ func (p *placementClient) run(ctx context.Context, subject string, request any, 
 	return errors.Join(err, printPlacement(os.Stdout, report))
 }
 
-func (p *placementClient) connect() (*nats.Conn, error) {
-	options := []nats.Option{nats.Name("weir placement"), nats.MaxReconnects(-1)}
-	if p.creds != "" {
-		options = append(options, nats.UserCredentials(p.creds))
-	}
-	if p.ca != "" {
-		options = append(options, nats.RootCAs(p.ca))
-	}
-	if p.cert != "" || p.key != "" {
-		options = append(options, nats.ClientCert(p.cert, p.key))
-	}
-	nc, err := nats.Connect(p.url, options...)
+func (p *placementClient) connect() (*connect.Conn, error) {
+	nc, err := p.server.Connect("weir placement", nats.MaxReconnects(-1))
 	if err != nil {
-		return nil, fmt.Errorf("connect: %w; --server takes a URL such as nats://sys:password@127.0.0.1:4222", err)
+		return nil, fmt.Errorf("%w; --server takes a URL such as nats://sys:password@127.0.0.1:4222", err)
 	}
 	return nc, nil
 }
 
 // await asks until done holds, and returns the last report. It outlasts changes of the leader.
-func (p *placementClient) await(ctx context.Context, nc *nats.Conn, report *jsapi.PlacementReport,
+func (p *placementClient) await(ctx context.Context, nc *connect.Conn, report *jsapi.PlacementReport,
 	done func(*jsapi.PlacementReport) (bool, error)) (*jsapi.PlacementReport, error) {
 	var shown string
 	var unanswered error
@@ -190,11 +177,11 @@ func (p *placementClient) await(ctx context.Context, nc *nats.Conn, report *jsap
 	}
 }
 
-func askPlacement(ctx context.Context, nc *nats.Conn, subject string, request any) (*jsapi.PlacementReport, error) {
+func askPlacement(ctx context.Context, nc *connect.Conn, subject string, request any) (*jsapi.PlacementReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, placementTimeout)
 	defer cancel()
 	const needs = "this needs a user of the system account, and a cluster of Weir 0.2 or later"
-	m, err := nc.RequestWithContext(ctx, "$JS.API."+subject, jsapi.AppendJSON(nil, request))
+	m, err := nc.RequestWithContext(ctx, nc.API(subject), jsapi.AppendJSON(nil, request))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; %s", subject, err, needs)
 	}

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,7 +17,11 @@ import (
 const requestTimeout = 30 * time.Second
 
 // api is the JetStream API of a server.
-type api struct{ nc *nats.Conn }
+type api struct {
+	nc *nats.Conn
+	// prefix stands for "$JS.API", unless it is empty.
+	prefix string
+}
 
 // call makes a request and decodes the answer into out. The error is that of the API, if it has one.
 func (a api) call(ctx context.Context, subject string, request, out any) error {
@@ -24,7 +29,7 @@ func (a api) call(ctx context.Context, subject string, request, out any) error {
 	if err != nil {
 		return err
 	}
-	answer, err := a.request(ctx, "$JS.API."+subject, body)
+	answer, err := a.request(ctx, cmp.Or(a.prefix, "$JS.API")+"."+subject, body)
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ var ErrIncomplete = errors.New("not everything was copied")
 
 // Run copies the streams.
 func Run(ctx context.Context, o *Options) error {
-	all, err := api{o.From}.streams(ctx)
+	all, err := api{nc: o.From}.streams(ctx)
 	if err != nil {
 		return fmt.Errorf("list the streams: %w", err)
 	}
@@ -50,7 +50,7 @@ func Run(ctx context.Context, o *Options) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		m := migration{Options: o, name: name, source: api{o.From}, target: api{o.To}}
+		m := migration{Options: o, name: name, source: api{nc: o.From}, target: api{nc: o.To}}
 		if m.run(ctx) {
 			good++
 		}

@@ -37,7 +37,7 @@ func RestoreSessions(ctx context.Context, nc *nats.Conn, dir string, replace boo
 		return fmt.Errorf("read the backup in %s: %w", dir, err)
 	}
 
-	m := &migration{Options: &Options{To: nc, Out: out}, name: mqtt.StreamName, target: api{nc}, replace: replace}
+	m := &migration{Options: &Options{To: nc, Out: out}, name: mqtt.StreamName, target: api{nc: nc}, replace: replace}
 	if err := m.checkSessionTarget(ctx); err != nil {
 		return err
 	}
