@@ -48,6 +48,9 @@ func (c *call) snapshot(body []byte) {
 			captures := s.Preparer().CaptureConsumers()
 			order.Capture = captures.Step
 			for _, state := range s.Consumers() {
+				if state.Config().Direct { // nats-server refuses it, and its mirror or source creates a new one anyway
+					continue
+				}
 				config := archive.FitReplicas(state.Config(), s.Config()) // or nats-server would refuse it
 				order.Consumers = append(order.Consumers, archive.Consumer{Name: state.Name(), Config: config, Capture: captures.Of(state)})
 			}
