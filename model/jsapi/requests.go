@@ -37,6 +37,8 @@ type SnapshotRequest struct {
 type RestoreRequest struct {
 	Config StreamConfig `json:"config"`
 	State  StreamState  `json:"state"`
+	// Stage is set if the request is about a staged stream.
+	Stage *StageRequest `json:"weir_stage,omitempty"`
 }
 
 // PurgeRequest is the body of STREAM.PURGE. Sequence removes messages below it, Keep leaves the last messages.

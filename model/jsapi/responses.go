@@ -153,6 +153,8 @@ type SnapshotResponse struct {
 type RestoreResponse struct {
 	Response
 	DeliverSubject string `json:"deliver_subject"`
+	// Staged answers RestoreRequest.Stage.
+	Staged *StageResponse `json:"weir_staged,omitempty"`
 }
 
 // ConsumerCreateResponse answers the CONSUMER.CREATE family and, with another type, CONSUMER.INFO.

@@ -16,6 +16,16 @@ func (s *Stream) WasRestored() bool {
 	return err != nil || first.Restoring()
 }
 
+// Staged returns a staged stream and its label, or nil.
+func (m *Machine) Staged(account, name string) (*Stream, string) {
+	if s := m.byName[key{account, name}]; s != nil {
+		if label, staged := s.Config.StageLabel(); staged {
+			return s, label
+		}
+	}
+	return nil, ""
+}
+
 // EndRestore returns the command that publishes a completely restored stream, or deletes an incomplete one.
 func EndRestore(group ident.Group, complete bool) command.Command {
 	return command.EndRestoreArgs{Group: group, Complete: complete}.Command()

@@ -225,6 +225,10 @@ const (
 	// ErasureHidesLastID: erasing the last message of a stream leaves only a hash of its ID. The ID stayed until the next message.
 	ErasureHidesLastID Change = 7
 
+	// StagedRestores: a restore can take several archives, and its stream waits for them under any leader of the catalog. It then shows
+	// copies the identity of the stream that it replaces. Before, a new leader deleted all unfinished restores.
+	StagedRestores Change = 7
+
 	// RouteLanes: the pieces of several frames may alternate on a route, told apart by their token. Before, one frame was joined at a time.
 	RouteLanes Change = 7
 

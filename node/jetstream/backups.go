@@ -1,8 +1,11 @@
 package jetstream
 
 import (
+	"slices"
+
 	"weir/disk/msgstore"
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/node/broker/bridge"
 	"weir/node/event"
 	"weir/node/internal/limits"
@@ -71,7 +74,10 @@ func (b *backups) CheckStorage(id ident.Group, bytes int) *jsapi.Error {
 // leader deletes them when elected and then periodically: unfinished sets a timer while there are any. Streams younger than age
 // nanoseconds are spared, since their restore may be starting.
 func (b *backups) unfinished(age int64) (abandoned []ident.Group) {
-	restoring := b.groups.Catalog().Restoring()
+	restoring := slices.DeleteFunc(b.groups.Catalog().Restoring(), func(entry *meta.Stream) bool {
+		_, staged := entry.Config.StageLabel()
+		return staged // it waits for its next archive, however long that takes
+	})
 	if len(restoring) == 0 || !b.groups.CatalogGroup().Leads() {
 		return nil
 	}

@@ -34,13 +34,17 @@ func (s *shared) incarnation(g *multiraft.Group, epoch uint64) uint64 {
 func (b *apiBackend) Identity(entry *meta.Stream) string {
 	g := b.groups.Get(entry.Group)
 	if g == nil || g.Stream == nil || g.Replica == nil {
-		return jsapi.Identity(entry.Created)
+		return identityOf(entry, uint64(entry.Group))
 	}
 	return identityOf(entry, b.incarnation(g, g.Stream.Epoch().ID))
 }
 
 // identityOf returns the identity of an incarnation. For the first one of a stream on disk, that is the hash of its time of creation.
 func identityOf(entry *meta.Stream, incarnation uint64) string {
+	// A staged stream continues the one that it was copied from. At a new identity, the sources of nats-server would copy everything again.
+	if inherited := jsapi.InheritedIdentity(entry.InitialJSON); inherited != "" && incarnation == uint64(entry.Group) {
+		return inherited
+	}
 	return jsapi.Identity(entry.Created ^ int64(incarnation^uint64(entry.Group)))
 }
 

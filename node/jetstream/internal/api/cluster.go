@@ -46,7 +46,7 @@ type Cluster interface {
 
 // Query is a request from one server's API to another's.
 type Query struct {
-	// Topic is one of QueryInfo, QueryLimits, QueryDeleted, QueryUsage, QueryQuorum, QueryRouted, QueryRestore, QueryRescue.
+	// Topic is one of QueryInfo, QueryLimits, QueryDeleted, QueryUsage, QueryQuorum, QueryRouted, QueryRestore, QueryTrim, QueryRescue.
 	Topic string
 	// Group, when it is not 0, is the group whose leader is asked; otherwise Server is.
 	Group  ident.Group
@@ -77,6 +77,8 @@ const (
 	QueryRouted = "routed"
 	// QueryRestore asks the leader of a stream under restore to propose the commands in Body.
 	QueryRestore = "restore"
+	// QueryTrim asks the leader of a staged stream to carry out the jsapi.Trim in Body.
+	QueryTrim = "trim"
 	// QueryRescue asks a server to take part in a rescue; see package rescue.
 	QueryRescue = "rescue"
 )

@@ -20,6 +20,8 @@ type queryResult struct {
 	Error *jsapi.Error      `json:"error,omitempty"`
 	// SameConfig says that Info.Config was left out, because it is the version that the asking server has.
 	SameConfig bool `json:"same_config,omitempty"`
+	// Staged answers QueryTrim.
+	Staged *jsapi.StageResponse `json:"staged,omitempty"`
 }
 
 // usage is the resource usage of one stream, in the answer to QueryUsage. Of two answers for a stream, the one with the higher index is
@@ -62,6 +64,8 @@ func (a *API) HandleQuery(q *Query, done func(answer []byte)) {
 		})
 	case QueryRestore:
 		a.handleRestoreQuery(q, func(err *jsapi.Error) { reply(done, queryResult{Error: err}) })
+	case QueryTrim:
+		a.handleTrimQuery(q, func(result queryResult) { reply(done, result) })
 	case QueryRescue:
 		a.backend.HandleRescueQuery(q.Body, done)
 	case QueryRouted:

@@ -20,7 +20,7 @@ import (
 )
 
 // The catalog leader coordinates a restore. It first creates the stream as hidden; the stream's leader applies the uploaded data; then the
-// catalog makes the stream visible. After any failure or a change of catalog leader, the stream is removed.
+// catalog makes the stream visible. After any failure or a change of catalog leader, the stream is removed, unless it is staged.
 
 // restore answers STREAM.RESTORE with the subject to which the archive is to be sent.
 func (c *call) restore(body []byte) {
@@ -28,6 +28,14 @@ func (c *call) restore(body []byte) {
 	if !c.decodeRequired(body, &request) {
 		return
 	}
+	if request.Stage != nil && c.stage(request.Stage) {
+		return
+	}
+	if staged, _ := c.backend.Catalog().Staged(c.account, c.stream); staged != nil {
+		c.refuse(nameIsStaged())
+		return
+	}
+
 	config := &request.Config
 	if config.Name == "" {
 		config.Name = c.stream
@@ -56,7 +64,7 @@ func (c *call) restore(body []byte) {
 			normalized.AllowRollup = config.AllowRollup
 			normalized.DenyPurge = config.DenyPurge
 		}
-		c.proposeRestore(&normalized.StreamConfig, err)
+		c.proposeRestore(&normalized.StreamConfig, request.Stage, err)
 	})
 }
 
@@ -66,13 +74,17 @@ func (c *call) logLowered(change string) {
 }
 
 // proposeRestore continues restore. err is the result of normalize.
-func (c *call) proposeRestore(config *jsapi.StreamConfig, err *jsapi.Error) {
+func (c *call) proposeRestore(config *jsapi.StreamConfig, stage *jsapi.StageRequest, err *jsapi.Error) {
 	if err != nil {
 		c.refuse(err)
 		return
 	}
 	token := jsapi.EventID(c.api.step.Random.Uint64(), c.api.step.Random.Uint64())
-	proposal := c.creationView().Create(c.account, config.ForRestore(token), c.limits)
+	hidden, action := config.ForRestore(token), ""
+	if stage != nil {
+		hidden, action = config.ForStaging(stage.Label), stage.Action
+	}
+	proposal := c.creationView().Create(c.account, hidden, c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		switch {
 		case jsapi.CodeStreamNameExist.Is(r.Err):
@@ -80,7 +92,7 @@ func (c *call) proposeRestore(config *jsapi.StreamConfig, err *jsapi.Error) {
 		case r.Err != nil:
 			c.refuse(r.Err)
 		default:
-			(&restoration{call: c, group: r.Group}).receive(config)
+			(&restoration{call: c, group: r.Group, stage: action}).receive(config)
 		}
 	})
 }
@@ -90,6 +102,8 @@ type restoration struct {
 	call  *call
 	group ident.Group
 	start jsapi.Time
+	// stage is the action on a staged stream, or "".
+	stage string
 	// consumers and sourcing count those read from the archive so far: ordinary ones, and those through which other streams copy.
 	consumers, sourcing int
 	// bytes is the size of the archive and reply the reply subject of its last chunk; both are set when the upload ends.
@@ -105,16 +119,21 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		c.refuse(jsapi.CodeStreamRestore.With(errRestoreEnded.Error()))
 		return
 	}
-	c.info(entry, 0, createWaitNanos, func(_ *jsapi.StreamInfo, err *jsapi.Error) {
+	c.info(entry, 0, createWaitNanos, func(info *jsapi.StreamInfo, err *jsapi.Error) {
 		if err != nil {
 			r.giveUp()
 			c.refuse(c.orGone(entry, err))
+			return
+		}
+		if info.State.Consumers > 0 { // they would keep their old progress, and not count towards the limits
+			c.refuse(jsapi.CodeStreamRestore.With("an earlier archive has left consumers; trim the stream first"))
 			return
 		}
 		r.start = jsapi.Time(c.api.step.Wall)
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources, Version: c.backend.Catalog().Version(),
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error { return r.admit(consumer, config) },
+			After:    info.State.LastSeq,
 			Apply:    r.carry,
 			Refuse:   func(why error, reply string) { r.answer(reply, nil, why) },
 			End: func(why error, bytes int64, reply string) {
@@ -127,7 +146,14 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 			c.refuse(jsapi.CodeStreamRestore.With(failed.Error()))
 			return
 		}
-		c.respond(jsapi.RestoreResponse{Response: c.response(), DeliverSubject: deliver})
+		response := jsapi.RestoreResponse{Response: c.response(), DeliverSubject: deliver}
+		if r.stage != "" {
+			response.Staged = &jsapi.StageResponse{State: info.State}
+		}
+		c.respond(response)
+		if r.stage == jsapi.StageAppend {
+			return
+		}
 		c.advise(advisory.SubjectRestoreCreate, func(client *advisory.ClientInfo) any {
 			return advisory.RestoreCreateEvent{
 				Event: c.api.Advisories.Event(advisory.TypeRestoreCreate), Stream: c.stream, Client: client, Domain: c.api.config.Domain,
@@ -139,6 +165,9 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 // admit checks a consumer of the archive, and fills in its defaults.
 func (r *restoration) admit(consumer *jsapi.ConsumerConfig, stream *jsapi.StreamConfig) *jsapi.Error {
 	c := r.call
+	if r.stage == jsapi.StageAppend {
+		return jsapi.CodeStreamRestore.With("only the last archive of a staged stream has consumers")
+	}
 	if consumer.Direct || consumer.Sourcing {
 		r.sourcing++
 	} else {
@@ -158,8 +187,12 @@ func (r *restoration) admit(consumer *jsapi.ConsumerConfig, stream *jsapi.Stream
 	return err
 }
 
-// giveUp removes an incomplete stream. If that fails, the catalog leader removes it later.
-func (r *restoration) giveUp() { r.call.api.RemoveUnfinished([]ident.Group{r.group}) }
+// giveUp removes an incomplete stream, unless it is staged. If that fails, the catalog leader removes it later.
+func (r *restoration) giveUp() {
+	if r.stage == "" {
+		r.call.api.RemoveUnfinished([]ident.Group{r.group})
+	}
+}
 
 // carryWaitNanos is how long the leader of a stream may take to apply commands of an archive.
 const carryWaitNanos = int64(10e9)
@@ -168,14 +201,19 @@ const carryWaitNanos = int64(10e9)
 func (r *restoration) carry(batch []byte, done func(*jsapi.Error)) {
 	c, group := r.call, r.group
 	q := &Query{Topic: QueryRestore, Account: c.account, Group: group, Body: batch, WaitNanos: carryWaitNanos}
+	c.askRestoring(q, func(got queryResult) { done(got.Error) })
+}
+
+// askRestoring sends a query to the leader of a stream under restore, which may be this server.
+func (c *call) askRestoring(q *Query, done func(queryResult)) {
 	answered := func(answer []byte) {
 		var got queryResult
 		if answer == nil || json.Unmarshal(answer, &got) != nil {
 			got.Error = jsapi.CodeClusterNotAvail.Err()
 		}
-		done(got.Error)
+		done(got)
 	}
-	if !c.api.clustered() || c.backend.Leads(group) {
+	if !c.api.clustered() || c.backend.Leads(q.Group) {
 		c.api.HandleQuery(q, answered)
 		return
 	}
@@ -225,6 +263,12 @@ func (a *API) handleRestoreQuery(q *Query, done func(*jsapi.Error)) {
 // complete makes the stream visible, or removes it after an error, and answers the client.
 func (r *restoration) complete(why error) {
 	c := r.call
+	if r.stage == jsapi.StageAppend {
+		if r.reply != "" {
+			r.answer(r.reply, nil, why)
+		}
+		return
+	}
 	if why != nil {
 		r.giveUp()
 		r.ended(nil, why)
@@ -269,7 +313,7 @@ func (r *restoration) ended(info *jsapi.StreamInfo, why error) {
 
 // answer answers the last chunk of an archive.
 func (r *restoration) answer(reply string, info *jsapi.StreamInfo, why error) {
-	assert.True(info != nil || why != nil, "a restore has a stream or an error")
+	assert.True(info != nil || why != nil || r.stage == jsapi.StageAppend, "a restore has a stream or an error")
 	response := jsapi.StreamCreateResponse{Response: jsapi.Response{Type: jsapi.TypeStreamCreate}, StreamInfo: info}
 	if why != nil {
 		response.Error = jsapi.CodeStreamRestore.With(why.Error())

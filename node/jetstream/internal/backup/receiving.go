@@ -41,6 +41,8 @@ type Restore struct {
 	// Account and Stream name the stream, Group is its group.
 	Account, Stream string
 	Group           ident.Group
+	// After is the last sequence that the stream has from earlier archives.
+	After uint64
 	// Sources are those of the stream.
 	Sources []*jsapi.StreamSource
 	// Version is that of the cluster. It decides which commands the stream can take.
@@ -90,7 +92,7 @@ func (d *Sessions) Receive(order *Restore) (string, error) {
 		return "", errors.New("too many restores in progress")
 	}
 	d.last++
-	r := &receiving{sessions: d, order: order, id: d.last, reader: &archive.Reader{}, heardAt: d.step.Mono}
+	r := &receiving{sessions: d, order: order, id: d.last, last: order.After, reader: &archive.Reader{}, heardAt: d.step.Mono}
 	d.receiving = append(d.receiving, r)
 	to := "$JS.SNAPSHOT.RESTORE." + order.Stream + "." + token(d.step.Random.Uint64(), d.step.Random.Uint64())
 	d.env.Listen(order.Account, to, r.id)
