@@ -1,0 +1,257 @@
+package blob
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+)
+
+// S3Options say how to reach a bucket.
+type S3Options struct {
+	// Endpoint is the URL of the service. If it is empty, AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL must name it.
+	Endpoint string
+	// Region defaults to AWS_REGION, to the one in the name of the endpoint, and to us-east-1.
+	Region string
+	// Credentials names their only source: "env" (the default), "file", "file:PATH" or "role".
+	Credentials string
+	// Timeout bounds one attempt of a request; 0 selects DefaultTimeout.
+	Timeout time.Duration
+}
+
+// DefaultTimeout lets a segment of a backup through at about 1 Mbit/s.
+const DefaultTimeout = 2 * time.Minute
+
+const (
+	// attempts is how often a request is sent. The pause before the next one begins at firstPause, and doubles.
+	attempts   = 8
+	firstPause = 200 * time.Millisecond
+)
+
+// bucket is a Store in S3.
+type bucket struct {
+	client         *minio.Core
+	name, prefix   string
+	timeout, pause time.Duration
+}
+
+// openS3 returns the store at BUCKET/PREFIX.
+func openS3(location string, o *S3Options) (Store, error) {
+	name, prefix, _ := strings.Cut(location, "/")
+	if err := s3utils.CheckValidBucketName(name); err != nil {
+		return nil, fmt.Errorf("s3://BUCKET/PREFIX: %w", err)
+	}
+	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+		prefix += "/"
+	}
+
+	endpoint, err := url.Parse(cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL")))
+	isHTTP := err == nil && (endpoint.Scheme == "http" || endpoint.Scheme == "https")
+	if !isHTTP || strings.Trim(endpoint.Path, "/") != "" {
+		return nil, errors.New("name the service with --s3-endpoint or AWS_ENDPOINT_URL, for example https://s3.eu-west-1.amazonaws.com")
+	}
+	keys, err := credentialsFrom(o.Credentials)
+	if err != nil {
+		return nil, err
+	}
+
+	client, err := minio.NewCore(endpoint.Host, &minio.Options{
+		Creds:  keys,
+		Secure: endpoint.Scheme == "https",
+		Region: cmp.Or(o.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*endpoint), "us-east-1"),
+		// The library's own attempts have no timeout each, and do not cover the body of a response.
+		MaxRetries: 1,
+	})
+	if err != nil {
+		return nil, fmt.Errorf("--s3-endpoint: %w", err)
+	}
+	return &bucket{client: client, name: name, prefix: prefix, timeout: cmp.Or(o.Timeout, DefaultTimeout), pause: firstPause}, nil
+}
+
+func credentialsFrom(source string) (*credentials.Credentials, error) {
+	kind, path, _ := strings.Cut(source, ":")
+	switch {
+	case source == "" || source == "env":
+		id, secret := os.Getenv("AWS_ACCESS_KEY_ID"), os.Getenv("AWS_SECRET_ACCESS_KEY")
+		if id == "" || secret == "" {
+			return nil, errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or name another source with --s3-credentials")
+		}
+		return credentials.NewStaticV4(id, secret, os.Getenv("AWS_SESSION_TOKEN")), nil
+	case kind == "file":
+		keys := credentials.NewFileAWSCredentials(path, "")
+		if _, err := keys.GetWithContext(nil); err != nil {
+			// The parser's error may quote a line of the file.
+			return nil, errors.New("--s3-credentials: the file cannot be read, or lacks the profile that AWS_PROFILE names, or else [default]")
+		}
+		return keys, nil
+	case source == "role":
+		return credentials.NewIAM(""), nil
+	}
+	return nil, errors.New("--s3-credentials takes env, file, file:PATH or role")
+}
+
+func (b *bucket) String() string { return strings.TrimSuffix("s3://"+b.name+"/"+b.prefix, "/") }
+
+func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
+	sum := md5.Sum(data)
+	// Several providers refuse the chunked encoding that a signed body would get.
+	options := minio.PutObjectOptions{DisableContentSha256: true}
+	options.SetMatchETagExcept("*")
+
+	// The HTTP client may still read a body after the request has returned.
+	body := bytes.Clone(data)
+	err := b.request(ctx, "write", name, func(ctx context.Context) error {
+		size := int64(len(body))
+		if size > objectBytesMax {
+			return errTooLarge
+		}
+		_, err := b.client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(body), size, base64.StdEncoding.EncodeToString(sum[:]), "", options)
+		return err
+	})
+	if !errors.Is(err, ErrExists) {
+		return err
+	}
+
+	// An attempt whose answer was lost may have written it.
+	if present, failed := b.Get(ctx, name); failed != nil || bytes.Equal(present, data) {
+		return failed
+	}
+	return err
+}
+
+func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
+	var data bytes.Buffer
+	err := b.request(ctx, "read", name, func(ctx context.Context) error {
+		body, info, _, err := b.client.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{})
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		if info.Size > objectBytesMax {
+			return errTooLarge
+		}
+
+		data.Reset()
+		data.Grow(int(info.Size) + bytes.MinRead)
+		size, err := data.ReadFrom(io.LimitReader(body, objectBytesMax+1))
+		if size > objectBytesMax {
+			return errTooLarge
+		}
+		return err
+	})
+	return data.Bytes(), err
+}
+
+// listNames is how many names one attempt lists, so that the timeout does not bound the length of a list.
+const listNames = 10_000
+
+func (b *bucket) List(ctx context.Context, dir, after string, visit func(string) bool) error {
+	options := minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true, FetchOwner: new(false)}
+	if after != "" {
+		options.StartAfter = b.prefix + after
+	}
+
+	for more := true; more; {
+		more = false
+		err := b.request(ctx, "list", dir, func(ctx context.Context) error {
+			count := 0
+			for object := range b.client.ListObjectsIter(ctx, b.name, options) {
+				if object.Err != nil || !visit(strings.TrimPrefix(object.Key, b.prefix)) {
+					return object.Err
+				}
+				options.StartAfter = object.Key
+				count++
+				if count == listNames {
+					more = true
+					return nil
+				}
+			}
+			return ctx.Err() // the library ends a cancelled list as if it were complete
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *bucket) Delete(ctx context.Context, name string) error {
+	err := b.request(ctx, "delete", name, func(ctx context.Context) error {
+		return b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	})
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+// request makes attempts until one succeeds or fails for good, with exponential backoff and jitter.
+func (b *bucket) request(ctx context.Context, verb, name string, attempt func(context.Context) error) error {
+	for made, pause := 1, b.pause; ; made, pause = made+1, 2*pause {
+		limited, cancel := context.WithTimeout(ctx, b.timeout)
+		err := attempt(limited)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		if made == attempts || !transient(err) {
+			return fmt.Errorf("%s %s/%s: %w", verb, b, name, explain(err))
+		}
+
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(pause/2 + rand.N(pause/2)):
+		}
+	}
+}
+
+// transient reports whether another attempt may succeed.
+func transient(err error) bool {
+	response := minio.ToErrorResponse(err)
+	switch response.StatusCode {
+	case 0: // no answer
+		return !errors.Is(err, errTooLarge)
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusConflict: // the last: two conditional writes have met
+		return true
+	case http.StatusNotImplemented, http.StatusInsufficientStorage:
+		return false
+	case http.StatusBadRequest:
+		return response.Code == "RequestTimeout" || response.Code == "BadDigest" || response.Code == "IncompleteBody"
+	}
+	return response.StatusCode >= http.StatusInternalServerError
+}
+
+// explain turns an answer of the service into an error of Store, or adds what to do.
+func explain(err error) error {
+	response := minio.ToErrorResponse(err)
+	switch {
+	case response.Code == "NoSuchKey":
+		return ErrNotFound
+	case response.StatusCode == http.StatusPreconditionFailed:
+		return ErrExists
+	case response.Code == "NoSuchBucket":
+		return fmt.Errorf("create the bucket first: %w", err)
+	case response.StatusCode == http.StatusInsufficientStorage, strings.Contains(response.Code, "Quota"):
+		return fmt.Errorf("the bucket is full: %w", err)
+	case response.StatusCode == http.StatusForbidden:
+		return fmt.Errorf("access denied (%s); check the S3 credentials and their permissions: %w", response.Code, err)
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("no attempt ended within --s3-timeout: %w", err)
+	}
+	return err
+}

@@ -1,0 +1,239 @@
+package points
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"weir/model/seqset"
+)
+
+// Point is the manifest of one run.
+type Point struct {
+	Number uint64 `json:"number"`
+	// Oldest is the number of the oldest point that remains.
+	Oldest uint64 `json:"oldest"`
+	// Time is when the run ended. The point holds nothing that happened later.
+	Time time.Time `json:"time"`
+	// Account is empty if the writer does not know it.
+	Account string   `json:"account,omitempty"`
+	Streams []Stream `json:"streams"`
+	// Problems say, a line each, what the point lacks.
+	Problems []string `json:"problems,omitempty"`
+	// Written is the size of the objects that the run has added, without this manifest.
+	Written int64 `json:"written"`
+}
+
+// Stream returns the stream of that name, or nil. p may be nil.
+func (p *Point) Stream(name string) *Stream {
+	for i := 0; p != nil && i < len(p.Streams); i++ {
+		if p.Streams[i].Name == name {
+			return &p.Streams[i]
+		}
+	}
+	return nil
+}
+
+// Stream is one stream at one moment.
+type Stream struct {
+	Name string `json:"name"`
+	// Config is the configuration as the server wrote it.
+	Config    json.RawMessage `json:"config"`
+	Messages  uint64          `json:"messages"`
+	Bytes     uint64          `json:"bytes"`
+	Consumers int             `json:"consumers"`
+	// Head is an archive with the state and the consumers, and without messages.
+	Head Object `json:"head"`
+	// Index lists the live sequences and the segments.
+	Index Object `json:"index"`
+
+	// The other fields only serve the next run, which by them recognizes an idle stream without reading an object.
+
+	// Base is the server's description of the messages, by which it confirms them later.
+	Base []byte `json:"base,omitempty"`
+	// HeadSum and LiveSum are the checksums of the head without its time, and of the live sequences.
+	HeadSum string `json:"head_sum"`
+	LiveSum string `json:"live_sum"`
+	// DeadSince is the earliest of that of the segments.
+	DeadSince time.Time `json:"dead_since,omitzero"`
+}
+
+// Object refers to an object. The checksum is that of the stored bytes.
+type Object struct {
+	Name   string `json:"name"`
+	SHA256 string `json:"sha256"`
+}
+
+// index says where the messages of a stream are.
+type index struct {
+	Live     []byte    `json:"live"`
+	Segments []segment `json:"segments"`
+
+	live seqset.Set
+}
+
+// segment is an archive of messages. It provides those from First to Last that are live, and may hold others.
+type segment struct {
+	Object
+	First uint64 `json:"first"`
+	Last  uint64 `json:"last"`
+	// Messages and Bytes count all that it holds, uncompressed.
+	Messages uint64 `json:"messages"`
+	Bytes    int    `json:"bytes"`
+	// DeadSince is when a run first found that not all its messages are live.
+	DeadSince time.Time `json:"dead_since,omitzero"`
+}
+
+func manifestName(number uint64) string { return fmt.Sprintf("%s/%012d.json.gz", pointsDir, number) }
+
+func dirOf(number uint64) string { return fmt.Sprintf("%s/%012d", dataDir, number) }
+
+// newName returns a name that no other attempt uses.
+func newName(number uint64, kind string) string {
+	return dirOf(number) + "/" + rand.Text() + "." + kind
+}
+
+var ownName = regexp.MustCompile(`^(?:points/(\d{12})\.json\.gz|data/(\d{12})/[A-Z2-7]{26,})[.\w]*$`)
+
+// numberOf returns the point for which an object was written. ok is false for a name that this package does not make.
+func numberOf(name string) (number uint64, ok bool) {
+	match := ownName.FindStringSubmatch(name)
+	if match == nil {
+		return 0, false
+	}
+	number, err := strconv.ParseUint(match[1]+match[2], 10, 64)
+	return number, err == nil
+}
+
+// documentBytesMax bounds the JSON of a manifest or an index.
+const documentBytesMax = 1 << 30
+
+var errDocumentSize = fmt.Errorf("a manifest or index has more than %d bytes", documentBytesMax)
+
+func encode(document any) ([]byte, error) {
+	text, err := json.Marshal(document)
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > documentBytesMax {
+		return nil, errDocumentSize
+	}
+
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	_, err = w.Write(text)
+	err = errors.Join(err, w.Close())
+	return packed.Bytes(), err
+}
+
+func decode(packed []byte, document any) error {
+	r, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return err
+	}
+
+	text, err := io.ReadAll(io.LimitReader(r, documentBytesMax+1))
+	if err != nil {
+		return err
+	}
+	if len(text) > documentBytesMax {
+		return errDocumentSize
+	}
+	return json.Unmarshal(text, document)
+}
+
+// Point reads the manifest of one of the Numbers.
+func (r *Repository) Point(ctx context.Context, number uint64) (*Point, error) {
+	data, err := r.store.Get(ctx, manifestName(number))
+	if err != nil {
+		return nil, err
+	}
+
+	p := &Point{}
+	if data, err = r.decrypt(data); err == nil {
+		err = decode(data, p)
+	}
+	if err == nil {
+		err = p.check(number)
+	}
+	if err != nil {
+		return nil, r.damaged(manifestName(number), err)
+	}
+	return p, nil
+}
+
+func (p *Point) check(number uint64) error {
+	if p.Number != number || p.Oldest > number {
+		return fmt.Errorf("it describes the points %d to %d", p.Oldest, p.Number)
+	}
+
+	for i := range p.Streams {
+		// An export makes a directory of the name, and a restore a subject.
+		if name := p.Streams[i].Name; name == "" || strings.ContainsAny(name, " \t\r\n.*>/\\") {
+			return fmt.Errorf("%q names no stream", name)
+		}
+	}
+	return nil
+}
+
+// manifests returns the numbers of the stored manifests above a number, ascending.
+func (r *Repository) manifests(ctx context.Context, above uint64) (numbers []uint64, err error) {
+	err = r.store.List(ctx, pointsDir, manifestName(above), func(name string) bool {
+		if number, ok := numberOf(name); ok && name == manifestName(number) {
+			numbers = append(numbers, number)
+		}
+		return true
+	})
+	return numbers, err
+}
+
+// chain returns the numbers of all stored manifests, and the newest manifest that is not damaged. Both are nil if there are none.
+func (r *Repository) chain(ctx context.Context) (numbers []uint64, newest *Point, err error) {
+	if numbers, err = r.manifests(ctx, 0); err != nil {
+		return nil, nil, err
+	}
+
+	for _, number := range slices.Backward(numbers) {
+		if newest, err = r.Point(ctx, number); !errors.Is(err, ErrDamaged) {
+			break
+		}
+	}
+	return numbers, newest, err
+}
+
+// Numbers lists the points, oldest first.
+func (r *Repository) Numbers(ctx context.Context) ([]uint64, error) {
+	numbers, newest, err := r.chain(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	// Earlier manifests are about to be deleted, or stem from a write that arrived very late.
+	return slices.DeleteFunc(numbers, func(n uint64) bool { return n < newest.Oldest }), nil
+}
+
+func (r *Repository) index(ctx context.Context, s *Stream) (*index, error) {
+	data, err := r.get(ctx, s.Index)
+	if err != nil {
+		return nil, err
+	}
+
+	x := &index{}
+	if err = decode(data, x); err == nil {
+		_, err = x.live.Decode(x.Live)
+	}
+	if err != nil {
+		return nil, r.damaged(s.Index.Name, err)
+	}
+	return x, nil
+}

@@ -1,0 +1,186 @@
+package points
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/cmd/internal/blob"
+	"weir/model/archive"
+	"weir/model/seqset"
+)
+
+var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func payloadOf(seq uint64) []byte { return fmt.Appendf(nil, "secret %d", seq) }
+
+// draft writes the stream S with some messages of the previous point and some new ones.
+func draft(t *testing.T, r *Repository, now time.Time, kept []uint64, added ...uint64) *Draft {
+	d := must(r.Begin(t.Context(), now))
+	w := d.AddStream("S", []byte(`{"name":"S"}`))
+	if kept != nil {
+		var set seqset.Set
+		for _, seq := range kept {
+			set.Add(seq)
+		}
+		check(w.Continue(t.Context(), &set))
+	}
+
+	for _, seq := range added {
+		check(w.Add(t.Context(), &archive.Message{Seq: seq, Time: 1, Subject: []byte("s"), Payload: payloadOf(seq)}))
+	}
+	check(w.Close(t.Context(), archive.State{}, nil))
+	return d
+}
+
+func commit(t *testing.T, r *Repository, now time.Time, kept []uint64, added ...uint64) *Point {
+	d := draft(t, r, now, kept, added...)
+	check(d.Commit(t.Context(), now, time.Hour))
+	check(r.Collect(t.Context()))
+	return &d.Point
+}
+
+func read(t *testing.T, r *Repository, number uint64) (seqs []uint64, err error) {
+	p, err := r.Point(t.Context(), number)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := r.Head(t.Context(), p.Stream("S")); err != nil {
+		return nil, err
+	}
+
+	err = r.Messages(t.Context(), p.Stream("S"), func(m *archive.Message) error {
+		if !bytes.Equal(m.Payload, payloadOf(m.Seq)) {
+			t.Errorf("message %d is %q", m.Seq, m.Payload)
+		}
+		seqs = append(seqs, m.Seq)
+		return nil
+	})
+	return seqs, err
+}
+
+func files(dir string) []string {
+	return append(must(filepath.Glob(dir+"/data/*/*")), must(filepath.Glob(dir+"/points/*"))...)
+}
+
+func TestDamageOfEveryObjectIsNamed(t *testing.T) {
+	for _, key := range []*Key{nil, must(NewKey())} {
+		dir := t.TempDir()
+		r := must(Create(t.Context(), blob.Dir(dir), key))
+		commit(t, r, epoch, nil, 3, 5)
+		if got := must(read(t, r, 1)); !slices.Equal(got, []uint64{3, 5}) {
+			t.Fatal(got)
+		}
+
+		for _, path := range files(dir) {
+			data := must(os.ReadFile(path))
+			if key != nil && !bytes.HasPrefix(data, []byte("age-encryption.org/v1")) {
+				t.Errorf("%s is not encrypted", path)
+			}
+			bad := bytes.Clone(data)
+			bad[len(bad)/2] ^= 1
+			check(os.WriteFile(path, bad, 0o600))
+			if _, err := read(t, r, 1); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), filepath.Base(path)) {
+				t.Errorf("%s: %v", path, err)
+			}
+			check(os.WriteFile(path, data, 0o600))
+		}
+	}
+}
+
+func TestOpenRefuses(t *testing.T) {
+	plain, sealed, later := t.TempDir(), t.TempDir(), t.TempDir()
+	must(Create(t.Context(), blob.Dir(plain), nil))
+	must(Create(t.Context(), blob.Dir(sealed), must(NewKey())))
+	check(blob.Dir(later).Put(t.Context(), markerName, []byte(`{"version":2}`)))
+
+	other := must(NewKey())
+	for _, c := range []struct {
+		dir  string
+		key  *Key
+		want string
+	}{{plain, other, "is not encrypted"}, {sealed, nil, "name its key"}, {sealed, other, "wrong key"}, {later, nil, "layout version 2"}} {
+		if _, err := Create(t.Context(), blob.Dir(c.dir), c.key); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("got %v, want %q", err, c.want)
+		}
+	}
+}
+
+func TestSecondWriterLosesAlsoIfItsNumberIsFreeAgain(t *testing.T) {
+	for _, ahead := range []int{1, 4} {
+		store := blob.Dir(t.TempDir())
+		r := must(Create(t.Context(), store, nil))
+		commit(t, r, epoch, nil, 1)
+		slow := draft(t, must(Open(t.Context(), store, nil)), epoch, nil, 9)
+		for day := range ahead {
+			commit(t, r, epoch.AddDate(0, 0, day+1), []uint64{1})
+		}
+
+		if err := slow.Commit(t.Context(), epoch, time.Hour); !errors.Is(err, ErrSecondWriter) {
+			t.Fatal(err)
+		}
+		slow.Discard(t.Context())
+		for _, number := range must(r.Numbers(t.Context())) {
+			if got := must(read(t, r, number)); !slices.Equal(got, []uint64{1}) {
+				t.Errorf("point %d has %v", number, got)
+			}
+		}
+	}
+}
+
+func TestEmptiedStoreIsNoticed(t *testing.T) {
+	dir := t.TempDir()
+	r := must(Create(t.Context(), blob.Dir(dir), nil))
+	commit(t, r, epoch, nil, 1)
+	check(os.RemoveAll(dir))
+
+	if err := draft(t, r, epoch, []uint64{1}).Commit(t.Context(), epoch, 0); err == nil || len(files(dir)) > 0 {
+		t.Fatalf("%v, with the files %v", err, files(dir))
+	}
+}
+
+func TestRemovedMessageLeavesAnIdleBackup(t *testing.T) {
+	dir := t.TempDir()
+	r := must(Create(t.Context(), blob.Dir(dir), nil))
+	commit(t, r, epoch, nil, 1, 2, 3)
+	commit(t, r, epoch, []uint64{1, 3})
+	commit(t, r, epoch.Add(deadTime), []uint64{1, 3})
+	p := commit(t, r, epoch.Add(deadTime+2*time.Hour), []uint64{1, 3})
+
+	segments := must(r.index(t.Context(), p.Stream("S"))).Segments
+	if stored := must(filepath.Glob(dir + "/data/*/*.segment")); len(stored) != 1 || segments[0].Messages != 2 {
+		t.Fatalf("%v hold %+v", stored, segments)
+	}
+}
+
+func TestSmallSegmentsAreMerged(t *testing.T) {
+	r := must(Create(t.Context(), blob.Dir(t.TempDir()), nil))
+	var all []uint64
+	var p *Point
+	for seq := uint64(1); seq <= 3*mergeCount; seq++ {
+		p = commit(t, r, epoch, all, seq)
+		all = append(all, seq)
+	}
+
+	count := len(must(r.index(t.Context(), p.Stream("S"))).Segments)
+	if got := must(read(t, r, p.Number)); !slices.Equal(got, all) || count > mergeCount+1 {
+		t.Fatalf("%d segments hold %v", count, got)
+	}
+}
