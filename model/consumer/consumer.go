@@ -148,6 +148,9 @@ type State struct {
 	// remainders are the outcomes of the expected removals, in order. They are not replicated.
 	remainders Remainders
 	claim      claim
+	// missed and missedAt are the results of Missed. They are not replicated.
+	missed   uint64
+	missedAt int64
 
 	configJSON string // caches the encoding of config between checkpoints; "" until it is needed
 }

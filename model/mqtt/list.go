@@ -54,6 +54,14 @@ func (t *Table) MostDropped(limit int) []SessionInfo {
 	return t.firstOf(limit, byDrops, func(s *Session) bool { return s.droppedEver > 0 })
 }
 
+// LargestAbsent describes up to limit of the wanted sessions that have queued messages and no connection, the largest queue first.
+func (t *Table) LargestAbsent(limit int, wanted func(leftAt int64, queued int) bool) []SessionInfo {
+	bySize := func(a, b *Session) int { return cmp.Or(cmp.Compare(b.queuedBytes, a.queuedBytes), byAge(a, b)) }
+	return t.firstOf(limit, bySize, func(s *Session) bool {
+		return s.queue.length > 0 && s.clientID != "" && s.leftAt != 0 && t.absent(s) && wanted(s.leftAt, s.queue.length)
+	})
+}
+
 // firstOf describes the first of the wanted sessions in an order, without sorting them all.
 func (t *Table) firstOf(limit int, order func(a, b *Session) int, wanted func(*Session) bool) []SessionInfo {
 	var first []*Session

@@ -167,7 +167,7 @@ func (x *exchange) learn(p *peers.Peer, f *peerwire.Frame) (changed bool, err er
 	}
 	known := &p.Interest
 	if f.Interest.Count > 0 && known.Count >= InterestMax && (a == nil || !a.routes.Cluster.Fits(p.ID, &interest, InterestReserve)) {
-		x.step.Limits.Note(limits.PeerInterest)
+		x.step.Limits.Note(limits.PeerInterest, x.step.Mono)
 		if !known.Overflowed {
 			known.Overflowed = true
 			x.step.Log(event.Error, fmt.Sprintf("Server %s has more than %d different subscriptions, some of account %q get no messages from here",

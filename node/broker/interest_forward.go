@@ -113,7 +113,7 @@ func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn
 		sent = x.peers.Pass(p, f)
 	}
 	if !sent {
-		x.step.Limits.Note(limits.PeerWindow)
+		x.step.Limits.Note(limits.PeerWindow, x.step.Mono)
 	}
 	if f.Kind == peerwire.Msg && backpressure.Congested(p) { // the relay paces what it passes
 		x.step.Backpressure.Charge(x.step.Mono, p, x.clients.sender(publisher), int(peerwire.MsgCost(f)))

@@ -44,11 +44,13 @@ type monitoring struct {
 	console  *console.Console
 	listener net.Listener
 	server   *http.Server
+	asides   asideLister
 
 	mu       sync.Mutex
 	host     *host.Host
 	requests map[string]uint64
 	cpu      usage
+	onsets   monitor.Onsets
 }
 
 // startMonitoring opens the monitoring port if one is configured; otherwise the result is inactive.
@@ -206,6 +208,10 @@ func (m *monitoring) Server() monitor.Server {
 	s.Trust, s.InvalidOperators = c.trust, invalidOperators(c.operators, time.Now())
 	s.MaxConnectLine = c.MaxConnectLineBytes
 	s.UnconnectedRemotes = func() []string { return c.unconnectedRemotes(m.attached()) }
+	s.Certificates, s.Backdate = c.certificates, m.backdate
+	if p.JetStream.Enabled {
+		s.SetAside = func() []string { return m.asides.list(p.dataDir) }
+	}
 	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared, account) }
 	s.Leaf = leafMonitorConfig(&c.Config, m.attached())
 	s.WebSocket = shownWeb(c, m.attached())

@@ -36,6 +36,9 @@ func (p *process) run(stop, duck <-chan struct{}) error {
 	if p.Cluster.Port != 0 && p.JetStream.Enabled {
 		background.Go(func() { p.watchCluster(end, obsolete) })
 	}
+	if p.monitor.addr() != nil {
+		background.Go(func() { p.monitor.watchProblems(end) })
+	}
 	if p.trust != nil {
 		background.Go(func() { p.expireActivations(end) })
 	}

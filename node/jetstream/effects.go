@@ -35,6 +35,10 @@ type observer struct {
 }
 
 func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
+	if f.Err != nil && g.Stream != nil && batch != nil {
+		o.groups.NoteRejected(g, f.Err)
+	}
+
 	switch f.Kind {
 	case effect.Result:
 		if batch != nil {

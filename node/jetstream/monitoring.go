@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"weir/model/jsapi"
+	"weir/node/internal/limits"
 	"weir/spec/ident"
 )
 
@@ -27,3 +28,9 @@ func (s *Service) APIStats(account string) jsapi.APIStats {
 
 // WaitingForLeaders returns the number of publishes and requests that wait to be forwarded.
 func (s *Service) WaitingForLeaders() int { return s.forwarder.Relay.Waiting() }
+
+// MirrorDiverged reports whether a mirror that is led here has stopped because its origin was recreated.
+func (s *Service) MirrorDiverged(stream ident.Group) bool { return s.copies.mirrors.Diverged(stream) }
+
+// RefusedCreations returns the latest requests for streams and consumers that a limit has refused.
+func (s *Service) RefusedCreations() limits.Episode { return s.api.RefusedCreations }

@@ -49,7 +49,7 @@ type request struct {
 // Paths returns the monitoring endpoints, relative to the base path.
 func Paths() []string {
 	return []string{"/varz", "/connz", "/subsz", "/subscriptionsz", "/jsz", "/healthz", "/routez", "/gatewayz",
-		"/leafz", "/accountz", "/accstatz", "/raftz", "/ipqueuesz", "/stopz", "/placementz"}
+		"/leafz", "/accountz", "/accstatz", "/raftz", "/ipqueuesz", "/stopz", "/placementz", "/problemz"}
 }
 
 // Handle serves one request. Unknown paths get status 404. A panic fails only this request, which is safe because monitoring changes no
@@ -80,6 +80,8 @@ func answer(path string, query url.Values, source Source, encode func(any) ([]by
 		body, err = r.jsz()
 	case "/healthz":
 		return r.healthz()
+	case "/problemz":
+		body, err = r.problemz()
 	case "/stopz":
 		return r.stopz(encode)
 	case "/placementz":

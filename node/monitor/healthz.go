@@ -1,9 +1,9 @@
 package monitor
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"weir/spec/assert"
 )
@@ -69,18 +69,18 @@ func (r *request) healthz() Answer {
 	case h.stream == "" && h.consumer != "":
 		doc.fail(statusBadRequest, healthError{Type: healthBadRequest, Error: errNoStream.Error()})
 	case server.Closing:
-		doc.unavailable(ProblemStopping, healthError{Type: healthConnection, Error: "the server is shutting down and accepts no new clients"})
+		doc.report(healthConnection, server.stoppingFault())
 	case server.Excluded != "" && !h.enabledOnly:
 		// Readiness probes must fail, or clients get a server whose messages reach no other. Liveness probes must not: no restart helps.
-		doc.unavailable(ProblemExcluded, healthError{Type: healthConnection, Error: server.Excluded})
+		doc.report(healthConnection, faultIf(ProblemExcluded, server.Excluded))
 	case server.Refusal != "" && h.serverOnly && !h.enabledOnly:
-		doc.unavailable(server.RefusalKind, healthError{Type: healthConnection, Error: server.Refusal})
+		doc.report(healthConnection, faultIf(server.RefusalKind, server.Refusal))
 	case len(unconnected) > 0:
 		for _, reason := range unconnected {
-			doc.unavailable("", healthError{Type: healthConnection, Error: reason})
+			doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: reason})
 		}
 	case needsOperators && server.InvalidOperators != "":
-		doc.unavailable("", healthError{Type: healthConnection, Error: server.InvalidOperators})
+		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: server.InvalidOperators})
 	case !h.serverOnly && !h.enabledOnly:
 		want := Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""}
 		// Only the first problem is shown. Describing all would slow down the very catching up that the probe waits for.
@@ -95,101 +95,26 @@ func (r *request) healthz() Answer {
 
 // check reports streams that are unavailable or behind the rest of the cluster.
 func (d *healthz) check(s *Snapshot, q *healthQuery) {
+	// With a fault of the disk or the catalog, those of the streams are only consequences.
+	if causes := append(s.diskFault(), s.catalogFault()...); len(causes) > 0 {
+		d.report(healthJetStream, causes[:1])
+		return
+	}
+	if s.Cluster != nil && q.metaOnly {
+		return
+	}
+
 	j := s.JetStream
+	ofOtherStream := func(f fault) bool { return q.stream != "" && f.stream != "" && f.stream != q.stream }
+	d.report(healthJetStream, slices.DeleteFunc(j.recoveryFaults(), ofOtherStream))
+
 	switch {
-	case j.Failure != "":
-		d.unavailable(ProblemDiskFailed.unlessFull(j.DiskFull), healthError{Type: healthJetStream, Error: "JetStream meta layer write error: " + j.Failure})
-		return
-	case j.Stall != "":
-		d.unavailable(ProblemDiskStalled, healthError{Type: healthJetStream, Error: "JetStream disk has stalled: " + j.Stall})
-		return
-	case s.Cluster != nil && (!d.checkMeta(s.Cluster.Meta) || q.metaOnly):
-		return
-	}
-	if j.Recovering > 0 {
-		d.unavailable(ProblemCatchingUp, healthError{Type: healthJetStream, Error: "JetStream is still recovering meta layer"})
-	}
-	if o := j.Unreplaced; o != nil && (q.stream == "" || q.stream == o.Stream) {
-		d.unavailable(ProblemCatchingUp, healthError{
-			Type: healthStream, Account: o.Account, Stream: o.Stream,
-			Error: fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", o.Account, o.Stream, o.Failure),
-		})
-	}
-	for _, o := range j.Orphans {
-		if q.stream == "" || q.stream == o.Stream {
-			d.unavailable(ProblemUnknownAccount, healthError{
-				Type: healthStream, Account: o.Account, Stream: o.Stream,
-				Error: fmt.Sprintf("JetStream stream '%s > %s' could not be recovered: %s", o.Account, o.Stream, o.Failure),
-			})
-		}
-	}
-	if q.account != "" {
+	case q.account == "":
+		d.report(healthJetStream, append(j.replicaFaults(), s.clockFault()...))
+	case j.Recovering == 0:
 		// Only now: without a current catalog, and during recovery, a stream that is not found may well exist.
-		if j.Recovering == 0 {
-			d.checkNamed(j, q)
-		}
-		return
+		d.checkNamed(j, q)
 	}
-	for i := range j.Accounts {
-		for k := range j.Accounts[i].Streams {
-			d.checkStream(j.Accounts[i].Name, &j.Accounts[i].Streams[k])
-		}
-	}
-	if s.Cluster != nil && s.Cluster.Clock != "" {
-		d.unavailable(ProblemClock, healthError{Type: healthJetStream, Error: s.Cluster.Clock})
-	}
-}
-
-// checkMeta checks the catalog's Raft group.
-func (d *healthz) checkMeta(m *MetaGroup) bool {
-	var kind ProblemKind
-	var reason string
-	switch {
-	case m == nil:
-		kind = ProblemNoLeader
-		reason = "JetStream meta layer is not running"
-	case m.Split != "":
-		kind = ProblemSplit
-		reason = "JetStream is split: " + m.Split
-	case m.Removed:
-		kind = ProblemRemoved
-		reason = "this server was removed from the JetStream cluster"
-	case m.Leader == "":
-		kind = ProblemNoLeader
-		reason = "JetStream has not established contact with a meta leader"
-	case m.Behind != "":
-		kind = cmp.Or(m.BehindKind, ProblemCatchingUp)
-		reason = "JetStream is not current with the meta leader: " + m.Behind
-	case m.Unsaved != "":
-		kind = ProblemCheckpointFailed.unlessFull(m.DiskFull)
-		reason = "JetStream meta layer write error: " + m.Unsaved
-	default:
-		return true
-	}
-	d.unavailable(kind, healthError{Type: healthJetStream, Error: reason})
-	return false
-}
-
-func (d *healthz) checkStream(account string, s *Stream) {
-	var kind ProblemKind
-	var text string
-	switch {
-	case s.Failure != "":
-		kind = ProblemDamaged
-		text = fmt.Sprintf("JetStream stream '%s > %s' could not be recovered: %s", account, s.Info.Config.Name, s.Failure)
-	case s.Damage != "":
-		kind = ProblemDamaged
-		text = fmt.Sprintf("JetStream stream '%s > %s' has damaged data: %s", account, s.Info.Config.Name, s.Damage)
-	case s.Unsaved != "":
-		kind = ProblemCheckpointFailed.unlessFull(s.DiskFull)
-		text = fmt.Sprintf("JetStream stream '%s > %s' write error: %s", account, s.Info.Config.Name, s.Unsaved)
-	case s.Behind != "":
-		kind = cmp.Or(s.BehindKind, ProblemCatchingUp)
-		text = fmt.Sprintf("JetStream stream '%s > %s' is not current: %s", account, s.Info.Config.Name, s.Behind)
-	default:
-		return
-	}
-	d.unavailable(kind, healthError{Type: healthStream, Account: account, Stream: s.Info.Config.Name, Error: text})
 }
 
 // checkNamed checks one account, stream or consumer.
@@ -213,7 +138,7 @@ func (d *healthz) checkNamed(j *JetStream, q *healthQuery) {
 			continue
 		}
 		found = true
-		d.checkStream(account.Name, s)
+		d.report(healthStream, s.fault(account.Name))
 		if q.consumer != "" && !s.has(q.consumer) {
 			d.fail(statusNotFound, healthError{
 				Type: healthConsumer, Account: q.account, Stream: q.stream, Consumer: q.consumer,
@@ -238,10 +163,15 @@ func (s *Stream) has(consumer string) bool {
 	return false
 }
 
-// unavailable records a problem of the server.
-func (d *healthz) unavailable(kind ProblemKind, e healthError) {
-	e.Kind = kind
-	d.fail(statusUnavailable, e)
+// report records faults. errorType is for those that concern no stream.
+func (d *healthz) report(errorType string, faults []fault) {
+	for _, f := range faults {
+		e := healthError{Type: errorType, Account: f.account, Stream: f.stream, Error: f.heading + f.text, Kind: f.kind}
+		if f.stream != "" {
+			e.Type = healthStream
+		}
+		d.fail(statusUnavailable, e)
+	}
 }
 
 // fail records an error. The first one determines the HTTP status.

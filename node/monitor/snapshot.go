@@ -44,6 +44,8 @@ type Want struct {
 	Needed bool
 	// Placement asks for Cluster.Placement.
 	Placement bool
+	// Problems asks for Snapshot.Problems.
+	Problems bool
 	// Raft asks for the Raft groups of Account.
 	Raft bool
 	// Pacer, if not nil, lets the engine run while long lists are collected. They then do not show one moment.
@@ -89,6 +91,11 @@ type Server struct {
 	MaxConnectLine int
 	// UnconnectedRemotes describes the enabled leaf remotes that have no link. It may be nil.
 	UnconnectedRemotes func() []string
+	// Certificates lists those that the server presents, and SetAside the directories with data that it has set aside. Backdate is
+	// Onsets.Backdate. Each may be nil.
+	Certificates func() []Certificate
+	SetAside     func() []string
+	Backdate     func([]Problem)
 	// InvalidOperators says why none of the trusted operators is valid now; "" if one is, or there are none.
 	InvalidOperators string
 	// StartNanos is when the server started, and ConfigNanos when its configuration was read.
@@ -204,6 +211,8 @@ type Snapshot struct {
 	Versions Versions
 	// Raft are the Raft groups that were asked for, in no order.
 	Raft []RaftGroup
+	// Problems are those that the engine finds beside the reasons of /healthz. The function Problems returns the whole list.
+	Problems []Problem
 	// Queues are the queues of the server.
 	Queues []Queue
 	// Limits says how often each limit of the server was reached.

@@ -42,6 +42,7 @@ type usageState struct {
 	tier     int          // index into Account.used
 	reported quota.Report // the newest size from the leader
 	queued   bool         // in usage.queue
+	refusals *Refusals    // nil until the first
 }
 
 // update recomputes the totals for one stream.
@@ -163,6 +164,7 @@ func (gs *Groups) CheckStorageLimits(g *Group, size uint64) *jsapi.Error {
 	if err == nil {
 		return nil
 	}
+	gs.noteNoStorage(g, err)
 	if jsapi.CodeInsufficientResources.Is(err) && g.replicated() && time.Duration(gs.step.Mono-g.ledSince) > limitInterval {
 		g.ledSince = gs.step.Mono // back off in case there is no successor
 		gs.placement.HandOver(g.ID)

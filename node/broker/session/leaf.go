@@ -255,7 +255,7 @@ func (l *leaf) fits(what string, size, limit int) bool {
 	if size <= limit || limit < 0 {
 		return true
 	}
-	l.session.step.Limits.Note(limits.LeafSize)
+	l.session.step.Limits.Note(limits.LeafSize, l.session.step.Mono)
 	if now := l.session.step.Mono; now >= l.nextWarning {
 		l.nextWarning = now + dropWarningNanos
 		l.order().Warning = fmt.Sprintf("Leafnode connection drops %s: %d bytes exceed the limit of %d", what, size, limit)

@@ -101,12 +101,26 @@ var descriptions = [Count]struct{ name, effect string }{
 // String returns the name that the log, /metrics and the manual use.
 func (l Limit) String() string { return descriptions[l].name }
 
+// Effect says what happens at the limit.
+func (l Limit) Effect() string { return descriptions[l].effect }
+
+// Harmless reports whether the limit only slows clients down or shortens a report, so that reaching it is no problem.
+func (l Limit) Harmless() bool {
+	switch l {
+	case AccountBacklog, Backpressure, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, MQTTPending, MQTTSlowRoute:
+		return true
+	default:
+		return false
+	}
+}
+
 // logInterval is the shortest time between two lines about one limit.
 const logInterval = time.Minute
 
 // Recorder counts how often each limit was reached. The zero value is ready to use.
 type Recorder struct {
-	counts [Count]uint64
+	counts   [Count]uint64
+	episodes [Count]Episode
 	// quietUntil is the monotonic time before which a limit is not logged again.
 	quietUntil [Count]int64
 }
@@ -114,7 +128,7 @@ type Recorder struct {
 // Reached counts an occurrence at a monotonic time, and returns the line for the log, or "" if the last one is too recent. where names
 // what is affected, from the account down. Nothing is allocated unless a line is due.
 func (r *Recorder) Reached(l Limit, now int64, where ...string) (line string) {
-	r.counts[l]++
+	r.Note(l, now, where...)
 	if r.counts[l] > 1 && now < r.quietUntil[l] {
 		return ""
 	}
@@ -127,7 +141,13 @@ func (r *Recorder) Reached(l Limit, now int64, where ...string) (line string) {
 }
 
 // Note counts an occurrence that the caller logs in its own words.
-func (r *Recorder) Note(l Limit) { r.counts[l]++ }
+func (r *Recorder) Note(l Limit, now int64, where ...string) {
+	r.counts[l]++
+	r.episodes[l].Note(now, where...)
+}
+
+// Episode returns the latest occurrences of a limit.
+func (r *Recorder) Episode(l Limit) Episode { return r.episodes[l] }
 
 // Total returns how often a limit was reached.
 func (r *Recorder) Total(l Limit) uint64 { return r.counts[l] }

@@ -5,6 +5,7 @@ import (
 
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/monitor"
 	"weir/spec/ident"
 	"weir/transport/wire"
@@ -25,6 +26,8 @@ type closedClients struct {
 	listed, bare int
 	// slow and stale count those that were closed for that reason.
 	slow, stale uint64
+	// tooSlow and tooMany are the latest closes of slow consumers, and for max_connections.
+	tooSlow, tooMany limits.Episode
 	// mqtt holds the open connections of MQTT clients that have logged in.
 	mqtt map[ident.Conn]struct{}
 }
@@ -54,14 +57,17 @@ func (v *Collector) Closed(s *session.Session) (slow bool) {
 	c := &v.closed
 	c.ended++
 	delete(c.mqtt, s.ID())
+	shown := closedClient{showConnection(s), s.LastSubs()}
 	switch s.Closed() {
 	case wire.SlowConsumerPendingBytes, wire.SlowConsumerWriteDeadline:
 		c.slow++
+		c.tooSlow.Note(v.step.Mono, shown.Account, shown.Name)
 		slow = true
+	case wire.MaxConnectionsExceeded, wire.MaxAccountConnectionsExceeded:
+		c.tooMany.Note(v.step.Mono, shown.Account, shown.Name)
 	case wire.StaleConnection:
 		c.stale++
 	}
-	shown := closedClient{showConnection(s), s.LastSubs()}
 	shown.StopNanos, shown.Reason, shown.Subscriptions = v.step.Wall, s.Closed().String(), len(s.LastSubs())
 	c.remember(shown)
 	v.disconnected(s)

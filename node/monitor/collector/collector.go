@@ -91,6 +91,9 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	if want.Remote {
 		s.Remote = remoteInterest(accounts)
 	}
+	if want.Problems {
+		s.Problems = v.problems(now)
+	}
 	if want.Raft {
 		s.Raft = v.raftGroups(want.Account)
 	}

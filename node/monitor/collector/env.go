@@ -8,7 +8,9 @@ import (
 	"weir/model/stream"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/monitor"
+	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -52,6 +54,8 @@ type Streams interface {
 	FillConsumerInfo(group ident.Group, consumer uint64, info *jsapi.ConsumerInfo)
 	// APIStats counts the requests to the API of an account; "" stands for all accounts.
 	APIStats(account string) jsapi.APIStats
+	// RefusedCreations returns the latest requests for streams and consumers that a limit has refused.
+	RefusedCreations() limits.Episode
 	// Cluster returns the state of the cluster; nil on a server without one.
 	Cluster() *Cluster
 	// Leader returns the server that leads a group, 0 when none is known, and since when, in unix nanoseconds, 0 when that is not known.
@@ -131,6 +135,11 @@ type Group struct {
 	PlacedAt int64
 	// Repairing is set while damaged data is fetched from other servers.
 	Repairing bool
+	// ServerRoom and AccountRoom are the storage limits of a stream with a replica here, and Refusals says when limits last refused it.
+	ServerRoom, AccountRoom multiraft.Room
+	Refusals                multiraft.Refusals
+	// MirrorDiverged is set for a mirror that has stopped because its origin was recreated.
+	MirrorDiverged bool
 	// LastSave is the time and the duration of the last checkpoint since the start, for monitoring.
 	LastSave struct{ Wall, Nanos int64 }
 }
@@ -155,6 +164,8 @@ type Cluster struct {
 type Contact struct {
 	// Online says that there is a session with it, or that it is this server.
 	Online bool
+	// Silent says that nothing arrives in that session.
+	Silent bool
 	// HeardNanos is the monotonic time of its last frame, if Heard is set.
 	HeardNanos int64
 	Heard      bool

@@ -7,6 +7,7 @@ import (
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/internal/admission"
+	"weir/node/internal/limits"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/jetstream"
@@ -60,6 +61,8 @@ func (s *subsystems) FillConsumerInfo(group ident.Group, consumer uint64, info *
 }
 
 func (s *subsystems) APIStats(account string) jsapi.APIStats { return s.Service.APIStats(account) }
+
+func (s *subsystems) RefusedCreations() limits.Episode { return s.Service.RefusedCreations() }
 
 func (s *subsystems) Publish(account uint64, to, payload []byte) {
 	s.Broker.Accounts()[account].Send(to, nil, payload)
@@ -135,6 +138,11 @@ func (s *subsystems) Group(id ident.Group) *Group {
 	if g.Entry != nil {
 		shown.PlacedAt = g.PlacedAt()
 	}
+	if g.Stream != nil && g.Account != nil {
+		shown.ServerRoom, shown.AccountRoom = s.Groups.Room(g)
+		shown.Refusals = g.Refusals()
+		shown.MirrorDiverged = g.Stream.Config().Mirror != nil && s.Service.MirrorDiverged(id)
+	}
 	if s.Groups.OutOfReach(g) {
 		shown.Lost = s.Groups.DescribeLoss(g)
 	}
@@ -173,7 +181,8 @@ func (s *subsystems) Leader(group ident.Group) (server ident.Server, since int64
 
 func (s *subsystems) Contact(server ident.Server) Contact {
 	heard, ever := s.Peers.Heard(server)
-	return Contact{Online: s.Groups.Online(server), HeardNanos: heard, Heard: ever}
+	peer := s.Peers.Get(server)
+	return Contact{Online: s.Groups.Online(server), Silent: peer != nil && peer.Silent, HeardNanos: heard, Heard: ever}
 }
 
 func (s *subsystems) Dependable(server ident.Server, group ident.Group) bool {

@@ -28,20 +28,23 @@ func (j *JetStream) trouble() string {
 	return ""
 }
 
+// salvage is the way out for a damaged stream of which no server has an intact replica.
+const salvage = "stop the server and save what is readable with `weir salvage DIR --to BACKUP`, and only then delete the stream and restore it"
+
 // notServed is why the stream is not served here.
 func (v *Collector) notServed(g *Group) string {
 	var fault *replica.Fault
 	switch {
 	case errors.As(g.Damaged, &fault):
 		// All replicas apply the same entry, so a replacement would help only if this server's memory were at fault.
-		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or delete the stream"
+		return g.Damaged.Error() + "; its data is left untouched: report this, and start a version without the defect, or " + salvage
 	case g.Orphan:
 		return g.Damaged.Error() + "; its data is left untouched: add the account or wait for its JWT, or, if the account is gone for " +
 			"good, delete its streams with $JS.API.ACCOUNT.PURGE." + g.Entry.Account
 	case v.env.Self().Cluster != "" && g.Entry != nil && len(g.Entry.Replicas) > 1:
 		return g.Damaged.Error() + "; the replica will be rebuilt once a majority of the others is reachable"
 	}
-	return g.Damaged.Error() + "; its data is left untouched and no other server has it: restore the data directory from a copy, or delete the stream"
+	return g.Damaged.Error() + "; its data is left untouched and no other server has it: restore the data directory from a copy, or " + salvage
 }
 
 // damage describes the stream's local damage, or returns "".
@@ -54,7 +57,7 @@ func (g *Group) damage() string {
 	case g.Repairing:
 		return g.ReadFailed.Error() + "; it is being fetched from the other servers"
 	}
-	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: delete or purge the messages, or restore the stream"
+	return g.ReadFailed.Error() + "; no other server has it, what can be read is served: delete or purge the damaged messages, or " + salvage
 }
 
 // unsaved is why the group's newest checkpoint could not be written, "" when it could.
@@ -110,12 +113,12 @@ func remedy(entry *meta.Stream, survives, removed bool) string {
 	return rescue
 }
 
-// holders returns the servers of a stream's voters. A replica that has never heard from its group uses the catalog's former and current
-// placements.
+// holders returns the servers of a stream's voters. Without a replica that has heard from its group, it uses the catalog's former and
+// current placements.
 func (v *Collector) holders(g *Group) []ident.Server {
 	var servers []ident.Server
-	if members := g.Replica.Members(); replica.HasMember(members, g.Replica.ID()) {
-		for _, m := range members {
+	if g.Replica != nil && replica.HasMember(g.Replica.Members(), g.Replica.ID()) {
+		for _, m := range g.Replica.Members() {
 			if !m.Learner {
 				servers = append(servers, m.Server)
 			}

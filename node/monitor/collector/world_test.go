@@ -14,6 +14,7 @@ import (
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/monitor"
 	"weir/node/replica"
@@ -143,6 +144,8 @@ func (w *world) Leader(group ident.Group) (server ident.Server, since int64) {
 }
 
 func (w *world) Dependable(server ident.Server, _ ident.Group) bool { return w.Contact(server).Online }
+
+func (w *world) RefusedCreations() limits.Episode { return limits.Episode{} }
 
 func (w *world) Stopped() []*meta.Stream { return nil }
 

@@ -78,6 +78,7 @@ func (s *scrape) Collect(out chan<- prometheus.Metric) {
 	s.accounts(id, out)
 	s.leafs(id, out)
 	s.health(id, out)
+	collectProblems(id, monitor.Problems(s.source), out)
 	snapshot := s.source.Snapshot(s.want())
 	jetStream{out: out, server: s.source.Server(), snapshot: &snapshot}.collect()
 	collectOwn(id, &snapshot, out)

@@ -157,6 +157,8 @@ type Config struct {
 type API struct {
 	// Advisories publishes the events of JetStream.
 	Advisories *Advisories
+	// RefusedCreations are the latest requests for streams and consumers that a limit has refused.
+	RefusedCreations limits.Episode
 
 	config   Config
 	step     *step.Context

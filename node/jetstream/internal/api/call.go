@@ -92,7 +92,16 @@ func (c *call) response() jsapi.Response { return jsapi.Response{Type: c.endpoin
 func (c *call) refuse(err *jsapi.Error) {
 	c.api.stats(c.account).Total++
 	c.api.stats(c.account).Errors++
+	if lacksRoom(err) {
+		c.api.RefusedCreations.Note(c.api.step.Mono, c.account, c.stream, err.Description)
+	}
 	c.send(c.endpoint.failed(jsapi.Response{Type: c.endpoint.kind, Error: err}), c.audited)
+}
+
+// lacksRoom reports whether an error says that a limit leaves no room for a stream or a consumer.
+func lacksRoom(err *jsapi.Error) bool {
+	return jsapi.CodeMaximumStreamsLimit.Is(err) || jsapi.CodeMaximumConsumersLimit.Is(err) || jsapi.CodeClusterNoPeers.Is(err) ||
+		jsapi.CodeStorageResourcesExceeded.Is(err) || jsapi.CodeMemoryResourcesExceeded.Is(err)
 }
 
 // respond answers with a response.

@@ -79,9 +79,11 @@ type follower struct {
 	unreleased []stream.SourceSpan
 
 	// For Info: the current error, the lag at the last response, and the time of that response (0 before the first).
-	err   *jsapi.Error
-	lag   uint64
-	heard int64
+	err *jsapi.Error
+	// recreation is the last err that said that the origin was recreated.
+	recreation *jsapi.Error
+	lag        uint64
+	heard      int64
 
 	scratch []byte // of gather
 }
@@ -297,6 +299,7 @@ func (c *Copier) stopAtRecreation(f *follower) bool {
 		return false
 	}
 	f.err = f.failure("stream '" + f.config.Name + "' was recreated since the mirror copied from it; purge the mirror to follow the new stream")
+	f.recreation = f.err
 	f.stopped = true
 	f.diverged = true
 	return true

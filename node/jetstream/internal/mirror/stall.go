@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
 const (
@@ -40,4 +41,10 @@ func (c *Copier) stall(f *follower) *jsapi.Error {
 		return nil
 	}
 	return f.failure(fmt.Sprintf("nothing has arrived from stream '%s' for %v; check its server and the link to it", f.config.Name, max(waited, silent)))
+}
+
+// Diverged reports whether a mirror has stopped because its origin was recreated.
+func (c *Copier) Diverged(group ident.Group) bool {
+	followers := c.followers[group]
+	return len(followers) == 1 && followers[0].err != nil && followers[0].err == followers[0].recreation
 }

@@ -1,0 +1,129 @@
+package embedded
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"weir/node/monitor"
+	"weir/transport/tcp"
+)
+
+// problemsEach is how often the server looks for problems when nobody asks, so that it can say since when they have lasted.
+const problemsEach = 10 * time.Second
+
+func (m *monitoring) watchProblems(end <-chan struct{}) {
+	each := time.NewTicker(problemsEach)
+	defer each.Stop()
+	for {
+		select {
+		case <-end:
+			return
+		case <-each.C:
+			// As a request, because a panic in monitoring must not end the server.
+			if a := monitor.Handle("/problemz", url.Values{"limit": {"1"}}, m); a.Fault != "" {
+				m.process.log.Error(a.Fault)
+			}
+		}
+	}
+}
+
+// backdate implements monitor.Server.Backdate.
+func (m *monitoring) backdate(all []monitor.Problem) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.onsets.Backdate(all)
+}
+
+// certificates implements monitor.Server.Certificates.
+func (s *settings) certificates() (all []monitor.Certificate) {
+	add := func(use string, config *tls.Config) {
+		if config == nil {
+			return
+		}
+		for _, chain := range config.Certificates {
+			if len(chain.Certificate) == 0 {
+				continue
+			}
+			if leaf, err := x509.ParseCertificate(chain.Certificate[0]); err == nil {
+				all = append(all, monitor.Certificate{Use: use, NotAfter: leaf.NotAfter})
+			}
+		}
+	}
+	addPort := func(use string, guard *tcp.Guard) {
+		if guard != nil {
+			add(use, guard.Config)
+		}
+	}
+
+	addPort("clients", s.guard)
+	addPort("WebSockets", s.webGuard())
+	addPort("MQTT", s.mqttGuard())
+	addPort("leaf nodes", s.leafNodes.Guard)
+	for i := range s.leafNodes.Remotes {
+		if r := &s.leafNodes.Remotes[i]; !r.Config.Disabled {
+			add(fmt.Sprint("leaf remote ", i+1), r.TLS)
+		}
+	}
+	if s.routes != nil {
+		add("routes", s.routes.ServerTLS)
+	}
+	return all
+}
+
+// listWithin is how long monitoring waits for the disk to list a directory.
+const listWithin = 200 * time.Millisecond
+
+// asideLister lists the data that is set aside. On a disk that hangs it returns the last list, and ties up only one goroutine.
+type asideLister struct {
+	mu      sync.Mutex
+	dirs    []string
+	listing chan struct{} // closed when the listing under way ends; nil without one
+}
+
+func (l *asideLister) list(dataDir string) []string {
+	select {
+	case <-l.refresh(dataDir):
+	case <-time.After(listWithin):
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.dirs
+}
+
+func (l *asideLister) refresh(dataDir string) (done <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.listing != nil {
+		return l.listing
+	}
+
+	l.listing = make(chan struct{})
+	go func() {
+		dirs := append(subdirectories(filepath.Join(dataDir, "set-aside"), ""), subdirectories(dataDir, "removed-")...)
+
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		close(l.listing)
+		l.dirs, l.listing = dirs, nil
+	}()
+	return l.listing
+}
+
+// subdirectories returns the paths of those whose names have a prefix.
+func subdirectories(dir, prefix string) (paths []string) {
+	entries, _ := os.ReadDir(dir) // most servers have set nothing aside, and a failing disk is a problem of its own
+	for _, e := range entries {
+		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}

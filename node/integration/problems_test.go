@@ -1,0 +1,182 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/model/meta"
+	"weir/node/engine"
+	"weir/node/event"
+	"weir/node/monitor"
+	"weir/transport/mqttwire"
+)
+
+// expectProblems compares the problems of all running servers, each as "KIND ABOUT", and returns them.
+func (c *cluster) expectProblems(want ...string) []monitor.Problem {
+	c.t.Helper()
+	var all []monitor.Problem
+	for i, r := range c.rigs {
+		if !c.down[i] {
+			all = monitor.MergeProblems(all, monitor.Problems(source{r}))
+		}
+	}
+
+	var got []string
+	for _, p := range all {
+		got = append(got, string(p.Kind)+" "+p.About)
+		if p.What == "" || p.Remedy == "" || p.Since == 0 {
+			c.t.Errorf("incomplete: %+v", p)
+		}
+	}
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		c.t.Fatalf("the problems are %+v, want %q", all, want)
+	}
+	return all
+}
+
+func (c *cluster) runFor(d time.Duration) { c.run(int(d / time.Duration(engine.TickNanosDefault))) }
+
+func TestProblemsNameAStreamThatNoRunningServerHolds(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 1)
+	c.expect(0, "S", "x", `"seq":1`)
+	c.expectProblems()
+
+	holder := c.holders(meta.FirstGroup)[0]
+	killedAt := c.rigs[holder].now.Wall
+	c.kill(holder)
+	c.runFor(20 * time.Second)
+	down := c.expectProblems(fmt.Sprint("server_down n", holder+1), "no_leader $G > S")[0]
+	if !strings.Contains(down.Remedy, "last copy") || strings.Contains(down.Remedy, "peer-remove") {
+		t.Errorf("the remedy gives up the only replica: %s", down.Remedy)
+	}
+	if off := time.Duration(int64(down.Since) - killedAt); off.Abs() > 2*time.Second {
+		t.Errorf("since is off by %v", off)
+	}
+
+	heir := c.wipe(holder, unchanged)
+	c.runFor(20 * time.Second)
+	c.expectProblems("lost $G > S")
+
+	c.expect(heir, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	c.expectProblems()
+}
+
+func TestProblemsAdviseRemovingAServerOnlyWithAMajority(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 3)
+	c.kill(2)
+	c.runFor(10 * time.Second)
+	if down := c.expectProblems("server_down n3")[0]; !strings.HasSuffix(down.Remedy, "peer-remove n3") {
+		t.Errorf("with a majority: %s", down.Remedy)
+	}
+
+	c.kill(1)
+	c.runFor(10 * time.Second)
+	for _, p := range c.expectProblems("server_down n2", "server_down n3", "no_leader The cluster", "no_leader $G > S") {
+		if !strings.Contains(p.Remedy, "none can be removed") {
+			t.Errorf("without a majority: %+v", p)
+		}
+	}
+}
+
+func TestProblemsTellAStoppedMirrorFromOneThatWaits(t *testing.T) {
+	c := newCluster(t, 3)
+	c.expect(0, "$JS.API.STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S"}}`, `"created"`)
+	c.runFor(15 * time.Second)
+	c.expectProblems("source_failing $G > M")
+
+	c.create("S", 1)
+	c.expect(0, "S", "x", `"seq":1`)
+	c.runFor(15 * time.Second)
+	c.expectProblems()
+
+	c.expect(0, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	c.create("S", 1)
+	c.runFor(15 * time.Second)
+	if p := c.expectProblems("mirror_stopped $G > M")[0]; p.Command != "nats stream backup M BACKUP" {
+		t.Errorf("the remedy does not begin with a backup: %+v", p)
+	}
+
+	c.expect(0, "$JS.API.STREAM.PURGE.M", "", `"success":true`)
+	c.runFor(15 * time.Second)
+	c.expectProblems()
+}
+
+func TestProblemsOfConsumers(t *testing.T) {
+	for _, test := range []struct {
+		name, stream, consumer string
+		pulls                  bool
+		want                   []string
+	}{
+		{name: "served", consumer: `"ack_policy":"none"`, pulls: true},
+		{name: "paused", consumer: `"pause_until":"2100-01-01T00:00:00Z"`},
+		{name: "no client", consumer: `"ack_policy":"explicit"`, want: []string{"unread"}},
+		{name: "no acks", consumer: `"ack_policy":"explicit","max_ack_pending":1`, pulls: true, want: []string{"stuck"}},
+		{name: "foreign filter", consumer: `"filter_subject":"order.new"`, want: []string{"filter"}},
+		{name: "mistyped filter", consumer: `"ack_policy":"explicit","filter_subject":"orders.nwe"`, want: []string{"filter"}},
+		{name: "max_msgs", stream: `,"max_msgs":2`, consumer: `"ack_policy":"explicit"`, want: []string{"loss", "unread"}},
+		{name: "max_age", stream: `,"max_age":30000000000`, consumer: `"ack_policy":"explicit"`, want: []string{"loss"}},
+		{name: "caught up after a loss", stream: `,"max_msgs":2`, consumer: `"ack_policy":"none"`, pulls: true},
+		{name: "expiry after delivery", stream: `,"max_age":30000000000`, consumer: `"ack_policy":"none"`, pulls: true},
+		{name: "replaced values", stream: `,"max_msgs_per_subject":1`, consumer: `"ack_policy":"none"`, want: []string{"unread"}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := newCluster(t, 3)
+			c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["orders.*"],"num_replicas":3`+test.stream+`}`, `"created"`)
+			c.expect(0, "$JS.API.CONSUMER.DURABLE.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C",`+test.consumer+`}}`, `"created"`)
+			for range 5 {
+				c.expect(0, "orders.new", "x", `"seq"`)
+			}
+			if test.pulls {
+				c.expect(0, "$JS.API.CONSUMER.MSG.NEXT.S.C", "10", "x")
+			}
+			c.runFor(70 * time.Second)
+
+			var want []string
+			for _, kind := range test.want {
+				want = append(want, "consumer_"+kind+" $G > S > C")
+			}
+			c.expectProblems(want...)
+		})
+	}
+}
+
+func TestProblemsOfRefusalsEnd(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Limits.Connections = 1 })
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","discard":"new","max_bytes":1000,"max_consumers":1}`, `"created"`)
+	c.expect(0, "S", strings.Repeat("x", 2000), "maximum bytes exceeded")
+	c.expect(0, "$JS.API.CONSUMER.DURABLE.CREATE.S.A", `{"stream_name":"S","config":{"durable_name":"A"}}`, `"created"`)
+	c.expect(0, "$JS.API.CONSUMER.DURABLE.CREATE.S.B", `{"stream_name":"S","config":{"durable_name":"B"}}`, "maximum consumers")
+	c.rigs[0].open(1, `"name":"second"`)
+	c.rigs[0].node.Step(event.Input{Kind: event.Closed, Conn: 1})
+	c.expectProblems("stream_full $G > S", "connections_full n1", "create_refused "+c.rigs[c.holders(meta.FirstGroup)[0]].config.ServerName)
+
+	c.runFor(61 * time.Second)
+	c.expectProblems()
+
+	// A stream that is really full stays listed although its publisher has given up.
+	c.expect(0, "S", strings.Repeat("x", 600), `"seq":1`)
+	c.expect(0, "S", strings.Repeat("x", 600), "maximum bytes exceeded")
+	c.runFor(20 * time.Second)
+	c.expect(0, "$JS.API.CONSUMER.DELETE.S.A", "", `"success":true`)
+	c.expectProblems("stream_full $G > S")
+
+	c.expect(0, "$JS.API.STREAM.PURGE.S", "", `"success":true`)
+	c.expectProblems()
+}
+
+func TestProblemsNameAnAbandonedMQTTSession(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) { config.Limits.Connections = 1000 })
+	c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.SUBSCRIBE, ID: 1, Filters: []mqttwire.Filter{{Topic: []byte("news"), QoS: 1}}})
+	c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.DISCONNECT})
+	for range 100 {
+		c.visitByMQTT("sender", mqttwire.Packet{Type: mqttwire.PUBLISH, ID: 1, QoS: 1, Topic: []byte("news"), Payload: []byte("x")})
+	}
+	c.expectProblems("mqtt_abandoned $G > laptop")
+
+	c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.PINGREQ})
+	c.expectProblems()
+}

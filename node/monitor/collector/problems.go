@@ -1,0 +1,220 @@
+package collector
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/monitor"
+	"weir/spec/ident"
+)
+
+// diagnosis finds the problems that /healthz does not report. It starts from the catalog, so it also sees the streams that no running
+// server holds. It changes nothing in the server.
+type diagnosis struct {
+	*survey
+	moment event.Time
+	found  []monitor.Problem
+	// away has the members of the cluster that this server does not hear.
+	away map[ident.Server]*absence
+}
+
+// absence is what the streams lack while a server is away.
+type absence struct {
+	replicas int
+	// needed counts the streams that have no majority without the absent servers, and example names one of them.
+	needed  int
+	example string
+}
+
+func (v *survey) problems(now event.Time) []monitor.Problem {
+	d := &diagnosis{survey: v, moment: now, away: map[ident.Server]*absence{}}
+	d.checkEpisodes()
+	if v.env.JetStream() == nil {
+		return d.found
+	}
+
+	servers := slices.Clone(v.env.Catalog().Servers())
+	for _, s := range servers {
+		if contact := v.env.Contact(s.ID); d.clustered() && (!contact.Online || contact.Silent) {
+			d.away[s.ID] = &absence{}
+		}
+	}
+
+	for _, entry := range slices.Clone(v.env.Catalog().All()) {
+		if g := v.env.Group(entry.Group); g != nil && g.Entry != nil {
+			d.checkStream(g)
+		}
+		v.yield()
+	}
+
+	for _, s := range servers {
+		if lack := d.away[s.ID]; lack != nil {
+			d.addServerDown(s, lack)
+		}
+	}
+	return d.found
+}
+
+func (d *diagnosis) add(p monitor.Problem) { d.found = append(d.found, p) }
+
+func (d *diagnosis) clustered() bool { return d.env.Self().Cluster != "" }
+
+// monoAge returns the age of a monotonic time.
+func (d *diagnosis) monoAge(mono int64) time.Duration { return time.Duration(d.moment.Mono - mono) }
+
+// age returns the age of a cluster time. The last step of an idle server may be long ago.
+func (d *diagnosis) age(wall int64) time.Duration {
+	return time.Duration(d.step.Wall-wall) + d.monoAge(d.step.Mono)
+}
+
+// ago returns the time on this server's clock that has an age.
+func (d *diagnosis) ago(age time.Duration) jsapi.Time { return jsapi.Time(d.moment.Wall - int64(age)) }
+
+func (d *diagnosis) checkStream(g *Group) {
+	if d.clustered() {
+		d.countAbsences(g.Entry)
+		d.checkAvailability(g)
+	}
+	if !g.runs() {
+		return
+	}
+
+	d.checkStorage(g)
+	if g.Leads {
+		d.checkStreamLimits(g)
+		d.checkSources(g)
+		d.checkSessions(g)
+		d.checkConsumers(g) // last, because the engine may run meanwhile
+	}
+}
+
+// runs reports whether the stream has a replica here whose state may be read.
+func (g *Group) runs() bool {
+	return g.Replica != nil && g.Stream != nil && g.Damaged == nil && !g.Orphan
+}
+
+func (d *diagnosis) countAbsences(entry *meta.Stream) {
+	if len(d.away) == 0 {
+		return
+	}
+
+	var absent []*absence
+	for _, r := range slices.Concat(entry.Replicas, entry.Former) {
+		if lack := d.away[r.Server]; lack != nil && !slices.Contains(absent, lack) {
+			absent = append(absent, lack)
+		}
+	}
+
+	// While a stream moves, its new replicas may still be empty.
+	leader, _ := d.env.Leader(entry.Group)
+	needed := 2*len(absent) >= len(entry.Replicas) || leader == 0 && !entry.IsConverged()
+	for _, lack := range absent {
+		lack.replicas++
+		if needed {
+			lack.needed++
+			lack.example = entry.Account + " > " + entry.Name
+		}
+	}
+}
+
+func (d *diagnosis) addServerDown(s *meta.Server, lack *absence) {
+	p := monitor.Problem{
+		Kind: monitor.ProblemServerDown, Server: s.Name, What: "it is down or unreachable from " + d.env.Self().Server.Name,
+		Remedy: "Start it again with its data directory, or check its routes if it runs. Stop no healthy server meanwhile. ",
+	}
+	if contact := d.env.Contact(s.ID); contact.Heard {
+		p.Since = d.ago(d.monoAge(contact.HeardNanos))
+	}
+	if lack.replicas > 0 {
+		p.What += ", so a replica is missing from " + count(lack.replicas, "stream")
+	}
+
+	if lack.needed > 0 {
+		p.Remedy += fmt.Sprintf("Do not empty, replace or remove it while that directory exists: it may have the last copy of messages of %s, "+
+			"such as %s.", count(lack.needed, "stream"), lack.example)
+	} else {
+		p.Remedy += "If it is gone for good, start an empty server under its name, or remove it with: " +
+			monitor.ShellCommand("nats server cluster peer-remove", s.Name)
+	}
+	d.add(p)
+}
+
+func (d *diagnosis) checkAvailability(g *Group) {
+	switch entry := g.Entry; {
+	case g.Lost != "":
+		d.add(monitor.Explained(monitor.ProblemLost, entry.Account, entry.Name, g.Lost))
+	case d.isNew(g):
+	case g.Leads:
+		d.checkQuorum(g)
+	case d.leaderOf(g) == 0:
+		d.add(monitor.Explained(monitor.ProblemNoLeader, entry.Account, entry.Name, d.leaderless(g)))
+	}
+}
+
+// checkQuorum reports a stream whose leader cannot commit. The leader of an idle stream does not step down for that.
+func (d *diagnosis) checkQuorum(g *Group) {
+	voters := 0
+	var missing []string
+	for _, m := range g.Replica.Members() {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if m.ID != g.Replica.ID() && (d.away[m.Server] != nil || !d.member(g.id(), g.Entry, &m, d.leaderOf(g)).Current) {
+			missing = append(missing, d.serverName(m.Server))
+		}
+	}
+
+	if 2*len(missing) >= voters {
+		d.add(monitor.Problem{
+			Kind: monitor.ProblemNoQuorum, Account: g.Entry.Account, Stream: g.Entry.Name,
+			What:   "fewer than a majority of its replicas are current, so writes wait for " + strings.Join(missing, " or "),
+			Remedy: "Mend the problems of these servers, and stop no healthy server. The stream then resumes by itself.",
+		})
+	}
+}
+
+func (d *diagnosis) checkSources(g *Group) {
+	entry := g.Entry
+	if entry.Config.Mirror == nil && len(entry.Config.Sources) == 0 {
+		return
+	}
+
+	var info jsapi.StreamInfo
+	d.env.FillStreamInfo(entry.Group, &info)
+	for _, source := range append(info.Sources, info.Mirror) {
+		if source == nil || source.Error == nil {
+			continue
+		}
+
+		p := monitor.Problem{Kind: monitor.ProblemSourceFailing, Account: entry.Account, Stream: entry.Name, Item: source.Name}
+		if source.External != nil {
+			p.Item += " at " + source.External.APIPrefix
+		}
+		p.What = fmt.Sprintf("it cannot copy from %s: %s", p.Item, source.Error.Description)
+		p.Remedy = "Check that the origin exists and can be reached from this account, and that this stream has room for its messages and " +
+			"accepts them. The server keeps trying."
+
+		if g.MirrorDiverged {
+			p.Kind = monitor.ProblemMirrorStopped
+			p.What = fmt.Sprintf("the mirror has stopped, because its origin %s was recreated", p.Item)
+			p.Remedy = "The mirror may hold the last copy of the earlier messages. Back it up, and then purge it to follow the new stream; " +
+				"or keep it, and create another mirror."
+			p.Command = monitor.ShellCommand("nats stream backup", entry.Name, "BACKUP")
+		}
+		d.add(p)
+	}
+}
+
+// count writes a number with its noun.
+func count[N int | uint64](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

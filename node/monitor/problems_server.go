@@ -1,0 +1,123 @@
+package monitor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/model/jsapi"
+)
+
+// Certificate is one that the server presents.
+type Certificate struct {
+	// Use says to whom, such as "clients" or "routes".
+	Use      string
+	NotAfter time.Time
+}
+
+// certificateNotice is how long before its end a certificate is a problem.
+const certificateNotice = 14 * 24 * time.Hour
+
+// problems returns those that the engine cannot know of.
+func (s *Server) problems(now jsapi.Time) []Problem {
+	wall := time.Unix(0, int64(now))
+	return slices.Concat(s.leafProblems(), s.certificateProblems(wall), s.jwtProblems(wall), s.asideProblems())
+}
+
+func (s *Server) leafProblems() (all []Problem) {
+	if s.UnconnectedRemotes == nil {
+		return nil
+	}
+	for _, r := range s.UnconnectedRemotes() {
+		all = append(all, Problem{
+			Kind: ProblemLeafDown, Server: s.Name, Item: r, What: r,
+			Remedy: "Check that the hub runs and can be reached; the log of this server says why connecting fails. The server keeps trying.",
+		})
+	}
+	return all
+}
+
+func (s *Server) certificateProblems(now time.Time) (all []Problem) {
+	if s.Certificates == nil {
+		return nil
+	}
+	for _, c := range s.Certificates() {
+		kind, verb, since := ProblemCertificateExpiring, "expires", jsapi.Time(0)
+		switch {
+		case now.After(c.NotAfter):
+			kind, verb, since = ProblemCertificateExpired, "has expired", jsapi.Time(c.NotAfter.UnixNano())
+		case c.NotAfter.Sub(now) > certificateNotice:
+			continue
+		}
+
+		all = append(all, Problem{
+			Kind: kind, Server: s.Name, Item: c.Use, Since: since,
+			What:   fmt.Sprintf("the TLS certificate for %s %s at %s", c.Use, verb, c.NotAfter.UTC().Format(time.RFC3339)),
+			Remedy: "Replace the files of the certificate and its key, and reload the server.",
+		})
+	}
+	return all
+}
+
+func (s *Server) jwtProblems(now time.Time) (all []Problem) {
+	if s.InvalidOperators != "" {
+		all = append(all, Problem{
+			Kind: ProblemJWTExpired, Server: s.Name, What: s.InvalidOperators,
+			Remedy: "Issue a new JWT for the operator, put it into the configuration, and restart the servers one at a time.",
+		})
+	}
+	if s.Trust == nil {
+		return all
+	}
+
+	for _, a := range s.Trust.Accounts {
+		if end := a.Claims.Expires; end > 0 && end <= now.Unix() {
+			all = append(all, Problem{
+				Kind: ProblemJWTExpired, Account: a.Claims.Subject, Since: jsapi.Time(time.Unix(end, 0).UnixNano()),
+				What: "the JWT of the account has expired, so its clients are refused", Remedy: "Issue a new JWT for the account, and push it.",
+			})
+		}
+	}
+	return all
+}
+
+func (s *Server) asideProblems() (all []Problem) {
+	if s.SetAside == nil {
+		return nil
+	}
+	for _, dir := range s.SetAside() {
+		all = append(all, Problem{
+			Kind: ProblemSetAside, Server: s.Name, Item: dir,
+			What: "data that may have messages which the cluster lacks is set aside in " + dir,
+			Remedy: "Save its messages with weir salvage DIR --to BACKUP, and restore what the cluster lacks. " +
+				"Then move the directory out of the data directory.",
+			Command: "weir salvage " + ShellWord(dir) + " --to BACKUP",
+		})
+	}
+	return all
+}
+
+// placementProblems returns the drains and the rebalance that cannot go on.
+func (s *Snapshot) placementProblems() (all []Problem) {
+	if s.Cluster == nil || s.Cluster.Placement == nil {
+		return nil
+	}
+	r := s.Cluster.Placement
+
+	if b := r.Rebalance; b != nil && b.State == jsapi.RebalanceRunning && len(b.WaitsFor) > 0 {
+		all = append(all, Problem{
+			Kind: ProblemMoveStuck, What: "the rebalance waits for " + strings.Join(b.WaitsFor, ", "),
+			Remedy: "Mend the problems of these servers, or end the rebalance with: weir rebalance --cancel",
+		})
+	}
+	for _, stuck := range r.Stuck {
+		all = append(all, Problem{
+			Kind: ProblemMoveStuck, Server: stuck.Server,
+			What:    fmt.Sprintf("it cannot be emptied, because %s > %s cannot leave it: %s", stuck.Account, stuck.Stream, stuck.Reason),
+			Remedy:  "Add a server, or change the stream's placement or replicas. To give up: weir drain " + ShellWord(stuck.Server) + " --undo",
+			Command: "weir placement",
+		})
+	}
+	return all
+}
