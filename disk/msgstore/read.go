@@ -72,13 +72,15 @@ func (f *Files) ReadEach(locs []Loc, visit func(Msg, error)) {
 	}
 }
 
-// ReadAll is ReadEach up to the first error. A message that was erased since its place was taken is left out.
-func (f *Files) ReadAll(locs []Loc, visit func(Msg)) (err error) {
+// ReadAll is ReadEach up to the first error. A message that was erased since its place was taken is left out. genuine lists, ascending,
+// the messages that are known not to be erased, although they may look so.
+func (f *Files) ReadAll(locs []Loc, visit func(Msg), genuine ...uint64) (err error) {
 	f.ReadEach(locs, func(m Msg, readErr error) {
 		if err == nil {
 			err = readErr
 		}
-		if err == nil && !m.erased() {
+		_, known := slices.BinarySearch(genuine, m.Seq)
+		if err == nil && (known || !m.erased()) {
 			visit(m)
 		}
 	})

@@ -38,6 +38,15 @@ func (x *Index) View() *View {
 	return v
 }
 
+// SkipThrough leaves out the messages up to seq. It must precede Blocks.
+func (v *View) SkipThrough(seq uint64) {
+	v.next = seq + 1
+	v.blocks = slices.DeleteFunc(v.blocks, func(b viewBlock) bool {
+		_, needed := b.live.Next(v.next)
+		return !needed
+	})
+}
+
 // Blocks returns the blocks that messages are to be read from; none for a stream in memory. It must precede Take.
 func (v *View) Blocks() []BlockID {
 	if v.volatile {

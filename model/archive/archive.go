@@ -84,6 +84,8 @@ type State struct {
 	EncodeMQTT func() []byte `json:"-"`
 	// MQTTOptional is set if the cluster that made the archive could not restore these records yet. It must still take the messages.
 	MQTTOptional bool `json:"weir_mqtt_optional,omitempty"`
+	// Increment is set if the request had a Since.
+	Increment *Increment `json:"weir_increment,omitempty"`
 }
 
 // Append appends Magic and the state.
@@ -91,6 +93,11 @@ func (s *State) Append(dst []byte) []byte {
 	if s.EncodeMQTT != nil {
 		s = new(*s)
 		s.MQTT = s.EncodeMQTT()
+	}
+	if s.Increment != nil && s.Increment.LiveSet != nil {
+		s = new(*s)
+		s.Increment = new(*s.Increment)
+		s.Increment.Live = s.Increment.LiveSet.AppendBinary(nil)
 	}
 
 	dst = append(dst, Magic...)

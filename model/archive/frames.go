@@ -14,6 +14,7 @@ import (
 const (
 	frameCompressed = 0x00
 	framePlain      = 0x01
+	framePadding    = 0xfe
 	frameStart      = 0xff
 	// frameSkipMin is the first kind that may be skipped.
 	frameSkipMin = 0x80
@@ -43,6 +44,9 @@ func frameSum(plain []byte) uint32 {
 func AppendFrameStart(dst []byte) []byte {
 	return append(append(dst, frameStart, byte(len(startS2)), 0, 0), startS2...)
 }
+
+// AppendPadding appends a frame without data. It may follow any frame.
+func AppendPadding(dst []byte) []byte { return append(dst, framePadding, 1, 0, 0, 0) }
 
 // AppendFrames appends plain bytes as frames.
 func AppendFrames(dst, plain []byte) []byte {

@@ -44,7 +44,7 @@ func (s *shard) pack(op *event.Op) ([]byte, error) {
 		if p == nil || p.group != op.Group {
 			return nil, event.ErrUnpinned
 		}
-		if err := p.files.ReadAll(order.Locs, add); err != nil {
+		if err := p.files.ReadAll(order.Locs, add, order.Genuine...); err != nil {
 			return nil, err
 		}
 	}

@@ -14,6 +14,8 @@ import (
 type Head struct {
 	State     archive.State
 	Consumers []archive.Consumer
+	// Rename, if the caller of Archive sets it, maps the subject of each message.
+	Rename func(subject []byte) []byte
 }
 
 func (h *Head) append(dst []byte) []byte {
@@ -89,6 +91,9 @@ func (r *Repository) Archive(ctx context.Context, s *Stream, head *Head, write f
 
 	err := r.Messages(ctx, s, func(m *archive.Message) error {
 		count++
+		if head.Rename != nil {
+			m.Subject = head.Rename(m.Subject)
+		}
 		plain = archive.AppendMessage(plain, m)
 		if len(plain) < pieceBytes {
 			return nil

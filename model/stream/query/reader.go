@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"weir/model/jsapi"
+	"weir/model/seqset"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
 )
@@ -18,6 +19,9 @@ func NewReader(x *index.Index) Reader { return Reader{x} }
 
 // Get describes the message at seq and reports whether it exists.
 func (r Reader) Get(seq uint64) (index.Meta, bool) { return r.index.Get(seq) }
+
+// Live returns a copy of the sequences that hold a message.
+func (r Reader) Live() seqset.Set { return r.index.Live().Clone() }
 
 // SeqAtTime returns the first message stored at or after a time, or the sequence after the last one if there is none.
 func (r Reader) SeqAtTime(unixNanos int64) uint64 { return r.index.SeqAtTime(unixNanos) }

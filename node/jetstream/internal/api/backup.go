@@ -22,7 +22,7 @@ func (c *call) snapshot(body []byte) {
 	body = slices.Clone(body) // errors in it are reported after those of the lookup, which may wait
 	c.showsConsumers = true
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		var request jsapi.SnapshotRequest
+		var request archive.SnapshotRequest
 		if !c.decode(body, &request) {
 			return
 		}
@@ -32,7 +32,10 @@ func (c *call) snapshot(body []byte) {
 		}
 		order := &backup.Backup{
 			Account: c.account, Stream: entry.Name, Group: entry.Group, State: archive.State{StreamState: s.State()},
-			Deliver: request.DeliverSubject, ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize,
+			Deliver: request.DeliverSubject, ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize, Messages: s,
+		}
+		if request.Since != nil {
+			order.Continue(request.Since, entry.Created)
 		}
 		if sessions := s.MQTT(); sessions != nil {
 			capture, work := sessions.Capture()

@@ -4,6 +4,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
+	"weir/model/seqset"
 	"weir/model/stream"
 	"weir/node/jetstream/internal/api/msgget"
 )
@@ -20,6 +21,8 @@ type Stream interface {
 	Applied() uint64
 	// Deleted returns, ascending, up to limit sequences between the first and the last that have no message.
 	Deleted(limit int) []uint64
+	// Live returns a copy of the sequences that hold a message.
+	Live() seqset.Set
 	// BeginCensus starts to count the messages of the subjects that match a filter.
 	BeginCensus(filter string, offset, limit int) *stream.Census
 	// Preparer does long work on the stream in slices.

@@ -258,6 +258,9 @@ func (r *receiving) through(seq uint64, time int64) {
 func (r *receiving) take(b *archive.Batch) error {
 	if b.State != nil {
 		r.state = b.State
+		if increment := b.State.Increment; increment != nil && increment.After > 0 {
+			return fmt.Errorf("the archive is an increment, without the messages up to %d", increment.After)
+		}
 		if err := r.checkSessions(); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"weir/disk/msgstore"
 	"weir/model/archive"
@@ -26,6 +27,9 @@ const (
 	interestNanos = int64(2e9)
 	// ackNanos is the time allowed for an acknowledgement while sending is blocked.
 	ackNanos = int64(5e9)
+	// uploadNanos replaces it for an incremental backup, whose client uploads between two acknowledgements, with retries. A client that has
+	// gone is noticed at once, by its subscription.
+	uploadNanos = int64(20 * 60e9)
 	// pieceBytes is about how many bytes of messages one operation packs, readyBytesMax how many packed ones may wait for the
 	// client, beyond one chunk.
 	pieceBytes    = 1 << 20
@@ -40,6 +44,8 @@ type Backup struct {
 	// View locates the messages; State is the matching stream state.
 	View  *msgstore.View
 	State archive.State
+	// Messages is the stream itself, which unlike the other fields moves on.
+	Messages Messages
 	// Consumers are the consumers to include.
 	Consumers []archive.Consumer
 	// Capture, unless it is nil, does one slice of recording their progress, and reports whether that is complete.
@@ -70,6 +76,7 @@ type sending struct {
 	first         bool   // nothing is packed yet
 	sent, acked   int    // full chunks
 	began         int64
+	patience      int64 // nanoseconds for an acknowledgement
 	heard         bool  // the client has subscribed, or its time to do so is up
 	movedAt       int64 // monotone time at which a chunk was last sent or acknowledged
 }
@@ -83,7 +90,11 @@ func (d *Sessions) Send(order *Backup) {
 		return
 	}
 	d.last++
-	s := &sending{sessions: d, order: order, id: d.last, first: true}
+	s := &sending{sessions: d, order: order, id: d.last, first: true, patience: ackNanos}
+	if increment := order.State.Increment; increment != nil {
+		order.View.SkipThrough(increment.After)
+		s.patience = uploadNanos
+	}
 	s.chunk = min(max(orDefault(order.ChunkBytes, chunkBytesDefault), chunkBytesMin), chunkBytesMax)
 	window := min(max(orDefault(order.WindowBytes, windowBytesDefault), chunkBytesMin), windowBytesMax)
 	s.window = max(window, s.chunk) / s.chunk
@@ -200,6 +211,7 @@ func (s *sending) pack() {
 	}
 	taken, more := s.order.View.Take(pieceBytes)
 	order.Locs, order.Messages, order.Last = taken.Locs, taken.Messages, !more
+	order.Genuine = s.genuine(taken.Locs)
 	s.first, s.done, s.packing = false, !more, true
 	op := event.Op{Kind: event.Pack, Group: s.order.Group, Pack: order}
 	s.sessions.env.Submit(&op, func(c *event.Completion) {
@@ -213,6 +225,16 @@ func (s *sending) pack() {
 			s.pump()
 		}
 	})
+}
+
+// genuine returns the messages whose subject begins with NUL and that the stream still has. On disk, one of nothing but NUL bytes looks erased.
+func (s *sending) genuine(locs []msgstore.Loc) (seqs []uint64) {
+	for i := range locs {
+		if m, ok := s.order.Messages.Get(locs[i].Seq); ok && strings.HasPrefix(m.Subject, "\x00") {
+			seqs = append(seqs, m.Seq)
+		}
+	}
+	return seqs
 }
 
 // oneLine makes a text fit for the status of a header.
@@ -276,7 +298,7 @@ func (s *sending) tick() {
 	case !s.heard && now-s.began < interestNanos:
 	case !s.sessions.env.HasInterest(s.order.Account, s.order.Deliver):
 		s.fail("408 No Interest", errNoInterest)
-	case s.blocked() && now-s.movedAt >= ackNanos:
+	case s.blocked() && now-s.movedAt >= s.patience:
 		s.fail("408 No Flow Response", errors.New("no flow response"))
 	default: // assume a wildcard subscription if none was heard of; or congestion may have ended
 		s.heard = true
