@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -19,6 +20,7 @@ const (
 
 // backup reads the archive of a stream as it arrives.
 type backup struct {
+	answer    struct{ Config json.RawMessage }
 	state     *archive.State
 	consumers []archive.Consumer
 
@@ -31,15 +33,20 @@ type backup struct {
 
 // backup asks for the archive of a stream, and reads it up to the messages. The caller closes it.
 func (a api) backup(ctx context.Context, stream string, withConsumers bool) (*backup, error) {
+	return a.snapshot(ctx, stream, archive.SnapshotRequest{SnapshotRequest: jsapi.SnapshotRequest{NoConsumers: !withConsumers}})
+}
+
+// snapshot is backup for any request. It fills in the subject and the sizes.
+func (a api) snapshot(ctx context.Context, stream string, request archive.SnapshotRequest) (*backup, error) {
 	sub, err := a.nc.SubscribeSync(a.nc.NewInbox())
 	if err != nil {
 		return nil, err
 	}
 	b := &backup{sub: sub}
-	request := jsapi.SnapshotRequest{DeliverSubject: sub.Subject, NoConsumers: !withConsumers, ChunkSize: chunkBytes, WindowSize: windowBytes}
+	request.DeliverSubject, request.ChunkSize, request.WindowSize = sub.Subject, chunkBytes, windowBytes
 	err = sub.SetPendingLimits(-1, 2*windowBytes)
 	if err == nil {
-		err = a.call(ctx, "STREAM.SNAPSHOT."+stream, request, &struct{}{})
+		err = a.call(ctx, "STREAM.SNAPSHOT."+stream, request, &b.answer)
 	}
 	for err == nil && (b.state == nil || len(b.consumers) < b.state.Consumers) {
 		err = b.read(ctx)

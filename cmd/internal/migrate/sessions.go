@@ -17,12 +17,6 @@ import (
 	"weir/model/mqtt"
 )
 
-// The files that the nats tool writes for the backup of a stream.
-const (
-	infoFile    = "backup.json"
-	archiveFile = "stream.arc.s2"
-)
-
 var errSessionsExist = errors.New("devices have connected, and so have created " + mqtt.StreamName +
 	"; --replace gives up its sessions and messages for those of the backup")
 
@@ -102,7 +96,7 @@ func (m *migration) checkSessionTarget(ctx context.Context) error {
 
 // checkSessionBackup returns the info of a backup, if that is whole and has sessions.
 func checkSessionBackup(dir string) (*streamInfo, error) {
-	document, err := os.ReadFile(filepath.Join(dir, infoFile))
+	document, err := os.ReadFile(filepath.Join(dir, InfoFile))
 	if err != nil {
 		return nil, err
 	}
@@ -131,7 +125,7 @@ func checkSessionBackup(dir string) (*streamInfo, error) {
 }
 
 func readArchive(dir string, take func(chunk []byte) error) error {
-	file, err := os.Open(filepath.Join(dir, archiveFile))
+	file, err := os.Open(filepath.Join(dir, ArchiveFile))
 	if err != nil {
 		return err
 	}
