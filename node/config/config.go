@@ -194,6 +194,8 @@ type JetStream struct {
 	ScopedReplies bool
 	// ReadLease lets leaders serve reads under a lease, without confirming each with a quorum. Package replica documents the assumptions.
 	ReadLease bool
+	// Adopt converts the streams of nats-server in StoreDir at the first start. AdoptDamaged does so even if parts of them cannot be read.
+	Adopt, AdoptDamaged bool
 	// UniqueTag is the prefix of a server tag that must differ between the replicas of a stream.
 	UniqueTag string
 	// Key enables encryption at rest. PreviousKey is the key that it replaces.

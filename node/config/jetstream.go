@@ -44,6 +44,8 @@ func (j *JetStream) take(v value) {
 		{"max_memory_store max_mem_store max_mem", func(v value) { v.size(&j.MaxMemoryBytes) }},
 		{"max_file_store max_file", func(v value) { v.size(&j.MaxFileBytes) }},
 		{"domain", func(v value) { j.Domain = v.domain() }},
+		{"adopt", func(v value) { v.boolean(&j.Adopt) }},
+		{"adopt_damaged", func(v value) { v.boolean(&j.AdoptDamaged) }},
 		{"read_lease", func(v value) { v.boolean(&j.ReadLease) }},
 		{"unique_tag", func(v value) { v.text(&j.UniqueTag) }},
 		{"limits", func(v value) { j.Limits.take(v) }},

@@ -208,7 +208,7 @@ func restOfJetStream(c *Config) JetStream {
 	j := c.JetStream
 	j.MaxMemoryBytes, j.MaxFileBytes, j.Limits = 0, 0, JetStreamLimits{}
 	j.RequestQueueLimit, j.InfoQueueLimit = 0, 0
-	j.PreviousKey = "" // only used at startup
+	j.PreviousKey, j.Adopt, j.AdoptDamaged = "", false, false // only used at startup
 	return j
 }
 

@@ -68,7 +68,7 @@ func (s *settings) claimDataDir() (release func(), err error) {
 			return nil, fmt.Errorf("could not create storage directory - %w", err)
 		}
 		_ = os.WriteFile(addressFile, []byte(address), 0o600) // a server has to start on a full disk
-		s.dataDir = dataDirIn(candidates[i])
+		s.useStoreDir(candidates[i])
 		if candidates[i] != temporaryBase() {
 			s.notice(fmt.Sprintf("No store_dir is set and %s is left to another server: this one uses %s", dataDirIn(""), s.dataDir))
 		}
@@ -82,7 +82,7 @@ func (s *settings) makeTemporaryDataDir() (remove func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("could not create storage directory - %w", err)
 	}
-	s.dataDir = dataDirIn(base)
+	s.useStoreDir(base)
 	s.notice("No StoreDir is set: all streams are deleted when the server shuts down")
 	return func() { _ = os.RemoveAll(base) }, nil // what remains is in the temporary directory
 }

@@ -32,8 +32,9 @@ type settings struct {
 	private bool
 	// warnings, of which most are notices, do not prevent a start.
 	warnings config.Problems
-	// dataDir is where the server keeps its data, as an absolute path.
-	dataDir string
+	// rootDir is the directory "jetstream" of the store_dir, as an absolute path. dataDir, where the server keeps its data, is the same
+	// unless that was adopted from nats-server.
+	rootDir, dataDir string
 
 	providedTLS *tls.Config // Options.TLSConfig
 
@@ -64,7 +65,7 @@ func load(o *Options, previous *settings) (*settings, error) {
 	if previous == nil {
 		return s, s.loadFiles(&settings{})
 	}
-	s.dataDir = previous.dataDir
+	s.rootDir, s.dataDir = previous.rootDir, previous.dataDir
 	return s, s.loadFiles(previous)
 }
 
@@ -120,7 +121,7 @@ func readOptions(o *Options) (*settings, error) {
 		return s, err
 	}
 	s.warnings = append(s.warnings, s.Notices()...)
-	s.dataDir = dataDirIn(s.JetStream.StoreDir)
+	s.useStoreDir(s.JetStream.StoreDir)
 	return s, nil
 }
 
@@ -167,6 +168,9 @@ func (s *settings) notice(lines ...string) {
 // have no effect or are unwise, and may come with an error.
 func Check(o Options) (digest string, notices []string, err error) {
 	s, err := load(&o, nil)
+	if err == nil && (!s.private || s.JetStream.StoreDir != "") {
+		s.noticeAdoption()
+	}
 	for _, n := range s.warnings.Advice() {
 		notices = append(notices, n.Error())
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/disk/osfs"
+	"weir/node/adopt"
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
@@ -64,6 +65,13 @@ func (p *process) start(ctx context.Context) (err error) {
 	if p.self, err = newIdentity(); err != nil {
 		return err
 	}
+	foreign, err := p.planAdoption(false)
+	if err != nil {
+		return err
+	}
+	if foreign != nil {
+		p.dataDir = filepath.Join(p.rootDir, adopt.DataDir)
+	}
 	if p.JetStream.Enabled {
 		if p.self.server, err = serverID(p.dataDir, p.self.server); err != nil {
 			return err
@@ -99,6 +107,11 @@ func (p *process) start(ctx context.Context) (err error) {
 	}
 	if p.JetStream.Enabled {
 		announceJetStream(p.log, p.settings)
+	}
+	if foreign != nil {
+		if err := p.adopt(ctx, foreign, &options); err != nil {
+			return errors.Join(err, p.closeHTTP())
+		}
 	}
 	begin := time.Now()
 	if p.host, err = host.New(options); err != nil {

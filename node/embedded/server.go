@@ -49,6 +49,9 @@ type Options struct {
 	// effect. The protocol is traced at levels below slog.LevelDebug. The handler is called from a goroutine of its own. It may block, and
 	// it may use the server; if it falls far behind, lines are dropped and counted.
 	Logger *slog.Logger
+	// Adopt converts the streams that a stopped single nats-server has left in the store directory, before the server starts. It leaves
+	// their files as they are, and does nothing at later starts.
+	Adopt bool
 }
 
 // anyPort asks for a free port.
@@ -58,6 +61,7 @@ func (o *Options) apply(c *config.Config) {
 	c.ServerName = cmp.Or(o.ServerName, c.ServerName)
 	c.Host = cmp.Or(o.Host, c.Host)
 	c.Port = cmp.Or(o.Port, c.Port)
+	c.JetStream.Adopt = c.JetStream.Adopt || o.Adopt
 	if o.StoreDir != "" {
 		c.JetStream.Enabled = true
 		c.JetStream.StoreDir = o.StoreDir

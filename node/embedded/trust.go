@@ -32,7 +32,7 @@ func (s *settings) loadTrust(previous *settings) (notices []string, err error) {
 	}
 	if s.Trust.URL != "" && s.JetStream.Enabled {
 		// The accounts of streams have to be known before the first user connects, also when the web server is away.
-		s.Trust.Dir = filepath.Join(s.dataDir, "accounts")
+		s.Trust.Dir = filepath.Join(s.rootDir, "accounts")
 	}
 	if _, err := s.resolverTLS(); err != nil {
 		return nil, err

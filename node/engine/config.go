@@ -90,6 +90,8 @@ type Config struct {
 	// Rest, if not nil, returns how many nanoseconds long requests of an account have to wait because of these measurements. Like the
 	// clock it is an input from the real world; the simulator leaves it out.
 	Rest func(account string) int64
+	// Uncaptured, if not nil, selects subjects whose messages no stream stores. An adoption hides its own requests with it.
+	Uncaptured func(subject []byte) bool
 	// Delegate, if not nil, takes the monitoring requests on $SYS, and reports false if too many are waiting. The answers come back as
 	// event.Answer. Without it the engine answers at once, with what it knows itself, and does not broadcast statistics.
 	Delegate func(collector.Query) bool
@@ -228,7 +230,7 @@ func (c *Config) jetstream() jetstream.Config {
 		Enabled: c.JetStream.Enabled, Server: c.Server, Boot: c.Boot, ServerName: c.ServerName, ServerID: c.ServerID,
 		Domain: c.JetStream.Domain, Cluster: c.Cluster.Name, UniqueTag: c.JetStream.UniqueTag, SystemAccount: c.SystemAccount,
 		Strict: c.JetStream.Strict, ScopedReplies: c.JetStream.ScopedReplies, Linked: c.Linked,
-		PendingBytes: c.Limits.PendingBytes, Batches: c.JetStream.Batches, ReadPanicked: c.ReadPanicked,
+		PendingBytes: c.Limits.PendingBytes, Batches: c.JetStream.Batches, ReadPanicked: c.ReadPanicked, Uncaptured: c.Uncaptured,
 	}
 }
 

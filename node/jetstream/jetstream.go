@@ -50,6 +50,8 @@ type Config struct {
 	SystemAccount string
 	// Strict refuses requests with unknown JSON fields.
 	Strict bool
+	// Uncaptured, if not nil, selects subjects whose messages no stream stores.
+	Uncaptured func(subject []byte) bool
 	// ScopedReplies puts the domain and a hash of the account into the subjects for acks and flow control.
 	ScopedReplies bool
 	// Linked is set if the server may have leaf connections.

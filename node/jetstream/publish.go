@@ -51,7 +51,7 @@ func (in *ingest) Captured(stream ident.Group, m *bridge.Message) bool {
 		in.accounts.ChargeGenerated(in.groups.Get(m.Stream))
 	}
 	g := in.groups.Get(stream)
-	if g == nil {
+	if g == nil || in.config.Uncaptured != nil && in.config.Uncaptured(m.To) {
 		return false
 	}
 	m = undisguised(g, m)

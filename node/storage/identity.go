@@ -87,8 +87,9 @@ func (s *Storage) release() error {
 }
 
 // ErrForeign says that the data directory is one of nats-server.
-var ErrForeign = errors.New("the data directory holds streams of nats-server, which Weir does not read in place: give Weir another " +
-	"store_dir, run nats-server on this one, and copy its streams with \"weir import --from nats://HOST:PORT\"")
+var ErrForeign = errors.New("the data directory holds streams of nats-server: stop that server and start Weir with --adopt (adopt: true in " +
+	"the jetstream block, or Options.Adopt), which converts them and keeps the old files; or give Weir another store_dir and copy them with " +
+	"\"weir import --from nats://HOST:PORT\"; see \"weir help migrating\"")
 
 // refuseForeign rejects, without modifying it, a directory that holds nats-server streams (ACCOUNT/streams). Starting empty next to them
 // would look like data loss.

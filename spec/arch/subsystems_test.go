@@ -10,7 +10,7 @@ import (
 
 // subsystems are the directories of node, in the order of ARCHITECTURE.md. Each imports only those after it.
 var subsystems = []string{
-	"integration", "embedded", "host", "engine", "config", "monitor", "mqtt", "jetstream", "multiraft", "replica", "broker", "storage",
+	"integration", "embedded", "host", "adopt", "engine", "config", "monitor", "mqtt", "jetstream", "multiraft", "replica", "broker", "storage",
 	"internal", "event", "auth",
 }
 

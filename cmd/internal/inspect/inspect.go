@@ -22,6 +22,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/meta"
+	"weir/node/adopt"
 	"weir/node/event"
 	"weir/node/storage"
 	"weir/spec/ident"
@@ -120,7 +121,7 @@ func Run(o Options) (err error) {
 
 // find returns the data directory that a path means.
 func find(dir string) (string, error) {
-	for _, candidate := range []string{dir, filepath.Join(dir, "jetstream")} {
+	for _, candidate := range []string{filepath.Join(dir, adopt.DataDir), dir, filepath.Join(dir, "jetstream", adopt.DataDir), filepath.Join(dir, "jetstream")} {
 		if _, err := os.Stat(filepath.Join(candidate, "format")); err == nil {
 			return candidate, nil
 		}

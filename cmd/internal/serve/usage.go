@@ -39,6 +39,8 @@ Logging options:
 JetStream options:
     -js, --jetstream                 Enable JetStream
     -sd, --store_dir <dir>           Set the storage directory; data is kept in <dir>/jetstream
+        --adopt                      Convert the streams that a stopped nats-server has there; its files stay
+        --adopt_damaged              The same, leaving out what cannot be read of them
 
 Authorization options (visible in the list of processes; a configuration file is not):
         --user <user>                User required for connections

@@ -246,6 +246,8 @@ func (f *Flags) registerTLS(set *flag.FlagSet) {
 
 func (f *Flags) registerSwitches(set *flag.FlagSet) {
 	f.switches(set, "js jetstream", func(c *config.Config, on bool) { c.JetStream.Enabled = on })
+	f.switches(set, "adopt", func(c *config.Config, on bool) { c.JetStream.Adopt = on })
+	f.switches(set, "adopt_damaged", func(c *config.Config, on bool) { c.JetStream.AdoptDamaged = on })
 	f.switches(set, "D debug", func(c *config.Config, on bool) { c.Log.Debug = on })
 	f.switches(set, "V trace", func(c *config.Config, on bool) { c.Log.Trace = on })
 	f.switches(set, "VV", func(c *config.Config, on bool) { c.Log.Trace, c.Log.TraceVerbose = on, on })
