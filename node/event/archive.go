@@ -29,4 +29,20 @@ type Unpacking struct {
 	Reader *archive.Reader
 	// Batch is the result. It is valid until the next Unpack with the same reader.
 	Batch archive.Batch
+	// Upload is set for a backup of nats-server before 2.15. Storage then feeds Reader.
+	Upload *Upload
+}
+
+// Upload is a step in reading a backup that storage has to keep in a file until it is complete.
+type Upload struct {
+	// ID tells it from the other backups since the start.
+	ID uint64
+	// Data is appended to the file. Without Data the backup is complete, and is read as long as Batch.More is set.
+	Data []byte
+	// Discard removes the file instead, if there is one.
+	Discard bool
+	// Now is the time in Unix nanoseconds.
+	Now int64
+	// Warnings is a result: damage by which no message is known to be lost.
+	Warnings []error
 }

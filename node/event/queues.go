@@ -19,7 +19,7 @@ const (
 	LogQueue DiskQueue = 0
 	// FirstShardQueue is the first of the StoreShards queues for the files of groups.
 	FirstShardQueue DiskQueue = 1
-	// UnpackQueue decodes archives, and does not use the disk.
+	// UnpackQueue decodes archives, and uses the disk only for an Upload.
 	UnpackQueue = FirstShardQueue + StoreShards
 	// ReadQueue has the fetches from blocks that no longer change. Any number of them may run at once, but not beside an operation of their
 	// group that MovesFiles. One that fails proves nothing, and the engine repeats it in the queue of its group.

@@ -77,7 +77,7 @@ const (
 	// Pack writes a piece of an archive: Ticket, Group, Pack. The completion has Data. It fails with ErrUnpinned when the pin
 	// has ended, and with an error that wraps ErrCorrupt when a message is damaged here.
 	Pack
-	// Unpack reads a piece of an archive: Ticket, Unpack. It touches no file. It fails with archive.ErrMalformed.
+	// Unpack reads a piece of an archive: Ticket, Unpack. It touches no file but that of an Upload. It fails with archive.ErrMalformed.
 	Unpack
 	// RaiseFormat durably raises the format of the data directory, after which releases that do not know it refuse to start: Ticket, Format.
 	// It is an operation on the log, so that it precedes later appends. After a failure either format may be in force.

@@ -20,6 +20,7 @@
 //	groups/G/checkpoint the checkpoint of group G (package checkpoint), G in hexadecimal
 //	groups/G/msgs       the message blocks of group G (package msgstore)
 //	groups/G/incoming-N a snapshot that group G receives from another server
+//	uploads/            backups of nats-server before 2.15, while they are restored (uploads.go)
 //	dropped/            groups that ended, until they are reaped
 //	set-aside/          data directories of one stream each, which the cluster has no place for (asidegroup.go)
 //	aside-steps/        how far those have got (asidesteps.go)
@@ -90,6 +91,7 @@ type Storage struct {
 	stalled error            // of the last append, until an operation resumes
 	keys    *cryptfs.Keyring // nil without encryption
 	shards  [event.StoreShards]shard
+	uploads uploads
 
 	saveReserve reserve // of the operations that are not about the log
 	logReserve  reserve // of those that are
@@ -163,6 +165,7 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
 	s.openShards()
+	s.openUploads()
 	awaitPreload := s.startPreload()
 	log, found, err := s.openLog(options.Log)
 	awaitPreload()
@@ -213,7 +216,8 @@ func (s *Storage) Do(ops []event.Op, done []event.Completion) []event.Completion
 }
 
 func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
-	if gate := s.options.Gate; gate != nil && op.Kind != event.Unpack {
+	usesDisk := op.Kind != event.Unpack || op.Unpack.Upload != nil
+	if gate := s.options.Gate; gate != nil && usesDisk {
 		gate.RLock()
 		defer gate.RUnlock()
 	}
@@ -259,7 +263,7 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 	case event.Pack:
 		c.Data, c.Err = s.shard(op.Group).pack(op)
 	case event.Unpack:
-		op.Unpack.Batch, c.Err = op.Unpack.Reader.Read()
+		c.Err = s.uploads.unpack(op.Unpack)
 	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Install, event.Scrub:
 		s.doSnapshot(op, &c)
 	default:
@@ -374,7 +378,7 @@ func (s *Storage) save(op *event.Op) error {
 
 // Close makes the log durable and releases everything.
 func (s *Storage) Close() error {
-	err := s.log.Close()
+	err := errors.Join(s.log.Close(), s.uploads.close())
 	for i := range s.shards {
 		err = errors.Join(err, s.shards[i].close())
 	}

@@ -132,6 +132,8 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		r.start = jsapi.Time(c.api.step.Wall)
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources, Version: c.backend.Catalog().Version(),
+			StorageBytes: storageLimit(c.limits, config.Storage),
+
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error { return r.admit(consumer, config) },
 			After:    info.State.LastSeq,
 			Apply:    r.carry,
@@ -160,6 +162,18 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 			}
 		})
 	})
+}
+
+// storageLimit returns how much an account may store in the given way, or 0 without a limit.
+func storageLimit(limits *jsapi.Limits, storage jsapi.StorageType) int64 {
+	account, server := limits.Account.MaxStore, limits.ServerMaxStore
+	if storage == jsapi.MemoryStorage {
+		account, server = limits.Account.MaxMemory, limits.ServerMaxMemory
+	}
+	if account < 0 {
+		return server
+	}
+	return max(account, 1)
 }
 
 // admit checks a consumer of the archive, and fills in its defaults.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"weir/model/archive"
+	"weir/model/archive/natsstore"
 	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
@@ -47,6 +48,8 @@ type Restore struct {
 	Sources []*jsapi.StreamSource
 	// Version is that of the cluster. It decides which commands the stream can take.
 	Version rules.Version
+	// StorageBytes is how much the account may store, or 0 without a limit. It bounds a backup that has to wait on disk.
+	StorageBytes int64
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
 	// Apply applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
@@ -71,6 +74,11 @@ type receiving struct {
 	whole   bool            // the final chunk has arrived
 	heardAt int64           // monotone time of the last chunk, or answer
 	bytes   int64
+
+	start      []byte // all chunks, while the format is not known
+	oldFormat  bool   // see oldformat.go
+	unrecorded []*jsapi.StreamSource
+	positions  *natsstore.Positions // in unrecorded
 
 	unpacking, carrying bool
 	more                bool   // the reader has unread input
@@ -126,12 +134,14 @@ func (r *receiving) received(m *Message) {
 		r.fail(errors.New("each chunk needs a reply subject"), "")
 	case len(m.Payload) == 0:
 		r.whole, r.final = true, m.Reply
+		r.more = r.more || r.oldFormat
 		r.proceed()
 	case r.held+len(r.chunks)+len(m.Payload) > waitingBytesMax, len(r.replies) >= waitingChunksMax:
 		r.fail(errors.New("chunks came faster than they were answered"), m.Reply)
 	default:
 		r.bytes += int64(len(m.Payload))
 		r.chunks = append(r.chunks, m.Payload...)
+		r.keepStart(m.Payload)
 		r.replies = append(r.replies, m.Reply)
 		r.more = true
 		r.proceed()
@@ -171,10 +181,15 @@ func (r *receiving) answer() {
 // unpack submits the received bytes for decoding. Storage owns the reader until it completes, so new chunks are buffered.
 func (r *receiving) unpack() {
 	r.unpacking = true
-	r.reader.Feed(r.chunks)
-	r.chunks = r.chunks[:0]
-	r.held = r.reader.Waiting()
 	order := &event.Unpacking{Reader: r.reader}
+	if r.oldFormat {
+		order.Upload = r.nextUpload()
+	} else {
+		r.reader.Feed(r.chunks)
+		r.chunks = r.chunks[:0]
+		r.held = r.reader.Waiting()
+	}
+
 	r.sessions.env.Submit(&event.Op{Kind: event.Unpack, Unpack: order}, func(c *event.Completion) {
 		r.unpacking = false
 		if !r.there() || r.failed != nil {
@@ -182,7 +197,14 @@ func (r *receiving) unpack() {
 		}
 		r.held = r.reader.Waiting()
 		r.more = order.Batch.More || len(r.chunks) > 0
+
 		err := c.Err
+		switch {
+		case err == nil && r.oldFormat:
+			err = r.uploaded(order.Upload)
+		case err != nil && r.restartAsOld():
+			err = nil
+		}
 		if err == nil {
 			err = r.take(&order.Batch)
 		}
@@ -261,6 +283,7 @@ func (r *receiving) take(b *archive.Batch) error {
 		if increment := b.State.Increment; increment != nil && increment.After > 0 {
 			return fmt.Errorf("the archive is an increment, without the messages up to %d", increment.After)
 		}
+		r.watchOldPositions()
 		if err := r.checkSessions(); err != nil {
 			return err
 		}
@@ -286,6 +309,7 @@ func (r *receiving) take(b *archive.Batch) error {
 			Header: m.Header, Payload: m.Payload,
 		})
 		r.last = m.Seq
+		r.positions.Note(m)
 	}
 	for i := range b.Consumers {
 		if err := r.takeConsumer(&b.Consumers[i]); err != nil {
@@ -383,6 +407,7 @@ func (r *receiving) takeConsumer(c *archive.Consumer) error {
 			c.Progress.Pending[i].Due = 0
 		}
 	}
+	natsstore.OrderDeliveries(&c.Progress)
 	restore := command.Append(nil, new(command.RestoreConsumerArgs{
 		Name: c.Name, Config: config.AppendJSON(nil), Progress: c.Progress.AppendBinary(nil),
 	}.Command()))
@@ -402,6 +427,7 @@ func (r *receiving) complete() {
 	}
 	r.through(r.state.LastSeq, int64(r.state.LastTime))
 	r.setPositions()
+	r.setOldPositions()
 	r.closing = true
 	r.restoreConsumers()
 }
@@ -440,6 +466,8 @@ func (r *receiving) fail(why error, reply string) {
 	if reply == "" {
 		r.failed, r.batch, r.consumers, r.retry, r.chunks = why, nil, nil, nil, nil
 		r.reader = nil // storage may still be using it
+		r.start = nil
+		r.discardUpload()
 	} else {
 		r.forget()
 	}
@@ -450,6 +478,7 @@ func (r *receiving) fail(why error, reply string) {
 func (r *receiving) forget() {
 	r.sessions.receiving = slices.DeleteFunc(r.sessions.receiving, func(o *receiving) bool { return o == r })
 	r.sessions.env.Unlisten(r.id)
+	r.discardUpload()
 }
 
 // tick times out a stalled client.
