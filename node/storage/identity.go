@@ -99,6 +99,7 @@ func (s *Storage) refuseForeign() error {
 		return fmt.Errorf("list the data directory: %w", err)
 	}
 	if slices.Contains(names, IdentityFile) {
+		s.hasUploadsDir = slices.Contains(names, uploadsDir)
 		return nil
 	}
 	for _, name := range names {

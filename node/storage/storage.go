@@ -102,7 +102,8 @@ type Storage struct {
 	asides        []event.Aside // whose logs are copied before the next append
 	asideAttempts int
 
-	hasDraftsDir bool // draftsDir is known to be durable
+	hasDraftsDir  bool // draftsDir is known to be durable
+	hasUploadsDir bool // uploadsDir existed at the start
 
 	server ident.Server
 	hidden error

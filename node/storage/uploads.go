@@ -40,6 +40,9 @@ func (s *Storage) openUploads() {
 		dir:  path.Join(s.dir, uploadsDir),
 		open: map[uint64]*upload{},
 	}
+	if !s.hasUploadsDir {
+		return
+	}
 
 	// A file that stays only takes space until the next start.
 	names, _ := s.plainFS.List(s.uploads.dir)
