@@ -165,9 +165,10 @@ func ofAdoption(subject []byte) bool {
 // connect replaces the client by one of the account.
 func (s *server) connect(account string) error {
 	if s.conn != 0 {
-		s.node.Step(event.Input{Kind: event.Closed, Conn: s.conn})
+		s.node.Step(event.Input{Kind: event.Closed, Conn: s.conn, Reason: wire.ClientClosed})
 	}
 	s.conn++
+	s.received = nil
 	s.node.Step(event.Input{Kind: event.Opened, Conn: s.conn})
 
 	login := jsapi.AppendJSON(nil, map[string]any{"verbose": false, "user": account, "pass": DataDir})

@@ -170,6 +170,23 @@ func TestAdoptionOfAServerWithoutStreams(t *testing.T) {
 	s.handOver(true, plainStore).expectNext(2)
 }
 
+func TestAdoptionTakesAllAccountsWhateverTheirLimits(t *testing.T) {
+	accounts := func(ofA, ofB string) string {
+		return plainStore + fmt.Sprintf(`accounts {
+			A { jetstream: %s, users: [{user: a, password: p}] }
+			B { jetstream: %s, users: [{user: b, password: p}] } }`, ofA, ofB)
+	}
+	a, b, open := nats.UserInfo("a", "p"), nats.UserInfo("b", "p"), accounts("enabled", "enabled")
+	s := newTestServer(t, false).start(open)
+	for _, user := range []nats.Option{a, b, b} {
+		publishOne(s.connect(user), "message")
+	}
+
+	s = s.handOver(true, adopting(accounts("{max_file: 1}", "disabled"))).handOver(true, open)
+	s.expectNext(2, a)
+	s.expectNext(3, b)
+}
+
 func TestAdoptionRefuses(t *testing.T) {
 	t.Run("clusters", func(t *testing.T) {
 		s := withOneMessage(t, plainStore)
