@@ -43,6 +43,17 @@ func (t *Table) Describe(clientID string) (SessionInfo, bool) {
 	return SessionInfo{}, false
 }
 
+// Slots returns the number of places for sessions and backlogs. Each keeps its place, so a walk over them can be interrupted.
+func (t *Table) Slots() int { return len(t.sessions.items) }
+
+// DescribeSlot describes the session or backlog in a place below Slots, and reports whether there is one.
+func (t *Table) DescribeSlot(slot int) (SessionInfo, bool) {
+	if s := t.sessions.items[slot]; s != nil && !s.ended {
+		return t.describe(s), true
+	}
+	return SessionInfo{}, false
+}
+
 // List describes up to limit sessions and backlogs whose numbers follow a given one.
 func (t *Table) List(after uint64, limit int) []SessionInfo {
 	return t.firstOf(limit, byAge, func(s *Session) bool { return s.serial > after })

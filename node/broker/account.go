@@ -33,11 +33,11 @@ type Account struct {
 	localizing bool
 	// hasInbox is set once the host has made a request in the account and its inbox is subscribed.
 	hasInbox bool
-	// leafs and members count leaf links and clients; traffic counts their messages; slow counts closed slow consumers.
-	leafs   int
-	members int
-	traffic session.Traffic
-	slow    uint64
+	// leafs and members count leaf links and clients; leafTraffic and traffic count their messages; slow counts closed slow consumers.
+	leafs                int
+	members              int
+	leafTraffic, traffic session.Traffic
+	slow                 uint64
 	// limited is set once a connection limit has been checked; from then on the counts are shared with the cluster.
 	limited bool
 	// sending holds the messages that the server is publishing; a receiver may publish in turn.
@@ -145,6 +145,14 @@ func (a *Account) Leafs() int { return a.leafs }
 // Clients returns the number of clients, their traffic, and the number of closed slow consumers.
 func (a *Account) Clients() (members int, traffic *session.Traffic, slow uint64) {
 	return a.members, &a.traffic, a.slow
+}
+
+// ServerTraffic counts the messages of the account on leaf links and on routes. Replication is not included.
+func (a *Account) ServerTraffic() (leafs, routes session.Traffic) {
+	if mesh := a.broker.interest.named[a.name]; mesh != nil {
+		routes = mesh.traffic
+	}
+	return a.leafTraffic, routes
 }
 
 // readvertise replaces patterns that are advertised to links, without a gap for those that stay. It returns next.

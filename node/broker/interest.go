@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"weir/model/subject"
+	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/limits"
@@ -47,6 +48,7 @@ type meshAccount struct {
 	exchange *exchange
 	name     []byte
 	routes   *subs.Table
+	traffic  session.Traffic
 	// connections holds the local counts that were announced last.
 	connections [len(connectionPatterns)]int
 }

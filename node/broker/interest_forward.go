@@ -81,10 +81,18 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	if out.Slow {
 		a.exchange.clients.stall(out.Message.From)
 	}
+
+	var sent bool
 	if out.Message.Trace != nil {
-		return a.passTraced(to, &f, out.Message)
+		sent = a.passTraced(to, &f, out.Message)
+	} else {
+		sent = a.exchange.pass(to, &f, out.Message.From)
 	}
-	return a.exchange.pass(to, &f, out.Message.From)
+	if sent {
+		a.traffic.OutMsgs++
+		a.traffic.OutBytes += uint64(len(f.Header) + len(f.Payload))
+	}
+	return sent
 }
 
 func (x *exchange) knowsAudience(id ident.Server) bool {
@@ -128,6 +136,9 @@ func (x *exchange) deliver(from *peers.Peer, f *peerwire.Frame) {
 	if a == nil {
 		return
 	}
+	a.traffic.InMsgs++
+	a.traffic.InBytes += uint64(len(f.Header) + len(f.Payload))
+
 	assert.True(x.routed.Subject == nil, "messages of other servers come one after the other")
 	x.routed = subs.Message{Subject: f.Subject, Reply: f.Reply, Header: f.Header, Payload: f.Payload, Routed: true, Origin: f.Origin}
 	if len(f.MsgSubject) > 0 {

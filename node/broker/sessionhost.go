@@ -32,7 +32,12 @@ func (h *sessionHost) Members(account string, leaf bool, change int) int {
 	return *members + h.interest.shareConnections(account, leaf, *members)
 }
 
-func (h *sessionHost) Traffic(account string) *session.Traffic { return &h.named[account].traffic }
+func (h *sessionHost) Traffic(account string, leaf bool) *session.Traffic {
+	if leaf {
+		return &h.named[account].leafTraffic
+	}
+	return &h.named[account].traffic
+}
 
 func (h *sessionHost) Sweep(account string) { (*Broker)(h).sweepLater(h.named[account]) }
 

@@ -214,6 +214,9 @@ func (m *monitoring) Server() monitor.Server {
 	}
 	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared, account) }
 	s.Leaf = leafMonitorConfig(&c.Config, m.attached())
+	if c.leafNodes != nil {
+		s.Leaf.CertificateEnd = jsapi.Time(certificateExpiry(c.leafNodes.Guard))
+	}
 	s.WebSocket = shownWeb(c, m.attached())
 	s.MQTT = shownMQTT(c, m.attached())
 	shown := protection(&c.Config)
@@ -238,6 +241,10 @@ func (m *monitoring) Server() monitor.Server {
 			s.Port = a.Port
 		}
 		s.Cluster, s.Routes = clusterOptions(&c.Config, h.ClusterAddr()), h.Routes()
+		if c.routes != nil && c.routes.ServerTLS != nil {
+			s.Cluster.CertificateEnd = jsapi.Time(certificateExpiry(&tcp.Guard{Config: c.routes.ServerTLS}))
+		}
+		s.RouteTraffic = h.RouteTraffic()
 		s.Excluded = h.Excluded()
 		s.Closing = h.Closing()
 	}

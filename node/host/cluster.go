@@ -39,6 +39,9 @@ func (h *Host) ClusterAddr() net.Addr { return h.mesh.Addr() }
 // Routes lists the connections to other servers. It does not take the engine lock, so the engine may call it.
 func (h *Host) Routes() []monitor.Route { return h.mesh.Routes() }
 
+// RouteTraffic counts the frames on all routes since the start.
+func (h *Host) RouteTraffic() monitor.Exchanged { return h.mesh.Traffic() }
+
 // Excluded explains why the server is alone if its version is the cause, and returns "" otherwise. It does not take the engine lock.
 func (h *Host) Excluded() string { return h.mesh.Excluded() }
 

@@ -121,10 +121,14 @@ func (r *request) accstatz() (*accstatz, error) {
 
 // Stats returns the counters of the account as monitoring shows them.
 func (t *Tenant) Stats() AccountStats {
+	all := Exchanged{t.InMsgs, t.InBytes, t.OutMsgs, t.OutBytes}
+	all.Add(t.RouteTraffic)
+	all.Add(t.LeafTraffic)
+
 	return AccountStats{
 		Account: t.Name, Name: t.Name, Connections: t.Connections, Leafnodes: t.Leafs, TotalConnections: t.Connections + t.Leafs, Subscriptions: t.Subscriptions,
-		Sent:          accVolume{volume: volume{t.OutMsgs, t.OutBytes}},
-		Received:      accVolume{volume: volume{t.InMsgs, t.InBytes}},
+		Sent:          accVolume{volume: all.sent(), Routes: t.RouteTraffic.sent(), Leafs: t.LeafTraffic.sent()},
+		Received:      accVolume{volume: all.received(), Routes: t.RouteTraffic.received(), Leafs: t.LeafTraffic.received()},
 		SlowConsumers: t.SlowConsumers,
 	}
 }

@@ -46,14 +46,15 @@ type leaf struct {
 
 // LeafOptions is the leafnodes block as /varz shows it.
 type LeafOptions struct {
-	Host          string       `json:"host,omitempty"`
-	Port          int          `json:"port,omitempty"`
-	AuthTimeout   json.Number  `json:"auth_timeout,omitempty"`
-	TLSTimeout    json.Number  `json:"tls_timeout,omitempty"`
-	TLSRequired   bool         `json:"tls_required,omitempty"`
-	TLSVerify     bool         `json:"tls_verify,omitempty"`
-	Remotes       []LeafRemote `json:"remotes,omitempty"`
-	WriteDeadline int64        `json:"write_deadline,omitempty"`
+	Host           string       `json:"host,omitempty"`
+	Port           int          `json:"port,omitempty"`
+	AuthTimeout    json.Number  `json:"auth_timeout,omitempty"`
+	TLSTimeout     json.Number  `json:"tls_timeout,omitempty"`
+	TLSRequired    bool         `json:"tls_required,omitempty"`
+	TLSVerify      bool         `json:"tls_verify,omitempty"`
+	Remotes        []LeafRemote `json:"remotes,omitempty"`
+	WriteDeadline  int64        `json:"write_deadline,omitempty"`
+	CertificateEnd jsapi.Time   `json:"tls_cert_not_after,omitempty"`
 }
 
 // LeafRemote is a remote as /varz shows it, without credentials.

@@ -46,7 +46,6 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves",
 			"jetstream.meta.rescue":        "a rescue ends with its request", "pinned_account_fails": noRoutePool,
 			"ip": "it is deprecated: host says the same", "gomemlimit": "the operator set it in the environment, and sees it there",
-			"cluster.tls_cert_not_after": "the log warns of certificates of the cluster",
 		}},
 		{want: server.Connz{}, got: connz{}, known: map[string]string{
 			"connections.jwt": noClaims, "connections.proxy": noProxies,

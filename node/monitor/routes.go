@@ -53,6 +53,8 @@ type ClusterOptions struct {
 	AuthTimeoutNanos, TLSTimeoutNanos int64
 	// TLS reports that routes use mutual TLS.
 	TLS bool
+	// CertificateEnd is the expiry of the certificate for routes, or 0.
+	CertificateEnd jsapi.Time
 	// WriteDeadlineNanos bounds a write; 0 means the deadline of clients.
 	WriteDeadlineNanos int64
 }
@@ -128,16 +130,17 @@ func (r *route) show(interests []RemoteInterest, detail bool) {
 
 // varzCluster is the part of /varz about the cluster.
 type varzCluster struct {
-	Name          string      `json:"name,omitempty"`
-	Host          string      `json:"addr,omitempty"`
-	Port          int         `json:"cluster_port,omitempty"`
-	AuthTimeout   json.Number `json:"auth_timeout,omitempty"`
-	URLs          []string    `json:"urls,omitempty"`
-	TLSTimeout    json.Number `json:"tls_timeout,omitempty"`
-	TLSRequired   bool        `json:"tls_required,omitempty"`
-	TLSVerify     bool        `json:"tls_verify,omitempty"`
-	PoolSize      int         `json:"pool_size,omitempty"`
-	WriteDeadline int64       `json:"write_deadline,omitempty"`
+	Name           string      `json:"name,omitempty"`
+	Host           string      `json:"addr,omitempty"`
+	Port           int         `json:"cluster_port,omitempty"`
+	AuthTimeout    json.Number `json:"auth_timeout,omitempty"`
+	URLs           []string    `json:"urls,omitempty"`
+	TLSTimeout     json.Number `json:"tls_timeout,omitempty"`
+	TLSRequired    bool        `json:"tls_required,omitempty"`
+	TLSVerify      bool        `json:"tls_verify,omitempty"`
+	PoolSize       int         `json:"pool_size,omitempty"`
+	WriteDeadline  int64       `json:"write_deadline,omitempty"`
+	CertificateEnd jsapi.Time  `json:"tls_cert_not_after,omitempty"`
 }
 
 // poolSize is the number of connections between two servers.
@@ -150,7 +153,7 @@ func (c *ClusterOptions) varz() varzCluster {
 	return varzCluster{
 		Name: c.Name, Host: c.Host, Port: c.Port, AuthTimeout: Seconds(c.AuthTimeoutNanos), URLs: c.URLs,
 		TLSTimeout: Seconds(c.TLSTimeoutNanos), TLSRequired: c.TLS, TLSVerify: c.TLS, PoolSize: poolSize,
-		WriteDeadline: c.WriteDeadlineNanos,
+		WriteDeadline: c.WriteDeadlineNanos, CertificateEnd: c.CertificateEnd,
 	}
 }
 

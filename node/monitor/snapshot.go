@@ -46,6 +46,8 @@ type Want struct {
 	Placement bool
 	// Problems asks for Snapshot.Problems.
 	Problems bool
+	// Catalog, Progress and Sessions ask for the lists of these names in Snapshot.
+	Catalog, Progress, Sessions bool
 	// Raft asks for the Raft groups of Account.
 	Raft bool
 	// Pacer, if not nil, lets the engine run while long lists are collected. They then do not show one moment.
@@ -120,6 +122,8 @@ type Server struct {
 	// Cluster describes the cluster block, and Routes the open routes.
 	Cluster ClusterOptions
 	Routes  []Route
+	// RouteTraffic counts the frames on all routes since the start.
+	RouteTraffic Exchanged
 	// WebSocket describes the websocket block.
 	WebSocket WebSocket
 	// MQTT describes the mqtt block.
@@ -192,6 +196,12 @@ type Snapshot struct {
 	MQTT []MQTTSessions
 	// MQTTLosses has those of their sessions that have lost most.
 	MQTTLosses []MQTTLoss
+	// Sessions has all of their sessions.
+	Sessions []MQTTSession
+	// Catalog has the streams of the whole cluster.
+	Catalog []CatalogStream
+	// Progress has the counters of the streams and consumers here. It is much cheaper than their descriptions.
+	Progress []Progress
 	// Traffic holds the server's counters.
 	Traffic Traffic
 	// Subscriptions describes the interest of all accounts.
@@ -237,6 +247,10 @@ type Tenant struct {
 	Connections, Leafs, Subscriptions int
 	// The traffic from and to the account's clients.
 	InMsgs, InBytes, OutMsgs, OutBytes uint64
+	// Published is InMsgs without acks, pulls and other requests to the server.
+	Published uint64
+	// LeafTraffic and RouteTraffic count its messages on leaf links and routes, without replication.
+	LeafTraffic, RouteTraffic Exchanged
 	// SlowConsumers counts the clients that were closed as slow consumers.
 	SlowConsumers uint64
 	// Interest describes the account's subscription table.
@@ -401,9 +415,12 @@ type JetStreamLimits struct {
 type Account struct {
 	// Name is the account's name.
 	Name string
-	// Memory and Storage are the bytes in use. The reserved values are the account's limits; negative means none.
+	// Memory and Storage are the bytes in use in the whole cluster, counting each replica. The reserved values are the account's limits;
+	// negative means none.
 	Memory, Storage                 uint64
 	ReservedMemory, ReservedStorage int64
+	// Limits has all its limits.
+	Limits jsapi.AccountLimits
 	// APITotal and APIErrors count its requests.
 	APITotal, APIErrors uint64
 	// Streams are its streams in the order of their names, when asked for.

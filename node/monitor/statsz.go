@@ -25,11 +25,12 @@ type statsz struct {
 
 func (r *request) statsz() *statsz {
 	s, n := r.source.Server(), r.source.Snapshot(Want{Usage: true})
-	sent, received := volume{n.Traffic.OutMsgs, n.Traffic.OutBytes}, volume{n.Traffic.InMsgs, n.Traffic.InBytes}
+	clients, all := exchanged(&s, &n)
 	doc := &statsz{
 		Start: jsapi.Time(s.StartNanos), Mem: s.MemoryBytes, Cores: s.Cores, CPU: s.CPU,
 		Connections: n.Traffic.OpenConnections - n.leafs(), TotalConnections: n.Traffic.TotalConnections, Subscriptions: n.Subscriptions.Count,
-		Sent: sent, SentToClients: sent, Received: received, FromClients: received, SlowConsumers: n.Traffic.SlowConsumers, Routes: s.routeStats(),
+		Sent: all.sent(), SentToClients: clients.sent(), Received: all.received(), FromClients: clients.received(),
+		SlowConsumers: n.Traffic.SlowConsumers, Routes: s.routeStats(),
 		ActiveServers: n.activeServers(), MaxProcs: s.MaxProcs,
 	}
 	for i := range n.Tenants {

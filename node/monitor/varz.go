@@ -220,11 +220,12 @@ func (r *request) varz() *varz {
 		Start: jsapi.Time(s.StartNanos), Now: jsapi.Time(n.NowNanos), Uptime: uptime(n.NowNanos - s.StartNanos),
 		Mem: s.MemoryBytes, Cores: s.Cores, MaxProcs: s.MaxProcs, CPU: s.CPU,
 	}
+	clients, all := exchanged(&s, &n)
 	v.traffic = varzTraffic{
 		Routes: len(s.Routes), Remotes: s.remotes(),
 		Leafnodes: n.leafs(), Connections: n.Traffic.OpenConnections - n.leafs(), TotalConnections: n.Traffic.TotalConnections,
-		InMsgs: n.Traffic.InMsgs, InBytes: n.Traffic.InBytes, InClientMsgs: n.Traffic.InMsgs, InClientBytes: n.Traffic.InBytes,
-		OutMsgs: n.Traffic.OutMsgs, OutBytes: n.Traffic.OutBytes, OutClientMsgs: n.Traffic.OutMsgs, OutClientBytes: n.Traffic.OutBytes,
+		InMsgs: all.InMsgs, InBytes: all.InBytes, InClientMsgs: clients.InMsgs, InClientBytes: clients.InBytes,
+		OutMsgs: all.OutMsgs, OutBytes: all.OutBytes, OutClientMsgs: clients.OutMsgs, OutClientBytes: clients.OutBytes,
 		SlowConsumers: n.Traffic.SlowConsumers, StaleConnections: n.Traffic.StaleConnections,
 		Subscriptions: n.Subscriptions.Count, Requests: s.Requests,
 	}

@@ -99,12 +99,15 @@ func (u *usage) check(g *Group, size uint64) *jsapi.Error {
 	return err
 }
 
-// queueReport queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, if there is one.
+// queueReport queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, and to show
+// the account's usage.
 func (u *usage) queueReport(g *Group) {
 	if g.usage.queued || !u.config.clustered() || g.Account == nil || g.Account.limits == nil {
 		return
 	}
-	if l := &g.Account.limits.Account; l.MaxMemory < 0 && l.MaxStore < 0 {
+	unlimited := g.Account.limits.Account.MaxMemory < 0 && g.Account.limits.Account.MaxStore < 0
+	everywhere := g.Entry == nil || len(g.Entry.Replicas) > len(u.peers.All())
+	if unlimited && everywhere {
 		return
 	}
 	g.usage.queued = true
@@ -155,6 +158,14 @@ func (u *usage) receive(from ident.Server, leaders *leaderTable, payload []byte)
 		return fmt.Errorf("%w: storage that streams use", peerwire.ErrMalformed)
 	}
 	return nil
+}
+
+// Bytes returns the size of the stream: that of the replica here, or else what its leader has last reported.
+func (g *Group) Bytes() uint64 {
+	if g.Stream != nil {
+		return g.Stream.Bytes()
+	}
+	return g.usage.reported.Bytes
 }
 
 // CheckStorageLimits returns an error if storing size more bytes would exceed a storage limit. If it is this server's limit, another

@@ -26,10 +26,10 @@ type host struct {
 	permissions *auth.Permissions
 }
 
-func (h *host) Table(string) *subs.Table        { return h.table }
-func (h *host) Members(string, bool, int) int   { return 0 }
-func (h *host) Traffic(string) *session.Traffic { return &h.traffic }
-func (h *host) Outbox() *session.Outbox         { return &h.outbox }
+func (h *host) Table(string) *subs.Table              { return h.table }
+func (h *host) Members(string, bool, int) int         { return 0 }
+func (h *host) Traffic(string, bool) *session.Traffic { return &h.traffic }
+func (h *host) Outbox() *session.Outbox               { return &h.outbox }
 
 var limits = wire.Limits{ControlLineBytes: 4096, PayloadBytes: 4096}
 

@@ -163,4 +163,5 @@ func (t *Traffic) Add(o *Traffic) {
 	t.InBytes += o.InBytes
 	t.OutMsgs += o.OutMsgs
 	t.OutBytes += o.OutBytes
+	t.Control += o.Control
 }

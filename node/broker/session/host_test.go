@@ -71,7 +71,7 @@ func (b *broker) Members(account string, leaf bool, change int) int {
 	return b.members[account]
 }
 
-func (b *broker) Traffic(string) *Traffic { return &b.traffic }
+func (b *broker) Traffic(string, bool) *Traffic { return &b.traffic }
 
 func (b *broker) Sweep(account string) {
 	for b.Table(account).Sweep() {

@@ -42,6 +42,9 @@ func (p *publisher) publish(op *wire.Op) {
 	}
 	s.stats.in(len(op.Header) + len(op.Payload))
 	s.traffic.in(len(op.Header) + len(op.Payload))
+	if isControl(op.Subject) {
+		s.traffic.Control++
+	}
 	if len(op.Header) > 0 {
 		if r := s.table.Tracing.Sample(op.Header); !r.IsZero() {
 			p.publishTraced(*op, r, p.accept)
@@ -174,4 +177,12 @@ func (p *publisher) sendNoResponders(to, reply []byte) {
 		s.begin()
 		s.out = wire.AppendNoResponders(s.out, reply, sub.Sid, to)
 	}
+}
+
+// isControl reports whether a subject addresses the server, as those of acks and API requests do.
+func isControl(to []byte) bool {
+	if bytes.HasPrefix(to, []byte("$JS.")) {
+		return !bytes.Contains(to, []byte("$KV.")) || bytes.Contains(to, []byte(".KV_")) // a put through a domain names no stream
+	}
+	return bytes.HasPrefix(to, []byte("$SYS."))
 }

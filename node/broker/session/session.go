@@ -24,8 +24,8 @@ type Host interface {
 	Table(account string) *subs.Table
 	// Members adjusts an account's count of clients, or of leaf connections, and returns the result.
 	Members(account string, leaf bool, change int) int
-	// Traffic returns the counters of an account.
-	Traffic(account string) *Traffic
+	// Traffic returns the counters of an account for its clients, or for its leaf links.
+	Traffic(account string, leaf bool) *Traffic
 	// Sweep schedules subs.Table.Sweep for an account until nothing is left to remove.
 	Sweep(account string)
 	// Rename applies the account's mappings to a subject and reports whether one matched. An empty result drops the message.
@@ -292,7 +292,7 @@ func (s *Session) bind(identity auth.Identity) {
 	s.host.Members(identity.Account, s.leaf != nil, 1)
 	s.member = true
 	s.identity = identity
-	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account)
+	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account, s.Way().Leaf())
 	s.timers.expireWith(&identity, s.step.Now())
 	s.policy = policy{
 		step: s.step, conn: s.params.ID, table: s.table,

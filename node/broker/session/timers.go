@@ -149,6 +149,8 @@ type Traffic struct {
 	InMsgs, InBytes uint64
 	// OutMsgs and OutBytes count delivered messages.
 	OutMsgs, OutBytes uint64
+	// Control counts those of an account's InMsgs that were acks, pulls and other requests to the server.
+	Control uint64
 }
 
 func (t *Traffic) in(bytes int) {

@@ -143,6 +143,8 @@ type Mesh struct {
 	touched  []*tcp.PeerConn   // to be flushed after the lock is released
 	number   uint64            // of the newest session that this server decided on
 	changed  chan struct{}     // closed and replaced whenever sessions or routes change
+
+	traffic traffic
 }
 
 // session is a session with another server.

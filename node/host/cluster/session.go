@@ -65,6 +65,8 @@ const framesMax = 512
 
 // run passes the frames of a session to the engine until the session ends.
 func (m *Mesh) run(s *session) {
+	defer m.traffic.track(s)()
+
 	in := make([]event.Input, 1)
 	s.conn.Lend(m.server.Borrower(s.hello.ID))
 	err := s.conn.Run(func(frames []byte) {

@@ -57,7 +57,7 @@ func (v *survey) links() (links []monitor.Connection) {
 	return links
 }
 
-// all describes all connections. It is for tests.
+// all describes all connections.
 func (v *survey) all(s *monitor.Snapshot) {
 	want := v.want
 	if want.Connections {
@@ -66,7 +66,7 @@ func (v *survey) all(s *monitor.Snapshot) {
 			if want.Subscriptions {
 				shown.List = showSubs(c.Subs())
 			}
-			s.Connections = append(s.Connections, shown)
+			s.Connections = appendPaced(v, s.Connections, shown)
 		})
 	}
 	if want.Closed {

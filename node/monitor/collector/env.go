@@ -120,6 +120,8 @@ type Group struct {
 	// Replica is the replica here, Stream its machine; nil without one.
 	Replica *replica.Replica
 	Stream  *stream.Machine
+	// Bytes is the size of one replica, here or elsewhere.
+	Bytes uint64
 	// Leads says that this server leads the group and serves it.
 	Leads bool
 	// Durable says that messages are on the disk.

@@ -27,8 +27,6 @@ func (v *survey) jetStream(j *JetStream, accounts []Account) *monitor.JetStream 
 			continue
 		}
 		account := v.account(a, &shown)
-		shown.Memory += account.Memory
-		shown.Storage += account.Storage
 		memory, storage := v.env.Catalog().Reserved(a.Name)
 		shown.ReservedMemory += memory
 		shown.ReservedStorage += storage
@@ -54,7 +52,7 @@ func (v *survey) account(a *Account, shown *monitor.JetStream) monitor.Account {
 	requests := v.env.APIStats(a.Name)
 	account := monitor.Account{
 		Name: a.Name, ReservedMemory: a.Limits.Account.MaxMemory, ReservedStorage: a.Limits.Account.MaxStore,
-		APITotal: requests.Total, APIErrors: requests.Errors,
+		APITotal: requests.Total, APIErrors: requests.Errors, Limits: a.Limits.Account,
 	}
 	v.eachStream(a.Name, func(entry *meta.Stream) {
 		g := v.env.Group(entry.Group)
@@ -62,12 +60,20 @@ func (v *survey) account(a *Account, shown *monitor.JetStream) monitor.Account {
 			shown.Recovering++
 			return
 		}
+
+		charged := g.Bytes * uint64(max(entry.Config.Replicas, 1))
+		if entry.Config.Storage == jsapi.MemoryStorage {
+			account.Memory += charged
+		} else {
+			account.Storage += charged
+		}
+
 		if g.Replica == nil && g.Damaged == nil {
 			return // it is on other servers
 		}
 		shown.Streams++
 		if g.Damaged == nil {
-			v.addUsage(g, shown, &account)
+			v.addUsage(g, shown)
 		}
 	})
 	if v.want.Streams && (v.want.Account == "" || v.want.Account == a.Name) {
@@ -137,15 +143,15 @@ func (v *survey) unreplaced() *monitor.Orphan {
 }
 
 // addUsage adds a stream to the totals.
-func (v *Collector) addUsage(g *Group, shown *monitor.JetStream, account *monitor.Account) {
+func (v *Collector) addUsage(g *Group, shown *monitor.JetStream) {
 	state := g.Stream.State()
 	shown.Consumers += state.Consumers
 	shown.Messages += state.Msgs
 	shown.Bytes += state.Bytes
 	if g.Durable {
-		account.Storage += state.Bytes
+		shown.Storage += state.Bytes
 	} else {
-		account.Memory += state.Bytes
+		shown.Memory += state.Bytes
 	}
 	if g.Leads {
 		shown.StreamsLed++

@@ -98,10 +98,16 @@ func (s *subsystems) Accounts() []Account {
 func (s *subsystems) describe(a *broker.Account) Account {
 	limits := s.Deps.Accounts.Account(a.Name()).Limits()
 	members, t, slow := a.Clients()
+	leafs, routes := a.ServerTraffic()
 	return Account{Routes: a.Routes(), Limits: limits, Tenant: monitor.Tenant{
 		Name: a.Name(), JetStream: limits != nil, Connections: members, Leafs: a.Leafs(), Subscriptions: a.Routes().Len(),
 		InMsgs: t.InMsgs, InBytes: t.InBytes, OutMsgs: t.OutMsgs, OutBytes: t.OutBytes, SlowConsumers: slow,
+		Published: t.InMsgs - t.Control, LeafTraffic: exchanged(leafs), RouteTraffic: exchanged(routes),
 	}}
+}
+
+func exchanged(t session.Traffic) monitor.Exchanged {
+	return monitor.Exchanged{InMsgs: t.InMsgs, InBytes: t.InBytes, OutMsgs: t.OutMsgs, OutBytes: t.OutBytes}
 }
 
 func (s *subsystems) EachSession(visit func(*session.Session)) { s.Broker.EachSession(visit) }
@@ -130,7 +136,7 @@ func (s *subsystems) Group(id ident.Group) *Group {
 		return nil
 	}
 	shown := &Group{
-		Entry: g.Entry, Replica: g.Replica, Stream: g.Stream, Leads: g.Leads(), Durable: g.Durable(),
+		Entry: g.Entry, Replica: g.Replica, Stream: g.Stream, Leads: g.Leads(), Durable: g.Durable(), Bytes: g.Bytes(),
 		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.CheckpointErr(),
 		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastCheckpoint(),
 	}

@@ -154,16 +154,42 @@ func (j jetStream) stream(account string, s *monitor.Stream, labels []string) {
 	if info.Mirror != nil {
 		origin(info.Mirror, mirrorLag, mirrorActive)
 	}
-	seen := map[string]bool{}
-	for _, o := range info.Sources {
-		if !seen[o.Name] { // a stream may be a source twice, with other subjects
-			origin(o, sourceLag, sourceActive)
-		}
-		seen[o.Name] = true
+	for _, o := range byOrigin(info.Sources) {
+		origin(&o, sourceLag, sourceActive)
 	}
 	for i := range s.Consumers {
 		j.consumer(&s.Consumers[i], labels)
 	}
+}
+
+// byOrigin merges the sources that differ only in their subjects, which no label shows. Their lags add up, and the longest silence counts.
+func byOrigin(sources []*jsapi.StreamSourceInfo) (merged []jsapi.StreamSourceInfo) {
+	type origin struct {
+		name     string
+		external jsapi.ExternalStream
+	}
+	places := map[origin]int{}
+	for _, source := range sources {
+		key := origin{name: source.Name}
+		if source.External != nil {
+			key.external = *source.External
+		}
+		place, seen := places[key]
+		if !seen {
+			places[key] = len(merged)
+			merged = append(merged, *source)
+			continue
+		}
+
+		sum := &merged[place]
+		sum.Lag += source.Lag
+		if sum.Active < 0 || source.Active < 0 {
+			sum.Active = -1 // never heard
+		} else {
+			sum.Active = max(sum.Active, source.Active)
+		}
+	}
+	return merged
 }
 
 func (j jetStream) consumer(c *jsapi.ConsumerInfo, labels []string) {

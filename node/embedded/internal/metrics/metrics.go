@@ -32,8 +32,14 @@ func New(source monitor.Source) *Handler {
 }
 
 // ServeHTTP answers a scrape. The parameter "jsz" says how much it tells about JetStream, in the words of the exporter's flag: accounts,
-// streams, or consumers, which is the default.
+// streams, or consumers, which is the default. The parameter "prefix" is the exporter's flag of that name.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	prefix := r.URL.Query().Get("prefix")
+	if !validPrefix.MatchString(prefix) {
+		http.Error(w, "prefix takes up to 64 letters, digits and underscores, and does not begin with a digit", http.StatusBadRequest)
+		return
+	}
+
 	own := prometheus.NewRegistry()
 	s := &scrape{source: h.source, detail: r.URL.Query().Get("jsz")}
 	own.MustRegister(s)
@@ -42,6 +48,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if s.panicked {
 			return nil, err
 		}
+		replacePrefix(families, prefix)
 		return families, err
 	})
 	// One bad series, such as a duplicate after names were made valid UTF-8, is left out and counted; it must not cost all others.

@@ -71,6 +71,30 @@ func TestMetricsHaveTheNamesOfTheExporter(t *testing.T) {
 	}
 }
 
+func TestPrefixReplacesBothOfTheExporter(t *testing.T) {
+	_, body := scrapeOf(t, member{}, "?prefix=nats")
+	for name, want := range map[string]bool{
+		"nats_varz_connections{": true, "nats_stream_total_messages{": true, "weir_build_info{": true, "gnatsd_": false, "jetstream_": false,
+	} {
+		if strings.Contains(body, "\n"+name) != want {
+			t.Errorf("a series begins with %s: %t", name, !want)
+		}
+	}
+	if status, _ := scrapeOf(t, member{}, "?prefix=a-b"); status != 400 {
+		t.Errorf("a prefix that makes no name has status %d", status)
+	}
+}
+
+func TestEverySourceCounts(t *testing.T) {
+	got := byOrigin([]*jsapi.StreamSourceInfo{
+		{Name: "E", Lag: 1, Active: 5}, {Name: "E", Lag: 2, Active: 9},
+		{Name: "E", Lag: 4, External: &jsapi.ExternalStream{APIPrefix: "a"}}, {Name: "E", Lag: 8, External: &jsapi.ExternalStream{APIPrefix: "b"}},
+	})
+	if len(got) != 3 || got[0].Lag != 3 || got[0].Active != 9 || got[1].Lag != 4 || got[2].Lag != 8 {
+		t.Errorf("the series are %+v", got)
+	}
+}
+
 func TestMetricsIncludeServerInternals(t *testing.T) {
 	_, body := scrapeOf(t, member{}, "")
 	for _, line := range []string{
