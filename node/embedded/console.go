@@ -2,19 +2,47 @@ package embedded
 
 import (
 	"cmp"
+	"fmt"
+	"runtime/debug"
 	"time"
 
 	"weir/disk/osfs"
 	"weir/node/config"
 	"weir/node/embedded/internal/console"
 	"weir/node/event"
+	"weir/node/monitor"
 )
 
 // reportWithin is how long the console waits for the report of another server.
 const reportWithin = 2 * time.Second
 
 func (m *monitoring) newConsole() *console.Console {
-	return console.New(console.Env{Source: m, Ask: m.askConsole, FreeBytes: osfs.FreeBytes, Now: time.Now})
+	problems := func() []monitor.Problem { return monitor.Problems(m) }
+	return console.New(console.Env{Source: m, Problems: problems, Ask: m.askConsole, FreeBytes: osfs.FreeBytes, Now: time.Now})
+}
+
+// recordHistory feeds the plots of the console until end is closed.
+func (m *monitoring) recordHistory(end <-chan struct{}) {
+	each := time.NewTicker(console.RecordEvery)
+	defer each.Stop()
+	for {
+		m.guarded(m.console.Record)
+		select {
+		case <-end:
+			return
+		case <-each.C:
+		}
+	}
+}
+
+// guarded runs work of the console outside an HTTP request. A defect there must not end the server.
+func (m *monitoring) guarded(work func()) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			m.process.log.Error(fmt.Sprintf("The console has panicked: %v\n%s", cause, debug.Stack()))
+		}
+	}()
+	work()
 }
 
 // askConsole requests the report of another server in the system account.
@@ -29,6 +57,8 @@ func (m *monitoring) askConsole(serverID string, body []byte) (report []byte) {
 func (m *monitoring) answerConsole(r event.Claims) {
 	// Routes connect before host.New returns, and an open page asks at once.
 	if h := m.attached(); h != nil && r.Reply != "" {
-		h.Answer(r.Reply, m.console.Answer(r.Body))
+		var report []byte
+		m.guarded(func() { report = m.console.Answer(r.Body) })
+		h.Answer(r.Reply, report)
 	}
 }

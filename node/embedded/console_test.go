@@ -4,10 +4,13 @@ package embedded
 
 import (
 	"encoding/json"
+	"io"
+	"net"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
+	"weir/node/auth"
 	"weir/node/embedded/internal/console"
 	"weir/node/event"
 )
@@ -45,4 +48,25 @@ func TestConsoleIgnoresARequestBeforeTheHostIsAttached(t *testing.T) {
 		}
 	}()
 	p.answerClaims(event.Claims{Subject: "$SYS.REQ.SERVER.ID.CONSOLE", Reply: "inbox"})
+}
+
+func TestConsoleCountsNoAckAsPublished(t *testing.T) {
+	s := newTestServer(t, true).start(`jetstream { store_dir: "@DIR@" }`)
+	js := must(s.connect().JetStream(nats.MaxWait(patience)))
+	must(js.AddStream(&nats.StreamConfig{Name: "S"}))
+	must(js.Publish("S", nil))
+	must(0, must(must(js.PullSubscribe("S", "c")).Fetch(1))[0].AckSync())
+
+	s.shows(map[string]any{"/console/state servers.published": 1})
+}
+
+func TestConsoleListsAnAbsentMQTTSession(t *testing.T) {
+	s := newTestServer(t, true).start(`server_name: n, jetstream { store_dir: "@DIR@" }, mqtt { listen: "127.0.0.1:-1" }`)
+	device := must(net.Dial("tcp", s.addresses[auth.MQTT]))
+	must(io.WriteString(device, "\x10\x10\x00\x04MQTT\x04\x00\x00\x00\x00\x04it's")) // CONNECT without clean session
+	must(io.ReadFull(device, make([]byte, 4)))
+	must(0, device.Close())
+
+	const page = "/console/state?view=sessions "
+	s.shows(map[string]any{page + "sessions_total": 1, page + "sessions.end": `weir mqtt end 'it'\''s'`})
 }

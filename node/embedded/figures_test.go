@@ -107,6 +107,9 @@ func TestFiguresOfThreeServers(t *testing.T) {
 		servers := threeServers(s)
 		checkTrafficFigures(servers)
 		checkStorageFigures(servers)
+		if s.weir != nil {
+			checkConsoleFigures(servers)
+		}
 	})
 }
 
@@ -191,6 +194,19 @@ func checkStorageFigures(servers []*testServer) {
 	}
 	const consumer = free + "stream_detail.name=ONE.consumer_detail."
 	servers[0].shows(map[string]any{consumer + "num_pending": 8, consumer + "num_ack_pending": 1, consumer + "ack_floor.stream_seq": 1})
+}
+
+// checkConsoleFigures asks n2 for what has happened on the other servers.
+func checkConsoleFigures(servers []*testServer) {
+	servers[0].weir.monitor.console.Record()
+
+	const page = "/console/state?view="
+	const consumer = page + "consumer&account=FREE&stream=ONE&consumer=c "
+	servers[2].shows(map[string]any{
+		page + " streams_total": 4, page + "connections connections_total": 4, page + "leafs connections.server": "n1",
+		page + "account&account=CAPPED detail.limits.used": servers[0].figure("/jsz?acc=CAPPED account_details.storage"),
+		consumer + "consumers.backlog":                     8, consumer + "plots.measure=backlog.server": "n0",
+	})
 }
 
 func TestVarzHasTheExpiryOfEachCertificate(t *testing.T) {

@@ -39,6 +39,9 @@ func (p *process) run(stop, duck <-chan struct{}) error {
 	if p.monitor.addr() != nil {
 		background.Go(func() { p.monitor.watchProblems(end) })
 	}
+	if p.monitor.addr() != nil || p.Cluster.Port != 0 { // the console of another server may ask
+		background.Go(func() { p.monitor.recordHistory(end) })
+	}
 	if p.trust != nil {
 		background.Go(func() { p.expireActivations(end) })
 	}

@@ -207,7 +207,8 @@ func ShellWord(name string) string {
 
 // ShellCommand appends names to a command, in such a way that neither the shell nor the command takes them for anything else.
 func ShellCommand(command string, names ...string) string {
-	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
+	// The nats tool reads further arguments from a file that is named after an @.
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") || strings.HasPrefix(name, "@") }) {
 		command += " --"
 	}
 	for _, name := range names {

@@ -1,115 +1,160 @@
+//go:build unix
+
 package console
 
 import (
-	"cmp"
-	"context"
+	"flag"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"weir/model/jsapi"
 	"weir/node/monitor"
 )
 
-// probe is added to the page. It records what goes wrong there, and types the page's query into the filter.
-const probe = `
-const complain = text => document.body.append('COMPLAINT ' + text);
-addEventListener('error', e => complain(e.message));
-addEventListener('unhandledrejection', e => complain(e.reason));
-addEventListener('securitypolicyviolation', e => complain(e.blockedURI));
-addEventListener('load', () => setTimeout(() => {
-  const filter = document.getElementById('filter');
-  filter.value = location.search.slice(1);
-  filter.dispatchEvent(new Event('input'));
-}, 1000));
-`
+var pictures = flag.String("pictures", "", "a `directory` for pictures of each page: wide and narrow, light and dark")
 
-// render returns the document that Chromium makes of a console after some refreshes, in virtual time.
-func render(t *testing.T, c *Console, filter string) string {
-	t.Helper()
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skip("needs chromium on the PATH")
+// marked returns a name with what is special in markup, in addresses and in shells.
+func marked(name string) string { return name + `<img src=x onerror="alert('&?#%')">` }
+
+// badDay returns a cluster with an hour of history, in which every kind of name is marked.
+func badDay() *cluster {
+	c := newCluster("n1", marked("n2"), "n3")
+	c.account, c.limits = marked("SHOP"), jsapi.AccountLimits{MaxStore: 3 << 20, MaxMemory: -1}
+	n1, n2 := c.servers["n1"], c.servers[marked("n2")]
+	c.servers["n3"].down = true
+
+	orders := c.add(marked("ORDERS"), n2.name, &jsapi.PeerInfo{Name: "n1", Lag: 7}, &jsapi.PeerInfo{Name: "n3", Offline: true})
+	orders.Info.Config.Subjects = []string{marked("orders")}
+	orders.Info.Config.Metadata = map[string]string{marked("key"): "SECRET"}
+	orders.Info.State = jsapi.StreamState{Msgs: 900, Bytes: 1 << 20}
+	orders.Consumers = []jsapi.ConsumerInfo{consumer(func(c *jsapi.ConsumerInfo) {
+		c.Stream, c.Name, c.NumAckPending = marked("ORDERS"), marked("worker"), 10
+		c.Config.Metadata = map[string]string{jsapi.MetadataDeadLetter: marked("dead"), "password": "SECRET"}
+	})}
+	addSource(c.add("FAILED", "n1"), jsapi.StreamSourceInfo{Name: marked("ORDERS"), FilterSubject: marked("dead"), Lag: 42})
+	addSource(orders, jsapi.StreamSourceInfo{Name: "FAILED"}) // a cycle
+	addSource(orders, jsapi.StreamSourceInfo{
+		Name: "EDGE", External: &jsapi.ExternalStream{APIPrefix: marked("api")}, Error: &jsapi.Error{Description: marked("error")},
+	})
+	c.add("AWAY", "n3")
+
+	n1.rest.Cluster = &monitor.Cluster{Placement: &jsapi.PlacementReport{
+		Servers:   []jsapi.ServerPlacement{{Name: "n1", Drain: "draining", Replicas: 2}},
+		Rebalance: &jsapi.RebalanceInfo{State: jsapi.RebalanceRunning, Moved: 3, Remaining: 5},
+	}}
+	n2.rest.Connections = []monitor.Connection{{Account: c.account, Name: marked("app"), Lang: marked("go"), User: "SECRET", StartNanos: int64(now)}}
+	n2.rest.Links = []monitor.Connection{{Account: c.account, Name: marked("edge"), Leaf: true, User: "SECRET", StartNanos: int64(now)}}
+	n2.rest.Sessions = []monitor.MQTTSession{{Account: c.account, Name: marked("laptop"), Filter: marked("camera"), Queued: 5, Left: *ago(remembered)}}
+	n2.problems = []monitor.Problem{{
+		Kind: monitor.ProblemConsumerStuck, Account: c.account, Stream: marked("ORDERS"), Consumer: marked("worker"), Since: *ago(remembered),
+		About: marked("about"), What: marked("what"), Remedy: marked("remedy"), Command: marked("command"),
+	}}
+
+	for i := range uint64(valuesPerHour + 1) {
+		n1.published += 1000 + 10*(i%50)
+		n2.published += 2 * i
+		orders.Info.State.LastSeq += 2 * i
+		c.record()
 	}
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch path := r.URL.Path; {
-		case path == "/probe.js":
-			w.Header().Set("Content-Type", "text/javascript")
-			fmt.Fprint(w, probe)
-		case path == "/":
-			page := get(c, "", "/", "")
-			w.Header().Set("Content-Security-Policy", page.Header().Get("Content-Security-Policy"))
-			fmt.Fprint(w, strings.Replace(page.Body.String(), "</head>", `<script src="./probe.js"></script></head>`, 1))
-		case Serves(path):
-			c.ServePath(w, r, path)
-		case path != "/favicon.ico":
-			t.Errorf("the page asks for %s", path)
-		}
-	}))
-	defer web.Close()
-	args := []string{
-		"--headless", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--user-data-dir=" + t.TempDir(),
-		"--disable-background-networking", "--disable-component-update", "--no-proxy-server",
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--virtual-time-budget=6000", "--dump-dom",
+	for i := range 10_000 {
+		c.add(fmt.Sprintf("OTHER%04d", i), "n1")
 	}
-	if os.Geteuid() == 0 {
-		args = append(args, "--no-sandbox") // it does not start as root otherwise
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	var log strings.Builder
-	browser := exec.CommandContext(ctx, chromium, append(args, web.URL+"/?"+filter)...)
-	browser.Stderr = &log
-	document, err := browser.Output()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, &log)
-	}
-	return string(document)
+	return c
 }
 
-func TestChromiumShowsABadDayWithNamesAsText(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a process")
+// Functions that run in the page.
+const (
+	clickLink  = `text => [...document.querySelectorAll('a')].find(a => a.textContent === text).click()`
+	typeFilter = `text => {
+		const input = document.getElementById('filter');
+		input.focus();
+		input.value = text;
+		input.dispatchEvent(new Event('input', {bubbles: true}));
+	}`
+	setAddress = `hash => { location.hash = hash }`
+	// readPage waits until the page of the current address is drawn.
+	readPage = `async () => {
+		while (document.querySelector('main')?.dataset.address !== location.hash) await new Promise(wake => setTimeout(wake, 10));
+		if (document.querySelector('img[onerror]')) throw new Error('a name has become an element');
+		if (document.documentElement.scrollWidth > innerWidth) throw new Error(location.hash + ' is wider than the window');
+		return document.body.textContent;
+	}`
+)
+
+func TestChromiumOpensEveryKindOfPage(t *testing.T) {
+	const narrow, wide = 390, 1280
+	b := startBrowser(t)
+	console := badDay().console("n1")
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		path := "/" + strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/base"), "/")
+		if !strings.HasPrefix(r.URL.Path, "/base") || !Serves(path) {
+			t.Errorf("the page asks for %s", r.URL)
+			return
+		}
+		console.ServePath(w, r, path)
+	}))
+	defer web.Close()
+
+	b.emulate(narrow, "dark")
+	b.open(web.URL + "/base#server?server=n3")
+	if text := b.run(readPage); !strings.Contains(text, "AWAY") {
+		t.Fatalf("an address that was sent on shows %s", text)
 	}
 
-	hostile := stream(`<img src=x onerror="alert(1)">keep`, "n1", true, &jsapi.PeerInfo{Name: "n2", Lag: 7}, &jsapi.PeerInfo{Name: "n3", Offline: true})
-	hostile.Consumers = []jsapi.ConsumerInfo{consumer(func(c *jsapi.ConsumerInfo) {
-		c.Name = "<b>keep</b>"
-		c.NumAckPending = 10
-	})}
-	streams := []monitor.Stream{hostile}
-	for i := range 10_000 {
-		streams = append(streams, stream(fmt.Sprint("OTHER", i), "n1", true))
-	}
-	n1 := &server{name: "n1", routes: []string{"n2"}, jetStream: holding(streams...)}
-	n1.members = []monitor.ServerVersions{{Name: "n1"}, {Name: "n2"}, {Name: "n3", Offline: true}}
-	n1.placement = &jsapi.PlacementReport{
-		Servers:   []jsapi.ServerPlacement{{Name: "n2", Drain: "draining", Replicas: 2}},
-		Rebalance: &jsapi.RebalanceInfo{State: jsapi.RebalanceRunning, Moved: 3, Remaining: 5},
-		Stuck:     []jsapi.StuckReplica{{Account: "A", Stream: "S", Server: "n2", Reason: "no peers"}},
-	}
-	n2 := &server{name: "n2", jetStream: monitor.JetStream{Failure: "log: ENOSPC; free some space", DiskFull: true}}
-	for filter, count := range map[string]string{"": "100 of 10,001; filter to see others", "keep": "1"} {
-		document := render(t, connect(n1, n2), filter)
-		for _, want := range []string{
-			`>n3</strong>: it is down or unreachable`, `>n2</strong>: its disk is full`, "the consumer is stuck", "n2 7 behind",
-			"n2 is draining, with 2 replicas left", "A rebalance has moved 3 replicas, with about 5 to go", "it cannot be emptied",
-			`>&lt;img src=x onerror="alert(1)"&gt;keep<`, ">&lt;b&gt;keep&lt;/b&gt;<", `<line `, `id="streams-count">` + count + "<",
-		} {
-			if !strings.Contains(document, want) {
-				t.Errorf("with the filter %q the page lacks %s", filter, want)
+	for _, step := range []struct {
+		page, action, argument string
+		shows                  []string
+	}{
+		{"overview", clickLink, "Overview", []string{
+			"1 problem", marked("what"), marked("remedy"), marked("command"), "for 1 h", "n1 7 behind", "n3 down", "All 10,003",
+			"n1 is draining, with 2 replicas left", "A rebalance has moved 3 replicas", "total 182/s", "−60 min",
+		}},
+		{"consumer", clickLink, marked("about"), []string{
+			"Not delivering: at max_ack_pending", "10 of 10", "ack_wait30 s", marked("what"), monitor.ShellWord(marked("worker")),
+		}},
+		{"stream", clickLink, marked("ORDERS"), []string{
+			marked("orders"), marked("key"), "Stored72/s", "lag 42", "nats stream view " + monitor.ShellWord(marked("ORDERS")),
+		}},
+		{"account", clickLink, marked("SHOP"), []string{"3 MiB of 3 MiB · 100%", "2 clients"}},
+		{"server", clickLink, marked("n2") + " leads", []string{"max_connections", "nats server info " + monitor.ShellWord(marked("n2"))}},
+		{"flow", clickLink, "Flow", []string{marked("worker"), marked("dead"), marked("error"), "external stream", "lag 42", "72/s"}},
+		{"consumers", clickLink, "Consumers", []string{marked("worker"), "at max_ack_pending"}},
+		{"accounts", clickLink, "Accounts", []string{marked("SHOP"), "100%"}},
+		{"connections", clickLink, "Connections", []string{marked("app"), marked("go")}},
+		{"leafs", clickLink, "Leaf links", []string{marked("edge"), "leaf node"}},
+		{"sessions", clickLink, "MQTT sessions", []string{marked("laptop"), marked("camera"), "away for 1 h", "Copy command"}},
+		{"streams", clickLink, "Streams", []string{"10,003", "OTHER0096"}},
+		{"second", clickLink, "Next page", []string{"OTHER0097", "OTHER0196"}},
+		{"filtered", typeFilter, "away", []string{"Streams1", "AWAY"}},
+		{"unserved", clickLink, "AWAY", []string{"no leader answers", "n3 down", "num_replicas"}},
+		{"deleted", setAddress, "consumer?account=A&stream=S&consumer=c", []string{"No server describes this consumer"}},
+		{"unknown", setAddress, "constructor", []string{"no such page"}},
+	} {
+		b.run(step.action, step.argument)
+		text := b.run(readPage)
+		for _, want := range step.shows {
+			if !strings.Contains(text, want) {
+				t.Errorf("the page %q lacks %s: %.3000s", step.page, want, text)
 			}
 		}
-		if _, complaint, found := strings.Cut(document, "COMPLAINT"); found {
-			t.Errorf("the page has an error: %.200s", complaint)
+		for _, unwanted := range []string{"SECRET", "undefined", "NaN", "[object"} {
+			if strings.Contains(text, unwanted) {
+				t.Errorf("the page %q has %s: %.3000s", step.page, unwanted, text)
+			}
 		}
-		if t.Failed() {
-			t.Fatalf("the page is %.6000s", cmp.Or(document, "empty"))
+
+		if *pictures == "" {
+			continue
+		}
+		for _, width := range []int{wide, narrow} {
+			for _, scheme := range []string{"light", "dark"} {
+				b.emulate(width, scheme)
+				b.photograph(filepath.Join(*pictures, fmt.Sprintf("%s-%d-%s.png", step.page, width, scheme)))
+			}
 		}
 	}
 }

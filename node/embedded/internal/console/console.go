@@ -1,8 +1,12 @@
-// Package console is the page at the root of the monitoring port: what is wrong and what to do, then servers, streams and consumers.
+// Package console is the web application at the root of the monitoring port: what is wrong and what to do, and a page for each server,
+// account, stream and consumer.
 //
-// Each server describes itself, and the streams that it leads, in a Report. The server that a browser asks merges its own with those of
-// its peers, which it gets over the routes, so the browser talks to no other host. Reports hold no payloads, subjects or credentials, and
-// their size does not depend on the number of streams.
+// Each server keeps an inventory of itself and of the streams that it leads, and the history of the last hour. A selection says what one
+// page needs, and a Report is a server's answer to that. The server that a browser asks merges its own Report with those of its peers,
+// which it gets over the routes, so the browser talks to no other host. Reports hold no payloads or credentials, and their size does not
+// depend on the number of streams.
+//
+// The directory web has the pages, as JavaScript modules that need no build step. Begin with main.js.
 package console
 
 import (
@@ -10,6 +14,7 @@ import (
 	"embed"
 	"encoding/json"
 	"html"
+	"io/fs"
 	"net/http"
 	"strings"
 	"sync"
@@ -21,23 +26,16 @@ import (
 //go:embed web
 var web embed.FS
 
-// files maps the paths of the page's parts to their names in web.
-var files = map[string]string{
-	"/": "page.html", "/console/style.css": "style.css", "/console/main.js": "main.js", "/console/draw.js": "draw.js",
-	"/console/text.js": "text.js",
-}
-
 const statePath = "/console/state"
 
 // policy keeps the page from running or fetching anything but its own files, whatever names it shows.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'"
-
-// snapshotAge is for how long one snapshot serves all viewers.
-const snapshotAge = time.Second
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'"
 
 // Env is the server that a Console runs in.
 type Env struct {
 	Source monitor.Source
+	// Problems returns all problems that the server knows.
+	Problems func() []monitor.Problem
 	// Ask sends a request to the server with the id, and returns what Console.Answer gave there, or nil after a short time.
 	Ask func(serverID string, request []byte) []byte
 	// FreeBytes returns the free space on the volume of a directory.
@@ -45,20 +43,36 @@ type Env struct {
 	Now       func() time.Time
 }
 
-// Console serves the page and answers the consoles of other servers. It is safe for concurrent use.
+// Console serves the pages and answers the consoles of other servers. It is safe for concurrent use.
 type Console struct {
-	env Env
+	env     Env
+	history history
 
-	mu      sync.Mutex
-	whole   *Report // with all rows
-	takenAt time.Time
+	inventory          cache[*inventory]
+	connections, leafs cache[[]Connection]
+	sessions           cache[[]Session]
 }
 
-// New returns the console of a server.
+// New returns the console of a server. It has rates and plots once Record is called.
 func New(env Env) *Console { return &Console{env: env} }
 
+// file returns the name in web of what is served at a path, or "".
+func file(path string) string {
+	if path == "/" {
+		return "web/page.html"
+	}
+	name, inside := strings.CutPrefix(path, "/console/")
+	if !inside || name == "page.html" {
+		return ""
+	}
+	if info, err := fs.Stat(web, "web/"+name); err != nil || info.IsDir() {
+		return ""
+	}
+	return "web/" + name
+}
+
 // Serves reports whether a path, relative to the base path, belongs to the console.
-func Serves(path string) bool { return files[path] != "" || path == statePath }
+func Serves(path string) bool { return path == statePath || file(path) != "" }
 
 // ServePath answers a request for a path that the console Serves.
 func (c *Console) ServePath(w http.ResponseWriter, r *http.Request, path string) {
@@ -67,11 +81,11 @@ func (c *Console) ServePath(w http.ResponseWriter, r *http.Request, path string)
 	w.Header().Set("Cache-Control", "no-cache")
 	if path == statePath {
 		w.Header().Set("Content-Type", "application/json")
-		query := r.URL.Query()
-		_ = json.NewEncoder(w).Encode(c.state(newSelection(query.Get("filter"), query.Get("order")))) // fails only if the client has gone
+		_ = json.NewEncoder(w).Encode(c.state(parseSelection(r.URL.Query()))) // fails only if the client has gone
 		return
 	}
-	content, err := web.ReadFile("web/" + files[path])
+
+	content, err := web.ReadFile(file(path))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
@@ -81,46 +95,62 @@ func (c *Console) ServePath(w http.ResponseWriter, r *http.Request, path string)
 		base := html.EscapeString(r.URL.EscapedPath()[strings.LastIndexByte(r.URL.EscapedPath(), '/')+1:])
 		content = bytes.ReplaceAll(content, []byte(`="./`), []byte(`="./`+base+"/"))
 	}
-	http.ServeContent(w, r, files[path], time.Time{}, bytes.NewReader(content))
+	http.ServeContent(w, r, file(path), time.Time{}, bytes.NewReader(content))
 }
+
+// reportBytesMax bounds a Report on a route. It is the default max_payload.
+const reportBytesMax = 1 << 20
 
 // Answer returns this server's Report for the request of another server's console.
 func (c *Console) Answer(request []byte) []byte {
 	var s selection
-	_ = json.Unmarshal(request, &s) // anything else asks for the first rows
-	answer, err := json.Marshal(c.report(newSelection(s.Filter, s.Order)))
-	if err != nil {
-		return nil
-	}
-	return answer
-}
+	_ = json.Unmarshal(request, &s) // anything else asks for the overview
 
-// report returns this server's Report with the selected rows.
-func (c *Console) report(s selection) *Report {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.whole == nil || c.env.Now().Sub(c.takenAt) >= snapshotAge {
-		c.whole = describe(c.env)
-		c.takenAt = c.env.Now()
+	// Rows of the longest names may not fit. Pages are shorter then.
+	for s.rows = rowsMax; ; s.rows /= 2 {
+		answer, err := json.Marshal(c.report(&s))
+		if err != nil || len(answer) <= reportBytesMax || s.rows == 1 {
+			return answer
+		}
 	}
-	return c.whole.selected(s)
 }
 
 // state collects the reports of all connected servers.
-func (c *Console) state(s selection) *state {
+func (c *Console) state(s *selection) *state {
 	routes := c.env.Source.Server().Routes
-	request, _ := json.Marshal(s) // two strings
-	others := make([]*Report, len(routes))
+	request, _ := json.Marshal(s) // strings and numbers
+	answers := make([]*Report, len(routes))
 	var asking sync.WaitGroup
 	for i, route := range routes {
 		asking.Go(func() {
 			r := &Report{}
 			if json.Unmarshal(c.env.Ask(route.RemoteID, request), r) == nil {
-				others[i] = r
+				answers[i] = r
 			}
 		})
 	}
-	own := c.report(s)
 	asking.Wait()
-	return merge(own, others, s)
+
+	var others []*Report
+	for i, r := range answers {
+		if r == nil {
+			s.silent = append(s.silent, routes[i].RemoteName)
+		} else {
+			others = append(others, r)
+		}
+	}
+	return merge(c.report(s), others, s)
+}
+
+// Record adds the present to the history. Call it every RecordEvery.
+func (c *Console) Record() {
+	server, snapshot := c.env.Source.Server(), c.env.Source.Snapshot(monitor.Want{Progress: true})
+	now := c.env.Now()
+	c.history.record(now, &server, &snapshot)
+
+	// Nobody may look again for days.
+	c.inventory.release(now)
+	c.connections.release(now)
+	c.leafs.release(now)
+	c.sessions.release(now)
 }

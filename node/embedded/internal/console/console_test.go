@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,215 +16,176 @@ import (
 	"weir/node/monitor"
 )
 
-const now = jsapi.Time(1e18)
-
-// server is a monitor.Source with a fixed state.
-type server struct {
-	name      string
-	routes    []string
-	members   []monitor.ServerVersions
-	jetStream monitor.JetStream
-	placement *jsapi.PlacementReport
-	snapshots int
-}
-
-func (s *server) Server() monitor.Server {
-	described := monitor.Server{Name: s.name}
-	for _, name := range s.routes {
-		described.Routes = append(described.Routes, monitor.Route{RemoteID: name})
-	}
-	return described
-}
-
-func (s *server) Snapshot(want monitor.Want) monitor.Snapshot {
-	s.snapshots++
-	snapshot := monitor.Snapshot{NowNanos: int64(now), JetStream: &s.jetStream}
-	if want.Usage {
-		snapshot.Versions.Servers = s.members
-	}
-	if want.Placement {
-		snapshot.Cluster = &monitor.Cluster{Placement: s.placement}
-	}
-	return snapshot
-}
-
-func holding(streams ...monitor.Stream) monitor.JetStream {
-	return monitor.JetStream{Accounts: []monitor.Account{{Name: "A", Streams: streams}}}
-}
-
-// connect returns the console of the first server. All are connected to each other.
-func connect(servers ...*server) *Console {
-	consoles := map[string]*Console{}
-	for _, s := range servers {
-		consoles[s.name] = New(Env{
-			Source: s, Now: func() time.Time { return time.Unix(1, 0) }, FreeBytes: func(string) (int64, error) { return 1, nil },
-			Ask: func(id string, request []byte) []byte {
-				if c := consoles[id]; c != nil {
-					return c.Answer(request)
-				}
-				return nil
-			},
-		})
-	}
-	return consoles[servers[0].name]
-}
-
-func get(c *Console, base, path, query string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	target := base + path
-	if base != "" && path == "/" {
-		target = base
-	}
-	c.ServePath(w, httptest.NewRequest(http.MethodGet, target+query, nil), path)
-	return w
-}
-
-func getState(t *testing.T, c *Console, query string) (s state) {
+func expect[T any](t *testing.T, what string, got, want T) {
 	t.Helper()
-	if err := json.Unmarshal(get(c, "", statePath, query).Body.Bytes(), &s); err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-func stream(name, leader string, led bool, followers ...*jsapi.PeerInfo) monitor.Stream {
-	return monitor.Stream{Led: led, Info: jsapi.StreamInfo{
-		Config: jsapi.StreamConfig{Name: name}, Cluster: &jsapi.ClusterInfo{Leader: leader, Replicas: followers},
-	}}
-}
-
-func ago(d time.Duration) *jsapi.Time { return new(now - jsapi.Time(d)) }
-
-func consumer(change func(*jsapi.ConsumerInfo)) jsapi.ConsumerInfo {
-	c := jsapi.ConsumerInfo{
-		Stream: "S", Name: "c", Created: *ago(time.Hour), TimeStamp: now, Config: &jsapi.ConsumerConfig{AckWait: 30 * time.Second, MaxAckPending: 10},
-	}
-	change(&c)
-	return c
-}
-
-func TestABadDayIsExplainedFromOneServer(t *testing.T) {
-	led := stream("S", "n1", true, &jsapi.PeerInfo{Name: "n2", Lag: 7}, &jsapi.PeerInfo{Name: "n4", Offline: true})
-	led.Consumers = []jsapi.ConsumerInfo{consumer(func(c *jsapi.ConsumerInfo) { c.NumAckPending, c.NumPending = 10, 5 })}
-	behind := stream("S", "n1", false)
-	behind.Behind = "it receives a snapshot"
-	n1 := &server{name: "n1", routes: []string{"n2", "n3", "n5"}, jetStream: holding(led)}
-	n1.members = []monitor.ServerVersions{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}, {Name: "n4", Offline: true}, {Name: "n5"}}
-	n2 := &server{name: "n2", jetStream: holding(behind)}
-	n3 := &server{name: "n3", jetStream: monitor.JetStream{Failure: "the disk is full; free some space"}}
-
-	s := getState(t, connect(n1, n2, n3), "")
-	var got []string
-	for _, p := range s.Problems {
-		got = append(got, fmt.Sprintf("%t %s: %s | %.20s", p.Urgent, p.About, p.What, p.Remedy))
-	}
-	for _, server := range s.Servers {
-		got = append(got, server.Name+" "+server.Status)
-	}
-	want := []string{
-		"true n4: it is down or unreachable, so a replica is missing from 1 stream | Start it again with ",
-		"true A > S: fewer than a majority of its replicas are current, so writes wait for n2 or n4 | Mend the problems of",
-		"true n3: the disk is full | free some space",
-		"false n5: it is connected but sent no report, so the streams that it leads are not shown | It runs an earlier r",
-		"false A > S > c: the consumer is stuck: nothing was acknowledged for 1h0m0s, and its 10 unacknowledged messages fill max_ack_pending " +
-			"while 5 more wait | Check that its worke",
-		"false n2: JetStream stream 'A > S' is not current: it receives a snapshot | It catches up by its",
-		"n1 ok", "n2 trouble", "n3 trouble", "n4 down", "n5 silent",
-	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Error(diff)
-	}
-	if s.StreamsTotal != 1 || len(s.Streams) != 1 || s.Streams[0].Followers[0].Lag != 7 || s.Consumers[0].Status != stuck {
-		t.Errorf("rows: %+v", s.Rows)
+		t.Errorf("%s: %s", what, diff)
 	}
 }
 
-// snapshotOf is a monitor.Source with one fixed snapshot.
-type snapshotOf monitor.Snapshot
+func each[T any](rows []T, describe func(T) string) (lines []string) {
+	for _, row := range rows {
+		lines = append(lines, describe(row))
+	}
+	return lines
+}
 
-func (snapshotOf) Server() monitor.Server { return monitor.Server{} }
+func streamAndLeader(s Stream) string { return s.Name + "@" + s.Leader }
 
-func (s snapshotOf) Snapshot(monitor.Want) monitor.Snapshot { return monitor.Snapshot(s) }
+func TestEveryStreamAndProblemIsShownOnce(t *testing.T) {
+	c := newCluster("n1", "n2", "down", "silent")
+	for _, name := range c.names {
+		c.add("ON_"+name, name)
+	}
+	down := monitor.Problem{Kind: monitor.ProblemServerDown, Urgent: true, Server: "down", About: "down"}
+	c.servers["n1"].problems = []monitor.Problem{down}
+	c.servers["n2"].problems = []monitor.Problem{down, {Kind: monitor.ProblemCatchingUp, Server: "n2", About: "n2"}}
+	c.servers["down"].down = true
+	c.servers["silent"].answer = func([]byte) []byte { return nil }
 
-func TestRemediesAreWholeAndCanBeFollowed(t *testing.T) {
+	s := getState(t, c.console("n1"), "")
+	expect(t, "problems", each(s.Problems, func(p monitor.Problem) string { return p.About }), []string{"down", "n2", "silent"})
+	expect(t, "servers", each(s.Servers, func(s Server) string { return s.Status }), []string{"down", "ok", "trouble", "silent"})
+	expect(t, "streams", each(s.Streams, streamAndLeader), []string{"ON_down@", "ON_silent@", "ON_n1@n1", "ON_n2@n2"})
+	expect(t, "total", s.StreamsTotal, 4)
+
+	for name, served := range map[string]bool{"ON_down": false, "ON_n2": true} {
+		s := getState(t, c.console("n1"), "?view=stream&account=A&stream="+name)
+		expect(t, "rows of "+name, len(s.Streams), 1)
+		expect(t, "configuration and state of "+name, []bool{s.Detail.Config != nil, s.Detail.State != nil}, []bool{true, served})
+	}
+}
+
+func TestTheReportOfTheLastReleaseIsUnderstood(t *testing.T) {
+	c := newCluster("new", "old")
+	c.add("S", "old")
+	c.add("T", "old")
+	c.servers["old"].answer = func([]byte) []byte {
+		return []byte(`{"server": {"name": "old", "status": "ok"}, "problems": [{"about": "old", "what": "w", "remedy": "r"}], "streams_total": 2,
+			"streams": [{"account": "A", "name": "S", "leader": "old"}, {"account": "A", "name": "T", "leader": "old"}]}`)
+	}
+	for query, want := range map[string][]string{"": {"S@old", "T@old"}, "?view=stream&account=A&stream=T": {"T@old"}} {
+		s := getState(t, c.console("new"), query)
+		expect(t, query, each(s.Streams, streamAndLeader), want)
+		expect(t, "problems", len(s.Problems), 1)
+	}
+}
+
+func TestWhyAConsumerIsNotDelivering(t *testing.T) {
+	type info = jsapi.ConsumerInfo
+	stream := &jsapi.StreamInfo{State: jsapi.StreamState{Msgs: 5, LastSeq: 5, LastTime: *ago(2 * time.Hour)}}
 	for _, c := range []struct {
-		snapshot     snapshotOf
-		what, remedy string
+		want   Reason
+		says   string
+		change func(*info)
 	}{
-		{
-			snapshotOf{JetStream: &monitor.JetStream{Failure: "the disk is full: new messages are rejected", DiskFull: true}},
-			"its disk is full: new messages are rejected", "Writes resume by themselves.",
-		},
-		{
-			snapshotOf{JetStream: &monitor.JetStream{}, Cluster: &monitor.Cluster{Meta: &monitor.MetaGroup{}}},
-			"JetStream has not established contact with a meta leader", "rescue the cluster: see weir help clusters.",
-		},
+		{caughtUp, "nothing to deliver", func(*info) {}},
+		{caughtUp, "no message after 2 matches a", func(c *info) { c.Config.FilterSubject, c.Delivered = "a", jsapi.SequenceInfo{Consumer: 1, Stream: 2} }},
+		{caughtUp, "nothing to deliver", func(c *info) { c.Config.FilterSubject, c.Config.DeliverPolicy = "a", jsapi.DeliverNew }},
+		{noMatch, "matches ordres", func(c *info) { c.Config.FilterSubject = "ordres" }},
+		{delivering, "1 message to deliver", func(c *info) { c.NumPending, c.Delivered.Last = 1, ago(time.Second) }},
+		{nobodyPulls, "no client is asking", func(c *info) { c.NumPending, c.Delivered.Last = 1, ago(time.Minute) }},
+		{noSubscriber, "no client subscribes", func(c *info) { c.NumPending, c.Config.DeliverSubject = 1, "to" }},
+		{windowFull, "10 unacknowledged", func(c *info) { c.NumPending, c.NumAckPending, c.NumWaiting = 1, 10, 1 }},
+		{awaitsAcks, "ack_wait", func(c *info) { c.NumAckPending, c.NumWaiting = 1, 1 }},
+		{paused, "ends in 1m0s", func(c *info) { c.Paused, c.Config.PauseUntil = true, ago(-time.Minute) }},
+		{heldBack, "pinned", func(c *info) { c.NumPending, c.NumWaiting, c.Config.PriorityGroups = 1, 1, []string{"g"} }},
 	} {
-		problems := healthProblems(c.snapshot, "n1")
-		if len(problems) != 1 || problems[0].What != c.what || !strings.HasSuffix(problems[0].Remedy, c.remedy) {
-			t.Errorf("got %+v, want %q with a remedy that ends in %q", problems, c.what, c.remedy)
+		judged := consumer(c.change)
+		reason := reasonOf(&judged, stream, "")
+		if text := explain(reason, &judged, stream).Text; reason != c.want || !strings.Contains(text, c.says) {
+			t.Errorf("got %q: %s\nwant %q with %q", reason, text, c.want, c.says)
 		}
 	}
 }
 
-func TestAStreamWithoutALeaderIsShownOnce(t *testing.T) {
-	n1 := &server{name: "n1", routes: []string{"n2"}, jetStream: holding(stream("S", "", false))}
-	n2 := &server{name: "n2", jetStream: holding(stream("S", "", false))}
-	if s := getState(t, connect(n1, n2), ""); s.StreamsTotal != 1 || len(s.Streams) != 1 || !s.Streams[0].Trouble {
-		t.Errorf("rows: %+v", s.Rows)
+func TestNamesStayNamesInCommands(t *testing.T) {
+	for name, want := range map[string]string{"S": "S", "a'$(b)": `'a'\''$(b)'`, "--force": "-- --force", "@file": "-- '@file'"} {
+		expect(t, name, streamCommands(name)[0].Line, "nats stream info "+want)
 	}
 }
 
-func TestOnlyConsumersThatNeedHelpAreReported(t *testing.T) {
-	for _, c := range []struct {
-		name, status string
-		change       func(*jsapi.ConsumerInfo)
-	}{
-		{"idle", "", func(*jsapi.ConsumerInfo) {}},
-		{"a burst after a quiet hour", "", func(c *jsapi.ConsumerInfo) { c.NumAckPending, c.Delivered.Last = 10, ago(time.Second) }},
-		{"busy at its limit", "", func(c *jsapi.ConsumerInfo) {
-			c.NumAckPending, c.NumRedelivered, c.AckFloor.Last = 10, 1, ago(time.Second)
-		}},
-		{"redelivering", stuck, func(c *jsapi.ConsumerInfo) {
-			c.NumAckPending, c.NumRedelivered, c.Delivered.Last = 1, 1, ago(time.Second)
-		}},
-		{"without a client", unread, func(c *jsapi.ConsumerInfo) { c.NumPending = 1 }},
-		{"between two pulls", "", func(c *jsapi.ConsumerInfo) { c.NumPending, c.Delivered.Last = 1, ago(time.Second) }},
-		{"paused", paused, func(c *jsapi.ConsumerInfo) { c.NumPending, c.Paused = 1, true }},
-	} {
-		status, problem := diagnose("A", new(consumer(c.change)))
-		if status != c.status || (problem != nil) != (status == stuck || status == unread) {
-			t.Errorf("%s: status %q, want %q; problem %v", c.name, status, c.status, problem)
-		}
+func TestAccountsAreChargedAsTheirLimitsCount(t *testing.T) {
+	c := newCluster("n1", "n2")
+	c.add("S", "n2", &jsapi.PeerInfo{}, &jsapi.PeerInfo{}).Info.State.Bytes = 100
+	for used, limits := range map[uint64]jsapi.AccountLimits{300: {MaxStore: 300}, 100: {Tiers: map[string]jsapi.AccountLimits{"R3": {MaxStore: 300}}}} {
+		c.limits = limits
+		c.record()
+		s := getState(t, c.console("n1"), "?view=account&account=A")
+		expect(t, "file storage", s.Detail.Limits[0].Used, used)
+		expect(t, "clients of both servers", s.Accounts[0].Clients, 2)
 	}
 }
 
-func TestReportsStaySmallAndCostOneSnapshot(t *testing.T) {
+func TestTenThousandStreamsCostOneSnapshot(t *testing.T) {
 	const streams = 10_000
-	var all []monitor.Stream
+	c := newCluster("n1")
+	n1 := c.servers["n1"]
 	for i := range streams {
-		s := stream(fmt.Sprintf("%s%05d", strings.Repeat("S", 250), i), "n1", true)
+		s := c.add(fmt.Sprintf("S%05d", i), "n1")
 		s.Info.State.Bytes = uint64(i)
-		s.Consumers = []jsapi.ConsumerInfo{consumer(func(c *jsapi.ConsumerInfo) { c.Stream, c.NumPending = s.Info.Config.Name, 1 })}
-		all = append(all, s)
+		s.Consumers = []jsapi.ConsumerInfo{consumer(func(*jsapi.ConsumerInfo) {})}
+		n1.problems = append(n1.problems, monitor.Problem{Kind: monitor.ProblemConsumerUnread, Account: "A", Stream: s.Info.Config.Name, Consumer: "c"})
 	}
-	n1 := &server{name: "n1", jetStream: holding(all...)}
-	c := connect(n1)
-	s := getState(t, c, "")
-	if s.StreamsTotal != streams || len(s.Streams) != rowsMax || s.Streams[0].Bytes != streams-1 || len(s.Problems) != problemsMax+1 {
-		t.Errorf("%d of %d streams, %d problems", len(s.Streams), s.StreamsTotal, len(s.Problems))
+
+	s := getState(t, n1.console, "")
+	expect(t, "streams", []int{s.StreamsTotal, len(s.Streams), int(s.Streams[0].Bytes)}, []int{streams, rowsMax, streams - 1})
+	expect(t, "problems", []int{len(s.Problems), s.MoreProblems}, []int{problemsMax, streams - problemsMax})
+
+	s = getState(t, n1.console, "?order=name&filter=s0004")
+	expect(t, "filtered", []int{s.StreamsTotal, s.ConsumersTotal, int(s.Streams[0].Bytes)}, []int{10, 10, 40})
+
+	s = getState(t, n1.console, "?view=consumer&account=A&stream=S09999&consumer=c")
+	expect(t, "problems of the page", each(s.Concerning, func(i int) string { return s.Problems[i].Stream }), []string{"S09999"})
+	expect(t, "snapshots", n1.snapshots, 1)
+}
+
+func TestPagesHaveEachRowOnceEvenIfReportsAreCut(t *testing.T) {
+	c := newCluster("n1", "n2")
+	var want, got []string
+	for i := range 2 * rowsMax {
+		leader := c.names[min(i%3, 1)]
+		s := c.add(fmt.Sprintf("S%03d\xff", i), leader)
+		for range listedMax + 1 {
+			s.Info.Config.Subjects = append(s.Info.Config.Subjects, strings.Repeat("<", 2*textBytesMax))
+		}
+		want = append(want, fmt.Sprintf("S%03d\uFFFD@%s", i, leader))
 	}
-	taken := n1.snapshots
-	if s := getState(t, c, "?order=name&filter=s0004"); s.StreamsTotal != 10 || s.ConsumersTotal != 10 || s.Streams[0].Bytes != 40 {
-		t.Errorf("the filter selects %d streams and %d consumers", s.StreamsTotal, s.ConsumersTotal)
+	if n := len(c.console("n2").Answer(nil)); n > reportBytesMax {
+		t.Errorf("a report has %d bytes", n)
 	}
-	if n := len(c.Answer(nil)); n > 1<<20 || n1.snapshots != taken {
-		t.Errorf("a report has %d bytes, and %d more snapshots were taken", n, n1.snapshots-taken)
+
+	for after := []byte{}; string(after) != "null"; {
+		s := getState(t, c.console("n1"), "?view=streams&after="+url.QueryEscape(string(after)))
+		got = append(got, each(s.Streams, streamAndLeader)...)
+		after, _ = json.Marshal(s.Next)
 	}
+	expect(t, "rows", got, want)
+}
+
+func TestTheFlowOfAStreamFollowsItsMessages(t *testing.T) {
+	c := newCluster("n1", "n2")
+	c.add("A", "n1")
+	c.add("ALONE", "n1")
+	b := c.add("B", "n2")
+	addSource(b, jsapi.StreamSourceInfo{Name: "A"})
+	addSource(c.add("C", "n1"), jsapi.StreamSourceInfo{Name: "B"})
+	addSource(c.add("SIBLING", "n1"), jsapi.StreamSourceInfo{Name: "A"})
+	for i := range originsMax {
+		addSource(b, jsapi.StreamSourceInfo{Name: "ALONE", Lag: uint64(i), External: &jsapi.ExternalStream{APIPrefix: fmt.Sprint(i)}})
+	}
+	b.Info.Config.Description = strings.Repeat("x", configBytesMax)
+
+	s := getState(t, c.console("n1"), "?view=stream&account=A&stream=B")
+	expect(t, "streams", each(s.Streams, streamAndLeader), []string{"B@n2", "A@n1", "C@n1"})
+	flow := s.Streams[0].Flow
+	expect(t, "origins", []int{len(flow.Origins), flow.OriginsTotal, int(flow.Origins[0].Lag)}, []int{originsMax, originsMax + 1, originsMax - 1})
+	expect(t, "a note in place of the configuration", strings.Contains(string(s.Detail.Config), "too large"), true)
+	expect(t, "connected streams", getState(t, c.console("n1"), "?view=flow").StreamsTotal, 4)
 }
 
 func TestThePageLoadsOnlyItsOwnFiles(t *testing.T) {
-	c := connect(&server{name: "n1"})
+	c := newCluster("n1").console("n1")
 	for base, prefix := range map[string]string{"": "./", "/nats": "./nats/"} {
 		page := get(c, base, "/", "")
 		links := regexp.MustCompile(`(?:href|src)="([^"]*)"`).FindAllStringSubmatch(page.Body.String(), -1)
@@ -238,7 +199,9 @@ func TestThePageLoadsOnlyItsOwnFiles(t *testing.T) {
 			}
 		}
 	}
-	for path := range files {
+	entries, _ := web.ReadDir("web")
+	for _, entry := range entries {
+		path := strings.Replace("/console/"+entry.Name(), "console/page.html", "", 1)
 		w := get(c, "", path, "")
 		if w.Code != http.StatusOK || regexp.MustCompile(`innerHTML|outerHTML|insertAdjacentHTML|document\.write`).Match(w.Body.Bytes()) {
 			t.Errorf("%s has status %d, or parses text as markup", path, w.Code)

@@ -1,88 +1,102 @@
-// Polls the state, and turns its counters into rates.
+// Follows the address, polls the state of its page, and handles the viewer's input.
 
-import {SAMPLES, drawActivities, drawConsumers, drawPicture, drawPlot, drawProblems, drawServers, drawStreams, drawVerdict} from './draw.js';
-import {fill, millis, whole} from './text.js';
+/** @import {Route} from './route.js' */
+/** @import {State} from './state.js' */
+import {byId, fill, html} from './dom.js';
+import {badge, note} from './draw.js';
+import {PAGES} from './pages.js';
+import {verdict} from './problems.js';
+import {address, currentRoute} from './route.js';
+import {fetchState} from './state.js';
+import {setServerTime} from './text.js';
 
 // The page asks every two seconds, but keeps a slow server busy for a fifth of the time at most.
 const PAUSE_MS = 2000;
 const PAUSE_FACTOR = 4;
-const TIMEOUT_MS = 15000;
+const TYPING_MS = 150;
 
-const filter = document.getElementById('filter');
-const order = document.getElementById('order');
-const history = {rate: [], sync: []};
-let previous = new Map();
-let timer;
+const main = byId('main');
+let timer = 0;
 let polls = 0;
+let shownPage = '';
 
-// change returns by how much the counters of an object have grown, and in how many seconds; undefined if that is unknown.
-function change(seen, key, now, counters) {
-  const before = previous.get(key);
-  if (before?.now.at_ms === now.at_ms) { // servers answer from one snapshot for a second
-    seen.set(key, before);
-    return before.grown;
+/** @param {string | undefined} current */
+function drawTabs(current) {
+  const tabs = new Map();
+  for (const [view, {tab}] of PAGES) {
+    if (!tabs.has(tab)) tabs.set(tab, html('a', {href: address({view}), 'aria-current': tab === current ? 'page' : ''}, tab));
   }
-  let grown;
-  if (before && now.at_ms > before.now.at_ms && before.now.at_ms && counters.every(c => now[c] >= before.now[c])) {
-    grown = Object.fromEntries(counters.map(c => [c, now[c] - before.now[c]]));
-    grown.seconds = (now.at_ms - before.now.at_ms) / 1000;
-  }
-  seen.set(key, {now, grown});
-  return grown;
+  fill(byId('tabs'), [...tabs.values()]);
 }
 
-function sample(id, value, format) {
-  history[id] = [...history[id], value].slice(-SAMPLES);
-  drawPlot(id, history[id], format);
-}
+/** @type {(state: State, route: Route) => void} */
+function draw(state, route) {
+  const page = PAGES.get(route.view);
+  setServerTime(Math.max(...state.servers.map(s => s.at_ms)));
+  document.title = `${route.consumer ?? route.stream ?? route.account ?? route.server ?? page?.tab ?? ''} · Weir ${state.cluster ?? state.self}`;
+  fill(byId('name'), [state.cluster ? `${state.cluster}, seen from ${state.self}` : state.self]);
+  fill(byId('verdict'), [verdict(state)]);
+  drawTabs(page?.tab);
 
-function draw(state) {
-  const seen = new Map();
-  const title = state.cluster ? `${state.cluster}, seen from ${state.self}` : state.self;
-  document.title = `Weir: ${title}`;
-  fill('name', [title]);
-  drawProblems(state.problems ?? []);
-  drawActivities(state.activities ?? []);
-  drawServers(state.servers);
-  drawPicture(state.servers);
-  const grown = state.servers.map(s => change(seen, s.name, s, ['published', 'syncs', 'sync_ns'])).filter(Boolean);
-  if (grown.length > 0) {
-    sample('rate', grown.reduce((sum, g) => sum + g.published / g.seconds, 0), n => `${whole(n)} a second`);
-    sample('sync', Math.max(...grown.map(g => g.syncs ? g.sync_ns / g.syncs / 1e6 : 0)), millis);
+  const wantedPage = address({...route, filter: '', order: '', minutes: ''});
+  const typing = document.activeElement?.id === 'filter';
+  if (wantedPage !== shownPage && !typing) {
+    main.replaceChildren();
+    scrollTo(0, 0);
   }
-  drawStreams(state.streams ?? [], state.streams_total, s => {
-    const g = change(seen, JSON.stringify([s.account, s.name, s.leader]), s, ['last_seq']);
-    return g && g.last_seq / g.seconds;
-  });
-  drawConsumers(state.consumers ?? [], state.consumers_total);
-  previous = seen;
+  shownPage = wantedPage;
+  fill(main, page?.draw(state, route) ?? [note('The console has no such page.')]);
 }
 
 async function poll() {
   clearTimeout(timer);
   const mine = ++polls;
   const began = performance.now();
-  const url = new URL('state', import.meta.url);
-  url.search = new URLSearchParams({filter: filter.value, order: order.value});
-  let state, failure;
-  try {
-    const response = await fetch(url, {signal: AbortSignal.timeout(TIMEOUT_MS)});
-    if (!response.ok) throw new Error(`status ${response.status}`);
-    state = await response.json();
-  } catch (error) {
-    failure = error;
-  }
-  if (mine !== polls) return; // the selection has changed meanwhile
-  document.getElementById('main').classList.toggle('stale', !state);
-  if (state) draw(state);
-  else drawVerdict('wrong', `This server does not answer (${failure.message}); what is shown is old`);
+  const route = currentRoute();
+  const answer = await fetchState(route).catch(error => String(error.message));
+  if (mine !== polls) return; // the address has changed meanwhile
+
   if (!document.hidden) timer = setTimeout(poll, Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - began)));
+  main.classList.toggle('stale', typeof answer === 'string');
+  if (typeof answer === 'string') {
+    fill(byId('verdict'), [badge('wrong', `The page is old: this server does not answer (${answer})`)]);
+    return;
+  }
+  draw(answer, route);
+  main.dataset.address = location.hash;
 }
 
-filter.addEventListener('input', () => {
-  clearTimeout(timer);
-  timer = setTimeout(poll, 200);
+/**
+ * navigator.clipboard needs HTTPS, which most monitoring ports lack.
+ * @param {string} text
+ */
+function copy(text) {
+  const area = /** @type {HTMLTextAreaElement} */ (html('textarea', 'offscreen', text));
+  document.body.append(area);
+  area.select();
+  const copied = document.execCommand('copy');
+  area.remove();
+  return copied;
+}
+
+main.addEventListener('click', ({target}) => {
+  if (!(target instanceof HTMLElement) || !target.dataset.copy) return;
+  target.textContent = copy(target.dataset.copy) ? 'Copied' : 'Not copied';
+  target.focus();
 });
-order.addEventListener('change', poll);
+
+main.addEventListener('input', ({target}) => {
+  if (!(target instanceof HTMLInputElement)) return;
+  history.replaceState(null, '', address({...currentRoute(), filter: target.value, after: ''}));
+  polls++;
+  clearTimeout(timer);
+  timer = setTimeout(poll, TYPING_MS);
+});
+
+addEventListener('hashchange', () => {
+  const filter = document.querySelector('input');
+  if (filter) filter.value = currentRoute().filter ?? '';
+  poll();
+});
 document.addEventListener('visibilitychange', () => document.hidden || poll());
 poll();

@@ -1,37 +1,54 @@
-// Numbers as people read them, and elements whose content is always text.
+// Numbers and times as people read them.
 
-export const whole = n => Math.round(n).toLocaleString('en-US');
+/** @typedef {(n: number) => string} Format */
 
+const grouped = new Intl.NumberFormat('en-US', {maximumFractionDigits: 0});
+const threeDigits = new Intl.NumberFormat('en-US', {notation: 'compact', maximumSignificantDigits: 3});
+
+/** @type {Format} */
+export const whole = n => grouped.format(n);
+
+/** @type {Format} */
+export const brief = n => threeDigits.format(n);
+
+/** @type {Format} */
+export const rate = n => `${n < 10 ? Number(n.toFixed(1)) : whole(n)}/s`;
+
+/** @type {(n: number, noun: string) => string} */
 export const count = (n, noun) => `${whole(n)} ${noun}${n === 1 ? '' : 's'}`;
 
+/** @type {Format} */
 export function bytes(n) {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
   const power = Math.min(Math.floor(Math.log2(Math.max(n, 1)) / 10), units.length - 1);
   const value = n / 1024 ** power;
-  return `${value.toFixed(power > 0 && value < 10 ? 1 : 0)} ${units[power]}`;
+  return `${Number(value.toFixed(value < 100 ? 1 : 0))} ${units[power]}`;
 }
 
-export const millis = n => `${n < 10 ? n.toFixed(2) : whole(n)} ms`;
+/** @type {[string, number][]} */
+const TIME_UNITS = [['d', 86400e9], ['h', 3600e9], ['min', 60e9], ['s', 1e9], ['ms', 1e6], ['µs', 1e3], ['ns', 1]];
 
-// html creates an element. Children that are strings become text nodes, so names are never parsed.
-export function html(tag, className, ...children) {
-  const element = document.createElement(tag);
-  element.className = className;
-  element.append(...children);
-  return element;
+/** @type {Format} */
+export function duration(nanos) {
+  const [unit, size] = TIME_UNITS.find(([, size]) => nanos >= size) ?? ['s', 1e9];
+  return `${Number((nanos / size).toFixed(1))} ${unit}`;
 }
 
-export function svg(tag, attributes, ...children) {
-  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
-  element.append(...children);
-  return element;
+let serverNow = 0;
+
+/**
+ * Ages are measured by the server's clock, since the browser's may differ.
+ * @param {number} millis
+ */
+export function setServerTime(millis) {
+  serverNow = millis;
 }
 
-// fill replaces the children of an element, unless nothing has changed: a selection, such as of a command, then stays.
-export function fill(id, children) {
-  const element = document.getElementById(id);
-  const next = element.cloneNode(false);
-  next.append(...children);
-  if (!next.isEqualNode(element)) element.replaceChildren(...next.childNodes);
+/** @type {(time: string) => string} */
+export const timeFromNow = time => duration(Math.round(Math.abs(serverNow - Date.parse(time)) / 1000) * 1e9);
+
+/** @type {(text: string, length: number) => string} */
+export function shorten(text, length) {
+  const letters = [...text];
+  return letters.length <= length ? text : `${letters.slice(0, length - 7).join('')}…${letters.slice(-6).join('')}`;
 }

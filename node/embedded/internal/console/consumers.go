@@ -1,0 +1,87 @@
+package console
+
+import (
+	"weir/model/jsapi"
+	"weir/node/monitor"
+)
+
+// Consumer is a row of the list of consumers.
+type Consumer struct {
+	Account     string `json:"account"`
+	AccountID   string `json:"account_id"`
+	Stream      string `json:"stream"`
+	Name        string `json:"name"`
+	Backlog     uint64 `json:"backlog"`
+	AckPending  int    `json:"ack_pending"`
+	Redelivered int    `json:"redelivered"`
+	// Rate is the number of deliveries a second.
+	Rate float64 `json:"rate"`
+	// Status is "stuck", "unread", "paused" or empty. Earlier releases show it in place of Reason.
+	Status     string   `json:"status,omitempty"`
+	Reason     Reason   `json:"reason,omitempty"`
+	Trouble    bool     `json:"trouble,omitempty"`
+	Filters    []string `json:"filters,omitempty"`
+	DeadLetter string   `json:"dead_letter,omitempty"`
+
+	info   *jsapi.ConsumerInfo
+	stream *jsapi.StreamInfo
+}
+
+func (r *Consumer) selectedBy(s *selection) bool {
+	inside := within(s.Account, r.AccountID) && within(s.Stream, r.Stream) && within(s.Consumer, r.Name)
+	return inside && s.matches(r.Account, r.Stream, r.Name, string(r.Reason))
+}
+
+func (r *Consumer) rank(s *selection) rank {
+	place := rank{Name: [3]string{r.AccountID, r.Stream, r.Name}}
+	switch s.Order {
+	case "name":
+	case "backlog":
+		place.Size = float64(r.Backlog)
+	case "ack_pending":
+		place.Size = float64(r.AckPending)
+	case "redelivered":
+		place.Size = float64(r.Redelivered)
+	case "rate":
+		place.Size = r.Rate
+	default:
+		place.First, place.Size = r.Trouble, float64(r.Backlog)
+	}
+	return place
+}
+
+func (v *inventory) addConsumer(stream *Stream, info *jsapi.ConsumerInfo, h *history) {
+	of := object{stream.AccountID, stream.Name, asJSON(info.Name)}
+	trouble := v.troubles[of]
+	r := Consumer{
+		Account: stream.Account, AccountID: of.account, Stream: of.stream, Name: of.consumer,
+		Backlog: info.NumPending, AckPending: info.NumAckPending, Redelivered: info.NumRedelivered, Rate: h.rate(of),
+		Reason: reasonOf(info, stream.info, trouble), Trouble: trouble != "",
+		Filters: clipAll(info.Config.Filters()), DeadLetter: clip(info.Config.DeadLetterSubject()), info: info, stream: stream.info,
+	}
+
+	switch {
+	case info.Paused:
+		r.Status = "paused"
+	case trouble == monitor.ProblemConsumerStuck:
+		r.Status = "stuck"
+	case trouble == monitor.ProblemConsumerUnread:
+		r.Status = "unread"
+	}
+	v.consumers = append(v.consumers, r)
+}
+
+func (r *Consumer) detail() *Detail {
+	info := r.info
+	config := *info.Config
+	config.Metadata = withoutUserValues(config.Metadata)
+
+	limits := []Limit{{"Unacknowledged", "max_ack_pending", uint64(info.NumAckPending), positive(config.MaxAckPending), ""}}
+	if !config.Push() {
+		limits = append(limits, Limit{"Waiting pulls", "max_waiting", uint64(info.NumWaiting), positive(config.MaxWaiting), ""})
+	}
+	return &Detail{
+		Config: document(&config), Limits: limits, Why: explain(r.Reason, info, r.stream), Commands: consumerCommands(info.Stream, info.Name),
+		State: document(map[string]any{"created": info.Created, "delivered": info.Delivered, "ack_floor": info.AckFloor}),
+	}
+}

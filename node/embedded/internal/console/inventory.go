@@ -1,0 +1,73 @@
+package console
+
+import (
+	"weir/model/jsapi"
+	"weir/node/monitor"
+)
+
+// object names a consumer, a stream or an account. The zero value stands for the server.
+type object struct{ account, stream, consumer string }
+
+// inventory is all that a server knows at one moment, other than its connections and sessions. It is not modified once it is taken.
+type inventory struct {
+	server       Server
+	serverDetail *Detail
+	cluster      string
+	members      []monitor.ServerVersions
+	placement    *jsapi.PlacementReport
+
+	problems []monitor.Problem
+	// troubles has the kind of the first problem of each object.
+	troubles map[object]monitor.ProblemKind
+
+	accounts []Account
+	// streams has all of the catalog, and places their indexes. consumers has those of the streams that are led here.
+	streams   []Stream
+	places    map[object]int
+	consumers []Consumer
+}
+
+func (c *Console) takeInventory() *inventory {
+	server := c.env.Source.Server()
+	snapshot := c.env.Source.Snapshot(monitor.Want{Usage: true, Streams: true, Consumers: true, Placement: true, Catalog: true})
+	v := &inventory{
+		server: describeServer(&server, &snapshot, c.env.FreeBytes), serverDetail: serverDetail(&server, &snapshot),
+		cluster: server.Cluster.Name, members: snapshot.Versions.Servers,
+		problems: c.env.Problems(), troubles: map[object]monitor.ProblemKind{},
+		streams: make([]Stream, 0, len(snapshot.Catalog)), places: make(map[object]int, len(snapshot.Catalog)),
+	}
+	if snapshot.Cluster != nil {
+		v.placement = snapshot.Cluster.Placement
+	}
+
+	for _, p := range v.problems {
+		if p.Server == server.Name {
+			v.server.Status = "trouble"
+		}
+		if of := (object{p.Account, asJSON(p.Stream), asJSON(p.Consumer)}); v.troubles[of] == "" {
+			v.troubles[of] = p.Kind
+		}
+	}
+
+	accountName := server.Trust.AccountNames()
+	v.addAccounts(&snapshot, accountName, &c.history)
+	for i := range snapshot.Catalog {
+		v.addStream(&snapshot.Catalog[i], accountName)
+	}
+	if j := snapshot.JetStream; j != nil {
+		for _, a := range j.Accounts {
+			for i := range a.Streams {
+				v.addReplica(a.Name, &a.Streams[i], &c.history)
+			}
+		}
+	}
+	return v
+}
+
+// stream returns a stream of the catalog, or nil.
+func (v *inventory) stream(account, name string) *Stream {
+	if i, found := v.places[object{account: account, stream: name}]; found {
+		return &v.streams[i]
+	}
+	return nil
+}

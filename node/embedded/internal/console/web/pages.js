@@ -1,0 +1,154 @@
+// Puts each kind of page together.
+
+/** @import {Child} from './dom.js' */
+/** @import {Route} from './route.js' */
+/** @import {State} from './state.js' */
+import {details} from './detail.js';
+import {html} from './dom.js';
+import {card, commands, consumerTone, link, note, serverStatus, tiles} from './draw.js';
+import {flow} from './flow.js';
+import {plots} from './plots.js';
+import {concerning, problemList, routeOf} from './problems.js';
+import {accountRoute, streamRoute} from './route.js';
+import {ACCOUNTS, CONNECTIONS, CONSUMERS, SERVERS, SESSIONS, STREAMS, replicas, table} from './tables.js';
+import {bytes, count, timeFromNow, whole} from './text.js';
+
+/** @typedef {(state: State, route: Route) => Child[]} Page */
+
+// A list that is a part of another page shows this many rows.
+const EXCERPT = 8;
+
+/** @type {(above: Child[], name: Child, ...beside: Child[]) => Element} */
+const title = (above, name, ...beside) => html('div', 'title', html('div', 'above', ...above), html('h1', '', name), ...beside);
+
+/** @type {(state: State, route: Route) => Element} */
+const someStreams = (state, route) => card('Streams', link({...route, view: 'streams'}, `All ${whole(state.streams_total)}`),
+  table(STREAMS, state.streams?.slice(0, EXCERPT), route));
+
+/** @type {(state: State, route: Route) => Element} */
+const someConsumers = (state, route) => card('Consumers', link({...route, view: 'consumers'}, `All ${whole(state.consumers_total)}`),
+  table(CONSUMERS, state.consumers?.slice(0, EXCERPT), route));
+
+/** @type {(state: State, kind: string, name: string | undefined) => Child[]} */
+const missing = (state, kind, name) => [
+  title([kind], name),
+  problemList(concerning(state)),
+  note(`No server describes this ${kind}. It does not exist, or the server that has it does not answer or runs an earlier release.`),
+];
+
+/** @type {Page} */
+const overview = (state, route) => [
+  problemList(state.problems ?? []),
+  html('div', 'problems',
+    !!state.more_problems && html('p', 'notice', `At least ${count(state.more_problems, 'further problem')}: see /problemz of each server.`),
+    ...(state.activities ?? []).map(text => html('p', 'notice', text))),
+  plots(state, route, 'published', 'sent', 'sync'),
+  card('Servers', '', table(SERVERS, state.servers, route)),
+  someStreams(state, route),
+  someConsumers(state, route),
+];
+
+/** @type {Page} */
+function server(state, route) {
+  const s = state.servers.find(s => s.name === route.server);
+  if (!s) return missing(state, 'server', route.server);
+
+  return [
+    title(['server'], s.name, serverStatus(s.status)),
+    problemList(concerning(state)),
+    s.started && tiles(
+      ['Release', s.release], ['Up for', timeFromNow(s.started)], ['Clients', link({view: 'connections', server: s.name}, whole(s.clients))],
+      ['Leaders', whole(s.leaders)], ['Replicas', whole(s.replicas)], ['Disk free', s.free_bytes < 0 ? 'unknown' : bytes(s.free_bytes)]),
+    state.detail && plots(state, route, 'published', 'sent', 'sync', 'clients', 'memory', 'bytes'),
+    someStreams(state, route),
+    state.detail && details(state.detail, 'the system account'),
+  ];
+}
+
+/** @type {Page} */
+function account(state, route) {
+  const a = state.accounts?.[0];
+  if (!a || !state.detail) return missing(state, 'account', route.account);
+
+  /** @type {(view: string, text: string) => Element} */
+  const part = (view, text) => link({view, account: a.account_id}, text, 'badge leader');
+  return [
+    title(['account'], a.account, html('span', 'badges',
+      part('connections', count(a.clients, 'client')), part('leafs', count(a.leafs, 'leaf link')),
+      part('consumers', 'Consumers'), part('sessions', 'MQTT sessions'), part('flow', 'Flow'))),
+    problemList(concerning(state)),
+    plots(state, route, 'published', 'sent', 'clients'),
+    someStreams(state, route),
+    details(state.detail, a.account),
+  ];
+}
+
+/** @type {Page} */
+function stream(state, route) {
+  const streams = state.streams ?? [];
+  const s = streams.find(s => s.name === route.stream);
+  if (!s || !state.detail) return missing(state, 'stream', route.stream);
+
+  const connected = streams.length > 1 || Object.keys(s.flow ?? {}).length > 0;
+  const cut = state.streams_total > streams.length + 1;
+  return [
+    title(['stream in ', link(accountRoute(s.account_id), s.account)], s.name, replicas(s)),
+    problemList(concerning(state)),
+    state.detail.state && plots(state, route, 'stored', 'messages', 'bytes'),
+    connected && card('Flow', cut && link({...route, view: 'flow'}, 'More streams'), flow(streams, s.name)),
+    s.leader && someConsumers(state, route),
+    details(state.detail, s.account),
+  ];
+}
+
+/** @type {Page} */
+function consumer(state, route) {
+  const c = state.consumers?.[0];
+  if (!c || !state.detail?.why) return missing(state, 'consumer', route.consumer);
+
+  const {why} = state.detail;
+  const flowing = consumerTone({...c, trouble: false}) === 'ok';
+  return [
+    title(['consumer of ', link(streamRoute(c.account_id, c.stream), c.stream), ' in ', link(accountRoute(c.account_id), c.account)], c.name),
+    html('section', `notice why ${consumerTone(c)}`,
+      html('h2', 'sentence', flowing ? c.reason : `Not delivering: ${c.reason}`), html('p', '', why.text), ...commands(why.commands ?? [])),
+    problemList(concerning(state)),
+    plots(state, route, 'delivered', 'backlog', 'ack_pending'),
+    details(state.detail, c.account),
+  ];
+}
+
+/** @type {(name: string, total: (state: State) => string, content: (state: State, route: Route) => Child, hint?: string) => Page} */
+const list = (name, total, content, hint) => (state, route) => {
+  const scope = [route.server, route.account, route.stream].filter(Boolean).join(' > ');
+  return [
+    title(scope ? [`only ${scope} · `, link({view: route.view}, 'show all')] : [], name, html('span', 'soft', total(state)),
+      html('input', {id: 'filter', type: 'search', placeholder: 'Filter', 'aria-label': 'Filter', value: route.filter ?? ''})),
+    problemList(concerning(state).filter(p => routeOf(p).view === route.view)),
+    html('section', 'card', content(state, route)),
+    html('div', 'heading', html('small', '', hint), html('span', 'badges',
+      route.after && link({...route, after: ''}, 'First page', 'badge leader'),
+      state.next && link({...route, after: JSON.stringify(state.next)}, 'Next page', 'badge leader'))),
+  ];
+};
+
+/** @type {Map<string, {tab: string, draw: Page}>} the pages by their views. A tab leads to the first that has it. */
+export const PAGES = new Map([
+  ['', {tab: 'Overview', draw: overview}],
+  ['flow', {tab: 'Flow', draw: list('Flow', s => count(s.streams_total, 'connected stream'), s => flow(s.streams),
+    'Consumers have round corners. Lag and backlog count messages.')}],
+  ['streams', {tab: 'Streams', draw: list('Streams', s => whole(s.streams_total), (s, route) => table(STREAMS, s.streams, route))}],
+  ['consumers', {tab: 'Consumers', draw: list('Consumers', s => whole(s.consumers_total), (s, route) => table(CONSUMERS, s.consumers, route))}],
+  ['accounts', {tab: 'Accounts', draw: list('Accounts', s => whole(s.accounts_total), (s, route) => table(ACCOUNTS, s.accounts, route),
+    'Storage counts each replica of a stream, unless the account has tiers.')}],
+  ['connections', {tab: 'Connections', draw: list('Connections', s => whole(s.connections_total),
+    (s, route) => table(CONNECTIONS, s.connections, route))}],
+  ['leafs', {tab: 'Leaf links', draw: list('Leaf links', s => `${whole(s.connections_total)} connected`,
+    (s, route) => table(CONNECTIONS, s.connections, route))}],
+  ['sessions', {tab: 'MQTT sessions', draw: list('MQTT sessions', s => whole(s.sessions_total), (s, route) => table(SESSIONS, s.sessions, route),
+    'weir mqtt end CLIENT_ID, run as a user of the account, ends a session and drops its queue.')}],
+  ['server', {tab: 'Overview', draw: server}],
+  ['account', {tab: 'Accounts', draw: account}],
+  ['stream', {tab: 'Streams', draw: stream}],
+  ['consumer', {tab: 'Consumers', draw: consumer}],
+]);

@@ -1,0 +1,47 @@
+// Shows what is wrong and what to do.
+
+/** @import {Route} from './route.js' */
+/** @import {Problem, State} from './state.js' */
+import {html} from './dom.js';
+import {commandLine, link} from './draw.js';
+import {accountRoute, consumerRoute, serverRoute, streamRoute} from './route.js';
+import {count, timeFromNow} from './text.js';
+
+// Further problems are folded, so that the rest of a page stays within reach.
+const UNFOLDED = 4;
+
+/** @type {(problem: Problem) => Route} */
+export function routeOf({kind, server, account, stream, consumer, session}) {
+  if (session) return {view: 'sessions', account, filter: session};
+  if (kind?.startsWith('leaf')) return {view: 'leafs'};
+  if (account && stream) return consumer ? consumerRoute(account, stream, consumer) : streamRoute(account, stream);
+  if (account) return accountRoute(account);
+  return server ? serverRoute(server) : {view: ''};
+}
+
+/** @param {Problem} p */
+const problem = p => html('article', `notice ${p.urgent ? 'wrong' : 'warn'}`,
+  html('div', 'heading', link(routeOf(p), p.about),
+    html('small', {title: p.since ?? ''}, [p.urgent && 'urgent', p.since && `for ${timeFromNow(p.since)}`].filter(Boolean).join(' · '))),
+  html('p', 'sentence', p.what),
+  html('p', 'sentence soft', p.remedy),
+  p.command && commandLine(p.command));
+
+/** @param {Problem[]} problems */
+export function problemList(problems) {
+  const folded = problems.slice(UNFOLDED);
+  return html('div', 'problems', ...problems.slice(0, UNFOLDED).map(problem), folded.length > 0 && html('details', '',
+    html('summary', '', `${count(folded.length, 'more problem')}: ${folded.map(p => p.about).join(', ')}`),
+    html('div', 'problems', ...folded.map(problem))));
+}
+
+/** @param {State} state */
+export const concerning = ({problems = [], concerning = []}) => concerning.map(i => problems[i]);
+
+/** @param {State} state */
+export function verdict({problems = [], more_problems = 0}) {
+  if (problems.length === 0) return link({view: ''}, 'No problems', 'badge ok');
+
+  const text = count(problems.length + more_problems, 'problem');
+  return link({view: ''}, more_problems ? `At least ${text}` : text, problems.some(p => p.urgent) ? 'badge wrong' : 'badge warn');
+}

@@ -1,0 +1,87 @@
+// Fetches the document of a page. The Go types of the same names explain the fields.
+
+/**
+ * @typedef {{
+ *   self: string, cluster?: string, problems?: Problem[], more_problems?: number, concerning?: number[], activities?: string[],
+ *   servers: Server[], streams?: Stream[], streams_total: number, consumers?: Consumer[], consumers_total: number,
+ *   accounts?: Account[], accounts_total: number, connections?: Connection[], connections_total: number, sessions?: Session[],
+ *   sessions_total: number, next?: object, detail?: Detail, plots?: Plot[]
+ * }} State
+ */
+
+/**
+ * @typedef {{
+ *   kind?: string, urgent?: boolean, server?: string, account?: string, stream?: string, consumer?: string, session?: string,
+ *   about: string, since?: string, what: string, remedy: string, command?: string
+ * }} Problem
+ */
+
+/**
+ * @typedef {{
+ *   name: string, release?: string, status: string, leads_catalog?: boolean, clients: number, mqtt_clients?: number, replicas: number,
+ *   leaders: number, stored_bytes: number, free_bytes: number, memory_bytes: number, at_ms: number, started?: string
+ * }} Server
+ */
+
+/**
+ * @typedef {{
+ *   account: string, account_id: string, clients: number, leafs: number, rate: number, streams: number, limits?: Limit[],
+ *   trouble?: boolean
+ * }} Account
+ */
+
+/**
+ * @typedef {{
+ *   account: string, account_id: string, name: string, messages: number, bytes: number, rate: number, consumers: number,
+ *   leader?: string, followers?: Follower[], copy_lag?: number, trouble?: boolean, subjects?: string[], flow?: Flow
+ * }} Stream
+ */
+
+/** @typedef {{name: string, current?: boolean, offline?: boolean, lag?: number}} Follower */
+
+/** @typedef {{origins?: Origin[], origins_total?: number, consumers?: Consumer[], republish?: string}} Flow */
+
+/** @typedef {{name: string, api?: string, mirror?: boolean, filters?: string[], lag: number, error?: string}} Origin */
+
+/**
+ * @typedef {{
+ *   account: string, account_id: string, stream: string, name: string, backlog: number, ack_pending: number, redelivered: number,
+ *   rate: number, status?: string, reason?: string, trouble?: boolean, filters?: string[], dead_letter?: string
+ * }} Consumer
+ */
+
+/**
+ * @typedef {{
+ *   server: string, id: string, account: string, account_id: string, name: string, kind: string, address: string, tls?: boolean,
+ *   started: string, rtt: number, subscriptions: number, in_msgs: number, out_msgs: number, pending: number
+ * }} Connection
+ */
+
+/**
+ * @typedef {{
+ *   account: string, account_id: string, name: string, shared?: boolean, connected?: boolean, left?: string, expires?: string,
+ *   filter?: string, subscriptions: number, queued: number, queued_bytes: number, in_flight: number, dropped: number, end?: string
+ * }} Session
+ */
+
+/** @typedef {{config?: object, state?: object, limits?: Limit[], why?: Explanation, commands?: Command[]}} Detail */
+
+/** @typedef {{text: string, commands?: Command[]}} Explanation */
+
+/** @typedef {{name: string, option: string, used: number, max: number, unit?: string}} Limit */
+
+/** @typedef {{purpose: string, line: string}} Command */
+
+/** @typedef {{measure: string, server: string, values: number[]}} Plot */
+
+const TIMEOUT_MS = 15000;
+
+/** @type {(route: import('./route.js').Route) => Promise<State>} */
+export async function fetchState(route) {
+  const url = new URL('state', import.meta.url);
+  url.search = new URLSearchParams(route).toString();
+
+  const response = await fetch(url, {signal: AbortSignal.timeout(TIMEOUT_MS)});
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  return response.json();
+}
