@@ -93,9 +93,9 @@ func (d *diagnosis) checkStream(g *Group) {
 	}
 }
 
-// runs reports whether the stream has a replica here whose state may be read.
+// runs reports whether the stream has a replica here whose state may be read. g may be nil.
 func (g *Group) runs() bool {
-	return g.Replica != nil && g.Stream != nil && g.Damaged == nil && !g.Orphan
+	return g != nil && g.Replica != nil && g.Stream != nil && g.Damaged == nil && !g.Orphan
 }
 
 func (d *diagnosis) countAbsences(entry *meta.Stream) {
