@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 
 	"weir/disk/memfs"
@@ -152,5 +153,27 @@ func BenchmarkPublish(b *testing.B) {
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*batch), "ns/msg")
 		})
+	}
+}
+
+// BenchmarkManyStreams publishes one message to each of 1,000 streams, so that every message is an entry of its own.
+func BenchmarkManyStreams(b *testing.B) {
+	const streams = 1000
+	p := newPipeline(b)
+	var text []byte
+	for i := range streams {
+		name := "M" + itoa(i)
+		create := `{"name":"` + name + `"}`
+		p.send([]byte("PUB $JS.API.STREAM.CREATE." + name + " in.0 " + itoa(len(create)) + "\r\n" + create + "\r\n"))
+		text = append(text, "PUB "+name+" in."+name+" 128\r\n"+strings.Repeat("x", 128)+"\r\n"...)
+	}
+
+	p.acked = 0
+	b.ReportAllocs()
+	for b.Loop() {
+		p.send(text)
+	}
+	if p.acked != 2*streams*b.N {
+		b.Fatalf("%d lines of acknowledgements for %d messages", p.acked, streams*b.N)
 	}
 }

@@ -42,7 +42,8 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	}
 	r.Wake(sink)
 	now.Wall = max(now.Wall, r.applier.machine.LastTime()+1) // an earlier leader's clock may have been ahead
-	proposed := r.Proposals.submit(now, leaving, r.node.Step)
+	r.beginBypass()
+	proposed := r.Proposals.submit(now, leaving, r.propose)
 	r.Advance(sink)
 	r.continueTransfer(sink)
 	return reading || proposed
@@ -79,7 +80,12 @@ func (r *Replica) Advance(sink Sink) {
 		r.apply(sink)
 		r.campaignIfSoleVoter()
 	}
-	for r.broken == nil && r.node.HasReady() {
+	for r.broken == nil && r.hasReady() {
+		if r.bypass.active {
+			r.advanceBypass(sink)
+			continue
+		}
+
 		ready := r.node.Ready()
 		if ready.HardState != nil {
 			assert.True(ready.HardState.GetCommit() >= r.commit, "the commit index does not go back", ready.HardState.GetCommit(), r.commit)
@@ -96,7 +102,7 @@ func (r *Replica) Advance(sink Sink) {
 			case raft.LocalAppendThread:
 				r.persist(m, sink)
 			case raft.LocalApplyThread:
-				r.applier.enqueue(m)
+				r.applier.enqueue(committed{m.Entries, m.Responses})
 				r.apply(sink)
 			default:
 				if m.GetType() != pb.MsgVote || !r.writer.deferElection(m) {

@@ -21,25 +21,31 @@ type applier struct {
 	raftIndex uint64      // applied index as reported to Raft; below the machine's while a snapshot is installed
 	effects   effect.List // of the last entry
 
-	queue  []*pb.Message // MsgStorageApply, oldest first
-	next   int           // position of the next entry in queue[0]
-	urgent bool          // nothing is postponed
+	queue  []committed // oldest first
+	next   int         // position of the next entry in queue[0]
+	urgent bool        // nothing is postponed
+}
+
+// committed is a run of committed entries, with the messages that tell Raft once they are applied.
+type committed struct {
+	entries   []*pb.Entry
+	responses []*pb.Message
 }
 
 func (a *applier) index() uint64 { return a.machine.Applied() }
 
 func (a *applier) mark() checkpoint.Mark { return checkpoint.Mark{Index: a.index(), Term: a.term} }
 
-func (a *applier) enqueue(m *pb.Message) {
-	first := m.Entries[0].GetIndex()
+func (a *applier) enqueue(run committed) {
+	first := run.entries[0].GetIndex()
 	assert.True(len(a.queue) > 0 || first == a.raftIndex+1, "Raft hands out committed entries without gaps", first, a.raftIndex)
-	a.queue = append(a.queue, m)
+	a.queue = append(a.queue, run)
 }
 
-// dequeue removes the oldest message, all of whose entries are applied.
+// dequeue removes the oldest run, all of whose entries are applied.
 func (a *applier) dequeue() {
-	m := shift(&a.queue)
-	a.next, a.raftIndex = 0, m.Entries[len(m.Entries)-1].GetIndex()
+	run := shift(&a.queue)
+	a.next, a.raftIndex = 0, run.entries[len(run.entries)-1].GetIndex()
 }
 
 // commands returns what the state machine gets of an entry: nothing of a membership change.
@@ -97,9 +103,9 @@ func (r *Replica) CatchUp(sink Sink) {
 func (r *Replica) apply(sink Sink) {
 	a := &r.applier
 	for r.Behind() {
-		m := a.queue[0]
-		for ; a.next < len(m.Entries); a.next++ {
-			e := m.Entries[a.next]
+		run := a.queue[0]
+		for ; a.next < len(run.entries); a.next++ {
+			e := run.entries[a.next]
 			if r.postpones(e) {
 				return
 			}
@@ -109,7 +115,7 @@ func (r *Replica) apply(sink Sink) {
 		}
 		a.dequeue()
 		r.compactLog()
-		r.respond(m.Responses, sink)
+		r.respond(run.responses, sink)
 	}
 }
 

@@ -45,6 +45,9 @@ func (r *Replica) Progress(id uint64) (Progress, bool) {
 			}
 		})
 	}
+	if ok && r.bypass.active {
+		found.Match, found.Next = r.log.Last(), r.log.Last()+1
+	}
 	return found, ok
 }
 
@@ -100,6 +103,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 
 // step passes a message of another replica to Raft, unless it violates Raft's assumptions.
 func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
+	r.endBypass()
 	r.members.noteSender(m.GetFrom(), server)
 	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit(), 0, sink) {
 		return

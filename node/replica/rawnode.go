@@ -3,7 +3,7 @@ package replica
 import (
 	"fmt"
 	"reflect"
-	"unsafe" //det:ok the election timeout is drawn inside of Raft; a simulation has to choose it
+	"unsafe" //det:ok the election timeout is drawn inside of Raft; a simulation has to choose it. See endBypass too
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -106,8 +106,9 @@ func raftPanicf(format string, v ...any) {
 func hidden[T any](node *raft.RawNode, path ...string) *T {
 	v := reflect.ValueOf(node)
 	for _, name := range path {
-		assert.True(v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct, "Raft's fields are where they were")
-		v = v.Elem().FieldByName(name)
+		v = reflect.Indirect(v)
+		assert.True(v.Kind() == reflect.Struct, "Raft's fields are where they were")
+		v = v.FieldByName(name)
 		assert.True(v.IsValid(), "Raft has the field")
 	}
 	assert.True(v.Type() == reflect.TypeFor[T](), "Raft's field has its type")

@@ -9,7 +9,8 @@
 //   - a candidate asks for votes only with a durable log, and leads only once its term is durable.
 //
 // The package does no I/O. Writes go to a Journal, which calls Persisted. Messages leave through a Sink and arrive through Receive; they
-// may be lost, duplicated, reordered or delayed. A group of one member needs no ticks and sends no messages.
+// may be lost, duplicated, reordered or delayed. A group of one member needs no ticks and sends no messages, and its entries
+// bypass the library (bypass.go).
 //
 // Replica drives Raft and connects these parts. Each owns its state, and none refers back to the Replica:
 //
@@ -50,6 +51,7 @@ type Replica struct {
 	config Config
 	node   *raft.RawNode
 	status
+	bypass   bypass
 	log      *raftlog.Log
 	writer   logWriter
 	applier  applier

@@ -62,7 +62,7 @@ func (r *Replica) TrimProbe(m *pb.Message, crowded bool) bool {
 // It only postpones an election or a step-down: it commits nothing, and confirms neither a read nor a lease.
 // since is when the route became clogged.
 func (r *Replica) AssumeHeartbeat(server ident.Server, since int64, sink Sink) {
-	if r.broken != nil || r.quiesced {
+	if r.broken != nil || r.quiesced || r.members.sole {
 		return
 	}
 

@@ -1,0 +1,121 @@
+package replica
+
+import (
+	"bytes"
+	"math"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/spec/assert"
+)
+
+// In a group of one, an entry is committed as soon as it is durable. The Raft library takes seven messages to itself to find that out,
+// which costs more than storing a small message. So the leader of such a group bypasses the library: it numbers and commits its entries
+// itself, and writes and applies them as usual. The log gets the same bytes either way.
+//
+// The RawNode stands still meanwhile. Whatever passes it a message must call endBypass first.
+
+// bypass is the state of a leader that appends without the RawNode.
+type bypass struct {
+	active    bool
+	disabled  bool        // for the test that compares both ways
+	unwritten []*pb.Entry // proposed, and not yet passed to the journal
+}
+
+// beginBypass starts to bypass the RawNode if this replica leads alone and owes it no response.
+func (r *Replica) beginBypass() {
+	if r.bypass.active || r.bypass.disabled || r.advancing {
+		return
+	}
+
+	alone := r.serving && r.members.sole && r.members.settledBy <= r.last
+	drained := r.applier.raftIndex == r.last && len(r.writer.pending) == r.writer.released.writes
+	r.bypass.active = alone && drained && !r.node.HasReady()
+}
+
+// propose appends a copy of the entry of a MsgProp to the leader's log.
+func (r *Replica) propose(m *pb.Message) error {
+	if !r.bypass.active {
+		return r.node.Step(m)
+	}
+
+	e := &struct { // one allocation for the entry and the numbers that it points to
+		pb.Entry
+		term, index uint64
+	}{term: r.term, index: r.last + uint64(len(r.bypass.unwritten)) + 1}
+	e.Term, e.Index, e.Data = &e.term, &e.index, bytes.Clone(m.Entries[0].Data)
+	r.bypass.unwritten = append(r.bypass.unwritten, &e.Entry)
+	return nil
+}
+
+// hasReady reports whether Advance has work.
+func (r *Replica) hasReady() bool {
+	if r.bypass.active {
+		return len(r.bypass.unwritten) > 0 || r.log.Last() > r.commit
+	}
+	return r.node.HasReady()
+}
+
+// advanceBypass takes the place of a Ready: it commits what is durable, writes what is new, and applies.
+func (r *Replica) advanceBypass(sink Sink) {
+	durable, err := r.log.Entries(r.commit+1, r.log.Last()+1, math.MaxUint64)
+	assert.True(err == nil, "uncommitted entries are not compacted", r.commit)
+	r.commit = r.log.Last()
+	r.writer.hard.Commit = r.commit
+
+	if entries := r.bypass.unwritten; len(entries) > 0 {
+		r.bypass.unwritten = nil
+		r.persist(&pb.Message{Entries: entries}, sink)
+	}
+	if len(durable) > 0 {
+		r.applier.enqueue(committed{entries: durable})
+		r.apply(sink)
+	}
+	r.Reads.answerReady()
+}
+
+// endBypass brings the RawNode up to date, as if it had appended all entries itself. It may be called from the sink.
+func (r *Replica) endBypass() {
+	if !r.bypass.active {
+		return
+	}
+
+	var unstable []*pb.Entry
+	for i := range r.writer.pending {
+		if p := &r.writer.pending[i]; len(p.entries) > 0 {
+			unstable = append(unstable, p.entries...)
+			last := p.entries[len(p.entries)-1].GetIndex()
+			p.responses = []*pb.Message{r.ownAck(last), r.storageAck(last)}
+		}
+	}
+
+	// The library reads durable entries from r.log, but has no call that tells it where these end.
+	*hidden[uint64](r.node, "raft", "raftLog", "unstable", "offset") = r.log.Last() + 1
+	*hidden[uint64](r.node, "raft", "raftLog", "unstable", "offsetInProgress") = r.last + 1
+	*hidden[[]*pb.Entry](r.node, "raft", "raftLog", "unstable", "entries") = unstable
+
+	// Postponed entries count as applied, so that they are not handed out again. None of them changes the membership.
+	applied := &pb.Message{Type: pb.MsgStorageApplyResp.Enum(), From: new(raft.LocalApplyThread), Entries: []*pb.Entry{{Index: new(r.commit)}}}
+	news := []*pb.Message{r.ownAck(r.log.Last()), applied}
+	if len(r.bypass.unwritten) > 0 {
+		news = append(news, &pb.Message{Type: pb.MsgProp.Enum(), From: new(r.config.ID), Entries: r.bypass.unwritten})
+	}
+	r.bypass = bypass{}
+	for _, m := range news {
+		err := r.node.Step(m)
+		assert.True(err == nil, "a sole leader accepts its own messages", uint64(m.GetType()))
+	}
+}
+
+// ownAck returns the message by which a leader counts its own log as durable up to index.
+func (r *Replica) ownAck(index uint64) *pb.Message {
+	return &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.config.ID), To: new(r.config.ID), Term: new(r.term), Index: &index}
+}
+
+// storageAck returns the message which tells the RawNode that r.log has the entries up to index, which is of the current term.
+func (r *Replica) storageAck(index uint64) *pb.Message {
+	m := r.ownAck(index)
+	m.Type, m.From, m.LogTerm = pb.MsgStorageAppendResp.Enum(), new(raft.LocalAppendThread), m.Term
+	return m
+}
