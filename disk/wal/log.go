@@ -123,7 +123,7 @@ func (l *Log) needsSync(w Write) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Type != 0 }) // a change of members
+	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Type != 0 }) // a change of members, or a reference to another file
 }
 
 // check validates a write against the state of its group.

@@ -55,8 +55,18 @@ func (r *rig) expectDrafted(ids string) {
 	}
 }
 
-func TestLargePayloadsAreWrittenOnce(t *testing.T) {
+func TestLargePayloadsAreWrittenOnce(t *testing.T) { expectWrittenOnce(t, newDraftRig(t)) }
+
+func TestLargePayloadsAreWrittenOnceInLazyMode(t *testing.T) {
 	r := newDraftRig(t)
+	r.storage.Log.Lazy = true
+	r.restart()
+	r.open(1, `"headers":true`)
+	r.send(1, "SUB in.> 1\r\n")
+	expectWrittenOnce(t, r)
+}
+
+func expectWrittenOnce(t *testing.T, r *rig) {
 	written := 0
 	r.disk.OnOp(func(op memfs.Op) {
 		if op.Kind == memfs.OpWrite {
@@ -74,8 +84,9 @@ func TestLargePayloadsAreWrittenOnce(t *testing.T) {
 // TestBulkLoadIsWrittenOnce keeps the default sizes, at which an append is larger than what a step applies, and checkpoints fall due in the
 // middle of one.
 func TestBulkLoadIsWrittenOnce(t *testing.T) {
-	const burstBytes, bursts = 6 << 20, 4
-	for _, size := range []int{64 << 10, 1 << 20} {
+	const bursts = 4
+	for _, size := range []int{4 << 10, 64 << 10, 1 << 20} {
+		burstBytes := min(6<<20, 512*size) // the parser returns 512 operations at a time
 		r := newRig(t, func(c *engine.Config) { c.JetStream.CheckpointBytes = burstBytes * 3 / 2 })
 		r.open(1, `"headers":true`)
 		r.send(1, "SUB in.> 1\r\n")
@@ -94,7 +105,7 @@ func TestBulkLoadIsWrittenOnce(t *testing.T) {
 		if acks := strings.Count(r.read(1), `"seq"`); acks != bursts*burstBytes/size {
 			t.Fatalf("%d messages of %d bytes are acknowledged", acks, size)
 		}
-		if ratio := float64(written) / (bursts * burstBytes); ratio > 1.1 {
+		if ratio := float64(written) / float64(bursts*burstBytes); ratio > 1.1 {
 			t.Errorf("%.2f bytes are written per byte of payloads of %d bytes", ratio, size)
 		}
 	}

@@ -24,15 +24,14 @@ import (
 //  3. The entries are applied. A confirmed draft is renamed to become its block.
 //  4. A checkpoint covers the entries. The references are no longer needed, and an unconfirmed draft is removed.
 //
+// That holds in lazy mode too, where the log syncs every entry with a type. Appends grow that large there only while the disk is behind.
+//
 // Recovery resolves the references after the checkpoint, reverts step 3 for them, and removes all other drafts.
 
 const draftsDir = "drafts"
 
 // writeDrafts writes the drafts of ops, and replaces their payloads in m with references.
 func (s *Storage) writeDrafts(ops []event.Op, m *merge) error {
-	if s.options.Log.Lazy {
-		return nil // an append must not wait for syncs
-	}
 	for i := range ops {
 		for _, d := range ops[i].Drafts {
 			err := s.writeDraft(d)

@@ -18,7 +18,7 @@ const (
 	// is faster to overwrite space that the log already has.
 	PrewriteBytesDefault = 2 << 20
 	// messagesMax is how many messages that size may consist of. For small messages the processor is the limit, not the disk.
-	messagesMax = 128
+	messagesMax = 1024
 )
 
 // planPrewrite returns a draft for entries that r is about to append, or nil. bytesMin is the size from which that pays; 0 means
