@@ -115,13 +115,19 @@ func (p *pool) readerFor(op *event.Op) *worker {
 		return p.lastReader
 	}
 
-	least, enough := math.MaxInt, 1
-	if p.cached.Load() {
-		enough = cachedReadBatch
-	}
-	for i := event.StoreShards; i < len(p.workers) && least >= enough; i++ {
-		if q := p.workers[i].measure(""); q.Pending+q.InProgress < least {
-			p.lastReader, least = &p.workers[i], q.Pending+q.InProgress
+	least, cached := math.MaxInt, p.cached.Load()
+	for i := event.StoreShards; i < len(p.workers); i++ {
+		w := &p.workers[i]
+		ops, running := w.backlog()
+
+		// A read that waits for the disk clears cached only when it ends.
+		keepsPace := cached && running < cachedReadBatch*cachedReadTime
+		if ops == 0 || keepsPace && ops < cachedReadBatch {
+			p.lastReader = w
+			break
+		}
+		if ops < least {
+			p.lastReader, least = w, ops
 		}
 	}
 	return p.lastReader

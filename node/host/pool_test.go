@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -110,5 +111,27 @@ func TestColdReadsRunBesideEachOtherAndBesideWrites(t *testing.T) {
 		if string(m.Data) != fmt.Sprint(seq) {
 			t.Errorf("got message %q, want %d", m.Data, seq)
 		}
+	}
+}
+
+func TestReadsDoNotQueueBehindASlowOneAfterFastOnes(t *testing.T) {
+	var p pool
+	p.init(nil)
+	p.cached.Store(true)
+	choose := func() *worker {
+		defer p.wakeSubmitted()
+		return p.readerFor(&event.Op{Kind: event.Fetch})
+	}
+
+	first := choose()
+	first.submit(event.Op{Kind: event.Fetch})
+	if choose() != first {
+		t.Error("a second reader is woken for a cached read")
+	}
+
+	first.begin()
+	first.beganAt -= time.Second
+	if choose() == first {
+		t.Error("a read queues behind one that has taken a second, while other readers are idle")
 	}
 }

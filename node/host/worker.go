@@ -35,9 +35,10 @@ type worker struct {
 	ordered   bool       // the chore is due
 	stopped   bool
 	wakeup    chan struct{}
-	idleTimer *time.Timer // fires when idle is due
-	idleArmed bool        // the timer is armed
-	endedAt   time.Time   // when the last batch ended
+	idleTimer *time.Timer   // fires when idle is due
+	idleArmed bool          // the timer is armed
+	beganAt   time.Duration // uptime at which the last batch began
+	endedAt   time.Time     // when the last batch ended
 	done      sync.WaitGroup
 	syncs     monitor.Histogram // durations of log syncs
 	inline    inlining
@@ -109,6 +110,16 @@ func (w *worker) hasQueued() bool {
 	return len(w.queue) > 0
 }
 
+// backlog returns how many operations are queued or running, and for how long the current batch has run.
+func (w *worker) backlog() (ops int, running time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.busy {
+		running = uptime() - w.beganAt
+	}
+	return len(w.queue) + len(w.taken), running
+}
+
 // begin takes the next batch. The caller holds mu, and calls end after executing it.
 func (w *worker) begin() []event.Op {
 	n := len(w.queue)
@@ -124,6 +135,7 @@ func (w *worker) begin() []event.Op {
 		w.taken, w.queue, w.spare = w.queue, w.spare, nil
 	}
 	w.bytes, w.reads, w.busy = 0, false, true
+	w.beganAt = uptime()
 	return w.taken
 }
 
