@@ -121,3 +121,7 @@ func (c *Config) takesTurns() bool {
 
 // Shared reports whether several accounts compete for the engine's time. Only then is Config.WorkFor called.
 func (e *Engine) Shared() bool { return e.accounts.Shared() }
+
+// NoteRouted tells the engine, between two steps, that messages of an account were routed without it at a monotonic time. The long work of
+// other accounts then leaves time for that one.
+func (e *Engine) NoteRouted(account string, mono int64) { e.accounts.NoteRouted(account, mono) }

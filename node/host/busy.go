@@ -29,6 +29,14 @@ func (l *timedLock) Lock() {
 	l.lockedAt = uptime()
 }
 
+func (l *timedLock) TryLock() bool {
+	locked := l.RWMutex.TryLock()
+	if locked {
+		l.lockedAt = uptime()
+	}
+	return locked
+}
+
 func (l *timedLock) Unlock() {
 	l.held.addSince(l.lockedAt)
 	l.RWMutex.Unlock()

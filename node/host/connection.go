@@ -60,7 +60,7 @@ func (h *Host) newConnection(id ident.Conn, sock *net.TCPConn) (c *connection, e
 const skipsMax = 63
 
 // Ops implements tcp.Handler. It routes a leading run of client-to-client messages directly and passes the rest to the engine.
-func (c *connection) Ops(id ident.Conn, ops []wire.Op) {
+func (c *connection) Ops(_ ident.Conn, ops []wire.Op) {
 	for len(ops) > 0 && ops[0].Kind == wire.KindPub && !c.host.tracer.Load().logsTraffic() {
 		if c.skips > 0 {
 			c.skips--
@@ -76,7 +76,7 @@ func (c *connection) Ops(id ident.Conn, ops []wire.Op) {
 		ops = ops[n:]
 	}
 	if len(ops) > 0 {
-		(*clients)(c.host).Ops(id, ops)
+		(*clients)(c.host).Ops(c.Conn, ops)
 	}
 }
 
@@ -84,12 +84,12 @@ func (c *connection) Ops(id ident.Conn, ops []wire.Op) {
 func (c *connection) route(ops []wire.Op) (done int) {
 	h := c.host
 	h.mu.RLock()
-	if h.ended || h.node.Engine().Shared() {
-		h.mu.RUnlock()
-		return 0
+	shared := h.node.Engine().Shared()
+	if shared {
+		ops = ops[:h.takeRoutingTurn(ident.Conn(c.ID()), len(ops))]
 	}
 	from := h.node.Engine().Broker().FastPathSession(ident.Conn(c.ID()))
-	if from == nil {
+	if from == nil || h.ended {
 		h.mu.RUnlock()
 		return 0
 	}
@@ -101,6 +101,9 @@ func (c *connection) route(ops []wire.Op) (done int) {
 	r.Finish(now, stalls)
 	c.mu.Unlock()
 	r.mu.Unlock()
+	if shared {
+		h.chargeRouting(from.Identity().Account, now.Mono)
+	}
 	h.mu.RUnlock()
 	if stallNanos > 0 {
 		c.Stall(time.Duration(stallNanos))

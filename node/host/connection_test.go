@@ -31,13 +31,19 @@ type talker struct {
 // talk connects a client and sends its first protocol text.
 func talk(tb testing.TB, h *Host, first string) *talker {
 	tb.Helper()
+	return talkAs(tb, h, "", first)
+}
+
+// talkAs is talk for a user without a password.
+func talkAs(tb testing.TB, h *Host, user, first string) *talker {
+	tb.Helper()
 	conn, err := net.Dial("tcp", h.Addr().String())
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { _ = conn.Close() })
 	c := &talker{tb: tb, conn: conn, lines: bufio.NewReaderSize(conn, 1<<16)}
-	c.say("CONNECT {\"verbose\":false,\"pedantic\":false,\"headers\":true,\"no_responders\":true}\r\n" + first + "PING\r\n")
+	c.say("CONNECT {\"user\":\"" + user + "\",\"verbose\":false,\"pedantic\":false,\"headers\":true,\"no_responders\":true}\r\n" + first + "PING\r\n")
 	for line := ""; line != "PONG\r\n"; {
 		line = c.line()
 	}

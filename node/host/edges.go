@@ -129,7 +129,8 @@ func (h *Host) buffer() []byte {
 type clients Host
 
 // Ops passes operations to the node. Each CONNECT starts a new step, so that it can be authenticated outside the lock first.
-func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
+func (c *clients) Ops(conn *tcp.Conn, ops []wire.Op) {
+	id := ident.Conn(conn.ID())
 	c.tracer.Load().received(id, ops)
 	for len(ops) > 0 {
 		n := 1 + slices.IndexFunc(ops[1:], isConnect)
@@ -141,7 +142,7 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 			args := ops[0].Args
 			result = (*Host)(c).authenticate(id, func(b *broker.Broker) *auth.AuthResult { return b.Consider(id, args) })
 		}
-		ops = ops[c.operate(id, ops[:n], result):]
+		ops = ops[c.operate(conn, ops[:n], result):]
 		if len(ops) > 0 {
 			c.log.drive()     // the rest may have to wait for its turn
 			runtime.Gosched() // let other goroutines take the lock
@@ -150,12 +151,22 @@ func (c *clients) Ops(id ident.Conn, ops []wire.Op) {
 }
 
 // operate passes operations to the node and returns how many. A throttled account gets only a few at a time.
-func (c *clients) operate(id ident.Conn, ops []wire.Op, result *auth.AuthResult) int {
+func (c *clients) operate(conn *tcp.Conn, ops []wire.Op, result *auth.AuthResult) int {
 	c.mesh.AwaitClosed()
-	c.mu.Lock()
-	ops = ops[:(*Host)(c).takeTurn(id, len(ops), isConnect(ops[0]))]
-	(*Host)(c).stepClient(len(ops), event.Input{Kind: event.Ops, Conn: id, Ops: ops, Judgement: result})
-	return len(ops)
+	h := (*Host)(c)
+	in := event.Input{Kind: event.Ops, Conn: ident.Conn(conn.ID()), Ops: ops, Judgement: result}
+
+	needsTurn := isConnect(ops[0]) || h.turns.contested.Load()
+	if needsTurn || len(ops) > sharedOpsMax {
+		h.mu.Lock()
+	} else if !h.mu.TryLock() {
+		h.stepJoined(conn, &in)
+		return len(ops)
+	}
+
+	in.Ops = ops[:h.takeTurn(in.Conn, len(ops), isConnect(ops[0]))]
+	h.stepClient(len(in.Ops), in)
+	return len(in.Ops)
 }
 
 // stepClient is stepLocked for an input with n operations or packets of a client.
@@ -164,11 +175,7 @@ func (h *Host) stepClient(n int, in event.Input) {
 		h.mu.Unlock() // the server is shutting down
 		return
 	}
-	inlineBytes := InlineBytesMax
-	if n == 1 {
-		inlineBytes = InlineSharedBytesMax
-	}
-	h.stepLocked(inlineBytes, in)
+	h.stepLocked(inlineBytesFor(n), in)
 }
 
 // Refused reports a protocol error to the node.

@@ -2,7 +2,7 @@
 //
 // It is an edge: it schedules work and moves bytes, and leaves decisions to the node. The engine runs under one lock, on the goroutine that
 // has an input: a connection's reader, a storage worker or the timer. Output is queued under the lock, which fixes its order, and written
-// after the lock is released.
+// after the lock is released. Clients that wait for the lock share a step (join.go).
 //
 // While the engine is idle, readers route client-to-client messages concurrently under the read lock (connection.go).
 package host
@@ -127,6 +127,7 @@ type Host struct {
 	requests  requests
 	queries   queries
 	turns     turns
+	joining   joining
 	directory directoryCheck
 	progress  storeProgress
 

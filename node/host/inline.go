@@ -23,6 +23,14 @@ const InlineSharedBytesMax = 16 << 10
 // that a reader with a backlog keeps reading and many reads share a sync.
 const InlinePeerBytesMax = 128 << 10
 
+// inlineBytesFor returns the largest inline append of a reader that has brought n operations or packets of a client.
+func inlineBytesFor(n int) int {
+	if n == 1 {
+		return InlineSharedBytesMax
+	}
+	return InlineBytesMax
+}
+
 // inlineTimeout is how long an append may keep a connection from being read. After a slower one, the next does not run inline.
 const inlineTimeout = 10 * time.Millisecond
 

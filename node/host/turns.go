@@ -2,6 +2,7 @@ package host
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"weir/node/engine"
@@ -10,13 +11,19 @@ import (
 )
 
 // turns throttles accounts that use much engine time, so that others are served promptly. It is inactive while all clients share one
-// account. Host.mu guards it.
+// account. Host.mu guards it; readers that share that lock take routing too.
 type turns struct {
 	shares   fairshare.Usage
 	account  string // the account being charged, or ""
 	since    int64
 	admitted bool                   // the current work had to wait for its turn
 	queues   map[string]*sync.Mutex // by account; only the holder waits for the next turn, other readers queue behind it
+
+	// contested says that several accounts were active at the last charge. It may be read without a lock.
+	contested atomic.Bool
+
+	routing     sync.Mutex
+	routedUntil map[string]int64 // by account: monotonic time up to which its routing is charged
 }
 
 const (
@@ -33,6 +40,7 @@ const (
 // measureAccounts enables per-account measurement of engine time.
 func (h *Host) measureAccounts(config *engine.Config) {
 	h.turns.queues = map[string]*sync.Mutex{}
+	h.turns.routedUntil = map[string]int64{}
 	h.turns.shares.Yield = yieldAlone
 	if config.Cluster.Name != "" {
 		h.turns.shares.Yield = yieldClustered
@@ -57,6 +65,9 @@ func (h *Host) workFor(account string, admitted bool) {
 		t.shares.ChargeAdmitted(t.account, now, now-t.since)
 	default:
 		t.shares.Charge(t.account, now, now-t.since)
+	}
+	if t.account != "" {
+		t.contested.Store(t.shares.Shared(t.account, now))
 	}
 	t.account, t.since = account, now
 	t.admitted = admitted
@@ -106,4 +117,39 @@ func (h *Host) awaitTurn(account string) (rested bool) {
 		h.mu.Lock()
 	}
 	return true
+}
+
+// takeRoutingTurn is takeTurn for a reader that holds Host.mu in shared mode, to route messages without the engine.
+func (h *Host) takeRoutingTurn(id ident.Conn, n int) int {
+	t, account := &h.turns, h.node.Engine().Broker().AccountOf(id)
+	t.routing.Lock()
+	rests := h.rest(account) > 0
+	contested := t.shares.Shared(account, (*clock)(h).Now().Mono)
+	t.routing.Unlock()
+
+	if rests {
+		h.mu.RUnlock()
+		h.mu.Lock()
+		h.awaitTurn(account)
+		h.mu.Unlock()
+		h.mu.RLock()
+	}
+	if contested {
+		return min(n, sharedOpsMax)
+	}
+	return n
+}
+
+// chargeRouting charges an account for keeping the engine waiting since a monotonic time. Time in which several of its readers have routed
+// counts once. Host.mu is held in shared mode.
+func (h *Host) chargeRouting(account string, since int64) {
+	t := &h.turns
+	t.routing.Lock()
+	defer t.routing.Unlock()
+
+	now := (*clock)(h).Now().Mono
+	t.shares.ChargeAdmitted(account, now, now-max(since, t.routedUntil[account]))
+	t.routedUntil[account] = now
+	t.contested.Store(t.shares.Shared(account, now))
+	h.node.Engine().NoteRouted(account, now)
 }

@@ -31,6 +31,12 @@ func (t *Accounts) armSlices() {
 // NoteInput records that this step has more to handle than the passing of time.
 func (t *Accounts) NoteInput() { t.inputAt = t.step.Mono }
 
+// NoteRouted records that an account was active outside the engine at a monotonic time.
+func (t *Accounts) NoteRouted(account string, mono int64) {
+	t.inputAt = mono
+	t.Turns.Serve(account, mono)
+}
+
 // nextSlice returns the earliest start of a slice after this step. On a real clock the shortest pause takes a millisecond, which doubles
 // the time of a scan, so it is left out while nobody needs it.
 func (t *Accounts) nextSlice() int64 {
