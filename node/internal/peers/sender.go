@@ -2,6 +2,7 @@ package peers
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"weir/model/rules"
@@ -101,6 +102,11 @@ func (s *sender) rejoin(piece []byte) (whole []byte) {
 func (s *sender) release(dst []byte, mono int64, all bool) []byte {
 	w := &s.window
 	messages := s.lanes.waiting(messageLane)
+	if s.lanes.bytes > 0 && w.room() > 0 {
+		// Growing piece by piece would copy megabytes several times. The surplus is for pings and the heads of pieces.
+		leaving := min(s.lanes.bytes, w.room()+w.pieceBytes())
+		dst = slices.Grow(dst, leaving+leaving/64)
+	}
 
 	for {
 		if w.pingDue() {

@@ -220,3 +220,16 @@ func TestWindowFollowsTheLink(t *testing.T) {
 		}
 	}
 }
+
+// BenchmarkRelease sends 4 MiB that have waited for the window, in frames of 64 KiB.
+func BenchmarkRelease(b *testing.B) {
+	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Raft, Group: 1, Payload: make([]byte, 64<<10)})
+	b.ReportAllocs()
+	for b.Loop() {
+		s := sender{window: sendWindow{size: 8 << 20}}
+		for range 64 {
+			s.enqueue(frame)
+		}
+		s.release(nil, 1, false)
+	}
+}
