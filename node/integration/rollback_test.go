@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,4 +70,41 @@ func replicaIDs(r *rig) map[ident.Group]uint64 {
 	ids := map[ident.Group]uint64{}
 	r.node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) { ids[group] = r.ID() })
 	return ids
+}
+
+// A server that has missed the end of its replica reports a newer log, sets that aside, and will never lead. Nobody must wait for it.
+func TestOnlyReplicaOnAnOldVolumeDoesNotWaitForAFormerHolder(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 1)
+	c.expect(0, "S", "kept", `"seq":1`)
+	holder := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(16) != nil })
+	former := (holder + 1) % 3
+	old := c.rigs[holder].disk.Crash(memfs.KeepAll, 0)
+
+	scale := func(replicas int) {
+		count := fmt.Sprintf(`"num_replicas":%d`, replicas)
+		c.expect(holder, "$JS.API.STREAM.UPDATE.S", `{"name":"S",`+count+`}`, count)
+		c.run(100)
+	}
+	scale(3)
+	c.expect(holder, "S", "set aside", `"seq":2`)
+	c.run(20)
+	c.kill(former)
+	c.run(100)
+	scale(1)
+	if c.rigs[holder].replica(16) == nil {
+		t.Fatal("the stream has left its leader")
+	}
+
+	c.kill(holder)
+	c.rigs[holder].disk = old
+	c.rigs[holder].config.Seed += 100
+	c.restart(holder)
+	c.restart(former)
+	c.run(600)
+
+	c.expect(former, "S", "next", `"seq":2`)
+	if !slices.ContainsFunc(c.rigs[former].disk.Files("data"), func(name string) bool { return strings.Contains(name, "set-aside") }) {
+		t.Error("the last copy of the second message is gone")
+	}
 }

@@ -38,13 +38,24 @@ func (h groupHistory) Electable(last replica.Position) bool {
 		return false
 	}
 
-	for _, r := range h.positions.reports { // order-free: any one objects
+	for server, r := range h.positions.reports { // order-free: any one objects
 		recent := h.ticker.ticks-r.tick < uint64(deferenceElections*h.config.ElectionTicks)
-		if (recent || sole) && last.Before(g.positionIn(r.committed)) {
+		// A former holder sets its newer log aside instead of leading, and its report lasts as long as its session.
+		awaited := recent || sole && !g.hasLeft(server)
+		if awaited && last.Before(g.positionIn(r.committed)) {
 			return false
 		}
 	}
 	return true
+}
+
+// hasLeft reports whether the catalog has settled a stream without a replica on a server.
+func (g *Group) hasLeft(server ident.Server) bool {
+	if g.Entry == nil || !g.Entry.IsConverged() {
+		return false
+	}
+	_, holds := g.Entry.On(server)
+	return !holds
 }
 
 // knowsHolders reports whether all servers that have become voters of a stream, by a current catalog, have reported.
@@ -62,6 +73,12 @@ func (h groupHistory) FirstTerm() uint64 {
 	}
 
 	witnessed := g.positionIn(h.positions.witnessed)
+	for _, other := range h.positions.reports { // order-free: a maximum
+		if at := g.positionIn(other.committed); g.Entry != nil && witnessed.Before(at) && h.Electable(r.Last()) {
+			witnessed = at
+		}
+	}
+
 	if g.history.shrinking {
 		return max(witnessed.Term+1, h.positions.firstTerm)
 	}
