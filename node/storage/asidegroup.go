@@ -35,7 +35,12 @@ func (s *Storage) copyAsides() error {
 
 	for ; len(s.asides) > 0; s.asides = s.asides[1:] {
 		a := &s.asides[0]
-		if err := s.copyLogAside(a, found.Groups); err != nil {
+		err := s.copyLogAside(a, found.Groups)
+		// The log waits for this, and with it the purge that would make room.
+		if errors.Is(err, vfs.ErrNoSpace) && s.logReserve.held && s.logReserve.giveUp() == nil {
+			err = s.copyLogAside(a, found.Groups)
+		}
+		if err != nil {
 			return fmt.Errorf("set group %d aside in %s: %w", a.Group, a.Dir, err)
 		}
 	}

@@ -49,3 +49,24 @@ func TestGroupThatIsBeingSetAsideStaysWholeInACrash(t *testing.T) {
 		})
 	}
 }
+
+func TestGroupIsSetAsideOnAFullDisk(t *testing.T) {
+	const capacity = 64 << 20
+	fs := memfs.New(memfs.Options{CapacityBytes: capacity})
+	s, _, err := Open(fs, "data", Options{LogReserveBytes: LogReserveBytesDefault, Log: wal.Options{SegmentBytes: 64 << 10}})
+	must(t, err)
+	must(t, do(t, s, event.Op{Kind: event.Persist, Writes: []wal.Write{{Group: 0x1a, Entries: entries(1, 3)}}}))
+	free, err := fs.Free()
+	must(t, err)
+	fs.SetCapacity(capacity - free)
+
+	aside := event.Aside{Group: 0x1a, Dir: event.AsideDir("today-1a"), Catalog: checkpoint.Update{Index: 1, Term: 1, Whole: true}}
+	aside.Meta, aside.CatalogMeta = []byte("stream"), []byte("catalog")
+	must(t, do(t, s, event.Op{Kind: event.Persist, Asides: []event.Aside{aside}, Writes: []wal.Write{{Group: 0x1a, Drop: true}}}))
+
+	found, err := wal.Scan(fs, "data/"+aside.Dir+"/"+logDir, nil)
+	must(t, err)
+	if !slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return len(g.Entries) == 3 }) {
+		t.Fatalf("the copy has %+v", found.Groups)
+	}
+}
