@@ -75,6 +75,9 @@ type State struct {
 	SourceTimes map[string]int64 `json:"weir_gathered_times,omitempty"`
 	// SourceHistories has, for those positions, which messages the source has taken, as package stream encodes it.
 	SourceHistories map[string][]byte `json:"weir_source_histories,omitempty"`
+	// Lineage names the stream and those that it was restored from, and MirrorLineage the same for the origin of a mirror; see stream.Lineage.
+	Lineage       string `json:"weir_lineage,omitempty"`
+	MirrorLineage string `json:"weir_mirror_lineage,omitempty"`
 	// Overtaking is the number of sequences at the end of the stream that are newer than SourceSeqs. It is 0 unless the positions were
 	// read apart from the messages.
 	Overtaking uint64 `json:"weir_overtaking,omitempty"`

@@ -220,6 +220,39 @@ func (a FollowSourceArgs) append(b []byte) []byte {
 	return fields.AppendText(appendUvarints(b, a.After, uint64(a.Time), a.Shared), a.History)
 }
 
+// PutLineageArgs are the arguments of PutLineage.
+type PutLineageArgs struct {
+	// Archived is set for the lineage of the archive that is being restored.
+	Archived bool
+	// Otherwise it is that of an origin: Source is the index name, or "" for a mirror, and Incarnation the one that is being copied.
+	Source      string
+	Incarnation uint64
+	Lineage     string
+}
+
+// Command implements Args.
+func (a PutLineageArgs) Command() Command { return Command{Kind: PutLineage, Args: a} }
+
+func (a PutLineageArgs) append(b []byte) []byte {
+	b = fields.AppendText(fields.AppendBool(b, a.Archived), a.Source)
+	return fields.AppendText(binary.AppendUvarint(b, a.Incarnation), a.Lineage)
+}
+
+// ConfirmDepartureArgs are the arguments of ConfirmDeparture.
+type ConfirmDepartureArgs struct {
+	// API is the prefix of the origin's API, and Stream its name.
+	API, Stream string
+	// Version is that of the last configuration of which the origin has been told.
+	Version uint64
+}
+
+// Command implements Args.
+func (a ConfirmDepartureArgs) Command() Command { return Command{Kind: ConfirmDeparture, Args: a} }
+
+func (a ConfirmDepartureArgs) append(b []byte) []byte {
+	return binary.AppendUvarint(fields.AppendText(fields.AppendText(b, a.API), a.Stream), a.Version)
+}
+
 // CreateStreamArgs are the arguments of CreateStream.
 type CreateStreamArgs struct {
 	Account string
@@ -419,6 +452,10 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 			Source: string(r.Bytes()), Incarnation: r.Uvarint(), Previous: r.Uvarint(), After: r.Uvarint(), Time: int64(readOptional(r)),
 			Shared: readOptional(r), History: string(r.Take(readOptional(r))),
 		}
+	case PutLineage:
+		return PutLineageArgs{Archived: r.Bool(), Source: string(r.Bytes()), Incarnation: r.Uvarint(), Lineage: string(r.Bytes())}
+	case ConfirmDeparture:
+		return ConfirmDepartureArgs{API: string(r.Bytes()), Stream: string(r.Bytes()), Version: r.Uvarint()}
 	case CreateStream:
 		return CreateStreamArgs{Account: string(r.Bytes()), Name: string(r.Bytes()), Proposal: r.Bytes()}
 	case UpdateStream:

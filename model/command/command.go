@@ -127,6 +127,10 @@ const (
 	SetClockBack Kind = 52
 	// Redistribute drains a server, starts or ends a rebalance, or moves a replica for one of these: RedistributeArgs.
 	Redistribute Kind = 56
+	// PutLineage records where the messages of a restored stream, or those of an origin, come from: PutLineageArgs.
+	PutLineage Kind = 61
+	// ConfirmDeparture records that an external origin keeps nothing for the sources that have ended: ConfirmDepartureArgs.
+	ConfirmDeparture Kind = 62
 	// MQTT applies operations of MQTT clients to the sessions that a stream holds: Header (an mqtt.Batch), Payload (the operations).
 	MQTT Kind = 64
 	// MQTTControl changes those sessions for the leader, an operator or a restore: MQTTControlArgs. Its result has a Count.

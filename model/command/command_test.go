@@ -72,6 +72,10 @@ func drawCommand(t *rapid.T) Command {
 		c.Args = rapid.Make[FollowArgs]().Draw(t, "args")
 	case FollowSource:
 		c.Args = rapid.Make[FollowSourceArgs]().Draw(t, "args")
+	case PutLineage:
+		c.Args = rapid.Make[PutLineageArgs]().Draw(t, "args")
+	case ConfirmDeparture:
+		c.Args = rapid.Make[ConfirmDepartureArgs]().Draw(t, "args")
 	case CreateStream:
 		c.Args = rapid.Make[CreateStreamArgs]().Draw(t, "args")
 	case UpdateStream:

@@ -30,6 +30,10 @@ const (
 	StreamIdentity = "Nats-Stream-Identity"
 	// StreamShared is the sequence up to which an incarnation has messages of an earlier one. A response has it if the request does.
 	StreamShared = "Weir-Stream-Shared"
+	// StreamLineage names the incarnations whose messages a stream has. A response has it if the request has StreamShared.
+	StreamLineage = "Weir-Stream-Lineage"
+	// Release turns the request for a sourcing consumer into one that acknowledges copied jobs: their first and last sequence and timestamp.
+	Release = "Weir-Release"
 	// RequiredAPILevel is the lowest JetStream API level that may answer a request.
 	RequiredAPILevel = "Nats-Required-Api-Level"
 	// RequestInfo is client information added by service imports; it is removed at ingest.

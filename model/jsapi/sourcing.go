@@ -74,18 +74,26 @@ func (c *Copier) ConsumerAmong(origin *StreamSource, namesakes int) CopyConsumer
 	if origin.Consumer != nil {
 		return CopyConsumer{Name: origin.Consumer.Name, Own: true}
 	}
+	if c.Config.Mirror != nil {
+		return CopyConsumer{Name: c.ConsumerName("", false)}
+	}
+	return CopyConsumer{Name: c.ConsumerName(origin.IndexName(), namesakes > 1)}
+}
+
+// ConsumerName returns the name of the consumer for the source with an index name or, for "", the mirror. The stream need not have it any more.
+func (c *Copier) ConsumerName(source string, namesakes bool) string {
 	id := c.Config.Name + " " + c.Account
 	if c.Domain != "" {
 		id += " " + c.Domain
 	}
 	id = shortHash(id)
-	if c.Config.Mirror != nil {
-		return CopyConsumer{Name: "JS_MIRROR_" + id}
+	if source == "" {
+		return "JS_MIRROR_" + id
 	}
-	if namesakes > 1 {
-		id += " " + origin.IndexName()
+	if namesakes {
+		id += " " + source
 	}
-	return CopyConsumer{Name: "JS_SRC_" + shortHash(id)}
+	return "JS_SRC_" + shortHash(id)
 }
 
 // SourcingSubject returns the deliver subject in the ConsumerConfig of the named consumer of an origin.

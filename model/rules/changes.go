@@ -185,6 +185,10 @@ const (
 	// and the frames of copies carry that. Before, an updated source and one whose origin was restored could copy messages again.
 	SourcesKeepHistory Change = 7
 
+	// OriginsRecorded: the commands PutLineage and ConfirmDeparture exist, and checkpoints and the frames of copies carry what they record.
+	// Before, only timestamps told a restored origin from another stream, and an external origin heard only once of a removed source.
+	OriginsRecorded Change = 7
+
 	// MQTTImports: the MQTT operation Import exists, and a routed message can name its audience. MQTT messages of other accounts and
 	// from leaf connections were neither queued nor retained.
 	MQTTImports Change = 7

@@ -119,6 +119,9 @@ func (m *Machine) appendHead(dst []byte) []byte {
 	if m.version.Has(rules.ClockCorrections) {
 		dst = m.index.AppendSetbacks(m.probation.append(dst))
 	}
+	if m.version.Has(rules.OriginsRecorded) {
+		dst = m.origins.append(dst)
+	}
 	return binary.LittleEndian.AppendUint64(dst, m.Digest())
 }
 
@@ -225,6 +228,9 @@ func (m *Machine) readHead(r *fields.Reader, version byte) error {
 	if m.version.Has(rules.ClockCorrections) {
 		m.probation = readProbation(r)
 		m.index.ReadSetbacks(r)
+	}
+	if m.version.Has(rules.OriginsRecorded) {
+		m.origins = readOrigins(r)
 	}
 	l.version, l.digest, l.hasHead = version, r.Fixed64(), true
 	return nil

@@ -106,6 +106,7 @@ type Machine struct {
 	mirror    source.Position
 	sources   source.Sources
 	epoch     Epoch
+	origins   origins
 	sessions  *mqtt.Table // nil in all but a few streams
 
 	// The remaining fields are not replicated.
@@ -275,6 +276,10 @@ func (m *Machine) applyCommand() {
 		m.followSource(c.Args.(command.FollowSourceArgs))
 	case command.CopySource:
 		m.copySource(c)
+	case command.PutLineage:
+		m.putLineage(c.Args.(command.PutLineageArgs))
+	case command.ConfirmDeparture:
+		m.confirmDeparture(c.Args.(command.ConfirmDepartureArgs))
 	case command.BeginEpoch:
 		m.beginEpoch()
 		if m.sessions != nil {
@@ -331,7 +336,9 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 	m.sources.Configure(m.config.Sources)
 	if config.Mirror == nil { // a mirror can be promoted to an ordinary stream
 		m.mirror = source.Position{}
+		m.origins.mirrored = ""
 	}
+	m.noteDepartures(old)
 	// While it is restored, an interest stream has limits retention. Its messages stay, as the archive may lack the consumers that owe them.
 	restored := old.Restoring() && m.Version().Has(rules.RestoreKeepsMessages)
 	if config.Retention != old.Retention && !restored {
@@ -419,6 +426,7 @@ func (m *Machine) partialDigest() uint64 {
 	}
 	h = m.sources.Digest(h, m.version)
 	h = m.epoch.digest(h)
+	h = m.origins.digest(h)
 	h = m.probation.digest(h)
 	h = m.interest.Digest(h)
 	h = m.expiry.Digest(h)

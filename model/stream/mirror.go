@@ -121,6 +121,7 @@ func (m *Machine) follow(c command.FollowArgs) {
 	}
 	next.Through = max(next.Through, m.index.Last())
 	m.mirror = next
+	m.origins.mirrored = ""
 	if m.index.Len() == 0 && next.Through > m.index.Last() {
 		m.remover.PurgeBelow(next.Through + 1)
 	}

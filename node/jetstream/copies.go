@@ -64,6 +64,10 @@ func (c *copies) Predecessor(id ident.Group) (incarnation, shared uint64) {
 	return c.incarnation(g, epoch.Previous), epoch.Shared
 }
 
+func (c *copies) Lineage(id ident.Group) stream.Lineage {
+	return c.lineage(c.group(id).Entry, stream.SeqMax)
+}
+
 func (c *copies) Entry(id ident.Group) *meta.Stream { return c.groups.Catalog().ByGroup(id) }
 
 func (c *copies) Copiers(id ident.Group) []*meta.Stream {

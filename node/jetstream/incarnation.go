@@ -5,6 +5,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/rules"
+	"weir/model/stream"
 	"weir/node/multiraft"
 )
 
@@ -46,6 +47,43 @@ func identityOf(entry *meta.Stream, incarnation uint64) string {
 		return inherited
 	}
 	return jsapi.Identity(entry.Created ^ int64(incarnation^uint64(entry.Group)))
+}
+
+// lineage returns that of a stream as of a sequence, or "" without a replica here.
+func (s *shared) lineage(entry *meta.Stream, last uint64) stream.Lineage {
+	g := s.groups.Get(entry.Group)
+	if g == nil || g.Stream == nil {
+		return ""
+	}
+	epoch := g.Stream.Epoch()
+	identity := func(epoch uint64) string { return identityOf(entry, s.incarnation(g, epoch)) }
+	unnamed := stream.Lineage("").Extend(stream.Unnamed, last)
+
+	ancestors := g.Stream.ArchivedLineage()
+	emptiedByRestart := !g.Durable() && epoch.Shared == 0 && g.Stream.Version().Has(rules.OriginsRecorded)
+	switch {
+	case epoch.ID != 0 && !epoch.Rescued: // a mirror that has started over
+		ancestors = ""
+	case epoch.Previous != 0, ancestors == "" && !emptiedByRestart && entry.WasRestored():
+		ancestors = unnamed
+	}
+	if epoch.Rescued {
+		ancestors = ancestors.Extend(identity(epoch.Previous), epoch.Shared)
+	}
+
+	own := ancestors.Extend(identity(epoch.ID), last)
+	if origin := g.Stream.Config().Mirror; origin != nil {
+		return own.OfMirror(origin.IndexName())
+	}
+	return own
+}
+
+func (b *apiBackend) Lineage(entry *meta.Stream, last uint64) stream.Lineage {
+	return b.lineage(entry, last)
+}
+
+func (b *apiBackend) ReleaseJobs(entry *meta.Stream, span stream.SourceSpan, filters []string, done func(ok bool)) {
+	b.mirrors.Release(entry.Group, span, filters, done)
 }
 
 // beginEpochAfterRescue ends the incarnation of a stream that this server has begun to lead by a rescue. The lost servers may have stored

@@ -132,13 +132,13 @@ func (l *link) servedBy() *stream {
 	return origin
 }
 
-// mayMissRecreation reports whether the link is at a documented limit of restores. A restored copy tells by timestamps that its origin was
-// recreated, and those of a mirror, or of a clock that was set back, may be older than what it has copied.
+// mayMissRecreation reports whether the link may have been backed up or restored at cluster version 6. Its copy then tells by timestamps
+// that the origin was recreated, and those of a mirror, or of a clock that was set back, may be older than what it has copied.
 func (l *link) mayMissRecreation() bool {
 	oldTimestamps := l.origin.graph.wrongClocks || slices.ContainsFunc(l.origin.incarnations, func(s *stream) bool {
 		return len(s.configs) > 0 && s.wasMirror()
 	})
-	return l.copy.restoredAt != 0 && l.origin.mayRenumber() && oldTimestamps
+	return l.origin.graph.mixedVersions && l.copy.restoredAt != 0 && l.origin.mayRenumber() && oldTimestamps
 }
 
 // owed returns the messages that the link has to copy: those that the origin still has, and those that it had to keep for the copy.
@@ -181,8 +181,9 @@ func (s *stream) checkMirrored() *violation {
 	}
 	l := s.links[0]
 	origin := l.servedBy()
+	byTimestamps := s.owner.graph.mixedVersions && max(s.restoredAt, origin.restoredAt) != 0
 	for _, theirs := range origin.messages {
-		if max(s.restoredAt, origin.restoredAt) != 0 && l.config.External != nil && !theirs.selectedBy(l.config.filters()) {
+		if byTimestamps && l.config.External != nil && !theirs.selectedBy(l.config.filters()) {
 			continue // it learns that its origin is a new one only from the messages that it is sent
 		}
 		for _, ours := range s.messages {
@@ -226,11 +227,12 @@ func (s *stream) checkNoOrphans() *violation {
 				return false
 			}
 			if l.current() {
-				return c.feeds(l) || l.copy.unknown
+				// With limits retention it holds nothing, and gets its filters when the retention changes back.
+				dormant := l.config.External != nil && s.config().Retention == limits
+				return c.feeds(l) || l.copy.unknown || dormant
 			}
-			// Another account or domain is told only once that its consumer is no longer needed. And a consumer that came with a restore
-			// waits for its copy, which may be restored later.
-			return l.config.External != nil || l.mayBegin < s.restoredAt
+			// A consumer that came with a restore waits for its copy, which may be restored later.
+			return l.mayBegin < s.restoredAt || l.mayEndUntold()
 		}
 		if c.copyName() != "" && !slices.ContainsFunc(s.owner.graph.links, explains) {
 			return violated("orphan", "%s has the consumer %s with the filters %q, which %s does not ask for",
@@ -238,6 +240,16 @@ func (s *stream) checkNoOrphans() *violation {
 		}
 	}
 	return nil
+}
+
+// mayEndUntold reports whether a link to another account or domain has ended, and its stream may have gone before the origin heard of that.
+func (l *link) mayEndUntold() bool {
+	s := l.copy
+	if l.config.External == nil || l.current() {
+		return false
+	}
+	deletedSince := s.owner.stream != s || s.restoredAt >= l.mayEnd
+	return deletedSince || s.unknown || s.emptiedSince(l.mayEnd) || s.owner.graph.mixedVersions
 }
 
 // checkFed checks that a stream that removes acknowledged messages has a sourcing consumer for each of its copies.

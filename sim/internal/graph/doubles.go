@@ -98,5 +98,5 @@ func (o *owner) mayRenumber() bool { return o.mayStartOver() || o.incarnations[0
 // mayStopMirror reports whether a mirror of the owner's stream that ends at a sequence may take it for recreated.
 func (o *owner) mayStopMirror(lastSeq uint64) bool {
 	s, g := o.incarnations[0], o.graph
-	return o.mayStartOver() || s.restoredAt != 0 && (lastSeq > s.archivedThrough || g.wrongClocks || g.mixedVersions)
+	return o.mayStartOver() || s.restoredAt != 0 && (lastSeq > s.archivedThrough || g.mixedVersions)
 }

@@ -30,7 +30,7 @@ func (s *stream) mayHaveHad(m *message) bool {
 	return s.mayHaveRemoved(a) || s.keeper(a) == ""
 }
 
-// checkJobsLeft checks that a work queue no longer has the jobs that a source has copied, unless somebody else may have waited for them.
+// checkJobsLeft checks that a work queue no longer has the jobs that a copy has taken, unless somebody else may have waited for them.
 func (s *stream) checkJobsLeft() *violation {
 	g := s.owner.graph
 	keepsReleased := s.ever(0, func(v *streamVersion) bool { return v.DenyDelete || v.Sealed })
@@ -54,16 +54,19 @@ func (s *stream) checkJobsLeft() *violation {
 		copier := takers[0].copy
 		undisturbed := len(copier.configs) > 0 && len(copier.links) == 1 && takers[0].current() && copier.restoredAt == 0
 		mayLeaveJobs := func(l *link) bool {
-			return l.copy != copier || !undisturbed && (l.config.External != nil || keepsReleased)
+			return l.copy != copier || l.mayEndUntold() || !undisturbed && keepsReleased
 		}
 		if copier.unknown || copier.owner.stream != copier || slices.ContainsFunc(takers, mayLeaveJobs) {
 			continue
 		}
 
 		copied := func(m stored) bool {
+			if copier.wasMirror() { // its messages do not name their origin
+				return undisturbed && !s.owner.mayRenumber() && m.message == job.message && m.seq == job.seq
+			}
 			return m.message == job.message && m.source.seq == job.seq && m.source.identity == s.identity
 		}
-		if !copier.wasMirror() && !copier.blocked && slices.ContainsFunc(copier.messages, copied) {
+		if !copier.blocked && slices.ContainsFunc(copier.messages, copied) {
 			return violated("job-stays", "%s has copied message %d, and the work queue %s still has it as sequence %d",
 				copier.owner.name, job.id, s.owner.name, job.seq)
 		}

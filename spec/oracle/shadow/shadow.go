@@ -136,7 +136,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			o.DeleteConsumer(name)
 			s.forget(name)
 		}
-	case command.BeginEpoch: // only copies can tell
+	case command.BeginEpoch, command.PutLineage, command.ConfirmDeparture: // only copies can tell
 	case command.SetClockBack:
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:

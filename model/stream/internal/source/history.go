@@ -63,6 +63,8 @@ type history struct {
 	added, retired uint64
 	// returned is set from when a retired source is added again until it moves.
 	returned bool
+	// lineage is that of the incarnation to which the position refers, or "".
+	lineage Lineage
 }
 
 // take records that the source has stored a message, or found that the stream has it. With exact, no span has a gap.
@@ -128,6 +130,9 @@ func (h *history) configure(configured bool, generation uint64) (changed bool) {
 
 func (h *history) digest(sum uint64) uint64 {
 	sum = digest.Mix(sum, digest.Mix(digest.Mix(h.runFirst, h.shared), digest.Mix(h.added, h.retired)))
+	if h.lineage != "" {
+		sum = digest.Mix(sum, digest.Text(string(h.lineage)))
+	}
 	if h.returned {
 		sum = digest.Mix(sum, 1)
 	}
@@ -148,7 +153,7 @@ func (h *history) append(dst []byte) []byte {
 		dst = binary.AppendVarint(binary.AppendUvarint(dst, s.first.seq), s.first.time)
 		dst = binary.AppendVarint(binary.AppendUvarint(dst, s.last.seq-s.first.seq), s.last.time-s.first.time)
 	}
-	return dst
+	return fields.AppendText(dst, string(h.lineage))
 }
 
 func readHistory(r *fields.Reader) history {
@@ -164,6 +169,7 @@ func readHistory(r *fields.Reader) history {
 		s.last = point{s.first.seq + r.Uvarint(), s.first.time + r.Varint()}
 		h.spans = append(h.spans, s)
 	}
+	h.lineage = ParseLineage(string(r.Bytes()))
 	return h
 }
 
@@ -228,6 +234,20 @@ type Span struct {
 	// First and Last are the sequences of its first and last message, and FirstTime and LastTime their timestamps.
 	First, Last         uint64
 	FirstTime, LastTime int64
+}
+
+// Spans returns those of one source.
+func (t *Sources) Spans(name []byte) (all []Span) {
+	source := t.find(name)
+	if source == nil || source.namesConsumer {
+		return nil
+	}
+	for _, s := range source.spans {
+		if !s.vague() {
+			all = append(all, Span{source.name, s.incarnation, s.first.seq, s.last.seq, s.first.time, s.last.time})
+		}
+	}
+	return all
 }
 
 // Finished returns the spans other than those in the runs of configured sources, those of the newest source first.

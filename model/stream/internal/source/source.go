@@ -100,6 +100,7 @@ func (t *Sources) Get(name []byte) (Position, bool) {
 func (t *Sources) Switch(name []byte, p Position, shared uint64) {
 	s := t.find(name)
 	s.Position = p
+	s.lineage = ""
 	s.shared, s.runFirst, s.returned = shared, 0, false
 	t.dirty.Add(section.Sources)
 }

@@ -18,6 +18,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/limits"
 	"weir/node/internal/step"
@@ -39,6 +40,10 @@ type State interface {
 	Unpin(group ident.Group, consumer uint64, priorityGroup string)
 	// Identity returns the id by which copies in other accounts and domains tell a stream led here from its other incarnations.
 	Identity(entry *meta.Stream) string
+	// Lineage returns the incarnations whose messages a stream led here has, as of a sequence.
+	Lineage(entry *meta.Stream, last uint64) stream.Lineage
+	// ReleaseJobs removes the jobs of a span that the filters select and no consumer waits for. done gets false if it has to be repeated.
+	ReleaseJobs(entry *meta.Stream, span stream.SourceSpan, filters []string, done func(ok bool))
 	// Mirror returns the mirror status of the group's stream, or nil if it is not a mirror.
 	Mirror(group ident.Group) *jsapi.StreamSourceInfo
 	// Sources returns the status of each source of the group's stream.

@@ -61,6 +61,8 @@ func (c *call) snapshot(body []byte) {
 		order.State.Consumers = len(order.Consumers)
 		order.State.SourceSeqs, order.State.SourceTimes = s.SourcePositions()
 		order.State.SourceHistories = s.SourceHistories()
+		order.State.Lineage = string(c.backend.Lineage(entry, order.State.LastSeq))
+		order.State.MirrorLineage = string(s.FollowedLineage(""))
 		config, start := s.Config(), jsapi.Time(c.api.step.Wall)
 		order.Began = func(err error) {
 			if err != nil {

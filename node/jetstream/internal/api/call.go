@@ -45,6 +45,8 @@ type call struct {
 	// shared is the value of header.StreamShared for the response, or "". wantsShared is set if the request has that field.
 	shared      string
 	wantsShared bool
+	// lineage is the value of header.StreamLineage for the response, and release that of header.Release in the request.
+	lineage, release string
 	// missing, if set, is called by lookup when the stream does not exist. It reports whether it answered the request.
 	missing func() bool
 	// kept is a copy of the request for forwarding after a leader change; nil if it cannot be forwarded.
@@ -71,6 +73,7 @@ func (c *call) admit(r *Request) bool {
 	}
 	c.limited = header.Has(r.Header, header.LimitedClient)
 	c.expected = string(header.Get(r.Header, header.StreamIdentity))
+	c.release = string(header.Get(r.Header, header.Release))
 	c.wantsShared = header.Has(r.Header, header.StreamShared)
 	if c.endpoint.system {
 		return true
@@ -125,6 +128,9 @@ func (c *call) sendBody(body []byte, audited bool) {
 		var hdr []byte
 		if c.identity != "" {
 			hdr = header.Append(nil, header.StreamIdentity, c.identity)
+		}
+		if c.lineage != "" {
+			hdr = header.Set(hdr, header.StreamLineage, c.lineage)
 		}
 		if c.shared != "" {
 			hdr = header.Set(hdr, header.StreamShared, c.shared)

@@ -37,7 +37,14 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.adaptCopying(entry, s)
 		if identity := c.backend.Identity(entry); copies(config) && c.expected != "" && c.expected != identity {
+			if c.wantsShared {
+				c.identify(entry)
+			}
 			c.refuse(jsapi.CodeConsumerStreamIdentityMismatch.With(identity))
+			return
+		}
+		if c.release != "" {
+			c.releaseJobs(entry, s)
 			return
 		}
 		var old *jsapi.ConsumerConfig

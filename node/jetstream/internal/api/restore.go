@@ -234,7 +234,7 @@ func (c *call) askRestoring(q *Query, done func(queryResult)) {
 	c.backend.Query(q, answered)
 }
 
-var restoreCommands = []command.Kind{command.Copy, command.FollowSource, command.RestoreConsumer, command.MQTTControl}
+var restoreCommands = []command.Kind{command.Copy, command.FollowSource, command.PutLineage, command.RestoreConsumer, command.MQTTControl}
 
 // handleRestoreQuery answers QueryRestore. Commands that were applied before change nothing.
 func (a *API) handleRestoreQuery(q *Query, done func(*jsapi.Error)) {

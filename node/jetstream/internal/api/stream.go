@@ -31,6 +31,8 @@ type Stream interface {
 	SourcePositions() (seqs map[string]uint64, times map[string]int64)
 	// SourceHistories returns which messages each source has taken, as an archive records it.
 	SourceHistories() map[string][]byte
+	// FollowedLineage returns the lineage of what a source copies or, for "", the mirror.
+	FollowedLineage(source string) stream.Lineage
 	// Epoch returns the time in which the stream has used no sequence twice.
 	Epoch() stream.Epoch
 	// Consumers returns the states of all consumers, ascending by name.

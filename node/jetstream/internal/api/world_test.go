@@ -81,6 +81,12 @@ func (w *world) Stream(group ident.Group) (Stream, bool) {
 
 func (w *world) Identity(entry *meta.Stream) string { return jsapi.Identity(entry.Created) }
 
+func (w *world) Lineage(*meta.Stream, uint64) stream.Lineage { return "" }
+
+func (w *world) ReleaseJobs(_ *meta.Stream, _ stream.SourceSpan, _ []string, done func(bool)) {
+	done(false)
+}
+
 func (w *world) Pin(ident.Group, uint64) (string, jsapi.Time) { return "", 0 }
 
 func (w *world) Unpin(ident.Group, uint64, string) {}

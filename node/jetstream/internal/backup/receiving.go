@@ -384,6 +384,15 @@ func (r *receiving) setPosition(name string) {
 	r.add(new(position.Command()))
 }
 
+// setLineages queues what the archive says of the streams that its messages come from.
+func (r *receiving) setLineages() {
+	for _, put := range []command.PutLineageArgs{{Archived: true, Lineage: r.state.Lineage}, {Lineage: r.state.MirrorLineage}} {
+		if stream.ParseLineage(put.Lineage) != "" && r.order.Version.Has(rules.OriginsRecorded) {
+			r.add(new(put.Command()))
+		}
+	}
+}
+
 // check rejects messages that could not have been published, since consumers would receive them verbatim. The stream bounds their size.
 func check(m *archive.Message) error {
 	if !subject.Storable(m.Subject) {
@@ -428,6 +437,7 @@ func (r *receiving) complete() {
 	r.through(r.state.LastSeq, int64(r.state.LastTime))
 	r.setPositions()
 	r.setOldPositions()
+	r.setLineages()
 	r.closing = true
 	r.restoreConsumers()
 }

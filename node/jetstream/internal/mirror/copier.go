@@ -44,6 +44,8 @@ type Env interface {
 	// Predecessor returns the incarnation before a rescue of a stream led here, and the last sequence that the two have in common. It
 	// returns zeros if the present incarnation did not begin with a rescue.
 	Predecessor(group ident.Group) (incarnation, shared uint64)
+	// Lineage returns the incarnations whose messages a stream led here has.
+	Lineage(group ident.Group) stream.Lineage
 	// Origin finds a stream by its name in the account of a mirror, and the server that leads it, 0 when that is not known.
 	// The group is 0 when there is no such stream.
 	Origin(mirror ident.Group, name string) (group ident.Group, leader ident.Server)
@@ -112,10 +114,11 @@ type Copier struct {
 	lastToken uint64
 	keptBytes int // in the buffers of all followers of external origins
 
-	due     []*request                 // requests to be answered, the oldest first
-	waiting map[ident.Group][]*request // requests that wait for new messages, by the group of the origin
-	reads   int                        // responses whose messages are being read
-	armed   bool                       // a timer is set for the requests that were postponed
+	due      []*request                 // requests to be answered, the oldest first
+	waiting  map[ident.Group][]*request // requests that wait for new messages, by the group of the origin
+	reads    int                        // responses whose messages are being read
+	releases map[ident.Group]int        // open releases of external copies, by the group of the origin
+	armed    bool                       // a timer is set for the requests that were postponed
 
 	feeds map[ident.Group]*feeds // by the group of the origin
 	// burst counts the origins whose feeds were found to need work at the time burstAt.
@@ -128,7 +131,7 @@ func New(env Env, context *step.Context, config Config) *Copier {
 	return &Copier{
 		env: env, step: context, config: config, lastToken: config.Boot << 24,
 		followers: map[ident.Group][]*follower{}, requests: map[uint64]*follower{}, waiting: map[ident.Group][]*request{},
-		feeds: map[ident.Group]*feeds{}, unsettled: map[ident.Group]int{},
+		feeds: map[ident.Group]*feeds{}, unsettled: map[ident.Group]int{}, releases: map[ident.Group]int{},
 	}
 }
 
@@ -177,6 +180,10 @@ func (c *Copier) Configure(group ident.Group) {
 	}
 	if f := c.releaser(group); f != nil {
 		all, begin = append(all, f), append(begin, f)
+	}
+	for i, f := range c.departures(group) {
+		all = append(all, f)
+		c.setAlarm(f, departureNanos+stagger(i))
 	}
 	c.followers[group] = all
 	if len(all) == 0 {

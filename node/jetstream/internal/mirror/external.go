@@ -5,6 +5,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/stream"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
 )
@@ -55,8 +56,8 @@ type external struct {
 	userOwned bool
 	// requested is the name that was asked for, unless the origin is legacy.
 	requested string
-	// name is the one that the origin has given the consumer, whatever its kind.
-	name string
+	// name is the one that the origin has given the consumer, whatever its kind, and deliver its subject.
+	name, deliver string
 
 	// The buffer covers the stream sequences (base, through]. Everything up to base is committed in the copy.
 	base, through uint64
@@ -82,6 +83,9 @@ type external struct {
 	succession       succession
 	// shared is the sequence up to which the origin may have messages of an earlier incarnation.
 	shared uint64
+	// lineage is that of the origin, or "". resumesByTime is set once it has turned out not to tell a restored copy where to go on.
+	lineage       stream.Lineage
+	resumesByTime bool
 	// ackFloor and ackPendingMax are those of a consumer that takes acknowledgements, when the copy connected.
 	ackFloor, ackPendingMax uint64
 	// released is a sequence up to which the origin has got the acknowledgements.
@@ -247,8 +251,14 @@ func (c *Copier) serveBuffered(a *external) {
 		// The first message reveals where the stream starts.
 		if len(a.kept) > 0 {
 			a.waiting = nil
-			c.respond(q, &response{incarnation: a.incarnation, through: a.kept[0].seq - 1, lag: a.kept[0].lag + 1, shared: a.shared})
+			first := a.kept[0]
+			c.respond(q, &response{incarnation: a.incarnation, through: first.seq - 1, lag: first.lag + 1, shared: a.shared, lineage: a.lineage})
 		}
+		return
+	}
+	if q.lineage == lineageWanted && a.lineage != "" {
+		a.waiting = nil
+		c.respond(q, &response{incarnation: a.incarnation, lag: a.lag, lineage: a.lineage})
 		return
 	}
 	if len(a.kept) == 0 {

@@ -11,6 +11,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/spec/ident"
 )
@@ -78,13 +79,16 @@ func (c *Copier) connect(a *external, q *request) {
 	if try.incarnation != 0 && try.incarnation != anonymousIncarnation(f.config) {
 		try.identity = string(binary.BigEndian.AppendUint64(nil, try.incarnation))
 	}
+	if try.identity == "" {
+		a.released = 0
+	}
+	if q.resumes() && q.held > 0 && !a.recreated && !a.resumesByTime {
+		try.identity = q.lineage.Identity()
+	}
 	if try.identity != "" || f.config.Consumer != nil { // a reset reports the identity only if the request has the header
 		m.Header = header.Set(m.Header, header.StreamIdentity, try.identity)
 	}
-	if try.identity == "" {
-		m.Header = header.Set(m.Header, header.StreamShared, "?")
-		a.released = 0
-	}
+	m.Header = header.Set(m.Header, header.StreamShared, "?")
 	a.probe.subject = m.Subject
 	m.Reply = []byte("$JS.M." + c.token())
 	a.unsubscribe = c.env.Listen(f.group, string(m.Reply), func(m *bridge.Message) { c.connected(a, &try, m) })
@@ -154,6 +158,7 @@ type consumerResponse struct {
 	Error     *jsapi.Error `json:"error"`
 	Name      string       `json:"name"`
 	Pending   uint64       `json:"num_pending"`
+	PushBound bool         `json:"push_bound"`
 	Delivered struct {
 		Stream uint64 `json:"stream_seq"`
 	} `json:"delivered"`
@@ -161,9 +166,10 @@ type consumerResponse struct {
 		Stream uint64 `json:"stream_seq"`
 	} `json:"ack_floor"`
 	Config struct {
-		AckPolicy     string `json:"ack_policy"`
-		MaxAckPending int    `json:"max_ack_pending"`
-		Sourcing      bool   `json:"sourcing"`
+		AckPolicy      string `json:"ack_policy"`
+		DeliverSubject string `json:"deliver_subject"`
+		MaxAckPending  int    `json:"max_ack_pending"`
+		Sourcing       bool   `json:"sourcing"`
 	} `json:"config"`
 }
 
@@ -172,6 +178,7 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 	var r consumerResponse
 	f, malformed := a.f, json.Unmarshal(m.Payload, &r)
 	identity, acked := parseIdentity(m.Header), r.Config.AckPolicy == "flow_control"
+	lineage := stream.ParseLineage(string(header.Get(m.Header, header.StreamLineage)))
 	expired := !acked && time.Duration(c.step.Mono-a.heard) >= a.inactiveThreshold()
 	a.responseNanos = c.step.Mono - a.heard
 
@@ -181,7 +188,7 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 	case malformed != nil:
 		c.failExternal(a, "malformed response from "+f.config.External.APIPrefix)
 	case try.identity != "" && (jsapi.CodeConsumerStreamIdentityMismatch.Is(r.Error) || identity != "" && identity != try.identity):
-		c.identityChanged(a)
+		c.lineageChanged(a, lineage, parseShared(m.Header))
 	case !a.legacy && (jsapi.CodeRequiredApiLevel.Is(r.Error) || jsapi.CodeInvalidJSON.Is(r.Error)):
 		a.legacy = true
 		c.reconnect(a)
@@ -219,6 +226,7 @@ func (c *Copier) connected(a *external, try *attempt, m *bridge.Message) {
 		a.ready, a.heard, a.lag = true, c.step.Mono, r.Pending
 		f.identity, f.err, f.heard = identity, nil, max(a.heard, 1)
 		a.shared = parseShared(m.Header)
+		a.lineage, a.deliver = lineage, try.deliver
 		c.subscribe(a, try.deliver)
 	}
 }
@@ -242,10 +250,14 @@ func (c *Copier) subscribe(a *external, deliver string) {
 // parseIdentity returns the stream identity in a header, or "" if it is missing or malformed.
 func parseIdentity(hdr []byte) string {
 	identity := header.Get(hdr, header.StreamIdentity)
-	if len(identity) != identityBytes || slices.ContainsFunc(identity, func(b byte) bool { return b <= ' ' || b > '~' }) {
+	if !isIdentity(identity) {
 		return ""
 	}
 	return string(identity)
+}
+
+func isIdentity(text []byte) bool {
+	return len(text) == identityBytes && !slices.ContainsFunc(text, func(b byte) bool { return b <= ' ' || b > '~' })
 }
 
 // originRecreated starts over with a new stream of the same name, unless a mirror still holds messages of the old one.
@@ -275,11 +287,17 @@ func (c *Copier) failExternal(a *external, reason string) {
 func (c *Copier) Deleted(group ident.Group) {
 	for _, f := range c.followers[group] {
 		c.deleteConsumer(f, f.external.durableName())
+		if f.departure == nil {
+			continue
+		}
+		for _, name := range f.departure.undeleted {
+			c.env.Publish(group, &bridge.Message{Subject: consumerAPI(f.config, "DELETE", name)})
+		}
 	}
 }
 
 // releaseConsumer gives up a follower's durable consumer if the updated configuration does not use it. The consumer's name depends on the
-// other sources, so this can also happen to a follower that stays.
+// other sources, so this can also happen to a follower that stays. departure.go repeats the deletion.
 func (c *Copier) releaseConsumer(f *follower) {
 	a := f.external
 	name := a.durableName()

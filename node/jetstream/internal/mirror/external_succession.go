@@ -7,9 +7,9 @@ import (
 	"weir/model/stream"
 )
 
-// An external origin that shows a new identity was either created again, or restored or rescued with messages that the copy has. The copy
-// tells by the last message that it has copied: if that comes again with its timestamp, it goes on. Otherwise a mirror stops, and a source
-// begins at the start and passes over what it has.
+// An external origin that shows a new identity was either created again, or restored or rescued with messages that the copy has. Without
+// lineages the copy tells by the last message that it has copied: if that comes again with its timestamp, it goes on. Otherwise a mirror
+// stops, and a source begins at the start and passes over what it has.
 
 //go:generate go tool stringer -type=succession -output=enum_string.go
 
@@ -97,11 +97,16 @@ func (c *Copier) endSuccessionCheck(a *external, continues bool) {
 		return
 	}
 
-	r := response{incarnation: a.incarnation, through: a.connectedFor.after, shared: max(a.shared, a.connectedFor.after), continues: true}
+	after := a.connectedFor.after
+	c.switchOrigin(a, &response{incarnation: a.incarnation, through: after, shared: max(a.shared, after), continues: true, lineage: a.lineage})
+}
+
+// switchOrigin has the follower record another incarnation before it connects again.
+func (c *Copier) switchOrigin(a *external, r *response) {
 	a.disconnect()
 	a.recreated, a.incarnation = false, 0
 	if q := a.waiting; q != nil { // otherwise the next connection shows it again
 		a.waiting = nil
-		c.respond(q, &r)
+		c.respond(q, r)
 	}
 }

@@ -46,6 +46,8 @@ type foreign struct {
 	flowHeader     string // of the last answer
 	leaderless     bool   // valid requests get no response
 	answers        []func()
+	// deleted are the consumers whose deletion was confirmed.
+	deleted []string
 }
 
 func (s *fakeServer) Listen(_ ident.Group, subject string, take func(m *bridge.Message)) (stop func()) {
@@ -63,6 +65,14 @@ func (s *fakeServer) Publish(_ ident.Group, m *bridge.Message) bool {
 		f.flowAnswers++
 		f.flowHeader = string(m.Header)
 		return f.flowSubscribed
+	}
+	if name, ok := strings.CutPrefix(to, "$JS.HUB.API.CONSUMER.DELETE.O."); ok && reply != "" && f.refuses != "silent" {
+		answer := `{"error":{"code":503,"err_code":10008}}`
+		if !f.leaderless {
+			answer, f.deleted = `{"success":true}`, append(f.deleted, name)
+		}
+		f.answers = append(f.answers, func() { f.send(reply, &bridge.Message{Payload: []byte(answer)}) })
+		return true
 	}
 	if f.refuses == "silent" || !strings.HasPrefix(to, "$JS.HUB.API.CONSUMER.CREATE.O") {
 		return false

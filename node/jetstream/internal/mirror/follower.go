@@ -77,6 +77,8 @@ type follower struct {
 	awaited bool
 	// unreleased is what is left to do for the follower that releases jobs; see release.go.
 	unreleased []stream.SourceSpan
+	// departure is set for a follower that copies nothing, but tells an external origin of sources that have ended.
+	departure *departure
 
 	// For Info: the current error, the lag at the last response, and the time of that response (0 before the first).
 	err *jsapi.Error
@@ -99,6 +101,7 @@ func (c *Copier) unfollow(group ident.Group) {
 func (c *Copier) end(f *follower) {
 	c.closeRequest(f)
 	f.ended = true
+	f.departure.cancel()
 	if f.external != nil {
 		f.external.waiting = nil
 		f.external.disconnect()
@@ -124,6 +127,10 @@ func (c *Copier) ask(f *follower) {
 	c.closeRequest(f)
 	if c.unsettled[f.group] > 0 {
 		return // settled resumes it
+	}
+	if f.departure != nil {
+		c.depart(f)
+		return
 	}
 	if f.releases() {
 		c.askRelease(f)
@@ -165,6 +172,7 @@ func (c *Copier) ask(f *follower) {
 		after: max(copied.Through, f.scanned), filters: config.Filters(),
 		behind: f.lag > 0 || f.err != nil, copiedAt: f.copiedAt(mirror),
 	}
+	q.lineage, q.held = f.followed(mirror)
 	if mirror.Version().Has(rules.SourcesKeepHistory) && config.Consumer == nil {
 		q.runFirst = mirror.SourceRun(f.source).First
 	}
@@ -289,6 +297,10 @@ func (c *Copier) receive(from ident.Server, r *response) {
 		c.begin(f, r)
 		return
 	}
+	if r.lineage != "" {
+		c.recordLineage(f, r)
+		return
+	}
 	c.proposeMessages(f, r)
 }
 
@@ -319,7 +331,9 @@ func (c *Copier) begin(f *follower, r *response) {
 	if before != 0 && !continues && c.stopAtRecreation(f) {
 		return
 	}
-	if before == 0 && f.source == "" && r.through < into.State().LastSeq && (f.copiedAt(into) != 0 || c.restoredUnused(f)) {
+	_, compared := r.lineage.Common(f.followed(into))
+	endsEarlier := r.through < into.State().LastSeq && (f.copiedAt(into) != 0 || c.restoredUnused(f))
+	if before == 0 && f.source == "" && (endsEarlier || compared && !continues) {
 		// The origin does not go on where the restored mirror ends.
 		r.incarnation = formerIncarnation
 	}
@@ -329,7 +343,17 @@ func (c *Copier) begin(f *follower, r *response) {
 	if !into.Version().Has(rules.SourcesKeepHistory) {
 		r.shared = 0
 	}
+	if restored := before == 0 || before == formerIncarnation; restored && r.lineage.MirrorsLike(into.FollowedLineage(f.source)) {
+		r.shared = stream.SeqMax // after a disaster, a mirror is often created again instead of restored
+	}
+	if r.incarnation == formerIncarnation {
+		r.lineage = into.FollowedLineage(f.source) // a backup has to say whose messages the stream holds
+	}
+
 	c.propose(f, new(f.followCommand(r, before, continues)), c.applied(f))
+	if r.lineage != "" && into.Version().Has(rules.OriginsRecorded) {
+		c.recordLineage(f, r)
+	}
 }
 
 // proposeMessages proposes the messages of a response. Each names the sequence of the one before, so that it is refused when

@@ -99,7 +99,14 @@ func (c *Copier) answer(q *request) (more bool) {
 		if origin.Version().Has(rules.SourcesKeepHistory) {
 			out.shared = origin.Epoch().Shared
 		}
+		if q.lineage != "" {
+			out.lineage = c.env.Lineage(q.group)
+		}
 		c.respond(q, &out)
+		return false
+	}
+	if q.lineage == lineageWanted && c.env.Lineage(q.group) != "" {
+		c.respond(q, &response{incarnation: incarnation, lag: origin.Behind(q.after), lineage: c.env.Lineage(q.group)})
 		return false
 	}
 	if !q.verify(origin, feed) {
@@ -226,6 +233,11 @@ func (c *Copier) wasRead(r *reading) {
 
 // respond gives a response to the server that asked.
 func (c *Copier) respond(q *request, r *response) {
+	if q.done != nil {
+		q.done(!r.unknown)
+		return
+	}
+
 	r.token = q.token
 	if q.from == c.config.Server {
 		c.receive(q.from, r)

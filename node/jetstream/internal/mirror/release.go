@@ -81,10 +81,35 @@ func (c *Copier) released(f *follower) {
 	c.setAlarm(f, 1)
 }
 
+// externalReleases is how many releases of external copies an origin works on at a time. The others are refused, and come again.
+const externalReleases = 16
+
+// Release removes from a work queue led here the jobs of a span that an external source with the given filters has copied. done gets false
+// if it has to be repeated.
+func (c *Copier) Release(group ident.Group, span stream.SourceSpan, filters []string, done func(ok bool)) {
+	if c.env.Term(group) == 0 || c.releases[group] >= externalReleases {
+		done(false)
+		return
+	}
+
+	c.releases[group]++
+	c.postpone(&request{
+		from: c.config.Server, source: releaserName, group: group, incarnation: c.env.Incarnation(group), patterns: subject.NewPatterns(filters),
+		runFirst: max(span.First, 1), position: span.Last, startTime: span.FirstTime, copiedAt: span.LastTime,
+		done: func(ok bool) {
+			c.releases[group]--
+			if c.releases[group] == 0 {
+				delete(c.releases, group)
+			}
+			done(ok)
+		},
+	})
+}
+
 // release answers a release, in as many steps as it takes. It reports whether the next one can follow at once.
 func (c *Copier) release(q *request, origin *stream.Machine) (more bool) {
 	requester, feeds := c.env.Entry(q.mirror), c.feedsOf(q.group)
-	catalogLags := requester == nil || requester.Version < q.start
+	catalogLags := q.done == nil && (requester == nil || requester.Version < q.start)
 	if catalogLags || !c.env.CanPropose(q.group) {
 		c.respond(q, &response{unknown: true})
 		return false

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"weir/model/fields"
+	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -38,6 +39,9 @@ type request struct {
 	bytes int
 	// runFirst is the sequence from which a source has taken all that it selects, or 0.
 	runFirst uint64
+	// lineage is that of the incarnation whose messages the copy has up to the sequence held; see lineage.go.
+	lineage stream.Lineage
+	held    uint64
 
 	// feed is the sourcing consumer at the origin (0: none); acked is set once this request has acknowledged it. Both are local to the
 	// responder.
@@ -49,6 +53,8 @@ type request struct {
 	verified bool
 	// removing counts the removals that a release has proposed, and that are not applied.
 	removing int
+	// done takes the outcome of a release that has come through the API, and is nil otherwise.
+	done func(ok bool)
 }
 
 // response answers a request.
@@ -71,10 +77,13 @@ type response struct {
 	shared uint64
 	// withheld is the ack floor of an external consumer. It may have passed messages that the source selects and was never offered.
 	withheld uint64
+	// lineage is that of the incarnation, if it is new to the copy or the copy wants it. There are no messages then.
+	lineage stream.Lineage
 }
 
 // In place of a batch, a frame can have one of these bytes for response.continues, and then response.shared unless that is 0. Only a request
 // with copiedAt is answered with continues, and only with rules.SourcesKeepHistory is there a shared sequence.
+// A lineage follows that sequence, and only answers a request that has one.
 const (
 	continuesMark = '+'
 	beginsMark    = '-'
@@ -95,8 +104,12 @@ func (q *request) frame() *peerwire.Frame {
 	if q.bytes != 0 { // only once they have rules.FollowNamesSize
 		body = strconv.AppendInt(append(body, '\n'), int64(q.bytes), 10)
 	}
-	if q.runFirst != 0 { // only once they have rules.SourcesKeepHistory, which implies the fields before
+	if q.runFirst != 0 || q.lineage != "" { // only once they have rules.SourcesKeepHistory, which implies the fields before
 		body = strconv.AppendUint(append(body, '\n'), q.runFirst, 10)
+	}
+	if q.lineage != "" { // only once they have rules.OriginsRecorded
+		body = strconv.AppendUint(append(body, '\n'), q.held, 10)
+		body = append(append(body, '\n'), q.lineage...)
 	}
 	return &peerwire.Frame{
 		Kind: peerwire.Follow, Token: q.token, Group: q.group, Mirror: peerwire.MirrorPosition{Seq: q.after, NoWait: q.behind},
@@ -116,6 +129,9 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 	q.source, copiedAt, _ = strings.Cut(string(r.Rest()), "\n")
 	copiedAt, size, _ := strings.Cut(copiedAt, "\n")
 	size, runFirst, _ := strings.Cut(size, "\n")
+	runFirst, held, _ := strings.Cut(runFirst, "\n")
+	held, lineage, _ := strings.Cut(held, "\n")
+	q.lineage = stream.Lineage(lineage)
 	if copiedAt != "" {
 		q.copiedAt, err = strconv.ParseInt(copiedAt, 10, 64)
 	}
@@ -125,6 +141,9 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 	}
 	if runFirst != "" && err == nil {
 		q.runFirst, err = strconv.ParseUint(runFirst, 10, 64)
+	}
+	if held != "" && err == nil {
+		q.held, err = strconv.ParseUint(held, 10, 64)
 	}
 	if !r.Done() || err != nil || q.bytes < 0 {
 		return fmt.Errorf("%w: request of a mirror", peerwire.ErrMalformed)
@@ -138,11 +157,11 @@ func (r *response) frame() *peerwire.Frame {
 	payload := r.batch
 	if r.continues {
 		payload = []byte{continuesMark}
-	} else if r.shared != 0 {
+	} else if r.shared != 0 || r.lineage != "" {
 		payload = []byte{beginsMark}
 	}
-	if r.shared != 0 {
-		payload = binary.AppendUvarint(payload, r.shared)
+	if r.shared != 0 || r.lineage != "" {
+		payload = append(binary.AppendUvarint(payload, r.shared), r.lineage...)
 	}
 	return &peerwire.Frame{
 		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: ident.Group(r.incarnation),
@@ -157,7 +176,9 @@ func (c *Copier) HandleResponse(from ident.Server, f *peerwire.Frame) {
 	}
 	if p := f.Payload; len(p) > 0 && (p[0] == continuesMark || p[0] == beginsMark) {
 		r.continues = p[0] == continuesMark
-		r.shared, _ = binary.Uvarint(p[1:]) // 0 if there is none
+		rest := fields.NewReader(p[1:])
+		r.shared = rest.Uvarint() // 0 if there is none
+		r.lineage = stream.ParseLineage(string(rest.Rest()))
 	}
 	c.receive(from, &r)
 }

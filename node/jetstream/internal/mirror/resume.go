@@ -51,10 +51,13 @@ func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
 	state := origin.State()
 	first := state.FirstSeq
 	previous, shared := c.env.Predecessor(q.group)
+	after, known := q.resumeIn(c.env.Lineage(q.group))
 	switch {
 	case previous != 0 && previous == q.incarnation && (q.source != "" || c.continues(q)):
 		return min(q.position, shared) // the copy has the messages up to there already
-	case c.continues(q) || q.resumes() && !c.isAnotherStream(q):
+	case after > 0:
+		return after
+	case c.continues(q) || !known && q.resumes() && !c.isAnotherStream(q):
 		// The origin may come from an older archive than the copy.
 		next := min(q.after, state.LastSeq) + 1
 		if q.copiedAt != 0 {
@@ -72,11 +75,15 @@ func (c *Copier) startOf(q *request, feed *consumer.State) uint64 {
 	return min(max(first, 1)-1, stream.SeqMax)
 }
 
-// continues reports whether the origin was restored from a backup of the incarnation that the request names. The proof is that the backup
-// has the timestamp of the last message that was copied. If that message is gone, it is enough for a mirror that the backup has all its
-// sequences and no timestamp that contradicts them. A source needs no such trust, since it recognizes each message. What is left of
-// an origin that was rescued or went back in time counts as such a backup.
+// continues reports whether the origin was restored from a backup of the incarnation that the request names. Without lineages,
+// the proof is that the backup has the timestamp of the last message that was copied. If that message is gone, it is enough for a
+// mirror that the backup has all its sequences and no timestamp that contradicts them. A source needs no such trust, since it recognizes
+// each message. What is left of an origin that was rescued or went back in time counts as such a backup.
 func (c *Copier) continues(q *request) bool {
+	if after, known := q.resumeIn(c.env.Lineage(q.group)); known {
+		return after > 0
+	}
+
 	origin, entry := c.env.Stream(q.group), c.env.Entry(q.group)
 	if q.incarnation == 0 || q.incarnation == formerIncarnation || q.copiedAt == 0 {
 		return false

@@ -123,6 +123,8 @@ func (s *fakeServer) Incarnation(group ident.Group) uint64 {
 
 func (s *fakeServer) Predecessor(ident.Group) (incarnation, shared uint64) { return 0, 0 }
 
+func (s *fakeServer) Lineage(ident.Group) stream.Lineage { return "" }
+
 func (s *fakeServer) HasInterest(ident.Group, string) bool { return false }
 
 func (s *fakeServer) Entry(group ident.Group) *meta.Stream {

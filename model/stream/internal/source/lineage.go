@@ -1,0 +1,149 @@
+package source
+
+import (
+	"strconv"
+	"strings"
+
+	"weir/model/stream/internal/digest"
+	"weir/model/stream/internal/section"
+)
+
+// Lineage names the incarnations whose messages a stream has, each by its identity and the last sequence that the stream shares with it.
+// "B:90,A:40" is the stream B at sequence 90, which was restored from a backup of A at sequence 40. The text is the same in archives,
+// headers and frames. One that is malformed counts as empty, which means that nothing is known.
+type Lineage string
+
+// Unnamed stands, as the last identity of a lineage, for ancestors that are not known.
+const Unnamed = "?"
+
+const (
+	// ancestorsMax bounds the members of a lineage. Older ones become Unnamed.
+	ancestorsMax = 16
+	// identityBytes is the length of an identity.
+	identityBytes = 8
+	// mirrorMark follows the members in the lineage of a mirror, and precedes a hash of what it selects.
+	mirrorMark = ";"
+	hashBytes  = 16
+)
+
+type ancestor struct {
+	identity string
+	last     uint64
+}
+
+// parse returns the members, the newest first, or nil if the text is malformed.
+func (l Lineage) parse() (all []ancestor) {
+	unprintable := func(r rune) bool { return r <= ' ' || r > '~' }
+	members, hash, _ := strings.Cut(string(l), mirrorMark)
+	if len(hash) > hashBytes || strings.ContainsFunc(hash, unprintable) {
+		return nil
+	}
+
+	for member := range strings.SplitSeq(members, ",") {
+		identity, number, _ := strings.Cut(member, ":")
+		named := len(identity) == identityBytes && !strings.ContainsFunc(identity, unprintable)
+		last, err := strconv.ParseUint(number, 10, 64)
+		canonical := err == nil && number == strconv.FormatUint(last, 10)
+		if !canonical || !named && identity != Unnamed || len(all) == ancestorsMax {
+			return nil
+		}
+
+		if len(all) > 0 {
+			last = min(last, all[len(all)-1].last)
+		}
+		all = append(all, ancestor{identity, last})
+	}
+	return all
+}
+
+// Identity returns that of the stream itself, or "" if it is not known.
+func (l Lineage) Identity() string {
+	if all := l.parse(); all != nil && all[0].identity != Unnamed {
+		return all[0].identity
+	}
+	return ""
+}
+
+// ParseLineage returns the lineage in untrusted text, or "".
+func ParseLineage(text string) Lineage {
+	if Lineage(text).Identity() == "" {
+		return ""
+	}
+	return Lineage(text)
+}
+
+// Extend returns the lineage of an incarnation that has begun with the messages of l, and goes on to the sequence last.
+func (l Lineage) Extend(identity string, last uint64) Lineage {
+	all := append([]ancestor{{identity, last}}, l.parse()...)
+	if len(all) > ancestorsMax {
+		all = all[:ancestorsMax]
+		all[ancestorsMax-1].identity = Unnamed
+	}
+	return format(all)
+}
+
+// Through returns the lineage of the messages up to a sequence.
+func (l Lineage) Through(last uint64) Lineage {
+	all := l.parse()
+	for i := range all {
+		all[i].last = min(all[i].last, last)
+	}
+	return format(all)
+}
+
+func format(all []ancestor) Lineage {
+	members := make([]string, len(all))
+	for i, a := range all {
+		members[i] = a.identity + ":" + strconv.FormatUint(a.last, 10)
+	}
+	return Lineage(strings.Join(members, ","))
+}
+
+// OfMirror marks the lineage as that of a mirror, whose origin and filters have the given index name.
+func (l Lineage) OfMirror(name string) Lineage {
+	return l + mirrorMark + Lineage(strconv.FormatUint(digest.Text(name), 16))
+}
+
+// MirrorsLike reports whether two streams are mirrors with the same origin and filters. They can have the same messages without being related.
+func (l Lineage) MirrorsLike(other Lineage) bool {
+	_, hash, mirrors := strings.Cut(string(l), mirrorMark)
+	return mirrors && strings.HasSuffix(string(other), mirrorMark+hash)
+}
+
+// Common returns the sequence up to which a stream has the same messages as the one that a copy has followed up to held. If known is false,
+// only timestamps can tell.
+func (l Lineage) Common(followed Lineage, held uint64) (through uint64, known bool) {
+	ours, theirs := l.parse(), followed.parse()
+	// A power cut or an old volume can make a stream use sequences again under one identity.
+	if ours == nil || theirs == nil || held == 0 || ours[0].identity == theirs[0].identity {
+		return 0, false
+	}
+
+	for _, a := range ours {
+		for _, b := range theirs {
+			if a.identity != b.identity || a.identity == Unnamed {
+				continue
+			}
+			// A restored mirror copies the messages that its backup lacks again, under the same sequences.
+			through = min(a.last, b.last, held)
+			return through, through == held || !strings.Contains(string(l), mirrorMark)
+		}
+	}
+
+	complete := func(all []ancestor) bool { return all[len(all)-1].identity != Unnamed }
+	return 0, complete(ours) && complete(theirs)
+}
+
+// Lineage returns that of the incarnation that a source copies, or "".
+func (t *Sources) Lineage(name []byte) Lineage {
+	if s := t.find(name); s != nil {
+		return s.lineage
+	}
+	return ""
+}
+
+// SetLineage changes the Lineage of a known source.
+func (t *Sources) SetLineage(name []byte, lineage Lineage) {
+	t.find(name).lineage = lineage
+	t.dirty.Add(section.Sources)
+}
