@@ -21,6 +21,7 @@ import (
 
 	"weir/disk/vfs"
 	"weir/model/archive/natsstore"
+	"weir/model/rules"
 	"weir/node"
 	"weir/node/event"
 )
@@ -129,7 +130,7 @@ type Options struct {
 	Now int64
 	// Log receives lines for the operator.
 	Log func(event.LogLine)
-	// Progress is told how many bytes of the old files have been read, of about total. An error ends the adoption.
+	// Progress is told about how much of the total work is done. An error ends the adoption.
 	Progress func(done, total int64) error
 }
 
@@ -138,6 +139,10 @@ func Run(source *Source, o *Options) (err error) {
 	if err := source.Check(); err != nil {
 		return err
 	}
+	if held := o.Node.Engine.HoldVersion; held != 0 && !held.Has(rules.StagedRestores) {
+		return errors.New("remove hold_version: no earlier release can open an adopted directory")
+	}
+
 	lock, err := o.Disk.Lock(lockFile)
 	if err != nil {
 		return fmt.Errorf("lock the directory, which must be writable and not in use: %w", err)

@@ -40,6 +40,7 @@ func (c *conversion) run() (err error) {
 		return err
 	}
 
+	c.files.weight = restoreWeight
 	accounts := c.source.Accounts()
 	if c.server, err = startServer(c.Options, partialDir, accounts); err != nil {
 		return err
@@ -65,7 +66,7 @@ func (c *conversion) survey() error {
 	if err != nil {
 		return err
 	}
-	c.files = &meter{FS: files, report: c.Progress}
+	c.files = &meter{FS: files, report: c.Progress, weight: 1}
 	c.streams = map[natsstore.Location]*natsstore.Stream{}
 	c.record = record{Dir: c.source.Dir, Streams: map[string]*streamRecord{}}
 
@@ -75,7 +76,7 @@ func (c *conversion) survey() error {
 			return err
 		}
 		c.record.Streams[at.Dir()] = &streamRecord{Listing: listing}
-		c.files.total += 2 * size // once here, and once for the restore
+		c.files.total += (1+restoreWeight)*size + streamWeight
 	}
 
 	var problems []error
@@ -193,6 +194,7 @@ func (c *conversion) convertStream(at natsstore.Location) error {
 		return nil
 	}
 	delete(c.streams, at)
+	c.files.done += streamWeight
 
 	for _, origin := range s.Config.Origins() {
 		if natsmqtt.Owns(origin.Name) {
@@ -203,7 +205,7 @@ func (c *conversion) convertStream(at natsstore.Location) error {
 	}
 
 	s.Config.Replicas = 1 // whatever a former cluster has left there
-	state, err := c.server.restore(s.Config, func(w io.Writer) error {
+	state, err := c.server.restoreInPlaceOf(s.Created, s.Config, func(w io.Writer) error {
 		_, err := io.Copy(w, s.Archive(c.Now))
 		return err
 	})
@@ -226,7 +228,7 @@ func (c *conversion) convertMQTT(account string, streams map[string]natsmqtt.Str
 	if err != nil {
 		return err
 	}
-	if _, err := c.server.restore(converted.Config, converted.WriteArchive); err != nil {
+	if _, err := c.server.restore(converted.Config, nil, converted.WriteArchive); err != nil {
 		return err
 	}
 
@@ -274,11 +276,18 @@ func (c *conversion) checkUnchanged() error {
 	return nil
 }
 
+// Progress is counted in bytes that the survey reads. These are the rough costs of restoring a byte, and of creating a stream.
+const (
+	restoreWeight = 15
+	streamWeight  = 8 << 20
+)
+
 // meter reports the sizes of the files that are opened, each of which is read whole.
 type meter struct {
 	fs.FS
 	report      func(done, total int64) error
 	done, total int64
+	weight      int64 // of a byte
 	err         error // of report; no file is opened after it
 }
 
@@ -292,7 +301,7 @@ func (m *meter) Open(name string) (fs.File, error) {
 	}
 
 	if info, err := m.Stat(name); err == nil && !info.IsDir() {
-		m.done += info.Size()
+		m.done += m.weight * info.Size()
 	}
 	return m.FS.Open(name)
 }

@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -231,7 +232,7 @@ func (was *summary) compare(s *natsstore.Stream, at natsstore.Location, publishe
 	return changes
 }
 
-// publishedAfter counts the sequences after one, except those of copies, markers and scheduled messages: Weir makes these by itself.
+// publishedAfter counts the sequences after one, except what a server stores by itself: events, copies, markers, scheduled messages.
 func publishedAfter(s *natsstore.Stream, seq uint64) (uint64, error) {
 	if s.State.LastSeq <= seq || len(s.Config.Subjects) == 0 {
 		return 0, nil
@@ -243,7 +244,8 @@ func publishedAfter(s *natsstore.Stream, seq uint64) (uint64, error) {
 			return 0, err
 		}
 		has := func(field string) bool { return header.Get(m.Header, field) != nil }
-		if m.Seq > seq && (has(header.StreamSource) || has(header.MarkerReason) || has(header.Scheduler)) {
+		isEvent := bytes.HasPrefix(m.Subject, []byte("$JS.")) || bytes.HasPrefix(m.Subject, []byte("$SYS."))
+		if m.Seq > seq && (isEvent || has(header.StreamSource) || has(header.MarkerReason) || has(header.Scheduler)) {
 			count--
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/node"
@@ -209,10 +210,26 @@ func (s *server) request(subject string, body []byte, response any) error {
 	return json.Unmarshal(reply, response)
 }
 
-// restore creates a stream in the client's account from the archive that write produces, and returns its state.
-func (s *server) restore(config *jsapi.StreamConfig, write func(io.Writer) error) (*jsapi.StreamState, error) {
+// restoreInPlaceOf is restore for a stream that keeps the identity of one that nats-server created at the given time. Sources on other
+// servers would copy a stream with a new identity again. Only a staged restore inherits one, and its first archive may be empty.
+func (s *server) restoreInPlaceOf(created time.Time, config *jsapi.StreamConfig, write func(io.Writer) error) (*jsapi.StreamState, error) {
+	label := jsapi.Identity(created.UnixNano()) + ":adopted"
+	_, err := s.restore(config, &jsapi.StageRequest{Action: jsapi.StageAppend, Label: label}, func(w io.Writer) error {
+		empty := archive.AppendEnd(new(archive.State).Append(nil))
+		_, err := w.Write(archive.AppendFrames(archive.AppendFrameStart(nil), empty))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.restore(config, &jsapi.StageRequest{Action: jsapi.StageFinish, Label: label}, write)
+}
+
+// restore creates a stream in the client's account from the archive that write produces, and returns its state. stage may be nil.
+func (s *server) restore(config *jsapi.StreamConfig, stage *jsapi.StageRequest, write func(io.Writer) error) (*jsapi.StreamState, error) {
 	var begun jsapi.RestoreResponse
-	if err := s.request("$JS.API.STREAM.RESTORE."+config.Name, jsapi.AppendJSON(nil, &jsapi.RestoreRequest{Config: *config}), &begun); err != nil {
+	request := jsapi.AppendJSON(nil, &jsapi.RestoreRequest{Config: *config, Stage: stage})
+	if err := s.request("$JS.API.STREAM.RESTORE."+config.Name, request, &begun); err != nil {
 		return nil, err
 	}
 

@@ -187,7 +187,31 @@ func TestAdoptionTakesAllAccountsWhateverTheirLimits(t *testing.T) {
 	s.expectNext(3, b)
 }
 
+// A source on another server copies everything again if the identity of its origin changes.
+func TestAdoptionKeepsTheIdentityOfAStream(t *testing.T) {
+	identity := func(s *testServer) string {
+		const request = `{"stream_name":"S","config":{"direct":true,"sourcing":true,"deliver_subject":"copy","ack_policy":"none"}}`
+		return must(s.connect().Request("$JS.API.CONSUMER.CREATE.S", []byte(request), patience)).Header.Get("Nats-Stream-Identity")
+	}
+	s := withOneMessage(t, plainStore).handOver(false, plainStore)
+	want := identity(s)
+	if got := identity(s.handOver(true, adopting(plainStore))); got != want || want == "" {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAdvisoriesAfterAnAdoptionAreNoWrites(t *testing.T) {
+	s := withOneMessage(t, plainStore).handOver(false, plainStore)
+	succeed(t, s.connect(), "$JS.API.STREAM.CREATE.E", `{"name":"E","subjects":["$JS.EVENT.>"]}`)
+	s = s.handOver(true, adopting(plainStore)).handOver(false, plainStore)
+	succeed(t, s.connect(), "$JS.EVENT.ADVISORY.API", "{}")
+	s.handOver(true, plainStore).expectNext(2)
+}
+
 func TestAdoptionRefuses(t *testing.T) {
+	t.Run("an earlier version", func(t *testing.T) {
+		withOneMessage(t, plainStore).expectRefusal(adopting(plainStore)+"hold_version: 6", "remove hold_version")
+	})
 	t.Run("clusters", func(t *testing.T) {
 		s := withOneMessage(t, plainStore)
 		s.expectRefusal(adopting(plainStore)+`server_name: a, cluster { name: c, listen: "127.0.0.1:-1" }`, "without the cluster block")
