@@ -10,6 +10,9 @@ import (
 func helpTopics() []*cobra.Command {
 	var topics []*cobra.Command
 	for _, page := range docs.Pages() {
+		if page.Topic == "import" { // the command shows it
+			continue
+		}
 		topics = append(topics, &cobra.Command{Use: page.Topic, Short: page.Title, Long: page.Text})
 		if page.Topic == "mqtt" {
 			addMQTTCommands(topics[len(topics)-1])

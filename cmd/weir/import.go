@@ -1,66 +1,160 @@
 package main
 
 import (
+	"bufio"
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/connect"
 	"weir/cmd/internal/migrate"
+	"weir/docs"
 )
 
-// importCommand copies the streams of a running server into this one.
+// importFlags are the flags of weir import.
+type importFlags struct {
+	importAccount
+	accountsFile               string
+	system                     connect.Settings
+	follow, switchNow, discard bool
+	idle                       time.Duration
+}
+
+// importCommand copies the streams of a running server into another one. Its help is the page of the manual that has its name.
 func importCommand() *cobra.Command {
-	o := migrate.Options{Out: os.Stdout}
-	from, to, fromCreds, toCreds := "", "", "", ""
+	var o importFlags
 	c := &cobra.Command{
 		Use:   "import --from URL",
 		Short: "Copy the streams of a running server, Weir or nats-server, into another one",
-		Long: "Copies streams, buckets and object stores with their consumers, pending acks and positions in sources from one account\n" +
-			"of a running server into one of another. Each stream arrives whole or not at all. Its messages and consumers are then\n" +
-			"compared on both servers. If anything is not copied, differs or will be delivered twice, it is listed and the exit code is 1.\n" +
-			"It is safe to run again: streams that are there already are only compared. nats-server must be 2.15 or later.\n" +
-			"Stop publishers and consumers first: what happens to a stream after it has been copied is not imported.",
-		Args: cobra.NoArgs,
+		Args:  cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			var err error
-			if o.From, err = connectFor("import from", from, fromCreds); err != nil {
-				return err
-			}
-			defer o.From.Close()
-			if o.To, err = connectFor("import into", to, toCreds); err != nil {
-				return err
-			}
-			defer o.To.Close()
-			return migrate.Run(ctx, &o)
+			return o.run(ctx)
 		},
 	}
-	flags := c.Flags()
-	flags.StringVar(&from, "from", "", "URL of the server to copy from, with user and password where it needs them")
-	flags.StringVar(&to, "to", "nats://127.0.0.1:4222", "URL of the server to copy into")
-	flags.StringVar(&fromCreds, "from-creds", "", "file with the credentials for the server to copy from")
-	flags.StringVar(&toCreds, "to-creds", "", "file with the credentials for the server to copy into")
-	flags.StringSliceVar(&o.Streams, "stream", nil, "copy this stream only; may be repeated")
-	flags.IntVar(&o.Replicas, "replicas", 0, "replicas of the copies (default: same as the source)")
-	if err := c.MarkFlagRequired("from"); err != nil {
-		panic(err)
+	for _, page := range docs.Pages() {
+		if page.Topic == c.Name() {
+			c.Long = page.Text
+		}
 	}
+
+	f := c.Flags()
+	f.SortFlags = false
+	f.BoolVar(&o.follow, "follow", false, `copy while the source serves, and finish when "switch" is typed`)
+	f.BoolVar(&o.switchNow, "switch", false, "like --follow, but finish as soon as the source is idle")
+	f.DurationVar(&o.idle, "idle", time.Second, "how long the source must be unused before a switch")
+	f.BoolVar(&o.discard, "discard", false, "delete the unfinished copies that --follow has left at the target")
+	f.StringVar(&o.accountsFile, "accounts", "", "`FILE` with a line of flags for each account")
+	f.StringVar(&o.system.Server, "system", "", "`URL` of the source with a user of its system account, to name the accounts that are left out")
+	addSideFlags(f, &o.system, "system-")
+	o.addFlags(f)
+	c.MarkFlagsMutuallyExclusive("discard", "follow")
+	c.MarkFlagsMutuallyExclusive("discard", "switch")
 	return c
 }
 
-func connectFor(what, url, creds string) (*nats.Conn, error) {
-	options := []nats.Option{nats.Name("weir import")}
-	if creds != "" {
-		options = append(options, nats.UserCredentials(creds))
+func (o *importFlags) run(ctx context.Context) error {
+	if o.idle <= 0 {
+		return errors.New("--idle must be above 0, such as 1s")
 	}
-	nc, err := nats.Connect(url, options...)
+	wanted, err := o.accounts()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", what, err)
+		return err
 	}
-	return nc, nil
+
+	var accounts []*migrate.Options
+	for _, a := range wanted {
+		options, err := a.connect(!o.discard)
+		if err != nil {
+			return err
+		}
+		defer options.From.Close()
+		defer options.To.Close()
+		accounts = append(accounts, options)
+	}
+
+	if !o.discard {
+		return o.copy(ctx, accounts, wanted[0].from)
+	}
+	for _, options := range accounts {
+		if err := migrate.Discard(ctx, options); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *importFlags) copy(ctx context.Context, accounts []*migrate.Options, source connect.Settings) error {
+	leftOut, err := o.leftOut(ctx, accounts, source)
+	if err != nil {
+		return err
+	}
+	for _, name := range leftOut {
+		fmt.Printf("LEFT OUT: the account %s has streams; --accounts takes several accounts\n", name)
+	}
+
+	follows := o.follow || o.switchNow
+	if follows {
+		err = migrate.Follow(ctx, &migrate.Following{Accounts: accounts, Switch: o.awaitWord(), Idle: o.idle, Out: os.Stdout})
+	} else {
+		err = migrate.Run(ctx, accounts, os.Stdout)
+	}
+
+	switch {
+	case len(leftOut) > 0:
+		return errors.Join(err, fmt.Errorf("accounts were left out: %s", strings.Join(leftOut, ", ")))
+	case follows && errors.Is(err, migrate.ErrIncomplete):
+		return fmt.Errorf("%w. Switch the clients only if you accept what is listed; they can also go back to the source", err)
+	case follows && err == nil:
+		fmt.Println("Clients may switch to the target now.")
+	}
+	return err
+}
+
+// leftOut returns the accounts with streams that the import does not cover, if it has a user of the system account.
+func (o *importFlags) leftOut(ctx context.Context, accounts []*migrate.Options, source connect.Settings) ([]string, error) {
+	system, err := o.system.Resolve()
+	if err != nil || system == (connect.Settings{}) {
+		return nil, err
+	}
+
+	// It shares the source's address and certificates, but not its user.
+	source.Login = connect.Login{}
+	source.Server = connect.WithoutUsers(source.Server)
+	nc, err := system.Or(source).Connect("weir import", nats.NoReconnect())
+	if err != nil {
+		return nil, fmt.Errorf("--system: %w", err)
+	}
+	defer nc.Close()
+	return migrate.LeftOut(ctx, nc.Conn, accounts)
+}
+
+// awaitWord returns a channel that is closed when the operator asks for the switch.
+func (o *importFlags) awaitWord() <-chan struct{} {
+	word := make(chan struct{})
+	if o.switchNow {
+		close(word)
+		return word
+	}
+
+	go func() {
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			if strings.TrimSpace(lines.Text()) == "switch" {
+				close(word)
+				return
+			}
+			fmt.Println(`Type "switch" to finish, or Ctrl-C to go on later.`)
+		}
+		fmt.Println("There is no input. To finish, end this command and run it again with --switch.")
+	}()
+	return word
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -28,6 +29,8 @@ func (s Settings) Or(defaults Settings) Settings {
 	if s.Login == (Login{Password: s.Password}) {
 		defaults.Password = cmp.Or(s.Password, defaults.Password)
 		s.Login = defaults.Login
+	} else {
+		defaults.Server = WithoutUsers(defaults.Server) // the client would prefer those
 	}
 
 	s.Server = cmp.Or(s.Server, defaults.Server)
@@ -40,6 +43,11 @@ func (s Settings) Or(defaults Settings) Settings {
 	s.InboxPrefix = cmp.Or(s.InboxPrefix, defaults.InboxPrefix)
 	return s
 }
+
+// WithoutUsers removes users, passwords and tokens from a list of URLs.
+func WithoutUsers(urls string) string { return userInURL.ReplaceAllString(urls, "") }
+
+var userInURL = regexp.MustCompile(`[^/,]*@`)
 
 func readContext(name string) (Settings, error) {
 	file := name

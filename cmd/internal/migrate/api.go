@@ -76,18 +76,22 @@ type streamInfo struct {
 	rawConfig map[string]json.RawMessage
 }
 
-func (a api) info(ctx context.Context, stream string) (*streamInfo, error) {
-	var answer json.RawMessage
-	if err := a.call(ctx, "STREAM.INFO."+stream, struct{}{}, &answer); err != nil {
-		return nil, err
-	}
+// UnmarshalJSON implements json.Unmarshaler.
+func (info *streamInfo) UnmarshalJSON(data []byte) error {
 	var raw struct {
 		Config map[string]json.RawMessage `json:"config"`
 	}
-	info := &streamInfo{}
-	err := errors.Join(json.Unmarshal(answer, &info.StreamInfo), json.Unmarshal(answer, &raw))
+	err := errors.Join(json.Unmarshal(data, &info.StreamInfo), json.Unmarshal(data, &raw))
 	info.rawConfig = raw.Config
-	return info, err
+	return err
+}
+
+func (a api) info(ctx context.Context, stream string) (*streamInfo, error) {
+	info := &streamInfo{}
+	if err := a.call(ctx, "STREAM.INFO."+stream, struct{}{}, info); err != nil {
+		return nil, err
+	}
+	return info, nil
 }
 
 // positions returns how far the stream has copied each source, by index name. Sources that the info does not tell apart are left out.
@@ -111,10 +115,8 @@ func (info *streamInfo) positions() map[string]*jsapi.StreamSourceInfo {
 
 // page is one answer to STREAM.LIST or CONSUMER.LIST.
 type page struct {
-	Total   int `json:"total"`
-	Streams []struct {
-		Config *jsapi.StreamConfig `json:"config"`
-	} `json:"streams"`
+	Total     int                   `json:"total"`
+	Streams   []*streamInfo         `json:"streams"`
 	Consumers []*jsapi.ConsumerInfo `json:"consumers"`
 	Missing   []string              `json:"missing"`
 }
@@ -141,20 +143,20 @@ func (a api) list(ctx context.Context, subject string, take func(*page)) error {
 func (a api) streams(ctx context.Context) (all []*jsapi.StreamConfig, err error) {
 	err = a.list(ctx, "STREAM.LIST", func(p *page) {
 		for _, s := range p.Streams {
-			if s.Config != nil {
-				all = append(all, s.Config)
+			if s != nil {
+				all = append(all, &s.Config)
 			}
 		}
 	})
 	return all, err
 }
 
-// consumers returns those of a stream by name, except the ones through which other streams copy it.
+// consumers returns those of a stream by name, except the direct ones, which mirrors and sources create anew.
 func (a api) consumers(ctx context.Context, stream string) (map[string]*jsapi.ConsumerInfo, error) {
 	all := map[string]*jsapi.ConsumerInfo{}
 	return all, a.list(ctx, "CONSUMER.LIST."+stream, func(p *page) {
 		for _, c := range p.Consumers {
-			if c.Config != nil && !c.Config.Direct && !c.Config.Sourcing {
+			if c.Config != nil && !c.Config.Direct {
 				all[c.Name] = c
 			}
 		}

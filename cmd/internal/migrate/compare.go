@@ -15,7 +15,7 @@ import (
 type view struct {
 	info      *streamInfo
 	consumers map[string]*jsapi.ConsumerInfo
-	messages  *backup
+	messages  *contents
 }
 
 // look reads the info of a stream and its consumers.
@@ -77,22 +77,50 @@ type gap struct {
 // compare compares the stream on both servers.
 func (m *migration) compare(ctx context.Context, sent *manifest) (c *comparison, err error) {
 	c = &comparison{sent: sent}
-	if c.target, err = m.target.look(ctx, m.name); err != nil {
+	if c.target, err = m.awaitTarget(ctx, sent); err != nil {
 		return nil, fmt.Errorf("at the target: %w", err)
 	}
 	if c.source, err = m.source.look(ctx, m.name); err != nil {
 		return nil, fmt.Errorf("at the source: %w", err)
 	}
-	c.clockOffset = time.Until(time.Unix(0, int64(max(c.source.info.TimeStamp, c.target.info.TimeStamp))))
-	if c.target.messages, err = m.target.backup(ctx, m.name, false); err != nil {
-		return nil, fmt.Errorf("at the target: %w", err)
-	}
-	defer c.target.messages.close()
-	if c.source.messages, err = m.source.backup(ctx, m.name, false); err != nil {
+	c.setClockOffset()
+	m.compared = c.source
+
+	// An old source takes longer to open than the target would wait for its reader.
+	if c.source.messages, err = m.source.open(ctx, c.source, false); err != nil {
 		return nil, fmt.Errorf("at the source: %w", err)
 	}
 	defer c.source.messages.close()
+	if c.target.messages, err = m.target.open(ctx, c.target, false); err != nil {
+		return nil, fmt.Errorf("at the target: %w", err)
+	}
+	defer c.target.messages.close()
 	return c, c.run(ctx)
+}
+
+// awaitTarget looks at the target once it shows all that was sent, or has had the time for that. A cluster of nats-server answers a
+// restore first, and then elects the leaders of the stream and its consumers.
+func (m *migration) awaitTarget(ctx context.Context, sent *manifest) (view, error) {
+	for deadline := time.Now().Add(requestTimeout); ; {
+		v, err := m.target.look(ctx, m.name)
+		ready := sent == nil || err == nil && sent.shownIn(v)
+		if ready || time.Now().After(deadline) || !sleep(ctx, busyEvery) {
+			return v, err
+		}
+	}
+}
+
+func (sent *manifest) shownIn(v view) bool {
+	for name, deliveries := range sent.deliveries {
+		if c := v.consumers[name]; c == nil || c.Delivered.Consumer < deliveries {
+			return false
+		}
+	}
+	return v.info.State.LastSeq >= sent.lastSeq
+}
+
+func (c *comparison) setClockOffset() {
+	c.clockOffset = time.Until(time.Unix(0, int64(max(c.source.info.TimeStamp, c.target.info.TimeStamp))))
 }
 
 func (c *comparison) run(ctx context.Context) error {
@@ -116,7 +144,7 @@ func (c *comparison) run(ctx context.Context) error {
 func (c *comparison) findGaps() {
 	c.gaps = map[string]*gap{}
 	for name, from := range c.source.consumers {
-		if to := c.target.consumers[name]; to != nil && to.Delivered.Stream != from.Delivered.Stream {
+		if to := c.target.consumers[name]; to != nil && !from.Config.Sourcing && to.Delivered.Stream != from.Delivered.Stream {
 			c.gaps[name] = &gap{
 				after:   min(from.Delivered.Stream, to.Delivered.Stream),
 				through: max(from.Delivered.Stream, to.Delivered.Stream),
@@ -132,16 +160,6 @@ func (c *comparison) note(format string, args ...any) {
 
 func (c *comparison) problem(format string, args ...any) {
 	c.problems = append(c.problems, fmt.Sprintf(format, args...))
-}
-
-// changedSince reports what has happened at the source since the copy was made. That is to be expected of a source in use, but a later
-// run must not pass an outdated copy as a good one.
-func (c *comparison) changedSince(format string, args ...any) {
-	if c.sent != nil {
-		c.note(format, args...)
-	} else {
-		c.problem(format, args...)
-	}
 }
 
 func (c *comparison) reportStream() {
@@ -163,10 +181,10 @@ func (c *comparison) reportStream() {
 		c.problem("the target has other content for %v", c.unequal)
 	}
 	if c.newAtSource.count > 0 {
-		c.changedSince("the source has got %v since the copy was made, which the target lacks", c.newAtSource)
+		c.problem("the source has got %v since the copy was made, which the target lacks", c.newAtSource)
 	}
 	if c.removed.count > 0 {
-		c.changedSince("the source has removed %v since the copy was made, which the target still has", c.removed)
+		c.problem("the source has removed %v since the copy was made, which the target still has", c.removed)
 	}
 	if c.newAtTarget.count > 0 {
 		c.note("clients have published %v at the target", c.newAtTarget)
@@ -200,6 +218,7 @@ func (c *comparison) reportSources() {
 func (c *comparison) reportConsumer(name string) {
 	from, to := c.source.consumers[name], c.target.consumers[name]
 	switch {
+	case from.Config.Sourcing: // its mirror or source moves it by itself
 	case to != nil:
 		c.consumers++
 		c.reportProgress(from, to)
@@ -212,7 +231,7 @@ func (c *comparison) reportConsumer(name string) {
 	case c.sent != nil && slices.Contains(c.sent.consumers, name):
 		c.problem("consumer %s is missing at the target", name)
 	default:
-		c.changedSince("consumer %s was created after the copy was made", name)
+		c.problem("consumer %s was created after the copy was made", name)
 	}
 }
 
@@ -251,5 +270,5 @@ func rollbackHint(from, to *jsapi.ConsumerInfo) string {
 	if from.NumAckPending == 0 || to.NumAckPending > 0 || to.Delivered.Consumer != from.AckFloor.Consumer {
 		return ""
 	}
-	return fmt.Sprintf(". A nats-server cluster does not tell which %d of them are pending; have these acknowledged before the import", from.NumAckPending)
+	return fmt.Sprintf(". The source does not tell which %d of them are pending; have these acknowledged before the import", from.NumAckPending)
 }

@@ -23,7 +23,7 @@ func stored(seq uint64, payload string, fields ...string) archive.Message {
 func viewOf(config jsapi.StreamConfig, messages []archive.Message, c *jsapi.ConsumerInfo) view {
 	v := view{
 		info:      &streamInfo{StreamInfo: jsapi.StreamInfo{Config: config}},
-		messages:  &backup{state: &archive.State{}, messages: messages, ended: true},
+		messages:  &contents{state: &archive.State{}, next: (&backup{messages: messages, ended: true}).next},
 		consumers: map[string]*jsapi.ConsumerInfo{},
 	}
 	v.messages.state.LastSeq = messages[len(messages)-1].Seq
@@ -67,7 +67,8 @@ func TestWhatCountsAsADifference(t *testing.T) {
 		{name: "fired at the target", config: jsapi.StreamConfig{AllowMsgSchedules: true},
 			source: messages{stored(1, "a", header.Schedule, "@at"), c}, target: messages{c, fired("a")}},
 		{name: "fired on both", config: jsapi.StreamConfig{AllowMsgSchedules: true}, source: messages{c, fired("a")}, target: messages{c, fired("b")}, rerun: true},
-		{name: "source in use", source: messages{b, c, stored(4, "d")}, target: all},
+		{name: "published since", source: messages{a, b, c, stored(4, "d")}, target: all, want: "has got 1 message (sequence 4)"},
+		{name: "removed since", source: messages{b, c}, target: all, want: "has removed 1 message (sequence 1)"},
 		{name: "outdated copy", source: messages{a, b, c, stored(4, "d")}, target: all, rerun: true, want: "has got 1 message (sequence 4)"},
 		{name: "target in use", source: all, target: messages{a, b, c, stored(4, "d")}, from: delivered(1, 0), to: delivered(3, 0), rerun: true},
 		{name: "set back over acks", source: all, target: all, from: delivered(3, 1), to: delivered(0, 0), want: "3 messages (sequences 1 to 3) again, of which 2 were"},

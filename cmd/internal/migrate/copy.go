@@ -12,6 +12,7 @@ import (
 
 	"weir/model/archive"
 	"weir/model/jsapi"
+	"weir/model/mqtt"
 )
 
 const (
@@ -26,91 +27,123 @@ type manifest struct {
 	lastSeq   uint64
 	consumers []string
 	positions map[string]uint64 // in sources, by index name
+	// deliveries counts those of each consumer that does not end by itself.
+	deliveries map[string]uint64
 }
 
 // copy restores a backup of the stream at the target. The archive is rewritten on the way, to add what the source tells only its clients.
 func (m *migration) copy(ctx context.Context) (*manifest, error) {
-	info, err := m.source.info(ctx, m.name)
+	if version := m.To.ConnectedServerVersion(); m.ToAPI == "" && !hasArchives(version) {
+		return nil, fmt.Errorf("the target is nats-server %s, and must be 2.15 or later", version)
+	}
+	if m.name == mqtt.StreamName {
+		if err := m.target.checkTakesSessions(ctx); err != nil {
+			return nil, err
+		}
+	}
+	v, err := m.source.look(ctx, m.name)
 	if err != nil {
 		return nil, err
 	}
-	// The restore begins first, as that can take longer than a backup waits for its reader.
-	to, err := m.beginRestore(ctx, info)
+
+	// Neither side waits long for the other. The files of an old server are slow to arrive; otherwise the restore is slower to begin.
+	var from *contents
+	if !v.info.sendsArchive() {
+		if v.info.State.Bytes > quickSnapshotBytes {
+			m.say("reading %d MiB from the source", v.info.State.Bytes>>20)
+		}
+		if from, err = m.source.open(ctx, v, true); err != nil {
+			return nil, err
+		}
+		defer from.close()
+	}
+	to, err := m.beginRestore(ctx, v.info)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	defer to.abort()
-	if info, err = m.source.info(ctx, m.name); err != nil {
-		return nil, err
+	if from == nil {
+		if v.info, err = m.source.info(ctx, m.name); err != nil {
+			return nil, err
+		}
+		if from, err = m.source.open(ctx, v, true); err != nil {
+			return nil, err
+		}
+		defer from.close()
 	}
-	from, err := m.source.backup(ctx, m.name, true)
-	if err != nil {
-		return nil, err
+
+	if m.name == mqtt.StreamName && from.state.Msgs > 0 && len(from.state.MQTT) == 0 {
+		return nil, errors.New("the source sends the messages of MQTT clients without their sessions and topics; upgrade it to Weir 0.3.0")
 	}
-	defer from.close()
-	m.addPositions(from.state, info)
-	sent := &manifest{lastSeq: from.state.LastSeq, positions: from.state.SourceSeqs}
-	to.plain = from.state.Append(to.plain)
-	info.Config.Replicas = cmp.Or(to.replicas, info.Config.Replicas)
-	for i := range from.consumers {
-		c := &from.consumers[i]
-		c.Config = archive.FitReplicas(c.Config, &info.Config)
-		to.plain = archive.AppendConsumer(to.plain, c, from.state.Time)
-		sent.consumers = append(sent.consumers, c.Name)
-	}
+	m.addPositions(ctx, from.state, v.info)
+	sent := to.addHead(from.state, from.consumers, v.info.Config)
 	return sent, m.copyMessages(ctx, from, to)
 }
 
-// addPositions adds the positions in sources to an archive of nats-server. Without them, a stream copies again whatever it no longer holds.
-// info is from just before the backup.
-func (m *migration) addPositions(state *archive.State, info *streamInfo) {
-	if state.SourceSeqs != nil {
-		return
-	}
-	state.SourceSeqs = map[string]uint64{}
-	for name, position := range info.positions() {
-		if position.Seq > 0 {
-			state.SourceSeqs[name] = position.Seq
+// addHead adds what precedes the messages of an archive.
+func (r *restore) addHead(state *archive.State, consumers []archive.Consumer, config jsapi.StreamConfig) *manifest {
+	sent := &manifest{lastSeq: state.LastSeq, positions: state.SourceSeqs, deliveries: map[string]uint64{}}
+	state.Consumers = len(consumers)
+	r.plain = state.Append(r.plain)
+
+	config.Replicas = cmp.Or(r.replicas, config.Replicas)
+	for _, c := range consumers {
+		c.Config = archive.FitReplicas(c.Config, &config)
+		r.plain = archive.AppendConsumer(r.plain, &c, state.Time)
+		sent.consumers = append(sent.consumers, c.Name)
+
+		outlastsWait := c.Config.InactiveThreshold == 0 || c.Config.InactiveThreshold > requestTimeout
+		if outlastsWait && !c.Config.Sourcing {
+			sent.deliveries[c.Name] = c.Progress.Delivered.Consumer
 		}
 	}
-	if len(info.Config.Sources) > 0 && state.LastSeq > info.State.LastSeq {
-		state.Overtaking = state.LastSeq - info.State.LastSeq
-		m.say("got %d messages while its backup began; those of them that were gone again by then are copied anew from their sources", state.Overtaking)
-	}
+	return sent
 }
 
-func (m *migration) copyMessages(ctx context.Context, from *backup, to *restore) error {
+func (m *migration) copyMessages(ctx context.Context, from *contents, to *restore) error {
 	count, oversized := 0, 0
 	payloadMax := int(m.To.MaxPayload())
 	told := time.Now()
-	for {
-		message, err := from.next(ctx)
-		if err != nil {
-			return err
-		}
-		if message == nil {
-			break
-		}
-		count++
-		if len(message.Header)+len(message.Payload) > payloadMax {
-			oversized++
-		}
-		to.plain = archive.AppendMessage(to.plain, message)
-		if len(to.plain) < chunkBytes {
-			continue
-		}
-		if err := to.flush(ctx); err != nil {
-			return err
-		}
+	err := to.sendMessages(ctx, func(ctx context.Context) (*archive.Message, error) {
 		if time.Since(told) >= progressEvery {
 			told = time.Now()
 			m.say("%d of %d messages", count, from.state.Msgs)
 		}
-	}
+
+		count++
+		message, err := from.next(ctx)
+		if message != nil && len(message.Header)+len(message.Payload) > payloadMax {
+			oversized++
+		}
+		return message, err
+	})
+
 	if oversized > 0 {
 		m.say("%d messages are larger than the target's max_payload of %d bytes: clients can not publish their like there", oversized, payloadMax)
 	}
-	return to.finish(ctx)
+	return err
+}
+
+// sendMessages sends messages until next returns nil, and finishes the archive.
+func (r *restore) sendMessages(ctx context.Context, next func(context.Context) (*archive.Message, error)) error {
+	for flushed := time.Now(); ; {
+		message, err := next(ctx)
+		if err != nil {
+			return err
+		}
+		if message == nil {
+			return r.finish(ctx)
+		}
+		r.plain = archive.AppendMessage(r.plain, message)
+
+		// The target gives up a restore that stays silent.
+		if len(r.plain) >= chunkBytes || time.Since(flushed) >= time.Second {
+			if err := r.flush(ctx); err != nil {
+				return err
+			}
+			flushed = time.Now()
+		}
+	}
 }
 
 // beginRestore asks the target to restore the stream. It gives up settings that only make sense at the source.
@@ -124,11 +157,15 @@ func (m *migration) beginRestore(ctx context.Context, info *streamInfo) (*restor
 		if replicas > 0 {
 			config["num_replicas"] = json.RawMessage(strconv.Itoa(replicas))
 		}
+		request := map[string]any{"config": config, "state": &info.State}
+		if m.stage != nil {
+			request["weir_stage"] = m.stage
+		}
 		var begun jsapi.RestoreResponse
-		err := m.target.call(ctx, "STREAM.RESTORE."+m.name, map[string]any{"config": config, "state": &info.State}, &begun)
+		err := m.target.call(ctx, "STREAM.RESTORE."+m.name, request, &begun)
 		switch {
 		case err == nil:
-			return &restore{target: m.target, subject: begun.DeliverSubject, packed: archive.AppendFrameStart(nil), replicas: replicas}, nil
+			return &restore{target: m.target, subject: begun.DeliverSubject, packed: archive.AppendFrameStart(nil), replicas: replicas, staged: begun.Staged}, nil
 		case refused(err, jsapi.CodeStreamReplicasNotSupported) && replicas == 0:
 			replicas = 1
 			m.say("gets one replica, as the server is on its own")
@@ -170,6 +207,7 @@ type restore struct {
 	plain    []byte // entries that are not sent yet
 	packed   []byte
 	ended    bool
+	staged   *jsapi.StageResponse // nil unless the stream is staged
 }
 
 // flush sends the entries, in chunks that the target takes.

@@ -8,6 +8,7 @@ import (
 
 	"weir/model/archive"
 	"weir/model/header"
+	"weir/model/jsapi"
 )
 
 // expiryMargin is how much earlier than by the clocks a message may be gone.
@@ -95,8 +96,9 @@ func (c *comparison) countInGaps(m *archive.Message) {
 }
 
 // generated reports whether a server stores such a message by itself: a copy, the result of a schedule, or a delete marker.
-func (c *comparison) generated(m *archive.Message) bool {
-	config := &c.source.info.Config
+func (c *comparison) generated(m *archive.Message) bool { return generated(&c.source.info.Config, m) }
+
+func generated(config *jsapi.StreamConfig, m *archive.Message) bool {
 	return config.Mirror != nil ||
 		len(config.Sources) > 0 && header.Has(m.Header, header.StreamSource) ||
 		config.AllowMsgSchedules && header.Has(m.Header, header.Scheduler) ||

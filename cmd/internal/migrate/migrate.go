@@ -4,8 +4,12 @@
 // it is then compared on both servers, and everything that was not copied, differs or will be delivered twice is named. Buckets and
 // object stores are streams.
 //
-// The source is only read, and may be in use meanwhile. A stream that the target has is never changed, only compared, so a run can be
+// The source is only read. A stream that the target has is never changed, only compared, so a run can be
 // repeated and goes on with the streams that are missing.
+//
+// Run copies each stream once (copy.go, compare.go). Follow works while the source is in use: follow.go has its rounds, staged.go and
+// removals.go keep a hidden copy up to date, and finish.go completes it. Both read servers of any version through contents.go and scan.go,
+// and notice clients through survey.go.
 package migrate
 
 import (
@@ -13,17 +17,23 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/nats-io/nats.go"
 
 	"weir/model/jsapi"
+	"weir/node/mqtt/natsmqtt"
 )
 
 // Options say what to copy.
 type Options struct {
 	// From and To are the connections to both servers, each in the account whose streams are meant.
 	From, To *nats.Conn
+	// FromAPI and ToAPI stand for "$JS.API" on each side, unless they are empty.
+	FromAPI, ToAPI string
+	// Account names the account in the output. It may be empty.
+	Account string
 	// Streams are the names of the streams to copy; none: all.
 	Streams []string
 	// Replicas is the number of replicas that the copies get; 0: as many as the source has, or one on a server on its own.
@@ -35,31 +45,120 @@ type Options struct {
 // ErrIncomplete means that something was not copied or differs from the source. The output has the details.
 var ErrIncomplete = errors.New("not everything was copied")
 
-// Run copies the streams.
-func Run(ctx context.Context, o *Options) error {
-	all, err := api{nc: o.From}.streams(ctx)
-	if err != nil {
-		return fmt.Errorf("list the streams: %w", err)
+func (o *Options) sourceAPI() api { return api{nc: o.From, prefix: o.FromAPI} }
+func (o *Options) targetAPI() api { return api{nc: o.To, prefix: o.ToAPI} }
+
+func (o *Options) migration(stream string) *migration {
+	return &migration{Options: o, name: stream, source: o.sourceAPI(), target: o.targetAPI()}
+}
+
+// wants reports whether a stream is to be copied. The MQTT streams of nats-server only make sense together.
+func (o *Options) wants(stream string) bool {
+	withMQTT := natsmqtt.Owns(stream) && slices.ContainsFunc(o.Streams, natsmqtt.Owns)
+	return len(o.Streams) == 0 || slices.Contains(o.Streams, stream) || withMQTT
+}
+
+// qualified returns the name of a stream for the output.
+func (o *Options) qualified(stream string) string {
+	if o.Account == "" {
+		return stream
 	}
-	names, err := choose(all, o.Streams)
-	if err != nil {
+	return o.Account + " > " + stream
+}
+
+// wrap adds the account to an error.
+func (o *Options) wrap(err error) error {
+	if o.Account == "" {
 		return err
 	}
-	good := 0
+	return fmt.Errorf("%s: %w", o.Account, err)
+}
+
+// Run copies the streams of accounts that are not in use. out gets the result.
+func Run(ctx context.Context, accounts []*Options, out io.Writer) error {
+	good, total := 0, 0
+	copied := make([]survey, len(accounts))
+	for i, o := range accounts {
+		streams, arrived, err := o.copyAll(ctx)
+		if err != nil {
+			return o.wrap(err)
+		}
+		copied[i] = streams
+		good += arrived
+		total += len(streams)
+	}
+
+	// A client may have used one stream while the later ones were copied.
+	unchanged := true
+	for i, o := range accounts {
+		unchanged = o.confirmUnchanged(ctx, copied[i], false) && unchanged
+	}
+	return conclude(out, good, total, unchanged)
+}
+
+// copyAll returns the streams as they were compared, and how many of them have arrived.
+func (o *Options) copyAll(ctx context.Context) (streams survey, good int, err error) {
+	if streams, err = o.survey(ctx, false); err != nil {
+		return nil, 0, err
+	}
+	names, err := o.plan(ctx, streams)
+	if err != nil {
+		return nil, 0, err
+	}
+
 	for _, name := range names {
 		if err := ctx.Err(); err != nil {
-			return err
+			return nil, 0, err
 		}
-		m := migration{Options: o, name: name, source: api{nc: o.From}, target: api{nc: o.To}}
-		if m.run(ctx) {
+		m := o.migration(name)
+		if natsmqtt.Owns(name) {
+			if m.compared, err = m.source.look(ctx, name); err != nil {
+				return nil, 0, fmt.Errorf("stream %s: %w", name, err)
+			}
+		} else if m.run(ctx) {
 			good++
 		}
+		if m.compared.info != nil {
+			streams[name] = m.compared
+		}
 	}
-	fmt.Fprintf(o.Out, "%d of %d streams copied and compared\n", good, len(names))
-	if good < len(names) {
+	return streams, good + o.convertMQTT(ctx, streams), nil
+}
+
+func conclude(out io.Writer, good, total int, unchanged bool) error {
+	fmt.Fprintf(out, "%d of %d streams copied and compared\n", good, total)
+	if good < total || !unchanged {
 		return ErrIncomplete
 	}
 	return nil
+}
+
+// plan checks what is asked for, and returns the streams in the order of copying.
+func (o *Options) plan(ctx context.Context, streams survey) ([]string, error) {
+	if err := o.targetAPI().call(ctx, "INFO", struct{}{}, &struct{}{}); err != nil {
+		return nil, fmt.Errorf("the JetStream API of the target: %w", err)
+	}
+
+	names := slices.Sorted(maps.Keys(streams))
+	if len(names) > 0 && o.isOneStream(ctx, names[0]) {
+		return nil, errors.New("source and target are the same account of the same server or cluster; name another one with --to")
+	}
+
+	var configs []*jsapi.StreamConfig
+	for _, name := range names {
+		configs = append(configs, &streams[name].info.Config)
+	}
+	return choose(configs, append(names, o.Streams...))
+}
+
+// isOneStream reports whether both sides reach the same stream. Addresses and names cannot tell, but a copy has its own time of creation.
+func (o *Options) isOneStream(ctx context.Context, name string) bool {
+	to, err := o.targetAPI().info(ctx, name)
+	if err != nil {
+		return false
+	}
+	from, err := o.sourceAPI().info(ctx, name)
+	return err == nil && from.Created == to.Created
 }
 
 // choose returns the names of the wanted streams, or of all, each behind those that it copies. In the other order, a message could leave
@@ -104,10 +203,14 @@ type migration struct {
 	replace bool
 	// deleted says that a stream of the target was deleted to free the name.
 	deleted bool
+	// stage is set if the stream at the target is staged.
+	stage *jsapi.StageRequest
+	// compared is the source as it was compared.
+	compared view
 }
 
 func (m *migration) say(format string, args ...any) {
-	fmt.Fprintf(m.Out, "%s: %s\n", m.name, fmt.Sprintf(format, args...))
+	fmt.Fprintf(m.Out, "%s: %s\n", m.qualified(m.name), fmt.Sprintf(format, args...))
 }
 
 // run copies the stream unless the target has it, compares, and reports whether all is well.
@@ -126,6 +229,11 @@ func (m *migration) run(ctx context.Context) bool {
 		m.say("NOT COMPARED: %v; run the import again", err)
 		return false
 	}
+	return m.report(c)
+}
+
+// report prints the outcome of a comparison, and reports whether all is well.
+func (m *migration) report(c *comparison) bool {
 	for _, note := range c.notes {
 		m.say("%s", note)
 	}
@@ -133,11 +241,11 @@ func (m *migration) run(ctx context.Context) bool {
 		m.say("DIFFERS: %s", problem)
 	}
 	switch {
-	case len(c.problems) > 0 && sent == nil:
+	case len(c.problems) > 0 && c.sent == nil:
 		m.say("NOT COPIED: there is a stream of that name already; to copy it anew, delete it there")
 	case len(c.problems) > 0:
 		m.say("was copied with these differences; to copy it anew, delete it there")
-	case sent == nil:
+	case c.sent == nil:
 		m.say("was there already: %d messages and %d consumers, compared", c.equal, c.consumers)
 	default:
 		m.say("%d messages and %d consumers, compared", c.equal, c.consumers)
