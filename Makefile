@@ -15,6 +15,7 @@
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
 #   make upgrade [PREVIOUS=160f34e2]                     build the previous release from git, upgrade its servers under load, and go back
+#   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
@@ -51,7 +52,7 @@ NATS ?= bin/tools/nats
 SITE ?=
 
 .PHONY: stage install uninstall installcheck manual mqtt
-.PHONY: run cluster build release quick test soak seeds check race sim plants torture upgrade crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release quick test soak seeds check race sim plants torture upgrade move crash oracle sidebyside coverage isolation bench fuzz
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -146,6 +147,9 @@ torture: build
 
 upgrade: build bin/weir-$(PREVIOUS)
 	bin/weir drill upgrade --previous bin/weir-$(PREVIOUS) $(ARGS)
+
+move:
+	$(GO) test -count=1 -v -timeout 2h ./cmd/weir -run 'TestImport(Moves|Lets)' -move-from $(or $(FROM),nats-server) -move-mib $(or $(MIB),1024)
 
 bin/weir-$(PREVIOUS):
 	@set -euo pipefail; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \

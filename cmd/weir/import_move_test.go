@@ -132,7 +132,7 @@ func (a *tenant) furnish(bytes int) {
 		})
 	}
 
-	const size, batch = 4 << 10, 128
+	const size, batch = 16 << 10, 128
 	for range bytes / size / batch {
 		var acks []jetstream.PubAckFuture
 		for range batch {

@@ -85,6 +85,9 @@ func (m *migration) compare(ctx context.Context, sent *manifest) (c *comparison,
 	}
 	c.setClockOffset()
 	m.compared = c.source
+	if err := m.discountRemoved(ctx, c); err != nil {
+		return nil, fmt.Errorf("at the source: %w", err)
+	}
 
 	// An old source takes longer to open than the target would wait for its reader.
 	if c.source.messages, err = m.source.open(ctx, c.source, false); err != nil {
@@ -117,6 +120,34 @@ func (sent *manifest) shownIn(v view) bool {
 		}
 	}
 	return v.info.State.LastSeq >= sent.lastSeq
+}
+
+// discountRemoved corrects the pending acks of the source. nats-server can count messages there that it has removed.
+func (m *migration) discountRemoved(ctx context.Context, c *comparison) error {
+	if c.sent == nil {
+		return nil
+	}
+
+	c.source.consumers = maps.Clone(c.source.consumers)
+	for name, pending := range c.sent.pending {
+		from, to := c.source.consumers[name], c.target.consumers[name]
+		if from == nil || to == nil || from.NumAckPending != len(pending) || to.NumAckPending >= len(pending) {
+			continue
+		}
+
+		corrected := *from
+		for _, p := range pending {
+			message, err := m.source.firstMessage(ctx, m.name, ">", p.Seq)
+			if err != nil {
+				return err
+			}
+			if message == nil || message.Seq != p.Seq {
+				corrected.NumAckPending--
+			}
+		}
+		c.source.consumers[name] = &corrected
+	}
+	return nil
 }
 
 func (c *comparison) setClockOffset() {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"weir/model/archive"
+	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
 )
@@ -29,6 +30,8 @@ type manifest struct {
 	positions map[string]uint64 // in sources, by index name
 	// deliveries counts those of each consumer that does not end by itself.
 	deliveries map[string]uint64
+	// pending has the messages for whose acks each consumer waits.
+	pending map[string][]consumer.Outstanding
 }
 
 // copy restores a backup of the stream at the target. The archive is rewritten on the way, to add what the source tells only its clients.
@@ -83,6 +86,7 @@ func (m *migration) copy(ctx context.Context) (*manifest, error) {
 // addHead adds what precedes the messages of an archive.
 func (r *restore) addHead(state *archive.State, consumers []archive.Consumer, config jsapi.StreamConfig) *manifest {
 	sent := &manifest{lastSeq: state.LastSeq, positions: state.SourceSeqs, deliveries: map[string]uint64{}}
+	sent.pending = map[string][]consumer.Outstanding{}
 	state.Consumers = len(consumers)
 	r.plain = state.Append(r.plain)
 
@@ -91,6 +95,7 @@ func (r *restore) addHead(state *archive.State, consumers []archive.Consumer, co
 		c.Config = archive.FitReplicas(c.Config, &config)
 		r.plain = archive.AppendConsumer(r.plain, &c, state.Time)
 		sent.consumers = append(sent.consumers, c.Name)
+		sent.pending[c.Name] = c.Progress.Pending
 
 		outlastsWait := c.Config.InactiveThreshold == 0 || c.Config.InactiveThreshold > requestTimeout
 		if outlastsWait && !c.Config.Sourcing {
@@ -126,22 +131,42 @@ func (m *migration) copyMessages(ctx context.Context, from *contents, to *restor
 
 // sendMessages sends messages until next returns nil, and finishes the archive.
 func (r *restore) sendMessages(ctx context.Context, next func(context.Context) (*archive.Message, error)) error {
-	for flushed := time.Now(); ; {
-		message, err := next(ctx)
+	for more := true; more; {
+		err := r.keepAlive(ctx, func() error {
+			for len(r.plain) < chunkBytes {
+				message, err := next(ctx)
+				if message == nil {
+					more = false
+					return err
+				}
+				r.plain = archive.AppendMessage(r.plain, message)
+			}
+			return nil
+		})
+		if err == nil && more {
+			err = r.flush(ctx)
+		}
 		if err != nil {
 			return err
 		}
-		if message == nil {
-			return r.finish(ctx)
-		}
-		r.plain = archive.AppendMessage(r.plain, message)
+	}
+	return r.finish(ctx)
+}
 
-		// The target gives up a restore that stays silent.
-		if len(r.plain) >= chunkBytes || time.Since(flushed) >= time.Second {
-			if err := r.flush(ctx); err != nil {
-				return err
-			}
-			flushed = time.Now()
+// keepAlive sends frames without content while read runs, since the target gives up a restore that stays silent.
+func (r *restore) keepAlive(ctx context.Context, read func() error) error {
+	done := make(chan error)
+	go func() { done <- read() }()
+
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(time.Second):
+		}
+		if err := r.send(ctx, archive.AppendFrameStart(nil)); err != nil {
+			<-done
+			return err
 		}
 	}
 }

@@ -78,6 +78,9 @@ func (s *staged) compareEnds(ctx context.Context, source view, sent *manifest) (
 		return nil, fmt.Errorf("at the target: %w", err)
 	}
 	c.setClockOffset()
+	if err := s.discountRemoved(ctx, c); err != nil {
+		return nil, fmt.Errorf("at the source: %w", err)
+	}
 
 	state := &source.info.State
 	var read seqset.Set

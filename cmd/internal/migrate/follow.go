@@ -175,6 +175,7 @@ func (f *follower) round(ctx context.Context, switching bool) (equal bool, err e
 
 // keepUp runs rounds until the operator's word.
 func (f *follower) keepUp(ctx context.Context) {
+	var previous time.Duration
 	for invited := false; ctx.Err() == nil; {
 		began := time.Now()
 		_, err := f.round(ctx, false)
@@ -191,9 +192,12 @@ func (f *follower) keepUp(ctx context.Context) {
 		case <-time.After(roundEvery):
 		}
 
-		if err == nil && !invited && took < progressEvery {
+		// With many streams or a slow link, the lag never gets short. It only stops falling.
+		steady := took <= previous && took > previous*3/4
+		previous = took
+		if err == nil && !invited && (took < progressEvery || steady) {
 			invited = true
-			fmt.Fprintln(f.Out, `Caught up. To move, stop the clients of the source, and then type "switch".`)
+			fmt.Fprintf(f.Out, "Caught up, %.1fs behind. To move, stop the clients of the source, and then type \"switch\".\n", took.Seconds())
 		}
 	}
 }
@@ -314,7 +318,7 @@ func (f *follower) showLag(ctx context.Context) {
 			}
 		}
 
-		line := "first copy"
+		line := "catching up"
 		if at := f.copiedAt.Load(); at != nil {
 			line = fmt.Sprintf("lag under %v", time.Since(*at).Truncate(time.Second)+time.Second)
 		}

@@ -93,6 +93,13 @@ func (m *migration) convert(ctx context.Context, streams survey) error {
 
 func (m *migration) mqttInput(ctx context.Context, v view) (natsmqtt.Stream, error) {
 	_, consumers, err := m.source.head(ctx, v)
+	for _, c := range consumers {
+		if info := v.consumers[c.Name]; info != nil && info.Delivered.Consumer > c.Progress.Delivered.Consumer {
+			m.say("the subscription to %q gets up to %d messages again, since the source does not tell which %d of them are in flight",
+				c.Config.FilterSubject, info.Delivered.Consumer-c.Progress.Delivered.Consumer, info.NumAckPending)
+		}
+	}
+
 	messages := func(yield func(*archive.Message, error) bool) {
 		from := m.source.openByRequests(v)
 		for {

@@ -39,10 +39,6 @@ func (m *migration) addPositions(ctx context.Context, state *archive.State, info
 
 // inferPosition returns the position in a source that a server before 2.15 does not report, or 0 to leave it to the headers of the messages.
 func (m *migration) inferPosition(ctx context.Context, info *streamInfo, source *jsapi.StreamSourceInfo) uint64 {
-	if info.State.Msgs == info.State.LastSeq { // no header is gone
-		return 0
-	}
-
 	upToDate := source.Lag == 0 && source.Error == nil && source.Active >= 0 && source.Active < sourceSilence
 	if upToDate && source.External == nil {
 		// The lag says nothing about what the origin has got after it was reported.
@@ -52,6 +48,8 @@ func (m *migration) inferPosition(ctx context.Context, info *streamInfo, source 
 		}
 	}
 
-	m.say("goes on in its source %s after the last message that it holds from there; later ones that it has removed may come again", source.Name)
+	if info.State.Msgs < info.State.LastSeq {
+		m.say("goes on in its source %s after the last message that it holds from there; later ones that it has removed may come again", source.Name)
+	}
 	return 0
 }

@@ -144,6 +144,7 @@ func (s *staged) update(ctx context.Context, listed *streamInfo, switching bool)
 		return nil
 	}
 
+	s.sent.Store(s.state.LastSeq)
 	grows := s.label == "" || s.state.LastSeq < info.State.LastSeq
 	if grows {
 		if err := s.append(ctx, info); err != nil {
