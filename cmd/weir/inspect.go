@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/datadir"
 	"weir/cmd/internal/inspect"
 	"weir/spec/ident"
 )
@@ -24,7 +25,7 @@ func inspectCommand() *cobra.Command {
 			"segments of the log, and for each group its Raft state, log, checkpoint and message blocks, and the state that\n" +
 			"a start would rebuild from them. Every message is read and checked; damage is marked DAMAGE. Nothing is changed.\n" +
 			"The exit code is 1 if there is damage, or if the directory cannot be read.\n" +
-			"The key of an encrypted directory is read from the environment variable " + inspect.KeyVariable + ".",
+			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			o.Dir, o.Key = args[0], keyFromEnvironment()
@@ -49,10 +50,10 @@ func inspectCommand() *cobra.Command {
 // keyFromEnvironment returns the key that a server gets from "key: $JS_KEY", which removes quotes, for example. A value that the server
 // would reject is taken literally.
 func keyFromEnvironment() string {
-	if tree, err := conf.Parse("key: $" + inspect.KeyVariable); err == nil {
+	if tree, err := conf.Parse("key: $" + datadir.KeyVariable); err == nil {
 		if key, ok := tree["key"].(string); ok {
 			return key
 		}
 	}
-	return os.Getenv(inspect.KeyVariable)
+	return os.Getenv(datadir.KeyVariable)
 }

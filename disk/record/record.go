@@ -38,6 +38,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"iter"
 
 	"weir/spec/assert"
 )
@@ -196,4 +197,24 @@ func (k *Key) Find(data []byte, offset int64) (int64, bool) {
 		}
 	}
 	return 0, false
+}
+
+// Intact yields the whole frames in the bytes of a file from an offset on, and steps over damage. In a file of version 1 it ends at a bad
+// header, because a search could end inside a payload that imitates a frame.
+func (k *Key) Intact(file []byte, offset int64) iter.Seq[Frame] {
+	return func(yield func(Frame) bool) {
+		for at, more := offset, true; more && at < int64(len(file)); {
+			frame, err := k.Next(file[at:], at, 0)
+			switch {
+			case err == nil:
+				at, more = frame.End, yield(frame)
+			case frame.End > 0:
+				at = frame.End
+			case k.old:
+				return
+			default:
+				at, more = k.Find(file[at:], at)
+			}
+		}
+	}
 }

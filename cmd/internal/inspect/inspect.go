@@ -9,27 +9,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"text/tabwriter"
 	"time"
 
+	"weir/cmd/internal/datadir"
 	"weir/disk/checkpoint"
-	"weir/disk/cryptfs"
 	"weir/disk/msgstore"
-	"weir/disk/osfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/meta"
-	"weir/node/adopt"
 	"weir/node/event"
 	"weir/node/storage"
 	"weir/spec/ident"
 )
-
-// KeyVariable is the environment variable for Options.Key. A flag would show the key in the list of processes.
-const KeyVariable = "JS_KEY"
 
 // Options says what to print.
 type Options struct {
@@ -69,37 +62,22 @@ func (l *look) damage(prefix string, what any) {
 
 // Run prints. It returns ErrDamaged if it has printed damage, and another error if the directory could not be read at all.
 func Run(o Options) (err error) {
-	dir, err := find(o.Dir)
+	dir, err := datadir.Open(o.Dir)
 	if err != nil {
 		return err
 	}
-	disk, err := osfs.Existing(dir)
+	view, err := dir.Decrypted(o.Key)
 	if err != nil {
-		return err
-	}
-	real := disk.ReadOnly()
-	lock, err := real.Lock(storage.LockFile)
-	if errors.Is(err, vfs.ErrLocked) {
-		return fmt.Errorf("a server uses %s, stop it first: %w", dir, err)
-	}
-	if err != nil {
-		return fmt.Errorf("find out whether a server uses %s: %w", dir, err)
-	}
-	view, err := storage.View(real, ".", storage.Encryption{Key: o.Key})
-	if errors.Is(err, storage.ErrKeyMissing) || errors.Is(err, cryptfs.ErrWrongKey) {
-		err = fmt.Errorf("%s is encrypted, and the environment variable %s does not hold its key", dir, KeyVariable)
-	}
-	if err != nil {
-		return errors.Join(err, lock.Close())
+		return errors.Join(err, dir.Close())
 	}
 	l := &look{Options: o, fs: newShadow(view), catalog: meta.New(), damaged: map[ident.Group]error{}}
-	defer func() { err = errors.Join(err, l.fs.close(), lock.Close()) }()
-	format, err := vfs.ReadFile(real, "format")
+	defer func() { err = errors.Join(err, l.fs.close(), dir.Close()) }()
+	format, err := vfs.ReadFile(dir.Files, "format")
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(o.Out, "data directory %s: %s\n", dir, strings.TrimSpace(string(format)))
-	l.old, err = storage.ReadOldEntries(real, ".")
+	fmt.Fprintf(o.Out, "data directory %s: %s\n", dir.Path, strings.TrimSpace(string(format)))
+	l.old, err = storage.ReadOldEntries(dir.Files, ".")
 	if err != nil {
 		return err
 	}
@@ -111,22 +89,12 @@ func Run(o Options) (err error) {
 	l.segments(&found)
 	l.groups(&found)
 	if l.findings > 0 {
-		return fmt.Errorf("%w: see the lines marked DAMAGE, and `weir help troubleshooting`", ErrDamaged)
+		return fmt.Errorf("%w: see the lines marked DAMAGE, and `weir help troubleshooting`; `weir salvage` saves what is intact", ErrDamaged)
 	}
 	if l.Group != 0 && !l.groupFound {
-		return fmt.Errorf("there is no group %x in %s; leave out --group to see all", l.Group, dir)
+		return fmt.Errorf("there is no group %x in %s; leave out --group to see all", l.Group, dir.Path)
 	}
 	return nil
-}
-
-// find returns the data directory that a path means.
-func find(dir string) (string, error) {
-	for _, candidate := range []string{filepath.Join(dir, adopt.DataDir), dir, filepath.Join(dir, "jetstream", adopt.DataDir), filepath.Join(dir, "jetstream")} {
-		if _, err := os.Stat(filepath.Join(candidate, "format")); err == nil {
-			return candidate, nil
-		}
-	}
-	return "", fmt.Errorf("%s is no data directory of weir: there is no file \"format\" in it or in %s", dir, filepath.Join(dir, "jetstream"))
 }
 
 // segments prints the files of the log.

@@ -1,64 +1,16 @@
 package inspect
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 
-	"weir/disk/checkpoint"
+	"weir/cmd/internal/datadir"
 	"weir/disk/wal"
 	"weir/model/command"
-	"weir/model/effect"
-	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/stream"
-	"weir/node/event"
 	"weir/node/storage"
 )
-
-// machine is the common interface of the stream and catalog state machines.
-type machine interface {
-	RestoreSection(id uint64, data []byte) error
-	Restored() error
-	Apply(index uint64, entry []byte, out *effect.List)
-	Digest() uint64
-}
-
-// replay brings a fresh machine to the state that a start would arrive at. A panic of the machine is damage that no
-// checksum saw: it is returned as an error.
-func replay(m machine, state *checkpoint.State, g *wal.Group) (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			err = fmt.Errorf("the state cannot be rebuilt: %v", v)
-		}
-	}()
-	if state.Index > 0 {
-		for i := range state.Sections {
-			if s := &state.Sections[i]; s.ID < event.MembersSection {
-				if err := m.RestoreSection(s.ID, s.Data); err != nil {
-					return fmt.Errorf("section %x: %w", s.ID, err)
-				}
-			}
-		}
-		if err := m.Restored(); err != nil {
-			return err
-		}
-	}
-	var effects effect.List
-	for i := range g.Entries {
-		e := &g.Entries[i]
-		if e.Index <= state.Index {
-			continue
-		}
-		data := e.Data
-		if e.Type != 0 {
-			data = nil // a change of members is no command: to the machine it is an empty entry
-		}
-		effects.Reset()
-		m.Apply(e.Index, data, &effects)
-	}
-	return nil
-}
 
 // showCatalog rebuilds the catalog and prints its group.
 func (l *look) showCatalog(g *wal.Group) {
@@ -72,7 +24,7 @@ func (l *look) showCatalog(g *wal.Group) {
 	state, err := l.checkpoint(g.ID)
 	if err == nil {
 		l.old.Stamp(g)
-		err = replay(l.catalog, &state, g)
+		err = datadir.Replay(l.catalog, &state, g.Entries, nil)
 	}
 	l.Out = out
 	if err != nil {
@@ -92,13 +44,15 @@ func (l *look) showStream(g *wal.Group) {
 	if entry == nil || !sound {
 		return
 	}
-	m, err := fresh(entry, g)
+	var m *stream.Machine
+	initial, err := datadir.Initial(entry, g)
 	if err == nil {
 		_, err = storage.ResolveReferences(l.fs, ".", g, state.Index)
 	}
 	if err == nil {
 		l.old.Stamp(g)
-		err = replay(m, &state, g)
+		m = stream.New(initial)
+		err = datadir.Replay(m, &state, g.Entries, nil)
 	}
 	if err != nil {
 		l.damage("  ", err)
@@ -114,29 +68,6 @@ func (l *look) showStream(g *wal.Group) {
 				info.NumAckPending, info.NumRedelivered, info.NumPending)
 		}
 	}
-}
-
-// fresh makes the machine of a stream as it was when its log began.
-func fresh(entry *meta.Stream, g *wal.Group) (*stream.Machine, error) {
-	config, version := entry.Config, entry.Version
-	if len(g.Meta) > 0 {
-		var birth struct {
-			Version uint64          `json:"version"`
-			Config  json.RawMessage `json:"config"`
-		}
-		if err := json.Unmarshal(g.Meta, &birth); err != nil {
-			return nil, fmt.Errorf("description of the group in the log: %w", err)
-		}
-		first, err := jsapi.ParseStreamConfig(birth.Config)
-		if err != nil {
-			return nil, fmt.Errorf("configuration of the stream in the log: %w", err)
-		}
-		config, version = first, birth.Version
-	}
-	return stream.New(stream.Options{
-		Account: entry.Account, Name: entry.Name, Config: config, ConfigVersion: version, Created: entry.Created, Incarnation: uint64(entry.Group),
-		Version: entry.InitialRules,
-	}), nil
 }
 
 // entry prints one entry of the log and the commands in it.

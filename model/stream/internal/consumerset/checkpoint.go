@@ -96,3 +96,16 @@ func (l *Loader) Finish(s *Set) error {
 	}
 	return nil
 }
+
+// Salvage decodes the consumers that it can, without adding them to s, whose index may be empty.
+func (l *Loader) Salvage(s *Set) (states []*consumer.State) {
+	for _, c := range l.sections {
+		if len(c.data) == 0 {
+			continue
+		}
+		if state, err := consumer.RestoreState(c.data[1:], &member{set: s, id: c.id}, s.options()); err == nil {
+			states = append(states, state)
+		}
+	}
+	return states
+}
