@@ -129,7 +129,7 @@ func (d *Directory) Streams() ([]*Found, error) {
 		}
 		if taken[[2]string{f.Account, f.Config.Name}] {
 			f.Notes = append(f.Notes, fmt.Sprintf("this is an earlier stream with the name %q", f.Config.Name))
-			f.Config = placeholder(group)
+			f.Config = unnamedConfig(group)
 		}
 		taken[[2]string{f.Account, f.Config.Name}] = true
 		all = append(all, f)
@@ -187,7 +187,7 @@ func (d *Directory) identify(group ident.Group) (*Found, error) {
 	}
 	if len(known) == 0 {
 		f.Notes = append(f.Notes, "the name, account and configuration of the stream are lost")
-		known = append(known, stream.Options{Account: unknownAccount, Name: placeholder(group).Name, Config: placeholder(group)})
+		known = append(known, stream.Options{Account: unknownAccount, Name: unnamedConfig(group).Name, Config: unnamedConfig(group)})
 	}
 
 	newest := known[len(known)-1]
@@ -202,8 +202,8 @@ func (d *Directory) identify(group ident.Group) (*Found, error) {
 	return f, nil
 }
 
-// placeholder is a configuration that keeps all messages and collides with no other stream.
-func placeholder(group ident.Group) *jsapi.StreamConfig {
+// unnamedConfig is a configuration that keeps all messages and collides with no other stream.
+func unnamedConfig(group ident.Group) *jsapi.StreamConfig {
 	name := fmt.Sprintf("SALVAGED_%x", group)
 	return &jsapi.StreamConfig{
 		Name: name, Subjects: []string{name}, Storage: jsapi.FileStorage, Replicas: 1,

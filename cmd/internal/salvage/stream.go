@@ -39,6 +39,7 @@ type Stream struct {
 
 	blocks *blocks
 	logged logged
+	sizeOf func(subject, header, payload int) uint64
 }
 
 // logged has the messages that replays have stored, by sequence.
@@ -60,7 +61,7 @@ func (d *Directory) Salvage(f *Found) (*Stream, error) {
 	}
 	s := &Stream{Found: *f, logged: logged{}}
 	m := s.replay(r)
-	s.Exact = r.endAt(m.Applied())
+	s.Exact, s.sizeOf = r.endAt(m.Applied()), m.Size
 	if d.catalog.ByGroup(f.Group) == nil && m.Applied() >= r.newest.Index && m.Name() == s.Config.Name {
 		s.Config = m.Config() // the log may have updated it
 	}

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"weir/cmd/internal/datadir"
+	"weir/cmd/internal/points"
+	"weir/cmd/internal/salvage"
+)
+
+type salvageFlags struct {
+	to      backupLocation
+	account string
+	streams []string
+	ranges  int
+}
+
+func salvageCommand() *cobra.Command {
+	var f salvageFlags
+	c := &cobra.Command{
+		Use:   "salvage DIR --to BACKUP",
+		Short: "Write what is intact in a damaged data directory as a backup",
+		Long: "Reads the store directory of a stopped server, or data that a server has set aside, and writes all intact streams, consumers and\n" +
+			"messages as a backup for `weir restore`. It names the lost sequences, and changes nothing in DIR. With streams of several accounts,\n" +
+			"each account gets a backup in BACKUP/ACCOUNT. The exit code is 0 if the backup was written, whatever the damage.\n" +
+			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ". See `weir help damage`.",
+		Args: cobra.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if f.to.location == "" {
+				return errors.New("--to is missing: name an empty directory for the backup")
+			}
+			dir, err := datadir.Open(args[0])
+			if err != nil {
+				return err
+			}
+			return errors.Join(f.run(c.Context(), dir), dir.Close())
+		},
+	}
+
+	f.to.addFlags(c.Flags(), "to")
+	c.Flags().StringVar(&f.account, "account", "", "salvage only the account of this `NAME`")
+	c.Flags().StringArrayVar(&f.streams, "stream", nil, "salvage only the stream of this `NAME`; can be repeated")
+	c.Flags().IntVar(&f.ranges, "ranges", 20, "print at most this many ranges in each list of sequences")
+	return c
+}
+
+func (f *salvageFlags) selects(account, stream string) bool {
+	inAccount := f.account == "" || f.account == account
+	return inAccount && (len(f.streams) == 0 || slices.Contains(f.streams, stream))
+}
+
+func (f *salvageFlags) run(ctx context.Context, dir *datadir.Dir) error {
+	fmt.Printf("reading %s\n", dir.Path)
+	d, err := salvage.Open(*dir, keyFromEnvironment())
+	if err != nil {
+		return err
+	}
+	for _, note := range d.Notes {
+		fmt.Println("note:", note)
+	}
+	byAccount, err := f.choose(d)
+	if err != nil {
+		return err
+	}
+
+	for _, account := range slices.Sorted(maps.Keys(byAccount)) {
+		to := f.to
+		if len(byAccount) > 1 {
+			// An account may be named ".." or have a slash in its name.
+			to.location = strings.TrimRight(to.location, "/") + "/" + strings.ReplaceAll(url.PathEscape(account), ".", "%2E")
+		}
+		repository, err := to.open(ctx, points.Create)
+		if err != nil {
+			return err
+		}
+		if err := d.Write(ctx, repository, byAccount[account], salvage.Output{Writer: os.Stdout, Ranges: f.ranges}); err != nil {
+			return err
+		}
+		fmt.Printf("the backup of account %q is in %s; pass that to `weir restore --from`\n", account, repository)
+	}
+	return nil
+}
+
+// choose returns the selected streams by account, and names those that the directory does not hold.
+func (f *salvageFlags) choose(d *salvage.Directory) (map[string][]*salvage.Found, error) {
+	found, err := d.Streams()
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range d.Absent(found) {
+		if f.selects(s.Account, s.Name) {
+			fmt.Printf("stream %q of account %q: NOT SAVED; it was in memory or on other servers, or all its files are lost\n", s.Name, s.Account)
+		}
+	}
+
+	byAccount := map[string][]*salvage.Found{}
+	unknown := slices.Clone(f.streams)
+	for _, s := range found {
+		if f.selects(s.Account, s.Config.Name) {
+			byAccount[s.Account] = append(byAccount[s.Account], s)
+			unknown = slices.DeleteFunc(unknown, func(name string) bool { return name == s.Config.Name })
+		}
+	}
+	if len(unknown) > 0 {
+		return nil, fmt.Errorf("the directory has no stream %q; leave out --stream to salvage all", unknown[0])
+	}
+	if len(byAccount) == 0 {
+		return nil, fmt.Errorf("nothing to salvage: the directory has %d streams, and none is selected", len(found))
+	}
+	return byAccount, nil
+}

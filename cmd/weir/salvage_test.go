@@ -1,0 +1,95 @@
+//go:build unix
+
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+func damageFiles(t *testing.T, pattern string, damage func(file []byte)) {
+	for _, name := range must(filepath.Glob(pattern))(t) {
+		file := must(os.ReadFile(name))(t)
+		damage(file)
+		noError(t, os.WriteFile(name, file, 0o600))
+	}
+}
+
+// zeroFrom returns the damage that clears n bytes of a file from where a text begins, if the file has it.
+func zeroFrom(text []byte, n int) func(file []byte) {
+	return func(file []byte) {
+		if at := bytes.Index(file, text); at >= 0 {
+			clear(file[at:min(at+n, len(file))])
+		}
+	}
+}
+
+func TestSalvagedStreamsCanBeRestored(t *testing.T) {
+	const published = 6000
+	payload := func(seq uint64) []byte { return fmt.Appendf(nil, "%02000d", seq) }
+
+	s := startServer(t, t.TempDir())
+	js := must(jetstream.New(s.connect(), jetstream.WithPublishAsyncMaxPending(published), jetstream.WithDefaultTimeout(patience)))(t)
+	stream := must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))(t)
+	publish := func(first, last uint64) {
+		for seq := first; seq <= last; seq++ {
+			must(js.PublishAsync("S", payload(seq)))(t)
+		}
+		<-js.PublishAsyncComplete()
+	}
+	publish(1, 10)
+	noError(t, stream.DeleteMsg(t.Context(), 7))
+	worker := must(stream.CreateConsumer(t.Context(), jetstream.ConsumerConfig{Durable: "worker"}))(t)
+	noError(t, must(worker.Next(jetstream.FetchMaxWait(patience)))(t).DoubleAck(t.Context()))
+	publish(11, published)
+	s.end(syscall.SIGTERM)
+
+	for _, c := range []struct {
+		name, files string
+		damage      func(file []byte)
+		lost        uint64
+	}{
+		{"head of the checkpoint", "checkpoint/*", func(file []byte) { file[bytes.LastIndex(file, []byte(`"name":"S"`))] ^= 4 }, 0},
+		{"three messages", "msgs/*", zeroFrom(payload(100), 4096), 3},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir, backup := t.TempDir(), t.TempDir()
+			noError(t, os.CopyFS(dir, os.DirFS(filepath.Join(s.dir, "data"))))
+			damageFiles(t, dir+"/jetstream/groups/10/"+c.files, c.damage)
+			// A log that is whole from its first entry would make up for all other damage.
+			damageFiles(t, dir+"/jetstream/wal/*.seg", zeroFrom(payload(1), 1))
+
+			report, code := command(t, "salvage", dir, "--to", backup)
+			if code != 0 {
+				t.Fatal(report)
+			}
+			t.Log(report)
+			if out, code := command(t, "salvage", dir, "--to", backup); code != 1 || !strings.Contains(out, "holds a backup already") {
+				t.Errorf("a second salvage exits with %d: %s", code, out)
+			}
+			target := startServer(t, t.TempDir())
+			if out, code := command(t, "restore", "--server", target.url, "--from", backup); code != 0 {
+				t.Fatal(report, out)
+			}
+
+			js := must(jetstream.New(target.connect(), jetstream.WithDefaultTimeout(patience)))(t)
+			restored := must(js.Stream(t.Context(), "S"))(t)
+			if n := restored.CachedInfo().State.Msgs; n < published-1-c.lost || n >= published {
+				t.Errorf("%d messages are restored:\n%s", n, report)
+			}
+			if last := must(restored.GetMsg(t.Context(), published))(t); !bytes.Equal(last.Data, payload(published)) {
+				t.Errorf("the last message is %q", last.Data)
+			}
+			if info := must(restored.Consumer(t.Context(), "worker"))(t).CachedInfo(); info.AckFloor.Stream != 1 {
+				t.Errorf("the consumer has acknowledged up to %d, want 1", info.AckFloor.Stream)
+			}
+		})
+	}
+}
