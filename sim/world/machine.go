@@ -55,7 +55,7 @@ type machine struct {
 	executing  []event.Op // the batch that is making disk calls
 	slowdowns  []Slowdown
 	inputs     []event.Input
-	written    []event.Input // write completions for the next step
+	deferred   []event.Input // for the next step: completed writes, and operations that join it
 	spare      [][]byte
 
 	backup *memfs.FS // of the FaultRestore in progress
@@ -133,7 +133,7 @@ func (m *machine) boot(again uint64) {
 	m.bootAt, m.wakeAt, m.leaveUntil, m.admits = w.now, 0, 0, false
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
 	m.workers = [event.DiskQueues]worker{}
-	m.written, m.spare = nil, nil
+	m.deferred, m.spare = nil, nil
 	if again > 0 {
 		m.Disk.StopAfter(m.Disk.Ops() + again)
 	}
@@ -347,11 +347,11 @@ func (m *machine) clustered(c *node.Config) {
 	}
 }
 
-// step passes the pending write completions and then the inputs to the node, and checks the invariants.
+// step passes the deferred inputs and then the given ones to the node, and checks the invariants.
 func (m *machine) step(in ...event.Input) {
 	m.inputs = m.readers.Drain(m.inputs[:0]) // which writes
-	m.inputs = append(append(m.inputs, m.written...), in...)
-	m.written = m.written[:0]
+	m.inputs = append(append(m.inputs, m.deferred...), in...)
+	m.deferred = m.deferred[:0]
 	m.Node.StepAll(m.inputs)
 	clear(m.inputs)
 	m.monitor.Stepped()

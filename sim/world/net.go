@@ -1,6 +1,7 @@
 package world
 
 import (
+	"slices"
 	"weir/node/event"
 	"weir/sim/internal/network"
 	"weir/sim/internal/sched"
@@ -201,13 +202,16 @@ func (m *machine) feed(e *sched.Event) {
 	}
 	data := e.Bytes
 	for len(data) > 0 && !l.refused {
+		if slices.ContainsFunc(m.deferred, func(in event.Input) bool { return in.Kind == event.Ops && in.Conn == l.ID }) {
+			m.step() // a reader waits for its step
+		}
 		ops, used, err := l.parser.Feed(data, nil)
 		data = data[used:]
 		if l.leaf && len(ops) == 0 {
 			m.step(event.Input{Kind: event.Receiving, Conn: l.ID})
 		}
 		if ops = ops[m.readers.Route(l.ID, ops):]; len(ops) > 0 {
-			m.step(event.Input{Kind: event.Ops, Conn: l.ID, Ops: ops})
+			m.stepOrJoin(l.ID, ops)
 		}
 		if err != nil {
 			failure, ok := err.(wire.Failure)
@@ -222,6 +226,26 @@ func (m *machine) feed(e *sched.Event) {
 	if m.readers.Busy() {
 		m.pushLife(sched.Event{At: w.now + int64(w.key.Below(readersNanos, "readers", e.Conn, l.sends)), Kind: evReaders})
 	}
+}
+
+// joinNanos is how long the operations of a client may wait for a step to share.
+const joinNanos = 1_000_000
+
+// stepOrJoin passes the operations of a client to the node. Like the host, it lets some share a later step with those of other clients.
+func (m *machine) stepOrJoin(conn ident.Conn, ops []wire.Op) {
+	in := event.Input{Kind: event.Ops, Conn: conn, Ops: ops}
+	connects := slices.ContainsFunc(ops, func(op wire.Op) bool { return op.Kind == wire.KindConnect })
+	joins := m.w.key.Chance(125, "run with joins") && m.w.key.Chance(700, "join", uint64(conn), uint64(m.w.now))
+	if connects || !joins {
+		m.step(in)
+		return
+	}
+
+	for i := range ops {
+		ops[i] = ops[i].Clone()
+	}
+	m.deferred = append(m.deferred, in)
+	m.pushLife(sched.Event{At: m.w.now + joinNanos, Kind: evReaders})
 }
 
 // readersNanos is how long readers may take to hand over what they have routed.
@@ -288,7 +312,7 @@ func (n *nic) Send(out []event.ConnOut) {
 			w.queue.Push(sched.Event{
 				At: l.toClient, Kind: evToClient, Conn: uint64(o.Conn), Bytes: append([]byte(nil), o.Bytes...),
 			})
-			m.written = append(m.written, event.Input{Kind: event.Flushed, Conn: o.Conn, N: len(o.Bytes)})
+			m.deferred = append(m.deferred, event.Input{Kind: event.Flushed, Conn: o.Conn, N: len(o.Bytes)})
 			m.recycle(o.Bytes)
 		}
 		if o.Close {
