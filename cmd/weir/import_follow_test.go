@@ -154,11 +154,39 @@ func TestImportWaitsForWritersAndCanBeGivenUp(t *testing.T) {
 	})
 	f.kill()
 
+	nc := target.connect()
+	expectRefusals := func() {
+		for _, stage := range []string{
+			`"action":"discard","label":"another:copy"`, `"action":"trim","label":"another:copy","trim":{"below":9}`,
+			`"action":"append","label":"another:copy"`, `"action":"finish","label":"another:copy"`, `"action":"trim"`,
+		} {
+			answer := must(nc.Request("$JS.API.STREAM.RESTORE.S", []byte(`{"weir_stage":{`+stage+`}}`), patience))(t)
+			if !strings.Contains(string(answer.Data), `"err_code"`) {
+				t.Errorf("%s is answered with %s", stage, answer.Data)
+			}
+		}
+	}
+	expectRefusals()
+
 	expectImport(t, old, target.url, 1, "weir import --discard")
 	if out, code := command(t, "import", "--discard", "--to", target.url); code != 0 {
 		t.Fatalf("exit code %d:\n%s", code, out)
 	}
 	expectImport(t, old, target.url, 0, "1 of 1 streams")
+	expectRefusals()
+}
+
+func TestImportConvertsRetainedMessages(t *testing.T) {
+	old, target := startReference(t, 1), startServer(t, t.TempDir())
+	from := connectSite(t, old)
+	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "$MQTT_rmsgs", Subjects: []string{"$MQTT.rmsgs.>"}}))(t)
+	must(from.js.Publish(t.Context(), "$MQTT.rmsgs.door.1", []byte(`{"topic":"door/1","msg":"b3Blbg==","flags":3}`)))(t)
+
+	expectImport(t, old, target.url, 0, "1 retained messages, converted")
+	expectImport(t, old, target.url, 0, "was there already")
+	if out, _ := command(t, "mqtt", "retained", "-s", target.url); !strings.Contains(out, "door/1") {
+		t.Errorf("the retained messages are:\n%s", out)
+	}
 }
 
 func TestImportNamesTheAccountsThatAreLeftOut(t *testing.T) {

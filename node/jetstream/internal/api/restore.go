@@ -136,6 +136,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error { return r.admit(consumer, config) },
 			After:    info.State.LastSeq,
+			Staged:   r.stage != "",
 			Apply:    r.carry,
 			Refuse:   func(why error, reply string) { r.answer(reply, nil, why) },
 			End: func(why error, bytes int64, reply string) {

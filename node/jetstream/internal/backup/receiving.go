@@ -44,6 +44,8 @@ type Restore struct {
 	Group           ident.Group
 	// After is the last sequence that the stream has from earlier archives.
 	After uint64
+	// Staged says that the stream keeps what it has got of an archive that breaks off.
+	Staged bool
 	// Sources are those of the stream.
 	Sources []*jsapi.StreamSource
 	// Version is that of the cluster. It decides which commands the stream can take.
@@ -310,6 +312,9 @@ func (r *receiving) take(b *archive.Batch) error {
 		})
 		r.last = m.Seq
 		r.positions.Note(m)
+	}
+	if r.order.Staged && len(b.Messages) > 0 { // the next archive would not have these headers
+		r.setOldPositions()
 	}
 	for i := range b.Consumers {
 		if err := r.takeConsumer(&b.Consumers[i]); err != nil {
