@@ -11,6 +11,7 @@ import (
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/monitor"
+	"weir/spec/ident"
 )
 
 func TestAServerThatIsGoneIsShownWithTheTimeItWasSeen(t *testing.T) {
@@ -75,6 +76,8 @@ func TestServerThatNeverLearntTheCatalogCanBeRemoved(t *testing.T) {
 	c.run(40)
 	c.kill(3)
 	for i := range 2 {
+		// Raft draws its timeouts from no seed, and equal ones split the vote.
+		c.rigs[i].config.Pin = func(ident.Group, uint64, uint8) int { return 10 + 5*i }
 		c.kill(i)
 		c.restart(i)
 	}
