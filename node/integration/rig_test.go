@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"weir/node/event"
 	"weir/node/storage"
 	"weir/spec/ident"
+	"weir/spec/splitmix"
 	"weir/transport/wire"
 )
 
@@ -43,6 +45,13 @@ type rig struct {
 	config  engine.Config
 }
 
+// electionTimeout replaces the one that Raft draws from no seed, so that every run of a test has the same elections.
+func (r *rig) electionTimeout(group ident.Group, term uint64, role uint8) int {
+	ticks := cmp.Or(r.config.Cluster.ElectionTicks, engine.ElectionTicksDefault)
+	draw := splitmix.Mix(splitmix.Mix(uint64(r.config.Server)<<32^uint64(group)) ^ term<<8 ^ uint64(role))
+	return ticks + int(draw%uint64(ticks))
+}
+
 func newRig(t *testing.T, change func(*engine.Config)) *rig {
 	t.Helper()
 	r := &rig{
@@ -57,7 +66,7 @@ func newRig(t *testing.T, change func(*engine.Config)) *rig {
 			PingIntervalNanos: 120e9, PingsOut: 2, AuthTimeoutNanos: 2e9,
 		},
 		JetStream: engine.JetStream{Enabled: true, StoreDir: "data", Strict: true, Limits: jsapi.Limits{Account: jsapi.Unlimited()}},
-		Seed:      1, Boot: 1,
+		Seed:      1, Boot: 1, Pin: r.electionTimeout,
 	}
 	var err error
 	if config.Auth, err = auth.New(auth.Config{}); err != nil {
