@@ -34,7 +34,9 @@ func (c *cache[T]) get(now func() time.Time, collect func() T) T {
 
 // release frees an expired value.
 func (c *cache[T]) release(now time.Time) {
-	c.mu.Lock()
+	if !c.mu.TryLock() {
+		return // it is in use
+	}
 	defer c.mu.Unlock()
 
 	if !now.Before(c.expires) {

@@ -87,6 +87,7 @@ func TestWhyAConsumerIsNotDelivering(t *testing.T) {
 		{nobodyPulls, "no client is asking", func(c *info) { c.NumPending, c.Delivered.Last = 1, ago(time.Minute) }},
 		{noSubscriber, "no client subscribes", func(c *info) { c.NumPending, c.Config.DeliverSubject = 1, "to" }},
 		{windowFull, "10 unacknowledged", func(c *info) { c.NumPending, c.NumAckPending, c.NumWaiting = 1, 10, 1 }},
+		{delivering, "set the pace", func(c *info) { c.NumAckPending, c.Delivered.Last, c.AckFloor.Last = 10, ago(0), ago(0) }},
 		{awaitsAcks, "ack_wait", func(c *info) { c.NumAckPending, c.NumWaiting = 1, 1 }},
 		{paused, "ends in 1m0s", func(c *info) { c.Paused, c.Config.PauseUntil = true, ago(-time.Minute) }},
 		{heldBack, "pinned", func(c *info) { c.NumPending, c.NumWaiting, c.Config.PriorityGroups = 1, 1, []string{"g"} }},
@@ -127,6 +128,8 @@ func TestTenThousandStreamsCostOneSnapshot(t *testing.T) {
 		s.Consumers = []jsapi.ConsumerInfo{consumer(func(*jsapi.ConsumerInfo) {})}
 		n1.problems = append(n1.problems, monitor.Problem{Kind: monitor.ProblemConsumerUnread, Account: "A", Stream: s.Info.Config.Name, Consumer: "c"})
 	}
+
+	n1.problems[0] = monitor.Problem{Kind: monitor.ProblemMQTTAbandoned, Account: "A", Session: "laptop"}
 
 	s := getState(t, n1.console, "")
 	expect(t, "streams", []int{s.StreamsTotal, len(s.Streams), int(s.Streams[0].Bytes)}, []int{streams, rowsMax, streams - 1})

@@ -3,6 +3,7 @@ package console
 import (
 	"slices"
 
+	"weir/model/mqtt"
 	"weir/node/monitor"
 )
 
@@ -26,6 +27,10 @@ func selectProblems(all []monitor.Problem, s *selection) []monitor.Problem {
 
 // concerns reports whether a problem is about the object of the page, a part of it, or what it is a part of.
 func (s *selection) concerns(p *monitor.Problem) bool {
+	if p.Session != "" && !within(s.Stream, mqtt.StreamName) {
+		return false
+	}
+
 	related := func(page, problem string) bool { return problem == "" || within(page, asJSON(problem)) }
 	return within(s.Server, p.Server) && within(s.Account, p.Account) && related(s.Stream, p.Stream) && related(s.Consumer, p.Consumer)
 }

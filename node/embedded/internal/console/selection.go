@@ -56,9 +56,10 @@ type selection struct {
 }
 
 func parseSelection(query url.Values) *selection {
+	filter := strings.TrimSuffix(clip(query.Get("filter")), "…")
 	s := &selection{
 		View: view(query.Get("view")), Server: query.Get("server"), Account: query.Get("account"), Stream: query.Get("stream"),
-		Consumer: query.Get("consumer"), Filter: strings.ToLower(clip(query.Get("filter"))), Order: query.Get("order"), rows: rowsMax,
+		Consumer: query.Get("consumer"), Filter: strings.ToLower(filter), Order: query.Get("order"), rows: rowsMax,
 	}
 	if json.Unmarshal([]byte(query.Get("after")), &s.After) != nil {
 		s.After = nil

@@ -36,7 +36,7 @@ const betweenDeliveries = 3 * time.Second
 // reasonOf judges a consumer. trouble is the kind of its problem, if it has one.
 func reasonOf(c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo, trouble monitor.ProblemKind) Reason {
 	config := c.Config
-	recent := c.Delivered.Last != nil && time.Duration(c.TimeStamp-*c.Delivered.Last) < betweenDeliveries
+	recent := func(last *jsapi.Time) bool { return last != nil && time.Duration(c.TimeStamp-*last) < betweenDeliveries }
 	idle := c.NumPending == 0 && c.NumAckPending == 0
 	sawMessages := stream.State.Msgs > 0 && (config.DeliverPolicy == jsapi.DeliverAll || stream.State.LastTime > c.Created)
 	neverMatched := sawMessages && c.Delivered.Consumer == 0 && len(config.Filters()) > 0
@@ -44,9 +44,9 @@ func reasonOf(c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo, trouble monitor.P
 	switch {
 	case c.Paused:
 		return paused
-	case config.MaxAckPending > 0 && c.NumAckPending >= config.MaxAckPending:
+	case atMaxAckPending(c) && !recent(c.AckFloor.Last):
 		return windowFull
-	case recent:
+	case recent(c.Delivered.Last):
 		return delivering
 	case idle && (neverMatched || trouble == monitor.ProblemConsumerFilter):
 		return noMatch
@@ -62,6 +62,10 @@ func reasonOf(c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo, trouble monitor.P
 	return heldBack
 }
 
+func atMaxAckPending(c *jsapi.ConsumerInfo) bool {
+	return c.Config.MaxAckPending > 0 && c.NumAckPending >= c.Config.MaxAckPending
+}
+
 func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Explanation {
 	config := c.Config
 	filters := strings.Join(clipAll(config.Filters()), ", ")
@@ -72,6 +76,9 @@ func explain(reason Reason, c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo) *Ex
 	switch reason {
 	case delivering:
 		e.Text = work + "."
+		if atMaxAckPending(c) {
+			e.Text += " That is all that max_ack_pending allows, so the acks set the pace."
+		}
 	case caughtUp:
 		e.Text = "The consumer has nothing to deliver, and nothing is unacknowledged."
 		if filters != "" && stream.State.LastSeq > c.Delivered.Stream {

@@ -11,9 +11,11 @@ import {shorten} from './text.js';
 
 const WIDTH = 176;
 const HEIGHT = 60;
-const COLUMN_GAP = 76;
+const COLUMN_GAP = 78;
 const ROW_GAP = 16;
 const MARGIN = 2;
+const BEND = 8;
+const TIP = 6;
 
 /** @typedef {{x: number, y: number}} Corner */
 
@@ -28,20 +30,35 @@ function drawBox({kind, name, facts, className, route}, {x, y}) {
       svg('text', {y: 50}, shorten(facts, 27))));
 }
 
-/** @type {(arrow: Arrow, from: Corner, to: Corner) => Element} */
-function drawArrow({labels, className = '', title}, from, to) {
+/**
+ * Returns the path between two boxes, and the place for its label. labelled has the places that are taken, and gains this one.
+ * @type {(from: Corner, to: Corner, labelled: Set<string>) => {path: string, label: Corner}}
+ */
+function course(from, to, labelled) {
   const [x1, y1] = [from.x + WIDTH, from.y + HEIGHT / 2];
-  const [x2, y2] = [to.x - 6, to.y + HEIGHT / 2];
-  const bend = COLUMN_GAP / 2;
+  const [x2, y2] = [to.x - TIP, to.y + HEIGHT / 2];
+  const label = {x: to.x - (COLUMN_GAP + TIP) / 2, y: Math.max(y1, y2)};
 
-  let path = `M${x1},${y1} C${x1 + bend},${y1} ${x2 - bend},${y2} ${x2},${y2}`;
-  let label = {x: (x1 + x2) / 2, y: (y1 + y2) / 2};
   if (to.x - x1 !== COLUMN_GAP) {
     // It passes other columns, or runs backwards: the gap between two rows is free of boxes.
-    const lane = Math.max(y1, y2) + (HEIGHT + ROW_GAP) / 2;
-    path = `M${x1},${y1} h${bend / 2} V${lane} H${x2 - bend / 2} V${y2} H${x2}`;
-    label = {x: to.x - bend, y: lane};
+    label.y += (HEIGHT + ROW_GAP) / 2;
+    return {path: `M${x1},${y1} h${BEND} V${label.y} H${x2 - BEND} V${y2} H${x2}`, label};
   }
+  if (labelled.has(JSON.stringify(label))) {
+    return {path: `M${x1},${y1} C${label.x},${y1} ${label.x},${y2} ${x2},${y2}`, label: {x: label.x, y: (y1 + y2) / 2}};
+  }
+
+  // Arrows that fan out or in share a trunk beside the upper box, which leaves each a straight part for its label.
+  labelled.add(JSON.stringify(label));
+  const trunk = y1 < y2 ? x1 + BEND : x2 - BEND;
+  const turn = Math.sign(y2 - y1) * BEND;
+  return {path: `M${x1},${y1} H${trunk - BEND} q${BEND},0 ${BEND},${turn} V${y2 - turn} q0,${turn} ${BEND},${turn} H${x2}`, label};
+}
+
+/** @type {(arrow: Arrow, from: Corner, to: Corner, labelled: Set<string>) => Element} */
+function drawArrow({labels, className = '', title}, from, to, labelled) {
+  const {path, label} = course(from, to, labelled);
+  const [x2, y2] = [to.x - TIP, to.y + HEIGHT / 2];
   return svg('g', `arrow ${className}`, title && svg('title', '', title),
     svg('path', {d: path}),
     svg('polygon', {points: `${x2},${y2 - 4} ${to.x},${y2} ${x2},${y2 + 4}`}),
@@ -60,7 +77,8 @@ export function flow(streams, focus) {
   const width = Math.max(...ids.map(id => corner(id).x)) + WIDTH + MARGIN;
   const height = Math.max(...ids.map(id => corner(id).y)) + HEIGHT + ROW_GAP / 2;
 
+  const labelled = new Set();
   return html('div', 'scroll flow', svg('svg', {width, height, 'aria-label': 'The flow of messages'},
-    ...arrows.map(arrow => drawArrow(arrow, corner(arrow.from), corner(arrow.to))),
+    ...arrows.map(arrow => drawArrow(arrow, corner(arrow.from), corner(arrow.to), labelled)),
     ...[...boxes].map(([id, box]) => drawBox(box, corner(id)))));
 }

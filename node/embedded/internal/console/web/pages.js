@@ -42,7 +42,7 @@ const overview = (state, route) => [
   html('div', 'problems',
     !!state.more_problems && html('p', 'notice', `At least ${count(state.more_problems, 'further problem')}: see /problemz of each server.`),
     ...(state.activities ?? []).map(text => html('p', 'notice', text))),
-  plots(state, route, 'published', 'sent', 'sync'),
+  plots(state, route, ['published', 'sent', 'sync']),
   card('Servers', '', table(SERVERS, state.servers, route)),
   someStreams(state, route),
   someConsumers(state, route),
@@ -59,7 +59,7 @@ function server(state, route) {
     s.started && tiles(
       ['Release', s.release], ['Up for', timeFromNow(s.started)], ['Clients', link({view: 'connections', server: s.name}, whole(s.clients))],
       ['Leaders', whole(s.leaders)], ['Replicas', whole(s.replicas)], ['Disk free', s.free_bytes < 0 ? 'unknown' : bytes(s.free_bytes)]),
-    state.detail && plots(state, route, 'published', 'sent', 'sync', 'clients', 'memory', 'bytes'),
+    state.detail && plots(state, route, ['published', 'sent', 'sync', 'clients', 'memory', 'bytes']),
     someStreams(state, route),
     state.detail && details(state.detail, 'the system account'),
   ];
@@ -77,7 +77,7 @@ function account(state, route) {
       part('connections', count(a.clients, 'client')), part('leafs', count(a.leafs, 'leaf link')),
       part('consumers', 'Consumers'), part('sessions', 'MQTT sessions'), part('flow', 'Flow'))),
     problemList(concerning(state)),
-    plots(state, route, 'published', 'sent', 'clients'),
+    plots(state, route, ['published', 'sent', 'clients']),
     someStreams(state, route),
     details(state.detail, a.account),
   ];
@@ -94,7 +94,7 @@ function stream(state, route) {
   return [
     title(['stream in ', link(accountRoute(s.account_id), s.account)], s.name, replicas(s)),
     problemList(concerning(state)),
-    state.detail.state && plots(state, route, 'stored', 'messages', 'bytes'),
+    state.detail.state && plots(state, route, ['stored', 'messages', 'bytes'], {messages: s.messages, bytes: s.bytes}),
     connected && card('Flow', cut && link({...route, view: 'flow'}, 'More streams'), flow(streams, s.name)),
     s.leader && someConsumers(state, route),
     details(state.detail, s.account),
@@ -113,7 +113,7 @@ function consumer(state, route) {
     html('section', `notice why ${consumerTone(c)}`,
       html('h2', 'sentence', flowing ? c.reason : `Not delivering: ${c.reason}`), html('p', '', why.text), ...commands(why.commands ?? [])),
     problemList(concerning(state)),
-    plots(state, route, 'delivered', 'backlog', 'ack_pending'),
+    plots(state, route, ['delivered', 'backlog', 'ack_pending'], {backlog: c.backlog, ack_pending: c.ack_pending}),
     details(state.detail, c.account),
   ];
 }

@@ -71,8 +71,11 @@ function plot(measure, lines, minutes, colourOf) {
     html('div', 'x', ...[3, 2, 1, 0].map(thirds => html('span', '', thirds ? `−${minutes * thirds / 3} min` : 'now'))));
 }
 
-/** @type {(state: State, route: Route, ...measures: string[]) => Element} */
-export function plots(state, route, ...measures) {
+/**
+ * present has values that are newer than the last record, so that a plot agrees with the rest of its page.
+ * @type {(state: State, route: Route, measures: string[], present?: Record<string, number>) => Element}
+ */
+export function plots(state, route, measures, present = {}) {
   const all = (state.plots ?? []).filter(line => line.values.length > 0);
   if (all.length === 0) return card('History', '', note('The first values take up to 20 seconds.'));
 
@@ -87,6 +90,7 @@ export function plots(state, route, ...measures) {
 
   const figures = measures.map(measure => {
     const lines = all.filter(line => line.measure === measure);
+    if (measure in present) lines.forEach(line => line.values.splice(-1, 1, present[measure]));
     return lines.length > 0 && plot(measure, lines, minutes, colourOf);
   });
   return card('History', html('span', 'badges', ...legend, ...spans), html('div', 'plots', ...figures));

@@ -7,9 +7,6 @@ import {commandLine, link} from './draw.js';
 import {accountRoute, consumerRoute, serverRoute, streamRoute} from './route.js';
 import {count, timeFromNow} from './text.js';
 
-// Further problems are folded, so that the rest of a page stays within reach.
-const UNFOLDED = 4;
-
 /** @type {(problem: Problem) => Route} */
 export function routeOf({kind, server, account, stream, consumer, session}) {
   if (session) return {view: 'sessions', account, filter: session};
@@ -27,12 +24,18 @@ const problem = p => html('article', `notice ${p.urgent ? 'wrong' : 'warn'}`,
   html('p', 'sentence soft', p.remedy),
   p.command && commandLine(p.command));
 
-/** @param {Problem[]} problems */
+/**
+ * Shows the first problem of each kind and folds the others, so that many of one kind hide neither another kind nor the rest of the page.
+ * @param {Problem[]} problems
+ */
 export function problemList(problems) {
-  const folded = problems.slice(UNFOLDED);
-  return html('div', 'problems', ...problems.slice(0, UNFOLDED).map(problem), folded.length > 0 && html('details', '',
-    html('summary', '', `${count(folded.length, 'more problem')}: ${folded.map(p => p.about).join(', ')}`),
-    html('div', 'problems', ...folded.map(problem))));
+  /** @param {Problem} p */
+  const kindOf = p => p.kind ?? p.what;
+  return html('div', 'problems', ...[...new Set(problems.map(kindOf))].flatMap(kind => {
+    const [first, ...folded] = problems.filter(p => kindOf(p) === kind);
+    const summary = html('summary', '', `${folded.length} more of this kind: ${folded.map(p => p.about).join(', ')}`);
+    return [problem(first), folded.length > 0 && html('details', '', summary, html('div', 'problems', ...folded.map(problem)))];
+  }));
 }
 
 /** @param {State} state */
