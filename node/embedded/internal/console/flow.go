@@ -67,7 +67,7 @@ func (r *Report) addFlow(v *inventory, s *selection) {
 		inPicture = func(stream *Stream) bool { return before[stream] || after[stream] }
 	}
 
-	var streams []Stream
+	streams := make([]Stream, 0, len(v.streams))
 	for i := range v.streams {
 		if inPicture(&v.streams[i]) {
 			streams = append(streams, v.streams[i])

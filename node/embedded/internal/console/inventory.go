@@ -55,6 +55,7 @@ func (c *Console) takeInventory() *inventory {
 		v.addStream(&snapshot.Catalog[i], accountName)
 	}
 	if j := snapshot.JetStream; j != nil {
+		v.consumers = make([]Consumer, 0, j.ConsumersLed)
 		for _, a := range j.Accounts {
 			for i := range a.Streams {
 				v.addReplica(a.Name, &a.Streams[i], &c.history)

@@ -149,7 +149,7 @@ func (c *Console) report(s *selection) *Report {
 
 // addStreams adds those of the streams that no other server will report.
 func (r *Report) addStreams(streams []Stream, s *selection) {
-	var own []Stream
+	own := make([]Stream, 0, len(streams))
 	for i := range streams {
 		stream := &streams[i]
 		reportedElsewhere := stream.ledElsewhere != "" && !slices.Contains(s.silent, stream.ledElsewhere)

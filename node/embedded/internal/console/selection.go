@@ -112,7 +112,7 @@ func page[T any, R row[T]](all []T, s *selection) (rows []T, total int, next *ra
 		rank
 		row *T
 	}
-	var candidates []candidate
+	candidates := make([]candidate, 0, len(all))
 	for i := range all {
 		r := R(&all[i])
 		if !r.selectedBy(s) {

@@ -36,7 +36,9 @@ const betweenDeliveries = 3 * time.Second
 // reasonOf judges a consumer. trouble is the kind of its problem, if it has one.
 func reasonOf(c *jsapi.ConsumerInfo, stream *jsapi.StreamInfo, trouble monitor.ProblemKind) Reason {
 	config := c.Config
-	recent := func(last *jsapi.Time) bool { return last != nil && time.Duration(c.TimeStamp-*last) < betweenDeliveries }
+	recent := func(last *jsapi.Time) bool {
+		return last != nil && time.Duration(c.TimeStamp-*last) < betweenDeliveries
+	}
 	idle := c.NumPending == 0 && c.NumAckPending == 0
 	sawMessages := stream.State.Msgs > 0 && (config.DeliverPolicy == jsapi.DeliverAll || stream.State.LastTime > c.Created)
 	neverMatched := sawMessages && c.Delivered.Consumer == 0 && len(config.Filters()) > 0

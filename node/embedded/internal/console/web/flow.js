@@ -42,6 +42,7 @@ function course(from, to, labelled) {
   if (to.x - x1 !== COLUMN_GAP) {
     // It passes other columns, or runs backwards: the gap between two rows is free of boxes.
     label.y += (HEIGHT + ROW_GAP) / 2;
+    if (to.x <= from.x) label.x += WIDTH + COLUMN_GAP;
     return {path: `M${x1},${y1} h${BEND} V${label.y} H${x2 - BEND} V${y2} H${x2}`, label};
   }
   if (labelled.has(JSON.stringify(label))) {
@@ -75,7 +76,7 @@ export function flow(streams, focus) {
   /** @type {(id: string) => Corner} */
   const corner = id => ({x: MARGIN + cells[id].column * (WIDTH + COLUMN_GAP), y: MARGIN + cells[id].row * (HEIGHT + ROW_GAP)});
   const width = Math.max(...ids.map(id => corner(id).x)) + WIDTH + MARGIN;
-  const height = Math.max(...ids.map(id => corner(id).y)) + HEIGHT + ROW_GAP / 2;
+  const height = Math.max(...ids.map(id => corner(id).y)) + HEIGHT + ROW_GAP;
 
   const labelled = new Set();
   return html('div', 'scroll flow', svg('svg', {width, height, 'aria-label': 'The flow of messages'},

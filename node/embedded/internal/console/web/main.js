@@ -52,9 +52,10 @@ async function poll() {
   clearTimeout(timer);
   const mine = ++polls;
   const began = performance.now();
+  const {hash} = location;
   const route = currentRoute();
   const answer = await fetchState(route).catch(error => String(error.message));
-  if (mine !== polls) return; // the address has changed meanwhile
+  if (mine !== polls || hash !== location.hash) return; // the address has changed meanwhile
 
   if (!document.hidden) timer = setTimeout(poll, Math.max(PAUSE_MS, PAUSE_FACTOR * (performance.now() - began)));
   main.classList.toggle('stale', typeof answer === 'string');
@@ -63,7 +64,7 @@ async function poll() {
     return;
   }
   draw(answer, route);
-  main.dataset.address = location.hash;
+  main.dataset.address = hash;
 }
 
 /**
