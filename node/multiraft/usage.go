@@ -21,6 +21,8 @@ const (
 	// reportTicks is the interval between broadcasts of changed sizes, reportAllTicks between broadcasts of all sizes.
 	reportTicks    = 4
 	reportAllTicks = 256
+	// repeatTicks is the time within which a size without a limit is broadcast a second time. It divides reportAllTicks.
+	repeatTicks = 64
 )
 
 // usage accounts for the storage of streams. Local replicas report their own size; the sizes of other streams come from their leaders.
@@ -42,6 +44,7 @@ type usageState struct {
 	tier     int          // index into Account.used
 	reported quota.Report // the newest size from the leader
 	queued   bool         // in usage.queue
+	repeated bool         // the last report was a repetition
 	refusals *Refusals    // nil until the first
 }
 
@@ -105,12 +108,11 @@ func (u *usage) queueReport(g *Group) {
 	if g.usage.queued || !u.config.clustered() || g.Account == nil || g.Account.limits == nil {
 		return
 	}
-	unlimited := g.Account.limits.Account.MaxMemory < 0 && g.Account.limits.Account.MaxStore < 0
 	everywhere := g.Entry == nil || len(g.Entry.Replicas) > len(u.peers.All())
-	if unlimited && everywhere {
+	if !g.hasStorageLimit() && everywhere {
 		return
 	}
-	g.usage.queued = true
+	g.usage.queued, g.usage.repeated = true, false
 	u.queue = append(u.queue, g)
 }
 
@@ -120,10 +122,34 @@ func (u *usage) queueAllReports() {
 	}
 }
 
+// repeatReports queues sizes again, because a server may have received one before it knew the stream. A size on which no limit depends is
+// repeated only once, so that idle servers fall silent.
+func (u *usage) repeatReports(tick uint64) {
+	for _, g := range u.groups.All() {
+		due := !g.usage.repeated
+		if g.hasStorageLimit() {
+			due = tick%reportAllTicks == 0
+		}
+		if due && !g.usage.queued {
+			u.queueReport(g)
+			g.usage.repeated = true
+		}
+	}
+}
+
+// hasStorageLimit reports whether the stream's account has one.
+func (g *Group) hasStorageLimit() bool {
+	if g.Account == nil || g.Account.limits == nil {
+		return false
+	}
+	l := &g.Account.limits.Account
+	return l.MaxMemory >= 0 || l.MaxStore >= 0
+}
+
 // broadcast sends the queued sizes to all servers, if that is due at the given tick.
 func (u *usage) broadcast(tick uint64) {
-	if tick%reportAllTicks == 0 {
-		u.queueAllReports() // a server may have received a size before it knew the stream
+	if tick%repeatTicks == 0 {
+		u.repeatReports(tick)
 	}
 	if len(u.queue) == 0 || tick%reportTicks != 0 {
 		return
