@@ -20,6 +20,7 @@
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
 #   make sidebyside [SEQUENCES=10000]                    compare Weir with nats-server on random requests
+#   make natsdata [ARGS="-seeds 12"]                     adopt and restore random histories of nats-server 2.9 to 2.15
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
 #   make coverage                                        statement coverage of model: differential tests, then with unit tests
 #   make install [PREFIX=/usr/local] [DESTDIR=]          install binary, manual, completions and lessons; make uninstall removes them
@@ -155,6 +156,17 @@ bin/weir-$(PREVIOUS):
 	@set -euo pipefail; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
 	git archive $(PREVIOUS) | tar -x -C "$$source"; \
 	$(GO) build -C "$$source" -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/weir
+
+NATS_RELEASES = 2.9.25 2.10.27 2.11.17 2.12.15 2.14.10 2.15.2
+
+.PHONY: natsdata
+natsdata: $(NATS_RELEASES:%=bin/tools/nats-server-%)
+	$(GO) test ./cmd/internal/natsdata -count=1 -timeout 2h -run RandomHistories -servers '$(CURDIR)/bin/tools/nats-server-2.*' $(ARGS)
+
+bin/tools/nats-server-%:
+	@set -euo pipefail; module=$$(mktemp -d); trap 'rm -rf "$$module"' EXIT; cd "$$module"; \
+	$(GO) mod init reference; $(GO) mod edit -require github.com/nats-io/nats-server/v2@v$*; \
+	$(GO) build -mod=mod -o "$(CURDIR)/$@" github.com/nats-io/nats-server/v2
 
 crash:
 	CRASH_WORKLOADS=$(WORKLOADS) CRASH_FROM=0 $(GO) test ./sim/crash -run Crashes -timeout 2h -v

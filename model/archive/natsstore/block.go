@@ -17,6 +17,8 @@ import (
 // A block is a sequence of records, with numbers in little-endian order:
 //
 //	length (4), sequence (8), time (8), subject (2 + n), header (4 + n, only with hasHeader), payload, checksum (8)
+//
+// The checksum leaves out the lengths, so nothing shows a change in that of the subject or the header that stays within the record.
 const (
 	recordHeadBytes = 22
 

@@ -42,6 +42,8 @@ func parseProgress(data []byte, config *jsapi.ConsumerConfig) (consumer.Progress
 		return consumer.Progress{}, errFormat
 	}
 
+	// A purge can leave entries below the ack floor, which nats-server never delivers again.
+	p.Pending = slices.DeleteFunc(p.Pending, func(o consumer.Outstanding) bool { return o.Seq <= p.AckFloor.Stream })
 	slices.SortFunc(p.Pending, func(a, b consumer.Outstanding) int { return cmp.Compare(a.Seq, b.Seq) })
 	for i := range p.Pending {
 		o := &p.Pending[i]
@@ -77,6 +79,10 @@ func startOf(config *jsapi.ConsumerConfig, lastSeq uint64) (p consumer.Progress)
 	switch config.DeliverPolicy {
 	case jsapi.DeliverNew:
 		p.Delivered.Stream = lastSeq
+	case jsapi.DeliverLast:
+		if len(config.Filters()) == 0 { // 2.10 stores no state for this one until its first delivery
+			p.Delivered.Stream = max(lastSeq, 1) - 1
+		}
 	case jsapi.DeliverByStartSequence:
 		p.Delivered.Stream = max(config.OptStartSeq, 1) - 1
 	default:

@@ -47,13 +47,6 @@ func Clustered(fsys fs.FS) (bool, error) {
 	return len(accounts) > 0, err
 }
 
-// ReadConfig returns the configuration of a stream without reading its messages. keys are as for Open.
-func ReadConfig(fsys fs.FS, at Location, keys ...string) (*jsapi.StreamConfig, error) {
-	scan := scanDirectory(directory{fsys: fsys, at: at, keys: keys, names: []string{configFile}})
-	_, err := scan.Step()
-	return scan.stream.Config, err
-}
-
 // Open scans a stream of a data directory. keys are the key and prev_key of nats-server's configuration. It fails with ErrKey or
 // archive.ErrMalformed if the stream's configuration cannot be read; other damage is in Stream.Damage.
 func Open(fsys fs.FS, at Location, keys ...string) (*Stream, error) {
@@ -66,15 +59,21 @@ func Open(fsys fs.FS, at Location, keys ...string) (*Stream, error) {
 		return nil, err
 	}
 
-	scan := scanDirectory(directory{fsys: fsys, at: at, keys: keys, names: names})
+	scan := newScan(func() files { return &directory{fsys: fsys, at: at, keys: keys, names: names} }, math.MaxInt64)
+	scan.dir = at.Dir()
 	scan.hasBatches = len(batches) > 0
-	return scan.all()
-}
+	stream, err := scan.all()
+	if err != nil {
+		return nil, err
+	}
 
-func scanDirectory(d directory) *Scan {
-	scan := newScan(func() files { return new(d) }, math.MaxInt64)
-	scan.dir = d.at.Dir()
-	return scan
+	// A damaged consumer may have owed any message.
+	if stream.Config.Retention == jsapi.InterestRetention && stream.Err() == nil {
+		if err := stream.dropAcknowledged(); err != nil {
+			return nil, err
+		}
+	}
+	return stream, nil
 }
 
 // accountsWith returns the directories at the top that have an entry of the given name.

@@ -20,13 +20,22 @@ const (
 
 // index is index.db, which nats-server writes since 2.10: when it stops, and about every two minutes.
 type index struct {
-	bytes       uint64
-	first, last uint64
-	lastTime    int64
-	blocks      []*blockIndex
+	messages, bytes uint64
+	first, last     uint64
+	lastTime        int64
+	blocks          []*blockIndex
 	// lastBlock ended with tail when the index was written.
 	lastBlock uint64
 	tail      [sumBytes]byte
+}
+
+// addsUp reports whether the blocks have as many messages as the stream. After a filtered purge, 2.10 can list some that it has removed.
+func (x *index) addsUp() bool {
+	var listed uint64
+	for _, b := range x.blocks {
+		listed += b.countFrom(0)
+	}
+	return listed == x.messages
 }
 
 // blockIndex says which messages of a block exist. It is a part of an index, or before 2.10 the file N.idx.
@@ -58,8 +67,7 @@ func parseIndex(data []byte, room *budget) (*index, error) {
 	}
 
 	x := new(index)
-	r.Uvarint() // messages
-	x.bytes = r.Uvarint()
+	x.messages, x.bytes = r.Uvarint(), r.Uvarint()
 	x.first, _ = readStamp(&r)
 	x.last, x.lastTime = readStamp(&r)
 

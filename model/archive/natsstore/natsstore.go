@@ -7,12 +7,12 @@
 // Removals by a stream's limits are recorded only in its index, which is stale after a crash. Such messages are then returned, and the
 // restore removes them again, as nats-server does when it starts.
 //
-//	directory.go, crypt.go   the files of a stream in a data directory
-//	backup.go                the same in a backup
-//	block.go, index.go       the formats of messages and of their index
-//	consumers.go, sources.go the states of consumers, and the positions in sources
-//	scan.go, cursor.go       the two passes
-//	reconcile.go             what the indexes add to the first pass
+//	directory.go, crypt.go     the files of a stream in a data directory
+//	backup.go                  the same in a backup
+//	block.go, index.go         the formats of messages and of their index
+//	consumers.go, sources.go   the states of consumers, and the positions in sources
+//	scan.go, cursor.go         the two passes
+//	reconcile.go, interest.go  what indexes and consumers add to the first pass
 package natsstore
 
 import (

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"weir/model/jsapi"
 	"weir/model/seqset"
 )
 
@@ -26,10 +27,14 @@ func (s *Scan) reconcile() {
 	switch {
 	case s.index == nil:
 		s.applyBlockIndexes(stored)
-	case s.indexIsCurrent():
+	case s.indexIsCurrent() && s.index.addsUp():
 		s.applyIndex()
-	case !s.lacksEnd(s.index.blocks, stored) || !s.online:
-		s.reach(s.index.last, s.index.lastTime)
+	default:
+		s.warnOfHoles()
+		// A backup must not claim the sequences of messages that came too late for it: an import goes on from its last one.
+		if ahead := s.lacksEnd(s.index.blocks, stored); !ahead || !s.online {
+			s.reach(s.index.last, s.index.lastTime)
+		}
 	}
 
 	for _, b := range s.stream.blocks {
@@ -106,12 +111,31 @@ func (s *Scan) checkBlock(b *block, x *blockIndex) {
 	oldest, _ := s.stream.live.First()
 	expired := config.MaxAge > 0 && (oldest == 0 || oldest > x.first) || config.AllowMsgTTL
 	emptied := b == nil && listed == 1
+	consumed := config.Retention != jsapi.LimitsRetention && s.ackFloor >= x.last
 
-	d := Damage{File: blockName(x.number), First: x.first, Last: x.last, Reason: "the file is missing", Torn: expired || emptied}
+	d := Damage{File: blockName(x.number), First: x.first, Last: x.last, Reason: "the file is missing", Torn: expired || emptied || consumed}
 	if b != nil {
 		d.Reason = "it lacks messages that the index lists"
 	}
 	s.report(d)
+}
+
+// warnOfHoles reports the blocks that a stale index lists and that are missing between others, unless the stream empties such blocks by
+// itself. A client may have deleted their messages.
+func (s *Scan) warnOfHoles() {
+	config, blocks := s.stream.Config, s.stream.blocks
+	removesAnywhere := config.Retention != jsapi.LimitsRetention || config.MaxMsgsPerSubject > 0 || config.AllowRollup || config.AllowMsgTTL
+	if removesAnywhere || len(blocks) == 0 {
+		return
+	}
+
+	for _, x := range s.index.blocks {
+		inner := blocks[0].number < x.number && x.number < blocks[len(blocks)-1].number
+		if inner && s.block(x.number) == nil && x.countFrom(0) > 0 {
+			const reason = "the file is missing, which is right only if its messages were deleted shortly before a crash"
+			s.report(Damage{File: blockName(x.number), First: x.first, Last: x.last, Reason: reason, Torn: true})
+		}
+	}
 }
 
 func blockName(number uint64) string { return fmt.Sprintf("%s/%d.blk", blocksDir, number) }

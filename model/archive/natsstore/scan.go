@@ -34,6 +34,7 @@ type Scan struct {
 	positions    *Positions
 	consumers    map[string]*archive.Consumer
 	hasProgress  map[string]bool
+	ackFloor     uint64 // the highest among the consumers
 }
 
 // block is what a scan has found in a block.
@@ -234,6 +235,7 @@ func (s *Scan) takeProgress(name string) error {
 
 	c.Progress, err = parseProgress(data, c.Config)
 	s.hasProgress[name] = true
+	s.ackFloor = max(s.ackFloor, c.Progress.AckFloor.Stream)
 	return err
 }
 
@@ -390,16 +392,10 @@ func (s *Scan) finish() {
 		s.report(Damage{File: batchesDir, First: state.LastSeq + 1, Reason: reason})
 	}
 
-	state.Msgs = stream.live.Len()
-	if first, ok := stream.live.First(); ok {
-		state.FirstSeq = first
-	} else {
+	if stream.live.Len() == 0 {
 		s.reach(max(stream.Config.FirstSeq&^seqFlags, 1)-1, 0)
-		state.Bytes = 0
-		if state.LastSeq > 0 || state.FirstSeq > 0 {
-			state.FirstSeq = state.LastSeq + 1
-		}
 	}
+	stream.count()
 
 	for _, source := range stream.Config.Sources {
 		if position, ok := s.positions.Get(source); ok {
@@ -418,4 +414,19 @@ func (s *Scan) finish() {
 		stream.Consumers = append(stream.Consumers, *c)
 	}
 	state.Consumers = len(stream.Consumers)
+}
+
+// count brings State in line with the messages that exist.
+func (s *Stream) count() {
+	state := &s.State
+	state.Msgs = s.live.Len()
+	if state.Msgs > 0 {
+		state.FirstSeq, _ = s.live.First()
+		return
+	}
+
+	state.Bytes = 0
+	if state.LastSeq > 0 || state.FirstSeq > 0 {
+		state.FirstSeq = state.LastSeq + 1
+	}
 }
