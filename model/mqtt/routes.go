@@ -155,7 +155,7 @@ func (t *Table) subscribe(s *Session, op *Op) Outcome {
 	if existed {
 		sub := s.subscriptions[at]
 		s.parts -= t.hashSubscription(sub)
-		sub.Options, sub.reader, sub.suspended = op.Options, op.Reader, false
+		sub.Options, sub.reader, sub.suspended = op.Options, sub.nextReader(op.Reader), false
 		s.parts += t.hashSubscription(sub)
 	} else {
 		sub := &Subscription{Filter: op.Filter, Options: op.Options, session: s, reader: op.Reader}

@@ -365,6 +365,32 @@ func TestWithheldDeliveries(t *testing.T) {
 	}
 }
 
+func TestAnotherUserWhoSubscribesAgainLeavesWhatWaits(t *testing.T) {
+	const sent = 3
+	owner, other := Reader{User: 1, Permissions: 1}, Reader{User: 2, Permissions: 2}
+
+	for name, c := range map[string]struct{ before, kept int }{
+		"messages wait": {sent, sent},
+		"nothing waits": {0, 0},
+	} {
+		f := newFixture()
+		connect, subscribe := connectOp(1, "a"), subscribeOp(1, "t")
+		connect.Login.Window, subscribe.Reader = 1, owner
+		f.do(connect, subscribe)
+		f.send(c.before, "t", 1, 0)
+
+		subscribe.Reader = other
+		f.do(subscribe)
+		f.send(sent-c.before, "t", 1, 0)
+		for id := range uint16(sent) {
+			f.do(Op{Kind: Withhold, Conn: 1, PacketID: id + 1, Reader: other, Message: Message{Subject: []byte("t")}})
+		}
+
+		f.do(connectOp(2, "a"))
+		expect(t, name, len(f.offered(2)), c.kept)
+	}
+}
+
 func TestListsComeInPages(t *testing.T) {
 	f := newFixture()
 	for _, name := range []string{"a", "b", "c", "d"} {

@@ -25,6 +25,17 @@ func readReader(r *fields.Reader) Reader {
 	return Reader{User: uint32(r.Uvarint()), Permissions: uint32(r.Uvarint())}
 }
 
+// nextReader returns whose a subscription is once a reader has repeated it, as most clients do at each connect. It does not pass to another
+// user with other permissions while messages wait, because those that this user may not read would then be skipped.
+func (s *Subscription) nextReader(next Reader) Reader {
+	foreign := s.reader != Reader{} && s.reader.User != next.User && s.reader.Permissions != next.Permissions
+	waiting := len(s.session.flight) > 0 || s.session.Behind()
+	if foreign && waiting {
+		return s.reader
+	}
+	return next
+}
+
 // suspend applies a Suspend.
 func (t *Table) suspend(s *Session, f Filter) Outcome {
 	at, found := s.findSubscription(f)
