@@ -44,3 +44,176 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "Nobody fetches from {{ $labels.stream_name }} > {{ $labels.consumer_name }} in {{ $labels.account }}" }
+
+  # One rule for each kind in docs/problems.md. The console and /problemz name the object and the remedy.
+  - name: weir-problems
+    rules:
+      - alert: WeirProblemServerDown
+        expr: weir_problems{kind="server_down"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "Another server is down or unreachable; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemExcluded
+        expr: weir_problems{kind="excluded"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "The cluster refuses the version of this server; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemRemoved
+        expr: weir_problems{kind="removed"} > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "This server was removed from the cluster; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemSplit
+        expr: weir_problems{kind="split"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "The servers have different catalogs of streams; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemDiskFailed
+        expr: weir_problems{kind="disk_failed"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "A write or sync has failed; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemDiskFull
+        expr: weir_problems{kind="disk_full"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "The disk is full; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemDiskStalled
+        expr: weir_problems{kind="disk_stalled"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "The disk does not respond; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemCheckpointFailed
+        expr: weir_problems{kind="checkpoint_failed"} > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: "A checkpoint cannot be written; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemCertificateExpired
+        expr: weir_problems{kind="certificate_expired"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "A TLS certificate has expired; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemJWTExpired
+        expr: weir_problems{kind="jwt_expired"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "The JWT of an account or operator has expired; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemLeafDown
+        expr: weir_problems{kind="leaf_down"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "A leaf remote has no link; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemLost
+        expr: weir_problems{kind="lost"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "The only replica of a stream is gone; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemDamaged
+        expr: weir_problems{kind="damaged"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "A replica is damaged; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemUnknownAccount
+        expr: weir_problems{kind="unknown_account"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "The account of a stream is unknown; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemNoLeader
+        expr: weir_problems{kind="no_leader"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "The catalog or a stream has no leader; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemNoQuorum
+        expr: weir_problems{kind="no_quorum"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "A stream has too few current replicas to commit; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemServerFull
+        expr: weir_problems{kind="server_full"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "The storage limit of the server refuses publishes; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemAccountFull
+        expr: weir_problems{kind="account_full"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "The storage limit of an account refuses publishes; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemStreamFull
+        expr: weir_problems{kind="stream_full"} > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: "A full stream refuses publishes; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemConnectionsFull
+        expr: weir_problems{kind="connections_full"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "Clients are refused at max_connections; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMirrorStopped
+        expr: weir_problems{kind="mirror_stopped"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "A mirror has stopped because its origin was recreated; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemConsumerLoss
+        expr: weir_problems{kind="consumer_loss"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "The limits of a stream remove messages before their delivery; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMQTTDrops
+        expr: weir_problems{kind="mqtt_drops"} > 0
+        labels: { severity: critical }
+        annotations: { summary: "An MQTT session loses messages; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemStopping
+        expr: weir_problems{kind="stopping"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "The server takes long to stop; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemCatchingUp
+        expr: weir_problems{kind="catching_up"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "A replica takes long to catch up; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemClock
+        expr: weir_problems{kind="clock"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "The clock differs from those of the other servers; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemCertificateExpiring
+        expr: weir_problems{kind="certificate_expiring"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "A TLS certificate expires within 14 days; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemSetAside
+        expr: weir_problems{kind="set_aside"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "Data that may be the last copy is set aside; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemSourceFailing
+        expr: weir_problems{kind="source_failing"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: "A mirror or source cannot copy; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemLimit
+        expr: weir_problems{kind="limit"} > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: "A limit of the server keeps refusing or dropping; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemCreateRefused
+        expr: weir_problems{kind="create_refused"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "A limit refuses new streams or consumers; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemSlowConsumer
+        expr: weir_problems{kind="slow_consumer"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "Clients that do not keep up are disconnected; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMoveStuck
+        expr: weir_problems{kind="move_stuck"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "A drain or rebalance cannot go on; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemConsumerStuck
+        expr: weir_problems{kind="consumer_stuck"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "A consumer gets no acknowledgements; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemConsumerUnread
+        expr: weir_problems{kind="consumer_unread"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "A consumer with a backlog has no client; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemConsumerFilter
+        expr: weir_problems{kind="consumer_filter"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "The filter of a consumer matches nothing; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMQTTAbandoned
+        expr: weir_problems{kind="mqtt_abandoned"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "Messages pile up for an MQTT session without a client; see {{ $labels.instance }}/problemz" }

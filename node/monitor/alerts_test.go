@@ -1,0 +1,82 @@
+package monitor
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const alertsFile = "../../deploy/alerts.yml"
+
+func TestEachKindOfProblemHasARuleAndARowInTheManual(t *testing.T) {
+	for file, form := range map[string]string{alertsFile: `weir_problems{kind="%s"}`, "../../docs/problems.md": "\n| `%s` |"} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, kind := range ProblemKinds() {
+			if !strings.Contains(string(text), fmt.Sprintf(form, kind)) {
+				t.Errorf("%s lacks %s", file, kind)
+			}
+		}
+	}
+}
+
+// alertCase is a test of promtool. A problem lasts from minute 21 to minute 41. Exactly one alert fires, in time, and ends with it.
+const alertCase = `
+  - interval: 1m
+    input_series:
+      - { series: 'weir_problems{kind="%[1]s",instance="n1"}', values: 0x20 1x20 0x5 }
+    promql_expr_test:
+      - { eval_time: 20m, expr: ALERTS, exp_samples: [] }
+      - eval_time: %[3]dm
+        expr: count by (kind, severity) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{kind="%[1]s",severity="%[2]s"}', value: 1 }]
+      - { eval_time: 43m, expr: ALERTS, exp_samples: [] }
+`
+
+// restartCase is a problem that any restart of a server causes for a moment. It wakes nobody.
+const restartCase = `
+  - interval: 1m
+    input_series:
+      - { series: 'weir_problems{kind="%s",instance="n1"}', values: 0 1 0x5 }
+    promql_expr_test:
+      - { eval_time: 5m, expr: 'count_over_time(ALERTS{alertstate="firing"}[5m])', exp_samples: [] }
+`
+
+func TestAlertsFireAndEndWithTheirProblems(t *testing.T) {
+	if os.Getenv("WEIR_SOAK") == "" {
+		t.Skip("needs promtool; make soak PARTS=alerts runs it")
+	}
+	rules, err := filepath.Abs(alertsFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	tests := fmt.Appendf(nil, "rule_files: [%q]\ntests:", rules)
+	for _, kind := range ProblemKinds() {
+		severity, minutes := "warning", 15
+		if kind.Urgent() {
+			severity, minutes = "critical", 5
+		}
+		tests = fmt.Appendf(tests, alertCase, kind, severity, 21+minutes)
+	}
+	for _, kind := range []ProblemKind{
+		ProblemStopping, ProblemServerDown, ProblemNoLeader, ProblemNoQuorum, ProblemCatchingUp, ProblemLeafDown, ProblemLimit,
+	} {
+		tests = fmt.Appendf(tests, restartCase, kind)
+	}
+	file := filepath.Join(t.TempDir(), "tests.yml")
+	if err := os.WriteFile(file, tests, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, args := range [][]string{{"check", "rules", rules}, {"test", "rules", file}} {
+		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
+			t.Errorf("promtool %s (Debian has it in the package prometheus): %v\n%s", args[0], err, out)
+		}
+	}
+}

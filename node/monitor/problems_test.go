@@ -1,0 +1,83 @@
+package monitor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"weir/model/jsapi"
+)
+
+// troubled is a Source whose state a test changes.
+type troubled struct {
+	server   Server
+	snapshot Snapshot
+}
+
+func (s *troubled) Server() Server         { return s.server }
+func (s *troubled) Snapshot(Want) Snapshot { return s.snapshot }
+
+func kindsOf(all []Problem) (kinds []ProblemKind) {
+	for _, p := range all {
+		kinds = append(kinds, p.Kind)
+	}
+	return kinds
+}
+
+func TestProblemsHaveWhatAHealthReasonHides(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	s := &troubled{
+		server: Server{Name: "n1", Certificates: func() []Certificate {
+			return []Certificate{{"clients", now.Add(-time.Second)}, {"routes", now.Add(time.Hour)}, {"MQTT", now.Add(certificateNotice + 1)}}
+		}},
+		snapshot: Snapshot{
+			NowNanos: now.UnixNano(), JetStream: &JetStream{Stall: "no answer; check the volume"},
+			Cluster: &Cluster{Meta: &MetaGroup{}, Clock: "it is off; correct it"},
+		},
+	}
+
+	want := []ProblemKind{ProblemDiskStalled, ProblemCertificateExpired, ProblemNoLeader, ProblemClock, ProblemCertificateExpiring}
+	if all := Problems(s); !slices.Equal(kindsOf(all), want) || all[0].Remedy != "Check the volume." {
+		t.Errorf("got %+v, want %v", all, want)
+	}
+}
+
+func TestAProblemKeepsItsBeginningUntilItEnds(t *testing.T) {
+	s := &troubled{server: Server{Backdate: new(Onsets).Backdate}}
+	var since []jsapi.Time
+	for i, closing := range []bool{true, true, false, true} {
+		s.snapshot.NowNanos, s.server.Closing = int64(i+1), closing
+		for _, p := range Problems(s) {
+			since = append(since, p.Since)
+		}
+	}
+	if !slices.Equal(since, []jsapi.Time{1, 1, 4}) {
+		t.Errorf("since: %d", since)
+	}
+}
+
+func TestManyProblemsOfOneKindHideNoOther(t *testing.T) {
+	all := []Problem{{Kind: ProblemClock}}
+	for i := range 1000 {
+		all = append(all, Problem{Kind: ProblemLost, Stream: fmt.Sprint(i)})
+	}
+	first, omitted := FirstProblems(MergeProblems(all, all), 3)
+	if !slices.Equal(kindsOf(first), []ProblemKind{ProblemLost, ProblemLost, ProblemClock}) || omitted != 998 {
+		t.Errorf("got %+v and %d more", first, omitted)
+	}
+}
+
+func TestNamesInProblemsStayBoundedText(t *testing.T) {
+	long := strings.Repeat("é", problemBytesMax)
+	p := Problems(&troubled{snapshot: Snapshot{Problems: []Problem{{Kind: ProblemMQTTDrops, Session: long, Command: long}}}})[0]
+	if len(p.About) > problemBytesMax || !utf8.ValidString(p.About) || p.Command != "" {
+		t.Errorf("got %+v", p)
+	}
+
+	if got, want := ShellCommand("nats", "ORDERS", "-f", "a$(b)'c", ""), `nats -- ORDERS -f 'a$(b)'\''c' ''`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
