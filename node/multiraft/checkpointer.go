@@ -212,8 +212,8 @@ func (c *checkpointer) saved(done *event.Completion) {
 	}
 }
 
-// saveFailed handles a failed checkpoint. The log keeps the entries, and the checkpoint is retried after more writes or when the group is
-// idle.
+// saveFailed handles a failed checkpoint. The log keeps the entries, and the checkpoint is retried after more writes or by the next
+// sweep.
 func (c *checkpointer) saveFailed(g *Group, update checkpoint.Update, err error) {
 	revertUpdate(g, update)
 	if errors.Is(err, wal.ErrCorrupt) && g.Leads() { // perhaps no other replica can repair it
@@ -309,6 +309,10 @@ func (c *checkpointer) sweepIdle() {
 	for _, g := range c.active {
 		running := c.groups.has(g) && g.Replica != nil
 		if running && g.idleFor(c.step) < idleTimeout {
+			// A trickle of messages neither lets the group idle nor adds up to a checkpoint, and the server is unhealthy until one succeeds.
+			if g.checkpointer.err != nil {
+				c.schedule(g)
+			}
 			c.compactIfWasteful(g)
 			still = append(still, g)
 			continue
