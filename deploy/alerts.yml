@@ -44,6 +44,14 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: "Nobody fetches from {{ $labels.stream_name }} > {{ $labels.consumer_name }} in {{ $labels.account }}" }
+      # These metrics come from weir backup, with --metrics or --metrics-file. A single run is expected once a day.
+      - alert: WeirBackupTooOld
+        expr: >-
+          time() - weir_backup_last_success_timestamp_seconds
+          > 900 + 2 * (weir_backup_interval_seconds > 0 or weir_backup_interval_seconds + 43200)
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "The last complete backup is {{ $value | humanizeDuration }} old; read the output of weir backup" }
 
   # One rule for each kind in docs/problems.md. The console and /problemz name the object and the remedy.
   - name: weir-problems

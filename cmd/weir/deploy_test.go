@@ -67,6 +67,8 @@ func TestDashboardsShowWhatThereIs(t *testing.T) {
 			switch name {
 			case "weir_replica_lag_entries", "jetstream_consumer_last_delivery_seconds": // of clusters, and after a delivery
 				continue
+			case "weir_backup_last_success_timestamp_seconds", "weir_backup_interval_seconds": // of weir backup
+				continue
 			}
 			if !strings.Contains(shown, "\n"+name+"{") {
 				t.Errorf("%s shows %s, which there is not", file, name)

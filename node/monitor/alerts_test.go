@@ -47,6 +47,21 @@ const restartCase = `
       - { eval_time: 5m, expr: 'count_over_time(ALERTS{alertstate="firing"}[5m])', exp_samples: [] }
 `
 
+// backupCase has two jobs that last succeeded an hour ago. Only the one that repeats every ten minutes is late.
+const backupCase = `
+  - interval: 1m
+    input_series:
+      - { series: 'weir_backup_last_success_timestamp_seconds{job="often"}', values: 1x60 }
+      - { series: 'weir_backup_interval_seconds{job="often"}', values: 600x60 }
+      - { series: 'weir_backup_last_success_timestamp_seconds{job="daily"}', values: 1x60 }
+      - { series: 'weir_backup_interval_seconds{job="daily"}', values: 0x60 }
+    promql_expr_test:
+      - { eval_time: 30m, expr: ALERTS, exp_samples: [] }
+      - eval_time: 60m
+        expr: count by (job) (ALERTS{alertstate="firing"})
+        exp_samples: [{ labels: '{job="often"}', value: 1 }]
+`
+
 func TestAlertsFireAndEndWithTheirProblems(t *testing.T) {
 	if os.Getenv("WEIR_SOAK") == "" {
 		t.Skip("needs promtool; make soak PARTS=alerts runs it")
@@ -56,7 +71,7 @@ func TestAlertsFireAndEndWithTheirProblems(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	tests := fmt.Appendf(nil, "rule_files: [%q]\ntests:", rules)
+	tests := fmt.Appendf(nil, "rule_files: [%q]\ntests:%s", rules, backupCase)
 	for _, kind := range ProblemKinds() {
 		severity, minutes := "warning", 15
 		if kind.Urgent() {
