@@ -196,6 +196,9 @@ func (r *run) phases() []verdict.Finding {
 			found = r.epilogue(row)
 		}
 	}
+	if len(found) == 0 {
+		found = r.problemsEnd()
+	}
 	return found
 }
 

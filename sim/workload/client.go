@@ -39,6 +39,7 @@ type client struct {
 	pending []uint64                  // calls in progress, in order
 	pings   []*call                   // that wait for their PONG, in order
 	watches []*Watch
+	outage  *outage // nil while it is served
 }
 
 // message is a delivery as a client sees it. Its slices are valid during the call only.
@@ -268,6 +269,7 @@ func (l *Workload) finish(k *call, m *message) {
 		c.pending = slices.Delete(c.pending, i, i+1)
 	}
 	l.served(k, m)
+	l.explained(k, m)
 	k.done(m)
 }
 

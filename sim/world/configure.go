@@ -1,6 +1,7 @@
 package world
 
 import (
+	"weir/model/jsapi"
 	"weir/node"
 	"weir/node/auth"
 	"weir/node/event"
@@ -50,8 +51,13 @@ func (w *World) Reload(server int) {
 		m.Node.Engine().SetLimits(&c.JetStream)
 	}
 	m.Node.Engine().SetAccounts(c.Accounts, c.Shared)
+
+	storage := map[string]*jsapi.AccountLimits{}
+	for _, a := range c.Accounts {
+		storage[a.Name] = a.JetStream
+	}
 	m.step(event.Input{Kind: event.Reloaded, Reload: &event.Reload{
-		Users: c.Auth, Tags: c.Cluster.Tags, HoldVersion: c.HoldVersion, MQTT: c.MQTT,
+		Users: c.Auth, Tags: c.Cluster.Tags, HoldVersion: c.HoldVersion, MQTT: c.MQTT, Storage: storage,
 		ControlLineBytes: c.Limits.ControlLineBytes, PayloadBytes: c.Limits.PayloadBytes, PendingBytes: c.Limits.PendingBytes,
 		Connections: c.Limits.Connections, AuthTimeoutNanos: c.Limits.AuthTimeoutNanos,
 		PingIntervalNanos: c.Limits.PingIntervalNanos, PingsOut: c.Limits.PingsOut,

@@ -54,7 +54,7 @@ func (w *World) Monitor(node int, target string) monitor.Answer {
 // monitored is a running machine as a monitor.Source.
 type monitored machine
 
-func (m *monitored) Server() monitor.Server { return monitor.Server{} }
+func (m *monitored) Server() monitor.Server { return monitor.Server{Name: m.Name} }
 
 func (m *monitored) Snapshot(want monitor.Want) monitor.Snapshot {
 	return m.Node.Engine().Snapshot((*machine)(m).time(), want)

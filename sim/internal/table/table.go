@@ -2,6 +2,7 @@
 package table
 
 import (
+	"weir/sim/internal/causes"
 	"weir/sim/internal/clocksteps"
 	"weir/sim/internal/devices"
 	"weir/sim/internal/disks"
@@ -70,4 +71,5 @@ var Rows = []*scenario.Row{
 	&slowread.Row,
 	&thincopy.Row,
 	&stuck.Row,
+	&causes.Row,
 }

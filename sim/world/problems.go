@@ -1,0 +1,23 @@
+package world
+
+import "weir/node/monitor"
+
+// Problems returns what the running servers list together. Looking changes nothing in the run.
+func (w *World) Problems() []monitor.Problem {
+	var lists [][]monitor.Problem
+	for _, m := range w.machines {
+		if w.Responds(m.Index) {
+			lists = append(lists, monitor.Problems((*monitored)(m)))
+		}
+	}
+	return monitor.MergeProblems(lists...)
+}
+
+// Responds reports whether a server would answer on its monitoring port.
+func (w *World) Responds(server int) bool {
+	m := w.machines[server]
+	return m.Node != nil && !m.Paused
+}
+
+// Name returns the name of a server.
+func (w *World) Name(server int) string { return w.machines[server].Name }
