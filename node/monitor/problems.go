@@ -112,6 +112,15 @@ func MergeProblems(lists ...[]Problem) []Problem {
 		return lost && p.Kind == ProblemNoLeader
 	})
 
+	// No replica catches up by itself on a disk that takes no writes.
+	all = slices.DeleteFunc(all, func(p Problem) bool {
+		has := func(kind ProblemKind) bool {
+			_, listed := index[problemKey{kind: kind, server: p.Server}]
+			return listed
+		}
+		return p.Kind == ProblemCatchingUp && (has(ProblemDiskStalled) || has(ProblemDiskFull) || has(ProblemDiskFailed))
+	})
+
 	// Removing a server and rescuing or deleting a stream all need the catalog.
 	if _, leaderless := index[problemKey{kind: ProblemNoLeader}]; leaderless {
 		for i := range all {

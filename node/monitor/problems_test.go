@@ -34,7 +34,7 @@ func TestProblemsHaveWhatAHealthReasonHides(t *testing.T) {
 			return []Certificate{{"clients", now.Add(-time.Second)}, {"routes", now.Add(time.Hour)}, {"MQTT", now.Add(certificateNotice + 1)}}
 		}},
 		snapshot: Snapshot{
-			NowNanos: now.UnixNano(), JetStream: &JetStream{Stall: "no answer; check the volume"},
+			NowNanos: now.UnixNano(), JetStream: &JetStream{Stall: "no answer; check the volume", Recovering: 1},
 			Cluster: &Cluster{Meta: &MetaGroup{}, Clock: "it is off; correct it"},
 		},
 	}
