@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -101,7 +102,27 @@ func (h *hub) detach(a *attachment) {
 // commandBytes is the size from which a command takes no further operation.
 const commandBytes = 64 << 10
 
-// propose proposes operations, in commands that each take about a slice to apply at most. Nothing is proposed from a malformed one on.
+// errTooNew means that a gateway has learned of a raise of the cluster version before this server.
+var errTooNew = errors.New("the operation needs a newer cluster version")
+
+// allows reports whether the version that an operation needs would be ahead of it in the log.
+func (h *hub) allows(op *mqtt.Op) bool {
+	var needs rules.Change
+	switch {
+	case op.Kind == mqtt.TryConnect:
+		needs = rules.MQTTOrder
+	case op.Kind == mqtt.Import:
+		needs = rules.MQTTImports
+	case op.Kind == mqtt.Withhold, op.Kind == mqtt.Suspend, op.Reader != mqtt.Reader{}:
+		needs = rules.MQTTWithholds
+	default:
+		return true
+	}
+	return h.leader.Groups.Version().Has(needs) || h.group.Stream.Version().Has(needs)
+}
+
+// propose proposes operations, in commands that each take about a slice to apply at most. Nothing is proposed from one on that is malformed
+// or too new.
 func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 	op, table := &h.leader.op, h.group.Stream.MQTT()
 	for len(ops) > 0 {
@@ -113,6 +134,9 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			op.Read(&r)
 			if r.Failed() {
 				return linkwire.Malformed("operation")
+			}
+			if !h.allows(op) {
+				return errTooNew
 			}
 			count++
 			stored += h.storedSize(op)

@@ -12,6 +12,7 @@
 package leader
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -113,7 +114,10 @@ func (l *Leader) Handle(from ident.Server, m *linkwire.Message) error {
 			return nil
 		}
 		if a := h.attachment(from); a != nil && a.attempt == m.Attempt && h.term == m.Term && a.epoch == batch.Epoch {
-			return h.propose(batch, m.Body, m.Kind == linkwire.LazyOps)
+			err := h.propose(batch, m.Body, m.Kind == linkwire.LazyOps)
+			if !errors.Is(err, errTooNew) { // otherwise the gateway attaches again, and repeats them
+				return err
+			}
 		}
 	}
 	// Later operations of this attachment must not be accepted after these.

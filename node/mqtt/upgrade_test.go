@@ -1,0 +1,69 @@
+package mqtt_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"weir/model/meta"
+	"weir/model/rules"
+	"weir/node/engine"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/mqttwire"
+)
+
+func (s *server) catalog() (found *replica.Replica) {
+	s.node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
+		if group == meta.Group {
+			found = r
+		}
+	})
+	return found
+}
+
+func TestANewOperationWaitsUntilTheLeaderKnowsTheVersion(t *testing.T) {
+	c := newCluster(t, 3, func(config *engine.Config) {
+		config.HoldVersion = rules.V6
+		i := int(config.Seed)
+		config.Pin = func(group ident.Group, _ uint64, _ uint8) int { // the catalog and the sessions elect different servers
+			if group == meta.Group {
+				return engine.ElectionTicksDefault + 2*i
+			}
+			return engine.ElectionTicksDefault + 2*(2-i)
+		}
+	})
+	connected(c.servers[0], "first", mqttwire.V311, "", 0)
+	if both := c.leader(); both.catalog().Serving() {
+		both.kill()
+		c.wait(4 * time.Second)
+		both.start()
+		c.wait(time.Second)
+	}
+	leader := c.leader()
+	raiser := c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s.catalog().Serving() })]
+	gateway := c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s != leader && s != raiser })]
+
+	c.clogged = [2]*server{raiser, leader}
+	for _, s := range c.servers {
+		s.node.Engine().SetHoldVersion(0)
+		s.node.StepAll(nil)
+	}
+	c.wait(200 * time.Millisecond)
+	if gateway.catalog().Machine().Version() != rules.Latest || leader.catalog().Machine().Version() != rules.V6 {
+		t.Fatalf("the gateway is not ahead of the leader: %q", c.logs)
+	}
+
+	d := newDevice(gateway, mqttwire.V311)
+	d.send(connectPacket("d", mqttwire.V311), subscribePacket("t", 1))
+	c.wait(200 * time.Millisecond)
+	if len(d.got) != 0 {
+		t.Fatalf("before the raise of the stream the device has got %q", d.got)
+	}
+
+	c.clogged = [2]*server{}
+	c.wait(time.Second)
+	if len(d.got) != 2 || gateway.peers[d.id] == nil {
+		t.Fatalf("the device has got %q in place of CONNACK and SUBACK", d.got)
+	}
+}
