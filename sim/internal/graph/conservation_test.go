@@ -67,6 +67,13 @@ func TestOnlyLimitsRetentionLetsAnUpdatedSourceCopyAgain(t *testing.T) {
 		if v := s.copy.checkCopiedOnce(); (v == nil) != allowed {
 			t.Errorf("%s: the verdict is %v", retention, v)
 		}
+
+		s.origin.config().Retention = workQueue
+		recreated := &stream{period: requested(50), owner: s.origin.owner, unanswered: &streamVersion{Retention: retention}}
+		s.origin.owner.incarnations = append(s.origin.owner.incarnations, recreated)
+		if v := s.copy.checkCopiedOnce(); (v == nil) != allowed {
+			t.Errorf("%s, before the creation is answered: the verdict is %v", retention, v)
+		}
 	}
 }
 

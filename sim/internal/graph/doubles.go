@@ -61,7 +61,8 @@ func (s *stream) mayCopyAgain(first, second sourceField) bool {
 		sideBySide := func(o *link) bool { return o.mayBegin < l.mayEnd && l.mayBegin < o.mayEnd }
 		// A new source of such a stream begins at its start, as in nats-server.
 		keepsAll := func(o *stream) bool {
-			return o.ever(l.mayBegin, func(v *streamVersion) bool { return v.Retention == limits })
+			asksForLimits := o.unanswered != nil && o.unanswered.Retention == limits
+			return asksForLimits || o.ever(l.mayBegin, func(v *streamVersion) bool { return v.Retention == limits })
 		}
 		return slices.ContainsFunc(s.linksOf(first), sideBySide) || slices.ContainsFunc(origin.incarnations, keepsAll)
 	})

@@ -83,7 +83,9 @@ type stream struct {
 	configs []*streamVersion
 	// doubted are configurations that were refused in the end, and may have been in force all the same.
 	doubted []*streamVersion
-	links   []*link
+	// unanswered is the configuration that the owner is asking for, or nil. It may be in force already.
+	unanswered *streamVersion
+	links      []*link
 	// consumers are those of the owner, also the deleted ones.
 	consumers []*consumer
 	// arrivals are the messages that were acknowledged or read.

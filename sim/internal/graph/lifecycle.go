@@ -113,7 +113,9 @@ func (o *owner) expectFeeds(asked int64, done func()) {
 func (o *owner) configure(s *stream, api string, config object, done func(refusal *response.Error)) {
 	v := convert[streamVersion](config)
 	v.period = requested(o.client.Now())
+	s.unanswered = v
 	o.change(api+o.name, config, func(refusal *response.Error) {
+		s.unanswered = nil
 		if refusal == nil {
 			v.begun = o.client.Now()
 			o.config = config
