@@ -78,3 +78,39 @@ func TestTransferOutlastsALateTimeoutNow(t *testing.T) {
 		t.Errorf("after the successor stayed silent: transferring %v, serving %v", r.Transferring(), r.Serving())
 	}
 }
+
+// A successor lacks twelve entries, and gets some of them in each election timeout.
+func TestTransferWaitsOnlyForASuccessorThatCatchesUpInTime(t *testing.T) {
+	for pace, wantTimeouts := range map[uint64]int{0: 1, 3: 1, 4: 3, 7: 2} {
+		w := directed(t)
+		a := w.host(1)
+		w.elect(1, 3)
+		w.work(1, 2, 3)
+		w.only(1, 3)
+		r := a.replica
+		match := r.LastIndex()
+		for r.LastIndex() < match+12 {
+			a.propose()
+			w.work(1, 3)
+		}
+		confirm := func() {
+			r.Receive(0, &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(r.ID()), Term: new(r.Term()), Index: new(match)}, a)
+		}
+		confirm()
+
+		r.Transfer(2, a)
+		timeouts, handedOver := 0, false
+		for ; r.Transferring() && timeouts < 10; timeouts++ {
+			match = min(match+pace, r.LastIndex())
+			confirm()
+			handedOver = r.transfer.grace > 0
+			for range r.config.ElectionTicks {
+				a.tick()
+				w.work(1, 3)
+			}
+		}
+		if timeouts != wantTimeouts || handedOver != (pace >= 4) {
+			t.Errorf("at a pace of %d: %d timeouts, want %d; handed over: %v", pace, timeouts, wantTimeouts, handedOver)
+		}
+	}
+}

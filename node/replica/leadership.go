@@ -22,6 +22,7 @@ func (r *Replica) Tick(sink Sink) {
 		r.startReadRound(r.Reads.roundStart, sink)
 	}
 	r.Proposals.tick()
+	r.renewTransfer()
 	r.transfer.tick(r.node, r.config.ElectionTicks)
 	r.Advance(sink)
 	r.writer.tick()
@@ -136,7 +137,13 @@ type leaderTransfer struct {
 	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. Raft's own timeout began earlier, and
 	// commands that were accepted in between would be dropped.
 	grace int
+
+	attempts uint64 // how often Raft has been told
+	match    uint64 // of the successor, when the last attempt began
 }
+
+// transferAttemptsMax bounds the election timeouts that a successor gets to catch up. Publishes wait meanwhile, and must not expire.
+const transferAttemptsMax = 3
 
 // tick ends a transfer that Raft has aborted, or that could not start within an election timeout.
 func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
@@ -155,7 +162,7 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 // Transferring reports whether a leadership transfer is in progress. Commands that are added now are dropped if it succeeds.
 func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
 
-// Transfer starts a leadership transfer, which takes at most three election timeouts. It returns false unless this replica is the
+// Transfer starts a leadership transfer, which takes at most five election timeouts. It returns false unless this replica is the
 // leader and the target is another voter.
 func (r *Replica) Transfer(to uint64, sink Sink) bool {
 	m, ok := r.Member(to)
@@ -179,6 +186,33 @@ func (r *Replica) continueTransfer(sink Sink) {
 		return
 	}
 	r.transfer.started = true
-	r.node.TransferLeader(r.transfer.successor)
+	r.attemptTransfer()
 	r.Advance(sink)
+}
+
+func (r *Replica) attemptTransfer() {
+	t := &r.transfer
+	progress, _ := r.Progress(t.successor)
+	t.match = progress.Match
+	t.attempts++
+	r.node.TransferLeader(t.successor)
+}
+
+// renewTransfer repeats a transfer that Raft has aborted, if the successor at its pace catches up within the remaining attempts. Raft
+// allows one election timeout, and the backlog of a busy leader takes longer to cross a thin route.
+func (r *Replica) renewTransfer() {
+	t := &r.transfer
+	if aborted := t.started && r.node.BasicStatus().LeadTransferee == raft.None; !aborted {
+		return
+	}
+
+	progress, _ := r.Progress(t.successor)
+	if catchingUp := t.match < progress.Match && progress.Match < r.last; !catchingUp {
+		return
+	}
+
+	gained, missing := progress.Match-t.match, r.last-progress.Match
+	if missing <= gained*(transferAttemptsMax-t.attempts) {
+		r.attemptTransfer()
+	}
 }
