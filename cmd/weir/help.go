@@ -14,6 +14,9 @@ func helpTopics() []*cobra.Command {
 			continue
 		}
 		topics = append(topics, &cobra.Command{Use: page.Topic, Short: page.Title, Long: page.Text})
+		if page.Topic == "backup" {
+			addBackupCommands(topics[len(topics)-1])
+		}
 		if page.Topic == "mqtt" {
 			addMQTTCommands(topics[len(topics)-1])
 		}

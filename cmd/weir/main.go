@@ -57,7 +57,8 @@ func rootCommand() *cobra.Command {
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), canStopCommand(), healthCommand(), versionCommand())
-	root.AddCommand(drainCommand(), rebalanceCommand(), placementCommand(), salvageCommand())
+	root.AddCommand(drainCommand(), rebalanceCommand(), placementCommand())
+	root.AddCommand(restoreCommand(), salvageCommand())
 	root.AddCommand(tools()...)
 	root.AddCommand(helpTopics()...)
 	return root

@@ -73,7 +73,7 @@ func unknownWord(line string) string {
 }
 
 func TestManualNamesCommandsFlagsAndTargetsThatExist(t *testing.T) {
-	for line, want := range map[string]string{"restore x": "restore", "sim --sedes 1": "--sedes", "-js -store x": "-store", "check --fault 'a -b'": ""} {
+	for line, want := range map[string]string{"recover x": "recover", "sim --sedes 1": "--sedes", "-js -store x": "-store", "check --fault 'a -b'": ""} {
 		if got := unknownWord(line); got != want {
 			t.Errorf("%s: %q is found, want %q", line, got, want)
 		}

@@ -1,0 +1,96 @@
+package backup
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/dustin/go-humanize"
+
+	"weir/cmd/internal/points"
+)
+
+// The time between two reports of progress.
+const (
+	terminalEvery = 200 * time.Millisecond
+	logEvery      = 10 * time.Second
+)
+
+// Output prints results and progress.
+type Output struct {
+	Writer io.Writer
+	// Terminal makes progress rewrite one line.
+	Terminal bool
+
+	reported time.Time // zero before the first call of progress since clear
+	showing  bool      // the last line is progress
+}
+
+// say prints a line. Names come from clients, so it holds no control characters.
+func (o *Output) say(format string, args ...any) {
+	o.clear()
+	fmt.Fprintln(o.Writer, printable(fmt.Sprintf(format, args...)))
+}
+
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
+
+func (o *Output) clear() {
+	if o.showing {
+		fmt.Fprint(o.Writer, "\r\x1b[K")
+	}
+	o.reported, o.showing = time.Time{}, false
+}
+
+func (o *Output) progress(stream string, done, total uint64) {
+	every, end := logEvery, "\n"
+	if o.Terminal {
+		every, end = terminalEvery, ""
+	}
+	if o.reported.IsZero() {
+		o.reported = time.Now()
+	}
+	if time.Since(o.reported) < every {
+		return
+	}
+
+	o.clear()
+	fmt.Fprintf(o.Writer, "%s: %d of %d messages%s", printable(stream), done, total, end)
+	o.reported, o.showing = time.Now(), o.Terminal
+}
+
+func size[T int64 | uint64](bytes T) string { return humanize.IBytes(uint64(bytes)) }
+
+// timeOf rounds up, so that --at with the printed time selects the point.
+func timeOf(p *points.Point) string {
+	return p.Time.Add(time.Millisecond - 1).Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+func totals(streams []points.Stream) (messages, bytes uint64) {
+	for i := range streams {
+		messages += streams[i].Messages
+		bytes += streams[i].Bytes
+	}
+	return messages, bytes
+}
+
+func describe(p *points.Point) string {
+	messages, bytes := totals(p.Streams)
+	return fmt.Sprintf("point %d of %s: %d streams, %d messages, %s", p.Number, timeOf(p), len(p.Streams), messages, size(bytes))
+}
+
+// introduce says which point a command works on, and what that lacks.
+func (o *Output) introduce(p *points.Point) {
+	o.say("%s", describe(p))
+	for _, problem := range p.Problems {
+		o.say("when the point was made: %s", problem)
+	}
+}

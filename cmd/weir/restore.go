@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"weir/cmd/internal/backup"
+	"weir/cmd/internal/connect"
+	"weir/cmd/internal/migrate"
+)
+
+func restoreCommand() *cobra.Command {
+	var server connect.Settings
+	var r backup.Restore
+	const short = "Restore streams from a point of a backup, without overwriting any"
+	c := pointCommand("restore --from DIR|s3://BUCKET/PREFIX", short, &r.Selection, func(ctx context.Context) error {
+		switch {
+		case r.As != "" && len(r.Streams) != 1:
+			return errors.New("--as needs exactly one --stream")
+		case strings.ContainsAny(r.As, " \t\r\n.*>/\\"):
+			return fmt.Errorf("--as: %q is no name for a stream", r.As)
+		case r.Replicas < 0:
+			return errors.New("--replicas must be positive")
+		}
+
+		nc, err := server.Connect("weir restore")
+		if err != nil {
+			return err
+		}
+		defer nc.Close()
+
+		r.Server = migrate.NewClient(nc)
+		return r.Run(ctx)
+	})
+
+	server.AddFlags(c.Flags(), "the account")
+	c.Flags().StringVar(&r.As, "as", "", "restore the stream under this `NAME`")
+	c.Flags().IntVar(&r.Replicas, "replicas", 0, "replicas of the streams (default: as they were)")
+	return c
+}
