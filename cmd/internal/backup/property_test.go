@@ -1,0 +1,282 @@
+package backup
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"weir/cmd/internal/points"
+	"weir/model/archive"
+	"weir/sim/plants"
+	"weir/sim/weirtest"
+	"weir/spec/testseed"
+)
+
+var seeds = flag.Int("seeds", 6, "seeds of the property")
+
+var historyStreams = []struct{ name, members string }{
+	{"LOG", `"max_msgs":60`}, {"KEYS", `"max_msgs_per_subject":1`}, {"JOBS", `"retention":"workqueue"`},
+}
+
+// history is one run of the property: streams change, and are backed up while the command, the servers and the store fail.
+type history struct {
+	*site
+	random  *rand.Rand
+	servers int
+	// lazy servers lose acknowledged messages and removals in a power cut, and use the sequences again.
+	lazy bool
+	keep time.Duration
+
+	store *memoryStore
+	// writer is the state of the command, or nil after it was killed. reader sees the same objects, without faults.
+	writer, reader *points.Repository
+	// late are requests that have timed out, and will still be carried out.
+	late []func() error
+	// want has for each point the full backups of its moment.
+	want map[uint64]map[string]string
+}
+
+func TestEveryListedPointRestoresItsMoment(t *testing.T) {
+	for seed := range uint64(*seeds) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if err := playHistory(t, seed); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+func TestPlantsAreCaught(t *testing.T) {
+	for _, name := range []string{"manifest-before-segment", "base-by-identity", "needed-segment-collected"} {
+		t.Run(name, func(t *testing.T) {
+			plants.Put(t, name)
+			for seed := range uint64(60) {
+				if err := playHistory(t, seed); err != nil {
+					t.Logf("caught by seed %d: %.200s", seed, err)
+					return
+				}
+			}
+			t.Fatal("no seed catches it")
+		})
+	}
+}
+
+func playHistory(t *testing.T, seed uint64) (err error) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &history{random: rand.New(rand.NewPCG(testseed.Get(), seed)), servers: 1, lazy: seed%2 == 0, store: newStore()}
+		h.want = map[uint64]map[string]string{}
+		h.keep = time.Duration(5+h.random.IntN(60)) * time.Second
+		if seed%6 == 3 {
+			h.servers = 3
+		}
+		options := []weirtest.Option{weirtest.Seed(seed), weirtest.Servers(h.servers)}
+		if h.lazy {
+			options = append(options, weirtest.LazySync(2*time.Minute))
+		}
+		h.site = newSite(t, weirtest.Start(t, options...))
+		h.reader = must(points.Create(h.ctx, &memoryStore{objects: h.store.objects}, nil))
+
+		for round := 0; round < 20 && err == nil; round++ {
+			h.change()
+			err = errors.Join(h.run(round%4 != 3), h.checkPoints())
+		}
+		if err == nil {
+			err = h.checkRestores()
+		}
+	})
+	return err
+}
+
+func (h *history) oneIn(n int) bool { return h.random.IntN(n) == 0 }
+
+// change acts as the users of the streams. Their requests may be refused, since the full backups tell what came of them.
+func (h *history) change() {
+	if h.oneIn(4) {
+		h.PowerCut()
+	}
+	time.Sleep(3 * time.Second)
+
+	for _, stream := range historyStreams {
+		name := stream.name
+		if h.oneIn(12) {
+			_ = h.call("STREAM.DELETE."+name, `{}`)
+			if numbers := must(h.reader.Numbers(h.ctx)); len(numbers) > 0 && h.oneIn(2) {
+				_ = h.restore(h.reader, numbers[0], "", name)
+			}
+		}
+		if h.oneIn(4) {
+			continue
+		}
+
+		h.create(name, fmt.Sprintf(`"subjects":["%s.*"],"num_replicas":%d,%s`, name, h.servers, stream.members))
+		check(h.call("CONSUMER.CREATE."+name+".C", `{"stream_name":%q,"config":{"durable_name":"C","ack_policy":"explicit","ack_wait":%d}}`, name, 100*time.Hour))
+		for range h.random.IntN(20) {
+			h.use(name)
+		}
+	}
+}
+
+func (h *history) use(name string) {
+	subject := fmt.Sprintf("%s.%d", name, h.random.IntN(12))
+	switch n := h.random.IntN(100); {
+	case n < 70:
+		h.publish(subject, strings.Repeat(fmt.Sprintf("%08x", h.random.Uint32()), 1+30*h.random.IntN(2)))
+	case n < 88:
+		m := must(h.nc.Request("$JS.API.CONSUMER.MSG.NEXT."+name+".C", []byte(`{"batch":1,"no_wait":true}`), time.Minute))
+		if m.Reply != "" && !h.oneIn(3) {
+			h.publish(m.Reply, "+ACK")
+		}
+	case n < 95:
+		last := must(streamInfo(h.ctx, h.client, name)).State.LastSeq
+		_ = h.call("STREAM.MSG.DELETE."+name, `{"seq":%d,"no_erase":%t}`, last-min(last, h.random.Uint64N(20)), !h.oneIn(4))
+	case n < 99:
+		check(h.call("STREAM.PURGE."+name, `{"filter":%q}`, subject))
+	default:
+		check(h.call("STREAM.PURGE."+name, `{}`))
+	}
+}
+
+var errInjected = errors.New("injected fault")
+
+// run makes a point. Without faults it has to succeed.
+func (h *history) run(faulty bool) error {
+	moment := map[string]string{}
+	for _, stream := range historyStreams {
+		moment[stream.name] = h.content(stream.name)
+	}
+
+	h.store.intercept = nil
+	if h.writer == nil {
+		h.writer = must(points.Open(h.ctx, h.store, nil))
+		h.writer.SegmentBytes = 256 << h.random.IntN(10)
+	}
+	h.store.intercept = func(verb, name string, do func() error) error {
+		var number uint64
+		_, err := fmt.Sscanf(name, "points/%d", &number)
+		commits := err == nil && verb == "put"
+		recorded := func() error {
+			err := do()
+			if commits && err == nil {
+				h.want[number] = moment
+			}
+			return err
+		}
+		if faulty {
+			return h.disturb(recorded, commits)
+		}
+		return recorded()
+	}
+
+	if err := h.backup(h.writer, h.keep); !faulty {
+		return err
+	}
+	return nil
+}
+
+// disturb carries out a request to the store, or not, or later.
+func (h *history) disturb(do func() error, commits bool) error {
+	if len(h.late) > 0 && h.oneIn(15) {
+		_ = h.late[0]() // nobody waits for the answer
+		h.late = h.late[1:]
+	}
+
+	odds := 120
+	if commits {
+		odds = 15
+	}
+	switch n := h.random.IntN(odds); {
+	case h.writer == nil, n == 0:
+		h.writer = nil
+	case n == 1:
+	case n == 2:
+		_ = do() // the answer is lost
+	case n == 3:
+		h.late = append(h.late, do)
+	case n == 4:
+		time.Sleep(7 * time.Second)
+		return do()
+	case n < 7 && !h.lazy: // a lazy server would change the moment
+		h.Play(weirtest.Schedule{{
+			Kind: weirtest.PowerOff, Servers: []int{h.random.IntN(h.servers)}, At: time.Duration(h.random.IntN(3000)) * time.Microsecond, For: time.Second,
+		}})
+		return do()
+	default:
+		return do()
+	}
+	return errInjected
+}
+
+// checkPoints compares all listed points with their moments.
+func (h *history) checkPoints() error {
+	h.Heal()
+	for _, number := range must(h.reader.Numbers(h.ctx)) {
+		p := must(h.reader.Point(h.ctx, number))
+		for name := range h.want[number] {
+			if slices.ContainsFunc(p.Problems, func(line string) bool { return strings.HasPrefix(line, name+":") }) {
+				h.want[number][name] = h.want[number-1][name]
+			}
+
+			got, err := h.stored(p.Stream(name))
+			if err != nil {
+				return fmt.Errorf("point %d: %w", number, err)
+			}
+			if want := h.want[number][name]; got != want {
+				return fmt.Errorf("point %d differs from the full backup of %s:\n%s", number, name, cmp.Diff(want, got))
+			}
+		}
+	}
+	return nil
+}
+
+func (h *history) stored(s *points.Stream) (string, error) {
+	if s == nil {
+		return "", nil
+	}
+	head, err := h.reader.Head(h.ctx, s)
+	if err != nil {
+		return "", err
+	}
+
+	var d description
+	err = h.reader.Messages(h.ctx, s, func(m *archive.Message) error {
+		d.message(m)
+		return nil
+	})
+	d.head(s.Config, &head.State, head.Consumers)
+	return d.String(), err
+}
+
+// ackFloor matches the one number that any restore may change: it moves the floor over messages that are gone.
+var ackFloor = regexp.MustCompile(`(AckFloor:\{Consumer:\d+) Stream:\d+`)
+
+// checkRestores restores each listed point twice, and compares what the server then has.
+func (h *history) checkRestores() error {
+	for _, number := range must(h.reader.Numbers(h.ctx)) {
+		for _, stream := range historyStreams {
+			_ = h.call("STREAM.DELETE."+stream.name, `{}`)
+		}
+		if len(must(h.reader.Point(h.ctx, number)).Streams) == 0 {
+			continue
+		}
+		if err := errors.Join(h.restore(h.reader, number, ""), h.restore(h.reader, number, "")); err != nil {
+			return err
+		}
+
+		for _, stream := range historyStreams {
+			got := ackFloor.ReplaceAllString(h.content(stream.name), "$1")
+			if want := ackFloor.ReplaceAllString(h.want[number][stream.name], "$1"); got != want {
+				return fmt.Errorf("point %d restores another %s:\n%s", number, stream.name, cmp.Diff(want, got))
+			}
+		}
+	}
+	return nil
+}

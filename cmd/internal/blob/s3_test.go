@@ -1,0 +1,143 @@
+package blob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// scripted returns a bucket on loopback that has to get exactly one request for each answer.
+func scripted(t *testing.T, answers ...http.HandlerFunc) *bucket {
+	var count atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if r.Method == http.MethodPut && (string(body) != "data" || r.Header.Get("If-None-Match") != "*") {
+			t.Errorf("not a plain, conditional PUT: %q with %v", body, r.Header)
+		}
+		w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+		w.Header().Set("Connection", "close")
+		answers[min(int(count.Add(1)), len(answers))-1](w, r)
+	}))
+	t.Cleanup(func() {
+		server.Close()
+		if int(count.Load()) != len(answers) {
+			t.Errorf("%d requests, want %d", count.Load(), len(answers))
+		}
+	})
+
+	t.Setenv("AWS_ACCESS_KEY_ID", "testkey")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "testsecret")
+	t.Setenv("AWS_SESSION_TOKEN", "")
+	store, err := Open("s3://bucket/p/", &S3Options{Endpoint: server.URL, Region: "us-east-1", Credentials: "env"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := store.(*bucket)
+	b.pause = time.Microsecond
+	return b
+}
+
+func text(body string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }
+}
+
+func refusal(status int, code string) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%[1]s</Message></Error>", code)
+	}
+}
+
+func hangUp(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+
+func cutOff(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Length", "4")
+	fmt.Fprint(w, "da")
+}
+
+func TestPut(t *testing.T) {
+	type script = []http.HandlerFunc
+	taken, slow := refusal(412, "PreconditionFailed"), refusal(503, "SlowDown")
+	for name, c := range map[string]struct {
+		answers script
+		want    string
+	}{
+		"throttled":     {script{slow, refusal(409, "ConditionalRequestConflict"), refusal(400, "RequestTimeout"), text("")}, "<nil>"},
+		"for ever":      {slices.Repeat(script{slow}, attempts), "SlowDown"},
+		"answer lost":   {script{hangUp, taken, cutOff, text("data")}, "<nil>"},
+		"second writer": {script{taken, text("other")}, ErrExists.Error()},
+		"wrong key":     {script{refusal(403, "SignatureDoesNotMatch")}, "check the S3 credentials"},
+		"full":          {script{refusal(507, "XMinioStorageFull")}, "the bucket is full"},
+		"no bucket":     {script{refusal(404, "NoSuchBucket")}, "create the bucket"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if err := scripted(t, c.answers...).Put(t.Context(), "a", []byte("data")); !strings.Contains(fmt.Sprint(err), c.want) {
+				t.Errorf("got %v, want %s", err, c.want)
+			}
+		})
+	}
+}
+
+func TestEachAttemptTimesOut(t *testing.T) {
+	b, made := &bucket{timeout: time.Microsecond, pause: time.Microsecond}, 0
+	err := b.request(t.Context(), "write", "a", func(ctx context.Context) error {
+		made++
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	if made != attempts || !strings.Contains(fmt.Sprint(err), "--s3-timeout") {
+		t.Fatalf("%d attempts: %v", made, err)
+	}
+}
+
+func page(name string, more bool) http.HandlerFunc {
+	return text(fmt.Sprintf("<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>next</NextContinuationToken>"+
+		"<Contents><Key>p/%s</Key></Contents></ListBucketResult>", more, name))
+}
+
+func TestListResumesAfterAFailedPage(t *testing.T) {
+	b := scripted(t, page("d/1", true), page("d/2", true), refusal(500, "InternalError"), func(w http.ResponseWriter, r *http.Request) {
+		if after := r.FormValue("start-after"); after != "p/d/2" {
+			t.Errorf("it resumes after %q", after)
+		}
+		page("d/3", false)(w, r)
+	})
+
+	var names []string
+	err := b.List(t.Context(), "d", "", func(name string) bool {
+		names = append(names, name)
+		return true
+	})
+	if err != nil || !slices.Equal(names, []string{"d/1", "d/2", "d/3"}) {
+		t.Fatal(names, err)
+	}
+}
+
+func TestCancelledListIsNotComplete(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	err := scripted(t, page("d/1", true)).List(ctx, "d", "", func(string) bool {
+		cancel()
+		return true
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+}
+
+func TestObjectTooLargeForMemory(t *testing.T) {
+	b := scripted(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", fmt.Sprint(int64(objectBytesMax+1)))
+	})
+	if _, err := b.Get(t.Context(), "a"); !errors.Is(err, errTooLarge) {
+		t.Fatal(err)
+	}
+}
