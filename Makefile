@@ -28,6 +28,7 @@
 #   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
 #   make manual                                          run the manual's commands, with those of the nats tool
 #   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
+#   make s3 [MINIO=minio] [MEGABYTES=1000]               back up a cluster under load to MinIO on loopback, destroy its disks, restore
 #   make bench [ARGS="--quick"]                          benchmark against nats-server
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
 
@@ -52,8 +53,8 @@ NATS ?= bin/tools/nats
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: stage install uninstall installcheck manual mqtt
 .PHONY: run cluster build release quick test soak seeds check race sim plants torture upgrade move crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: stage install uninstall installcheck manual mqtt s3
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -104,6 +105,9 @@ manual: $(NATS)
 
 mqtt: bin/tools/node_modules/mqtt
 	$(GO) test -count=1 -run MQTTTools ./node/embedded -mqtt-tools "$(CURDIR)/bin/tools/node_modules"
+
+s3:
+	$(GO) test -count=1 -v -timeout 1h -run BackupToS3 ./cmd/weir -minio "$(or $(MINIO),minio)" -backup-megabytes $(or $(MEGABYTES),1000)
 
 bin/tools/node_modules/mqtt:
 	npm install --silent --ignore-scripts --prefix bin/tools mqtt@5.17.0

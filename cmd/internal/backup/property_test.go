@@ -1,11 +1,11 @@
 package backup
 
 import (
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +16,7 @@ import (
 
 	"weir/cmd/internal/points"
 	"weir/model/archive"
+	"weir/model/jsapi"
 	"weir/sim/plants"
 	"weir/sim/weirtest"
 	"weir/spec/testseed"
@@ -42,7 +43,7 @@ type history struct {
 	// late are requests that have timed out, and will still be carried out.
 	late []func() error
 	// want has for each point the full backups of its moment.
-	want map[uint64]map[string]string
+	want map[uint64]map[string]fullBackup
 }
 
 func TestEveryListedPointRestoresItsMoment(t *testing.T) {
@@ -73,7 +74,7 @@ func TestPlantsAreCaught(t *testing.T) {
 func playHistory(t *testing.T, seed uint64) (err error) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &history{random: rand.New(rand.NewPCG(testseed.Get(), seed)), servers: 1, lazy: seed%2 == 0, store: newStore()}
-		h.want = map[uint64]map[string]string{}
+		h.want = map[uint64]map[string]fullBackup{}
 		h.keep = time.Duration(5+h.random.IntN(60)) * time.Second
 		if seed%6 == 3 {
 			h.servers = 3
@@ -149,9 +150,9 @@ var errInjected = errors.New("injected fault")
 
 // run makes a point. Without faults it has to succeed.
 func (h *history) run(faulty bool) error {
-	moment := map[string]string{}
+	moment := map[string]fullBackup{}
 	for _, stream := range historyStreams {
-		moment[stream.name] = h.content(stream.name)
+		moment[stream.name] = h.backUpInFull(stream.name)
 	}
 
 	h.store.intercept = nil
@@ -229,7 +230,7 @@ func (h *history) checkPoints() error {
 			if err != nil {
 				return fmt.Errorf("point %d: %w", number, err)
 			}
-			if want := h.want[number][name]; got != want {
+			if want := h.want[number][name].text; got != want {
 				return fmt.Errorf("point %d differs from the full backup of %s:\n%s", number, name, cmp.Diff(want, got))
 			}
 		}
@@ -255,26 +256,46 @@ func (h *history) stored(s *points.Stream) (string, error) {
 	return d.String(), err
 }
 
-// ackFloor matches the one number that any restore may change: it moves the floor over messages that are gone.
-var ackFloor = regexp.MustCompile(`(AckFloor:\{Consumer:\d+) Stream:\d+`)
+// fullBackup is an ordinary backup, with its description. It is zero for a stream that does not exist.
+type fullBackup struct {
+	text    string
+	config  map[string]json.RawMessage
+	entries []byte
+}
 
-// checkRestores restores each listed point twice, and compares what the server then has.
+func (h *history) backUpInFull(name string) (full fullBackup) {
+	var messages []byte
+	from := h.read(name, func(m *archive.Message) { messages = archive.AppendMessage(messages, m) })
+	if from == nil {
+		return full
+	}
+
+	full.text = h.content(name)
+	check(json.Unmarshal(from.Config, &full.config))
+	full.entries = from.State.Append(nil)
+	for i := range from.Consumers {
+		full.entries = archive.AppendConsumer(full.entries, &from.Consumers[i], from.State.Time)
+	}
+	full.entries = archive.AppendEnd(append(full.entries, messages...))
+	return full
+}
+
+// checkRestores restores each listed point, twice, and compares the result with that of restoring the full backups.
 func (h *history) checkRestores() error {
 	for _, number := range must(h.reader.Numbers(h.ctx)) {
-		for _, stream := range historyStreams {
-			_ = h.call("STREAM.DELETE."+stream.name, `{}`)
-		}
-		if len(must(h.reader.Point(h.ctx, number)).Streams) == 0 {
-			continue
-		}
-		if err := errors.Join(h.restore(h.reader, number, ""), h.restore(h.reader, number, "")); err != nil {
-			return err
-		}
+		for _, stream := range must(h.reader.Point(h.ctx, number)).Streams {
+			name, full := stream.Name, h.want[number][stream.Name]
+			_ = h.call("STREAM.DELETE."+name, `{}`)
+			to := must(h.client.Restore(h.ctx, name, full.config, &jsapi.StreamState{}, 0, &h.log))
+			check(errors.Join(to.Send(h.ctx, archive.AppendFrames(nil, full.entries)), to.Confirm(h.ctx)))
+			want := h.content(name)
 
-		for _, stream := range historyStreams {
-			got := ackFloor.ReplaceAllString(h.content(stream.name), "$1")
-			if want := ackFloor.ReplaceAllString(h.want[number][stream.name], "$1"); got != want {
-				return fmt.Errorf("point %d restores another %s:\n%s", number, stream.name, cmp.Diff(want, got))
+			check(h.call("STREAM.DELETE."+name, `{}`))
+			if err := errors.Join(h.restore(h.reader, number, "", name), h.restore(h.reader, number, "", name)); err != nil {
+				return err
+			}
+			if got := h.content(name); got != want {
+				return fmt.Errorf("point %d restores another %s:\n%s", number, name, cmp.Diff(want, got))
 			}
 		}
 	}
