@@ -146,6 +146,7 @@ func checkCopies(t *testing.T, s *site, store *memoryStore, r *points.Repository
 	check(target.restore(r, 0, "", "A", "B"))
 	target.publish("C", "late")
 	time.Sleep(20 * time.Second)
+	check(target.restore(r, 0, "")) // it recognizes the streams, although they have moved on
 
 	for _, name := range []string{"A", "B"} {
 		got := target.payloads(name)

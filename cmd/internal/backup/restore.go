@@ -6,12 +6,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"strings"
 	"time"
 
 	"weir/cmd/internal/migrate"
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
+	"weir/model/stream"
 )
 
 // Restore brings streams of a point back. It changes no stream that exists.
@@ -42,7 +45,7 @@ func (r *Restore) Run(ctx context.Context) error {
 			return r.restore(ctx, s, name)
 		case err != nil:
 			return err
-		case stemsFrom(present, &s.head.State):
+		case r.stemsFrom(ctx, present, &s.head.State):
 			r.Out.say("%s: is there already, now with %d messages, and is left as it is", name, present.State.Msgs)
 			return nil
 		case name == mqtt.StreamName:
@@ -55,17 +58,40 @@ func (r *Restore) Run(ctx context.Context) error {
 
 // stemsFrom reports whether a stream is as a point has it, or was restored from it and has been in use since. That only decides about the
 // exit code: a purged or recreated stream must not pass as restored.
-func stemsFrom(present *jsapi.StreamInfo, saved *archive.State) bool {
+func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, saved *archive.State) bool {
 	now, config := &present.State, &present.Config
-	sameEnd := now.LastSeq == saved.LastSeq && now.LastTime == saved.LastTime
-	if int64(present.Created) <= saved.Time { // the original
-		return sameEnd && now.Msgs == saved.Msgs && now.Consumers >= saved.Consumers
+	hasSessions := config.Name == mqtt.StreamName
+	sameMessages := now.LastSeq == saved.LastSeq && now.LastTime == saved.LastTime && now.Msgs == saved.Msgs
+	if sameMessages && now.Consumers >= saved.Consumers && !hasSessions {
+		return true
 	}
 
-	hasOldMessages := now.Msgs > 0 && now.FirstTime <= saved.LastTime
-	continues := sameEnd || now.LastSeq >= saved.LastSeq && (hasOldMessages || saved.Msgs == 0)
-	drains := config.Retention != jsapi.LimitsRetention || config.MaxAge > 0 || config.AllowMsgTTL || config.Name == mqtt.StreamName
-	return continues && (drains || now.Msgs >= saved.Msgs)
+	drains := config.Retention != jsapi.LimitsRetention || config.MaxAge > 0 || config.AllowMsgTTL || hasSessions
+	if !drains && now.Msgs < saved.Msgs {
+		return false
+	}
+
+	// Only an archive tells a stream's lineage and sessions.
+	from, err := r.Server.Snapshot(ctx, config.Name, nil)
+	if err != nil {
+		r.Out.say("%s: cannot be compared: %v", config.Name, err)
+		return false
+	}
+	from.Close()
+
+	if hasSessions && sameMessages && bytes.Equal(from.State.MQTT, saved.MQTT) {
+		return true
+	}
+	ours, theirs := stream.ParseLineage(saved.Lineage), stream.ParseLineage(from.State.Lineage)
+	if ours != "" && theirs != "" {
+		shared, _ := theirs.Common(ours, math.MaxUint64)
+		descends := ours.Identity() != theirs.Identity() && strings.Contains(string(theirs), ours.Identity())
+		return descends && shared == saved.LastSeq
+	}
+
+	// Without lineages: a stream with a message from before its creation was restored.
+	recreated := int64(present.Created) > saved.Time
+	return recreated && now.Msgs > 0 && now.FirstTime <= saved.LastTime && now.LastSeq >= saved.LastSeq
 }
 
 func (r *Restore) restore(ctx context.Context, s *stored, name string) error {

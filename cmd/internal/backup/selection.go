@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/cmd/internal/points"
+	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
 )
@@ -143,7 +145,6 @@ func (s *Selection) head(ctx context.Context, stream *points.Stream, mirrors map
 		return head, err
 	}
 
-	state := &head.State
 	for queue := slices.Clone(mirrors[stream.Name]); len(queue) > 0; queue = queue[1:] {
 		queue = append(queue, mirrors[queue[0].Name]...)
 		mirror, err := s.Repository.Head(ctx, queue[0])
@@ -151,12 +152,23 @@ func (s *Selection) head(ctx context.Context, stream *points.Stream, mirrors map
 		case errors.Is(err, points.ErrDamaged): // then it is not restored
 		case err != nil:
 			return nil, err
-		case mirror.State.LastSeq > state.LastSeq && mirror.State.LastTime >= head.State.LastTime && mirror.State.Time >= state.Time:
-			state.LastSeq, state.LastTime = mirror.State.LastSeq, mirror.State.LastTime
-			if state.Msgs == 0 {
-				state.FirstSeq = state.LastSeq + 1
-			}
+		default:
+			skipTo(&head.State, &mirror.State)
 		}
 	}
 	return head, nil
+}
+
+// skipTo moves the end of an origin to that of its mirror, if that is ahead. One with older messages has stopped at an earlier stream.
+func skipTo(origin, mirror *archive.State) {
+	if mirror.LastSeq <= origin.LastSeq || mirror.LastTime < origin.LastTime {
+		return
+	}
+
+	// A lineage begins with the stream's own identity and last sequence.
+	origin.Lineage = strings.Replace(origin.Lineage, fmt.Sprint(":", origin.LastSeq), fmt.Sprint(":", mirror.LastSeq), 1)
+	origin.LastSeq, origin.LastTime = mirror.LastSeq, mirror.LastTime
+	if origin.Msgs == 0 {
+		origin.FirstSeq = origin.LastSeq + 1
+	}
 }
