@@ -39,6 +39,9 @@ func (s *settings) planAdoption(dryRun bool) (*adopt.Source, error) {
 		return nil, nil
 	}
 	if s.dataDir != s.rootDir {
+		if err := s.checkNotEmptied(); err != nil {
+			return nil, err
+		}
 		return nil, s.compareWithAdopted(dryRun)
 	}
 
@@ -87,6 +90,19 @@ func (s *settings) planAdoption(dryRun bool) (*adopt.Source, error) {
 		s.notice(s.rootDir + ` also holds data of an earlier Weir in "groups" and "wal", which has lost its identity and is not used`)
 	}
 	return source, nil
+}
+
+// checkNotEmptied refuses an adopt.DataDir that was emptied, created by hand or mounted. It would pass for a complete adoption of nothing.
+func (s *settings) checkNotEmptied() error {
+	entries, err := os.ReadDir(s.dataDir)
+	if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
+		return nil // the storage reports what it cannot read
+	}
+	if source, _ := adopt.Find(os.DirFS(s.rootDir)); source == nil || len(source.Streams) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s is empty, and %s holds streams of nats-server: remove the empty directory and start with --adopt, "+
+		"or move those streams elsewhere to start without them", s.dataDir, s.rootDir)
 }
 
 // noticeAdoption adds notices about what a start would do. A configuration is often checked while nats-server still runs, and is valid then.

@@ -342,3 +342,13 @@ func TestAdoptionKeepsMQTT(t *testing.T) {
 	publisher.publish("r/end", "5", false)
 	fresh.expect("r/kept=new 1", "r/end=5 1")
 }
+
+func TestEmptyDataDirectoryIsNoAdoption(t *testing.T) {
+	s := withOneMessage(t, plainStore)
+	dir := filepath.Join(s.dir, "jetstream", adopt.DataDir)
+	must(0, os.Mkdir(dir, 0o700))
+	s.expectRefusal(adopting(plainStore), "remove the empty directory")
+
+	must(0, os.Remove(dir))
+	s.handOver(true, adopting(plainStore)).expectNext(2)
+}
