@@ -236,3 +236,49 @@ func TestImportLetsASourceAtALeafGoOn(t *testing.T) {
 		t.Fatalf("the leaf copies %q again", m.Data())
 	}
 }
+
+func TestImportIsNotHeldUpByItsOwnAdvisories(t *testing.T) {
+	old := startReference(t, 1)
+	from := connectSite(t, old)
+	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EVENTS", Subjects: []string{"$JS.EVENT.ADVISORY.API"}}))(t)
+
+	startFollowing(t, "--from", old, "--to", startServer(t, t.TempDir()).url, "--switch", "--idle", "1ms").await("Clients may switch")
+	expectImport(t, old, startServer(t, t.TempDir()).url, 0, "1 of 1 streams")
+}
+
+func TestImportBeginsWithTheStreamOfDeadLetters(t *testing.T) {
+	old := startReference(t, 1)
+	from := connectSite(t, old)
+	for name, subject := range map[string]string{"JOBS": "jobs", "LETTERS": "$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.JOBS.*"} {
+		must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{subject}}))(t)
+	}
+
+	for _, mode := range []string{"--switch=false", "--switch"} {
+		out, code := command(t, "import", "--from", old, "--to", startServer(t, t.TempDir()).url, "--idle", "1ms", mode)
+		if _, later, _ := strings.Cut(out, "LETTERS: 0 messages"); code != 0 || !strings.Contains(later, "JOBS: 0 messages") {
+			t.Errorf("%s: exit code %d:\n%s", mode, code, out)
+		}
+	}
+}
+
+func TestImportDoesNotTakeMissingKeysForOverwritten(t *testing.T) {
+	old, target := startReference(t, 1), startServer(t, t.TempDir()).url
+	from, to := connectSite(t, old), connectSite(t, target)
+	config := jetstream.StreamConfig{Name: "KEYS", Subjects: []string{"k.*"}, MaxMsgsPerSubject: 1}
+	must(from.js.CreateStream(t.Context(), config))(t)
+	from.fill("k.a", 1)
+	from.fill("k.b", 1)
+
+	// An application has created its bucket at the target.
+	must(to.js.CreateStream(t.Context(), config))(t)
+	to.fill("k.b", 5)
+	expectImport(t, old, target, 1, "has none in common")
+
+	noError(t, to.js.DeleteStream(t.Context(), "KEYS"))
+	expectImport(t, old, target, 0, "1 of 1 streams")
+	to.fill("k.b", 5)
+	expectImport(t, old, target, 0, "was there already")
+
+	from.fill("k.late", 1)
+	expectImport(t, old, target, 1, "lacks 1 message (sequence 3)")
+}

@@ -45,6 +45,10 @@ type comparison struct {
 	// The messages by outcome: not at the target, not at the source, the same two beyond shared, and unequal.
 	missing, removed, newAtSource, newAtTarget, unequal tally
 	equal, consumers                                    int
+	// evicted are those that an existing stream lacks and may have removed for newer ones. unreplaced has the last of them on each subject
+	// until such a newer one is found.
+	evicted    tally
+	unreplaced map[string]uint64
 	// problems make the import fail, notes do not.
 	problems, notes []string
 }
@@ -161,10 +165,12 @@ func (c *comparison) run(ctx context.Context) error {
 	}
 	c.findGaps()
 	c.resumed = map[string]uint64{}
+	c.unreplaced = map[string]uint64{}
 	if err := c.compareMessages(ctx); err != nil {
 		return err
 	}
 	c.reportStream()
+	c.reportEvicted()
 	c.reportSources()
 	for _, name := range slices.Sorted(maps.Keys(c.source.consumers)) {
 		c.reportConsumer(name)

@@ -269,14 +269,24 @@ func (f *follower) finish(ctx context.Context) error {
 		}
 	}
 
-	_ = inParallel(streamsAtOnce, *f.tasks.Load(), func(_ int, t task) error { // each reports its own errors
-		if t.copy.visible {
-			count(t.copy.run(ctx))
+	var first, others []task
+	for _, t := range *f.tasks.Load() {
+		if takesDeadLetters(&t.source.info.Config) {
+			first = append(first, t)
 		} else {
-			count(t.copy.finish(ctx, t.source))
+			others = append(others, t)
 		}
-		return nil
-	})
+	}
+	for _, tasks := range [][]task{first, others} {
+		_ = inParallel(streamsAtOnce, tasks, func(_ int, t task) error { // each reports its own errors
+			if t.copy.visible {
+				count(t.copy.run(ctx))
+			} else {
+				count(t.copy.finish(ctx, t.source))
+			}
+			return nil
+		})
+	}
 
 	total := 0
 	for _, a := range f.accounts {

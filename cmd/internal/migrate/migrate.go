@@ -189,6 +189,11 @@ func choose(all []*jsapi.StreamConfig, wanted []string) ([]string, error) {
 		names = append(names, name)
 	}
 	for _, config := range all {
+		if takesDeadLetters(config) {
+			add(config.Name)
+		}
+	}
+	for _, config := range all {
 		add(config.Name)
 	}
 	return names, nil

@@ -124,7 +124,8 @@ func (a api) change(ctx context.Context, before, after view, copies bool) (strin
 // written reports whether a stream has got messages after a sequence, other than those that the target would store by itself as well.
 func (a api) written(ctx context.Context, info *streamInfo, after uint64, copies bool) (bool, error) {
 	config := &info.Config
-	if !config.AllowMsgSchedules && config.SubjectDeleteMarkerTTL == 0 && len(config.Copied()) == 0 {
+	fillsItself := config.AllowMsgSchedules || config.SubjectDeleteMarkerTTL > 0 || len(config.Copied()) > 0
+	if !fillsItself && !listensTo(config, readAdvisories...) {
 		return true, nil
 	}
 
@@ -132,9 +133,9 @@ func (a api) written(ctx context.Context, info *streamInfo, after uint64, copies
 	for allGone := true; ; allGone = false {
 		m, err := s.next(ctx)
 		if m == nil {
-			return allGone && copies, err
+			return allGone && (copies || !fillsItself), err
 		}
-		harmless := fromTimer(m) || !copies && generated(config, m)
+		harmless := fromTimer(m) || fromReading(m) || !copies && generated(config, m)
 		if !harmless {
 			return true, nil
 		}
