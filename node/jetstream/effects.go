@@ -77,7 +77,14 @@ func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effec
 			o.step.Reached(limits.AckPending, g.Entry.Account, g.Entry.Name, c.Name())
 		}
 	default:
-		if !g.Serving() || g.Stream.Config().Restoring() {
+		if !g.Serving() {
+			return
+		}
+		if g.Stream.Config().Restoring() {
+			// An overdue last delivery ends before the restore does, and applications keep this advisory as its dead letter.
+			if ours && f.Kind == effect.MaxDeliveries {
+				o.advise(g, f)
+			}
 			return
 		}
 		if f.Kind == effect.ConsumerCreated && g.Stream.Locals().ByName(f.Name) != nil {
