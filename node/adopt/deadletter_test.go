@@ -32,8 +32,7 @@ func TestOverdueLastDeliveryIsReportedByARestore(t *testing.T) {
 		return err
 	}))
 
-	must(0, s.runUntil(func() bool { return len(s.ops) == 0 && s.now.Mono > 3e9 }))
-	must(0, s.connect("$G"))
+	must(0, s.runUntil(func() bool { return len(s.ops) == 0 && s.now.Mono > 3e9 })) // beyond the first ping
 	must(0, s.request("$JS.API.STREAM.INFO.DEAD", nil, &letters))
 	if letters.State.Msgs != 1 {
 		t.Errorf("got %d dead letters, want 1", letters.State.Msgs)

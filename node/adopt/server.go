@@ -81,6 +81,7 @@ func startServer(o *Options, dir string, accounts []string) (_ *server, err erro
 		Limits: engine.Limits{
 			ControlLineBytes: chunkBytes, PayloadBytes: max(own.Limits.PayloadBytes, chunkBytes), PendingBytes: replyBytes, Connections: 1,
 			PingIntervalNanos: math.MaxInt64 / 4, AuthTimeoutNanos: int64(patience),
+			PingsOut: 2, // the first ping comes after two seconds whatever the interval, and nobody answers it
 		},
 	}
 	config.Engine.JetStream.Limits = jsapi.Limits{Account: jsapi.Unlimited()}
