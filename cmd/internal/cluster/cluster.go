@@ -8,6 +8,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +43,13 @@ type Options struct {
 // NodesMax bounds the servers of a local cluster.
 const NodesMax = 9
 
+const (
+	// startMax is how long the guide waits for a cluster that does not become healthy.
+	startMax = 8 * time.Second
+	// lastLinesDelay lets healthy servers log their version and their leader before the guide is printed.
+	lastLinesDelay = 1500 * time.Millisecond
+)
+
 // Run starts the servers and waits for all to exit. It returns an error if they fail to start or exit with an error without being
 // interrupted.
 func Run(o Options) (err error) {
@@ -65,8 +73,21 @@ func Run(o Options) (err error) {
 		cluster.KillAll()
 		return err
 	}
-	out.Print(guide(o.Dir, cluster))
-	return wait(cluster, interrupt, out)
+	return wait(cluster, guide(o.Dir, cluster), interrupt, out)
+}
+
+// started returns a channel that is closed once the servers have logged their start, or have failed to become healthy.
+func started(ctx context.Context, cluster *testbed.Cluster) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		limited, cancel := context.WithTimeout(ctx, startMax)
+		defer cancel()
+
+		_ = cluster.AwaitHealthy(limited) // the servers' own lines say what is wrong
+		testbed.Sleep(ctx, lastLinesDelay)
+	}()
+	return done
 }
 
 // configure writes the configuration files.
@@ -94,7 +115,12 @@ func configure(o Options, out *log.Logger) (*testbed.Cluster, error) {
 }
 
 // wait waits until all servers have ended. The first interrupt shuts them down, and a second one kills them.
-func wait(cluster *testbed.Cluster, interrupt <-chan os.Signal, out *log.Logger) error {
+// It prints the instructions after the servers' start, whose log would push them off the screen.
+func wait(cluster *testbed.Cluster, instructions string, interrupt <-chan os.Signal, out *log.Logger) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	ready := started(ctx, cluster)
+
 	ended := make(chan *testbed.Server)
 	for _, s := range cluster.Servers {
 		go func() {
@@ -106,7 +132,11 @@ func wait(cluster *testbed.Cluster, interrupt <-chan os.Signal, out *log.Logger)
 	var overdue <-chan time.Time // nil before the first interrupt
 	for left := len(cluster.Servers); left > 0; {
 		select {
+		case <-ready:
+			ready = nil
+			out.Print(instructions)
 		case <-interrupt:
+			ready = nil
 			if overdue != nil {
 				cluster.KillAll()
 				continue
@@ -162,6 +192,7 @@ func guide(dir string, cluster *testbed.Cluster) string {
 	for _, s := range cluster.Servers {
 		line("  %s  pid %d  clients %s  servers %s  monitoring http://%s", s.Name, s.Pid(), s.URL(), s.Route, s.Monitor)
 	}
+	line("\nOpen the console at http://%s/, or try this in another terminal:", cluster.Servers[0].Monitor)
 	line("\n  export NATS_URL=%s", cluster.URLs())
 	line("  nats stream add ORDERS --subjects 'orders.>' --replicas %d --defaults", min(len(cluster.Servers), 3))
 	line("  nats pub orders.new hello && nats stream report")

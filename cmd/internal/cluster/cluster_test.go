@@ -41,7 +41,7 @@ func TestConfigurationsAreValid(t *testing.T) {
 		}
 	}
 	text := guide(o.Dir, cluster)
-	for _, want := range []string{"n5  pid ", "nats://127.0.0.1:4226", "--replicas 3"} {
+	for _, want := range []string{"n5  pid ", "nats://127.0.0.1:4226", "--replicas 3", "console at http://127.0.0.1:8222/"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the guide lacks %q:\n%s", want, text)
 		}
