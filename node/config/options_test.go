@@ -177,7 +177,7 @@ func TestManualListsEveryOption(t *testing.T) {
 
 // samples holds a valid value other than the default: by type, and for options that need more, by name or by block and name.
 var samples = map[string]string{
-	"number": "7", "size": "7MB", "duration": `"77s"`, "seconds": "7", "text": "x", "list": "[x]", "address": `"127.0.0.1:7"`, "switch": "true",
+	"number": "7", "size": "7MB", "duration": `"77s"`, "seconds": "7", "text": "x", "list": "[x]", "address": `"127.0.0.1:7"`, "boolean": "true",
 	"map": "{ a: b }", "block": "{ port: 7 }",
 
 	"write_timeout": "close", "cipher": "aes", "trusted_keys": publicKey(nkeys.CreateOperator), "issuer": publicKey(nkeys.CreateAccount),
