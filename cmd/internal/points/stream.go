@@ -41,6 +41,7 @@ type LacksError struct {
 	Seq uint64
 }
 
+// Error implements error.
 func (e *LacksError) Error() string { return fmt.Sprintf("the previous point lacks message %d", e.Seq) }
 
 // Continue takes the messages in kept from the previous point, which must have the stream. It precedes Add. The caller vouches that a
