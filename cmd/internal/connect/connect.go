@@ -109,7 +109,10 @@ func connectError(urls string, err error) error {
 	if _, malformed := errors.AsType[*url.Error](err); malformed {
 		err = errors.New("not a URL such as nats://127.0.0.1:4222; special characters in a password must be percent-encoded")
 	}
-	return fmt.Errorf("connect to %s: %w", urls[strings.LastIndex(urls, "@")+1:], err)
+	if at := strings.LastIndex(urls, "@"); at >= 0 {
+		urls = "..." + urls[at:]
+	}
+	return fmt.Errorf("connect to %s: %w", urls, err)
 }
 
 // Options returns the client's options for resolved settings: all but Server and the place of the API.
