@@ -81,7 +81,7 @@ func TestTransferOutlastsALateTimeoutNow(t *testing.T) {
 
 // A successor lacks twelve entries, and gets some of them in each election timeout.
 func TestTransferWaitsOnlyForASuccessorThatCatchesUpInTime(t *testing.T) {
-	for pace, wantTimeouts := range map[uint64]int{0: 1, 3: 1, 4: 3, 7: 2} {
+	for pace, wantTimeouts := range map[uint64]int{0: 1, 3: 1, 4: transferAttemptsMax, 7: 2} {
 		w := directed(t)
 		a := w.host(1)
 		w.elect(1, 3)
