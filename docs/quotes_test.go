@@ -86,3 +86,13 @@ func readFile(t *testing.T, path string) string {
 	}
 	return string(text)
 }
+
+func TestTheCommandThatCreatesTheMQTTStreamReplicatesIt(t *testing.T) {
+	page, err := os.ReadFile("mqtt.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if command := regexp.MustCompile(`nats stream add '\$MQTT_weir'.*`).Find(page); !strings.Contains(string(command), "--replicas 3") {
+		t.Errorf("%q would leave the sessions of a cluster on one server", command)
+	}
+}

@@ -167,6 +167,7 @@ func runPage(t *testing.T, lines []string) {
 		script = importTarget.ReplaceAllLiteralString(script, "--to "+target.url)
 		script = configFile.ReplaceAllString(script, "${1} "+config)
 		script = monitorPort.ReplaceAllLiteralString(script, s.http)
+		script = strings.ReplaceAll(script, "--replicas 3", "--replicas 1") // the test has one server
 		if script == "weir health" {
 			script += " " + s.http
 		}

@@ -187,7 +187,7 @@ func (p *process) adopt(ctx context.Context, source *adopt.Source, options *host
 	if err := adopt.Run(source, o); err != nil {
 		return fmt.Errorf("adopt %s: %w", dir, cmp.Or(ctx.Err(), err))
 	}
-	p.log.Info(fmt.Sprintf("Adopted in %v. Weir's data is in %s; the files of nats-server are unchanged, and no longer needed",
+	p.log.Info(fmt.Sprintf("Adopted in %v. Weir's data is in %s; the files of nats-server are unchanged, and needed only to go back",
 		time.Since(begin).Round(time.Millisecond), p.dataDir))
 	p.warnUnserved(source, options.Node.Engine.Accounts)
 	return nil
