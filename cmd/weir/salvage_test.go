@@ -93,3 +93,44 @@ func TestSalvagedStreamsCanBeRestored(t *testing.T) {
 		})
 	}
 }
+
+func TestSalvagedStreamDoesNotCopyItsSourceAgain(t *testing.T) {
+	connect := func(s *server) jetstream.JetStream {
+		return must(jetstream.New(s.connect(), jetstream.WithDefaultTimeout(patience)))(t)
+	}
+	// nextCopy publishes to the origin, and returns the first copied message that S has.
+	nextCopy := func(js jetstream.JetStream, payload string) string {
+		must(js.Publish(t.Context(), "ORIGIN", []byte(payload)))(t)
+		reader := must(js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: payload, FilterSubject: "ORIGIN"}))(t)
+		return string(must(reader.Next(jetstream.FetchMaxWait(patience)))(t).Data())
+	}
+
+	s := startServer(t, t.TempDir())
+	js := connect(s)
+	config := jetstream.StreamConfig{Name: "S", Subjects: []string{"S"}, Sources: []*jetstream.StreamSource{{Name: "ORIGIN"}}}
+	must(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORIGIN"}))(t)
+	stream := must(js.CreateStream(t.Context(), config))(t)
+	nextCopy(js, "old")
+	noError(t, stream.Purge(t.Context()))
+	for _, payload := range []string{"to be damaged", "later", "last"} {
+		must(js.Publish(t.Context(), "S", []byte(payload)))(t)
+	}
+	s.end(syscall.SIGTERM)
+
+	dir, backup := filepath.Join(s.dir, "data"), t.TempDir()
+	damageFiles(t, dir+"/jetstream/groups/11/checkpoint/*", zeroFrom([]byte(`"name":"S"`), 1))
+	damageFiles(t, dir+"/jetstream/wal/*.seg", zeroFrom([]byte("to be damaged"), 1))
+	if report, code := command(t, "salvage", dir, "--to", backup); code != 0 || !strings.Contains(report, "its last state is lost") {
+		t.Fatal(report)
+	}
+
+	target := startServer(t, t.TempDir())
+	for range 2 { // the second run has to recognize the streams
+		if out, code := command(t, "restore", "--server", target.url, "--from", backup); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	if got := nextCopy(connect(target), "new"); got != "new" {
+		t.Errorf("the message %q was copied again", got)
+	}
+}

@@ -129,8 +129,8 @@ func (s *Stream) describe(m *stream.Machine, consumers []*consumer.State) {
 		capture, _ := sessions.Capture()
 		s.State.MQTT = capture.Archive()
 	}
-	if s.Exact { // otherwise a restore takes the positions from the headers of the messages
-		s.State.SourceSeqs, s.State.SourceTimes = m.SourcePositions()
+	s.notePositions(m)
+	if s.Exact {
 		s.State.SourceHistories = m.SourceHistories()
 	}
 
@@ -139,12 +139,30 @@ func (s *Stream) describe(m *stream.Machine, consumers []*consumer.State) {
 		byName[c.Name] = c
 	}
 	for _, c := range consumers {
+		if c.Config().Direct { // as in any backup: nats-server refuses it, and its mirror or source creates a new one
+			continue
+		}
 		byName[c.Name()] = archive.Consumer{Name: c.Name(), Config: archive.FitReplicas(c.Config(), s.Config), Progress: c.Capture().Progress()}
 	}
 	s.Consumers = nil
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s.Consumers = append(s.Consumers, byName[name])
 	}
+}
+
+// notePositions keeps the furthest position in each source. Without one, a restored stream would copy again what it has removed.
+func (s *Stream) notePositions(m *stream.Machine) {
+	seqs, times := m.SourcePositions()
+	if !s.Exact {
+		maps.DeleteFunc(seqs, func(_ string, seq uint64) bool { return seq == 0 })
+	}
+
+	for name, seq := range s.State.SourceSeqs {
+		if seq > seqs[name] {
+			seqs[name], times[name] = seq, s.State.SourceTimes[name]
+		}
+	}
+	s.State.SourceSeqs, s.State.SourceTimes = seqs, times
 }
 
 func (s *Stream) findLost(m *stream.Machine) {

@@ -8,6 +8,8 @@ import (
 
 	"weir/cmd/internal/points"
 	"weir/model/archive"
+	"weir/model/header"
+	"weir/model/jsapi"
 )
 
 const progressInterval = 5 * time.Second
@@ -26,7 +28,7 @@ func (d *Directory) Write(ctx context.Context, to *points.Repository, streams []
 		return err
 	}
 	defer draft.Discard(ctx)
-	if draft.Previous != nil {
+	if draft.Number > 1 {
 		return fmt.Errorf("%s holds a backup already, whose newest point this would hide; name an empty directory or prefix", to)
 	}
 
@@ -57,6 +59,9 @@ func (s *Stream) write(ctx context.Context, draft *points.Draft, out io.Writer) 
 	err := s.Messages(func(m *archive.Message) error {
 		written++
 		s.State.Bytes += s.sizeOf(len(m.Subject), len(m.Header), len(m.Payload))
+		if !s.Exact {
+			s.catchUp(m)
+		}
 		if time.Since(shown) >= progressInterval {
 			fmt.Fprintf(out, "stream %q: %d of %d messages written\n", s.Config.Name, written, s.State.Msgs)
 			shown = time.Now()
@@ -67,4 +72,18 @@ func (s *Stream) write(ctx context.Context, draft *points.Draft, out io.Writer) 
 		return err
 	}
 	return w.Close(ctx, s.State, s.Consumers)
+}
+
+// catchUp corrects a state that may be older than a saved message.
+func (s *Stream) catchUp(m *archive.Message) {
+	if m.Seq == s.State.FirstSeq {
+		s.State.FirstTime = jsapi.Time(m.Time)
+	}
+	s.State.LastTime = max(s.State.LastTime, jsapi.Time(m.Time))
+	s.State.Time = max(s.State.Time, m.Time)
+
+	name, seq, sourced := header.ParseSource(header.Get(m.Header, header.StreamSource))
+	if sourced && seq > s.State.SourceSeqs[string(name)] {
+		delete(s.State.SourceSeqs, string(name)) // a restore then takes the position from the headers
+	}
 }
