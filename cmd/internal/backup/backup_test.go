@@ -223,3 +223,49 @@ func TestScheduleOutlastsAFullStoreAndKeepsItsRetention(t *testing.T) {
 		}
 	})
 }
+
+func TestStreamsOfADeadServerAreAwaitedOnceAndMissedByARestore(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		for i := range 12 {
+			s.create(fmt.Sprint("ONE", i), `"num_replicas":1`)
+		}
+		s.create("THREE", `"num_replicas":3`)
+		s.KillLeader("ONE0")
+		time.Sleep(10 * time.Second)
+
+		requests := must(s.nc.SubscribeSync("$JS.API.STREAM.SNAPSHOT.*"))
+		began := time.Now()
+		err := s.backup(r, 0)
+		t.Log("the run took", time.Since(began))
+		asked, _, _ := requests.Pending()
+		if missing := len(must(r.Point(s.ctx, 1)).Problems); !errors.Is(err, ErrIncomplete) || missing < 2 || asked != 12+attempts {
+			t.Errorf("%v: %d streams are missing after %d requests", err, missing, asked)
+		}
+
+		target := newSite(t, weirtest.Start(t))
+		check(target.restore(r, 0, "", "THREE"))
+		if err := target.restore(r, 0, ""); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("the restore of all streams returns %v", err)
+		}
+	}, weirtest.Servers(3))
+}
+
+func TestPurgedStreamWithMaxAgeDoesNotPassAsRestored(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("S", fmt.Sprintf(`"max_age":%d`, time.Hour))
+		s.publish("S", "x")
+		check(s.backup(r, 0))
+		check(s.call("STREAM.PURGE.S", `{}`))
+		check(s.backup(r, 0))
+		check(s.call("STREAM.DELETE.S", `{}`))
+		check(s.backup(r, 0))
+		if !strings.Contains(s.log.String(), "S: no longer exists; point 2") {
+			t.Error("the stream has left the backup without a word")
+		}
+
+		check(s.restore(r, 2, ""))
+		if err := s.restore(r, 1, ""); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("the restore of the point before the purge returns %v", err)
+		}
+	})
+}

@@ -66,7 +66,8 @@ func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, save
 		return true
 	}
 
-	drains := config.Retention != jsapi.LimitsRetention || config.MaxAge > 0 || config.AllowMsgTTL || hasSessions
+	expires := config.MaxAge > 0 && time.Since(time.Unix(0, int64(saved.FirstTime))) >= config.MaxAge
+	drains := config.Retention != jsapi.LimitsRetention || expires || config.AllowMsgTTL || hasSessions
 	if !drains && now.Msgs < saved.Msgs {
 		return false
 	}

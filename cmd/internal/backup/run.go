@@ -49,6 +49,8 @@ type run struct {
 	sent uint64
 	// plain is set if the server knows no increments.
 	plain bool
+	// silent has the streams that gave no info when the run began.
+	silent map[string]bool
 }
 
 // Run makes a point. A stream that cannot be read stays as the previous point has it, and the error is then ErrIncomplete.
@@ -60,7 +62,7 @@ func Run(ctx context.Context, repository *points.Repository, o *Options) error {
 	defer draft.Discard(ctx)
 	defer o.Out.clear()
 
-	r := &run{Options: o, draft: draft}
+	r := &run{Options: o, draft: draft, silent: map[string]bool{}}
 	configs, err := r.streams(ctx)
 	if err != nil {
 		return fmt.Errorf("list the streams: %w", err)
@@ -115,6 +117,7 @@ func (r *run) streams(ctx context.Context) ([]*jsapi.StreamConfig, error) {
 	for _, name := range slices.Compact(names) {
 		info, err := streamInfo(ctx, r.Server, name)
 		if err != nil {
+			r.silent[name] = true
 			info.Config = *configOf(name, r.draft.Previous.Stream(name))
 		}
 		configs = append(configs, &info.Config)
@@ -148,7 +151,12 @@ func (r *run) addStream(ctx context.Context, name string) error {
 		err := r.copyStream(ctx, name, &since)
 		lacks, isLack := errors.AsType[*points.LacksError](err)
 		switch {
-		case err == nil, migrate.Refused(err, jsapi.CodeStreamNotFound):
+		case err == nil:
+			return nil
+		case migrate.Refused(err, jsapi.CodeStreamNotFound):
+			if r.draft.Previous.Stream(name) != nil {
+				r.Out.say("%s: no longer exists; point %d is the last that has it", name, r.draft.Previous.Number)
+			}
 			return nil
 		case ctx.Err() != nil, r.draft.Err() != nil, errors.Is(err, errOtherAccount):
 			return err
@@ -160,6 +168,9 @@ func (r *run) addStream(ctx context.Context, name string) error {
 		case errors.Is(err, points.ErrDamaged):
 			r.Out.say("%s: is sent anew, because %v", name, err)
 			since.Base = nil
+		case r.silent[name] && len(r.draft.Problems) > 0: // the run has waited for an election, and a dead server can have many streams
+			r.giveUp(name, err)
+			return nil
 		default:
 			sleep(ctx, attemptPause)
 		}

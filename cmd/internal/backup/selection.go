@@ -133,6 +133,13 @@ func (s *Selection) each(ctx context.Context, p *points.Point, failure string, v
 			result = ErrIncomplete
 		}
 	}
+
+	for _, problem := range p.Problems {
+		if name, _, _ := strings.Cut(problem, ": "); s.wants(name) && p.Stream(name) == nil {
+			s.Out.say("%s: %s: it could not be read when the point was made", name, failure)
+			result = ErrIncomplete
+		}
+	}
 	return result
 }
 

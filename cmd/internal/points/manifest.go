@@ -28,7 +28,7 @@ type Point struct {
 	// Account is empty if the writer does not know it.
 	Account string   `json:"account,omitempty"`
 	Streams []Stream `json:"streams"`
-	// Problems say, a line each, what the point lacks.
+	// Problems say, a line each, what the point lacks. Each begins with the name of a stream and ": ".
 	Problems []string `json:"problems,omitempty"`
 	// Written is the size of the objects that the run has added, without this manifest.
 	Written int64 `json:"written"`
