@@ -67,6 +67,9 @@ func (f *salvageFlags) run(ctx context.Context, dir *datadir.Dir) error {
 	for _, note := range d.Notes {
 		fmt.Println("note:", note)
 	}
+	if keyFromEnvironment() != "" && f.to.keyFile == "" {
+		fmt.Println("note: the backup is NOT ENCRYPTED; for one that is, pass --key with a file from `weir backup keygen`")
+	}
 	byAccount, err := f.choose(d)
 	if err != nil {
 		return err

@@ -43,6 +43,8 @@ func (r *Restore) Run(ctx context.Context) error {
 		switch {
 		case migrate.Refused(err, jsapi.CodeStreamNotFound):
 			return r.restore(ctx, s, name)
+		case migrate.Refused(err, jsapi.CodeStreamOffline):
+			return fmt.Errorf("%s exists: %w; start its server, or, if it is damaged, delete it first", name, err)
 		case err != nil:
 			return err
 		case r.stemsFrom(ctx, present, &s.head.State):
