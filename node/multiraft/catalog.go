@@ -58,7 +58,7 @@ func (gs *Groups) openCatalog() error {
 	gs.placement.Await(id, damaged)
 	switch {
 	case damaged && !gs.config.clustered():
-		return fmt.Errorf("the catalog of streams is damaged, restore the data directory from a copy: %w", found.Damage)
+		return fmt.Errorf("the catalog of streams is damaged, restore the data directory from a copy or see `weir salvage`: %w", found.Damage)
 	case damaged:
 		// The replica may have forgotten votes and acknowledgements, so it rejoins under a new id.
 		gs.step.Log(event.Error, "Local stream catalog is damaged; fetching it from the other servers: "+found.Damage.Error())
@@ -68,7 +68,7 @@ func (gs *Groups) openCatalog() error {
 	case gs.config.clustered() && (gs.config.Expected > 1 || gs.config.SeedWait > 0 || hasStreams):
 		return nil
 	case hasStreams:
-		return errors.New("the log holds streams and no catalog of them, restore the data directory from a copy")
+		return errors.New("the log holds streams and no catalog of them, restore the data directory from a copy or see `weir salvage`")
 	}
 	self := replica.Member{ID: id, Server: gs.config.Server}
 	return gs.startCatalog(&placement.InitialState{Founder: self.Server, Replica: self.ID, Members: []replica.Member{self}}, nil)
