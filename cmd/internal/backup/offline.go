@@ -29,6 +29,7 @@ func (s *Selection) List(ctx context.Context, count int) (result error) {
 
 	const row = "%-7v %-24v %8v %12v %10v %10v"
 	s.Out.say(row, "POINT", "TIME", "STREAMS", "MESSAGES", "SIZE", "WRITTEN")
+	unseen := slices.Clone(s.Streams)
 	for _, number := range numbers {
 		p, err := s.Repository.Point(ctx, number)
 		if errors.Is(err, points.ErrDamaged) {
@@ -40,12 +41,17 @@ func (s *Selection) List(ctx context.Context, count int) (result error) {
 			return err
 		}
 
+		unseen = slices.DeleteFunc(unseen, func(name string) bool { return p.Stream(name) != nil })
 		streams := slices.DeleteFunc(p.Streams, func(stream points.Stream) bool { return !s.wants(stream.Name) })
 		messages, bytes := totals(streams)
 		s.Out.say(row, number, timeOf(p), len(streams), messages, size(bytes), size(p.Written))
 		for _, problem := range p.Problems {
 			s.Out.say("        %s", problem)
 		}
+	}
+
+	for _, name := range unseen {
+		s.Out.say("none of these points has a stream %q", name)
 	}
 	return result
 }
