@@ -140,17 +140,6 @@ func (a api) list(ctx context.Context, subject string, take func(*page)) error {
 	}
 }
 
-func (a api) streams(ctx context.Context) (all []*jsapi.StreamConfig, err error) {
-	err = a.list(ctx, "STREAM.LIST", func(p *page) {
-		for _, s := range p.Streams {
-			if s != nil {
-				all = append(all, &s.Config)
-			}
-		}
-	})
-	return all, err
-}
-
 // consumers returns those of a stream by name, except the direct ones, which mirrors and sources create anew.
 func (a api) consumers(ctx context.Context, stream string) (map[string]*jsapi.ConsumerInfo, error) {
 	all := map[string]*jsapi.ConsumerInfo{}
