@@ -51,10 +51,10 @@ type marker struct {
 }
 
 // Key encrypts a repository.
-type Key = age.X25519Identity
+type Key = age.HybridIdentity
 
 // NewKey returns a random key. Its String is the content of a key file.
-func NewKey() (*Key, error) { return age.GenerateX25519Identity() }
+func NewKey() (*Key, error) { return age.GenerateHybridIdentity() }
 
 // ReadKey reads a key file. Without a path it returns nil.
 func ReadKey(path string) (*Key, error) {
@@ -71,7 +71,7 @@ func ReadKey(path string) (*Key, error) {
 			return key, nil
 		}
 	}
-	return nil, fmt.Errorf("%s does not hold one key AGE-SECRET-KEY-1...; `weir backup keygen FILE` makes one", path)
+	return nil, fmt.Errorf("%s does not hold one key AGE-SECRET-KEY-PQ-1...; `weir backup keygen FILE` makes one", path)
 }
 
 // Repository is a directory or prefix with the points of one account. It is not safe for concurrent use.
