@@ -203,7 +203,7 @@ func (d *directory) read() ([]byte, error) {
 
 	data, err := d.load(d.name)
 	if err != nil || len(data) == 0 {
-		return nil, err
+		return data, err
 	}
 	switch base {
 	case sourcesFile:
@@ -297,6 +297,9 @@ func (d *directory) load(name string) ([]byte, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
+	}
+	if path.Base(name) == progressFile && info.Size() == 0 {
+		return []byte{}, nil // unlike a missing file
 	}
 	if path.Ext(name) != ".blk" {
 		return readSized(nil, f, info.Size(), fileBytesMax)

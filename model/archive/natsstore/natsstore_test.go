@@ -196,6 +196,25 @@ func TestInterestStreamKeepsOnlyWhatIsOwed(t *testing.T) {
 	}
 }
 
+func TestConsumerWhoseStateWasEmptiedSkipsNothing(t *testing.T) {
+	const config = `{"deliver_policy":"new"}`
+	files := contents{"msgs/1.blk": records(1, 1, 2, 3), "obs/emptied/o.dat": {}}
+	want := map[string]uint64{"emptied": 0, "unused": 3}
+	for name := range want {
+		files["obs/"+name+"/meta.inf"], files["obs/"+name+"/meta.sum"] = []byte(config), sumOf("S/"+name, config)
+	}
+
+	s, err := Open(directoryOf(files), testLocation)
+	check(t, err)
+	got := map[string]uint64{}
+	for _, c := range s.Consumers {
+		got[c.Name] = c.Progress.Delivered.Stream
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the consumers go on after %v, want %v", got, want)
+	}
+}
+
 func TestListLeavesOutDeletedStreams(t *testing.T) {
 	fsys := fstest.MapFS{"A/streams/S/meta.inf": {}, "A/streams/.T/meta.inf": {}, "A/streams/U/msgs/1.blk": {}, "identity": {}}
 	if streams, err := List(fsys); err != nil || !slices.Equal(streams, []Location{testLocation}) {

@@ -229,12 +229,16 @@ func (s *Scan) takeProgress(name string) error {
 		return malformed("no configuration precedes it")
 	}
 	data, err := s.readKept()
-	if err != nil || len(data) == 0 {
+	if err != nil || data == nil {
 		return err
 	}
 
-	c.Progress, err = parseProgress(data, c.Config)
+	// A kill can leave the file empty. The consumer then begins again at the first message, since its deliver policy could skip some.
 	s.hasProgress[name] = true
+	if len(data) == 0 {
+		return nil
+	}
+	c.Progress, err = parseProgress(data, c.Config)
 	s.ackFloor = max(s.ackFloor, c.Progress.AckFloor.Stream)
 	return err
 }
