@@ -42,6 +42,9 @@ func setAside(dir string) (string, error) {
 	return filepath.Join(base, filepath.FromSlash(aside)), err
 }
 
+// salvageFirst is the advice for a directory that setAside has made.
+const salvageFirst = `before you delete it, save any messages that the cluster lacks with "weir salvage DIR --to BACKUP"`
+
 // randomID draws an identity that is not 0.
 func randomID() (ident.Server, error) {
 	var random [8]byte

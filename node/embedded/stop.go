@@ -119,7 +119,7 @@ func (p *process) retire() error {
 	if err != nil {
 		return p.fatal(fmt.Errorf("set the data of the removed server aside: %w; empty %s to let it join again", err, dir))
 	}
-	p.log.Warn(fmt.Sprintf("The data of the removed server is now in %s; the cluster does not need it, delete it to free the space", aside))
+	p.log.Warn(fmt.Sprintf("The data of the removed server is now in %s; %s", aside, salvageFirst))
 	return errRemoved
 }
 

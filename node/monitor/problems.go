@@ -92,6 +92,12 @@ func (p *Problem) complete(accountName string, now jsapi.Time) {
 	}
 }
 
+// LastCopyWarning is in the remedy for an absent server that must not be removed. Servers recognize it in each other's problems, so its
+// words must not change.
+const LastCopyWarning = "it may have the last copy"
+
+func (p *Problem) warnsOfLastCopy() bool { return strings.Contains(p.Remedy, LastCopyWarning) }
+
 // MergeProblems joins the lists of several servers into one that has each problem once, and no remedy that another problem rules out.
 func MergeProblems(lists ...[]Problem) []Problem {
 	var all []Problem
@@ -99,7 +105,11 @@ func MergeProblems(lists ...[]Problem) []Problem {
 	for _, p := range slices.Concat(lists...) {
 		// Earlier releases send neither kind nor object.
 		if i, seen := index[p.key()]; seen && p.Kind != "" {
-			all[i].Since = min(all[i].Since, p.Since)
+			since := min(all[i].Since, p.Since)
+			if p.warnsOfLastCopy() && !all[i].warnsOfLastCopy() {
+				all[i] = p
+			}
+			all[i].Since = since
 			continue
 		}
 		index[p.key()] = len(all)

@@ -81,3 +81,14 @@ func TestNamesInProblemsStayBoundedText(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestTheCautiousRemedyWinsAMerge(t *testing.T) {
+	remove := Problem{Kind: ProblemServerDown, Server: "n3", Since: 1, Remedy: "peer-remove"}
+	keep := Problem{Kind: ProblemServerDown, Server: "n3", Since: 2, Remedy: "Keep it: " + LastCopyWarning}
+
+	for _, list := range [][]Problem{{remove, keep}, {keep, remove}} {
+		if all := MergeProblems(list); len(all) != 1 || all[0].Remedy != keep.Remedy || all[0].Since != 1 {
+			t.Errorf("got %+v", all)
+		}
+	}
+}

@@ -110,9 +110,10 @@ func (d *diagnosis) countAbsences(entry *meta.Stream) {
 		}
 	}
 
-	// While a stream moves, its new replicas may still be empty.
+	// While a stream moves or grows, its new replicas may still be empty. A silent server is still known as the leader.
 	leader, _ := d.env.Leader(entry.Group)
-	needed := 2*len(absent) >= len(entry.Replicas) || leader == 0 && !entry.IsConverged()
+	leaderless := leader == 0 || d.away[leader] != nil
+	needed := 2*len(absent) >= len(entry.Replicas) || leaderless && !entry.IsConverged()
 	for _, lack := range absent {
 		lack.replicas++
 		if needed {
@@ -135,8 +136,8 @@ func (d *diagnosis) addServerDown(s *meta.Server, lack *absence) {
 	}
 
 	if lack.needed > 0 {
-		p.Remedy += fmt.Sprintf("Do not empty, replace or remove it while that directory exists: it may have the last copy of messages of %s, "+
-			"such as %s.", count(lack.needed, "stream"), lack.example)
+		p.Remedy += fmt.Sprintf("Do not empty, replace or remove it while that directory exists: %s of messages of %s, such as %s.",
+			monitor.LastCopyWarning, count(lack.needed, "stream"), lack.example)
 	} else {
 		p.Remedy += "If it is gone for good, start an empty server under its name, or remove it with: " +
 			monitor.ShellCommand("nats server cluster peer-remove", s.Name)

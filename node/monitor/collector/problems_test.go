@@ -39,3 +39,26 @@ func TestLimitsThatDropAreProblemsForAMinute(t *testing.T) {
 		t.Errorf("after a minute: %+v", all)
 	}
 }
+
+func TestTheAbsentLeaderOfAGrowingStreamIsNotRemovable(t *testing.T) {
+	w := newWorld(t)
+	for _, name := range []string{"a", "b", "c"} {
+		w.register(name)
+	}
+	w.create("S", 3)
+	g := w.group("S")
+	growing := *g.Entry
+	growing.Placement++
+	g.Entry = &growing
+	w.away[w.servers["b"]] = w.step.Mono
+
+	for leader, removable := range map[string]bool{"": false, "b": false, "c": true} {
+		w.leaders[growing.Group] = w.servers[leader]
+		all := newCollector(w, &w.step).Snapshot(w.step.Now(), monitor.Want{Problems: true}).Problems
+
+		remedy := all[len(all)-1].Remedy
+		if strings.Contains(remedy, "peer-remove") != removable || strings.Contains(remedy, monitor.LastCopyWarning) == removable {
+			t.Errorf("with the leader %q: %s", leader, remedy)
+		}
+	}
+}
