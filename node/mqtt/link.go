@@ -54,6 +54,8 @@ type link struct {
 	attempt, term uint64
 	// The monotonic times at which the link was last known to work, and before which it does not attach or ask for its stream again.
 	workedAt, retryAt, createAt int64
+	// catalogIndex, unless 0, is the entry of the catalog that this server must apply before the link attaches.
+	catalogIndex uint64
 	// problem says why the link does not work.
 	problem error
 
@@ -312,7 +314,7 @@ func (l *link) handle(from ident.Server, m *linkwire.Message) error {
 	if from != l.leader || m.Attempt != l.attempt {
 		return nil
 	}
-	if m.Kind == linkwire.Detached {
+	if m.Kind == linkwire.Detached || l.term == 0 && l.awaitCatalog(m) {
 		l.detach()
 		return nil
 	}

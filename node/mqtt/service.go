@@ -25,11 +25,13 @@ package mqtt
 
 import (
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"slices"
 	"time"
 
 	"weir/model/mqtt"
+	"weir/model/rules"
 	"weir/node/broker"
 	"weir/node/event"
 	"weir/node/internal/mapping"
@@ -101,6 +103,7 @@ type Service struct {
 	properties             mqttwire.Properties
 	translator             mapping.Translator
 	batch                  []byte
+	catalogIndex           [binary.MaxVarintLen64]byte
 	message                linkwire.Message
 }
 
@@ -184,6 +187,9 @@ func (s *Service) send(to ident.Server, m *linkwire.Message) {
 
 func (s *Service) sendToPeer(p *peers.Peer, m *linkwire.Message) {
 	f := m.Frame()
+	if m.Kind == linkwire.Events && p.Version().Has(rules.MQTTOrder) {
+		f.Header = binary.AppendUvarint(s.catalogIndex[:0], s.Groups.Catalog().Applied())
+	}
 	p.Count(&f)
 	s.Peers.Send(p.ID, &f)
 }

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"weir/model/stream"
 	"weir/node/broker"
 	"weir/node/broker/subs"
+	"weir/node/mqtt/internal/linkwire"
 	"weir/node/multiraft"
 )
 
@@ -34,6 +36,7 @@ var (
 	errNoJetStream = errors.New("MQTT needs JetStream on this server and in the client's account")
 	errNoLeader    = errors.New("the stream " + StreamName + " has no leader that can write, or it cannot be reached; see /healthz")
 	errStarting    = errors.New("this server has not caught up with the catalog since its start; see /healthz")
+	errBehind      = errors.New("this server has not caught up with the catalog; see /healthz")
 	errExpelled    = errors.New("the stream " + StreamName + " has lost the connection: this server was out of touch, or the stream was deleted or rescued")
 )
 
@@ -62,6 +65,22 @@ func (l *link) findStream() *multiraft.Group {
 			StreamName, stream.MQTTPrefix+">", s.replicas())})
 	}
 	return g
+}
+
+// awaitCatalog reports whether this server's catalog is behind that of the leader whose first events are m. A server that was cut off
+// would otherwise acknowledge messages without the streams that were created meanwhile.
+func (l *link) awaitCatalog(m *linkwire.Message) bool {
+	// The aim does not rise with later attempts, or a catalog that keeps changing would never be reached.
+	if leaders, _ := binary.Uvarint(m.Batch); l.catalogIndex == 0 || leaders < l.catalogIndex {
+		l.catalogIndex = leaders
+	}
+
+	if l.service.Groups.Catalog().Applied() < l.catalogIndex {
+		l.problem = errBehind
+		return true
+	}
+	l.catalogIndex = 0
+	return false
 }
 
 // replicas returns the number of replicas for a new session stream.

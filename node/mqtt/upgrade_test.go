@@ -22,8 +22,9 @@ func (s *server) catalog() (found *replica.Replica) {
 	return found
 }
 
-func TestANewOperationWaitsUntilTheLeaderKnowsTheVersion(t *testing.T) {
-	c := newCluster(t, 3, func(config *engine.Config) {
+// heldCluster returns a cluster at version 6, the leaders of its sessions and of its catalog, and its third server.
+func heldCluster(t *testing.T) (c *cluster, leader, raiser, gateway *server) {
+	c = newCluster(t, 3, func(config *engine.Config) {
 		config.HoldVersion = rules.V6
 		i := int(config.Seed)
 		config.Pin = func(group ident.Group, _ uint64, _ uint8) int { // the catalog and the sessions elect different servers
@@ -40,15 +41,47 @@ func TestANewOperationWaitsUntilTheLeaderKnowsTheVersion(t *testing.T) {
 		both.start()
 		c.wait(time.Second)
 	}
-	leader := c.leader()
-	raiser := c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s.catalog().Serving() })]
-	gateway := c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s != leader && s != raiser })]
+	leader = c.leader()
+	raiser = c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s.catalog().Serving() })]
+	gateway = c.servers[slices.IndexFunc(c.servers, func(s *server) bool { return s != leader && s != raiser })]
+	return c, leader, raiser, gateway
+}
 
-	c.clogged = [2]*server{raiser, leader}
+func (c *cluster) releaseVersion() {
 	for _, s := range c.servers {
 		s.node.Engine().SetHoldVersion(0)
 		s.node.StepAll(nil)
 	}
+}
+
+func TestAGatewayAttachesOnlyWithTheCatalogOfTheLeader(t *testing.T) {
+	c, _, raiser, gateway := heldCluster(t)
+	gateway.kill() // ends any attachment
+	c.wait(time.Second)
+	gateway.start()
+	c.wait(2 * time.Second)
+
+	c.clogged = [2]*server{raiser, gateway}
+	c.releaseVersion() // adds an entry to the catalog
+	c.wait(200 * time.Millisecond)
+	d := newDevice(gateway, mqttwire.V311)
+	d.send(connectPacket("d", mqttwire.V311))
+	c.wait(200 * time.Millisecond)
+	if len(d.got) != 0 {
+		t.Fatalf("a server with an old catalog has sent %q", d.got)
+	}
+
+	c.clogged = [2]*server{}
+	c.wait(time.Second)
+	if len(d.got) != 1 || gateway.peers[d.id] == nil {
+		t.Fatalf("the device has got %q in place of CONNACK: %q", d.got, c.logs)
+	}
+}
+
+func TestANewOperationWaitsUntilTheLeaderKnowsTheVersion(t *testing.T) {
+	c, leader, raiser, gateway := heldCluster(t)
+	c.clogged = [2]*server{raiser, leader}
+	c.releaseVersion()
 	c.wait(200 * time.Millisecond)
 	if gateway.catalog().Machine().Version() != rules.Latest || leader.catalog().Machine().Version() != rules.V6 {
 		t.Fatalf("the gateway is not ahead of the leader: %q", c.logs)

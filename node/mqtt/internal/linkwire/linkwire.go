@@ -54,7 +54,8 @@ type Message struct {
 	Group   ident.Group
 	// Attempt and Term identify the attachment. Term is 0 in Attach.
 	Attempt, Term uint64
-	// Batch is the encoded mqtt.Batch of a gateway.
+	// Batch is the encoded mqtt.Batch of a gateway. In Events for another server it is, under rules.MQTTOrder, the index that the
+	// sender's catalog has applied, as a uvarint.
 	Batch, Body []byte
 }
 
