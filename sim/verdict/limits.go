@@ -73,7 +73,9 @@ func early(p *plan.Plan, o *workload.Observations, stream int) *Finding {
 			missedAt = min(missedAt, final.At+readBackNanos)
 		}
 
-		if missedAt != history.Never && !removals.mayBeGone(w.Seq, w.Subject, missedAt) {
+		// A late client can miss a message that has expired since the read-back found it.
+		foundLater := removals.stored[w.Seq] && missedAt <= final.At
+		if missedAt != history.Never && (foundLater || !removals.explain(w.Seq, w.Subject, missedAt)) {
 			return &Finding{Class: "expired-early", At: missedAt, Detail: sprintf("%s: message %d of %d was gone by %d; max_age is %d ms, max_bytes %d",
 				s.Name, w.Seq, w.Call, missedAt, s.MaxAgeMillis, s.MaxBytes)}
 		}

@@ -59,9 +59,11 @@ func removalsOf(p *plan.Plan, o *workload.Observations, stream int) *removals {
 
 // mayBeGone reports whether the message with a sequence and a subject can have been removed by a time.
 func (rs *removals) mayBeGone(seq uint64, subject string, by int64) bool {
-	if rs.stored[seq] {
-		return false
-	}
+	return !rs.stored[seq] && rs.explain(seq, subject, by)
+}
+
+// explain is mayBeGone without regard to what the read-back has found.
+func (rs *removals) explain(seq uint64, subject string, by int64) bool {
 	sentAt := int64(0)
 	if w := rs.written[seq]; w != nil {
 		sentAt = w.Call
