@@ -22,7 +22,7 @@ import (
 	"weir/spec/testseed"
 )
 
-var seeds = flag.Int("seeds", 4, "seeds of the property")
+var seeds = flag.Int("seeds", 7, "seeds of the property")
 
 var historyStreams = []struct{ name, members string }{
 	{"LOG", `"max_msgs":60`}, {"KEYS", `"max_msgs_per_subject":1`}, {"JOBS", `"retention":"workqueue"`},
