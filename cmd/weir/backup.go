@@ -43,7 +43,7 @@ func addBackupCommands(page *cobra.Command) {
 		if schedule.Every > 0 {
 			options = append(options, nats.MaxReconnects(-1), nats.IgnoreAuthErrorAbort())
 		}
-		nc, err := server.Connect("weir backup", options...)
+		nc, err := server.OrEnvironment().Connect("weir backup", options...)
 		if err != nil {
 			return err
 		}

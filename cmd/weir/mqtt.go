@@ -70,7 +70,7 @@ func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run f
 
 func (m *mqttClient) connect() (err error) {
 	// A denied request gets no response. Closing ends the wait for it, and LastError has the reason.
-	m.nc, err = m.server.Connect("weir mqtt", nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, _ error) { nc.Close() }))
+	m.nc, err = m.server.OrEnvironment().Connect("weir mqtt", nats.ErrorHandler(func(nc *nats.Conn, _ *nats.Subscription, _ error) { nc.Close() }))
 	return err
 }
 

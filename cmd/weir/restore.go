@@ -27,7 +27,7 @@ func restoreCommand() *cobra.Command {
 			return errors.New("--replicas must be positive")
 		}
 
-		nc, err := server.Connect("weir restore")
+		nc, err := server.OrEnvironment().Connect("weir restore")
 		if err != nil {
 			return err
 		}

@@ -70,6 +70,14 @@ func (s *Settings) AddPrefixedFlags(f *pflag.FlagSet, prefix string) {
 	f.StringVar(&s.InboxPrefix, prefix+"inbox-prefix", "", "`PREFIX` of reply subjects, for a user who may not subscribe to _INBOX")
 }
 
+// OrEnvironment returns the settings with the server in NATS_URL, as the nats tool has it, unless they name a server or a context.
+func (s Settings) OrEnvironment() Settings {
+	if s.Server == "" && s.Context == "" {
+		s.Server = os.Getenv("NATS_URL")
+	}
+	return s
+}
+
 // Conn is a connection that knows where its JetStream API is.
 type Conn struct {
 	*nats.Conn

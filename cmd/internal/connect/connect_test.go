@@ -51,3 +51,12 @@ func TestAMalformedURLDoesNotShowItsPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestFlagsOverrideTheServerOfTheEnvironment(t *testing.T) {
+	t.Setenv("NATS_URL", "environment")
+	for want, s := range map[string]Settings{"environment": {}, "flag": {Server: "flag"}, "": {Context: "named"}} {
+		if got := s.OrEnvironment().Server; got != want {
+			t.Errorf("the server is %q, want %q", got, want)
+		}
+	}
+}
