@@ -167,16 +167,24 @@ func TestProxyHeaderNamesTheClient(t *testing.T) {
 					}
 					return c.logIn(a.user(a.key, func(u *jwt.UserClaims) { u.Src.Set(network) }))
 				}
-				for header, source := range map[string]string{
+				sources := map[string]string{
 					"PROXY TCP4 192.0.2.7 127.0.0.1 1000 4222\r\n": "192.0.2.7/32", "PROXY TCP6 2001:db8::7 ::1 1000 4222\r\n": "2001:db8::7/128",
 					v2: "192.0.2.7/32", "PROXY UNKNOWN\r\n": "127.0.0.1/32", "": "127.0.0.1/32",
-				} {
-					if dial(header, source) == nil || dial(header, "198.51.100.0/24") != nil {
+				}
+				for header, source := range sources {
+					if dial(header, source) == nil {
 						t.Errorf("after %q the client does not come from %s", header, source)
 					}
 				}
 				if shown := s.get("/connz"); strings.Count(shown, `"ip": "192.0.2.7"`) != 2 || !strings.Contains(shown, `"port": 1000`) {
 					t.Errorf("/connz shows %s", shown)
+				}
+
+				// These come last, since /connz lists a refused client until its connection has closed.
+				for header := range sources {
+					if dial(header, "198.51.100.0/24") != nil {
+						t.Errorf("after %q a user of another network is admitted", header)
+					}
 				}
 			})
 		})
