@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -138,6 +139,17 @@ func (s *server) await(text string) {
 	case <-time.After(patience):
 		s.t.Fatalf("waiting for %q in the log: not after %v:\n%s", text, patience, s.log)
 	}
+}
+
+// awaitPage waits until a page of monitoring shows a text. A client learns of its refusal before the server lists it as closed.
+func (s *server) awaitPage(path, text string) {
+	s.t.Helper()
+	awaitCondition(s.t, func(context.Context) error {
+		if page := get(s.t, s.http+path); !strings.Contains(page, text) {
+			return fmt.Errorf("%s lacks %s:\n%s", path, text, page)
+		}
+		return nil
+	})
 }
 
 // end sends a signal and returns the exit code, -1 after a kill.

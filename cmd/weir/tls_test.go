@@ -158,9 +158,7 @@ func TestCertificatesNameClients(t *testing.T) {
 			t.Errorf("connz does not show %s:\n%s", want, shown)
 		}
 	}
-	if closed := get(t, s.http+"/connz?state=closed"); !strings.Contains(closed, `"reason": "TLS Handshake Failure"`) {
-		t.Errorf("closed connections are\n%s", closed)
-	}
+	s.awaitPage("/connz?state=closed", `"reason": "TLS Handshake Failure"`)
 
 	a.server("renewed")
 	s.reload(file, text("renewed", ""), "Reloaded: tls = enabled")

@@ -118,9 +118,7 @@ func TestWebSocketsAreClientsLikeOthers(t *testing.T) {
 	if _, err := connect(url, nats.UserInfo("web", "y")); err == nil {
 		t.Error("a client is let in beyond the bound of connections")
 	}
-	if closed := get(t, s.http+"/connz?state=closed&sort=stop&limit=1"); !strings.Contains(closed, `"reason": "Maximum Connections Exceeded"`) {
-		t.Errorf("closed connections are\n%s", closed)
-	}
+	s.awaitPage("/connz?state=closed&sort=stop&limit=1", `"reason": "Maximum Connections Exceeded"`)
 	s.reload(file, text("lame_duck_duration: \"30s\"\n"), "config reload not supported for LameDuckDuration")
 	if code := s.end(syscall.SIGTERM); code != 0 {
 		t.Errorf("exit code %d", code)
