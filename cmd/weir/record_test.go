@@ -95,6 +95,7 @@ func recordDirectories(t *testing.T, seed uint64, nodes int, killed bool) {
 	check(err)
 	version := strings.TrimSuffix(strings.Fields(string(format))[2], ",")
 	name := fmt.Sprintf("format%s-servers%d-%s-%d.json.gz", version, nodes, map[bool]string{false: "stopped", true: "killed"}[killed], seed)
+	refuseToReplace(t, filepath.Join(*recordTo, name))
 	h.Rand = rand.New(rand.NewPCG(seed, uint64(record.Checksum(0, []byte(name)))))
 
 	h.createStreams("A", "B", "C")
@@ -135,17 +136,25 @@ func recordDirectories(t *testing.T, seed uint64, nodes int, killed bool) {
 	check(os.WriteFile(filepath.Join(*recordTo, name), data.Bytes(), 0o644))
 }
 
-// readDirectory returns the files of a data directory, without those that only reserve space. The history fits into the first segment
-// of the log, so any other is a spare.
+func refuseToReplace(t *testing.T, recording string) {
+	t.Helper()
+	if _, err := os.Stat(recording); err == nil {
+		t.Fatalf("%s exists, and the recording of a release is never replaced", recording)
+	}
+}
+
+// readDirectory returns the files of a data directory, without those that only reserve space.
 func readDirectory(dir string) (map[string]recordedFile, error) {
 	files, root := map[string]recordedFile{}, os.DirFS(dir)
 	return files, fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
-		spare := strings.HasSuffix(name, ".seg") && name != "wal/0000000000000001.seg"
-		if err != nil || entry.IsDir() || strings.HasSuffix(name, "reserve") || spare {
+		if err != nil || entry.IsDir() || strings.HasSuffix(name, "reserve") {
 			return err
 		}
 		data, err := fs.ReadFile(root, name)
-		files[name] = recordedFile{Size: len(data), Data: bytes.TrimRight(data, "\x00")}
+		written := bytes.TrimRight(data, "\x00")
+		if spare := strings.HasSuffix(name, ".seg") && len(written) == 0; !spare {
+			files[name] = recordedFile{Size: len(data), Data: written}
+		}
 		return err
 	})
 }

@@ -92,11 +92,14 @@ type generator struct {
 	consumers map[string]object
 	// mqttBatches has the next batch of each server, if the stream holds MQTT sessions.
 	mqttBatches []mqtt.Batch
+	// wrongClock is set if the clock of the log steps back and forth.
+	wrongClock bool
 }
 
 // generate records a random log of a version: every fifth of the catalog, the others of a stream, and the last ones of MQTT sessions.
 func generate(t *testing.T, seed uint64, v rules.Version, r release) *recording {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, uint64(v))), version: v, release: r, now: 1e18, consumers: map[string]object{}}
+	g.wrongClock = v.Has(rules.ClockCorrections) && seed%2 == 0
 	if seed >= firstMQTTRecording {
 		g.mqttBatches = []mqtt.Batch{{Server: 1, Epoch: 1, First: 1}, {Server: 2, Epoch: 1, First: 1}}
 		g.config = r.Stream([]byte(`{"name":"S"}`), nil)
@@ -131,6 +134,9 @@ func (g *generator) entry(first bool) []byte {
 	if first && g.version > rules.Base {
 		entry = command.Append(entry, new(command.RaiseVersionArgs{To: g.version}.Command()))
 	}
+	if !first && g.wrongClock && g.oneIn(12) {
+		return command.Append(entry, new(g.stepClock()))
+	}
 	for left := pick(g, 1, 1, 2, 3); left > 0; {
 		var c command.Command
 		if g.catalog != nil {
@@ -144,6 +150,13 @@ func (g *generator) entry(first bool) []byte {
 		}
 	}
 	return entry
+}
+
+// stepClock sets the clock back, and may let it leap over all or a part of that step before the next entry.
+func (g *generator) stepClock() command.Command {
+	by := pick(g, 2*time.Second, 20*time.Second, time.Hour)
+	g.now += int64(pick(g, 0, 0, by/3, by) - by)
+	return command.SetClockBackArgs{By: by}.Command()
 }
 
 func pick[T any](g *generator, values ...T) T { return values[g.IntN(len(values))] }
@@ -252,6 +265,9 @@ func (g *generator) tick() command.Command {
 	if g.version >= rules.V5 {
 		c.Span = pick[uint64](g, 0, 0, 1)
 	}
+	if g.version.Has(rules.TickHasHorizon) && g.oneIn(4) {
+		c.Due = g.now - int64(time.Second)
+	}
 	return c
 }
 
@@ -332,6 +348,9 @@ func (g *generator) consumerConfig(name string) []byte {
 		o = object{"durable_name": name, "name": name, "ack_policy": pick(g, "explicit", "explicit", "explicit", "all", "none"), "ack_wait": 2e9}
 		g.maybe(3, o, "deliver_policy", "last", "new", "last_per_subject", "last_per_subject")
 		g.maybe(3, o, "deliver_subject", "push.1")
+		if g.version.Has(rules.LocalConsumers) && o["ack_policy"] == "none" && g.oneIn(2) {
+			o["durable_name"], o["mem_storage"] = "", true
+		}
 		g.consumers[name] = o
 	}
 	if o["deliver_subject"] != nil {
@@ -374,6 +393,13 @@ func (g *generator) consumerCommand() command.Command {
 		return g.putConsumer()
 	}
 	s := pick(g, all...)
+	if g.version.Has(rules.LocalConsumers) && s.Config().AckPolicy == jsapi.AckNone && g.oneIn(3) {
+		to := s.Capture().Progress()
+		to.Delivered.Consumer++
+		to.Delivered.Stream = g.stream.State().LastSeq
+		to.Next, to.Selected = to.Delivered.Stream+1, nil
+		return command.SeekConsumerArgs{Name: s.Name(), Created: s.Created(), Idle: g.oneIn(2), Final: g.oneIn(4), Progress: to.AppendBinary(nil)}.Command()
+	}
 	if g.oneIn(2) {
 		return command.Command{Kind: command.Deliver, Consumer: s.ID(), Count: 1 + g.Uint64N(4)}
 	}

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -49,9 +50,15 @@ func TestRecordedLogsKeepTheirMeaning(t *testing.T) {
 			if _, err := os.Stat(recordingFile(v)); err != nil && v == rules.Latest {
 				t.Skip("its rules may change until it is recorded for a release")
 			}
-			for i, r := range readRecordings(t, recordingFile(v)) {
-				if err := r.check(t, v); err != nil {
-					t.Errorf("log %d: %v; put a new rule under a rules.Change of the version that is not released yet", i, err)
+
+			// A later release may add a recording of the version, under the name of its commit.
+			added, err := filepath.Glob(fmt.Sprintf("testdata/version%v-*.json.gz", v))
+			must(t, err)
+			for _, name := range append(added, recordingFile(v)) {
+				for i, r := range readRecordings(t, name) {
+					if err := r.check(t, v); err != nil {
+						t.Errorf("%s, log %d: %v; put a new rule under a rules.Change of the version that is not released yet", name, i, err)
+					}
 				}
 			}
 		})
@@ -102,6 +109,10 @@ func readRecordings(t *testing.T, name string) (recordings []*recording) {
 
 func writeRecordings(t *testing.T, name string, recordings []*recording) {
 	t.Helper()
+	if _, err := os.Stat(name); err == nil {
+		t.Fatalf("%s exists, and the recording of a release is never replaced", name)
+	}
+
 	var data bytes.Buffer
 	zipped, err := gzip.NewWriterLevel(&data, gzip.BestCompression)
 	must(t, err)
