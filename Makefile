@@ -14,7 +14,7 @@
 #   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
-#   make upgrade [PREVIOUS=160f34e2]                     build the previous release from git, upgrade its servers under load, and go back
+#   make upgrade [PREVIOUS=4d416958]                     build the previous release from git, upgrade its servers under load, and go back
 #   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
@@ -43,7 +43,7 @@ FUZZTIME ?= 60s
 WORKLOADS ?= 1000
 DURATION ?= 10m
 ARGS ?=
-PREVIOUS ?= 160f34e2
+PREVIOUS ?= 4d416958
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 PREFIX ?= /usr/local
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/embedded/release/release.go)

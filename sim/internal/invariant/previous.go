@@ -14,30 +14,28 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the previous release, 160f34e2, can read. It uses that release's numbers and none of today's constants, so that
+// This file describes what the previous release, 4d416958, can read. It uses that release's numbers and none of today's constants, so that
 // a new kind or layout counts as too new without anybody saying so. Only a new field in an old kind needs a case here.
 //
 // Each function tooNew... returns what the previous release would not understand, or "" if there is nothing.
 
 var (
 	previousCommands = []command.Kind{
-		1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25, 26, 27, 30, 32, 33, 34, 35, 36, 37, 38, 39, 47,
-		48, 49, 56, 64,
+		1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25, 26, 27, 29, 30, 32, 33, 34, 35, 36, 37, 38, 39, 47,
+		48, 49, 52, 56, 61, 62, 64, 65,
 	}
 	previousSections = []uint64{1, 2, 3, 4, 5, 6, 7, 10, 12, 13, 15}
 )
 
 const (
-	previousVersion       = 6
+	previousVersion       = 7
 	previousBatchLayout   = 1
-	previousStreamLayout  = 7
+	previousStreamLayout  = 8
 	previousCatalogLayout = 6
-	previousLastFrame     = 25
-	previousLastMQTTOp    = 11
+	previousLastFrame     = 26
+	previousLastMQTTOp    = 15
+	previousLastMQTTLink  = 10
 	previousBlockFlags    = 0x7f
-
-	// Two of these flags.
-	blockSealed, blockSparse = 1, 2
 
 	// A head in one of these layouts continues with the version of the rules.
 	streamHead, streamHeadLayout   = 1 << 56, 6
@@ -47,7 +45,7 @@ const (
 // previousOpens reports whether it starts on a format file with this text. It takes the beginning of its own text, and zeros, for what an
 // interrupted first start has left.
 func previousOpens(format string) bool {
-	known := []string{"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n"}
+	known := []string{"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n"}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
 
@@ -55,21 +53,11 @@ func tooNewCommand(c *command.Command) string {
 	if !slices.Contains(previousCommands, c.Kind) {
 		return fmt.Sprintf("the command %q", c.Kind)
 	}
-	if (c.Kind == command.Tick || c.Kind == command.TickToFailure) && c.Due != 0 {
-		return "a tick with a horizon"
-	}
 	if c.Kind == command.MQTT {
 		return tooNewOperation(c.Payload)
 	}
-	switch args := c.Args.(type) {
-	case command.FollowSourceArgs:
-		if args.Shared != 0 || args.History != "" {
-			return "the history of a source"
-		}
-	case command.RaiseVersionArgs:
-		if args.To > previousVersion {
-			return fmt.Sprintf("a raise to version %d", args.To)
-		}
+	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
+		return fmt.Sprintf("a raise to version %d", args.To)
 	}
 	return ""
 }
@@ -78,8 +66,8 @@ func tooNewOperation(ops []byte) string {
 	var op mqtt.Op
 	for r := fields.NewReader(ops); r.Len() > 0; {
 		op.Read(&r)
-		if !r.Failed() && (op.Kind > previousLastMQTTOp || op.Reader != mqtt.Reader{}) {
-			return fmt.Sprintf("the MQTT operation %v in a new form", op.Kind)
+		if !r.Failed() && op.Kind > previousLastMQTTOp {
+			return fmt.Sprintf("the MQTT operation %v", op.Kind)
 		}
 	}
 	return ""
@@ -109,8 +97,6 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 		switch {
 		case len(s.Data) > 0 && s.ID > event.IndexSections && s.Data[0]&^previousBlockFlags != 0:
 			return fmt.Sprintf("a message block with the flags %#x", s.Data[0])
-		case len(s.Data) > 0 && s.ID > event.IndexSections && s.Data[0]&(blockSealed|blockSparse) == blockSparse:
-			return "a sparse message block that is not sealed"
 		case len(s.Data) == 0 || s.ID >= event.MembersSection:
 			continue
 		case group == CatalogGroup:
@@ -140,26 +126,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 	switch {
 	case f.Kind > previousLastFrame:
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
-	case f.Kind == peerwire.Publish && f.Index != 0:
-		return "a forwarded publish with a term"
-	case (f.Kind == peerwire.Publish || f.Kind == peerwire.Request) && f.Conn != 1:
-		return "a forwarded message that names its connection"
-	case f.Kind == peerwire.Ask && string(f.Topic) == "room":
-		return "a probe of the relay"
-	case f.Kind == peerwire.Piece && f.Token != 0:
-		return "pieces of several frames at a time"
-	case f.Kind == peerwire.MQTT && f.Hops > 5:
-		return "a message between MQTT gateways"
-	case f.Kind == peerwire.Copies && len(f.Payload) > 1 && f.Payload[0] != previousBatchLayout:
-		return "a response to a mirror with a shared sequence"
-	case f.Kind == peerwire.Follow:
-		r := fields.NewReader(f.Payload)
-		for range 4 { // the numbers in front of the text
-			r.Uvarint()
-		}
-		if strings.Count(string(r.Rest()), "\n") > 1 {
-			return "a request of a mirror with a size"
-		}
+	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
+		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

@@ -47,7 +47,7 @@ func start(e *scenario.Env) scenario.Running {
 	config.Configure = func(server int, c *engine.Config) {
 		addPartner(c)
 		if server == held {
-			c.HoldVersion = rules.Previous
+			c.HoldVersion = rules.V6
 		}
 	}
 

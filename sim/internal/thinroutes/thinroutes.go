@@ -119,9 +119,6 @@ func (r *run) transferTime(bytes int) time.Duration {
 // narrow makes the routes thin and starts the judges of progress. A probe may have to wait for so many bytes of the load.
 func (r *run) narrow(bytesAhead int) {
 	r.World.ShapeRoutes(r.shape)
-	if scenario.MixedVersions(r.Plan) {
-		bytesAhead = 2 * loadBytes // the previous release has one lane for everything, which a probe may have to cross twice
-	}
 
 	within := 2*time.Second + 8*r.shape.Delay + r.transferTime(bytesAhead)
 	client := r.ConnectTo(r.follower, "")
