@@ -41,7 +41,8 @@ func simCommand() *cobra.Command {
 			"the exit code 0; or each failing seed is named with the one command that replays it, and the exit code is 1.\n\n" +
 			"With --plant NAME the server carries a deliberate fault: the run ends with \"caught by seed S\" and exit code\n" +
 			"0 as soon as a seed fails, or with \"not caught\" and exit code 1. Faults that are patches of the source are built\n" +
-			"first, which needs Go and a checkout; --plant all tries every one of them on all seeds and prints a table.\n\n" +
+			"first, which needs Go and a checkout. Each runs in the scenario that it names. --plant known tries every one until it\n" +
+			"is caught, and --plant all on all seeds; both begin at --from and print a table.\n\n" +
 			"--campaign searches for hours, guided by coverage; --exhaust tries every order of a few events. See weir help searching.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -92,7 +93,7 @@ func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags.StringVar(&o.Exhaust, "exhaust", "", "check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
 	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
 	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the plan that catches it; with --plant known, print the sizes for all")
-	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: write the seed that catches each plant into its file")
+	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: write the checker that catches each plant into its file")
 	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "shrink", "renew")
 	c.AddCommand(&cobra.Command{
 		Use:    simulate.WorkerCommand,

@@ -4,10 +4,12 @@
 // A plant is a file catalog/NAME.plant:
 //
 //	acknowledges before the log is synced          (completes the sentence "a server that ...")
-//	checker: lost-message                          (the class of finding that reports it on its seed; "crash": the
-//	                                                enumerator of power losses, package sim/crash; "test": tests of packages)
+//	checker: lost-message                          (a class of finding that reports it; "crash": the enumerator of power
+//	                                                losses, package sim/crash; "test": tests of packages)
 //	nodes: 3                                       (servers that it takes to show; default 1)
-//	seed: 17                                       (a seed that has caught it, tried before a search; optional)
+//	scenario: reload                               (its seeds are those of "weir sim --scenario reload", ...
+//	profile: crashes                                ... of "weir sim --profile crashes", or of both)
+//	budget: 200                                    (so many of its seeds catch it, whichever they are; default 50)
 //	plans: directed                                (the generator leaves out what the plant does not need, and adds what its
 //	                                                name asks for; default "ordinary": the plans of the same seeds without a plant)
 //	scope: propose,timeout                         (a scope in which "weir sim --exhaust" finds it; optional)
@@ -44,11 +46,14 @@ import (
 //go:embed catalog/*.plant
 var catalog embed.FS
 
+// DefaultBudget is the budget of a plant that names none. It fails once in 800 tries for a plant that one seed in eight catches.
+const DefaultBudget = 50
+
 // Plant is one planted fault.
 type Plant struct {
 	// Name is how commands call it, What completes the sentence "a server that ...".
 	Name, What string
-	// Checker is the class of the finding that reports it on Seed. On other seeds another check may fire first.
+	// Checker is a class of finding that reports it. On some seeds another check may fire first.
 	Checker string
 	// Missing says what the simulator lacks to catch it; "" if the simulator is expected to.
 	Missing string
@@ -56,8 +61,10 @@ type Plant struct {
 	TestPackage, Test string
 	// Nodes is the number of servers that it takes to show, at least 1.
 	Nodes int
-	// Seed is known to catch it; -1 if none is.
-	Seed int64
+	// Scenario and Profile select its seeds, as the flags of "weir sim" do. Either may be "".
+	Scenario, Profile string
+	// Budget is how many of these seeds it may take to catch it, from any first one.
+	Budget uint64
 	// Scope is a scope in which the exhaustive search of package sim/modelcheck finds it; "" if there is none.
 	Scope string
 	// With names plants whose edits are active together with this one.
@@ -105,7 +112,7 @@ func (p *Plant) Patched() bool { return len(p.edits)+len(p.files)+len(p.With) > 
 
 // parse reads the text of a plant.
 func parse(name, text string) (Plant, error) {
-	p := Plant{Name: name, Nodes: 1, Seed: -1, Ordinary: true}
+	p := Plant{Name: name, Nodes: 1, Budget: DefaultBudget, Ordinary: true}
 	head, body, _ := strings.Cut(text, "\n\n")
 	lines := strings.Split(strings.TrimSpace(head), "\n")
 	p.What = lines[0]
@@ -136,8 +143,12 @@ func (p *Plant) setting(line string) error {
 		p.TestPackage, p.Test, _ = strings.Cut(value, " ")
 	case "nodes":
 		p.Nodes, err = strconv.Atoi(value)
-	case "seed":
-		p.Seed, err = strconv.ParseInt(value, 10, 64)
+	case "scenario":
+		p.Scenario = value
+	case "profile":
+		p.Profile = value
+	case "budget":
+		p.Budget, err = strconv.ParseUint(value, 10, 31)
 	case "plans":
 		p.Ordinary = value == "ordinary"
 		if !p.Ordinary && value != "directed" {

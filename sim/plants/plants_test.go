@@ -16,6 +16,15 @@ func source(name string) (string, error) {
 }
 
 func TestEveryPlantFitsTheSource(t *testing.T) {
+	// All only asserts that the files are well formed. This says which one is not, and why.
+	names, _ := filepath.Glob("catalog/*.plant")
+	for _, name := range names {
+		text, _ := os.ReadFile(name)
+		if _, err := parse(name, string(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
 	files, err := Overlay(source)
 	if err != nil {
 		t.Fatal(err)
@@ -37,7 +46,9 @@ func TestEveryPlantFitsTheSource(t *testing.T) {
 const example = `forgets what it read
 checker: lost-message
 nodes: 3
-seed: 7
+scenario: reload
+profile: crashes
+budget: 70
 with: other
 
 === a.go
@@ -57,7 +68,8 @@ func TestPlantIsParsedAndApplied(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p.What != "forgets what it read" || p.Checker != "lost-message" || p.Nodes != 3 || p.Seed != 7 || len(p.With) != 1 {
+	if p.What != "forgets what it read" || p.Checker != "lost-message" || p.Nodes != 3 || len(p.With) != 1 ||
+		p.Scenario != "reload" || p.Profile != "crashes" || p.Budget != 70 {
 		t.Fatalf("parsed %+v", p)
 	}
 	files, err := overlay([]Plant{p}, files(map[string]string{

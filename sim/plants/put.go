@@ -9,7 +9,7 @@ type Tester interface {
 }
 
 // Put makes the plant with the name active until the test ends, or another call takes its place. In an ordinary build, which has no
-// patches, the test is skipped: `weir sim --plant known` writes the overlay that `go test` takes to build it with them.
+// patches, the test is skipped: `weir sim --plant NAME` writes the overlay that `go test` takes to build it with them.
 func Put(t Tester, name string) {
 	t.Helper()
 	if !Built {

@@ -6,6 +6,7 @@
 package simulate
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -41,7 +42,8 @@ type Options struct {
 	Plant string
 	// ordinary makes planted runs use the same plans as the same seeds without the plant.
 	ordinary bool
-	// soundWorkloads are the crash workloads that have passed a control run without a plant.
+	// soundPlans and soundWorkloads have passed a control run without a plant: the hashes of plans, and the numbers of crash workloads.
+	soundPlans     [][sha256.Size]byte
 	soundWorkloads []uint64
 	// Args is the command line, for a build that carries planted faults to repeat.
 	Args []string
@@ -61,7 +63,7 @@ type Options struct {
 	ListPlants bool
 	// Shrink also shrinks the plans that catch planted faults.
 	Shrink bool
-	// Renew writes the seeds that a survey of plants finds into their files.
+	// Renew writes the checkers that catch the plants of a survey into their files.
 	Renew bool
 	// Exhaust is the scope of an exhaustive search, or "all"; "" is no search. StatesMax bounds it.
 	Exhaust   string

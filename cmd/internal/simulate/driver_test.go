@@ -5,10 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"weir/sim/plan"
+	"weir/sim/plants"
 )
 
 func run(t *testing.T, o Options) (string, int) {
@@ -83,5 +85,53 @@ func TestPlantsAreListedByName(t *testing.T) {
 	out, code := run(t, Options{ListPlants: true})
 	if code != 0 || !regexp.MustCompile(`^([a-z-]+ +[a-z][^\n]+\n){50,}$`).MatchString(out) {
 		t.Fatalf("exit code %d: %s", code, out)
+	}
+}
+
+func TestEverySimulatedPlantNamesSeedsThatExist(t *testing.T) {
+	for _, p := range plants.All() {
+		if p.Checker == byTests || p.Checker == byCrashes || p.Missing != "" {
+			continue
+		}
+		o := Options{Swarm: true}
+		o.aimAt(&p)
+		if o.Scenario == "" && o.Profile == "" && p.Ordinary {
+			t.Errorf("%s names no scenario, profile or directed plans", p.Name)
+		}
+		if o.Profile != "" && !slices.Contains(plan.Profiles(o.Nodes), o.Profile) {
+			t.Errorf("%s: there is no profile %q for %d servers", p.Name, o.Profile, o.Nodes)
+		}
+		if err := checkScenario(&o); err != nil {
+			t.Errorf("%s: %v", p.Name, err)
+		}
+	}
+}
+
+func TestFlagsOverrideTheSeedsOfAPlant(t *testing.T) {
+	p := plants.Plant{Name: "p", Nodes: 3, Scenario: "reload", Profile: "reads"}
+	for want, o := range map[string]Options{
+		"--nodes 3 --profile reads --scenario reload": {},
+		"--nodes 3 --scenario ttl":                    {Scenario: "ttl"},
+		"--nodes 3 --profile calm":                    {Profile: "calm"},
+		"--nodes 5":                                   {Nodes: 5},
+	} {
+		o.Swarm = true
+		o.aimAt(&p)
+		if got := command(&o, 7); got != "weir sim --replay 7 --plant p "+want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+}
+
+func TestSurveyEndsAtTheFirstCatchOrWithTheBudget(t *testing.T) {
+	o := Options{Plant: knownPlant, From: 1000, Seeds: 500, Swarm: true}
+	p, _ := plants.Find("compacts-early")
+	if r := surveyPlant(&o, &p); r.caught != 1 || r.first != o.From+r.seeds-1 {
+		t.Errorf("from seed %d: %s", o.From, r.text(&p))
+	}
+
+	harmless := plants.Plant{Name: "harmless", Nodes: 1, Profile: "calm", Budget: 3}
+	if r := surveyPlant(&o, &harmless); r.caught != 0 || r.seeds != harmless.Budget {
+		t.Error(r.text(&harmless))
 	}
 }

@@ -2,6 +2,7 @@ package simulate
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,11 +21,8 @@ import (
 // Names that --plant takes besides those of the plants.
 const (
 	everyPlant = "all"   // surveys all plants over all seeds
-	knownPlant = "known" // tries each plant of which a seed is known that catches it
+	knownPlant = "known" // runs each plant until a seed catches it, or its budget is spent
 )
-
-// knownSearch is how many seeds are searched when the seed that is known to catch a plant does not any more.
-const knownSearch = 1000
 
 // Checkers of plants that are no class of findings of a simulation.
 const (
@@ -63,11 +61,17 @@ func planted(o *Options, stdout io.Writer) int {
 		}
 		return 0
 	}
-	if o.Nodes == 0 {
-		o.Nodes = p.Nodes
-	}
-	o.ordinary = p.Ordinary
+	o.aimAt(&p)
 	return simulate(o, stdout)
+}
+
+// aimAt selects the seeds that a plant names, unless the flags select others. A campaign chooses its own plans.
+func (o *Options) aimAt(p *plants.Plant) {
+	o.Plant, o.ordinary = p.Name, p.Ordinary
+	o.Nodes = cmp.Or(o.Nodes, p.Nodes)
+	if o.Nodes == p.Nodes && o.Scenario == "" && o.Profile == "" && o.Campaign == "" {
+		o.Scenario, o.Profile = p.Scenario, p.Profile
+	}
 }
 
 // runPlantedBuild builds the binary with all plants and runs the same command with it.
@@ -169,7 +173,7 @@ func surveyPlants(o *Options, stdout io.Writer) int {
 	var all, ordinary tally
 	fmt.Fprintf(stdout, "%-32s %-28s %10s  %s\n", "plant", "checker", "first seed", "caught by")
 	for _, p := range plants.All() {
-		if o.Plant == knownPlant && (p.Checker == byTests || p.Seed < 0) && p.Missing == "" {
+		if o.Plant == knownPlant && p.Checker == byTests && p.Missing == "" {
 			continue
 		}
 		if p.Checker == byTests && p.Missing == "" {
@@ -184,8 +188,8 @@ func surveyPlants(o *Options, stdout io.Writer) int {
 		}
 		fmt.Fprintln(stdout, row.text(&p))
 		if o.Renew && row.caught > 0 {
-			if err := renewSeed(&p, &row); err != nil {
-				fmt.Fprintf(stdout, "weir sim: renew the seed of %s: %v\n", p.Name, err)
+			if err := renewChecker(&p, row.checker); err != nil {
+				fmt.Fprintf(stdout, "weir sim: renew the checker of %s: %v\n", p.Name, err)
 				return 2
 			}
 		}
@@ -282,38 +286,51 @@ func (r *row) add(seed uint64, checker string) {
 	r.caught++
 }
 
-// surveyPlant runs seeds with the active plant p. If none of the requested seeds catches a plant that has been caught before, it tries the
-// recorded seed and then searches, because any change to the server or to the workload moves the catch to other seeds.
+// surveyPlant runs the seeds of the active plant p from o.From on, until one catches it or its budget is spent. A survey of all plants
+// runs at least o.Seeds, to show how many catch it.
 func surveyPlant(o *Options, p *plants.Plant) row {
 	if p.Checker == byCrashes {
 		return surveyCrashes(o, p)
 	}
-	var r row
+
 	options := *o
-	options.Plant, options.Nodes, options.ordinary = p.Name, p.Nodes, p.Ordinary
-	try := func(from, seeds uint64, all bool) {
-		options.From, options.Seeds = from, seeds
-		spread(&options, func(out outcome) bool {
-			if r.caught == 0 {
-				r.plan = out.result.Plan
-			}
-			r.add(out.seed, out.result.Class())
-			return all || r.caught == 0
-		})
+	options.Nodes, options.Seeds = p.Nodes, 0
+	options.aimAt(p)
+	if p.Missing == "" {
+		options.Seeds = p.Budget
 	}
+	measures := o.Plant == everyPlant && !o.Shrink
 	if o.Plant == everyPlant {
-		try(o.From, o.Seeds, !o.Shrink)
+		options.Seeds = max(options.Seeds, o.Seeds)
 	}
-	if r.caught == 0 && p.Seed >= 0 {
-		try(uint64(p.Seed), 1, false)
-	}
-	if r.caught == 0 && p.Seed >= 0 {
-		try(0, knownSearch, false)
-	}
-	if r.caught > 0 && classWithout(p, r.plan) != "" {
+
+	var r row
+	spread(&options, func(out outcome) bool {
+		if r.caught == 0 {
+			r.plan = out.result.Plan
+		}
+		r.add(out.seed, out.result.Class())
+		return r.caught == 0 || measures && r.seeds < o.Seeds
+	})
+	if r.caught > 0 && !o.passesWithout(p, r.plan) {
 		r.caught, r.unrelated = 0, true
 	}
 	return r
+}
+
+// passesWithout reports whether a plan passes without the active plant p. Many plants are caught by the same plan, which is run once.
+func (o *Options) passesWithout(p *plants.Plant, failing *plan.Plan) bool {
+	control := failing.Clone()
+	control.Plant = ""
+	sum := sha256.Sum256(control.Encode())
+	if slices.Contains(o.soundPlans, sum) {
+		return true
+	}
+	if classWithout(p, control) != "" {
+		return false
+	}
+	o.soundPlans = append(o.soundPlans, sum)
+	return true
 }
 
 // classWithout is the control run: it runs a plan without the active plant p, and returns the class of its failure, or "".
@@ -325,13 +342,9 @@ func classWithout(p *plants.Plant, failing *plan.Plan) string {
 	return classOf(control)
 }
 
-// crashWorkloads is how many workloads the enumerator of power losses runs to find a planted fault.
-const crashWorkloads = 40
-
-// surveyCrashes runs the crash enumerator against a storage plant, starting at the workload known to catch it.
+// surveyCrashes runs the crash enumerator against a storage plant. Its workloads take the place of seeds.
 func surveyCrashes(o *Options, p *plants.Plant) row {
-	from := uint64(max(p.Seed, 0))
-	report := crash.Run(crash.Options{Workloads: crashWorkloads, From: from, Planted: true})
+	report := crash.Run(crash.Options{Workloads: int(p.Budget), From: o.From, Planted: true})
 	r := row{seeds: uint64(report.Workloads)}
 	if len(report.Failures) > 0 {
 		r.caught, r.first, r.checker = 1, report.Failures[0].Workload, byCrashes

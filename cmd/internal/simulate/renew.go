@@ -1,7 +1,6 @@
 package simulate
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,14 +8,11 @@ import (
 	"weir/sim/plants"
 )
 
-var (
-	seedLine    = regexp.MustCompile(`(?m)^seed: .*$`)
-	checkerLine = regexp.MustCompile(`(?m)^checker: .*$`)
-)
+var checkerLine = regexp.MustCompile(`(?m)^checker: .*$`)
 
-// renewSeed writes the seed and the checker that have caught a plant into its file in the checkout.
-func renewSeed(p *plants.Plant, caught *row) error {
-	if int64(caught.first) == p.Seed && caught.checker == p.Checker {
+// renewChecker writes the checker that has caught a plant into its file in the checkout.
+func renewChecker(p *plants.Plant, checker string) error {
+	if checker == p.Checker {
 		return nil
 	}
 
@@ -30,7 +26,6 @@ func renewSeed(p *plants.Plant, caught *row) error {
 		return err
 	}
 
-	text = seedLine.ReplaceAllLiteral(text, fmt.Appendf(nil, "seed: %d", caught.first))
-	text = checkerLine.ReplaceAllLiteral(text, []byte("checker: "+caught.checker))
+	text = checkerLine.ReplaceAllLiteral(text, []byte("checker: "+checker))
 	return os.WriteFile(name, text, 0o644)
 }

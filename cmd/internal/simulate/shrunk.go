@@ -26,7 +26,7 @@ func shrinkPlants(o *Options, stdout io.Writer) int {
 	failed := 0
 	fmt.Fprintf(stdout, "%-32s %-26s %4s %6s %10s %5s\n", "plant", "checker", "seed", "faults", "operations", "runs")
 	for _, p := range plants.All() {
-		if p.Checker == byTests || p.Checker == byCrashes || o.Plant == knownPlant && p.Seed < 0 {
+		if p.Checker == byTests || p.Checker == byCrashes || o.Plant == knownPlant && p.Missing != "" {
 			continue
 		}
 		small, err := shrinkPlant(o, &p, stdout)

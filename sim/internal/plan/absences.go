@@ -14,7 +14,7 @@ const (
 // creates and deletes a series of streams, each twice.
 func (g *generator) drawAbsences() {
 	r := g.rand("returns")
-	if !r.Chance(absencesPerMille) || g.Porcupine || g.Clients >= ClientsMax {
+	if !g.draws(r, familyAbsences, absencesPerMille) || g.Porcupine || g.Clients >= ClientsMax {
 		return
 	}
 	client := g.Clients

@@ -9,7 +9,7 @@ const blockRotPerMille = 120
 // chooses the server.
 func (g *generator) drawBlockRot() bool {
 	r := g.rand("decay")
-	if !r.Chance(blockRotPerMille) || g.Porcupine {
+	if !g.draws(r, familyBlockRot, blockRotPerMille) || g.Porcupine {
 		return false
 	}
 	g.Node.CacheBytes = 1

@@ -21,7 +21,7 @@ const (
 func (g *generator) drawCatalogDamage() {
 	r := g.rand("blind")
 	damages := slices.ContainsFunc(g.Faults, func(f Fault) bool { return f.Damages() || f.Kind == FaultMemory })
-	if !r.Chance(catalogDamagePerMille) || g.Porcupine || damages || g.Gone != 0 || g.Spares > 0 || g.Cluster.Bare > 0 {
+	if !g.draws(r, familyCatalogDamage, catalogDamagePerMille) || g.Porcupine || damages || g.Gone != 0 || g.Spares > 0 || g.Cluster.Bare > 0 {
 		return
 	}
 	g.addCatalogDamage(r, int64(formedMillis+r.Below(int(max(g.HealMillis, 1)))))

@@ -244,7 +244,11 @@ func Profiles(nodes int) []string {
 	for i := range profiles {
 		names = append(names, profiles[i].name)
 	}
-	return append(append(names, hour), onTop...)
+	names = append(append(names, hour), onTop...)
+	if nodes > 1 {
+		names = append(names, families...)
+	}
+	return names
 }
 
 // onTop are the profiles that add something to the operations and faults that a seed draws anyway.

@@ -9,7 +9,7 @@ const faultFreeScratches = 12
 
 // drawFaultFree applies this scenario to a share of the plans. It comes last; its draws are its own, so that other plans are unaffected.
 func (g *generator) drawFaultFree() {
-	if g.rand("still").Chance(faultFreePerMille) {
+	if g.draws(g.rand("still"), familyFaultFree, faultFreePerMille) {
 		g.makeFaultFree()
 	}
 }

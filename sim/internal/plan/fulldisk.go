@@ -9,7 +9,7 @@ const fullDiskPerMille = 120
 // drawFullDisks adds such faults to a plan of a cluster.
 func (g *generator) drawFullDisks() {
 	r := g.rand("full")
-	if !r.Chance(fullDiskPerMille) || g.Porcupine {
+	if !g.draws(r, familyFullDisks, fullDiskPerMille) || g.Porcupine {
 		return
 	}
 	for range r.Between(1, 3) {

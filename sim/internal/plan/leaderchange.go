@@ -24,7 +24,7 @@ type leaderChange struct {
 // drawLeaderChanges adds observed leader changes to a cluster plan.
 func (g *generator) drawLeaderChanges() {
 	r := g.rand("occasions")
-	if !r.Chance(leaderChangesPerMille) || g.Porcupine || g.Clients+2*g.Nodes > ClientsMax {
+	if !g.draws(r, familyLeaderChanges, leaderChangesPerMille) || g.Porcupine || g.Clients+2*g.Nodes > ClientsMax {
 		return
 	}
 	o := leaderChange{base: g.Clients, term: g.Cluster.TickMillis * int64(g.Cluster.ElectionTicks)}

@@ -14,7 +14,7 @@ const lyingDiskPerMille = 150
 // chooses the server.
 func (g *generator) drawLyingDisk() {
 	r := g.rand("deceit")
-	if !r.Chance(lyingDiskPerMille) || g.Porcupine {
+	if !g.draws(r, familyLyingDisk, lyingDiskPerMille) || g.Porcupine {
 		return
 	}
 	losses := slices.DeleteFunc(memfs.Strategies(), func(s memfs.Strategy) bool { return s == memfs.KeepAll })

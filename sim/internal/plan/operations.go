@@ -24,10 +24,10 @@ func (g *generator) addOperations() {
 		return
 	}
 	r, current := g.rand("operations"), len(g.Binaries) == 0
-	if r.Chance(rolloutPerMille) && current && g.Cluster.Bare == 0 && !slices.Contains(onTop, g.options.Profile) {
+	if g.draws(r, familyRollout, rolloutPerMille) && current && g.Cluster.Bare == 0 && !slices.Contains(onTop, g.options.Profile) {
 		g.MakeRollout()
 	}
-	if r.Chance(partialRoutesPerMille) && current && g.Cluster.Bare == 0 {
+	if g.draws(r, familyPartialRoutes, partialRoutesPerMille) && current && g.Cluster.Bare == 0 {
 		g.addPartialRoutes()
 	}
 	// A scenario that cannot bear moving replicas has taken these operations out.

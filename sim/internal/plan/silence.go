@@ -16,7 +16,7 @@ func (p *Plan) ElectionMillis() int64 {
 
 // drawSilence applies this scenario to a share of the plans.
 func (g *generator) drawSilence() {
-	if g.rand("silent").Chance(silencePerMille) && !g.Porcupine {
+	if g.draws(g.rand("silent"), familySilentLeader, silencePerMille) && !g.Porcupine {
 		g.makeSilence()
 	}
 }
