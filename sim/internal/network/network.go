@@ -327,6 +327,14 @@ func (m *Mesh) opened(s *session, side *end) {
 		m.kill(old, "replaced")
 		m.broken(old, old.side(side.node))
 	}
+	for peer := range m.config.Nodes {
+		// A server knows its peers by identity, and that may have moved with a volume. Late news of the old machine would end this session.
+		old := m.sessions[m.current[m.at(side.node, peer)]]
+		if old != nil && old.dead && old.other(side.node).hello.ID == other.hello.ID {
+			m.broken(old, old.side(side.node))
+		}
+	}
+
 	side.state = open
 	m.current[m.at(side.node, other.node)] = s.id
 	if !m.same(other) {

@@ -30,6 +30,7 @@ type host struct {
 	mesh    *Mesh
 	servers []server
 	lives   uint32
+	swapped bool // the first two servers have exchanged their identities
 	sent    map[[2]int]uint64
 }
 
@@ -58,6 +59,9 @@ func (h *host) Push(e sched.Event)      { h.queue.Push(e) }
 func (h *host) Running(node int) uint32 { return h.servers[node].gen }
 
 func (h *host) Hello(node int) *peerwire.Hello {
+	if h.swapped && node < 2 {
+		node = 1 - node
+	}
 	return &peerwire.Hello{ID: ident.Server(node + 1), Name: fmt.Sprint(node)}
 }
 
@@ -277,5 +281,21 @@ func TestEqualRunsAreEqual(t *testing.T) {
 	}
 	if a, b := run(), run(); a != b {
 		t.Fatalf("%s\n%s", a, b)
+	}
+}
+
+func TestLateNewsOfAMachineDoesNotEndTheSessionWithItsMovedIdentity(t *testing.T) {
+	h := newHost(t, Config{Nodes: 3, LatencyMinNanos: millisecond})
+	for swaps := range 20 {
+		h.run(100 * second)
+		if up := h.servers[2].up; !up[1] || !up[2] {
+			t.Fatalf("after %d swaps the third server has the sessions %v", swaps, up)
+		}
+
+		h.end(0)
+		h.end(1)
+		h.swapped = !h.swapped
+		h.boot(0)
+		h.boot(1)
 	}
 }

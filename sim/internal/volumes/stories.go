@@ -238,7 +238,6 @@ func (r *run) cloneAndSwap() {
 	ofA, ofC := r.site.Snapshot(r.a), r.site.Snapshot(r.c)
 	r.site.Mount(r.a, ofC)
 	r.site.Mount(r.c, ofA)
-	r.Sleep(6 * time.Second) // simulated sessions go by machine, so the old ones must end before an identity moves
 	r.switchOn(r.a, r.c)
 	r.judge("THREE", "ONE")
 
