@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 )
 
 // harmless reports whether a cluster must survive the fault at any time and on any servers. The generator places all other faults so that
@@ -16,13 +16,6 @@ func harmless(f plan.Fault) bool {
 		return f.On != plan.Beyond
 	}
 	return f.Between()
-}
-
-// staged reports whether a plan depends on the exact sequence of its faults, or on having few.
-func staged(p *plan.Plan) bool {
-	return p.TakenOver() || p.Porcupine || p.Cluster.LazyMillis > 0 || p.Cluster.AloneMillis > 0 || slices.ContainsFunc(p.Faults, func(f plan.Fault) bool {
-		return f.On == plan.Beyond || f.Kind == plan.FaultBlind || f.Kind == plan.FaultMemory || f.Kind == plan.FaultRollout
-	})
 }
 
 // mutation changes a plan around one of its harmless faults. donor is another plan, for as many servers.
@@ -36,7 +29,7 @@ func Mutate(p, donor *plan.Plan, r *keyed.Rand) *plan.Plan {
 	if donor.Machines() != p.Machines() {
 		donor = p
 	}
-	for n := r.Between(1, 3); n > 0 && len(p.Faults) > 0 && !staged(p); n-- {
+	for n := r.Between(1, 3); n > 0 && len(p.Faults) > 0 && !plan.Staged(p); n-- {
 		if f := &mutant.Faults[r.Below(len(mutant.Faults))]; harmless(*f) {
 			keyed.Pick(r, mutations...)(mutant, f, donor, r)
 			changed = !slices.Equal(mutant.Faults, p.Faults) || len(mutant.Ops) != len(p.Ops)

@@ -163,6 +163,9 @@ const (
 	FaultReset = plan.FaultReset
 	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards.
 	FaultPause = plan.FaultPause
+	// FaultSuspend is a FaultPause of the next server that leads the group Leads (0: any) while that has uncommitted entries. Nothing
+	// happens if there is none within a second.
+	FaultSuspend = plan.FaultSuspend
 	// FaultRot corrupts a byte of the files named in Disk ("log", "blocks", "checkpoint") while the node is down. The node may then refuse
 	// to serve, if it reports that. The last log append is spared, unless On is "newest" and the other servers can compensate. With On
 	// "running" the node keeps running and is killed after DurMillis.

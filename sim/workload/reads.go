@@ -206,7 +206,7 @@ func (c *client) getSince(op *plan.Op) {
 		}
 		for i := range messages {
 			f := &messages[i]
-			if f.time < since.UnixNano()-plan.ClocksOf(l.plan).Setback(l.world.Now()) {
+			if f.time-world.Epoch < plan.ClocksOf(l.plan).OldestFound(since.UnixNano()-world.Epoch, l.world.Now()) {
 				l.wrong("too-old", "%s: message %d of %d answers a read from %d on", name, f.seq, f.time, since.UnixNano())
 			}
 			c.observe(history.Record{Kind: history.GetSeq, Stream: name, At: f.seq}, call, f)

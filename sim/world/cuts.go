@@ -16,7 +16,7 @@ type cutState struct {
 
 // cutLinks begins a fault between servers.
 func (w *World) cutLinks(i int) {
-	f := &w.plan.Faults[i]
+	f := &w.faults[i]
 	if w.mesh == nil {
 		return
 	}
@@ -40,7 +40,7 @@ func (w *World) flap(i int) {
 		return
 	}
 	w.toggle(i)
-	w.queue.Push(sched.Event{At: w.now + w.plan.Faults[i].N*1_000_000, Kind: evFlap, N: uint64(i)})
+	w.queue.Push(sched.Event{At: w.now + w.faults[i].N*1_000_000, Kind: evFlap, N: uint64(i)})
 }
 
 // healLinks ends a fault between servers.
@@ -55,7 +55,7 @@ func (w *World) healLinks(i int) {
 
 // toggle applies or reverts a network fault.
 func (w *World) toggle(i int) {
-	f, c := &w.plan.Faults[i], w.cuts[i]
+	f, c := &w.faults[i], w.cuts[i]
 	c.on = !c.on
 	for _, d := range c.ways {
 		switch {

@@ -36,7 +36,7 @@ func (w *World) targets(f *plan.Fault) []*machine {
 
 // beginFault executes a fault of the plan.
 func (w *World) beginFault(i int) {
-	f := &w.plan.Faults[i]
+	f := &w.faults[i]
 	w.trace.Add(trace.Fault, uint64(i), 0, nil)
 	w.trace.Note(f.Kind + " " + f.Disk)
 	if f.Between() {
@@ -45,6 +45,10 @@ func (w *World) beginFault(i int) {
 	}
 	if f.Kind == plan.FaultRollout {
 		w.rollOut(i)
+		return
+	}
+	if f.Kind == plan.FaultSuspend {
+		w.suspensions = append(w.suspensions, i)
 		return
 	}
 	machines := w.targets(f)
@@ -65,13 +69,13 @@ func (w *World) beginFault(i int) {
 }
 
 func (w *World) endLater(i int) {
-	f := &w.plan.Faults[i]
+	f := &w.faults[i]
 	w.queue.Push(sched.Event{At: w.now + f.DurMillis*1_000_000, Kind: evFaultEnd, N: uint64(i)})
 }
 
 // beginFault executes a fault on one machine and reports whether it lasts.
 func (m *machine) beginFault(i int) bool {
-	f := &m.w.plan.Faults[i]
+	f := &m.w.faults[i]
 	if (f.Damages() || f.Kind == plan.FaultLeave) && m.w.mesh != nil && !m.w.plan.RunsOn && !m.monitor.Expendable() {
 		m.w.trace.Note("not now: " + f.Kind)
 		return false
@@ -161,7 +165,7 @@ func (m *machine) crash(f *plan.Fault) {
 func (m *machine) triggerCrash(at int, took int64) {
 	saves := slices.ContainsFunc(m.workers[at].batch, func(op event.Op) bool { return op.Kind == event.Save })
 	for n, i := range m.armed {
-		f := &m.w.plan.Faults[i]
+		f := &m.w.faults[i]
 		if f.On == "append" && at == 0 || f.On == "save" && saves {
 			m.armed = slices.Delete(m.armed, n, n+1)
 			m.pushLife(sched.Event{At: m.w.now + took/2, Kind: evFire, N: uint64(i)})
@@ -172,7 +176,7 @@ func (m *machine) triggerCrash(at int, took int64) {
 
 // endFault ends a fault that lasts.
 func (w *World) endFault(i int) {
-	f := &w.plan.Faults[i]
+	f := &w.faults[i]
 	w.trace.Add(trace.FaultEnd, uint64(i), 0, nil)
 	if f.Between() {
 		w.healLinks(i)
@@ -188,7 +192,7 @@ func (w *World) endFault(i int) {
 }
 
 func (m *machine) endFault(i int) {
-	f := &m.w.plan.Faults[i]
+	f := &m.w.faults[i]
 	switch f.Kind {
 	case plan.FaultLie:
 		m.active = slices.DeleteFunc(m.active, func(n int) bool { return n == i })
@@ -216,7 +220,7 @@ func (m *machine) endFault(i int) {
 		m.restore()
 	case plan.FaultSlow:
 		m.slow = 1
-	case plan.FaultPause:
+	case plan.FaultPause, plan.FaultSuspend:
 		m.resume()
 	}
 }
@@ -255,7 +259,7 @@ func (m *machine) applyDiskFaults() {
 		m.Disk.SetCapacity(0)
 	}
 	for _, i := range m.active {
-		f := &m.w.plan.Faults[i]
+		f := &m.w.faults[i]
 		under := ""
 		switch f.On {
 		case "groups":

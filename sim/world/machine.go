@@ -357,6 +357,7 @@ func (m *machine) step(in ...event.Input) {
 	m.monitor.Stepped()
 	if m.Node != nil {
 		m.w.Watcher.Stepped(m.Index, m.Node.Engine())
+		m.triggerSuspensions()
 	}
 }
 

@@ -30,7 +30,7 @@ func (w *World) rollOut(fault int) {
 		w.trace.Note("rollout wipes " + next.Name)
 		w.struck[fault] = []*machine{next}
 		next.wipe()
-		next.restartAfter(max(w.plan.Faults[fault].DurMillis, 1)*1_000_000, 0)
+		next.restartAfter(max(w.faults[fault].DurMillis, 1)*1_000_000, 0)
 	}
 	w.queue.Push(sched.Event{At: w.now + probeNanos, Kind: evRollout, N: uint64(fault)})
 }

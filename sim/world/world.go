@@ -47,6 +47,7 @@ const (
 	evRollout
 	evLine
 	evFlushed
+	evSuspend
 )
 
 // Clients is the other end of the connections.
@@ -101,6 +102,9 @@ type World struct {
 	crashes  int
 	healed   bool
 
+	faults      []plan.Fault // by number
+	suspensions []int        // faults that wait for a busy leader, by number
+
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
 
 	configure []func(server int, c *node.Config) // see Configure
@@ -118,7 +122,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	w := &World{
 		plan: p, key: key, trace: tr, queue: sched.New(modes[p.Tie], key),
 		links: map[ident.Conn]*Link{}, servers: map[ident.Server]int{}, damagedCatalogs: map[int][]catalogDamage{},
-		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{},
+		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{}, faults: p.Faults,
 	}
 	w.lines, w.clientLines = network.NewLines((*peers)(w), evLine), map[int]clientLines{}
 	w.Invariants = invariant.New(p, tr, w)
@@ -299,8 +303,12 @@ func (w *World) handle(e *sched.Event) {
 	case evFire:
 		if e.Gen == m.Gen && !w.healed {
 			m.crashAimed = true
-			m.crash(&w.plan.Faults[e.N])
+			m.crash(&w.faults[e.N])
 			m.crashAimed = false
+		}
+	case evSuspend:
+		if e.Gen == m.Gen {
+			m.suspend(int(e.N))
 		}
 	case evLeave:
 		if e.Gen == m.Gen && m.Node != nil {

@@ -111,3 +111,29 @@ func TestPausedNodeGetsEverythingAfterwards(t *testing.T) {
 		t.Fatalf("after the pause the node answered %q", got)
 	}
 }
+
+func TestASuspensionWaitsForALeaderWithWorkInFlight(t *testing.T) {
+	p := plan.Healthy(1, 3)
+	p.Faults = []plan.Fault{{AtMillis: 5_000, DurMillis: 300, Kind: plan.FaultSuspend, Leads: 1}}
+	w := New(p, &trace.Trace{})
+	w.Start(&recorder{})
+	suspended := func() bool { return !w.Responds(0) || !w.Responds(1) || !w.Responds(2) }
+
+	w.RunUntil(4_000_000_000, never)
+	if w.RunUntil(5_500_000_000, suspended) {
+		t.Fatal("an idle server is suspended")
+	}
+
+	leader := w.machines[w.Invariants.Leader(1)]
+	w.Send(w.Dial(0, 0), []byte("CONNECT {}\r\nPUB $JS.API.STREAM.CREATE.S reply 12\r\n{\"name\":\"S\"}\r\n"))
+	w.RunUntil(6_000_000_000, suspended)
+	if !leader.Paused || !leader.awaitsCommit(1) {
+		t.Fatal("the leader is not suspended before its commit")
+	}
+
+	since := w.now
+	w.RunUntil(7_000_000_000, func() bool { return !suspended() })
+	if w.now-since != 300_000_000 {
+		t.Fatalf("the suspension has lasted %d ns", w.now-since)
+	}
+}

@@ -16,7 +16,8 @@ var faultNames = map[string]string{
 	plan.FaultWipe: "emptied disk", plan.FaultStray: "disk loses writes", plan.FaultLie: "disk lies about syncs", plan.FaultMemory: "wrong state in memory",
 	plan.FaultBlind: "damaged catalogs", plan.FaultLeave: "gone for good", plan.FaultJoin: "joins", plan.FaultPartition: "cut off",
 	plan.FaultRestore: "restored from a copy", plan.FaultInstall: "another binary", plan.FaultRelease: "version no longer held",
-	plan.FaultGray: "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
+	plan.FaultSuspend: "pause of a busy leader",
+	plan.FaultGray:    "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
 }
 
 // shapes say in which direction servers are cut off.
@@ -35,7 +36,7 @@ func (r *Recorder) fault(p *plan.Plan, i uint64) string {
 	case f.Kind == plan.FaultPartition:
 		what = shapes[f.On]
 	}
-	if f.Kind == plan.FaultReset {
+	if f.Kind == plan.FaultReset || f.Kind == plan.FaultSuspend && f.Leads == 0 {
 		return what
 	}
 	var who []string

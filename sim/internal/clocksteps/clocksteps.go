@@ -1,5 +1,5 @@
-// Package clocksteps is the scenario in which the clock of one server, or those of all, are wrong for a while and then corrected, with or
-// without a restart. Timers that begin before, during and after that time must end when they are due by the true time.
+// Package clocksteps is the scenario in which the clock of one server, or those of all, are wrong for a while and then corrected, in one
+// step or several, with or without restarts. Timers that begin before, during and after that time must end when they are due by the true time.
 package clocksteps
 
 import (
@@ -29,11 +29,15 @@ const (
 
 func draw(d *scenario.Draw) {
 	r := d.Rand
-	d.Values["step_s"] = int64(keyed.Pick(r, smallStep, 2*time.Hour, 400*24*time.Hour)/time.Second) * int64(keyed.Pick(r, 1, 1, -1))
+	d.Values["step_s"] = int64(keyed.Pick(r, smallStep, 2*time.Hour, 400*24*time.Hour)/time.Second) * int64(keyed.Pick(r, 1, -1))
 	d.Values["stagger_ms"] = int64(keyed.Pick(r, 0, r.Between(1, 400)))
 	d.Values["restart"] = int64(r.Below(2))
 	if d.Plan.Nodes >= 3 && r.Chance(300) {
 		d.Values["only_server"] = int64(r.Between(1, d.Plan.Nodes))
+	}
+	if d.Values["step_s"] < 0 {
+		d.Values["partial_corrections"] = int64(r.Below(3))
+		d.Values["boots_wrong"] = int64(r.Below(2))
 	}
 }
 
@@ -64,10 +68,10 @@ func start(e *scenario.Env) scenario.Running {
 	scenario.InTurn([]func(func()){
 		r.createAll("BEFORE"), r.createAll("DURING"), r.createAll("AFTER"), r.createStream("STAMPS"),
 		before,
-		r.stepClocks(step, false),
+		r.stepClocks(step, e.Values["boots_wrong"] != 0),
 		r.beginAll("DURING", span, waits),
 		r.touchAll("BEFORE"), r.touchAll("AFTER"), r.publish("STAMPS.wrong"), r.createStream("WRONG"), r.beginRepeating,
-		r.stepClocks(-step, e.Values["restart"] != 0),
+		r.correct(-step),
 		r.checkTimestamps,
 		r.beginAll("AFTER", span, waits, dates),
 		r.checkRepeating,
@@ -101,6 +105,18 @@ func (r *run) stepClocks(by time.Duration, restart bool) func(done func()) {
 		}
 		r.after(delay+settle, done)
 	}
+}
+
+// correct moves the clocks in equal steps, and lets the streams see each time on the way.
+func (r *run) correct(by time.Duration) func(done func()) {
+	partial := r.Values["partial_corrections"]
+	step := r.stepClocks(by/time.Duration(partial+1), r.Values["restart"] != 0)
+
+	all := steps(step)
+	for range partial {
+		all = append(all, r.touchAll("BEFORE"), r.touchAll("DURING"), r.touchAll("AFTER"), step)
+	}
+	return func(done func()) { scenario.InTurn(all, done) }
 }
 
 // reply has the members of JetStream's responses that the judges read.

@@ -3,6 +3,7 @@ package clocksteps
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/sim/internal/scenario"
@@ -114,12 +115,20 @@ type watched struct {
 	length, asked, begun time.Duration
 }
 
+// mayAge reports whether the servers can take a correction for time that has passed for a timer.
+// A stream recognizes only a single step forward, and only if it has seen the step back.
+func (r *run) mayAge(w *watched) bool {
+	predatesCorrection := r.correctedAt == 0 || w.asked < r.correctedAt
+	missedStepBack := r.Values["boots_wrong"] != 0 && strings.HasPrefix(w.stream, "DURING")
+	return predatesCorrection && (r.Values["partial_corrections"] > 0 || missedStepBack) && r.Values["only_server"] == 0
+}
+
 // watch asks for a timer until it has ended. One that ran while the clocks were wrong may begin again at their correction.
 func (r *run) watch(w *watched) {
 	overdue := r.correctedAt != 0 && r.now() > max(w.begun, r.correctedAt)+w.length+precision
 	w.ended(r, w.stream, func(ended bool) {
 		switch passed := r.now() - w.asked; {
-		case ended && passed < w.length-precision:
+		case ended && passed < w.length-precision && !r.mayAge(w):
 			r.Wrong("clock-early", "%s: a timer of %v has ended after %v", w.stream, w.length, passed)
 		case ended:
 			r.open--

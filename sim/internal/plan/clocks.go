@@ -84,6 +84,18 @@ func (c Clocks) Setback(now int64) int64 {
 	return 0
 }
 
+// OldestFound returns the earliest timestamp that a lookup from a time on may find. If a step forward has followed a setback, the lookup
+// may begin at the setback.
+func (c Clocks) OldestFound(since, now int64) int64 {
+	setback := c.Setback(now)
+	back := slices.IndexFunc(c.errors, func(f Fault) bool { return f.N < 0 })
+	corrects := func(f Fault) bool { return f.N > 0 && f.AtMillis*million <= now }
+	if setback > 0 && back >= 0 && slices.ContainsFunc(c.errors[back:], corrects) {
+		since = min(since, c.errors[back].AtMillis*million)
+	}
+	return since - setback
+}
+
 // steppedNanos adds up the errors of wall clocks that servers may follow and take back.
 func steppedNanos(p *Plan) int64 {
 	millis := int64(0)

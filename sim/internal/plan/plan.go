@@ -332,6 +332,9 @@ const (
 	FaultReset = "reset"
 	// FaultPause stops the node for DurMillis; what arrives meanwhile comes in a burst afterwards.
 	FaultPause = "pause"
+	// FaultSuspend is a FaultPause of the next server that leads the group Leads (0: any) while that has uncommitted entries. Nothing
+	// happens if there is none within a second.
+	FaultSuspend = "suspend"
 	// FaultRot corrupts a byte of the files named in Disk ("log", "blocks", "checkpoint") while the node is down. The node may then refuse
 	// to serve, if it reports that. The last log append is spared, unless On is "newest" and the other servers can compensate. With On
 	// "running" the node keeps running and is killed after DurMillis.
@@ -368,6 +371,9 @@ const (
 	// FaultSessions breaks the sessions of servers with all others.
 	FaultSessions = "sessions"
 )
+
+// SuspendWaitMillis is how long a FaultSuspend waits for its target.
+const SuspendWaitMillis = 1_000
 
 // The shapes of faults between servers. Nodes selects the targets.
 const (

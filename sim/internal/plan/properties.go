@@ -47,3 +47,10 @@ func (p *Plan) Faultless() bool {
 
 // SafeReplicas returns a number of replicas with which a stream survives the faults of any plan.
 func (p *Plan) SafeReplicas() int { return min(max(p.Nodes, 1), 3) }
+
+// Staged reports whether a plan depends on the exact sequence of its faults, or on having few.
+func Staged(p *Plan) bool {
+	return p.TakenOver() || p.Porcupine || p.Cluster.LazyMillis > 0 || p.Cluster.AloneMillis > 0 || slices.ContainsFunc(p.Faults, func(f Fault) bool {
+		return f.On == Beyond || f.Kind == FaultBlind || f.Kind == FaultMemory || f.Kind == FaultRollout
+	})
+}

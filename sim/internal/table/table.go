@@ -2,6 +2,7 @@
 package table
 
 import (
+	"weir/sim/internal/aimed"
 	"weir/sim/internal/causes"
 	"weir/sim/internal/clocksteps"
 	"weir/sim/internal/devices"
@@ -56,6 +57,8 @@ var Rows = []*scenario.Row{
 	&scenario.SparseRow,
 	&devices.SessionsRow,
 	&scenario.ReadersRow,
+	&aimed.ClocksRow,
+	&aimed.LeadersRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
