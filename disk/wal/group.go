@@ -72,6 +72,7 @@ func (r *refs) remove(s span) {
 	segment.refs--
 	segment.needed -= s.bytes
 	assert.True(segment.refs >= 0, "references of a segment >= 0", s.segment)
+	assert.True(segment.refs > 0 || segment.needed == 0, "no bytes are needed of a segment without references", s.segment)
 }
 
 // pins reports whether the group needs a segment below an id.

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/cost"
 	"weir/model/rules"
+	"weir/spec/assert"
 )
 
 // The stream stores a message once, and removes it when its last holder lets go or its lifetime ends. In the second case queues still
@@ -56,6 +57,7 @@ func (t *Table) hold(seq uint64) held {
 func (t *Table) release(seq uint64) {
 	t.steps++
 	h := t.held[seq]
+	assert.True(h.holders > 0, "a message that is released has a holder", seq)
 	if h.holders > 1 {
 		h.holders--
 		t.held[seq] = h

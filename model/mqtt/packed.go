@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"weir/model/fields"
+	"weir/spec/assert"
 )
 
 // packedQueue holds the messages of a queue in a byte or two each, so that a broadcast to a fleet takes little memory. A message is encoded
@@ -69,6 +70,7 @@ func (q *packedQueue) pop() Queued {
 
 // next returns the first message, and moves on.
 func (c *queueCursor) next() Queued {
+	assert.True(c.length > 0, "a queue that is read has a message")
 	m := c.first
 	c.length--
 	if c.length == 0 {

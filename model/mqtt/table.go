@@ -20,6 +20,7 @@
 //	retained.go    retained messages
 //	import.go      messages from other accounts and systems
 //	checkpoint.go  sections and digest; load.go reads them
+//	audit.go       recounts for the simulator
 package mqtt
 
 import (

@@ -222,3 +222,12 @@ func describe(s *session.Session, server *wire.Info) *advisory.ClientInfo {
 	info.Server, info.Cluster = server.ServerName, server.Cluster
 	return info
 }
+
+// Audit asserts that the connections are charged with what waits of them in congested queues.
+func (b *Broker) Audit() {
+	accounts := b.step.Backpressure.Audit()
+	for _, id := range slices.Sorted(maps.Keys(b.clients)) {
+		s := b.clients[id].session
+		s.Audit(accounts[s])
+	}
+}

@@ -1,8 +1,11 @@
 package engine
 
 import (
+	"slices"
+
 	"weir/node/broker"
 	"weir/node/event"
+	"weir/node/internal/peers"
 	"weir/node/monitor"
 	"weir/node/monitor/collector"
 	"weir/node/multiraft"
@@ -54,3 +57,30 @@ func (e *Engine) View() *collector.Collector { return e.collector }
 
 // Broker returns the broker, which serves the clients.
 func (e *Engine) Broker() *broker.Broker { return e.broker }
+
+// Audit is an invariant check for the simulator, between two steps. It recounts derived state, at a cost in proportion to that, and panics
+// like any assertion. It changes nothing.
+func (e *Engine) Audit() {
+	e.peers.Audit()
+	e.broker.Audit()
+	e.groups.Audit()
+	e.jetstream.Audit()
+	e.mqtt.Audit()
+}
+
+// HeldBack is an invariant check for the simulator. It describes something that waits and must not in a healthy cluster at rest, or returns "".
+func (e *Engine) HeldBack() string {
+	switch {
+	case !e.step.Backpressure.Idle():
+		return "a congested queue"
+	case slices.ContainsFunc(e.peers.All(), func(p *peers.Peer) bool { return p.Queued() > 0 }):
+		return "frames that wait for a route"
+	case e.jetstream.WaitingForLeaders() > 0 || e.jetstream.Relaying():
+		return "messages or a barrier that wait for a leader"
+	case e.jetstream.HoldsDeliveries():
+		return "an ordered consumer that waits for its record"
+	case e.mqtt.Defers():
+		return "deferred MQTT messages"
+	}
+	return ""
+}

@@ -10,6 +10,7 @@ import (
 	"weir/model/stream"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/multiraft"
+	"weir/spec/assert"
 )
 
 // A local consumer meets the log in two ways.
@@ -180,6 +181,7 @@ func (l *locals) handOverAll(g *multiraft.Group) {
 
 // completeHandover lets the replicated consumer with that ID take the place of a local one.
 func (l *locals) completeHandover(c *localConsumer, id uint64) {
+	assert.True(c.leaving && c.frozen, "a consumer delivers nothing during its handover", id)
 	group, dispatcher := c.stream.group.ID, l.deliveries.dispatcher
 	c.stream.remove(c)
 	dispatcher.ChangeID(l.step.Mono, group, c.state.ID(), id)

@@ -8,6 +8,7 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
 	"weir/node/internal/mapping"
+	"weir/spec/assert"
 	"weir/transport/mqttwire"
 )
 
@@ -138,6 +139,7 @@ func (c *client) takeDeferred() deferredMessage {
 		c.deferred = nil
 	}
 	c.deferredBytes -= d.bytes()
+	assert.True(len(c.deferred) > 0 || c.deferredBytes == 0, "no bytes are deferred without a message", uint64(c.deferredBytes))
 	return d
 }
 

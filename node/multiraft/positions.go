@@ -13,6 +13,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/peers"
 	"weir/node/replica"
+	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -153,6 +154,7 @@ func (ps *positions) witness(id ident.Group, at event.Position) {
 
 	newer := at.Created >= old.Created && at != old
 	if newer && (known || len(ps.witnessed) < leadersMax) {
+		assert.True(at.Created > old.Created || !inLog(at).Before(inLog(old)), "a witnessed position does not go back", uint64(id))
 		ps.witnessed[id] = at
 		ps.unsaved = true
 	}

@@ -36,3 +36,6 @@ func (s *Storage) eraseLog(step event.LogErasure) (more bool, err error) {
 		return false, nil
 	}
 }
+
+// Audit is an invariant check for the simulator; see wal.Log.Audit. No operation on the log may be under way.
+func (s *Storage) Audit() { s.log.Audit() }

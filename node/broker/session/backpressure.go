@@ -5,6 +5,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/backpressure"
 	"weir/node/internal/limits"
+	"weir/spec/assert"
 )
 
 // A connection is not read while it is charged with more than its allowance; see package backpressure. A leaf connection speaks for many
@@ -41,6 +42,7 @@ func (s *Session) Throttled() bool {
 func (s *Session) Throttle(bytes int) {
 	before := s.Throttled()
 	s.reading.charged += bytes
+	assert.True(s.reading.charged >= 0, "no more is lifted from a connection than was charged")
 	if s.Throttled() == before {
 		return
 	}
@@ -89,4 +91,9 @@ func (l *leaf) chargeRequester(m *subs.Message, bytes int) {
 	if from := s.host.Session(m.From); from != nil {
 		s.step.Backpressure.Charge(s.step.Mono, l, from, bytes)
 	}
+}
+
+// Audit asserts that the account of the connection equals the charges that the queues hold against it.
+func (s *Session) Audit(charged int) {
+	assert.True(s.reading.charged == charged, "account of a connection == its charges", uint64(s.reading.charged), uint64(charged))
 }

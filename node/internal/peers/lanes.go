@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -94,6 +95,8 @@ func (ls *lanes) next(dst []byte, limit int) []byte {
 		ls.turns = append(ls.turns, l)
 	} else {
 		delete(ls.byID, l.id)
+		assert.True(l.begun == 0, "a lane ends with a whole frame", uint64(l.id), uint64(l.begun))
+		assert.True(len(ls.turns) > 0 || ls.bytes == 0, "no bytes wait without a lane", uint64(ls.bytes))
 	}
 	return dst
 }

@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"slices"
 	"time"
+
+	"weir/spec/assert"
 )
 
 // The sizes of a send window.
@@ -90,6 +92,7 @@ func (w *sendWindow) pong(token, remote, mono int64) {
 	}
 	p := w.pings[i]
 	w.pings = slices.Delete(w.pings, 0, i+1)
+	assert.True(w.confirmed <= p.sent && p.sent <= w.pinged, "confirmed <= answered <= pinged", uint64(w.confirmed), uint64(p.sent), uint64(w.pinged))
 
 	// A clock that steps ahead, or a path that gets longer, looks like a queue. The window then shrinks until the base is measured anew.
 	delay, roundTrip := remote-token, max(mono-token, 1)

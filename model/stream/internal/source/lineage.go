@@ -6,6 +6,7 @@ import (
 
 	"weir/model/stream/internal/digest"
 	"weir/model/stream/internal/section"
+	"weir/spec/assert"
 )
 
 // Lineage names the incarnations whose messages a stream has, each by its identity and the last sequence that the stream shares with it.
@@ -92,6 +93,7 @@ func (l Lineage) Through(last uint64) Lineage {
 }
 
 func format(all []ancestor) Lineage {
+	assert.True(len(all) <= ancestorsMax, "a lineage is short enough to be read back", uint64(len(all)))
 	members := make([]string, len(all))
 	for i, a := range all {
 		members[i] = a.identity + ":" + strconv.FormatUint(a.last, 10)

@@ -1,5 +1,7 @@
 package forward
 
+import "weir/spec/assert"
+
 // The sizes of a window. It is kept small, because the requests of other clients wait behind it, and a change of leader waits for it to come
 // back. It holds no more than the route and the leader take in windowNanos. Beyond fairBytes, which it does not yield to other traffic, it
 // grows only to fill a long round trip: while probes take at most queueingNanos longer than the fastest did.
@@ -47,6 +49,7 @@ func (w *window) add(bytes int) (probe bool) {
 
 // confirm handles the answer to the probe at a position.
 func (w *window) confirm(position uint64, tookNanos int64, yield bool) {
+	assert.True(position <= w.probed, "answered <= probed", position, w.probed)
 	if position <= w.confirmed {
 		return
 	}

@@ -1,0 +1,31 @@
+package peers
+
+import "weir/spec/assert"
+
+// Audit asserts the invariants of the windows and the lanes.
+func (t *Table) Audit() {
+	for _, p := range t.all {
+		s, w := &p.sender, &p.sender.window
+		assert.True(smallestWindow <= w.size && w.size <= largestWindow, "a send window is within its bounds", uint64(w.size))
+		if s.lanes.bytes > 0 && !p.untrusted {
+			assert.True(w.room() <= 0, "frames wait only for a full window", uint64(w.room()))
+			assert.True(len(w.pings) > 0, "a pong will open a full window")
+		}
+
+		bytes := 0
+		for _, l := range s.lanes.turns {
+			assert.True(s.lanes.byID[l.id] == l, "a lane that has a turn is known", uint64(l.id))
+			bytes += l.frames.Len()
+			l.audit(s.oneLane)
+		}
+		assert.True(len(s.lanes.turns) == len(s.lanes.byID), "each lane has one turn")
+		assert.True(s.lanes.bytes == bytes, "waiting bytes == bytes in lanes", uint64(s.lanes.bytes), uint64(bytes))
+	}
+}
+
+func (l *lane) audit(only bool) {
+	for rest := l.frames.Bytes()[l.begun:]; len(rest) > 0; rest = rest[frameBytes(rest):] {
+		assert.True(frameBytes(rest) <= len(rest), "a lane holds whole frames", uint64(l.id))
+		assert.True(only || laneOf(rest) == l.id, "a frame waits in its own lane", uint64(l.id))
+	}
+}
