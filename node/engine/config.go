@@ -20,6 +20,7 @@ import (
 	"weir/node/multiraft"
 	"weir/node/replica"
 	"weir/spec/ident"
+	"weir/spec/splitmix"
 	"weir/transport/wire"
 )
 
@@ -106,7 +107,7 @@ type Config struct {
 	// Cluster configures clustering. The zero value means a standalone server.
 	Cluster Cluster
 	// Pin, when it is not nil, decides how many ticks a replica waits before it campaigns: at least ElectionTicks and less
-	// than twice that. It is for the simulator; production leaves it to Raft.
+	// than twice that. Without it the wait follows from Seed, or is left to Raft if there is SecureRandom.
 	Pin func(group ident.Group, term uint64, role uint8) int
 }
 
@@ -250,7 +251,21 @@ func (c *Config) groups() multiraft.Config {
 		ReadsMax:        c.JetStream.Reads,
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
 		CheckpointLagBytes: c.JetStream.CheckpointLagBytes, DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
-		Hidden: c.Hidden, Witnessed: c.Witnessed, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.Pin,
+		Hidden: c.Hidden, Witnessed: c.Witnessed, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.electionTimeouts(),
+	}
+}
+
+// electionTimeouts returns Pin or its default. Raft's own random numbers have no seed, so a seeded engine would not repeat with them.
+func (c *Config) electionTimeouts() func(ident.Group, uint64, uint8) int {
+	if c.Pin != nil || c.SecureRandom != nil {
+		return c.Pin
+	}
+
+	ticks := cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault)
+	seed := splitmix.Mix(splitmix.Mix(c.Seed) + uint64(c.Server))
+	return func(group ident.Group, term uint64, _ uint8) int {
+		draw := splitmix.Mix(splitmix.Mix(seed+uint64(group)) + term)
+		return ticks + int(draw%uint64(ticks))
 	}
 }
 

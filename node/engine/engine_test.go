@@ -44,3 +44,27 @@ func TestAddedAccountsHaveOneNumberOnBothSidesOfTheBridge(t *testing.T) {
 		t.Error("two accounts do not take turns")
 	}
 }
+
+func TestElectionTimeoutsFollowFromTheSeed(t *testing.T) {
+	draw := func(c Config) (byTerm [20]int) {
+		for term := range byTerm {
+			ticks := c.groups().Pin(1, uint64(term), 0)
+			if ticks < ElectionTicksDefault || ticks >= 2*ElectionTicksDefault {
+				t.Fatalf("term %d waits for %d ticks", term, ticks)
+			}
+			byTerm[term] = ticks
+		}
+		return byTerm
+	}
+
+	first := draw(Config{Seed: 1, Server: 1})
+	if first != draw(Config{Seed: 1, Server: 1}) {
+		t.Error("the timeouts do not repeat")
+	}
+	if first == draw(Config{Seed: 1, Server: 2}) || first == draw(Config{Seed: 2, Server: 1}) {
+		t.Error("another server or seed has the same timeouts")
+	}
+	if served := (Config{SecureRandom: func() uint64 { return 0 }}); served.groups().Pin != nil {
+		t.Error("an engine without a seed does not leave its timeouts to Raft")
+	}
+}

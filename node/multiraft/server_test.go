@@ -32,6 +32,7 @@ func start(t *testing.T, at int, config Config, recovered []event.Group) (*serve
 	s := &server{at: at}
 	config.Enabled, config.Server, config.Name = true, serverID(at), "n"+string(rune('0'+at))
 	config.TickNanos, config.ElectionTicks, config.CheckpointBytes, config.ReadsMax = 1e8, 10, 1<<20, 1
+	config.Pin = func(ident.Group, uint64, uint8) int { return 15 }
 	ctx := &step.Context{Random: step.NewRandom(uint64(at), nil)}
 	now := event.Time{Mono: 1, Wall: 1_700_000_000_000_000_000}
 	ctx.Begin(now, now.Wall)
