@@ -5,10 +5,9 @@
 #   make cluster [NODES=3] [PORT=4222] [DIR=./data] [ARGS="-D"]  build and run a local cluster;
 #                                                        routes are on PORT+2000, monitoring is on PORT+4000
 #   make quick                                           after an edit: the short tests of the packages that it can affect
-#   make test [SEEDS=100]                                the gate: gofmt, vet, staticcheck, all tests, simulations; all seeds are fixed
-#   make soak [DURATION=10m] [SEED=] [PARTS=]            all plants, the race detector, other platforms, the manual's commands, and then
+#   make test [SEEDS=100]                                the gate: gofmt, vet, staticcheck, tests, simulations; one answer for one commit
+#   make soak [DURATION=10m] [SEED=] [PARTS=]            before a release: real clusters, plants, the race detector, other platforms, then
 #                                                        new seeds for DURATION; lists the functions that no seed entered
-#   make seeds                                           write new seeds into the plants and lessons whose runs have shifted
 #   make check                                           vet, staticcheck and the architecture test alone
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
@@ -53,7 +52,7 @@ NATS ?= bin/tools/nats
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: run cluster build release quick test soak seeds check race sim plants torture upgrade move crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release quick test soak check race sim plants torture upgrade move crash oracle sidebyside coverage isolation bench fuzz
 .PHONY: stage install uninstall installcheck manual mqtt s3
 
 build:
@@ -101,7 +100,7 @@ installcheck: $(NATS)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" deploy/installcheck $(ARGS)
 
 manual: $(NATS)
-	PATH="$(abspath $(dir $(NATS))):$$PATH" $(GO) test -count=1 -run Manual ./cmd/weir
+	PATH="$(abspath $(dir $(NATS))):$$PATH" WEIR_SOAK=1 $(GO) test -count=1 -run Manual ./cmd/weir
 
 mqtt: bin/tools/node_modules/mqtt
 	$(GO) test -count=1 -run MQTTTools ./node/embedded -mqtt-tools "$(CURDIR)/bin/tools/node_modules"
@@ -119,8 +118,7 @@ bin/tools/nats:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/nats-io/natscli/nats@v0.5.0
 
 check:
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+	.ci/lint
 	$(GO) test -count=1 ./spec/arch/
 
 quick:
@@ -132,12 +130,8 @@ test:
 soak:
 	DURATION=$(DURATION) SEED=$(SEED) .ci/soak $(PARTS)
 
-seeds: build
-	bin/weir sim --plant known --renew
-	$(GO) test -vet=off -v -overlay bin/_planted/overlay.json -run Plant ./sim/explorer -renew
-
 race:
-	$(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
+	WEIR_SOAK=1 $(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
 	$(GO) test -race -run MonitoringWhile ./node/embedded
 
 sim: build
@@ -154,7 +148,7 @@ upgrade: build bin/weir-$(PREVIOUS)
 	bin/weir drill upgrade --previous bin/weir-$(PREVIOUS) $(ARGS)
 
 move:
-	$(GO) test -count=1 -v -timeout 2h ./cmd/weir -run 'TestImport(Moves|Lets)' -move-from $(or $(FROM),nats-server) -move-mib $(or $(MIB),1024)
+	WEIR_SOAK=1 $(GO) test -count=1 -v -timeout 2h ./cmd/weir -run 'TestImport(Moves|Lets)' -move-from $(or $(FROM),nats-server) -move-mib $(or $(MIB),1024)
 
 bin/weir-$(PREVIOUS):
 	@set -euo pipefail; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \
@@ -189,7 +183,7 @@ COVER = $(GO) test -timeout 1h -coverpkg=weir/model/... -coverprofile
 
 coverage:
 	mkdir -p bin
-	ORACLE_SEQUENCES=12000 SIDE_BY_SIDE=1000 $(COVER) bin/differential.cover ./spec/oracle ./spec/sidebyside ./spec/conformance
+	WEIR_SOAK=1 ORACLE_SEQUENCES=12000 SIDE_BY_SIDE=1000 $(COVER) bin/differential.cover ./spec/oracle ./spec/sidebyside ./spec/conformance
 	$(COVER) bin/model.cover ./model/...
 	tail -n +2 bin/differential.cover >> bin/model.cover
 	@$(GO) tool cover -func bin/differential.cover | awk 'END { print $$NF, "against the oracle and the reference server" }'

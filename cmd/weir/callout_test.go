@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
+	"weir/spec/soak"
 )
 
 // guard is an auth callout service. It admits clients with the password "open" to the account that they name.
@@ -35,7 +36,7 @@ func (g *guard) serve(nc *nats.Conn) {
 	}); err != nil {
 		g.t.Fatal(err)
 	}
-	if err := nc.Flush(); err != nil {
+	if err := nc.FlushTimeout(patience); err != nil {
 		g.t.Fatal(err)
 	}
 }
@@ -90,6 +91,7 @@ func (s *server) enters(want string, options ...nats.Option) {
 }
 
 func TestCalloutServiceAssignsIdentities(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	for _, encrypted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("encrypted=%t", encrypted), func(t *testing.T) {
 			g := &guard{t: t, account: newIdentity(t, nkeys.CreateAccount)}
@@ -124,7 +126,7 @@ func TestCalloutServiceAssignsIdentities(t *testing.T) {
 			g.serve(service)
 			s.enters(`"account":"APP"`, nats.UserInfo("APP", "open"))
 			rejections := must(service.SubscribeSync("$SYS.ACCOUNT.CLIENT.AUTH.ERR"))(t)
-			noError(t, service.Flush())
+			noError(t, service.FlushTimeout(patience))
 			s.enters("", nats.UserInfo("NOPE", "open"))
 			for !strings.Contains(string(must(rejections.NextMsg(patience))(t).Data), "there is no account") {
 				// The event of the first client may come late.
@@ -150,7 +152,7 @@ func TestCalloutServiceAssignsIdentities(t *testing.T) {
 			service.Close()
 			write("max_connections: 99\n")
 			s.reload(file, strings.Replace(content(t, file), "password: pw", "password: other", 1), "Reloaded: accounts")
-			if err := client.Flush(); err != nil {
+			if err := client.FlushTimeout(patience); err != nil {
 				t.Errorf("the client is closed by a reload: %v", err)
 			}
 		})
@@ -183,7 +185,7 @@ func TestServiceOfOperatorsPlacesClients(t *testing.T) {
 	preload := fmt.Sprintf("%s: %s\n%s: %s\n%s: %s\n", callout.public, operator.signs(t, external), app.public,
 		operator.signs(t, jwt.NewAccountClaims(app.public)), system.public, operator.signs(t, jwt.NewAccountClaims(system.public)))
 	file := filepath.Join(t.TempDir(), "a.conf")
-	text := fmt.Sprintf("trusted_keys: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload: {\n%s}\ndefault_sentinel: %q\nauthorization: { timeout: 1 }\n",
+	text := fmt.Sprintf("trusted_keys: %s\nsystem_account: %s\nresolver: MEMORY\nresolver_preload: {\n%s}\ndefault_sentinel: %q\nauthorization: { timeout: 120 }\n",
 		operator.public, system.public, preload, sentinel)
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -18,6 +18,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/soak"
 )
 
 // playground is `weir cluster` as a process of a test.
@@ -34,6 +36,7 @@ type playground struct {
 // ports returns the first of n free ports that follow each other.
 func ports(t *testing.T, n int) int {
 	t.Helper()
+	soak.Only(t, soak.Ports)
 	for range 100 {
 		first, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {

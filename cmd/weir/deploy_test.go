@@ -3,6 +3,7 @@
 package main
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,6 +14,9 @@ import (
 
 // listens matches the ports of options that say where a server listens.
 var listens = regexp.MustCompile(`(?m)^(\s*(?:listen|http): "[0-9.]+):\d+"`)
+
+// dials matches the addresses of other servers.
+var dials = regexp.MustCompile(`[\w-]+\.example\.com:\d+`)
 
 // TestExamplesStart starts a server with each example configuration, on other ports and with another directory.
 func TestExamplesStart(t *testing.T) {
@@ -32,6 +36,11 @@ func TestExamplesStart(t *testing.T) {
 			dir := t.TempDir()
 			file := filepath.Join(dir, "weir.conf")
 			own := listens.ReplaceAllString(string(text), `$1:-1"`)
+			own = dials.ReplaceAllStringFunc(own, func(string) string {
+				mute := must(net.Listen("tcp", "127.0.0.1:0"))(t)
+				t.Cleanup(func() { mute.Close() })
+				return mute.Addr().String()
+			})
 			if err := os.WriteFile(file, []byte(own), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"weir/cmd/internal/drill"
+	"weir/spec/soak"
 )
 
 func TestMQTTDrill(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	const devices = 300
 	report, err := drill.MQTT(t.Context(), drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Rounds: 1, Clients: devices, Out: t.Output()})
 	if err != nil {

@@ -18,14 +18,13 @@ import (
 	"weir/cmd/internal/drill"
 	"weir/model/rules"
 	"weir/sim/plants"
+	"weir/spec/soak"
 )
 
-// TestDrillsFailAgainstPlantedServers runs every drill that stores messages against servers that lose some. It builds those servers, so
-// it runs only with WEIR_SOAK=1. The tests of package judge have the same losses without processes.
+// TestDrillsFailAgainstPlantedServers runs every drill that stores messages against servers that lose some. The tests of package judge
+// have the same losses without processes.
 func TestDrillsFailAgainstPlantedServers(t *testing.T) {
-	if os.Getenv("WEIR_SOAK") != "1" {
-		t.Skip("set WEIR_SOAK=1 to build and run planted servers")
-	}
+	soak.Only(t, soak.Builds)
 	binary := buildWithPlants(t)
 	previous := asPreviousRelease(t, binary)
 

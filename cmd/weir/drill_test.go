@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"weir/cmd/internal/drill"
+	"weir/spec/soak"
 )
 
 var drills = flag.Int("drills", 1, "rounds of TestDrills")
@@ -17,6 +18,7 @@ var drills = flag.Int("drills", 1, "rounds of TestDrills")
 // than its disk takes. No request is refused, and nothing acknowledged is lost. How long things take is judged by the
 // command, on a machine that has nothing else to do.
 func TestDrills(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	for name, run := range drill.Drills {
 		t.Run(name, func(t *testing.T) {
 			report, err := run(t.Context(), drill.Options{
@@ -34,6 +36,7 @@ func TestDrills(t *testing.T) {
 
 // TestRolloutOnEmptyDisksWithAnOperator wipes the resolver directories too, so each server starts without the account of its streams.
 func TestRolloutOnEmptyDisksWithAnOperator(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	t.Parallel() // it mostly waits for the account
 	options := drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Rounds: *drills, Clients: 1, Out: t.Output()}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*patience)
@@ -45,6 +48,7 @@ func TestRolloutOnEmptyDisksWithAnOperator(t *testing.T) {
 }
 
 func TestPartialRoutesFoundOneCluster(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	t.Parallel()
 	for _, shape := range []string{drill.Ring, drill.Seed, drill.SharedName} {
 		t.Run(shape, func(t *testing.T) {

@@ -27,7 +27,7 @@ func TestHealthExitsWithTheAnswerOfTheServer(t *testing.T) {
 		{other.URL, 1, "certificate"},
 		{other.URL + " --insecure", 1, "without a status"},
 	} {
-		if out, code := command(t, strings.Fields("health "+c.args)...); code != c.code || !strings.Contains(out, c.want) {
+		if out, code := command(t, strings.Fields("health --timeout "+patience.String()+" "+c.args)...); code != c.code || !strings.Contains(out, c.want) {
 			t.Errorf("weir health %s: exit code %d, %q; want %d, %q", c.args, code, out, c.code, c.want)
 		}
 	}

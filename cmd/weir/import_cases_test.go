@@ -16,15 +16,19 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/testbed"
+	"weir/spec/soak"
 )
 
 // startReference starts n reference servers, as a cluster if there are several, and returns the URL of the first.
 func startReference(t *testing.T, n int) string {
 	t.Helper()
-	base := ports(t, n)
+	var base int
 	var routes []string
-	for i := range n {
-		routes = append(routes, "nats://"+testbed.Loopback(base+i))
+	if n > 1 {
+		base = ports(t, n)
+		for i := range n {
+			routes = append(routes, "nats://"+testbed.Loopback(base+i))
+		}
 	}
 	var url string
 	for i := range n {
@@ -84,6 +88,7 @@ func (s *site) ack(messages []jetstream.Msg) {
 }
 
 func TestImportedQueueDoesNotCopyFinishedJobsAgain(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	old := startReference(t, 1)
 	from := connectSite(t, old)
 	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"o.*"}}))(t)

@@ -17,6 +17,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/soak"
 )
 
 // site is an account of a server as a client sees it.
@@ -27,12 +29,12 @@ type site struct {
 
 func connectSite(t *testing.T, url string) *site {
 	t.Helper()
-	nc, err := nats.Connect(url)
+	nc, err := dial(url)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -225,6 +227,7 @@ func (s *site) again(name string, v *seen) {
 // TestImportEqualsItsOrigin imports an account of the reference server, and compares everything that clients see of both: each
 // message with its sequence, time and header, and each consumer with the acknowledgements that it waits for.
 func TestImportEqualsItsOrigin(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	old := startReference(t, 1)
 	from := connectSite(t, old)
 	from.furnish()

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/testbed"
+	"weir/spec/soak"
 )
 
 // following is a running weir import --follow.
@@ -76,6 +77,7 @@ func (s *site) fill(subject string, n int) {
 }
 
 func TestImportFollowsChangesAcrossRestarts(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	ctx, old := t.Context(), startReference(t, 1)
 	from := connectSite(t, old)
 	streams := map[string]jetstream.Stream{}
@@ -190,13 +192,14 @@ func TestImportConvertsRetainedMessages(t *testing.T) {
 }
 
 func TestImportNamesTheAccountsThatAreLeftOut(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	config := "jetstream {}\nsystem_account: SYS\naccounts {\nSYS { users: [{user: sys, password: sys}] }\n"
 	for _, name := range []string{"A", "B", "C", "EMPTY"} {
 		config += fmt.Sprintf("%s { jetstream: enabled, users: [{user: %[1]s, password: %[1]s}] }\n", name)
 	}
 	old, target := startLeafServer(t, false, "%s}", config), startLeafServer(t, true, "%s}", config)
 	for _, user := range []string{"A", "B", "C"} {
-		must(must(jetstream.New(old.client(user)))(t).CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))(t)
+		must(must(jetstream.New(old.client(user), jetstream.WithDefaultTimeout(patience)))(t).CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))(t)
 	}
 
 	file := filepath.Join(t.TempDir(), "accounts")
@@ -238,6 +241,7 @@ func TestImportLetsASourceAtALeafGoOn(t *testing.T) {
 }
 
 func TestImportIsNotHeldUpByItsOwnAdvisories(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	old := startReference(t, 1)
 	from := connectSite(t, old)
 	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "EVENTS", Subjects: []string{"$JS.EVENT.ADVISORY.API"}}))(t)

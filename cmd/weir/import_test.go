@@ -7,19 +7,18 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
 // TestImportTakesStreamsOfTheReferenceServer copies a stream with a consumer, and a bucket.
 func TestImportTakesStreamsOfTheReferenceServer(t *testing.T) {
 	old := startReference(t, 1)
-	nc, err := nats.Connect(old)
+	nc, err := dial(old)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience))
 	if err != nil {
 		t.Fatal(err)
 	}

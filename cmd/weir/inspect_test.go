@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/soak"
 )
 
 // contents returns name, size and bytes of every file below a directory.
@@ -35,7 +37,7 @@ func contents(t *testing.T, dir string) string {
 
 func TestInspectPrintsWhatIsStoredAndChangesNothing(t *testing.T) {
 	s := startServer(t, t.TempDir())
-	js, err := jetstream.New(s.connect())
+	js, err := jetstream.New(s.connect(), jetstream.WithDefaultTimeout(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,6 +112,7 @@ func TestInspectNeedsTheKeyOfAnEncryptedDirectory(t *testing.T) {
 
 // TestInspectFailsWhereItReportsDamage damages each kind of file in turn.
 func TestInspectFailsWhereItReportsDamage(t *testing.T) {
+	soak.Only(t, soak.Timing) // a stopping server has a second for its checkpoints
 	s := startServer(t, t.TempDir())
 	nc := s.connect()
 	for _, request := range [][2]string{{"$JS.API.STREAM.CREATE.S", `{"name":"S"}`}, {"S", "precious"}} {

@@ -45,7 +45,7 @@ func TestKilledServerKeepsWhatItAcknowledged(t *testing.T) {
 func publishUntilKilled(t *testing.T, s *server, lifetime time.Duration, next int, acked map[string]uint64) int {
 	t.Helper()
 	nc := s.connect(nats.NoReconnect())
-	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(256), jetstream.WithPublishAsyncTimeout(patience))
+	js, err := jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(256), jetstream.WithPublishAsyncTimeout(patience), jetstream.WithDefaultTimeout(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func checkAcked(t *testing.T, s *server, acked map[string]uint64, from uint64) u
 	t.Helper()
 	nc := s.connect()
 	defer nc.Close()
-	js, err := jetstream.New(nc)
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience))
 	if err != nil {
 		t.Fatal(err)
 	}

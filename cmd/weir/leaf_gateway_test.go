@@ -11,11 +11,14 @@ import (
 
 	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"weir/spec/soak"
 )
 
 // TestLeafBehindASuperclusterAnswersNewInboxes asks a service on a leaf node from another cluster, with a new inbox for each request, whose
 // interest arrives after the request.
 func TestLeafBehindASuperclusterAnswersNewInboxes(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	const gateway = `accounts { SYS {} }, system_account: SYS, gateway { name: %s, ` + anyPort + `, gateways: [%s] }` + "\n"
 	for name, weir := range map[string]bool{"nats": false, "weir": true} {
 		t.Run(name, func(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/cmd/internal/drill"
+	"weir/spec/soak"
 )
 
 const (
@@ -124,7 +125,7 @@ func TestLeafReachesMappingsImportsAndSystemAccount(t *testing.T) {
 		a, b, far := hub.client("a"), hub.client("b"), spoke.client("a")
 		must(a.QueueSubscribe("new", "q", func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
 		must(b.QueueSubscribe("help", "q", func(m *nats.Msg) { _ = m.Respond(nil) }))(t)
-		noError(t, b.Flush())
+		noError(t, b.FlushTimeout(patience))
 		traces := must(far.SubscribeSync("traces"))(t)
 		barrier(t, a, far)
 		must(far.Request("help", nil, patience))(t)
@@ -150,6 +151,7 @@ func startLeafCluster(t *testing.T, weir bool, name string, configs ...string) (
 // TestLeafClusters links each server of a spoke cluster to another server of a hub cluster. Then one of these fails, and its spoke
 // moves to the other one, of which it has only heard from the hub.
 func TestLeafClusters(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		hubs := startLeafCluster(t, weirHub, "H", fmt.Sprintf(hubConfig, ""), fmt.Sprintf(hubConfig, ""))
 		remote := func(i int) string { return fmt.Sprintf(spokeConfig, "", hubs[i].port("leaf"), "") }
@@ -203,7 +205,7 @@ func TestLeafJetStreamByDomain(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
 		defer cancel()
 		for domain, nc := range map[string]*nats.Conn{"hub": s, "spoke": h} {
-			far, near := must(jetstream.NewWithDomain(nc, domain))(t), must(jetstream.New(nc))(t)
+			far, near := must(jetstream.NewWithDomain(nc, domain))(t), must(jetstream.New(nc, jetstream.WithDefaultTimeout(patience)))(t)
 			stream := must(far.CreateStream(ctx, jetstream.StreamConfig{Name: domain}))(t)
 			must(far.Publish(ctx, domain, nil))(t)
 			mirror := must(near.CreateStream(ctx, jetstream.StreamConfig{Name: "M", Mirror: &jetstream.StreamSource{Name: domain, Domain: domain}}))(t)
@@ -267,7 +269,7 @@ func TestLeafLoopIsRefused(t *testing.T) {
 		middle := startLeafServer(t, weirMiddle, hubConfig, fmt.Sprintf("remotes: ["+remote+"]", top.port("leaf")))
 		bottom := startLeafServer(t, true, "leafnodes { remotes: ["+remote+", "+remote+"] }", top.port("leaf"), middle.port("leaf"))
 		awaitCondition(t, func(context.Context) error {
-			if !strings.Contains(top.weir.log.String()+bottom.weir.log.String(), "Loop detected") {
+			if !strings.Contains(top.log()+middle.log()+bottom.log(), "Loop detected") {
 				return errors.New("no server reports the loop")
 			}
 			return nil
@@ -280,7 +282,7 @@ func TestLeafReload(t *testing.T) {
 	hub, spoke := startLeafServer(t, true, hubConfig, ""), startLeafServer(t, true, users)
 	h, s := hub.client(""), spoke.client("c")
 	early := must(s.SubscribeSync("early"))(t)
-	noError(t, s.Flush())
+	noError(t, s.FlushTimeout(patience))
 	remote := fmt.Sprintf(spokeConfig, "", hub.port("leaf"), "")
 	spoke.weir.reload(spoke.file, users+remote, "Reloaded: leafnodes")
 	barrier(t, h, s)
@@ -306,6 +308,7 @@ func TestLeafReload(t *testing.T) {
 
 // TestLeafDrill runs a short drill between two clusters. `weir drill leaf` is the long one, with the reference server.
 func TestLeafDrill(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	report, err := drill.Leaf(t.Context(), drill.LeafOptions{
 		Options: drill.Options{Binary: os.Args[0], Env: []string{asCommand + "=1"}, Out: t.Output()}, Nodes: 3, Cuts: 1, Duration: time.Second,
 	})

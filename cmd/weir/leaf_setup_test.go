@@ -27,6 +27,7 @@ type leafServer struct {
 	url, http, file string
 	weir            *server // nil for the reference server
 	stop            func()
+	log             func() string
 }
 
 // startLeafServer starts a server with a formatted configuration.
@@ -37,6 +38,7 @@ func startLeafServer(t *testing.T, weir bool, format string, args ...any) *leafS
 	if weir {
 		s.weir = startServer(t, t.TempDir(), "-c", s.file, fmt.Sprint("-js=", strings.Contains(text, "jetstream")))
 		s.url, s.http, s.stop = s.weir.url, s.weir.http, func() { s.weir.end(syscall.SIGKILL) }
+		s.log = func() string { return s.weir.log.String() }
 		t.Cleanup(func() {
 			if t.Failed() {
 				t.Log(s.weir.log)
@@ -45,8 +47,10 @@ func startLeafServer(t *testing.T, weir bool, format string, args ...any) *leafS
 		return s
 	}
 	o := must(reference.ProcessConfigFile(s.file))(t)
-	o.Host, o.Port, o.HTTPPort, o.NoSigs, o.NoLog, o.StoreDir = "127.0.0.1", -1, -1, true, true, t.TempDir()
+	o.Host, o.Port, o.HTTPPort, o.NoSigs, o.LogFile, o.StoreDir = "127.0.0.1", -1, -1, true, s.file+".log", t.TempDir()
 	r := must(reference.NewServer(o))(t)
+	r.ConfigureLogger()
+	s.log = func() string { return content(t, o.LogFile) }
 	r.Start()
 	t.Cleanup(r.Shutdown)
 	if !r.ReadyForConnections(patience) {

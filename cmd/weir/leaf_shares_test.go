@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/soak"
 )
 
 // sharedMessages is the number of messages in one case. The smallest expected share is a fifth of them. Chance halves that less than once
@@ -24,9 +26,7 @@ const only, some = 100, -1
 
 // TestSharesInAClusterWithALeafNode holds Weir and nats-server to the same table of who receives what, and how often.
 func TestSharesInAClusterWithALeafNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	soak.Only(t, soak.Elections)
 
 	fromClients := []string{"core", "mapped", "imported", "service"}
 	all := append([]string{"pushed", "republished"}, fromClients...)

@@ -103,7 +103,7 @@ func startEither(t *testing.T, weir bool, file string, user nats.Option) *nats.C
 	if !s.ReadyForConnections(patience) {
 		t.Fatal("the reference server does not start")
 	}
-	nc, err := nats.Connect(s.ClientURL(), user)
+	nc, err := dial(s.ClientURL(), user)
 	if err != nil {
 		t.Fatal(err)
 	}

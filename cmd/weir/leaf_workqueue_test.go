@@ -8,10 +8,13 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/soak"
 )
 
 // TestWorkQueueAcrossALeafConnection drains a work queue of the hub into a mirror on the spoke, which is replaced on the way.
 func TestWorkQueueAcrossALeafConnection(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		t.Parallel() // acknowledgements wait for a heartbeat
 		hub := startLeafServer(t, weirHub, hubConfig+"jetstream { domain: hub }", "")

@@ -14,6 +14,7 @@ import (
 
 	"weir/docs"
 	"weir/node/embedded/flags"
+	"weir/spec/soak"
 )
 
 // quoted finds the commands of a page: lines of code blocks without their comments, and inline code.
@@ -109,8 +110,11 @@ func TestManualCommandsRun(t *testing.T) {
 	pages := manualCommands(t)
 	for _, program := range []string{"weir", "nats"} {
 		t.Run(program, func(t *testing.T) {
-			if _, err := exec.LookPath("nats"); err != nil && program == "nats" {
-				t.Skip("the nats tool is not installed; run make manual")
+			if program == "nats" {
+				soak.Only(t, soak.Machine)
+				if _, err := exec.LookPath("nats"); err != nil {
+					t.Skip("the nats tool is not installed; run make manual")
+				}
 			}
 			ran := 0
 			seen := map[string]bool{}

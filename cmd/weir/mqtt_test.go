@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"weir/cmd/internal/testbed"
 	"weir/node/embedded"
 	"weir/transport/mqttwire"
@@ -95,7 +93,7 @@ func TestMQTTRestoreAfterADeviceHasConnected(t *testing.T) {
 		return s.ClientURL()
 	}
 
-	nc, err := nats.Connect(serverWith("saved"))
+	nc, err := dial(serverWith("saved"))
 	check(err)
 	defer nc.Close()
 	chunks, err := nc.SubscribeSync("chunks")
@@ -123,10 +121,12 @@ func TestMQTTRestoreAfterADeviceHasConnected(t *testing.T) {
 		}
 	}
 
-	_, cluster, _ := startTestbed(t, 3)
-	if out, code := command(t, "mqtt", "restore", dir, "-s", cluster.URL(0)); code != 0 || !strings.Contains(out, "only one replica") {
-		t.Errorf("restore into a cluster: exit code %d, %q; want 0 and a note about the replica", code, out)
-	}
+	t.Run("to a cluster", func(t *testing.T) {
+		_, cluster, _ := startTestbed(t, 3)
+		if out, code := command(t, "mqtt", "restore", dir, "-s", cluster.URL(0)); code != 0 || !strings.Contains(out, "only one replica") {
+			t.Errorf("restore into a cluster: exit code %d, %q; want 0 and a note about the replica", code, out)
+		}
+	})
 
 	tooLarge := strings.Replace(string(info.Data), `"max_bytes":-1`, `"max_bytes":1000000000000000000`, 1)
 	check(os.WriteFile(filepath.Join(dir, "backup.json"), []byte(tooLarge), 0o600))

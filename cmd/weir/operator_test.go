@@ -16,6 +16,8 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
+
+	"weir/spec/soak"
 )
 
 // identity is a pair of keys of a test.
@@ -89,10 +91,10 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 	s := startServer(t, dir, "-c", file, "-D")
 	joe, _, _ := acme.user(t, nobody)
 	first := s.connect(joe, nats.Name("first"))
-	if err := first.Flush(); err != nil || first.MaxPayload() != 1000 {
+	if err := first.FlushTimeout(patience); err != nil || first.MaxPayload() != 1000 {
 		t.Errorf("payload is %d", first.MaxPayload())
 	}
-	js, err := first.JetStream()
+	js, err := first.JetStream(nats.MaxWait(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +107,7 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 	ann, _, claims := acme.user(t, func(u *jwt.UserClaims) { u.Pub.Allow.Add("a"); u.Sub.Allow.Add("_INBOX.>"); u.Name = "ann" })
 	lost := make(chan error, 8)
 	second := s.connect(ann, nats.NoReconnect(), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { lost <- err }))
-	other, err := second.JetStream()
+	other, err := second.JetStream(nats.MaxWait(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,17 +119,17 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 		u.AllowedConnectionTypes.Add(jwt.ConnectionTypeWebsocket)
 	})
 	page := nats.WebSocketConnectionHeaders(http.Header{"Cookie": []string{"j=" + bearer}})
-	web, err := nats.Connect(s.webURL(), page)
+	web, err := dial(s.webURL(), page)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer web.Close()
-	if _, err := nats.Connect(s.url, joe); !errors.Is(err, nats.ErrMaxAccountConnectionsExceeded) {
+	if _, err := dial(s.url, joe); !errors.Is(err, nats.ErrMaxAccountConnectionsExceeded) {
 		t.Errorf("a fourth client: %v", err)
 	}
 	stranger, _, _ := newIdentity(t, nkeys.CreateAccount).user(t, nobody)
 	for name, option := range map[string]nats.Option{"stranger": stranger, "nobody": nats.Name(""), "password": nats.UserInfo("a", "b")} {
-		if _, err := nats.Connect(s.url, option); !errors.Is(err, nats.ErrAuthorization) {
+		if _, err := dial(s.url, option); !errors.Is(err, nats.ErrAuthorization) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -151,20 +153,24 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 	if err := <-lost; !errors.Is(err, nats.ErrAuthRevoked) {
 		t.Errorf("a user who is revoked loses the connection by %v", err)
 	}
-	if _, err := nats.Connect(s.url, ann); !errors.Is(err, nats.ErrAuthorization) {
+	if _, err := dial(s.url, ann); !errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("a user who is revoked: %v", err)
 	}
-	soon, _, _ := acme.user(t, func(u *jwt.UserClaims) { u.Expires = time.Now().Add(2 * time.Second).Unix() })
-	s.connect(soon, nats.NoReconnect(), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { lost <- err }))
-	if err := <-lost; !errors.Is(err, nats.ErrAuthExpired) {
-		t.Errorf("a user whose time has come loses the connection by %v", err)
-	}
+	t.Run("expiry", func(t *testing.T) {
+		soak.Only(t, soak.Timing) // the user has to connect before it expires
+		soon, _, _ := acme.user(t, func(u *jwt.UserClaims) { u.Expires = time.Now().Add(2 * time.Second).Unix() })
+		nc := must(dial(s.url, soon, nats.NoReconnect(), nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { lost <- err })))(t)
+		defer nc.Close()
+		if err := <-lost; !errors.Is(err, nats.ErrAuthExpired) {
+			t.Errorf("a user whose time has come loses the connection by %v", err)
+		}
+	})
 	tenant.Limits.JetStreamLimits = jwt.JetStreamLimits{} // none at all
 	s.reload(file, text()+"server_tags: [last]", "Reloaded: tags")
 	if _, err := js.Publish("a", nil); err == nil {
 		t.Error("an account without JetStream stores a message")
 	}
-	if err := first.Flush(); err != nil {
+	if err := first.FlushTimeout(patience); err != nil {
 		t.Error(err)
 	}
 	if code := s.end(syscall.SIGTERM); code != 0 {

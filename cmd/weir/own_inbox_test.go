@@ -31,20 +31,20 @@ func TestUsersWithTheirOwnInboxPrefix(t *testing.T) {
 			s := startLeafServer(t, weir, ownInboxConfig)
 			admin := s.client("admin")
 			must(admin.Subscribe("app.>", func(*nats.Msg) {}))(t)
-			noError(t, admin.Flush())
-			nc := must(nats.Connect(s.url, nats.UserInfo("app", "app"), nats.CustomInboxPrefix("app.inbox")))(t)
+			noError(t, admin.FlushTimeout(patience))
+			nc := must(dial(s.url, nats.UserInfo("app", "app"), nats.CustomInboxPrefix("app.inbox")))(t)
 			defer nc.Close()
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			js := must(jetstream.New(nc))(t)
+			js := must(jetstream.New(nc, jetstream.WithDefaultTimeout(patience)))(t)
 			useBucket(ctx, t, js)
 			useObjectStore(ctx, t, js)
 			useConsumers(ctx, t, nc, js)
-			noError(t, errors.Join(nc.Flush(), nc.LastError()))
+			noError(t, errors.Join(nc.FlushTimeout(patience), nc.LastError()))
 			if !weir {
 				return
 			}
-			must(must(jetstream.New(admin))(t).CreateStream(ctx, jetstream.StreamConfig{Name: "AUDIT", Subjects: []string{"deliver.audit"}}))(t)
+			must(must(jetstream.New(admin, jetstream.WithDefaultTimeout(patience)))(t).CreateStream(ctx, jetstream.StreamConfig{Name: "AUDIT", Subjects: []string{"deliver.audit"}}))(t)
 			for _, to := range []string{"deliver.audit", "$JS.D.API.STREAM.PURGE.AUDIT", "other.inbox.1"} {
 				_, err := js.CreatePushConsumer(ctx, "KV_B", jetstream.ConsumerConfig{DeliverSubject: to})
 				if refusal, _ := errors.AsType[*jetstream.APIError](err); refusal == nil || refusal.Code != 403 {
@@ -139,7 +139,7 @@ func useConsumers(ctx context.Context, t *testing.T, nc *nats.Conn, js jetstream
 		config := jetstream.ConsumerConfig{Durable: "push" + group, DeliverSubject: "deliver.push" + group, DeliverGroup: group}
 		must(js.CreatePushConsumer(ctx, "KV_B", config))(t)
 		sub := must(nc.QueueSubscribeSync(config.DeliverSubject, group))(t)
-		noError(t, must(sub.NextMsgWithContext(ctx))(t).AckSync())
+		noError(t, must(sub.NextMsgWithContext(ctx))(t).AckSync(nats.AckWait(patience)))
 		config.AckWait = time.Minute
 		must(js.UpdatePushConsumer(ctx, "KV_B", config))(t)
 	}

@@ -30,6 +30,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" {
 		os.Exit(run(os.Args[1:]))
 	}
+
+	// The servers collect garbage as those of users do.
+	os.Unsetenv("GOGC")
 	os.Exit(m.Run())
 }
 
@@ -87,7 +90,7 @@ func (b *buffer) String() string {
 }
 
 // patience is how long anything may take.
-const patience = 30 * time.Second
+const patience = 2 * time.Minute
 
 // startServer starts weir on free ports with JetStream in dir.
 func startServer(t *testing.T, dir string, args ...string) *server {
@@ -166,9 +169,14 @@ func (s *server) end(signal syscall.Signal) int {
 	return s.cmd.ProcessState.ExitCode()
 }
 
+// dial is nats.Connect without its limit of two seconds, which a busy machine can exceed.
+func dial(url string, options ...nats.Option) (*nats.Conn, error) {
+	return nats.Connect(url, append(options, nats.Timeout(patience))...)
+}
+
 func (s *server) connect(options ...nats.Option) *nats.Conn {
 	s.t.Helper()
-	nc, err := nats.Connect(s.url, options...)
+	nc, err := dial(s.url, options...)
 	if err != nil {
 		s.t.Fatalf("connect: %v:\n%s", err, s.log)
 	}
@@ -300,7 +308,7 @@ func TestReloadChangesUsersAndBounds(t *testing.T) {
 	reload(s, users+"server_tags: [\"a\"]\nlame_duck_duration: \"1m\"\n", "config reload not supported for LameDuckDuration: old=2m0s, new=1m0s")
 	reload(s, users+"server_name: x\n", "config reload not supported for ServerName: old=, new=x")
 	reload(s, "prot: 1\n", `unknown field "prot"`)
-	if !first.IsClosed() || third.Flush() != nil {
+	if !first.IsClosed() || third.FlushTimeout(patience) != nil {
 		t.Errorf("the clients are %v and %v", first.Status(), third.Status())
 	}
 	if strings.Contains(s.log.String(), "secret") || strings.Contains(s.log.String(), "changed") {

@@ -72,7 +72,7 @@ func TestPushedAccountsReachAllServers(t *testing.T) {
 	if _, err := there.Subscribe("q", func(m *nats.Msg) { _ = m.Respond(nil) }); err != nil {
 		t.Fatal(err)
 	}
-	if err := there.Flush(); err != nil {
+	if err := there.FlushTimeout(patience); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(patience); ; { // the other server hears of the subscription a little later
@@ -86,7 +86,7 @@ func TestPushedAccountsReachAllServers(t *testing.T) {
 	late := push(1)
 	servers[1].start()
 	for deadline := time.Now().Add(patience); ; {
-		nc, err := nats.Connect(servers[1].url, late)
+		nc, err := dial(servers[1].url, late)
 		if err == nil {
 			nc.Close()
 			return
@@ -123,10 +123,10 @@ func TestAccountsComeFromAWebServer(t *testing.T) {
 	s := startServer(t, dir, "-c", file)
 	user, _, _ := account.user(t, nobody)
 	stranger, _, _ := newIdentity(t, nkeys.CreateAccount).user(t, nobody)
-	if _, err := nats.Connect(s.url, stranger); err == nil {
+	if _, err := dial(s.url, stranger); err == nil {
 		t.Fatal("a user of an account that nobody has signed is let in")
 	}
-	js, err := s.connect(user).JetStream()
+	js, err := s.connect(user).JetStream(nats.MaxWait(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestAccountsComeFromAWebServer(t *testing.T) {
 	site.Close()
 	s.end(syscall.SIGTERM)
 	s.start()
-	if js, err = s.connect(user).JetStream(); err != nil {
+	if js, err = s.connect(user).JetStream(nats.MaxWait(patience)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := js.Publish("s", nil, nats.ExpectLastSequence(1)); err != nil {

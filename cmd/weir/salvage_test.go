@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/soak"
 )
 
 func damageFiles(t *testing.T, pattern string, damage func(file []byte)) {
@@ -32,6 +34,7 @@ func zeroFrom(text []byte, n int) func(file []byte) {
 }
 
 func TestSalvagedStreamsCanBeRestored(t *testing.T) {
+	soak.Only(t, soak.Timing) // a stopping server has a second for its checkpoints
 	const published = 6000
 	payload := func(seq uint64) []byte { return fmt.Appendf(nil, "%02000d", seq) }
 

@@ -20,6 +20,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
+
+	"weir/spec/soak"
 )
 
 var scriptCommands = map[string]func(*script, []string) (string, error){
@@ -267,6 +269,7 @@ func (s *script) buckets(args []string) (string, error) {
 // SHOP imports a service of BILLING with a token, which expires after SECONDS.
 func (s *script) operator(args []string) (string, error) {
 	t := s.t
+	soak.Only(t, soak.Ports)
 	operator, ids, claims := newIdentity(t, nkeys.CreateOperator), map[string]identity{}, map[string]*jwt.AccountClaims{}
 	var keys []string
 	for _, name := range []string{"SYS", "SHOP", "BILLING"} {

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"weir/cmd/internal/serve"
+	"weir/spec/soak"
 )
 
 // A script in testdata/scripts starts servers from configuration files and talks to them. It runs once with Weir and once with
@@ -108,6 +109,8 @@ type script struct {
 	ports   map[string]string
 	urls    map[string]string // of servers, by the names of their files
 	clients map[string]*scriptClient
+	// networked has the files that may make a server listen on such a port, or join a cluster.
+	networked map[string]bool
 	// accounts holds the JWTs that the operator command has made, by account name.
 	accounts map[string]string
 	// keys replaces placeholders such as SHOP_KEY and SHOP_USER_KEY with public keys.
@@ -122,7 +125,9 @@ func newScript(t *testing.T, weir bool, archive *txtar.Archive) *script {
 	s := &script{t: t, weir: weir, dir: t.TempDir(), ports: map[string]string{}, urls: map[string]string{}, clients: map[string]*scriptClient{}}
 	s.ca, s.keys = newAuthority(t, s.dir), strings.NewReplacer()
 	s.ca.server("server")
+	s.networked = map[string]bool{}
 	for _, f := range append(readExamples(t), archive.Files...) {
+		s.networked[f.Name] = networking.Match(f.Data)
 		s.write(f.Name, s.localize(string(f.Data)))
 	}
 	return s
@@ -142,6 +147,7 @@ func (s *script) read(name string) string {
 
 var (
 	examplePort = regexp.MustCompile(`\b(622\d|742\d|808\d|844\d|909\d)\b`)
+	networking  = regexp.MustCompile(examplePort.String() + `|cluster|include`)
 	portsTried  atomic.Int64
 )
 
@@ -189,6 +195,10 @@ var enablesJetStream = regexp.MustCompile(`(?m)^(jetstream|  "jetstream")`)
 // start implements "start NAME": it starts a server from NAME.conf on a free client port.
 func (s *script) start(args []string) (string, error) {
 	name, file := args[0], s.path(args[0]+".conf")
+	if s.networked[name+".conf"] {
+		soak.Only(s.t, soak.Ports)
+	}
+
 	s.write(name+".conf", s.keys.Replace(s.read(name+".conf")))
 	if s.weir {
 		p := startServer(s.t, s.t.TempDir(), "-c", file, fmt.Sprint("-js=", enablesJetStream.MatchString(s.read(name+".conf"))))
@@ -232,6 +242,7 @@ func (s *script) check(args []string) (string, error) {
 
 // edit implements "edit FILE OLD NEW".
 func (s *script) edit(args []string) (string, error) {
+	s.networked[args[0]] = s.networked[args[0]] || networking.MatchString(args[2])
 	s.write(args[0], strings.Replace(s.read(args[0]), s.localize(args[1]), s.localize(args[2]), 1))
 	return "", nil
 }

@@ -27,7 +27,7 @@ func TestTiersOfAccounts(t *testing.T) {
 	}
 	s := startServer(t, t.TempDir(), "-c", file)
 	joe, _, _ := acme.user(t, nobody)
-	js, err := s.connect(joe).JetStream()
+	js, err := s.connect(joe).JetStream(nats.MaxWait(patience))
 	if err != nil {
 		t.Fatal(err)
 	}

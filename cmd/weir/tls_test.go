@@ -24,6 +24,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"weir/spec/soak"
 )
 
 // authority signs certificates.
@@ -147,7 +149,7 @@ func TestCertificatesNameClients(t *testing.T) {
 	if state, err := second.TLSConnectionState(); err != nil || state.PeerCertificates[0].Subject.CommonName != "first" {
 		t.Errorf("the server shows %+v, %v", state.PeerCertificates, err)
 	}
-	if _, err := nats.Connect(s.url, nats.Secure(a.settings())); err == nil {
+	if _, err := dial(s.url, nats.Secure(a.settings())); err == nil {
 		t.Error("a client without a certificate is let in")
 	}
 	s.await("TLS handshake error: tls: client didn't provide a certificate")
@@ -163,7 +165,7 @@ func TestCertificatesNameClients(t *testing.T) {
 	a.server("renewed")
 	s.reload(file, text("renewed", ""), "Reloaded: tls = enabled")
 	s.reload(file, text("missing", ""), "Failed to reload server configuration: error parsing X509 certificate/key pair")
-	if first.Flush() != nil || second.Flush() != nil {
+	if first.FlushTimeout(patience) != nil || second.FlushTimeout(patience) != nil {
 		t.Error("clients are closed by a reload that does not concern them")
 	}
 	third := s.connect(nats.Secure(a.settings(joe)))
@@ -188,6 +190,7 @@ func TestCertificatesNameClients(t *testing.T) {
 // TestClientsBeginAsTheyLike has a server at which they may begin TLS before INFO, after it, or not at all, started with
 // flags and a file together.
 func TestClientsBeginAsTheyLike(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	dir := t.TempDir()
 	a := newAuthority(t, dir)
 	a.server("own")
@@ -215,7 +218,7 @@ func TestClientsBeginAsTheyLike(t *testing.T) {
 	}
 	// What goes one way in the clear comes out of the other protected.
 	sub, err := secure.SubscribeSync("x")
-	if err != nil || secure.Flush() != nil {
+	if err != nil || secure.FlushTimeout(patience) != nil {
 		t.Fatal(err)
 	}
 	large := strings.Repeat("x", 1<<20)

@@ -53,13 +53,13 @@ func TestWebSocketsAreClientsLikeOthers(t *testing.T) {
 	url := s.webURL()
 	s.await("Listening for websocket clients on wss://127.0.0.1:")
 	connect := func(url string, options ...nats.Option) (*nats.Conn, error) {
-		nc, err := nats.Connect(url, append(options, nats.Secure(a.settings()))...)
+		nc, err := dial(url, append(options, nats.Secure(a.settings()))...)
 		if err == nil {
 			t.Cleanup(nc.Close)
 		}
 		return nc, err
 	}
-	plain := func(options ...nats.Option) (*nats.Conn, error) { return nats.Connect(s.url, options...) }
+	plain := func(options ...nats.Option) (*nats.Conn, error) { return dial(s.url, options...) }
 	for name, refused := range map[string]func() (*nats.Conn, error){
 		"web":    func() (*nats.Conn, error) { return plain(nats.UserInfo("web", "y")) },
 		"tcp":    func() (*nats.Conn, error) { return connect(url, nats.UserInfo("tcp", "z")) },
@@ -80,7 +80,7 @@ func TestWebSocketsAreClientsLikeOthers(t *testing.T) {
 	}
 	s.await("websocket handshake error: origin not allowed: not same origin")
 	other := s.connect(nats.UserInfo("any", "x"))
-	js, err := web.JetStream()
+	js, err := web.JetStream(nats.MaxWait(patience))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,7 +88,7 @@ func TestWebSocketsAreClientsLikeOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	sub, err := other.SubscribeSync("s")
-	if err != nil || other.Flush() != nil {
+	if err != nil || other.FlushTimeout(patience) != nil {
 		t.Fatal(err)
 	}
 	for _, size := range []int{0, 10, 5_000, 1 << 20} {

@@ -17,11 +17,13 @@ func TestTheJobThatFailsBecomesADeadLetter(t *testing.T) {
 4 squared is 16
 dead letter: "three", after 3 deliveries
 `
-	var out strings.Builder
-	if err := run(t.Context(), weirtest.Start(t).Connect(), &out); err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(want, out.String()); diff != "" {
-		t.Errorf("the output (-want +got):\n%s", diff)
-	}
+	weirtest.Simulate(t, 1, func(t *testing.T, cluster *weirtest.Cluster) {
+		var out strings.Builder
+		if err := run(t.Context(), cluster.Connect(), &out); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff(want, out.String()); diff != "" {
+			t.Errorf("the output (-want +got):\n%s", diff)
+		}
+	})
 }

@@ -26,7 +26,7 @@ import (
 )
 
 // patience is how long anything may take.
-const patience = 30 * time.Second
+const patience = 2 * time.Minute
 
 // allPorts opens a port of each kind.
 const allPorts = `
@@ -241,7 +241,7 @@ func serveCallout(nc *nats.Conn, signer key, admit func(*jwt.AuthorizationReques
 		}
 		_ = m.Respond([]byte(signer.signs(response))) // the test may be over
 	}))
-	must(0, nc.Flush())
+	must(0, nc.FlushTimeout(patience))
 }
 
 // realm is an operator with a system account.

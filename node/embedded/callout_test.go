@@ -34,7 +34,7 @@ func TestCalloutFollowsTheConfiguration(t *testing.T) {
 		response.Audience, response.Jwt = request.Server.ID, must(user.Encode(issuer))
 		must(0, m.Respond([]byte(must(response.Encode(issuer)))))
 	}))
-	must(0, service.Flush())
+	must(0, service.FlushTimeout(patience))
 	info := must(connect(t, p).Request("$SYS.REQ.USER.INFO", nil, time.Minute))
 	if !strings.Contains(string(info.Data), `"deny":["secret"]`) {
 		t.Errorf("the default permissions of the account do not apply: %s", info.Data)
@@ -63,7 +63,7 @@ func TestLoginOutlastsAReload(t *testing.T) {
 		response.Audience, response.Jwt = request.Server.ID, must(user.Encode(issuer))
 		must(0, m.Respond([]byte(must(response.Encode(issuer)))))
 	}))
-	must(0, service.Flush())
+	must(0, service.FlushTimeout(patience))
 	if !admits(t, p) {
 		t.Error("the client is refused")
 	}

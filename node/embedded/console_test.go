@@ -55,7 +55,7 @@ func TestConsoleCountsNoAckAsPublished(t *testing.T) {
 	js := must(s.connect().JetStream(nats.MaxWait(patience)))
 	must(js.AddStream(&nats.StreamConfig{Name: "S"}))
 	must(js.Publish("S", nil))
-	must(0, must(must(js.PullSubscribe("S", "c")).Fetch(1))[0].AckSync())
+	must(0, must(must(js.PullSubscribe("S", "c")).Fetch(1))[0].AckSync(nats.AckWait(patience)))
 
 	s.shows(map[string]any{"/console/state servers.published": 1})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -20,9 +21,9 @@ func Example() {
 	}
 	defer server.Shutdown()
 
-	nc, _ := nats.Connect("", nats.InProcessServer(server))
+	nc, _ := nats.Connect("", nats.InProcessServer(server), nats.Timeout(time.Minute))
 	defer nc.Close()
-	js, _ := jetstream.New(nc)
+	js, _ := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
 	_, _ = js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"}})
 	ack, err := js.Publish(ctx, "orders.new", []byte("hello"))
 	fmt.Println(ack.Stream, ack.Sequence, err)

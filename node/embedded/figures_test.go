@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/node/auth"
+	"weir/spec/soak"
 )
 
 // figure returns a value in a monitoring document, as in "/jsz?acc=A account_details.storage", or nil. In a list, a step such as "name=S"
@@ -100,9 +101,7 @@ func threeServers(first *testServer) []*testServer {
 
 // TestFiguresOfThreeServers compares the values of monitoring with those of nats-server.
 func TestFiguresOfThreeServers(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for elections")
-	}
+	soak.Only(t, soak.Elections)
 	besideReference(t, func(t *testing.T, s *testServer) {
 		servers := threeServers(s)
 		checkTrafficFigures(servers)
@@ -125,7 +124,7 @@ func checkTrafficFigures(servers []*testServer) {
 	hears(servers[1], "/leafz?subs=1 leafs")
 	subscriber := servers[1].connect(user)
 	must(subscriber.SubscribeSync("news"))
-	must(0, subscriber.Flush())
+	must(0, subscriber.FlushTimeout(patience))
 	hears(servers[0], "/routez?subs=1 routes")
 
 	publisher := servers[0].connect(user)
@@ -177,7 +176,7 @@ func checkStorageFigures(servers []*testServer) {
 		}
 		must(js.AddConsumer("ONE", &nats.ConsumerConfig{Durable: "c", AckPolicy: nats.AckExplicitPolicy, AckWait: time.Hour}))
 		pull := must(js.PullSubscribe("", "c", nats.Bind("ONE", "c")))
-		must(0, must(pull.Fetch(1))[0].AckSync())
+		must(0, must(pull.Fetch(1))[0].AckSync(nats.AckWait(patience)))
 		must(pull.Fetch(1))
 	}
 

@@ -229,18 +229,23 @@ func (l *logLines) count(text string) (n int, grown <-chan struct{}) {
 // await waits until Weir has logged a text n times.
 func (s *testServer) await(text string, n int) {
 	s.t.Helper()
-	log, late := s.weir.logQueue.Target().(*logLines), time.After(patience)
+	s.weir.logQueue.Target().(*logLines).await(s.t, text, n)
+}
+
+func (l *logLines) await(t *testing.T, text string, n int) {
+	t.Helper()
+	late := time.After(patience)
 	for {
-		got, grown := log.count(text)
+		got, grown := l.count(text)
 		if got >= n {
 			return
 		}
 		select {
 		case <-grown:
 		case <-late:
-			log.mu.Lock()
-			defer log.mu.Unlock()
-			s.t.Fatalf("%q is not logged:\n%s", text, strings.Join(log.lines, "\n"))
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			t.Fatalf("%q is not logged:\n%s", text, strings.Join(l.lines, "\n"))
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestConnectHasALimitOfItsOwn(t *testing.T) {
 	nc := must(dial(s, nats.Name(strings.Repeat("n", 90000))))
 	defer nc.Close()
 	must(0, nc.Publish(strings.Repeat("s", 5000), nil))
-	if nc.Flush() == nil {
+	if nc.FlushTimeout(patience) == nil {
 		t.Error("the limit applies to PUB too")
 	}
 }
@@ -192,7 +192,7 @@ func TestHealthOfLeafRemotesAndTheirDenyLists(t *testing.T) {
 
 	far, local := hub.connect(), leaf.connect()
 	received := must(far.SubscribeSync("*"))
-	must(0, far.Flush())
+	must(0, far.FlushTimeout(patience))
 	leaf.reload(remote("p"))
 	awaitInterest(leaf, hub)
 	if body := leaf.get(path); !strings.Contains(body, `"ok"`) {
@@ -228,7 +228,7 @@ func TestAccountHashesInExportsImportsAndMappings(t *testing.T) {
 	defer b.Close()
 
 	received := must(b.SubscribeSync("*"))
-	must(0, b.Flush())
+	must(0, b.FlushTimeout(patience))
 	must(0, a.Publish("in", nil))
 	if got, want := must(received.NextMsg(patience)).Subject, (subject.Accounts{Own: "B"}).Expand("{{account-hash()}}"); got != want {
 		t.Errorf("the message arrives on %s, want %s", got, want)

@@ -37,7 +37,7 @@ func TestStrangersDoNotChooseWhatIsLookedUp(t *testing.T) {
 	claims, seed := jwt.NewUserClaims(must(user.PublicKey())), string(must(user.Seed()))
 	admin := connect(t, p, nats.UserJWTAndSeed(must(claims.Encode(system)), seed))
 	sub := must(admin.SubscribeSync("$SYS.REQ.>"))
-	must(0, admin.Flush())
+	must(0, admin.FlushTimeout(patience))
 	claims.IssuerAccount = "x 1 6\r\nforged\r\nMSG y"
 	if admits(t, p, nats.UserJWTAndSeed(must(claims.Encode(must(nkeys.CreateAccount()))), seed)) {
 		t.Error("the stranger is let in")

@@ -111,7 +111,7 @@ func pahoOf5(t *testing.T, s *testServer, address string, settings *tls.Config) 
 	must(nc.Subscribe("greeter", func(m *nats.Msg) {
 		_ = m.RespondMsg(&nats.Msg{Data: []byte("hello " + string(m.Data)), Header: nats.Header{"Language": m.Header["Language"]}})
 	}))
-	must(0, nc.Flush())
+	must(0, nc.FlushTimeout(patience))
 	for qos := range byte(3) {
 		properties := &paho5.PublishProperties{ContentType: "text/plain", User: paho5.UserProperties{{Key: "Language", Value: "en"}}}
 		must(c.Publish(ctx, &paho5.Publish{Topic: "five/a", QoS: qos, Payload: []byte("m"), Properties: properties}))

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/node/auth"
+	"weir/spec/soak"
 )
 
 // startSites starts a hub and an edge that serve MQTT. remote are further options of the edge's link.
@@ -22,7 +23,7 @@ func startSites(hub, edge *testServer, remote string) {
 // awaitInterest returns when one server knows all that another has subscribed to. A push consumer delivers as soon as it learns of its
 // subscriber. The first of two shows that the link is up, so the interest of the second follows all other.
 func awaitInterest(at, of *testServer) {
-	js, listener := must(at.connect().JetStream()), of.connect()
+	js, listener := must(at.connect().JetStream(nats.MaxWait(patience))), of.connect()
 	must(js.AddStream(&nats.StreamConfig{Name: "PROBE", Storage: nats.MemoryStorage}))
 	must(js.Publish("PROBE", nil))
 	for range 2 {
@@ -42,6 +43,9 @@ func TestMQTTIsQueuedAndRetainedAcrossALink(t *testing.T) {
 	for _, way := range []string{"weir up weir", "weir down weir", "weir up nats", "weir down nats", "nats up weir", "nats down weir"} {
 		t.Run(way, func(t *testing.T) {
 			words := strings.Fields(way)
+			if words[2] == "nats" {
+				soak.Only(t, soak.Timing) // nats-server stores retained messages in the background
+			}
 			from, to := newTestServer(t, words[0] == "weir"), newTestServer(t, words[2] == "weir")
 			if words[1] == "up" {
 				startSites(to, from, "")
@@ -77,7 +81,7 @@ func TestSessionCopiesObeyTheRulesOfTheirTopic(t *testing.T) {
 			awaitInterest(from, to)
 			nc := to.connect()
 			all := must(nc.SubscribeSync(">"))
-			must(0, nc.Flush())
+			must(0, nc.FlushTimeout(patience))
 
 			for _, topic := range []string{"t/secret", "t/open", "t/uncopied"} {
 				publisher.await(publisher.Publish(topic, 1, true, "x"))

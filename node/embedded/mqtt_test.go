@@ -175,7 +175,7 @@ func TestNATSClientsSeeTheSameSubjectsAndHeaders(t *testing.T) {
 		d := s.device(s.deviceOptions("d"))
 		nc := s.connect(nats.NoEcho())
 		all := must(nc.SubscribeSync(">"))
-		must(0, nc.Flush())
+		must(0, nc.FlushTimeout(patience))
 		expect := func(subject, payload string, qos byte) {
 			t.Helper()
 			m := must(all.NextMsg(patience))
@@ -314,7 +314,7 @@ func TestMonitoringShowsMQTTClients(t *testing.T) {
 			accounts { A { jetstream: enabled, users: [ {user: a, password: x} ] }, SYS { users: [ {user: sys, password: x} ] } }`)
 		system := s.connect(nats.UserInfo("sys", "x"))
 		events := must(system.SubscribeSync("$SYS.ACCOUNT.A.CONNECT"))
-		must(0, system.Flush())
+		must(0, system.FlushTimeout(patience))
 		d := s.device(by(s.webURL(), s.deviceOptions("one")))
 		d.await(d.Subscribe("a/+", 0, nil))
 		s.device(s.deviceOptions("two"))
@@ -438,7 +438,12 @@ func TestMQTTTraceHidesThePassword(t *testing.T) {
 	s := &testServer{t: t}
 	d := s.device(by(server.MQTTURL(), paho3.NewClientOptions()).SetClientID("d").SetUsername("u").SetPassword("sesame"))
 	d.await(d.Publish("a/b", 1, false, "hello"))
-	server.process.Load().logQueue.Flush()
+	converges(t, func() string {
+		if !strings.Contains(string(must(os.ReadFile(file.Name()))), "[PUBACK") {
+			return "the PUBACK is not traced"
+		}
+		return ""
+	})
 	log := string(must(os.ReadFile(file.Name())))
 	for _, want := range []string{"mid:1 - <<- [CONNECT version=3.1.1", "->> [CONNACK", "<<- [PUBLISH id=1", "hello", "->> [PUBACK id=1]"} {
 		if !strings.Contains(log, want) {

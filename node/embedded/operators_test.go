@@ -243,7 +243,7 @@ func TestMonitoringNamesAccountsAsTheirJWTs(t *testing.T) {
 		r, a := newRealm(), newAccount()
 		a.claims.Name, a.claims.Limits.DiskStorage = "billing", -1
 		s.start(r.config(memoryResolver, r.signer.signs(a.claims)) + `jetstream { store_dir: "@DIR@" }`)
-		must(must(s.connect(a.user(a.key, nil).option()).JetStream()).AddStream(&nats.StreamConfig{Name: "S"}))
+		must(must(s.connect(a.user(a.key, nil).option()).JetStream(nats.MaxWait(patience))).AddStream(&nats.StreamConfig{Name: "S"}))
 		var jsz struct {
 			Accounts []struct{ Name, ID string } `json:"account_details"`
 		}

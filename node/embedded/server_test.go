@@ -113,7 +113,7 @@ func TestKilledProgramFindsItsMessages(t *testing.T) {
 	s := start(t, Options{DontListen: true, StoreDir: dir})
 	nc := must(inProcess(s))
 	defer nc.Close()
-	stream := must(must(jetstream.New(nc)).Stream(t.Context(), "S"))
+	stream := must(must(jetstream.New(nc, jetstream.WithDefaultTimeout(patience))).Stream(t.Context(), "S"))
 	for i := 1; i <= acknowledged; i++ {
 		if m, err := stream.GetMsg(t.Context(), uint64(i)); err != nil || string(m.Data) != fmt.Sprint("message ", i) {
 			t.Fatalf("message %d of %d: %v, %v", i, acknowledged, m, err)
@@ -229,6 +229,7 @@ func TestOptionsOverrideFlagsAndFileAlsoAfterAReload(t *testing.T) {
 	if nc.ConnectedServerName() != "field" || nc.MaxPayload() != 777 {
 		t.Errorf("the server %s takes %d bytes", nc.ConnectedServerName(), nc.MaxPayload())
 	}
+	log.await(t, "Reloaded server configuration", 1)
 	if n, _ := log.count("Reloaded server configuration"); n != 1 {
 		t.Errorf("%d reloads are logged", n)
 	}

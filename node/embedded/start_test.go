@@ -64,6 +64,7 @@ func TestRemoteWaitsForItsCredentialsAndAccount(t *testing.T) {
 
 func TestIgnoredOptionIsLoggedOnce(t *testing.T) {
 	s := newTestServer(t, true).start("accounts { A { jetstream { cluster_traffic: owner } }, B { jetstream { cluster_traffic: owner } } }")
+	s.await(`option "cluster_traffic" has no effect`, 1)
 	if n, _ := s.weir.logQueue.Target().(*logLines).count(`option "cluster_traffic" has no effect`); n != 1 {
 		t.Errorf("%d notices", n)
 	}

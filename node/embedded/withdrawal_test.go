@@ -17,6 +17,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"weir/node/auth"
+	"weir/spec/soak"
 )
 
 // fate is what becomes of a connected client.
@@ -251,6 +252,7 @@ func TestEndOfAnAccountReachesEveryClient(t *testing.T) {
 		"deleted":              {fullResolver, (*operatorMatrix).deleteTarget},
 		"deleted from a cache": {`{ type: cache, dir: "@DIR@/jwt", timeout: "1ms" }`, (*operatorMatrix).deleteTarget},
 		"expires": {fullResolver, func(m *operatorMatrix, s *testServer) {
+			soak.Only(s.t, soak.Timing)
 			m.target.claims.Expires = time.Now().Unix() + 2 // nats-server closes nobody for a JWT that arrives expired
 			m.push(s, m.signer.signs(m.target.claims))
 		}},

@@ -18,19 +18,11 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/soak"
 )
 
-// authTimeout expires while clients wait to be authenticated.
-const authTimeout = int64(2e9)
-
 // guarded runs a host without streams, and users with the password "p": plain, and hashed.
-func guarded(t *testing.T) (*Host, auth.Config) {
-	t.Helper()
-	return guardedAtCost(t, bcrypt.MinCost)
-}
-
-// guardedAtCost is guarded with the given bcrypt cost.
-func guardedAtCost(t *testing.T, cost int) (*Host, auth.Config) {
+func guarded(t *testing.T, cost int, authTimeout time.Duration) (*Host, auth.Config) {
 	t.Helper()
 	hash, err := bcrypt.GenerateFromPassword([]byte("p"), cost)
 	if err != nil {
@@ -46,7 +38,7 @@ func guardedAtCost(t *testing.T, cost int) (*Host, auth.Config) {
 		Node: node.Config{Engine: engine.Config{
 			ServerID: "NID", ServerName: "n", Auth: authenticator, Seed: 1, Boot: 1,
 			Limits: engine.Limits{ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 1 << 20, Connections: 100,
-				PingIntervalNanos: 120e9, PingsOut: 2, AuthTimeoutNanos: authTimeout},
+				PingIntervalNanos: 120e9, PingsOut: 2, AuthTimeoutNanos: int64(authTimeout)},
 		}},
 	})
 	if err != nil {
@@ -106,7 +98,8 @@ func (v *visitor) hears(start string) {
 
 // TestHashesAreProvedBesideTheNode occupies every authentication slot: only clients with a hashed password have to wait.
 func TestHashesAreProvedBesideTheNode(t *testing.T) {
-	h, users := guarded(t)
+	soak.Only(t, soak.Timing)
+	h, users := guarded(t, bcrypt.MinCost, 2*time.Second) // expires while clients wait to be authenticated
 	busy := h.authSlots.free
 	for range busy {
 		h.authSlots.begin("")
@@ -157,7 +150,7 @@ func changeOfUsers(t *testing.T, h *Host, users []auth.User) Change {
 // TestReloadChecksNewHashesOutsideTheLock replaces the hash of a connected user while all slots are taken: the reload waits for one, and
 // clients are served meanwhile.
 func TestReloadChecksNewHashesOutsideTheLock(t *testing.T) {
-	h, users := guarded(t)
+	h, users := guarded(t, bcrypt.MinCost, patience)
 	client := visit(t, h, "hashed", "p")
 	client.hears("PONG")
 	hash, err := bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost) // with another salt
@@ -195,7 +188,8 @@ func (js *authSlots) queued() bool {
 // TestClientsAreServedDuringAPasswordCheck waits for a round trip that begins and ends within one bcrypt computation. There can be none if
 // passwords are checked under the engine's lock.
 func TestClientsAreServedDuringAPasswordCheck(t *testing.T) {
-	h, _ := guardedAtCost(t, bcrypt.DefaultCost)
+	soak.Only(t, soak.Timing)
+	h, _ := guarded(t, bcrypt.DefaultCost, patience)
 	other := visit(t, h, "plain", "p")
 	other.hears("PONG")
 	stacks := make([]byte, 1<<20)

@@ -9,11 +9,13 @@ import (
 	"weir/node/event"
 	"weir/node/host/cluster"
 	"weir/spec/ident"
+	"weir/spec/soak"
 )
 
 // TestServersThatCountedThemselvesFoundACluster starts servers whose routes include their own, which they could not tell at the start.
 // That is usual on Kubernetes, where a pod's name resolves only after a while.
 func TestServersThatCountedThemselvesFoundACluster(t *testing.T) {
+	soak.Only(t, soak.Ports)
 	routes := make([]cluster.Route, 3)
 	listeners := make([]net.Listener, len(routes))
 	for i := range routes {

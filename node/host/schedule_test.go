@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/disk/memfs"
+	"weir/spec/soak"
 )
 
 var schedules = flag.Uint64("schedules", 12, "number of seeds of TestSeededSchedules")
@@ -25,6 +26,7 @@ var schedules = flag.Uint64("schedules", 12, "number of seeds of TestSeededSched
 //   - Shutdown returns;
 //   - a power cut during the stall or after the shutdown loses no acknowledged message.
 func TestSeededSchedules(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	// The seeds mostly wait for the time limits of the shutdown, so more of them run at once than t.Parallel would allow.
 	const atOnce = 12
 	var all sync.WaitGroup

@@ -16,6 +16,7 @@ import (
 	"weir/node/host/cluster"
 	"weir/node/monitor"
 	"weir/spec/ident"
+	"weir/spec/soak"
 )
 
 // stallable is a host whose log can hang, and a client of it.
@@ -98,6 +99,7 @@ func TestClientIsReadWhileItsAppendHangs(t *testing.T) {
 }
 
 func TestRouteIsReadWhileItsAppendHangs(t *testing.T) {
+	soak.Only(t, soak.Elections)
 	t.Parallel()
 	var servers []*stallable
 	var routes []cluster.Route

@@ -152,4 +152,4 @@ func TestNoWorkerStopsWhileWorkRemains(t *testing.T) {
 }
 
 // patience bounds every wait in these tests.
-const patience = 20 * time.Second
+const patience = 2 * time.Minute

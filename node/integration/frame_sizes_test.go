@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
@@ -61,6 +62,7 @@ func TestSizesAroundTheBoundsOfFrames(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it moves gigabytes")
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the gate's GOGC would multiply this large heap
 	seeds, _ := strconv.Atoi(os.Getenv("FRAME_SEEDS"))
 	for seed := range max(seeds, 1) {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))

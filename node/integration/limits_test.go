@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -76,6 +77,7 @@ func TestTwoMillionMessagesMayBePending(t *testing.T) {
 	if testing.Short() {
 		t.Skip("stores two million messages")
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the gate's GOGC would multiply this large heap
 
 	const batch = 1 << 9
 	r := newRig(t, nil)

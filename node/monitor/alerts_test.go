@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"weir/spec/soak"
 )
 
 const alertsFile = "../../deploy/alerts.yml"
@@ -63,9 +65,7 @@ const backupCase = `
 `
 
 func TestAlertsFireAndEndWithTheirProblems(t *testing.T) {
-	if os.Getenv("WEIR_SOAK") == "" {
-		t.Skip("needs promtool; make soak PARTS=alerts runs it")
-	}
+	soak.Only(t, soak.Machine)
 	rules, err := filepath.Abs(alertsFile)
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/sim/weirtest"
+	"weir/spec/soak"
 )
 
 // connect returns the JetStream of a cluster, with a stream ORDERS on all servers.
@@ -50,7 +51,10 @@ func messages(t *testing.T, js jetstream.JetStream) uint64 {
 
 // both runs a test in real and in virtual time.
 func both(t *testing.T, test func(t *testing.T)) {
-	t.Run("real", test)
+	t.Run("real", func(t *testing.T) {
+		soak.Only(t, soak.Elections)
+		test(t)
+	})
 	t.Run("virtual", func(t *testing.T) { synctest.Test(t, test) })
 }
 

@@ -28,7 +28,7 @@ var leaves = []string{"spec/assert", "spec/ident", "spec/splitmix", "model/seqse
 // edges are the packages that touch the real world. Only they, their own tests and cmd may import them.
 var edges = []string{
 	"disk/osfs", "transport/tcp", "node/host", "node/host/cluster", "node/host/logqueue", "node/host/remotes", "node/host/sysinfo",
-	"sim/weirtest", "sim/weirtest/faultgen", "sim/mqttspec",
+	"sim/weirtest", "sim/weirtest/faultgen", "sim/mqttspec", "spec/soak",
 }
 
 // edgeTrees are edges with everything below them.
@@ -83,7 +83,8 @@ func checkLayers(r *report, m *module, s *source) {
 // checkInside judges the import of one of our own packages. Tests may also use all of spec, the edges of disk, and planted faults.
 func checkInside(r *report, s *source, pos token.Pos, target string) {
 	own, other := top(s.dir), top(target)
-	if isEdge(target) && other != "cmd" && s.dir != target && !isEdge(s.dir) && !(s.test && target == "disk/osfs") {
+	openToTests := s.test && (target == "disk/osfs" || other == "spec")
+	if isEdge(target) && other != "cmd" && s.dir != target && !isEdge(s.dir) && !openToTests {
 		r.add(s, pos, "layer", s.dir+" imports the edge "+target+"; take the interface instead, node/host or cmd injects the edge")
 		return
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"weir/spec/soak"
 )
 
 // packages returns the packages on the stack of c, outermost first.
@@ -56,6 +58,7 @@ func firstMissing(documented, recorded []*call) *call {
 }
 
 func TestDocumentedTracesHappen(t *testing.T) {
+	soak.Only(t, soak.Builds)
 	document, err := os.ReadFile("../../ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)

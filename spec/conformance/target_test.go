@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/model/jsapi"
+	"weir/spec/soak"
 )
 
 var target = flag.String("target", "", "URL of the server to drive; the reference server in process when empty")
@@ -34,6 +35,11 @@ func TestMain(m *testing.M) {
 		}
 	}
 	flag.Parse()
+
+	if *target == "" && !soak.Enabled() {
+		fmt.Println("skipped: the reference server runs in real time; make soak or WEIR_SOAK=1 runs these tests")
+		return
+	}
 	os.Exit(run(m))
 }
 

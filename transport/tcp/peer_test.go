@@ -235,11 +235,11 @@ func TestHandshakeHasItsTime(t *testing.T) {
 	}
 	defer listener.Close()
 	p, err := DialPeer(context.Background(), listener.Addr().String(), PeerOptions{Timeout: 20 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
+	if err == nil { // on a busy machine the time is up while it dials
+		_, err = p.Greeted()
 	}
 	var timeout net.Error
-	if _, err := p.Greeted(); !errors.As(err, &timeout) || !timeout.Timeout() {
+	if !errors.As(err, &timeout) || !timeout.Timeout() {
 		t.Errorf("got %v", err)
 	}
 }

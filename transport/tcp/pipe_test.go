@@ -26,7 +26,7 @@ func (r *refuser) Ops(ident.Conn, []wire.Op) {
 // A pipe has no buffer, and clients write CONNECT and PING before they read.
 func TestRefusedClientOfAPipeCanFinishItsWriteAndReadWhy(t *testing.T) {
 	handler := &refuser{recorder: newRecorder()}
-	conn, client := NewPipe(1, handler, 10*time.Second)
+	conn, client := NewPipe(1, handler, time.Minute)
 	handler.conn = conn
 	go conn.Serve()
 	for _, line := range []string{"CONNECT {}\r\n", "PING\r\n"} {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"weir/spec/soak"
 )
 
 func TestHungDiskHoldsASyncUntilItHeals(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it runs a process")
-	}
+	soak.Only(t, soak.Machine)
 	dir := t.TempDir()
 	c, err := New(Options{Nodes: 1, Dir: dir, Addresses: make([]Addresses, 1), HangingDisks: true, Command: []string{"sh", "-c", `exec sync "$0"`, dir}})
 	if err != nil {

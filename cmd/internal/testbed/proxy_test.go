@@ -13,6 +13,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"weir/spec/soak"
 )
 
 // echo answers every line on the address with the same line until the listener is closed.
@@ -33,6 +35,7 @@ func echo(t *testing.T, l net.Listener) {
 
 // TestProxyHoldsWhatACutLinkCarries: bytes of a cut direction wait, those of the other pass, and all come in the end.
 func TestProxyHoldsWhatACutLinkCarries(t *testing.T) {
+	soak.Only(t, soak.Ports)
 	port, err := FreePorts()
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"weir/cmd/internal/serve"
 	"weir/cmd/internal/testbed"
 	"weir/cmd/internal/testbed/nemesis"
+	"weir/spec/soak"
 )
 
 // survived is the exit code of the program once it has lost its server and reconnected.
@@ -33,9 +34,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestProgramMeetsFaultsAndDecidesTheExitCode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it runs processes")
-	}
+	soak.Only(t, soak.Elections)
 	port, err := testbed.FreePorts()
 	if err != nil {
 		t.Fatal(err)

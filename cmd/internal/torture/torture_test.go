@@ -16,10 +16,12 @@ import (
 	"weir/cmd/internal/testbed"
 	"weir/cmd/internal/testbed/nemesis"
 	"weir/linearizability/history"
+	"weir/spec/soak"
 )
 
 func freePorts(t *testing.T) int {
 	t.Helper()
+	soak.Only(t, soak.Ports)
 	port, err := testbed.FreePorts()
 	if err != nil {
 		t.Fatal(err)
@@ -38,9 +40,7 @@ func (l lines) Write(p []byte) (int, error) {
 // TestClusterSurvivesAShortTorture is the short form of the whole: a cluster on loopback, a few seconds, the faults that
 // take little time. What must happen is waited for, and what clients saw is judged.
 func TestClusterSurvivesAShortTorture(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it runs a cluster of processes")
-	}
+	soak.Only(t, soak.Elections)
 	report, err := Run(t.Context(), Options{
 		Duration: 6 * time.Second, Out: lines{t},
 		Cluster: testbed.Options{

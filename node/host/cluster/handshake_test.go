@@ -5,8 +5,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"weir/spec/ident"
+	"weir/spec/soak"
 	"weir/transport/peerwire"
 )
 
@@ -33,6 +35,7 @@ func TestServersThatDialEachOtherHaveOneSession(t *testing.T) {
 }
 
 func TestServerThatComesBackIsFoundAgain(t *testing.T) {
+	soak.Only(t, soak.Ports)
 	a := link(t, who{name: "a", id: 1, boot: 10}, Options{})
 	b := link(t, who{name: "b", id: 2, boot: 20}, Options{Routes: []Route{a.route()}})
 	b.expect("up a")
@@ -134,6 +137,13 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 	first.say(&peerwire.Greeting{Hello: other.hello(), Boot: 2})
 	number := first.say(&peerwire.Greeting{}).Verdict
 	a.expect("up b")
+	setAge := func(age time.Duration) {
+		a.Lock()
+		defer a.Unlock()
+		a.mesh.sessions[2].started = time.Now().Add(-age)
+	}
+	setAge(-time.Hour) // it stays new however long the test takes
+
 	// The same process, which says that it knows of the session.
 	again := dialAs(t, a)
 	if answer := again.say(&peerwire.Greeting{Hello: other.hello(), Boot: 2}); answer.Session != number {
@@ -149,9 +159,7 @@ func TestSessionIsReplacedOnlyByProof(t *testing.T) {
 		t.Fatalf("a duplicate of a new session is answered %+v", answer)
 	}
 	// Once the session is old enough, a peer that does not know it must have lost it.
-	a.Lock()
-	a.mesh.sessions[2].started = a.mesh.sessions[2].started.Add(-SettleTime)
-	a.Unlock()
+	setAge(SettleTime)
 	again = dialAs(t, a)
 	again.say(&peerwire.Greeting{Hello: other.hello(), Boot: 2})
 	if answer := again.say(&peerwire.Greeting{}); answer.Verdict <= number {

@@ -15,12 +15,13 @@ import (
 
 	"weir/node/event"
 	"weir/spec/ident"
+	"weir/spec/soak"
 	"weir/transport/peerwire"
 	"weir/transport/tcp"
 )
 
 // patience bounds every wait in these tests.
-const patience = 20 * time.Second
+const patience = 2 * time.Minute
 
 // linked is a Server without an engine: it records the inputs from its mesh.
 type linked struct {
@@ -90,6 +91,9 @@ func link(t *testing.T, w who, c Options) *linked {
 	t.Helper()
 	if c.Listen == "" {
 		c.Listen = "127.0.0.1:0"
+	}
+	if c.Timeout == 0 {
+		c.Timeout = patience
 	}
 	if w.cluster == "" {
 		w.cluster = "C"
@@ -175,6 +179,7 @@ func (s *linked) route() Route { return Route{Address: s.mesh.Addr().String()} }
 // free returns an unused address.
 func free(t *testing.T) string {
 	t.Helper()
+	soak.Only(t, soak.Ports)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"weir/node/config"
 	"weir/node/event"
+	"weir/spec/soak"
 )
 
 func TestDiscoveredServersComeAndGo(t *testing.T) {
@@ -49,6 +50,7 @@ func TestASeedIsNeverSentAsAJWT(t *testing.T) {
 
 // TestAllAddressesOfANameAreTried gives a name two servers that accept connections. Whichever is dialed first does not greet.
 func TestAllAddressesOfANameAreTried(t *testing.T) {
+	soak.Only(t, soak.Ports)
 	ips, port := []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4(127, 0, 0, 2)}, "0"
 	greetings := make(chan string, 2)
 	greetings <- ""

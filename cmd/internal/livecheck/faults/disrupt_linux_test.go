@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/procfs"
+
+	"weir/spec/soak"
 )
 
 // listenVariable makes the test binary stand in for a server: it listens at that address and tells each client its pid.
@@ -36,6 +38,7 @@ func must[T any](v T, err error) T {
 }
 
 func TestKillAndPauseAProcess(t *testing.T) {
+	soak.Only(t, soak.Ports)
 	// Other tests take their ports on 127.0.0.1, so this one stays free between the lives of the server.
 	l := must(net.Listen("tcp", "127.0.0.77:0"))
 	s, options := Server{"n1", l.Addr().String()}, Options{Kill: true, Pause: true}
@@ -107,6 +110,7 @@ fi`), 0o700))
 }
 
 func TestPowerCutKeepsWhatIsSynced(t *testing.T) {
+	soak.Only(t, soak.Machine)
 	const synced, appended = 10_000, 1 << 20
 	f := must(os.Create(filepath.Join(t.TempDir(), "log")))
 	defer f.Close()

@@ -11,6 +11,7 @@ import (
 	"weir/sim"
 	"weir/sim/fuzz"
 	"weir/sim/plan"
+	"weir/spec/soak"
 )
 
 func TestMain(m *testing.M) {
@@ -81,6 +82,7 @@ func TestDeadWorkerIsAFindingAndIsReplaced(t *testing.T) {
 
 // TestCountersOfThisGoVersion fails if Go changes the format of its counters. Each round resumes from the files of the earlier ones.
 func TestCountersOfThisGoVersion(t *testing.T) {
+	soak.Only(t, soak.Builds)
 	dir := t.TempDir()
 	program := filepath.Join(dir, "branches.exe")
 	if out, err := exec.Command("go", "build", "-covermode=atomic", "-o", program, "./testdata/branches").CombinedOutput(); err != nil {

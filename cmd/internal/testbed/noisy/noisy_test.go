@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"weir/spec/soak"
 )
 
 // asAttack makes the test binary behave as hostile clients.
@@ -29,6 +31,7 @@ func TestMain(m *testing.M) {
 
 // TestAProcessAttacksUntilItIsClosed has a listener that answers pings be attacked, and asks what went on.
 func TestAProcessAttacksUntilItIsClosed(t *testing.T) {
+	soak.Only(t, soak.Timing)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -71,7 +71,7 @@ func startBrowser(t *testing.T) *browser {
 	})
 	b.check(in.Close())
 	b.check(out.Close())
-	b.check(answers.SetReadDeadline(time.Now().Add(5 * time.Minute)))
+	b.check(answers.SetReadDeadline(time.Now().Add(30 * time.Minute))) // for the whole test; it only ends a browser that hangs
 	b.requests, b.answers = requests, bufio.NewReader(answers)
 
 	var tab struct{ TargetID, SessionID string }

@@ -20,6 +20,9 @@ type reference struct {
 	nc *nats.Conn
 }
 
+// patience bounds every wait for the reference server.
+const patience = 2 * time.Minute
+
 func startReference(t *testing.T) *reference {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{
@@ -31,10 +34,10 @@ func startReference(t *testing.T) *reference {
 	}
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
-	if !s.ReadyForConnections(10 * time.Second) {
+	if !s.ReadyForConnections(patience) {
 		t.Fatal("the reference server does not start")
 	}
-	nc, err := nats.Connect(s.ClientURL())
+	nc, err := nats.Connect(s.ClientURL(), nats.Timeout(patience))
 	if err != nil {
 		t.Fatalf("connect to the reference server: %v", err)
 	}
@@ -42,8 +45,8 @@ func startReference(t *testing.T) *reference {
 	return &reference{nc: nc}
 }
 
-// request sends a request followed by a plain INFO, and returns all responses that precede the INFO's.
-func (r *reference) request(t *testing.T, tail string, header nats.Header, body string) []published {
+// request returns the responses to a request. The expected number may take as long as they need.
+func (r *reference) request(t *testing.T, tail string, header nats.Header, body string, expected int) []published {
 	t.Helper()
 	sub, err := r.nc.SubscribeSync(nats.NewInbox())
 	if err != nil {
@@ -57,7 +60,11 @@ func (r *reference) request(t *testing.T, tail string, header nats.Header, body 
 	}
 	var answers []published
 	for {
-		m, err := sub.NextMsg(2 * time.Second)
+		wait := patience
+		if len(answers) >= expected {
+			wait = 2 * time.Second // no event shows that a request stays unanswered
+		}
+		m, err := sub.NextMsg(wait)
 		if errors.Is(err, nats.ErrNoResponders) {
 			return append(answers, published{header: []byte("Status: 503")})
 		}
@@ -157,17 +164,19 @@ func TestAnswersEqualThoseOfTheReferenceServer(t *testing.T) {
 				msg.Header.Set("K", "v")
 				block = []byte("NATS/1.0\r\nK: v\r\n\r\n")
 			}
-			if _, err := ref.nc.RequestMsg(msg, 5*time.Second); err != nil || !w.publish(first, block, msg.Data) {
+			if _, err := ref.nc.RequestMsg(msg, patience); err != nil || !w.publish(first, block, msg.Data) {
 				t.Fatalf("line %d: publish: %v", n, err)
 			}
 		case "req":
-			compare(t, n, line, ref.request(t, first, nil, rest), ours(w, first, nil, rest))
+			got := ours(w, first, nil, rest)
+			compare(t, n, line, ref.request(t, first, nil, rest, len(got)), got)
 		case "level", "expect":
 			field := map[string]string{"level": "Nats-Required-Api-Level", "expect": "Nats-Stream-Identity"}[verb]
 			tail, body, _ := strings.Cut(rest, " ")
 			block := []byte("NATS/1.0\r\n" + field + ": " + first + "\r\n\r\n")
 			header := nats.Header{field: []string{first}}
-			compare(t, n, line, ref.request(t, tail, header, body), ours(w, tail, block, body))
+			got := ours(w, tail, block, body)
+			compare(t, n, line, ref.request(t, tail, header, body, len(got)), got)
 		case "ours":
 			code, body, _ := strings.Cut(rest, " ")
 			got := ours(w, first, nil, body)
