@@ -34,13 +34,25 @@ func limits(p *plan.Plan, o *workload.Observations, stream int) []Finding {
 	clock := plan.ClocksOf(p)
 	for i := range final.Messages {
 		m := &final.Messages[i]
-		if until := m.Time - world.Epoch + s.MaxAgeMillis*1_000_000; clock.Latest(until)+clock.Leap(final.At)+expirySlack < final.At {
+		until := m.Time - world.Epoch + s.MaxAgeMillis*1_000_000
+		if clock.Latest(until)+clock.Leap(final.At)+expirySlack+expiryNanos(p, final.Messages[0].Seq-1) < final.At {
 			found = append(found, Finding{Class: "not-expired", At: final.At, Detail: sprintf("%s holds message %d, whose time was over at %d",
 				s.Name, m.Seq, until)})
 			break
 		}
 	}
 	return found
+}
+
+// expiryNanos returns the time that a stream needs to expire so many messages. It commits one Tick after the other, and each removes a
+// number that shrinks with the plan's scale. Messages that are still stored have taken no time, and must not be counted.
+func expiryNanos(p *plan.Plan, messages uint64) int64 {
+	const perTick, tickIntervalMicros = 4096, 20_000
+	ticks := int64(messages) / max(int64(perTick)>>p.Node.Scale, 1)
+
+	// A commit waits for the running sync, for its own, and for a round trip.
+	commitMicros := 2 * (p.Disk.SyncMinMicros + p.Disk.SyncMeanMicros + p.Cluster.LatencyMinMicros + p.Cluster.LatencyMeanMicros)
+	return ticks * max(commitMicros, tickIntervalMicros) * 1000
 }
 
 // early finds a message that is missed before max_age or max_bytes can have removed it. The history checker follows neither limit.

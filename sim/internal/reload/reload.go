@@ -23,6 +23,7 @@ var Row = scenario.Row{
 	Name: "reload", PerMille: 150,
 	Excludes: []scenario.Condition{scenario.Blackout}, // its verdict is only about stored messages
 	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(20, 60)) },
+	Prepare:  prepare,
 	Start:    start,
 }
 
@@ -59,10 +60,17 @@ type run struct {
 	done    bool
 }
 
+// prepare has the servers begin with all users. A reload at the start of the scenario would miss one that is paused.
+func prepare(e *scenario.Env) {
+	e.World.Configure(func(_ int, c *node.Config) { c.Engine.Auth = e.World.Authenticator(usersOf([users]grant{})...) })
+}
+
 func start(e *scenario.Env) scenario.Running {
 	s := &run{Env: e, record: record{loads: make([][]load, e.World.Machines())}}
+	for server := range s.loads {
+		s.loads[server] = []load{{}} // that of prepare
+	}
 	e.World.Configure(s.configure)
-	s.reloadAll()
 	for user := range users {
 		s.clients[user] = e.Connect(userName(user))
 	}
@@ -81,14 +89,17 @@ func start(e *scenario.Env) scenario.Running {
 
 // configure gives a server the users of the file.
 func (s *run) configure(server int, c *node.Config) {
-	var all []auth.User
-	for user, g := range s.file {
+	c.Engine.Auth = s.World.Authenticator(usersOf(s.file)...)
+	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file})
+}
+
+func usersOf(file [users]grant) (all []auth.User) {
+	for user, g := range file {
 		if !g.removed {
 			all = append(all, auth.User{Name: userName(user), Password: userName(user), Permissions: g.permissions()})
 		}
 	}
-	c.Engine.Auth = s.World.Authenticator(all...)
-	s.loads[server] = append(s.loads[server], load{at: s.World.Now(), grants: s.file})
+	return all
 }
 
 func (g grant) permissions() *auth.Permissions {

@@ -34,6 +34,11 @@ func drawLastByte(d *Draw) {
 	if r.Chance(500) {
 		p.LastByte.CrashMicros = int64(r.LogBetween(1, 100_000))
 	}
+
+	// With sync_interval, a sole replica may forget what it has acknowledged before a power cut.
+	if p.LastByte.CrashMicros > 0 && p.Cluster.LazyMillis > 0 {
+		p.LastByte.Replicas = p.SafeReplicas()
+	}
 }
 
 // Disks are the disks of all servers.
