@@ -171,6 +171,11 @@ func (l *Workload) drain(i int, begun int64, done *bool) {
 			l.drain(i+1, l.world.Now(), done)
 			return
 		}
+
+		othersCanCome := state.AckPending > 1 || state.Pending > 0 && l.plan.Consumers[i].MaxAckPending != 1
+		if !othersCanCome {
+			l.poisons[i].End()
+		}
 		c := l.admin()
 		c.whenReady(func() { c.fetch(i, 50, 300, func() { l.drain(i, begun, done) }) })
 	})

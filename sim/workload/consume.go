@@ -87,6 +87,13 @@ func (c *client) delivered(consumer int, asked int64, m *message) {
 	spec := &l.plan.Consumers[consumer]
 	roll := l.world.Key().Below(1000, "answer", uint64(consumer), meta.StreamSeq, meta.Count)
 	switch {
+	case l.poisons[consumer].Refuses(meta.StreamSeq):
+		r := reaction{delivery: index, kind: Nacked, reply: reply, body: "-NAK", confirm: roll%3 == 0}
+		if l.steady { // the drain fetches without a pause, and would spin
+			r.wait = second / 4
+			r.body = fmt.Sprintf(`-NAK {"delay":%d}`, r.wait)
+		}
+		c.answer(r)
 	case l.steady:
 		c.answer(reaction{delivery: index, kind: Acked, reply: reply, body: "+ACK", confirm: true})
 	case roll < spec.VanishPerMille:

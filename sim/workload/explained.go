@@ -56,8 +56,9 @@ func (l *Workload) explained(k *call, m *message) {
 	}
 	c, now := k.client, l.world.Now()
 
-	// A broken connection explains itself, and a server that does not run can list nothing.
-	if !serverFailed(k, m) || !c.connected || !l.world.Responds(c.link.Machine()) {
+	// A connection that is broken or not read explains itself, and a server that does not run can list nothing.
+	unread := m == nil && c.link.SlowSince(now)
+	if !serverFailed(k, m) || unread || !c.connected || !l.world.Responds(c.link.Machine()) {
 		c.outage = nil
 		return
 	}

@@ -178,6 +178,7 @@ type Workload struct {
 	numbers   int // client numbers of the history
 	calls     map[uint64]*call
 	tokens    uint64
+	poisons   []scenario.Poison // by consumer
 
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
@@ -208,6 +209,9 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 		l.replicas = append(l.replicas, max(p.Streams[i].Replicas, 1))
 	}
 	l.Consumers = make([]*ConsumerState, len(p.Consumers))
+	for i := range p.Consumers {
+		l.poisons = append(l.poisons, scenario.NewPoison(p, p.Consumers[i].Name))
+	}
 	for i := range p.Clients + 1 {
 		c := &client{load: l, index: i}
 		l.clients = append(l.clients, c)

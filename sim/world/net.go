@@ -32,6 +32,8 @@ type Link struct {
 	refused    bool
 	sends      uint64
 	up, down   *network.Pipe // nil unless the client has lines; see ShapeClient
+
+	unreadUntil int64 // see DelayReads
 }
 
 // Life is the incarnation of the node that the link leads to.
@@ -307,12 +309,11 @@ func (n *nic) Send(out []event.ConnOut) {
 		}
 		if len(o.Bytes) > 0 {
 			w.trace.Add(trace.ToClient, uint64(o.Conn), uint64(len(o.Bytes)), o.Bytes)
-			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))
+			m.scheduleRead(l, len(o.Bytes))
 			w.Watcher.Carries(watch.Connection{ID: l.ID, Client: l.Client, Node: m.Index}, l.toClient, o.Bytes)
 			w.queue.Push(sched.Event{
 				At: l.toClient, Kind: evToClient, Conn: uint64(o.Conn), Bytes: append([]byte(nil), o.Bytes...),
 			})
-			m.deferred = append(m.deferred, event.Input{Kind: event.Flushed, Conn: o.Conn, N: len(o.Bytes)})
 			m.recycle(o.Bytes)
 		}
 		if o.Close {

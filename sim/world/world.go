@@ -93,6 +93,7 @@ type World struct {
 
 	lines       *network.Lines
 	clientLines map[int]clientLines
+	readDelay   func(client int, at int64) int64 // see DelayReads
 
 	machines []*machine
 	mesh     *network.Mesh        // nil for a single server

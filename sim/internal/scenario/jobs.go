@@ -15,7 +15,7 @@ var JobsRow = Row{
 	Excludes: []Condition{Growth, Blackout},
 	In:       func(p *plan.Plan) bool { return p.Jobs != nil },
 	Draw:     drawJobs,
-	Start:    func(e *Env) Running { return Running{Done: StartJobs(e.Admin(), e.Plan.Jobs).Done} },
+	Start:    func(e *Env) Running { return Running{Done: StartJobs(e.Admin(), e.Plan).Done} },
 }
 
 func drawJobs(d *Draw) {
@@ -32,7 +32,8 @@ func drawJobs(d *Draw) {
 // of one subject are delivered one after the other, and that a pin belongs to one worker.
 type Jobs struct {
 	script
-	spec *plan.Jobs
+	spec   *plan.Jobs
+	poison Poison
 	// published has the sequences of the jobs whose publishing was acknowledged.
 	published []uint64
 	drained   bool
@@ -53,8 +54,9 @@ type jobDelivery struct {
 const jobDeliveriesMax = 3
 
 // StartJobs creates the queue and starts its publisher and workers.
-func StartJobs(client Client, spec *plan.Jobs) *Jobs {
-	j := &Jobs{script: script{client: client}, spec: spec}
+func StartJobs(client Client, p *plan.Plan) *Jobs {
+	spec := p.Jobs
+	j := &Jobs{script: script{client: client}, spec: spec, poison: NewPoison(p, spec.Name)}
 	j.acked, j.pins, j.owners = map[uint64]bool{}, make([]string, spec.Workers), map[string]int{}
 	stream := object{"name": spec.Name, "subjects": []string{spec.Name + ".>"}, "retention": "workqueue", "num_replicas": spec.Replicas}
 	consumer := object{
@@ -130,6 +132,8 @@ func (j *Jobs) delivered(worker int, m *Answer) {
 		j.pins[worker], j.owners[pin] = pin, worker
 	}
 	switch draw := j.client.Key().Below(10, "job answer", meta.ConsumerSeq); {
+	case j.poison.Refuses(meta.StreamSeq):
+		j.client.Respond(m, "-NAK")
 	case draw < 3 || j.client.Steady():
 		j.acked[meta.StreamSeq] = true
 		j.client.Respond(m, "+ACK")

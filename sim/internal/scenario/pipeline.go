@@ -74,6 +74,7 @@ type Pipeline struct {
 	delivered, numbers map[consumed]bool
 	confirmed          map[consumed]uint64
 	inboxes            int
+	poison             Poison // of the push consumer
 	// moved is set once the client has asked for another leader. Deliveries of two leaders may be lost or overtake each other.
 	moved bool
 	done  bool
@@ -95,6 +96,7 @@ type consumed struct {
 // StartPipeline runs p.Pipeline on a client that nothing else uses.
 func StartPipeline(client Client, p *plan.Plan) *Pipeline {
 	l := &Pipeline{client: client, plan: p, delivered: map[consumed]bool{}, numbers: map[consumed]bool{}, confirmed: map[consumed]uint64{}}
+	l.poison = NewPoison(p, pushed)
 	client.At(p.Pipeline.AtMillis*1_000_000, func() {
 		InTurn([]func(func()){
 			ensureStream(client, p, pipelineStream, ""),
@@ -224,6 +226,10 @@ func (l *Pipeline) receive(consumer string, a *Answer) {
 	}
 	l.stored(i, d.StreamSeq)
 	l.delivered[message], l.numbers[number] = true, true
+	if consumer == pushed && l.poison.Refuses(d.StreamSeq) {
+		return
+	}
+
 	delay := int64(0)
 	if consumer == hasty {
 		delay = l.client.Key().Exp(2*l.ackWait(), "late ack", d.ConsumerSeq)
@@ -248,6 +254,7 @@ func (l *Pipeline) drain(since int64) {
 			l.client.Wrong("consumer-lost", "%s: never delivered: %+v", pipelineStream, missing)
 		}
 		l.checkOrder()
+		l.poison.End()
 		l.done = true
 		return
 	}

@@ -83,6 +83,9 @@ func startQueues(e *Env) Running {
 	var reads []func(func())
 	for i := range e.Plan.Queues {
 		q := StartQueue(e.Admin(), &e.Plan.Queues[i])
+		for k := range q.poisons {
+			q.poisons[k] = NewPoison(e.Plan, q.consumer(k))
+		}
 		queues, reads = append(queues, q), append(reads, q.ReadBack)
 	}
 
@@ -121,8 +124,9 @@ type Queue struct {
 	Read bool
 	Held []int
 
-	busy      int  // running workers and publishers
-	published bool // no message is to come
+	poisons   []Poison // by consumer
+	busy      int      // running workers and publishers
+	published bool     // no message is to come
 	// repeated says that a request to create something was sent more than once, so that a copy of it may still be on its way.
 	repeated bool
 }
@@ -159,6 +163,7 @@ type QueuePeek struct {
 func StartQueue(client Client, spec *plan.Queue) *Queue {
 	q := &Queue{client: client, Spec: spec, Dropped: history.Never, Gone: history.Never, busy: 1}
 	q.Deliveries = make([][]QueueDelivery, len(spec.Consumers))
+	q.poisons = make([]Poison, len(spec.Consumers))
 	client.At(spec.AtMillis*1_000_000, q.create)
 	for _, at := range spec.StepMillis {
 		client.At(at*1_000_000, func() {
@@ -307,6 +312,9 @@ func (q *Queue) work(i int) {
 		case info.Paused && q.client.Now() > q.PausedUntil: // the clock of the server was set back
 			q.client.Ask(Request{Subject: "$JS.API.CONSUMER.PAUSE." + q.consumer(i)}, func(*Answer) { q.client.Later(func() { q.work(i) }) })
 		default:
+			if info.Pending == 0 && info.AckPending == 1 {
+				q.poisons[i].End()
+			}
 			q.pull(i, func() { q.work(i) })
 		}
 	})
@@ -336,6 +344,8 @@ func (q *Queue) delivered(i int, asked int64, m *Answer) {
 	spec := &q.Spec.Consumers[i]
 	roll := q.client.Key().Below(1000, "queue-answer", uint64(i), meta.StreamSeq, meta.Count)
 	switch {
+	case q.poisons[i].Refuses(meta.StreamSeq):
+		q.client.Respond(m, `-NAK {"delay":300000000}`)
 	case !q.client.Steady() && roll < spec.VanishPerMille:
 	case !q.client.Steady() && roll < spec.VanishPerMille+spec.NakPerMille:
 		q.client.Respond(m, "-NAK")

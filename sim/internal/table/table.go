@@ -59,6 +59,8 @@ var Rows = []*scenario.Row{
 	&scenario.ReadersRow,
 	&aimed.ClocksRow,
 	&aimed.LeadersRow,
+	&scenario.SlowClientsRow,
+	&scenario.PoisonRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
