@@ -1,11 +1,9 @@
 package devices
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"weir/model/mqtt"
 	"weir/sim/internal/keyed"
@@ -32,8 +30,7 @@ const (
 	videos     = 24
 	videoBytes = 3 << 10
 
-	jobFilter      = "$share/workers/jobs/#"
-	streamNotFound = 10059
+	jobFilter = "$share/workers/jobs/#"
 )
 
 // household is the clients of SessionsRow.
@@ -75,18 +72,6 @@ func (h *household) subscribe(*reply) {
 	})
 }
 
-// whenAbsent runs do once the session of a client id has no connection. "" stands for all.
-func (h *household) whenAbsent(clientID string, do func()) {
-	list := scenario.Request{Subject: "$JS.API.MQTT.SESSION.LIST", Body: fmt.Appendf(nil, `{"client_id":%q}`, clientID)}
-	h.client.Ask(list, func(a *scenario.Answer) {
-		if text := string(a.Payload); strings.Contains(text, `"connected":false`) && !strings.Contains(text, `"connected":true`) {
-			do()
-			return
-		}
-		h.after(pollEvery, func() { h.whenAbsent(clientID, do) })
-	})
-}
-
 func (h *household) step(r *keyed.Rand) {
 	h.sender.add("jobs/")
 	h.sender.add(keyed.Pick(r, "jobs/", "notes/", "settings/"))
@@ -121,37 +106,11 @@ func (h *household) fill() {
 	accepted := func() bool { return len(h.sender.waiting) == 0 }
 	h.within(accepted, func() {
 		h.expect(accepted(), "mqtt-refused", "%d messages are not accepted beside a session that never returns", len(h.sender.waiting))
-		h.expectAll("jobs/", "mqtt-shared-lost", h.workers, h.leave)
+		h.expectAll("jobs/", "mqtt-shared-lost", h.workers, func() { h.restoreSessions(h.restored) })
 	})
 }
 
-// leave ends all connections. A server that has one, or has yet to hear that its end is recorded, would create the stream anew.
-func (h *household) leave() {
-	h.retireAll()
-	h.whenAbsent("", func() { h.after(time.Second, h.backUp) })
-}
-
-func (h *household) backUp() {
-	scenario.TakeBackup(h.client, mqtt.StreamName, true, func(archive *scenario.Archive) {
-		archive.Config["num_replicas"] = 1 // servers may have left
-		h.deleteSessions(func() { archive.Restore(h.client, h.restored) })
-	})
-}
-
-func (h *household) deleteSessions(done func()) {
-	h.client.Ask(scenario.Request{Subject: "$JS.API.STREAM.DELETE." + mqtt.StreamName}, func(a *scenario.Answer) {
-		var r reply
-		if json.Unmarshal(a.Payload, &r) == nil && (r.Error == nil || r.Error.ErrCode == streamNotFound || r.Error.IsUnconfirmedDeletion()) {
-			done()
-			return
-		}
-		h.after(pollEvery, func() { h.deleteSessions(done) })
-	})
-}
-
-func (h *household) restored(refusal string) {
-	h.expect(refusal == "", "restore-refused", "the backup of the MQTT sessions cannot be restored: %s", refusal)
-
+func (h *household) restored() {
 	h.sleeper.comeBack()
 	newcomer := newListener(h.Fleet, "newcomer", "settings/#")
 	h.expectAll("notes/", "mqtt-queue-lost", []*listener{h.sleeper}, func() {
@@ -160,12 +119,6 @@ func (h *household) restored(refusal string) {
 			h.finished = true
 		})
 	})
-}
-
-func (h *household) retireAll() {
-	for _, d := range h.all {
-		d.retire()
-	}
 }
 
 // expectAll waits until each acknowledged message under a prefix has reached one of the listeners, and reports one that does not.
@@ -180,12 +133,6 @@ func (h *household) expectAll(prefix, class string, listeners []*listener, done 
 		}
 		done()
 	})
-}
-
-// within runs do once a condition holds, or after deliveryTime.
-func (h *household) within(holds func() bool, do func()) {
-	limit := h.client.Now() + int64(deliveryTime)
-	h.when(func() bool { return holds() || h.client.Now() > limit }, do)
 }
 
 // listener is a durable session with one filter at QoS 1.
@@ -203,11 +150,6 @@ func newListener(f *Fleet, id, filter string) *listener {
 	l.durable = true
 	l.connect()
 	return l
-}
-
-func (l *listener) comeBack() {
-	l.once = false
-	l.connect()
 }
 
 func (l *listener) connecting(p *mqttwire.Packet) {

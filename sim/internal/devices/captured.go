@@ -24,6 +24,16 @@ type reply struct {
 		Seq  uint64 `json:"seq"`
 		Data []byte `json:"data"`
 	} `json:"message"`
+	State struct {
+		Messages int `json:"messages"`
+	} `json:"state"`
+	Sessions []struct {
+		ClientID    string `json:"client_id"`
+		Queued      int    `json:"queued"`
+		QueuedBytes int    `json:"queued_bytes"`
+		InFlight    int    `json:"in_flight"`
+		Dropped     int    `json:"dropped"`
+	} `json:"sessions"`
 }
 
 // call repeats a request to the API until it succeeds or finds no message.

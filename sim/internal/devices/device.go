@@ -128,6 +128,12 @@ func (d *device) retire() {
 	d.hangup()
 }
 
+// comeBack undoes retire, with a new connection.
+func (d *device) comeBack() {
+	d.once = false
+	d.connect()
+}
+
 func (d *device) send(p *mqttwire.Packet) { d.conn.Send(mqttwire.Append(nil, d.version, p)) }
 
 // nextID returns a packet id. A run uses far fewer than there are.

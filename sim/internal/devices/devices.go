@@ -56,6 +56,9 @@ type message struct {
 	due bool
 	// mayBeLate says that it was repeated, and that an earlier connection may have been refused it and then been granted later messages.
 	mayBeLate bool
+	// lifetime is its expiry interval, or 0. It begins between sentAt and ackedAt.
+	lifetime        time.Duration
+	sentAt, ackedAt int64
 }
 
 // Start runs the plan's MQTT script.
@@ -132,16 +135,14 @@ func (f *Fleet) judge() {
 	}
 	f.registers.judge()
 	f.judgeCapturingStream(func() {
-		for _, d := range f.all {
-			d.retire()
-		}
+		f.retireAll()
 		f.finished = true
 	})
 }
 
 // newMessage registers a message with a payload that no other has.
 func (f *Fleet) newMessage(topic string, qos uint8) *message {
-	m := &message{topic: topic, qos: qos, number: len(f.sent)}
+	m := &message{topic: topic, qos: qos, number: len(f.sent), sentAt: f.client.Now()}
 	m.payload = topic + "#" + digits(m.number)
 	f.messages[m.payload] = m
 	f.sent = append(f.sent, m)
@@ -149,7 +150,11 @@ func (f *Fleet) newMessage(topic string, qos uint8) *message {
 }
 
 func (m *message) packet(id uint16) *mqttwire.Packet {
-	return &mqttwire.Packet{Type: mqttwire.PUBLISH, QoS: m.qos, ID: id, Topic: []byte(m.topic), Payload: []byte(m.payload)}
+	p := &mqttwire.Packet{Type: mqttwire.PUBLISH, QoS: m.qos, ID: id, Topic: []byte(m.topic), Payload: []byte(m.payload)}
+	if m.lifetime != 0 {
+		p.Properties = p.Properties.AppendInt(mqttwire.MessageExpiryInterval, uint32(m.lifetime/time.Second))
+	}
+	return p
 }
 
 // hasFault reports whether the plan has a fault of a kind.
@@ -173,6 +178,18 @@ func (f *Fleet) when(holds func() bool, do func()) {
 		return
 	}
 	f.after(pollEvery, func() { f.when(holds, do) })
+}
+
+func (f *Fleet) retireAll() {
+	for _, d := range f.all {
+		d.retire()
+	}
+}
+
+// within runs do once a condition holds, or after deliveryTime.
+func (f *Fleet) within(holds func() bool, do func()) {
+	limit := f.client.Now() + int64(deliveryTime)
+	f.when(func() bool { return holds() || f.client.Now() > limit }, do)
 }
 
 // expect reports a finding unless ok.

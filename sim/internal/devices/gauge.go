@@ -4,7 +4,6 @@ import (
 	"strconv"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/internal/scenario"
 	"weir/transport/mqttwire"
 )
 
@@ -92,8 +91,7 @@ func (d *display) received(p *mqttwire.Packet) {
 
 	from := d.gauge.connections[value]
 	if p.QoS > 0 {
-		// Servers of the previous release do not merge the two ways of a message.
-		inOrder := value >= d.highest[from] || scenario.MixedVersions(d.fleet.plan)
+		inOrder := value >= d.highest[from]
 		d.fleet.expect(inOrder, "mqtt-last-value", "the display goes back from %d to %d of the same connection", d.highest[from], value)
 
 		ack := &mqttwire.Packet{Type: mqttwire.PUBACK, ID: p.ID}

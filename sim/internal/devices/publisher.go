@@ -37,7 +37,11 @@ func (p *publisher) publish(r *keyed.Rand) {
 }
 
 func (p *publisher) publishUnder(prefix string, qos uint8) {
-	o := &outgoing{message: p.fleet.newMessage(prefix+p.id, qos), id: p.nextID()}
+	p.add(p.fleet.newMessage(prefix+p.id, qos))
+}
+
+func (p *publisher) add(m *message) {
+	o := &outgoing{message: m, id: p.nextID()}
 	p.flight = append(p.flight, o)
 	if p.open {
 		p.transmit(o)
@@ -72,7 +76,9 @@ func (p *publisher) received(packet *mqttwire.Packet) {
 		return
 	}
 	o := p.flight[i]
-	o.due = o.due || !packet.Reason.Failed()
+	if !o.due && !packet.Reason.Failed() {
+		o.due, o.ackedAt = true, p.fleet.client.Now()
+	}
 	if packet.Type == mqttwire.PUBREC && !packet.Reason.Failed() {
 		o.taken = true
 		p.transmit(o)

@@ -61,6 +61,7 @@ var Rows = []*scenario.Row{
 	&aimed.LeadersRow,
 	&scenario.SlowClientsRow,
 	&scenario.PoisonRow,
+	&devices.MailboxesRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
