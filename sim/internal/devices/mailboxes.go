@@ -158,8 +158,14 @@ func (o *postOffice) conclude() {
 
 // deliver lets the residents take what has waited, and the messages that they refuse last.
 func (o *postOffice) deliver() {
+	// One that does not answer stays away until the other members of its groups may have its deliveries.
 	for _, r := range o.residents {
-		r.settle()
+		if r.sharesAll() && len(r.unanswered) > 0 {
+			r.retire()
+			o.after(handOverTime+time.Second, r.settle)
+		} else {
+			r.settle()
+		}
 	}
 
 	o.eventually("mqtt-queue-lost", o.missing, func() {

@@ -86,6 +86,11 @@ func newRecipient(o *postOffice, id string, audiences ...*audience) *recipient {
 	return r
 }
 
+// sharesAll reports whether it has only shared subscriptions.
+func (r *recipient) sharesAll() bool {
+	return !slices.ContainsFunc(r.audiences, func(a *audience) bool { return a.group == "" })
+}
+
 // settle has the owner connected and acknowledging from now on.
 func (r *recipient) settle() {
 	r.settled = true

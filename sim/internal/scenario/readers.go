@@ -26,6 +26,7 @@ var ReadersRow = Row{
 		d.Script = d.Spread(d.Rand.Between(20, 50))
 		d.Values["purges"] = int64(d.Rand.Below(2))
 		d.Values["watchers"] = 2
+		d.Values["before_faults"] = 8
 		if d.Plan.Bounds == nil { // its clients need the whole of max_pending
 			d.Values["padding"] = keyed.Pick[int64](d.Rand, 0, 0, 0, 0, 500, 500, 8<<10, 64<<10)
 		}
@@ -135,9 +136,28 @@ func startReaders(e *Env) Running {
 			r.restart()
 			r.watch()
 		}
+		s.precedeFaults(int(e.Values["before_faults"]))
 		e.EachStep(s.step, func() { s.whenSteady(s.audit) })
 	})
 	return Running{Done: s.Done}
+}
+
+// precedeFaults makes deliveries and a consumer just before each of the first n faults, so that the log has no record of them yet.
+func (s *readers) precedeFaults(n int) {
+	for i, f := range s.plan.Faults {
+		r := s.client.Key().Rand("readers before a fault", uint64(f.AtMillis))
+		at := f.AtMillis*millisecond - millis(r.Between(20, 250))
+		if i >= n || at < s.client.Now() {
+			continue
+		}
+
+		s.client.At(at, func() {
+			if client := keyed.Pick(r, s.clients...).client; client.Connection() != 0 && !client.Steady() {
+				s.step(r)
+				s.addIdle(client, r)
+			}
+		})
+	}
 }
 
 // step publishes through any client, and then has another one look.

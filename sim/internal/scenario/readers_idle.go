@@ -103,6 +103,12 @@ func (s *readers) listConsumers(done func([]listedConsumer)) {
 
 // auditIdle compares the idle consumers with the messages that have just been read.
 func (s *readers) auditIdle(stored []storedKey) {
+	// The list need not show what is confirmed after it was asked for.
+	confirmed := make([]idleConsumer, len(s.idle))
+	for i, c := range s.idle {
+		confirmed[i] = *c
+	}
+
 	s.listConsumers(func(listed []listedConsumer) {
 		s.call(apiRequest("STREAM.INFO."+readersStream, nil), 0, func(info *reply) {
 			// A publish or purge that had no answer may have taken effect since.
@@ -112,7 +118,7 @@ func (s *readers) auditIdle(stored []storedKey) {
 				return
 			}
 
-			for _, c := range s.idle {
+			for _, c := range confirmed {
 				s.judgeIdle(c, listed, stored)
 			}
 			s.awaitNoConsumers(s.client.Now() + abandonedWithin)
@@ -120,7 +126,7 @@ func (s *readers) auditIdle(stored []storedKey) {
 	})
 }
 
-func (s *readers) judgeIdle(c *idleConsumer, listed []listedConsumer, stored []storedKey) {
+func (s *readers) judgeIdle(c idleConsumer, listed []listedConsumer, stored []storedKey) {
 	at := slices.IndexFunc(listed, func(l listedConsumer) bool { return l.Name == c.name })
 	if at < 0 {
 		// A single server ends its memory consumers when it restarts.
