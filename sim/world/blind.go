@@ -50,6 +50,7 @@ func (w *World) damageCatalogs(fault int, machines []*machine) bool {
 		if !all {
 			places[i].putBack()
 		}
+		places[i].machine.Unreadable = places[i].machine.Unreadable || all
 		places[i].machine.restartAfter(1_000_000, 0)
 	}
 	if all {

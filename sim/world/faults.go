@@ -8,7 +8,6 @@ import (
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/replica"
-	"weir/sim/internal/invariant"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
@@ -285,6 +284,7 @@ func (m *machine) applyDiskFaults() {
 		}
 		kinds := map[string]memfs.OpKind{"write": memfs.OpWrite | memfs.OpTruncate, "sync": memfs.OpSync | memfs.OpSyncDir, "read": memfs.OpRead}
 		m.Disk.Inject(memfs.Fault{On: kinds[f.Disk], Under: under, Times: int(f.N), Err: vfs.ErrIO})
+		m.Unreadable = m.Unreadable || f.Disk == "read"
 	}
 }
 
@@ -305,7 +305,7 @@ func (m *machine) spoil(f *plan.Fault) {
 	if f.On != "stream" {
 		if c := m.monitor.Catalog(); c != nil {
 			c.Spoil()
-			m.monitor.Spoiled = invariant.CatalogGroup
+			m.monitor.SpoiledCatalog()
 		}
 		return
 	}

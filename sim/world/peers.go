@@ -18,6 +18,7 @@ func (n *nic) SendPeers(out []event.PeerOut) {
 		if to, known := m.w.servers[o.To]; known && m.w.mesh != nil {
 			m.w.trace.Add(trace.ToPeer, m.Life(), uint64(to), o.Frames)
 			m.monitor.Sending(o.Frames)
+			m.monitor.CheckLanes(o.To, o.Frames)
 			m.w.Watcher.Sends(m.Index, to, o.Frames)
 			m.w.mesh.Send(m.Index, to, o.To, o.Frames)
 			if o.Close {
@@ -87,6 +88,7 @@ func (p *peers) Up(node int, peer *peerwire.Hello) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerUp, m.Life(), uint64(p.servers[peer.ID]), nil)
 	m.meet(peer)
+	m.monitor.SessionBegins(peer.ID)
 	m.step(event.Input{Kind: event.PeerUp, Peer: peer.ID, Hello: peer})
 }
 

@@ -31,8 +31,8 @@ func (w *World) Idle() bool {
 	return true
 }
 
-// Residue describes how a server takes more of its disk than its live data explains, or returns "". Servers give space back in sweeps, so it
-// lets the world run for up to residueWait before it concludes.
+// Residue describes how a server takes more of its disk than its live data explains, or what it still holds back, or returns "".
+// Servers give space back in sweeps, so it lets the world run for up to residueWait before it concludes.
 func (w *World) Residue() string {
 	const interval = 5 * time.Second
 	text := w.residue()
@@ -55,7 +55,7 @@ func (w *World) residue() string {
 		if err != nil && !m.Rotten {
 			return fmt.Sprintf("the log of node %d cannot be read: %v", m.Index, err)
 		}
-		if text := cmp.Or(m.leftovers(&found), m.excessSegments(&found), m.excessBlocks(), m.excessOpenFiles()); text != "" {
+		if text := cmp.Or(m.leftovers(&found), m.excessSegments(&found), m.excessBlocks(), m.excessOpenFiles(), m.monitor.HeldBack()); text != "" {
 			return fmt.Sprintf("node %d %s", m.Index, text)
 		}
 	}

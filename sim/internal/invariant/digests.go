@@ -28,6 +28,8 @@ type digests struct {
 	scratch  []byte // holds the sections during restore
 	// spoiled is the set of machines on which a fault has ever corrupted the state of a stream.
 	spoiled uint64
+	// everSpoiled is set once a fault has corrupted any state in memory, be it the catalog.
+	everSpoiled bool
 }
 
 type applied struct {
@@ -72,11 +74,20 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 func (m *Monitor) SpoiledStream(group ident.Group) {
 	m.Spoiled = group
 	m.checker.digests.spoiled |= 1 << m.Index
+	m.checker.digests.everSpoiled = true
+}
+
+// SpoiledCatalog records the same for the catalog.
+func (m *Monitor) SpoiledCatalog() {
+	m.Spoiled = CatalogGroup
+	m.checker.digests.everSpoiled = true
 }
 
 // Logged checks a line of the server's log: a corrupted state must stop the replica that has it, and never the correct ones. Those would
 // be replaced by copies of the leader's, so that clients need not notice.
 func (m *Monitor) Logged(text string) {
+	m.checkDamageReport(text)
+
 	spoiled := m.checker.digests.spoiled
 	if spoiled != 0 && spoiled&(1<<m.Index) == 0 && strings.Contains(text, "differs from that of the other replicas") {
 		m.checker.Violate("right-replica-stopped", "node %d has a correct state, and logs: %s", m.Index, text)

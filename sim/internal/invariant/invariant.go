@@ -60,6 +60,8 @@ type Machine struct {
 	Binary string
 	// Deceitful is set once the disk has begun to lose writes or to lie about syncs.
 	Deceitful bool
+	// Unreadable is set once a fault has kept the server from reading data that is there, or that comes back when the fault ends.
+	Unreadable bool
 }
 
 // Life identifies the current incarnation among those of all machines.
@@ -130,7 +132,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 
 // Add registers a machine and returns its monitor.
 func (ch *Checker) Add(machine *Machine) *Monitor {
-	m := &Monitor{Machine: machine, checker: ch}
+	m := &Monitor{Machine: machine, checker: ch, cut: map[ident.Server][]cutFrame{}}
 	ch.machines = append(ch.machines, m)
 	return m
 }
@@ -162,6 +164,8 @@ type Monitor struct {
 	*Machine
 	checker *Checker
 	states  []*replicaState // cache of stateOf
+	steps   uint64
+	cut     map[ident.Server][]cutFrame // by receiver
 	// newest identifies the latest append that the server has submitted.
 	newest struct {
 		life   uint64
@@ -170,6 +174,10 @@ type Monitor struct {
 
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
 	lockedLife uint64
+
+	// dropped are the groups that the server has dropped from its log. halfDropped is set if it has started on files of one of them.
+	dropped     []ident.Group
+	halfDropped bool
 
 	// Spoiled is a group whose state in memory a fault has corrupted, or 0. The monitor clears it when the state is repaired.
 	Spoiled ident.Group
@@ -180,6 +188,7 @@ type Monitor struct {
 // Starting is called before the server recovers its disk.
 func (m *Monitor) Starting() {
 	m.Spoiled = 0
+	m.halfDropped = m.hasDroppedFiles()
 	m.checker.decisions.restart(m.Index, m.checker.raft.commits[CatalogGroup])
 }
 

@@ -128,6 +128,9 @@ func (m *Monitor) Submitted(op *event.Op) {
 	}
 	for i := range op.Writes {
 		write := &op.Writes[i]
+		if write.Drop {
+			m.dropped = append(m.dropped, write.Group)
+		}
 		if m.checker.hidden(write.Group) {
 			m.checkHiddenWrite(write)
 			continue

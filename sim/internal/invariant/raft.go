@@ -62,6 +62,11 @@ func (ch *Checker) Leader(group ident.Group) int {
 
 // Stepped checks the invariants that must hold after every step of the server.
 func (m *Monitor) Stepped() {
+	m.steps++
+	if m.Node != nil && m.steps%auditEvery == 0 {
+		m.audit()
+	}
+
 	ch := m.checker
 	if len(ch.machines) == 1 || m.Node == nil {
 		ch.raft.due = ch.raft.due[:0]

@@ -1,0 +1,97 @@
+package invariant
+
+import (
+	"slices"
+	"strings"
+
+	"weir/disk/memfs"
+	"weir/disk/vfs"
+	"weir/node/event"
+	"weir/node/storage"
+	"weir/spec/ident"
+)
+
+// A cluster repairs what a server has written wrongly as it does what a disk has damaged, and no client notices. So each report of damage,
+// repair, divergence or data set aside must have a cause that the world has injected.
+
+// damageReport is a kind of line in a server's log.
+type damageReport struct {
+	// phrases recognize it; any one will do.
+	phrases []string
+	// caused reports whether the run has given the server a reason for it.
+	caused func(*Monitor) bool
+}
+
+// damageReports has the more specific kinds first. The first that matches decides.
+var damageReports = []damageReport{
+	{[]string{"has no trace of the group"}, (*Monitor).mayFindOrphans},
+	{[]string{"A snapshot of", "to send a snapshot", "finds the snapshot"}, (*Monitor).anyDiskDamaged},
+	{[]string{"lacks entries that were acknowledged", "has gone back in time"}, (*Monitor).mayHaveForgotten},
+	{[]string{"have forgotten entries", "another history"}, (*Monitor).anyMayHaveForgotten},
+	{[]string{"may have messages that the cluster lacks"}, (*Monitor).mayDoubtSuccessor},
+	{[]string{"may be wrong", "is disputed", "differs from the majority", "can not restore the state"}, (*Monitor).anyMayHaveForgotten},
+	{
+		[]string{"corrupt record", "is damaged", "cannot be read", "has been repaired", "on this server is stopped"},
+		(*Monitor).diskDamaged,
+	},
+}
+
+// checkDamageReport checks a line of the server's log.
+func (m *Monitor) checkDamageReport(text string) {
+	has := func(phrase string) bool { return strings.Contains(text, phrase) }
+	if has(vfs.ErrIO.Error()) || has(vfs.ErrNoSpace.Error()) { // only the world causes these
+		m.Unreadable = m.Unreadable || has(event.ErrHalfInstalled.Error())
+		return
+	}
+
+	// The archive of a restore comes from a client, and a snapshot is refused for many harmless reasons.
+	harmless := has("Restore of stream") || has("snapshot") && !slices.ContainsFunc([]string{"corrupt", "damaged", "rejected"}, has)
+	// A corrupted state travels in snapshots and digests, so any server may complain. Logged checks that the right one is stopped.
+	if harmless || m.checker.digests.everSpoiled {
+		return
+	}
+
+	at := slices.IndexFunc(damageReports, func(r damageReport) bool { return slices.ContainsFunc(r.phrases, has) })
+	if at >= 0 && !damageReports[at].caused(m) {
+		m.checker.Violate("damage-without-cause", "no fault explains that node %d logs: %s", m.Index, text)
+	}
+}
+
+func (m *Monitor) restarted() bool { return m.Gen > 1 }
+
+func (m *Monitor) diskDamaged() bool { return m.Rotten || m.Deceitful || m.Unreadable }
+
+func (m *Monitor) anyDiskDamaged() bool {
+	return slices.ContainsFunc(m.checker.machines, (*Monitor).diskDamaged)
+}
+
+// mayHaveForgotten reports whether the server may lack entries that it, or a majority before a rescue, has acknowledged.
+func (m *Monitor) mayHaveForgotten() bool {
+	lostUnsynced := m.checker.plan.Cluster.LazyMillis > 0 && m.restarted()
+	return m.diskDamaged() || lostUnsynced || len(m.checker.rescued) > 0
+}
+
+func (m *Monitor) anyMayHaveForgotten() bool {
+	return slices.ContainsFunc(m.checker.machines, (*Monitor).mayHaveForgotten)
+}
+
+// mayDoubtSuccessor reports whether the server may have to keep a replica that the catalog has ended. After a start it cannot tell a
+// successor that has not reported from one on an old volume.
+func (m *Monitor) mayDoubtSuccessor() bool { return m.restarted() || m.anyMayHaveForgotten() }
+
+// mayFindOrphans reports whether the server may have started on files of a group that its log lacks. After a crash in the middle of a
+// deletion it reports them as damage, until its catalog has come to that deletion again.
+func (m *Monitor) mayFindOrphans() bool { return m.halfDropped || m.diskDamaged() }
+
+// hasDroppedFiles reports whether the disk has the directory of a group that the server has dropped.
+func (m *Monitor) hasDroppedFiles() bool {
+	if len(m.dropped) == 0 {
+		return false
+	}
+
+	image := m.Disk.Crash(memfs.KeepAll, 0) // calls on the disk itself count towards its faults
+	return slices.ContainsFunc(m.dropped, func(group ident.Group) bool {
+		_, err := image.List(Dir + "/" + storage.GroupDir(group))
+		return err == nil
+	})
+}
