@@ -6,6 +6,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
+	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/storage"
 	"weir/spec/ident"
@@ -24,7 +25,6 @@ type damageReport struct {
 
 // damageReports has the more specific kinds first. The first that matches decides.
 var damageReports = []damageReport{
-	{[]string{"has no trace of the group"}, (*Monitor).mayFindOrphans},
 	{[]string{"A snapshot of", "to send a snapshot", "finds the snapshot"}, (*Monitor).anyDiskDamaged},
 	{[]string{"lacks entries that were acknowledged", "has gone back in time"}, (*Monitor).mayHaveForgotten},
 	{[]string{"have forgotten entries", "another history"}, (*Monitor).anyMayHaveForgotten},
@@ -32,7 +32,7 @@ var damageReports = []damageReport{
 	{[]string{"may be wrong", "is disputed", "differs from the majority", "can not restore the state"}, (*Monitor).anyMayHaveForgotten},
 	{
 		[]string{"corrupt record", "is damaged", "cannot be read", "has been repaired", "on this server is stopped"},
-		(*Monitor).diskDamaged,
+		(*Monitor).mayFindDamage,
 	},
 }
 
@@ -79,19 +79,26 @@ func (m *Monitor) anyMayHaveForgotten() bool {
 // successor that has not reported from one on an old volume.
 func (m *Monitor) mayDoubtSuccessor() bool { return m.restarted() || m.anyMayHaveForgotten() }
 
-// mayFindOrphans reports whether the server may have started on files of a group that its log lacks. After a crash in the middle of a
-// deletion it reports them as damage, until its catalog has come to that deletion again.
-func (m *Monitor) mayFindOrphans() bool { return m.halfDropped || m.diskDamaged() }
+// mayFindDamage reports whether the server's own files may be wrong. A crash in the middle of a deletion leaves a group's log without its
+// files, or the reverse, which the server reports as damage until its catalog has come to that deletion again.
+func (m *Monitor) mayFindDamage() bool { return m.diskDamaged() || m.halfDropped }
 
-// hasDroppedFiles reports whether the disk has the directory of a group that the server has dropped.
-func (m *Monitor) hasDroppedFiles() bool {
+// hasRemains reports whether the disk has the log or the directory of a group that the server has begun to remove.
+func (m *Monitor) hasRemains() bool {
 	if len(m.dropped) == 0 {
 		return false
 	}
 
 	image := m.Disk.Crash(memfs.KeepAll, 0) // calls on the disk itself count towards its faults
+	log, err := m.ScanLog(image)
+	if err != nil {
+		return true // it cannot be ruled out
+	}
 	return slices.ContainsFunc(m.dropped, func(group ident.Group) bool {
 		_, err := image.List(Dir + "/" + storage.GroupDir(group))
-		return err == nil
+		return err == nil || slices.ContainsFunc(log.Groups, func(g wal.Group) bool { return g.ID == group })
 	})
 }
+
+// Dropping records that the server has ordered the removal of a group's files, which it does no later than that of its log.
+func (m *Monitor) Dropping(group ident.Group) { m.dropped = append(m.dropped, group) }

@@ -46,7 +46,7 @@ func TestDamageNeedsACauseOnTheServerThatReportsIt(t *testing.T) {
 func TestServerHasThePhrasesOfDamageReports(t *testing.T) {
 	var source strings.Builder
 	root := os.DirFS("../../..")
-	for _, dir := range []string{"node/multiraft", "node/replica", "node/storage", "disk/record"} {
+	for _, dir := range []string{"node/multiraft", "node/replica", "disk/record"} {
 		err := fs.WalkDir(root, dir, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err

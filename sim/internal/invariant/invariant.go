@@ -175,7 +175,7 @@ type Monitor struct {
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
 	lockedLife uint64
 
-	// dropped are the groups that the server has dropped from its log. halfDropped is set if it has started on files of one of them.
+	// dropped are the groups that the server has begun to remove. halfDropped is set if it has started on remains of one of them.
 	dropped     []ident.Group
 	halfDropped bool
 
@@ -188,7 +188,7 @@ type Monitor struct {
 // Starting is called before the server recovers its disk.
 func (m *Monitor) Starting() {
 	m.Spoiled = 0
-	m.halfDropped = m.hasDroppedFiles()
+	m.halfDropped = m.hasRemains()
 	m.checker.decisions.restart(m.Index, m.checker.raft.commits[CatalogGroup])
 }
 

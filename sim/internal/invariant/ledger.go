@@ -128,9 +128,6 @@ func (m *Monitor) Submitted(op *event.Op) {
 	}
 	for i := range op.Writes {
 		write := &op.Writes[i]
-		if write.Drop {
-			m.dropped = append(m.dropped, write.Group)
-		}
 		if m.checker.hidden(write.Group) {
 			m.checkHiddenWrite(write)
 			continue
