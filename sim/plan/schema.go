@@ -883,6 +883,9 @@ type RoundTrip = plan.RoundTrip
 //		Name string `json:"name"`
 //		// Alone says that the whole plan was made for this scenario, which may inject faults that the plan does not list.
 //		Alone bool `json:"alone,omitempty"`
+//		// Faults are the random faults of a scenario that runs alone, ordered by time, which counts from when the scenario lets them begin.
+//		// With any, it is judged for safety only.
+//		Faults []Fault `json:"faults,omitempty"`
 //		// Values are its parameters. Shrinking leaves them as they are.
 //		Values map[string]int64 `json:"values,omitempty"`
 //		// Script is its steps, any of which shrinking may remove.

@@ -15,7 +15,7 @@ var (
 	// mainFields are the slices of a plan that do not hold side workloads.
 	mainFields = []string{"Streams", "Consumers", "Ops", "Faults"}
 	// stepFields are the names under which side workloads keep their steps.
-	stepFields = []string{"Steps", "Batches", "Messages", "Each", "Adds", "StepMillis", "Count"}
+	stepFields = []string{"Steps", "Batches", "Messages", "Each", "Adds", "StepMillis", "Count", "Faults"}
 )
 
 // lists returns the lists of a plan. Shortening one does not change its position.

@@ -42,7 +42,7 @@ func (l *Workload) startScenarios() {
 
 func (l *Workload) start(row *scenario.Row) {
 	env := l.env(row)
-	running := row.Start(env)
+	running := row.Begin(env)
 	l.scenarios = append(l.scenarios, started{row.Name, env.Clients.(sideClients).reach, running})
 
 	switch seen := running.Seen.(type) {

@@ -17,6 +17,11 @@ type cutState struct {
 // cutLinks begins a fault between servers.
 func (w *World) cutLinks(i int) {
 	f := &w.faults[i]
+	if w.site != nil && (w.mesh == nil || f.Kind == plan.FaultSessions) {
+		for _, m := range w.targets(f) {
+			m.breakLeafLinks()
+		}
+	}
 	if w.mesh == nil {
 		return
 	}

@@ -36,8 +36,10 @@ func (w *World) targets(f *plan.Fault) []*machine {
 // beginFault executes a fault of the plan.
 func (w *World) beginFault(i int) {
 	f := &w.faults[i]
-	w.trace.Add(trace.Fault, uint64(i), 0, nil)
-	w.trace.Note(f.Kind + " " + f.Disk)
+	w.traceFault(trace.Fault, i)
+	if !w.injected(i) {
+		w.trace.Note(f.Kind + " " + f.Disk)
+	}
 	if f.Between() {
 		w.cutLinks(i)
 		return
@@ -176,7 +178,7 @@ func (m *machine) triggerCrash(at int, took int64) {
 // endFault ends a fault that lasts.
 func (w *World) endFault(i int) {
 	f := &w.faults[i]
-	w.trace.Add(trace.FaultEnd, uint64(i), 0, nil)
+	w.traceFault(trace.FaultEnd, i)
 	if f.Between() {
 		w.healLinks(i)
 		return

@@ -47,7 +47,7 @@ func (u *Uplink) redialAfter(d time.Duration) { u.edge.w.lines.After(d, u.redial
 
 // redial tries the next server of the hub if there is no connection.
 func (u *Uplink) redial() {
-	if u.Connected() || !admits(u.edge) {
+	if u.Connected() || !admits(u.edge) || u.edge.Paused {
 		u.redialAfter(leafReconnect)
 		return
 	}
@@ -57,7 +57,7 @@ func (u *Uplink) redial() {
 		u.redialAfter(leafDialTimeout)
 		return
 	}
-	if hub := u.hub.machines[u.Hub]; admits(hub) {
+	if hub := u.hub.machines[u.Hub]; admits(hub) && !hub.Paused {
 		u.connect(hub)
 	}
 	u.redialAfter(leafReconnect)

@@ -50,6 +50,7 @@ type machine struct {
 
 	wallOffset int64
 	slow       int64
+	offUntil   int64 // see PowerOff
 	leaveUntil int64 // deadline of a graceful shutdown
 	workers    [event.DiskQueues]worker
 	executing  []event.Op // the batch that is making disk calls

@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"weir/disk/memfs"
 	"weir/node/engine"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
@@ -100,10 +99,11 @@ func (s *Sites) earliest() (next *World, at int64) {
 	return next, at
 }
 
-// PowerOff ends a running server with the loss of all that it has not synced, and starts it again after a time.
+// PowerOff ends a server with the loss of all that it has not synced, and starts it again after a time. No other fault starts it sooner.
 func (w *World) PowerOff(server int, down time.Duration) {
 	m := w.machines[server]
-	m.kill(memfs.LoseAll)
+	w.SwitchOff(server)
+	m.offUntil = w.now + int64(down)
 	m.restartAfter(int64(down), 0)
 }
 

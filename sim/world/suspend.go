@@ -6,6 +6,7 @@ import (
 	"weir/node/replica"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
+	"weir/sim/trace"
 	"weir/spec/ident"
 )
 
@@ -39,7 +40,7 @@ func (m *machine) awaitsCommit(wanted ident.Group) (found bool) {
 
 // suspend stops the process until the end of a fault.
 func (m *machine) suspend(fault int) {
-	m.w.trace.Note("suspends " + m.Name)
+	m.w.trace.Add(trace.Log, 0, 0, []byte(m.Name+" is suspended"))
 	m.Paused = true
 	m.w.struck[fault] = []*machine{m}
 	m.w.endLater(fault)

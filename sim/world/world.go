@@ -7,6 +7,8 @@
 package world
 
 import (
+	"slices"
+
 	"weir/disk/memfs"
 	"weir/node"
 	"weir/node/event"
@@ -103,7 +105,7 @@ type World struct {
 	crashes  int
 	healed   bool
 
-	faults      []plan.Fault // by number
+	faults      []plan.Fault // by number: those of the plan, then those of Inject
 	suspensions []int        // faults that wait for a busy leader, by number
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
@@ -123,7 +125,7 @@ func New(p *plan.Plan, tr *trace.Trace) *World {
 	w := &World{
 		plan: p, key: key, trace: tr, queue: sched.New(modes[p.Tie], key),
 		links: map[ident.Conn]*Link{}, servers: map[ident.Server]int{}, damagedCatalogs: map[int][]catalogDamage{},
-		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{}, faults: p.Faults,
+		struck: map[int][]*machine{}, cuts: map[int]*cutState{}, Watcher: watch.Nobody{}, faults: slices.Clip(p.Faults),
 	}
 	w.lines, w.clientLines = network.NewLines((*peers)(w), evLine), map[int]clientLines{}
 	w.Invariants = invariant.New(p, tr, w)
@@ -190,11 +192,11 @@ func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].Rot
 // Crashes returns how many server processes have crashed so far, or were stopped while their disk was failing.
 func (w *World) Crashes() int { return w.crashes }
 
-// Heal cancels the crashes that wait for disk work and ends random network faults.
+// Heal cancels the plan's crashes that wait for disk work and ends random network faults.
 func (w *World) Heal() {
 	w.healed = true
 	for _, m := range w.machines {
-		m.armed = nil
+		m.armed = slices.DeleteFunc(m.armed, func(fault int) bool { return !w.injected(fault) })
 	}
 	if w.mesh != nil {
 		w.mesh.Calm()
@@ -302,7 +304,7 @@ func (w *World) handle(e *sched.Event) {
 	case evFlap:
 		w.flap(int(e.N))
 	case evFire:
-		if e.Gen == m.Gen && !w.healed {
+		if e.Gen == m.Gen && (!w.healed || w.injected(int(e.N))) {
 			m.crashAimed = true
 			m.crash(&w.faults[e.N])
 			m.crashAimed = false
@@ -318,7 +320,7 @@ func (w *World) handle(e *sched.Event) {
 	case evFaultEnd:
 		w.endFault(int(e.N))
 	case evRestart:
-		if m.Node == nil && m.refused == nil && !m.Gone {
+		if m.Node == nil && m.refused == nil && !m.Gone && w.now >= m.offUntil {
 			m.absent = false
 			m.boot(e.N)
 		}

@@ -26,9 +26,10 @@ type Load struct {
 	Pause time.Duration
 }
 
-// Watch publishes the load, and calls done unless it has reported a finding.
+// Watch publishes the load, whatever it finds, and calls done.
 func Watch(client scenario.Client, load Load, done func()) {
 	request := scenario.Request{Subject: load.Subject, Body: make([]byte, load.Bytes), Wait: int64(promptly)}
+	var acks scenario.Acks
 	var publish func(remaining int, last uint64)
 	publish = func(remaining int, last uint64) {
 		if remaining == 0 {
@@ -41,13 +42,12 @@ func Watch(client scenario.Client, load Load, done func()) {
 			switch {
 			case a == nil:
 				client.Wrong(Harmed, "a publish to %s has had no answer for %v, though the fault is elsewhere", load.Subject, promptly)
-			case json.Unmarshal(a.Payload, &ack) != nil || ack.Error != nil:
+			case json.Unmarshal(a.Payload, &ack) != nil || !acks.Stored(client, a):
 				client.Wrong(Harmed, "a publish to %s is refused, though the fault is elsewhere: %s%s", load.Subject, a.Header, a.Payload)
 			case last != 0 && ack.Seq != last+1:
 				client.Wrong(Harmed, "a publish to %s has got sequence %d after %d", load.Subject, ack.Seq, last)
-			default:
-				client.At(client.Now()+int64(load.Pause), func() { publish(remaining-1, ack.Seq) })
 			}
+			client.At(client.Now()+int64(load.Pause), func() { publish(remaining-1, ack.Seq) })
 		})
 	}
 	client.WhenReady(func() { publish(load.Messages, 0) })

@@ -22,7 +22,8 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "causes", PerMille: 5, Alone: true, Start: start,
+	Name: "causes", PerMille: 25, Alone: true, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 18 * time.Second, Progress: []string{"problem-hidden", "problem-fails-probe", "cause-harmless"}},
 	Draw: func(d *scenario.Draw) {
 		d.Script = d.Burst(2, 2)
 		d.Plan.HealMillis = 60_000
@@ -54,6 +55,7 @@ type run struct {
 	// leader is the first server to lead the stream, and home that of the client. They differ in a cluster.
 	leader, home int
 	client       scenario.Client
+	acks         scenario.Acks
 }
 
 // cause is a reason for publishes to fail.
@@ -78,7 +80,12 @@ func start(e *scenario.Env) scenario.Running {
 	for i, draw := range e.Steps {
 		steps = append(steps, func(done func()) {
 			r.rand, r.stream = keyed.Key(draw).Rand("cause"), fmt.Sprint("CAUSE", i)
-			r.createStream(func() { r.endure(r.strike(), done) })
+			r.createStream(func() {
+				r.endure(r.strike(), done)
+				if i == 0 {
+					e.BeginFaults() // they end before the remedy, which a paused server would miss
+				}
+			})
 		})
 	}
 
@@ -90,7 +97,7 @@ func start(e *scenario.Env) scenario.Running {
 func (r *run) createStream(done func()) {
 	servers := r.World.Machines()
 	r.replicas = keyed.Pick(r.rand, 1, min(servers, 5))
-	r.client = r.Connect("")
+	r.client, r.acks = r.Connect(""), scenario.Acks{}
 	r.putStream("CREATE", "", func(info *jsapi.StreamInfo) {
 		for server := range servers {
 			if info.Cluster != nil && r.World.Name(server) == info.Cluster.Leader {
@@ -196,7 +203,7 @@ func (r *run) stopServers() cause {
 func (r *run) publish(pause int64, done func(served bool)) {
 	request := scenario.Request{Subject: r.stream, Body: make([]byte, payloadBytes), Wait: second}
 	r.client.Once(request, func(a *scenario.Answer) {
-		served := !failed(a)
+		served := r.acks.Stored(r.client, a)
 		if !served {
 			pause = second / 2
 		}
@@ -211,10 +218,10 @@ func (r *run) endure(c cause, done func()) {
 	var next func(served bool)
 	next = func(served bool) {
 		switch now := r.World.Now(); {
-		case now >= end && !judged:
-			r.Wrong("cause-harmless", "the publisher has not failed for long, although %+v should hold", c.want)
-			return
 		case now >= end:
+			if !judged {
+				r.Wrong("cause-harmless", "the publisher has not failed for long, although %+v should hold", c.want)
+			}
 			c.remedy()
 			r.awaitClear(now+clearedWithin, done)
 			return

@@ -14,7 +14,10 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "clock-steps", PerMille: 20, Alone: true, Draw: draw, Start: start}
+var Row = scenario.Row{
+	Name: "clock-steps", PerMille: 22, Alone: true, Draw: draw, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 6 * time.Second, Progress: []string{"clock-late"}},
+}
 
 const (
 	// settle is how long servers get to notice a step.
@@ -68,10 +71,15 @@ func start(e *scenario.Env) scenario.Running {
 	scenario.InTurn([]func(func()){
 		r.createAll("BEFORE"), r.createAll("DURING"), r.createAll("AFTER"), r.createStream("STAMPS"),
 		before,
+		func(done func()) {
+			e.BeginFaults()
+			done()
+		},
 		r.stepClocks(step, e.Values["boots_wrong"] != 0),
 		r.beginAll("DURING", span, waits),
 		r.touchAll("BEFORE"), r.touchAll("AFTER"), r.publish("STAMPS.wrong"), r.createStream("WRONG"), r.beginRepeating,
 		r.correct(-step),
+		e.AfterFaults,
 		r.checkTimestamps,
 		r.beginAll("AFTER", span, waits, dates),
 		r.checkRepeating,

@@ -120,7 +120,9 @@ type watched struct {
 func (r *run) mayAge(w *watched) bool {
 	predatesCorrection := r.correctedAt == 0 || w.asked < r.correctedAt
 	missedStepBack := r.Values["boots_wrong"] != 0 && strings.HasPrefix(w.stream, "DURING")
-	return predatesCorrection && (r.Values["partial_corrections"] > 0 || missedStepBack) && r.Values["only_server"] == 0
+	unrecognized := (r.Values["partial_corrections"] > 0 || missedStepBack) && r.Values["only_server"] == 0
+	// Under random faults a stream may miss any step, and a wrong clock may have nobody to outvote it.
+	return predatesCorrection && (unrecognized || r.HasFaults())
 }
 
 // watch asks for a timer until it has ended. One that ran while the clocks were wrong may begin again at their correction.
@@ -133,6 +135,7 @@ func (r *run) watch(w *watched) {
 		case ended:
 			r.open--
 		case overdue:
+			r.open--
 			r.Wrong("clock-late", "%s: a timer of %v has not ended after %v", w.stream, w.length, passed)
 		default:
 			r.after(precision, func() { r.watch(w) })

@@ -18,7 +18,13 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "disks", PerMille: 31, Nodes: servers, Alone: true, Draw: draw, Start: start}
+var Row = scenario.Row{
+	Name: "disks", PerMille: 28, Nodes: servers, Alone: true, Draw: draw, Start: start,
+	UnderFaults: scenario.UnderFaults{
+		Span:     35 * time.Second,
+		Progress: []string{progress.NotServed, progress.LeaderChanged, "slow-leader", healthUntrue},
+	},
+}
 
 const (
 	servers = 3
@@ -98,6 +104,7 @@ func (r *run) begin() {
 	r.from = r.World.Now()
 	r.until = r.from + r.Values["seconds"]*second
 	r.inject()
+	r.BeginFaults()
 
 	settled, end := r.from+settleTime, r.until+settleTime
 	load := scenario.Request{Subject: subject, Body: make([]byte, 1<<10)}

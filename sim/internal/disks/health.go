@@ -43,7 +43,7 @@ func (r *run) judgeHealth() {
 
 // judgeCatchingUp checks that the victim does not become healthy before it has what is committed now, while its disk still hangs.
 func (r *run) judgeCatchingUp() {
-	if r.stopped {
+	if r.stopped || r.HasFaults() { // either server may be down
 		return
 	}
 	committed := r.World.Invariants.Replica((r.victim+1)%servers, stream).Commit()

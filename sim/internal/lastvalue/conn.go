@@ -39,7 +39,11 @@ func (r *run) dial(site *sites.Site, connect *mqttwire.Packet, handle func(*conn
 		}
 	}
 	lost := func() {
-		if !c.ending {
+		switch {
+		case c.ending:
+		case r.HasFaults():
+			r.Fail(sites.NoProgress, "%s has lost its connection", connect.Connect.ClientID)
+		default:
 			r.Fail("mqtt-closed", "a healthy server has closed %s", connect.Connect.ClientID)
 		}
 	}

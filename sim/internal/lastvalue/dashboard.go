@@ -81,6 +81,9 @@ func (d *dashboard) show(p *mqttwire.Packet) {
 		r.Fail("mqtt-invented", "%s got %q on %s at QoS %d, which nobody sent like that", d.id, p.Payload, p.Topic, p.QoS)
 		return
 	}
+	if r.HasFaults() && (!d.outlastsFaults(m) || p.Dup && d.got[m]) {
+		return
+	}
 	if m.number == 0 {
 		r.Fail("mqtt-invented", "%s got the will %s of a connection that did not break", d.id, m.payload)
 	}
@@ -116,6 +119,10 @@ func (d *dashboard) count(m *reading, retained bool) {
 
 // inOneOrder reports whether a reading is promised its place among those of its sensor. Across the link that needs one path.
 func (d *dashboard) inOneOrder(m *reading) bool {
+	if d.run.HasFaults() {
+		return d.outlastsFaults(m)
+	}
+
 	from := m.sensor.site
 	if from == d.site {
 		return true
@@ -128,8 +135,16 @@ func (d *dashboard) inOneOrder(m *reading) bool {
 	return !besideWills && !besideLog
 }
 
+// outlastsFaults reports whether a reading takes the log all the way. Wills are left out, since a fault decides how a connection ends.
+func (d *dashboard) outlastsFaults(m *reading) bool {
+	return m.sensor.site == d.site && min(m.qos, d.qos) > 0 && !strings.HasSuffix(m.topic, statusLevel)
+}
+
 // due reports whether a reading has to arrive. Interest takes a while to reach the other servers.
 func (d *dashboard) due(m *reading) bool {
+	if d.run.HasFaults() && !d.outlastsFaults(m) {
+		return false
+	}
 	return m.at >= d.subscribedAt+quietTime && (m.qos > 0 || !d.absent)
 }
 

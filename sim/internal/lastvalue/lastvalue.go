@@ -2,7 +2,7 @@
 // Routes differ in speed and leaders change, but nothing breaks, so that even a message at QoS 0 has to arrive.
 //
 // Each dashboard gets every message once and in the order of its sensor, and ends on the last value of each topic. Absent sessions and
-// retained messages are right on both sides of the link.
+// retained messages are right on both sides of the link. Under random faults that holds for QoS 1 and 2 within a site.
 package lastvalue
 
 import (
@@ -16,7 +16,10 @@ import (
 )
 
 // Row is the scenario's entry in the table.
-var Row = scenario.Row{Name: "last-value", PerMille: 10, Nodes: 3, Alone: true, Start: start}
+var Row = scenario.Row{
+	Name: "last-value", PerMille: 22, Nodes: 3, Alone: true, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 20 * time.Second, KeepsClients: true, Progress: []string{sites.NoProgress}},
+}
 
 const (
 	// slowestRoute is a delay with which the routes are still flushed in time.
@@ -44,19 +47,17 @@ func start(e *scenario.Env) scenario.Running {
 	r.Pair = sites.Start(e.World, sites.Config{
 		Key: e.World.Key(), HubServers: keyed.Pick(r.rand, 1, 3, 3), EdgeServers: keyed.Pick(r.rand, 1, 1, 3),
 		Shape: network.Shape{Delay: time.Duration(r.rand.LogBetween(1, 100)) * time.Millisecond},
-	})
+	}).For(e)
 
 	absent := []*dashboard{r.setUp(r.Hub), r.setUp(r.Edge)}
 	r.Sleep(quietTime)
-	for range steps {
-		r.step()
-	}
+	r.UnderFaults(func() {
+		for range steps {
+			r.step()
+		}
+	})
 	r.conclude(absent)
-
-	if f := r.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	return r.Report()
 }
 
 // setUp gives a site its clients, and returns the dashboard that stays away until the end.

@@ -4,12 +4,14 @@ import (
 	"time"
 
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/sites"
 )
 
 // ForeignRow is the scenario in which a server that has run alone meets a cluster, joins it, and is removed.
 var ForeignRow = scenario.Row{
-	Name: "foreign", PerMille: 7, Nodes: 3, Alone: true,
-	Start: func(e *scenario.Env) scenario.Running { return play(e, 3, 1, (*run).meetForeignServer) },
+	Name: "foreign", PerMille: 19, Nodes: 3, Alone: true,
+	UnderFaults: scenario.UnderFaults{Span: 10 * time.Second, Progress: []string{sites.NoProgress}},
+	Start:       func(e *scenario.Env) scenario.Running { return play(e, 3, 1, (*run).meetForeignServer) },
 }
 
 func (r *run) meetForeignServer() {
@@ -26,6 +28,7 @@ func (r *run) meetForeignServer() {
 	r.runAlone(stray, hasStream)
 
 	r.site.SwitchOn(stray, true)
+	r.endure(members...)
 	r.Sleep(time.Duration(r.rand.Below(1000)) * time.Millisecond)
 	r.publish("ORDERS", members...)
 	r.Sleep(noticeTime)
@@ -37,6 +40,7 @@ func (r *run) meetForeignServer() {
 		r.restartAround(stray, members)
 	}
 	r.join(stray, hasStream)
+	r.endure(members...)
 	r.publish("ORDERS", stray)
 	r.readBack(stray)
 

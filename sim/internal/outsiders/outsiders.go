@@ -40,13 +40,9 @@ type message struct {
 // play runs a story on a cluster of its own, whose servers are tagged with their names.
 func play(e *scenario.Env, servers, spares int, story func(*run)) scenario.Running {
 	tag := func(_ int, c *engine.Config) { c.Cluster.Tags = []string{c.ServerName} }
-	pair := sites.StartLone(e.World, world.SiteConfig{Name: "n", Servers: servers, Spares: spares, Configure: tag})
+	pair := sites.StartLone(e.World, world.SiteConfig{Name: "n", Servers: servers, Spares: spares, Configure: tag}).For(e)
 	story(&run{Pair: pair, site: pair.Hub, rand: e.World.Key().Rand(e.Name)})
-
-	if f := pair.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	return pair.Report()
 }
 
 func name(server int) string { return fmt.Sprintf("n-%d", server+1) }
@@ -76,6 +72,18 @@ func (r *run) publish(stream string, through ...int) {
 		r.site.Connect(server).API(stream, m.payload, &m)
 		r.acked = append(r.acked, m)
 	}
+}
+
+// endure publishes to ORDERS for some seconds of random faults, if the run has any. The operator acts only between such times.
+func (r *run) endure(through ...int) {
+	if !r.HasFaults() {
+		return
+	}
+	r.UnderFaults(func() {
+		for end := r.Now() + 4*time.Second; r.Now() < end && !r.Failed(); r.Sleep(time.Second / 2) {
+			r.publish("ORDERS", keyed.Pick(r.rand, through...))
+		}
+	})
 }
 
 // readBack checks that each of the servers has every acknowledged message under its sequence.

@@ -5,12 +5,16 @@ import (
 
 	"weir/model/meta"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/sites"
 	"weir/sim/world"
 	"weir/spec/ident"
 )
 
 // RescueRow is the scenario in which a stream, or the catalog too, loses its majority and is rescued.
-var RescueRow = scenario.Row{Name: "rescue", PerMille: 12, Nodes: 3, Alone: true, Start: startRescue}
+var RescueRow = scenario.Row{
+	Name: "rescue", PerMille: 20, Nodes: 3, Alone: true, Start: startRescue,
+	UnderFaults: scenario.UnderFaults{Span: 12 * time.Second, Progress: []string{sites.NoProgress}},
+}
 
 // ORDERS is on the survivor and the lost servers.
 const survivor = 0
@@ -46,6 +50,7 @@ func (r *run) rescueStream() {
 		}
 	}
 	r.rescue(remaining[r.rand.Below(len(remaining))], meta.FirstGroup, streamRescue)
+	r.endure(remaining...)
 	r.publish("ORDERS", remaining...)
 
 	if !replaced {
@@ -61,6 +66,7 @@ func (r *run) rescueCluster() {
 
 	r.rescue(survivor, meta.Group, catalogRescue)
 	r.rescue(survivor, meta.FirstGroup, streamRescue)
+	r.endure(survivor)
 	r.publish("ORDERS", survivor)
 
 	r.lostServersReturn()
@@ -101,6 +107,7 @@ func (r *run) lostServersReturn() {
 	for _, server := range lost {
 		r.site.SwitchOn(server, true)
 	}
+	r.endure(survivor)
 	r.Sleep(noticeTime)
 	r.publish("ORDERS", survivor)
 
@@ -112,6 +119,7 @@ func (r *run) lostServersReturn() {
 
 // moveOn checks that the rescued stream is whole through all servers, also when one of its new replicas leads it.
 func (r *run) moveOn(servers ...int) {
+	r.endure(servers...)
 	r.publish("ORDERS", servers...)
 	r.readBack(survivor)
 

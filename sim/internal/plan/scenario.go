@@ -13,6 +13,9 @@ type Scenario struct {
 	Name string `json:"name"`
 	// Alone says that the whole plan was made for this scenario, which may inject faults that the plan does not list.
 	Alone bool `json:"alone,omitempty"`
+	// Faults are the random faults of a scenario that runs alone, ordered by time, which counts from when the scenario lets them begin.
+	// With any, it is judged for safety only.
+	Faults []Fault `json:"faults,omitempty"`
 	// Values are its parameters. Shrinking leaves them as they are.
 	Values map[string]int64 `json:"values,omitempty"`
 	// Script is its steps, any of which shrinking may remove.
@@ -61,6 +64,12 @@ func validateScenarios(p *Plan) error {
 		s := &p.Scenarios[i]
 		if p.Scenario(s.Name) != s {
 			return fmt.Errorf("%w: the scenario %q is there twice", ErrInvalid, s.Name)
+		}
+		unfit := func(f Fault) bool {
+			return !s.Alone || !slices.Contains(Outages, f.Kind) || !inRun(f.AtMillis) || !inRun(f.DurMillis)
+		}
+		if len(s.Faults) > FaultsMax || slices.ContainsFunc(s.Faults, unfit) {
+			return fmt.Errorf("%w: the scenario %q cannot have these faults: it must run alone, and they must end by themselves", ErrInvalid, s.Name)
 		}
 		if len(s.Steps) > scriptStepsMax || !inRun(s.AtMillis) || !inRun(s.EveryMillis) {
 			return fmt.Errorf("%w: the scenario %q has %d steps, every %d ms from %d ms on", ErrInvalid, s.Name, len(s.Steps), s.EveryMillis, s.AtMillis)

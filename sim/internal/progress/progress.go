@@ -1,14 +1,13 @@
 // Package progress judges that a cluster gets on with its work: while a majority is well and its links carry the load, clients are served
 // and leaders stay, whatever the minority does.
 //
-// The judge makes no excuses. The scenario that starts it sees to it that a majority is well.
+// The judge makes no excuses. The scenario that starts it sees to it that a majority is well, or drops its findings: it
+// goes on after each.
 package progress
 
 import (
-	"encoding/json"
 	"time"
 
-	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/world"
 )
@@ -45,6 +44,7 @@ type Judge struct {
 	probing   bool
 	probedAt  int64
 	stopped   bool
+	acks      scenario.Acks
 }
 
 // Watch starts a judge, which publishes and reports through a client of a server that is well.
@@ -57,7 +57,7 @@ func Watch(w *world.World, client scenario.Client, promise Promise) *Judge {
 // Stop ends the promise now.
 func (j *Judge) Stop() { j.stopped = true }
 
-// Done reports whether the promise has ended or was broken.
+// Done reports whether the promise has ended.
 func (j *Judge) Done() bool {
 	return j.stopped || j.promise.Until != 0 && j.client.Now() > j.promise.Until
 }
@@ -76,11 +76,11 @@ func (j *Judge) look() {
 
 	switch {
 	case j.elections > p.Elections:
-		j.Stop()
 		j.client.Wrong(LeaderChanged, "%s has elected %s in term %d, though a majority is well: election %d of %d allowed",
 			p.Stream, world.Name(leader), term, j.elections, p.Elections)
+		j.elections = 0
 	case j.probing && now-j.probedAt > int64(p.Within):
-		j.Stop()
+		j.probedAt = now
 		j.client.Wrong(NotServed, "a publish to %s has had no acknowledgement for %v, though a majority is well", p.Stream, p.Within)
 	case !j.probing && p.Subject != "":
 		j.probing, j.probedAt = true, now
@@ -97,9 +97,7 @@ func (j *Judge) probe() {
 	}
 
 	j.client.Once(request, func(a *scenario.Answer) {
-		var ack response.Result
-		stored := a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &ack) == nil && ack.Error == nil
-		if stored {
+		if j.acks.Stored(j.client, a) {
 			j.probing = false
 		} else if !j.Done() {
 			j.client.At(j.client.Now()+interval, j.probe)

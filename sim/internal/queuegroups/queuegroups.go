@@ -23,7 +23,10 @@ import (
 )
 
 // Row is the scenario's entry in the table.
-var Row = scenario.Row{Name: "queuegroups", PerMille: 17, Nodes: 3, Alone: true, Start: start}
+var Row = scenario.Row{
+	Name: "queuegroups", PerMille: 21, Nodes: 3, Alone: true, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 12 * time.Second, Progress: []string{sites.NoProgress, "core-lost", "unfair-share"}},
+}
 
 const (
 	servers = 3
@@ -51,7 +54,7 @@ func start(e *scenario.Env) scenario.Running {
 		}
 	}
 
-	r.Pair = sites.Start(e.World, config)
+	r.Pair = sites.Start(e.World, config).For(e)
 	r.near, r.far = r.Hub, r.Edge
 	if config.EdgeServers == servers && r.rand.Chance(500) {
 		r.near, r.far = r.Edge, r.Hub
@@ -67,11 +70,7 @@ func start(e *scenario.Env) scenario.Running {
 	r.share("republished", r.requester("", "REPUBLISH"))
 	r.share("mqtt", r.device("mqtt"))
 	r.leaveUnderLoad()
-
-	if f := r.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	return r.Report()
 }
 
 // addPartner adds an account that exports a stream to the global one, and imports a service from it.
@@ -170,9 +169,14 @@ func (r *run) awaitAll(g *group, sent int) {
 func (r *run) share(subject string, send sender) {
 	g := r.join(subject)
 	sent := fairShare * len(g.shares)
-	for n := range sent {
-		send(n)
-	}
+	r.UnderFaults(func() {
+		for n := range sent {
+			send(n)
+			if r.HasFaults() && n%(sent/10) == 0 {
+				r.Sleep(150 * time.Millisecond) // so that faults fall between the messages
+			}
+		}
+	})
 
 	r.awaitAll(g, sent)
 	if slices.Min(g.shares) < smallestShare || slices.Max(g.shares) > largestShare {

@@ -18,6 +18,8 @@ type Row struct {
 	// Alone makes it take over the run: it begins with plan.Healthy, no other row is drawn, and the run ends at the first finding.
 	// Other rows run beside the operations and faults that the seed has anyway.
 	Alone bool
+	// UnderFaults gives random faults to a part of the seeds in which it runs alone.
+	UnderFaults UnderFaults
 	// Epilogue makes it start after the verdict, when all other clients are gone, so that it may delete streams or crash servers.
 	// It reports its findings before it is done: ReadBack and Judge are not called.
 	Epilogue bool
@@ -97,6 +99,9 @@ type Env struct {
 	World *world.World
 	Trace *trace.Trace
 	Clients
+
+	progress    []string // see Excuses
+	recoveredAt int64    // see AfterFaults
 }
 
 // Clients makes the clients of a run, and takes the findings. Clients reconnect by themselves. The password of a user is its name,

@@ -4,6 +4,7 @@
 package silence
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -18,8 +19,9 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "silence", PerMille: 15, Nodes: 3, Alone: true, Start: start,
-	Draw: func(d *scenario.Draw) { d.Values["case"] = int64(d.Rand.Below(cases)) },
+	Name: "silence", PerMille: 22, Nodes: 3, Alone: true, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 25 * time.Second, Progress: []string{sites.NoProgress, "silent-server", "thin-link-closed"}},
+	Draw:        func(d *scenario.Draw) { d.Values["case"] = int64(d.Rand.Below(cases)) },
 }
 
 // The cases.
@@ -61,18 +63,14 @@ func start(e *scenario.Env) scenario.Running {
 		config.Configure = func(_ int, c *engine.Config) { c.Limits.PingIntervalNanos = int64(2 * time.Second) }
 	}
 
-	r.Pair = sites.Start(e.World, config)
+	r.Pair = sites.Start(e.World, config).For(e)
 	r.setUp()
 	if which == thinLinks {
-		r.crossThinLinks(config.Shape)
+		r.UnderFaults(func() { r.crossThinLinks(config.Shape) })
 	} else {
 		r.loseServer(which)
 	}
-
-	if f := r.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	return r.Report()
 }
 
 func (r *run) setUp() {
@@ -107,7 +105,7 @@ func (r *run) loseServer(which int) {
 		}
 		r.Hub.PowerOff(hub, time.Hour)
 	}
-	r.Sleep(recovery)
+	r.awaitRecovery((hub+1)%r.Hub.Machines(), (edge+1)%r.Edge.Machines())
 	if which == edgeLosesUplink {
 		r.Sleep(recovery) // if one direction still works, its receiver hears heartbeats until the sender has given up
 	}
@@ -121,6 +119,42 @@ func (r *run) loseServer(which int) {
 		if server != edge {
 			r.probe(r.Edge, server, "hub")
 		}
+	}
+}
+
+// awaitRecovery gives the servers their time. Under random faults, a client on each side publishes across the link meanwhile.
+func (r *run) awaitRecovery(hub, edge int) {
+	if !r.HasFaults() {
+		r.Sleep(recovery)
+		return
+	}
+
+	const interval = time.Second / 5
+	toEdge, toHub := r.publisher(r.Hub.Connect(hub), "edge"), r.publisher(r.Edge.Connect(edge), "hub")
+	r.UnderFaults(func() {
+		for range recovery / interval {
+			toEdge()
+			toHub()
+			r.Sleep(interval)
+		}
+	})
+}
+
+// publisher returns a function that publishes once to a stream. Whichever links they take, no message gets two sequences and no two get one.
+func (r *run) publisher(c *sites.Client, stream string) func() {
+	taken := map[uint64]bool{}
+	return func() {
+		var stored uint64
+		c.RequestAsync(stream, nil, func(m *sites.Message) {
+			var ack struct{ Seq uint64 }
+			if !m.Succeeded() || json.Unmarshal(m.Payload, &ack) != nil {
+				return
+			}
+			if stored != 0 || taken[ack.Seq] {
+				r.Fail("link-doubles", "a publish to the %s got sequence %d after %d; that was taken: %v", stream, ack.Seq, stored, taken[ack.Seq])
+			}
+			stored, taken[ack.Seq] = ack.Seq, true
+		})
 	}
 }
 

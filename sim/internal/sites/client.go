@@ -7,18 +7,24 @@ import (
 	"strconv"
 	"time"
 
+	"weir/sim/internal/network"
 	"weir/sim/internal/response"
 	"weir/sim/world"
 	"weir/spec/assert"
 	"weir/transport/wire"
 )
 
-// Client is one connection to one server. It does not reconnect.
+// Client is one connection to one server. It reconnects only within Pair.UnderFaults.
 type Client struct {
 	site   *Site
 	link   *world.Link
 	parser *wire.Parser
 	pongs  int
+	// greeting is the CONNECT and all changes of subscriptions so far, which a new connection repeats.
+	greeting []byte
+	flushing bool
+	// ended is set if the story itself has ended the connection.
+	ended bool
 	// expectsError keeps an -ERR from failing the run.
 	expectsError bool
 	// subscriptions holds the handlers by sid, and requests by the last token of the reply subject.
@@ -56,15 +62,40 @@ func (s *Site) ConnectAs(server int, user string) *Client {
 	return c
 }
 
+// ConnectBounded is like Connect, with bounded buffers: the client is Blocked when its server does not read.
+func (s *Site) ConnectBounded(server int) *Client {
+	s.ShapeClient(len(s.clients), s.NewLine(network.Shape{}), s.NewLine(network.Shape{}))
+	return s.Connect(server)
+}
+
+// Blocked reports whether a real client would still be in its last write.
+func (c *Client) Blocked() bool { return c.link.Blocked() > 0 }
+
 // dial begins a connection without waiting for the server.
 func (s *Site) dial(server int, user string) *Client {
-	c := &Client{site: s, link: s.Dial(len(s.clients), server), inbox: fmt.Sprintf("_INBOX.%s%d.", s.Name, len(s.clients))}
-	c.parser = wire.NewClientParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
+	c := &Client{site: s, inbox: fmt.Sprintf("_INBOX.%s%d.", s.Name, len(s.clients))}
+	c.greeting = wire.AppendConnect(nil, &wire.Connect{Echo: true, Headers: true, NoResponders: true, User: user, Password: user})
+	c.open(len(s.clients), server)
 	s.clients = append(s.clients, c)
 
-	c.send(wire.AppendConnect(nil, &wire.Connect{Echo: true, Headers: true, NoResponders: true, User: user, Password: user}))
 	c.Subscribe(c.inbox+"*", "", func(m *Message) { dispatch(c.requests, m.Subject[len(c.inbox):], m) })
 	return c
+}
+
+// open gives the client with a number a new connection.
+func (c *Client) open(number, server int) {
+	c.link = c.site.Dial(number, server)
+	c.parser = wire.NewClientParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
+	c.send(c.greeting)
+	if c.flushing {
+		c.send(wire.AppendPing(nil))
+	}
+}
+
+// declare sends something on this connection and on all later ones.
+func (c *Client) declare(data []byte) {
+	c.greeting = append(c.greeting, data...)
+	c.send(data)
 }
 
 func (c *Client) send(data []byte) { c.site.Send(c.link, data) }
@@ -72,16 +103,18 @@ func (c *Client) send(data []byte) { c.site.Send(c.link, data) }
 // Subscribe subscribes, in a queue group unless queue is empty. The handler must not wait.
 func (c *Client) Subscribe(subject, queue string, each func(*Message)) (unsubscribe func()) {
 	sid := []byte(strconv.Itoa(len(c.subscriptions)))
-	c.send(wire.AppendSub(nil, []byte(subject), []byte(queue), sid))
+	c.declare(wire.AppendSub(nil, []byte(subject), []byte(queue), sid))
 	c.subscriptions = append(c.subscriptions, each)
-	return func() { c.send(wire.AppendUnsub(nil, sid, 0)) }
+	return func() { c.declare(wire.AppendUnsub(nil, sid, 0)) }
 }
 
 // Flush waits until the server has processed everything sent so far.
 func (c *Client) Flush() {
 	before := c.pongs
+	c.flushing = true
 	c.send(wire.AppendPing(nil))
 	c.site.pair.Expect("a PONG from the "+c.site.Name, func() bool { return c.pongs > before })
+	c.flushing = false
 }
 
 // Publish sends a message.
@@ -119,7 +152,7 @@ func (c *Client) API(subject, body string, result any) {
 			return
 		}
 	}
-	p.Fail("no-progress", "%s at the %s has not succeeded after %v; the last answer is %q", subject, c.site.Name, setupTime, answer)
+	p.Fail(NoProgress, "%s at the %s has not succeeded after %v; the last answer is %q", subject, c.site.Name, setupTime, answer)
 }
 
 func (c *Client) handle(op *wire.Op) {

@@ -40,6 +40,7 @@ type Pair struct {
 
 	sites   *world.Sites
 	failure *invariant.Violation
+	faults  exposure
 }
 
 // Site is the hub or the edge.
@@ -106,20 +107,25 @@ func (p *Pair) Sleep(d time.Duration) { p.Await(d, func() bool { return false })
 
 // Await lets time pass until done, which must not wait itself, returns true. It reports whether that came within the limit.
 func (p *Pair) Await(limit time.Duration, done func() bool) bool {
-	p.sites.RunUntil(int64(p.Now()+limit), func() bool { return p.Failed() || done() })
+	end, over := p.Now()+limit, func() bool { return p.Failed() || done() }
+	if p.faults.redialing {
+		p.runUnderFaults(end, over)
+	}
+	p.sites.RunUntil(int64(end), over)
 	return done()
 }
 
 // Expect awaits something that servers without faults do soon, and fails if it does not come.
 func (p *Pair) Expect(what string, done func() bool) {
 	if !p.Await(setupTime, done) {
-		p.Fail("no-progress", "%s has not come after %v", what, setupTime)
+		p.Fail(NoProgress, "%s has not come after %v", what, setupTime)
 	}
 }
 
-// Fail records a broken promise. Only the first one is kept.
+// Fail records a broken promise, unless random faults excuse it. Only the first one is kept.
 func (p *Pair) Fail(class, format string, args ...any) {
-	if !p.Failed() {
+	goesOn := class != NoProgress && p.HasFaults() && p.faults.env.Excuses(class)
+	if !p.Failed() && !goesOn {
 		p.failure = &invariant.Violation{Class: class, Detail: fmt.Sprintf(format, args...), At: p.sites.Now()}
 	}
 }

@@ -1,6 +1,7 @@
 // Package slowread is the scenario in which workers wait for messages on disks that read more slowly than the ack wait allows.
 //
 // The workers acknowledge within the ack wait. So each gets every message once, in order and as a first delivery, and none is given up.
+// Random faults may use deliveries up, but each is still counted.
 package slowread
 
 import (
@@ -17,7 +18,10 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "slow-reads", PerMille: 17, Nodes: 3, Alone: true, Draw: draw, Start: start}
+var Row = scenario.Row{
+	Name: "slow-reads", PerMille: 25, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 16 * time.Second, Progress: []string{sites.NoProgress, "delivery-used-up", "scenario-idle"}},
+}
 
 const (
 	// workTime is what a worker needs of its ack wait, which is a second.
@@ -53,9 +57,14 @@ type run struct {
 type worker struct {
 	name string
 	// pulls is false for a push consumer.
-	pulls    bool
+	pulls bool
+	// received is the highest sequence so far.
 	received uint64
+	seen     map[delivery]bool
 }
+
+// delivery is one attempt to deliver a message.
+type delivery struct{ seq, attempt uint64 }
 
 type job struct {
 	ack  string
@@ -70,7 +79,7 @@ func start(e *scenario.Env) scenario.Running {
 		Configure: func(_ int, c *engine.Config) {
 			c.JetStream.CacheBytes, c.JetStream.CheckpointBytes, c.JetStream.BlockBytes = 1, 1<<10, 4<<10
 		},
-	})
+	}).For(e)
 	r.client = r.Hub.Connect(0)
 	r.fill(servers)
 
@@ -87,12 +96,8 @@ func start(e *scenario.Env) scenario.Running {
 		r.workOneSecond()
 		r.client.API("$JS.API.STREAM.LEADER.STEPDOWN.JOBS", "", nil)
 	}
-	r.finish()
-
-	if f := r.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	r.UnderFaults(r.finish)
+	return r.Report()
 }
 
 // fill stores the jobs, and then enough to push them out of memory.
@@ -100,7 +105,7 @@ func (r *run) fill(replicas int) {
 	r.client.API("$JS.API.STREAM.CREATE.JOBS", fmt.Sprintf(`{"name":"JOBS","subjects":["job","filler","dead"],"num_replicas":%d}`, replicas), nil)
 	for _, to := range append(slices.Repeat([]string{"job"}, int(r.values["messages"])), slices.Repeat([]string{"filler"}, 8)...) {
 		if !r.client.Request(to, make([]byte, 2000), 5*time.Second).Succeeded() {
-			r.Fail("no-progress", "a publish has failed")
+			r.Fail(sites.NoProgress, "a publish has failed")
 		}
 		if to == "filler" {
 			r.Sleep(time.Second) // only blocks that have been written are evicted
@@ -127,7 +132,7 @@ func (r *run) addWorker(name, fields string) *worker {
 	const request = `{"stream_name":"JOBS","config":{"durable_name":%q,"filter_subject":"job","ack_wait":1000000000,"max_deliver":%d,%s}}`
 	r.client.API("$JS.API.CONSUMER.CREATE.JOBS."+name, fmt.Sprintf(request, name, r.values["max_deliver"], fields), nil)
 
-	w := &worker{name: name, pulls: true}
+	w := &worker{name: name, pulls: true, seen: map[delivery]bool{}}
 	r.workers = append(r.workers, w)
 	r.client.Subscribe("inbox."+name, "", func(m *sites.Message) { r.receive(w, m) })
 	return w
@@ -143,10 +148,16 @@ func (r *run) receive(w *worker, m *sites.Message) {
 		r.Fail("scenario-idle", "message %d has come from memory, so the run shows nothing", at.StreamSeq)
 	}
 
-	w.received++
-	if at.StreamSeq != w.received || at.Delivered != 1 {
-		r.Fail("delivery-used-up", "worker %q expects the first delivery of message %d, and gets %s", w.name, w.received, m.Reply)
+	d := delivery{at.StreamSeq, at.Delivered}
+	if w.seen[d] || d.attempt > uint64(r.values["max_deliver"]) {
+		r.Fail("delivery-uncounted", "worker %q gets %s twice, or beyond max_deliver", w.name, m.Reply)
 	}
+	w.seen[d] = true
+
+	if at.StreamSeq != w.received+1 || at.Delivered != 1 {
+		r.Fail("delivery-used-up", "worker %q expects the first delivery of message %d, and gets %s", w.name, w.received+1, m.Reply)
+	}
+	w.received = max(w.received, at.StreamSeq)
 	r.jobs = append(r.jobs, job{m.Reply, r.Now() + workTime})
 }
 
@@ -176,7 +187,7 @@ func (r *run) finish() {
 		for w.received < messages && !r.Failed() {
 			r.workOneSecond()
 			if r.Now() > limit {
-				r.Fail("no-progress", "worker %q has got %d of %d messages", w.name, w.received, messages)
+				r.Fail(sites.NoProgress, "worker %q has got %d of %d messages", w.name, w.received, messages)
 			}
 		}
 	}

@@ -26,7 +26,10 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "stuck", PerMille: 10, Nodes: 3, Alone: true, Draw: draw, Prepare: prepare, Start: start}
+var Row = scenario.Row{
+	Name: "stuck", PerMille: 27, Nodes: 3, Alone: true, Draw: draw, Prepare: prepare, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 10 * time.Second, Progress: []string{bystander.Harmed}},
+}
 
 const (
 	// holder is the server with the stuck replica, and partner the other one of a stream with two.
@@ -82,6 +85,7 @@ type run struct {
 	*scenario.Env
 	cause        int64
 	owner, other scenario.Client // of the stuck stream, and of the others
+	checkpoints  string          // the path of those that fail
 
 	published    int
 	acknowledged []message
@@ -117,6 +121,9 @@ func start(e *scenario.Env) scenario.Running {
 	})
 
 	e.At(stuckAt, r.inject)
+	if e.HasFaults() {
+		e.At(stuckAt+settleTime, e.BeginFaults)
+	}
 	e.At(powerLossAt, func() {
 		r.World.PowerOff(holder, time.Second/10)
 		r.round()
@@ -174,6 +181,8 @@ func (r *run) inject() {
 		r.At(stuckAt+second/10, func() { r.World.PowerOff(partner, time.Duration(healedAt-stuckAt)) })
 	case accountDisabled:
 		r.World.PowerOff(holder, time.Second/10)
+	default:
+		r.checkpoints = world.Dir + "/" + storage.GroupDir(r.World.Invariants.Replica(holder, "STUCK").Group()) + "/checkpoint"
 	}
 	r.round()
 }
@@ -189,8 +198,7 @@ func (r *run) round() {
 		}
 
 		if r.cause == checkpointsFail || r.cause == checkpointsOfOneReplicaFail {
-			dir := world.Dir + "/" + storage.GroupDir(r.World.Invariants.Replica(holder, "STUCK").Group()) + "/checkpoint"
-			r.World.Disk(holder).Inject(memfs.Fault{On: memfs.OpWrite, Under: dir, Err: vfs.ErrIO})
+			r.World.Disk(holder).Inject(memfs.Fault{On: memfs.OpWrite, Under: r.checkpoints, Err: vfs.ErrIO})
 			r.publish(roundMessages / 2)
 		}
 		if r.cause == checkpointsOfOneReplicaFail {

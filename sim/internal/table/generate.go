@@ -67,7 +67,8 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 	return p
 }
 
-func generate(seed uint64, options plan.Options) *plan.Plan {
+// generateAlone returns the plan of the row that takes a seed over, or nil if none does.
+func generateAlone(seed uint64, options plan.Options) *plan.Plan {
 	for _, row := range Rows {
 		if !row.Alone {
 			continue
@@ -77,6 +78,13 @@ func generate(seed uint64, options plan.Options) *plan.Plan {
 			p.Profile = row.Name
 			return p
 		}
+	}
+	return nil
+}
+
+func generate(seed uint64, options plan.Options) *plan.Plan {
+	if p := generateAlone(seed, options); p != nil {
+		return p
 	}
 
 	// The operator knows the rows with fields in the plan, and adapts them. All others see what it does, and can exclude that.
@@ -112,7 +120,7 @@ func offer(row *scenario.Row, p *plan.Plan, options plan.Options) bool {
 		}
 	}
 
-	part := plan.Scenario{Name: row.Name, Alone: row.Alone, Values: map[string]int64{}}
+	part := plan.Scenario{Name: row.Name, Alone: row.Alone, Faults: drawFaults(row, p.Seed), Values: map[string]int64{}}
 	if row.Draw != nil {
 		row.Draw(&scenario.Draw{Scenario: &part, Plan: p, Rand: r})
 	}
@@ -124,6 +132,21 @@ func offer(row *scenario.Row, p *plan.Plan, options plan.Options) bool {
 	}
 	plan.SortByTime(p)
 	return true
+}
+
+// underFaultsPerMille is the share of the seeds of a row that runs alone in which it has random faults.
+const underFaultsPerMille = 400
+
+// drawFaults returns the random faults of a row that runs alone, or nil if the seed leaves its servers healthy.
+func drawFaults(row *scenario.Row, seed uint64) []plan.Fault {
+	under, r := row.UnderFaults, keyed.Key(seed).Rand("faults of "+row.Name)
+	if under.Span == 0 || !r.Chance(underFaultsPerMille) {
+		return nil
+	}
+	if under.KeepsClients {
+		return plan.TransientFaults(r, plan.Delays, under.Span)
+	}
+	return plan.TransientFaults(r, plan.Outages, under.Span)
 }
 
 // eligible reports whether a plan may get a row that nobody has asked for.

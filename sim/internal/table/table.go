@@ -10,6 +10,7 @@ import (
 	"weir/sim/internal/graph"
 	"weir/sim/internal/lastvalue"
 	"weir/sim/internal/outsiders"
+	"weir/sim/internal/overload"
 	"weir/sim/internal/queuegroups"
 	"weir/sim/internal/reload"
 	"weir/sim/internal/scenario"
@@ -78,4 +79,5 @@ var Rows = []*scenario.Row{
 	&thincopy.Row,
 	&stuck.Row,
 	&causes.Row,
+	&overload.Row,
 }

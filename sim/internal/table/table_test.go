@@ -60,8 +60,29 @@ func TestMostSeedsAreNotTakenOver(t *testing.T) {
 			left -= left * row.PerMille / 1000
 		}
 	}
-	if left < 780 {
-		t.Errorf("rows that run alone leave %d of 1000 seeds to random faults, want about 800; lower their shares", left)
+	if left < 670 {
+		t.Errorf("rows that run alone leave %d of 1000 seeds to the others, want two thirds; lower their shares", left)
+	}
+}
+
+func TestAThousandSeedsDrawEachRowThatRunsAloneInBothWays(t *testing.T) {
+	const thousands, wanted = 4, 5
+	healthy, underFaults := map[string]int{}, map[string]int{}
+	for seed := range uint64(thousands * 1000) {
+		p := generateAlone(seed, ordinary)
+		switch {
+		case p == nil:
+		case len(p.Scenarios[0].Faults) > 0:
+			underFaults[p.Profile]++
+		default:
+			healthy[p.Profile]++
+		}
+	}
+
+	for _, row := range Rows {
+		if row.Alone && min(healthy[row.Name], underFaults[row.Name]) < thousands*wanted {
+			t.Errorf("%d,000 seeds draw %s %d times with random faults and %d times without", thousands, row.Name, underFaults[row.Name], healthy[row.Name])
+		}
 	}
 }
 

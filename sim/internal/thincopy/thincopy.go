@@ -18,7 +18,13 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "thin-mirrors", PerMille: 18, Nodes: 3, Alone: true, Draw: draw, Start: start}
+var Row = scenario.Row{
+	Name: "thin-mirrors", PerMille: 26, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	UnderFaults: scenario.UnderFaults{
+		Span:     40 * time.Second,
+		Progress: []string{sites.NoProgress, "copy-wasteful", "copy-unfair", "copy-stalled", "copy-info"},
+	},
+}
 
 const (
 	// backlogSeconds is how long the messages of one origin take when they have the link to themselves.
@@ -80,16 +86,12 @@ func start(e *scenario.Env) scenario.Running {
 		r.createCopies()
 	}
 
-	r.watch(time.Duration(v["pause_seconds"]) * time.Second)
+	r.UnderFaults(func() { r.watch(time.Duration(v["pause_seconds"]) * time.Second) })
 	stored, crossed := int64(len(r.stored)*r.messages)*size, r.line.Carried()-before
 	if stored < crossed/2 {
 		r.Fail("copy-wasteful", "%d bytes have crossed the link to store %d", crossed, stored)
 	}
-
-	if f := r.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	return r.Report()
 }
 
 // connect starts the servers. The origins are on the first one of the hub, and the copies on its second or at the edge.
@@ -99,7 +101,7 @@ func (r *run) connect(e *scenario.Env) {
 		config.HubServers = 3
 		config.Configure = func(server int, c *engine.Config) { c.Cluster.Tags = []string{fmt.Sprint("server", server)} }
 	}
-	r.Pair = sites.Start(e.World, config)
+	r.Pair = sites.Start(e.World, config).For(e)
 
 	r.origins = r.Hub.Connect(0)
 	if r.overRoute {
@@ -134,7 +136,7 @@ func (r *run) fillOrigins(size int64) {
 		name := fmt.Sprint("ORIGIN", i)
 		for range r.messages {
 			if !r.origins.Request(name, payload, 5*time.Second).Succeeded() {
-				r.Fail("no-progress", "a publish to %s has failed", name)
+				r.Fail(sites.NoProgress, "a publish to %s has failed", name)
 			}
 		}
 	}
@@ -174,6 +176,7 @@ func (r *run) watch(pause time.Duration) {
 		switch {
 		case r.Now() > limit:
 			r.Fail("copy-stalled", "the copies hold %v of %d messages after %v, and the link needs %v", r.stored, r.messages, r.Now(), needed)
+			return
 		case small && slices.Max(r.stored) == r.messages && slices.Min(r.stored) < r.messages/5:
 			r.Fail("copy-unfair", "the copies hold %v of %d messages", r.stored, r.messages)
 		case len(errs) > 0 && pause == 0:
@@ -192,7 +195,8 @@ func (r *run) pause(d time.Duration) {
 	r.line.Reshape(silent)
 	r.Sleep(d)
 
-	if d >= noticedAfter && len(r.poll()) < len(r.stored) {
+	// A server that a fault restarts behind the silent route does not answer before the pause ends.
+	if d >= noticedAfter && !r.HasFaults() && len(r.poll()) < len(r.stored) {
 		r.Fail("copy-info", "after %v of silence a copy reports no error", d)
 	}
 	r.line.Reshape(r.shape)
@@ -203,12 +207,18 @@ func (r *run) poll() (errs []*jsapi.Error) {
 	type progress struct{ Error *jsapi.Error }
 	for i := range r.stored {
 		var info struct {
-			State   struct{ Messages int }
+			State struct {
+				Messages int
+				LastSeq  int `json:"last_seq"`
+			}
 			Mirror  progress
 			Sources []progress
 		}
 		r.copies.API(fmt.Sprint("$JS.API.STREAM.INFO.COPY", i), "", &info)
 
+		if state := info.State; state.Messages < max(r.stored[i], state.LastSeq) {
+			r.Fail("copy-loses", "COPY%d holds %d messages up to sequence %d, and has held %d", i, state.Messages, state.LastSeq, r.stored[i])
+		}
 		r.stored[i] = info.State.Messages
 		if r.stored[i] > r.messages {
 			r.Fail("copy-doubles", "COPY%d holds %d messages of %d", i, r.stored[i], r.messages)

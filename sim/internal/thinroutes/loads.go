@@ -144,7 +144,12 @@ func (r *run) fallBehind(returned func()) {
 
 // replicated reports whether both followers have applied what the leader has committed.
 func (r *run) replicated() bool {
-	commit := r.World.Invariants.Replica(r.leader, loaded).Commit()
+	leader := r.World.Invariants.Replica(r.leader, loaded)
+	if leader == nil {
+		return false
+	}
+
+	commit := leader.Commit()
 	return !slices.ContainsFunc([]int{r.follower, r.outsider}, func(server int) bool {
 		replica := r.World.Invariants.Replica(server, loaded)
 		return replica == nil || replica.Applied().Index < commit

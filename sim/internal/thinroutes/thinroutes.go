@@ -17,7 +17,13 @@ import (
 )
 
 // Row is the scenario.
-var Row = scenario.Row{Name: "thin-routes", PerMille: 28, Nodes: servers, Alone: true, Draw: draw, Start: start}
+var Row = scenario.Row{
+	Name: "thin-routes", PerMille: 32, Nodes: servers, Alone: true, Draw: draw, Start: start,
+	UnderFaults: scenario.UnderFaults{
+		Span:     12 * time.Second,
+		Progress: []string{progress.NotServed, progress.LeaderChanged, "route-underused", "sent-again"},
+	},
+}
 
 const (
 	servers = 3
@@ -119,6 +125,7 @@ func (r *run) transferTime(bytes int) time.Duration {
 // narrow makes the routes thin and starts the judges of progress. A probe may have to wait for so many bytes of the load.
 func (r *run) narrow(bytesAhead int) {
 	r.World.ShapeRoutes(r.shape)
+	r.BeginFaults()
 
 	within := 2*time.Second + 8*r.shape.Delay + r.transferTime(bytesAhead)
 	client := r.ConnectTo(r.follower, "")
@@ -134,14 +141,18 @@ func (r *run) await(what string, crossings int, arrived func() bool) {
 	r.after(limit, func() {
 		if !r.finished {
 			r.Wrong("route-underused", "%s: %d bytes have not arrived after %v at %d kbit/s", what, loadBytes, limit, r.Values["kbit"])
+			r.AfterFaults(func() { r.finish(what) })
 		}
 	})
 
 	r.when(arrived, func() { r.finish(what) })
 }
 
-// when calls f as soon as a condition holds.
+// when calls f as soon as a condition holds, unless the scenario ends first.
 func (r *run) when(holds func() bool, f func()) {
+	if r.finished {
+		return
+	}
 	if holds() {
 		f()
 		return

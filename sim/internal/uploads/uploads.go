@@ -19,7 +19,10 @@ import (
 )
 
 // Row is the scenario. Each step of its script begins a put.
-var Row = scenario.Row{Name: "uploads", PerMille: 24, Nodes: servers, Alone: true, Draw: draw, Prepare: prepare, Start: start}
+var Row = scenario.Row{
+	Name: "uploads", PerMille: 26, Nodes: servers, Alone: true, Draw: draw, Prepare: prepare, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 8 * time.Second, Progress: []string{"upload-failed", "upload-blocks-others"}},
+}
 
 const (
 	servers   = 3
@@ -114,6 +117,7 @@ func (r *run) upload() {
 		p.start(func(failure string) { r.putEnded(p, failure) })
 	}, func() { r.scriptEnded = true })
 
+	r.BeginFaults()
 	r.stepDown()
 	r.watch()
 }
@@ -144,7 +148,7 @@ func (r *run) stepDown() {
 func (r *run) watch() {
 	if !r.uploading() && r.reader.Steady() {
 		r.World.ShapeRoutes(network.Shape{})
-		r.readBack(0, 1)
+		r.AfterFaults(func() { r.readBack(0, 1) })
 		return
 	}
 

@@ -85,7 +85,7 @@ func (r *run) restoreAcrossShrinking() {
 	r.Sleep(keyed.Pick(r.rand, 0, 7*time.Second))
 	r.switchOn(order[1])
 	r.judge("SHRUNK")
-	r.expectAside(r.b, r.missing(r.a, onlyOnB))
+	r.expectAside(r.missing(r.a, onlyOnB), r.b)
 }
 
 // restoreBehindTheBackOfOne lets two old volumes go on while the intact server is down.
@@ -115,7 +115,7 @@ func (r *run) restoreBehindTheBackOfOne() {
 
 	r.switchOn(r.c)
 	r.judge("THREE", "BUSY", "NEW", "OWN")
-	r.expectAside(r.c, forgotten)
+	r.expectAside(forgotten, r.c)
 }
 
 // restoreUnreplicated takes streams back whose source has copied more. It must not skip the messages that use those sequences again.
@@ -216,7 +216,7 @@ func (r *run) mountLate() {
 		r.switchOn(r.a)
 		r.judge("UNTOUCHED", "AGAIN", "ELSEWHERE", "THREE")
 	}
-	r.expectAside(r.a, displaced)
+	r.expectAside(displaced, r.a)
 }
 
 // cloneAndSwap starts one server on a copy of another's volume, and then exchanges two volumes.

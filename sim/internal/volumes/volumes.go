@@ -19,8 +19,9 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "volumes", PerMille: 40, Nodes: 3, Alone: true, Start: start,
-	Draw: func(d *scenario.Draw) { d.Values["story"] = int64(d.Plan.Seed % uint64(len(stories))) },
+	Name: "volumes", PerMille: 50, Nodes: 3, Alone: true, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 5 * time.Second, KeepsClients: true, Progress: []string{sites.NoProgress}},
+	Draw:        func(d *scenario.Draw) { d.Values["story"] = int64(d.Plan.Seed % uint64(len(stories))) },
 }
 
 var stories = []func(*run){
@@ -65,15 +66,11 @@ func start(e *scenario.Env) scenario.Running {
 		if !r.untagged {
 			c.Cluster.Tags = append(c.Cluster.Tags, "ssd")
 		}
-	}})
+	}}).For(e)
 	r.site = r.Hub
 	r.awaitHealth()
 	stories[e.Values["story"]](r)
-
-	if f := r.Failure(); f != nil {
-		e.Wrong(f.Class, "%s", f.Detail)
-	}
-	return scenario.Running{}
+	return r.Report()
 }
 
 func name(server int) string { return fmt.Sprintf("n-%d", server+1) }
@@ -146,8 +143,16 @@ func (r *run) missing(server int, messages []message) []message {
 
 // judge expects a healthy cluster whose streams take further messages, and have all that they owe.
 func (r *run) judge(streams ...string) {
-	r.Sleep(3 * time.Second)
+	r.UnderFaults(func() { r.Sleep(3 * time.Second) })
 	r.awaitHealth()
+	if r.HasFaults() {
+		// While a fault kept the newest copy away, old volumes may have gone on without it.
+		if unserved := r.missing(r.a, r.acked); len(unserved) > 0 {
+			r.expectAside(unserved, r.a, r.b, r.c)
+			r.Fail(sites.NoProgress, "%d acknowledged messages are set aside instead of served", len(unserved))
+		}
+	}
+
 	r.publish(streams...)
 	if lost := r.missing(r.a, r.acked); len(lost) > 0 {
 		r.Fail("lost", "%d of %d acknowledged messages are gone, first %+v", len(lost), len(r.acked), lost[0])
@@ -155,23 +160,31 @@ func (r *run) judge(streams ...string) {
 	r.awaitHealth()
 }
 
-// expectAside opens all that a server has set aside, and expects the messages there. It ends the cluster.
-func (r *run) expectAside(server int, messages []message) {
+// expectAside opens all that the servers have set aside, and expects the messages there. It ends the cluster.
+func (r *run) expectAside(messages []message, servers ...int) {
 	for other := range 3 {
 		r.site.SwitchOff(other)
 	}
+	for _, server := range servers {
+		messages = r.missingAside(server, messages)
+	}
+	if len(messages) > 0 {
+		r.Fail("lost", "the servers %v had the last copy of %d messages and have not set them aside, first %+v", servers, len(messages), messages[0])
+	}
+}
+
+// missingAside returns those of the messages that a server, which is down, has not set aside.
+func (r *run) missingAside(server int, messages []message) []message {
 	for _, dir := range r.site.SetAside(server) {
 		r.site.Configure(func(_ int, c *node.Config) { c.Dir = dir })
 		r.site.SwitchOn(server, false)
 		r.Sleep(time.Second)
 		if r.site.Up() == 0 {
 			r.Fail("lost", "no server starts on %s", dir)
-			return
+			break
 		}
 		messages = r.missing(server, messages)
 		r.site.SwitchOff(server)
 	}
-	if len(messages) > 0 {
-		r.Fail("lost", "%s had the last copy of %d messages and has not set them aside, first %+v", name(server), len(messages), messages[0])
-	}
+	return messages
 }
