@@ -98,6 +98,7 @@ type mirrorState struct {
 		Lag   uint64          `json:"lag"`
 		Error *response.Error `json:"error"`
 	} `json:"mirror"`
+	Sources []sourceState `json:"sources"`
 }
 
 func (l *Workload) readMirror(i int, done *bool) {

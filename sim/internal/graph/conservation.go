@@ -132,21 +132,9 @@ func (l *link) servedBy() *stream {
 	return origin
 }
 
-// mayMissRecreation reports whether the link may have been backed up or restored at cluster version 6. Its copy then tells by timestamps
-// that the origin was recreated, and those of a mirror, or of a clock that was set back, may be older than what it has copied.
-func (l *link) mayMissRecreation() bool {
-	oldTimestamps := l.origin.graph.wrongClocks || slices.ContainsFunc(l.origin.incarnations, func(s *stream) bool {
-		return len(s.configs) > 0 && s.wasMirror()
-	})
-	return l.origin.graph.mixedVersions && l.copy.restoredAt != 0 && l.origin.mayRenumber() && oldTimestamps
-}
-
 // owed returns the messages that the link has to copy: those that the origin still has, and those that it had to keep for the copy.
 func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 	add := func(m *message, why string) {
-		if l.mayMissRecreation() && (m.sentAt <= l.copy.restoredAt || l.origin.graph.wrongClocks) {
-			return
-		}
 		a := arrival{message: m, why: fmt.Sprintf(why, origin.owner.name)}
 		if !l.copy.wasMirror() {
 			a.from = origin.owner.name
@@ -176,16 +164,11 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 
 // checkMirrored checks that a mirror and its origin agree on the sequences that both have.
 func (s *stream) checkMirrored() *violation {
-	if s.config().Mirror == nil || s.links[0].servedBy() == nil || s.links[0].mayMissRecreation() {
+	if s.config().Mirror == nil || s.links[0].servedBy() == nil {
 		return nil
 	}
-	l := s.links[0]
-	origin := l.servedBy()
-	byTimestamps := s.owner.graph.mixedVersions && max(s.restoredAt, origin.restoredAt) != 0
+	origin := s.links[0].servedBy()
 	for _, theirs := range origin.messages {
-		if byTimestamps && l.config.External != nil && !theirs.selectedBy(l.config.filters()) {
-			continue // it learns that its origin is a new one only from the messages that it is sent
-		}
 		for _, ours := range s.messages {
 			if ours.seq == theirs.seq && ours.message != theirs.message {
 				return violated("copy-differs", "sequence %d is message %d in %s, and message %d in its mirror %s",
@@ -249,7 +232,7 @@ func (l *link) mayEndUntold() bool {
 		return false
 	}
 	deletedSince := s.owner.stream != s || s.restoredAt >= l.mayEnd
-	return deletedSince || s.unknown || s.emptiedSince(l.mayEnd) || s.owner.graph.mixedVersions
+	return deletedSince || s.unknown || s.emptiedSince(l.mayEnd)
 }
 
 // checkFed checks that a stream that removes acknowledged messages has a sourcing consumer for each of its copies.

@@ -49,8 +49,6 @@ func (s *stream) mayCopyAgain(first, second sourceField) bool {
 	switch {
 	case origin.mayHaveStoredTwice(first, second):
 		return true
-	case origin.graph.mixedVersions && (first.selection != second.selection || first.identity != second.identity):
-		return true // the previous release keeps no history of its sources
 	case first.selection == second.selection:
 		return false
 	case first.external != second.external:
@@ -98,6 +96,6 @@ func (o *owner) mayRenumber() bool { return o.mayStartOver() || o.incarnations[0
 
 // mayStopMirror reports whether a mirror of the owner's stream that ends at a sequence may take it for recreated.
 func (o *owner) mayStopMirror(lastSeq uint64) bool {
-	s, g := o.incarnations[0], o.graph
-	return o.mayStartOver() || s.restoredAt != 0 && (lastSeq > s.archivedThrough || g.mixedVersions)
+	s := o.incarnations[0]
+	return o.mayStartOver() || s.restoredAt != 0 && lastSeq > s.archivedThrough
 }

@@ -42,11 +42,7 @@ type Graph struct {
 	spec *plan.Graph
 	// servers is the size of the cluster.
 	servers int
-	// wrongClocks is set if a clock steps, or is wrong from the start.
-	wrongClocks bool
-	clocks      plan.Clocks
-	// mixedVersions is set if the run begins with the rules of the previous release.
-	mixedVersions bool
+	clocks  plan.Clocks
 	// scaled is set if the thresholds of the streams are lowered.
 	scaled bool
 	// owners are ordered so that a stream copies only earlier ones.
@@ -63,8 +59,7 @@ type Graph struct {
 
 // Start runs p.Graph.
 func Start(env Env, p *plan.Plan) *Graph {
-	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), wrongClocks: p.WrongClocks(), scaled: p.Node.Scale > 0, working: p.Graph.Streams}
-	g.clocks, g.mixedVersions = plan.ClocksOf(p), len(p.Binaries) > 0
+	g := &Graph{env: env, spec: p.Graph, servers: max(p.Nodes, 1), clocks: plan.ClocksOf(p), scaled: p.Node.Scale > 0, working: p.Graph.Streams}
 	for i := range g.spec.Streams {
 		o := &owner{graph: g, index: i, name: fmt.Sprint("G", i), seen: map[place]*message{}}
 		if i == 0 && g.spec.Via == plan.ViaAccount {

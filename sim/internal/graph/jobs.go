@@ -34,7 +34,7 @@ func (s *stream) mayHaveHad(m *message) bool {
 func (s *stream) checkJobsLeft() *violation {
 	g := s.owner.graph
 	keepsReleased := s.ever(0, func(v *streamVersion) bool { return v.DenyDelete || v.Sealed })
-	if s.config().Retention != workQueue || g.mixedVersions {
+	if s.config().Retention != workQueue {
 		return nil
 	}
 

@@ -120,11 +120,16 @@ func (o *owner) configure(s *stream, api string, config object, done func(refusa
 			v.begun = o.client.Now()
 			o.config = config
 			s.adopt(v)
-		} else if o.doubtAt != 0 && refusal.ErrCode != streamInvalid {
+		} else if o.doubtAt != 0 && !refusesEveryAttempt(refusal) {
 			s.doubt(v)
 		}
 		done(refusal)
 	})
+}
+
+// refusesEveryAttempt reports whether the reason lies in the stream's own configurations. A cycle depends on those of other streams.
+func refusesEveryAttempt(e *response.Error) bool {
+	return e.ErrCode == streamInvalid && !strings.Contains(e.Description, "detected cycle")
 }
 
 // doubt records a configuration that was refused for a reason which may not have held for an earlier attempt.
