@@ -445,6 +445,8 @@ type Fault = plan.Fault
 //		AwayMillis int64 `json:"away_ms,omitempty"`
 //		// Without names the actions, fields of configurations and features that are left out.
 //		Without []string `json:"without,omitempty"`
+//		// Focus is what many steps are about: "restores", "updates" or "recreations". With one, updates and backups meet messages in flight.
+//		Focus string `json:"focus,omitempty"`
 //	}
 type Graph = plan.Graph
 

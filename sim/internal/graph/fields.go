@@ -168,6 +168,7 @@ func (o *owner) drawStream(r *keyed.Rand) object {
 		d.config["retention"] = limits // which shows most of what a copy has got
 	}
 	d.change(streamFields(), []string{"num_replicas", keyed.Pick(r, "max_consumers", "compression", "allow_direct", "duplicate_window")})
+	d.suitFocus()
 	if o.isAway() {
 		d.config["retention"] = keyed.Pick(r, interest, workQueue)
 		d.config["num_replicas"] = 1
@@ -403,7 +404,7 @@ func (o *owner) drawConsumer(r *keyed.Rand, name string) object {
 	case "by_start_time":
 		c["opt_start_time"] = longAgo
 	}
-	if r.Chance(250) && o.graph.uses(memoryConsumers) {
+	if r.Chance(o.graph.memoryConsumersPerMille()) && o.graph.uses(memoryConsumers) {
 		c["mem_storage"] = true
 	}
 	switch r.Below(12) {

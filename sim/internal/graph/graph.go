@@ -95,7 +95,9 @@ func (g *Graph) newMessage(subject string) *message {
 }
 
 // uses reports whether the plan allows a kind of step, a field of a configuration or a feature.
-func (g *Graph) uses(kind string) bool { return !slices.Contains(g.spec.Without, kind) }
+func (g *Graph) uses(kind string) bool {
+	return !slices.Contains(g.spec.Without, kind) && !g.avoids(kind)
+}
 
 // catchUpMax is how long copies and sourcing consumers may take to follow the last change once the faults have ended.
 const catchUpMax = time.Minute

@@ -1,7 +1,6 @@
 package graph
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -66,13 +65,7 @@ func (o *owner) reselect(r *keyed.Rand, done func()) {
 		source["filter_subject"] = keyFilter(key)
 	}
 
-	// Nobody waits for the acknowledgement, so to the origin's owner this is like a publish of its own that comes late.
-	origin := o.graph.ownerOf(before.Name)
-	for origin.stream != nil && len(origin.stream.config().Subjects) == 0 && len(origin.stream.links) > 0 {
-		origin = origin.stream.links[0].origin
-	}
-	m := o.graph.newMessage(origin.name + "." + key + ".x")
-	origin.client.Publish(request{Subject: m.subject, Body: fmt.Append(nil, m.id)})
+	o.graph.ownerOf(before.Name).upstream().inject(key)
 
 	config := clone(o.config)
 	config["sources"] = slices.Replace(slices.Clone(sources), at, at+1, source)
@@ -253,9 +246,22 @@ func (o *owner) remove(done func()) {
 }
 
 // backUpAndDelete replaces the stream by its backup, which a later step restores.
-func (o *owner) backUpAndDelete(_ *keyed.Rand, done func()) {
+func (o *owner) backUpAndDelete(r *keyed.Rand, done func()) {
+	var archive *scenario.Archive
+	backUp := func(done func()) {
+		scenario.TakeBackup(o.client, o.name, true, func(taken *scenario.Archive) {
+			archive = taken
+			done()
+		})
+	}
+	outrun := func(done func()) { o.outrunBackup(r, done) }
+	scenario.Together([]func(func()){outrun, backUp}, func() { o.replaceBy(archive, r, done) })
+}
+
+// replaceBy deletes the stream, and leaves a backup of it for a later step.
+func (o *owner) replaceBy(archive *scenario.Archive, r *keyed.Rand, done func()) {
 	s := o.stream
-	scenario.TakeBackup(o.client, o.name, true, func(archive *scenario.Archive) {
+	o.outrunBackup(r, func() {
 		o.remove(func() {
 			o.archive = archive
 			if last := archive.LastSeq; s.restoredAt == 0 || last < s.archivedThrough {
@@ -286,6 +292,13 @@ func (o *owner) restore(r *keyed.Rand, done func()) {
 		for _, l := range s.links {
 			l.steadySince = s.restoredAt
 		}
+
+		// Two streams from one backup share its messages, and neither descends from the other.
+		if o.graph.spec.Focus != "" && len(o.steps) > 0 && r.Chance(200) {
+			o.replaceBy(archive, r, done)
+			return
+		}
+
 		var fetches []func(func())
 		for _, c := range s.living() {
 			fetches = append(fetches, func(done func()) { o.fetchFrom(c, r, done) })

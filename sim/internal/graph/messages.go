@@ -18,12 +18,17 @@ var keys = []string{"a", "b", "c"}
 
 // publish sends a few messages at once. None is repeated, so one without an acknowledgement is stored once or not at all.
 func (o *owner) publish(r *keyed.Rand, done func()) {
+	sends := o.drawPublishes(r)
+	o.findFeeds(func() { scenario.Together(sends, done) })
+}
+
+// drawPublishes returns steps that each publish a message.
+func (o *owner) drawPublishes(r *keyed.Rand) (sends []func(func())) {
 	s := o.stream
 	subjects := s.config().Subjects
 	if len(subjects) > 1 && o.hasIdleSubject() {
 		subjects = subjects[:1]
 	}
-	var sends []func(func())
 	for range r.Between(1, 4) * min(len(subjects), 1) {
 		sends = append(sends, func(done func()) {
 			root := strings.TrimSuffix(keyed.Pick(r, subjects...), ">")
@@ -36,7 +41,7 @@ func (o *owner) publish(r *keyed.Rand, done func()) {
 			})
 		})
 	}
-	o.findFeeds(func() { scenario.Together(sends, done) })
+	return sends
 }
 
 // send publishes a message. done gets its sequence, or 0 without an acknowledgement.

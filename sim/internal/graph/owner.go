@@ -122,7 +122,7 @@ func (o *owner) perform(r *keyed.Rand) {
 				o.nextStep()
 				return
 			}
-			a.run(o, r, o.nextStep)
+			o.amidTraffic(a, r, o.nextStep)
 		})
 	default:
 		a.run(o, r, o.nextStep)

@@ -40,6 +40,13 @@ func draw(d *scenario.Draw) {
 		p.Node.Scale = plan.ScaleHighest
 	}
 	drawAway(p)
+	if graph.Away == 0 {
+		graph.Focus = keyed.Pick(r, plan.FocusRestores, plan.FocusRestores, plan.FocusRestores, plan.FocusUpdates, plan.FocusUpdates,
+			plan.FocusRecreations, plan.FocusRecreations, "")
+	}
+	if graph.Focus == plan.FocusRestores { // external copies recognize a restored origin in a way of their own
+		graph.Via = cmp.Or(graph.Via, plan.ViaDomain)
+	}
 }
 
 // awayPerMille is the share of the suitable graphs in which a server is away.

@@ -30,6 +30,10 @@ func (o *owner) hasIdleSubject() bool { return o.graph.taste(3, "idle subject", 
 
 // drawAction draws by weight. Each owner favours some actions and never makes some changes.
 func (o *owner) drawAction(r *keyed.Rand) action {
+	if o.graph.spec.Focus != "" && r.Chance(favouredPerMille) {
+		return o.drawFavoured(r)
+	}
+
 	all, total := actions(), 0
 	for i := range all {
 		a := &all[i]

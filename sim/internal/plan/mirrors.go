@@ -55,12 +55,15 @@ const (
 	MirrorOfCached = "mirror-of-cached"
 	MirrorByName   = "mirror-by-name"
 	SourceRepeats  = "source-repeats"
+
+	mirrorSkipsUnreadable = "mirror-skips-unreadable"
 )
 
 // addMirrors draws whether streams have mirrors. Plans made for a planted fault have them only if the fault is about them.
 func (g *generator) addMirrors() {
 	r := g.rand("mirrors")
-	if g.Plant != MirrorOfCached && g.Plant != MirrorByName && g.Plant != SourceRepeats && (g.Plant != "" || g.Porcupine || !r.Chance(300)) {
+	wanted := g.Plant == MirrorOfCached || g.Plant == MirrorByName || g.Plant == SourceRepeats || g.Plant == mirrorSkipsUnreadable
+	if !wanted && (g.Plant != "" || g.Porcupine || !r.Chance(300)) {
 		return
 	}
 	if r.Chance(300) {
@@ -114,7 +117,8 @@ func validateMirrors(p *Plan) error {
 // a server reads more from its disk than at any other.
 func (g *generator) failReadsOfMirrors() {
 	r := g.rand("mirror reads")
-	if len(g.Mirrors) == 0 || len(g.Faults) == 0 || DestroysData(g.Plan) || !r.Chance(300) {
+	drawn := r.Chance(300) || g.Plant == mirrorSkipsUnreadable
+	if len(g.Mirrors) == 0 || len(g.Faults) == 0 || DestroysData(g.Plan) || !drawn {
 		return
 	}
 	m := &g.Mirrors[0]

@@ -323,7 +323,16 @@ type Graph struct {
 	AwayMillis int64 `json:"away_ms,omitempty"`
 	// Without names the actions, fields of configurations and features that are left out.
 	Without []string `json:"without,omitempty"`
+	// Focus is what many steps are about: "restores", "updates" or "recreations". With one, updates and backups meet messages in flight.
+	Focus string `json:"focus,omitempty"`
 }
+
+// The values of Graph.Focus.
+const (
+	FocusRestores    = "restores"
+	FocusUpdates     = "updates"
+	FocusRecreations = "recreations"
+)
 
 // RoundTrip ends a run with the backup, deletion and restore of its streams.
 type RoundTrip struct {
