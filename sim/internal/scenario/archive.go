@@ -4,9 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"weir/model/archive"
+	"weir/model/consumer"
 )
 
 // Archive is the backup of a stream.
@@ -30,6 +33,11 @@ const backupStall = 2 * time.Second
 
 // TakeBackup asks for the archive of a stream until a complete one has arrived. Chunks are core messages, which faults may drop.
 func TakeBackup(client Client, stream string, consumers bool, done func(*Archive)) {
+	takeBackup(client, stream, object{"no_consumers": !consumers}, done)
+}
+
+// takeBackup is TakeBackup with any members of the request.
+func takeBackup(client Client, stream string, members object, done func(*Archive)) {
 	client.WhenReady(func() {
 		inbox := fmt.Sprint("_B.", stream, "-", client.Now())
 		taken := &Archive{ChunkBytes: archiveChunkBytes}
@@ -49,7 +57,7 @@ func TakeBackup(client Client, stream string, consumers bool, done func(*Archive
 				client.Respond(m, "")
 			}
 			if len(m.Payload) == 0 {
-				_, ended = taken.contents()
+				_, ended = taken.read()
 				finish()
 			}
 		})
@@ -61,10 +69,11 @@ func TakeBackup(client Client, stream string, consumers bool, done func(*Archive
 				client.At(stalled, watch)
 			default:
 				over = true
-				TakeBackup(client, stream, consumers, done)
+				takeBackup(client, stream, members, done)
 			}
 		}
-		options := object{"deliver_subject": inbox, "no_consumers": !consumers}
+		options := object{"deliver_subject": inbox}
+		maps.Copy(options, members)
 		if !client.Steady() {
 			options["chunk_size"] = archiveChunkBytes
 			options["window_size"] = archiveChunkBytes
@@ -95,19 +104,64 @@ type archived struct {
 	subject, header, payload string
 }
 
-// contents returns the messages, and whether the archive is complete.
-func (a *Archive) contents() (messages []archived, complete bool) {
+// contents is what an archive holds.
+type contents struct {
+	state     archive.State
+	consumers []archive.Consumer
+	messages  []archived
+}
+
+// read decodes the archive, and reports whether it is complete.
+func (a *Archive) read() (c contents, complete bool) {
 	var r archive.Reader
 	r.Feed(a.data)
 	for {
 		batch, err := r.Read()
+		if batch.State != nil {
+			c.state = *batch.State
+		}
+		c.consumers = append(c.consumers, batch.Consumers...)
 		for _, m := range batch.Messages {
-			messages = append(messages, archived{m.Seq, m.Time, string(m.Subject), string(m.Header), string(m.Payload)})
+			c.messages = append(c.messages, archived{m.Seq, m.Time, string(m.Subject), string(m.Header), string(m.Payload)})
 		}
 		if err != nil || !batch.More {
-			return messages, err == nil && r.Complete() == nil
+			return c, err == nil && r.Complete() == nil
 		}
 	}
+}
+
+// encode returns an archive that is no increment.
+func (c *contents) encode() []byte {
+	state := c.state
+	state.Increment, state.Consumers, state.Msgs = nil, len(c.consumers), uint64(len(c.messages))
+
+	plain := state.Append(nil)
+	for i := range c.consumers {
+		plain = archive.AppendConsumer(plain, &c.consumers[i], state.Time)
+	}
+	for _, m := range c.messages {
+		entry := archive.Message{Seq: m.seq, Time: m.time, Subject: []byte(m.subject), Header: []byte(m.header), Payload: []byte(m.payload)}
+		plain = archive.AppendMessage(plain, &entry)
+	}
+	return archive.AppendFrames(archive.AppendFrameStart(nil), archive.AppendEnd(plain))
+}
+
+// find returns the message with a sequence, or nil.
+func (c *contents) find(seq uint64) *archived {
+	if at, found := slices.BinarySearchFunc(c.messages, seq, bySequence); found {
+		return &c.messages[at]
+	}
+	return nil
+}
+
+// progressOf returns the progress of a consumer, or nil.
+func (c *contents) progressOf(name string) *consumer.Progress {
+	for i := range c.consumers {
+		if c.consumers[i].Name == name {
+			return &c.consumers[i].Progress
+		}
+	}
+	return nil
 }
 
 // restoreMax is how long restores may fail without faults. An attempt that a fault has broken off keeps the name for some seconds.
@@ -134,24 +188,24 @@ func (r *restore) begin() {
 	begin.Wait = AnswerMax
 	r.client.Once(begin, func(a *Answer) {
 		if begun, ok := succeeded(a); ok {
-			r.send(begun.DeliverSubject, r.archive.data)
+			r.archive.upload(r.client, begun.DeliverSubject, r.archive.data, func() { r.done("") }, r.failed)
 			return
 		}
 		r.failed(a)
 	})
 }
 
-// send sends the rest of the archive in chunks, and then the empty message that ends it.
-func (r *restore) send(to string, rest []byte) {
-	n := min(len(rest), r.archive.ChunkBytes)
-	r.client.Once(Request{Subject: to, Body: rest[:n], Wait: AnswerMax}, func(a *Answer) {
-		switch _, ok := succeeded(a); {
+// upload sends the rest of the archive in chunks, and then the empty message that ends it.
+func (a *Archive) upload(client Client, to string, rest []byte, done func(), failed func(*Answer)) {
+	n := min(len(rest), a.ChunkBytes)
+	client.Once(Request{Subject: to, Body: rest[:n], Wait: AnswerMax}, func(got *Answer) {
+		switch _, ok := succeeded(got); {
 		case n == 0 && ok:
-			r.done("")
-		case n > 0 && a != nil && a.Status == 0 && len(a.Payload) == 0:
-			r.client.At(r.client.Now()+int64(r.archive.Pause), func() { r.send(to, rest[n:]) })
+			done()
+		case n > 0 && got != nil && got.Status == 0 && len(got.Payload) == 0:
+			client.At(client.Now()+int64(a.Pause), func() { a.upload(client, to, rest[n:], done, failed) })
 		default:
-			r.failed(a)
+			failed(got)
 		}
 	})
 }

@@ -5,176 +5,199 @@ import (
 	"slices"
 
 	"weir/model/archive"
+	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
+	"weir/sim/internal/response"
 )
 
-// BackupRow is a backup and a restore under faults.
+// BackupRow takes a series of incremental backups of a stream while it is written, consumed and updated. Each must show a moment between its
+// request and its end (backup_judge.go). They are restored under another name, at once or in stages (backup_restore.go).
 var BackupRow = Row{
-	Name: "backup", PerMille: 150,
+	Name: "backup", PerMille: 200,
 	Excludes: []Condition{Growth, Blackout},
 	Plants:   []string{"restore-"},
 	In:       func(p *plan.Plan) bool { return p.Backup != nil },
 	Draw:     drawBackup,
-	Start:    func(e *Env) Running { return Running{Done: StartBackup(e.Admin(), e.Plan.Backup).Done} },
+	Start:    startBackup,
 }
 
 func drawBackup(d *Draw) {
 	p, r := d.Plan, d.Rand
 	p.Backup = &plan.Backup{
-		Name: "BACKUP", Replicas: min(max(p.Nodes, 1), 3), Count: r.Between(plan.BackupCountMin, 16),
-		AtMillis: int64(r.Below(int(p.HealMillis)*2/3 + 1)), EveryMillis: int64(r.LogBetween(5, 1000)),
+		Name: "BACKUP", Replicas: p.SafeReplicas(), Count: r.Between(plan.BackupCountMin, 24),
+		AtMillis: int64(r.Below(int(p.HealMillis)/2 + 1)), EveryMillis: int64(r.LogBetween(5, 500)),
 	}
-}
-
-// Backup backs up a stream and restores it under another name. It checks that the copy, whenever it appears, equals the original.
-//
-// Every request that prepares the original is idempotent, so one that arrives late can not change it after the backup.
-type Backup struct {
-	script
-	spec *plan.Backup
-	// attempts counts the backups, each of which has an inbox of its own.
-	attempts int
-	archive  []byte
 }
 
 const (
 	backupFirstSeq = 100
-	backupPending  = 3
-	backupChunk    = 1024
+	backupRounds   = 3
+	backupSubjects = 3
+	// backupDelay puts a message off for far longer than any run, and than the steps of its clocks.
+	backupDelay = 1000 * 3600 * second
 )
 
-// StartBackup creates and fills the original.
-func StartBackup(client Client, spec *plan.Backup) *Backup {
-	b := &Backup{script: script{client: client}, spec: spec}
-	b.call(apiRequest("STREAM.CREATE."+spec.Name, b.config(spec.Name)), 0, func(*reply) { b.publish(0) })
-	return b
+// backupRun is the client. Each of its requests to the original may take effect twice, or late, without harm.
+type backupRun struct {
+	script
+	spec *plan.Backup
+	rand *keyed.Rand
+	// fates are those of the messages that were sent, from backupFirstSeq on.
+	fates []fate
+	// point is what the backups so far add up to.
+	point contents
+	stage stage
 }
 
-func (b *Backup) copyName() string { return b.spec.Name + "_COPY" }
+// fate is what the client has asked for a message, and what it was told.
+type fate struct {
+	stored, delivered, delayed bool
+	ackSent, acked             bool
+	deletionSent, deleted      bool
+}
 
-func (b *Backup) config(name string) object {
+func startBackup(e *Env) Running {
+	b := &backupRun{script: script{client: e.Connect("")}, spec: e.Plan.Backup}
+	b.rand = b.client.Key().Rand("backup steps")
+	name, staged := b.spec.Name, b.rand.Chance(600)
+
+	steps := []func(func()){
+		ensure(b.client, "STREAM.CREATE."+name, "%s", encodeObject(b.config(name))),
+		ensureConsumer(b.client, name+".c", second, ""),
+		ensureConsumer(b.client, name+".idle", second, ""),
+		func(done func()) { b.publishShare(0, done) },
+		b.consume,
+		func(done func()) { e.At(b.spec.AtMillis*millisecond, done) },
+	}
+	for round := 1; round <= backupRounds; round++ {
+		steps = append(steps, func(done func()) { b.round(round, done) })
+		if staged && round < backupRounds {
+			steps = append(steps, b.appendToStage)
+		}
+	}
+	if staged {
+		steps = append(steps, b.finishStage)
+	} else {
+		steps = append(steps, b.restoreAtOnce)
+	}
+
+	InTurn(append(steps, b.compareCopy, b.whenSteady, b.compareCopy, b.compareReads), func() { b.finished = true })
+	return Running{Done: b.Done}
+}
+
+func (b *backupRun) config(name string) object {
 	return object{"name": name, "subjects": []string{name + ".>"}, "first_seq": backupFirstSeq, "num_replicas": b.spec.Replicas}
 }
 
-func (b *Backup) publish(n int) {
-	name := b.spec.Name
-	if n == b.spec.Count {
-		consumer := object{"durable_name": "c", "ack_policy": "explicit", "max_ack_pending": backupPending}
-		b.call(apiRequest("STREAM.MSG.DELETE."+name, object{"seq": backupFirstSeq + 1}), sequenceNotFound, func(*reply) {
-			b.call(apiRequest("CONSUMER.CREATE."+name+".c", object{"stream_name": name, "config": consumer}), 0, func(*reply) { b.pull() })
-		})
-		return
-	}
-	payload := make([]byte, 300)
-	for i := range payload { // incompressible, so that the archive takes several chunks
-		payload[i] = byte(b.client.Key().Below(256, "backup", uint64(n), uint64(i)))
-	}
-	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", backupFirstSeq-1+n)
-	b.call(Request{Subject: fmt.Sprint(name, ".", n%3), Header: header, Body: payload}, wrongLastSequence, func(*reply) { b.publish(n + 1) })
+// updatedConfig allows fewer consumers than the stream has, which only an update or a restore may do.
+func (b *backupRun) updatedConfig(name string) object {
+	config := b.config(name)
+	config["max_consumers"] = 1
+	config["compression"] = keyed.Pick(b.rand, "none", "s2")
+	return config
 }
 
-// pull takes messages without acknowledging them, until max_ack_pending is reached.
-func (b *Backup) pull() {
-	consumer := b.spec.Name + ".c"
-	b.client.Pull(Pull{Consumer: consumer, Inbox: "_B.p", Batch: backupPending, ExpiresNanos: second, Each: func(*Answer) {}}, func(*Answer) {
-		b.call(apiRequest("CONSUMER.INFO."+consumer, nil), 0, func(r *reply) {
-			if r.AckPending < backupPending {
-				b.retry(b.pull)
-				return
-			}
-			b.client.At(b.spec.AtMillis*millisecond, b.snapshot)
-		})
+// round begins a backup and everything else within a few commits of each other.
+func (b *backupRun) round(n int, done func()) {
+	parts := []func(func()){b.backUp, b.consume, b.deleteOne, b.update, func(done func()) { b.publishShare(n, done) }}
+	for i, part := range parts {
+		parts[i] = func(done func()) { b.after(int64(b.rand.LogBetween(1, 50)), func() { part(done) }) }
+	}
+	Together(parts, done)
+}
+
+// message returns the publish for a sequence. Its payload is incompressible, so that an archive takes several chunks.
+func (b *backupRun) message(seq uint64) Request {
+	m := numbered(fmt.Sprint(b.spec.Name, ".", seq%backupSubjects), seq)
+	r := b.client.Key().Rand("backup payload", seq)
+	for range 300 {
+		m.Body = append(m.Body, byte(r.Below(256)))
+	}
+	return m
+}
+
+// publishShare publishes the messages of a round. Round 0 precedes the backups.
+func (b *backupRun) publishShare(round int, done func()) {
+	i := len(b.fates)
+	if i >= b.spec.Count*(round+1)/(backupRounds+1) {
+		done()
+		return
+	}
+
+	b.fates = append(b.fates, fate{})
+	b.call(b.message(backupFirstSeq+uint64(i)), wrongLastSequence, func(*reply) {
+		b.fates[i].stored = true
+		b.publishShare(round, done)
 	})
 }
 
-// snapshot asks for an archive until a complete one has arrived. Chunks are core messages, which faults may drop.
-func (b *Backup) snapshot() {
-	if b.archive != nil {
-		return
-	}
-	b.client.WhenReady(func() {
-		b.attempts++
-		inbox := fmt.Sprint("_B.s", b.attempts)
-		var data []byte
-		b.client.Subscribe(inbox, inbox, func(m *Answer) {
-			data = append(data, m.Payload...)
-			if len(m.Reply) > 0 {
-				b.client.Respond(m, "")
-			}
-			if len(m.Payload) == 0 && b.archive == nil && complete(data) {
-				b.archive = data
-				b.restore()
-			}
-		})
-		options := object{"deliver_subject": inbox, "chunk_size": backupChunk, "window_size": backupChunk}
-		b.client.Once(apiRequest("STREAM.SNAPSHOT."+b.spec.Name, options), func(*Answer) {
-			b.client.At(b.client.Now()+2*second, func() { b.retry(b.snapshot) })
-		})
-	})
-}
-
-func complete(data []byte) bool {
-	var r archive.Reader
-	r.Feed(data)
-	for {
-		if batch, err := r.Read(); err != nil || !batch.More {
-			return err == nil && r.Complete() == nil
-		}
-	}
-}
-
-// restore sends the archive until the copy exists.
-func (b *Backup) restore() {
-	b.call(apiRequest("STREAM.INFO."+b.copyName(), nil), streamNotFound, func(r *reply) {
-		if r.Error == nil {
-			b.compare()
+// consume pulls a few messages, and acknowledges each, puts it off for good, or leaves it.
+func (b *backupRun) consume(done func()) {
+	each := func(a *Answer) {
+		d, _ := response.ParseDelivery(a.Reply)
+		i := d.StreamSeq - backupFirstSeq
+		if i >= uint64(len(b.fates)) {
+			b.expect(false, "backup", "%s delivers sequence %d, which nobody has published", b.spec.Name, d.StreamSeq)
 			return
 		}
-		b.client.Once(apiRequest("STREAM.RESTORE."+b.copyName(), object{"config": b.config(b.copyName())}), func(a *Answer) {
-			begun, ok := succeeded(a)
-			if !ok {
-				b.retry(b.restore)
-				return
-			}
-			b.send(begun.DeliverSubject, b.archive)
-		})
-	})
-}
-
-// send sends the rest of the archive in chunks, and then the empty message that ends it.
-func (b *Backup) send(to string, rest []byte) {
-	n := min(len(rest), backupChunk)
-	b.client.Once(Request{Subject: to, Body: rest[:n]}, func(a *Answer) {
-		switch _, ok := succeeded(a); {
-		case n == 0 && ok:
-			b.compare() // the restore was acknowledged, so the copy must exist
-		case n > 0 && a != nil && a.Status == 0 && len(a.Payload) == 0:
-			b.after(b.spec.EveryMillis, func() { b.send(to, rest[n:]) })
-		default:
-			b.retry(b.restore)
+		b.fates[i].delivered = true
+		if b.rand.Chance(300) {
+			return
 		}
-	})
-}
 
-// compare compares the copy with the original: at once, and again after the faults have ended.
-func (b *Backup) compare() {
-	last := b.client.Steady()
-	b.describe(b.copyName(), func(got []string) {
-		b.describe(b.spec.Name, func(want []string) {
-			b.expect(slices.Equal(got, want), "restore", "%s has %.60q, the original has %.60q", b.copyName(), got, want)
-			if b.finished = last; !last {
-				b.whenSteady(b.compare)
+		acks, body := b.rand.Chance(600), fmt.Sprintf(`-NAK {"delay":%d}`, backupDelay)
+		if acks {
+			b.fates[i].ackSent, body = true, "+ACK"
+		}
+		b.client.Once(Request{Subject: string(a.Reply), Body: []byte(body)}, func(a *Answer) {
+			switch confirmed := a != nil && a.Status == 0 && len(a.Payload) == 0; {
+			case confirmed && acks:
+				b.fates[i].acked = true
+			case confirmed:
+				b.fates[i].delayed = true
 			}
 		})
+	}
+	b.client.Pull(Pull{Consumer: b.spec.Name + ".c", Inbox: "_B.p", Batch: b.rand.Between(1, 4), Each: each}, func(*Answer) { done() })
+}
+
+// deleteOne deletes a message, most often at one of the ends, where the marks of an incremental backup are.
+func (b *backupRun) deleteOne(done func()) {
+	i := keyed.Pick(b.rand, 0, len(b.fates)-1, b.rand.Below(len(b.fates)), b.rand.Below(len(b.fates)))
+	b.fates[i].deletionSent = true
+	b.client.Once(apiRequest("STREAM.MSG.DELETE."+b.spec.Name, object{"seq": backupFirstSeq + i, "no_erase": b.rand.Chance(600)}), func(a *Answer) {
+		if !refused(a) {
+			b.fates[i].deleted = true
+		}
+		done()
 	})
 }
 
-// describe lists the state of a stream, that of its consumer, and its messages.
-func (b *Backup) describe(name string, done func([]string)) {
-	b.call(apiRequest("STREAM.INFO."+name, nil), 0, func(stream *reply) {
-		b.call(apiRequest("CONSUMER.INFO."+name+".c", nil), consumerNotFound, func(c *reply) {
-			lines := []string{fmt.Sprint(stream.State), fmt.Sprint(c.AckPending, " unacknowledged, ", c.Pending, " pending")}
-			b.readAll(name, 1, func(r *reply) { lines = append(lines, fmt.Sprint(r.Message)) }, func() { done(lines) })
-		})
+func (b *backupRun) update(done func()) {
+	b.client.Once(apiRequest("STREAM.UPDATE."+b.spec.Name, b.updatedConfig(b.spec.Name)), func(*Answer) { done() })
+}
+
+// backUp takes the next backup, and judges the point that it makes with those before.
+func (b *backupRun) backUp(done func()) {
+	since, before := &archive.Since{}, slices.Clone(b.fates)
+	if earlier := b.point.state.Increment; earlier != nil {
+		since.Base = earlier.Base
+	}
+	if b.rand.Chance(250) {
+		since.Below = backupFirstSeq + uint64(b.rand.Below(len(b.fates)))
+	}
+
+	takeBackup(b.client, b.spec.Name, object{"weir_since": since}, func(a *Archive) {
+		next, _ := a.read()
+		wrong := b.addIncrement(next, since)
+		if wrong == "" {
+			wrong = b.judgePoint(before)
+		}
+		if wrong != "" {
+			b.expect(false, "backup", "the backup of %s up to sequence %d %s", b.spec.Name, next.state.LastSeq, wrong)
+			b.finished = true
+			return
+		}
+		done()
 	})
 }

@@ -3,6 +3,7 @@ package scenario
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/model/jsapi"
@@ -32,8 +33,8 @@ type RoundTrip struct {
 	abroad bool
 	clocks plan.Clocks
 	world  *world.World
-	// retentions has the policy of each stream.
-	retentions map[string]string
+	// retentions has the policy of each stream, and identities the identity of each that is backed up.
+	retentions, identities map[string]string
 }
 
 // The checks of a RoundTrip that a plan can leave out.
@@ -53,6 +54,7 @@ func StartRoundTrip(e *Env) *RoundTrip {
 	client, p := e.Connect(""), e.Plan
 	t := &RoundTrip{script: script{client: client}, without: p.RoundTrip.Without, abroad: p.Via() == plan.ViaAccount}
 	t.clocks, t.world, t.retentions = plan.ClocksOf(p), e.World, map[string]string{}
+	t.identities = map[string]string{}
 	client.At(client.Now()+int64(lastRequestsMax), t.begin)
 	return t
 }
@@ -65,7 +67,8 @@ func (t *RoundTrip) begin() {
 			deletions = append(deletions, trip.delete)
 			t.retentions[trip.name] = s.Config.Retention
 			damaged := t.world.Damaged(func(stream string) bool { return stream == trip.name })
-			if s.State.Bytes <= roundTripBytesMax && !damaged {
+			costly := s.State.Bytes > roundTripBytesMax || strings.HasPrefix(trip.name, manyPrefix)
+			if !costly && !damaged {
 				backups = append(backups, trip.backUp)
 				restores = append(restores, trip.restore)
 			}
@@ -221,9 +224,15 @@ func (t *trip) look(done func(*view)) {
 }
 
 func (t *trip) backUp(done func()) {
-	t.withConsumers = slices.Contains(t.without, checkNoConsumers) || !t.client.Key().Chance(200, "without consumers "+t.name)
+	withoutPerMille := uint64(200)
+	if t.retentions[t.name] == "interest" { // it has to keep messages that nobody is owed
+		withoutPerMille = 500
+	}
+	t.withConsumers = slices.Contains(t.without, checkNoConsumers) || !t.client.Key().Chance(withoutPerMille, "without consumers "+t.name)
 	t.look(func(v *view) {
 		t.before = v
+		taken, _ := v.archive.read()
+		t.identities[t.name], _, _ = strings.Cut(taken.state.Lineage, ":")
 		done()
 	})
 }

@@ -23,8 +23,9 @@ func (v *view) expires() bool {
 // compare returns how the restored stream differs from the original, or "".
 func (t *trip) compare(after *view) string {
 	before := t.before
-	want, _ := before.archive.contents()
-	got, _ := after.archive.contents()
+	original, _ := before.archive.read()
+	restored, _ := after.archive.read()
+	want, got := original.messages, restored.messages
 	// A stream whose origin is still there goes on copying, and may make room for that.
 	copies := t.abroad && before.hasExternalOrigin()
 	overtaken := copies && (after.State.Last > before.State.Last || len(got) > 0 && got[len(got)-1].seq > before.State.Last)
@@ -88,8 +89,11 @@ func (t *trip) mayHaveLeft(m archived, after *view) bool {
 func (t *trip) hasCopied(source *originInfo, messages []archived) bool {
 	name := source.IndexName()
 	return t.retentions[source.Name] == "limits" && slices.ContainsFunc(messages, func(m archived) bool {
-		from, seq, ok := header.ParseSource(header.Get([]byte(m.header), header.StreamSource))
-		return ok && seq == source.Seq && string(from) == name
+		field := header.Get([]byte(m.header), header.StreamSource)
+		from, seq, ok := header.ParseSource(field)
+		// An earlier stream of that name had the same sequences.
+		ofPresentOrigin := strings.HasSuffix(string(field), t.identities[source.Name])
+		return ok && seq == source.Seq && string(from) == name && ofPresentOrigin
 	})
 }
 

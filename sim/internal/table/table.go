@@ -63,6 +63,7 @@ var Rows = []*scenario.Row{
 	&scenario.SlowClientsRow,
 	&scenario.PoisonRow,
 	&devices.MailboxesRow,
+	&scenario.ManyStreamsRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
