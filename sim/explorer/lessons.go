@@ -16,7 +16,7 @@ var lessonFiles embed.FS
 // Lesson is a rule with a small run in which a client comes to harm without it.
 //
 // It is a file lessons/NUMBER-NAME.lesson: the title, lines "key: value", an empty line, the text in paragraphs, and behind "=== plan" the
-// plan as JSON.
+// plan as JSON. Its seed is only where FindSeed begins.
 type Lesson struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
@@ -24,6 +24,8 @@ type Lesson struct {
 	Part  string `json:"part"`
 	Plant string `json:"plant"`
 	Shows string `json:"shows"`
+	// Leaders are the servers that the text has lead the stream in turn, as in "1 3 1"; "" if it names none.
+	Leaders string `json:"-"`
 	// Harm is the sentence with which the lesson begins: what a client sees without the rule.
 	Harm string `json:"harm"`
 	// Code is where the rule is kept: a file and a word that stands in it.
@@ -58,7 +60,7 @@ func parseLesson(name, text string) (Lesson, error) {
 	head, body, _ := strings.Cut(text, "\n\n")
 	lines := strings.Split(head, "\n")
 	l.Title = lines[0]
-	settings := map[string]*string{"part": &l.Part, "plant": &l.Plant, "shows": &l.Shows, "harm": &l.Harm, "code": &l.Code}
+	settings := map[string]*string{"part": &l.Part, "plant": &l.Plant, "shows": &l.Shows, "leaders": &l.Leaders, "harm": &l.Harm, "code": &l.Code}
 	for _, line := range lines[1:] {
 		key, value, _ := strings.Cut(line, ": ")
 		if settings[key] == nil {

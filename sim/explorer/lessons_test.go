@@ -6,18 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
-	"weir/linearizability/history"
 	"weir/sim"
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
 	"weir/sim/plants"
 )
-
-// eventsMax bounds the run of a lesson, which has to finish in a browser while the reader waits.
-const eventsMax = 20_000
 
 // planOf returns the plan of a lesson.
 func planOf(t *testing.T, l *Lesson) *plan.Plan {
@@ -32,11 +29,8 @@ func planOf(t *testing.T, l *Lesson) *plan.Plan {
 func TestLessonsPassWithTheirRuleAndNameTheCodeThatKeepsIt(t *testing.T) {
 	for _, l := range Lessons() {
 		r := sim.Run(planOf(t, &l), sim.Options{})
-		if r.Class() != "" || r.Events > eventsMax {
+		if r.Class() != "" || r.Events > lessonEventsMax {
 			t.Errorf("%s: %d events, %v", l.Name, r.Events, r.Findings)
-		}
-		if l.Shows == recording.Unserved && lastOfThePlan(r).Outcome != history.OK {
-			t.Errorf("%s: the client is not served with the rule either", l.Name)
 		}
 		if _, found := plants.Find(l.Plant); !found || l.Title == "" || l.Part == "" || l.Shows == "" || l.Harm == "" || len(l.Text) < 2 {
 			t.Errorf("%s is not complete", l.Name)
@@ -49,59 +43,41 @@ func TestLessonsPassWithTheirRuleAndNameTheCodeThatKeepsIt(t *testing.T) {
 	}
 }
 
-// lastOfThePlan returns the last operation that was begun before the faults ended.
-func lastOfThePlan(r *sim.Result) (last history.Record) {
-	for _, op := range r.Seen.History.Records {
-		if op.Call < r.Plan.HealMillis*1_000_000 {
-			last = op
-		}
-	}
-	return last
-}
-
-// seedsMax bounds the search for another seed for a lesson whose run has shifted.
-const seedsMax = 1000
-
-var renew = flag.Bool("renew", false, "write another seed into each lesson whose run has shifted")
+var renew = flag.Bool("renew", false, "write the seed that was found into each lesson, so that browsers need not search")
 
 func TestPlantsOfLessonsHarmAClient(t *testing.T) {
 	for _, l := range Lessons() {
 		t.Run(l.Name, func(t *testing.T) {
 			plants.Put(t, l.Plant)
-			p := planOf(t, &l)
-			p.Plant = l.Plant
-			got := harmOf(p)
-			if got == l.Shows && servedWithTheRule(&l, p) {
-				return
+			seed, err := l.FindSeed()
+			if err != nil {
+				t.Fatal(err)
 			}
-			for p.Seed = range seedsMax {
-				if harmOf(p) != l.Shows || !servedWithTheRule(&l, p) {
-					continue
-				}
-				if !*renew {
-					t.Fatalf("a client sees %q, want %q; `make seeds` gives the lesson the seed %d, which shows that", got, l.Shows, p.Seed)
-				}
-				writeSeed(t, &l, p.Seed)
-				return
+			t.Logf("seed %d, after %d of at most %d", seed, seed-planOf(t, &l).Seed+1, lessonSeedsMax)
+			if *renew {
+				writeSeed(t, &l, seed)
 			}
-			t.Errorf("a client sees %q, want %q, which none of %d seeds shows; change the plan", got, l.Shows, seedsMax)
 		})
 	}
 }
 
-// servedWithTheRule reports whether the client of a lesson about an outage is served once the active plant is taken out.
-func servedWithTheRule(l *Lesson, planted *plan.Plan) bool {
-	if l.Shows != recording.Unserved {
-		return true
+// The plant of this lesson is a fault of the simulated world, so an ordinary build has it.
+func TestLessonFindsASeedThatFitsItsText(t *testing.T) {
+	all := Lessons()
+	l := all[slices.IndexFunc(all, func(l Lesson) bool { return l.Name == "wiped-keeps-identity" })]
+	p := planOf(t, &l)
+	p.Seed = 5000
+	l.Plan = p.Encode()
+
+	var err error
+	if p.Seed, err = l.FindSeed(); err != nil {
+		t.Fatal(err)
 	}
-
-	plant, _ := plants.Find(l.Plant)
-	plants.Activate(nil)
-	defer plants.Activate(&plant)
-
-	p := planted.Clone()
-	p.Plant = ""
-	return lastOfThePlan(sim.Run(p, sim.Options{})).Outcome == history.OK
+	p.Plant = l.Plant
+	r, _ := recording.Run(p, sim.Options{})
+	if leaders := fmt.Sprint(r.Leaders("ORDERS")); r.Harm == nil || r.Harm.Class != l.Shows || !strings.Contains(leaders, "1 2") {
+		t.Errorf("seed %d shows %v, under the leaders %s", p.Seed, r.Harm, leaders)
+	}
 }
 
 // writeSeed replaces the seed in the file of a lesson.
@@ -120,17 +96,4 @@ func writeSeed(t *testing.T, l *Lesson, seed uint64) {
 	if err := os.WriteFile(names[0], text, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("the seed is now %d; check that the run still does what the text says", seed)
-}
-
-// harmOf returns the class of what a client comes to see in a run.
-func harmOf(p *plan.Plan) string {
-	r, result := recording.Run(p, sim.Options{})
-	switch {
-	case result.Events > eventsMax:
-		return "too long a run"
-	case r.Harm == nil:
-		return "nothing wrong"
-	}
-	return r.Harm.Class
 }

@@ -2,6 +2,7 @@ package recording
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"weir/model/stream"
@@ -149,4 +150,18 @@ func (k *known) unchanged(log *watch.Log) uint64 {
 		index--
 	}
 	return max(index, log.Base)
+}
+
+// Leaders returns the servers that took over the group with a name, one after another, counted from 1.
+func (r *Recording) Leaders(group string) []int {
+	var servers []int
+	led := make([]uint64, r.Servers) // the last term that each has led
+	s := &r.States
+	for i, lane := range s.Lane {
+		if s.Role[i] == leader && r.Groups[s.Group[i]].Name == group && led[lane] != s.Term[i] {
+			led[lane] = s.Term[i]
+			servers = append(servers, lane+1)
+		}
+	}
+	return slices.Compact(servers)
 }

@@ -31,9 +31,17 @@ class Course {
   async open(at, broken = true) {
     Object.assign(this, { at, broken });
     this.draw();
-    const { plan, plant } = this.lessons[at];
+    const lesson = this.lessons[at];
     current.title = `Lesson ${at + 1}`;
-    await this.lab.open({ ...structuredClone(plan), plant: broken ? plant : undefined });
+
+    let seed;
+    try {
+      seed = await (lesson.seed ??= this.lab.simulator.seedOf(lesson.name));
+    } catch (error) {
+      return $("verdict").replaceChildren(`This lesson can not be run: ${error.message}`);
+    }
+    if (this.at !== at || this.broken !== broken) return; // the reader has moved on meanwhile
+    await this.lab.open({ ...structuredClone(lesson.plan), seed, plant: broken ? lesson.plant : undefined });
   }
 
   draw() {

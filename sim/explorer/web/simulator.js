@@ -13,13 +13,18 @@ class Simulator {
   }
 
   // run runs a plan and returns its recording.
-  async run(plan) {
+  async run(plan) { return JSON.parse((await this.ask({ plan: JSON.stringify(plan) })).recording); }
+
+  // seedOf finds a seed with which the lesson of a name does what its text says.
+  async seedOf(lesson) { return (await this.ask({ lesson })).seed; }
+
+  async ask(request) {
     const id = ++this.last;
     const answer = await new Promise(resolve => {
       this.waiting.set(id, resolve);
-      this.worker.postMessage({ id, plan: JSON.stringify(plan) });
+      this.worker.postMessage({ id, ...request });
     });
     if (answer.error) throw new Error(answer.error);
-    return JSON.parse(answer.recording);
+    return answer;
   }
 }

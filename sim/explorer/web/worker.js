@@ -1,4 +1,5 @@
-// The worker behind the page: the simulator itself, compiled to WebAssembly. It takes {id, plan} and answers {id, recording} or {id, error}.
+// The worker behind the page: the simulator itself, compiled to WebAssembly. It answers {id, plan} with {id, recording} and
+// {id, lesson} with {id, seed}, or either with {id, error}.
 
 importScripts("wasm_exec.js");
 
@@ -11,11 +12,11 @@ const ready = (async () => {
   go.run(instance);
 })();
 
-onmessage = async ({ data: { id, plan } }) => {
+onmessage = async ({ data: { id, plan, lesson } }) => {
   try {
     await ready;
     const began = performance.now();
-    postMessage({ id, ...runPlan(plan), took: performance.now() - began });
+    postMessage({ id, ...(lesson ? lessonSeed(lesson) : runPlan(plan)), took: performance.now() - began });
   } catch (error) {
     postMessage({ id, error: String(error) });
   }
