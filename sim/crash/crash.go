@@ -89,7 +89,7 @@ func Run(o Options) Report {
 			e.options.Encryption = storage.Encryption{Key: "first", Cipher: cryptfs.Cipher(e.number % 2), Iterations: 1}
 		}
 		if o.Planted {
-			e.planted(o.Damages)
+			e.planted(o.Damages, !o.NoCrashes)
 		} else {
 			e.workload(o.Damages, !o.NoCrashes)
 		}
@@ -117,13 +117,13 @@ func (e *enumerator) fail(call, strategy string, err error) {
 func (e *enumerator) done() bool { return len(e.report.Failures) >= e.failuresMax }
 
 // planted runs a workload of a faulty storage, for which an assertion is a way of being caught.
-func (e *enumerator) planted(damages int) {
+func (e *enumerator) planted(damages int, crashes bool) {
 	defer func() {
 		if failed := recover(); failed != nil {
 			e.fail("an assertion", "any", fmt.Errorf("%v", failed))
 		}
 	}()
-	e.workload(damages, true)
+	e.workload(damages, crashes)
 }
 
 // workload runs a workload, if asked for with crashes at every call, then tries damage.

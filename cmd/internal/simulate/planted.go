@@ -344,7 +344,14 @@ func classWithout(p *plants.Plant, failing *plan.Plan) string {
 
 // surveyCrashes runs the crash enumerator against a storage plant. Its workloads take the place of seeds.
 func surveyCrashes(o *Options, p *plants.Plant) row {
-	report := crash.Run(crash.Options{Workloads: int(p.Budget), From: o.From, Planted: true})
+	// Damage alone costs a small part of a workload, and some plants show in nothing else.
+	options := crash.Options{Workloads: int(p.Budget), From: o.From, Planted: true, NoCrashes: true}
+	report := crash.Run(options)
+	if len(report.Failures) == 0 {
+		options.NoCrashes = false
+		report = crash.Run(options)
+	}
+
 	r := row{seeds: uint64(report.Workloads)}
 	if len(report.Failures) > 0 {
 		r.caught, r.first, r.checker = 1, report.Failures[0].Workload, byCrashes
