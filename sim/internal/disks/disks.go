@@ -60,7 +60,7 @@ func draw(d *scenario.Draw) {
 	d.Values["victim"] = keyed.Pick[int64](d.Rand, streamLeader, streamLeader, catalogLeader, follower)
 	d.Values["delay_ms"] = int64(d.Rand.LogBetween(250, 1800))
 	d.Values["seconds"] = 25
-	if d.Values["fault"] == oneSlow && d.Rand.Chance(500) {
+	if d.Values["fault"] == oneSlow && d.Rand.Chance(800) {
 		d.Values["seconds"] = 85 // leaders are balanced after a minute
 	}
 

@@ -25,7 +25,17 @@ func (g *generator) drawAbsences() {
 	from := 3*term + formedMillis + int64(r.Below(int(max(g.HealMillis/2, 1))))
 	end := from + term*int64(r.Between(absencesTermsMin, absencesTermsMax))
 	crashes := r.Chance(300)
+	if !crashes && r.Chance(600) {
+		g.useLeases() // the server may hold one for a stream that is deleted without it
+	}
+	requestMicros := g.Disk.SyncMinMicros + g.Disk.SyncMeanMicros + g.Net.LatencyMeanMicros + g.Cluster.LatencyMeanMicros
 	for at := from; at < end; {
+		// The absence begins during the short life of a stream.
+		if len(g.Ops) < OpsMax {
+			born := max(at-requestMicros*int64(r.Between(10, 30))/1000, 0)
+			g.Ops = append(g.Ops, Op{AtMillis: born, Client: client, Kind: OpScratch, N: r.Between(0, 3)})
+		}
+
 		away := int64(r.Between(int(absenceTermsMin*term), int(absenceTermsMax*term)))
 		f := Fault{AtMillis: at, Kind: FaultPartition, Nodes: victim, DurMillis: away, On: ShapeBoth, Hold: r.Chance(300)}
 		if crashes {
@@ -35,7 +45,7 @@ func (g *generator) drawAbsences() {
 		at += away + int64(r.Between(int(term/2), int(2*term)))
 		g.HealMillis = max(g.HealMillis, at)
 	}
-	for at := from; at < end && len(g.Ops) < OpsMax; at += 2 * term {
+	for at := from; at < end && len(g.Ops) < OpsMax; at += 4 * term {
 		g.Ops = append(g.Ops, Op{AtMillis: at, Client: client, Kind: OpScratch, N: r.Between(0, 3)})
 	}
 	SortByTime(g.Plan)

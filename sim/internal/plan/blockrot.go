@@ -20,6 +20,9 @@ func (g *generator) drawBlockRot() bool {
 			DurMillis: int64(r.LogBetween(1, 300)), N: int64(r.Uint64() >> 1),
 		})
 	}
+	if r.Chance(400) {
+		g.Faults[len(g.Faults)-1].Disk = "checkpoint" // it says which blocks there are
+	}
 	g.HealMillis += 500
 	SortByTime(g.Plan)
 	return true

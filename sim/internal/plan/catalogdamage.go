@@ -24,20 +24,26 @@ func (g *generator) drawCatalogDamage() {
 	if !g.draws(r, familyCatalogDamage, catalogDamagePerMille) || g.Porcupine || damages || g.Gone != 0 || g.Spares > 0 || g.Cluster.Bare > 0 {
 		return
 	}
+	g.Node.CheckpointBytes = min(g.Node.CheckpointBytes, 2<<10) // in the shared log, few bytes belong to the catalog alone
 	g.addCatalogDamage(r, int64(formedMillis+r.Below(int(max(g.HealMillis, 1)))))
 }
 
 // addCatalogDamage adds such a fault at a time.
 func (g *generator) addCatalogDamage(r *keyed.Rand, at int64) {
 	count := g.Nodes
-	if r.Chance(600) {
+	if r.Chance(500) {
 		count = g.Nodes/2 + 1
 	}
 	nodes, first := uint64(0), r.Below(g.Nodes)
 	for i := range count {
 		nodes |= 1 << ((first + i) % g.Nodes)
 	}
-	f := Fault{AtMillis: at, DurMillis: int64(r.LogBetween(blindMillisMin, blindMillisMax)), Kind: FaultBlind, Nodes: nodes}
+	if count < g.Nodes && len(g.Ops) < OpsMax && r.Chance(800) {
+		// A leader that is spared believes for a while that it can repair the others.
+		at += g.ElectionMillis()
+		g.Ops = append(g.Ops, Op{AtMillis: at - g.ElectionMillis(), Kind: OpMetaStepDown, N: (first+count)%g.Nodes + 1})
+	}
+	f := Fault{AtMillis: at, DurMillis: int64(r.Between(blindMillisMin, blindMillisMax)), Kind: FaultBlind, Nodes: nodes}
 	g.Faults = append(g.Faults, f)
 	for range r.Below(4) {
 		end := Fault{AtMillis: at + int64(r.Below(int(f.DurMillis))), Kind: FaultCrash, Disk: "keep-all", Nodes: 1 << r.Below(g.Nodes)}

@@ -59,7 +59,7 @@ func tuned() []profile {
 		{"restart-reads", 8, 200, map[string]int{FaultCrash: 1}, map[string]int{OpPub: 40, OpGet: 40, OpInfo: 10, OpSeq: 10}},
 		{"clocks", 6, 200, map[string]int{FaultClock: 5, FaultCrash: 2, FaultPause: 2}, everyOp()},
 		{checkpoints, 6, 240, map[string]int{FaultCrash: 1}, everyOp()},
-		{"rot", 3, 160, map[string]int{FaultRot: 3, FaultCrash: 2}, everyOp()},
+		{"rot", 4, 160, map[string]int{FaultRot: 4, FaultCrash: 1}, everyOp()},
 		{"calm", 0, 300, map[string]int{FaultSlow: 1}, everyOp()},
 	}
 }
@@ -97,7 +97,7 @@ func (g *generator) generate() {
 	g.Porcupine = r.Chance(100)
 	g.drawKnobs(r)
 	if g.Profile == checkpoints {
-		g.Node.CheckpointBytes, g.Node.CacheBytes = 1<<10, 1
+		g.Node.CheckpointBytes, g.Node.BlockBytes, g.Node.CacheBytes = 1<<10, 4<<10, 1
 	}
 	g.drawStreams(r)
 	if g.options.Nodes > 1 {

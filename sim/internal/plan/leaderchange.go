@@ -1,6 +1,10 @@
 package plan
 
-import "weir/sim/internal/keyed"
+import (
+	"fmt"
+
+	"weir/sim/internal/keyed"
+)
 
 // Some cluster plans have leader changes that are observed by a dedicated set of clients, one reader and one writer per server. Ordinary
 // clients would miss the short window in which a leader may answer wrongly, because they are waiting for lost requests to time out.
@@ -30,11 +34,8 @@ func (g *generator) drawLeaderChanges() {
 	o := leaderChange{base: g.Clients, term: g.Cluster.TickMillis * int64(g.Cluster.ElectionTicks)}
 	g.Clients += 2 * g.Nodes
 	leases := r.Chance(400)
-	if leases && !g.Cluster.ReadLease {
-		g.Cluster.ReadLease = true // leases assume that clocks differ by less than a tenth
-		for i := range g.Cluster.DriftsPPM {
-			g.Cluster.DriftsPPM[i] /= 4
-		}
+	if leases {
+		g.useLeases()
 	}
 	o.at = 3*o.term + formedMillis
 	for range r.Between(1, 3) {
@@ -52,6 +53,17 @@ func (g *generator) drawLeaderChanges() {
 		o.at = end
 	}
 	SortByTime(g.Plan)
+}
+
+// useLeases lets leaders read by leases, which assume that clocks differ by less than a tenth.
+func (g *generator) useLeases() {
+	if g.Cluster.ReadLease {
+		return
+	}
+	g.Cluster.ReadLease = true
+	for i := range g.Cluster.DriftsPPM {
+		g.Cluster.DriftsPPM[i] /= 4
+	}
 }
 
 // pauseMillisMax is less than clients wait for an answer.
@@ -75,7 +87,26 @@ func (g *generator) strandLeader(r *keyed.Rand, o *leaderChange, back bool) (end
 		g.repeatOp(o, 2*i+1, OpGet, span{o.at - o.term/2, o.at, max(o.term/8, 3)})
 		g.repeatOp(o, 2*i+1, OpGet, span{o.at + still - 1, o.at + still + after, max(o.term/8, 3)})
 	}
-	return o.at + still + after
+	end = o.at + still + after
+	g.repeatAtEveryLeader(o, o.at+min(writes, still*3/4)-1, end+o.term)
+	return end + 2*o.term
+}
+
+// repeatAtEveryLeader has each writer publish with an id while a leader is stranded. Later each server leads in turn and is sent these
+// ids again, so that the stranded one shows what it has kept of its failed proposals.
+func (g *generator) repeatAtEveryLeader(o *leaderChange, first, again int64) {
+	if len(g.Ops)+g.Nodes*(g.Nodes+2) > OpsMax {
+		return
+	}
+	publish := func(at int64, client, writer int) Op {
+		return Op{AtMillis: at, Client: client, Kind: OpPub, Stream: o.stream, Key: o.key, N: 10, ID: fmt.Sprintf("s%d-%d", o.at, writer)}
+	}
+	for i := range g.Nodes {
+		g.Ops = append(g.Ops, publish(first, o.base+2*i, i), Op{AtMillis: again, Client: o.base, Kind: OpStepDown, Stream: o.stream, N: i + 1})
+		for writer := range g.Nodes {
+			g.Ops = append(g.Ops, publish(again, o.base, writer))
+		}
+	}
 }
 
 // killLeader kills a leader that has just acknowledged writes while the other disks are slow, so that its successor does not know the latest

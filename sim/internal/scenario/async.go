@@ -11,10 +11,15 @@ var AsyncRow = Row{
 	Name: "async", PerMille: 80,
 	Excludes: []Condition{Growth, Blackout, plan.DestroysData},
 	In:       func(p *plan.Plan) bool { return p.Async != nil },
-	Draw:     func(d *Draw) { d.Plan.Async = new(d.Spread(d.Rand.Between(8, 30))) },
+	Draw:     drawAsync,
 	Start: func(e *Env) Running {
 		return Running{Done: StartAsync(e.Connect(""), e.Plan.Async, e.World.Crashes).Done}
 	},
+}
+
+func drawAsync(d *Draw) {
+	d.Plan.Async = new(d.Spread(d.Rand.Between(8, 30)))
+	restartAtTheEnd(d) // a crash excuses the loss of all that came before it
 }
 
 const (

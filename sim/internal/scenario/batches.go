@@ -21,8 +21,23 @@ var BatchesRow = Row{
 	Draw:     drawBatches,
 	Start: func(e *Env) Running {
 		b := StartBatches(e.Admin(), e.Plan.Batches)
+		moveBatchesLeader(e)
 		return Running{Seen: b, ReadBack: b.Read, Judge: func() { judgeBatches(e, b.Final) }}
 	},
+}
+
+// moveBatchesLeader has the leader step down after some batches, so that servers lead again with what they have kept of earlier ones.
+func moveBatchesLeader(e *Env) {
+	if e.Plan.Nodes <= 1 || len(e.Plan.Faults) <= 1 { // plans that isolate one fault stay as they are
+		return
+	}
+	r := keyed.Key(e.Plan.Seed).Rand("leader of batches")
+	stepDown := Request{Subject: "$JS.API.STREAM.LEADER.STEPDOWN." + e.Plan.Batches.Name}
+	for _, batch := range e.Plan.Batches.Batches {
+		if r.Chance(400) {
+			e.At(batch.AtMillis*millisecond+millis(r.LogBetween(1, 300)), func() { e.Admin().Once(stepDown, func(*Answer) {}) })
+		}
+	}
 }
 
 func drawBatches(d *Draw) {

@@ -88,6 +88,11 @@ func (ps *pubSub) step(at int) {
 	c.WhenReady(func() {
 		from, check := endpoint{c, c.Connection(), c.Server()}, func() {}
 		switch what := r.Below(10); {
+		case what < 1:
+			// The server has just cached who listens, and has to notice that this is out of date.
+			ps.publish(r, from)
+			ps.subscribe(r, from)
+			check = ps.publish(r, from)
 		case what < 3:
 			ps.subscribe(r, from)
 		case what < 5:

@@ -53,6 +53,8 @@ type randomConfig struct {
 	consumers map[string]map[string]any
 	// open are the reply subjects of deliveries.
 	open []string
+	// restMillis delays the next step.
+	restMillis int64
 }
 
 // StartRandomConfig creates the stream and sends drawn requests at the times of the plan.
@@ -69,7 +71,8 @@ func (m *randomConfig) step(at int) {
 	if at == len(m.spec.Steps) || m.client.Rotten() {
 		return
 	}
-	m.client.At(m.client.Now()+m.spec.EveryMillis*1_000_000, func() {
+	m.client.At(m.client.Now()+(m.spec.EveryMillis+m.restMillis)*1_000_000, func() {
+		m.restMillis = 0
 		m.perform(keyed.Key(m.spec.Steps[at]).Rand("medley"))
 		m.step(at + 1)
 	})
@@ -80,6 +83,9 @@ func (m *randomConfig) api(subject string, body any, done func(answer json.RawMe
 	data, err := json.Marshal(body)
 	if err != nil {
 		panic("scenario: a request of a random configuration cannot be encoded: " + err.Error())
+	}
+	if body == nil {
+		data = nil // requests without arguments refuse "null"
 	}
 	m.client.Once(Request{Subject: "$JS.API." + subject, Body: data}, func(a *Answer) {
 		if !refused(a) && done != nil {
@@ -93,10 +99,12 @@ func (m *randomConfig) perform(r *keyed.Rand) {
 	switch what := m.choose(r, "action", 100); {
 	case m.spec.Rare && r.Chance(200):
 		m.performRare(r)
+	case r.Chance(edgesPerMille):
+		m.performEdge(r)
 	case what < 42:
 		m.publish(r)
 	case what < 46:
-		m.batch(r)
+		m.batch(r, r.Between(1, 4))
 	case what < 62 && len(m.consumers) > 0:
 		m.pull(r)
 	case what < 76 && len(m.open) > 0:
@@ -185,8 +193,8 @@ func (m *randomConfig) publish(r *keyed.Rand) {
 }
 
 // batch publishes an atomic batch, whose messages now and then do not follow each other.
-func (m *randomConfig) batch(r *keyed.Rand) {
-	id, count := r.Below(1_000_000), r.Between(1, 4)
+func (m *randomConfig) batch(r *keyed.Rand, count int) {
+	id := r.Below(1_000_000)
 	for i := 1; i <= count; i++ {
 		header := fmt.Sprintf("NATS/1.0\r\nNats-Batch-Id: b%d\r\nNats-Batch-Sequence: %d\r\n", id, i)
 		if i == count {

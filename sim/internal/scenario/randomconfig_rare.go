@@ -17,15 +17,12 @@ func (m *randomConfig) configureRare(r *keyed.Rand) {
 }
 
 func (m *randomConfig) performRare(r *keyed.Rand) {
-	publish := func(fields string) {
-		m.client.Once(Request{Subject: m.subject(r), Header: []byte("NATS/1.0\r\n" + fields + "\r\n\r\n")}, m.told)
-	}
 	switch what := r.Below(100); {
 	case what < 30: // the TTL ends the schedule, so that the stream comes to rest
-		publish(fmt.Sprintf("Nats-Schedule: */%d * * * * *\r\nNats-TTL: 5s\r\nNats-Schedule-Target: %s.fired\r\nNats-Schedule-%s",
+		m.publishWith(r, fmt.Sprintf("Nats-Schedule: */%d * * * * *\r\nNats-TTL: 5s\r\nNats-Schedule-Target: %s.fired\r\nNats-Schedule-%s",
 			r.Between(1, 3), m.spec.Name, keyed.Pick(r, "Time-Zone: Asia/Tokyo", "TTL: 2s", "Rollup: sub")))
 	case what < 50:
-		publish(fmt.Sprintf("Nats-Expected-Last-Subject-Sequence: %d\r\nNats-Expected-Last-Subject-Sequence-Subject: %s.*", m.seq, m.spec.Name))
+		m.publishWith(r, fmt.Sprintf("Nats-Expected-Last-Subject-Sequence: %d\r\nNats-Expected-Last-Subject-Sequence-Subject: %s.*", m.seq, m.spec.Name))
 	case what < 70 && len(m.open) > 0:
 		m.client.Once(Request{Subject: m.open[len(m.open)-1], Body: []byte(`+NXT {"batch":1,"no_wait":true}`)}, func(*Answer) {})
 	case what < 98:

@@ -48,10 +48,10 @@ func drawSingleClients(d *Draw) {
 				s.Replicas = 3
 			}
 		}
-		if r.Chance(400) {
+		if r.Chance(500) {
 			// Reuse the name of a stream in the other account to test isolation.
 			s.Name, s.Account = p.Streams[0].Name, fmt.Sprintf("TENANT%d", i)
-			s.AccountBytes = r.LogBetween(plan.SingleClientMaxBytes, 6*plan.SingleClientMaxBytes) * max(s.Replicas, 1)
+			s.AccountBytes = r.LogBetween(plan.SingleClientMaxBytes, 2*plan.SingleClientMaxBytes) * max(s.Replicas, 1)
 		}
 		for range r.LogBetween(10, 60) {
 			s.Steps = append(s.Steps, plan.SingleClientStep{Kind: keyed.Weighted(r, stepKinds, stepWeights), Draw: r.Uint64() >> 32})
@@ -313,7 +313,11 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 	if s.ids == 0 || !r.Chance(reusedIDs) {
 		s.ids++
 	}
-	subject, payload := s.subject(r), bytes.Repeat([]byte("x"), r.Exp(60))
+	size := r.Exp(60)
+	if s.spec.AccountBytes > 0 {
+		size *= 4 // a few messages fill the account, before updates limit the stream
+	}
+	subject, payload := s.subject(r), bytes.Repeat([]byte("x"), size)
 	header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", s.ids)
 	s.insist(Request{Subject: subject, Header: []byte(header), Body: payload}, func(m *Answer) bool {
 		var a singleClientAnswer

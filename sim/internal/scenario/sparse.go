@@ -17,6 +17,7 @@ var SparseRow = Row{
 		d.Values["first_seq"] = int64(keyed.Pick[uint64](d.Rand, pageSeqs, gapSeqs, chunkSeqs, 1<<32)) - int64(d.Rand.Below(8))
 		d.Values["compressed"] = int64(d.Rand.Below(2))
 		d.Script = d.Spread(d.Rand.Between(4, 10))
+		restartAtTheEnd(d)
 	},
 	Start: startSparse,
 }

@@ -81,6 +81,10 @@ func start(e *scenario.Env) scenario.Running {
 		},
 	}).For(e)
 	r.client = r.Hub.Connect(0)
+	if servers == 1 {
+		r.ackDuringRead()
+		r.leaveDuringRead()
+	}
 	r.fill(servers)
 
 	delay := time.Duration(e.Values["read_ms"]) * time.Millisecond

@@ -59,8 +59,11 @@ func Generate(seed uint64, options plan.Options) *plan.Plan {
 		options.Nodes = cmp.Or(wanted.Nodes, options.Nodes)
 	}
 
+	lacking := func(p *plan.Plan) bool {
+		return wanted != nil && !slices.Contains(Of(p), wanted) || plan.LacksFamily(p, options.Profile)
+	}
 	p := generate(seed, options)
-	for i := uint64(1); wanted != nil && i < attempts && !slices.Contains(Of(p), wanted); i++ {
+	for i := uint64(1); i < attempts && lacking(p); i++ {
 		p = generate(seed+i<<32, options)
 	}
 	p.Plant = plant
