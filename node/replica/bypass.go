@@ -7,6 +7,9 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"weir/disk/checkpoint"
+	"weir/disk/wal"
+	"weir/node/replica/internal/raftlog"
 	"weir/spec/assert"
 )
 
@@ -75,36 +78,71 @@ func (r *Replica) advanceBypass(sink Sink) {
 	r.Reads.answerReady()
 }
 
-// endBypass brings the RawNode up to date, as if it had appended all entries itself. It may be called from the sink.
+// endBypass replaces the RawNode by one that is up to date, as if it had appended all entries itself. It may be called from the sink.
 func (r *Replica) endBypass() {
 	if !r.bypass.active {
 		return
 	}
+	unwritten := r.bypass.unwritten
+	r.bypass = bypass{}
 
-	var unstable []*pb.Entry
+	uncommitted, err := r.log.Entries(r.commit+1, r.log.Last()+1, math.MaxUint64)
+	assert.True(err == nil, "uncommitted entries are not compacted", r.commit)
 	for i := range r.writer.pending {
 		if p := &r.writer.pending[i]; len(p.entries) > 0 {
-			unstable = append(unstable, p.entries...)
+			uncommitted = append(uncommitted, p.entries...)
 			last := p.entries[len(p.entries)-1].GetIndex()
 			p.responses = []*pb.Message{r.ownAck(last), r.storageAck(last)}
 		}
 	}
 
-	// The library reads durable entries from r.log, but has no call that tells it where these end.
-	*hidden[uint64](r.node, "raft", "raftLog", "unstable", "offset") = r.log.Last() + 1
-	*hidden[uint64](r.node, "raft", "raftLog", "unstable", "offsetInProgress") = r.last + 1
-	*hidden[[]*pb.Entry](r.node, "raft", "raftLog", "unstable", "entries") = unstable
+	store := r.reenactElection()
+	r.proposeAgain(uncommitted)
+	r.node.Ready() // asks for writes that the journal has already
+	store.Log = r.log
 
-	// Postponed entries count as applied, so that they are not handed out again. None of them changes the membership.
-	applied := &pb.Message{Type: pb.MsgStorageApplyResp.Enum(), From: new(raft.LocalApplyThread), Entries: []*pb.Entry{{Index: new(r.commit)}}}
-	news := []*pb.Message{r.ownAck(r.log.Last()), applied}
-	if len(r.bypass.unwritten) > 0 {
-		news = append(news, &pb.Message{Type: pb.MsgProp.Enum(), From: new(r.config.ID), Entries: r.bypass.unwritten})
+	r.stepOwn(r.ownAck(r.log.Last()), r.storageAck(r.log.Last()))
+	r.proposeAgain(unwritten)
+}
+
+// reenactElection starts a RawNode that leads the current term, and whose log ends with the commit index. It returns its scratch storage.
+//
+// The library cannot start as a leader. So it starts one term and one entry earlier and elects itself, and the empty entry that begins its
+// term stands for the last committed one. Nothing of that is written, sent or applied. Postponed entries thus count as applied, and are not
+// handed out again; none of them changes the membership.
+func (r *Replica) reenactElection() *storage {
+	before := checkpoint.Mark{Index: r.commit - 1, Term: r.term - 1}
+	store := &storage{Log: raftlog.New(before, new(int)), replica: r, hard: wal.HardState{Term: before.Term, Commit: before.Index}}
+	err := r.startRaft(store, before.Index)
+	assert.True(err == nil, "Raft accepts the configuration that it has run with")
+	err = r.node.Campaign()
+	assert.True(err == nil, "a sole voter can campaign")
+
+	for r.node.HasReady() {
+		for _, m := range r.node.Ready().Messages {
+			if m.GetTo() == raft.LocalAppendThread {
+				store.Append(m.Entries)
+			}
+			r.stepOwn(m.Responses...)
+		}
 	}
-	r.bypass = bypass{}
-	for _, m := range news {
+
+	now := r.node.BasicStatus()
+	assert.True(now.Lead == r.config.ID && now.GetTerm() == r.term && now.Applied == r.commit, "Raft resumes where the bypass ends", r.term, r.commit)
+	return store
+}
+
+// proposeAgain gives the RawNode entries that the bypass has numbered, and that follow its log.
+func (r *Replica) proposeAgain(entries []*pb.Entry) {
+	if len(entries) > 0 {
+		r.stepOwn(&pb.Message{Type: pb.MsgProp.Enum(), From: new(r.config.ID), Entries: entries})
+	}
+}
+
+func (r *Replica) stepOwn(messages ...*pb.Message) {
+	for _, m := range messages {
 		err := r.node.Step(m)
-		assert.True(err == nil, "a sole leader accepts its own messages", uint64(m.GetType()))
+		assert.True(err == nil, "a sole voter accepts its own messages", uint64(m.GetType()))
 	}
 }
 

@@ -3,11 +3,12 @@ package replica
 import (
 	"fmt"
 	"reflect"
-	"unsafe" //det:ok the election timeout is drawn inside of Raft; a simulation has to choose it. See endBypass too
+	"unsafe" //det:ok the election timeout is drawn inside of Raft; a simulation has to choose it
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"weir/disk/wal"
 	"weir/node/replica/internal/raftlog"
 	"weir/spec/assert"
 )
@@ -20,14 +21,14 @@ const (
 	bytesInFlightMax    = 32 << 20 // to one follower
 )
 
-// startRaft creates the RawNode.
-func (r *Replica) startRaft() error {
+// startRaft creates the RawNode, in place of any earlier one.
+func (r *Replica) startRaft(store *storage, applied uint64) error {
 	node, err := raft.NewRawNode(&raft.Config{
 		ID:                        r.config.ID,
 		ElectionTick:              r.config.ElectionTicks,
 		HeartbeatTick:             1,
-		Storage:                   storage{r.log, r},
-		Applied:                   r.applier.raftIndex,
+		Storage:                   store,
+		Applied:                   applied,
 		AsyncStorageWrites:        true,
 		MaxSizePerMsg:             messageBytesMax,
 		MaxCommittedSizePerReady:  committedBytesMax,
@@ -44,7 +45,7 @@ func (r *Replica) startRaft() error {
 		return fmt.Errorf("start replica %d of group %d: %w", r.config.ID, r.config.Group, err)
 	}
 	r.node = node
-	r.Rescue = Rescue{node: node, log: r.log, members: &r.members}
+	r.Rescue.node = node
 	if r.config.Pin != nil {
 		r.electionTimeout = hidden[int](node, "raft", "randomizedElectionTimeout")
 	}
@@ -55,11 +56,12 @@ func (r *Replica) startRaft() error {
 type storage struct {
 	*raftlog.Log
 	replica *Replica
+	hard    wal.HardState // at the start of the RawNode
 }
 
 // InitialState returns the recovered state. Raft calls it once, at startup.
 func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
-	hard := s.replica.writer.hard
+	hard := s.hard
 	return &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}, confState(s.replica.Members()), nil
 }
 

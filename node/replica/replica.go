@@ -114,7 +114,8 @@ func New(config Config) (*Replica, error) {
 	if hard.Commit > r.last {
 		return nil, fmt.Errorf("the log of group %d ends at %d, committed is %d: %w", config.Group, r.last, hard.Commit, wal.ErrCorrupt)
 	}
-	return r, r.startRaft()
+	r.Rescue = Rescue{log: r.log, members: &r.members}
+	return r, r.startRaft(&storage{Log: r.log, replica: r, hard: r.writer.hard}, r.applier.raftIndex)
 }
 
 // connectParts initializes the parts, and gives each one access to the state that it reads.
