@@ -102,3 +102,13 @@ func (t *Accounts) PublishEvent(a *Account, subject string, build func(advisory.
 	event := advisory.Event{ID: jsapi.EventID(t.step.Random.Uint64(), t.step.Random.Uint64()), Time: jsapi.Time(t.step.Wall)}
 	a.Send(to, nil, jsapi.AppendJSON(nil, build(event)))
 }
+
+// serverLimits returns the limits of any account with JetStream, or nil. Those of the server are the same in all.
+func (t *Accounts) serverLimits() *jsapi.Limits {
+	for _, a := range t.all {
+		if a.limits != nil {
+			return a.limits
+		}
+	}
+	return nil
+}

@@ -19,9 +19,6 @@ import (
 // A leader applies only what it has synced itself, and serves all reads. So its disk sets the pace of the group, however fast the others
 // are, and a server whose disk is clearly slower than theirs gives its leaderships away.
 
-// slowLeaderTenure is how long a slow server leads a group before it hands it over, or tries again. A transfer holds up writes.
-const slowLeaderTenure = 2 * time.Second
-
 // firstWithDiskReports is the newest version of the first release that fills Hello.Disk, which it does whatever version is in force.
 const firstWithDiskReports rules.Version = 7
 
@@ -37,6 +34,11 @@ type diskState struct {
 func (d *diskState) comparesWith(p *peers.Peer) bool {
 	reports := rules.Version(p.Hello.Speaks().Newest) >= firstWithDiskReports
 	return p.Hello.JetStream && (reports || d.State().Stalled())
+}
+
+// confirmedSlower reports whether this disk has been clearly slower than that of a server for long enough to act on it.
+func (d *diskState) confirmedSlower(than ident.Server) bool {
+	return d.slowerThan[than] == diskwatch.Confirmations
 }
 
 // DiskBegan records the start of a storage operation.
@@ -59,7 +61,7 @@ func (gs *Groups) DiskOf(server ident.Server) peerwire.Disk {
 	return peerwire.Disk{}
 }
 
-// checkDisk looks at the disk if that is due, and gives way to the servers that are clearly faster.
+// checkDisk looks at the disk if that is due, and finds the servers that are clearly faster.
 func (gs *Groups) checkDisk() {
 	d := &gs.disk
 	if !d.Check() || !gs.config.clustered() {
@@ -76,16 +78,6 @@ func (gs *Groups) checkDisk() {
 		}
 	}
 	gs.logSlowness(slow)
-
-	if !slow {
-		return
-	}
-	for _, g := range gs.running {
-		settled := time.Duration(gs.step.Mono-g.ledSince) >= slowLeaderTenure
-		if g.Leads() && settled && !g.Replica.Transferring() {
-			gs.yieldToFaster(g)
-		}
-	}
 }
 
 // logSlowness tells the operator when this disk becomes slower than others, and when that is over. A stall is logged already.
@@ -101,38 +93,6 @@ func (gs *Groups) logSlowness(slow bool) {
 	case d.loggedSlow && len(d.slowerThan) == 0:
 		d.loggedSlow = false
 		gs.step.Log(event.Info, "The disk is no longer slower than those of the other servers")
-	}
-}
-
-// yieldToFaster transfers a leadership to a faster replica, if those are a majority. Otherwise the election, and every commit after it, would
-// still wait for a slow disk.
-func (gs *Groups) yieldToFaster(g *Group) {
-	voters := 0
-	var faster []ident.Server
-	for _, m := range g.Replica.Members() {
-		if m.Learner {
-			continue
-		}
-		voters++
-		if gs.disk.slowerThan[m.Server] == diskwatch.Confirmations && gs.Dependable(m.Server, g.ID) {
-			faster = append(faster, m.Server)
-		}
-	}
-
-	votes := len(faster)
-	if own := gs.disk.State(); own.StoreStalled && !own.LogStalled {
-		votes++ // a follower needs only its log
-	}
-	if votes <= voters/2 {
-		return
-	}
-
-	for i := range faster {
-		server := faster[(uint64(g.ID)+uint64(i))%uint64(len(faster))] // spreads the groups
-		if to := gs.placement.Successor(g.ID, server); to != 0 && gs.transferLeadership(g, to) {
-			g.Replica.HurryTransfer()
-			return
-		}
 	}
 }
 

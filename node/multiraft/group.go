@@ -40,13 +40,13 @@ type Group struct {
 	space        spaceState
 	ticker       tickerState
 	usage        usageState
+	handover     handoverState
 	readiness    readinessState
 	history      historyState
 
-	status   *status // for the streams of a cluster, which wait for a current catalog; else nil
-	time     clock.LogTime
-	serving  bool  // this server leads the group and has announced it
-	ledSince int64 // monotonic time at which this server became leader, or last tried to hand over
+	status  *status // for the streams of a cluster, which wait for a current catalog; else nil
+	time    clock.LogTime
+	serving bool // this server leads the group and has announced it
 
 	placedAt int64 // wall-clock time at which this server learned of the stream's latest placement; 0 if that was before its start
 

@@ -12,6 +12,7 @@
 //	checkpointer    checkpoints, message blocks and their cache
 //	ticker          Raft ticks, early elections and quiescence
 //	leaderTable     which server leads each group
+//	handovers       when a leadership goes to another member
 //	usage           storage in use, per account and on this server
 //	readiness       in which groups the other servers can count on this one
 //	positions       how far the logs on other servers have got; history.go, detach.go and aside.go deal with old volumes
@@ -22,6 +23,7 @@
 //
 //	journal    the write-ahead log that all groups share
 //	placement  bootstrap of the catalog, and membership changes
+//	succession ranking the members of a group as leaders
 //	upgrade    raising the cluster version
 //	snap       sending and receiving snapshots; snapshot.go installs them
 //	repair     finding and replacing damaged replicas
@@ -58,7 +60,7 @@ type Deps struct {
 	Peers    *peers.Table
 	Accounts *Accounts
 	// Uplinks may be nil.
-	Uplinks placement.Uplinks
+	Uplinks Uplinks
 	// Hello returns this server's current handshake.
 	Hello func() peerwire.Hello
 }
@@ -86,6 +88,7 @@ type Groups struct {
 	disk         diskState
 	ticker       ticker
 	leaders      leaderTable
+	handovers    handovers
 	usage        usage
 	commits      commitDelay
 	background   backgroundWork
@@ -142,7 +145,7 @@ func New(config Config, deps Deps) *Groups {
 }
 
 // connectParts creates the parts that depend on each other, and gives each one access to the state that it reads.
-func (gs *Groups) connectParts(uplinks placement.Uplinks) {
+func (gs *Groups) connectParts(uplinks Uplinks) {
 	c := &gs.config
 	gs.journal = journal.New(gs.step, journalEnv{gs}, c.electionNanos())
 	gs.disk.Watch = diskwatch.New(gs.step)
@@ -150,7 +153,7 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	gs.ahead = newReadAhead(c.CacheBytes)
 	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos(), CatalogID)
 	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
-	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers, uplinks)
+	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers)
 	gs.upgrade = upgrade.New(gs.step, upgradeEnv{gs}, c.upgrade(), gs.peers)
 
 	gs.usage = usage{step: gs.step, config: c, groups: &gs.registry, peers: gs.peers}
@@ -165,6 +168,10 @@ func (gs *Groups) connectParts(uplinks placement.Uplinks) {
 	gs.ticker = ticker{
 		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, placement: gs.placement,
 		diskOf: gs.DiskOf,
+	}
+	gs.handovers = handovers{
+		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, journal: gs.journal,
+		disk: &gs.disk, usage: &gs.usage, accounts: gs.accounts, placement: gs.placement, uplinks: uplinks, transfer: gs.transferLeadership,
 	}
 }
 

@@ -42,14 +42,8 @@ func (e journalEnv) Full() {
 	e.Short()
 }
 
-// Short transfers all leaderships, because other servers may still have disk space.
-func (e journalEnv) Short() {
-	for _, g := range e.running {
-		if g.Leads() && g.replicated() {
-			e.placement.HandOver(g.ID)
-		}
-	}
-}
+// Short moves the leaderships to servers that still have disk space.
+func (e journalEnv) Short() { e.handovers.sweep() }
 
 // Dirty has a replica flushed that a completed append has unblocked.
 func (e journalEnv) Dirty(r *replica.Replica) {

@@ -77,7 +77,6 @@ func (gs *Groups) serve(g *Group) {
 		return
 	}
 	g.serving = true
-	g.ledSince = gs.step.Mono
 	gs.raiseStream(g) // ahead of all other commands
 	gs.setBackIfAhead(g)
 	if g.Account != nil && g.Entry != nil {
@@ -167,7 +166,7 @@ func (gs *Groups) announceAll(to ident.Server) {
 // StepDown transfers the leadership of a group, to the preferred server if possible (0: any). The first result reports whether there is a
 // successor, the second whether the transfer has started.
 func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun bool) {
-	successor := gs.placement.Successor(g.ID, preferred)
+	successor := gs.handovers.successor(g, preferred)
 	if successor == 0 {
 		return false, false
 	}
@@ -177,7 +176,6 @@ func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun boo
 
 // transferLeadership starts a leadership transfer and reports whether it could.
 func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
-	g.ledSince = gs.step.Mono // back off in case it fails
 	if gs.CanPropose(g) {
 		gs.observer.Transferring(g)
 	}
@@ -193,23 +191,13 @@ func (gs *Groups) Leave() {
 	gs.status.leaving = true
 	gs.informWitnesses()
 	gs.placement.Introduce()
-	gs.handOverAll()
-}
-
-// handOverAll transfers the leadership of every replicated group. It runs on each tick during a shutdown, because a transfer may fail or
-// this server may be elected again.
-func (gs *Groups) handOverAll() {
-	for _, g := range gs.running {
-		if g.Replica.IsLeader() && g.replicated() && !g.Replica.Transferring() {
-			gs.placement.HandOver(g.ID)
-		}
-	}
+	gs.handovers.sweep()
 }
 
 // LeadershipsTransferred reports whether this server leads no group that another one could lead.
 func (gs *Groups) LeadershipsTransferred() bool {
 	for _, g := range gs.running {
-		if g.Replica.IsLeader() && g.replicated() && gs.placement.Successor(g.ID, 0) != 0 {
+		if g.canHandOver() && gs.handovers.successor(g, 0) != 0 {
 			return false
 		}
 	}

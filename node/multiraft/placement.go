@@ -3,8 +3,8 @@ package multiraft
 import (
 	"weir/model/command"
 	"weir/model/meta"
-	"weir/node/multiraft/internal/diskwatch"
 	"weir/node/multiraft/internal/placement"
+	"weir/node/multiraft/internal/succession"
 	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -53,6 +53,7 @@ func (gs *Groups) Ban(server ident.Server) { gs.proposeToCatalog(new(meta.Ban(se
 func (gs *Groups) FillHello(h *peerwire.Hello) {
 	gs.placement.FillHello(h)
 	gs.readiness.fillHello(h)
+	h.Troubles = gs.handovers.announced
 	h.Leaving = gs.status.leaving
 	h.Versions = gs.upgrade.Versions()
 }
@@ -61,10 +62,6 @@ func (gs *Groups) FillHello(h *peerwire.Hello) {
 type placementEnv struct{ *Groups }
 
 func (e placementEnv) Hello() peerwire.Hello { return e.hello() }
-
-func (e placementEnv) DiskLags(server, other ident.Server) bool {
-	return diskwatch.Lags(e.DiskOf(server), e.DiskOf(other))
-}
 
 func (e placementEnv) Start(initial *placement.InitialState) error {
 	return e.startCatalog(initial, nil)
@@ -92,10 +89,8 @@ func (e placementEnv) CanChange(id ident.Group) bool {
 }
 
 func (e placementEnv) MaxHAAssets() int {
-	for _, a := range e.accounts.All() {
-		if limits := a.Limits(); limits != nil {
-			return limits.MaxHAAssets // it is the server's, and the same for all
-		}
+	if limits := e.accounts.serverLimits(); limits != nil {
+		return limits.MaxHAAssets
 	}
 	return 0
 }
@@ -114,8 +109,6 @@ func (e placementEnv) Change(id ident.Group, c replica.Change) {
 	_ = e.byID[id].Replica.ChangeMembers(c, e.Groups) // refused while another change is under way
 }
 
-func (e placementEnv) Transfer(id ident.Group, to uint64) bool {
-	return e.transferLeadership(e.byID[id], to)
+func (e placementEnv) HandOver(id ident.Group) {
+	e.handovers.review(e.byID[id], succession.Outgoing, 0)
 }
-
-func (e placementEnv) LedNanos(id ident.Group) int64 { return e.step.Mono - e.byID[id].ledSince }

@@ -143,7 +143,9 @@ func (gs *Groups) Role(r *replica.Replica) {
 			p.DiscardRaft(g.ID)
 		}
 	}
-	if !r.IsLeader() {
+	if r.IsLeader() {
+		gs.handovers.elected(g)
+	} else {
 		gs.resign(g)
 	}
 	if !r.IsLeader() && len(r.Members()) == 1 && gs.config.clustered() {

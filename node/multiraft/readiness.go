@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/node/internal/peers"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -144,6 +145,9 @@ func (gs *Groups) Stopped() []*Group {
 
 // Dependable reports whether another server can be counted on for a majority of a group, by what it has announced.
 func (gs *Groups) Dependable(server ident.Server, group ident.Group) bool {
-	p := gs.peers.Get(server)
+	return dependable(gs.peers.Get(server), group)
+}
+
+func dependable(p *peers.Peer, group ident.Group) bool {
 	return p != nil && !p.Silent && !p.Hello.Unready && !p.Hello.Leaving && !slices.Contains(p.Hello.Impaired, group)
 }

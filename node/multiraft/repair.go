@@ -5,6 +5,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/repair"
+	"weir/node/multiraft/internal/succession"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -30,7 +31,7 @@ func (e repairEnv) Replica(id ident.Group) repair.Replica {
 
 func (e repairEnv) Leads(id ident.Group) bool { return e.leads(id) }
 
-func (e repairEnv) HandOver(id ident.Group) { e.placement.HandOver(id) }
+func (e repairEnv) Demote(id ident.Group) { e.handovers.watch(e.byID[id]) }
 
 func (e repairEnv) Shared(id ident.Group) bool {
 	g := e.byID[id]
@@ -59,9 +60,7 @@ func (e repairEnv) Postponed(id ident.Group) bool { return e.snapshots.Suspended
 func (e repairEnv) Stop(id ident.Group, why error) {
 	g := e.byID[id]
 	if g.Replica != nil {
-		if g.Leads() {
-			e.placement.HandOver(g.ID)
-		}
+		e.handovers.review(g, succession.Stopping, 0)
 		g.Replica.Fail(why)
 		e.resign(g)
 	}

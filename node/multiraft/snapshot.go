@@ -159,7 +159,7 @@ func (e snapEnv) Refused(id ident.Group, why snap.Refusal) {
 	case why == snap.Damaged:
 		e.repairs.Suspect(id)
 	case id != CatalogID: // for the catalog, digests decide which replica is right
-		e.placement.HandOver(id)
+		e.handovers.noteUnusable(e.byID[id])
 	}
 }
 

@@ -72,7 +72,7 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 		gs.fetched(c)
 	case event.Save:
 		gs.checkpointer.saved(c)
-		gs.leaveIfUnsaved(c.Group)
+		gs.handovers.watch(gs.byID[c.Group])
 	case event.Rewrite:
 		gs.checkpointer.rewritten(c)
 	case event.Scrub:
@@ -142,11 +142,9 @@ func (gs *Groups) tick() {
 		gs.continueAlone(g)
 	})
 	gs.placement.Tick()
-	if gs.status.leaving {
-		gs.handOverAll()
-	}
 	gs.rejoinCatalog()
 	gs.repairs.Tick()
+	gs.handovers.tick(gs.ticker.ticks, gs.ticker.awake)
 	gs.awaitCurrentCatalog()
 	gs.snapshots.Tick()
 	gs.usage.broadcast(gs.ticker.ticks)

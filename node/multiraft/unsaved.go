@@ -6,7 +6,6 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
-	"weir/spec/ident"
 )
 
 // The log keeps a group's entries until a checkpoint covers them. So a stream that runs, but cannot be checkpointed, would fill the disk that
@@ -17,8 +16,8 @@ const (
 	unsavedBytesMin    = 256 << 10
 )
 
-func (c *checkpointer) unsavedLimit() int {
-	return max(unsavedCheckpoints*c.config.CheckpointBytes, unsavedBytesMin)
+func (c *Config) unsavedLimit() int {
+	return max(unsavedCheckpoints*c.CheckpointBytes, unsavedBytesMin)
 }
 
 // unsavable reports whether the group's checkpoints fail or are not allowed.
@@ -30,24 +29,13 @@ func (g *Group) awaitsCheckpoint() bool { return g.checkpointer.overdue && g.uns
 // checkUnsaved compares a stream's uncovered entries with the limit. A full disk has rules of its own.
 func (c *checkpointer) checkUnsaved(g *Group) {
 	bytes := g.Replica.Checkpoints.UnsavedBytes()
-	if bytes < c.unsavedLimit() || g.checkpointer.overdue || !g.unsavable() || g.ID == CatalogID || c.journal.Short() != nil {
+	if bytes < c.config.unsavedLimit() || g.checkpointer.overdue || !g.unsavable() || g.ID == CatalogID || c.journal.Short() != nil {
 		return
 	}
 
 	g.checkpointer.overdue = true
 	c.step.Log(event.Error, fmt.Sprintf("No checkpoint covers the last %d KiB of %s, so this replica takes no messages until one succeeds; "+
 		"remove the cause that was logged before, and restart the server if it was a disk error", bytes>>10, g.describe()))
-}
-
-// leaveIfUnsaved is called after a checkpoint. If these keep failing, another replica should lead before this one refuses messages.
-func (gs *Groups) leaveIfUnsaved(id ident.Group) {
-	g := gs.withReplica(id)
-	if g == nil || !g.unsavable() || !g.Leads() || !g.replicated() {
-		return
-	}
-	if g.Replica.Checkpoints.UnsavedBytes() >= gs.checkpointer.unsavedLimit()/2 {
-		gs.placement.HandOver(id)
-	}
 }
 
 // saveIfUnreadable checkpoints a group whose entries the log could not read back: its memory may be their last copy. err may be nil.

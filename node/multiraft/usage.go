@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// limitInterval is the time between two warnings about limits, and between two attempts to have another server lead a stream because
-	// this one is over its limit.
+	// limitInterval is the time between two warnings about limits, and for which a refused message counts against its leader.
 	limitInterval = 10 * time.Second
 	// reportTicks is the interval between broadcasts of changed sizes, reportAllTicks between broadcasts of all sizes.
 	reportTicks    = 4
@@ -195,17 +194,14 @@ func (g *Group) Bytes() uint64 {
 }
 
 // CheckStorageLimits returns an error if storing size more bytes would exceed a storage limit. If it is this server's limit, another
-// server is asked to lead the stream.
+// server with room gets to lead the stream.
 func (gs *Groups) CheckStorageLimits(g *Group, size uint64) *jsapi.Error {
 	err := gs.usage.check(g, size)
 	if err == nil {
 		return nil
 	}
 	gs.noteNoStorage(g, err)
-	if jsapi.CodeInsufficientResources.Is(err) && g.replicated() && time.Duration(gs.step.Mono-g.ledSince) > limitInterval {
-		g.ledSince = gs.step.Mono // back off in case there is no successor
-		gs.placement.HandOver(g.ID)
-	}
+	gs.handovers.watch(g)
 	return err
 }
 

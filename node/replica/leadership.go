@@ -2,7 +2,6 @@ package replica
 
 import (
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/tracker"
 
 	"weir/spec/assert"
 )
@@ -30,24 +29,11 @@ func (r *Replica) Tick(sink Sink) {
 		r.retrySnapshots()
 		r.compactLog()
 	}
-	// A leader applies only what it has synced itself, and its heartbeats would keep the others from electing one that can.
-	if r.leader && r.writer.exhaustsPatience(r.config.ElectionTicks, r.serving) && !r.transfer.started {
-		if again := r.Transferring(); r.Transfer(currentVoter(r.node, r.last), sink) && !again {
-			r.writer.handovers = min(r.writer.handovers+1, handoversMax)
-		}
-	}
 }
 
-// currentVoter returns another active voter that has synced the log up to last, or 0.
-func currentVoter(leader *raft.RawNode, last uint64) (found uint64) {
-	self := leader.BasicStatus().ID
-	leader.WithProgress(func(id uint64, kind raft.ProgressType, p tracker.Progress) {
-		if id != self && kind == raft.ProgressTypePeer && p.Match == last && p.RecentActive {
-			found = id
-		}
-	})
-	return found
-}
+// Stalled reports whether writes have been pending for StalledElections, and none has completed. The owner should then Transfer the
+// leadership: a leader applies only what it has synced itself, and its heartbeats keep the others from electing one that can.
+func (r *Replica) Stalled() bool { return r.writer.stalled(r.config.ElectionTicks) }
 
 // futileTermsMax is the number of terms without a commit after which a leaderless replica backs off.
 const futileTermsMax = 3

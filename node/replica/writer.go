@@ -24,8 +24,6 @@ type logWriter struct {
 	released  released
 	// stalledTicks counts the ticks for which writes have been pending and none has completed.
 	stalledTicks int
-	// handovers counts how often the replica has given up its leadership because of a stall since it last served.
-	handovers int
 }
 
 // pendingAppend is a write that is not yet durable.
@@ -107,18 +105,6 @@ func (l *logWriter) tick() {
 
 func (l *logWriter) stalled(electionTicks int) bool {
 	return l.stalledTicks > StalledElections*electionTicks
-}
-
-// handoversMax bounds how often the patience with a stalled disk doubles.
-const handoversMax = 5
-
-// exhaustsPatience reports whether a leader's disk has stalled for long enough to hand over. If all disks are that slow, each successor
-// would hand over in turn before it serves, so the wait doubles with every attempt that came to nothing.
-func (l *logWriter) exhaustsPatience(electionTicks int, serving bool) bool {
-	if serving {
-		l.handovers = 0
-	}
-	return l.stalled(electionTicks << l.handovers)
 }
 
 func (l *logWriter) saturated() bool { return len(l.pending)-l.released.writes >= InFlightMax }

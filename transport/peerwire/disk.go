@@ -1,6 +1,11 @@
 package peerwire
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"weir/spec/ident"
+)
 
 // Disk is what a server says of its disk in a Hello. The zero value stands for a disk that is well, and is all that can be known of a
 // release without the field.
@@ -14,3 +19,23 @@ type Disk struct {
 
 // Stalled reports whether the log or the store has stalled.
 func (d Disk) Stalled() bool { return d.LogStalled || d.StoreStalled }
+
+// Troubles are a server's further reasons to leave leaderships to others. The zero value stands for none, and is all that can be known of a
+// release without the field.
+type Troubles struct {
+	// Damaged lists the groups that have damaged files there, and NoSnapshot those of which it can make no usable checkpoint.
+	Damaged    []ident.Group `json:"damaged,omitempty"`
+	NoSnapshot []ident.Group `json:"no_snapshot,omitempty"`
+	// Truncated says that any other group may belong in these lists too.
+	Truncated bool `json:"truncated,omitempty"`
+	// DiskFull says that its disk has no room for messages. StoreFull and MemoryFull say that it is over Hello.StoreMax or Hello.MemoryMax.
+	DiskFull   bool `json:"disk_full,omitempty"`
+	StoreFull  bool `json:"store_full,omitempty"`
+	MemoryFull bool `json:"memory_full,omitempty"`
+}
+
+// Equal reports whether both say the same.
+func (t *Troubles) Equal(o *Troubles) bool {
+	sameGroups := slices.Equal(t.Damaged, o.Damaged) && slices.Equal(t.NoSnapshot, o.NoSnapshot) && t.Truncated == o.Truncated
+	return sameGroups && t.DiskFull == o.DiskFull && t.StoreFull == o.StoreFull && t.MemoryFull == o.MemoryFull
+}

@@ -70,6 +70,8 @@ type Hello struct {
 	Unready  bool          `json:"unready,omitempty"`
 	// Disk says whether its disk is slow or has stalled.
 	Disk Disk `json:"disk,omitzero"`
+	// Troubles are sent whatever version is in force, since earlier releases ignore them.
+	Troubles Troubles `json:"troubles,omitzero"`
 	// Leaving says that it is about to stop and wants no leaderships.
 	Leaving bool `json:"leaving,omitempty"`
 	// Removed is set to the receiver's id if the receiver was removed from the catalog.
@@ -116,8 +118,8 @@ func (h *Hello) Check() error {
 	if v := h.Speaks(); v.Oldest == 0 || v.Oldest > v.Newest || v.Format > v.Newest {
 		return fmt.Errorf("%w: cluster versions %d to %d with data format %d", ErrMalformed, v.Oldest, v.Newest, v.Format)
 	}
-	if len(h.Impaired) > listMax {
-		return fmt.Errorf("%w: list of %d groups", ErrMalformed, len(h.Impaired))
+	if n := max(len(h.Impaired), len(h.Troubles.Damaged), len(h.Troubles.NoSnapshot)); n > listMax {
+		return fmt.Errorf("%w: list of %d groups", ErrMalformed, n)
 	}
 	if h.ID == 0 || h.Name == "" {
 		return fmt.Errorf("%w: introduction without id or name", ErrMalformed)

@@ -111,7 +111,7 @@ func (c *Controller) changeMembers(group ident.Group) {
 	case Remove:
 		c.env.Change(group, replica.Change{Kind: replica.Remove, Member: step.Member})
 	case HandOver:
-		c.handOver(group, want)
+		c.env.HandOver(group)
 	case Done:
 		c.reportConverged(group)
 	}
@@ -180,46 +180,11 @@ func (c *Controller) Forget(group ident.Group) {
 	delete(c.rolls, group)
 }
 
-// HandOver gives the leadership of a group to another member, if one can have it. Equally current members take turns. Otherwise two
-// damaged replicas would pass it back and forth, and never to the one that can repair them.
-func (c *Controller) HandOver(group ident.Group) {
-	own := c.env.Replica(group)
-	members := own.Members()
-	next := 1 + slices.IndexFunc(members, func(m replica.Member) bool { return m.ID == own.ID() })
-	c.handOver(group, slices.Concat(members[next:], members[:next]))
-}
-
-func (c *Controller) handOver(group ident.Group, among []replica.Member) {
-	if to := c.successor(group, among, 0); to != 0 {
-		c.env.Transfer(group, to)
+// Outgoing reports whether a member of a group that is led here is unwanted, and the group no longer needs it.
+func (c *Controller) Outgoing(group ident.Group, member uint64) bool {
+	if c.Converged(group) {
+		return false
 	}
-}
-
-// Successor returns the Raft id of the voter that is most up to date and whose server has a session and stays; 0 without one. With
-// preferred, it is that server or none. Servers with slow disks come last.
-func (c *Controller) Successor(group ident.Group, preferred ident.Server) uint64 {
-	return c.successor(group, c.env.Replica(group).Members(), preferred)
-}
-
-func (c *Controller) successor(group ident.Group, among []replica.Member, preferred ident.Server) uint64 {
-	m := c.membership(group, among)
-	willing := func(server ident.Server) bool {
-		p := c.peers.Get(server)
-		// Two servers that are leaving would hand a group back and forth. One that cannot sync its vote would only depose this leader.
-		return p != nil && !p.Hello.Leaving && !p.Hello.Disk.LogStalled
-	}
-
-	m.Online = func(server ident.Server) bool { return willing(server) && !c.lagsInGroup(group, server) }
-	if fast := m.Successor(preferred); fast != 0 {
-		return fast
-	}
-	m.Online = willing
-	return m.Successor(preferred)
-}
-
-// lagsInGroup reports whether a reachable member of the group has a much faster disk than that server.
-func (c *Controller) lagsInGroup(group ident.Group, server ident.Server) bool {
-	return slices.ContainsFunc(c.env.Replica(group).Members(), func(m replica.Member) bool {
-		return c.online(m.Server) && c.env.DiskLags(server, m.Server)
-	})
+	m := c.membership(group, c.wanted(group, nil))
+	return !replica.HasMember(m.Want, member) && m.mayShrink()
 }

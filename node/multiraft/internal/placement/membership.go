@@ -76,7 +76,6 @@ func (g *Membership) Next() Step {
 	if m := g.removableFirst(); m != nil {
 		return g.remove(*m)
 	}
-	voting := 0
 	for _, w := range g.Want {
 		at := slices.IndexFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID })
 		switch {
@@ -86,13 +85,12 @@ func (g *Membership) Next() Step {
 			w.Learner = true
 			return Step{Add, w}
 		case !g.Have[at].Learner || w.Learner:
-			voting++ // includes members that are meant to stay learners
 		case g.forming():
 		case g.caughtUp(w.ID):
 			return Step{Promote, w}
 		}
 	}
-	if voting < len(g.Want) && !g.mayRemoveEarly() {
+	if !g.mayShrink() {
 		return Step{} // the others leave once the new ones vote
 	}
 	for _, m := range g.Have {
@@ -104,11 +102,24 @@ func (g *Membership) Next() Step {
 			return g.remove(m)
 		}
 	}
-	if voting < len(g.Want) {
+	if !g.complete() {
 		return Step{}
 	}
 	return Step{Kind: Done}
 }
+
+// complete reports whether all wanted members vote, but for those that are meant to stay learners.
+func (g *Membership) complete() bool {
+	for _, w := range g.Want {
+		if !slices.ContainsFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID && (!m.Learner || w.Learner) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayShrink reports whether the group can do without its unwanted voters.
+func (g *Membership) mayShrink() bool { return g.complete() || g.mayRemoveEarly() }
 
 // removableFirst returns an unwanted member that can be removed first: a learner, or an offline voter. An offline voter raises the quorum without
 // contributing to it, so one more failure could stall the group.
@@ -196,22 +207,4 @@ func (g *Membership) mayRemoveEarly() bool {
 		}
 	}
 	return g.Bootstrap != nil && voting > len(g.Want)/2
-}
-
-// Successor returns the Raft id of the most up-to-date wanted, online voter other than the leader, or 0. If preferred is set, only that
-// server qualifies.
-func (g *Membership) Successor(preferred ident.Server) uint64 {
-	var best, bestMatch uint64
-	for _, w := range g.Want {
-		server := w.Server
-		votes := slices.ContainsFunc(g.Have, func(m replica.Member) bool { return m.ID == w.ID && !m.Learner })
-		if !votes || w.ID == g.Self || !g.Online(server) || preferred != 0 && server != preferred {
-			continue
-		}
-		progress, _ := g.Progress(w.ID)
-		if progress.Active && (best == 0 || progress.Match > bestMatch) {
-			best, bestMatch = w.ID, progress.Match
-		}
-	}
-	return best
 }

@@ -24,7 +24,6 @@ import (
 //	since INDEX              the wish is older than this entry
 //	next                     prints the next step
 //	go                       carries steps out until there is nothing to do, and prints them
-//	successor [SERVER]
 func TestMembershipStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/membership", func(t *testing.T, path string) {
 		s := &story{}
@@ -84,8 +83,6 @@ func (s *story) run(t *testing.T, d *datadriven.TestData) string {
 		return show(s.group.Next())
 	case "go":
 		return s.carryOut()
-	case "successor":
-		return fmt.Sprint(s.group.Successor(ident.Server(append(ids, 0)[0])))
 	default:
 		d.Fatalf(t, "unknown command %s", d.Cmd)
 	}
@@ -121,7 +118,7 @@ func (s *story) carryOut() string {
 		case Remove:
 			s.group.Have = others
 		case HandOver:
-			s.group.Self = s.group.Successor(0)
+			s.group.Self = s.group.Want[0].ID
 			steps = append(steps, fmt.Sprintf("%d leads", s.group.Self))
 		default:
 			return strings.Join(steps, "\n")

@@ -1,7 +1,7 @@
 // Package placement joins the servers of a cluster into one catalog and moves replicas to where the catalog places them.
 //
 // The catalog makes the decisions (model/meta); a Controller executes one server's part. It founds or joins the catalog, registers servers,
-// changes the members of the groups led here, paces drains and rebalances, and spreads leadership. Connected routes never produce two
+// changes the members of the groups led here, and paces drains and rebalances. Connected routes never produce two
 // catalogs, a lost catalog is never replaced by an empty one, and no membership change costs a group its quorum.
 package placement
 
@@ -42,8 +42,6 @@ type Env interface {
 	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
 	Leads(group ident.Group) bool
 	CanChange(group ident.Group) bool
-	// DiskLags reports whether the disk of a server is much slower than that of another.
-	DiskLags(server, other ident.Server) bool
 	// MaxHAAssets returns the configured max_ha_assets, or 0.
 	MaxHAAssets() int
 	// RaiseExpected reports whether the cluster version is about to rise.
@@ -54,12 +52,8 @@ type Env interface {
 	ProposeTick(group ident.Group)
 	// Change begins a change of the members of a group that is led here. One that is refused, as another is under way, has no effect.
 	Change(group ident.Group, c replica.Change)
-	// Transfer starts a leadership transfer and reports whether it could.
-	Transfer(group ident.Group, to uint64) bool
-	// Leader returns the leader of a group, or 0 if it is unknown. LedNanos returns how long this server has led it; each Transfer restarts
-	// the count.
-	Leader(group ident.Group) ident.Server
-	LedNanos(group ident.Group) int64
+	// HandOver says that the leader of a group, which is this server, is the next member to be removed.
+	HandOver(group ident.Group)
 }
 
 // Replica is the part of *replica.Replica that a Controller uses.
@@ -100,10 +94,6 @@ type Controller struct {
 	peers  *peers.Table
 	ticks  uint64
 
-	uplinks Uplinks
-	// unlinked holds the streams led here that have a better linked replica, and since when in monotonic time.
-	unlinked map[ident.Group]int64
-
 	bootstrapState
 	agreement
 	registering map[ident.Server]int64 // by server: the monotone time until which its registration is not proposed again
@@ -116,10 +106,10 @@ type Controller struct {
 	scan        meta.Scan
 }
 
-// New returns the Controller of a server that has no replica of the catalog yet. uplinks may be nil.
-func New(ctx *step.Context, env Env, config Config, others *peers.Table, uplinks Uplinks) *Controller {
+// New returns the Controller of a server that has no replica of the catalog yet.
+func New(ctx *step.Context, env Env, config Config, others *peers.Table) *Controller {
 	return &Controller{
-		step: ctx, env: env, config: config, peers: others, uplinks: uplinks,
+		step: ctx, env: env, config: config, peers: others,
 		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, reported: map[ident.Group]convergenceReport{},
 		rolls: map[ident.Group]rollCall{},
 	}
@@ -131,8 +121,6 @@ func (c *Controller) Tick() {
 	if !c.config.JetStream {
 		return
 	}
-	c.balance()
-	c.migrate()
 	c.placeMissing()
 	c.redistribute()
 	if c.ticks%announceTicks == 0 {

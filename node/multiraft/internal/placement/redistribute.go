@@ -17,3 +17,25 @@ func (c *Controller) redistribute() {
 		c.env.Propose(&next)
 	}
 }
+
+// missingTicks is how many ticks pass between two looks for streams that lack replicas.
+const missingTicks = 50
+
+// placeMissing places the replicas that could not be replaced earlier for lack of servers or space. The catalog leader polls, because no
+// event announces free space.
+func (c *Controller) placeMissing() {
+	if c.ticks%missingTicks != 0 || !c.env.CanChange(catalog) || !c.Bootstrapped() {
+		return
+	}
+	known := c.env.Catalog()
+	own := known.Server(c.config.Server)
+	if own == nil || own.Removed {
+		return
+	}
+	view := c.View()
+	var missing bool
+	if missing, c.missingFrom = known.Repairable(&view, c.missingFrom); missing {
+		register := view.Register(own)
+		c.env.Propose(&register)
+	}
+}

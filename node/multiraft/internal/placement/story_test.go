@@ -25,7 +25,6 @@ import (
 //	stream NAME REPLICAS
 //	remove NAME              the server is removed from the cluster
 //	lead GROUP NAME
-//	hubs NAME N              the server has leaf connections to N hubs
 //	tick TIMES
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata/stories", func(t *testing.T, path string) {
@@ -94,11 +93,9 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData, args []string) {
 		}
 		remove := view.Remove(w.named(args[0]).id)
 		w.apply(&remove)
-	case "hubs":
-		w.named(args[0]).hubs = int(number(args[1]))
 	case "lead":
 		g := w.groups[ident.Group(number(args[0]))]
-		g.leader, g.since = w.named(args[1]).id, w.now
+		g.leader = w.named(args[1]).id
 	case "tick":
 		w.tick(number(args[0]))
 	default:

@@ -29,7 +29,6 @@ type fakeWorld struct {
 type fakeGroup struct {
 	members []replica.Member
 	leader  ident.Server
-	since   int64
 	touched uint64 // entries after the first 100
 }
 
@@ -45,7 +44,6 @@ type fakeServer struct {
 	joined     bool // it has a replica of the catalog
 	unclaimed  int
 	down       bool
-	hubs       int
 	silent     bool // its catalog hears of no majority
 }
 
@@ -57,7 +55,7 @@ func newWorld(names []string) *fakeWorld {
 			Log: s.step.Log, Buffer: func() []byte { return nil },
 			Take: func(p *peers.Peer, f *peerwire.Frame) error { return s.controller.Introduced(p, f) },
 		})
-		s.controller = New(s.step, s, Config{Server: s.id, Name: name, Cluster: "C", Expected: s.expected, JetStream: true}, s.peers, w)
+		s.controller = New(s.step, s, Config{Server: s.id, Name: name, Cluster: "C", Expected: s.expected, JetStream: true}, s.peers)
 		s.controller.Await(uint64(s.id), false)
 		w.servers = append(w.servers, s)
 	}
@@ -110,7 +108,7 @@ func (s *fakeServer) Start(b *InitialState) error {
 	s.joined, s.unclaimed = true, 0
 	if b.Founder == s.id {
 		s.note("%s founds the catalog for %d servers", s.name, b.Servers)
-		s.groups[catalog] = &fakeGroup{members: b.Members, leader: s.id, since: s.now}
+		s.groups[catalog] = &fakeGroup{members: b.Members, leader: s.id}
 		return nil
 	}
 	s.note("%s joins the catalog of %s", s.name, s.servers[b.Founder-1].name)
@@ -140,7 +138,7 @@ func (w *fakeWorld) apply(c *command.Command) {
 				w.note("refused: %s", f.Err.Description)
 			}
 		case effect.GroupCreated:
-			g := &fakeGroup{since: w.now}
+			g := &fakeGroup{}
 			for _, r := range w.catalog.ByGroup(f.Group).Replicas {
 				g.members = append(g.members, replica.Member{ID: r.ID, Server: r.Server})
 			}
@@ -176,8 +174,6 @@ func (s *fakeServer) CanChange(group ident.Group) bool { return s.Leads(group) }
 
 func (s *fakeServer) RaiseExpected() bool { return false }
 
-func (s *fakeServer) DiskLags(_, _ ident.Server) bool { return false }
-
 func (s *fakeServer) Wake(ident.Group) {}
 
 func (s *fakeServer) ProposeTick(group ident.Group) { s.groups[group].touched++ }
@@ -194,21 +190,16 @@ func (s *fakeServer) Change(group ident.Group, c replica.Change) {
 	s.note("%s "+what+" group %d", s.name, s.servers[c.Member.Server-1].name, group)
 }
 
-func (s *fakeServer) Transfer(group ident.Group, to uint64) bool {
+func (s *fakeServer) HandOver(group ident.Group) {
 	g := s.groups[group]
 	for _, m := range g.members {
-		if m.ID == to {
-			g.leader, g.since = m.Server, s.now
-			s.note("%s hands group %d over to %s", s.name, group, s.servers[m.Server-1].name)
-			return true
+		if next := s.servers[m.Server-1]; !m.Learner && !next.down && !s.controller.Outgoing(group, m.ID) {
+			g.leader = m.Server
+			s.note("%s hands group %d over to %s", s.name, group, next.name)
+			return
 		}
 	}
-	return false
 }
-
-func (s *fakeServer) Leader(group ident.Group) ident.Server { return s.groups[group].leader }
-
-func (s *fakeServer) LedNanos(group ident.Group) int64 { return s.now - s.groups[group].since }
 
 func (r fakeReplica) ID() uint64 {
 	for _, m := range r.members {
@@ -317,9 +308,5 @@ func (w *fakeWorld) show() string {
 	}
 	return out
 }
-
-func (*fakeWorld) MigrateAfterNanos() map[string]int64 { return map[string]int64{"A": 5e9} }
-
-func (w *fakeWorld) Hubs(_ string, server ident.Server) int { return w.servers[server-1].hubs }
 
 func (r fakeReplica) EffectiveMembers() []replica.Member { return r.Members() }

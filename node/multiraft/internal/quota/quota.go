@@ -58,15 +58,24 @@ func take(from *Sum, storage jsapi.StorageType, bytes uint64) {
 // Check returns an error if a message of the given size exceeds a limit. As in the reference server, an account never exceeds its limit,
 // while a server rejects messages once it is over its limit. max_bytes reservations and discard policies are not considered.
 func (b *Book) Check(account *Sum, of *Use, size uint64, limits *jsapi.Limits) *jsapi.Error {
-	server, most := limits.ServerMaxStore, limits.Account.MaxStore
+	most := limits.Account.MaxStore
 	if of.Storage == jsapi.MemoryStorage {
-		server, most = limits.ServerMaxMemory, limits.Account.MaxMemory
+		most = limits.Account.MaxMemory
 	}
-	if server > 0 && b.Server[of.Storage] > uint64(server) {
+	if b.OverLimit(of.Storage, limits) {
 		return jsapi.CodeInsufficientResources.Err()
 	}
 	if most >= 0 && account[of.Storage]+size*max(of.Replicas, 1) > uint64(most) {
 		return jsapi.CodeAccountResourcesExceeded.Err()
 	}
 	return nil
+}
+
+// OverLimit reports whether the server exceeds its limit for a type of storage.
+func (b *Book) OverLimit(storage jsapi.StorageType, limits *jsapi.Limits) bool {
+	most := limits.ServerMaxStore
+	if storage == jsapi.MemoryStorage {
+		most = limits.ServerMaxMemory
+	}
+	return most > 0 && b.Server[storage] > uint64(most)
 }

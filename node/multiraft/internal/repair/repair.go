@@ -1,7 +1,7 @@
 // Package repair detects damaged or diverged replicas and decides how they recover.
 //
-// A replica with damaged files keeps its log, vote and in-memory state. It stays a member, does not lead, and fetches the damaged parts
-// from the leader. A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
+// A replica with damaged files keeps its log, vote and in-memory state. It makes way for an intact leader, and fetches the damaged parts
+// from it. A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
 // once a majority confirms it. A leader with a damaged checkpoint writes a new one from memory.
 //
 // Damage is found by failed reads, by a background scan of all files (Scrub), and by comparing digests (Applied). Data that no other server
@@ -37,10 +37,10 @@ type Env interface {
 	Send(to ident.Server, f *peerwire.Frame)
 	// Replica returns this server's replica of a group; nil without one.
 	Replica(group ident.Group) Replica
-	// Leads reports whether this server serves a group as its leader, and HandOver gives the leadership to another member, if one can
-	// have it.
+	// Leads reports whether this server serves a group as its leader.
 	Leads(group ident.Group) bool
-	HandOver(group ident.Group)
+	// Demote says that the replica needs repair, so that a member which does not should lead.
+	Demote(group ident.Group)
 	// Shared reports whether other servers have the data of a group.
 	Shared(group ident.Group) bool
 	// Fetch begins to fetch the data of a group from the server that leads it, unless that is under way.
@@ -215,16 +215,17 @@ func (r *Repairer) fetchAll() {
 	}
 }
 
-// fetch transfers the leadership if this server has it, and otherwise starts fetching from the leader.
+// fetch starts fetching from the leader. A leader waits until a better member has taken over.
 func (r *Repairer) fetch(group ident.Group) {
-	if r.env.Leads(group) {
-		if group == catalog && r.groups[group].state == Repairing {
-			// The other servers may need a snapshot themselves, and would then hand the leadership back for ever.
-			r.env.ForceCheckpoint(catalog)
-		}
-		r.env.HandOver(group)
+	leads := r.env.Leads(group)
+	if leads && group == catalog && r.groups[group].state == Repairing {
+		r.env.ForceCheckpoint(catalog) // the other servers may need a snapshot themselves
+	}
+	r.env.Demote(group)
+	if leads {
 		return
 	}
+
 	if r.groups[group].state == Disputed {
 		if !r.env.Postponed(group) {
 			r.dispute() // ask again: the others may have been behind or offline

@@ -110,8 +110,11 @@ func (s *fakeServer) Replica(group ident.Group) Replica {
 
 func (s *fakeServer) Leads(group ident.Group) bool { return s.replicas[group].IsLeader() }
 
-// HandOver makes the next running member the leader.
-func (s *fakeServer) HandOver(group ident.Group) {
+// Demote makes a leader hand over to the next running member.
+func (s *fakeServer) Demote(group ident.Group) {
+	if !s.Leads(group) {
+		return
+	}
 	for i := range s.servers {
 		next := s.servers[(int(s.id)+i)%len(s.servers)]
 		if r := next.replicas[group]; r != nil && next != s && !r.stopped && !next.down {
@@ -149,11 +152,8 @@ func (s *fakeServer) Postpone(group ident.Group, nanos int64) { s.postponed[grou
 func (s *fakeServer) Postponed(group ident.Group) bool { return s.now < s.postponed[group] }
 
 func (s *fakeServer) Stop(group ident.Group, _ error) {
-	r := s.replicas[group]
-	if r.IsLeader() {
-		s.HandOver(group)
-	}
-	r.stopped = true
+	s.Demote(group)
+	s.replicas[group].stopped = true
 }
 
 func (s *fakeServer) Replace(group ident.Group) bool {

@@ -1,0 +1,202 @@
+package multiraft
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"weir/node/internal/peers"
+	"weir/node/internal/step"
+	"weir/node/multiraft/internal/journal"
+	"weir/node/multiraft/internal/placement"
+	"weir/node/multiraft/internal/succession"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+const (
+	// sweepTicks is the interval at which quiescent groups are reviewed, while there is a reason that concerns them all.
+	sweepTicks = 8
+	// migrateMax bounds the transfers of a sweep that only follows links to hubs.
+	migrateMax = 64
+
+	// Leading costs more than following, and after an outage the other servers keep what they took over. Every balanceTicks one stream that
+	// was led here for balanceAfter goes back to the server that the catalog prefers, if that leads at least balanceGap fewer.
+	balanceTicks = 64
+	balanceAfter = time.Minute
+	balanceGap   = 2
+)
+
+// Uplinks describes the leaf connections that the servers of the cluster have to hubs.
+type Uplinks interface {
+	// MigrateAfterNanos returns the delay for each account whose streams migrate. The map must not be modified.
+	MigrateAfterNanos() map[string]int64
+	// Hubs returns the number of hubs that a server is linked to in an account.
+	Hubs(account string, server ident.Server) int
+}
+
+// handovers is the only part that gives a leadership away unasked. It collects what is known of the members (handicaps.go), and package
+// succession decides.
+type handovers struct {
+	step      *step.Context
+	config    *Config
+	status    *status
+	groups    *registry
+	peers     *peers.Table
+	leaders   *leaderTable
+	journal   *journal.Journal
+	disk      *diskState
+	usage     *usage
+	accounts  *Accounts
+	placement *placement.Controller
+	uplinks   Uplinks // may be nil
+	transfer  func(g *Group, to uint64) bool
+
+	watched   []*Group // groups that may have a handicap which the server's other groups lack
+	announced peerwire.Troubles
+}
+
+// handoverState is the state of handovers for one group. Times are monotonic.
+type handoverState struct {
+	tenure        succession.Tenure
+	watched       bool          // in handovers.watched
+	unusableUntil time.Duration // see noteUnusable
+	unlinkedAt    time.Duration // since when another member is linked to more hubs than this leader; 0: none is
+}
+
+func (h *handovers) now() time.Duration { return time.Duration(h.step.Mono) }
+
+// elected is called when the local replica becomes the leader.
+func (h *handovers) elected(g *Group) {
+	g.handover.tenure.Elected(h.now())
+	g.handover.unlinkedAt = 0
+}
+
+// watch has a group reviewed at each tick, even if it is quiescent, for as long as it has a handicap of its own.
+func (h *handovers) watch(g *Group) {
+	if g != nil && !g.handover.watched && h.config.clustered() {
+		g.handover.watched = true
+		h.watched = append(h.watched, g)
+	}
+}
+
+// tick reviews the groups that are due. It costs an idle, healthy server nothing but the balancing.
+func (h *handovers) tick(ticks uint64, awake []*Group) {
+	h.announce()
+	for _, groups := range [...][]*Group{h.watched, awake} {
+		for _, g := range groups {
+			if h.groups.has(g) && g.canHandOver() && h.ownHandicaps(g) != 0 {
+				h.review(g, 0, 0)
+			}
+		}
+	}
+
+	if h.status.leaving || ticks%sweepTicks == 0 {
+		h.sweep()
+	}
+	if ticks%balanceTicks == 0 && h.groups.catalog != nil {
+		h.balance()
+	}
+}
+
+// sweep reviews all groups, if the server has a reason to.
+func (h *handovers) sweep() {
+	h.announce()
+	urgent := h.status.leaving || h.announced.DiskFull || len(h.disk.slowerThan) > 0
+	if !urgent && (h.uplinks == nil || len(h.uplinks.MigrateAfterNanos()) == 0) {
+		return
+	}
+
+	moved := 0
+	for _, g := range h.groups.All() {
+		if (urgent || moved < migrateMax) && h.review(g, 0, 0) {
+			moved++
+		}
+	}
+}
+
+// balance offers streams to their preferred servers until one has moved.
+func (h *handovers) balance() {
+	led := map[ident.Server]int{}
+	for _, entry := range h.groups.catalog.All() {
+		if len(entry.Replicas) > 1 {
+			led[h.leaders.leader(entry.Group, roleIn(h.groups.Get(entry.Group)))]++
+		}
+	}
+
+	for _, g := range h.groups.All() {
+		if !g.settled() || !g.Leads() || g.handover.tenure.Held(h.now()) < balanceAfter {
+			continue
+		}
+		preferred := g.Entry.Replicas[0].Server
+		if led[h.config.Server]-led[preferred] >= balanceGap && h.review(g, 0, preferred) {
+			return
+		}
+	}
+}
+
+// settled reports whether g is a replicated stream that is not being moved.
+func (g *Group) settled() bool {
+	return g.Entry != nil && len(g.Entry.Replicas) > 1 && g.Entry.IsConverged()
+}
+
+func (g *Group) canHandOver() bool { return g.Replica != nil && g.Replica.IsLeader() && g.replicated() }
+
+// review starts a transfer if this server leads the group and another member is better, and reports whether it did. known are handicaps of
+// the leader that only the caller knows, and preferred is the server that would even out the load; both may be 0.
+func (h *handovers) review(g *Group, known succession.Handicaps, preferred ident.Server) bool {
+	if !g.canHandOver() || g.Replica.Transferring() {
+		return false
+	}
+
+	self := succession.Member{Handicaps: known | h.ownHandicaps(g), Hubs: h.hubs(g, h.config.Server)}
+	others, migrates := h.candidates(g), h.migrationDue(g)
+	for i := range others {
+		m := &others[i]
+		m.Preferred = m.Server == preferred && m.Match == g.Replica.LastIndex()
+		if !migrates && self.Handicaps == 0 {
+			m.Hubs = min(m.Hubs, self.Hubs)
+		}
+	}
+
+	tenure := &g.handover.tenure
+	next, better := succession.Better(self, others, uint64(g.ID)+tenure.Attempts()) // the id spreads the groups over equal servers
+	if !better || !tenure.Try(self.Handicaps, h.now(), time.Duration(h.config.electionNanos())) || !h.transfer(g, next.ID) {
+		return false
+	}
+	if self.Handicaps&succession.Slow != 0 {
+		g.Replica.HurryTransfer()
+	}
+	return true
+}
+
+// successor returns the Raft id of the best other member, even if it is worse than this leader, or 0. Unless on is 0, only that server counts.
+func (h *handovers) successor(g *Group, on ident.Server) uint64 {
+	others := slices.DeleteFunc(h.candidates(g), func(m succession.Member) bool { return on != 0 && m.Server != on })
+	best, _ := succession.Best(others, 0)
+	return best.ID
+}
+
+// hubs returns succession.Member.Hubs. With jetstream_cluster_migrate a stream follows the links, so that its mirrors and sources continue.
+func (h *handovers) hubs(g *Group, server ident.Server) int {
+	if h.uplinks == nil || !g.settled() {
+		return 0
+	}
+	if _, migrates := h.uplinks.MigrateAfterNanos()[g.Entry.Account]; !migrates {
+		return 0
+	}
+	return h.uplinks.Hubs(g.Entry.Account, server)
+}
+
+// migrationDue notes whether another member is linked to more hubs, and reports whether that has lasted for the account's delay.
+func (h *handovers) migrationDue(g *Group) bool {
+	s, own := &g.handover, h.hubs(g, h.config.Server)
+	if !slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return h.hubs(g, m.Server) > own }) {
+		s.unlinkedAt = 0
+		return false
+	}
+
+	s.unlinkedAt = cmp.Or(s.unlinkedAt, h.now())
+	return h.now()-s.unlinkedAt >= time.Duration(h.uplinks.MigrateAfterNanos()[g.Entry.Account])
+}
