@@ -1,6 +1,8 @@
 package msgstore
 
 import (
+	"iter"
+
 	"weir/disk/record"
 	"weir/model/seqset"
 	"weir/spec/ident"
@@ -46,18 +48,29 @@ func Salvage(file []byte, group ident.Group, id BlockID, section []byte) *Salvag
 
 // collect adds the messages that are intact under a form.
 func (s *Salvaged) collect(file []byte, id BlockID, f *form) {
-	for at := f.headerBytes(); at < len(file); {
-		size, ok := f.frameSize(file[at:])
-		// The seal is tested first, since most offsets of a search fail it and an error is costly.
-		if ok && (f.old || f.sealed(file[at:], at)) && f.checkMessage(file[at:], id, at) == nil {
-			s.addFrame(file[at:at+size], f)
-			at += size
-			continue
+	for _, frame := range f.intactFrames(file, id) {
+		s.addFrame(frame, f)
+	}
+}
+
+// intactFrames yields the messages and runs of a block that have the right checksum and seal, with their offsets.
+func (f *form) intactFrames(file []byte, id BlockID) iter.Seq2[int, []byte] {
+	return func(yield func(int, []byte) bool) {
+		for at := f.headerBytes(); at < len(file); {
+			size, ok := f.frameSize(file[at:])
+			// The seal is tested first, since most offsets of a search fail it and an error is costly.
+			if ok && (f.old || f.sealed(file[at:], at)) && f.checkMessage(file[at:], id, at) == nil {
+				if !yield(at, file[at:at+size]) {
+					return
+				}
+				at += size
+				continue
+			}
+			if f.old {
+				return // without seals, a search could end inside a payload that imitates a message
+			}
+			at++
 		}
-		if f.old {
-			return // without seals, a search could end inside a payload that imitates a message
-		}
-		at++
 	}
 }
 

@@ -60,6 +60,8 @@ type Staged struct {
 	Missing []MissingPart
 	// More means that Stage has done a bounded amount of work and must be repeated before Missing is valid.
 	More bool
+	// Mended means that a StagePart has completed a damaged block with messages of the replica. That is tried only after a Stage with Verify.
+	Mended bool
 }
 
 // MissingPart is a part of a snapshot that is not staged.

@@ -105,7 +105,7 @@ func announcedHandicaps(p *peers.Peer, g *Group) (set succession.Handicaps) {
 	if t.DiskFull || overLimit && g.Entry != nil {
 		set |= succession.NoRoom
 	}
-	if t.Truncated || slices.Contains(t.Damaged, g.ID) {
+	if t.HasDamage(g.ID) {
 		set |= succession.Damaged
 	}
 	if t.Truncated || slices.Contains(t.NoSnapshot, g.ID) {

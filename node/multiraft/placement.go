@@ -112,3 +112,10 @@ func (e placementEnv) Change(id ident.Group, c replica.Change) {
 func (e placementEnv) HandOver(id ident.Group) {
 	e.handovers.review(e.byID[id], succession.Outgoing, 0)
 }
+
+func (e placementEnv) Damaged(server ident.Server, id ident.Group) bool {
+	if p := e.peers.Get(server); p != nil {
+		return p.Hello.Troubles.HasDamage(id)
+	}
+	return server == e.config.Server && e.handovers.announced.HasDamage(id)
+}

@@ -42,7 +42,8 @@ func (e repairEnv) Shared(id ident.Group) bool {
 		_, member := g.Replica.Member(g.Replica.ID())
 		return g.replicated() || !member // a joining replica does not know the members yet
 	}
-	return len(g.Entry.Replicas) > 1
+	shrinking := g.Replica != nil && !g.Entry.IsConverged() && !g.Replica.SoleVoter()
+	return len(g.Entry.Replicas) > 1 || shrinking
 }
 
 func (e repairEnv) Fetch(id ident.Group, from ident.Server) { e.snapshots.Repair(id, from) }
@@ -71,7 +72,7 @@ func (e repairEnv) Stop(id ident.Group, why error) {
 }
 
 // Replace asks the catalog for a new replica. Replacing a replica deletes its data, so the leader must first confirm that it has a majority.
-// Without one, the damaged log may be the last copy of acknowledged messages and is kept for manual recovery.
+// Without one, or while all others are damaged too, this may be the last copy of acknowledged messages and is kept for manual recovery.
 func (e repairEnv) Replace(id ident.Group) bool {
 	g := e.byID[id]
 	stopped, here := g.Entry.Member(e.config.Server)
@@ -79,7 +80,7 @@ func (e repairEnv) Replace(id ident.Group) bool {
 		return false
 	}
 	e.observer.QueryQuorum(g, func(confirmed bool) {
-		if !confirmed || !e.has(g) || !g.Health.Stopped() {
+		if !confirmed || !e.has(g) || !g.Health.Stopped() || e.placement.AllDamaged(g.Entry, e.config.Server) {
 			return
 		}
 		if mine, ok := g.Entry.Member(e.config.Server); ok && mine.ID == stopped.ID {

@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"errors"
 	"fmt"
 
 	"weir/disk/checkpoint"
@@ -123,7 +124,14 @@ func (e snapEnv) Congested(server ident.Server) bool {
 
 func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }
 
-func (e snapEnv) Submit(op event.Op) event.Ticket { return e.submitWithTicket(op) }
+func (e snapEnv) Submit(op event.Op) event.Ticket {
+	// A damaged block is mended from the replica's files, so these need the messages that are only in memory so far.
+	if g := e.withReplica(op.Group); g != nil && op.Snapshot.Verify {
+		g.checkpointer.blocks.writeDue = true
+		e.checkpointer.noteIndexChanged(g)
+	}
+	return e.submitWithTicket(op)
+}
 
 func (e snapEnv) Replica(id ident.Group) snap.Replica {
 	if g := e.withReplica(id); g != nil {
@@ -152,7 +160,12 @@ func (e snapEnv) Writing(id ident.Group) bool {
 	return e.checkpointer.writing(g)
 }
 
-func (e snapEnv) ReadFailed(id ident.Group, err error) { e.repairs.Failed(id, err) }
+func (e snapEnv) ReadFailed(id ident.Group, err error) {
+	e.repairs.Failed(id, err)
+	if errors.Is(err, wal.ErrCorrupt) {
+		e.repairs.Suspect(id) // which renews the checkpoint, if that is what is damaged
+	}
+}
 
 func (e snapEnv) Refused(id ident.Group, why snap.Refusal) {
 	switch {

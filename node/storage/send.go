@@ -57,7 +57,7 @@ func (s *shard) pin(id ident.Group) (event.Pinned, error) {
 	return event.Pinned{Pin: s.newestPin, Manifest: m}, nil
 }
 
-// readPart reads a piece of a pinned snapshot.
+// readPart reads a piece of a pinned snapshot. Of a damaged block it returns what is left, along with the error.
 func (s *shard) readPart(op *event.Op) ([]byte, error) {
 	order := &op.Snapshot
 	assert.True(order.Max > 0 && order.Max <= event.PieceBytesMax, "a piece has a size in its bounds", uint64(order.Max))
@@ -72,7 +72,7 @@ func (s *shard) readPart(op *event.Op) ([]byte, error) {
 		return nil, fmt.Errorf("block %d is not in the snapshot: %w", order.Part, event.ErrUnpinned)
 	}
 	data := make([]byte, order.Max)
-	return data, p.files.ReadRange(msgstore.BlockID(order.Part), int64(order.Offset), data)
+	return data, p.files.ReadWhatIsLeft(msgstore.BlockID(order.Part), int64(order.Offset), data)
 }
 
 // readSections reads part 0, up to the given number of bytes.

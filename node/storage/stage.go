@@ -120,8 +120,16 @@ func (st *staging) lookAgain(g *groupFiles) error {
 // knows reports whether the replica's newest checkpoint refers to a block and describes it in the same way. A file that no
 // checkpoint refers to may hold what a crash left of it.
 func (g *groupFiles) knows(state *msgstore.BlockState) bool {
-	data, err := g.checkpoints.Section(event.IndexSections + uint64(state.ID))
-	return err == nil && state.SealedAs(msgstore.StateSection{ID: uint64(state.ID), Data: data})
+	return state.SealedAs(msgstore.StateSection{ID: uint64(state.ID), Data: g.blockSection(state.ID)})
+}
+
+// blockSection returns a block's section of the newest checkpoint, or nil if there is none or it cannot be read.
+func (g *groupFiles) blockSection(id msgstore.BlockID) []byte {
+	data, err := g.checkpoints.Section(event.IndexSections + uint64(id))
+	if err != nil {
+		return nil
+	}
+	return data
 }
 
 // sweep removes staged blocks that the snapshot does not need.
@@ -165,7 +173,7 @@ func (s *Storage) stagePart(op *event.Op) (event.Staged, error) {
 	if !ok {
 		return event.Staged{}, fmt.Errorf("block %d is not in the snapshot: %w", order.Part, event.ErrNotStaged)
 	}
-	return st.takeBlock(i, order.Offset, order.Data)
+	return st.takeBlock(s.files(op.Group), i, order.Offset, order.Data)
 }
 
 func (st *staging) takeSections(offset uint64, data []byte) (event.Staged, error) {
@@ -195,7 +203,7 @@ func (st *staging) takeSections(offset uint64, data []byte) (event.Staged, error
 	return event.Staged{}, nil
 }
 
-func (st *staging) takeBlock(i int, offset uint64, data []byte) (event.Staged, error) {
+func (st *staging) takeBlock(g *groupFiles, i int, offset uint64, data []byte) (event.Staged, error) {
 	state, found := &st.states[i], &st.found[i]
 	if found.whole {
 		return event.Staged{}, nil
@@ -217,6 +225,10 @@ func (st *staging) takeBlock(i int, offset uint64, data []byte) (event.Staged, e
 	if err == nil {
 		found.whole, _, err = st.blocks.Suits(state, true)
 	}
+	mend := err == nil && !found.whole && st.verify
+	if mend {
+		found.whole, err = st.blocks.Mend(state, g.blocks, g.blockSection)
+	}
 	if err != nil {
 		return event.Staged{}, st.lost(i, err)
 	}
@@ -224,7 +236,7 @@ func (st *staging) takeBlock(i int, offset uint64, data []byte) (event.Staged, e
 		return event.Staged{}, st.lost(i, fmt.Errorf("block %d as received: %w", state.ID, snapshot.ErrCorrupt))
 	}
 	found.have = 0
-	return event.Staged{}, nil
+	return event.Staged{Mended: mend}, nil
 }
 
 // lost discards a block's staged data after a failure, which it returns. Failed files are reopened and verified before use.

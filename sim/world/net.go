@@ -92,6 +92,7 @@ func (w *World) Send(l *Link, data []byte) {
 	if !l.clientOpen || !l.nodeOpen {
 		return // The client finds out through Lost or a timeout.
 	}
+	w.Invariants.ClientSent(data)
 	if l.up != nil {
 		l.up.Write(data)
 		return

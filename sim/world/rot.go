@@ -47,10 +47,19 @@ func (m *machine) rot(f *plan.Fault) {
 		}
 		m.monitor.Forgot = true
 	}
-	if err := m.Disk.Damage(names[at], kind, off); err == nil {
-		m.Rotten = true
-		m.damage.files = append(m.damage.files, names[at])
-		m.attributeDamage()
-		m.w.trace.Note("rot of " + names[at])
+	_ = m.w.Rot(m.Index, names[at], kind, off) // a fault that misses its file is left out
+}
+
+// Rot damages a file of a server at an offset.
+func (w *World) Rot(server int, file string, kind memfs.Rot, offset int64) error {
+	m := w.machines[server]
+	if err := m.Disk.Damage(file, kind, offset); err != nil {
+		return err
 	}
+
+	m.Rotten = true
+	m.damage.files = append(m.damage.files, file)
+	m.attributeDamage()
+	w.trace.Note("rot of " + file)
+	return nil
 }

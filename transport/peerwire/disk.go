@@ -34,6 +34,11 @@ type Troubles struct {
 	MemoryFull bool `json:"memory_full,omitempty"`
 }
 
+// HasDamage reports whether the server's replica of a group may be damaged.
+func (t *Troubles) HasDamage(group ident.Group) bool {
+	return t.Truncated || slices.Contains(t.Damaged, group)
+}
+
 // Equal reports whether both say the same.
 func (t *Troubles) Equal(o *Troubles) bool {
 	sameGroups := slices.Equal(t.Damaged, o.Damaged) && slices.Equal(t.NoSnapshot, o.NoSnapshot) && t.Truncated == o.Truncated

@@ -25,10 +25,13 @@ type elections struct {
 	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
 	// deposedAt is when a leader last lost its role without handing it over, or 0.
 	deposedAt int64
+
+	stepDowns int // requests that clients have sent
+	handovers map[ident.Group]handovers
 }
 
 func newElections(machines int) elections {
-	return elections{well: NewHealthHistory(machines), led: map[ident.Group]int64{}}
+	return elections{well: NewHealthHistory(machines), led: map[ident.Group]int64{}, handovers: map[ident.Group]handovers{}}
 }
 
 // DeposedSince reports whether a leader has lost its role against its will at or after a time.

@@ -134,6 +134,9 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	if term != s.term || leads != s.leader {
 		ch.trace.Add(trace.Role, m.Life(), uint64(group), fmt.Appendf(nil, "node %d group %d: leads %v in term %d", m.Index, group, leads, term))
 	}
+	if s.leader && !leads && s.leaving {
+		ch.handedOver(group)
+	}
 	if s.leader && !leads && !s.leaving {
 		ch.elections.deposedAt = ch.world.Now()
 	}

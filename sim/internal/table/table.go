@@ -81,4 +81,5 @@ var Rows = []*scenario.Row{
 	&stuck.Row,
 	&causes.Row,
 	&overload.Row,
+	&disks.RotRow,
 }

@@ -3,6 +3,7 @@ package placement
 import (
 	"slices"
 
+	"weir/model/meta"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -155,6 +156,8 @@ func (c *Controller) membership(group ident.Group, want []replica.Member) Member
 	}
 	if group == catalog {
 		m.Bootstrap = &Bootstrap{Formed: c.env.Catalog().Formed(), Founders: c.founders()}
+	} else {
+		m.AllDamaged = c.AllDamaged(c.env.Catalog().ByGroup(group), 0)
 	}
 	return m
 }
@@ -178,6 +181,23 @@ func (c *Controller) reportConverged(group ident.Group) {
 func (c *Controller) Forget(group ident.Group) {
 	delete(c.reported, group)
 	delete(c.rolls, group)
+}
+
+// AllDamaged reports whether the replicas that the catalog wants for a stream, other than that on the given server, have all announced damage,
+// and at least one has. One that is offline, stopped or catching up does not count as intact.
+func (c *Controller) AllDamaged(entry *meta.Stream, except ident.Server) (all bool) {
+	for _, m := range entry.Replicas {
+		p := c.peers.Get(m.Server)
+		impaired := p != nil && slices.Contains(p.Hello.Impaired, entry.Group)
+		switch {
+		case m.Server == except:
+		case c.env.Damaged(m.Server, entry.Group):
+			all = true
+		case c.online(m.Server) && !impaired:
+			return false
+		}
+	}
+	return all
 }
 
 // Outgoing reports whether a member of a group that is led here is unwanted, and the group no longer needs it.

@@ -29,6 +29,8 @@ type Membership struct {
 	Progress func(id uint64) (replica.Progress, bool)
 	// Online reports whether a server can be reached, this one included.
 	Online func(server ident.Server) bool
+	// AllDamaged says that no wanted member is known to be intact. The others may then have the last copy of a message.
+	AllDamaged bool
 	// MayReturn reports whether a server that is offline is still in the cluster. If it is nil, none is.
 	MayReturn func(server ident.Server) bool
 }
@@ -90,12 +92,11 @@ func (g *Membership) Next() Step {
 			return Step{Promote, w}
 		}
 	}
-	if !g.mayShrink() {
-		return Step{} // the others leave once the new ones vote
-	}
 	for _, m := range g.Have {
 		switch {
 		case replica.HasMember(g.Want, m.ID):
+		case !g.mayShrink():
+			return Step{}
 		case m.ID == g.Self:
 			return Step{Kind: HandOver}
 		default:
@@ -119,7 +120,7 @@ func (g *Membership) complete() bool {
 }
 
 // mayShrink reports whether the group can do without its unwanted voters.
-func (g *Membership) mayShrink() bool { return g.complete() || g.mayRemoveEarly() }
+func (g *Membership) mayShrink() bool { return !g.AllDamaged && (g.complete() || g.mayRemoveEarly()) }
 
 // removableFirst returns an unwanted member that can be removed first: a learner, or an offline voter. An offline voter raises the quorum without
 // contributing to it, so one more failure could stall the group.
@@ -145,7 +146,7 @@ func (g *Membership) needs(leaving *replica.Member) bool {
 			others++
 		}
 	}
-	return others < len(g.Want) && g.MayReturn != nil && g.MayReturn(leaving.Server)
+	return (others < len(g.Want) || g.AllDamaged) && g.MayReturn != nil && g.MayReturn(leaving.Server)
 }
 
 // remove removes a member only if the remaining online voters are a majority. A briefly disconnected voter may still be needed if another

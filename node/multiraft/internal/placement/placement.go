@@ -42,6 +42,8 @@ type Env interface {
 	// Leads reports whether this server serves a group as its leader, CanChange whether it also takes commands now.
 	Leads(group ident.Group) bool
 	CanChange(group ident.Group) bool
+	// Damaged reports whether a server, which may be this one, has announced damage to its replica of a group.
+	Damaged(server ident.Server, group ident.Group) bool
 	// MaxHAAssets returns the configured max_ha_assets, or 0.
 	MaxHAAssets() int
 	// RaiseExpected reports whether the cluster version is about to rise.

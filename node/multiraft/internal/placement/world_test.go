@@ -310,3 +310,5 @@ func (w *fakeWorld) show() string {
 }
 
 func (r fakeReplica) EffectiveMembers() []replica.Member { return r.Members() }
+
+func (s *fakeServer) Damaged(ident.Server, ident.Group) bool { return false }

@@ -1,7 +1,8 @@
 // Package repair detects damaged or diverged replicas and decides how they recover.
 //
 // A replica with damaged files keeps its log, vote and in-memory state. It makes way for an intact leader, and fetches the damaged parts
-// from it. A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
+// from it. If none is intact, a follower completes the leader's blocks with its own messages (msgstore.Files.Mend), and then leads.
+// A replica with a bad log or state is fenced and replaced. The catalog is never fenced: it installs the leader's state
 // once a majority confirms it. A leader with a damaged checkpoint writes a new one from memory.
 //
 // Damage is found by failed reads, by a background scan of all files (Scrub), and by comparing digests (Applied). Data that no other server

@@ -76,8 +76,8 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 		s.damage = true
 		r.Failed(s.of, c.Err)
 	}
-	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.env.Leads(s.of) && !r.env.Shared(s.of) {
-		r.env.ForceCheckpoint(s.of) // the state is whole in memory, and nowhere else
+	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.env.Leads(s.of) {
+		r.env.ForceCheckpoint(s.of) // the state is whole in memory, and perhaps nowhere else
 	}
 	if h := r.groups[s.of]; h != nil && s.last && !s.damage {
 		h.note(verified, nil) // the unreadable data was deleted, or the disk has recovered

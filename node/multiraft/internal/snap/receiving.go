@@ -35,6 +35,7 @@ type receiving struct {
 	spare          [][]byte // memory of pieces that have been written, at most piecesMax
 	failures       int
 	installing     bool
+	mended         bool // a block has arrived damaged, and was completed here
 	// repair is set if the snapshot replaces damaged data and was not offered by Raft. held is set while Raft messages are withheld from
 	// the replica, so that a snapshot can catch up with it.
 	repair, held bool
@@ -56,6 +57,8 @@ const ReceivingsMax = 4
 const (
 	// diskBackoff applies after the local disk failed to store a snapshot, since each attempt transfers everything again.
 	diskBackoff = 4
+	// damageBackoff applies after a repair found the same damage at the sender, since each attempt has both read all their blocks.
+	damageBackoff = 10
 	// refusedBackoff applies after a sender refused.
 	refusedBackoff = 1
 )
@@ -241,6 +244,7 @@ func (t *Transfers) staged(c *event.Completion) {
 	r.until = t.step.Mono + IdleNanos
 	if c.Kind == event.StagePart {
 		r.staging--
+		r.mended = r.mended || c.Staged.Mended
 	}
 	switch {
 	case c.Kind == event.Install:
@@ -303,6 +307,9 @@ func (t *Transfers) retry(r *receiving, err error) {
 	}
 	t.step.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.env.Name(r.group), err))
 	if errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
+		if r.repair {
+			t.spared[r.group] = pause{t.step.Mono + damageBackoff*t.electionNanos, r.from}
+		}
 		t.endReceiving(r, textDamaged)
 		return
 	}
@@ -369,7 +376,11 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	if err == nil {
 		t.env.Installed(r.group, s)
 		t.remove(r)
-		t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true})
+		end := peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true}
+		if r.mended {
+			end.Reason = textDamaged // the sender may not know yet
+		}
+		t.env.Send(r.from, &end)
 		// Only a success leads on, or a failing disk would fetch without a pause. Repairs do not queue, so a place stays free for them.
 		t.receiveOffers(ReceivingsMax - 1)
 		return

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"weir/disk/msgstore"
 	"weir/disk/snapshot"
 	"weir/node/event"
 	"weir/node/internal/peers"
@@ -218,6 +219,9 @@ func (t *Transfers) partRead(c *event.Completion) {
 	delete(t.reads, c.Ticket)
 	if c.Err != nil {
 		t.env.ReadFailed(r.group, c.Err)
+	}
+	// The receiver verifies each block, and may have what is missing from it.
+	if partial := len(c.Data) > 0 && errors.Is(c.Err, msgstore.ErrCorrupt); c.Err != nil && !partial {
 		t.env.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
 		return
 	}
