@@ -102,7 +102,7 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 	if g.Leads() {
 		gs.serve(g)
 		gs.proposer.armDeadline(g, gs.observer)
-		gs.positions.noteApplied(g)
+		gs.volumes.Applied(g.onVolume())
 	}
 }
 

@@ -24,9 +24,7 @@ type recovery struct {
 	reading    bool                         // a read barrier on the catalog is in flight
 	installing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
 	detached   bool                         // the streams do not follow the catalog's replica; see detach.go
-	forked     bool                         // and their catalog is of another history
 	setAside   bool                         // the data directory is that of a stream which was set aside
-	name       string                       // of this server in the catalog that it has started with
 }
 
 // recovered returns the recovered state of a group, or nil if the group is new here.
@@ -196,7 +194,7 @@ func (gs *Groups) awaitCurrentCatalog() {
 			}
 		}
 		if gs.config.clustered() {
-			gs.electSoleVoters()
+			gs.volumes.ElectSoleVoters()
 		}
 	})
 }
@@ -332,8 +330,8 @@ func (gs *Groups) applyPlacement(g *Group, entry *meta.Stream) {
 	g.Entry = entry
 	mine, here := entry.On(gs.config.Server)
 	switch {
-	case g.Replica != nil && !here && gs.positions.surveying && gs.unsurpassed(g):
-		return // dropMovedAway follows, when it is known whether the data is needed
+	case g.Replica != nil && !here && gs.volumes.Undecided(g.onVolume()):
+		return // volumesEnv.Surveyed follows, when it is known whether the data is needed
 	case g.Replica != nil && (!here || g.Replica.ID() != mine.ID):
 		gs.dropReplica(g)
 	case g.Replica == nil && g.Health.Stopped() && (here || gs.status.catalogCurrent):

@@ -13,6 +13,7 @@ import (
 	"weir/node/multiraft/internal/placement"
 	"weir/node/multiraft/internal/repair"
 	"weir/node/multiraft/internal/upgrade"
+	"weir/node/multiraft/internal/volumes"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -93,6 +94,13 @@ func (c Config) withDefaults() Config {
 func (c *Config) clustered() bool { return c.Cluster != "" }
 
 // repairs derives the configuration of package repair.
+func (c *Config) volumes() volumes.Config {
+	return volumes.Config{
+		Server: c.Server, Name: c.Name, Enabled: c.Enabled, Clustered: c.clustered(), Seed: c.SeedWait != 0,
+		ElectionTicks: c.ElectionTicks, Groups: leadersMax, Witnessed: c.Witnessed,
+	}
+}
+
 func (c *Config) repairs() repair.Config {
 	if !c.clustered() {
 		return repair.Config{Server: c.Server}

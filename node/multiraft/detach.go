@@ -38,7 +38,7 @@ func (gs *Groups) awaitsReturn() bool {
 
 // followCatalog detaches or attaches the streams after the catalog's replica has advanced.
 func (gs *Groups) followCatalog() {
-	switch away := gs.awaitsReturn() || gs.recovery.forked; {
+	switch away := gs.awaitsReturn() || gs.volumes.Forked(); {
 	case !away || gs.catalogGroup.Replica.Serving():
 		gs.attach()
 	case !gs.recovery.detached && !gs.status.catalogCurrent:
@@ -59,15 +59,12 @@ func (gs *Groups) attach() {
 
 	for _, g := range slices.Clone(gs.running) {
 		ledAlone := g.Entry != nil && g.Replica.SoleVoter() && g.Replica.IsLeader()
-		if ledAlone && gs.recovery.forked && len(g.Entry.Replicas) > 1 && g.Entry.IsConverged() {
+		if ledAlone && gs.volumes.Forked() && len(g.Entry.Replicas) > 1 && g.Entry.IsConverged() {
 			gs.repairs.Fence(g.ID, fmt.Errorf("%w: this one has gone on alone", replica.ErrLogDiverged))
 		}
 	}
-	gs.recovery.forked = false
+	gs.volumes.SetForked(false)
 }
-
-// suspended reports whether a stream must not hear from other servers, because its id may stand for another stream there.
-func (gs *Groups) suspended(g *Group) bool { return gs.recovery.forked && g.ID != CatalogID }
 
 // abandonCatalog gives up a replica of the catalog whose history is not that of the majority. Its files stay until a leader invites this server.
 func (gs *Groups) abandonCatalog() {
@@ -77,7 +74,7 @@ func (gs *Groups) abandonCatalog() {
 	gs.resign(g)
 	gs.retireReplica(g)
 	gs.detach(gs.catalog)
-	gs.recovery.forked = true
+	gs.volumes.SetForked(true)
 
 	gs.placement.Await(gs.newCatalogGroup(), true)
 	gs.placement.Introduce()

@@ -12,6 +12,7 @@ import (
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/clock"
 	"weir/node/multiraft/internal/repair"
+	"weir/node/multiraft/internal/volumes"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -42,7 +43,7 @@ type Group struct {
 	usage        usageState
 	handover     handoverState
 	readiness    readinessState
-	history      historyState
+	history      volumes.State
 
 	status  *status // for the streams of a cluster, which wait for a current catalog; else nil
 	time    clock.LogTime

@@ -15,7 +15,6 @@
 //	handovers       when a leadership goes to another member
 //	usage           storage in use, per account and on this server
 //	readiness       in which groups the other servers can count on this one
-//	positions       how far the logs on other servers have got; history.go, detach.go and aside.go deal with old volumes
 //	commitDelay     messages that only announce a commit index
 //	backgroundWork  long work, one slice per step
 //
@@ -27,6 +26,7 @@
 //	upgrade    raising the cluster version
 //	snap       sending and receiving snapshots; snapshot.go installs them
 //	repair     finding and replacing damaged replicas
+//	volumes    data directories that have gone back in time; detach.go switches to another history of the catalog
 //	fetch      disk reads of messages
 //	diskwatch  noticing a disk that has stalled, or is slower than the others
 //	quota      sums of storage; usage.go
@@ -34,9 +34,6 @@
 package multiraft
 
 import (
-	"maps"
-	"time"
-
 	"weir/node/event"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/peers"
@@ -49,6 +46,7 @@ import (
 	"weir/node/multiraft/internal/repair"
 	"weir/node/multiraft/internal/snap"
 	"weir/node/multiraft/internal/upgrade"
+	"weir/node/multiraft/internal/volumes"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -80,7 +78,6 @@ type Groups struct {
 	status    status
 	recovery  recovery
 	readiness readiness
-	positions positions
 	clock     clusterClock
 
 	checkpointer checkpointer
@@ -99,20 +96,18 @@ type Groups struct {
 	upgrade   *upgrade.Controller
 	snapshots *snap.Transfers
 	repairs   *repair.Repairer
+	volumes   *volumes.Keeper
 	fetches   *fetch.Queue
 	ahead     readAhead
 
 	submitted []event.Op // snapshot, scrub and archive operations, emitted after the step's checkpoints
 	drops     []event.Op // removals of the files of deleted groups, emitted last
-
-	asides []event.Aside // for the next append
 }
 
 // status is the phase of the server's life. The parts read it; only Groups changes it.
 type status struct {
 	catalogCurrent bool // the catalog has been up to date once since the start
 	wasMember      bool // and at that time it had not removed this server
-	clone          bool // the data directory is a copy of that of another running server
 	leaving        bool // leaderships are being transferred for a shutdown
 	stopping       bool // the final checkpoints are being written
 }
@@ -135,11 +130,6 @@ func New(config Config, deps Deps) *Groups {
 		commits:    commitDelay{step: deps.Step},
 		background: backgroundWork{config: config.Slices},
 	}
-	gs.positions = positions{
-		reports: map[ident.Server]*report{}, witnessed: map[ident.Group]event.Position{},
-		firstTerm: uint64(max(now.Wall, 0) / int64(time.Second)), // groups have fewer elections than one a second
-	}
-	maps.Copy(gs.positions.witnessed, config.Witnessed)
 	gs.connectParts(deps.Uplinks)
 	return gs
 }
@@ -154,6 +144,7 @@ func (gs *Groups) connectParts(uplinks Uplinks) {
 	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos(), CatalogID)
 	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
 	gs.placement = placement.New(gs.step, placementEnv{gs}, c.placement(), gs.peers)
+	gs.volumes = volumes.New(gs.step, volumesEnv{gs}, c.volumes(), gs.peers)
 	gs.upgrade = upgrade.New(gs.step, upgradeEnv{gs}, c.upgrade(), gs.peers)
 
 	gs.usage = usage{step: gs.step, config: c, groups: &gs.registry, peers: gs.peers}
@@ -181,17 +172,13 @@ func (gs *Groups) Open(observer Observer, recovered []event.Group) error {
 	for i := range recovered {
 		gs.recovery.unclaimed[recovered[i].ID] = &recovered[i]
 	}
-	gs.positions.surveying = gs.config.clustered() && len(recovered) > 0
+	if len(recovered) > 0 {
+		gs.volumes.Survey()
+	}
 	if err := gs.openCatalog(); err != nil {
 		return err
 	}
-	if gs.mayBeUnused() { // it has no history to protect, and is about to give way
-		gs.positions.surveying = false
-		gs.electSoleVoters()
-	}
-	if own := gs.catalog.Server(gs.config.Server); own != nil {
-		gs.recovery.name = own.Name
-	}
+	gs.volumes.Opened(gs.mayBeUnused())
 	gs.ticker.arm()
 	gs.armScrub()
 	return nil
@@ -239,8 +226,8 @@ func (gs *Groups) Shutdown() {
 	}
 	gs.checkpointer.sweepErasures()
 	gs.recordDigests()
-	gs.informWitnesses()
-	gs.saveWitnessed()
+	gs.volumes.InformWitnesses()
+	gs.volumes.Save()
 }
 
 // Drained reports whether no caller is waiting for a command or a read.

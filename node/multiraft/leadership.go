@@ -85,7 +85,7 @@ func (gs *Groups) serve(g *Group) {
 	gs.leaders.note(g.ID, gs.config.Server, g.Replica.Term(), gs.step.Wall)
 	gs.announce(g)
 	gs.observer.Elected(g)
-	g.history.wentBack = false
+	g.history.Served()
 	if g.ID == CatalogID {
 		return
 	}
@@ -189,7 +189,7 @@ func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
 // Leave starts transferring all leaderships to other servers.
 func (gs *Groups) Leave() {
 	gs.status.leaving = true
-	gs.informWitnesses()
+	gs.volumes.InformWitnesses()
 	gs.placement.Introduce()
 	gs.handovers.sweep()
 }

@@ -16,12 +16,12 @@ import (
 // Lost reports whether a stream's only replica was on a server that is gone for good. Only the server that was to take the stream over
 // knows for sure; on others the result may be true while the last step of a move waits for an election.
 func (gs *Groups) Lost(g *Group) bool {
-	return gs.OutOfReach(g) && (gs.catalog.Stranded(g.Entry) || gs.predatesPlacement(g))
+	return gs.OutOfReach(g) && (gs.catalog.Stranded(g.Entry) || gs.volumes.PredatesPlacement(g.onVolume()))
 }
 
 // OutOfReach is like Lost, but also holds if the server was only removed, and may yet return to hand the stream over.
 func (gs *Groups) OutOfReach(g *Group) bool {
-	if gs.predatesPlacement(g) {
+	if gs.volumes.PredatesPlacement(g.onVolume()) {
 		return !g.Replica.Votes()
 	}
 	if g.Entry == nil || len(g.Entry.Former) == 0 || len(g.Entry.Replicas) != 1 || gs.Leader(g.ID) != 0 {
@@ -46,7 +46,7 @@ func (gs *Groups) CheckLost(g *Group) *jsapi.Error {
 
 // DescribeLoss says of a stream that is OutOfReach what happened and what to do.
 func (gs *Groups) DescribeLoss(g *Group) string {
-	if gs.predatesPlacement(g) {
+	if gs.volumes.PredatesPlacement(g.onVolume()) {
 		return fmt.Sprintf("its only replica moved to server %q, whose data directory has gone back to a time before that; bring back the "+
 			"newer directory, or delete the stream", gs.config.Name)
 	}

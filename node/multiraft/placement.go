@@ -39,7 +39,7 @@ func (gs *Groups) View() meta.View { return gs.placement.View() }
 // Obsolete reports whether this server has started on a data directory that its cluster has removed and needs no more. It can then join
 // as a new server. One that is removed while it runs stays out, as the operator is about to stop it.
 func (gs *Groups) Obsolete() bool {
-	return gs.status.clone || gs.placement.Released() && !gs.status.wasMember
+	return gs.volumes.Clone() || gs.placement.Released() && !gs.status.wasMember
 }
 
 // Removed reports whether this server was removed from its cluster.

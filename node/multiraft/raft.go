@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -58,7 +57,7 @@ func (gs *Groups) sendDelayed(d *delayedCommit) {
 // receiveMessage handles a Raft message from another server.
 func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.withReplica(f.Group)
-	if g == nil || gs.snapshots.Holds(g.ID) || gs.suspended(g) {
+	if g == nil || gs.snapshots.Holds(g.ID) || gs.volumes.Suspended(g.ID) {
 		return nil // a group that this server does not have, or not yet
 	}
 	m, err := raftwire.ParseMessage(f.Payload)
@@ -76,12 +75,12 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 		return nil
 	}
 	needsSnapshot := g.Replica.Receive(p.ID, m, gs)
-	if needsSnapshot && gs.leftBehind(g) && m.GetTerm() >= gs.resumed(g).Term {
-		g.Replica.Fail(fmt.Errorf("%w: they have gone on from entry %d", replica.ErrLogDiverged, gs.resumed(g).After))
-		gs.fenceIfLogLost(g)
-		return nil
-	}
 	if needsSnapshot {
+		if err := gs.volumes.CheckSnapshot(g.onVolume(), m.GetTerm()); err != nil {
+			g.Replica.Fail(err)
+			gs.fenceIfLogLost(g)
+			return nil
+		}
 		g.readiness.confirmed = false
 		gs.snapshots.Offered(g.ID, p.ID, m)
 	}
@@ -103,7 +102,7 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 			return err
 		}
 		g := gs.withReplica(b.Group)
-		if g == nil || gs.snapshots.Holds(g.ID) || gs.suspended(g) || b.To != g.Replica.ID() {
+		if g == nil || gs.snapshots.Holds(g.ID) || gs.volumes.Suspended(g.ID) || b.To != g.Replica.ID() {
 			continue
 		}
 		g.Replica.ReceiveBeat(p.ID, &b, gs)
@@ -135,8 +134,7 @@ func (gs *Groups) Role(r *replica.Replica) {
 	if g == nil {
 		return
 	}
-	gs.noteResumed(g)
-	g.history.hadLeader = g.history.hadLeader || r.Leader() != 0
+	gs.volumes.RoleChanged(g.onVolume())
 	if !r.IsLeader() && g.serving {
 		// The appends of the past term would hold up this replica's votes and responses.
 		for _, p := range gs.peers.All() {

@@ -279,7 +279,7 @@ func (gs *Groups) replicaConfig(g *Group, s *replicaStart) replica.Config {
 	}
 	config.HasRoom = gs.space.hasRoom
 	if gs.config.clustered() {
-		config.History = groupHistory{gs, g}
+		config.History = gs.volumes.History(g.onVolume)
 	}
 	gs.limitApplying(g, &config)
 	if pin := gs.config.Pin; pin != nil {

@@ -45,7 +45,7 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Digest:
 		gs.repairs.ReceiveDigest(f.Group, p.ID, f.Index, f.Digest)
 	case peerwire.Positions:
-		return gs.receivePositions(p, f)
+		return gs.volumes.Receive(p, f)
 	case peerwire.Use:
 		return gs.usage.receive(p.ID, &gs.leaders, f.Payload)
 	default:
@@ -84,7 +84,7 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 			gs.step.Log(event.Warn, "The next start cannot verify its replay of the log: "+c.Err.Error())
 		}
 	case event.SavePositions:
-		gs.positions.saved(c.Err)
+		gs.volumes.Saved(c.Err)
 	case event.Drop:
 		gs.journal.NoteFreed()
 		if c.Err != nil {
@@ -135,11 +135,11 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 func (gs *Groups) tick() {
 	gs.ticker.tickPeers(gs)
 	gs.clock.logChange(gs.step)
-	gs.tickPositions()
+	gs.volumes.Tick()
 	gs.ticker.tickGroups(gs, func(g *Group) {
 		gs.confirmCurrent(g)
 		gs.reportIfLost(g)
-		gs.continueAlone(g)
+		gs.volumes.ContinueAlone(g.onVolume())
 	})
 	gs.placement.Tick()
 	gs.rejoinCatalog()
@@ -159,7 +159,7 @@ func (gs *Groups) tick() {
 func (gs *Groups) ServerUp(id ident.Server) {
 	gs.upgrade.ServerUp(gs.peers.Get(id))
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
-	gs.reportPositions(gs.peers.Get(id))
+	gs.volumes.ServerUp(gs.peers.Get(id))
 	gs.announceAll(id)
 	gs.repairs.ServerUp(id)
 	gs.readiness.stale = true
@@ -170,7 +170,7 @@ func (gs *Groups) ServerUp(id ident.Server) {
 // ServerDown handles the end of a session. The groups led by that server start an election.
 func (gs *Groups) ServerDown(id ident.Server) {
 	gs.clock.Forget(id)
-	delete(gs.positions.reports, id)
+	gs.volumes.ServerDown(id)
 	gs.leaders.serverDown(id)
 	gs.snapshots.Lost(id)
 	for _, g := range gs.running {
@@ -206,7 +206,7 @@ func (gs *Groups) Resume() {
 
 // ProposeAll proposes the commands collected in this step and reports whether there were any.
 func (gs *Groups) ProposeAll() bool {
-	gs.informWitnessesIfDue()
+	gs.volumes.InformWitnessesIfDue()
 	proposed := gs.proposer.flush(gs)
 	if proposed {
 		gs.snapshots.Busy()
@@ -233,7 +233,7 @@ func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
 func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.upgrade.Flush(out)
 	gs.journal.Flush(out, gs.status.stopping)
-	gs.flushAsides(out)
+	gs.volumes.Flush(out)
 	gs.checkpointer.flushBlocks(out)
 	out.Storage, again = gs.fetches.Flush(out.Storage)
 	gs.flushReadAhead(out)

@@ -11,7 +11,7 @@ import (
 
 // dropReplica drops the local replica of a stream that lives on elsewhere, and removes its files. Its subjects stay captured.
 func (gs *Groups) dropReplica(g *Group) {
-	keep := gs.irreplaceable(g)
+	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
 	gs.resign(g)
 	gs.retireReplica(g)
 	g.Replica = nil
@@ -26,7 +26,7 @@ func (gs *Groups) dropReplica(g *Group) {
 
 // deleteStream removes a stream whose deletion is committed.
 func (gs *Groups) deleteStream(g *Group) {
-	keep := gs.irreplaceable(g)
+	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
 	gs.leaders.forget(g.ID)
 	gs.observer.StreamDeleting(g)
 	g.serving = false

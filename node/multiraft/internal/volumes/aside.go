@@ -1,0 +1,83 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"weir/disk/checkpoint"
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/node/event"
+	"weir/node/multiraft/internal/placement"
+	"weir/node/replica"
+)
+
+// A replica that may hold the last copy of some messages is deleted only at a client's request. Otherwise it is set aside, as a data
+// directory on which a standalone server can be started.
+
+// Irreplaceable reports whether a replica that the catalog has ended may have entries that no other has. unstarted says that it has
+// data on the disk without running, because its account is missing from the configuration.
+func (k *Keeper) Irreplaceable(g Group, unstarted bool) bool {
+	r := g.Replica
+	hasData := r != nil && r.LastIndex() > 0 || unstarted
+	if !hasData || !k.config.Clustered {
+		return false
+	}
+
+	switch entry := k.env.Catalog().ByGroup(g.ID); {
+	case k.forked:
+		return true
+	case entry == nil:
+		return !k.env.Catalog().Deleted(g.ID, k.config.Server)
+	case len(entry.Replicas) == 1 && entry.Replicas[0].Server == k.config.Server && entry.IsConverged():
+		return true // its only successor was on this very disk, before that went back
+	case r == nil || entry.Created != g.Entry.Created || errors.Is(r.Broken(), replica.ErrLogDiverged):
+		return true
+	case k.leftBehind(g) || k.movedAway(entry) && k.unsurpassed(g):
+		return true
+	}
+
+	// An only voter takes part in its own move. If it has missed that, its volume is an old one, and that of its successor may be too.
+	return r.SoleVoter() && r.Lag() == 0 && r.Broken() == nil
+}
+
+func (k *Keeper) movedAway(entry *meta.Stream) bool {
+	_, here := entry.On(k.config.Server)
+	return !here && len(entry.Replicas) > 0
+}
+
+// SetAside returns the order to keep a stream's data, for the operation that drops its group in this step. alone is the only member of the
+// groups in the new directory, and metadata describes the stream in its log there.
+func (k *Keeper) SetAside(entry *meta.Stream, alone []replica.Member, metadata []byte) event.Aside {
+	dir := event.AsideDir(fmt.Sprintf("%s-%x", time.Unix(0, k.step.Wall).UTC().Format("20060102-150405.000"), uint64(entry.Group)))
+	k.step.Log(event.Error, fmt.Sprintf("This server's copy of stream '%s > %s' may have messages that the cluster lacks, and is kept in %s "+
+		"in the data directory; to read it, start a server without a cluster with that as its store_dir", entry.Account, entry.Name, path.Dir(dir)))
+
+	catalog := k.env.Catalog().Excerpt(entry)
+	aside := event.Aside{
+		Group: entry.Group, Dir: dir, Meta: metadata,
+		Catalog:     checkpoint.Update{Index: catalog.Applied(), Term: 1, Whole: true},
+		CatalogMeta: jsapi.AppendJSON(nil, &placement.InitialState{Founder: k.config.Server, Replica: alone[0].ID, Members: alone, SetAside: true}),
+	}
+	for _, id := range catalog.AllSections() {
+		if data, ok := catalog.AppendSection(nil, id); ok {
+			aside.Catalog.Put = append(aside.Catalog.Put, checkpoint.Section{ID: id, Data: data})
+		}
+	}
+
+	k.asides = append(k.asides, aside)
+	return aside
+}
+
+// Flush passes the groups that are set aside to the first append, which is not later than the one that drops them.
+func (k *Keeper) Flush(out *event.Outputs) {
+	if len(k.asides) == 0 {
+		return
+	}
+	if at := slices.IndexFunc(out.Storage, func(op event.Op) bool { return op.Kind == event.Persist }); at >= 0 {
+		out.Storage[at].Asides, k.asides = k.asides, nil
+	}
+}

@@ -1,0 +1,72 @@
+package volumes
+
+import (
+	"fmt"
+
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/node/replica"
+)
+
+// Raft shows a replica that the others have lost its entries only if a leader sends it others in their place. A replica that gets a
+// snapshot, or that the catalog has ended, needs other evidence before its data goes.
+
+// RoleChanged is called when a replica's role or its leader has changed.
+func (k *Keeper) RoleChanged(g Group) {
+	k.noteResumed(g)
+	g.hadLeader = g.hadLeader || g.Replica.Leader() != 0
+}
+
+// noteResumed tells all servers of a stream's first election since the start, if this server has won it and a newer log may exist.
+func (k *Keeper) noteResumed(g Group) {
+	r := g.Replica
+	inDoubt := g.wentBack || k.blind && !r.SoleVoter()
+	if g.Entry == nil || g.hadLeader || !r.IsLeader() || !inDoubt {
+		return
+	}
+
+	at := event.Position{Created: g.created(), Resumed: event.Election{Term: r.Term(), After: r.Last().Index}}
+	k.witness(g.ID, at)
+	k.sendToWitnesses(appendPosition(nil, g.ID, at))
+}
+
+// resumed returns the last election of a stream that any server has noted, or zero.
+func (k *Keeper) resumed(g Group) event.Election {
+	if at := k.witnessed[g.ID]; at.Created == g.created() {
+		return at.Resumed
+	}
+	return event.Election{}
+}
+
+// leftBehind reports whether a leader was elected without entries that the local replica had committed.
+func (k *Keeper) leftBehind(g Group) bool {
+	own, election := g.Replica.Committed(), k.resumed(g)
+	return own.Term < election.Term && own.Index > election.After
+}
+
+// unsurpassed reports whether a voter has been out of touch since the start, and no server has reported more than it has committed.
+// Whoever has removed it has more, unless that one is down or on an old volume.
+func (k *Keeper) unsurpassed(g Group) bool {
+	own := g.Replica.Committed()
+	if g.hadLeader || own.Index == 0 || !g.Replica.Votes() || !k.env.Catalog().Version().Has(rules.LogPositions) {
+		return false
+	}
+	for _, r := range k.reports { // order-free: any one will do
+		if own.Before(g.positionIn(r.committed)) {
+			return false
+		}
+	}
+	return true
+}
+
+// CheckSnapshot returns an error that wraps replica.ErrLogDiverged if a snapshot from the leader of a term would replace committed entries
+// which that leader lacks.
+func (k *Keeper) CheckSnapshot(g Group, term uint64) error {
+	if election := k.resumed(g); k.leftBehind(g) && term >= election.Term {
+		return fmt.Errorf("%w: they have gone on from entry %d", replica.ErrLogDiverged, election.After)
+	}
+	return nil
+}
+
+// Undecided reports whether it takes further reports to know if a replica that has moved away is Irreplaceable. Env.Surveyed follows.
+func (k *Keeper) Undecided(g Group) bool { return k.surveying && k.unsurpassed(g) }

@@ -1,0 +1,112 @@
+package multiraft
+
+import (
+	"encoding/json"
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/model/rules"
+	"weir/node/event"
+	"weir/node/multiraft/internal/volumes"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// WentBack reports whether a stream that is about to be served has lost acknowledged entries, and may use their sequences again.
+func (g *Group) WentBack() bool { return g.history.WentBack() }
+
+// onVolume returns the group for a call into package volumes.
+func (g *Group) onVolume() volumes.Group {
+	return volumes.Group{ID: g.ID, Entry: g.Entry, Replica: g.Replica, State: &g.history}
+}
+
+// MetTwin handles another running server that has this one's identity, under the given name.
+func (gs *Groups) MetTwin(name string) { gs.volumes.MetTwin(name) }
+
+// setAside is dropLog for a replica whose data is kept.
+func (gs *Groups) setAside(entry *meta.Stream) {
+	alone := []replica.Member{{ID: aloneID, Server: gs.config.Server}}
+	aside := gs.volumes.SetAside(entry, alone, encodeMetadata(entry, aloneID, alone))
+	gs.dropLog(entry.Group)
+	gs.drops[len(gs.drops)-1].Asides = []event.Aside{aside}
+}
+
+// entryInLog returns a catalog entry for a recovered stream by the metadata in its log, or nil if that is unreadable.
+func (gs *Groups) entryInLog(found *event.Group) *meta.Stream {
+	var m StreamMetadata
+	if json.Unmarshal(found.Log.Meta, &m) != nil {
+		return nil
+	}
+	config, err := jsapi.ParseStreamConfig(m.Config)
+	if err != nil {
+		return nil
+	}
+
+	entry := &meta.Stream{
+		Account: m.Account, Name: m.Name, Group: found.ID, Created: m.Created, Version: m.Version,
+		Config: config, JSON: m.Config, InitialJSON: m.Config,
+	}
+	if version := gs.catalog.Version(); version.Has(rules.StreamsBeginRaised) {
+		entry.InitialRules = version // the log does not say
+	}
+	return entry
+}
+
+// setAsideIfOther sets a recovered log aside, and returns true, if the catalog has given its group to another stream.
+func (gs *Groups) setAsideIfOther(entry *meta.Stream, found *event.Group) bool {
+	mine, here := entry.On(gs.config.Server)
+	if !here || found == nil || matchesCatalog(entry, gs.config.Server, mine.ID, found) {
+		return false
+	}
+	other := gs.entryInLog(found)
+	if other == nil || other.Created == entry.Created {
+		return false
+	}
+	gs.setAside(other)
+	return true
+}
+
+// volumesEnv adapts Groups to volumes.Env.
+type volumesEnv struct{ *Groups }
+
+func (e volumesEnv) Name(id ident.Group) string { return e.byID[id].describe() }
+
+func (e volumesEnv) Hello() peerwire.Hello { return e.hello() }
+
+func (e volumesEnv) CatalogCurrent() bool { return e.status.catalogCurrent }
+
+func (e volumesEnv) Submit(op event.Op) { e.submitWithTicket(op) }
+
+func (e volumesEnv) Wake(id ident.Group) { e.ticker.wake(e.byID[id], e.Groups) }
+
+func (e volumesEnv) Campaign(id ident.Group) {
+	if g := e.withReplica(id); g != nil {
+		g.Replica.Campaign(e.Groups)
+	}
+}
+
+func (e volumesEnv) Group(id ident.Group) (volumes.Group, bool) {
+	if g := e.byID[id]; g != nil {
+		return g.onVolume(), true
+	}
+	return volumes.Group{}, false
+}
+
+func (e volumesEnv) Running() []volumes.Group {
+	all := make([]volumes.Group, len(e.running))
+	for i, g := range e.running {
+		all[i] = g.onVolume()
+	}
+	return all
+}
+
+// Surveyed drops the replicas that the catalog has ended while reports were missing.
+func (e volumesEnv) Surveyed() {
+	for _, g := range slices.Clone(e.running) {
+		if g.Entry != nil && !e.placedHere(g.Entry) {
+			e.applyPlacement(g, g.Entry)
+		}
+	}
+}
