@@ -41,8 +41,6 @@ type Eviction struct {
 	// Bytes is the storage that it frees, and Steps the number of sessions and messages that planning has visited.
 	Bytes int64
 	Steps int
-	// Largest is the size of the messages for the absent session that holds most.
-	Largest int64
 }
 
 const (
@@ -201,7 +199,6 @@ func (t *Table) PlanEviction(bytes, spared int64) (e Eviction) {
 			break
 		}
 
-		e.Largest = max(e.Largest, c.bytes())
 		seq := p.drop(c)
 		size := t.stream.Footprint(seq)
 

@@ -61,10 +61,10 @@ func (o *observer) LeadershipLost(g *multiraft.Group, stalled bool) {
 
 func (o *observer) ReplicaDropped(g *multiraft.Group) {
 	o.Observer.ReplicaDropped(g)
-	o.service.leader.Resign(g.ID)
+	o.service.leader.Forget(g.ID)
 }
 
 func (o *observer) StreamDeleting(g *multiraft.Group) {
 	o.Observer.StreamDeleting(g)
-	o.service.leader.Resign(g.ID)
+	o.service.leader.Forget(g.ID)
 }

@@ -66,31 +66,80 @@ func TestAWillBeyondMaxBytesDisplacesNothing(t *testing.T) {
 }
 
 // At the limit of a server, account B fills the storage with a fleet of small sessions. Account A has one larger session.
-func TestEvictionBetweenAccounts(t *testing.T) {
+func TestAnAccountPaysForItsOwnGrowth(t *testing.T) {
 	const limit, fleet = 64_000, 130
-	for name, c := range map[string]struct {
-		message string
-		kept    int
-	}{
-		"the largest session pays":      {"x20000", 0},
-		"it is within what is spared":   {"x800", 1},
-		"its loss would not free space": {"x20000 retain", 1},
-	} {
-		s := storyOn(t, 1, func(c *engine.Config) {
-			configure(t, c, parseOptions([]string{"users"}))
-			c.JetStream.Limits.ServerMaxStore = limit
-		})
-		s.play("s connect keep user=a", "s sub t qos=1", "s drop", "p connect user=a", "p pub t qos=1 "+c.message, "q connect user=b")
+	s := storyOn(t, 1, func(c *engine.Config) {
+		configure(t, c, parseOptions([]string{"users"}))
+		c.JetStream.Limits.ServerMaxStore = limit
+	})
+	s.play("s connect keep user=a", "s sub t qos=1", "s drop", "p connect user=a", "p pub t x20000 qos=1", "q connect user=b")
 
-		for i := range fleet {
-			got := s.play(fmt.Sprint("d connect keep user=b id=", i), fmt.Sprint("d sub qos=1 ", i), "d drop", fmt.Sprint("q pub ", i, " x500 qos=1"))
-			if !strings.Contains(got, "q < PUBACK") {
-				t.Fatalf("%s: message %d is refused:\n%s", name, i, got)
+	for i := range fleet {
+		got := s.play(fmt.Sprint("d connect keep user=b id=", i), fmt.Sprint("d sub qos=1 ", i), "d drop", fmt.Sprint("q pub ", i, " x500 qos=1"))
+		if !strings.Contains(got, "q < PUBACK") {
+			t.Fatalf("message %d is refused:\n%s", i, got)
+		}
+	}
+	if !strings.Contains(s.play("s connect keep user=a"), "PUBLISH") {
+		t.Error("account A has lost its message")
+	}
+}
+
+func (s *story) queued() int {
+	return s.leader().sessionStream().Machine().(*stream.Machine).MQTT().Stats().Queued
+}
+
+func TestAnotherStreamEvictsNothing(t *testing.T) {
+	const waiting, limit = 40, 200_000
+	ofServer := func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = limit }
+	for name, c := range map[string]struct {
+		servers, bytes int
+		change         func(*engine.Config)
+		disk           int64
+		// live has a connected client get messages meanwhile. One of them is stored at a time, which is all that MQTT grows by.
+		live bool
+	}{
+		"server":       {servers: 1, bytes: 1000, change: ofServer},
+		"followers":    {servers: 3, bytes: 1000, change: ofServer},
+		"account":      {servers: 1, bytes: 1000, change: func(c *engine.Config) { c.JetStream.Limits.Account.MaxStore = limit }},
+		"live traffic": {servers: 1, bytes: 1000, change: ofServer, live: true},
+		"disk":         {servers: 1, bytes: 250_000, change: func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 100 << 30 }, disk: 64 << 20},
+	} {
+		s := storyOn(t, c.servers, c.change)
+		s.servers[0].disk.SetCapacity(c.disk)
+		s.play("s connect keep", "wait 2s", "s sub t qos=1", "s drop", "p connect v5", "live connect", "live sub u")
+		s.play(slices.Repeat([]string{fmt.Sprint("p pub t qos=1 x", c.bytes)}, waiting)...)
+		s.play("n nats", "n send SUB _INBOX.1 1")
+		s.play(fmt.Sprintf(`n send PUB $JS.API.STREAM.CREATE.D _INBOX.1|{"name":"D","num_replicas":%d}`, c.servers), "wait 2s")
+
+		refused := false
+		for range 260 {
+			refused = strings.Contains(s.play("n send PUB D _INBOX.1|"+strings.Repeat("y", c.bytes)), "error") || refused
+			if c.live {
+				s.play("p pub u x1000 qos=1", "wait 200ms")
 			}
 		}
-		if kept := strings.Count(s.play("s connect keep user=a"), "PUBLISH"); kept != c.kept {
-			t.Errorf("%s: account A keeps %d messages, want %d", name, kept, c.kept)
+		s.wait(20 * time.Second)
+
+		want := waiting
+		if c.live {
+			want--
 		}
+		if !refused || s.queued() != want {
+			t.Errorf("%s: the other stream was refused: %v; the session keeps %d messages, want %d", name, refused, s.queued(), want)
+		}
+	}
+}
+
+func TestDiscardNewAloneTurnsEvictionOff(t *testing.T) {
+	const published = 40
+	s := storyOn(t, 1, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 64_000 })
+	s.play("n nats", `n send PUB $JS.API.STREAM.CREATE.$MQTT_weir _INBOX.1|{"name":"$MQTT_weir","subjects":["$MQTT.weir.>"],"discard":"new"}`)
+	s.play("s connect keep", "s sub t qos=1", "s drop", "p connect v5")
+
+	refused := strings.Count(s.play(slices.Repeat([]string{"p pub t x3000 qos=1"}, published)...), "QuotaExceeded")
+	if refused == 0 || s.queued() != published-refused {
+		t.Errorf("of %d messages %d are refused and %d kept", published, refused, s.queued())
 	}
 }
 
@@ -123,8 +172,7 @@ func TestAnAbsentSessionFillsNoDisk(t *testing.T) {
 			}
 		}
 
-		queued := s.leader().sessionStream().Machine().(*stream.Machine).MQTT().Stats().Queued
-		if queued < 20 {
+		if queued := s.queued(); queued < 20 {
 			t.Errorf("on disks of %v MiB the session keeps only %d messages", megabytes, queued)
 		}
 	}

@@ -3,6 +3,7 @@ package leader
 import (
 	"time"
 
+	"weir/model/jsapi"
 	"weir/model/mqtt"
 	"weir/model/rules"
 	"weir/node/mqtt/internal/linkwire"
@@ -33,6 +34,11 @@ func (l *Leader) relieveFollowers() {
 
 // relieveFollower returns the steps that it has taken.
 func (l *Leader) relieveFollower(g *multiraft.Group) int {
+	if l.Groups.Recovering() > 0 {
+		delete(l.growths, g.ID) // what is replayed is no growth
+	}
+	grown := l.observe(g)
+
 	leader := l.Groups.Leader(g.ID)
 	if leader == 0 || leader == l.Self {
 		return 0
@@ -43,21 +49,17 @@ func (l *Leader) relieveFollower(g *multiraft.Group) int {
 
 	server, _ := l.Groups.Room(g)
 	short := shortageOf(server, 0)
+	short.bytes = min(short.bytes, grown.excess(0))
 	spared := short.headroom / sparedShare
-	if short.bytes <= 0 || int64(g.Stream.Bytes()) <= spared || l.Groups.Recovering() > 0 {
+	if short.bytes <= 0 || int64(g.Stream.Bytes()) <= spared {
 		return 0
 	}
 
-	largest, steps := l.hasLargestSession(g, spared)
-	if !largest {
-		return steps
-	}
-
-	plan := g.Stream.MQTT().PlanEviction(short.bytes+spared, spared)
+	plan := g.Stream.MQTT().PlanEviction(short.bytes, spared)
 	if plan.Control != nil {
 		l.Send(leader, &linkwire.Message{Kind: linkwire.Evict, Account: []byte(g.Entry.Account), Group: g.ID, Body: plan.Control})
 	}
-	return steps + plan.Steps
+	return plan.Steps
 }
 
 // Evict handles the request of a follower. After an error the session with its server has to end.
@@ -109,5 +111,5 @@ func evictable(g *multiraft.Group) bool {
 	}
 
 	config := g.Stream.Config()
-	return g.Stream.Version().Has(rules.MQTTControls) && !config.Restoring() && !refusesWhenFull(config)
+	return g.Stream.Version().Has(rules.MQTTControls) && !config.Restoring() && config.Discard != jsapi.DiscardNew
 }

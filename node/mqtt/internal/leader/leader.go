@@ -6,6 +6,7 @@
 //	leader.go      the streams that are led, and the end of a step
 //	hub.go         one stream: attachments, proposals, absent gateways
 //	room.go        storage, and the evictions that keep some of it free; follower.go does so on the other servers
+//	growth.go      how much of a shortage is due to the sessions
 //	upkeep.go      limits for absent sessions, and reports of their losses
 //	attachment.go  one gateway: progress and deliveries
 //	position.go    how far the stream has come, and which connections lag
@@ -57,6 +58,8 @@ type Leader struct {
 	followersAt int64
 	// fullUntil has the monotonic time until which the disk of another server counts as full.
 	fullUntil map[ident.Server]int64
+	// growths are those of the session streams with a replica here.
+	growths map[ident.Group]*growth
 
 	// Scratch space.
 	message linkwire.Message
@@ -66,7 +69,7 @@ type Leader struct {
 
 // New returns a Leader that leads nothing.
 func New(deps Deps) *Leader {
-	return &Leader{Deps: deps, hubs: map[ident.Group]*hub{}, fullUntil: map[ident.Server]int64{}}
+	return &Leader{Deps: deps, hubs: map[ident.Group]*hub{}, fullUntil: map[ident.Server]int64{}, growths: map[ident.Group]*growth{}}
 }
 
 // Serve begins to serve a session stream that this server leads, unless it does already.

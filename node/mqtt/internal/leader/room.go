@@ -5,12 +5,11 @@ import (
 	"time"
 
 	"weir/model/effect"
-	"weir/model/jsapi"
 	"weir/node/multiraft"
 )
 
 // The leader keeps a little of each storage limit free at the cost of absent sessions. It acts before the limit is reached, so that neither
-// devices nor other streams are refused while the eviction commits.
+// devices nor other streams are refused while the eviction commits. growth.go bounds what they pay.
 
 const (
 	// The headroom is this part of a limit, but at most headroomBytes.
@@ -69,13 +68,6 @@ func shortageOf(r multiraft.Room, coming int64) shortage {
 	return shortage{bytes: headroom + coming - r.Free, headroom: headroom, coming: coming}
 }
 
-// onFullDisk returns the shortage of a server whose disk is full. Its limit may be far above the size of that disk.
-func (s shortage) onFullDisk() shortage {
-	s.headroom = min(s.headroom, diskHeadroomBytes)
-	s.bytes = max(s.bytes, s.headroom)
-	return s
-}
-
 // full makes room for so many bytes if it can, and reports whether they have to be refused.
 func (h *hub) full(bytes uint64) bool {
 	groups := h.leader.Groups
@@ -101,7 +93,14 @@ func (h *hub) makeRoom(bytes int64) {
 		return
 	}
 
-	short := h.shortage(r.storing + bytes)
+	grown, coming := l.observe(h.group), r.storing+bytes
+	short := l.shortage(h.group, coming)
+	short.bytes = min(short.bytes, grown.excess(coming))
+	if h.diskStaysFull() {
+		short.headroom = min(short.headroom, diskHeadroomBytes) // a limit may be far above the size of the disk
+		short.bytes = max(short.bytes, min(diskHeadroomBytes, grown.lead()))
+	}
+
 	// A plan starts from the applied state, so it includes those that are under way. Another is of use only if it can go further.
 	covered := short.bytes <= r.freeing || r.evictions > 0 && bytes == 0
 	spared := short.headroom / sparedShare
@@ -109,14 +108,15 @@ func (h *hub) makeRoom(bytes int64) {
 		return
 	}
 
-	// A little more than is missing saves planning for each message. Sessions that hold less than is coming do not pay for it in
-	// advance: it may be for one that then holds most.
-	plan := stream.MQTT().PlanEviction(short.bytes+spared, spared+short.coming)
+	// While the growth goes on, a little more than is missing saves planning for each message. Sessions that hold less than is coming
+	// do not pay for it in advance: it may be for one that then holds most.
+	plan := stream.MQTT().PlanEviction(short.bytes+min(grown.evicted, spared), spared+short.coming)
 	if plan.Control == nil || r.evictions > 0 && plan.Bytes <= r.freeing {
 		h.pausePlanning(plan.Steps)
 		return
 	}
 
+	grown.evicted += plan.Bytes - r.freeing
 	r.evictions++
 	r.freeing = plan.Bytes
 	r.diskFullAt = 0
@@ -134,32 +134,18 @@ func (h *hub) pausePlanning(steps int) {
 	h.room.planAt = h.leader.Step.Mono + int64(steps)*int64(pausePerStep)
 }
 
-// shortage returns the worst shortage for which the sessions of this account have to pay.
-func (h *hub) shortage(coming int64) shortage {
-	server, account := h.leader.Groups.Room(h.group)
-	worst := shortageOf(account, coming)
+// shortage returns the worst shortage among the limits of a stream, of its account and of this server.
+func (l *Leader) shortage(g *multiraft.Group, coming int64) shortage {
+	server, account := l.Groups.Room(g)
+	_, own := multiraft.StreamRoom(g.Stream)
 
-	if most := h.group.Stream.Config().MaxBytes; most > 0 {
-		own := shortageOf(multiraft.Room{Limit: most, Free: most - int64(h.group.Stream.Bytes())}, coming)
-		if own.bytes > worst.bytes {
-			worst = own
+	worst := shortageOf(server, coming)
+	for _, r := range [...]multiraft.Room{account, own} {
+		if s := shortageOf(r, coming); s.bytes > worst.bytes {
+			worst = s
 		}
 	}
-
-	common := shortageOf(server, coming)
-	if h.diskStaysFull() {
-		common = common.onFullDisk()
-	}
-	holdsLittle := int64(h.group.Stream.Bytes()) <= common.headroom/sparedShare
-	if holdsLittle || common.bytes <= max(worst.bytes, h.room.freeing) {
-		return worst
-	}
-
-	if largest, steps := h.leader.hasLargestSession(h.group, common.headroom/sparedShare); !largest {
-		h.pausePlanning(steps)
-		return worst
-	}
-	return common
+	return worst
 }
 
 func (h *hub) diskStaysFull() bool {
@@ -177,33 +163,4 @@ func (h *hub) diskStaysFull() bool {
 		l.armCheck()
 	}
 	return waited
-}
-
-// hasLargestSession reports whether no other account on this server has an absent session that holds more, and can be made to pay. One
-// whose sessions are spared, or would free nothing, must not keep the others from paying.
-func (l *Leader) hasLargestSession(own *multiraft.Group, spared int64) (_ bool, steps int) {
-	largest := func(g *multiraft.Group) int64 {
-		plan := g.Stream.MQTT().PlanEviction(1, spared)
-		steps += plan.Steps
-		if plan.Control == nil {
-			return 0
-		}
-		return plan.Largest
-	}
-
-	others := int64(0)
-	for _, g := range l.Groups.All() {
-		steps++
-		if g != own && evictable(g) && int64(g.Stream.Bytes()) > spared {
-			others = max(others, largest(g))
-		}
-	}
-
-	pays := others == 0 || others <= largest(own)
-	return pays, steps
-}
-
-// refusesWhenFull reports whether the operator prefers refused publishes to evictions.
-func refusesWhenFull(c *jsapi.StreamConfig) bool {
-	return c.MaxBytes > 0 && c.Discard == jsapi.DiscardNew
 }
