@@ -221,6 +221,7 @@ func (t *Table) restoreMessages(r *fields.Reader) {
 			r.Fail()
 		} else if _, stored := t.stream.Size(seq); stored { // later records skip the others
 			t.setLifetime(seq, int64(expires))
+			t.setKeys(seq, []byte(t.stream.Subject(seq)), formerPublisher)
 			t.push(keeper, Queued{Seq: seq})
 		}
 	}
@@ -332,7 +333,7 @@ func (t *Table) restoreRetained(r *fields.Reader) {
 	}
 
 	// Timers are told apart by the sequence, so no two topics may have one message.
-	if t.isHeld(m.Seq) && t.stream.HasSubject(m.Seq, to) {
+	if t.isHeld(m.Seq) && t.stream.Subject(m.Seq) == string(to) {
 		m.Expires = t.held[m.Seq].expires()
 		t.retain(string(to), m)
 	}

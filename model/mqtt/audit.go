@@ -26,6 +26,11 @@ func (t *Table) Audit() {
 	assert.True(t.queued == queued, "queued == messages in queues", uint64(t.queued), uint64(queued))
 	counted := maps.EqualFunc(t.held, holders, func(h held, n uint32) bool { return h.holders == n })
 	assert.True(counted, "holders of each message == references to it", uint64(len(t.held)), uint64(len(holders)))
+	for _, page := range t.keys { // order-free: only asserts
+		for _, k := range page {
+			assert.True(t.isHeld(k.seq), "keys belong to a held message")
+		}
+	}
 	for _, l := range t.lifetimes.items {
 		if l != nil {
 			assert.True(t.held[l.seq].life == l, "a lifetime belongs to a held message", l.seq)

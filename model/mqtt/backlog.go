@@ -36,6 +36,9 @@ func (t *Table) addToBacklog(r *route, chosen *Subscription, m Queued) {
 	if !chosen.present() && !slices.ContainsFunc(r.members, durable) {
 		return
 	}
+	if chosen.present() && t.overtake(chosen.session, chosen.adapt(m)) {
+		return
+	}
 
 	backlog := t.backlogOf(r)
 	backlog.queueMax = uint32(min(uint64(chosen.session.queueMax)*uint64(len(r.members)), QueuedMax))

@@ -12,13 +12,14 @@ import (
 
 // The sections of a table have numbers below 1<<48. The head holds the gateways; each of the others holds a run of slots, with a flag
 // for each that says whether it is used, or a run of the messages in one queue. From rules.MQTTPackedQueues on, all are in the packed
-// layout: it has sections for the lifetimes of messages, and more fields.
+// layout: it has sections for the lifetimes of messages, and more fields. rules.MQTTKeyedOrder adds those for their keys.
 const (
 	headSection      = 0
 	sessionSections  = 1 << 40
 	retainedSections = 2 << 40
 	queueSections    = 3 << 40
 	lifetimeSections = 4 << 40
+	keySections      = 5 << 40
 	chunkMask        = 1<<40 - 1
 
 	sessionsPerSection  = 64
@@ -85,6 +86,9 @@ func (t *Table) Sections(dst []uint64, base uint64) []uint64 {
 			dst = append(dst, base+lifetimeSection(slot))
 		}
 	}
+	for _, section := range slices.Sorted(maps.Keys(t.keys)) {
+		dst = append(dst, base+section)
+	}
 	for slot, s := range t.sessions.items {
 		if s != nil {
 			first, count := t.wholeRuns(s, uint64(s.queue.length))
@@ -105,6 +109,8 @@ func (t *Table) AppendSection(dst []byte, section uint64) (_ []byte, exists bool
 		return appendSlots(dst, t.retained.chunk(number, retainedPerSection), (*retained).append)
 	case lifetimeSections:
 		return appendSlots(dst, t.lifetimes.chunk(number, lifetimesPerSection), (*lifetime).append)
+	case keySections:
+		return appendKeys(dst, t.keys[section]), t.keys[section] != nil
 	case queueSections:
 		return t.appendRun(dst, number/runsPerSlot, uint64(number%runsPerSlot))
 	}
@@ -166,7 +172,7 @@ func (t *Table) appendSession(s *Session, dst []byte) []byte {
 		d := &s.flight[i]
 		dst = fields.AppendBool(appendUvarints(d.append(dst, 0), d.Number, uint64(d.size)), d.Received)
 		if packed {
-			dst = fields.AppendBool(dst, d.withheld)
+			dst = append(dst, byte(d.flags()))
 		}
 	}
 
@@ -274,8 +280,18 @@ func (m *Queued) hash() uint64 {
 	return hashOf(m.Seq, uint64(m.Expires), uint64(m.Identifier)<<32|uint64(m.shared), uint64(m.round)<<8|uint64(m.QoS)<<1|bit(m.Retain))
 }
 
+// The flags of a delivery.
+const (
+	flagWithheld = 1 << iota
+	flagOvertakes
+)
+
+func (d *Delivery) flags() uint64 {
+	return bit(d.withheld)*flagWithheld | bit(d.Overtakes)*flagOvertakes
+}
+
 func (d *Delivery) hash() uint64 {
-	return hashOf(d.Queued.hash(), d.Number, bit(d.withheld)<<33|uint64(d.size)<<1|bit(d.Received))
+	return hashOf(d.Queued.hash(), d.Number, d.flags()<<33|uint64(d.size)<<1|bit(d.Received))
 }
 
 func (m *retained) hash() uint64 {

@@ -69,6 +69,7 @@ func (t *Table) release(seq uint64) {
 		t.lifetimes.remove(l.slot)
 	}
 	delete(t.held, seq)
+	t.dropKeys(seq)
 	t.removeMessage(seq)
 }
 

@@ -41,6 +41,8 @@ func (t *Table) ReadSection(r *fields.Reader, section uint64, packed bool) {
 		readSlots(r, &t.lifetimes, int(number), lifetimesPerSection, t.readLifetime)
 	case section&^chunkMask == queueSections && t.loading.runs[section] == nil:
 		t.loading.runs[section] = t.readQueue(r)
+	case section&^chunkMask == keySections && t.keys[section] == nil && packed:
+		t.readKeys(r, section)
 	default:
 		r.Fail()
 	}
@@ -123,7 +125,10 @@ func (t *Table) readSession(r *fields.Reader, slot int) *Session {
 func (t *Table) readOutbox(r *fields.Reader, s *Session, offered uint64) {
 	for i := range r.Count() {
 		d := Delivery{Queued: readQueued(r, 0), Number: r.Uvarint(), size: uint32(r.Uvarint()), Received: r.Bool()}
-		d.withheld = t.loading.packed && r.Bool()
+		if t.loading.packed {
+			flags := r.Byte()
+			d.withheld, d.Overtakes = flags&flagWithheld != 0, flags&flagOvertakes != 0
+		}
 		s.flight = append(s.flight, d)
 		s.parts += d.hash()
 		if uint64(i) < offered {

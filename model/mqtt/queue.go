@@ -50,6 +50,8 @@ type Delivery struct {
 	Number uint64
 	// Received is set once the client has sent PUBREC. The message is then gone, and only its packet id is in use.
 	Received bool
+	// Overtakes is set if older messages may still wait in the queue.
+	Overtakes bool
 	// withheld is set if the current connection may not read it.
 	withheld bool
 	size     uint32
@@ -62,6 +64,8 @@ func PacketID(number uint64) uint16 { return uint16((number-1)%packetIDs + 1) }
 type outbox struct {
 	queue    packedQueue
 	queueMax uint32
+	// byKey is the index of the queue, or nil.
+	byKey keyIndex
 	// expiring counts the messages in the queue that have a lifetime, and queuedBytes adds up held.size.
 	expiring    int
 	queuedBytes int64
@@ -139,10 +143,13 @@ func (o *outbox) admits(qos uint8) bool {
 		return false
 	}
 	if qos == 0 {
-		return o.offered-o.withheld-o.unacked < unconfirmedMax
+		return o.unconfirmed() < unconfirmedMax
 	}
 	return o.unacked < int(o.window)
 }
+
+// unconfirmed counts the offered deliveries at QoS 0.
+func (o *outbox) unconfirmed() int { return o.offered - o.withheld - o.unacked }
 
 // count adds a delivery to those that are offered (sign 1), or takes it from them (-1).
 func (o *outbox) count(d *Delivery, sign int) {
@@ -166,7 +173,7 @@ func (t *Table) enqueue(sub *Subscription, m Queued) {
 	m.Identifier = sub.Options.Identifier
 	t.work += cost.Examine
 	t.steps++
-	if m.QoS == 0 && s.gateway == nil {
+	if m.QoS == 0 && s.gateway == nil || t.overtake(s, m) {
 		return
 	}
 	t.push(s, m)
@@ -248,6 +255,7 @@ func (t *Table) countQueued(s *Session, m *Queued, h held, sign int) {
 	s.queuedBytes += int64(sign) * int64(h.size)
 	s.parts += uint64(sign) * m.hash()
 	t.queued += sign
+	t.updateIndex(s, m.Seq, sign)
 }
 
 // extract removes the messages from a queue for which take returns true. The others stay in order, at new positions.
@@ -302,13 +310,17 @@ func (t *Table) advance(s *Session) {
 			}
 			continue
 		}
-		s.lastNumber = number
-		t.beginFlight(s, &m)
-		d := Delivery{Queued: m, Number: s.lastNumber, size: uint32(size)}
-		s.flight = append(s.flight, d)
-		s.parts += d.hash()
-		s.count(&d, 1)
+		t.offer(s, Delivery{Queued: m, Number: number, size: uint32(size)})
 	}
+}
+
+// offer adds a new delivery, which takes over the caller's hold on its message.
+func (t *Table) offer(s *Session, d Delivery) {
+	s.lastNumber = d.Number
+	t.beginFlight(s, &d.Queued)
+	s.flight = append(s.flight, d)
+	s.parts += d.hash()
+	s.count(&d, 1)
 }
 
 // takeNext dequeues the oldest message for a session, and returns it with its number. That is 0 if there is none that the window admits.
@@ -406,6 +418,7 @@ func (t *Table) withdrawOffers(s *Session) {
 	s.offeredBytes = 0
 	s.withheld, s.withheldBytes = 0, 0
 	s.advanceAt = 0
+	s.byKey = nil
 }
 
 // emptyFlight gives up the deliveries of a session that is ending and has left its routes. Those of shared subscriptions go to other members,

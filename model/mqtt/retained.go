@@ -82,6 +82,9 @@ func (t *Table) sendRetained(sub *Subscription) {
 	send := func(to []byte, found **retained) bool {
 		t.work += cost.Visit
 		if r := *found; !Hidden(to, sub.Filter.Pattern) {
+			if t.held[r.seq].holders == 1 { // one from before rules.MQTTKeyedOrder would hold up all that follows it
+				t.setKeys(r.seq, to, formerPublisher)
+			}
 			t.enqueue(sub, Queued{Seq: r.seq, Expires: r.expiry.at, QoS: r.qos, Retain: true})
 		}
 		return true

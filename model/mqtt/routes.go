@@ -243,6 +243,13 @@ func (t *Table) publish(from *Session, m *Message, matches []*route) {
 	}
 	t.hold(stored.Seq) // so that no queue removes it before the others have it
 	t.setLifetime(stored.Seq, stored.Expires)
+
+	publisher := ForeignPublisher
+	if from != nil {
+		publisher = ClientKey(from.clientID)
+	}
+	t.setKeys(stored.Seq, m.Subject, publisher)
+
 	if keeps {
 		t.retain(string(m.Subject), stored)
 	}

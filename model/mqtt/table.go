@@ -12,6 +12,7 @@
 //	shared.go      which member of a shared subscription gets a message
 //	backlog.go     what waits for a shared subscription
 //	queue.go       what waits for a session, and what is in flight; packed.go encodes it
+//	overtake.go    messages at QoS 0 that need not wait; keys.go records what they must not overtake
 //	withhold.go    deliveries that a connection may not read
 //	held.go        how long a message stays in the stream
 //	evict.go       who pays when storage is short
@@ -56,8 +57,8 @@ type Stream interface {
 	Remove(seq uint64)
 	// Footprint returns what a message counts towards storage limits, or 0 if it is gone.
 	Footprint(seq uint64) int
-	// HasSubject reports whether a message is stored and has a subject.
-	HasSubject(seq uint64, to []byte) bool
+	// Subject returns that of a message, or "" if it is gone or was not stored for the sessions.
+	Subject(seq uint64) string
 	// Changed notes that a section of the checkpoint has changed.
 	Changed(section uint64)
 }
@@ -91,6 +92,8 @@ type Table struct {
 	retained   slots[retained]
 	lifetimes  slots[lifetime]
 	limits     Limits
+	// keys has the pages with the keys of held messages, by their sections.
+	keys map[uint64][]keyed
 	// restoredRecords counts the records of an archive that have been applied.
 	restoredRecords uint64
 
@@ -105,7 +108,7 @@ type Table struct {
 	sessionTimers  timers[*Session]
 	retainedTimers timers[*retained]
 	bytes, queued  int
-	// sum adds up the hashes of the sessions and of the retained messages.
+	// sum adds up the hashes of the sessions, of the retained messages and of the keys.
 	sum uint64
 	// loading is set from the first section of a checkpoint until Restored.
 	loading *loading
@@ -117,13 +120,15 @@ type Table struct {
 	steps   int
 	op      Op
 	scratch []byte
+	// sparePage is an empty page of keys.
+	sparePage []keyed
 }
 
 // New returns an empty table.
 func New(stream Stream) *Table {
 	return &Table{
 		stream: stream, bytesMax: StateBytesMax, queuedMax: QueuedMax, stepsMax: stepsPerCommand, run: queuedPerSection,
-		byClientID: map[string]*Session{}, routes: newRoutes(), held: map[uint64]held{},
+		byClientID: map[string]*Session{}, routes: newRoutes(), held: map[uint64]held{}, keys: map[uint64][]keyed{},
 	}
 }
 

@@ -40,15 +40,15 @@ func newFixture() *fixture {
 	return f
 }
 
-func (f *fixture) Now() int64                            { return f.now }
-func (f *fixture) Emit(kind effect.Kind) *effect.Effect  { return f.effects.Add(kind) }
-func (f *fixture) Rules() rules.Version                  { return f.version }
-func (f *fixture) Footprint(seq uint64) int              { return f.sizes[seq] }
-func (f *fixture) HasSubject(seq uint64, to []byte) bool { return f.subjects[seq] == string(to) }
-func (f *fixture) Writable() bool                        { return true }
-func (f *fixture) HasRoom(*Message) bool                 { return true }
-func (f *fixture) Remove(seq uint64)                     { delete(f.sizes, seq) }
-func (f *fixture) Changed(section uint64)                { f.changed[section] = true }
+func (f *fixture) Now() int64                           { return f.now }
+func (f *fixture) Emit(kind effect.Kind) *effect.Effect { return f.effects.Add(kind) }
+func (f *fixture) Rules() rules.Version                 { return f.version }
+func (f *fixture) Footprint(seq uint64) int             { return f.sizes[seq] }
+func (f *fixture) Subject(seq uint64) string            { return f.subjects[seq] }
+func (f *fixture) Writable() bool                       { return true }
+func (f *fixture) HasRoom(*Message) bool                { return true }
+func (f *fixture) Remove(seq uint64)                    { delete(f.sizes, seq) }
+func (f *fixture) Changed(section uint64)               { f.changed[section] = true }
 
 func (f *fixture) Store(m *Message) uint64 {
 	f.last++
@@ -494,8 +494,8 @@ func TestAPublishCostsNothingForSessionsThatDoNotMatch(t *testing.T) {
 		clear(f.changed)
 		op := publishOp(1, "dev.7ns.cmd", 1, 1)
 		work := f.Estimate(&op) + f.Apply((&Batch{Server: 1, Epoch: 1, First: f.applied + 1}).Append(nil), op.Append(nil))
-		if len(f.changed) != 2 {
-			t.Errorf("%d sections have changed, want the head and that of the session", len(f.changed))
+		if len(f.changed) != 3 {
+			t.Errorf("%d sections have changed, want the head and those of the session and the keys", len(f.changed))
 		}
 		return work
 	}

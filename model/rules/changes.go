@@ -248,4 +248,8 @@ const (
 
 	// FollowNamesSize: the request of a mirror or source says how large the response may be. It was 256 KiB, however thin the route.
 	FollowNamesSize Change = 7
+
+	// MQTTKeyedOrder: the sessions record the topic and the publisher of each message, a routed message names its publisher, and one at
+	// QoS 0 overtakes those with which it has neither in common. It waited behind all that was queued for its subscriber.
+	MQTTKeyedOrder Change = 8
 )

@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"strings"
+
 	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
@@ -119,9 +121,12 @@ func (s *sessionStore) Footprint(seq uint64) int {
 	return int(s.machine.Size(len(meta.Subject), 0, meta.Size))
 }
 
-func (s *sessionStore) HasSubject(seq uint64, to []byte) bool {
+func (s *sessionStore) Subject(seq uint64) string {
 	meta, stored := s.machine.Get(seq)
-	return stored && meta.Subject == MQTTPrefix+string(to)
+	if to, ours := strings.CutPrefix(meta.Subject, MQTTPrefix); stored && ours {
+		return to
+	}
+	return ""
 }
 
 func (s *sessionStore) Remove(seq uint64) {

@@ -21,6 +21,19 @@ const loggedMessage = 2
 // audienceShift is the place of subs.Message.Audience in Frame.MsgFlags.
 const audienceShift = 2
 
+// orderShift is the place of subs.Message.OrderedBy in Frame.MsgFlags, under rules.MQTTKeyedOrder.
+const orderShift = 64 - subs.PublisherBits
+
+// publisherOf returns subs.Message.Publisher for a frame. The number of a connection is short, and means something only with its server.
+func publisherOf(from ident.Server, f *peerwire.Frame) uint64 {
+	const highest = 1 << (subs.PublisherBits - 1)
+	publisher := f.MsgFlags >> orderShift
+	if publisher < highest {
+		return (splitmix.Mix(uint64(from))+publisher)%highest | highest
+	}
+	return publisher
+}
+
 // A message for a queue group can be passed on, and so return to the server where it was published. The members that may not have it there,
 // such as its publisher without echo, must refuse it again. So Frame.Token carries the connection and subs.Message.Imported, combined with
 // a mask that only this server undoes.
@@ -52,7 +65,7 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	if out.Hops > 0 && out.Publisher == 0 {
 		return false
 	}
-	if out.Message.Audience&subs.OnlySessions != 0 && !a.exchange.knowsAudience(to) {
+	if out.Message.Audience&subs.OnlySessions != 0 && !a.exchange.knows(to, rules.MQTTImports) {
 		return false // it would show the session copy to its clients
 	}
 	if len(out.Queues) > peerwire.QueuesMax {
@@ -73,6 +86,9 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 		f.MsgFlags = loggedMessage
 	}
 	f.MsgFlags |= uint64(out.Message.Audience) << audienceShift
+	if a.exchange.knows(to, rules.MQTTKeyedOrder) {
+		f.MsgFlags |= out.Message.OrderedBy() << orderShift
+	}
 	if out.Hops > 0 {
 		f.Hops, f.Token = out.Hops, out.Publisher
 	} else if len(out.Queues) > 0 {
@@ -95,9 +111,9 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	return sent
 }
 
-func (x *exchange) knowsAudience(id ident.Server) bool {
+func (x *exchange) knows(id ident.Server, change rules.Change) bool {
 	p := x.peers.Get(id)
-	return p != nil && p.Version().Has(rules.MQTTImports)
+	return p != nil && p.Version().Has(change)
 }
 
 // pass sends a frame with a message of a client, 0 for one of the server itself, to another server. It reports false, and the frame is
@@ -146,6 +162,7 @@ func (x *exchange) deliver(from *peers.Peer, f *peerwire.Frame) {
 	}
 	x.routed.Logged = f.MsgFlags&loggedMessage != 0
 	x.routed.Audience = subs.Audience(f.MsgFlags >> audienceShift)
+	x.routed.Publisher = publisherOf(from.ID, f)
 	if f.Hops > 0 {
 		x.restorePublisher(&x.routed, f.Token)
 	}

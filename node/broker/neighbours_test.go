@@ -385,7 +385,7 @@ func (w *network) pass(m *subs.Message, f *peerwire.Frame) {
 	}
 	*frames = (*frames)[:0]
 	second.peers.Passed(second.peers.Get(serverID(0)), f)
-	second.broker.Deliver(nil, f)
+	second.broker.Deliver(second.peers.Get(serverID(0)), f)
 }
 
 func TestMessagesToPeersDoNotAllocate(t *testing.T) {

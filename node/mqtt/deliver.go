@@ -50,12 +50,17 @@ func (c *client) answersByReply(m *subs.Message) bool {
 	return len(response) > 0 && (bytes.HasPrefix(m.Reply, []byte(exports.ReplyPrefix)) || c.session.Responds() && !c.session.MayPublish(response))
 }
 
-// deliver sends the client the delivery with a number, unless it has got that.
-func (c *client) deliver(number uint64, d *linkwire.Delivery) {
+// deliver sends the client a delivery, unless it has got that.
+func (c *client) deliver(e *linkwire.Event) {
+	number, d := e.Number, &e.Delivery
 	if c.phase != open || number <= c.delivered {
 		return
 	}
-	c.sendBefore(d.Seq)
+	if e.Kind != linkwire.DeliverAhead {
+		c.sendBefore(d.Seq)
+	}
+	c.askAgain(repeatsPerDelivery)
+
 	c.delivered = number
 	c.behind = d.Behind
 	id := mqtt.PacketID(number)
@@ -69,7 +74,7 @@ func (c *client) deliver(number uint64, d *linkwire.Delivery) {
 		p.ID = id
 	}
 	denied := len(m.Subject) > 0 && !c.session.MayReceive(m.Subject, string(d.Group))
-	sent := len(m.Subject) > 0 && !denied && c.sendMessage(&p, &m, d.Identifier, d.Remaining)
+	sent := len(m.Subject) > 0 && !denied && c.mergeDelivery(&p, &m, e)
 	if sent {
 		m.Reply, _ = mapping.Request(m.Header) // for allow_responses; the publisher's permissions have been checked for it
 		c.session.Delivered(&m)

@@ -152,7 +152,7 @@ func (l *link) routeImport(m *foreignMessage) {
 	l.imports.flush = l.bypassLog()
 	l.core.Publish(m.Subject, subs.Message{
 		From: m.from, Subject: m.Subject, Reply: m.reply, Header: m.Header, Payload: m.Payload,
-		Near: m.near, Chosen: m.chosen, Groups: m.groups, Audience: subs.OnlyOwnMQTT,
+		Near: m.near, Chosen: m.chosen, Groups: m.groups, Audience: subs.OnlyOwnMQTT, Publisher: uint64(mqtt.ForeignPublisher),
 	})
 }
 

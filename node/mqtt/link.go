@@ -60,13 +60,14 @@ type link struct {
 	problem error
 
 	// blocked are the clients that wait for the link.
-	blocked  []*client
-	dirty    bool // in Service.dirty
-	captures captures
-	requests requests
-	imports  imports
-	progress progress
-	flushes  routeFlushes
+	blocked   []*client
+	dirty     bool // in Service.dirty
+	captures  captures
+	requests  requests
+	imports   imports
+	progress  progress
+	questions questions
+	flushes   routeFlushes
 	// takeovers are the clients whose Connect pauses, in the order in which they go on.
 	takeovers []*client
 }
@@ -156,7 +157,7 @@ func (l *link) needed() bool { return len(l.clients) > 0 || len(l.pending) > 0 }
 
 // due reports whether flush has something to do.
 func (l *link) due() bool {
-	if l.importsDue() || l.attachDue() {
+	if l.importsDue() || l.attachDue() || len(l.questions.unsent) > 0 {
 		return true
 	}
 	return l.term != 0 && (l.sent < len(l.pending) || len(l.blocked) > 0 && l.hasRoom())
@@ -185,6 +186,7 @@ func (l *link) flush() {
 		l.sent, l.sentBytes = len(l.pending), len(l.ops)
 		l.send(kind, first, ops)
 	}
+	l.sendQuestions()
 	if l.term != 0 && l.hasRoom() {
 		for _, c := range l.blocked {
 			c.blocked = false
@@ -290,6 +292,7 @@ func (l *link) tick() {
 	l.captures.expire(s.Step.Mono)
 	l.expireFlush()
 	l.resumeTakeovers()
+	l.repeatQuestions()
 	l.follow()
 	l.markDirty()
 	if l.works() {
@@ -349,9 +352,11 @@ func (l *link) handleEvent(e *linkwire.Event) {
 		l.notice(e)
 	case e.Kind == linkwire.Stored, e.Kind == linkwire.Lagging, e.Kind == linkwire.CaughtUp, e.Kind == linkwire.Settled:
 		l.trackPosition(e)
-	case e.Kind == linkwire.Deliver, e.Kind == linkwire.DeliverAt:
+	case e.Kind == linkwire.Delivered:
+		l.takeAnswer(e)
+	case e.Kind == linkwire.Deliver, e.Kind == linkwire.DeliverAt, e.Kind == linkwire.DeliverAhead:
 		if c := l.clients[e.Conn]; c != nil {
-			c.deliver(e.Number, &e.Delivery)
+			c.deliver(e)
 		}
 	}
 }

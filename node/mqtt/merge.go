@@ -8,35 +8,42 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
 	"weir/node/internal/mapping"
+	"weir/node/mqtt/internal/deferred"
+	"weir/node/mqtt/internal/linkwire"
 	"weir/spec/assert"
 	"weir/transport/mqttwire"
 )
 
-// A client gets messages from the log and as core NATS, and has to see one order. A message of core NATS takes its place behind what the
-// session stream held when it arrived. If the client has all of that, it is sent at once. Otherwise it is deferred, until the client has
-// caught up or a delivery from further on in the stream comes.
+// A client gets messages from the log and as core NATS, and has to see those of each topic and of each publisher in order. A message of
+// core NATS takes its place behind what the session stream held when it arrived. If the client has all of that, it is sent at once.
+// Otherwise it is deferred until the client has got that far, or at least has all of it that is of the same topic or publisher.
 
 // deferredShare is the divisor of max_pending that bounds the deferred messages of a client. They may all be sent at once.
 const deferredShare = 2
 
 // merger is the state of a client for that.
 type merger struct {
-	deferred      []deferredMessage
+	// deferred is nil while no message is.
+	deferred      *deferred.Queue[deferredMessage]
 	deferredBytes int
-	// lagging is set while the leader has messages for the connection that it has not sent. merging is set while it is in progress.merging.
-	lagging, merging bool
+	// lagging is set while the leader has messages for the connection that it has not sent.
+	lagging bool
+	// merging and asking are set while it is in progress.merging and questions.askers.
+	merging, asking bool
 	// subscribeOp is the number of the last Subscribe, and subscribedSeq the position of the stream when one was last confirmed.
 	subscribeOp, subscribedSeq uint64
 	// joining has the sids of the new subscriptions that are not confirmed yet.
 	joining map[string]bool
 }
 
-// deferredMessage is a message of core NATS that waits for deliveries.
+type deferredEntry = deferred.Entry[deferredMessage]
+
+// deferredMessage is a message at QoS 0 that waits for deliveries.
 type deferredMessage struct {
-	// It follows the stream up to afterSeq, and the retained messages that the operation afterOp brings.
-	afterSeq, afterOp uint64
-	// arrived is a monotonic time.
-	arrived int64
+	// arrived is a monotonic time, and remaining the seconds from then until it expires, or 0.
+	arrived   int64
+	remaining uint32
+	retain    bool
 
 	// queue and identifier are those of its subscription. early is set if that was not confirmed yet.
 	queue      string
@@ -50,41 +57,77 @@ func (d *deferredMessage) bytes() int {
 	return packetBytes + len(d.subject) + len(d.reply) + len(d.header) + len(d.payload)
 }
 
-// caughtUp reports whether the client has got its deliveries up to a sequence of the stream and an operation of the link.
-func (c *client) caughtUp(seq, op uint64) bool {
+// caughtUp reports whether the client has got its deliveries up to a point.
+func (c *client) caughtUp(with deferred.Point) bool {
 	p := &c.link.progress
 	if !p.reported {
 		return true
 	}
-	return !p.unsettled && !c.lagging && seq <= p.own.seq && op <= c.link.confirmed
+	return !p.unsettled && !c.lagging && with.Seq <= p.own.seq && with.Op <= c.link.confirmed
 }
 
 // merge sends a message of core NATS, or defers it. It reports false if the client cannot be sent the message.
 func (c *client) merge(sub *subs.Sub, m *subs.Message, identifier uint32) bool {
-	s, horizon := c.service, c.link.progress.horizon()
-	if len(c.deferred) == 0 && c.caughtUp(horizon, c.subscribeOp) {
+	after := deferred.Point{Seq: c.link.progress.horizon(), Op: c.subscribeOp}
+	if c.deferred == nil && c.caughtUp(after) {
 		return c.sendMessage(&mqttwire.Packet{}, m, identifier, 0)
 	}
 	if !c.complete(&mqttwire.Packet{}, m, identifier, 0) {
 		return false
 	}
 
-	d := deferredMessage{
-		afterSeq: horizon, afterOp: c.subscribeOp, arrived: s.Step.Mono,
-		queue: sub.Queue, identifier: identifier, early: c.joining[string(sub.Sid)],
-		subject: m.Subject, reply: m.Reply, header: m.Header, payload: m.Payload,
+	if c.deferred != nil {
+		after.Seq = max(after.Seq, c.deferred.Last().After.Seq) // the horizon can fall when the leader changes
 	}
+	c.deferMessage(m, &deferredEntry{
+		After: after, Keys: mqtt.Keys{mqtt.TopicKey(m.Subject), mqtt.Key(m.OrderedBy())},
+		Message: deferredMessage{remaining: mapping.Expiry(m.Header), queue: sub.Queue, identifier: identifier, early: c.joining[string(sub.Sid)]},
+	})
+	c.sendDue()
+	return true
+}
+
+// mergeDelivery is merge for a delivery. One that has overtaken the queue may still have to follow a deferred message.
+func (c *client) mergeDelivery(p *mqttwire.Packet, m *subs.Message, e *linkwire.Event) bool {
+	d := &e.Delivery
+	if e.Kind != linkwire.DeliverAhead || c.deferred == nil {
+		return c.sendMessage(p, m, d.Identifier, d.Remaining)
+	}
+
+	keys := mqtt.Keys{mqtt.TopicKey(m.Subject), e.Key}
+	if !c.deferred.Precedes(keys, d.Seq) {
+		return c.sendMessage(p, m, d.Identifier, d.Remaining)
+	}
+	if !c.complete(p, m, d.Identifier, d.Remaining) {
+		return false
+	}
+
+	c.deferMessage(m, &deferredEntry{
+		After: deferred.Point{Seq: d.Seq - 1}, Keys: keys,
+		Message: deferredMessage{remaining: d.Remaining, retain: d.Retain, queue: string(d.Group), identifier: d.Identifier},
+	})
+	c.awaitSettled()
+	return true
+}
+
+// deferMessage completes an entry with a copy of its message, and adds it.
+func (c *client) deferMessage(m *subs.Message, e *deferredEntry) {
+	s, d := c.service, &e.Message
+	d.arrived = s.Step.Mono
+	d.subject, d.reply, d.header, d.payload = m.Subject, m.Reply, m.Header, m.Payload
 	own(&d.subject, &d.reply, &d.header, &d.payload)
-	c.deferred = append(c.deferred, d)
+
+	if c.deferred == nil {
+		c.deferred = &deferred.Queue[deferredMessage]{}
+	}
+	c.deferred.Add(e)
 	c.deferredBytes += d.bytes()
 
 	// The oldest gives way, so that the client still ends on the last value.
-	for len(c.deferred) > 1 && c.deferredBytes > s.Broker.Sessions().PendingBytesMax/deferredShare {
-		c.takeDeferred()
+	for c.deferred.Len() > 1 && c.deferredBytes > s.Broker.Sessions().PendingBytesMax/deferredShare {
+		c.takeDeferred(c.deferred.First())
 		s.Step.Reached(limits.MQTTDeferred, c.link.account.Name(), c.session.ClientID())
 	}
-	c.awaitSettled()
-	return true
 }
 
 // own replaces slices by copies, with one allocation for all.
@@ -102,50 +145,59 @@ func own(parts ...*[]byte) {
 	}
 }
 
-// awaitSettled has the next Settled look at the deferred messages, unless it could release none.
+// awaitSettled has the next Settled look at the deferred messages, unless they only wait for answers.
 func (c *client) awaitSettled() {
-	if len(c.deferred) > 0 && !c.lagging && !c.merging {
+	if c.deferred != nil && !c.merging && (!c.lagging || !c.deferred.Idle()) {
 		c.merging = true
 		c.link.progress.merging = append(c.link.progress.merging, c)
 	}
 }
 
-// sendDue sends the deferred messages with which the client has caught up.
+// sendDue sends the deferred messages that nothing precedes any more, and asks about the others.
 func (c *client) sendDue() {
-	for len(c.deferred) > 0 && c.caughtUp(c.deferred[0].afterSeq, c.deferred[0].afterOp) {
-		c.sendDeferred(c.takeDeferred())
+	for c.deferred != nil {
+		e := c.deferred.First()
+		if !c.caughtUp(e.After) {
+			e = c.deferred.Free()
+		}
+		if e == nil {
+			break
+		}
+		c.sendDeferred(c.takeDeferred(e))
 	}
+
+	c.ask()
+	c.awaitSettled()
 }
 
 // sendBefore sends the deferred messages that precede the delivery of a sequence.
 func (c *client) sendBefore(seq uint64) {
-	for len(c.deferred) > 0 && c.deferred[0].afterSeq < seq {
-		d := c.takeDeferred()
+	for c.deferred != nil && c.deferred.First().After.Seq < seq {
+		e := c.deferred.First()
+		d := c.takeDeferred(e)
 
 		// If even this later delivery was stored before SUBACK, the subscription need not get the message. It must not, because an older
 		// retained one may still come.
-		beforeSuback := d.afterOp > c.link.confirmed || seq <= c.subscribedSeq
+		beforeSuback := e.After.Op > c.link.confirmed || seq <= c.subscribedSeq
 		if !d.early || !beforeSuback {
 			c.sendDeferred(d)
 		}
 	}
 }
 
-func (c *client) takeDeferred() deferredMessage {
-	d := c.deferred[0]
-	c.deferred[0] = deferredMessage{}
-	c.deferred = c.deferred[1:]
-	if len(c.deferred) == 0 {
+func (c *client) takeDeferred(e *deferredEntry) *deferredMessage {
+	c.deferred.Remove(e)
+	c.deferredBytes -= e.Message.bytes()
+	if c.deferred.Len() == 0 {
 		c.deferred = nil
+		assert.True(c.deferredBytes == 0, "no bytes are deferred without a message", uint64(c.deferredBytes))
 	}
-	c.deferredBytes -= d.bytes()
-	assert.True(len(c.deferred) > 0 || c.deferredBytes == 0, "no bytes are deferred without a message", uint64(c.deferredBytes))
-	return d
+	return &e.Message
 }
 
 // sendDeferred sends a message, unless it has expired or a reload has withdrawn the permission meanwhile.
-func (c *client) sendDeferred(d deferredMessage) {
-	remaining := mapping.Expiry(d.header)
+func (c *client) sendDeferred(d *deferredMessage) {
+	remaining := d.remaining
 	if remaining != 0 {
 		waited := uint32(time.Duration(c.service.Step.Mono-d.arrived) / time.Second)
 		if waited >= remaining {
@@ -156,7 +208,7 @@ func (c *client) sendDeferred(d deferredMessage) {
 
 	if c.session.MayReceive(d.subject, d.queue) {
 		m := subs.Message{Subject: d.subject, Reply: d.reply, Header: d.header, Payload: d.payload}
-		c.sendMessage(&mqttwire.Packet{}, &m, d.identifier, remaining)
+		c.sendMessage(&mqttwire.Packet{Retain: d.retain}, &m, d.identifier, remaining)
 	}
 }
 

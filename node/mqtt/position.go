@@ -92,7 +92,6 @@ func (l *link) settle() {
 		c := p.merging[i]
 		c.merging = false
 		c.sendDue()
-		c.awaitSettled()
 	}
 	p.merging = slices.Delete(p.merging, 0, count)
 }

@@ -207,6 +207,7 @@ func (c *client) route(m *mqtt.Message, logged bool) {
 	audience := c.service.export(c.link.core, m, c.id, reply)
 	c.link.core.Publish(m.Subject, subs.Message{
 		From: c.id, Subject: m.Subject, Reply: reply, Header: m.Header, Payload: m.Payload, Logged: logged, Audience: audience,
+		Publisher: uint64(mqtt.ClientKey(c.session.ClientID())),
 	})
 }
 

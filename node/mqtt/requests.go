@@ -75,6 +75,7 @@ func (r *requests) Deliver(_ *subs.Sub, m *subs.Message) bool {
 		return false
 	}
 	response := subs.Message{To: to, Subject: to, Reply: m.Reply, Header: mapping.WithCorrelation(m.Header, correlation), Payload: m.Payload}
+	response.Publisher = m.OrderedBy()
 	taken := false
 	for _, sub := range c.session.Session().Subs() {
 		if subject.Matches(to, sub.Pattern) && c.session.Deliver(sub, &response) {

@@ -96,7 +96,7 @@ func TestAnotherStreamEvictsNothing(t *testing.T) {
 		servers, bytes int
 		change         func(*engine.Config)
 		disk           int64
-		// live has a connected client get messages meanwhile. One of them is stored at a time, which is all that MQTT grows by.
+		// live has a connected client get messages meanwhile. They come and go, which is no growth.
 		live bool
 	}{
 		"server":       {servers: 1, bytes: 1000, change: ofServer},
@@ -121,12 +121,8 @@ func TestAnotherStreamEvictsNothing(t *testing.T) {
 		}
 		s.wait(20 * time.Second)
 
-		want := waiting
-		if c.live {
-			want--
-		}
-		if !refused || s.queued() != want {
-			t.Errorf("%s: the other stream was refused: %v; the session keeps %d messages, want %d", name, refused, s.queued(), want)
+		if !refused || s.queued() != waiting {
+			t.Errorf("%s: the other stream was refused: %v; the session keeps %d messages, want %d", name, refused, s.queued(), waiting)
 		}
 	}
 }

@@ -13,7 +13,7 @@
 //	publish.go    messages from a client; flush.go keeps those through the log behind the others
 //	capture.go    hands them to the stream that captures their topic, and acknowledges them; refusal.go if it never will take them
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
-//	deliver.go    messages to a client; merge.go puts them in one order, by the positions of position.go
+//	deliver.go    messages to a client; merge.go puts them in order, by what position.go and questions.go learn from the leader
 //	access.go     what a session holds that its connection may not have
 //	requests.go   responses of NATS services
 //	export.go     messages for the sessions of other accounts and systems
@@ -208,6 +208,8 @@ func (s *Service) handle(from ident.Server, m *linkwire.Message) error {
 	switch l := s.links[string(m.Account)]; {
 	case m.Kind == linkwire.Attach, m.Kind == linkwire.Ops, m.Kind == linkwire.LazyOps:
 		return s.leader.Handle(from, m)
+	case m.Kind == linkwire.Ask:
+		return s.leader.Ask(from, m)
 	case m.Kind == linkwire.Evict:
 		return s.leader.Evict(m)
 	case m.Kind == linkwire.DiskFull:

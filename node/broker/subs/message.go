@@ -14,6 +14,8 @@ type Message struct {
 	From ident.Conn
 	// Remote stands for the connection of a client whose server has forwarded the message to the leader of a stream, or is 0.
 	Remote uint64
+	// Publisher stands for the client id of an MQTT client, or for a connection of another server. It is 0 for others.
+	Publisher uint64
 	// To is the subject routed to. The table sets it.
 	To []byte
 	// Subject is the subject that receivers see. It differs from To for consumer deliveries, which show the stored subject.
@@ -64,6 +66,17 @@ func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
 
 // Sender returns a number that is the same for all messages of one connection, or 0 if that is not known.
 func (m *Message) Sender() uint64 { return uint64(m.From) | m.Remote }
+
+// PublisherBits is the length of Message.Publisher in a message that is routed. The highest bit is set.
+const PublisherBits = 48
+
+// OrderedBy returns a number that is the same for the messages of one publisher, which MQTT clients get in order. It is not 0.
+func (m *Message) OrderedBy() uint64 {
+	if m.Publisher != 0 {
+		return m.Publisher
+	}
+	return uint64(m.From) + 1
+}
 
 // SessionsServed reports whether the MQTT clients and the stream for which the message is routed get it by other means, with acknowledgements.
 func (m *Message) SessionsServed() bool { return m.Logged && !m.Imported && !m.Exported }

@@ -35,6 +35,7 @@ const (
 	previousLastFrame     = 26
 	previousLastMQTTOp    = 15
 	previousLastMQTTLink  = 10
+	previousMsgFlags      = 0x3ff
 	previousBlockFlags    = 0x7f
 
 	// A head in one of these layouts continues with the version of the rules.
@@ -128,6 +129,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
+	case f.Kind == peerwire.Msg && f.MsgFlags > previousMsgFlags:
+		return "a message that names its publisher"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

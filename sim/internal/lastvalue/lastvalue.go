@@ -3,6 +3,7 @@
 //
 // Each dashboard gets every message once and in the order of its sensor, and ends on the last value of each topic. Absent sessions and
 // retained messages are right on both sides of the link. Under random faults that holds for QoS 1 and 2 within a site.
+// Without them a worker follows, whose jobs must hold up no other messages.
 package lastvalue
 
 import (
@@ -57,6 +58,9 @@ func start(e *scenario.Env) scenario.Running {
 		}
 	})
 	r.conclude(absent)
+	if !r.HasFaults() {
+		r.runWorkshop(keyed.Pick(r.rand, r.Hub, r.Edge))
+	}
 	return r.Report()
 }
 

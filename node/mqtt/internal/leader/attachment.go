@@ -111,6 +111,7 @@ func (a *attachment) flush(budget cost.Work) {
 	} else {
 		a.ready = a.ready[served:]
 	}
+	a.addAnswers()
 	a.addSettled()
 	a.send()
 }
@@ -206,6 +207,9 @@ func (a *attachment) appendDelivery(dst []byte, conn ident.Conn, s *mqtt.Session
 	}}
 	if a.positions.enabled {
 		e.Kind, e.Delivery.Seq = linkwire.DeliverAt, d.Seq
+	}
+	if d.Overtakes {
+		e.Kind, e.Key = linkwire.DeliverAhead, a.hub.group.Stream.MQTT().KeysOf(d.Seq)[1]
 	}
 	if d.Expires != 0 {
 		left := time.Duration(d.Expires - a.hub.leader.Groups.Time(a.hub.group))

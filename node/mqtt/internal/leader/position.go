@@ -1,7 +1,9 @@
 package leader
 
 import (
+	"weir/model/fields"
 	"weir/model/rules"
+	"weir/node/internal/limits"
 	"weir/node/mqtt/internal/linkwire"
 	"weir/spec/ident"
 )
@@ -18,6 +20,8 @@ type positions struct {
 	lagging map[ident.Conn]bool
 	// woken are the connections whose deliveries have changed since the last flush.
 	woken []ident.Conn
+	// questions are those that have come since then.
+	questions []linkwire.Question
 }
 
 // enablePositions begins the reports as soon as the version of the cluster has them.
@@ -36,10 +40,10 @@ func (a *attachment) enablePositions() {
 	}
 }
 
-// owesPosition reports whether the stream or a connection has changed since the last flush.
+// owesPosition reports whether the stream or a connection has changed since the last flush, or the gateway has asked.
 func (a *attachment) owesPosition() bool {
 	p := &a.positions
-	return p.enabled && (len(p.woken) > 0 || p.stored != a.hub.group.Stream.LastSeq())
+	return p.enabled && (len(p.woken)+len(p.questions) > 0 || p.stored != a.hub.group.Stream.LastSeq())
 }
 
 func (a *attachment) noteWoken(conn ident.Conn) {
@@ -74,6 +78,41 @@ func (a *attachment) addLag(conn ident.Conn) {
 		delete(p.lagging, conn)
 		a.add(&linkwire.Event{Kind: linkwire.CaughtUp, Number: uint64(conn)})
 	}
+}
+
+// Ask takes the questions of a gateway. After an error the session with its server has to end.
+func (l *Leader) Ask(from ident.Server, m *linkwire.Message) error {
+	a := l.hub(m.Group).attachment(from)
+	if a == nil || a.attempt != m.Attempt || !a.positions.enabled {
+		return nil
+	}
+
+	a.hub.markBusy()
+	for r := fields.NewReader(m.Body); r.Len() > 0; {
+		q := linkwire.ReadQuestion(&r)
+		if r.Failed() {
+			return linkwire.Malformed("question")
+		}
+		a.positions.questions = append(a.positions.questions, q)
+	}
+	return nil
+}
+
+func (a *attachment) addAnswers() {
+	p, g := &a.positions, a.hub.group
+	for _, q := range p.questions {
+		s := a.session(q.Conn)
+		if s == nil || len(s.Offered(a.cursors[q.Conn].sent)) > 0 {
+			continue // these deliveries need no acknowledgement to be sent, and the gateway asks again after them
+		}
+
+		if next := g.Stream.MQTT().NextWaiting(s, q.Key); next == 0 {
+			a.hub.leader.Step.Reached(limits.MQTTDeferred, g.Entry.Account)
+		} else {
+			a.add(&linkwire.Event{Kind: linkwire.Delivered, Conn: q.Conn, Key: q.Key, Number: min(next-1, p.stored)})
+		}
+	}
+	p.questions = nil
 }
 
 func (a *attachment) addSettled() {

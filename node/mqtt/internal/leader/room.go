@@ -98,7 +98,7 @@ func (h *hub) makeRoom(bytes int64) {
 	short.bytes = min(short.bytes, grown.excess(coming))
 	if h.diskStaysFull() {
 		short.headroom = min(short.headroom, diskHeadroomBytes) // a limit may be far above the size of the disk
-		short.bytes = max(short.bytes, min(diskHeadroomBytes, grown.lead()))
+		short.bytes = max(short.bytes, min(short.headroom, grown.lead()))
 	}
 
 	// A plan starts from the applied state, so it includes those that are under way. Another is of use only if it can go further.
@@ -137,7 +137,10 @@ func (h *hub) pausePlanning(steps int) {
 // shortage returns the worst shortage among the limits of a stream, of its account and of this server.
 func (l *Leader) shortage(g *multiraft.Group, coming int64) shortage {
 	server, account := l.Groups.Room(g)
-	_, own := multiraft.StreamRoom(g.Stream)
+	own := multiraft.Room{Limit: -1}
+	if most := g.Stream.Config().MaxBytes; most > 0 {
+		own = multiraft.Room{Limit: most, Free: most - int64(g.Stream.Bytes())}
+	}
 
 	worst := shortageOf(server, coming)
 	for _, r := range [...]multiraft.Room{account, own} {

@@ -18,11 +18,12 @@ func _() {
 	_ = x[Flushed-8]
 	_ = x[Evict-9]
 	_ = x[DiskFull-10]
+	_ = x[Ask-11]
 }
 
-const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFull"
+const _Kind_name = "AttachOpsLazyOpsEventsDetachedPositionFlushFlushedEvictDiskFullAsk"
 
-var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63}
+var _Kind_index = [...]uint8{0, 6, 9, 16, 22, 30, 38, 43, 50, 55, 63, 66}
 
 func (i Kind) String() string {
 	idx := int(i) - 1
@@ -44,11 +45,13 @@ func _() {
 	_ = x[Lagging-7]
 	_ = x[CaughtUp-8]
 	_ = x[Settled-9]
+	_ = x[DeliverAhead-10]
+	_ = x[Delivered-11]
 }
 
-const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettled"
+const _EventKind_name = "AppliedExpelledNoticedDeliverDeliverAtStoredLaggingCaughtUpSettledDeliverAheadDelivered"
 
-var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66}
+var _EventKind_index = [...]uint8{0, 7, 15, 22, 29, 38, 44, 51, 59, 66, 78, 87}
 
 func (i EventKind) String() string {
 	idx := int(i) - 1

@@ -44,7 +44,26 @@ const (
 	Evict
 	// DiskFull goes the same way, again and again while the follower's disk is full.
 	DiskFull
+
+	// Ask goes from a gateway to the leader of its attachment, under rules.MQTTKeyedOrder. It has questions as its body.
+	Ask
 )
+
+// Question asks how far a connection has been sent the deliveries with a key. The event Delivered answers it, or nothing does.
+type Question struct {
+	Conn ident.Conn
+	Key  mqtt.Key
+}
+
+// Append appends the encoding of the question.
+func (q Question) Append(dst []byte) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q.Conn)), uint64(q.Key))
+}
+
+// ReadQuestion decodes the output of Append.
+func ReadQuestion(r *fields.Reader) Question {
+	return Question{Conn: ident.Conn(r.Uvarint()), Key: mqtt.Key(r.Uvarint())}
+}
 
 // Message is one message between a gateway and a leader, which may be the same server. Its slices are valid only during a call.
 type Message struct {
@@ -68,7 +87,7 @@ func (m *Message) Frame() peerwire.Frame {
 
 // FromFrame undoes Frame.
 func FromFrame(f *peerwire.Frame) (Message, error) {
-	if f.Hops < uint64(Attach) || f.Hops > uint64(DiskFull) {
+	if f.Hops < uint64(Attach) || f.Hops > uint64(Ask) {
 		return Message{}, Malformed("kind")
 	}
 	return Message{Kind: Kind(f.Hops), Account: f.Account, Group: f.Group, Attempt: f.Token, Term: f.Index, Batch: f.Header, Body: f.Payload}, nil
@@ -104,6 +123,13 @@ const (
 	CaughtUp
 	// Settled says that the connections that do not lag have been sent their deliveries up to the last Stored.
 	Settled
+
+	// The following need rules.MQTTKeyedOrder.
+
+	// DeliverAhead is DeliverAt for a delivery at QoS 0 that overtakes others, with the Key of its publisher.
+	DeliverAhead
+	// Delivered answers a Question with a sequence: Conn, Key, Number.
+	Delivered
 )
 
 // Event is one thing that a leader tells a gateway. After Read its slices alias the input.
@@ -111,6 +137,7 @@ type Event struct {
 	Kind          EventKind
 	Number        uint64
 	Conn          ident.Conn
+	Key           mqtt.Key
 	Notice        mqtt.Notice
 	Subscriptions []*mqtt.Subscription
 	Delivery      Delivery
@@ -144,7 +171,9 @@ func (e *Event) Append(dst []byte) []byte {
 		for _, sub := range e.Subscriptions {
 			dst = sub.Options.Append(sub.Filter.Append(dst))
 		}
-	case Deliver, DeliverAt:
+	case Delivered:
+		dst = Question{Conn: e.Conn, Key: e.Key}.Append(dst)
+	case Deliver, DeliverAt, DeliverAhead:
 		d := &e.Delivery
 		dst = append(binary.AppendUvarint(dst, uint64(e.Conn)), d.QoS)
 		for _, flag := range [...]bool{d.Retain, d.Redelivered, d.Received, d.Behind} {
@@ -154,8 +183,11 @@ func (e *Event) Append(dst []byte) []byte {
 		for _, field := range [...][]byte{d.Group, d.Subject, d.Header, d.Payload} {
 			dst = fields.AppendBytes(dst, field)
 		}
-		if e.Kind == DeliverAt {
+		if e.Kind != Deliver {
 			dst = binary.AppendUvarint(dst, d.Seq)
+		}
+		if e.Kind == DeliverAhead {
+			dst = binary.AppendUvarint(dst, uint64(e.Key))
 		}
 	}
 	return dst
@@ -171,14 +203,22 @@ func (e *Event) Read(r *fields.Reader) {
 		for range r.Count() {
 			e.Subscriptions = append(e.Subscriptions, &mqtt.Subscription{Filter: mqtt.ReadFilter(r), Options: mqtt.ReadOptions(r)})
 		}
-	case Deliver, DeliverAt:
+	case Delivered:
+		q := ReadQuestion(r)
+		e.Conn, e.Key = q.Conn, q.Key
+	case Deliver, DeliverAt, DeliverAhead:
 		e.Conn = ident.Conn(r.Uvarint())
 		e.Delivery = Delivery{
 			QoS: r.Byte(), Retain: r.Bool(), Redelivered: r.Bool(), Received: r.Bool(), Behind: r.Bool(),
 			Identifier: uint32(r.Uvarint()), Remaining: uint32(r.Uvarint()), Group: r.Bytes(), Subject: r.Bytes(), Header: r.Bytes(), Payload: r.Bytes(),
 		}
-		if e.Kind == DeliverAt {
+		if e.Kind != Deliver {
 			e.Delivery.Seq = r.Uvarint()
+		}
+		if e.Kind == DeliverAhead {
+			if e.Key = mqtt.Key(r.Uvarint()); e.Key == mqtt.TopicKey(e.Delivery.Subject) {
+				r.Fail()
+			}
 		}
 	default:
 		r.Fail()
