@@ -12,20 +12,26 @@ func (t *Table) Audit() {
 			assert.True(len(w.pings) > 0, "a pong will open a full window")
 		}
 
-		bytes := 0
+		bytes := s.lanes.messages.audit(s.oneLane)
 		for _, l := range s.lanes.turns {
 			assert.True(s.lanes.byID[l.id] == l, "a lane that has a turn is known", uint64(l.id))
-			bytes += l.frames.Len()
-			l.audit(s.oneLane)
+			bytes += l.audit(s.oneLane)
 		}
 		assert.True(len(s.lanes.turns) == len(s.lanes.byID), "each lane has one turn")
 		assert.True(s.lanes.bytes == bytes, "waiting bytes == bytes in lanes", uint64(s.lanes.bytes), uint64(bytes))
 	}
 }
 
-func (l *lane) audit(only bool) {
-	for rest := l.frames.Bytes()[l.begun:]; len(rest) > 0; rest = rest[frameBytes(rest):] {
-		assert.True(frameBytes(rest) <= len(rest), "a lane holds whole frames", uint64(l.id))
-		assert.True(only || laneOf(rest) == l.id, "a frame waits in its own lane", uint64(l.id))
+// audit returns the bytes in the lane.
+func (l *lane) audit(only bool) (bytes int) {
+	begun := l.begun
+	for _, chunk := range l.chunks {
+		for rest := chunk[begun:]; len(rest) > 0; rest = rest[frameBytes(rest):] {
+			assert.True(frameBytes(rest) <= len(rest), "a lane holds whole frames", uint64(l.id))
+			assert.True(only || laneOf(rest) == l.id, "a frame waits in its own lane", uint64(l.id))
+		}
+		bytes, begun = bytes+len(chunk), 0
 	}
+	assert.True(l.bytes == bytes, "a lane counts its bytes", uint64(l.bytes), uint64(bytes))
+	return bytes
 }

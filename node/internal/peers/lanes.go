@@ -1,8 +1,8 @@
 package peers
 
 import (
-	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -30,18 +30,22 @@ func laneOf(frame []byte) laneID {
 
 // lane is a queue of frames that keep their order.
 type lane struct {
-	id     laneID
-	frames bytes.Buffer
+	id laneID
+	// chunks hold one large frame or several small ones each. None is empty, and no two share memory.
+	chunks [][]byte
+	bytes  int
 	// begun is the number of bytes at the front that are the rest of a frame whose first pieces have left.
 	begun int
 }
 
-// lanes holds the frames that wait for a route. The lanes take turns, and a frame that is too large for a turn leaves in pieces.
-// The zero value is empty.
+// lanes holds the frames that wait for a route. The lanes take turns, and a frame that is too large for a turn leaves in pieces. Every second
+// turn is for messages, so that their share does not depend on the number of groups. The zero value is empty.
 type lanes struct {
-	byID  map[laneID]*lane
-	turns []*lane // the values of byID
-	bytes int
+	messages     lane
+	messagesTurn bool
+	byID         map[laneID]*lane // those of groups
+	turns        []*lane          // the values of byID
+	bytes        int
 }
 
 // frameBytes returns the size of the first frame, which this server has encoded.
@@ -49,17 +53,17 @@ func frameBytes(frames []byte) int {
 	return peerwire.HeadBytes + int(binary.LittleEndian.Uint32(frames))
 }
 
-// waiting returns the bytes in a lane.
-func (ls *lanes) waiting(id laneID) int {
-	if l := ls.byID[id]; l != nil {
-		return l.frames.Len()
+// find returns a lane, or nil for that of a group which has nothing waiting.
+func (ls *lanes) find(id laneID) *lane {
+	if id == messageLane {
+		return &ls.messages
 	}
-	return 0
+	return ls.byID[id]
 }
 
-// push copies a frame to the end of a lane.
-func (ls *lanes) push(id laneID, frame []byte) {
-	l := ls.byID[id]
+// push adds a frame to the end of a lane. It takes over the frame's memory if owned is set, and copies it otherwise.
+func (ls *lanes) push(id laneID, frame []byte, owned bool) {
+	l := ls.find(id)
 	if l == nil {
 		if ls.byID == nil {
 			ls.byID = map[laneID]*lane{}
@@ -69,59 +73,96 @@ func (ls *lanes) push(id laneID, frame []byte) {
 		ls.turns = append(ls.turns, l)
 	}
 
-	l.frames.Write(frame)
+	switch last := len(l.chunks) - 1; {
+	case owned:
+		l.chunks = append(l.chunks, frame)
+	case last < 0 || max(len(l.chunks[last]), len(frame)) > bufferBytes:
+		l.chunks = append(l.chunks, slices.Clone(frame))
+	case len(l.chunks[last])+len(frame) > bufferBytes: // small frames have filled a chunk, and will fill the next
+		l.chunks = append(l.chunks, append(make([]byte, 0, bufferBytes), frame...))
+	default:
+		l.chunks[last] = append(l.chunks[last], frame...)
+	}
+	l.bytes += len(frame)
 	ls.bytes += len(frame)
 }
 
-// discard drops the frames of a lane that have not begun to leave.
+// discard drops the frames of a group's lane that have not begun to leave.
 func (ls *lanes) discard(id laneID) {
-	if l := ls.byID[id]; l != nil {
-		ls.bytes -= l.frames.Len() - l.begun
-		l.frames.Truncate(l.begun)
+	l := ls.byID[id]
+	if l == nil {
+		return
 	}
+
+	var kept [][]byte
+	if l.begun > 0 {
+		kept = append(kept, l.chunks[0][:l.begun])
+	}
+	ls.bytes -= l.bytes - l.begun
+	l.chunks, l.bytes = kept, l.begun
 }
 
-// next appends about limit bytes of the lane whose turn it is. There must be bytes in some lane.
-func (ls *lanes) next(dst []byte, limit int) []byte {
-	l := ls.turns[0]
-	ls.turns[0] = nil
-	ls.turns = ls.turns[1:]
+// next moves about limit bytes of the lane whose turn it is to out, and returns by how much that has grown. There must be bytes in some lane.
+func (ls *lanes) next(out *output, limit int) (sent int) {
+	l := &ls.messages
+	ls.messagesTurn = l.bytes > 0 && (!ls.messagesTurn || len(ls.turns) == 0)
+	if !ls.messagesTurn {
+		l, ls.turns[0] = ls.turns[0], nil
+		ls.turns = ls.turns[1:]
+	}
 
-	ls.bytes -= l.frames.Len()
-	dst = l.take(dst, limit)
-	ls.bytes += l.frames.Len()
+	ls.bytes -= l.bytes
+	sent = l.take(out, limit)
+	ls.bytes += l.bytes
 
-	if l.frames.Len() > 0 {
-		ls.turns = append(ls.turns, l)
-	} else {
+	if l.bytes == 0 {
 		delete(ls.byID, l.id)
 		assert.True(l.begun == 0, "a lane ends with a whole frame", uint64(l.id), uint64(l.begun))
-		assert.True(len(ls.turns) > 0 || ls.bytes == 0, "no bytes wait without a lane", uint64(ls.bytes))
+		assert.True(len(ls.turns) > 0 || ls.bytes == ls.messages.bytes, "no bytes wait without a lane", uint64(ls.bytes))
+	} else if !ls.messagesTurn {
+		ls.turns = append(ls.turns, l)
 	}
-	return dst
+	return sent
 }
 
-// take moves up to limit bytes to dst, as whole frames or as pieces.
-func (l *lane) take(dst []byte, limit int) []byte {
-	for room := limit; room > 0 && l.frames.Len() > 0; {
+// take moves about limit bytes to out, as whole frames or as pieces, and returns by how much that has grown.
+func (l *lane) take(out *output, limit int) (sent int) {
+	for sent < limit && l.bytes > 0 {
+		room, chunk := limit-sent, l.chunks[0]
 		if l.begun > 0 {
 			n := min(l.begun, room)
 			l.begun -= n
-			room -= n
-			dst = peerwire.Append(dst, &peerwire.Frame{Kind: peerwire.Piece, Token: uint64(l.id), Last: l.begun == 0, Payload: l.frames.Next(n)})
+			before := len(out.open())
+			out.frames = peerwire.Append(out.frames, &peerwire.Frame{Kind: peerwire.Piece, Token: uint64(l.id), Last: l.begun == 0, Payload: l.pop(n)})
+			sent += len(out.frames) - before
 			continue
 		}
 
-		switch size := frameBytes(l.frames.Bytes()); {
+		switch size := frameBytes(chunk); {
+		case bufferBytes/2 <= len(chunk) && len(chunk) <= room:
+			out.adopt(l.pop(len(chunk)))
+			sent += len(chunk)
 		case size <= room:
-			room -= size
-			dst = append(dst, l.frames.Next(size)...)
+			out.frames = append(out.open(), l.pop(size)...)
+			sent += size
 		case size <= limit:
-			return dst // it fits the next turn
+			return sent // it fits the next turn
 		default:
-			l.frames.Next(peerwire.HeadBytes)
+			l.pop(peerwire.HeadBytes)
 			l.begun = size - peerwire.HeadBytes
 		}
 	}
-	return dst
+	return sent
+}
+
+// pop removes and returns n bytes of the first chunk.
+func (l *lane) pop(n int) []byte {
+	chunk := l.chunks[0]
+	l.chunks[0] = chunk[n:]
+	l.bytes -= n
+	if n == len(chunk) {
+		l.chunks[0] = nil
+		l.chunks = l.chunks[1:]
+	}
+	return chunk[:n]
 }

@@ -41,11 +41,10 @@ type Peer struct {
 	// busyNanos and pingedNanos are when Ping was last called by a busy server, and when it last sent a ping.
 	busyNanos, pingedNanos int64
 
-	// frames is this step's output for it; beats are coalesced heartbeats, sent last.
-	frames, beats []byte
-	filled        [][]byte        // output of this step that precedes frames
-	ready         bool            // in Table.ready
-	pieces        peerwire.Joiner // reassembles large frames
+	output
+	beats  []byte          // coalesced heartbeats, sent last
+	ready  bool            // in Table.ready
+	pieces peerwire.Joiner // reassembles large frames
 	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
 	untrusted  bool
 	refused    bool          // untrusted, and it gets no more frames either
@@ -121,6 +120,7 @@ func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer 
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
 		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono, ownNewest: t.newest,
 		Interest: Interest{Unannounced: math.MaxInt}, sender: sender{window: sendWindow{size: smallestWindow}},
+		output: output{buffer: t.config.Buffer},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })
 	t.all = slices.Insert(t.all, at, p)
@@ -202,9 +202,6 @@ func (t *Table) Beats(to ident.Server) *[]byte {
 // returned.
 func (t *Table) Send(to ident.Server, f *peerwire.Frame) { t.SendWith(to, f, nil) }
 
-// bufferBytes is the size from which a buffer takes no more frames. Growing it further would copy large payloads again and again.
-const bufferBytes = 32 << 10
-
 // SendWith is like Send, but encodes the payload in place; see peerwire.AppendWith. The caller makes sure that it fits a frame.
 func (t *Table) SendWith(to ident.Server, f *peerwire.Frame, payload func(dst []byte) []byte) {
 	if !peerwire.Fits(f) {
@@ -213,8 +210,7 @@ func (t *Table) SendWith(to ident.Server, f *peerwire.Frame, payload func(dst []
 	}
 	out := t.Frames(to)
 	if len(*out) >= bufferBytes {
-		p := t.byID[to]
-		p.filled, p.frames = append(p.filled, p.frames), t.config.Buffer()
+		t.byID[to].open()
 	}
 	*out = peerwire.AppendWith(*out, f, payload)
 }

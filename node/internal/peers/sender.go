@@ -2,7 +2,6 @@ package peers
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"weir/model/rules"
@@ -43,7 +42,7 @@ func urgent(kind peerwire.Kind) bool {
 	return kind == peerwire.Beat || kind == peerwire.Ping || kind == peerwire.Pong || kind == peerwire.Taken || kind == peerwire.Join
 }
 
-// submit takes frames of this step, and returns those that leave at once, in the same memory.
+// submit takes over a buffer with frames of this step, and returns those that leave at once.
 func (s *sender) submit(frames []byte, version rules.Version) []byte {
 	if s.lanes.bytes == 0 {
 		if len(frames) <= s.window.room() {
@@ -54,37 +53,46 @@ func (s *sender) submit(frames []byte, version rules.Version) []byte {
 		s.oneLane, s.largest = !version.Has(rules.RouteLanes), 0
 	}
 
-	leaving := frames[:0]
+	leaving, capacity := frames[:0], cap(frames)
 	for len(frames) > 0 {
 		frame := frames[:frameBytes(frames)]
 		frames = frames[len(frame):]
 		if urgent(peerwire.KindOf(frame)) {
 			leaving = append(leaving, frame...)
-		} else {
-			s.enqueue(frame)
+			continue
 		}
+
+		// At most one frame is large enough to keep the buffer, and it holds at most twice the memory that its lane counts.
+		keepsBuffer := len(frame) > max(bufferBytes, capacity/2)
+		if keepsBuffer {
+			leaving = append([]byte(nil), leaving...)
+		}
+		s.enqueue(frame, keepsBuffer)
 	}
 	return leaving
 }
 
-func (s *sender) enqueue(frame []byte) {
+// enqueue puts a frame into its lane; see lanes.push.
+func (s *sender) enqueue(frame []byte, owned bool) {
 	if peerwire.KindOf(frame) == peerwire.Piece {
 		if frame = s.rejoin(frame); frame == nil {
 			return
 		}
+		owned = true
 	}
 
 	id := messageLane
 	if !s.oneLane {
 		id = laneOf(frame)
 	}
-	crowded := s.lanes.bytes > RaftQueueBytesMax && s.lanes.waiting(id) > smallestWindow
+	l := s.lanes.find(id)
+	crowded := s.lanes.bytes > RaftQueueBytesMax && l != nil && l.bytes > smallestWindow
 	if crowded && peerwire.KindOf(frame) == peerwire.Raft {
 		return
 	}
 
 	s.largest = max(s.largest, len(frame))
-	s.lanes.push(id, frame)
+	s.lanes.push(id, frame, owned)
 }
 
 // rejoin takes a piece of an oversized frame, and returns that frame with the last one.
@@ -99,29 +107,19 @@ func (s *sender) rejoin(piece []byte) (whole []byte) {
 }
 
 // release appends the waiting frames for which the window has room, or all of them, and the pings that will confirm them.
-func (s *sender) release(dst []byte, mono int64, all bool) []byte {
-	w := &s.window
-	messages := s.lanes.waiting(messageLane)
-	if s.lanes.bytes > 0 && w.room() > 0 {
-		// Growing piece by piece would copy megabytes several times. The surplus is for pings and the heads of pieces.
-		leaving := min(s.lanes.bytes, w.room()+w.pieceBytes())
-		dst = slices.Grow(dst, leaving+leaving/64)
-	}
-
+func (s *sender) release(out *output, mono int64, all bool) {
+	w, messages := &s.window, s.lanes.messages.bytes
 	for {
 		if w.pingDue() {
-			dst = peerwire.Append(dst, &peerwire.Frame{Kind: peerwire.Ping, Token: w.ping(mono)})
+			out.frames = peerwire.Append(out.open(), &peerwire.Frame{Kind: peerwire.Ping, Token: w.ping(mono)})
 		}
 		if full := w.room() <= 0 && !all; full || s.lanes.bytes == 0 {
 			break
 		}
-		before := len(dst)
-		dst = s.lanes.next(dst, w.pieceBytes())
-		w.sent += len(dst) - before
+		w.sent += s.lanes.next(out, w.pieceBytes())
 	}
 
-	s.ownBytes = scale(s.ownBytes, int64(s.lanes.waiting(messageLane)), int64(max(messages, 1)))
-	return dst
+	s.ownBytes = scale(s.ownBytes, int64(s.lanes.messages.bytes), int64(max(messages, 1)))
 }
 
 // pace replaces a peer's output of this step by the frames that may leave now.
@@ -130,7 +128,8 @@ func (t *Table) pace(p *Peer) {
 	for i := range p.filled {
 		p.filled[i] = s.submit(p.filled[i], p.Version())
 	}
-	p.frames = s.release(s.submit(p.frames, p.Version()), mono, t.draining)
+	p.frames = s.submit(p.frames, p.Version())
+	s.release(&p.output, mono, t.draining)
 	if s.lanes.bytes == 0 {
 		return
 	}

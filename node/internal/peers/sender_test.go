@@ -52,6 +52,7 @@ func (r *route) flush() {
 	r.sender.Flush(&out)
 	for _, o := range out.Peers {
 		r.receiver.Receive(r.receiver.Get(1), o.Frames, r.mono)
+		clear(o.Frames[:cap(o.Frames)]) // the host reuses it
 		r.closed = r.closed || o.Close
 	}
 }
@@ -155,7 +156,7 @@ func TestCrowdedRouteDropsOnlyRaftMessagesOfBusyGroups(t *testing.T) {
 	r.send(peerwire.Msg, 3, 1)
 	r.flush()
 	r.peer.sender.lanes.bytes -= RaftQueueBytesMax
-	r.expect(t, 2, 3, 1)
+	r.expect(t, 3, 2, 1)
 }
 
 func TestSessionEndsBeyondTheBoundsOfItsQueue(t *testing.T) {
@@ -221,15 +222,49 @@ func TestWindowFollowsTheLink(t *testing.T) {
 	}
 }
 
-// BenchmarkRelease sends 4 MiB that have waited for the window, in frames of 64 KiB.
-func BenchmarkRelease(b *testing.B) {
-	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Raft, Group: 1, Payload: make([]byte, 64<<10)})
-	b.ReportAllocs()
-	for b.Loop() {
-		s := sender{window: sendWindow{size: 8 << 20}}
-		for range 64 {
-			s.enqueue(frame)
-		}
-		s.release(nil, 1, false)
+func TestMessagesGetEverySecondTurnAmongManyGroups(t *testing.T) {
+	const groups, size, client = 150, 3000, 255 // one frame fits a turn
+	r := newRoute(rules.Latest)
+	var want []ident.Group
+	for group := range ident.Group(groups) {
+		r.send(peerwire.Raft, group, size)
+		want = append(want, client, group)
 	}
+	for range groups {
+		r.send(peerwire.Msg, client, size)
+	}
+
+	r.sender.Drain()
+	r.expect(t, want...)
+}
+
+func TestLargeFrameWaitsAndLeavesWithoutACopy(t *testing.T) {
+	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Raft, Group: 1, Payload: make([]byte, 64<<10)})
+	var s sender
+	if left := s.submit(frame, rules.Latest); len(left) > 0 {
+		t.Fatal("the frame has passed a closed window")
+	}
+
+	var out output
+	s.window.size = largestWindow
+	s.release(&out, 1, false)
+	if len(out.filled) != 1 || &out.filled[0][0] != &frame[0] {
+		t.Error("the frame has left in other memory")
+	}
+}
+
+func TestFramesOfAllSizesSurviveTheReuseOfBuffers(t *testing.T) {
+	sizes := []int{1, 70_000, 3000, 20_000, 20_000, 300_000, 10, bufferBytes, 9000, 40_000, 100}
+	r := newRoute(rules.Latest)
+	var want []ident.Group
+	for i := range ident.Group(250) {
+		r.send(peerwire.Msg, i+1, sizes[int(i)%len(sizes)])
+		want = append(want, i+1)
+		if i%3 == 0 {
+			r.sender.Ping(r.peer, r.mono, second, true)
+			r.flush()
+			r.sender.Audit()
+		}
+	}
+	r.expect(t, want...)
 }
