@@ -181,7 +181,7 @@ func (d *Dispatcher) FlowControl(now int64, group ident.Group, subject, hdr []by
 	p := c.push
 	assert.True(bytes.Equal(p.flow, subject), "a consumer waits for one answer", uint64(c.key.group), c.key.id)
 	if servesCopy(c.config) {
-		p.window = nextCopyWindow(p.window, time.Duration(now-p.flowAt), p.filled)
+		p.window = copyWindow.Next(p.window, time.Duration(now-p.flowAt), p.filled)
 	} else {
 		p.window = min(2*p.window, windowMax)
 	}

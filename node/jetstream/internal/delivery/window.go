@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/node/jetstream/internal/pacing"
 )
 
 // The flow control window of a client doubles with each answer, as in nats-server. A mirror or source often reads over a thin link, where
@@ -15,12 +16,11 @@ const (
 	windowStart = windowMax / 16
 	windowMax   = 32 << 20
 
-	// copyWindowStart and copyWindowMin are the first and the smallest window of a mirror or source.
+	// copyWindowStart is the first window of a mirror or source.
 	copyWindowStart = 64 << 10
-	copyWindowMin   = 16 << 10
-	// copyWindowAtOneSecond is the window of a mirror or source whose answers take a second.
-	copyWindowAtOneSecond = 2 << 20
 )
+
+var copyWindow = pacing.Controller{Smallest: 16 << 10, Largest: windowMax, Size: 2 << 20, Delay: time.Second}
 
 // servesCopy reports whether a mirror or source reads through a consumer.
 func servesCopy(config *jsapi.ConsumerConfig) bool {
@@ -33,30 +33,4 @@ func firstWindow(config *jsapi.ConsumerConfig) int {
 		return copyWindowStart
 	}
 	return windowStart
-}
-
-// nextCopyWindow returns the window of a mirror or source after an answer that took delay. filled says that the window has held messages
-// back; otherwise a quick answer says nothing about a larger one.
-//
-// The window moves towards a target that depends on the delay alone. Copies that share a link see the same delay, and so get equal shares.
-// The target falls with the cube of the delay: distance alone hardly limits it, while a queue of a few seconds does.
-func nextCopyWindow(window int, delay time.Duration, filled bool) int {
-	ms := min(max(delay, time.Millisecond), time.Minute).Milliseconds()
-	target := int(min(copyWindowAtOneSecond*1e9/(ms*ms*ms), windowMax))
-
-	switch {
-	case target < window/8:
-		window /= 2
-	case target < window:
-		window -= window / 8
-	case !filled:
-	case target == windowMax:
-		window *= 4
-	case target > window*8:
-		window *= 2
-	default:
-		// The constant evens out unequal windows.
-		window += window/8 + copyWindowMin/2
-	}
-	return min(max(window, copyWindowMin), windowMax)
 }

@@ -1,19 +1,21 @@
 package forward
 
-import "weir/spec/assert"
+import (
+	"math"
+	"time"
 
-// The sizes of a window. It is kept small, because the requests of other clients wait behind it, and a change of leader waits for it to come
-// back. It holds no more than the route and the leader take in windowNanos. Beyond fairBytes, which it does not yield to other traffic, it
-// grows only to fill a long round trip: while probes take at most queueingNanos longer than the fastest did.
-//
-// It yields to another server of the stream only if its own probes are delayed by contendedNanos, or one thin route would slow down all.
+	"weir/node/jetstream/internal/pacing"
+	"weir/spec/assert"
+)
+
+// A window is kept small, because the requests of other clients wait behind it, and a change of leader waits for it to come back. So it
+// follows a shorter delay than that of a mirror, and leaves out the distance: only what a probe takes longer than the fastest counts.
+var windowSize = pacing.Controller{Smallest: windowBytesMin, Largest: windowBytesMax, Size: 1 << 20, Delay: 200 * time.Millisecond}
+
 const (
 	windowBytesMin = 256 << 10
-	fairBytes      = 1 << 20
 	windowBytesMax = 8 << 20
-
-	windowNanos    = int64(1e9)
-	queueingNanos  = int64(100e6)
+	// A window yields to another server only if its own probes are delayed by contendedNanos, or one thin route would slow down all.
 	contendedNanos = int64(10e6)
 )
 
@@ -57,16 +59,16 @@ func (w *window) confirm(position uint64, tookNanos int64, yield bool) {
 	if w.fastestNanos == 0 || tookNanos < w.fastestNanos {
 		w.fastestNanos = tookNanos
 	}
-	queueing := tookNanos > w.fastestNanos+queueingNanos
-	contended := tookNanos > w.fastestNanos+contendedNanos
-
-	bytes := position - w.confirmed
-	switch {
-	case tookNanos > windowNanos, queueing && w.size() > fairBytes, yield && contended:
-		w.growth -= min(w.growth, bytes/2)
-	case w.full(): // a window that is not used up says nothing about a larger one
-		w.growth = min(w.growth+bytes, windowBytesMax-windowBytesMin)
+	delay := tookNanos - w.fastestNanos
+	if yield && delay > contendedNanos {
+		delay = math.MaxInt64
 	}
+
+	// A probe stands for its part of a round. Those behind it will not show the growth yet, so a round at most doubles the window.
+	size := int64(w.size())
+	next := min(int64(windowSize.Next(int(size), time.Duration(delay), w.full())), 2*size)
+	part := min(int64(position-w.confirmed), size)
+	w.growth = uint64(next + (size-next)*(size-part)/size - windowBytesMin)
 	w.confirmed = position
 }
 

@@ -17,8 +17,8 @@ func TestWindowFollowsTheDelayOfItsProbes(t *testing.T) {
 		{roundTrip, true, windowBytesMax, windowBytesMax},
 		{roundTrip + contendedNanos + 1, true, windowBytesMin, windowBytesMin},
 		{roundTrip + contendedNanos + 1, false, windowBytesMax, windowBytesMax},
-		{roundTrip + queueingNanos + 1, false, fairBytes / 2, 2 * fairBytes},
-		{windowNanos + 1, false, windowBytesMin, windowBytesMin},
+		{roundTrip + int64(windowSize.Delay), false, 1 << 20, 9 << 17},
+		{1e9, false, windowBytesMin, windowBytesMin},
 	} {
 		for range 20 {
 			for !w.full() {

@@ -290,7 +290,7 @@ func (c *Copier) receive(from ident.Server, r *response) {
 		return
 	}
 	if f.lag > 0 && r.lag > 0 && from != c.config.Server { // the response is full, and has not waited for a publish
-		f.responseBytes = nextResponseBytes(f.responseBytes, time.Duration(c.step.Mono-f.askedAt))
+		f.responseBytes = responseSize.Next(f.responseBytes, time.Duration(c.step.Mono-f.askedAt), true)
 	}
 	f.lag, f.failures = r.lag, 0
 	if r.incarnation != f.copied(c.env.Stream(f.group)).Incarnation {

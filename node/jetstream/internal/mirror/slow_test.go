@@ -179,7 +179,7 @@ func TestResponseSizeFollowsTheRoute(t *testing.T) {
 		early, late := BytesMax, firstResponseBytes
 		for range 30 {
 			delay := c.roundTrip + time.Duration(early+late)*time.Second/time.Duration(c.bytesPerSecond)
-			early, late = nextResponseBytes(early, delay), nextResponseBytes(late, delay)
+			early, late = responseSize.Next(early, delay, true), responseSize.Next(late, delay, true)
 		}
 		if (early+512)>>10 != c.wantKiB || (late+512)>>10 != c.wantKiB {
 			t.Errorf("%+v: responses of %d and %d bytes", c, early, late)
