@@ -24,16 +24,13 @@ func (cs clients) stall(publisher ident.Conn) {
 	}
 }
 
-// sender returns a connection for backpressure, or nil if there is none.
-func (cs clients) sender(id ident.Conn) backpressure.Sender {
-	if c := cs[id]; c != nil {
-		return c.session
+// Sender implements bridge.Broker.
+func (b *Broker) Sender(id ident.Conn) backpressure.Sender {
+	if c := b.clients[id]; c != nil {
+		return c.session.StreamSender()
 	}
 	return nil
 }
-
-// Sender implements bridge.Broker.
-func (b *Broker) Sender(id ident.Conn) backpressure.Sender { return b.clients.sender(id) }
 
 // client is a connection.
 type client struct {
@@ -227,7 +224,6 @@ func describe(s *session.Session, server *wire.Info) *advisory.ClientInfo {
 func (b *Broker) Audit() {
 	accounts := b.step.Backpressure.Audit()
 	for _, id := range slices.Sorted(maps.Keys(b.clients)) {
-		s := b.clients[id].session
-		s.Audit(accounts[s])
+		b.clients[id].session.Audit(accounts)
 	}
 }

@@ -104,6 +104,7 @@ func (a *meshAccount) Forward(to ident.Server, out *subs.Outgoing) bool {
 	} else {
 		sent = a.exchange.pass(to, &f, out.Message.From)
 	}
+	a.exchange.charge(to, &f, out.Message)
 	if sent {
 		a.traffic.OutMsgs++
 		a.traffic.OutBytes += uint64(len(f.Header) + len(f.Payload))
@@ -127,9 +128,8 @@ func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn
 		x.step.Reached(limits.PeerFrame, string(f.Account))
 		return false
 	}
-	if !p.KeepsUp() {
-		x.clients.stall(publisher)
-	}
+
+	behind := !p.KeepsUp()
 	var sent bool
 	if publisher == 0 && f.Kind == peerwire.Msg {
 		sent = x.peers.PassOwn(p, f)
@@ -138,11 +138,24 @@ func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn
 	}
 	if !sent {
 		x.step.Limits.Note(limits.PeerWindow, x.step.Mono)
-	}
-	if f.Kind == peerwire.Msg && backpressure.Congested(p) { // the relay paces what it passes
-		x.step.Backpressure.Charge(x.step.Mono, p, x.clients.sender(publisher), int(peerwire.MsgCost(f)))
+	} else if behind {
+		// A stall lets a fast route catch up. One that drops messages in spite of it must not go on setting the pace.
+		x.clients.stall(publisher)
 	}
 	return sent
+}
+
+// charge slows down the publisher of a message whose destination is behind a congested route.
+func (x *exchange) charge(to ident.Server, f *peerwire.Frame, m *subs.Message) {
+	p := x.peers.Get(to)
+	if p == nil || !backpressure.Congested(p) {
+		return
+	}
+
+	egress := subs.Egress{Server: to, Groups: len(f.Queues), Home: slices.ContainsFunc(f.Queues, isHome)}
+	if from := x.clients[m.From]; from != nil && m.DestinedFor(egress) {
+		x.step.Backpressure.Charge(x.step.Mono, p, from.session, int(peerwire.MsgCost(f)))
+	}
 }
 
 // deliver delivers a message from another server to local subscriptions. Streams and the API receive it only if that server has no

@@ -129,6 +129,33 @@ func TestSlowRoutePausesACorePublisherAndDropsNothing(t *testing.T) {
 	}
 }
 
+func TestListenerBehindASlowRouteHoldsUpNoPublisherOfAStream(t *testing.T) {
+	for _, reply := range []string{"", "ack.1"} {
+		c, leader, follower := newUploadCluster(t, 1)
+		follower.send(uploader, "SUB S 2\r\n")
+		r := c.rigs[leader]
+		r.openUploader()
+		c.settle()
+
+		// That is more than the route takes, and less than congests the stream.
+		op := wire.Op{Kind: wire.KindPub, Subject: []byte("S"), Reply: []byte(reply), Payload: make([]byte, uploadChunk)}
+		for range (25 << 20) / uploadChunk {
+			r.node.Step(event.Input{Kind: event.Ops, Conn: uploader, Ops: []wire.Op{op}})
+		}
+		if r.uploaderPaused() {
+			t.Errorf("with the reply %q the publisher is paused", reply)
+		}
+
+		delete(r.orders, uploader)
+		r.node.Step(event.Input{Kind: event.Ops, Conn: uploader, Ops: []wire.Op{op}})
+		for _, o := range r.orders[uploader] {
+			if o.StallNanos > 0 {
+				t.Error("the publisher is stalled for a copy that was dropped")
+			}
+		}
+	}
+}
+
 func TestSlowLeafConnectionPausesTheUploader(t *testing.T) {
 	r := newRig(t, func(c *engine.Config) { c.Linked = true })
 	r.openLeaf(2, `"headers":true`)

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"bytes"
+
 	"weir/node/broker/subs"
 	"weir/node/event"
 	"weir/node/internal/backpressure"
@@ -80,20 +82,36 @@ func (l *leaf) Congestion() (excess int, drained uint64) {
 	return s.PendingBytes() - s.config.PendingBytesMax/leafQueueShare, s.flushedBytes
 }
 
-// chargeRequester slows down the sender of a request, such as a publish to a stream on the other side, before it overflows the link. Other
-// messages are not charged: one slow leaf node must not set the pace of a feed with many subscribers.
-func (l *leaf) chargeRequester(m *subs.Message, bytes int) {
+// chargeRequester slows down the sender of a request whose destination is on the other side, such as a stream, before it overflows the
+// link. Other messages are not charged: one slow leaf node must not set the pace of a feed. queues is outgoing.queues.
+func (l *leaf) chargeRequester(m *subs.Message, queues []byte, size int) {
 	if len(m.Reply) == 0 || !backpressure.Congested(l) {
 		return
 	}
 
 	s := l.session
-	if from := s.host.Session(m.From); from != nil {
-		s.step.Backpressure.Charge(s.step.Mono, l, from, bytes)
+	egress := subs.Egress{Leaf: s.params.ID, Groups: bytes.Count(queues, []byte(" ")), Home: bytes.Contains(queues, []byte(" "+subs.SpokeGroupPrefix))}
+	if from := s.host.Session(m.From); from != nil && m.DestinedFor(egress) {
+		s.step.Backpressure.Charge(s.step.Mono, l, from, size)
 	}
 }
 
+// StreamSender returns what streams charge for the connection's publishes. For a leaf connection that is a backpressure.Shared, since a full
+// stream can refuse its own publishers. Other queues could only drop messages, and charge the session itself.
+func (s *Session) StreamSender() backpressure.Sender {
+	if s.leaf != nil {
+		return sharedSender{s}
+	}
+	return s
+}
+
+type sharedSender struct{ *Session }
+
+// Shared implements backpressure.Shared.
+func (sharedSender) Shared() {}
+
 // Audit asserts that the account of the connection equals the charges that the queues hold against it.
-func (s *Session) Audit(charged int) {
+func (s *Session) Audit(charges map[backpressure.Sender]int) {
+	charged := charges[s] + charges[sharedSender{s}]
 	assert.True(s.reading.charged == charged, "account of a connection == its charges", uint64(s.reading.charged), uint64(charged))
 }

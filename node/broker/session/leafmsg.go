@@ -220,7 +220,7 @@ func (l *leaf) send(o *outgoing) {
 	s.begin()
 	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)
 	s.sent(m, len(msg.Header)+len(msg.Payload))
-	l.chargeRequester(m, len(msg.Header)+len(msg.Payload))
+	l.chargeRequester(m, o.queues, len(msg.Header)+len(msg.Payload))
 }
 
 // continueTrace records that a traced message crosses the link, and reports whether it may. A service import has already replaced

@@ -89,7 +89,7 @@ func (r *router) deliverInParts(result *Result, to []byte, m *Message) (taken in
 func (r *router) keep(to []byte, m *Message) *Fanout {
 	f := &Fanout{router: r, message: *m, depth: r.index.depth}
 	kept := &f.message
-	kept.deferred, kept.root = nil, nil
+	kept.deferred, kept.root, kept.matches = nil, nil, nil
 	kept.To, kept.Subject, kept.Reply = bytes.Clone(to), bytes.Clone(m.Subject), bytes.Clone(m.Reply)
 	kept.Header, kept.Payload = bytes.Clone(m.Header), bytes.Clone(m.Payload)
 	kept.Origin, kept.Groups = bytes.Clone(m.Origin), bytes.Clone(m.Groups)

@@ -52,6 +52,8 @@ type Message struct {
 	// groupSet indexes Groups once Names has needed it.
 	groupSet map[string]bool
 	deferred *Deferred
+	// matches are the subscriptions that it is being handed to, if that is done in one piece.
+	matches *Result
 	// root is the router of the table in which the message was published, if that takes what Cross puts off. Cross does so at the latest when the Work
 	// of root has reached rootWorkMax.
 	root        *router

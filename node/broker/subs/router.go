@@ -60,7 +60,8 @@ func (r *router) deliver(result *Result, to []byte, m *Message) int {
 	r.index.depth++
 	r.work += uint64(len(result.Plain) + len(result.Groups) + len(result.Remotes))
 	m.To = to
-	outer := m.deferred
+	outer, outerMatches := m.deferred, m.matches
+	m.matches = result
 	taken, base := 0, len(r.selected)
 	for _, s := range result.Plain {
 		if s.table != nil && !(s.Home && m.SkipHome) && m.receiver(s).Deliver(s, m) {
@@ -76,6 +77,7 @@ func (r *router) deliver(result *Result, to []byte, m *Message) int {
 		taken += r.forward(result, base, to, m)
 	}
 	m.finish(outer)
+	m.matches = outerMatches
 	r.index.depth--
 	return taken
 }

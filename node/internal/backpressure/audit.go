@@ -9,6 +9,9 @@ func (t *Table) Audit() map[Sender]int {
 	accounts := map[Sender]int{}
 	for _, l := range t.ledgers {
 		assert.True(len(l.charges) == 0 || l.charges[0].due > l.drained, "a charge that is due has been lifted", l.drained)
+		for _, c := range l.shared {
+			accounts[c.sender] += c.bytes
+		}
 		for _, c := range l.charges {
 			if _, awaits := c.sender.(callback); !awaits {
 				accounts[c.sender] += c.bytes

@@ -7,7 +7,10 @@
 // connections that wait for each other. The queue's own bound then applies.
 package backpressure
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // PatienceNanos is how long senders wait for a queue that does not move. It is below the default write deadline of a leaf node.
 const PatienceNanos = int64(8e9)
@@ -17,6 +20,9 @@ const (
 	MessageBytes = 256
 	// A message is charged once more for each surchargeBytes of excess, so that each of many senders may have less waiting.
 	surchargeBytes = 4 << 20
+	// sharedNanos is the longest charge of a Shared sender. A queue is slow if it needs longer than that for strideBytes.
+	sharedNanos = int64(500e6)
+	strideBytes = 2 << 20
 	// pollNanos is how often the queues are looked at without other input. The host reports written bytes only with the next step.
 	pollNanos = int64(20e6)
 )
@@ -34,6 +40,13 @@ type Sender interface {
 	Throttle(bytes int)
 }
 
+// Shared is a Sender that speaks for many clients, which one slow queue must not stop. Its charges last for sharedNanos at most, so it may send
+// its allowance in each such time. A queue that takes less fills up to its own bound.
+type Shared interface {
+	Sender
+	Shared()
+}
+
 // Table holds the charges for all congested queues of a server. The zero value is ready to use. Times are monotonic.
 type Table struct {
 	ledgers []*ledger
@@ -44,17 +57,21 @@ type Table struct {
 type ledger struct {
 	queue   Queue
 	charges []charge
+	shared  []charge // those of Shared senders
 	drained uint64
-	movedAt int64 // when drained last changed
+	// movedAt is when drained last changed, and strideAt when it last passed a multiple of strideBytes.
+	movedAt, strideAt int64
 }
 
+func (l *ledger) slow(now int64) bool  { return now-l.strideAt >= sharedNanos }
 func (l *ledger) stuck(now int64) bool { return now-l.movedAt >= PatienceNanos }
 
-// charge is lifted when its queue has drained up to due.
+// charge is lifted when its queue has drained up to due, or at the time until.
 type charge struct {
 	sender Sender
 	bytes  int
 	due    uint64
+	until  int64
 }
 
 // Congested reports whether a queue exceeds its threshold. Hot paths ask it before they look up a sender.
@@ -76,7 +93,7 @@ func (t *Table) Charge(now int64, q Queue, sender Sender, bytes int) bool {
 		if t.byQueue == nil {
 			t.byQueue = map[Queue]*ledger{}
 		}
-		l = &ledger{queue: q, drained: drained, movedAt: now}
+		l = &ledger{queue: q, drained: drained, movedAt: now, strideAt: now}
 		t.byQueue[q] = l
 		t.ledgers = append(t.ledgers, l)
 	}
@@ -84,9 +101,19 @@ func (t *Table) Charge(now int64, q Queue, sender Sender, bytes int) bool {
 		return false
 	}
 
-	bytes = (bytes + MessageBytes) * (1 + excess/surchargeBytes)
-	l.charges = append(l.charges, charge{sender, bytes, drained + uint64(excess)})
-	sender.Throttle(bytes)
+	c := charge{sender: sender, bytes: bytes + MessageBytes, due: drained + uint64(excess), until: math.MaxInt64}
+	_, shared := sender.(Shared)
+	// The surcharge brings the senders down to the pace of the queue, which for a slow one would stop a shared link after all.
+	if !shared || !l.slow(now) {
+		c.bytes *= 1 + excess/surchargeBytes
+	}
+	if shared {
+		c.until = now + sharedNanos
+		l.shared = append(l.shared, c)
+	} else {
+		l.charges = append(l.charges, c)
+	}
+	sender.Throttle(c.bytes)
 	return true
 }
 
@@ -113,7 +140,7 @@ func (t *Table) Release(now int64) (deadline int64) {
 		if !congested {
 			delete(t.byQueue, l.queue)
 		}
-		if len(l.charges) > 0 {
+		if len(l.charges)+len(l.shared) > 0 {
 			deadline = now + pollNanos
 		}
 		return !congested
@@ -123,16 +150,22 @@ func (t *Table) Release(now int64) (deadline int64) {
 
 func (l *ledger) release(now int64) (congested bool) {
 	excess, drained := l.queue.Congestion()
+	if drained/strideBytes != l.drained/strideBytes {
+		l.strideAt = now
+	}
 	if drained != l.drained {
 		l.drained, l.movedAt = drained, now
 	}
 
 	all := excess <= 0 || l.stuck(now)
-	for len(l.charges) > 0 && (all || l.charges[0].due <= drained) {
-		c := l.charges[0]
-		l.charges[0] = charge{}
-		l.charges = l.charges[1:]
-		c.sender.Throttle(-c.bytes)
+	lift := func(charges []charge) []charge {
+		for len(charges) > 0 && (all || charges[0].due <= drained || charges[0].until <= now) {
+			charges[0].sender.Throttle(-charges[0].bytes)
+			charges[0] = charge{}
+			charges = charges[1:]
+		}
+		return charges
 	}
+	l.charges, l.shared = lift(l.charges), lift(l.shared)
 	return excess > 0
 }

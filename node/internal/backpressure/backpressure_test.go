@@ -58,3 +58,35 @@ func TestStuckQueueHoldsNobodyUntilItMoves(t *testing.T) {
 		t.Error("a queue that moves again charges nothing")
 	}
 }
+
+type link struct{ account }
+
+func (*link) Shared() {}
+
+func TestSlowQueueHoldsASharedSenderOnlyBriefly(t *testing.T) {
+	var table Table
+	var client account
+	var leaf link
+	q := &pipe{entered: 100 + 2*surchargeBytes - 1}
+	expect := func(now int64, want account) {
+		t.Helper()
+		table.Release(now)
+		if leaf.account != want || client != 2*MessageBytes {
+			t.Errorf("at %d the link is charged %d, want %d; the client %d", now, leaf.account, want, client)
+		}
+	}
+
+	table.Charge(0, q, &client, 0)
+	table.Charge(0, q, &leaf, 0)
+	expect(sharedNanos-1, 2*MessageBytes)
+	expect(sharedNanos, 0)
+
+	table.Charge(sharedNanos, q, &leaf, 0)
+	expect(sharedNanos, MessageBytes)
+
+	// A queue that is fast again divides itself among many links.
+	q.drained += strideBytes
+	expect(2*sharedNanos, 0)
+	table.Charge(2*sharedNanos, q, &leaf, 0)
+	expect(2*sharedNanos, 2*MessageBytes)
+}

@@ -1,0 +1,61 @@
+package subs
+
+import (
+	"slices"
+
+	"weir/spec/ident"
+)
+
+// A full route or leaf connection may pause the sender of a message only if the message's destination is behind it. Otherwise one
+// subscriber on a thin link, which merely listens to a stream or a service, would set their pace.
+
+// Egress is one copy of a message that leaves this server.
+type Egress struct {
+	// Leaf or Server says where it goes.
+	Leaf   ident.Conn
+	Server ident.Server
+	// Groups is the number of queue groups that it is for. Home says that one of them stands for streams.
+	Groups int
+	Home   bool
+}
+
+// feedMatches is the number of subscriptions above which none is taken for the destination of a request. Each of many links would
+// otherwise look at all the others.
+const feedMatches = 64
+
+// DestinedFor reports whether a copy of the message that is being routed goes to its destination. That is the stream which captures it.
+// Without one, a message that expects no reply is meant for all of its subscribers. Nothing shows which of them answers a request, so that
+// has a known destination only if it goes nowhere else, apart from subscriptions that observe everything.
+func (m *Message) DestinedFor(e Egress) bool {
+	r, request := m.matches, len(m.Reply) > 0
+	switch {
+	case e.Home:
+		return true
+	case r == nil: // it has so many matches that it is handed out in slices
+		return !request
+	case !request:
+		return !m.captured()
+	}
+	return len(r.Plain)+len(r.Groups)+len(r.Remotes) <= feedMatches && !m.captured() && !m.goesBeside(e)
+}
+
+// captured reports whether the message is for a stream or the API of this cluster.
+func (m *Message) captured() bool {
+	home := func(s *Sub) bool { return s.Home && s.Conn == 0 && s.Through == nil }
+	return !m.SkipHome && (slices.ContainsFunc(m.matches.Plain, home) || m.matches.groupNamed(HomeGroup) != nil)
+}
+
+// goesBeside reports whether a subscription that is not behind e might answer the message.
+func (m *Message) goesBeside(e Egress) bool {
+	r, groups := m.matches, 0
+	for i := range r.Groups {
+		if name := r.Groups[i].Name; name != HubGroup && m.Names(name) {
+			groups++
+		}
+	}
+
+	mayAnswer := func(s *Sub) bool { return !s.observes() && (s.Origin == "" || s.Origin != string(m.Origin)) }
+	here := func(s *Sub) bool { return (e.Leaf == 0 || s.Conn != e.Leaf) && mayAnswer(s) }
+	there := func(s *Sub) bool { return s.remote.peer != e.Server && mayAnswer(s) }
+	return groups > e.Groups || slices.ContainsFunc(r.Plain, here) || slices.ContainsFunc(r.Remotes, there)
+}
