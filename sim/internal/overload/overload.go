@@ -2,14 +2,16 @@
 // a stream, or a leaf link. The sizes are those of production.
 //
 // The server slows the publisher down before much more than the threshold of that queue waits, and lets it go on as the queue drains.
-// Every message arrives, once and in order.
+// Every message arrives, once and in order. Nobody is slowed down for a line that it does not need (bystanders.go).
 package overload
 
 import (
 	"encoding/binary"
 	"encoding/json"
+	"fmt"
 	"time"
 
+	"weir/node/engine"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
 	"weir/sim/internal/scenario"
@@ -21,11 +23,14 @@ import (
 var Row = scenario.Row{
 	Name: "overload", PerMille: 24, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
-		Span: 4 * time.Second, KeepsClients: true, Progress: []string{sites.NoProgress, "overload-lost", "overload-unbounded"},
+		Span: 4 * time.Second, KeepsClients: true,
+		Progress: []string{sites.NoProgress, "overload-lost", "overload-unbounded", "paused-by-listener", "link-stopped"},
 	},
 }
 
 const (
+	// The levels from which the queues slow their senders down.
+	routeThresholdBytes, logThresholdBytes, leafThresholdBytes = 12 << 20, 8 << 20, 4 << 20
 	// slackBytes may wait beyond a threshold: the allowance of a connection, and the buffers of the network.
 	slackBytes = 2 << 20
 	// sendTime is several times what the slowest load takes.
@@ -33,25 +38,22 @@ const (
 )
 
 // bottlenecks are what the load has to pass. Consecutive seeds take one each.
-var bottlenecks = []struct {
-	narrow         func(*run)
-	thresholdBytes int
-}{
-	{(*run).route, 12 << 20},
-	{(*run).disks, 8 << 20},
-	{(*run).leafLink, 4 << 20},
-}
+var bottlenecks = []func(*run){(*run).route, (*run).disks, (*run).leafLink, (*run).leafListener, (*run).routeListener, (*run).slowStream}
 
 func draw(d *scenario.Draw) {
 	d.Plan.HealMillis = 1000
 	d.Values["bottleneck"] = int64(d.Plan.Seed % uint64(len(bottlenecks)))
 	d.Values["message_bytes"] = keyed.Pick[int64](d.Rand, 16<<10, 100<<10, 300<<10)
 	d.Values["bytes_per_second"] = int64(d.Rand.Between(2<<20, 6<<20))
+	for _, variant := range []string{"observer", "service", "queue_group"} {
+		d.Values[variant] = keyed.Pick[int64](d.Rand, 0, 0, 1)
+	}
 }
 
 // run is the scenario under way.
 type run struct {
 	*sites.Pair
+	values    map[string]int64
 	thin      network.Shape
 	payload   []byte
 	publisher *sites.Client
@@ -64,16 +66,14 @@ type run struct {
 }
 
 func start(e *scenario.Env) scenario.Running {
+	tag := func(server int, c *engine.Config) { c.Cluster.Tags = []string{fmt.Sprint("server", server)} }
 	r := &run{
-		Pair:    sites.Start(e.World, sites.Config{Key: e.World.Key(), HubServers: 3, EdgeServers: 1}).For(e),
+		Pair:    sites.Start(e.World, sites.Config{Key: e.World.Key(), HubServers: 3, EdgeServers: 1, Configure: tag}).For(e),
+		values:  e.Values,
 		thin:    network.Shape{BytesPerSecond: e.Values["bytes_per_second"], Delay: time.Millisecond},
 		payload: make([]byte, min(max(e.Values["message_bytes"], 1<<10), 512<<10)),
 	}
-	b := bottlenecks[uint64(e.Values["bottleneck"])%uint64(len(bottlenecks))]
-	b.narrow(r)
-	r.Sleep(time.Second) // interest spreads
-
-	r.UnderFaults(func() { r.flood(b.thresholdBytes + slackBytes) })
+	bottlenecks[uint64(e.Values["bottleneck"])%uint64(len(bottlenecks))](r)
 	r.judgeOrder()
 	return r.Report()
 }
@@ -87,6 +87,7 @@ func (r *run) route() {
 		binary.BigEndian.PutUint32(r.payload, uint32(number))
 		r.publisher.Publish("flood", r.payload)
 	}
+	r.overload(routeThresholdBytes)
 }
 
 func (r *run) disks() {
@@ -97,12 +98,23 @@ func (r *run) disks() {
 
 	leader, _ := r.Hub.Invariants.StreamLeader("FLOOD")
 	r.publisher, r.publish = r.Hub.ConnectBounded(leader), r.store
+	r.overload(logThresholdBytes)
 }
 
 func (r *run) leafLink() {
 	r.Hub.Connect(0).API("$JS.API.STREAM.CREATE.FLOOD", `{"name":"FLOOD","max_msgs":4}`, nil)
+	if r.values["observer"] != 0 { // it must not be taken for the destination
+		r.Edge.Connect(0).Subscribe(">", "", func(*sites.Message) {})
+	}
+
 	r.Reshape(r.thin)
 	r.publisher, r.publish = r.Edge.ConnectBounded(0), r.store
+	r.overload(leafThresholdBytes)
+}
+
+func (r *run) overload(thresholdBytes int) {
+	r.Sleep(time.Second) // interest spreads
+	r.UnderFaults(func() { r.flood(thresholdBytes + slackBytes) })
 }
 
 // store publishes to the stream.
@@ -135,9 +147,14 @@ func (r *run) flood(boundBytes int) {
 		r.publish(number)
 		r.Expect("room for the publisher", func() bool { return !r.publisher.Blocked() })
 	}
+	r.awaitArrival()
+}
 
-	if !r.Await(sendTime, func() bool { return r.arrived == messages }) {
-		r.Fail("overload-lost", "%d of %d messages have arrived", r.arrived, messages)
+func (r *run) allArrived() bool { return r.arrived == len(r.positions)-1 }
+
+func (r *run) awaitArrival() {
+	if !r.Await(sendTime, r.allArrived) {
+		r.Fail("overload-lost", "%d of %d messages have arrived", r.arrived, len(r.positions)-1)
 	}
 }
 
