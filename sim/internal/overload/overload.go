@@ -63,6 +63,8 @@ type run struct {
 	// positions holds, by number, the place at which each message has arrived, or 0.
 	positions []uint64
 	arrived   int
+	// relinks counts the new leaf connections that may overtake what waits of the one before.
+	relinks int
 }
 
 func start(e *scenario.Env) scenario.Running {
@@ -159,11 +161,17 @@ func (r *run) awaitArrival() {
 }
 
 func (r *run) judgeOrder() {
-	var last uint64
+	last, breaks := uint64(0), 0
 	for number, position := range r.positions {
-		if position != 0 && position <= last {
+		if position == 0 {
+			continue
+		}
+		if position < last {
+			breaks++
+		}
+		if position == last || breaks > r.relinks {
 			r.Fail("overload-order", "message %d has arrived in place %d, and an earlier one in place %d", number, position, last)
 		}
-		last = max(last, position)
+		last = position
 	}
 }
