@@ -15,7 +15,8 @@
 //	copies      copies.go                          runs internal/mirror (mirrors, sources) and internal/scheduler (schedules, dead letters)
 //	backups     backups.go                         runs internal/backup (backups, restores)
 //
-// Package internal/forward carries publishes and requests to the server that leads their group.
+// Package internal/forward carries publishes and requests to the server that leads their group. internal/pacing sizes its windows, and
+// those of mirrors and sources.
 package jetstream
 
 import (
