@@ -14,6 +14,7 @@
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
 #   make upgrade [PREVIOUS=4d416958]                     build the previous release from git, upgrade its servers under load, and go back
+#   make apps [PREVIOUS=4d416958]                        run ordinary applications through outages, beside that release and nats-server
 #   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
@@ -52,7 +53,7 @@ NATS ?= bin/tools/nats
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: run cluster build release quick test soak check race sim plants torture upgrade move crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release quick test soak check race sim plants torture upgrade apps move crash oracle sidebyside coverage isolation bench fuzz
 .PHONY: stage install uninstall installcheck manual mqtt s3
 
 build:
@@ -146,6 +147,9 @@ torture: build
 
 upgrade: build bin/weir-$(PREVIOUS)
 	bin/weir drill upgrade --previous bin/weir-$(PREVIOUS) $(ARGS)
+
+apps: build bin/weir-$(PREVIOUS)
+	bin/weir drill apps --previous bin/weir-$(PREVIOUS) $(if $(filter Linux,$(shell uname)),--sync-delay 10ms) $(ARGS)
 
 move:
 	WEIR_SOAK=1 $(GO) test -count=1 -v -timeout 2h ./cmd/weir -run 'TestImport(Moves|Lets)' -move-from $(or $(FROM),nats-server) -move-mib $(or $(MIB),1024)

@@ -32,6 +32,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
+          fetch-depth: 0 # make apps builds the previous release
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:

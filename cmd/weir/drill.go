@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -51,7 +52,7 @@ func drillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 10, "number of rounds")
 	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
-	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand(), mqttDrillCommand())
+	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand(), mqttDrillCommand(), appsDrillCommand())
 	return c
 }
 
@@ -157,13 +158,8 @@ func leafDrillCommand() *cobra.Command {
 			if o.Binary, err = os.Executable(); err != nil {
 				return err
 			}
-			switch o.Reference {
-			case "none":
-				o.Reference = ""
-			case "reference":
-				if o.Reference, err = bench.BuildPeer(ctx, os.Stderr); err != nil {
-					return fmt.Errorf("build the reference server: %w", err)
-				}
+			if o.Reference, err = peerBinary(ctx, o.Reference); err != nil {
+				return err
 			}
 			if speed {
 				return printDrill(drill.LeafSpeed(ctx, o))
@@ -179,6 +175,21 @@ func leafDrillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 5, "rounds of --speed")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	return c
+}
+
+// peerBinary returns the binary that a value of --peer stands for, or "" for none.
+func peerBinary(ctx context.Context, peer string) (string, error) {
+	switch peer {
+	case "none":
+		return "", nil
+	case "reference":
+		binary, err := bench.BuildPeer(ctx, os.Stderr)
+		if err != nil {
+			return "", fmt.Errorf("build the reference server: %w", err)
+		}
+		return binary, nil
+	}
+	return peer, nil
 }
 
 // printDrill prints the outcome of a drill and returns the error of its command.

@@ -73,16 +73,16 @@ func Found(ctx context.Context, o FoundOptions) (*Report, error) {
 }
 
 // stableAddresses returns addresses outside the ephemeral ports, which any connection might take while a server is down.
-func stableAddresses() ([]testbed.Addresses, error) {
+func stableAddresses(servers int) ([]testbed.Addresses, error) {
 	port, err := testbed.FreePorts()
 	if err != nil {
 		return nil, err
 	}
-	return testbed.FreeAddresses(clusterSize, port)
+	return testbed.FreeAddresses(servers, port)
 }
 
 func (o *FoundOptions) configure(shape, dir string) (*testbed.Cluster, error) {
-	addresses, err := stableAddresses()
+	addresses, err := stableAddresses(clusterSize)
 	if err != nil {
 		return nil, err
 	}

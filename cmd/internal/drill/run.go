@@ -30,7 +30,7 @@ type run struct {
 	braking sync.Once
 
 	report *Report
-	mu     sync.Mutex // guards report.Counts while clients work
+	mu     sync.Mutex // guards report while clients work
 }
 
 // errViolated ends a schedule after the judge has put violations into the report.

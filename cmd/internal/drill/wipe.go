@@ -58,7 +58,7 @@ func Wipe(ctx context.Context, o WipeOptions) (*Report, error) {
 
 // start starts a cluster whose servers keep their configuration outside their data directories. The caller kills it.
 func (o *WipeOptions) start(ctx context.Context, dir string) (*testbed.Cluster, error) {
-	addresses, err := stableAddresses()
+	addresses, err := stableAddresses(clusterSize)
 	if err != nil {
 		return nil, err
 	}

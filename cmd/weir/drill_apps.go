@@ -1,0 +1,48 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"weir/cmd/internal/drill"
+)
+
+func appsDrillCommand() *cobra.Command {
+	o := drill.AppsOptions{Options: drill.Options{Out: os.Stdout}}
+	c := &cobra.Command{
+		Use:   "apps",
+		Short: "Compare what ordinary applications notice of outages on several servers",
+		Long: "Runs nats.go applications on their defaults, and MQTT clients, through step-downs, restarts, pauses of 3 s and kills. It prints\n" +
+			"their failed operations and longest stalls on this binary, earlier releases and nats-server side by side.\n\n" +
+			"The exit code is 1 if this binary loses or corrupts data, fails a publish at a step-down or a pause, stalls Consume for more\n" +
+			"than a second at a step-down, or does clearly worse than an earlier release.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+
+			if o.Binary == "" {
+				if o.Binary, err = os.Executable(); err != nil {
+					return err
+				}
+			}
+			if o.Reference, err = peerBinary(ctx, o.Reference); err != nil {
+				return err
+			}
+			return printDrill(drill.Apps(ctx, o))
+		},
+	}
+	c.Flags().StringVar(&o.Binary, "server", "", "the server binary that is judged (default: this one)")
+	c.Flags().StringSliceVar(&o.Previous, "previous", nil, "binaries of earlier releases")
+	c.Flags().StringVar(&o.Reference, "peer", "reference", "the other server: reference, none, or the path of a nats-server")
+	c.Flags().StringSliceVar(&o.Outages, "outages", drill.AppsOutages, "the outages to run")
+	c.Flags().IntVar(&o.Rounds, "rounds", 6, "how often each outage happens")
+	c.Flags().DurationVar(&o.SyncDelay, "sync-delay", 0, "time added to every sync of the servers; needs Linux")
+	c.Flags().StringVar(&o.Dir, "dir", "", "a new directory for data and logs (default: a temporary one)")
+	return c
+}
