@@ -252,4 +252,11 @@ const (
 	// MQTTKeyedOrder: the sessions record the topic and the publisher of each message, a routed message names its publisher, and one at
 	// QoS 0 overtakes those with which it has neither in common. It waited behind all that was queued for its subscriber.
 	MQTTKeyedOrder Change = 8
+
+	// DroppedPublishesReturn: a deposed leader returns the forwarded publishes that it could not commit, and each return names its
+	// connection. It answered them with an error.
+	DroppedPublishesReturn Change = 8
+
+	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
+	ProbeNamesQueue Change = 8
 )

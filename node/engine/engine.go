@@ -103,6 +103,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	case event.Reloaded:
 		e.reload(in.Reload)
 	case event.Leave:
+		e.jetstream.Leave()
 		e.groups.Leave()
 	case event.Shutdown:
 		e.shutdown()

@@ -6,8 +6,8 @@ import (
 )
 
 // Left reports whether a stopping server has transferred its leaderships and answered all requests.
-func (e *Engine) Left(now event.Time) bool {
-	return e.groups.LeadershipsTransferred() && e.jetstream.Quiet(now.Mono) && e.Answered()
+func (e *Engine) Left(event.Time) bool {
+	return e.groups.LeadershipsTransferred() && e.jetstream.Left() && e.Answered()
 }
 
 // Answered reports whether no caller is waiting for a command or a read.

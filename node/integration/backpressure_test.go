@@ -205,7 +205,7 @@ func TestRepeatAfterAnOutageIsStoredOnlyInOrder(t *testing.T) {
 	expect("S", "ack.2", notStoredError)
 }
 
-func TestPublishThatANewLeaderOverwritesGetsAnError(t *testing.T) {
+func TestPublishThatANewLeaderOverwritesGoesToThatLeader(t *testing.T) {
 	c, leader, _ := newUploadCluster(t, 3)
 	r := c.rigs[leader]
 	r.openUploader()
@@ -217,7 +217,13 @@ func TestPublishThatANewLeaderOverwritesGetsAnError(t *testing.T) {
 	c.connect(leader, (leader+1)%3)
 	c.connect(leader, (leader+2)%3)
 	c.run(20)
-	if got := r.read(uploader); !strings.Contains(got, notStoredError) {
-		t.Errorf("got %q", got)
-	}
+	r.expectUploaded(1)
+}
+
+func TestClientOfANewLeaderLeavesRoomInItsBacklog(t *testing.T) {
+	c, leader, r := newUploadCluster(t, 3)
+	c.expect(leader, "$JS.API.STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, (leader+1)%3+1), `"success":true`)
+	sent := r.uploadUntilPaused("S", 2<<20, func() {})
+	c.run(10)
+	r.expectUploaded(sent)
 }

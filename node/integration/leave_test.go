@@ -49,3 +49,20 @@ func TestLeavingLeaderSwallowsNoPublish(t *testing.T) {
 	}
 	c.expect(others[0], "$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, rounds*len(others)))
 }
+
+func TestLeavingServerWaitsForAnswersAndNotForTime(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 3)
+	leaving := c.rigs[c.leaderOf("S")[1]-'1']
+	leaving.node.Step(event.Input{Kind: event.LameDuck}) // gives up its leaderships
+	c.run(5)
+
+	leaving.node.Step(event.Input{Kind: event.Leave})
+	if leaving.node.Engine().Left(leaving.now) {
+		t.Error("it has left before the others have answered")
+	}
+	c.settle()
+	if !leaving.node.Engine().Left(leaving.now) {
+		t.Error("it has not left although the others have answered")
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
+	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -68,8 +69,11 @@ func (s *Service) Relay(account string, stream ident.Group, m *bridge.Message) b
 	return s.forwarder.PublishRemote(s.accounts.Account(account), stream, m)
 }
 
-// Quiet reports whether, at the monotonic time now, other servers have stopped forwarding messages for groups that are no longer led here.
-func (s *Service) Quiet(now int64) bool { return s.forwarder.Quiet(now) }
+// Leave tells the Service that the server is about to stop.
+func (s *Service) Leave() { s.forwarder.Leave() }
+
+// Left reports whether, after Leave, the other servers have stopped forwarding messages for groups that are no longer led here.
+func (s *Service) Left() bool { return s.forwarder.Left() }
 
 // Relaying reports whether messages of clients are still on their way out to leaders.
 func (s *Service) Relaying() bool { return s.forwarder.Relay.Sending() }
@@ -77,8 +81,8 @@ func (s *Service) Relaying() bool { return s.forwarder.Relay.Sending() }
 // forwarded implements forward.Handler. What has waited for a leader, or comes from another server, is dispatched like any input.
 type forwarded struct{ s *Service }
 
-func (f forwarded) Store(g *multiraft.Group, m *bridge.Message) bool {
-	return f.s.ingest.storeForwarded(g, m)
+func (f forwarded) Store(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool {
+	return f.s.ingest.storeForwarded(g, m, from)
 }
 
 func (f forwarded) Dispatch(a *multiraft.Account, m *bridge.Message, path forward.Path) bool {

@@ -148,6 +148,8 @@ func (d *deliveries) Propose(id ident.Group, c *command.Command) bool {
 		return true
 	case d.groups.CheckWritable(g) != nil:
 		return false
+	case c.Kind == command.Deliver && g.Replica.Transferring():
+		return false // the transfer waits for the last delivery
 	}
 
 	var done func(*effect.Effect)

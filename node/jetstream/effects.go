@@ -120,15 +120,16 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	}
 }
 
-// ProposalDropped tells the publishers that their messages are not stored. Their later ones may have reached the next leader, so they must
-// not get a no-responders status, after which clients repeat a message unasked.
+// ProposalDropped sends the messages of a batch on to the next leader, or else tells their publishers that they are not stored. Later ones
+// may have been stored then, so the answer must not be a no-responders status, after which clients repeat a message unasked.
 func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 	_, _, short := o.groups.LogErrors()
-	for i := range dropped.Len() {
-		switch reply := dropped.Reply(int32(i)); {
+	for i, publish := range dropped.Dropped() {
+		switch reply := dropped.Reply(i); {
 		case batch.IsFast(reply): // fast batch publishers detect gaps themselves
 		case short != nil:
 			o.ingest.sendPubAckError(g, reply, jsapi.CodeInsufficientResources.Err())
+		case publish != nil && o.forwarder.ReturnDropped(g, dropped.Origin(i).Publisher, publish, reply):
 		default:
 			o.ingest.sendPubAckError(g, reply, jsapi.NotStored())
 		}

@@ -12,7 +12,7 @@ import (
 
 func (o *observer) Release(g *multiraft.Group) { o.broker.Release(g.ID) }
 
-// Elected releases the messages that were waiting for a leader.
+// Elected releases the requests that were waiting for a leader of the catalog. Those for a stream wait for StreamServed.
 func (o *observer) Elected(g *multiraft.Group) {
 	if len(g.Replica.Members()) > 1 {
 		o.api.Advisories.LeaderElected(g.ID)
@@ -24,9 +24,8 @@ func (o *observer) Elected(g *multiraft.Group) {
 		o.locals.adopt(g)
 		o.beginEpochAfterRescue(g)
 		o.copies.mirrors.ReconcileFeeds(g.ID)
-	}
-	o.forwarder.Relay.LeaderChanged(g.ID)
-	if g.ID == multiraft.CatalogID {
+	} else {
+		o.forwarder.Relay.LeaderChanged(g.ID)
 		o.api.RemoveUnfinished(o.backups.unfinished(0)) // the restores of the former leader cannot go on
 	}
 }
@@ -36,6 +35,7 @@ func (o *observer) StreamServed(g *multiraft.Group) {
 		o.dispatcher.StreamLed(o.step.Mono, g.ID)
 	}
 	o.copies.mirrors.Configure(g.ID)
+	o.forwarder.Relay.LeaderChanged(g.ID) // last, because pull requests need their consumers
 }
 
 // Transferring lets the next leader continue each ordered consumer exactly where it is.
@@ -53,6 +53,7 @@ func (o *observer) LeadershipLost(g *multiraft.Group, stalled bool) {
 			o.step.Log(event.Warn, fmt.Sprintf("JetStream cluster stream '%s > %s' has NO quorum, stalled", g.Entry.Account, g.Entry.Name))
 		}
 	}
+	o.forwarder.Resigned(g)
 	o.ingest.dropAtomic(g)
 	o.broker.Resign(g.ID)
 	if g.ID == multiraft.CatalogID {

@@ -88,7 +88,7 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 		return true
 	}
 	if in.forwarder.Local(g) || g.Offline() {
-		return in.forwarder.RefuseOvertaken(g.Account, g.ID, m) || in.store(g, m)
+		return in.forwarder.RefuseOvertaken(g.Account, g.ID, m) || in.store(g, m, in.forwarder.Publisher(m))
 	}
 	if lost := in.groups.CheckLost(g); lost != nil {
 		in.sendPubAckError(g, m.Reply, lost)
@@ -106,7 +106,7 @@ func confirmedSender(g *multiraft.Group, m *bridge.Message) uint64 {
 }
 
 // store proposes a message to its stream, which this server leads.
-func (in *ingest) store(g *multiraft.Group, m *bridge.Message) bool {
+func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool {
 	if g.Replica == nil && !g.Health.Stopped() {
 		return false
 	}
@@ -128,8 +128,12 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message) bool {
 	if in.publishInBatch(g, m, size) {
 		return true
 	}
+	if from.Conn != 0 && !bytes.Equal(m.To, m.Subject) {
+		from = replica.Publisher{} // the log lacks the subject by which it would be routed again
+	}
 	in.groups.Publish(g, &replica.Published{
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From, Client: confirmedSender(g, m),
+		Publisher: from,
 	})
 	if g.Replica.Proposals.Lone() {
 		in.dispatcher.Expect(g.ID, m.Subject)
@@ -150,14 +154,14 @@ func (in *ingest) slowDown(g *multiraft.Group, m *bridge.Message) {
 // storeForwarded stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can
 // still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
 // itself in the relay.
-func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message) bool {
+func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool {
 	if captures(g.Entry.Config, m.To) {
-		return in.store(g, m)
+		return in.store(g, m, from)
 	}
 	m.Stream = g.ID // leaves this stream out
 	taken := g.Account.RouteHome(m) > 0
 	if g.Stream != nil && captures(g.Stream.Config(), m.To) {
-		return in.store(g, m) || taken
+		return in.store(g, m, replica.Publisher{}) || taken // if it went back, the other stream would get it twice
 	}
 	return taken
 }

@@ -7,6 +7,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/multiraft/multirafttest"
+	"weir/node/replica"
 )
 
 func startIngest(config jsapi.StreamConfig) (*multirafttest.Server, *ingest) {
@@ -71,8 +72,8 @@ func TestMessageBehindForwardedOnesIsOnlyForwarded(t *testing.T) {
 
 func TestForwardedMessageOnAFormerSubjectIsRoutedAgain(t *testing.T) {
 	s, in := startIngest(jsapi.StreamConfig{})
-	in.storeForwarded(s.Stream, multirafttest.Message("former", "r", "x"))
-	in.storeForwarded(s.Stream, multirafttest.Message("s", "r", "y"))
+	in.storeForwarded(s.Stream, multirafttest.Message("former", "r", "x"), replica.Publisher{})
+	in.storeForwarded(s.Stream, multirafttest.Message("s", "r", "y"), replica.Publisher{})
 	s.Sync()
 	s.Clients.Expect(t, "former x", `"seq":1`)
 }

@@ -24,6 +24,12 @@ func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, known bo
 	return gs.leaders.leader(id, roleIn(gs.byID[id])), gs.leaders.knows(id)
 }
 
+// HasResigned reports whether a server was the latest known leader of a group, and has taken that back.
+func (gs *Groups) HasResigned(id ident.Group, server ident.Server) bool {
+	l := gs.leaders.known[id]
+	return l != nil && l.server == server && l.withdrawn
+}
+
 // NewestTerm returns the term of a group's latest known leader, or that of the local replica if it is higher, or 0.
 func (gs *Groups) NewestTerm(id ident.Group) uint64 {
 	term := gs.leaders.term(id)

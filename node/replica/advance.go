@@ -45,7 +45,6 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	r.beginBypass()
 	proposed := r.Proposals.submit(now, leaving, r.propose)
 	r.Advance(sink)
-	r.continueTransfer(sink)
 	return reading || proposed
 }
 
@@ -114,6 +113,7 @@ func (r *Replica) Advance(sink Sink) {
 		r.campaignIfSoleVoter()
 	}
 	r.advancing = false
+	r.continueTransfer(sink)
 }
 
 // changeRole handles a change of this replica's role or of the known leader.
@@ -124,8 +124,12 @@ func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 		r.members.settledBy = r.last + 1 // the empty entry that starts the term
 		r.ledTerm = r.term
 		r.leaderCommit = 0
+		r.Proposals.pace = pace{}
 	}
 	if was && !r.leader {
+		if r.transfer.grace > 0 {
+			r.Proposals.handOver()
+		}
 		r.serving, r.transfer = false, leaderTransfer{}
 		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 		r.Reads.stepDown()
@@ -141,6 +145,7 @@ func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 // persist handles a MsgStorageAppend. Raft requires that its responses are delivered in order, after the write is durable.
 func (r *Replica) persist(m *pb.Message, sink Sink) {
 	r.Proposals.restoreWithheld(m.Entries)
+	r.Proposals.noteEntries(m.Entries)
 	mustSync := r.writer.updateHardState(m) || len(m.Entries) > 0 || m.Snapshot != nil
 	if n := len(m.Entries); n > 0 {
 		r.last = m.Entries[n-1].GetIndex()

@@ -16,6 +16,8 @@ import (
 type Origin struct {
 	// Done is called with the Result effect of the command, or with nil if this replica will never learn the outcome.
 	Done func(result *effect.Effect)
+	// Publisher is that of Published.
+	Publisher Publisher
 
 	replyEnd int // end of the reply subject in Batch.replies
 }
@@ -29,6 +31,7 @@ type Batch struct {
 	data      []byte // encoded commands; nil once proposed
 	dataBytes int    // len(data) when it was proposed
 	withheld  []byte // data that Raft was not given; see Proposals.withhold
+	entry     []byte // data of its entry, from the proposal on; see returns.go
 	origins   []Origin
 	replies   []byte // concatenated reply subjects
 	audience  audience
@@ -42,6 +45,7 @@ type Batch struct {
 	storing    uint64    // sum of Published.Size
 	work       cost.Work // sum of Estimator.EstimateWork
 	pause      int64     // see Proposals.MarkSlow
+	proposedAt int       // by pace.now
 	endedTerm  uint64    // term of the proposal, set when the proposer loses leadership
 
 	members int // number of messages in atomic batches

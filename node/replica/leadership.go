@@ -171,6 +171,13 @@ func (r *Replica) continueTransfer(sink Sink) {
 	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() && (r.serving || !r.writer.stalled(r.config.ElectionTicks)) {
 		return
 	}
+
+	// Only this leader has the requests for its deliveries. If the successor committed them, their messages would wait out the ack wait.
+	patient := !r.transfer.hurried && !r.writer.stalled(r.config.ElectionTicks) && r.transfer.ticks < r.config.ElectionTicks/2
+	if r.broken != nil || patient && r.Proposals.delivering() {
+		return
+	}
+
 	r.transfer.started = true
 	r.attemptTransfer()
 	r.Advance(sink)

@@ -60,6 +60,7 @@ type Proposals struct {
 	config      *Config
 	members     *membership
 	commitDelay groupcommit.Delay
+	pace        pace
 
 	open      *Batch
 	attach    bool     // see AttachNext
@@ -95,6 +96,8 @@ type Published struct {
 	From ident.Conn
 	// Client identifies its connection, also on another server, or is 0.
 	Client uint64
+	// Publisher gets the message back if it is dropped.
+	Publisher Publisher
 }
 
 // Publish adds a message to the open batch. The slices are copied.
@@ -108,6 +111,10 @@ func (p *Proposals) Publish(m *Published) {
 	before := b.bytes()
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
 	b.addOrigin(m.Reply, nil)
+	b.origins[b.Len()-1].Publisher = m.Publisher
+	if m.Publisher.Via != nil {
+		p.pace.sharedAt = p.pace.now
+	}
 	b.published++
 	b.audience.addMessage(m.Client, m.Reply)
 	b.publishers.Add(m.From)
@@ -261,6 +268,11 @@ func (p *Proposals) empty() bool { return p.open == nil && len(p.closed) == 0 }
 // unproposed reports whether any batch has yet to be proposed.
 func (p *Proposals) unproposed() bool { return p.open != nil || p.proposed < len(p.closed) }
 
+// delivering reports whether a proposed Deliver has yet to be applied.
+func (p *Proposals) delivering() bool {
+	return slices.ContainsFunc(p.closed[:p.proposed], func(b *Batch) bool { return b.delivers })
+}
+
 // resolvedToken returns the highest token up to which no batch is open or closed.
 func (p *Proposals) resolvedToken() uint64 {
 	switch {
@@ -390,6 +402,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 			p.config.Load.buffers.Put(b.data)
 		}
 		b.data, b.dataBytes = nil, len(b.data)
+		b.proposedAt = p.pace.now
 		if b.token == p.setback.token {
 			p.time -= int64(p.setback.by)
 		}
@@ -419,6 +432,7 @@ func (p *Proposals) resolve(e *pb.Entry) *Batch {
 		}
 		p.commitDelay.Acknowledged(b.publishers, open)
 	}
+	p.pace.committed(b.bytes(), b.proposedAt)
 	p.storing -= b.storing
 	p.countBytes(-b.bytes())
 	return b
@@ -464,6 +478,7 @@ func (p *Proposals) drop(b *Batch, dropped func(*Batch)) {
 
 // tick abandons late batches whose outcome has been unknown for too long.
 func (p *Proposals) tick() {
+	p.pace.tick()
 	if len(p.late) == 0 {
 		return
 	}

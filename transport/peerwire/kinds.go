@@ -32,7 +32,8 @@ const (
 	Request Kind = 8
 	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
 	Reply Kind = 9
-	// NotLeader returns a Publish or Request that the sender could not accept: its fields except Conn, and ReturnedKind.
+	// NotLeader returns a Publish or Request that the sender could not accept: its fields except Conn, and ReturnedKind. If OK is
+	// set, Index is its Conn, and it may be a Publish that was accepted and then dropped.
 	NotLeader Kind = 10
 	// Lead lists the groups that the sender leads: Payload (pairs of group and term, as uvarints). The term 0 takes a group back.
 	Lead Kind = 11

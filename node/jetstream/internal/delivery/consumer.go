@@ -42,6 +42,8 @@ type activeConsumer struct {
 	unblocked unblocked
 	// marked says that the consumer is in the list of those that may propose.
 	marked, closed bool
+	// closedWith is the status that ended its requests.
+	closedWith status
 }
 
 func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer {

@@ -265,7 +265,7 @@ func (d *Dispatcher) close(c *activeConsumer, why status) {
 		c.forgetFlow()
 		d.env.Watch(c.key.group, c.key.id, "", "")
 	}
-	c.closed = true
+	c.closed, c.closedWith = true, why
 	delete(d.tickets, c.pull.measured.ticket)
 	for _, it := range c.out.items[c.out.head:] {
 		if it.phase == itemReading {
@@ -287,7 +287,11 @@ func (d *Dispatcher) Flush(now int64) {
 	d.now = now
 	due := len(d.postponed)
 	for _, p := range d.postponed[:due] {
-		d.Pull(now, PullRequest{Group: p.key.group, Consumer: p.key.id, Reply: p.reply, Body: []byte(p.body)})
+		if c := p.consumer; c.closed {
+			d.sendText(c.key.group, []byte(p.reply), statuses[c.closedWith].text)
+		} else {
+			d.Pull(now, PullRequest{Group: c.key.group, Consumer: c.key.id, Reply: p.reply, Body: []byte(p.body)})
+		}
 	}
 	d.postponed = append(d.postponed[:0], d.postponed[due:]...)
 	for i := 0; i < len(d.ready); i++ {

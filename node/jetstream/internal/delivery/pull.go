@@ -27,7 +27,7 @@ func (d *Dispatcher) Pull(now int64, r PullRequest) {
 		return
 	}
 	if d.sending > 0 {
-		d.postponed = append(d.postponed, postponed{c.key, r.Reply, string(r.Body)})
+		d.postponed = append(d.postponed, postponed{c, r.Reply, string(r.Body)})
 		return
 	}
 	if refusal := c.pull.admit(r.Reply, r.Body); refusal != "" {
@@ -39,7 +39,7 @@ func (d *Dispatcher) Pull(now int64, r PullRequest) {
 
 // postponed is a pull request that arrived reentrantly, while a message was being sent.
 type postponed struct {
-	key         key
+	consumer    *activeConsumer
 	reply, body string
 }
 

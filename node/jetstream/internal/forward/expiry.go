@@ -2,6 +2,7 @@ package forward
 
 import (
 	"maps"
+	"math"
 	"slices"
 
 	"weir/spec/ident"
@@ -41,6 +42,9 @@ func (r *Relay) Tick(now int64) {
 			r.RefusePublishes(group)
 		}
 		r.expire(now, group, l)
+		for _, f := range l.formers {
+			r.unpark(l, f, now)
+		}
 		r.forward(group, l)
 	}
 }
@@ -103,6 +107,9 @@ func (r *Relay) Forget(group ident.Group) {
 
 	delete(r.queues, group)
 	delete(r.busy, group)
+	for _, f := range l.formers {
+		r.unpark(l, f, math.MaxInt64)
+	}
 	for _, m := range r.remove(l, func(*Message) bool { return true }) {
 		r.env.Refuse(group, &m, groupDeleted)
 	}

@@ -7,17 +7,18 @@ package forward
 
 import (
 	"bytes"
-	"fmt"
 	"math/bits"
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
+	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/buffers"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/api"
 	"weir/node/multiraft"
+	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -25,7 +26,7 @@ import (
 // Handler executes what has reached the leader of its group, or the server that was queried.
 type Handler interface {
 	// Store proposes a message to a stream that is led here. It returns false for no-responders.
-	Store(g *multiraft.Group, m *bridge.Message) bool
+	Store(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool
 	// Dispatch handles a message on a $JS subject. It returns false for no-responders.
 	Dispatch(a *multiraft.Account, m *bridge.Message, path Path) bool
 	// HandleQuery responds to a query, or calls done with nil if this server cannot.
@@ -62,8 +63,9 @@ type Forwarder struct {
 
 	origins    map[origin]ident.Server // the senders of forwarded requests
 	repeats    repeats
-	retryArmed bool  // the retry timer is set
-	returnedAt int64 // monotonic time at which a message was last returned to its sender
+	retryArmed bool // the retry timer is set
+	// unflushed counts the resignations and returns that each server has yet to confirm. It is nil until Leave.
+	unflushed map[ident.Server]int
 
 	// Scratch space, so that forwarding a message allocates nothing.
 	frame    peerwire.Frame
@@ -184,6 +186,11 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	if sentIn := f.Index; sentIn != 0 && sentIn < term {
 		term = 0 // later messages may have gone to a leader in between
 	}
+	var from replica.Publisher
+	if p.Version().Has(rules.DroppedPublishesReturn) {
+		from = replica.Publisher{Via: p, Conn: ident.Conn(f.Conn), Token: f.Token}
+	}
+
 	switch {
 	case !fw.Relay.Accepts(p.ID, f.Group, term):
 		fw.returnForwarded(p, f)
@@ -192,7 +199,7 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 		if !fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
 			sendNoResponders(a, string(f.Reply))
 		}
-	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Handler.Store(g, m):
+	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Handler.Store(g, m, from):
 		sendNoResponders(a, string(f.Reply))
 	}
 }
@@ -204,37 +211,3 @@ func shownSubject(routed, shown []byte) []byte {
 	}
 	return routed
 }
-
-// returnForwarded returns a forwarded message to its sender.
-func (fw *Forwarder) returnForwarded(p *peers.Peer, f *peerwire.Frame) {
-	back := *f
-	back.Kind, back.ReturnedKind = peerwire.NotLeader, uint64(f.Kind)
-	fw.returnedAt = fw.Step.Mono
-	fw.Peers.Send(p.ID, &back)
-}
-
-// HandleReturned handles a forwarded message that the other server has returned.
-func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
-	m := Message{
-		Request: f.ReturnedKind == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
-		MsgSubject: f.MsgSubject, Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
-	}
-	switch {
-	case f.ReturnedKind == 0: // a server of an earlier version has refused it
-		sendNoResponders(fw.Accounts.Account(m.Account), string(m.Reply))
-	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
-		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
-	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
-		fw.Refuse(f.Group, &m, groupDeleted)
-	default:
-		fw.Relay.Returned(fw.Step.Mono, p.ID, f.Group, &m)
-		fw.armRelay()
-	}
-	return nil
-}
-
-// quietNanos is how long a stopping server waits after the last misdirected message, since others may not know the new leaders yet.
-const quietNanos = int64(30e6)
-
-// Quiet reports whether other servers have stopped forwarding messages for groups that this one no longer leads.
-func (fw *Forwarder) Quiet(now int64) bool { return now-fw.returnedAt >= quietNanos }

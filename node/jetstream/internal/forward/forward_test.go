@@ -13,6 +13,7 @@ import (
 	"weir/node/internal/step"
 	"weir/node/multiraft"
 	"weir/node/multiraft/multirafttest"
+	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -35,13 +36,13 @@ func start() *fixture {
 	return x
 }
 
-func (x *fixture) Store(_ *multiraft.Group, m *bridge.Message) bool {
+func (x *fixture) Store(_ *multiraft.Group, m *bridge.Message, _ replica.Publisher) bool {
 	x.executed = append(x.executed, string(m.Payload))
 	return true
 }
 
 func (x *fixture) Dispatch(_ *multiraft.Account, m *bridge.Message, _ Path) bool {
-	return x.Store(nil, m)
+	return x.Store(nil, m, replica.Publisher{})
 }
 
 func (x *fixture) receive(kind peerwire.Kind, group ident.Group, account, payload string) {

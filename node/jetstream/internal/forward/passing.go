@@ -8,7 +8,9 @@ import (
 	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
+	"weir/node/internal/peers"
 	"weir/node/jetstream/internal/api"
+	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -20,6 +22,11 @@ func (fw *Forwarder) Now() int64 { return fw.Step.Mono }
 func (fw *Forwarder) Alive(server ident.Server) bool {
 	p := fw.Peers.Get(server)
 	return p != nil && !p.Silent
+}
+
+func (fw *Forwarder) Heard(server ident.Server) int64 {
+	at, _ := fw.Peers.Heard(server)
+	return at
 }
 
 func (fw *Forwarder) Congested(server ident.Server) bool {
@@ -42,16 +49,17 @@ func (fw *Forwarder) speaks(server ident.Server, change rules.Change) bool {
 	return p != nil && p.Version().Has(change)
 }
 
-func (fw *Forwarder) Leader(id ident.Group) ident.Server {
+func (fw *Forwarder) Leader(id ident.Group) (leader ident.Server) {
 	if !fw.JetStream {
-		leader, _ := fw.Groups.AnnouncedLeader(id)
-		return leader
+		leader, _ = fw.Groups.AnnouncedLeader(id)
+	} else if g := fw.Groups.Get(id); g != nil && (!g.Leads() || fw.Groups.CanPropose(g)) {
+		leader = fw.Groups.Leader(id)
 	}
-	g := fw.Groups.Get(id)
-	if g == nil || g.Leads() && !fw.Groups.CanPropose(g) {
-		return 0
+
+	if leader != fw.Server && fw.Groups.HasResigned(id, leader) {
+		return 0 // it would only return the message, or may exit before that
 	}
-	return fw.Groups.Leader(g.ID)
+	return leader
 }
 
 func (fw *Forwarder) Execute(id ident.Group, m *Message) {
@@ -67,7 +75,7 @@ func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 	case m.Request:
 		taken = fw.Handler.Dispatch(a, routed, Path{Taken: g.ID, Client: clientOf(m.Client)})
 	default:
-		taken = fw.Handler.Store(g, routed)
+		taken = fw.Handler.Store(g, routed, replica.Publisher{Conn: m.From, Token: uint64(m.Until)})
 	}
 	if !taken {
 		sendNoResponders(a, string(m.Reply))
@@ -97,42 +105,36 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 // returned. Its body is the group whose messages may be accepted again, as a uvarint, or empty.
 const barrierQuery = "settle"
 
-// probeQuery is the topic of a probe; see window. Its body is the group, as a uvarint.
-const probeQuery = "room"
+// doubtAnswer answers a barrier if accepted publishes may still be dropped and returned. Otherwise the answer is empty.
+const doubtAnswer = "doubt"
 
-// yieldAnswer answers a probe if the publishers of another server wait longer. Otherwise the answer is empty.
-const yieldAnswer = "yield"
+// outcomeQuery follows a doubtAnswer, and is answered behind the last of those returns. Its body is the group, as a uvarint.
+const outcomeQuery = "outcome"
 
 // sessionNanos is the timeout of barriers and probes. They are lost only with their session, however slow that is.
 const sessionNanos = int64(1) << 60
 
 func (fw *Forwarder) SendBarrier(server ident.Server, id ident.Group) {
 	q := &api.Query{Topic: barrierQuery, Server: server, Body: binary.AppendUvarint(nil, uint64(id)), WaitNanos: sessionNanos}
-	fw.Query(q, func([]byte) { fw.Relay.Drained(server, id) })
+	fw.Query(q, func(answer []byte) {
+		if string(answer) != doubtAnswer {
+			fw.Relay.Drained(server, id)
+			return
+		}
+
+		fw.Relay.Overdue(server, id)
+		outcome := &api.Query{Topic: outcomeQuery, Server: server, Body: q.Body, WaitNanos: sessionNanos}
+		fw.Query(outcome, func([]byte) { fw.Relay.Drained(server, id) })
+	})
 }
 
-func (fw *Forwarder) SendProbe(server ident.Server, id ident.Group, waitedNanos int64, done func(yield bool)) {
-	q := &api.Query{Topic: barrierQuery, Server: server, WaitNanos: sessionNanos} // an earlier version at least shows the pace of the route
-	if fw.speaks(server, rules.RelayProbes) {
-		q.Topic, q.Body = probeQuery, binary.AppendVarint(binary.AppendUvarint(nil, uint64(id)), waitedNanos)
+// handleBarrier returns the answer to a barrier.
+func (fw *Forwarder) handleBarrier(from *peers.Peer, id ident.Group) []byte {
+	fw.Relay.HandleBarrier(from.ID, id)
+	if lastInDoubt(fw.Groups.Get(id), from) != 0 {
+		return []byte(doubtAnswer)
 	}
-	fw.Query(q, func(answer []byte) { done(string(answer) == yieldAnswer) })
-}
-
-// handleProbe calls answer once the log of a group has room for what it has been given so far.
-func (fw *Forwarder) handleProbe(from ident.Server, body []byte, answer func([]byte)) {
-	id, n := binary.Uvarint(body) // 0, which is no group, if malformed
-	verdict := []byte{}
-	g := fw.Groups.Get(ident.Group(id))
-	if g == nil || !g.Leads() {
-		answer(verdict)
-		return
-	}
-
-	if waitedNanos, _ := binary.Varint(body[n:]); fw.Relay.compareWait(from, ident.Group(id), waitedNanos) {
-		verdict = []byte(yieldAnswer)
-	}
-	fw.Step.Backpressure.Await(fw.Step.Mono, &g.Replica.Proposals, func() { answer(verdict) })
+	return []byte{}
 }
 
 // clientOf decodes the client information of a forwarded request. It returns nil if there is none.

@@ -22,27 +22,28 @@ func (fw *Forwarder) Query(q *api.Query, done func([]byte)) {
 
 // HandleQuery answers a query from another server.
 func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
-	token := f.Token
-	if string(f.Topic) == barrierQuery {
-		group, _ := binary.Uvarint(f.Payload) // 0, which is no group, if empty or malformed
-		fw.Relay.HandleBarrier(from, ident.Group(group))
-		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: true})
-		return
-	}
+	token, session := f.Token, fw.Peers.Get(from)
 	answer := func(answer []byte) {
-		fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: answer != nil, Payload: answer})
+		if fw.Peers.Get(from) == session { // a server that has restarted uses the token for another query
+			fw.Peers.Send(from, &peerwire.Frame{Kind: peerwire.Answer, Token: token, OK: answer != nil, Payload: answer})
+		}
 	}
-	if string(f.Topic) == probeQuery {
+
+	group, _ := binary.Uvarint(f.Payload) // 0, which is no group, if empty or malformed
+	switch topic := string(f.Topic); {
+	case topic == barrierQuery:
+		answer(fw.handleBarrier(session, ident.Group(group)))
+	case topic == outcomeQuery:
+		fw.awaitOutcome(fw.Groups.Get(ident.Group(group)), session, func() { answer([]byte{}) })
+	case topic == probeQuery:
 		fw.handleProbe(from, f.Payload, answer)
-		return
-	}
-	if !fw.JetStream {
+	case !fw.JetStream:
 		answer(nil)
-		return
+	default:
+		fw.Handler.HandleQuery(&api.Query{
+			Topic: topic, Group: f.Group, Account: string(f.Account), Version: f.Version, Body: slices.Clone(f.Payload),
+		}, answer)
 	}
-	fw.Handler.HandleQuery(&api.Query{
-		Topic: string(f.Topic), Group: f.Group, Account: string(f.Account), Version: f.Version, Body: slices.Clone(f.Payload),
-	}, answer)
 }
 
 // HandleQueryResponse handles the response to a query.

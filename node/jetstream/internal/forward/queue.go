@@ -10,9 +10,11 @@ import (
 type queue struct {
 	// last is the server that has been sent messages and has not been drained since; 0: none.
 	last ident.Server
-	// overdue are the servers that were sent a barrier and are no longer waited for. They get nothing until they are drained, so that
-	// their late returns cannot be mistaken for returns of newer messages.
-	overdue []ident.Server
+	// passedAt is when each connection last had a publish passed to it. Old entries go once there are more than sweepAbove.
+	passedAt   map[ident.Conn]int64
+	sweepAbove int
+	// formers are the servers that the queue has gone on without.
+	formers []*former
 	// draining says that last was sent a barrier, forwarding that held is being passed on.
 	draining, forwarding bool
 	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
@@ -41,6 +43,8 @@ type queue struct {
 	byConn  map[ident.Conn]int
 	awaited int
 }
+
+func newQueue() *queue { return &queue{byConn: map[ident.Conn]int{}, passedAt: map[ident.Conn]int64{}} }
 
 // Congestion implements backpressure.Queue. An outage is no congestion: pausing would only hold up the other traffic of the senders.
 func (l *queue) Congestion() (excess int, drained uint64) {
@@ -74,6 +78,6 @@ func (l *queue) clone(m *Message) Message {
 }
 
 // letsPass reports whether m may go ahead of the queue. Acks and requests need not wait for the publishes of other connections.
-func (l *queue) letsPass(m *Message) bool {
-	return m.Request && l.paced && l.byConn[m.From] == 0 && l.byConn[0] == 0
+func (l *queue) letsPass(now int64, m *Message) bool {
+	return m.Request && l.paced && l.byConn[m.From] == 0 && l.byConn[0] == 0 && l.awaitedBy(now, m) == nil
 }

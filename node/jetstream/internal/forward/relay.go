@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"math"
 	"slices"
 
 	"weir/node/internal/backpressure"
@@ -11,8 +12,8 @@ import (
 // preserve order, nothing is sent to a new leader until the previous one is drained: it has answered a barrier, and so has accepted or
 // returned everything sent to it.
 //
-// If that takes too long, the previous leader is overdue: later messages go on, and the publishes that it still returns are refused.
-// It returns them even if it leads again by then, since each names the term in which it was sent.
+// If that takes too long, or it has accepted publishes that it may still drop, the queue goes on without it (former.go). It returns
+// the others even if it leads again by then, since each names the term in which it was sent.
 //
 // A message is resent only if it was returned. One that was lost with a server may have been stored.
 //
@@ -41,7 +42,7 @@ type Message struct {
 	Client []byte
 	// From is the connection that it came on; 0 when that is not known.
 	From ident.Conn
-	// Until is the monotonic deadline; 0 starts a new timeout.
+	// Until is the monotonic deadline; 0 starts a new timeout. No two are equal, so it also orders the messages of a server.
 	Until int64
 }
 
@@ -65,6 +66,8 @@ type relayEnv interface {
 	// Alive reports whether another server is being heard, and Congested whether too much is under way to it.
 	Alive(server ident.Server) bool
 	Congested(server ident.Server) bool
+	// Heard is the time of the last frame from a server.
+	Heard(server ident.Server) int64
 	// Backlogged reports whether frames of any kind queue up on the route to a server.
 	Backlogged(server ident.Server) bool
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
@@ -73,11 +76,11 @@ type relayEnv interface {
 	Execute(group ident.Group, m *Message)
 	// Pass sends a message to another server. It returns false if the flow control window is full.
 	Pass(to ident.Server, group ident.Group, m *Message) bool
-	// SendBarrier calls Relay.Drained once the server has taken or returned all that was passed to it, or is gone.
+	// SendBarrier calls Relay.Drained once the server will return nothing more, or is gone. It may call Relay.Overdue first.
 	SendBarrier(server ident.Server, group ident.Group)
-	// SendProbe calls done once the server has room for the publishes that were passed to it, or is gone. waitedNanos is how
-	// long the last of them was queued here, and yield says that those of another server wait longer.
-	SendProbe(server ident.Server, group ident.Group, waitedNanos int64, done func(yield bool))
+	// SendProbe calls done once the server has room for the publishes that were passed to it, or is gone. yield says that those of another
+	// server wait longer.
+	SendProbe(server ident.Server, group ident.Group, p probe, done func(yield bool))
 	// Charge slows down the sender of a message that has entered a queue.
 	Charge(q backpressure.Queue, m *Message)
 	// Refuse tells the client that its message could not be delivered.
@@ -93,6 +96,8 @@ type Relay struct {
 	// waiting counts the queued messages. bytes is their cost, and accounts divides that.
 	waiting, bytes int
 	accounts       map[string]int
+	// newest is the highest Message.Until so far.
+	newest int64
 	// senders are the servers that pass messages to this one.
 	senders map[ident.Group][]sender
 }
@@ -109,73 +114,85 @@ func (r *Relay) Waiting() int { return r.waiting }
 
 // Sending reports whether messages wait that will leave without an election, so that a server which stops should let them.
 func (r *Relay) Sending() bool {
+	hasParked := func(f *former) bool { return len(f.parked.held) > 0 }
 	for group := range r.busy { // order-free: any one decides
-		if l := r.queues[group]; l.paced || l.draining {
+		if l := r.queues[group]; l.paced || l.draining || slices.ContainsFunc(l.formers, hasParked) {
 			return true
 		}
 	}
 	return false
 }
 
-// Busy reports whether the group has queued messages, so that new ones must use the relay even on the leader.
+// Busy reports whether the group has queued messages or former leaders, so that new ones must use the relay even on the leader.
 func (r *Relay) Busy(group ident.Group) bool { return len(r.busy) > 0 && r.busy[group] }
 
 // Send forwards a message to the group's leader, or queues it if there is none or earlier messages are waiting.
 func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	if m.Until == 0 {
-		m.Until = now + RelayWaitNanos
+		m.Until = r.nextDeadline(now)
 	}
-	first := !r.Busy(group) || r.queues[group].letsPass(m)
+	first := !r.Busy(group) || r.queues[group].letsPass(now, m)
 	if first && r.deliver(group, m) {
 		return
 	}
-	r.keep(group, m, false)
+
+	l := r.queue(group)
+	r.keep(group, l, &l.held, m)
+	r.forward(group, l)
 }
 
-// Returned requeues a message that a server did not accept. A publish that comes back too late to keep its order is refused.
+// nextDeadline returns the Until of a message that has just come from its client.
+func (r *Relay) nextDeadline(now int64) int64 {
+	r.newest = max(r.newest+1, now+RelayWaitNanos)
+	return r.newest
+}
+
+// Returned requeues a message that a server did not accept, or has dropped. A publish that has been overtaken is refused.
 func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Message) {
-	if m.Until <= 0 || m.Until > now+RelayWaitNanos {
-		m.Until = now + RelayWaitNanos
+	if m.Until <= 0 || m.Until > r.newest {
+		m.Until = r.nextDeadline(now)
 	}
+
 	l := r.queue(group)
+	f := l.former(from)
 	switch {
 	case l.last == from:
 		l.backoff = from
-		r.keep(group, m, true)
+		r.keep(group, l, &l.returned, m)
 		r.drain(group, l)
+	case f != nil && f.waitUntil[m.From] != 0:
+		f.waitUntil[m.From] = max(f.waitUntil[m.From], now+returnNanos)
+		r.keep(group, f.parked, &f.parked.held, m)
 	case m.Request:
-		r.keep(group, m, false)
-	default: // that server is overdue, so later publishes may have been stored already
+		r.keep(group, l, &l.held, m)
+		r.forward(group, l)
+	default:
 		r.env.Refuse(group, m, tooLate)
 	}
 }
 
-// Drained records that a server has accepted or returned everything relayed to it for the group.
+// Drained records that a server will return nothing more of what was relayed to it for the group.
 func (r *Relay) Drained(server ident.Server, group ident.Group) {
 	l := r.queues[group]
-	switch {
-	case l == nil:
-	case l.draining && l.last == server:
-		r.resume(group, l)
-	case slices.Contains(l.overdue, server):
-		l.overdue = slices.DeleteFunc(l.overdue, func(s ident.Server) bool { return s == server })
-		r.forward(group, l)
+	if l == nil {
+		return
 	}
-}
 
-// Overdue stops waiting for a server that was sent a barrier. Drained must still follow.
-func (r *Relay) Overdue(server ident.Server, group ident.Group) {
-	if l := r.queues[group]; l != nil && l.draining && l.last == server {
-		l.overdue = append(l.overdue, server)
+	if l.draining && l.last == server {
 		r.resume(group, l)
+	} else if f := l.former(server); f != nil {
+		l.formers = slices.DeleteFunc(l.formers, func(other *former) bool { return other == f })
+		r.unpark(l, f, math.MaxInt64)
+		r.forward(group, l)
 	}
 }
 
 // resume ends the wait for the last server, and forwards what it has returned before the messages that were held back.
 func (r *Relay) resume(group ident.Group, l *queue) {
 	l.draining, l.last = false, 0
+	clear(l.passedAt)
 	l.window.restart()
-	l.held = append(l.returned, l.held...)
+	l.requeue(l.returned)
 	l.returned = nil
 	r.forward(group, l)
 }
@@ -191,7 +208,7 @@ func (r *Relay) LeaderChanged(group ident.Group) {
 func (r *Relay) queue(group ident.Group) *queue {
 	l := r.queues[group]
 	if l == nil {
-		l = &queue{byConn: map[ident.Conn]int{}}
+		l = newQueue()
 		r.queues[group] = l
 	}
 	return l
@@ -203,19 +220,15 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 	if to == 0 {
 		return false
 	}
-	l := r.queues[group]
-	if l != nil && (l.backoff == to || l.last != 0 && l.last != to) {
-		return false
-	}
-	if l != nil && slices.Contains(l.overdue, to) {
+	l := r.queue(group)
+	undrained := l.last != 0 && l.last != to
+	if undrained || l.backoff == to || l.former(to) != nil {
 		return false
 	}
 	if to == r.env.Self() {
+		l.overtake(m)
 		r.env.Execute(group, m)
 		return true
-	}
-	if l == nil {
-		l = r.queue(group)
 	}
 	return r.pass(to, group, l, m)
 }
@@ -226,11 +239,16 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 		return false
 	}
 	l.last, l.leaderless = to, false
+	if !m.Request {
+		l.overtake(m)
+		l.notePassed(r.env.Now(), m.From)
+	}
 
 	if !m.Request && l.window.add(m.bytes()) {
 		position, sentAt := l.window.sent, r.env.Now()
 		receivedAt := m.Until - RelayWaitNanos
-		r.env.SendProbe(to, group, sentAt-receivedAt, func(yield bool) {
+		p := probe{waitedNanos: sentAt - receivedAt, queuedParts: queuedParts(uint64(l.bytes), l.window.size())}
+		r.env.SendProbe(to, group, p, func(yield bool) {
 			l.window.confirm(position, r.env.Now()-sentAt, yield)
 			if len(l.held) > 0 {
 				r.forward(group, l)
@@ -246,28 +264,24 @@ func (r *Relay) waitsForWindow(l *queue, m *Message) bool {
 	return !m.Request && l.window.probing() && (l.window.full() || r.env.Congested(l.last))
 }
 
-// keep queues a message if the limits allow it.
-func (r *Relay) keep(group ident.Group, m *Message, back bool) {
-	l := r.queue(group)
+// keep appends a copy of a message to a list of l, if the limits allow it.
+func (r *Relay) keep(group ident.Group, l *queue, list *[]Message, m *Message) {
 	fits := r.bytes+m.cost() <= RelayWaitingBytesMax && l.bytes+m.cost() <= queueBytesMax
 	if !fits && r.accounts[m.Account]+m.cost() > reserveBytes {
 		r.env.Refuse(group, m, queueFull)
 		return
 	}
 
-	kept := l.clone(m)
-	r.count(l, &kept, 1)
-	r.env.Charge(l, m)
-
-	if back {
-		l.returned = append(l.returned, kept)
-	} else {
-		l.held = append(l.held, kept)
-	}
+	r.enqueue(l, list, l.clone(m))
 	r.busy[group] = true
-	if !back {
-		r.forward(group, l)
-	}
+}
+
+// enqueue appends a message, whose memory it takes over, to a list of l.
+func (r *Relay) enqueue(l *queue, list *[]Message, m Message) {
+	*list = append(*list, m)
+	kept := &(*list)[len(*list)-1]
+	r.count(l, kept, 1)
+	r.env.Charge(l, kept)
 }
 
 // count adds m to the usage (sign 1) or subtracts it (-1).
@@ -313,7 +327,12 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		return
 	}
 	l.forwarding = true // executing a message may produce more
-	for len(l.held) > 0 && r.deliver(group, &l.held[0]) {
+	for len(l.held) > 0 {
+		if f := l.awaitedBy(r.env.Now(), &l.held[0]); f != nil {
+			r.enqueue(f.parked, &f.parked.held, l.held[0])
+		} else if !r.deliver(group, &l.held[0]) {
+			break
+		}
 		r.count(l, &l.held[0], -1)
 		l.deliveredBytes += uint64(l.held[0].cost())
 		l.held[0] = Message{}
@@ -323,6 +342,8 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 	l.paced = len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0])
 	if len(l.held) == 0 && !l.draining {
 		l.held, l.arena = nil, nil
-		delete(r.busy, group)
+		if len(l.formers) == 0 {
+			delete(r.busy, group)
+		}
 	}
 }

@@ -42,12 +42,13 @@ const group = 7
 type calm struct{}
 
 func (calm) Now() int64                                                        { return 1 }
+func (calm) Heard(ident.Server) int64                                          { return 1 }
 func (calm) Down(ident.Group) bool                                             { return false }
 func (calm) Alive(ident.Server) bool                                           { return true }
 func (calm) Congested(ident.Server) bool                                       { return false }
 func (calm) Backlogged(ident.Server) bool                                      { return true }
 func (calm) Charge(backpressure.Queue, *Message)                               {}
-func (calm) SendProbe(_ ident.Server, _ ident.Group, _ int64, done func(bool)) { done(false) }
+func (calm) SendProbe(_ ident.Server, _ ident.Group, _ probe, done func(bool)) { done(false) }
 
 // padding makes messages so large that two fill a new window.
 var padding = make([]byte, windowBytesMin/2)
@@ -113,7 +114,7 @@ func (n *node) SendBarrier(server ident.Server, _ ident.Group) {
 	})
 }
 
-func (n *node) SendProbe(server ident.Server, _ ident.Group, _ int64, done func(bool)) {
+func (n *node) SendProbe(server ident.Server, _ ident.Group, _ probe, done func(bool)) {
 	n.links[server] = append(n.links[server], func() {
 		other := n.mesh.nodes[server]
 		other.links[n.id] = append(other.links[n.id], func() { done(false) })
@@ -236,7 +237,7 @@ func TestWaitingIsBounded(t *testing.T) {
 		if n.relay.Waiting() != c.wait || len(n.mesh.refused[1]) != c.count-c.wait {
 			t.Errorf("%d of %d messages of %d bytes wait, %d were refused", n.relay.Waiting(), c.count, c.size, len(n.mesh.refused[1]))
 		}
-		n.relay.Tick(1 + RelayWaitNanos)
+		n.relay.Tick(n.relay.newest)
 		if n.relay.Waiting() != 0 || n.relay.bytes != 0 || len(n.mesh.refused[1]) != c.count {
 			t.Errorf("when the time is over %d messages wait, %d of %d were refused", n.relay.Waiting(), len(n.mesh.refused[1]), c.count)
 		}
@@ -271,8 +272,8 @@ func TestRefusalsMayBeMessagesForTheSameGroup(t *testing.T) {
 	for _, text := range []string{"1", "2", "3"} {
 		e.relay.Send(1, group, &Message{Payload: []byte(text), Reply: []byte("r")})
 	}
-	e.relay.Send(2, group, &Message{Payload: []byte("4")})
-	e.relay.Tick(RelayWaitNanos + 1)
+	e.relay.Send(4, group, &Message{Payload: []byte("4")})
+	e.relay.Tick(RelayWaitNanos + 3)
 	if got := e.relay.Waiting(); got != 4 || len(e.refused) != 3 {
 		t.Errorf("%d messages wait, refused are %q; want the last one and three refusals to wait", got, e.refused)
 	}

@@ -1,0 +1,51 @@
+package forward
+
+import "weir/spec/ident"
+
+// A message that is forwarded to a server which has exited gets no answer. So a stopping server follows each resignation with a barrier
+// to the others. They forward nothing to a leader that has resigned, and their answers arrive behind all that they sent before.
+//
+// Each returned message is followed by a barrier too, which shows that it has arrived.
+
+// Leave tells the Forwarder that the server is about to stop.
+func (fw *Forwarder) Leave() {
+	if fw.unflushed == nil {
+		fw.unflushed = map[ident.Server]int{}
+		fw.flushAllIfLeaving() // it may have resigned a moment ago
+	}
+}
+
+// Left reports whether every server that is being heard has stopped forwarding messages for the groups that are no longer led here.
+func (fw *Forwarder) Left() bool {
+	for server := range fw.unflushed { // order-free: any one decides
+		if fw.Alive(server) {
+			return false
+		}
+	}
+	return true
+}
+
+func (fw *Forwarder) flushAllIfLeaving() {
+	for _, p := range fw.Peers.All() {
+		fw.flushIfLeaving(p.ID)
+	}
+}
+
+// flushIfLeaving has a server confirm all that it was sent so far. One barrier is under way at a time.
+func (fw *Forwarder) flushIfLeaving(server ident.Server) {
+	if fw.unflushed == nil {
+		return
+	}
+	fw.unflushed[server]++
+	if fw.unflushed[server] > 1 {
+		return
+	}
+
+	fw.FlushPeer(server, func() {
+		sentMore := fw.unflushed[server] > 1
+		delete(fw.unflushed, server)
+		if sentMore {
+			fw.flushIfLeaving(server)
+		}
+	})
+}

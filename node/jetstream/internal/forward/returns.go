@@ -1,0 +1,117 @@
+package forward
+
+import (
+	"fmt"
+
+	"weir/model/command"
+	"weir/model/rules"
+	"weir/node/broker/bridge"
+	"weir/node/internal/peers"
+	"weir/node/multiraft"
+	"weir/node/replica"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// A message returns to the server of its client in two cases: at once if the receiver does not lead, and later if the receiver has
+// proposed it and then been deposed. The second kind is older, and arrives last.
+
+// Publisher returns where a message that is proposed on the server of its client, without the relay, goes back to.
+func (fw *Forwarder) Publisher(m *bridge.Message) replica.Publisher {
+	if !fw.Clustered {
+		return replica.Publisher{}
+	}
+	return replica.Publisher{Conn: m.From, Token: uint64(fw.Relay.nextDeadline(fw.Step.Mono))}
+}
+
+// ReturnDropped gives a publish that will never be applied back to the relay that it came from. It returns false if its session has ended,
+// after which that relay has not waited for it.
+func (fw *Forwarder) ReturnDropped(g *multiraft.Group, from replica.Publisher, c *command.Command, reply []byte) bool {
+	if p := from.Via; p != nil {
+		if fw.Peers.Get(p.ID) != p {
+			return false
+		}
+		fw.returnForwarded(p, &peerwire.Frame{
+			Kind: peerwire.Publish, Group: g.ID, Token: from.Token, Conn: uint64(from.Conn),
+			Account: []byte(g.Account.Name()), Subject: c.Subject, Reply: reply, Header: c.Header, Payload: c.Payload,
+		})
+		return true
+	}
+
+	if g.Serving() { // what was not proposed yet is dropped just before Resigned
+		fw.Relay.Deposed(g.ID, from.Conn)
+	}
+	fw.Relay.Returned(fw.Step.Mono, fw.Server, g.ID, &Message{
+		Account: g.Account.Name(), Subject: c.Subject, Reply: reply, Header: c.Header, Payload: c.Payload, From: from.Conn, Until: int64(from.Token),
+	})
+	fw.armRelay()
+	return true
+}
+
+// Resigned is called when this server has announced that it leads a group no more.
+func (fw *Forwarder) Resigned(g *multiraft.Group) {
+	if g.Replica != nil {
+		for conn := range g.Replica.Proposals.InDoubt(nil) {
+			fw.Relay.Deposed(g.ID, conn)
+		}
+	}
+	fw.awaitOutcome(g, nil, func() { fw.Relay.Drained(fw.Server, g.ID) })
+	fw.flushAllIfLeaving()
+}
+
+// lastInDoubt returns the token of the newest batch with a publish that may yet go back over a session (nil: to this server), or 0.
+func lastInDoubt(g *multiraft.Group, via *peers.Peer) (last uint64) {
+	if g != nil && g.Replica != nil {
+		for _, token := range g.Replica.Proposals.InDoubt(via) {
+			last = token
+		}
+	}
+	return last
+}
+
+// awaitOutcome calls done once none of the publishes that have come over a session so far can go back any more.
+func (fw *Forwarder) awaitOutcome(g *multiraft.Group, via *peers.Peer, done func()) {
+	last := lastInDoubt(g, via)
+	if last == 0 {
+		done()
+		return
+	}
+
+	proposals := &g.Replica.Proposals
+	fw.Awaits.Add(fw.Step.Mono+sessionNanos, func() bool { return proposals.Decided(last) }, func(bool) { done() })
+}
+
+// returnForwarded returns a forwarded message to its sender.
+func (fw *Forwarder) returnForwarded(p *peers.Peer, f *peerwire.Frame) {
+	back := *f
+	back.Kind, back.ReturnedKind = peerwire.NotLeader, uint64(f.Kind)
+	if p.Version().Has(rules.DroppedPublishesReturn) {
+		back.OK, back.Index = true, f.Conn
+	}
+	fw.Peers.Send(p.ID, &back)
+	fw.flushIfLeaving(p.ID)
+}
+
+// HandleReturned handles a forwarded message that the other server has returned.
+func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
+	m := Message{
+		Request: f.ReturnedKind == uint64(peerwire.Request), Account: string(f.Account), Subject: f.Subject, Reply: f.Reply,
+		MsgSubject: f.MsgSubject, Header: f.Header, Payload: f.Payload, Client: f.Client, Until: int64(f.Token),
+	}
+	if f.OK {
+		m.From = ident.Conn(f.Index)
+	}
+
+	switch {
+	case f.ReturnedKind == 0: // a server of an earlier version has refused it
+		sendNoResponders(fw.Accounts.Account(m.Account), string(m.Reply))
+	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
+		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
+	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
+		fw.Refuse(f.Group, &m, groupDeleted)
+	default:
+		fw.Relay.Returned(fw.Step.Mono, p.ID, f.Group, &m)
+		fw.armRelay()
+	}
+	return nil
+}
