@@ -8,6 +8,7 @@ import (
 	"weir/sim/internal/devices"
 	"weir/sim/internal/disks"
 	"weir/sim/internal/graph"
+	"weir/sim/internal/handovers"
 	"weir/sim/internal/lastvalue"
 	"weir/sim/internal/outsiders"
 	"weir/sim/internal/overload"
@@ -70,6 +71,7 @@ var Rows = []*scenario.Row{
 	&disks.Row,
 	&outsiders.ForeignRow,
 	&outsiders.RescueRow,
+	&handovers.Row,
 	&lastvalue.Row,
 	&queuegroups.Row,
 	&silence.Row,
