@@ -72,5 +72,8 @@ func (w *window) confirm(position uint64, tookNanos int64, yield bool) {
 	w.confirmed = position
 }
 
-// restart begins anew for another leader. Answers to earlier probes are ignored.
-func (w *window) restart() { *w = window{sent: w.sent, probed: w.sent, confirmed: w.sent} }
+// restart begins anew for another leader. Answers to earlier probes are ignored. It keeps some of its size, or the clients of that leader
+// would have its log to themselves while the window grows again.
+func (w *window) restart() {
+	*w = window{sent: w.sent, probed: w.sent, confirmed: w.sent, growth: min(w.growth, 3*windowBytesMin)}
+}
