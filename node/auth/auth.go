@@ -241,7 +241,7 @@ func leafPolicy(clients policy, config *Config) policy {
 		d = policy{required: true, maps: config.MapLeafNodes, own: map[string]*account{}}
 		for _, u := range l.Users {
 			identity := Identity{User: u.Name, Account: cmp.Or(u.Account, GlobalAccount)}
-			d.own[u.Name] = &account{secret: newSecret(u.Password), identity: identity, nkey: u.Nkey}
+			d.own[u.Name] = &account{secret: newSecret(u.Password), identity: identity, nkey: u.Nkey, empty: u.Password == ""}
 		}
 		d.ownByCert = distinguish(d.own)
 	}
@@ -380,29 +380,35 @@ func (a *Authenticator) known(result *AuthResult) (Identity, bool) {
 // user returns the user whose credentials the client presents, or nil.
 func (a *Authenticator) user(d *policy, result *AuthResult) *account {
 	c, p := &result.connect, &result.proof
-	users, byCert := a.users, a.byCert
-	if d.own != nil {
-		users, byCert = d.own, d.ownByCert
-	}
 	if a.byKey(d, c) {
+		users, _ := a.usersOf(d)
 		user := users[c.Nkey]
 		if user == nil || !user.nkey || !signed(c.Nkey, p.Nonce, c.Sig) {
 			return nil
 		}
 		return user
 	}
-	if d.maps && d.token == nil {
-		if user := holder(p.Certificate, users, byCert); user != nil && !user.nkey {
-			return user
-		}
+
+	user, given := a.claimed(d, c, p)
+	switch {
+	case user == nil || user.nkey: // keys have no password
 		return nil
-	}
-	// Keys have no password, and users without one are known by their certificates where these are mapped.
-	user, given := a.claimed(d, c)
-	if user == nil || user.nkey || user.empty && a.maps || !result.proves(user, given) {
+	case user.empty && d.maps: // the certificate is its only credential
+		return user
+	case user.empty && a.maps && d.own == nil: // and must not be bypassed on a listener that does not ask for it
+		return nil
+	case !result.proves(user, given):
 		return nil
 	}
 	return user
+}
+
+// usersOf returns the users of a connection type by name, and those whose name is a distinguished one.
+func (a *Authenticator) usersOf(d *policy) (map[string]*account, []distinguished) {
+	if d.own != nil {
+		return d.own, d.ownByCert
+	}
+	return a.users, a.byCert
 }
 
 // byKey reports whether the client is authenticated by its signature. Leaf nodes may have keys although no client has one.
@@ -410,11 +416,14 @@ func (a *Authenticator) byKey(d *policy, c *wire.Connect) bool {
 	return (a.nkeys || d.own != nil) && d.token == nil && d.only == nil && c.Nkey != ""
 }
 
-// claimed returns the user that the client names, or nil, and the secret that it presents.
-func (a *Authenticator) claimed(d *policy, c *wire.Connect) (user *account, given string) {
+// claimed returns the user that the client or its mapped certificate names, or nil, and the secret that it presents.
+func (a *Authenticator) claimed(d *policy, c *wire.Connect, p *Proof) (user *account, given string) {
 	switch {
 	case d.token != nil:
 		return d.token, c.Token
+	case d.maps:
+		users, byCert := a.usersOf(d)
+		return holder(p.Certificate, users, byCert), c.Password
 	case d.own != nil:
 		return d.own[c.User], c.Password
 	case d.only == nil:

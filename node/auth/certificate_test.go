@@ -3,6 +3,8 @@ package auth
 import (
 	"testing"
 
+	"golang.org/x/crypto/bcrypt"
+
 	"weir/transport/wire"
 )
 
@@ -102,4 +104,53 @@ func FuzzParseName(f *testing.F) {
 			t.Errorf("%q is read as %q, which is not itself", text, name)
 		}
 	})
+}
+
+func TestAMappedUserNeedsItsPassword(t *testing.T) {
+	users := []User{{Name: "both@example.org", Password: "right"}, {Name: "alone@example.org"}}
+	a := mustNew(t, Config{
+		MapCertificates: true, MapWebSockets: true, MapMQTT: true, MapLeafNodes: true, Users: users, LeafNodes: &LeafNodes{Users: users},
+	})
+
+	for _, c := range []struct {
+		holder, password string
+		admitted         bool
+	}{
+		{"both@example.org", "right", true},
+		{"both@example.org", "wrong", false},
+		{"both@example.org", "", false},
+		{"alone@example.org", "", true},
+		{"alone@example.org", "unasked", true},
+	} {
+		for _, listener := range []ConnType{Standard, WebSocket, MQTT, LeafNode} {
+			proof := &Proof{ConnType: listener, Certificate: &Certificate{Names: []string{c.holder}}}
+			if _, admitted := a.Authenticate(&wire.Connect{Password: c.password}, proof); admitted != c.admitted {
+				t.Errorf("%s with the password %q on listener %v: admitted is %t", c.holder, c.password, listener, admitted)
+			}
+		}
+	}
+}
+
+func TestAMappedUserCannotBorrowACachedPassword(t *testing.T) {
+	var users []User
+	for _, name := range []string{"ann", "bob"} {
+		hash, err := bcrypt.GenerateFromPassword([]byte("of "+name), bcrypt.MinCost)
+		if err != nil {
+			t.Fatal(err)
+		}
+		users = append(users, User{Name: name, Password: string(hash)})
+	}
+	a := mustNew(t, Config{MapCertificates: true, Users: users})
+	holding := func(name string) *Proof { return &Proof{Certificate: &Certificate{Names: []string{name}}} }
+
+	if !a.Consider(&wire.Connect{Password: "of ann"}, holding("ann")).Costly() {
+		t.Error("comparing with the hash of a mapped user counts as cheap")
+	}
+	asAnn := &wire.Connect{User: "ann", Password: "of ann"}
+	if _, admitted := a.Authenticate(asAnn, holding("ann")); !admitted {
+		t.Fatal("ann is refused")
+	}
+	if _, admitted := a.Authenticate(asAnn, holding("bob")); admitted {
+		t.Error("the certificate of bob is admitted with the password of ann")
+	}
 }

@@ -39,7 +39,7 @@ type AuthResult struct {
 func (a *Authenticator) Consider(c *wire.Connect, p *Proof) *AuthResult {
 	r := &AuthResult{by: a, connect: a.credentials(c, p), proof: *p}
 	if a.trust == nil {
-		if user, _ := a.claimed(&a.policies[p.ConnType], &r.connect); user != nil {
+		if user, _ := a.claimed(&a.policies[p.ConnType], &r.connect, p); user != nil {
 			r.proven = user.proven
 		}
 	}
@@ -74,7 +74,7 @@ func (r *AuthResult) Costly() bool {
 	if r.by.byKey(d, &r.connect) {
 		return true
 	}
-	user, given := r.by.claimed(d, &r.connect)
+	user, given := r.by.claimed(d, &r.connect, &r.proof)
 	return user != nil && user.hash != nil && (r.proven == nil || *r.proven != sha256.Sum256([]byte(given)))
 }
 
