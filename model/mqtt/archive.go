@@ -9,6 +9,7 @@ import (
 
 	"weir/model/cost"
 	"weir/model/fields"
+	"weir/model/rules"
 	"weir/model/subject"
 )
 
@@ -241,8 +242,12 @@ func (t *Table) restoreSession(r *fields.Reader) {
 	t.byClientID[clientID] = s
 	s.expiry = uint32(r.Uvarint())
 	s.leftAt = int64(r.Uvarint())
-	if now := t.stream.Now(); s.leftAt <= 0 || s.leftAt > now {
-		s.leftAt = now
+	latest := t.stream.Now()
+	if t.has(rules.ExpiryByTimestamp) { // it may be this clock that is wrong
+		latest = latestLeftAt
+	}
+	if s.leftAt <= 0 || s.leftAt > latest {
+		s.leftAt = t.stream.Now()
 	}
 	s.queueMax = uint32(min(max(r.Uvarint(), 1), QueuedMax))
 	s.lastNumber = min(r.Uvarint(), math.MaxInt64)

@@ -112,6 +112,9 @@ func (t *Table) planHandOver(s *Session) {
 	if s.gateway == nil && t.has(rules.MQTTSharedBacklog) && slices.ContainsFunc(s.flight, Delivery.transferable) {
 		t.touch(s)
 		s.handOverAt = s.leftAt + int64(HandOverDelay)
+		if t.has(rules.ExpiryByTimestamp) { // it may have left in the future
+			s.handOverAt = min(s.handOverAt, t.stream.Now()+int64(HandOverDelay))
+		}
 		t.schedule(s)
 	}
 }

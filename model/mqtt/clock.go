@@ -5,16 +5,45 @@ import (
 
 	"weir/model/cost"
 	"weir/model/deadline"
+	"weir/model/rules"
 )
 
-// StepClock corrects the delays of wills, and the lifetimes of sessions and messages, after a step of the stream's clock. storedAt returns
-// when a message was stored by the old clock. It returns the work done.
+// latestLeftAt is the latest time to which any expiry interval can be added.
+const latestLeftAt = deadline.Never - NeverExpires*int64(time.Second)
+
+// StepClock corrects the timers after a step of the stream's clock. No lifetime of a session or message gets shorter, and those that began
+// while the clock was behind move forward with it. storedAt returns when a message was stored by the old clock. It returns the work done.
 func (t *Table) StepClock(step deadline.Step, storedAt func(seq uint64) int64) cost.Work {
+	stays := func(start int64) bool {
+		return t.has(rules.ExpiryByTimestamp) && (step.By < 0 || start > step.Latest-step.By)
+	}
+	session := func(s *Session) { s.stepTimers(step, stays(s.leftAt)) }
+
+	return t.changeTimes(session, func(seq uint64, expires int64) int64 {
+		if start := storedAt(seq); !stays(start) {
+			return step.Deadline(start, expires)
+		}
+		return expires
+	})
+}
+
+// Prolong lets absent sessions have left later, and messages with a lifetime expire later. It returns the work done.
+func (t *Table) Prolong(leftAt func(int64) int64, expiry func(seq uint64, expires int64) int64) cost.Work {
+	return t.changeTimes(func(s *Session) {
+		if s.leftAt != 0 && s.endAt != 0 && !s.ended {
+			s.leftAt = min(leftAt(s.leftAt), latestLeftAt)
+			s.planEnd()
+		}
+	}, expiry)
+}
+
+// changeTimes calls session for each session, and replaces the end of each message's lifetime by what message returns.
+func (t *Table) changeTimes(session func(*Session), message func(seq uint64, expires int64) int64) cost.Work {
 	expiry := func(seq uint64, expires int64) int64 {
 		if expires == 0 {
 			return 0
 		}
-		return step.Deadline(storedAt(seq), expires)
+		return message(seq, expires)
 	}
 
 	for _, s := range t.sessions.items {
@@ -22,7 +51,7 @@ func (t *Table) StepClock(step deadline.Step, storedAt func(seq uint64) int64) c
 			continue
 		}
 		t.touch(s)
-		s.stepTimers(step)
+		session(s)
 		t.schedule(s)
 		t.changeExpiries(s, expiry)
 	}
@@ -47,15 +76,19 @@ func (t *Table) StepClock(step deadline.Step, storedAt func(seq uint64) int64) c
 	return t.endCommand()
 }
 
-func (s *Session) stepTimers(step deadline.Step) {
+func (s *Session) stepTimers(step deadline.Step, lifetimeStays bool) {
 	move := func(end int64, seconds uint32) int64 {
 		return step.Deadline(end-int64(seconds)*int64(time.Second), end)
 	}
 
 	s.willAt = move(s.willAt, s.willDelay)
 	s.advanceAt = move(s.advanceAt, 0)
-	s.leftAt = move(s.leftAt, 0)
 	s.handOverAt = move(s.handOverAt, uint32(HandOverDelay/time.Second))
+	if lifetimeStays && !s.ended {
+		return
+	}
+
+	s.leftAt = move(s.leftAt, 0)
 	if s.ended {
 		s.endAt = move(s.endAt, 0) // the rest of its removal is due at once
 	} else {

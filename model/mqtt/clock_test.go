@@ -5,12 +5,19 @@ import (
 	"time"
 
 	"weir/model/deadline"
+	"weir/model/rules"
 )
 
 func TestClockSetBackKeepsLifetimes(t *testing.T) {
+	checkLifetimesAfterSetback(t, rules.V7, [...]int64{8999, 7999, 10, 20, 10})
+	checkLifetimesAfterSetback(t, rules.Latest, [...]int64{8999, 7999, 7210, 7220, 7210})
+}
+
+func checkLifetimesAfterSetback(t *testing.T, version rules.Version, want [5]int64) {
+	t.Helper()
 	const second, right, ahead = int64(time.Second), int64(100 * time.Hour), int64(2 * time.Hour)
 	f := newFixture()
-	f.run = 1
+	f.run, f.version = 1, version
 	storedAt := map[uint64]int64{1: right - second, 2: right + ahead}
 
 	f.now = storedAt[1]
@@ -37,7 +44,7 @@ func TestClockSetBackKeepsLifetimes(t *testing.T) {
 	for i := range got {
 		got[i] = (got[i] - right) / second
 	}
-	if want := [...]int64{8999, 7999, 10, 20, 10}; got != want {
+	if got != want {
 		t.Errorf("the lifetimes end in %d seconds, want %d", got, want)
 	}
 }

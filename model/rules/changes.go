@@ -260,3 +260,10 @@ const (
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
 )
+
+// Version 8.
+const (
+	// ExpiryByTimestamp: no message or MQTT session expires before its own timestamp plus its lifetime. Before, a clock that was set back
+	// moved the start of all lifetimes back with it, even if that clock was the wrong one.
+	ExpiryByTimestamp Change = 8
+)

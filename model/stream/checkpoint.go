@@ -194,6 +194,7 @@ func (m *Machine) readHead(r *fields.Reader, version byte) error {
 			return fmt.Errorf("%w: the version of its rules is %v, this server knows up to %v", ErrMalformed, m.version, rules.Latest)
 		}
 	}
+	m.index.AdoptRules(m.version)
 	m.applied, m.clock = r.Uvarint(), r.Varint()
 	account, name, incarnation := string(r.Bytes()), string(r.Bytes()), r.Uvarint()
 	if account != m.account || name != m.name || incarnation != m.incarnation {

@@ -85,7 +85,7 @@ func (m *Machine) setClockBack(by int64) {
 	}
 }
 
-// correctRestoredTimes ends a restore. Timestamps in the future must hold up neither expiry nor the schedules that are derived from them.
+// correctRestoredTimes ends a restore. Timestamps in the future must hold up neither later messages nor the schedules that are derived from them.
 func (m *Machine) correctRestoredTimes() {
 	ahead := max(m.probation.behind, m.index.LastTime()-m.clock)
 	if ahead < reviewStep || !m.entry.Rules.Has(rules.ClockCorrections) {
@@ -123,13 +123,38 @@ func (m *Machine) stepTimers(step deadline.Step) {
 	if m.sessions != nil {
 		m.chargeSessions(m.sessions.StepClock(step, func(seq uint64) int64 {
 			message, _ := m.Get(seq) // the lifetime of one that is gone does not matter
-			return m.EffectiveTime(seq, message.Time)
+			return m.index.AgeStart(seq, message.Time)
 		}))
 	}
 	m.entry.Out.ClockStep = step.By
 }
 
-// EffectiveTime returns the time by which a message with this sequence and timestamp expires and is looked up. It differs from the
+// returnLifetimes gives MQTT messages and sessions what setbacks took from them before rules.ExpiryByTimestamp.
+func (m *Machine) returnLifetimes() {
+	lastSetback := m.index.Effective(m.index.Last()+1, 0)
+	if m.sessions == nil || lastSetback == 0 {
+		return
+	}
+
+	// A session has lost its own timestamp. Only a probation still tells how much later that can have been.
+	behind := m.probation.behind
+	leftAt := func(at int64) int64 {
+		if at > lastSetback {
+			return at
+		}
+		return deadline.After(at, behind)
+	}
+	expiry := func(seq uint64, expires int64) int64 {
+		message, _ := m.Get(seq)
+		if taken := message.Time - m.EffectiveTime(seq, message.Time); taken > 0 {
+			return deadline.After(expires, max(taken, behind))
+		}
+		return expires
+	}
+	m.chargeSessions(m.sessions.Prolong(leftAt, expiry))
+}
+
+// EffectiveTime returns the time by which a message with this sequence and timestamp is looked up. It differs from the
 // timestamp only around a clock that was set back, and never decreases along the stream.
 func (m *Machine) EffectiveTime(seq uint64, stamp int64) int64 { return m.index.Effective(seq, stamp) }
 

@@ -80,7 +80,7 @@ func (e *Estimator) StartsEntry(kind command.Kind, to, hdr []byte) bool {
 // be the first command of its entry, because only that one is prepared.
 func (e *Estimator) Costly(kind command.Kind, to, hdr []byte) bool {
 	if kind == command.Tick || kind == command.TickToFailure {
-		return e.consumers.Many() && e.large() && e.expiry.Deadline() != 0
+		return e.consumers.Many() && e.large() && e.expiry.Deadline(e.head.clock) != 0
 	}
 	if len(hdr) == 0 {
 		return (kind == command.Purge || kind == command.PutStream || kind == command.PutConsumer || kind == command.Reset) && e.large()

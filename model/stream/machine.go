@@ -136,6 +136,7 @@ func New(o Options) *Machine {
 	m.entry.Scale = o.Scale
 	m.index = index.New(o.Config.WhileRestoring(), m.dirty)
 	m.index.SetSlice(cmp.Or(o.Slice, SliceDefault))
+	m.index.AdoptRules(m.version)
 	m.Reader = query.NewReader(m.index)
 	m.window = dedup.New(m.dirty)
 	m.consumers = consumerset.New(o.Name, m.index, &m.entry, m.dirty)
@@ -311,7 +312,11 @@ func (m *Machine) raiseVersion(to rules.Version) {
 			m.sources.BeginHistories(m.config.Sources)
 		}
 		upgradesSessions := m.sessions != nil && to.Has(rules.MQTTPackedQueues) && !m.version.Has(rules.MQTTPackedQueues)
+		if to.Has(rules.ExpiryByTimestamp) && !m.version.Has(rules.ExpiryByTimestamp) {
+			m.returnLifetimes()
+		}
 		m.version = to
+		m.index.AdoptRules(to)
 		m.entry.Rules = to
 		if upgradesSessions {
 			m.chargeSessions(m.sessions.Upgrade())
@@ -362,7 +367,7 @@ func (m *Machine) putStream(c command.PutStreamArgs) {
 func (m *Machine) tick(limit, span uint64, horizon int64) {
 	now := m.clock
 	m.expiry.Tick(now, span)
-	due := m.expiry.Deadline()
+	due := m.expiry.Deadline(now)
 	m.estimator.ticked(span != 0 && due != 0 && due <= now)
 	if span != 0 { // several may be committed together
 		m.preparer.spent += m.index.Slice
@@ -389,7 +394,7 @@ func (m *Machine) Deadline() (earliest int64) {
 		return 1
 	}
 	earliest = m.probation.deadline(m.clock)
-	for _, at := range [...]int64{m.expiry.Deadline(), m.window.Deadline(), m.fast.Deadline(), m.consumers.Deadline()} {
+	for _, at := range [...]int64{m.expiry.Deadline(m.clock), m.window.Deadline(), m.fast.Deadline(), m.consumers.Deadline()} {
 		earliest = deadline.Earliest(earliest, at)
 	}
 	if m.sessionsRun() {

@@ -115,5 +115,6 @@ func TestCopiesFollowASetback(t *testing.T) {
 
 	c.request(0, "$JS.API.STREAM.UPDATE.LATE", `{"name":"LATE","mirror":{"name":"S"},"max_age":1000000000}`)
 	c.run(30)
-	c.expect(0, "$JS.API.STREAM.INFO.LATE", "", `"messages":0,`)
+	c.expect(0, "$JS.API.STREAM.INFO.LATE", "", `"messages":1,`)
+	c.expect(0, "$JS.API.STREAM.MSG.GET.LATE", `{"seq":1}`, `"seq":1`) // by its timestamp, it is not old yet
 }

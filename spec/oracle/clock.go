@@ -17,6 +17,14 @@ type age struct {
 	ifBehind int64
 }
 
+// ageStart returns the time from which max_age and the TTL of a message count.
+func (s *Stream) ageStart(m *Message) int64 {
+	if s.Version.Has(rules.ExpiryByTimestamp) {
+		return max(m.since, m.Time)
+	}
+	return m.since
+}
+
 // times is what a stream remembers of its clock.
 type times struct {
 	// entry and previous are the times of the present entry and of the one before.

@@ -242,13 +242,15 @@ func (s *Stream) Deadline() int64 {
 			earliest = at
 		}
 	}
+	heldUp := false
 	for i := range s.Messages {
 		m := &s.Messages[i]
-		if s.Config.MaxAge > 0 && m.Life >= 0 {
-			consider(m.since + int64(s.Config.MaxAge))
+		if s.Config.MaxAge > 0 && m.Life >= 0 && !heldUp {
+			consider(s.ageStart(m) + int64(s.Config.MaxAge))
+			heldUp = s.holdsUp(m, s.Clock)
 		}
-		if m.ends() != math.MaxInt64 {
-			consider(m.ends())
+		if s.ends(m) != math.MaxInt64 {
+			consider(s.ends(m))
 		}
 	}
 	for _, c := range s.Consumers {

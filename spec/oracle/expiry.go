@@ -44,23 +44,33 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 }
 
 // ends returns when the message's own TTL expires; never if it has none.
-func (m *Message) ends() int64 {
-	if m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-m.since/int64(time.Second)-1 {
+func (s *Stream) ends(m *Message) int64 {
+	if m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-s.ageStart(m)/int64(time.Second)-1 {
 		return math.MaxInt64
 	}
-	return m.since + m.Life*int64(time.Second)
+	return s.ageStart(m) + m.Life*int64(time.Second)
+}
+
+// holdsUp reports whether max_age spares the later messages as long as it spares this one.
+func (s *Stream) holdsUp(m *Message, now int64) bool {
+	return m.Life >= 0 && (s.ageStart(m) <= now || s.Config.MaxMsgsPerSubject > 1)
 }
 
 // expire removes the messages past max_age, then those past their TTL. The latter go in groups of 1024 sequences, the group with the
 // earliest expiry first. Each of the two ends when it has used up the span, of which a group takes 16 after what its messages take.
 func (s *Stream) expire(now int64, span uint64) {
 	if age := int64(s.Config.MaxAge); age > 0 {
-		s.end(now, span, func(m Message) bool { return m.since+age <= now && m.Life >= 0 })
+		old := func(m Message) bool { return s.ageStart(&m)+age <= now && m.Life >= 0 }
+		waitFrom := uint64(math.MaxUint64)
+		if i := slices.IndexFunc(s.Messages, func(m Message) bool { return !old(m) && s.holdsUp(&m, now) }); i >= 0 {
+			waitFrom = s.Messages[i].Seq
+		}
+		s.end(now, span, func(m Message) bool { return old(m) && m.Seq < waitFrom })
 	}
 	for span > 0 {
 		var first *Message
 		for i := range s.Messages {
-			if m := &s.Messages[i]; m.ends() <= now && (first == nil || m.ends() < first.ends()) {
+			if m := &s.Messages[i]; s.ends(m) <= now && (first == nil || s.ends(m) < s.ends(first)) {
 				first = m
 			}
 		}
@@ -68,7 +78,7 @@ func (s *Stream) expire(now int64, span uint64) {
 			return
 		}
 		group := first.Seq / 1024
-		span = s.end(now, span, func(m Message) bool { return m.Seq/1024 == group && m.ends() <= now })
+		span = s.end(now, span, func(m Message) bool { return m.Seq/1024 == group && s.ends(&m) <= now })
 		span -= min(span, 16)
 	}
 }

@@ -19,12 +19,16 @@ func TestClockStepsAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startClo
 // startClockSteps begins a run whose clock steps in both directions.
 func startClockSteps(t *rapid.T) *machineRun {
 	r := startMachine(t)
-	r.oracle.Version = rules.Latest
-	r.do(command.RaiseVersionArgs{To: rules.Latest}.Command(), "raise", "")
-	r.flush()
-	r.oracle.BeginEntry(r.now)
+	r.raiseTo(oneOf(t, "version", rules.Latest, rules.V7))
 	r.often = slices.Repeat([]string{"clock"}, 8)
 	return r
+}
+
+func (r *machineRun) raiseTo(version rules.Version) {
+	r.oracle.Version = max(r.oracle.Version, version)
+	r.do(command.RaiseVersionArgs{To: version}.Command(), fmt.Sprint("raise to ", version), "")
+	r.flush()
+	r.oracle.BeginEntry(r.now)
 }
 
 // advance lets time pass. Where steps of the clock count, an entry without commands tells the machine as well.
@@ -38,6 +42,10 @@ func (r *machineRun) advance(by time.Duration) {
 
 func (r *machineRun) stepClock() {
 	r.flush()
+	if oneOf(r.t, "raise", false, false, true) {
+		r.raiseTo(rules.Latest)
+	}
+
 	by := oneOf(r.t, "by", 3*time.Second, 20*time.Second, time.Hour)
 	if oneOf(r.t, "forward", false, true) {
 		r.advance(by)

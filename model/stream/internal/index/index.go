@@ -41,6 +41,10 @@ type Index struct {
 	// Slice is the budget of one slice of long work; see SliceDefault and SetSlice. It has no effect on the state.
 	Slice int
 
+	// agesByTimestamp is rules.ExpiryByTimestamp. firstAging is like that of a setback, for the messages before the first one.
+	agesByTimestamp bool
+	firstAging      uint64
+
 	fileSizes   bool // account bytes as for file storage, not memory storage
 	compressed  bool
 	first, last uint64
@@ -191,7 +195,7 @@ func (x *Index) Add(seq uint64, text []byte, a Attrs) (id uint32, isNew bool) {
 	}
 	r := row{time: a.Time, subject: id, size: a.Size}
 	p := x.pages.put(seq, r, a.TTL, spare)
-	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(x.Effective(seq, r.time), a.TTL))
+	x.expiries.note(&x.pages, seq/pageRows, p, expiresAt(x.AgeStart(seq, r.time), a.TTL))
 	subject := x.Subjects.current(id)
 	if len(x.censuses) > 0 {
 		x.preserve(subject)

@@ -79,7 +79,7 @@ func (x *Index) Clear(last uint64) {
 func (x *Index) Restart(last uint64) {
 	assert.True(x.Len() == 0, "a stream that restarts is empty", x.Len())
 	x.Clear(last)
-	x.lastTime, x.timeline = 0, nil
+	x.lastTime, x.timeline, x.firstAging = 0, nil, 0
 	x.generation++
 }
 

@@ -7,7 +7,7 @@ import (
 	"weir/model/stream/internal/digest"
 )
 
-// Timestamps never change, and they go back where a clock was set back. Expiry and lookups need times that never decrease, so they use a
+// Timestamps never change, and they go back where a clock was set back. Lookups need times that never decrease, so they use a
 // message's effective time: its timestamp, bounded by the setbacks of the stream.
 
 // SetbacksMax bounds the setbacks that a stream remembers.
@@ -19,6 +19,8 @@ type setback struct {
 	through uint64
 	// at is the latest effective time of all messages before it, and the earliest of those up to the next setback.
 	at int64
+	// firstAging is where WalkAging resumes behind it: the messages in between never expire. It is a cache, and no part of the state.
+	firstAging uint64
 }
 
 // timeline lists the setbacks of a stream, oldest first. It is nearly always empty.
@@ -42,7 +44,7 @@ func (t timeline) effective(seq uint64, stamp int64) int64 {
 // Effective returns the effective time for a timestamp at a sequence, which need not hold a message.
 func (x *Index) Effective(seq uint64, stamp int64) int64 { return x.timeline.effective(seq, stamp) }
 
-// EffectiveTime returns the time from which the age of a message counts.
+// EffectiveTime returns the effective time of a message.
 func (x *Index) EffectiveTime(seq uint64) int64 { return x.Effective(seq, x.Time(seq)) }
 
 // EffectiveLastTime returns the effective time for LastTime.

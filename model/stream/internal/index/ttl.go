@@ -41,7 +41,7 @@ func ParseTTL(text []byte) (ttl TTL, valid bool) {
 	return TTL(min(n, uint64(TTLMax))), n <= math.MaxInt64
 }
 
-// expiresAt returns when a message with the effective time from expires, or 0 if it does not.
+// expiresAt returns when a message whose age starts at from expires, or 0 if it does not.
 func expiresAt(from int64, ttl TTL) int64 {
 	if ttl == NoTTL || ttl == NeverExpires {
 		return 0
@@ -122,7 +122,7 @@ func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
 			return
 		}
 		seq := page*pageRows + uint64(index)
-		if at := expiresAt(x.Effective(seq, r.time), p.ttl(index)); at != 0 && at <= now {
+		if at := expiresAt(x.AgeStart(seq, r.time), p.ttl(index)); at != 0 && at <= now {
 			into.Add(seq)
 		}
 	}
@@ -131,7 +131,7 @@ func (x *Index) Expired(page uint64, now int64, limit int, into *seqset.Set) {
 // firstExpiry returns when the first TTL in the page expires, or 0 if none does.
 func (x *Index) firstExpiry(number uint64, p *page) (first int64) {
 	for index, r := range p.messages {
-		first = deadline.Earliest(first, expiresAt(x.Effective(number*pageRows+uint64(index), r.time), p.ttl(index)))
+		first = deadline.Earliest(first, expiresAt(x.AgeStart(number*pageRows+uint64(index), r.time), p.ttl(index)))
 	}
 	return first
 }

@@ -60,8 +60,10 @@ func (e *Expiry) Configure(config *jsapi.StreamConfig) { e.config, e.marker = co
 // Restarted must be called after the index was restarted.
 func (e *Expiry) Restarted() { e.cursor = 0 }
 
-// Deadline returns when Tick should be called next, or 0 if no message will expire.
-func (e *Expiry) Deadline() int64 { return deadline.Earliest(e.ageDeadline(), e.index.TTLDeadline()) }
+// Deadline returns when Tick should be called next, or 0 if no message will expire. now is the clock of the stream.
+func (e *Expiry) Deadline(now int64) int64 {
+	return deadline.Earliest(e.ageDeadline(now), e.index.TTLDeadline())
+}
 
 // Piecemeal reports whether messages may expire in many separate removals, each of which visits the consumers.
 func (e *Expiry) Piecemeal() bool {
@@ -98,7 +100,7 @@ func (e *Expiry) expireAged(now int64) {
 	if e.config.MaxAge != 0 {
 		e.cursor = e.findAged(now)
 		if e.separateMarked(); e.span == 0 {
-			e.cursor = e.marked[len(e.marked)-1] + 1
+			e.cursor = min(e.cursor, e.marked[len(e.marked)-1]+1)
 		}
 		e.removeExpired()
 	}
@@ -110,9 +112,14 @@ func (e *Expiry) expireAged(now int64) {
 // findAged puts the messages that expireAged removes into e.expired, and returns the next cursor.
 func (e *Expiry) findAged(now int64) (cursor uint64) {
 	e.expired.Clear()
+	if !e.index.AgesInOrder(e.cursor) {
+		e.findAgedAcrossSetbacks(now)
+		return e.cursor
+	}
+
 	cursor = e.cursor
 	seq, ok := e.index.Live().Next(cursor)
-	for n := 0; n < e.limit() && ok && deadline.After(e.index.EffectiveTime(seq), int64(e.config.MaxAge)) <= now; n++ {
+	for n := 0; n < e.limit() && ok && e.agedAt(seq) <= now; n++ {
 		if e.index.TTL(seq) != index.NeverExpires {
 			e.expired.Add(seq)
 		}
@@ -122,17 +129,53 @@ func (e *Expiry) findAged(now int64) (cursor uint64) {
 	return cursor
 }
 
+// findAgedAcrossSetbacks is findAged where timestamps go back. A message waits for those before it, but not for those beyond the horizon.
+func (e *Expiry) findAgedAcrossSetbacks(now int64) {
+	horizon := e.horizon(now)
+	e.index.WalkAging(horizon, func(seq uint64, start int64) bool {
+		if deadline.After(start, int64(e.config.MaxAge)) > now {
+			return start > horizon
+		}
+		e.expired.Add(seq)
+		return e.expired.Len() < uint64(e.limit())
+	})
+}
+
+// horizon returns the latest timestamp that holds up later messages: one mistyped year must not suspend max_age for a year. A stream with
+// a history for each key keeps its order all the same, or a replaced value would become the current one again.
+func (e *Expiry) horizon(now int64) int64 {
+	if e.config.MaxMsgsPerSubject > 1 {
+		return deadline.Never
+	}
+	return now
+}
+
+// agedAt returns when a message reaches max_age.
+func (e *Expiry) agedAt(seq uint64) int64 {
+	return deadline.After(e.index.AgeStart(seq, e.index.Time(seq)), int64(e.config.MaxAge))
+}
+
 // ageDeadline returns when the next message reaches max_age, or 0.
-func (e *Expiry) ageDeadline() int64 {
+func (e *Expiry) ageDeadline(now int64) (earliest int64) {
 	age := int64(e.config.MaxAge)
 	if age == 0 {
 		return 0
 	}
+
+	if !e.index.AgesInOrder(e.cursor) {
+		horizon := e.horizon(now)
+		e.index.WalkAging(horizon, func(_ uint64, start int64) bool {
+			earliest = deadline.Earliest(earliest, deadline.After(start, age))
+			return start > horizon
+		})
+		return earliest
+	}
+
 	seq, ok := e.index.Live().Next(e.cursor)
 	if !ok {
 		return 0
 	}
-	return deadline.After(e.index.EffectiveTime(seq), age)
+	return e.agedAt(seq)
 }
 
 // removeExpired removes the messages in e.expired and e.marked. The last message of a subject is replaced by a delete marker, so that

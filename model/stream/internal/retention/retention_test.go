@@ -113,7 +113,7 @@ func TestMessagesExpireExactlyAtTheirDeadlines(t *testing.T) {
 		{12, "a..b"}, // a marker replaces the subject's last message
 		{14, "a..."}, // the marker expires without leaving another
 	} {
-		if got := f.expiry.Deadline(); got != step.at*second {
+		if got := f.expiry.Deadline(0); got != step.at*second {
 			t.Fatalf("deadline %v, want %ds", time.Duration(got), step.at)
 		}
 		f.expiry.Tick(step.at*second-1, 0)
@@ -122,7 +122,7 @@ func TestMessagesExpireExactlyAtTheirDeadlines(t *testing.T) {
 		f.expect(t, step.want)
 		before = step.want
 	}
-	if got := f.expiry.Deadline(); got != 0 {
+	if got := f.expiry.Deadline(0); got != 0 {
 		t.Errorf("deadline %d with nothing left to expire", got)
 	}
 }

@@ -213,7 +213,7 @@ func (a *attachment) appendDelivery(dst []byte, conn ident.Conn, s *mqtt.Session
 	}
 	if d.Expires != 0 {
 		left := time.Duration(d.Expires - a.hub.leader.Groups.Time(a.hub.group))
-		e.Delivery.Remaining = uint32(max((left+time.Second-1)/time.Second, 1))
+		e.Delivery.Remaining = uint32(min(max((left+time.Second-1)/time.Second, 1), mqtt.NeverExpires))
 	}
 	return e.Append(dst)
 }
