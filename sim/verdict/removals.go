@@ -64,9 +64,9 @@ func (rs *removals) mayBeGone(seq uint64, subject string, by int64) bool {
 
 // explain is mayBeGone without regard to what the read-back has found.
 func (rs *removals) explain(seq uint64, subject string, by int64) bool {
-	sentAt := int64(0)
+	sentAt, storedBy := int64(0), by
 	if w := rs.written[seq]; w != nil {
-		sentAt = w.Call
+		sentAt, storedBy = w.Call, w.Return
 	}
 	mayFollow := func(r *history.Record) bool { return r.Call <= by && (!r.Stored() || r.Seq > seq) }
 
@@ -93,7 +93,7 @@ func (rs *removals) explain(seq uint64, subject string, by int64) bool {
 	}
 
 	s := rs.spec
-	tooOld := s.MaxAgeMillis != 0 && rs.clocks.MayHavePassed(sentAt+s.MaxAgeMillis*1_000_000, by)
+	tooOld := s.MaxAgeMillis != 0 && rs.clocks.MayHaveExpired(storedBy, sentAt+s.MaxAgeMillis*1_000_000, by)
 	tooMany := s.MaxMsgs != 0 && later >= s.MaxMsgs
 	tooLarge := s.MaxBytes != 0 && (later+1)*rs.largest > s.MaxBytes
 	replaced := s.MaxMsgsPerSubject != 0 && laterOnSubject >= s.MaxMsgsPerSubject

@@ -1,5 +1,6 @@
 // Package clocksteps is the scenario in which the clock of one server, or those of all, are wrong for a while and then corrected, in one
-// step or several, with or without restarts. Timers that begin before, during and after that time must end when they are due by the true time.
+// step or several, with or without restarts. Timers that begin before, during and after that time must end when they are due by the true time,
+// and no message before its timestamp says so.
 package clocksteps
 
 import (
@@ -41,6 +42,7 @@ func draw(d *scenario.Draw) {
 	if d.Values["step_s"] < 0 {
 		d.Values["partial_corrections"] = int64(r.Below(3))
 		d.Values["boots_wrong"] = int64(r.Below(2))
+		d.Values["was_ahead"] = int64(keyed.Pick(r, 0, 0, 1))
 	}
 }
 
@@ -55,7 +57,7 @@ type run struct {
 
 func start(e *scenario.Env) scenario.Running {
 	r := &run{Env: e, client: e.Connect(""), open: 1}
-	step := time.Duration(e.Values["step_s"]) * time.Second
+	step := r.step()
 	outvoted := e.Values["only_server"] != 0
 
 	// No server can tell that all clocks are ahead, so that rightly ends the timers that are shorter than the step.
@@ -70,6 +72,7 @@ func start(e *scenario.Env) scenario.Running {
 
 	scenario.InTurn([]func(func()){
 		r.createAll("BEFORE"), r.createAll("DURING"), r.createAll("AFTER"), r.createStream("STAMPS"),
+		r.mistypeYear,
 		before,
 		func(done func()) {
 			e.BeginFaults()
@@ -86,6 +89,9 @@ func start(e *scenario.Env) scenario.Running {
 	}, func() { r.open-- })
 	return scenario.Running{Done: func() bool { return r.open == 0 }}
 }
+
+// step returns the error of the wrong clocks.
+func (r *run) step() time.Duration { return time.Duration(r.Values["step_s"]) * time.Second }
 
 func (r *run) now() time.Duration { return time.Duration(r.World.Now()) }
 
@@ -113,6 +119,16 @@ func (r *run) stepClocks(by time.Duration, restart bool) func(done func()) {
 		}
 		r.after(delay+settle, done)
 	}
+}
+
+// mistypeYear, if the plan says so, leaves timestamps from the far future in the streams before any timer begins.
+func (r *run) mistypeYear(done func()) {
+	if r.Values["was_ahead"] == 0 {
+		done()
+		return
+	}
+	const ahead = 1000 * 24 * time.Hour
+	scenario.InTurn(steps(r.stepClocks(ahead, false), r.touchAll("BEFORE"), r.stepClocks(-ahead, false)), done)
 }
 
 // correct moves the clocks in equal steps, and lets the streams see each time on the way.

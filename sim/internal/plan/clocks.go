@@ -1,6 +1,9 @@
 package plan
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // million is the scale of drifts.
 const million = 1_000_000
@@ -20,6 +23,49 @@ type Clocks struct {
 	stepped int64
 	// errors are the offsets and steps of the clocks, or nil without Jump.
 	errors []Fault
+	// extremes has an element for the start and for each step. It is nil without Jump, and if servers of the previous release take part.
+	extremes []extreme
+}
+
+// extreme says how far any clock has been behind the true time, and ahead of it, up to a time.
+type extreme struct{ at, behind, ahead int64 }
+
+// extremesOf follows the wall clock of each server through a plan.
+func extremesOf(p *Plan) []extreme {
+	lowest := make([]int64, p.Machines())
+	copy(lowest, p.Cluster.ClocksMillis)
+	highest := slices.Clone(lowest)
+	joins := slices.ContainsFunc(p.Faults, func(f Fault) bool { return f.Kind == FaultJoin })
+
+	steps := slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool { return f.Kind != FaultClock })
+	slices.SortStableFunc(steps, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+
+	var all []extreme
+	var e extreme
+	for _, f := range slices.Insert(steps, 0, Fault{}) {
+		for server := range lowest {
+			switch named := cmp.Or(f.Nodes, 1)>>server&1 == 1; {
+			case f.Leads != 0 || named && joins: // the plan does not say who leads, or who has joined by then
+				lowest[server] += min(f.N, 0)
+				highest[server] += max(f.N, 0)
+			case named:
+				lowest[server] += f.N
+				highest[server] += f.N
+			}
+		}
+		e = extreme{f.AtMillis * million, max(e.behind, -slices.Min(lowest)*million), max(e.ahead, slices.Max(highest)*million)}
+		all = append(all, e)
+	}
+	return all
+}
+
+func (c Clocks) extremeUntil(now int64) (last extreme) {
+	for _, e := range c.extremes {
+		if e.at <= now {
+			last = e
+		}
+	}
+	return last
 }
 
 // ClocksOf returns the bounds of the clocks in a plan.
@@ -35,6 +81,9 @@ func ClocksOf(p *Plan) Clocks {
 		for _, offset := range p.Cluster.ClocksMillis {
 			c.errors = append(c.errors, Fault{N: offset})
 		}
+	}
+	if c.Jump && len(p.Binaries) == 0 {
+		c.extremes = extremesOf(p)
 	}
 
 	for node := range p.Machines() {
@@ -72,6 +121,15 @@ func (c Clocks) MayHavePassed(due, now int64) bool { return now >= c.Earliest(du
 // TooEarly is the opposite, for a timer that a step back cannot shorten.
 func (c Clocks) TooEarly(due, now int64) bool {
 	return !c.MayHavePassed(due, now) || !c.JumpAhead && now < c.Earliest(due)
+}
+
+// MayHaveExpired reports whether a message can have expired at a true time. It was stored by the time stored, and due is when it
+// should. Only a clock that was behind when it got its timestamp, or one that has been ahead, makes that earlier.
+func (c Clocks) MayHaveExpired(stored, due, now int64) bool {
+	if c.TooEarly(due, now) {
+		return false
+	}
+	return c.extremes == nil || now+c.extremeUntil(now).ahead >= c.Earliest(due)-c.extremeUntil(stored).behind
 }
 
 // Setback bounds how far the timestamps of a stream can have gone back, in all, by a time of the run.

@@ -228,7 +228,7 @@ func judgeTTLs(e *Env, final *TTLFinal) {
 		case seen.AckedAt == 0:
 		case seen.Final == TTLNone && (timed || ttl == 0), ttl == 0 && seen.Final != TTLStored:
 			add(seen.FinalAt, "life-lost", "message %d, for %d s, has left nothing that it should", i, ttl/1_000_000_000)
-		case ttl > 0 && seen.GoneAt != 0 && clock.TooEarly(seen.SentAt+ttl, seen.GoneAt):
+		case ttl > 0 && seen.GoneAt != 0 && !clock.MayHaveExpired(seen.AckedAt, seen.SentAt+ttl, seen.GoneAt):
 			add(seen.GoneAt, "life-short", "message %d ended %d ms before its time", i, (seen.SentAt+ttl-seen.GoneAt)/1_000_000)
 		case ttl > 0 && seen.Final == TTLStored && seen.FinalAt > clock.Latest(seen.AckedAt+ttl)+clock.Leap(seen.FinalAt):
 			add(seen.FinalAt, "life-overdue", "message %d is there %d ms after its end", i, (seen.FinalAt-seen.AckedAt-ttl)/1_000_000)
