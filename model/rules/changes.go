@@ -248,7 +248,10 @@ const (
 
 	// FollowNamesSize: the request of a mirror or source says how large the response may be. It was 256 KiB, however thin the route.
 	FollowNamesSize Change = 7
+)
 
+// Version 8.
+const (
 	// MQTTKeyedOrder: the sessions record the topic and the publisher of each message, a routed message names its publisher, and one at
 	// QoS 0 overtakes those with which it has neither in common. It waited behind all that was queued for its subscriber.
 	MQTTKeyedOrder Change = 8
@@ -259,10 +262,7 @@ const (
 
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
-)
 
-// Version 8.
-const (
 	// ExpiryByTimestamp: no message or MQTT session expires before its own timestamp plus its lifetime. Before, a clock that was set back
 	// moved the start of all lifetimes back with it, even if that clock was the wrong one.
 	ExpiryByTimestamp Change = 8
