@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 
 	"weir/node/engine"
@@ -31,4 +32,26 @@ func TestLeadershipFollowsTheLinkToTheHubAfterItsDelay(t *testing.T) {
 
 	link(c.rigs[(linked+1)%3])
 	expect(200, "n"+itoa(linked+1))
+}
+
+// The publisher is faster than the ticks: no time passes between an answer and its next message.
+func TestLeaderOverItsLimitRefusesOneMessageIfOthersHaveRoom(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) {
+		if config.ServerName == "n1" {
+			config.JetStream.Limits.ServerMaxStore = 10_000
+		}
+	})
+	c.create("S", 3)
+	if c.leaderOf("S") != "n1" {
+		c.expect(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"n1"}}`, `"success":true`)
+	}
+	c.run(150)
+
+	refused := 0
+	for range 50 {
+		refused += strings.Count(c.request(0, "S", strings.Repeat("x", 1000)), `"error"`)
+	}
+	if leader := c.leaderOf("S"); refused != 1 || leader == "n1" {
+		t.Errorf("%d messages were refused, and %s leads", refused, leader)
+	}
 }

@@ -93,7 +93,7 @@ func (c Config) withDefaults() Config {
 // clustered reports whether the server is, or may become, a part of a cluster.
 func (c *Config) clustered() bool { return c.Cluster != "" }
 
-// repairs derives the configuration of package repair.
+// volumes derives the configuration of package volumes.
 func (c *Config) volumes() volumes.Config {
 	return volumes.Config{
 		Server: c.Server, Name: c.Name, Enabled: c.Enabled, Clustered: c.clustered(), Seed: c.SeedWait != 0,
@@ -101,6 +101,7 @@ func (c *Config) volumes() volumes.Config {
 	}
 }
 
+// repairs derives the configuration of package repair.
 func (c *Config) repairs() repair.Config {
 	if !c.clustered() {
 		return repair.Config{Server: c.Server}

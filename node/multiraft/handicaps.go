@@ -25,6 +25,20 @@ func (h *handovers) noteUnusable(g *Group) {
 	h.watch(g)
 }
 
+// refuses reports whether the server's storage limit has lately kept a message out of a stream.
+func (h *handovers) refuses(g *Group) bool {
+	at := time.Duration(g.Refusals().Server.At)
+	return at != 0 && h.now()-at < limitInterval
+}
+
+// noteRefusing reviews a stream as soon as it refuses, since all publishes until the next tick would fail. A new leader does wait for that:
+// the others may have reached their limits too, and not have said so yet.
+func (h *handovers) noteRefusing(g *Group) {
+	if g.handover.tenure.Held(h.now()) > limitInterval {
+		h.review(g, 0, 0)
+	}
+}
+
 // replicaHandicaps returns the handicaps of a local replica that the others on this server need not share.
 func (h *handovers) replicaHandicaps(g *Group) (set succession.Handicaps) {
 	damaged := g.Health.Fetches()
@@ -39,8 +53,7 @@ func (h *handovers) replicaHandicaps(g *Group) (set succession.Handicaps) {
 	}
 
 	// Replicas tend to reach their limits together, so a stream stays until it has refused a message.
-	refusedAt := time.Duration(g.Refusals().Server.At)
-	if refusedAt != 0 && h.now()-refusedAt < limitInterval && h.overLimit(g.Entry.Config.Storage) {
+	if h.refuses(g) && h.overLimit(g.Entry.Config.Storage) {
 		set |= succession.NoRoom
 	}
 	return set

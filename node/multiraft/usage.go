@@ -200,7 +200,12 @@ func (gs *Groups) CheckStorageLimits(g *Group, size uint64) *jsapi.Error {
 	if err == nil {
 		return nil
 	}
+
+	known := gs.handovers.refuses(g)
 	gs.noteNoStorage(g, err)
+	if !known && gs.handovers.refuses(g) {
+		gs.handovers.noteRefusing(g)
+	}
 	gs.handovers.watch(g)
 	return err
 }
