@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
@@ -15,7 +16,11 @@ import (
 
 // RotRow is the scenario in which every replica of a stream loses another message, often of the same block, while a client publishes. The
 // replicas must mend each other with few changes of leader.
-var RotRow = scenario.Row{Name: "mutual-repair", PerMille: 8, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot}
+var RotRow = scenario.Row{
+	Name: "mutual-repair", PerMille: 25, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot,
+	// A start stops a replica whose last block is damaged. With the others damaged too, only the operator can then help.
+	UnderFaults: scenario.UnderFaults{Span: 15 * time.Second, KeepsClients: true, Progress: []string{"leader-bounces"}},
+}
 
 const (
 	rotMessages = 48
@@ -91,6 +96,7 @@ func (r *rotRun) rot() {
 		})
 	}
 
+	r.BeginFaults()
 	_, before := r.World.Invariants.StreamLeader(stream)
 	r.poll(r.World.Now(), end, func() { r.client.Publish(scenario.Request{Subject: subject}) })
 	r.At(end, func() {
