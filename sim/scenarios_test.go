@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"weir/sim/internal/scenario"
 	"weir/sim/internal/table"
 	"weir/sim/plan"
 )
@@ -21,20 +22,43 @@ func TestEveryScenarioPasses(t *testing.T) {
 	runs := map[string]int{}
 	for _, row := range table.Rows {
 		t.Run(row.Name, func(t *testing.T) {
-			var seed uint64
-			if !row.Alone {
-				// With the same seeds all these rows would meet the same faults.
-				seed = uint64(crc32.ChecksumIEEE([]byte(row.Name)))
+			if row.Alone {
+				for _, seed := range seedsAlone(row) {
+					t.Run(fmt.Sprint(seed), func(t *testing.T) { runScenario(t, row.Name, 3, seed) })
+				}
+				return
 			}
 
-			// Some rows take their stories in turn, so the seeds are consecutive.
-			for ; runs[row.Name] < seedsPerScenario; seed++ {
+			// With the same seeds all these rows would meet the same faults.
+			for seed := uint64(crc32.ChecksumIEEE([]byte(row.Name))); runs[row.Name] < seedsPerScenario; seed++ {
 				for _, name := range runScenario(t, row.Name, 3, seed) {
 					runs[name]++
 				}
 			}
 		})
 	}
+}
+
+// seedsAlone returns the seeds for a row that runs alone. Progress is judged only without random faults, so only two have any. Some rows
+// choose among up to eight stories by the remainder of the seed, and the other seeds have each remainder.
+func seedsAlone(row *scenario.Row) (seeds []uint64) {
+	const underFaults, sameStory = 2, 3 * 5 * 7 * 8
+	hasFaults := func(seed uint64) bool {
+		return len(plan.Generate(seed, plan.Options{Nodes: 3, Swarm: true, Scenario: row.Name}).Scenario(row.Name).Faults) > 0
+	}
+
+	for seed := uint64(0); row.UnderFaults.Span > 0 && len(seeds) < underFaults; seed++ {
+		if hasFaults(seed) {
+			seeds = append(seeds, seed)
+		}
+	}
+	for seed := range uint64(seedsPerScenario - len(seeds)) {
+		for hasFaults(seed) {
+			seed += sameStory
+		}
+		seeds = append(seeds, seed)
+	}
+	return seeds
 }
 
 func TestChosenSeedsOfScenariosPass(t *testing.T) {
