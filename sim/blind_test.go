@@ -18,7 +18,7 @@ func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
 
 	struck := map[bool]int{}
 	for seed := range uint64(12) {
-		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
+		p := calmPlan(seed)
 		nodes := uint64(0b111)
 		if seed%2 == 0 {
 			nodes = 0b011 << (seed / 2 % 2)

@@ -61,7 +61,7 @@ func TestPublishesAreAnsweredWhileLeadersStepDown(t *testing.T) {
 
 	publishes := 0
 	for seed := range uint64(4) {
-		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
+		p := calmPlan(seed)
 		p.Faults, p.Gone, p.Spares, p.AnswerMillis = nil, 0, 0, 4_000
 		p.Cluster.LossPerMille, p.Cluster.LatePerMille, p.Cluster.ResetPerMille = 0, 0, 0
 		for i := range p.Streams {

@@ -3,8 +3,6 @@ package sim
 import (
 	"strings"
 	"testing"
-
-	"weir/sim/plan"
 )
 
 // TestOneWrongClockExpiresNothing has the clock of one server step by an hour, and that server lead a stream with a max_age: what was
@@ -16,7 +14,7 @@ func TestOneWrongClockExpiresNothing(t *testing.T) {
 
 	noticed := 0
 	for seed := range uint64(10) {
-		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
+		p := calmPlan(seed)
 		p.Porcupine, p.Gone, p.Spares, p.Cluster.Bare = false, 0, 0, 0
 		p.FastClock()
 		if !p.ClocksAgree() {

@@ -54,7 +54,7 @@ const refusedByNobody = 503
 // handOver runs a plan whose leaders step down all the time, and returns the publishes and reads.
 func handOver(t *testing.T, seed uint64, faults []plan.Fault) []history.Record {
 	t.Helper()
-	p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
+	p := calmPlan(seed)
 	p.Faults, p.Gone, p.Spares, p.AnswerMillis = faults, 0, 0, 4_000
 	p.Cluster.LossPerMille, p.Cluster.LatePerMille, p.Cluster.ResetPerMille = 0, 0, 0
 	for p.DisksMayStall() { // which is a fault: a leader whose sync outlasts an election timeout is replaced, and not in order

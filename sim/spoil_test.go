@@ -16,7 +16,7 @@ func TestWrongStateOfAStreamIsFoundAndReplaced(t *testing.T) {
 
 	led, replaced := map[bool]int{}, 0
 	for seed := range uint64(10) {
-		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
+		p := calmPlan(seed)
 		p.Porcupine, p.Gone, p.Spares, p.Cluster.Bare, p.Faults = false, 0, 0, 0, nil
 		for i := range p.Streams {
 			p.Streams[i].Replicas = 3

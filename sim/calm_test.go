@@ -1,0 +1,16 @@
+package sim
+
+import (
+	"weir/sim/internal/plan"
+	"weir/sim/internal/table"
+)
+
+// calmPlan returns a plan of three servers for a test to rewrite. Scenarios are much of the cost of a run, so only every fourth
+// seed has any.
+func calmPlan(seed uint64) *plan.Plan {
+	options := plan.Options{Nodes: 3, Profile: "calm"}
+	if seed%4 == 0 {
+		return table.Generate(seed, options)
+	}
+	return plan.Generate(seed, options)
+}
