@@ -46,6 +46,8 @@ const (
 	appPause    = 100 * time.Millisecond
 	objectPause = 500 * time.Millisecond
 	asyncBurst  = 3
+	// asyncPatience tells a lost answer from a late one. The library would wait for ever.
+	asyncPatience = 15 * time.Second
 	// objectBytes makes two chunks.
 	objectBytes = 130 << 10
 )
@@ -67,7 +69,7 @@ func (in *instance) startAsyncPublish(ctx context.Context) error {
 	burst := slices.Repeat([]record.Message{in.message()}, asyncBurst)
 	in.repeat(appPause, func() {
 		in.load.senders.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, requestMax) // The library would wait for ever.
+			ctx, cancel := context.WithTimeout(ctx, asyncPatience)
 			defer cancel()
 
 			in.begin()
