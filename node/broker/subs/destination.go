@@ -25,7 +25,7 @@ const feedMatches = 64
 
 // DestinedFor reports whether a copy of the message that is being routed goes to its destination. That is the stream which captures it.
 // Without one, a message that expects no reply is meant for all of its subscribers. Nothing shows which of them answers a request, so that
-// has a known destination only if it goes nowhere else, apart from subscriptions that observe everything.
+// has a known destination only if it goes nowhere else, apart from subscriptions that observe everything, or if it goes to a hub.
 func (m *Message) DestinedFor(e Egress) bool {
 	r, request := m.matches, len(m.Reply) > 0
 	switch {
@@ -36,7 +36,13 @@ func (m *Message) DestinedFor(e Egress) bool {
 	case !request:
 		return !m.captured()
 	}
-	return len(r.Plain)+len(r.Groups)+len(r.Remotes) <= feedMatches && !m.captured() && !m.goesBeside(e)
+	return len(r.Plain)+len(r.Groups)+len(r.Remotes) <= feedMatches && !m.captured() && (m.goesToHub(e) || !m.goesBeside(e))
+}
+
+// goesToHub reports whether e leads to a hub that may have a stream for the message. Its interest does not show that, and an upload that is
+// not paused ends the link for all clients.
+func (m *Message) goesToHub(e Egress) bool {
+	return e.Leaf != 0 && slices.ContainsFunc(m.matches.Plain, func(s *Sub) bool { return s.Upstream && s.Conn == e.Leaf && !s.observes() })
 }
 
 // captured reports whether the message is for a stream or the API of this cluster.

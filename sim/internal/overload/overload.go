@@ -105,8 +105,9 @@ func (r *run) disks() {
 
 func (r *run) leafLink() {
 	r.Hub.Connect(0).API("$JS.API.STREAM.CREATE.FLOOD", `{"name":"FLOOD","max_msgs":4}`, nil)
-	if r.values["observer"] != 0 { // it must not be taken for the destination
+	if r.values["observer"] != 0 { // they must not be taken for the destination
 		r.Edge.Connect(0).Subscribe(">", "", func(*sites.Message) {})
+		r.Edge.Connect(0).Subscribe("FLOOD", "", func(*sites.Message) {})
 	}
 
 	r.Reshape(r.thin)
