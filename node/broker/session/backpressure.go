@@ -96,8 +96,8 @@ func (l *leaf) chargeRequester(m *subs.Message, queues []byte, size int) {
 	}
 }
 
-// StreamSender returns what streams charge for the connection's publishes. For a leaf connection that is a backpressure.Shared, since a full
-// stream can refuse its own publishers. Other queues could only drop messages, and charge the session itself.
+// StreamSender returns what streams charge for the connection's publishes. For a leaf connection that is a backpressure.Shared, since a
+// stream has room for a long backlog. Other queues would soon drop messages, and charge the session itself.
 func (s *Session) StreamSender() backpressure.Sender {
 	if s.leaf != nil {
 		return sharedSender{s}

@@ -7,10 +7,7 @@
 // connections that wait for each other. The queue's own bound then applies.
 package backpressure
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // PatienceNanos is how long senders wait for a queue that does not move. It is below the default write deadline of a leaf node.
 const PatienceNanos = int64(8e9)
@@ -20,9 +17,12 @@ const (
 	MessageBytes = 256
 	// A message is charged once more for each surchargeBytes of excess, so that each of many senders may have less waiting.
 	surchargeBytes = 4 << 20
-	// sharedNanos is the longest charge of a Shared sender. A queue is slow if it needs longer than that for strideBytes.
+	// sharedNanos is the age at which a charge of a Shared sender is waived. A queue is slow if it needs longer than that for strideBytes.
 	sharedNanos = int64(500e6)
 	strideBytes = 2 << 20
+	// waivableBytes may wait in all queues together with their charges waived. That is half the bound of a stream's queue, and what a leaf
+	// connection can send to a stuck one in PatienceNanos.
+	waivableBytes = 64 << 20
 	// pollNanos is how often the queues are looked at without other input. The host reports written bytes only with the next step.
 	pollNanos = int64(20e6)
 )
@@ -40,8 +40,8 @@ type Sender interface {
 	Throttle(bytes int)
 }
 
-// Shared is a Sender that speaks for many clients, which one slow queue must not stop. Its charges last for sharedNanos at most, so it may send
-// its allowance in each such time. A queue that takes less fills up to its own bound.
+// Shared is a Sender that speaks for many clients, which one slow queue must not stop. Its charges are waived after sharedNanos, so it may
+// send its allowance in each such time. Once waivableBytes wait, it goes at the pace of the queue, which would otherwise lose messages.
 type Shared interface {
 	Sender
 	Shared()
@@ -51,6 +51,8 @@ type Shared interface {
 type Table struct {
 	ledgers []*ledger
 	byQueue map[Queue]*ledger
+	// waivedBytes is the size of the messages in all ledger.waived.
+	waivedBytes int
 }
 
 // ledger holds the charges for one queue, oldest first.
@@ -58,6 +60,7 @@ type ledger struct {
 	queue   Queue
 	charges []charge
 	shared  []charge // those of Shared senders
+	waived  []charge // those of shared that were lifted before they were due
 	drained uint64
 	// movedAt is when drained last changed, and strideAt when it last passed a multiple of strideBytes.
 	movedAt, strideAt int64
@@ -66,12 +69,13 @@ type ledger struct {
 func (l *ledger) slow(now int64) bool  { return now-l.strideAt >= sharedNanos }
 func (l *ledger) stuck(now int64) bool { return now-l.movedAt >= PatienceNanos }
 
-// charge is lifted when its queue has drained up to due, or at the time until.
+// charge is lifted when its queue has drained up to due.
 type charge struct {
 	sender Sender
-	bytes  int
+	size   int // of the message
+	bytes  int // with the surcharge
 	due    uint64
-	until  int64
+	madeAt int64
 }
 
 // Congested reports whether a queue exceeds its threshold. Hot paths ask it before they look up a sender.
@@ -101,14 +105,14 @@ func (t *Table) Charge(now int64, q Queue, sender Sender, bytes int) bool {
 		return false
 	}
 
-	c := charge{sender: sender, bytes: bytes + MessageBytes, due: drained + uint64(excess), until: math.MaxInt64}
+	size := bytes + MessageBytes
+	c := charge{sender: sender, size: size, bytes: size, due: drained + uint64(excess), madeAt: now}
 	_, shared := sender.(Shared)
 	// The surcharge brings the senders down to the pace of the queue, which for a slow one would stop a shared link after all.
-	if !shared || !l.slow(now) {
+	if !shared || !l.slow(now) || excess > waivableBytes {
 		c.bytes *= 1 + excess/surchargeBytes
 	}
 	if shared {
-		c.until = now + sharedNanos
 		l.shared = append(l.shared, c)
 	} else {
 		l.charges = append(l.charges, c)
@@ -136,7 +140,7 @@ func (done callback) Throttle(bytes int) {
 // Release lifts the charges that are due. Call it at the end of each step. It returns the time by which it must be called again, or 0.
 func (t *Table) Release(now int64) (deadline int64) {
 	t.ledgers = slices.DeleteFunc(t.ledgers, func(l *ledger) bool {
-		congested := l.release(now)
+		congested := t.release(l, now)
 		if !congested {
 			delete(t.byQueue, l.queue)
 		}
@@ -148,7 +152,7 @@ func (t *Table) Release(now int64) (deadline int64) {
 	return deadline
 }
 
-func (l *ledger) release(now int64) (congested bool) {
+func (t *Table) release(l *ledger, now int64) (congested bool) {
 	excess, drained := l.queue.Congestion()
 	if drained/strideBytes != l.drained/strideBytes {
 		l.strideAt = now
@@ -158,14 +162,32 @@ func (l *ledger) release(now int64) (congested bool) {
 	}
 
 	all := excess <= 0 || l.stuck(now)
-	lift := func(charges []charge) []charge {
-		for len(charges) > 0 && (all || charges[0].due <= drained || charges[0].until <= now) {
-			charges[0].sender.Throttle(-charges[0].bytes)
-			charges[0] = charge{}
-			charges = charges[1:]
-		}
-		return charges
+	firstIsDue := func(charges []charge) bool { return len(charges) > 0 && (all || charges[0].due <= drained) }
+	for firstIsDue(l.charges) {
+		pop(&l.charges).lift()
 	}
-	l.charges, l.shared = lift(l.charges), lift(l.shared)
+	for firstIsDue(l.shared) {
+		pop(&l.shared).lift()
+	}
+	for firstIsDue(l.waived) {
+		t.waivedBytes -= pop(&l.waived).size
+	}
+
+	for len(l.shared) > 0 && now-l.shared[0].madeAt >= sharedNanos && t.waivedBytes < waivableBytes {
+		c := pop(&l.shared)
+		c.lift()
+		l.waived = append(l.waived, c)
+		t.waivedBytes += c.size
+	}
 	return excess > 0
+}
+
+func (c charge) lift() { c.sender.Throttle(-c.bytes) }
+
+// pop removes and returns the first charge.
+func pop(charges *[]charge) charge {
+	first := (*charges)[0]
+	(*charges)[0] = charge{}
+	*charges = (*charges)[1:]
+	return first
 }

@@ -90,3 +90,42 @@ func TestSlowQueueHoldsASharedSenderOnlyBriefly(t *testing.T) {
 	table.Charge(2*sharedNanos, q, &leaf, 0)
 	expect(2*sharedNanos, 2*MessageBytes)
 }
+
+func TestLastingOverloadPacesSharedSendersWithinTheBoundOfTheQueues(t *testing.T) {
+	const allowance, size, bytesPerPoll = 4 << 20, 128 << 10, 4 << 10
+	for _, c := range []struct{ links, queues int }{{1, 1}, {1, 6}, {40, 1}} {
+		var table Table
+		links, queues, readAt := make([]link, c.links), make([]pipe, c.queues), make([]int64, c.links)
+		sent, now := 0, int64(0)
+		for ; now < 600e9; now += pollNanos {
+			for i := range links {
+				for ; links[i].account <= allowance; sent++ {
+					q := &queues[sent%len(queues)]
+					q.entered += size + MessageBytes
+					table.Charge(now, q, &links[i], size)
+					readAt[i] = now
+				}
+				if now-readAt[i] > PatienceNanos {
+					t.Fatalf("%+v: at %d a link has not been read since %d", c, now, readAt[i])
+				}
+			}
+
+			waiting := 0
+			for i := range queues {
+				q := &queues[i]
+				for range links {
+					q.drained = min(q.drained+bytesPerPoll, q.entered)
+				}
+				waiting += int(q.entered - q.drained)
+			}
+			if waiting > waivableBytes*3/2 {
+				t.Fatalf("%+v: %d bytes wait at %d", c, waiting, now)
+			}
+			table.Release(now)
+		}
+
+		if table.Release(now + PatienceNanos); table.waivedBytes != 0 {
+			t.Errorf("%+v: %d bytes stay waived", c, table.waivedBytes)
+		}
+	}
+}
