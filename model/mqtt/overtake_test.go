@@ -3,6 +3,7 @@ package mqtt
 import (
 	"testing"
 
+	"weir/model/cost"
 	"weir/model/rules"
 )
 
@@ -47,6 +48,37 @@ func TestWhatOvertakesTheJobsOfAWorker(t *testing.T) {
 		offered := f.byClientID["worker"].Offered(1)
 		if got := len(offered) == 1 && offered[0].Overtakes; got != c.overtakes {
 			t.Errorf("%s: after the first job the worker is offered %+v", name, offered)
+		}
+	}
+}
+
+func TestAQueueIsIndexedInSlicesWhileItMoves(t *testing.T) {
+	const worker, boss, jobs, run = 1, 2, 50, 4
+	for acksPerSlice := range 2 * run {
+		f := newFixture()
+		f.run = run
+		login := connectOp(worker, "worker")
+		login.Login.Window = 1
+		f.do(login, subscribeOp(worker, ">"), connectOp(boss, "boss"))
+		for range jobs {
+			f.do(publishOp(boss, "jobs", 1, 1))
+		}
+
+		s := f.byClientID["worker"]
+		next := func(topic string) uint64 { return f.NextWaiting(s, TopicKey([]byte(topic)), new(cost.Work(1))) }
+		rounds := 0
+		for ; next("answer") == 0; rounds++ {
+			for range acksPerSlice {
+				f.do(Op{Kind: Ack, Conn: worker, PacketID: PacketID(s.lastNumber)})
+			}
+			f.do(publishOp(boss, "jobs", 1, 1))
+		}
+		f.do(publishOp(boss, "jobs", 1, 1), publishOp(boss, "jobs", 1, 1), publishOp(boss, "last", 1, 1))
+
+		got := [...]uint64{next("jobs"), next("last"), next("answer")}
+		want := [...]uint64{s.queue.first.Seq, s.queue.last.Seq, nothingWaits}
+		if got != want || rounds < jobs/(2*run) {
+			t.Errorf("with %d acks for each of %d slices the answers are %v, want %v", acksPerSlice, rounds, got, want)
 		}
 	}
 }

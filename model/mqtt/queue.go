@@ -64,8 +64,9 @@ func PacketID(number uint64) uint16 { return uint16((number-1)%packetIDs + 1) }
 type outbox struct {
 	queue    packedQueue
 	queueMax uint32
-	// byKey is the index of the queue, or nil.
-	byKey keyIndex
+	// byKey is the index of the first indexed messages of the queue, or nil. It ends with a run, or with the queue.
+	byKey   keyIndex
+	indexed int
 	// expiring counts the messages in the queue that have a lifetime, and queuedBytes adds up held.size.
 	expiring    int
 	queuedBytes int64
@@ -418,7 +419,7 @@ func (t *Table) withdrawOffers(s *Session) {
 	s.offeredBytes = 0
 	s.withheld, s.withheldBytes = 0, 0
 	s.advanceAt = 0
-	s.byKey = nil
+	s.byKey, s.indexed = nil, 0
 }
 
 // emptyFlight gives up the deliveries of a session that is ending and has left its routes. Those of shared subscriptions go to other members,

@@ -152,6 +152,12 @@ func (t *Table) Stats() Stats {
 	return s
 }
 
+// PassesBy reports whether an operation is a message that would not be stored now, since it is neither retained nor subscribed to.
+func (t *Table) PassesBy(op *Op) bool {
+	m := &op.Message
+	return (op.Kind == Publish || op.Kind == Import) && !m.Retain && len(t.routes.match(m.Subject)) == 0
+}
+
 // Estimate returns roughly what applying an operation would cost now.
 func (t *Table) Estimate(op *Op) cost.Work {
 	const few = 16

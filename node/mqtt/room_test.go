@@ -127,6 +127,43 @@ func TestAnotherStreamEvictsNothing(t *testing.T) {
 	}
 }
 
+// storyBesideStream has 40 messages queued for an absent session, and a stream D.
+func storyBesideStream(t *testing.T, servers int, meanwhile ...string) *story {
+	s := storyOn(t, servers, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 200_000 })
+	s.play("wait 2s", "n nats", "n send SUB _INBOX.1 1")
+	s.play(fmt.Sprintf(`n send PUB $JS.API.STREAM.CREATE.D _INBOX.1|{"name":"D","num_replicas":%d}`, servers), "wait 2s")
+	s.play("s connect keep", "wait 2s", "s sub t qos=1", "s drop", "p connect v5")
+	s.named["G"] = s.servers[servers-1]
+	s.play(meanwhile...)
+	s.play(slices.Repeat([]string{"p pub t qos=1 x1000"}, 40)...)
+	return s
+}
+
+func TestDevicesThatFillAnotherStreamEvictNothing(t *testing.T) {
+	s := storyBesideStream(t, 1)
+	s.play(slices.Repeat([]string{"p pub D qos=1 x10000"}, 15)...)
+	if s.queued() != 40 {
+		t.Errorf("the session keeps %d of 40 messages", s.queued())
+	}
+}
+
+// With one of these choices of leaders, a follower that returns gets the catalog and the other stream before the sessions.
+func TestCatchingUpEvictsNothing(t *testing.T) {
+	for _, moved := range [][]string{{}, {"D"}, {"$MQTT_weir"}, {"D", "$MQTT_weir"}} {
+		s := storyBesideStream(t, 3, "kill G", "wait 5s")
+		s.play(slices.Repeat([]string{"n send PUB D _INBOX.1|" + strings.Repeat("y", 5000)}, 40)...)
+		for _, name := range moved {
+			s.play("n send PUB $JS.API.STREAM.LEADER.STEPDOWN."+name+" _INBOX.1|{}", "wait 2s")
+		}
+
+		s.named["F"] = s.leader()
+		s.play("clog F G", "start G", "wait 2s", "unclog", "wait 5s")
+		if s.queued() != 40 {
+			t.Errorf("after step-downs of %v the session keeps %d of 40 messages", moved, s.queued())
+		}
+	}
+}
+
 func TestDiscardNewAloneTurnsEvictionOff(t *testing.T) {
 	const published = 40
 	s := storyOn(t, 1, func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = 64_000 })

@@ -111,7 +111,7 @@ func (a *attachment) flush(budget cost.Work) {
 	} else {
 		a.ready = a.ready[served:]
 	}
-	a.addAnswers()
+	a.addAnswers(max(budget, 1))
 	a.addSettled()
 	a.send()
 }

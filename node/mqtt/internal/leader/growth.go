@@ -21,6 +21,8 @@ const (
 type growth struct {
 	// allowed is the size up to which the stream is not why a limit is short. evicted is what it has paid for exceeding that.
 	allowed, evicted int64
+	// wasBehind is set if the replica was catching up when it was last observed.
+	wasBehind bool
 
 	// own is the size of the stream, and others that of the server's other streams. The bases are the sizes from which their growth counts.
 	own, others         int64
@@ -41,6 +43,14 @@ func (l *Leader) observe(g *multiraft.Group) *growth {
 		w = &growth{allowed: own, ownBase: own, othersBase: others}
 		l.growths[g.ID] = w
 	}
+
+	// Streams catch up in any order, so the one that arrives last need not be the one that has filled the storage.
+	behind := l.Groups.Behind(g) != ""
+	if behind || w.wasBehind {
+		w.allowed = max(w.allowed, own)
+	}
+	w.wasBehind = behind
+
 	w.noteShortage(own, l.shortage(g, 0))
 	w.noteSizes(own, others, l.Step.Mono)
 	return w

@@ -129,7 +129,8 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 		r := fields.NewReader(ops)
 		var work cost.Work
 		var from ident.Conn
-		count, stored := uint64(0), uint64(0)
+		// So many bytes may be stored. No session pays in advance for those that are not expected: they may be filling another stream.
+		var count, stored, expected uint64
 		for r.Len() > 0 && work < cost.Slice && len(ops)-r.Len() < commandBytes {
 			op.Read(&r)
 			if r.Failed() {
@@ -139,7 +140,11 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 				return errTooNew
 			}
 			count++
-			stored += h.storedSize(op)
+			size := h.storedSize(op)
+			stored += size
+			if table == nil || !table.PassesBy(op) {
+				expected += size
+			}
 			if table != nil {
 				work += table.Estimate(op)
 			}
@@ -148,10 +153,10 @@ func (h *hub) propose(b mqtt.Batch, ops []byte, lazy bool) error {
 			}
 		}
 		*op = mqtt.Op{}
-		b.Full = stored > 0 && h.full(stored)
+		b.Full = stored > 0 && h.full(expected)
 		var done func(*effect.Effect)
 		if !lazy {
-			done = h.room.expect(int64(stored))
+			done = h.room.expect(int64(expected))
 		}
 		end := len(ops) - r.Len()
 		if b.Full {
@@ -222,7 +227,7 @@ func (h *hub) flush(budget cost.Work) {
 	for _, a := range h.attachments {
 		a.enablePositions()
 		a.flush(budget / cost.Work(len(h.attachments)))
-		if len(a.ready) > 0 {
+		if len(a.ready) > 0 || len(a.positions.questions) > 0 {
 			h.markBusy()
 		}
 	}

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"weir/model/cost"
 	"weir/model/fields"
 	"weir/model/rules"
 	"weir/node/internal/limits"
@@ -98,21 +99,31 @@ func (l *Leader) Ask(from ident.Server, m *linkwire.Message) error {
 	return nil
 }
 
-func (a *attachment) addAnswers() {
+// postponedPerFlush questions keep the indexing going. The gateway repeats the others.
+const postponedPerFlush = 1024
+
+// addAnswers leaves to the next flush the questions about queues that it cannot index with so much work.
+func (a *attachment) addAnswers(budget cost.Work) {
 	p, g := &a.positions, a.hub.group
+	var postponed []linkwire.Question
 	for _, q := range p.questions {
 		s := a.session(q.Conn)
 		if s == nil || len(s.Offered(a.cursors[q.Conn].sent)) > 0 {
 			continue // these deliveries need no acknowledgement to be sent, and the gateway asks again after them
 		}
 
-		if next := g.Stream.MQTT().NextWaiting(s, q.Key); next == 0 {
+		switch next := g.Stream.MQTT().NextWaiting(s, q.Key, &budget); {
+		case next == 0 && budget > 0:
 			a.hub.leader.Step.Reached(limits.MQTTDeferred, g.Entry.Account)
-		} else {
+		case next == 0:
+			if len(postponed) < postponedPerFlush {
+				postponed = append(postponed, q)
+			}
+		default:
 			a.add(&linkwire.Event{Kind: linkwire.Delivered, Conn: q.Conn, Key: q.Key, Number: min(next-1, p.stored)})
 		}
 	}
-	p.questions = nil
+	p.questions = postponed
 }
 
 func (a *attachment) addSettled() {
