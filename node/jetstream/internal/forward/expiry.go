@@ -53,15 +53,26 @@ func (r *Relay) Tick(now int64) {
 // waiting on.
 func (r *Relay) RefusePublishes(group ident.Group) {
 	l := r.queues[group]
-	if l == nil || l.awaited == 0 {
+	if l == nil {
 		return
 	}
 
-	for _, m := range r.remove(l, (*Message).awaitsPubAck) {
-		if m.From == 0 { // its repeat would not be recognized
-			r.env.Refuse(group, &m, tooLate)
+	// Repeats are expected in the order of the refusals, and a connection's parked publishes are its oldest.
+	var refused []Message
+	for _, f := range l.formers {
+		if f.parked.awaited > 0 {
+			refused = append(refused, r.remove(f.parked, (*Message).awaitsPubAck)...)
+		}
+	}
+	if l.awaited > 0 {
+		refused = append(refused, r.remove(l, (*Message).awaitsPubAck)...)
+	}
+
+	for i := range refused {
+		if m := &refused[i]; m.repeatable() {
+			r.env.Refuse(group, m, groupDown)
 		} else {
-			r.env.Refuse(group, &m, groupDown)
+			r.env.Refuse(group, m, tooLate)
 		}
 	}
 }
@@ -89,7 +100,7 @@ func (r *Relay) expire(now int64, group ident.Group, l *queue) {
 	// A leader may be elected at any moment, so only a client that sends one message at a time is invited to repeat it.
 	leaderless := r.env.Leader(group) == 0
 	for i := range late {
-		if m := &late[i]; leaderless && failed[m.From] == 1 {
+		if m := &late[i]; leaderless && failed[m.From] == 1 && m.repeatable() {
 			r.env.Refuse(group, m, groupDown)
 		} else {
 			r.env.Refuse(group, m, tooLate)

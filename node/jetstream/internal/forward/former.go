@@ -91,6 +91,10 @@ func (r *Relay) Overdue(server ident.Server, group ident.Group) {
 		return
 	}
 
+	if !r.env.ReturnsDropped(server) {
+		clear(l.passedAt) // waiting would save none of them
+	}
+
 	// A publish that was sent into the silence does not prolong the wait.
 	f, heard := r.addFormer(group, server), r.env.Heard(server)
 	for conn, at := range l.passedAt { // order-free: fills a map

@@ -14,8 +14,19 @@ type deposing struct {
 	echo
 	now    int64
 	passed map[string]Message
+	older  bool // server 2 runs an earlier version
 }
 
+// Refuse marks a publish that its client will repeat with a "+".
+func (d *deposing) Refuse(_ ident.Group, m *Message, why refusal) {
+	name := string(m.Payload)
+	if why == groupDown {
+		name += "+"
+	}
+	d.refused = append(d.refused, name)
+}
+
+func (d *deposing) ReturnsDropped(ident.Server) bool      { return !d.older }
 func (d *deposing) Now() int64                            { return d.now }
 func (d *deposing) SendBarrier(ident.Server, ident.Group) {}
 func (d *deposing) Pass(_ ident.Server, _ ident.Group, m *Message) bool {
@@ -23,12 +34,18 @@ func (d *deposing) Pass(_ ident.Server, _ ident.Group, m *Message) bool {
 	return true
 }
 
-// depose passes messages to server 2, and then goes on without it.
-func depose(names string) *deposing {
+// follow passes messages to server 2.
+func follow(names string) *deposing {
 	d := &deposing{echo: echo{leader: 2}, now: 1, passed: map[string]Message{}}
 	d.relay = newRelay(d)
 	d.send(names)
+	return d
+}
 
+// depose passes messages to server 2, and then goes on without it.
+func depose(names string) *deposing { return follow(names).takeOver() }
+
+func (d *deposing) takeOver() *deposing {
 	d.leader = 1
 	d.relay.LeaderChanged(group)
 	d.relay.Overdue(2, group)
@@ -37,7 +54,8 @@ func depose(names string) *deposing {
 
 func (d *deposing) send(names string) {
 	for name := range strings.FieldsSeq(names) {
-		d.relay.Send(d.now, group, &Message{Payload: []byte(name), From: ident.Conn(name[0]), Request: strings.HasSuffix(name, "?")})
+		m := &Message{Reply: []byte(name), Payload: []byte(name), From: ident.Conn(name[0]), Request: strings.HasSuffix(name, "?")}
+		d.relay.Send(d.now, group, m)
 	}
 }
 
@@ -88,4 +106,42 @@ func TestDeletionRefusesParkedPublishes(t *testing.T) {
 	d.send("a2")
 	d.relay.Forget(group)
 	d.expect(t, "", "a2")
+}
+
+func TestParkedPublishesAreRefusedAheadOfLaterOnes(t *testing.T) {
+	d := depose("a1")
+	d.send("a2")
+	d.leader = 0
+	d.send("b1 a3")
+	d.relay.RefusePublishes(group)
+	d.expect(t, "", "a2+ b1+ a3+")
+}
+
+// Its repeat would be stored behind a later one that has yet to come back.
+func TestAReturnedPublishIsNotRepeated(t *testing.T) {
+	d := follow("a1 a2 a3")
+	d.leader = 0
+	d.giveBack("a1")
+	d.relay.RefusePublishes(group)
+	d.expect(t, "", "a1")
+
+	d.giveBack("a2")
+	d.relay.expire(2*RelayWaitNanos, group, d.relay.queue(group))
+	d.expect(t, "", "a2")
+}
+
+func TestALeaderThatTakesNoMessagesYetDrainsItsPredecessor(t *testing.T) {
+	d := follow("a1")
+	d.leader = 0 // elected, and handing over at once
+	d.relay.LeaderChanged(group)
+	if !d.relay.Busy(group) {
+		t.Error("if the handover fails, the next publish is stored before the first comes back")
+	}
+}
+
+func TestNobodyWaitsForAFormerLeaderOfAnEarlierVersion(t *testing.T) {
+	d := follow("a1")
+	d.older = true
+	d.takeOver().send("a2")
+	d.expect(t, "a2", "")
 }

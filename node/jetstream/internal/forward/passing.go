@@ -29,6 +29,10 @@ func (fw *Forwarder) Heard(server ident.Server) int64 {
 	return at
 }
 
+func (fw *Forwarder) ReturnsDropped(server ident.Server) bool {
+	return fw.speaks(server, rules.DroppedPublishesReturn)
+}
+
 func (fw *Forwarder) Congested(server ident.Server) bool {
 	p := fw.Peers.Get(server)
 	return p != nil && backpressure.Congested(p)

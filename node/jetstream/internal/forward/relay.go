@@ -44,6 +44,8 @@ type Message struct {
 	From ident.Conn
 	// Until is the monotonic deadline; 0 starts a new timeout. No two are equal, so it also orders the messages of a server.
 	Until int64
+	// cameBack says that a leader has returned it. Later ones of its connection may still come back, or have been refused already.
+	cameBack bool
 }
 
 func (m *Message) bytes() int {
@@ -54,6 +56,9 @@ func (m *Message) bytes() int {
 func (m *Message) cost() int { return m.bytes() + backpressure.MessageBytes }
 
 func (m *Message) awaitsPubAck() bool { return !m.Request && len(m.Reply) > 0 }
+
+// repeatable reports whether a repeat of the publish would be recognized, and its place among those of its connection known.
+func (m *Message) repeatable() bool { return m.From != 0 && !m.cameBack }
 
 // relayEnv is the part of the server that a relay uses.
 type relayEnv interface {
@@ -68,6 +73,8 @@ type relayEnv interface {
 	Congested(server ident.Server) bool
 	// Heard is the time of the last frame from a server.
 	Heard(server ident.Server) int64
+	// ReturnsDropped reports whether a server follows rules.DroppedPublishesReturn.
+	ReturnsDropped(server ident.Server) bool
 	// Backlogged reports whether frames of any kind queue up on the route to a server.
 	Backlogged(server ident.Server) bool
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
@@ -152,6 +159,7 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 	if m.Until <= 0 || m.Until > r.newest {
 		m.Until = r.nextDeadline(now)
 	}
+	m.cameBack = true
 
 	l := r.queue(group)
 	f := l.former(from)
@@ -201,6 +209,9 @@ func (r *Relay) resume(group ident.Group, l *queue) {
 func (r *Relay) LeaderChanged(group ident.Group) {
 	if l := r.queues[group]; l != nil {
 		l.backoff, l.leaderless = 0, false
+		if l.last != r.env.Leader(group) {
+			r.drain(group, l) // also if this server leads and takes no messages yet: once it does, they would bypass the relay
+		}
 		r.forward(group, l)
 	}
 }

@@ -43,6 +43,7 @@ type calm struct{}
 
 func (calm) Now() int64                                                        { return 1 }
 func (calm) Heard(ident.Server) int64                                          { return 1 }
+func (calm) ReturnsDropped(ident.Server) bool                                  { return true }
 func (calm) Down(ident.Group) bool                                             { return false }
 func (calm) Alive(ident.Server) bool                                           { return true }
 func (calm) Congested(ident.Server) bool                                       { return false }
