@@ -136,10 +136,12 @@ func (f *finder) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	return true
 }
 
-func (s *server) Admit(string)                             {}
-func (s *server) Opened()                                  {}
-func (s *server) Connected(*session.Session)               {}
-func (s *server) Closed(*session.Session) bool             { return false }
+func (s *server) Admit(string)                 {}
+func (s *server) Opened()                      {}
+func (s *server) Connected(*session.Session)   {}
+func (s *server) Closed(*session.Session) bool { return false }
+func (s *server) Untaken(*subs.Message)        {}
+
 func (s *server) Captured(ident.Group, *subs.Message) bool { return false }
 func (s *server) Requested(uint64, *subs.Message) bool     { return false }
 func (s *server) Heard(uint64, *subs.Message) bool         { return false }

@@ -52,6 +52,12 @@ func (h *sessionHost) Rename(s *session.Session, to []byte) ([]byte, bool) {
 	return mappings.Append(nil, to, h.config.Random.Uint64())
 }
 
+func (h *sessionHost) Untaken(m *subs.Message) {
+	if streams := h.handlers.JetStream.Streams; streams != nil {
+		streams.Untaken(m)
+	}
+}
+
 func (h *sessionHost) Session(id ident.Conn) *session.Session { return (*Broker)(h).Session(id) }
 
 func (h *sessionHost) Outbox() *session.Outbox { return &h.outbox }

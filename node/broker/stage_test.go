@@ -230,6 +230,8 @@ func (s *stage) Closed(c *session.Session) bool {
 	return c.Closed() == wire.SlowConsumerPendingBytes
 }
 
+func (s *stage) Untaken(*subs.Message) {}
+
 func (s *stage) Captured(stream ident.Group, m *subs.Message) bool {
 	if !s.silent {
 		s.say("stream %d <- %s %q reply %s", stream, m.Subject, m.Payload, m.Reply)

@@ -61,6 +61,9 @@ func (in *ingest) Captured(stream ident.Group, m *bridge.Message) bool {
 	return in.publish(g, m)
 }
 
+// Untaken implements bridge.Streams.
+func (in *ingest) Untaken(m *bridge.Message) { in.forwarder.Untaken(m) }
+
 // undisguised returns the message to store. A delivery shows its stored subject, which a transform, an archive or a leaf node can make
 // anything. Permissions and exports were checked for the subject that it is sent to, so it must not pass for a publish to another
 // subject of this stream. Only for a leaf node of the stream's own account was the shown subject checked too.

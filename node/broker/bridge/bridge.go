@@ -30,6 +30,8 @@ type Streams interface {
 	// Captured delivers a message on a stream's subject; see Account.Capture. It returns false if the publisher should get
 	// no-responders. It records its part of m.Trace, and does not store a trace-only message.
 	Captured(stream ident.Group, m *Message) bool
+	// Untaken reports a message of a client that is about to get no-responders, and may repeat it.
+	Untaken(m *Message)
 }
 
 // Requests receives the messages on $JS subjects.

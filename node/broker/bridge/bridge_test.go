@@ -11,6 +11,8 @@ import (
 // subjects records the subjects of the messages that reach JetStream.
 type subjects []string
 
+func (s *subjects) Untaken(*Message) {}
+
 func (s *subjects) Captured(_ ident.Group, m *Message) bool { return s.Requested(0, m) }
 
 func (s *subjects) Requested(_ uint64, m *Message) bool {

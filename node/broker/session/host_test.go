@@ -84,6 +84,8 @@ func (b *broker) Rename(_ *Session, to []byte) ([]byte, bool) {
 	return []byte(renamed), changed
 }
 
+func (b *broker) Untaken(*subs.Message) {}
+
 func (b *broker) Outbox() *Outbox { return &b.outbox }
 
 func (b *broker) Session(id ident.Conn) *Session {

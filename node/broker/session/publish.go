@@ -87,10 +87,13 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	m := &p.message
 	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
 	m.Header, m.Trace = s.policy.markLimited(op.Subject, s.policy.vetResponse(op.Subject, op.Header)), t
-	taken := p.route(m)
+	unanswered := !p.route(m) && len(op.Reply) > 0 && s.connect.NoResponders
+	if unanswered {
+		s.host.Untaken(m)
+	}
 	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
 	switch {
-	case taken || len(op.Reply) == 0 || !s.connect.NoResponders:
+	case !unanswered:
 	case p.remainder != nil:
 		to, reply := bytes.Clone(op.Subject), bytes.Clone(op.Reply)
 		p.remainder.Untaken = func() {

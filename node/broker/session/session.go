@@ -30,6 +30,8 @@ type Host interface {
 	Sweep(account string)
 	// Rename applies the account's mappings to a subject and reports whether one matched. An empty result drops the message.
 	Rename(s *Session, to []byte) (renamed []byte, changed bool)
+	// Untaken reports a message that has had no receiver so far, and whose client wants a no-responders status.
+	Untaken(m *subs.Message)
 	// Outbox returns the outbox that all sessions share.
 	Outbox() *Outbox
 	// Session returns the session of a connection, or nil.

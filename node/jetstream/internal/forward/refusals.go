@@ -97,6 +97,14 @@ func (fw *Forwarder) expectRepeat(id ident.Group, m *Message) bool {
 	return fw.repeats.expect(fw.Step.Mono, publisher{m.From, id}, m.Reply, m.Payload)
 }
 
+// Untaken prepares for the repeat of a message that nobody has received, if it may be for a stream that this server has yet to learn of.
+func (fw *Forwarder) Untaken(m *bridge.Message) {
+	mayBeRepeated := fw.Groups.Recovering() > 0 && !bytes.HasPrefix(m.Subject, objectPrefix)
+	if mayBeRepeated && !fw.repeats.expect(fw.Step.Mono, publisher{m.From, unknownStream}, m.Reply, m.Payload) {
+		fw.Step.Reached(limits.ForwardedMessages)
+	}
+}
+
 // RefuseOvertaken refuses a publish that its client repeats after later ones have gone to the stream, and reports whether it did. It must
 // see every publish of a local client that goes there.
 func (fw *Forwarder) RefuseOvertaken(a *multiraft.Account, id ident.Group, m *bridge.Message) bool {

@@ -3,6 +3,8 @@ package forward
 import (
 	"strconv"
 	"testing"
+
+	"weir/spec/ident"
 )
 
 func TestExpectedRepeatsAreBoundedAndForgotten(t *testing.T) {
@@ -23,6 +25,21 @@ func TestSameMessageIsNewOnceItsRepeatIsStored(t *testing.T) {
 	for i, payload := range []string{"x", "y", "x"} {
 		if !r.admit(1, publisher{}, nil, []byte(payload)) {
 			t.Errorf("message %d is refused", i)
+		}
+	}
+}
+
+func TestRepeatOfAnUncapturedPublishIsOrderedWithinItsStream(t *testing.T) {
+	var r repeats
+	for _, name := range []string{"a1", "b1", "b2", "c1", "c2"} {
+		r.expect(repeatNanos-1, publisher{1, unknownStream}, []byte(name), nil)
+	}
+
+	// The letter is the stream. A sweep follows the first message.
+	for i, name := range []string{"a2", "a1", "b1", "b2", "c2", "c1"} {
+		want := name != "a1" && name != "c1"
+		if got := r.admit(repeatNanos-1+int64(i), publisher{1, ident.Group(name[0])}, []byte(name), nil); got != want {
+			t.Errorf("%s is admitted: %v", name, got)
 		}
 	}
 }
