@@ -2,6 +2,7 @@ package invariant
 
 import (
 	"fmt"
+	"slices"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -11,7 +12,8 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Sending checks outgoing frames: granted votes and acknowledged entries must be durable according to the ledger.
+// Sending checks outgoing frames: granted votes and acknowledged entries must be durable according to the ledger, and a snapshot must
+// not be older than the member that it is offered to.
 func (m *Monitor) Sending(frames []byte) {
 	m.checkFramesVersion(frames)
 	m.messages(frames, func(group ident.Group, data []byte) {
@@ -56,7 +58,7 @@ func (m *Monitor) messages(frames []byte, each func(group ident.Group, data []by
 // promise checks one message of Raft.
 func (m *Monitor) promise(group ident.Group, data []byte) {
 	kind := pb.MessageType(data[0])
-	if kind != pb.MsgVoteResp && kind != pb.MsgAppResp {
+	if kind != pb.MsgVoteResp && kind != pb.MsgAppResp && kind != pb.MsgSnap {
 		return
 	}
 	msg, err := raftwire.ParseMessage(data)
@@ -81,11 +83,15 @@ func (m *Monitor) promise(group ident.Group, data []byte) {
 	m.checker.Violate(class, "group %d on node %d: %s", group, m.Index, text)
 }
 
-// promised compares a Raft response with a ledger. It returns the violated invariant, or "" if there is none.
+// promised compares a Raft message with a ledger. It returns the violated invariant, or "" if there is none.
 func promised(l *ledger, msg *pb.Message) (class, text string) {
 	if l == nil {
 		l = &ledger{}
 	}
+	if msg.GetType() == pb.MsgSnap {
+		return offered(l, msg)
+	}
+
 	hard, index := l.hard, msg.GetIndex()
 	if msg.GetType() == pb.MsgVoteResp {
 		if hard.Term < msg.GetTerm() || hard.Term == msg.GetTerm() && hard.Vote != msg.GetTo() {
@@ -103,6 +109,23 @@ func promised(l *ledger, msg *pb.Message) (class, text string) {
 	if e := l.at(index); index > l.base && (e == nil || !e.synced) {
 		return "acknowledged-before-durable", fmt.Sprintf("it acknowledges entry %d, its log has %d entries behind %d",
 			index, len(l.entries), l.base)
+	}
+	return "", ""
+}
+
+// offered is promised for the offer of a snapshot. One that lacks its receiver without a later change of the members comes from a leader that
+// has yet to apply the removal.
+func offered(l *ledger, msg *pb.Message) (class, text string) {
+	at, to := msg.GetSnapshot().GetMetadata(), msg.GetTo()
+	if members := at.GetConfState(); slices.Contains(members.GetVoters(), to) || slices.Contains(members.GetLearners(), to) {
+		return "", ""
+	}
+
+	for index := at.GetIndex() + 1; l.at(index) != nil; index++ {
+		if l.at(index).kind != 0 {
+			return "snapshot-lacks-member", fmt.Sprintf("it offers member %d the snapshot at %d, which lacks it; entry %d changes the members",
+				to, at.GetIndex(), index)
+		}
 	}
 	return "", ""
 }
