@@ -27,6 +27,8 @@ type Options struct {
 	From      uint64
 	// Planted says that the storage carries a planted fault: a failed assertion is one more way of finding it.
 	Planted bool
+	// Directed is the name of a plant for which only the crashes that concern it are tried, or "".
+	Directed string
 	// FailuresMax is the number of failures that ends the run; 0 means 1.
 	FailuresMax int
 	// Damages is the number of corruptions tried after each workload; 0 means 40.
@@ -85,6 +87,7 @@ func Run(o Options) Report {
 	var r Report
 	for i := range uint64(max(0, o.Workloads)) {
 		e := enumerator{number: o.From + i, options: options, report: &r, failuresMax: o.FailuresMax, seen: map[uint64]bool{}}
+		e.directed = o.Directed
 		if o.Encrypted || !o.Planted && e.number%encryptedShare == encryptedShare-1 {
 			e.options.Encryption = storage.Encryption{Key: "first", Cipher: cryptfs.Cipher(e.number % 2), Iterations: 1}
 		}
@@ -107,6 +110,7 @@ type enumerator struct {
 	options     storage.Options
 	report      *Report
 	failuresMax int
+	directed    string
 	seen        map[uint64]bool // disks already recovered, with the ledger that they were checked against
 }
 
@@ -135,8 +139,9 @@ func (e *enumerator) workload(damages int, crashes bool) {
 	fs := e.newDisk(seed)
 	l := &ledger{seed: seed}
 	busy := false
+	var n *node
 	fs.OnOp(func(op memfs.Op) {
-		if !crashes || busy || e.done() || op.Kind&memfs.OpChanges == 0 {
+		if !crashes || busy || e.done() || op.Kind&memfs.OpChanges == 0 || !concerns(e.directed, n) {
 			return
 		}
 		busy = true

@@ -27,7 +27,8 @@ type node struct {
 	storage *storage.Storage
 	groups  []*group // ascending by id
 	next    event.Ticket
-	retired bool // the log has files to expunge
+	retired bool            // the log has files to expunge
+	recent  [2]event.OpKind // the newest operation, and the one before
 }
 
 // group is one group of the node.
@@ -148,6 +149,7 @@ func (n *node) do(ops ...event.Op) []event.Completion {
 	for i := range ops {
 		ops[i].Ticket = n.next
 		n.next++
+		n.recent[0], n.recent[1] = ops[i].Kind, n.recent[0]
 	}
 	return n.storage.Do(ops, nil)
 }

@@ -346,6 +346,9 @@ func classWithout(p *plants.Plant, failing *plan.Plan) string {
 func surveyCrashes(o *Options, p *plants.Plant) row {
 	// Damage alone costs a small part of a workload, and some plants show in nothing else.
 	options := crash.Options{Workloads: int(p.Budget), From: o.From, Planted: true, NoCrashes: true}
+	if !p.Ordinary {
+		options.Directed = p.Name
+	}
 	report := crash.Run(options)
 	if len(report.Failures) == 0 {
 		options.NoCrashes = false
