@@ -1,5 +1,5 @@
 // Package aimed has the scenarios that add a sequence of faults which independent draws rarely produce. They have no clients or judges:
-// those of the seed meet the faults.
+// those of the seed meet the faults. directed.go aims whole plans at single plants.
 package aimed
 
 import (

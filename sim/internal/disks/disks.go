@@ -11,6 +11,7 @@ import (
 
 	"weir/sim/internal/invariant"
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/progress"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
@@ -55,17 +56,39 @@ const (
 	follower
 )
 
+// The values of "seconds". Leaders are balanced after a minute.
+const briefSeconds, longSeconds = 25, 85
+
 func draw(d *scenario.Draw) {
 	d.Values["fault"] = keyed.Pick[int64](d.Rand, allSlow, oneSlow, logHangs, allSlow, oneSlow, storeHangs, diskHangs)
 	d.Values["victim"] = keyed.Pick[int64](d.Rand, streamLeader, streamLeader, catalogLeader, follower)
 	d.Values["delay_ms"] = int64(d.Rand.LogBetween(250, 1800))
-	d.Values["seconds"] = 25
+	d.Values["seconds"] = briefSeconds
 	if d.Values["fault"] == oneSlow && d.Rand.Chance(800) {
-		d.Values["seconds"] = 85 // leaders are balanced after a minute
+		d.Values["seconds"] = longSeconds
 	}
 
 	d.Plan.Node.CheckpointBytes = 2 << 10                          // keeps the store at work
 	d.Plan.Cluster.LogTailBytes = keyed.Pick(d.Rand, 4<<10, 1<<20) // with the smaller, a hung follower needs a snapshot
+}
+
+// OnlyLogHangs changes a plan of the scenario so that a log hangs, nothing else goes wrong, and its server needs a snapshot afterwards.
+func OnlyLogHangs(p *plan.Plan, r *keyed.Rand) {
+	s := p.Scenario(Row.Name)
+	s.Faults, s.Values["fault"], s.Values["seconds"] = nil, keyed.Pick[int64](r, logHangs, diskHangs), briefSeconds
+	p.Cluster.LogTailBytes = 4 << 10
+}
+
+// OnlyStoreHangs changes a plan of the scenario so that a store hangs while its log keeps up, and nothing else goes wrong.
+func OnlyStoreHangs(p *plan.Plan, _ *keyed.Rand) {
+	s := p.Scenario(Row.Name)
+	s.Faults, s.Values["fault"], s.Values["seconds"] = nil, storeHangs, briefSeconds
+}
+
+// OnlySlow changes a plan of the scenario so that one disk is slow until leaders are balanced, and nothing else goes wrong.
+func OnlySlow(p *plan.Plan, _ *keyed.Rand) {
+	s := p.Scenario(Row.Name)
+	s.Faults, s.Values["fault"], s.Values["seconds"] = nil, oneSlow, longSeconds
 }
 
 // run is the state of the scenario.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/sim/internal/aimed"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
@@ -85,7 +86,27 @@ func generateAlone(seed uint64, options plan.Options) *plan.Plan {
 	return nil
 }
 
+// generateDirected returns the plan that is made for the plant of the options, or nil if there is none or they ask for other seeds.
+func generateDirected(seed uint64, options plan.Options) *plan.Plan {
+	d, found := aimed.Directions[options.Plant]
+	if !found || d.Nodes != max(options.Nodes, 1) || d.Scenario != options.Scenario || options.Profile != "" {
+		return nil
+	}
+
+	p := plan.Healthy(seed, d.Nodes)
+	p.Plant = options.Plant
+	if row := Find(d.Scenario); row != nil {
+		offer(row, p, options)
+	}
+	d.Shape(p, keyed.Key(seed).Rand("direction"))
+	plan.SortByTime(p)
+	return p
+}
+
 func generate(seed uint64, options plan.Options) *plan.Plan {
+	if p := generateDirected(seed, options); p != nil {
+		return p
+	}
 	if p := generateAlone(seed, options); p != nil {
 		return p
 	}
