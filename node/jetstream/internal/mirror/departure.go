@@ -59,7 +59,7 @@ func (c *Copier) departures(group ident.Group) (all []*follower) {
 	copier := jsapi.Copier{Account: into.Account(), Domain: c.config.Domain, Config: into.Config()}
 	nameFor := func(api, stream string) string { return api + "\n" + stream } // no source has such a name
 
-	byName := map[string]*departure{}
+	byName, byOrigin := map[string]*departure{}, map[string]*departure{}
 	for _, ended := range into.Departures() {
 		name := nameFor(ended.API, ended.Stream)
 		if byName[name] == nil {
@@ -70,6 +70,9 @@ func (c *Copier) departures(group ident.Group) (all []*follower) {
 		d.version = ended.Version
 		d.undeleted = append(d.undeleted, copier.ConsumerName(ended.Source, ended.Namesakes))
 		d.sources = append(d.sources, ended.Source)
+
+		origin, _ := jsapi.SplitIndexName(ended.Source)
+		byOrigin[origin] = d
 	}
 
 	// A job that a remaining source has acknowledged stays too, if an unused consumer was still waiting for it.
@@ -79,6 +82,16 @@ func (c *Copier) departures(group ident.Group) (all []*follower) {
 		}
 		if d := byName[nameFor(s.External.APIPrefix, s.Name)]; d != nil && !slices.Contains(d.sources, s.IndexName()) {
 			d.sources = append(d.sources, s.IndexName())
+		}
+	}
+
+	// So does a job of a source that has departed before, if the consumer of its successor was waiting for it at that release.
+	if len(byOrigin) > 0 {
+		for _, span := range into.FinishedSpans() {
+			origin, _ := jsapi.SplitIndexName(span.Source)
+			if d := byOrigin[origin]; d != nil && !slices.Contains(d.sources, span.Source) {
+				d.sources = append(d.sources, span.Source)
+			}
 		}
 	}
 	return all
