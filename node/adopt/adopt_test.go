@@ -80,8 +80,10 @@ func newFixture(t *testing.T) *fixture {
 	large := strings.Repeat("large", 2000)
 	for _, request := range [][2]string{
 		{"$JS.API.STREAM.CREATE.JOBS", `{"name":"JOBS","retention":"workqueue"}`},
+		{"JOBS", "one"}, {"JOBS", large}, {"JOBS", "three"},
+		// nats-server counts the messages at once for a new consumer, and for an older one some time after their PubAcks.
 		{"$JS.API.CONSUMER.CREATE.JOBS.W", `{"stream_name":"JOBS","config":{"durable_name":"W","ack_policy":"explicit"}}`},
-		{"JOBS", "one"}, {"JOBS", large}, {"JOBS", "three"}, {"$JS.API.CONSUMER.MSG.NEXT.JOBS.W"},
+		{"$JS.API.CONSUMER.MSG.NEXT.JOBS.W"},
 		{"$JS.API.STREAM.CREATE.EVENTS", `{"name":"EVENTS","max_msgs":2,"subjects":["e","$JS.EVENT.ADVISORY.STREAM.RESTORE_CREATE.*"]}`},
 		{"e", "1"}, {"e", "2"}, {"e", "3"},
 	} {
