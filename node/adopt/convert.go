@@ -12,8 +12,8 @@ import (
 	"weir/disk/vfs"
 	"weir/model/archive"
 	"weir/model/archive/natsstore"
-	"weir/model/jsapi/advisory"
-	"weir/model/subject"
+	"weir/model/archive/upload"
+	"weir/model/jsapi"
 	"weir/node/event"
 	"weir/node/mqtt/natsmqtt"
 )
@@ -102,6 +102,8 @@ func (c *conversion) open(at natsstore.Location) error {
 		return fmt.Errorf("%w; set the key of nats-server as key or prev_key in the jetstream block", err)
 	case err != nil:
 		return c.withWayOut(at, err)
+	case s.Config.Name != at.Stream:
+		return c.withWayOut(at, fmt.Errorf("its configuration is that of %q", s.Config.Name))
 	case s.Err() != nil && !c.Damaged:
 		return fmt.Errorf("%w; put back a good copy, or take what can be read with --adopt_damaged", s.Err())
 	}
@@ -155,23 +157,20 @@ func (c *conversion) convertAccount(account string) error {
 	}
 
 	mqtt := map[string]natsmqtt.Stream{}
-	var first, others []natsstore.Location
+	var configs []*jsapi.StreamConfig
 	for _, at := range c.source.Streams {
 		if at.Account != account {
 			continue
 		}
-		switch s := c.streams[at]; {
-		case natsmqtt.Owns(at.Stream):
+		if s := c.streams[at]; natsmqtt.Owns(at.Stream) {
 			mqtt[at.Stream] = natsmqtt.Stream{Consumers: s.Consumers, Messages: messagesOf(s)}
-		case slices.ContainsFunc(s.Config.Subjects, takesDeadLetters):
-			first = append(first, at)
-		default:
-			others = append(others, at)
+		} else {
+			configs = append(configs, s.Config)
 		}
 	}
 
-	for _, at := range append(first, others...) {
-		if err := c.convertStream(at); err != nil {
+	for _, name := range upload.Order(configs) {
+		if err := c.convertStream(natsstore.Location{Account: account, Stream: name}); err != nil {
 			return err
 		}
 	}
@@ -182,25 +181,14 @@ func (c *conversion) convertAccount(account string) error {
 	return nil
 }
 
-// takesDeadLetters reports whether a stream with this subject has to be there before consumers find that their last deliveries are overdue.
-func takesDeadLetters(pattern string) bool {
-	return subject.Overlaps(pattern, advisory.SubjectConsumerMaxDeliver+">")
-}
-
-// convertStream restores a stream, unless that has been done, after those that it copies.
 func (c *conversion) convertStream(at natsstore.Location) error {
 	s := c.streams[at]
-	if s == nil {
-		return nil
-	}
 	delete(c.streams, at)
 	c.files.done += streamWeight
 
 	for _, origin := range s.Config.Origins() {
 		if natsmqtt.Owns(origin.Name) {
 			c.log(event.Warn, "Stream %s copies %s, which Weir does not have", describe(at), origin.Name)
-		} else if err := c.convertStream(natsstore.Location{Account: at.Account, Stream: origin.Name}); err != nil {
-			return err
 		}
 	}
 

@@ -1,18 +1,16 @@
 package adopt
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"time"
 
 	"weir/model/archive"
+	"weir/model/archive/upload"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/node"
@@ -183,8 +181,17 @@ func (s *server) connect(account string) error {
 	return s.runUntil(func() bool { return bytes.Contains(s.received, []byte("PONG\r\n")) })
 }
 
-// request publishes a request and decodes the reply into response, unless the reply is empty. A refusal is an error.
+// request makes a request of the API, and decodes the reply into response. A refusal is an error.
 func (s *server) request(subject string, body []byte, response any) error {
+	reply, err := s.exchange(subject, body)
+	if err != nil {
+		return err
+	}
+	return upload.Decode(reply, response)
+}
+
+// exchange is an upload.Requester. The reply is valid until the next call.
+func (s *server) exchange(subject string, body []byte) ([]byte, error) {
 	s.node.Step(event.Input{Kind: event.Flushed, Conn: s.conn, N: len(s.received)})
 	s.received = s.received[:0]
 	publish := wire.Op{Kind: wire.KindPub, Subject: []byte(subject), Reply: []byte(inbox), Payload: body}
@@ -193,22 +200,12 @@ func (s *server) request(subject string, body []byte, response any) error {
 	// The node writes whole messages, and JSON has no carriage return.
 	start, lineEnd := []byte("MSG "+inbox), []byte("\r\n")
 	if err := s.runUntil(func() bool { return bytes.Contains(s.received, start) }); err != nil {
-		return err
+		return nil, err
 	}
 	_, message, _ := bytes.Cut(s.received, start)
 	_, reply, _ := bytes.Cut(message, lineEnd)
-	if reply, _, _ = bytes.Cut(reply, lineEnd); len(reply) == 0 {
-		return nil
-	}
-
-	var outcome jsapi.Response
-	if err := json.Unmarshal(reply, &outcome); err != nil {
-		return err
-	}
-	if outcome.Error != nil {
-		return errors.New(outcome.Error.Description)
-	}
-	return json.Unmarshal(reply, response)
+	reply, _, _ = bytes.Cut(reply, lineEnd)
+	return reply, nil
 }
 
 // restoreInPlaceOf is restore for a stream that keeps the identity of one that nats-server created at the given time. Sources on other
@@ -234,31 +231,6 @@ func (s *server) restore(config *jsapi.StreamConfig, stage *jsapi.StageRequest, 
 		return nil, err
 	}
 
-	chunks := bufio.NewWriterSize(upload{s, begun.DeliverSubject}, chunkBytes)
-	if err := write(chunks); err != nil {
-		return nil, err
-	}
-	if err := chunks.Flush(); err != nil {
-		return nil, err
-	}
-
-	var ended struct{ State jsapi.StreamState }
-	err := s.request(begun.DeliverSubject, nil, &ended)
-	return &ended.State, err
-}
-
-// upload sends an archive to a restore.
-type upload struct {
-	server  *server
-	subject string
-}
-
-// Write implements io.Writer.
-func (u upload) Write(data []byte) (int, error) {
-	for chunk := range slices.Chunk(data, chunkBytes) {
-		if err := u.server.request(u.subject, chunk, &struct{}{}); err != nil {
-			return 0, err
-		}
-	}
-	return len(data), nil
+	to := &upload.Transfer{Subject: begun.DeliverSubject, ChunkBytes: chunkBytes}
+	return &to.State, to.SendAll(s.exchange, write)
 }

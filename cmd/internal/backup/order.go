@@ -2,11 +2,7 @@ package backup
 
 import "weir/model/jsapi"
 
-// restoreOrder puts each stream behind those that it copies. A restored origin keeps the consumers through which it is copied, and so their
-// messages, until the copies are there.
-func restoreOrder(configs []*jsapi.StreamConfig) []string { return originsFirst(configs, nil) }
-
-// backupOrder is the same: a message that leaves its origin between two moments is then in both backups rather than in neither, and the
+// backupOrder puts origins first: a message that leaves its origin between two moments is then in both backups rather than in neither, and the
 // source passes over it after a restore. Only the mirrors of a stream with limits retention come just before it, so that they hold
 // nothing which it lacks.
 func backupOrder(configs []*jsapi.StreamConfig) []string {

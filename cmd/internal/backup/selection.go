@@ -10,8 +10,8 @@ import (
 
 	"weir/cmd/internal/points"
 	"weir/model/archive"
+	"weir/model/archive/upload"
 	"weir/model/jsapi"
-	"weir/model/mqtt"
 )
 
 // Selection names a point and some of its streams.
@@ -109,14 +109,10 @@ func (s *Selection) each(ctx context.Context, p *points.Point, failure string, v
 	for i := range p.Streams {
 		config := configOf(p.Streams[i].Name, &p.Streams[i])
 		mirrors[mirrored(config)] = append(mirrors[mirrored(config)], &p.Streams[i])
-		if config.Name == mqtt.StreamName { // the first device that connects takes this name
-			configs = slices.Insert(configs, 0, config)
-		} else {
-			configs = append(configs, config)
-		}
+		configs = append(configs, config)
 	}
 
-	for _, name := range restoreOrder(configs) {
+	for _, name := range upload.Order(configs) {
 		if !s.wants(name) {
 			continue
 		}

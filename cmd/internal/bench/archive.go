@@ -5,8 +5,6 @@ package bench
 import (
 	"bufio"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -15,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/model/archive/upload"
 	"weir/model/jsapi"
 )
 
@@ -22,20 +21,6 @@ const (
 	archivedSize = 1000 // bytes of a message
 	chunkBytes   = 512 << 10
 )
-
-// decode reads an answer of the API, which may be an error.
-func decode(data []byte, out any) error {
-	var failed struct {
-		Error *jsapi.Error `json:"error"`
-	}
-	if err := errors.Join(json.Unmarshal(data, &failed), json.Unmarshal(data, out)); err != nil {
-		return fmt.Errorf("answer of %d bytes: %w", len(data), err)
-	}
-	if failed.Error != nil {
-		return errors.New(failed.Error.Description)
-	}
-	return nil
-}
 
 // api makes a request of the API.
 func (t *trial) api(nc *nats.Conn, subject string, request, out any) error {
@@ -47,7 +32,7 @@ func (t *trial) api(nc *nats.Conn, subject string, request, out any) error {
 	if err != nil {
 		return err
 	}
-	return decode(answer.Data, out)
+	return upload.Decode(answer.Data, out)
 }
 
 // driveArchive backs a stream up into a file and restores it from there.
@@ -139,20 +124,17 @@ func (t *trial) restoreFrom(nc *nats.Conn, file io.ReadSeeker, config, state jso
 	if err := t.api(nc, "STREAM.RESTORE."+streamName, map[string]any{"config": config, "state": state}, &begun); err != nil {
 		return err
 	}
-	chunk := make([]byte, chunkBytes)
-	for {
-		n, err := io.ReadFull(file, chunk)
-		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			return err
-		}
-		answer, err := nc.RequestWithContext(t.ctx, begun.DeliverSubject, chunk[:n])
+
+	request := func(subject string, chunk []byte) ([]byte, error) {
+		answer, err := nc.RequestWithContext(t.ctx, subject, chunk)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if len(answer.Data) > 0 {
-			if err := decode(answer.Data, new(struct{})); err != nil || n == 0 {
-				return err
-			}
-		}
+		return answer.Data, nil
 	}
+	to := upload.Transfer{Subject: begun.DeliverSubject, ChunkBytes: chunkBytes}
+	return to.SendAll(request, func(w io.Writer) error {
+		_, err := io.Copy(w, file)
+		return err
+	})
 }

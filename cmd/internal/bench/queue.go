@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/model/archive/upload"
 )
 
 const (
@@ -58,7 +60,7 @@ func drivePublishBatch(t *trial) (sample, error) {
 				if err != nil {
 					return n, err
 				}
-				if err := decode(answer.Data, new(struct{})); err != nil {
+				if err := upload.Decode(answer.Data, new(struct{})); err != nil {
 					return n, fmt.Errorf("batch %d: %w", batch, err)
 				}
 			}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"weir/model/archive/upload"
 )
 
 // serversWait is how long the system account waits for the answer of a further server.
@@ -57,7 +59,7 @@ func accountsWithStreams(ctx context.Context, system *nats.Conn, domain string) 
 			return nil, fmt.Errorf("%d of %d servers have answered: %w", answered, servers, err)
 		}
 		var answer struct{ Data jsz }
-		if err := decode(m.Data, &answer); err != nil {
+		if err := upload.Decode(m.Data, &answer); err != nil {
 			return nil, err
 		}
 		if answer.Data.Disabled || answer.Data.Config.Domain != domain {

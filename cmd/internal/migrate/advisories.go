@@ -33,9 +33,3 @@ func listensTo(config *jsapi.StreamConfig, patterns ...string) bool {
 	}
 	return false
 }
-
-// takesDeadLetters reports whether a stream has to be at the target before the others. Their consumers report overdue last deliveries at
-// once and only once, whereas nats-server may have waited for the next pull.
-func takesDeadLetters(config *jsapi.StreamConfig) bool {
-	return listensTo(config, advisory.SubjectConsumerMaxDeliver+">")
-}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"weir/model/archive/upload"
 	"weir/model/jsapi"
 )
 
@@ -33,7 +34,7 @@ func (a api) call(ctx context.Context, subject string, request, out any) error {
 	if err != nil {
 		return err
 	}
-	return decode(answer, out)
+	return upload.Decode(answer, out)
 }
 
 func (a api) request(ctx context.Context, subject string, body []byte) ([]byte, error) {
@@ -46,28 +47,15 @@ func (a api) request(ctx context.Context, subject string, body []byte) ([]byte, 
 	return answer.Data, nil
 }
 
-func decode(data []byte, out any) error {
-	var failed struct {
-		Error *jsapi.Error `json:"error"`
-	}
-	if err := json.Unmarshal(data, &failed); err != nil {
-		return fmt.Errorf("answer of %d bytes: %w", len(data), err)
-	}
-	if failed.Error != nil {
-		return &refusal{failed.Error}
-	}
-	return json.Unmarshal(data, out)
+// requester returns request for one context.
+func (a api) requester(ctx context.Context) upload.Requester {
+	return func(subject string, body []byte) ([]byte, error) { return a.request(ctx, subject, body) }
 }
-
-// refusal is an error of the API.
-type refusal struct{ err *jsapi.Error }
-
-func (r *refusal) Error() string { return fmt.Sprintf("%s (%d)", r.err.Description, r.err.ErrCode) }
 
 // refused reports whether err is an error of the API with the code.
 func refused(err error, code jsapi.Code) bool {
-	r, ok := errors.AsType[*refusal](err)
-	return ok && code.Is(r.err)
+	r, ok := errors.AsType[*upload.Refusal](err)
+	return ok && code.Is(r.Cause)
 }
 
 // streamInfo is the info of a stream, with the configuration also as the server wrote it.

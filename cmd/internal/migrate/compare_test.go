@@ -92,14 +92,3 @@ func TestWhatCountsAsADifference(t *testing.T) {
 		})
 	}
 }
-
-func TestOriginsAreCopiedFirst(t *testing.T) {
-	all := []*jsapi.StreamConfig{
-		{Name: "A", Sources: []*jsapi.StreamSource{{Name: "B"}, {Name: "GONE"}}},
-		{Name: "B", Mirror: &jsapi.StreamSource{Name: "C"}},
-		{Name: "C", Sources: []*jsapi.StreamSource{{Name: "A", FilterSubject: "a"}}},
-	}
-	if names, err := choose(all, nil); err != nil || !slices.Equal(names, []string{"C", "B", "A"}) {
-		t.Errorf("the order is %v: %v", names, err)
-	}
-}

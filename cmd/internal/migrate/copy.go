@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"time"
 
 	"weir/model/archive"
+	"weir/model/archive/upload"
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
@@ -164,7 +164,7 @@ func (r *restore) keepAlive(ctx context.Context, read func() error) error {
 			return err
 		case <-time.After(time.Second):
 		}
-		if err := r.send(ctx, archive.AppendFrameStart(nil)); err != nil {
+		if err := r.transfer.Send(r.target.requester(ctx), archive.AppendFrameStart(nil)); err != nil {
 			<-done
 			return err
 		}
@@ -190,7 +190,8 @@ func (m *migration) beginRestore(ctx context.Context, info *streamInfo) (*restor
 		err := m.target.call(ctx, "STREAM.RESTORE."+m.name, request, &begun)
 		switch {
 		case err == nil:
-			return &restore{target: m.target, subject: begun.DeliverSubject, packed: archive.AppendFrameStart(nil), replicas: replicas, staged: begun.Staged}, nil
+			transfer := upload.Transfer{Subject: begun.DeliverSubject, ChunkBytes: int(min(chunkBytes, max(m.target.nc.MaxPayload(), 1)))}
+			return &restore{target: m.target, transfer: transfer, packed: archive.AppendFrameStart(nil), replicas: replicas, staged: begun.Staged}, nil
 		case refused(err, jsapi.CodeStreamReplicasNotSupported) && replicas == 0:
 			replicas = 1
 			m.say("gets one replica, as the server is on its own")
@@ -227,11 +228,10 @@ func (m *migration) vacate(ctx context.Context) error {
 // restore sends an archive to the target.
 type restore struct {
 	target   api
-	subject  string
+	transfer upload.Transfer
 	replicas int    // 0: as at the source
 	plain    []byte // entries that are not sent yet
 	packed   []byte
-	ended    bool
 	staged   *jsapi.StageResponse // nil unless the stream is staged
 }
 
@@ -239,13 +239,9 @@ type restore struct {
 func (r *restore) flush(ctx context.Context) error {
 	r.packed = archive.AppendFrames(r.packed, r.plain)
 	r.plain = r.plain[:0]
-	for chunk := range slices.Chunk(r.packed, int(min(chunkBytes, max(r.target.nc.MaxPayload(), 1)))) {
-		if err := r.send(ctx, chunk); err != nil {
-			return err
-		}
-	}
+	err := r.transfer.Send(r.target.requester(ctx), r.packed)
 	r.packed = r.packed[:0]
-	return nil
+	return err
 }
 
 // finish ends the archive and waits until the stream is restored.
@@ -257,35 +253,13 @@ func (r *restore) finish(ctx context.Context) error {
 	return r.confirm(ctx)
 }
 
-// confirm tells the target that it has the whole archive, and waits until the stream is restored.
 func (r *restore) confirm(ctx context.Context) error {
-	if err := r.send(ctx, nil); err != nil {
-		return err
-	}
-	if !r.ended {
-		return errors.New("restore: the server did not confirm the end of the archive")
-	}
-	return nil
+	return r.transfer.Confirm(r.target.requester(ctx))
 }
 
-// abort cuts off an unfinished archive, so that the target removes the stream at once and not after a timeout.
+// abort has a context of its own, since it also follows an interrupt.
 func (r *restore) abort() {
-	if !r.ended {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		_ = r.send(ctx, nil) // the answer is an error
-	}
-}
-
-// send sends a chunk. The target answers with a body only when the restore has ended.
-func (r *restore) send(ctx context.Context, chunk []byte) error {
-	answer, err := r.target.request(ctx, r.subject, chunk)
-	if err == nil && len(answer) > 0 {
-		r.ended = true
-		err = decode(answer, &struct{}{})
-	}
-	if err != nil {
-		return fmt.Errorf("restore: %w", err)
-	}
-	return nil
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	r.transfer.Abort(r.target.requester(ctx))
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"weir/model/archive/upload"
 	"weir/model/mqtt"
 	"weir/node/mqtt/natsmqtt"
 )
@@ -271,7 +272,7 @@ func (f *follower) finish(ctx context.Context) error {
 
 	var first, others []task
 	for _, t := range *f.tasks.Load() {
-		if takesDeadLetters(&t.source.info.Config) {
+		if upload.TakesDeadLetters(&t.source.info.Config) {
 			first = append(first, t)
 		} else {
 			others = append(others, t)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"weir/model/archive/upload"
 	"weir/model/jsapi"
 	"weir/node/mqtt/natsmqtt"
 )
@@ -144,11 +145,18 @@ func (o *Options) plan(ctx context.Context, streams survey) ([]string, error) {
 		return nil, errors.New("source and target are the same account of the same server or cluster; name another one with --to")
 	}
 
+	for _, name := range o.Streams {
+		if streams[name].info == nil {
+			return nil, fmt.Errorf("the source has no stream %q", name)
+		}
+	}
+
+	// The order also suits the reading. Were a work queue read after its copy, a message could move on in between, and be in neither.
 	var configs []*jsapi.StreamConfig
 	for _, name := range names {
 		configs = append(configs, &streams[name].info.Config)
 	}
-	return choose(configs, append(names, o.Streams...))
+	return upload.Order(configs), nil
 }
 
 // isOneStream reports whether both sides reach the same stream. Addresses and names cannot tell, but a copy has its own time of creation.
@@ -159,44 +167,6 @@ func (o *Options) isOneStream(ctx context.Context, name string) bool {
 	}
 	from, err := o.sourceAPI().info(ctx, name)
 	return err == nil && from.Created == to.Created
-}
-
-// choose returns the names of the wanted streams, or of all, each behind those that it copies. In the other order, a message could leave
-// a work queue after the stream that it goes to was copied, and be in neither.
-func choose(all []*jsapi.StreamConfig, wanted []string) ([]string, error) {
-	left := map[string]*jsapi.StreamConfig{}
-	for _, config := range all {
-		if len(wanted) == 0 || slices.Contains(wanted, config.Name) {
-			left[config.Name] = config
-		}
-	}
-	for _, name := range wanted {
-		if left[name] == nil {
-			return nil, fmt.Errorf("the source has no stream %q", name)
-		}
-	}
-	var names []string
-	var add func(name string)
-	add = func(name string) {
-		config := left[name]
-		if config == nil {
-			return
-		}
-		delete(left, name)
-		for _, origin := range config.Origins() {
-			add(origin.Name)
-		}
-		names = append(names, name)
-	}
-	for _, config := range all {
-		if takesDeadLetters(config) {
-			add(config.Name)
-		}
-	}
-	for _, config := range all {
-		add(config.Name)
-	}
-	return names, nil
 }
 
 // migration is the work on one stream.

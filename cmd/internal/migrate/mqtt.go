@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -137,20 +138,10 @@ func (m *migration) sendConversion(ctx context.Context, converted *natsmqtt.Conv
 	}
 	defer to.abort()
 
-	chunk := make([]byte, chunkBytes)
-	for offset := int64(0); ; offset += chunkBytes {
-		n, err := spool.ReadAt(chunk, offset)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		if n == 0 {
-			return to.confirm(ctx)
-		}
-		to.packed = chunk[:n]
-		if err := to.flush(ctx); err != nil {
-			return err
-		}
-	}
+	return to.transfer.SendAll(m.target.requester(ctx), func(w io.Writer) error {
+		_, err := io.Copy(w, io.NewSectionReader(spool, 0, math.MaxInt64))
+		return err
+	})
 }
 
 // digest changes with the messages of the streams.

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"weir/model/archive"
+	"weir/model/archive/upload"
 	"weir/model/jsapi"
 )
 
@@ -141,7 +142,7 @@ func (a api) firstMessage(ctx context.Context, stream, filter string, from uint6
 	case jsapi.CodeNoMessageFound.Is(answer.Error):
 		return nil, nil
 	case answer.Error != nil:
-		err = &refusal{answer.Error}
+		err = &upload.Refusal{Cause: answer.Error}
 	case m.Seq < max(from, 1):
 		err = fmt.Errorf("the server has sent message %d", m.Seq)
 	default:
