@@ -24,6 +24,11 @@ func (b *Broker) updateURLs() {
 	b.config.Sessions.Info.ConnectURLs = b.connectURLs(b.config.ClientURLs, func(p *peers.Peer) []string { return p.ClientURLs })
 	b.config.Sessions.WebURLs = b.connectURLs(b.config.WebURLs, func(p *peers.Peer) []string { return p.WebURLs })
 	b.config.Sessions.LeafURLs = b.connectURLs(b.config.LeafURLs, func(p *peers.Peer) []string { return p.LeafURLs })
+
+	// A leaf node before 2.15 takes an INFO without these for that of a client port.
+	if !b.together {
+		b.config.Sessions.LeafURLs = b.config.LeafURLs
+	}
 }
 
 // connectURLs returns this server's URLs, unless its clients are to leave, followed by those of the other servers, sorted.
