@@ -2,7 +2,7 @@
 //
 // A node that no client can reach (server.go) restores each stream (convert.go) into a directory of its own, and one rename makes that the
 // data directory. So an adoption is whole or has not happened, and one that was interrupted begins again. Later starts compare the old
-// files with a record of what was adopted (record.go).
+// files with a record of what was adopted (record.go). rehearse.go finds the refusals beforehand.
 //
 //	jetstream/                the root, to which all names here are relative
 //	  ACCOUNT/streams/...     the files of nats-server; one level deeper if store_dir itself ends in "jetstream"
@@ -134,13 +134,20 @@ type Options struct {
 	Progress func(done, total int64) error
 }
 
+func (o *Options) checkVersion() error {
+	if held := o.Node.Engine.HoldVersion; held != 0 && !held.Has(rules.StagedRestores) {
+		return errors.New("remove hold_version: no earlier release can open an adopted directory")
+	}
+	return nil
+}
+
 // Run adopts the streams of a source. After an error there is no DataDir, or a whole one.
 func Run(source *Source, o *Options) (err error) {
 	if err := source.Check(); err != nil {
 		return err
 	}
-	if held := o.Node.Engine.HoldVersion; held != 0 && !held.Has(rules.StagedRestores) {
-		return errors.New("remove hold_version: no earlier release can open an adopted directory")
+	if err := o.checkVersion(); err != nil {
+		return err
 	}
 
 	lock, err := o.Disk.Lock(lockFile)

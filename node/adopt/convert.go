@@ -36,8 +36,10 @@ func (c *conversion) run() (err error) {
 	if err := c.survey(); err != nil {
 		return err
 	}
-	if err := c.checkRoom(); err != nil {
-		return err
+	for _, at := range c.source.Streams {
+		if err := c.settlePositions(at); err != nil {
+			return err
+		}
 	}
 
 	c.files.weight = restoreWeight
@@ -47,6 +49,9 @@ func (c *conversion) run() (err error) {
 	}
 	for _, account := range accounts {
 		if err := c.convertAccount(account); err != nil {
+			if _, refused := errors.AsType[*upload.Refusal](err); refused {
+				err = c.withFurtherRefusals(err)
+			}
 			return errors.Join(err, c.server.node.Storage().Close())
 		}
 	}
@@ -60,8 +65,8 @@ func (c *conversion) run() (err error) {
 	return c.record.write(c.Disk, partialDir)
 }
 
-// survey opens all streams, so that the operator learns of all that are unreadable before anything is written.
-func (c *conversion) survey() error {
+// prepare sets up the reading, and names the streams that cannot be opened at all.
+func (c *conversion) prepare() error {
 	files, err := fs.Sub(c.Root, c.source.Dir)
 	if err != nil {
 		return err
@@ -70,8 +75,22 @@ func (c *conversion) survey() error {
 	c.streams = map[natsstore.Location]*natsstore.Stream{}
 	c.record = record{Dir: c.source.Dir, Streams: map[string]*streamRecord{}}
 
+	lost, err := natsstore.ListUnconfigured(files)
+	for _, at := range lost {
+		c.log(event.Warn, "Stream %s has no meta.inf, and is left out; %s", describe(at), doubtRemedy)
+	}
+	return err
+}
+
+const doubtRemedy = "if that is wrong, put back a good copy of its files and adopt anew"
+
+// survey opens all streams. If it finds a reason to refuse them it looks for all others, so that one outage tells the operator everything.
+func (c *conversion) survey() error {
+	if err := c.prepare(); err != nil {
+		return err
+	}
 	for _, at := range c.source.Streams {
-		listing, size, err := hashListing(files, at)
+		listing, size, err := hashListing(c.files.FS, at)
 		if err != nil {
 			return err
 		}
@@ -87,9 +106,15 @@ func (c *conversion) survey() error {
 		}
 		if err != nil {
 			problems = append(problems, fmt.Errorf("stream %s: %w", describe(at), err))
+			continue
 		}
+		c.record.Streams[at.Dir()].Content = summarize(c.streams[at])
 	}
-	return errors.Join(problems...)
+
+	if err := errors.Join(append(problems, c.checkRoom())...); err != nil {
+		return c.withFurtherRefusals(err)
+	}
+	return nil
 }
 
 func describe(at natsstore.Location) string { return "'" + at.Account + " > " + at.Stream + "'" }
@@ -104,15 +129,19 @@ func (c *conversion) open(at natsstore.Location) error {
 		return c.withWayOut(at, err)
 	case s.Config.Name != at.Stream:
 		return c.withWayOut(at, fmt.Errorf("its configuration is that of %q", s.Config.Name))
-	case s.Err() != nil && !c.Damaged:
+	}
+
+	c.streams[at] = s
+	if s.Err() != nil && !c.Damaged {
 		return fmt.Errorf("%w; put back a good copy, or take what can be read with --adopt_damaged", s.Err())
 	}
 
 	for _, damage := range s.Damage {
 		c.log(event.Warn, "Stream %s is adopted without what cannot be read: %s", describe(at), damage.Error())
 	}
-	c.streams[at] = s
-	c.record.Streams[at.Dir()].Content = summarize(s)
+	for _, doubt := range s.Doubts {
+		c.log(event.Warn, "Stream %s: %s; %s", describe(at), doubt, doubtRemedy)
+	}
 	return nil
 }
 
@@ -136,8 +165,9 @@ const (
 func (c *conversion) checkRoom() error {
 	needed := c.Node.VolumeBytes / volumesPerLog
 	for _, at := range c.source.Streams {
-		s := c.streams[at]
-		needed += int64(s.State.Bytes+s.State.Msgs*bytesPerMessage) + int64(len(s.Consumers))*bytesPerConsumer + bytesPerStream
+		if s := c.streams[at]; s != nil {
+			needed += int64(s.State.Bytes+s.State.Msgs*bytesPerMessage) + int64(len(s.Consumers))*bytesPerConsumer + bytesPerStream
+		}
 	}
 
 	free, err := c.Disk.Free()
@@ -151,24 +181,27 @@ func (c *conversion) checkRoom() error {
 	return nil
 }
 
+// streamsOf returns an account's streams that are still to restore, and those of MQTT.
+func (c *conversion) streamsOf(account string) (configs []*jsapi.StreamConfig, mqtt map[string]natsmqtt.Stream) {
+	mqtt = map[string]natsmqtt.Stream{}
+	for _, at := range c.source.Streams {
+		switch s := c.streams[at]; {
+		case at.Account != account, s == nil:
+		case natsmqtt.Owns(at.Stream):
+			mqtt[at.Stream] = natsmqtt.Stream{Consumers: s.Consumers, Messages: messagesOf(s)}
+		default:
+			configs = append(configs, s.Config)
+		}
+	}
+	return configs, mqtt
+}
+
 func (c *conversion) convertAccount(account string) error {
 	if err := c.server.connect(account); err != nil {
 		return fmt.Errorf("account %q: %w", account, err)
 	}
 
-	mqtt := map[string]natsmqtt.Stream{}
-	var configs []*jsapi.StreamConfig
-	for _, at := range c.source.Streams {
-		if at.Account != account {
-			continue
-		}
-		if s := c.streams[at]; natsmqtt.Owns(at.Stream) {
-			mqtt[at.Stream] = natsmqtt.Stream{Consumers: s.Consumers, Messages: messagesOf(s)}
-		} else {
-			configs = append(configs, s.Config)
-		}
-	}
-
+	configs, mqtt := c.streamsOf(account)
 	for _, name := range upload.Order(configs) {
 		if err := c.convertStream(natsstore.Location{Account: account, Stream: name}); err != nil {
 			return err
@@ -183,7 +216,6 @@ func (c *conversion) convertAccount(account string) error {
 
 func (c *conversion) convertStream(at natsstore.Location) error {
 	s := c.streams[at]
-	delete(c.streams, at)
 	c.files.done += streamWeight
 
 	for _, origin := range s.Config.Origins() {
@@ -200,6 +232,8 @@ func (c *conversion) convertStream(at natsstore.Location) error {
 	if err != nil {
 		return fmt.Errorf("stream %s: %w", describe(at), c.withWayOut(at, err))
 	}
+
+	delete(c.streams, at)
 
 	// After a kill the files can hold messages that a limit had removed. The next start of nats-server removes them again.
 	content := &c.record.Streams[at.Dir()].Content

@@ -33,7 +33,7 @@ func (s *settings) useStoreDir(base string) {
 }
 
 // planAdoption decides about the files of nats-server in the store directory. It returns those that have to be adopted before the server
-// starts, or nil, and adds notices. With dryRun it writes nothing.
+// starts, or nil, and adds notices. They come with an error if only the configuration is in the way. With dryRun it writes nothing.
 func (s *settings) planAdoption(dryRun bool) (*adopt.Source, error) {
 	if !s.JetStream.Enabled {
 		return nil, nil
@@ -83,7 +83,7 @@ func (s *settings) planAdoption(dryRun bool) (*adopt.Source, error) {
 	case !wanted:
 		return nil, fmt.Errorf("%s: %w", dir, storage.ErrForeign)
 	case s.Cluster.Port != 0:
-		return nil, fmt.Errorf("%s is adopted only by a single server: start once without the cluster block, and add it afterwards", dir)
+		return source, fmt.Errorf("%s is adopted only by a single server: start once without the cluster block, and add it afterwards", dir)
 	}
 
 	if _, err := os.Stat(filepath.Join(s.rootDir, "wal")); err == nil && !slices.Contains(source.Accounts(), "wal") {
@@ -107,12 +107,42 @@ func (s *settings) checkNotEmptied() error {
 
 // noticeAdoption adds notices about what a start would do. A configuration is often checked while nats-server still runs, and is valid then.
 func (s *settings) noticeAdoption() {
-	switch source, err := s.planAdoption(true); {
-	case err != nil:
+	var refusals []error
+	source, err := s.planAdoption(true)
+	if err != nil {
+		refusals = append(refusals, err)
+	}
+	if source != nil {
+		refusals = append(refusals, s.rehearseAdoption(source)...)
+	}
+
+	for _, err := range refusals {
 		s.notice("a start would be refused: " + err.Error())
-	case source != nil:
+	}
+	if source != nil && len(refusals) == 0 {
 		s.notice(fmt.Sprintf("a start would adopt %d streams of nats-server in %s", len(source.Streams), filepath.Join(s.rootDir, source.Dir)))
 	}
+}
+
+func (s *settings) rehearseAdoption(source *adopt.Source) []error {
+	disk, err := osfs.Existing(s.rootDir)
+	if err != nil {
+		return []error{err}
+	}
+	self, err := newIdentity()
+	if err != nil {
+		return []error{err}
+	}
+	config, err := nodeConfig(s, self)
+	if err != nil {
+		return []error{err}
+	}
+
+	_, _ = rand.Read(config.Storage.Seed[:]) // never fails
+	return adopt.Rehearse(source, &adopt.Options{
+		Root: os.DirFS(s.rootDir), Disk: disk, Node: config, Damaged: s.JetStream.AdoptDamaged, Now: time.Now().UnixNano(),
+		Log: func(line event.LogLine) { s.notice(line.Text) }, Progress: func(_, _ int64) error { return nil },
+	})
 }
 
 // compareWithAdopted refuses a start if clients have used nats-server since the adoption: either history lacks acknowledged writes.
@@ -169,11 +199,13 @@ func (p *process) adopt(ctx context.Context, source *adopt.Source, options *host
 	o := &adopt.Options{Root: os.DirFS(p.rootDir), Disk: options.Disk, Node: options.Node, Damaged: p.JetStream.AdoptDamaged, Now: begin.UnixNano()}
 	_, _ = rand.Read(o.Node.Storage.Seed[:]) // never fails
 	o.Node.Storage.FilesOpenMax = tcp.DescriptorReserve()
+	oldFiles := "and needed only to go back"
 	o.Log = func(line event.LogLine) {
 		if line.Level == event.Info {
 			p.log.Info(line.Text)
 		} else {
 			p.log.Warn(line.Text)
+			oldFiles = "so keep them until you have looked into the warnings above"
 		}
 	}
 	o.Progress = func(done, total int64) error {
@@ -187,8 +219,8 @@ func (p *process) adopt(ctx context.Context, source *adopt.Source, options *host
 	if err := adopt.Run(source, o); err != nil {
 		return fmt.Errorf("adopt %s: %w", dir, cmp.Or(ctx.Err(), err))
 	}
-	p.log.Info(fmt.Sprintf("Adopted in %v. Weir's data is in %s; the files of nats-server are unchanged, and needed only to go back",
-		time.Since(begin).Round(time.Millisecond), p.dataDir))
+	p.log.Info(fmt.Sprintf("Adopted in %v. Weir's data is in %s; the files of nats-server are unchanged, %s",
+		time.Since(begin).Round(time.Millisecond), p.dataDir, oldFiles))
 	p.warnUnserved(source, options.Node.Engine.Accounts)
 	return nil
 }

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -351,4 +352,16 @@ func TestEmptyDataDirectoryIsNoAdoption(t *testing.T) {
 
 	must(0, os.Remove(dir))
 	s.handOver(true, adopting(plainStore)).expectNext(2)
+}
+
+func TestSingleHubNamesItsPortForOlderLeafNodes(t *testing.T) {
+	for _, weir := range []bool{false, true} {
+		address := newTestServer(t, weir).start(`leafnodes { listen: "127.0.0.1:-1" }`).addresses[auth.LeafNode]
+		sock := must(net.Dial("tcp", address))
+		info := must(bufio.NewReader(sock).ReadString('\n'))
+		must(0, sock.Close())
+		if !strings.Contains(info, fmt.Sprintf(`"leafnode_urls":[%q]`, address)) {
+			t.Errorf("Weir %v sends %s", weir, info)
+		}
+	}
 }

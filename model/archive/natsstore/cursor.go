@@ -1,6 +1,7 @@
 package natsstore
 
 import (
+	"errors"
 	"fmt"
 	"io"
 
@@ -51,8 +52,11 @@ func (c *Cursor) step() (*archive.Message, error) {
 	return nil, c.changed()
 }
 
+// ErrChanged is returned if the second pass does not find what the first one has.
+var ErrChanged = errors.New("stop nats-server first")
+
 func (c *Cursor) changed() error {
-	return fmt.Errorf("message %d of stream %q has vanished while its files were read: stop nats-server first", c.wanted, c.stream.Config.Name)
+	return fmt.Errorf("message %d of stream %q has vanished while its files were read: %w", c.wanted, c.stream.Config.Name, ErrChanged)
 }
 
 func (c *Cursor) nextFile() error {

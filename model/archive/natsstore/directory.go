@@ -22,7 +22,12 @@ type Location struct{ Account, Stream string }
 func (l Location) Dir() string { return path.Join(l.Account, "streams", l.Stream) }
 
 // List returns the streams of a data directory in order, without those that were being deleted.
-func List(fsys fs.FS) ([]Location, error) {
+func List(fsys fs.FS) ([]Location, error) { return listStreams(fsys, configured) }
+
+// ListUnconfigured returns the directories of streams that lack their configuration. They were being deleted, or are damaged.
+func ListUnconfigured(fsys fs.FS) ([]Location, error) { return listStreams(fsys, unconfigured) }
+
+func listStreams(fsys fs.FS, in func(fs.FS, string) ([]string, error)) ([]Location, error) {
 	accounts, err := accountsWith(fsys, "streams")
 	if err != nil {
 		return nil, err
@@ -30,7 +35,7 @@ func List(fsys fs.FS) ([]Location, error) {
 
 	var streams []Location
 	for _, account := range accounts {
-		names, err := configured(fsys, path.Join(account, "streams"))
+		names, err := in(fsys, path.Join(account, "streams"))
 		if err != nil {
 			return nil, err
 		}
@@ -67,6 +72,17 @@ func Open(fsys fs.FS, at Location, keys ...string) (*Stream, error) {
 		return nil, err
 	}
 
+	lost, err := unconfigured(fsys, path.Join(at.Dir(), consumersDir))
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range lost {
+		scan.doubt("consumer %q has no %s, and is left out", name, configFile)
+	}
+	if len(stream.blocks) == 0 {
+		scan.doubt("it has no block in %s, and counts as empty", blocksDir)
+	}
+
 	// A damaged consumer may have owed any message.
 	if stream.Config.Retention == jsapi.InterestRetention && stream.Err() == nil {
 		if err := stream.dropAcknowledged(); err != nil {
@@ -83,6 +99,23 @@ func accountsWith(fsys fs.FS, child string) ([]string, error) { return dirsWith(
 func configured(fsys fs.FS, dir string) ([]string, error) {
 	names, err := dirsWith(fsys, dir, configFile)
 	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, ".") }), err
+}
+
+// unconfigured returns the other directories in dir that are not hidden.
+func unconfigured(fsys fs.FS, dir string) (names []string, err error) {
+	whole, err := configured(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+
+	entries, err := readDir(fsys, dir)
+	for _, entry := range entries {
+		_, isWhole := slices.BinarySearch(whole, entry.Name())
+		if !isWhole && !entry.Type().IsRegular() && !strings.HasPrefix(entry.Name(), ".") {
+			names = append(names, entry.Name())
+		}
+	}
+	return names, err
 }
 
 func dirsWith(fsys fs.FS, dir, child string) (names []string, err error) {

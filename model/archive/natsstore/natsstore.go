@@ -43,10 +43,23 @@ type Stream struct {
 	ConsumersCreated map[string]time.Time
 	// Damage lists what could not be read. The rest of the stream can, so the caller must refuse the stream or report the loss.
 	Damage []Damage
+	// Doubts describe files that are missing or empty. A kill of nats-server can leave them so, but so can damage.
+	Doubts []string
+	// RemovedSince counts, by the index name of each source, the removed messages that are newer than the position in it. Any of them may
+	// have come from there. It is empty for a backup.
+	RemovedSince map[string]uint64
 
 	open   func() files
 	blocks []block
 	live   seqset.Set
+}
+
+// WithoutMessages returns a shallow copy of the stream from which all messages are removed.
+func (s *Stream) WithoutMessages() *Stream {
+	emptied := *s
+	emptied.live = seqset.Set{}
+	emptied.count()
+	return &emptied
 }
 
 // Damage is a part of a stream that cannot be read.

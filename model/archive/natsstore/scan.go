@@ -160,6 +160,10 @@ func (s *Scan) report(d Damage) {
 	s.stream.Damage = append(s.stream.Damage, d)
 }
 
+func (s *Scan) doubt(format string, args ...any) {
+	s.stream.Doubts = append(s.stream.Doubts, fmt.Sprintf(format, args...))
+}
+
 // readKept reads a file whose decoded content stays in memory.
 func (s *Scan) readKept() ([]byte, error) {
 	data, err := s.files.read()
@@ -236,6 +240,7 @@ func (s *Scan) takeProgress(name string) error {
 	// A kill can leave the file empty. The consumer then begins again at the first message, since its deliver policy could skip some.
 	s.hasProgress[name] = true
 	if len(data) == 0 {
+		s.doubt("consumer %q has an empty %s, and begins at the first message", name, progressFile)
 		return nil
 	}
 	c.Progress, err = parseProgress(data, c.Config)
@@ -401,8 +406,13 @@ func (s *Scan) finish() {
 	}
 	stream.count()
 
+	stream.RemovedSince = map[string]uint64{}
 	for _, source := range stream.Config.Sources {
-		if position, ok := s.positions.Get(source); ok {
+		position, ok := s.positions.Get(source)
+		if !s.online {
+			stream.RemovedSince[source.IndexName()] = stream.removedFrom(max(position.before, stream.Config.FirstSeq, 1))
+		}
+		if ok {
 			if state.SourceSeqs == nil {
 				state.SourceSeqs = map[string]uint64{}
 			}
@@ -414,10 +424,29 @@ func (s *Scan) finish() {
 		c := s.consumers[name]
 		if !s.hasProgress[name] {
 			c.Progress = startOf(c.Config, state.LastSeq)
+			if c.Config.Durable != "" && state.Msgs > 0 {
+				s.doubt("consumer %q has no %s, and counts as never used", name, progressFile)
+			}
 		}
 		stream.Consumers = append(stream.Consumers, *c)
 	}
 	state.Consumers = len(stream.Consumers)
+}
+
+// removedFrom counts the sequences from first on that hold no message.
+func (s *Stream) removedFrom(first uint64) uint64 {
+	if first > s.State.LastSeq {
+		return 0
+	}
+
+	removed := s.State.LastSeq - first + 1
+	s.live.Ranges(func(from, to uint64) bool {
+		if to >= first {
+			removed -= to - max(from, first) + 1
+		}
+		return true
+	})
+	return removed
 }
 
 // count brings State in line with the messages that exist.
