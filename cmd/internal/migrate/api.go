@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -128,12 +129,18 @@ func (a api) list(ctx context.Context, subject string, take func(*page)) error {
 	}
 }
 
-// consumers returns those of a stream by name, except the direct ones, which mirrors and sources create anew.
+// isCopied reports whether a consumer moves with its stream. Mirrors and sources create their direct ones anew.
+func isCopied(name string, config *jsapi.ConsumerConfig) bool {
+	ofImport := config.Durable == "" && strings.HasPrefix(name, pullerPrefix)
+	return !config.Direct && !ofImport
+}
+
+// consumers returns those of a stream that are copied, by name.
 func (a api) consumers(ctx context.Context, stream string) (map[string]*jsapi.ConsumerInfo, error) {
 	all := map[string]*jsapi.ConsumerInfo{}
 	return all, a.list(ctx, "CONSUMER.LIST."+stream, func(p *page) {
 		for _, c := range p.Consumers {
-			if c.Config != nil && !c.Config.Direct {
+			if c.Config != nil && isCopied(c.Name, c.Config) {
 				all[c.Name] = c
 			}
 		}

@@ -233,6 +233,8 @@ func (c *comparison) reportSources() {
 	if c.sent == nil {
 		return
 	}
+	c.problems = append(c.problems, c.sent.problems...)
+
 	reported := c.target.info.positions()
 	for _, name := range slices.Sorted(maps.Keys(c.sent.positions)) {
 		at, want := reported[name], c.sent.positions[name]
@@ -240,8 +242,9 @@ func (c *comparison) reportSources() {
 			continue
 		}
 		resumed, copying := c.resumed[name]
-		if !copying && at.Lag == 0 && at.Active >= 0 {
-			continue // it is up to date, and has copied nothing
+		upToDate := at.Lag == 0 && at.Active >= 0
+		if !copying && (upToDate || c.sent.predicted) {
+			continue
 		}
 		if !copying {
 			resumed = at.Seq

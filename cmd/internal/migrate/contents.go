@@ -53,7 +53,7 @@ func (a api) open(ctx context.Context, v view, withConsumers bool) (*contents, e
 	if err != nil {
 		return nil, err
 	}
-	lasting := slices.DeleteFunc(b.consumers, func(c archive.Consumer) bool { return c.Config.Direct })
+	lasting := slices.DeleteFunc(b.consumers, func(c archive.Consumer) bool { return !isCopied(c.Name, c.Config) })
 	return &contents{state: b.state, consumers: lasting, next: b.next, close: b.close}, nil
 }
 
@@ -78,11 +78,12 @@ func (a api) head(ctx context.Context, v view) (*archive.State, []archive.Consum
 
 func (a api) openByRequests(v view) *contents {
 	state := v.info.State
+	r := &reader{server: a, info: v.info, from: state.FirstSeq}
 	return &contents{
 		state:     &archive.State{StreamState: state, Time: time.Now().UnixNano()},
 		consumers: v.archivedConsumers(nil),
-		next:      a.scan(v.info.Config.Name, [2]uint64{state.FirstSeq, state.LastSeq}).next,
-		close:     func() {},
+		next:      r.next,
+		close:     r.close,
 	}
 }
 

@@ -32,6 +32,9 @@ type manifest struct {
 	deliveries map[string]uint64
 	// pending has the messages for whose acks each consumer waits.
 	pending map[string][]consumer.Outstanding
+	// problems are those of its sources that the target will show only later. predicted says that they are all.
+	problems  []string
+	predicted bool
 }
 
 // copy restores a backup of the stream at the target. The archive is rewritten on the way, to add what the source tells only its clients.
@@ -47,6 +50,16 @@ func (m *migration) copy(ctx context.Context) (*manifest, error) {
 	v, err := m.source.look(ctx, m.name)
 	if err != nil {
 		return nil, err
+	}
+
+	goesBack, configured := false, v.info
+	if len(v.info.Config.Sources) > 0 {
+		if goesBack, err = m.target.isNATSServer(ctx, m.name); err != nil {
+			return nil, fmt.Errorf("restore: %w", err)
+		}
+	}
+	if goesBack {
+		m.pinStarts(configured)
 	}
 
 	// Neither side waits long for the other. The files of an old server are slow to arrive; otherwise the restore is slower to begin.
@@ -78,8 +91,12 @@ func (m *migration) copy(ctx context.Context) (*manifest, error) {
 	if m.name == mqtt.StreamName && from.state.Msgs > 0 && len(from.state.MQTT) == 0 {
 		return nil, errors.New("the source sends the messages of MQTT clients without their sessions and topics; upgrade it to Weir 0.3.0")
 	}
-	m.addPositions(ctx, from.state, v.info)
+	problems := m.addPositions(ctx, from.state, v.info)
 	sent := to.addHead(from.state, from.consumers, v.info.Config)
+	sent.problems = problems
+	if goesBack {
+		return sent, m.copyBack(ctx, configured, from, to, sent)
+	}
 	return sent, m.copyMessages(ctx, from, to)
 }
 

@@ -55,7 +55,7 @@ func (s *staged) sendHead(ctx context.Context, source view) (*manifest, error) {
 	} else {
 		state.SourceTimes, state.SourceHistories = nil, nil
 	}
-	s.addPositions(ctx, state, info)
+	problems := s.addPositions(ctx, state, info)
 
 	to, err := s.begin(ctx, info, jsapi.StageFinish)
 	if err != nil {
@@ -67,6 +67,7 @@ func (s *staged) sendHead(ctx context.Context, source view) (*manifest, error) {
 	}
 
 	sent := to.addHead(state, consumers, info.Config)
+	sent.problems = problems
 	return sent, to.finish(ctx)
 }
 

@@ -46,8 +46,9 @@ func (c *comparison) compareMessages(ctx context.Context) (err error) {
 }
 
 func (c *comparison) onBoth(from, to *archive.Message) {
+	sameHeader := bytes.Equal(from.Header, to.Header) || bytes.Equal(withoutIdentity(from.Header), to.Header)
 	switch {
-	case from.Time == to.Time && bytes.Equal(from.Subject, to.Subject) && bytes.Equal(from.Header, to.Header) && bytes.Equal(from.Payload, to.Payload):
+	case from.Time == to.Time && bytes.Equal(from.Subject, to.Subject) && sameHeader && bytes.Equal(from.Payload, to.Payload):
 		c.equal++
 		c.countInGaps(to)
 	case from.Seq > c.shared:

@@ -8,8 +8,8 @@
 // repeated and goes on with the streams that are missing.
 //
 // Run copies each stream once (copy.go, compare.go). Follow works while the source is in use: follow.go has its rounds, staged.go and
-// removals.go keep a hidden copy up to date, and finish.go completes it. Both read servers of any version through contents.go and scan.go,
-// and notice clients through survey.go.
+// removals.go keep a hidden copy up to date, and finish.go completes it. Both read servers of any version through contents.go and reader.go,
+// and notice clients through survey.go. positions.go and wayback.go see to it that sources go on where they were.
 package migrate
 
 import (
@@ -105,6 +105,12 @@ func (o *Options) copyAll(ctx context.Context) (streams survey, good int, err er
 	names, err := o.plan(ctx, streams)
 	if err != nil {
 		return nil, 0, err
+	}
+
+	if len(names) > 0 {
+		if back, _ := o.targetAPI().isNATSServer(ctx, names[0]); back {
+			fmt.Fprintln(o.Out, `The streams get new identities, so sources on leaf nodes would copy them again: see "Going back" in weir help migrating`)
+		}
 	}
 
 	for _, name := range names {

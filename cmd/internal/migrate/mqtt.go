@@ -41,6 +41,10 @@ func (o *Options) convertMQTT(ctx context.Context, all survey) int {
 
 // checkTakesSessions fails unless the target can restore Weir's MQTT sessions. Any server would take their stream, to no effect.
 func (a api) checkTakesSessions(ctx context.Context) error {
+	if foreign, _ := a.isNATSServer(ctx, mqtt.StreamName); foreign {
+		return errors.New("only Weir at cluster version 7 takes MQTT sessions and retained messages; devices have to subscribe again there")
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout/3) // nats-server does not answer
 	defer cancel()
 
@@ -103,6 +107,7 @@ func (m *migration) mqttInput(ctx context.Context, v view) (natsmqtt.Stream, err
 
 	messages := func(yield func(*archive.Message, error) bool) {
 		from := m.source.openByRequests(v)
+		defer from.close()
 		for {
 			message, err := from.next(ctx)
 			if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"unicode/utf8"
 
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -46,7 +47,7 @@ func (s *staged) noteSubject(info *streamInfo, m *archive.Message) {
 	if !replaces || s.state.Msgs == 0 || len(s.overwritten) >= overwrittenSubjects {
 		return
 	}
-	if name := string(m.Subject); jsapi.ValidPattern(name) && !subject.HasWildcard(name) {
+	if name := string(m.Subject); utf8.ValidString(name) && jsapi.ValidPattern(name) && !subject.HasWildcard(name) {
 		s.overwritten[name] = true
 	}
 }
@@ -54,7 +55,7 @@ func (s *staged) noteSubject(info *streamInfo, m *archive.Message) {
 // removeSurplus removes the messages that the source has removed from between others.
 func (s *staged) removeSurplus(ctx context.Context, info *streamInfo, switching bool) error {
 	defer clear(s.overwritten)
-	deleted := info.State.LastSeq + 1 - max(info.State.FirstSeq, 1) - info.State.Msgs
+	deleted := info.deleted()
 
 	worthSubjects := deleted > min(deletionsPerRead*uint64(len(s.overwritten)), listedDeletions)
 	if s.state.Msgs > info.State.Msgs && worthSubjects {
@@ -68,9 +69,18 @@ func (s *staged) removeSurplus(ctx context.Context, info *streamInfo, switching 
 	if s.state.Msgs <= info.State.Msgs && !doubtful {
 		return nil
 	}
+	return s.removeDeleted(ctx, info)
+}
 
+// deleted counts the sequences without a message behind the stream's first one.
+func (info *streamInfo) deleted() uint64 {
+	return info.State.LastSeq + 1 - max(info.State.FirstSeq, 1) - info.State.Msgs
+}
+
+// removeDeleted removes all of those from the copy.
+func (s *staged) removeDeleted(ctx context.Context, info *streamInfo) error {
 	find := s.source.scanForDeleted
-	if deleted <= min(deletionsPerRead*info.State.Msgs, listedDeletions) {
+	if info.deleted() <= min(deletionsPerRead*info.State.Msgs, listedDeletions) {
 		find = s.source.listDeleted
 	}
 	gone, err := find(ctx, info)

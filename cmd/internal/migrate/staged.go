@@ -30,6 +30,8 @@ type staged struct {
 	equal bool
 	// rebuilt says that the copy was given up once, because it lacked messages.
 	rebuilt bool
+	// pullFailedAt is when the source last refused to be read through a consumer.
+	pullFailedAt time.Time
 	// overwritten has the subjects of new messages that may have replaced older ones.
 	overwritten map[string]bool
 
@@ -147,7 +149,7 @@ func (s *staged) update(ctx context.Context, listed *streamInfo, switching bool)
 	s.sent.Store(s.state.LastSeq)
 	grows := s.label == "" || s.state.LastSeq < info.State.LastSeq
 	if grows {
-		if err := s.append(ctx, info); err != nil {
+		if err := s.grow(ctx, info); err != nil {
 			return err
 		}
 	}
@@ -248,6 +250,25 @@ func (s *staged) begin(ctx context.Context, info *streamInfo, action string) (*r
 	return to, nil
 }
 
+// grow is append for a target that may have no room for both the new messages and those that they have replaced. Removals are cheaper to
+// find afterwards, so they come first only then.
+func (s *staged) grow(ctx context.Context, info *streamInfo) error {
+	err := s.append(ctx, info)
+	if refused(err, jsapi.CodeStreamRestore) && s.label != "" && info.deleted() > 0 {
+		if err = s.removeDeleted(ctx, info); err == nil {
+			err = s.append(ctx, info)
+		}
+	}
+
+	if refused(err, jsapi.CodeStreamRestore) && strings.Contains(err.Error(), "resource") {
+		return fmt.Errorf("%w; if that lasts, raise the target's limit: the stream has %d bytes", err, info.State.Bytes)
+	}
+	return err
+}
+
+// pullRetryEvery is how long a stream is read by requests after its consumer has failed.
+const pullRetryEvery = time.Minute
+
 // append copies the messages that follow the copy's last one, up to the end in info.
 func (s *staged) append(ctx context.Context, info *streamInfo) error {
 	to, err := s.begin(ctx, info, jsapi.StageAppend)
@@ -256,7 +277,16 @@ func (s *staged) append(ctx context.Context, info *streamInfo) error {
 	}
 	defer to.abort()
 
-	next := s.source.scan(s.name, [2]uint64{max(s.state.LastSeq+1, info.State.FirstSeq), info.State.LastSeq}).next
+	r := &reader{server: s.source, info: info, from: max(s.state.LastSeq+1, info.State.FirstSeq), mayPull: time.Since(s.pullFailedAt) > pullRetryEvery}
+	defer func() {
+		r.close()
+		if r.pullErr != nil && ctx.Err() == nil {
+			s.pullFailedAt = time.Now()
+			s.say("is read with a request for each message, which is slower than a consumer: %v", r.pullErr)
+		}
+	}()
+
+	next := r.next
 	// A snapshot is faster, but always starts at the beginning. Before 2.15, acks remove no messages while it runs.
 	if s.state.LastSeq == 0 && info.sendsArchive() {
 		from, err := s.source.backup(ctx, s.name, false)

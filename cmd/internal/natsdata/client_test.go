@@ -139,8 +139,8 @@ func (c client) restore(stream string, b backup) {
 	}
 }
 
-// flushCopies publishes to the origin, and waits until its copies have the message.
-func (c client) flushCopies() {
+// flushCopies publishes to the origin, and waits until its copies have the message. It returns its subject.
+func (c client) flushCopies() string {
 	var info jetstream.StreamInfo
 	c.must("STREAM.INFO."+origin, nil, &info)
 	mark := fmt.Sprint("after", info.State.LastSeq)
@@ -155,4 +155,5 @@ func (c client) flushCopies() {
 			time.Sleep(5 * time.Millisecond)
 		}
 	}
+	return origin + "." + mark
 }

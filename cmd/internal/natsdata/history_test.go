@@ -210,8 +210,10 @@ func (h *history) consume(s *written) {
 	}
 }
 
+const bucketKeys = 5
+
 func (h *history) changeBuckets() {
-	key := fmt.Sprint("k", h.IntN(5))
+	key := fmt.Sprint("k", h.IntN(bucketKeys))
 	var err error
 	switch h.IntN(9) {
 	case 0:
