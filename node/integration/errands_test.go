@@ -241,3 +241,21 @@ func TestRepliesLeadPastNoPermissions(t *testing.T) {
 		}
 	}
 }
+
+func TestWatcherDoesNotStopTheRestoreOfALimitedClient(t *testing.T) {
+	r := limitedRig(t, "$JS.API.STREAM.RESTORE.*", "$JS.SNAPSHOT.RESTORE.>")
+	r.api("STREAM.CREATE.S", `{"name":"S"}`)
+	r.api("CONSUMER.CREATE.S.w", `{"stream_name":"S","config":{"name":"w","ack_policy":"none","deliver_subject":"watch","mem_storage":true}}`)
+	data, _ := r.backup("S", nil)
+	r.api("STREAM.DELETE.S", "")
+
+	r.send(2, "SUB _INBOX.> 1\r\n")
+	r.pub(2, "$JS.API.STREAM.RESTORE.S", "_INBOX.x", `{"config":{"name":"S"}}`)
+	_, to, _ := strings.Cut(r.read(2), `"deliver_subject":"`)
+	to, _, _ = strings.Cut(to, `"`)
+	r.pub(2, to, "_INBOX.x", string(data))
+	r.pub(2, to, "_INBOX.x", "")
+	if told := r.read(2); !strings.Contains(told, `"consumer_count":0`) {
+		t.Errorf("the client is told %q", told)
+	}
+}

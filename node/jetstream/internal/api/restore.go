@@ -133,6 +133,7 @@ func (r *restoration) receive(config *jsapi.StreamConfig) {
 		deliver, failed := c.backend.Restore(&backup.Restore{
 			Account: c.account, Stream: c.stream, Group: group, Sources: config.Sources, Version: c.backend.Catalog().Version(),
 			StorageBytes: storageLimit(c.limits, config.Storage),
+			NoWatchers:   c.limited, // admit would refuse the whole stream for them
 
 			Consumer: func(consumer *jsapi.ConsumerConfig) *jsapi.Error { return r.admit(consumer, config) },
 			After:    info.State.LastSeq,

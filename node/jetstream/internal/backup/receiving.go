@@ -54,6 +54,8 @@ type Restore struct {
 	StorageBytes int64
 	// Consumer checks the configuration of a consumer of the archive, and fills in its defaults.
 	Consumer func(*jsapi.ConsumerConfig) *jsapi.Error
+	// NoWatchers leaves out ordered push consumers, which their clients create again.
+	NoWatchers bool
 	// Apply applies a batch of commands (package command) to the stream and then calls done. It retains the batch.
 	Apply func(batch []byte, done func(*jsapi.Error))
 	// End makes the stream visible, or removes it if why is not nil. bytes is the archive size. reply is the subject for the result, or "".
@@ -409,6 +411,9 @@ func check(m *archive.Message) error {
 func (r *receiving) takeConsumer(c *archive.Consumer) error {
 	config := c.Config
 	config.Name = c.Name
+	if r.order.NoWatchers && config.Push() && config.Ordered() {
+		return nil
+	}
 	if refused := r.order.Consumer(config); refused != nil {
 		return fmt.Errorf("consumer %q: %s", c.Name, refused.Description)
 	}
