@@ -18,6 +18,9 @@ const (
 	windowBytes = 4 << 20
 )
 
+// downloadChunkBytes is small, because a leaf link drops what exceeds the max_payload of a server that the client cannot ask.
+const downloadChunkBytes = 64 << 10
+
 // backup reads the archive of a stream as it arrives.
 type backup struct {
 	answer    struct{ Config json.RawMessage }
@@ -43,7 +46,8 @@ func (a api) snapshot(ctx context.Context, stream string, request archive.Snapsh
 		return nil, err
 	}
 	b := &backup{sub: sub}
-	request.DeliverSubject, request.ChunkSize, request.WindowSize = sub.Subject, chunkBytes, windowBytes
+	request.DeliverSubject, request.WindowSize = sub.Subject, windowBytes
+	request.ChunkSize = int(min(downloadChunkBytes, a.nc.MaxPayload()))
 	err = sub.SetPendingLimits(-1, 2*windowBytes)
 	if err == nil {
 		err = a.call(ctx, "STREAM.SNAPSHOT."+stream, request, &b.answer)
@@ -56,7 +60,8 @@ func (a api) snapshot(ctx context.Context, stream string, request archive.Snapsh
 	}
 	b.close()
 	if b.state == nil && errors.Is(err, archive.ErrMalformed) {
-		return nil, fmt.Errorf("backup: %w; archives of nats-server before 2.15 are not taken, bring the source to that version first", err)
+		return nil, fmt.Errorf("backup: %w; either a server on the way has a max_payload below %d, or the source is a nats-server before 2.15, "+
+			"whose archives are not taken: bring it to that version first", err, request.ChunkSize)
 	}
 	return nil, fmt.Errorf("backup: %w", err)
 }
