@@ -37,6 +37,8 @@ func addBackupCommands(page *cobra.Command) {
 			return errors.New("--to must name a directory or s3://BUCKET/PREFIX")
 		case schedule.Full && schedule.Every > 0:
 			return errors.New("--full is for a single run; leave out --every")
+		case schedule.SameOrigin && schedule.Every > 0:
+			return errors.New("--same-origin is for a single run; leave out --every")
 		}
 
 		var options []nats.Option
@@ -60,6 +62,7 @@ func addBackupCommands(page *cobra.Command) {
 	flags.Var((*longDuration)(&schedule.Every), "every", "go on, and make a point at this interval, such as 1m")
 	flags.Var((*longDuration)(&schedule.Keep), "keep", "delete what no restore within this time needs, such as 30d (default: keep all)")
 	flags.BoolVar(&schedule.Full, "full", false, "send all messages, and share nothing with earlier points")
+	flags.BoolVar(&schedule.SameOrigin, "same-origin", false, "take this server for the origin of all earlier points, so that --keep deletes them")
 	flags.StringVar(&schedule.MetricsAddress, "metrics", "", "serve /metrics at `HOST:PORT`")
 	flags.StringVar(&schedule.MetricsFile, "metrics-file", "", "write the metrics to `FILE` after each complete run")
 

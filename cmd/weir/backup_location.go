@@ -20,8 +20,9 @@ func (l *backupLocation) addFlags(flags *pflag.FlagSet, name string) {
 	flags.StringVar(&l.location, name, "", "the backup: a `DIR` or s3://BUCKET/PREFIX")
 	flags.StringVar(&l.keyFile, "key", "", "`FILE` with the key that encrypts the backup")
 	flags.StringVar(&l.s3.Endpoint, "s3-endpoint", "", "`URL` of the S3 service (default: $AWS_ENDPOINT_URL)")
-	flags.StringVar(&l.s3.Region, "s3-region", "", "region of the bucket (default: $AWS_REGION, or that of the endpoint)")
+	flags.StringVar(&l.s3.Region, "s3-region", "", "region of the bucket (default: that of the endpoint, or $AWS_REGION)")
 	flags.StringVar(&l.s3.Credentials, "s3-credentials", "env", "the only `SOURCE` of S3 credentials: env, file, file:PATH or role")
+	flags.BoolVar(&l.s3.SingleWriter, "s3-single-writer", false, "do without conditional writes, which some services lack; run only one writer")
 	flags.DurationVar(&l.s3.Timeout, "s3-timeout", blob.DefaultTimeout, "time for one attempt of an S3 request")
 }
 

@@ -55,6 +55,9 @@ func TestBackupCommands(t *testing.T) {
 	expect("restore --server=NEW --from BACKUP"+before, 0, "ORDERS: is there already")
 	expect("mqtt sessions --server=NEW", 0, "lamp")
 
+	expect("backup --server=USED --to BACKUP", 1, "none of the streams of point 2")
+	expect("backup --server=NEW --to BACKUP", 0, "point 3 ")
+	expect("restore --server=USED --from BACKUP --set max_aeg=0", 1, "unknown field")
 	expect("restore --server=USED --from BACKUP", 1, "other sessions")
 	expect("backup export --from BACKUP --to DIR/out", 0, "$MQTT_weir")
 	expect("mqtt restore DIR/out --replace --server=USED", 0, "")

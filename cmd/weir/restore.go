@@ -40,5 +40,7 @@ func restoreCommand() *cobra.Command {
 	server.AddFlags(c.Flags(), "the account")
 	c.Flags().StringVar(&r.As, "as", "", "restore the stream under this `NAME`")
 	c.Flags().IntVar(&r.Replicas, "replicas", 0, "replicas of the streams (default: as they were)")
+	c.Flags().Var(&r.Settings, "set", "change the configuration of the streams by `NAME=VALUE`, such as max_age=0; may be repeated")
+	c.Flags().BoolVar(&r.Partial, "partial", false, "restore what is intact of a damaged stream, and name the gaps")
 	return c
 }

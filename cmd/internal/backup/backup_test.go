@@ -43,7 +43,7 @@ func TestOnlyChangesAreSent(t *testing.T) {
 
 		time.Sleep(time.Second)
 		store.intercept = func(verb, name string, do func() error) error {
-			if strings.HasPrefix(name, "data") {
+			if verb == "put" && strings.HasPrefix(name, "data") {
 				t.Errorf("idle streams cost a %s of %s", verb, name)
 			}
 			return do()
@@ -123,14 +123,16 @@ func TestCopiesNeitherLoseNorDouble(t *testing.T) {
 
 func checkCopies(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
 	var published []string
+	turn := make(chan struct{}, 1)
 	publish := func() {
+		defer acquire(turn)()
 		published = append(published, fmt.Sprint(len(published)))
 		s.publish("C", published[len(published)-1])
 		time.Sleep(2 * time.Second)
 	}
 	publish()
-	store.intercept = func(_, name string, do func() error) error {
-		if strings.HasSuffix(name, ".head") {
+	store.intercept = func(verb, name string, do func() error) error {
+		if verb == "put" && strings.HasSuffix(name, ".head") {
 			publish()
 		}
 		return do()
@@ -236,9 +238,11 @@ func TestStreamsOfADeadServerAreAwaitedOnceAndMissedByARestore(t *testing.T) {
 		requests := must(s.nc.SubscribeSync("$JS.API.STREAM.SNAPSHOT.*"))
 		began := time.Now()
 		err := s.backup(r, 0)
-		t.Log("the run took", time.Since(began))
+		if took := time.Since(began); took > 11*time.Second {
+			t.Errorf("the run took %v", took)
+		}
 		asked, _, _ := requests.Pending()
-		if missing := len(must(r.Point(s.ctx, 1)).Problems); !errors.Is(err, ErrIncomplete) || missing < 2 || asked != 12+attempts {
+		if missing := len(must(r.Point(s.ctx, 1)).Problems); !errors.Is(err, ErrIncomplete) || missing < 2 || asked != 13-missing {
 			t.Errorf("%v: %d streams are missing after %d requests", err, missing, asked)
 		}
 

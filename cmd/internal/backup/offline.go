@@ -44,6 +44,9 @@ func (s *Selection) List(ctx context.Context, count int) (result error) {
 		unseen = slices.DeleteFunc(unseen, func(name string) bool { return p.Stream(name) != nil })
 		streams := slices.DeleteFunc(p.Streams, func(stream points.Stream) bool { return !s.wants(stream.Name) })
 		messages, bytes := totals(streams)
+		if p.Origin.First == number {
+			s.Out.say("        another origin from here on; the points above do not expire")
+		}
 		s.Out.say(row, number, timeOf(p), len(streams), messages, size(bytes), size(p.Written))
 		for _, problem := range p.Problems {
 			s.Out.say("        %s", problem)
@@ -63,13 +66,17 @@ func (s *Selection) Verify(ctx context.Context) error {
 		return err
 	}
 
+	s.Partial = true // to name all damage
 	return s.each(ctx, p, "NOT RESTORABLE", func(stream *stored) error {
 		var count uint64
-		err := s.Repository.Messages(ctx, stream.Stream, func(*archive.Message) error {
+		err := s.Repository.Intact(ctx, stream.Stream, func(*archive.Message) error {
 			count++
 			s.Out.progress(stream.Name, count, stream.Messages)
 			return nil
-		})
+		}, stream.head.Skip)
+		if err == nil && stream.incomplete {
+			return fmt.Errorf("`weir restore --partial` gives its %d intact messages, and `weir backup --full` makes a whole point", count)
+		}
 		if err == nil {
 			s.Out.say("%s: %d messages and %d consumers are intact", stream.Name, count, stream.Consumers)
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 	"unicode"
 
@@ -18,19 +19,22 @@ const (
 	logEvery      = 10 * time.Second
 )
 
-// Output prints results and progress.
+// Output prints results and progress. It is safe for concurrent use.
 type Output struct {
 	Writer io.Writer
 	// Terminal makes progress rewrite one line.
 	Terminal bool
 
+	mutex    sync.Mutex
 	reported time.Time // zero before the first call of progress since clear
 	showing  bool      // the last line is progress
 }
 
 // say prints a line. Names come from clients, so it holds no control characters.
 func (o *Output) say(format string, args ...any) {
-	o.clear()
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	o.erase()
 	fmt.Fprintln(o.Writer, printable(fmt.Sprintf(format, args...)))
 }
 
@@ -44,6 +48,12 @@ func printable(text string) string {
 }
 
 func (o *Output) clear() {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	o.erase()
+}
+
+func (o *Output) erase() {
 	if o.showing {
 		fmt.Fprint(o.Writer, "\r\x1b[K")
 	}
@@ -51,6 +61,9 @@ func (o *Output) clear() {
 }
 
 func (o *Output) progress(stream string, done, total uint64) {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+
 	every, end := logEvery, "\n"
 	if o.Terminal {
 		every, end = terminalEvery, ""
@@ -62,7 +75,7 @@ func (o *Output) progress(stream string, done, total uint64) {
 		return
 	}
 
-	o.clear()
+	o.erase()
 	fmt.Fprintf(o.Writer, "%s: %d of %d messages%s", printable(stream), done, total, end)
 	o.reported, o.showing = time.Now(), o.Terminal
 }
@@ -90,6 +103,9 @@ func describe(p *points.Point) string {
 // introduce says which point a command works on, and what that lacks.
 func (o *Output) introduce(p *points.Point) {
 	o.say("%s", describe(p))
+	if p.Origin.First > 1 {
+		o.say("the points up to %d are of another origin: their streams are not the ancestors of these", p.Origin.First-1)
+	}
 	for _, problem := range p.Problems {
 		o.say("when the point was made: %s", problem)
 	}

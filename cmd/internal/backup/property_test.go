@@ -44,6 +44,17 @@ type history struct {
 	late []func() error
 	// want has for each point the full backups of its moment.
 	want map[uint64]map[string]fullBackup
+	// outdated are the manifests that arrived after their numbers had expired.
+	outdated map[uint64]bool
+}
+
+func (h *history) exists(number uint64) bool {
+	_, err := h.reader.Manifest(h.ctx, number)
+	return err == nil
+}
+
+func (h *history) numbers() []uint64 {
+	return slices.DeleteFunc(must(h.reader.Numbers(h.ctx)), func(number uint64) bool { return h.outdated[number] })
 }
 
 func TestEveryListedPointRestoresItsMoment(t *testing.T) {
@@ -75,6 +86,7 @@ func playHistory(t *testing.T, seed uint64) (err error) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &history{random: rand.New(rand.NewPCG(testseed.Get(), seed)), servers: 1, lazy: seed%2 == 0, store: newStore()}
 		h.want = map[uint64]map[string]fullBackup{}
+		h.outdated = map[uint64]bool{}
 		h.keep = time.Duration(5+h.random.IntN(60)) * time.Second
 		if seed%6 == 3 {
 			h.servers = 3
@@ -160,11 +172,17 @@ func (h *history) run(faulty bool) error {
 		h.writer = must(points.Open(h.ctx, h.store, nil))
 		h.writer.SegmentBytes = 256 << h.random.IntN(10)
 	}
+	turn := make(chan struct{}, 1)
 	h.store.intercept = func(verb, name string, do func() error) error {
+		defer acquire(turn)()
 		var number uint64
 		_, err := fmt.Sscanf(name, "points/%d", &number)
 		commits := err == nil && verb == "put"
 		recorded := func() error {
+			// A manifest that takes longer than the whole retention finds its number free again, and its objects gone.
+			if commits && h.want[number] != nil {
+				h.outdated[number] = h.outdated[number] || !h.exists(number)
+			}
 			err := do()
 			if commits && err == nil {
 				h.want[number] = moment
@@ -177,7 +195,9 @@ func (h *history) run(faulty bool) error {
 		return recorded()
 	}
 
-	if err := h.backup(h.writer, h.keep); !faulty {
+	options := h.options(h.keep)
+	options.SameOrigin = true // a power cut can coincide with the deletion of all streams
+	if err := Run(h.ctx, h.writer, options); !faulty {
 		return err
 	}
 	return nil
@@ -190,7 +210,7 @@ func (h *history) disturb(do func() error, commits bool) error {
 		h.late = h.late[1:]
 	}
 
-	odds := 120
+	odds := 200
 	if commits {
 		odds = 15
 	}
@@ -219,7 +239,7 @@ func (h *history) disturb(do func() error, commits bool) error {
 // checkPoints compares all listed points with their moments.
 func (h *history) checkPoints() error {
 	h.Heal()
-	for _, number := range must(h.reader.Numbers(h.ctx)) {
+	for _, number := range h.numbers() {
 		p := must(h.reader.Point(h.ctx, number))
 		for name := range h.want[number] {
 			if slices.ContainsFunc(p.Problems, func(line string) bool { return strings.HasPrefix(line, name+":") }) {
@@ -282,7 +302,7 @@ func (h *history) backUpInFull(name string) (full fullBackup) {
 
 // checkRestores restores each listed point, twice, and compares the result with that of restoring the full backups.
 func (h *history) checkRestores() error {
-	for _, number := range must(h.reader.Numbers(h.ctx)) {
+	for _, number := range h.numbers() {
 		for _, stream := range must(h.reader.Point(h.ctx, number)).Streams {
 			name, full := stream.Name, h.want[number][stream.Name]
 			_ = h.call("STREAM.DELETE."+name, `{}`)

@@ -4,10 +4,13 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
 )
@@ -17,50 +20,116 @@ func (r *Restore) rename(ctx context.Context, s *stored, config map[string]json.
 	config["name"] = jsapi.AppendJSON(nil, r.As)
 
 	_, err := streamInfo(ctx, r.Server, s.Name)
-	beside := err == nil
-	if !beside && !migrate.Refused(err, jsapi.CodeStreamNotFound) {
+	s.isCopy = err == nil || leaderless(err) || migrate.Refused(err, jsapi.CodeStreamOfflineReason)
+	if !s.isCopy && !migrate.Refused(err, jsapi.CodeStreamNotFound) {
 		return err
 	}
-	// The copy must neither take messages from the original, nor send any to its clients.
-	if beside {
-		for _, member := range []string{"subjects", "mirror", "mirror_direct", "sources", "republish", "subject_transform"} {
+	// The copy must take neither messages nor reserved storage from the original, and send nothing to its clients.
+	if s.isCopy {
+		for _, member := range []string{"subjects", "mirror", "mirror_direct", "sources", "republish", "subject_transform", "allow_msg_schedules"} {
 			delete(config, member)
 		}
-		r.Out.say("%s: does not get the subjects, origins, republishing and push consumers of %s, which exists", r.As, s.Name)
+		config["max_bytes"] = json.RawMessage("-1")
+		r.Out.say("%s: does not get the subjects, origins, republishing, schedules, max_bytes and push consumers of %s, which exists", r.As, s.Name)
 	}
 
 	isBucket := r.renameBucket(s, config)
-	s.head.Consumers = slices.DeleteFunc(s.head.Consumers, func(c archive.Consumer) bool {
-		sends := c.Config.Push() || c.Config.DeadLetterSubject() != ""
-		return isBucket || beside && sends
+	s.dropConsumers(func(c *jsapi.ConsumerConfig) bool {
+		sends := c.Push() || c.Sourcing || c.DeadLetterSubject() != ""
+		return isBucket || s.isCopy && sends
 	})
-	s.head.State.Consumers = len(s.head.Consumers)
+	return r.stopExpiry(ctx, s, config)
+}
+
+// stopExpiry keeps the messages of a copy for as long as somebody wants to look at them. A stream without its original may be meant to
+// replace it, and is changed only if messages would be gone at once.
+func (r *Restore) stopExpiry(ctx context.Context, s *stored, config map[string]json.RawMessage) error {
+	errExpires := errors.New("a message expires")
+	judge := func(m *archive.Message) error {
+		if life := lifetime(s.config, m); life > 0 && (s.isCopy || time.Since(time.Unix(0, m.Time)) >= life) {
+			return errExpires
+		}
+		return nil
+	}
+
+	var err error
+	if s.config.AllowMsgTTL {
+		err = r.Repository.Intact(ctx, s.Stream, judge, func(points.Gap) {}) // the upload reports gaps
+	} else if s.Messages > 0 {
+		err = judge(&archive.Message{Time: int64(s.head.State.FirstTime)})
+	}
+	if !errors.Is(err, errExpires) {
+		return err
+	}
+
+	for _, member := range []string{"max_age", "allow_msg_ttl", "subject_delete_marker_ttl"} {
+		delete(config, member)
+	}
+	r.Out.say("%s: gets no max_age and no TTLs, unless --set names them, so that its messages do not expire", r.As)
 	return nil
 }
 
 // bucketPrefixes maps the start of the name of a bucket's stream to that of its subjects.
 var bucketPrefixes = map[string]string{"KV": "$KV.", "OBJ": "$O."}
 
+// appendSuffix marks a copy that is to be appended to its original, and so must keep the subjects of its messages.
+const appendSuffix = "_SINCE"
+
 // renameBucket moves the subjects of a bucket or object store, which hold its name. It reports whether both names are such.
 func (r *Restore) renameBucket(s *stored, config map[string]json.RawMessage) bool {
 	kind, oldName, _ := strings.Cut(s.Name, "_")
 	newName, sameKind := strings.CutPrefix(r.As, kind+"_")
-	if bucketPrefixes[kind] == "" || !sameKind || s.config.Mirror != nil {
+	prefix := bucketPrefixes[kind]
+	if prefix == "" || !sameKind || config["mirror"] != nil {
 		return false
 	}
+	if s.isCopy && r.As == s.Name+appendSuffix {
+		r.Out.say("%s: is no bucket: its messages keep their subjects, to be appended to %s", r.As, s.Name)
+		return true
+	}
 
-	from, to := []byte(bucketPrefixes[kind]+oldName+"."), []byte(bucketPrefixes[kind]+newName+".")
-	s.head.Rename = func(subject []byte) []byte {
-		if rest, ok := bytes.CutPrefix(subject, from); ok {
-			return slices.Concat(to, rest)
+	// The messages of a mirror may have the name of its origin.
+	move := func(subject []byte) []byte {
+		rest, inBucket := bytes.CutPrefix(subject, []byte(prefix))
+		name, key, ok := bytes.Cut(rest, []byte("."))
+		if inBucket && ok && (string(name) == oldName || s.config.Mirror != nil) {
+			return slices.Concat([]byte(prefix+newName+"."), key)
 		}
 		return subject
+	}
+	descriptions := []byte("$O." + newName + ".M.")
+	s.head.Edit = func(m *archive.Message) {
+		if m.Subject = move(m.Subject); bytes.HasPrefix(m.Subject, descriptions) {
+			m.Payload = moveObject(m.Payload, newName)
+		}
 	}
 
 	var subjects []string
 	for _, subject := range s.config.Subjects {
-		subjects = append(subjects, string(s.head.Rename([]byte(subject))))
+		subjects = append(subjects, string(move([]byte(subject))))
+	}
+	if subjects == nil {
+		subjects = []string{prefix + newName + ".>"}
 	}
 	config["subjects"] = jsapi.AppendJSON(nil, subjects)
 	return true
+}
+
+// moveObject returns the description of an object in another store. Clients write to the store that it names, and follow its link.
+func moveObject(description []byte, store string) []byte {
+	var object map[string]any
+	decoder := json.NewDecoder(bytes.NewReader(description))
+	decoder.UseNumber()
+	_ = decoder.Decode(&object) // what is no description stays as it is
+	old, named := object["bucket"].(string)
+	if !named {
+		return description
+	}
+
+	object["bucket"] = store
+	options, _ := object["options"].(map[string]any)
+	if link, _ := options["link"].(map[string]any); link["bucket"] == old {
+		link["bucket"] = store
+	}
+	return jsapi.AppendJSON(nil, object)
 }

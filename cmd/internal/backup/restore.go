@@ -4,13 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
 	"weir/model/mqtt"
@@ -25,6 +29,8 @@ type Restore struct {
 	As string
 	// Replicas is 0 for as many as each stream had, or one on a server on its own.
 	Replicas int
+	// Settings replace members of each configuration.
+	Settings Settings
 }
 
 // Run restores the streams that are missing. The error is ErrIncomplete if one has failed, or if a different stream has its name.
@@ -37,17 +43,24 @@ func (r *Restore) Run(ctx context.Context) error {
 		return fmt.Errorf("point %d has no streams; choose an earlier one from `weir backup list` with --point", p.Number)
 	}
 
+	if account := r.Server.Account(ctx); account != "" && p.Account != "" && account != p.Account {
+		r.Out.say("ANOTHER ACCOUNT: the point is of %q, and is restored into %q", p.Account, account)
+	}
+
 	return r.each(ctx, p, "NOT RESTORED", func(s *stored) error {
+		// Watchers make new consumers by themselves, and a server refuses push consumers from a user with any limit on publishing.
+		s.dropConsumers(func(c *jsapi.ConsumerConfig) bool { return c.Push() && c.Ordered() })
+
 		name := cmp.Or(r.As, s.Name)
 		present, err := streamInfo(ctx, r.Server, name)
 		switch {
 		case migrate.Refused(err, jsapi.CodeStreamNotFound):
-			return r.restore(ctx, s, name)
+			return r.withRemedy(r.restore(ctx, s, name))
 		case migrate.Refused(err, jsapi.CodeStreamOffline):
 			return fmt.Errorf("%s exists: %w; start its server, or, if it is damaged, delete it first", name, err)
 		case err != nil:
 			return err
-		case r.stemsFrom(ctx, present, &s.head.State):
+		case r.stemsFrom(ctx, present, s.head):
 			r.Out.say("%s: is there already, now with %d messages, and is left as it is", name, present.State.Msgs)
 			return nil
 		case name == mqtt.StreamName:
@@ -60,8 +73,8 @@ func (r *Restore) Run(ctx context.Context) error {
 
 // stemsFrom reports whether a stream is as a point has it, or was restored from it and has been in use since. That only decides about the
 // exit code: a purged or recreated stream must not pass as restored.
-func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, saved *archive.State) bool {
-	now, config := &present.State, &present.Config
+func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, head *points.Head) bool {
+	now, config, saved := &present.State, &present.Config, &head.State
 	hasSessions := config.Name == mqtt.StreamName
 	sameMessages := now.LastSeq == saved.LastSeq && now.LastTime == saved.LastTime && now.Msgs == saved.Msgs
 	if sameMessages && now.Consumers >= saved.Consumers && !hasSessions {
@@ -85,6 +98,13 @@ func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, save
 	if hasSessions && sameMessages && bytes.Equal(from.State.MQTT, saved.MQTT) {
 		return true
 	}
+	// A purge leaves the last sequence alone, so the lineage does not tell the point before it from a later one.
+	onlyAcksRemove := config.Retention != jsapi.LimitsRetention && !expires && !config.AllowMsgTTL && !hasSessions
+	mayBeEarlier := r.Number != 0 || !r.At.IsZero()
+	if onlyAcksRemove && mayBeEarlier && now.Msgs < saved.Msgs && !consumed(saved.Msgs-now.Msgs, head.Consumers, from.Consumers) {
+		return false
+	}
+
 	ours, theirs := stream.ParseLineage(saved.Lineage), stream.ParseLineage(from.State.Lineage)
 	if ours != "" && theirs != "" {
 		shared, _ := theirs.Common(ours, math.MaxUint64)
@@ -97,6 +117,23 @@ func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, save
 	return recreated && now.Msgs > 0 && now.FirstTime <= saved.LastTime && now.LastSeq >= saved.LastSeq
 }
 
+// consumed reports whether consumers can have taken so many messages between two of their states.
+func consumed(count uint64, before, now []archive.Consumer) bool {
+	settled := map[string]uint64{}
+	for _, c := range before {
+		settled[c.Name] = c.Progress.Delivered.Consumer - min(c.Progress.Delivered.Consumer, uint64(len(c.Progress.Pending)))
+	}
+
+	var taken uint64
+	for _, c := range now {
+		if c.Config.Sourcing { // a copy releases messages without deliveries
+			return true
+		}
+		taken += c.Progress.Delivered.Consumer - min(c.Progress.Delivered.Consumer, settled[c.Name])
+	}
+	return taken >= count
+}
+
 func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
 	config, err := s.members()
 	if err == nil && name != s.Name {
@@ -105,22 +142,84 @@ func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
 	if err != nil {
 		return err
 	}
-
-	to, err := r.Server.Restore(ctx, name, config, &s.head.State.StreamState, r.Replicas, r.Out.Writer)
+	to, err := r.begin(ctx, s, name, config)
 	if err != nil {
 		return err
 	}
 	defer to.Abort()
+
+	// The server may answer before it has removed what has expired.
+	var expired uint64
+	applied, edit := configOf(name, &points.Stream{Config: jsapi.AppendJSON(nil, config)}), s.head.Edit
+	s.head.Edit = func(m *archive.Message) {
+		if life := lifetime(applied, m); life > 0 && time.Since(time.Unix(0, m.Time)) >= life {
+			expired++
+		}
+		if edit != nil {
+			edit(m)
+		}
+	}
 	if err := r.upload(ctx, s, to); err != nil {
 		return err
 	}
 
-	r.Out.say("%s: restored with %d messages and %d consumers", name, s.Messages, len(s.head.Consumers))
-	oldest := time.Unix(0, int64(s.head.State.FirstTime))
-	if age := s.config.MaxAge; age > 0 && s.Messages > 0 && time.Since(oldest) > age {
-		r.Out.say("%s: the messages that are older than its max_age of %v expire at once", name, age)
+	sent, held := s.Messages-s.lost, to.State().Msgs
+	if expired > 0 {
+		held = min(held, sent-expired)
+	}
+	r.Out.say("%s: restored with %d messages and %d consumers", name, held, to.State().Consumers)
+	if held < sent {
+		r.Out.say("%s: %d of the point's %d messages are GONE AT ONCE; to keep them, delete it and restore with %s", name, sent-held, s.Messages,
+			strings.Join(liftingFlags(applied), " "))
 	}
 	return nil
+}
+
+// begin asks the server for the restore, with the operator's changes to the configuration.
+func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[string]json.RawMessage) (*migrate.Upload, error) {
+	maps.Copy(config, r.Settings)
+	replicas := r.Replicas
+	if replicas > 1 && string(config["persist_mode"]) == `"async"` {
+		replicas = 1
+		r.Out.say("%s: keeps one replica, as persist_mode async allows no more", name)
+	}
+
+	to, err := r.Server.Restore(ctx, name, config, &s.head.State.StreamState, replicas, r.Out.Writer)
+	if migrate.Refused(err, jsapi.CodeStreamMaxBytesRequired) && s.isCopy {
+		// A bucket's new name is in each subject, and in the descriptions of objects.
+		room := s.Bytes + 3*s.Messages*uint64(len(name)) + copySpareBytes
+		if s.config.MaxBytes > 0 {
+			room = min(room, uint64(s.config.MaxBytes))
+		}
+		config["max_bytes"] = jsapi.AppendJSON(nil, room)
+		r.Out.say("%s: gets a max_bytes of %d, as the account requires one", name, room)
+		return r.Server.Restore(ctx, name, config, &s.head.State.StreamState, replicas, r.Out.Writer)
+	}
+	return to, err
+}
+
+// copySpareBytes is the room for new messages in a copy that must have a limit.
+const copySpareBytes = 64 << 10
+
+// withRemedy adds to the error of a restore what the operator can do about it.
+func (r *Restore) withRemedy(err error) error {
+	refused := func(codes ...jsapi.Code) bool {
+		return slices.ContainsFunc(codes, func(code jsapi.Code) bool { return migrate.Refused(err, code) })
+	}
+
+	switch {
+	case errors.Is(err, points.ErrDamaged) && !r.Partial:
+		return fmt.Errorf("%w; --partial restores what is intact", err)
+	case errors.Is(err, points.ErrDamaged):
+		return fmt.Errorf("%w; choose another point with --point", err)
+	case refused(jsapi.CodeClusterNoPeers, jsapi.CodeNoLimits):
+		return fmt.Errorf("%w; run this again with --replicas N or --set max_bytes=N, which changes no stream that is restored by now", err)
+	case refused(jsapi.CodeStreamMaxBytesRequired, jsapi.CodeStreamMaxStreamBytesExceeded, jsapi.CodeStorageResourcesExceeded, jsapi.CodeMemoryResourcesExceeded):
+		return fmt.Errorf("%w; change the limits, or run this again with --set max_bytes=N", err)
+	case refused(jsapi.CodeStreamRestore) && strings.Contains(err.Error(), "may not publish"):
+		return fmt.Errorf("%w; run this again as a user who may", err)
+	}
+	return err
 }
 
 // keepAlive is the longest pause in an upload. A server gives up after five seconds, and one read of the store may take longer.

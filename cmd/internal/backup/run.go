@@ -1,7 +1,8 @@
 // Package backup moves the streams of an account between a server and a repository of package points.
 //
-// run.go makes one point, schedule.go repeats that and exports its age, restore.go and rename.go bring streams back, order.go says in
-// which order, and offline.go has what needs no server.
+// run.go makes one point: origin.go checks whose streams it sees, order.go says which wait for which, and save.go copies each. schedule.go
+// repeats that, deletes old points and exports the age of the last. restore.go brings streams back, with the changes of rename.go and
+// settings.go, and offline.go has what needs no server.
 package backup
 
 import (
@@ -9,15 +10,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"weir/cmd/internal/blob"
 	"weir/cmd/internal/migrate"
 	"weir/cmd/internal/points"
-	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/model/seqset"
 )
 
 // Options say how to make a point.
@@ -27,71 +30,183 @@ type Options struct {
 	Keep time.Duration
 	// Full sends all messages, so that the point shares nothing with earlier ones.
 	Full bool
-	Out  *Output
+	// SameOrigin takes the server for the origin of all earlier points.
+	SameOrigin bool
+	Out        *Output
+
+	now func() time.Time // nil outside of tests
+}
+
+func (o *Options) clock() time.Time {
+	if o.now != nil {
+		return o.now()
+	}
+	return time.Now()
 }
 
 // ErrIncomplete means that some streams have failed, and the others not. The output has the details.
 var ErrIncomplete = errors.New("not all streams have succeeded")
 
-var errOtherAccount = errors.New("use a directory or prefix of its own for each account")
-
 const (
 	// attempts is how often a run asks for a stream. The pauses between them outlast an election.
 	attempts     = 3
 	attemptPause = 2 * time.Second
+
+	// So many infos are asked for, streams saved, and archives received at a time. A server that has several accounts sends four
+	// archives for each, and each takes the memory of a segment here.
+	parallelInfos     = 256
+	parallelStreams   = 8
+	parallelDownloads = 3
 )
 
 // run is the making of one point.
 type run struct {
 	*Options
-	draft *points.Draft
+	repository *points.Repository
+	draft      *points.Draft
+	// tasks are sorted by name.
+	tasks []*task
+	// infos, savers and downloads hold a token for each that is under way.
+	infos, savers, downloads chan struct{}
 	// sent counts the messages that came from the server.
-	sent uint64
+	sent atomic.Uint64
 	// plain is set if the server knows no increments.
-	plain bool
-	// silent has the streams that gave no info when the run began.
-	silent map[string]bool
+	plain atomic.Bool
 }
 
-// Run makes a point. A stream that cannot be read stays as the previous point has it, and the error is then ErrIncomplete.
+// Run makes a point, and deletes those that have expired. A stream that cannot be read stays as the previous point has it, and the error is
+// then ErrIncomplete.
 func Run(ctx context.Context, repository *points.Repository, o *Options) error {
-	draft, err := repository.Begin(ctx, time.Now())
-	if err != nil {
-		return err
+	retention, err := makePoint(ctx, repository, o)
+	return errors.Join(err, collect(ctx, repository, retention))
+}
+
+func collect(ctx context.Context, repository *points.Repository, retention points.Retention) error {
+	if err := repository.Collect(ctx, retention); err != nil {
+		return fmt.Errorf("old points could not be deleted: %w", err)
 	}
-	defer draft.Discard(ctx)
+	return nil
+}
+
+// makePoint returns, also with an error, the retention to apply afterwards. It deletes points itself only to make room.
+func makePoint(ctx context.Context, repository *points.Repository, o *Options) (retention points.Retention, _ error) {
 	defer o.Out.clear()
 
-	r := &run{Options: o, draft: draft, silent: map[string]bool{}}
-	configs, err := r.streams(ctx)
-	if err != nil {
-		return fmt.Errorf("list the streams: %w", err)
-	}
-	for _, name := range backupOrder(configs) {
-		if err := r.addStream(ctx, name); err != nil {
-			return fmt.Errorf("no point was made: %w", err)
+	var first uint64
+	for attempt := 1; ; attempt++ {
+		draft, err := repository.Begin(ctx, o.clock())
+		if err != nil {
+			return retention, err
+		}
+		if attempt == 1 {
+			first = draft.Number
+		}
+		if o.Full && draft.LastFull >= first && !draft.Full() {
+			o.Out.say("the other writer was first, and has sent all messages for point %d", draft.LastFull)
+			return retention, nil
+		}
+
+		r := &run{Options: o, repository: repository, draft: draft, infos: make(chan struct{}, parallelInfos)}
+		r.savers, r.downloads = make(chan struct{}, parallelStreams), make(chan struct{}, parallelDownloads)
+		err = r.write(ctx)
+		draft.Discard(ctx)
+
+		switch isFull := errors.Is(err, blob.ErrFull); {
+		case err == nil, errors.Is(err, ErrIncomplete):
+			return r.retention(), err
+		case isFull && attempt == 1 && o.Keep > 0:
+			o.Out.say("%s is full; the expired points are deleted first", repository)
+			if failed := collect(ctx, repository, r.retention()); failed != nil {
+				return retention, errors.Join(err, failed)
+			}
+		case isFull:
+			return retention, fmt.Errorf("%w; add space, or pass a shorter --keep", err)
+		case !draft.Full() || attempt == attempts || !r.overtaken(ctx):
+			return retention, err
 		}
 	}
+}
 
-	if err := draft.Commit(ctx, time.Now(), o.Keep); err != nil {
+// overtaken reports whether the number of the draft is taken.
+func (r *run) overtaken(ctx context.Context) bool {
+	_, err := r.repository.Manifest(ctx, r.draft.Number)
+	return err == nil
+}
+
+// retention lets a point expire only if the server's clock agrees.
+func (r *run) retention() points.Retention {
+	retention := r.draft.Retention(r.clock(), r.Keep)
+	for _, t := range r.tasks {
+		if t.info.TimeStamp == 0 {
+			continue
+		}
+		if now := time.Unix(0, int64(t.info.TimeStamp)).Add(time.Since(t.asked)); now.Before(retention.Now) {
+			retention.Now = now
+		}
+		break
+	}
+	return retention
+}
+
+func (r *run) write(ctx context.Context) error {
+	if err := r.survey(ctx); err != nil {
+		return fmt.Errorf("list the streams: %w", err)
+	}
+	err := r.checkOrigin(ctx)
+	if err == nil && r.Full {
+		err = r.draft.MakeFull(ctx)
+	}
+	if err == nil {
+		err = r.saveAll(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("no point was made: %w", err)
+	}
+
+	if err := r.draft.Commit(ctx, r.clock()); err != nil {
 		return err
 	}
-	if r.plain {
-		o.Out.say("this server sends all messages each time; a current Weir sends only the new ones")
+	if r.plain.Load() {
+		r.Out.say("this server sends all messages each time; a current Weir sends only the new ones")
 	}
-	o.Out.say("%s; wrote %d messages, %s", describe(&draft.Point), r.sent, size(draft.Written))
+	if slices.Contains(r.draft.ClockSteps, r.draft.Number) {
+		r.Out.say("the point before has a later date, so one of the two clocks was wrong; --at goes by the dates, and --point does not")
+	}
+	r.Out.say("%s; wrote %d messages, %s", describe(&r.draft.Point), r.sent.Load(), size(r.draft.Written))
 
-	if err := repository.Collect(ctx); err != nil {
-		return fmt.Errorf("point %d was made, but old points could not be deleted: %w", draft.Number, err)
-	}
-	if len(draft.Problems) > 0 {
+	if len(r.draft.Problems) > 0 {
 		return ErrIncomplete
 	}
 	return nil
 }
 
-// streams returns the configurations of the account's streams, also of those without a leader, and of some that no longer exist.
-func (r *run) streams(ctx context.Context) ([]*jsapi.StreamConfig, error) {
+func (r *run) saveAll(ctx context.Context) error {
+	order(r.tasks)
+	group, ctx := errgroup.WithContext(ctx)
+	for _, t := range r.tasks {
+		group.Go(func() error {
+			defer close(t.done)
+			for _, earlier := range t.after {
+				<-earlier.done
+			}
+			return r.save(ctx, t)
+		})
+	}
+	err := group.Wait()
+
+	for _, t := range r.tasks {
+		if t.account != "" {
+			r.draft.Account = t.account
+		}
+		if t.problem != "" {
+			r.draft.Problems = append(r.draft.Problems, t.problem)
+		}
+	}
+	return err
+}
+
+// survey makes a task for each stream of the account, also for those without a leader, and for some that no longer exist.
+func (r *run) survey(ctx context.Context) error {
 	var names []string
 	for more := true; more; {
 		var page struct {
@@ -99,7 +214,7 @@ func (r *run) streams(ctx context.Context) ([]*jsapi.StreamConfig, error) {
 			Streams []string
 		}
 		if err := r.Server.Call(ctx, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page); err != nil {
-			return nil, err
+			return err
 		}
 		names = append(names, page.Streams...)
 		more = len(page.Streams) > 0 && len(names) < page.Total
@@ -113,16 +228,32 @@ func (r *run) streams(ctx context.Context) ([]*jsapi.StreamConfig, error) {
 	}
 	slices.Sort(names)
 
-	var configs []*jsapi.StreamConfig
+	var group errgroup.Group
 	for _, name := range slices.Compact(names) {
-		info, err := streamInfo(ctx, r.Server, name)
-		if err != nil {
-			r.silent[name] = true
-			info.Config = *configOf(name, r.draft.Previous.Stream(name))
-		}
-		configs = append(configs, &info.Config)
+		t := &task{name: name, done: make(chan struct{})}
+		r.tasks = append(r.tasks, t)
+		group.Go(func() error {
+			r.ask(ctx, t)
+			return ctx.Err()
+		})
 	}
-	return configs, ctx.Err()
+	return group.Wait()
+}
+
+// ask gets the info of a stream. Without one, the configuration is that of the previous point.
+func (r *run) ask(ctx context.Context, t *task) {
+	defer acquire(r.infos)()
+
+	t.asked = time.Now()
+	if t.info, t.infoErr = streamInfo(ctx, r.Server, t.name); t.infoErr != nil {
+		t.info.Config = *configOf(t.name, r.draft.Previous.Stream(t.name))
+	}
+}
+
+// acquire waits for room among tokens. release may be called more than once.
+func acquire(tokens chan struct{}) (release func()) {
+	tokens <- struct{}{}
+	return sync.OnceFunc(func() { <-tokens })
 }
 
 func streamInfo(ctx context.Context, server migrate.Client, name string) (*jsapi.StreamInfo, error) {
@@ -138,115 +269,6 @@ func configOf(name string, s *points.Stream) *jsapi.StreamConfig {
 	}
 	config.Name = name
 	return config
-}
-
-// addStream adds a stream to the draft, or a problem. It returns only errors that end the run.
-func (r *run) addStream(ctx context.Context, name string) error {
-	var since archive.Since
-	if previous := r.draft.Previous.Stream(name); previous != nil && !r.Full {
-		since.Base = previous.Base
-	}
-
-	for attempt := 1; ; attempt++ {
-		err := r.copyStream(ctx, name, &since)
-		lacks, isLack := errors.AsType[*points.LacksError](err)
-		switch {
-		case err == nil:
-			return nil
-		case migrate.Refused(err, jsapi.CodeStreamNotFound):
-			if r.draft.Previous.Stream(name) != nil {
-				r.Out.say("%s: no longer exists; point %d is the last that has it", name, r.draft.Previous.Number)
-			}
-			return nil
-		case ctx.Err() != nil, r.draft.Err() != nil, errors.Is(err, errOtherAccount):
-			return err
-		case attempt == attempts:
-			r.giveUp(name, err)
-			return nil
-		case isLack:
-			since.Below = lacks.Seq
-		case errors.Is(err, points.ErrDamaged):
-			r.Out.say("%s: is sent anew, because %v", name, err)
-			since.Base = nil
-		case r.silent[name] && len(r.draft.Problems) > 0: // the run has waited for an election, and a dead server can have many streams
-			r.giveUp(name, err)
-			return nil
-		default:
-			sleep(ctx, attemptPause)
-		}
-	}
-}
-
-func (r *run) giveUp(name string, why error) {
-	outcome := "is missing"
-	if r.draft.Carry(name) {
-		outcome = "is as in the point before"
-	}
-
-	problem := fmt.Sprintf("%s: NOT BACKED UP, and %s: %v", name, outcome, why)
-	r.draft.Problems = append(r.draft.Problems, problem)
-	r.Out.say("%s", problem)
-}
-
-func (r *run) copyStream(ctx context.Context, name string, since *archive.Since) error {
-	from, err := r.Server.Snapshot(ctx, name, since)
-	if migrate.Refused(err, jsapi.CodeInvalidJSON) {
-		from, err = r.Server.Snapshot(ctx, name, nil)
-	}
-	if err != nil {
-		return err
-	}
-	defer from.Close()
-
-	to := r.draft.AddStream(name, from.Config)
-	defer to.Discard(ctx)
-	kept, err := r.keep(ctx, to, from.State.Increment, since)
-	if err != nil {
-		return err
-	}
-	from.State.Increment = nil
-
-	var count uint64
-	for {
-		m, err := from.Next(ctx)
-		if err != nil {
-			return err
-		}
-		if m == nil {
-			break
-		}
-		if err := to.Add(ctx, m); err != nil {
-			return err
-		}
-		count++
-		r.Out.progress(name, count, from.State.Msgs-kept)
-	}
-
-	r.sent += count
-	return to.Close(ctx, *from.State, from.Consumers)
-}
-
-// keep takes the messages that the server leaves out from the previous point, and returns their number.
-func (r *run) keep(ctx context.Context, to *points.StreamWriter, increment *archive.Increment, since *archive.Since) (uint64, error) {
-	if increment == nil {
-		r.plain = true
-		return 0, nil
-	}
-	if r.draft.Account != "" && r.draft.Account != increment.Account {
-		return 0, fmt.Errorf("the backup is of the account %q, and not of %q; %w", r.draft.Account, increment.Account, errOtherAccount)
-	}
-	r.draft.Account = increment.Account
-	to.Base = increment.Base
-	if since.Base == nil {
-		return 0, nil
-	}
-
-	var kept seqset.Set
-	if _, err := kept.Decode(increment.Live); err != nil {
-		return 0, err
-	}
-	kept.RemoveRange(increment.After+1, math.MaxUint64)
-	return kept.Len(), to.Continue(ctx, &kept)
 }
 
 func sleep(ctx context.Context, d time.Duration) {

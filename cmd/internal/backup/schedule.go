@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"golang.org/x/sync/errgroup"
 
 	"weir/cmd/internal/points"
 )
@@ -24,7 +25,9 @@ type Schedule struct {
 	// MetricsAddress, if set, is where /metrics is served. MetricsFile, if set, gets the same after each complete run.
 	MetricsAddress, MetricsFile string
 
-	repository  *points.Repository
+	repository *points.Repository
+	// collector deletes old points beside the runs, one collection at a time.
+	collector   errgroup.Group
 	registry    *prometheus.Registry
 	lastSuccess prometheus.Gauge
 	failures    prometheus.Counter
@@ -45,20 +48,47 @@ func (s *Schedule) Run(ctx context.Context) (err error) {
 		return err
 	}
 
+	ctx, cancel := context.WithCancel(ctx)
+	s.collector.SetLimit(1)
+	defer s.collector.Wait()
+	defer cancel()
+
 	for ctx.Err() == nil || s.Every == 0 {
 		next := time.Now().Add(s.Every)
 		err := s.runOnce(ctx)
 		if s.Every == 0 || errors.Is(err, errOtherAccount) {
 			return err
 		}
-		if err != nil && ctx.Err() == nil {
-			s.failures.Inc()
-			s.Out.say("FAILED at %s: %v", time.Now().UTC().Format(time.RFC3339), err)
+		if err != nil {
+			s.fail(ctx, err)
 			s.repository = nil
 		}
 		sleep(ctx, time.Until(next))
 	}
 	return nil
+}
+
+func (s *Schedule) fail(ctx context.Context, err error) {
+	if ctx.Err() == nil {
+		s.failures.Inc()
+		s.Out.say("FAILED at %s: %v", time.Now().UTC().Format(time.RFC3339), err)
+	}
+}
+
+// advance is Run, but with an interval it does not wait for old points to be deleted.
+func (s *Schedule) advance(ctx context.Context, repository *points.Repository) error {
+	if s.Every == 0 {
+		return Run(ctx, repository, &s.Options)
+	}
+
+	retention, err := makePoint(ctx, repository, &s.Options)
+	s.collector.TryGo(func() error {
+		if err := collect(ctx, repository, retention); err != nil {
+			s.fail(ctx, err)
+		}
+		return nil
+	})
+	return err
 }
 
 func (s *Schedule) runOnce(ctx context.Context) (err error) {
@@ -69,7 +99,7 @@ func (s *Schedule) runOnce(ctx context.Context) (err error) {
 	}
 
 	began := time.Now()
-	if err := Run(ctx, s.repository, &s.Options); err != nil {
+	if err := s.advance(ctx, s.repository); err != nil {
 		return err
 	}
 	s.lastSuccess.Set(float64(began.Unix()))
@@ -85,7 +115,7 @@ func (s *Schedule) register() {
 		Name: "weir_backup_last_success_timestamp_seconds", Help: "When the last complete run began; 0 before the first.",
 	})
 	s.failures = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "weir_backup_failures_total", Help: "Runs that have failed, for one stream or all.",
+		Name: "weir_backup_failures_total", Help: "Runs that have failed, for one stream or all, and failures to delete old points.",
 	})
 	interval := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "weir_backup_interval_seconds", Help: "The value of --every; 0 for a single run.",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +23,8 @@ type Selection struct {
 	At     time.Time
 	// Streams is empty for all.
 	Streams []string
+	// Partial goes on without damaged objects, and names what is missing.
+	Partial bool
 	Out     *Output
 }
 
@@ -34,6 +37,10 @@ func (s *Selection) numbers(ctx context.Context) ([]uint64, error) {
 	case len(numbers) == 0:
 		return nil, fmt.Errorf("%s has no point yet", s.Repository)
 	case s.Number != 0 && !slices.Contains(numbers, s.Number):
+		// Release 0.3.0 gave points up even if it could not delete them.
+		if _, err := s.Repository.Manifest(ctx, s.Number); err == nil {
+			return []uint64{s.Number}, nil
+		}
 		return nil, fmt.Errorf("there is no point %d; the oldest is %d and the newest %d", s.Number, numbers[0], numbers[len(numbers)-1])
 	case s.Number != 0:
 		return numbers[:slices.Index(numbers, s.Number)+1], nil
@@ -43,30 +50,55 @@ func (s *Selection) numbers(ctx context.Context) ([]uint64, error) {
 	return s.search(ctx, numbers)
 }
 
-// search returns the points up to At.
+// search returns the points up to the one with the latest date that is not after At.
 func (s *Selection) search(ctx context.Context, numbers []uint64) ([]uint64, error) {
-	low, high, next := 0, len(numbers), "unknown time"
-	for low < high {
-		middle := (low + high) / 2
-		p, err := s.Repository.Point(ctx, numbers[middle])
+	steps, err := s.Repository.ClockSteps(ctx, numbers)
+	if err != nil {
+		return nil, err
+	}
+
+	var best *points.Point
+	rest := numbers
+	for _, step := range append(steps, math.MaxUint64) {
+		count, _ := slices.BinarySearch(rest, step)
+		p, err := s.bisect(ctx, slices.Clone(rest[:count]))
+		if err != nil {
+			return nil, err
+		}
+		if p != nil && (best == nil || !p.Time.Before(best.Time)) {
+			best = p
+		}
+		rest = rest[count:]
+	}
+	if best != nil {
+		return numbers[:slices.Index(numbers, best.Number)+1], nil
+	}
+
+	oldest := "unknown time"
+	if p, err := s.Repository.Manifest(ctx, numbers[0]); err == nil {
+		oldest = timeOf(p)
+	}
+	return nil, fmt.Errorf("no point is as old as %s; the oldest is of %s", s.At.UTC().Format(time.RFC3339), oldest)
+}
+
+// bisect returns the last point up to At among some whose dates ascend, or nil. It changes numbers.
+func (s *Selection) bisect(ctx context.Context, numbers []uint64) (last *points.Point, _ error) {
+	for len(numbers) > 0 {
+		middle := len(numbers) / 2
+		p, err := s.Repository.Manifest(ctx, numbers[middle])
 		switch {
 		case errors.Is(err, points.ErrDamaged):
 			s.Out.say("point %d is left out: %v", numbers[middle], err)
 			numbers = slices.Delete(numbers, middle, middle+1)
-			high--
 		case err != nil:
 			return nil, err
 		case p.Time.After(s.At):
-			high, next = middle, timeOf(p)
+			numbers = numbers[:middle]
 		default:
-			low = middle + 1
+			last, numbers = p, numbers[middle+1:]
 		}
 	}
-
-	if low == 0 {
-		return nil, fmt.Errorf("no point is as old as %s; the oldest is of %s", s.At.UTC().Format(time.RFC3339), next)
-	}
-	return numbers[:low], nil
+	return last, nil
 }
 
 // point returns the selected point, and says which it is.
@@ -98,6 +130,11 @@ type stored struct {
 	*points.Stream
 	config *jsapi.StreamConfig
 	head   *points.Head
+	// lost counts the messages of damaged segments. incomplete is also set without the head.
+	lost       uint64
+	incomplete bool
+	// isCopy is set if the stream is restored beside its original.
+	isCopy bool
 }
 
 // each visits the selected streams in the order of a restore. It reports each error behind the word failure, and goes on.
@@ -116,9 +153,12 @@ func (s *Selection) each(ctx context.Context, p *points.Point, failure string, v
 		if !s.wants(name) {
 			continue
 		}
-		head, err := s.head(ctx, p.Stream(name), mirrors)
+		stream, err := s.open(ctx, p.Stream(name), mirrors)
 		if err == nil {
-			err = visit(&stored{Stream: p.Stream(name), config: configOf(name, p.Stream(name)), head: head})
+			err = visit(stream)
+		}
+		if err == nil && stream.incomplete {
+			result = ErrIncomplete
 		}
 
 		if ctx.Err() != nil {
@@ -137,6 +177,35 @@ func (s *Selection) each(ctx context.Context, p *points.Point, failure string, v
 		}
 	}
 	return result
+}
+
+// open prepares a stream for a restore. mirrors lists those of the point by origin.
+func (s *Selection) open(ctx context.Context, saved *points.Stream, mirrors map[string][]*points.Stream) (_ *stored, err error) {
+	stream := &stored{Stream: saved, config: configOf(saved.Name, saved)}
+	stream.head, err = s.head(ctx, saved, mirrors)
+	if s.Partial && errors.Is(err, points.ErrDamaged) {
+		s.Out.say("%s: LOST its consumers, sessions and positions in sources: %v", saved.Name, err)
+		stream.incomplete = true
+		stream.head, err = s.Repository.BareHead(ctx, saved)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	if s.Partial {
+		stream.head.Skip = func(gap points.Gap) {
+			s.Out.say("%s: LOST %d of the %v", saved.Name, gap.Messages, gap.Cause)
+			stream.lost += gap.Messages
+			stream.incomplete = true
+		}
+	}
+	return stream, nil
+}
+
+// dropConsumers leaves some consumers out of the restore.
+func (s *stored) dropConsumers(drop func(*jsapi.ConsumerConfig) bool) {
+	s.head.Consumers = slices.DeleteFunc(s.head.Consumers, func(c archive.Consumer) bool { return drop(c.Config) })
+	s.head.State.Consumers = len(s.head.Consumers)
 }
 
 // head reads the head of a stream, and has it skip the sequences that its mirrors got after its own moment. They would stop if it used

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,7 +37,10 @@ func check(err error) {
 
 // memoryStore is a blob.Store whose requests a test can watch, delay and fail.
 type memoryStore struct {
+	mutex   sync.Mutex // for objects; not held while a request is intercepted
 	objects map[string][]byte
+	// capacity bounds the bytes of all objects, unless it is 0.
+	capacity int
 	// intercept, if set, takes the place of a request, and may carry it out at any time.
 	intercept func(verb, name string, do func() error) error
 }
@@ -46,10 +50,32 @@ func newStore() *memoryStore { return &memoryStore{objects: map[string][]byte{}}
 func (s *memoryStore) String() string { return "memory" }
 
 func (s *memoryStore) request(verb, name string, do func() error) error {
-	if s.intercept == nil {
+	locked := func() error {
+		s.mutex.Lock()
+		defer s.mutex.Unlock()
 		return do()
 	}
-	return s.intercept(verb, name, do)
+	if s.intercept == nil {
+		return locked()
+	}
+	return s.intercept(verb, name, locked)
+}
+
+func (s *memoryStore) bytes() (total int) {
+	for _, data := range s.objects {
+		total += len(data)
+	}
+	return total
+}
+
+// named returns the names of the objects of a kind, oldest point first.
+func (s *memoryStore) named(kind string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.objects)), func(name string) bool { return !strings.HasSuffix(name, kind) })
+}
+
+func (s *memoryStore) Size(ctx context.Context, name string) (int64, error) {
+	data, err := s.Get(ctx, name)
+	return int64(len(data)), err
 }
 
 func (s *memoryStore) Put(_ context.Context, name string, data []byte) error {
@@ -58,13 +84,18 @@ func (s *memoryStore) Put(_ context.Context, name string, data []byte) error {
 		if present, ok := s.objects[name]; ok && !bytes.Equal(present, data) {
 			return blob.ErrExists
 		}
+		if s.capacity > 0 && s.bytes()+len(data) > s.capacity {
+			return blob.ErrFull
+		}
 		s.objects[name] = data
 		return nil
 	})
 }
 
 func (s *memoryStore) Get(_ context.Context, name string) ([]byte, error) {
+	s.mutex.Lock()
 	data, ok := s.objects[name]
+	s.mutex.Unlock()
 	err := s.request("get", name, func() error { return nil })
 	if err == nil && !ok {
 		err = blob.ErrNotFound
@@ -76,7 +107,10 @@ func (s *memoryStore) List(_ context.Context, dir, after string, visit func(stri
 	if err := s.request("list", dir, func() error { return nil }); err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.objects)) {
+	s.mutex.Lock()
+	names := s.named("")
+	s.mutex.Unlock()
+	for _, name := range names {
 		if strings.HasPrefix(name, dir+"/") && name > after && !visit(name) {
 			break
 		}
@@ -84,11 +118,17 @@ func (s *memoryStore) List(_ context.Context, dir, after string, visit func(stri
 	return nil
 }
 
-func (s *memoryStore) Delete(_ context.Context, name string) error {
-	return s.request("delete", name, func() error {
-		delete(s.objects, name)
-		return nil
-	})
+func (s *memoryStore) Delete(_ context.Context, names ...string) error {
+	for _, name := range slices.Backward(names) {
+		err := s.request("delete", name, func() error {
+			delete(s.objects, name)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // site is a cluster with a client.
@@ -98,6 +138,8 @@ type site struct {
 	nc     *nats.Conn
 	client migrate.Client
 	log    bytes.Buffer
+	// skew is how far the clock of the command is ahead.
+	skew time.Duration
 }
 
 func newSite(t *testing.T, c *weirtest.Cluster) *site {
@@ -120,12 +162,31 @@ func (s *site) publish(subject, payload string) {
 }
 
 func (s *site) backup(r *points.Repository, keep time.Duration) error {
-	return Run(s.ctx, r, &Options{Server: s.client, Keep: keep, Out: &Output{Writer: &s.log}})
+	return Run(s.ctx, r, s.options(keep))
+}
+
+func (s *site) options(keep time.Duration) *Options {
+	return &Options{Server: s.client, Keep: keep, Out: &Output{Writer: &s.log}, now: func() time.Time { return time.Now().Add(s.skew) }}
+}
+
+// expect checks the output since the last call.
+func (s *site) expect(t *testing.T, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(s.log.String(), text) {
+			t.Errorf("no %q in\n%s", text, &s.log)
+		}
+	}
+	s.log.Reset()
 }
 
 func (s *site) restore(r *points.Repository, number uint64, as string, streams ...string) error {
+	return s.restorer(r, number, as, streams...).Run(s.ctx)
+}
+
+func (s *site) restorer(r *points.Repository, number uint64, as string, streams ...string) *Restore {
 	selection := Selection{Repository: r, Number: number, Streams: streams, Out: &Output{Writer: &s.log}}
-	return (&Restore{Selection: selection, Server: s.client, As: as}).Run(s.ctx)
+	return &Restore{Selection: selection, Server: s.client, As: as}
 }
 
 // read takes an ordinary, full backup. It returns nil if there is no such stream.

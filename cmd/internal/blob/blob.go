@@ -12,6 +12,7 @@ import (
 var (
 	ErrNotFound = errors.New("no such object")
 	ErrExists   = errors.New("the object exists already")
+	ErrFull     = errors.New("full")
 )
 
 // objectBytesMax bounds what Put writes and Get reads into memory.
@@ -19,17 +20,19 @@ const objectBytesMax = 2 << 30
 
 var errTooLarge = fmt.Errorf("the object has more than %d bytes", int64(objectBytesMax))
 
-// Store holds objects. Names are relative paths with slashes.
+// Store holds objects. Names are relative paths with slashes. It is safe for concurrent use.
 type Store interface {
-	// Put creates an object, whole and durable, and does not retain data. It returns ErrExists if the name holds other bytes.
+	// Put creates an object, whole and durable, and does not retain data. It returns ErrExists if the name holds other bytes, and ErrFull without room.
 	// After any other error the object may exist, or still appear later.
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns an object, or ErrNotFound.
 	Get(ctx context.Context, name string) ([]byte, error)
 	// List visits, in ascending order and until visit returns false, the names below dir that are greater than after.
 	List(ctx context.Context, dir, after string, visit func(name string) bool) error
-	// Delete removes an object. It is no error if there is none.
-	Delete(ctx context.Context, name string) error
+	// Size returns the length of an object, or ErrNotFound.
+	Size(ctx context.Context, name string) (int64, error)
+	// Delete removes objects, in any order. It is no error if one is not there.
+	Delete(ctx context.Context, names ...string) error
 	// String returns the location, for messages.
 	String() string
 }

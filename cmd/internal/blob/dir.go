@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"syscall"
 )
 
 // Dir is a Store in a directory, which only its owner can read. A Put that is killed leaves a file NAME.partialN, which List shows.
@@ -21,6 +22,14 @@ func (d Dir) path(name string) string { return filepath.Join(string(d), filepath
 
 // Put implements Store.
 func (d Dir) Put(ctx context.Context, name string, data []byte) error {
+	err := d.put(ctx, name, data)
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return fmt.Errorf("the disk is %w: %w", ErrFull, err)
+	}
+	return err
+}
+
+func (d Dir) put(ctx context.Context, name string, data []byte) error {
 	if int64(len(data)) > objectBytesMax {
 		return fmt.Errorf("write %s: %w", d.path(name), errTooLarge)
 	}
@@ -124,14 +133,39 @@ func (d Dir) List(ctx context.Context, dir, after string, visit func(string) boo
 	return nil
 }
 
-// Delete implements Store.
-func (d Dir) Delete(ctx context.Context, name string) error {
-	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+// Size implements Store.
+func (d Dir) Size(ctx context.Context, name string) (int64, error) {
+	info, err := os.Stat(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("find %s: %w", d.path(name), ErrNotFound)
 	}
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), ctx.Err()
+}
 
-	if parent := filepath.Dir(name); parent != "." {
-		_ = os.Remove(d.path(parent)) // it fails unless this was the last file there
+// Delete implements Store.
+func (d Dir) Delete(ctx context.Context, names ...string) error {
+	for i, name := range names {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+
+		parent := filepath.Dir(name)
+		if i+1 < len(names) && filepath.Dir(names[i+1]) == parent {
+			continue
+		}
+		if parent != "." && os.Remove(d.path(parent)) == nil { // this was the last file there
+			continue
+		}
+		// A crash must not bring back a manifest whose objects are deleted next.
+		if err := syncDir(d.path(parent)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
-	return ctx.Err()
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
+	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -13,24 +14,30 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+	"golang.org/x/sync/errgroup"
 )
 
 // S3Options say how to reach a bucket.
 type S3Options struct {
 	// Endpoint is the URL of the service. If it is empty, AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL must name it.
 	Endpoint string
-	// Region defaults to AWS_REGION, to the one in the name of the endpoint, and to us-east-1.
+	// Region defaults to the one in the name of the endpoint, to AWS_REGION, and to us-east-1.
 	Region string
 	// Credentials names their only source: "env" (the default), "file", "file:PATH" or "role".
 	Credentials string
 	// Timeout bounds one attempt of a request; 0 selects DefaultTimeout.
 	Timeout time.Duration
+	// SingleWriter looks whether a name is free before it writes, for a service without conditional writes.
+	SingleWriter bool
+
+	transport http.RoundTripper // nil outside of tests
 }
 
 // DefaultTimeout lets a segment of a backup through at about 1 Mbit/s.
@@ -47,6 +54,7 @@ type bucket struct {
 	client         *minio.Core
 	name, prefix   string
 	timeout, pause time.Duration
+	singleWriter   bool
 }
 
 // openS3 returns the store at BUCKET/PREFIX.
@@ -70,16 +78,21 @@ func openS3(location string, o *S3Options) (Store, error) {
 	}
 
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds:  keys,
-		Secure: endpoint.Scheme == "https",
-		Region: cmp.Or(o.Region, os.Getenv("AWS_REGION"), s3utils.GetRegionFromURL(*endpoint), "us-east-1"),
+		Creds:     keys,
+		Secure:    endpoint.Scheme == "https",
+		Region:    cmp.Or(o.Region, s3utils.GetRegionFromURL(*endpoint), os.Getenv("AWS_REGION"), "us-east-1"),
+		Transport: o.transport,
 		// The library's own attempts have no timeout each, and do not cover the body of a response.
 		MaxRetries: 1,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("--s3-endpoint: %w", err)
 	}
-	return &bucket{client: client, name: name, prefix: prefix, timeout: cmp.Or(o.Timeout, DefaultTimeout), pause: firstPause}, nil
+	// By default the library turns to Amazon's dual-stack names, which private endpoints do not serve.
+	client.SetS3EnableDualstack(strings.Contains(endpoint.Host, "dualstack."))
+
+	timeout := cmp.Or(o.Timeout, DefaultTimeout)
+	return &bucket{client: client, name: name, prefix: prefix, timeout: timeout, pause: firstPause, singleWriter: o.SingleWriter}, nil
 }
 
 func credentialsFrom(source string) (*credentials.Credentials, error) {
@@ -110,7 +123,11 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 	sum := md5.Sum(data)
 	// Several providers refuse the chunked encoding that a signed body would get.
 	options := minio.PutObjectOptions{DisableContentSha256: true}
-	options.SetMatchETagExcept("*")
+	if !b.singleWriter {
+		options.SetMatchETagExcept("*")
+	} else if err := b.compare(ctx, name, data); !errors.Is(err, ErrNotFound) {
+		return err
+	}
 
 	// The HTTP client may still read a body after the request has returned.
 	body := bytes.Clone(data)
@@ -122,15 +139,33 @@ func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
 		_, err := b.client.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(body), size, base64.StdEncoding.EncodeToString(sum[:]), "", options)
 		return err
 	})
-	if !errors.Is(err, ErrExists) {
-		return err
-	}
 
-	// An attempt whose answer was lost may have written it.
-	if present, failed := b.Get(ctx, name); failed != nil || bytes.Equal(present, data) {
-		return failed
+	response, _ := errors.AsType[minio.ErrorResponse](err)
+	unsupported := response.StatusCode == http.StatusNotImplemented || response.Code == "NotImplemented" || response.Code == "InvalidArgument"
+	switch {
+	case errors.Is(err, ErrExists): // an attempt whose answer was lost may have written it
+		return b.compare(ctx, name, data)
+	case unsupported && !b.singleWriter:
+		return fmt.Errorf("%w; if the service has no conditional writes, pass --s3-single-writer", err)
 	}
 	return err
+}
+
+// compare returns nil if an object holds data, and ErrExists if it holds something else.
+func (b *bucket) compare(ctx context.Context, name string, data []byte) error {
+	if present, err := b.Get(ctx, name); err != nil || bytes.Equal(present, data) {
+		return err
+	}
+	return fmt.Errorf("write %s/%s: %w", b, name, ErrExists)
+}
+
+func (b *bucket) Size(ctx context.Context, name string) (size int64, err error) {
+	err = b.request(ctx, "find", name, func(ctx context.Context) error {
+		info, err := b.client.StatObject(ctx, b.name, b.prefix+name, minio.StatObjectOptions{})
+		size = info.Size
+		return err
+	})
+	return size, err
 }
 
 func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
@@ -189,7 +224,55 @@ func (b *bucket) List(ctx context.Context, dir, after string, visit func(string)
 	return nil
 }
 
-func (b *bucket) Delete(ctx context.Context, name string) error {
+const (
+	// deleteNames is how many objects S3 deletes in one request.
+	deleteNames = 1000
+	// deleteRequests is how many requests for single objects are under way at a time.
+	deleteRequests = 16
+)
+
+func (b *bucket) Delete(ctx context.Context, names ...string) error {
+	for batch := range slices.Chunk(names, deleteNames) {
+		if len(batch) > 1 && b.deleteBatch(ctx, batch) {
+			continue
+		}
+
+		// Not every service has batches. Single requests are also repeated, and tell what is wrong.
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(deleteRequests)
+		for _, name := range batch {
+			group.Go(func() error { return b.deleteOne(ctx, name) })
+		}
+		if err := group.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteBatch makes one attempt, and reports whether all objects are gone.
+func (b *bucket) deleteBatch(ctx context.Context, names []string) bool {
+	ctx, cancel := context.WithTimeout(ctx, b.timeout)
+	defer cancel()
+
+	objects := make([]minio.ObjectInfo, len(names))
+	for i, name := range names {
+		objects[i].Key = b.prefix + name
+	}
+	results, err := b.client.RemoveObjectsWithIter(ctx, b.name, slices.Values(objects), minio.RemoveObjectsOptions{})
+	if err != nil {
+		return false
+	}
+
+	for result := range results {
+		if result.Err != nil {
+			return false
+		}
+	}
+	return ctx.Err() == nil
+}
+
+func (b *bucket) deleteOne(ctx context.Context, name string) error {
 	err := b.request(ctx, "delete", name, func(ctx context.Context) error {
 		return b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
 	})
@@ -225,7 +308,7 @@ func transient(err error) bool {
 	response := minio.ToErrorResponse(err)
 	switch response.StatusCode {
 	case 0: // no answer
-		return !errors.Is(err, errTooLarge)
+		return !errors.Is(err, errTooLarge) && !errors.As(err, new(x509.UnknownAuthorityError))
 	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusConflict: // the last: two conditional writes have met
 		return true
 	case http.StatusNotImplemented, http.StatusInsufficientStorage:
@@ -247,7 +330,13 @@ func explain(err error) error {
 	case response.Code == "NoSuchBucket":
 		return fmt.Errorf("create the bucket first: %w", err)
 	case response.StatusCode == http.StatusInsufficientStorage, strings.Contains(response.Code, "Quota"):
-		return fmt.Errorf("the bucket is full: %w", err)
+		return fmt.Errorf("the bucket is %w: %w", ErrFull, err)
+	case response.Code == "InvalidObjectState":
+		return fmt.Errorf("the object is archived; bring it back, and let no lifecycle rule archive this prefix: %w", err)
+	case response.Code == "RequestTimeTooSkewed":
+		return fmt.Errorf("this machine's clock differs too much from that of the service; set it: %w", err)
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		return fmt.Errorf("name the certificate of a private authority in SSL_CERT_FILE: %w", err)
 	case response.StatusCode == http.StatusForbidden:
 		return fmt.Errorf("access denied (%s); check the S3 credentials and their permissions: %w", response.Code, err)
 	case errors.Is(err, context.DeadlineExceeded):

@@ -76,6 +76,9 @@ func TestPut(t *testing.T) {
 		"second writer": {script{taken, text("other")}, ErrExists.Error()},
 		"wrong key":     {script{refusal(403, "SignatureDoesNotMatch")}, "check the S3 credentials"},
 		"full":          {script{refusal(507, "XMinioStorageFull")}, "the bucket is full"},
+		"no conditions": {script{refusal(501, "NotImplemented")}, "--s3-single-writer"},
+		"wrong clock":   {script{refusal(403, "RequestTimeTooSkewed")}, "clock"},
+		"archived":      {script{taken, refusal(403, "InvalidObjectState")}, "archived"},
 		"no bucket":     {script{refusal(404, "NoSuchBucket")}, "create the bucket"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -139,5 +142,52 @@ func TestObjectTooLargeForMemory(t *testing.T) {
 	})
 	if _, err := b.Get(t.Context(), "a"); !errors.Is(err, errTooLarge) {
 		t.Fatal(err)
+	}
+}
+
+func TestDeleteTakesOneRequestOrFallsBack(t *testing.T) {
+	gone := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }
+	for _, answers := range [][]http.HandlerFunc{{text("<DeleteResult/>")}, {refusal(501, "NotImplemented"), gone, gone}} {
+		if err := scripted(t, answers...).Delete(t.Context(), "a", "b"); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// recorder is a transport that dials nothing. It has no object, and keeps the last request.
+type recorder struct{ last *http.Request }
+
+func (r *recorder) RoundTrip(request *http.Request) (*http.Response, error) {
+	r.last = request
+	w := httptest.NewRecorder()
+	if request.Method == http.MethodGet {
+		refusal(404, "NoSuchKey")(w, request)
+	}
+	return w.Result(), nil
+}
+
+func TestRequestsGoToTheNamedEndpointAndItsRegion(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "testkey")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "testsecret")
+	t.Setenv("AWS_SESSION_TOKEN", "")
+	t.Setenv("AWS_REGION", "us-west-2")
+	for host, region := range map[string]string{
+		"s3.eu-west-1.amazonaws.com": "eu-west-1", "s3.dualstack.eu-west-1.amazonaws.com": "eu-west-1",
+		"bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com": "eu-west-1", "store.invalid": "us-west-2",
+	} {
+		var r recorder
+		store, err := Open("s3://name", &S3Options{Endpoint: "https://" + host, Credentials: "env", SingleWriter: true, transport: &r})
+		if err == nil {
+			err = store.Put(t.Context(), "a", []byte("data"))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		header := r.last.Header
+		unconditional := r.last.Method == http.MethodPut && header.Get("If-None-Match") == ""
+		if strings.TrimPrefix(r.last.URL.Host, "name.") != host || !strings.Contains(header.Get("Authorization"), region) || !unconditional {
+			t.Errorf("%s: %s %s with %v", host, r.last.Method, r.last.URL, header)
+		}
 	}
 }

@@ -80,5 +80,8 @@ func (u *Upload) Send(ctx context.Context, frames []byte) error {
 // Confirm says that the archive is whole, and waits until the stream is restored.
 func (u *Upload) Confirm(ctx context.Context) error { return u.to.confirm(ctx) }
 
+// State returns that of the stream in the server, after Confirm.
+func (u *Upload) State() *jsapi.StreamState { return &u.to.transfer.State }
+
 // Abort makes the server remove the stream, unless it is restored.
 func (u *Upload) Abort() { u.to.abort() }

@@ -35,8 +35,8 @@ func earliestDeath(segments []segment) (earliest time.Time) {
 }
 
 // compact returns segments with the same live messages, in which small and mostly dead ones are replaced. The server takes no part.
-func (d *Draft) compact(ctx context.Context, segments []segment, live *seqset.Set) ([]segment, error) {
-	out := segmentWriter{draft: d}
+func (d *Draft) compact(ctx context.Context, owner string, segments []segment, live *seqset.Set) ([]segment, error) {
+	out := segmentWriter{draft: d, owner: owner}
 	add := func(m *archive.Message) error { return out.add(ctx, m) }
 
 	merging := 0

@@ -4,153 +4,192 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"weir/cmd/internal/blob"
 )
 
-// Draft is a point that is being written. Nothing of it shows before Commit. The caller may set Account and add Problems.
+// Draft is a point that is being written. Nothing of it shows before Commit. The caller may set Account and Origin, and add Problems.
+// Different streams may be audited, added and carried at the same time.
 type Draft struct {
 	Point
-	// Previous is the point before it, or nil.
+	// Previous is the point before it, or nil. The caller may clear it before it adds a stream.
 	Previous *Point
 
 	repository *Repository
-	began      time.Time
-	// objects are those that the draft has written, or tried to.
-	objects []string
+	// began is the caller's time at the moment started, and lastTime that of the newest point.
+	began, started, lastTime time.Time
+	committed                bool
+
+	mutex sync.Mutex // for Streams, Written, and what follows
+	// objects are those that the draft has written, or tried to. leftovers are those of other attempts, sorted.
+	objects, leftovers []string
+	// littered is set if objects were written for this number that the point does not need.
+	littered bool
 	// failed is the first error of the store.
 	failed error
 }
 
 // Begin starts the next point. The caller defers Discard.
-func (r *Repository) Begin(ctx context.Context, now time.Time) (*Draft, error) {
-	d := &Draft{Point: Point{Number: 1, Oldest: 1}, repository: r, began: now.UTC()}
-	newest := r.newest
-	r.newest = nil // until the outcome of this draft is known
-
-	if newest != nil {
-		d.Number = newest.Number + 1
-	} else {
-		numbers, found, err := r.chain(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if found == nil {
-			r.lowest = 1
-			return d, nil
-		}
-		newest, r.lowest, d.Number = found, numbers[0], numbers[len(numbers)-1]+1
+func (r *Repository) Begin(ctx context.Context, now time.Time) (d *Draft, err error) {
+	d = &Draft{Point: Point{Number: 1, Oldest: 1}, repository: r, began: now.UTC(), started: time.Now()}
+	if err := d.findPlace(ctx); err != nil {
+		return nil, err
+	}
+	if d.leftovers, err = d.stored(ctx); err != nil {
+		return nil, err
 	}
 
-	d.Oldest, d.Account = newest.Oldest, newest.Account
-	// After a damaged manifest everything is written anew: what it has dropped may be deleted.
-	if newest.Number == d.Number-1 {
-		d.Previous = newest
+	d.littered = len(d.leftovers) > 0
+	asked := slices.ContainsFunc(d.leftovers, func(name string) bool { return strings.HasSuffix(name, "."+fullRequest) })
+	if asked && d.LastFull != d.Number-1 {
+		d.LastFull = d.Number
 	}
 	return d, nil
 }
 
+// findPlace puts the draft behind the newest point.
+func (d *Draft) findPlace(ctx context.Context) error {
+	r := d.repository
+	newest := r.newest
+	r.newest = nil // until the outcome of this draft is known
+
+	if newest != nil {
+		numbers, err := r.manifests(ctx, newest.Number, 1)
+		if err != nil {
+			return err
+		}
+		if len(numbers) == 0 {
+			d.Number, d.Previous = newest.Number+1, newest
+			d.inherit(newest)
+			return nil
+		}
+	}
+
+	numbers, newest, err := r.chain(ctx)
+	if err != nil || newest == nil {
+		return err
+	}
+	d.Number, d.Oldest = numbers[len(numbers)-1]+1, numbers[0]
+	d.inherit(newest)
+
+	// After a damaged manifest everything is written anew: what it has dropped may be deleted.
+	err = r.readTable(ctx, newest)
+	if newest.Number < d.Number-1 || errors.Is(err, ErrDamaged) {
+		return nil
+	}
+	d.Previous = newest
+	return err
+}
+
+func (d *Draft) inherit(p *Point) {
+	d.Oldest = min(max(d.Oldest, p.Oldest, d.repository.oldest.Load()), p.Number)
+	d.Account, d.Origin, d.LastFull, d.lastTime = p.Account, p.Origin, p.LastFull, p.Time
+	d.ClockSteps = slices.DeleteFunc(slices.Clone(p.ClockSteps), func(number uint64) bool { return number <= d.Oldest })
+}
+
+// fullRequest is the kind of an object which asks that its point be full, unless the one before is.
+const fullRequest = "full"
+
+// MakeFull declares that the point shares nothing with earlier ones. A writer that only sends changes would always be first to take the
+// number, so it is asked to make the next point a full one in that case.
+func (d *Draft) MakeFull(ctx context.Context) error {
+	d.LastFull = d.Number
+	if d.Previous == nil {
+		return nil
+	}
+	return d.repository.store.Put(ctx, newName(d.Number+1, fullRequest), []byte(fullRequest))
+}
+
+// Full reports whether the caller has to add all messages.
+func (d *Draft) Full() bool { return d.LastFull == d.Number }
+
 // Err returns the error of the first write that has failed. Such a draft cannot be committed.
-func (d *Draft) Err() error { return d.failed }
-
-// put writes a new object.
-func (d *Draft) put(ctx context.Context, kind string, plain []byte) (Object, error) {
-	data, err := d.repository.encrypt(plain)
-	if err != nil {
-		return Object{}, err
-	}
-
-	o := Object{Name: newName(d.Number, kind), SHA256: checksum(data)}
-	d.objects = append(d.objects, o.Name)
-	d.Written += int64(len(data))
-	if d.failed == nil {
-		d.failed = d.repository.store.Put(ctx, o.Name, data)
-	}
-	return o, d.failed
+func (d *Draft) Err() error {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	return d.failed
 }
 
 // Carry adds a stream as the previous point has it, and reports whether that has it.
 func (d *Draft) Carry(name string) bool {
 	s := d.Previous.Stream(name)
 	if s != nil {
-		d.Streams = append(d.Streams, *s)
+		d.add(s)
 	}
 	return s != nil
 }
 
-// Commit makes the draft the newest point, and gives up the points that no moment within keep needs; 0 keeps all. Collect deletes them.
-// After an error the point may exist or not.
-func (d *Draft) Commit(ctx context.Context, now time.Time, keep time.Duration) error {
+func (d *Draft) add(s *Stream) {
+	d.mutex.Lock()
+	defer d.mutex.Unlock()
+	d.Streams = append(d.Streams, *s)
+}
+
+// Commit makes the draft the newest point. After an error the point may exist or not.
+func (d *Draft) Commit(ctx context.Context, now time.Time) error {
 	if d.failed != nil {
 		return d.failed
 	}
 
-	r := d.repository
 	d.Time = now.UTC()
-	// A search by time relies on the order, also if the clock was set back.
-	if d.Previous != nil && !d.Time.After(d.Previous.Time) {
-		d.Time = d.Previous.Time.Add(1)
+	if d.Time.Before(d.lastTime) {
+		d.ClockSteps = append(d.ClockSteps, d.Number)
 	}
-	if err := errors.Join(d.check(d.Number), d.expire(ctx, now, keep)); err != nil {
-		return err
-	}
-	manifest, err := encode(&d.Point)
-	if err == nil {
-		manifest, err = r.encrypt(manifest)
-	}
-	if err != nil {
-		return err
-	}
+	slices.SortFunc(d.Streams, func(a, b Stream) int { return strings.Compare(a.Name, b.Name) })
 
-	err = r.store.Put(ctx, manifestName(d.Number), manifest)
-	if errors.Is(err, blob.ErrExists) {
-		return fmt.Errorf("%s: %w", r, ErrSecondWriter)
+	if d.failed = d.writeManifest(ctx); d.failed != nil {
+		return d.failed
 	}
-	d.objects = nil // even after an error the manifest may arrive, and then needs them
-	if err != nil {
-		return err
-	}
-
 	if err := d.checkPlace(ctx); err != nil {
 		return err
 	}
-	r.newest = new(d.Point)
+	d.repository.newest, d.committed = new(d.Point), true
 	return nil
+}
+
+func (d *Draft) writeManifest(ctx context.Context) error {
+	if err := d.check(d.Number); err != nil {
+		return err
+	}
+	p, err := d.writeTables(ctx)
+	if err != nil {
+		return err
+	}
+
+	r := d.repository
+	manifest, err := encode(p)
+	if err == nil {
+		manifest, err = r.encrypt(manifest)
+	}
+	if err == nil {
+		err = d.checkUploads(ctx)
+	}
+	if err == nil {
+		err = r.store.Put(ctx, manifestName(d.Number), manifest)
+	}
+	if errors.Is(err, blob.ErrExists) {
+		return fmt.Errorf("%s: %w", r, ErrSecondWriter)
+	}
+	return err
 }
 
 // checkPlace makes sure that the committed point ends the chain. Its number is also free if another writer is so far ahead that it has
 // deleted that point, or if somebody has emptied the store.
 func (d *Draft) checkPlace(ctx context.Context) error {
 	r := d.repository
-	numbers, err := r.manifests(ctx, max(d.Number, 2)-2)
+	numbers, err := r.manifests(ctx, max(d.Number, 2)-2, allNames)
 	switch {
 	case err != nil:
 		return err
 	case len(numbers) > 0 && numbers[len(numbers)-1] > d.Number:
-		return fmt.Errorf("%s: %w", r, ErrSecondWriter)
+		return errors.Join(fmt.Errorf("%s: %w", r, ErrSecondWriter), r.store.Delete(ctx, manifestName(d.Number)))
 	case d.Previous != nil && len(numbers) == 1 && numbers[0] == d.Number:
 		gone := fmt.Errorf("point %d has disappeared from %s, so this run cannot build on it", d.Previous.Number, r)
 		return errors.Join(gone, r.store.Delete(ctx, manifestName(d.Number)))
 	}
 	return nil
-}
-
-// discardTimeout bounds the cleaning up after a run that has failed or was interrupted.
-const discardTimeout = 10 * time.Second
-
-// Discard deletes the objects of a draft that cannot become a point, so that failing runs do not fill the store. After Commit it does
-// nothing. Collect finds what it leaves.
-func (d *Draft) Discard(ctx context.Context) { d.discardFrom(ctx, 0) }
-
-func (d *Draft) discardFrom(ctx context.Context, first int) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), discardTimeout)
-	defer cancel()
-
-	for _, name := range d.objects[first:] {
-		if d.repository.store.Delete(ctx, name) != nil {
-			break
-		}
-	}
-	d.objects = d.objects[:first]
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,10 +22,15 @@ import (
 // Point is the manifest of one run.
 type Point struct {
 	Number uint64 `json:"number"`
-	// Oldest is the number of the oldest point that remains.
+	// Oldest is a number below which no point remains.
 	Oldest uint64 `json:"oldest"`
-	// Time is when the run ended. The point holds nothing that happened later.
+	// Time is when the run ended, by its own clock. The point holds nothing that happened later.
 	Time time.Time `json:"time"`
+	// ClockSteps are the points up to this one that are dated before their predecessors. Between them, times ascend.
+	ClockSteps []uint64 `json:"clock_steps,omitempty"`
+	// LastFull is the newest point that was told to share nothing with earlier ones.
+	LastFull uint64 `json:"last_full,omitempty"`
+	Origin   Origin `json:"origin,omitzero"`
 	// Account is empty if the writer does not know it.
 	Account string   `json:"account,omitempty"`
 	Streams []Stream `json:"streams"`
@@ -32,6 +38,17 @@ type Point struct {
 	Problems []string `json:"problems,omitempty"`
 	// Written is the size of the objects that the run has added, without this manifest.
 	Written int64 `json:"written"`
+	// Tables hold the Streams if those are many. Each has them all, so that no single object can cost all streams of many points.
+	Tables [2]Patches `json:"tables,omitzero"`
+}
+
+// Origin describes the servers that a point was taken from.
+type Origin struct {
+	// First is the first point of this origin, or 0 if there was no other. Collect leaves earlier points alone.
+	First uint64 `json:"first,omitempty"`
+	// Servers are the ids of those that the latest runs were connected to, and Addresses where the last one knew them to be.
+	Servers   []string `json:"servers,omitempty"`
+	Addresses []string `json:"addresses,omitempty"`
 }
 
 // Stream returns the stream of that name, or nil. p may be nil.
@@ -53,15 +70,23 @@ type Stream struct {
 	Bytes     uint64          `json:"bytes"`
 	Consumers int             `json:"consumers"`
 	// Head is an archive with the state and the consumers, and without messages.
-	Head Object `json:"head"`
+	Head Object `json:"head,omitzero"`
 	// Index lists the live sequences and the segments.
-	Index Object `json:"index"`
+	Index Object `json:"index,omitzero"`
+	// HeadPatches and IndexPatches take the place of both if one is large.
+	HeadPatches  Patches `json:"head_patches,omitzero"`
+	IndexPatches Patches `json:"index_patches,omitzero"`
 
 	// The other fields only serve the next run, which by them recognizes an idle stream without reading an object.
 
 	// Base is the server's description of the messages, by which it confirms them later.
 	Base []byte `json:"base,omitempty"`
-	// HeadSum and LiveSum are the checksums of the head without its time, and of the live sequences.
+	// Below, unless it is 0, is the sequence from which on messages were left out although Base describes them.
+	Below uint64 `json:"below,omitempty"`
+	// Created is when the stream was created, in Unix nanoseconds, or 0.
+	Created int64 `json:"created,omitempty"`
+	// HeadSum and LiveSum are the checksums of the head without its time, and of the live sequences. With patches they end
+	// in patchedMark.
 	HeadSum string `json:"head_sum"`
 	LiveSum string `json:"live_sum"`
 	// DeadSince is the earliest of that of the segments.
@@ -72,6 +97,8 @@ type Stream struct {
 type Object struct {
 	Name   string `json:"name"`
 	SHA256 string `json:"sha256"`
+	// Size is 0 if it is not known.
+	Size int64 `json:"size,omitempty"`
 }
 
 // index says where the messages of a stream are.
@@ -125,35 +152,56 @@ func encode(document any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	return compress(text)
+}
+
+func compress(text []byte) ([]byte, error) {
 	if len(text) > documentBytesMax {
 		return nil, errDocumentSize
 	}
 
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
-	_, err = w.Write(text)
+	_, err := w.Write(text)
 	err = errors.Join(err, w.Close())
 	return packed.Bytes(), err
 }
 
-func decode(packed []byte, document any) error {
+func decompress(packed []byte) ([]byte, error) {
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	text, err := io.ReadAll(io.LimitReader(r, documentBytesMax+1))
+	if len(text) > documentBytesMax {
+		return nil, errDocumentSize
+	}
+	return text, err
+}
+
+func decode(packed []byte, document any) error {
+	text, err := decompress(packed)
 	if err != nil {
 		return err
-	}
-	if len(text) > documentBytesMax {
-		return errDocumentSize
 	}
 	return json.Unmarshal(text, document)
 }
 
-// Point reads the manifest of one of the Numbers.
+// Point reads one of the Numbers.
 func (r *Repository) Point(ctx context.Context, number uint64) (*Point, error) {
+	p, err := r.Manifest(ctx, number)
+	if err == nil {
+		err = r.readTable(ctx, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
+}
+
+// Manifest is Point with a single request, for callers that do not look at the Streams.
+func (r *Repository) Manifest(ctx context.Context, number uint64) (*Point, error) {
 	data, err := r.store.Get(ctx, manifestName(number))
 	if err != nil {
 		return nil, err
@@ -186,29 +234,45 @@ func (p *Point) check(number uint64) error {
 	return nil
 }
 
-// manifests returns the numbers of the stored manifests above a number, ascending.
-func (r *Repository) manifests(ctx context.Context, above uint64) (numbers []uint64, err error) {
+const allNames = math.MaxInt
+
+// manifests returns the numbers of the stored manifests above a number, ascending, and at most limit of them.
+func (r *Repository) manifests(ctx context.Context, above uint64, limit int) (numbers []uint64, err error) {
 	err = r.store.List(ctx, pointsDir, manifestName(above), func(name string) bool {
 		if number, ok := numberOf(name); ok && name == manifestName(number) {
 			numbers = append(numbers, number)
 		}
-		return true
+		return len(numbers) < limit
 	})
 	return numbers, err
 }
 
 // chain returns the numbers of all stored manifests, and the newest manifest that is not damaged. Both are nil if there are none.
 func (r *Repository) chain(ctx context.Context) (numbers []uint64, newest *Point, err error) {
-	if numbers, err = r.manifests(ctx, 0); err != nil {
+	if numbers, err = r.manifests(ctx, 0, allNames); err != nil {
 		return nil, nil, err
 	}
 
+	newest, err = r.last(ctx, numbers)
+	return numbers, newest, err
+}
+
+// ClockSteps returns those of the last point among numbers that is not damaged.
+func (r *Repository) ClockSteps(ctx context.Context, numbers []uint64) ([]uint64, error) {
+	newest, err := r.last(ctx, numbers)
+	if newest == nil {
+		return nil, err
+	}
+	return newest.ClockSteps, nil
+}
+
+func (r *Repository) last(ctx context.Context, numbers []uint64) (newest *Point, err error) {
 	for _, number := range slices.Backward(numbers) {
-		if newest, err = r.Point(ctx, number); !errors.Is(err, ErrDamaged) {
+		if newest, err = r.Manifest(ctx, number); !errors.Is(err, ErrDamaged) {
 			break
 		}
 	}
-	return numbers, newest, err
+	return newest, err
 }
 
 // Numbers lists the points, oldest first.
@@ -218,11 +282,14 @@ func (r *Repository) Numbers(ctx context.Context) ([]uint64, error) {
 		return nil, err
 	}
 
-	// Earlier manifests are about to be deleted, or stem from a write that arrived very late.
+	// Earlier manifests stem from a write that arrived very late, or release 0.3.0 was about to delete them.
 	return slices.DeleteFunc(numbers, func(n uint64) bool { return n < newest.Oldest }), nil
 }
 
 func (r *Repository) index(ctx context.Context, s *Stream) (*index, error) {
+	if s.patched() {
+		return r.patchedIndex(ctx, s)
+	}
 	data, err := r.get(ctx, s.Index)
 	if err != nil {
 		return nil, err

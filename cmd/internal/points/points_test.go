@@ -52,8 +52,8 @@ func draft(t *testing.T, r *Repository, now time.Time, kept []uint64, added ...u
 
 func commit(t *testing.T, r *Repository, now time.Time, kept []uint64, added ...uint64) *Point {
 	d := draft(t, r, now, kept, added...)
-	check(d.Commit(t.Context(), now, time.Hour))
-	check(r.Collect(t.Context()))
+	check(d.Commit(t.Context(), now))
+	check(r.Collect(t.Context(), d.Retention(now, time.Hour)))
 	return &d.Point
 }
 
@@ -133,7 +133,7 @@ func TestSecondWriterLosesAlsoIfItsNumberIsFreeAgain(t *testing.T) {
 			commit(t, r, epoch.AddDate(0, 0, day+1), []uint64{1})
 		}
 
-		if err := slow.Commit(t.Context(), epoch, time.Hour); !errors.Is(err, ErrSecondWriter) {
+		if err := slow.Commit(t.Context(), epoch); !errors.Is(err, ErrSecondWriter) {
 			t.Fatal(err)
 		}
 		slow.Discard(t.Context())
@@ -151,7 +151,7 @@ func TestEmptiedStoreIsNoticed(t *testing.T) {
 	commit(t, r, epoch, nil, 1)
 	check(os.RemoveAll(dir))
 
-	if err := draft(t, r, epoch, []uint64{1}).Commit(t.Context(), epoch, 0); err == nil || len(files(dir)) > 0 {
+	if err := draft(t, r, epoch, []uint64{1}).Commit(t.Context(), epoch); err == nil || len(files(dir)) > 0 {
 		t.Fatalf("%v, with the files %v", err, files(dir))
 	}
 }
@@ -162,6 +162,7 @@ func TestRemovedMessageLeavesAnIdleBackup(t *testing.T) {
 	commit(t, r, epoch, nil, 1, 2, 3)
 	commit(t, r, epoch, []uint64{1, 3})
 	commit(t, r, epoch.Add(deadTime), []uint64{1, 3})
+	commit(t, r, epoch.Add(deadTime+time.Hour), []uint64{1, 3})
 	p := commit(t, r, epoch.Add(deadTime+2*time.Hour), []uint64{1, 3})
 
 	segments := must(r.index(t.Context(), p.Stream("S"))).Segments
@@ -182,5 +183,31 @@ func TestSmallSegmentsAreMerged(t *testing.T) {
 	count := len(must(r.index(t.Context(), p.Stream("S"))).Segments)
 	if got := must(read(t, r, p.Number)); !slices.Equal(got, all) || count > mergeCount+1 {
 		t.Fatalf("%d segments hold %v", count, got)
+	}
+}
+
+func TestDamagedMarkerLocksNothing(t *testing.T) {
+	dir, key := t.TempDir(), must(NewKey())
+	commit(t, must(Create(t.Context(), blob.Dir(dir), key)), epoch, nil, 1)
+	for _, text := range []string{"", `{"version":1}`, `{"version":1,"key_check":"AAAA"}`} {
+		check(os.WriteFile(filepath.Join(dir, markerName), []byte(text), 0o600))
+		must(read(t, must(Open(t.Context(), blob.Dir(dir), key)), 1))
+		if _, err := Open(t.Context(), blob.Dir(dir), must(NewKey())); err == nil {
+			t.Errorf("%q lets another key pass", text)
+		}
+	}
+}
+
+func TestDamagedIndexStopsNoRetention(t *testing.T) {
+	dir := t.TempDir()
+	r := must(Create(t.Context(), blob.Dir(dir), nil))
+	commit(t, r, epoch, nil, 1)
+	damaged := commit(t, r, epoch, []uint64{1}, 2)
+	commit(t, r, epoch.Add(time.Hour), []uint64{1, 2}, 3)
+	check(os.Remove(filepath.Join(dir, damaged.Streams[0].Index.Name)))
+
+	commit(t, r, epoch.Add(90*time.Minute), []uint64{1, 2, 3})
+	if got := must(r.Numbers(t.Context())); got[0] != 2 || len(must(read(t, r, 3))) != 3 {
+		t.Errorf("the points are %v", got)
 	}
 }

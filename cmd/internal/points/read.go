@@ -14,8 +14,17 @@ import (
 type Head struct {
 	State     archive.State
 	Consumers []archive.Consumer
-	// Rename, if the caller of Archive sets it, maps the subject of each message.
-	Rename func(subject []byte) []byte
+	// Edit, if the caller of Archive sets it, may replace the parts of each message.
+	Edit func(*archive.Message)
+	// Skip is passed on to Intact.
+	Skip func(Gap)
+}
+
+// Gap is a range of sequences whose messages are lost.
+type Gap struct {
+	Messages uint64
+	// Cause names the sequences and the object.
+	Cause error
 }
 
 func (h *Head) append(dst []byte) []byte {
@@ -39,6 +48,9 @@ func parseHead(packed []byte) (*Head, error) {
 
 // Head reads the state and the consumers of a stream.
 func (r *Repository) Head(ctx context.Context, s *Stream) (*Head, error) {
+	if s.patched() {
+		return r.patchedHead(ctx, s)
+	}
 	packed, err := r.get(ctx, s.Head)
 	if err != nil {
 		return nil, err
@@ -51,8 +63,27 @@ func (r *Repository) Head(ctx context.Context, s *Stream) (*Head, error) {
 	return head, nil
 }
 
+// BareHead returns what the index tells of a head that is lost.
+func (r *Repository) BareHead(ctx context.Context, s *Stream) (*Head, error) {
+	x, err := r.index(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+
+	head := &Head{}
+	head.State.Msgs, head.State.Bytes = s.Messages, s.Bytes
+	head.State.FirstSeq, _ = x.live.First()
+	head.State.LastSeq, _ = x.live.Last()
+	return head, nil
+}
+
 // Messages visits the messages of a stream in order; each is valid during the call. It fails unless all are there and intact.
 func (r *Repository) Messages(ctx context.Context, s *Stream, visit func(*archive.Message) error) error {
+	return r.Intact(ctx, s, visit, nil)
+}
+
+// Intact is Messages, but reports damaged segments to skip and goes on, unless that is nil.
+func (r *Repository) Intact(ctx context.Context, s *Stream, visit func(*archive.Message) error, skip func(Gap)) error {
 	x, err := r.index(ctx, s)
 	if err != nil {
 		return err
@@ -61,17 +92,20 @@ func (r *Repository) Messages(ctx context.Context, s *Stream, visit func(*archiv
 	var covered, last uint64
 	for _, part := range x.Segments {
 		if part.First <= last || part.Last < part.First {
-			return r.damaged(s.Index.Name, errors.New("its segments are out of order"))
+			return r.damaged(s.indexName(), errors.New("its segments are out of order"))
 		}
 		covered += x.live.CountRange(part.First, part.Last)
 		last = part.Last
 	}
 	if covered != s.Messages || covered != x.live.Len() {
-		return r.damaged(s.Index.Name, fmt.Errorf("its segments cover %d of %d messages", covered, s.Messages))
+		return r.damaged(s.indexName(), fmt.Errorf("its segments cover %d of %d messages", covered, s.Messages))
 	}
 
-	for i := range x.Segments {
-		if err := r.readSegment(ctx, &x.Segments[i], &x.live, visit); err != nil {
+	for _, part := range x.Segments {
+		err := r.readSegment(ctx, &part, &x.live, visit)
+		if skip != nil && errors.Is(err, ErrDamaged) {
+			skip(Gap{Messages: x.live.CountRange(part.First, part.Last), Cause: err})
+		} else if err != nil {
 			return err
 		}
 	}
@@ -89,17 +123,17 @@ func (r *Repository) Archive(ctx context.Context, s *Stream, head *Head, write f
 		return write(piece, count)
 	}
 
-	err := r.Messages(ctx, s, func(m *archive.Message) error {
+	err := r.Intact(ctx, s, func(m *archive.Message) error {
 		count++
-		if head.Rename != nil {
-			m.Subject = head.Rename(m.Subject)
+		if head.Edit != nil {
+			head.Edit(m)
 		}
 		plain = archive.AppendMessage(plain, m)
 		if len(plain) < pieceBytes {
 			return nil
 		}
 		return flush()
-	})
+	}, head.Skip)
 	if err != nil {
 		return err
 	}

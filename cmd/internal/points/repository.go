@@ -3,10 +3,11 @@
 //
 //   - A point's manifest is written after all that it names, and only if its number is free.
 //   - A point names only objects that were written for it, or that the point before it names.
-//   - A manifest says which points remain, before anything is deleted.
+//   - A manifest is deleted before anything that it names.
 //
-// repository.go has the objects and their encryption, manifest.go the documents, draft.go and stream.go write a point, compact.go
-// replaces segments, read.go joins them, and collect.go deletes.
+// repository.go has the objects and their encryption, and manifest.go the documents, of which patches.go and diff.go store the large ones.
+// draft.go, uploads.go and stream.go write a point, audit.go checks what it builds on, compact.go replaces segments, read.go joins them, and
+// collect.go deletes.
 package points
 
 import (
@@ -20,6 +21,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 
 	"filippo.io/age"
 
@@ -74,7 +76,7 @@ func ReadKey(path string) (*Key, error) {
 	return nil, fmt.Errorf("%s does not hold one key AGE-SECRET-KEY-PQ-1...; `weir backup keygen FILE` makes one", path)
 }
 
-// Repository is a directory or prefix with the points of one account. It is not safe for concurrent use.
+// Repository is a directory or prefix with the points of one account. It has one draft at a time, beside which it may be read and collected.
 type Repository struct {
 	// SegmentBytes is the size of uncompressed messages at which a segment ends.
 	SegmentBytes int
@@ -83,43 +85,71 @@ type Repository struct {
 	key   *Key
 	// newest is the point that was committed last through this value, and nil if the store has to be asked.
 	newest *Point
-	// lowest is the lowest number of a manifest that is known to be in the store, listed or not.
-	lowest uint64
+	// oldest is the point before which Collect has deleted all manifests.
+	oldest atomic.Uint64
+	// unmarked is set if the marker is lost.
+	unmarked bool
+	cache    patchCache
 }
+
+// keyTrials is how many manifests may contradict a marker.
+const keyTrials = 8
 
 // Open opens a repository. key is nil if it is not encrypted.
 func Open(ctx context.Context, store blob.Store, key *Key) (*Repository, error) {
+	r := &Repository{SegmentBytes: 16 << 20, store: store, key: key}
 	data, err := store.Get(ctx, markerName)
-	if errors.Is(err, blob.ErrNotFound) {
-		return nil, fmt.Errorf("%s: %w (%s is missing)", store, ErrNoBackup, markerName)
+	switch {
+	case errors.Is(err, blob.ErrNotFound):
+		r.unmarked = true
+		err = fmt.Errorf("%s: %w (%s is missing)", store, ErrNoBackup, markerName)
+	case err != nil:
+		return nil, err
+	default:
+		err = r.checkMarker(data)
 	}
-	if err != nil {
+	if err == nil {
+		return r, nil
+	}
+	if errors.Is(err, errLaterLayout) {
 		return nil, err
 	}
 
-	r := &Repository{SegmentBytes: 16 << 20, store: store, key: key}
+	// The marker has no checksum. A manifest that can be read proves it wrong.
+	numbers, _ := r.manifests(ctx, 0, allNames)
+	for _, number := range numbers[max(len(numbers)-keyTrials, 0):] {
+		if _, unread := r.Manifest(ctx, number); unread == nil {
+			return r, nil
+		}
+	}
+	return nil, err
+}
+
+var errLaterLayout = errors.New("use a later one; if none has written there, " + markerName + " is damaged and can be deleted")
+
+func (r *Repository) checkMarker(data []byte) error {
 	var m marker
 	switch err := json.Unmarshal(data, &m); {
 	case m.Version > Version:
-		return nil, fmt.Errorf("%s has layout version %d, and this release knows %d; use a later one", store, m.Version, Version)
+		return fmt.Errorf("%s has layout version %d, and this release knows %d; %w", r, m.Version, Version, errLaterLayout)
 	case err != nil || m.Version < 1:
-		return nil, r.damaged(markerName, errors.New("it names no version"))
-	case key == nil && m.KeyCheck != nil:
-		return nil, fmt.Errorf("%s is encrypted; name its key with --key", store)
-	case key != nil && m.KeyCheck == nil:
-		return nil, fmt.Errorf("%s is not encrypted; leave out --key, or use a new directory or prefix", store)
+		return r.damaged(markerName, errors.New("it names no version"))
+	case r.key == nil && m.KeyCheck != nil:
+		return fmt.Errorf("%s is encrypted; name its key with --key", r)
+	case r.key != nil && m.KeyCheck == nil:
+		return fmt.Errorf("%s is not encrypted; leave out --key, or use a new directory or prefix", r)
 	}
 
 	if _, err := r.decrypt(m.KeyCheck); err != nil {
-		return nil, fmt.Errorf("wrong key: %s is encrypted with another one", store)
+		return fmt.Errorf("wrong key: %s is encrypted with another one", r)
 	}
-	return r, nil
+	return nil
 }
 
 // Create is Open, but makes the repository if there is none.
 func Create(ctx context.Context, store blob.Store, key *Key) (*Repository, error) {
 	r, err := Open(ctx, store, key)
-	if !errors.Is(err, ErrNoBackup) {
+	if needsMarker := errors.Is(err, ErrNoBackup) || err == nil && r.unmarked; !needsMarker {
 		return r, err
 	}
 
@@ -158,7 +188,7 @@ func (r *Repository) checkNewStore(ctx context.Context) error {
 	_ = r.store.Delete(ctx, probe) // a writer need not be allowed to delete
 	switch {
 	case err == nil:
-		return fmt.Errorf("%s ignores If-None-Match, so a second writer could destroy points; back up to a directory, and copy that", r)
+		return fmt.Errorf("%s ignores If-None-Match, so a second writer could destroy points; if there is none, pass --s3-single-writer", r)
 	case errors.Is(err, blob.ErrExists):
 		return nil
 	}
@@ -170,6 +200,10 @@ func (r *Repository) String() string { return r.store.String() }
 
 func (r *Repository) damaged(name string, why error) error {
 	return fmt.Errorf("%s/%s is %w: %w", r, name, ErrDamaged, why)
+}
+
+func (r *Repository) missing(name string) error {
+	return fmt.Errorf("the backup is %w: %s/%s is missing", ErrDamaged, r, name)
 }
 
 func (r *Repository) encrypt(plain []byte) ([]byte, error) {
@@ -210,7 +244,7 @@ func (r *Repository) get(ctx context.Context, o Object) ([]byte, error) {
 	data, err := r.store.Get(ctx, o.Name)
 	switch {
 	case errors.Is(err, blob.ErrNotFound):
-		return nil, fmt.Errorf("the backup is %w: %s/%s is missing", ErrDamaged, r, o.Name)
+		return nil, r.missing(o.Name)
 	case err != nil:
 		return nil, err
 	case checksum(data) != o.SHA256:

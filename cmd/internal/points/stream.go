@@ -1,20 +1,24 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"weir/model/archive"
 	"weir/model/seqset"
 )
 
-// StreamWriter adds a stream to a draft. Only one may be open at a time.
+// StreamWriter adds a stream to a draft.
 type StreamWriter struct {
-	// Base becomes Stream.Base.
-	Base []byte
+	// Base, Below and Created become those of the Stream.
+	Base    []byte
+	Below   uint64
+	Created int64
 
 	draft    *Draft
 	stream   Stream
@@ -24,15 +28,15 @@ type StreamWriter struct {
 	loaded    bool
 	through   uint64 // the last sequence that they provide
 
-	live        seqset.Set
-	added       segmentWriter
-	firstObject int // in draft.objects; -1 after Close
+	live   seqset.Set
+	added  segmentWriter
+	closed bool
 }
 
 // AddStream starts a stream, whose configuration is JSON. It is part of the point once it is closed.
 func (d *Draft) AddStream(name string, config []byte) *StreamWriter {
 	stream := Stream{Name: name, Config: json.RawMessage(config)}
-	return &StreamWriter{draft: d, stream: stream, added: segmentWriter{draft: d}, firstObject: len(d.objects)}
+	return &StreamWriter{draft: d, stream: stream, added: segmentWriter{draft: d, owner: name}}
 }
 
 // LacksError says that the previous point lacks a message that was to be taken from it. A crash can undo a removal.
@@ -51,7 +55,7 @@ func (w *StreamWriter) Continue(ctx context.Context, kept *seqset.Set) error {
 	w.live = kept.Clone()
 	w.through, _ = kept.Last()
 
-	if checksum(kept.AppendBinary(nil)) == w.previous.LiveSum {
+	if checksum(kept.AppendBinary(nil)) == strings.TrimSuffix(w.previous.LiveSum, patchedMark) {
 		return nil
 	}
 	return w.inherit(ctx)
@@ -106,60 +110,81 @@ func (w *StreamWriter) Close(ctx context.Context, state archive.State, consumers
 	if err := w.added.flush(ctx); err != nil {
 		return err
 	}
-	if err := w.writeIndex(ctx); err != nil {
+	head := &Head{State: state, Consumers: consumers}
+	flatHead := head.flat()
+	if err := w.writeIndex(ctx, len(flatHead) >= patchedStreamBytes); err != nil {
 		return err
 	}
-	if err := w.writeHead(ctx, &Head{State: state, Consumers: consumers}); err != nil {
+	if err := w.writeHead(ctx, head, flatHead); err != nil {
 		return err
 	}
 
 	s := &w.stream
-	s.Messages, s.Bytes, s.Consumers, s.Base = state.Msgs, state.Bytes, state.Consumers, w.Base
-	w.draft.Streams = append(w.draft.Streams, *s)
-	w.firstObject = -1
+	s.Messages, s.Bytes, s.Consumers = state.Msgs, state.Bytes, state.Consumers
+	s.Base, s.Below, s.Created = w.Base, w.Below, w.Created
+	w.draft.add(s)
+	w.closed = true
 	return nil
 }
 
-// Discard deletes the objects of a stream that was not closed.
-func (w *StreamWriter) Discard(ctx context.Context) {
-	if w.firstObject >= 0 {
-		w.draft.discardFrom(ctx, w.firstObject)
-	}
+// Discard gives up a stream that was not closed.
+func (w *StreamWriter) Discard() {
+	w.draft.mutex.Lock()
+	defer w.draft.mutex.Unlock()
+	w.draft.littered = w.draft.littered || !w.closed
 }
 
-func (w *StreamWriter) writeIndex(ctx context.Context) error {
+// writeIndex also decides whether the stream has patches. Release 0.3.0 deletes nothing if it cannot read an index, so a head has none
+// unless the index has.
+func (w *StreamWriter) writeIndex(ctx context.Context, largeHead bool) error {
 	s, x := &w.stream, index{Live: w.live.AppendBinary(nil)}
 	s.LiveSum = checksum(x.Live)
+	previous := cmp.Or(w.previous, &Stream{})
 
-	unchanged := w.previous != nil && w.previous.LiveSum == s.LiveSum && len(w.added.segments) == 0
-	if unchanged && !w.draft.overdue(w.previous.DeadSince) {
-		s.Index, s.DeadSince = w.previous.Index, w.previous.DeadSince
+	unchanged := strings.TrimSuffix(previous.LiveSum, patchedMark) == s.LiveSum && len(w.added.segments) == 0
+	suitsHead := previous.patched() || !largeHead
+	if unchanged && suitsHead && !w.draft.overdue(previous.DeadSince) {
+		s.Index, s.IndexPatches, s.LiveSum, s.DeadSince = previous.Index, previous.IndexPatches, previous.LiveSum, previous.DeadSince
 		return nil
 	}
 
 	if err := w.inherit(ctx); err != nil {
 		return err
 	}
-	compacted, err := w.draft.compact(ctx, w.inherited, &w.live)
+	compacted, err := w.draft.compact(ctx, s.Name, w.inherited, &w.live)
 	if err != nil {
 		return err
 	}
 	x.Segments = append(compacted, w.added.segments...)
 	s.DeadSince = earliestDeath(x.Segments)
 
+	flat, err := x.flat()
+	if err != nil {
+		return err
+	}
+	if largeHead || len(flat) >= patchedStreamBytes {
+		s.LiveSum += patchedMark
+		s.IndexPatches, err = w.draft.putPatch(ctx, s.Name, "index", previous.IndexPatches, flat)
+		return err
+	}
+
 	data, err := encode(&x)
 	if err == nil {
-		s.Index, err = w.draft.put(ctx, "index", data)
+		s.Index, err = w.draft.put(ctx, s.Name, "index", data)
 	}
 	return err
 }
 
-func (w *StreamWriter) writeHead(ctx context.Context, head *Head) (err error) {
+func (w *StreamWriter) writeHead(ctx context.Context, head *Head, flat []byte) (err error) {
+	s, previous := &w.stream, cmp.Or(w.previous, &Stream{})
 	timeless := *head
 	timeless.State.Time = 0
-	w.stream.HeadSum = checksum(timeless.append(nil))
-	if w.previous != nil && w.previous.HeadSum == w.stream.HeadSum {
-		w.stream.Head = w.previous.Head
+	s.HeadSum = checksum(timeless.append(nil))
+	if s.patched() {
+		s.HeadSum += patchedMark
+	}
+	if previous.HeadSum == s.HeadSum {
+		s.Head, s.HeadPatches = previous.Head, previous.HeadPatches
 		return nil
 	}
 
@@ -167,7 +192,11 @@ func (w *StreamWriter) writeHead(ctx context.Context, head *Head) (err error) {
 	if _, err := parseHead(packed); err != nil {
 		return errors.Join(errors.New("the state could not be restored"), err)
 	}
-	w.stream.Head, err = w.draft.put(ctx, "head", packed)
+	if s.patched() {
+		s.HeadPatches, err = w.draft.putPatch(ctx, s.Name, "head", previous.HeadPatches, flat)
+	} else {
+		s.Head, err = w.draft.put(ctx, s.Name, "head", packed)
+	}
 	return err
 }
 
@@ -177,6 +206,7 @@ const pieceBytes = 512 << 10
 // segmentWriter cuts messages into segments.
 type segmentWriter struct {
 	draft    *Draft
+	owner    string
 	segments []segment
 
 	open          segment
@@ -213,7 +243,7 @@ func (w *segmentWriter) flush(ctx context.Context) (err error) {
 	}
 
 	w.packed = archive.AppendFrames(w.packed, archive.AppendEnd(w.plain))
-	w.open.Object, err = w.draft.put(ctx, "segment", w.packed)
+	w.open.Object, err = w.draft.put(ctx, w.owner, "segment", w.packed)
 	w.segments = append(w.segments, w.open)
 	w.open = segment{}
 	return err

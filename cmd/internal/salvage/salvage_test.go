@@ -232,3 +232,14 @@ func TestALogFromItsFirstEntryReplacesAllOtherFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyExceededLimitsAreLifted(t *testing.T) {
+	r := load(releases + "format6-servers1-stopped-0.json.gz")
+	s := salvageAll(r.disk("wal/", ".ckpt", "format"), r.Key)[0x10]
+	s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxMsgsPerSubject = 19, 1<<30, 1
+
+	check(s.liftLimits())
+	if c := s.Config; c.MaxMsgs != -1 || c.MaxBytes != 1<<30 || c.MaxMsgsPerSubject != 1 {
+		t.Errorf("20 messages have the limits %d, %d and %d", c.MaxMsgs, c.MaxBytes, c.MaxMsgsPerSubject)
+	}
+}

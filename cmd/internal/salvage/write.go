@@ -47,12 +47,17 @@ func (d *Directory) Write(ctx context.Context, to *points.Repository, streams []
 			draft.Problems = append(draft.Problems, s.Config.Name+": salvaged from damaged files")
 		}
 	}
-	return draft.Commit(ctx, time.Now(), 0)
+	return draft.Commit(ctx, time.Now())
 }
 
 func (s *Stream) write(ctx context.Context, draft *points.Draft, out io.Writer) error {
+	if !s.Exact {
+		if err := s.liftLimits(); err != nil {
+			return err
+		}
+	}
 	w := draft.AddStream(s.Config.Name, s.Config.AppendJSON(nil))
-	defer w.Discard(ctx)
+	defer w.Discard()
 
 	written, shown := 0, time.Now()
 	s.State.Bytes = 0
@@ -72,6 +77,41 @@ func (s *Stream) write(ctx context.Context, draft *points.Draft, out io.Writer) 
 		return err
 	}
 	return w.Close(ctx, s.State, s.Consumers)
+}
+
+// liftLimits removes the limits that the saved messages exceed. Removed messages may have come back, and a restore would make room for them
+// by dropping the oldest, which may be the only ones that were still wanted.
+func (s *Stream) liftLimits() error {
+	// Where only newer messages displace one, as in a bucket, the limit for each subject removes just what it had removed before.
+	countsSubjects := s.Config.MaxMsgsPerSubject > 0 && s.Config.Retention != jsapi.LimitsRetention
+	var bytes, mostOfSubject int64
+	if countsSubjects || s.Config.MaxBytes > 0 {
+		bySubject := map[string]int64{}
+		err := s.Messages(func(m *archive.Message) error {
+			bytes += int64(s.sizeOf(len(m.Subject), len(m.Header), len(m.Payload)))
+			if countsSubjects {
+				bySubject[string(m.Subject)]++
+				mostOfSubject = max(mostOfSubject, bySubject[string(m.Subject)])
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+
+	s.Config = s.Config.Clone()
+	lift := func(name string, limit *int64, saved int64) {
+		if *limit > 0 && saved > *limit {
+			s.Notes = append(s.Notes, fmt.Sprintf("its %s of %d is lifted; set it again when the messages that came back are gone", name, *limit))
+			*limit = -1
+		}
+	}
+	lift("max_msgs", &s.Config.MaxMsgs, int64(s.State.Msgs))
+	lift("max_bytes", &s.Config.MaxBytes, bytes)
+	lift("max_msgs_per_subject", &s.Config.MaxMsgsPerSubject, mostOfSubject)
+	s.Config.DiscardNewPerSubject = s.Config.DiscardNewPerSubject && s.Config.MaxMsgsPerSubject > 0
+	return nil
 }
 
 // catchUp corrects a state that may be older than a saved message.

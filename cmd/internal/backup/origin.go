@@ -1,0 +1,135 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/points"
+	"weir/model/jsapi"
+	"weir/model/stream"
+)
+
+// Most accounts are named $G, so the name does not tell a run against the wrong servers, whose points would replace the real ones. Nor
+// would an identity of the cluster do, since backups have to go on after a restore into a new one. So a run goes by the streams.
+
+var (
+	errOtherAccount = errors.New("use a directory or prefix of its own for each account")
+	errOtherOrigin  = errors.New("restore them first, or use another directory or prefix; if this is right, run once with --same-origin")
+)
+
+// knownServers is how many ids of servers a point records.
+const knownServers = 16
+
+// checkAccount compares the name of an account, if it is known, with that of the repository.
+func (r *run) checkAccount(name string) error {
+	if r.draft.Account != "" && name != "" && r.draft.Account != name {
+		return fmt.Errorf("the backup is of the account %q, and not of %q; %w", r.draft.Account, name, errOtherAccount)
+	}
+	return nil
+}
+
+// checkOrigin refuses servers that are plainly not those of the previous point. In doubt it begins a new origin, which expires no
+// earlier point.
+func (r *run) checkOrigin(ctx context.Context) error {
+	d, before := r.draft, r.draft.Origin
+	server, addresses := r.Server.Peer()
+	d.Origin.Addresses = addresses
+	sameServer := slices.Contains(before.Servers, server)
+	if !sameServer {
+		d.Origin.Servers = append([]string{server}, before.Servers[:min(len(before.Servers), knownServers-1)]...)
+	}
+
+	// An archive names its account. Without a stream there is none.
+	empty := !slices.ContainsFunc(r.tasks, func(t *task) bool { return !migrate.Refused(t.infoErr, jsapi.CodeStreamNotFound) })
+	sameAccount := d.Account != ""
+	if empty && sameAccount {
+		account := r.Server.Account(ctx)
+		if err := r.checkAccount(account); err != nil {
+			return err
+		}
+		sameAccount = account != ""
+	}
+
+	if r.SameOrigin {
+		d.Origin.First = 0
+	}
+	if r.SameOrigin || d.Number == 1 || sameServer && sameAccount {
+		return nil
+	}
+	moved := len(before.Addresses) > 0 && !slices.ContainsFunc(addresses, func(a string) bool { return slices.Contains(before.Addresses, a) })
+	hadStreams := d.Previous != nil && len(d.Previous.Streams) > 0
+	related, certain := r.related(ctx, moved)
+	switch {
+	case related, !hadStreams && !moved:
+		return nil
+	case hadStreams && !sameServer && (empty || moved && certain):
+		return fmt.Errorf("this server has none of the streams of point %d, nor any restored from them; %w", d.Previous.Number, errOtherOrigin)
+	}
+
+	r.Out.say("no stream stems from those of point %d, so the points up to it no longer expire; one run with --same-origin lets them", d.Number-1)
+	d.Origin.First, d.Origin.Servers, d.Previous = d.Number, []string{server}, nil
+	return ctx.Err()
+}
+
+// related reports whether a stream is that of the previous point, or shares an ancestor with it. If not, certain says whether all could
+// be compared. moved is set if the server has another address.
+func (r *run) related(ctx context.Context, moved bool) (related, certain bool) {
+	previous := r.draft.Previous
+	namesakes := slices.DeleteFunc(slices.Clone(r.tasks), func(t *task) bool {
+		return previous.Stream(t.name) == nil || migrate.Refused(t.infoErr, jsapi.CodeStreamNotFound)
+	})
+	for _, t := range namesakes {
+		// One that does not answer is carried over, and has to be: its server may be lost.
+		offlineHere := t.infoErr != nil && !moved
+		if offlineHere || t.infoErr == nil && previous.Stream(t.name).Created == int64(t.info.Created) {
+			return true, true
+		}
+	}
+
+	certain = true
+	for _, t := range namesakes {
+		if t.infoErr != nil {
+			certain = false
+			continue
+		}
+		saved := previous.Stream(t.name)
+		ours, theirs := r.lineages(ctx, saved)
+		if slices.ContainsFunc(ours, func(identity string) bool { return identity != stream.Unnamed && slices.Contains(theirs, identity) }) {
+			return true, true
+		}
+
+		// Of the streams of nats-server, release 0.3.0 has recorded nothing that names them.
+		if saved.Created == 0 && saved.Base == nil && int64(t.info.Created) < previous.Time.UnixNano() {
+			return true, false
+		}
+		certain = certain && ours != nil && theirs != nil && !slices.Contains(theirs, stream.Unnamed)
+	}
+	return false, certain
+}
+
+// lineages returns the identities of a stream and its ancestors, in a point and in the server. They are nil if they cannot be read.
+func (r *run) lineages(ctx context.Context, saved *points.Stream) (ours, theirs []string) {
+	head, err := r.repository.Head(ctx, saved)
+	if err != nil {
+		return nil, nil
+	}
+	from, err := r.Server.Snapshot(ctx, saved.Name, nil)
+	if err != nil {
+		return nil, nil
+	}
+	from.Close()
+	return identities(head.State.Lineage), identities(from.State.Lineage)
+}
+
+func identities(lineage string) (all []string) {
+	for member := range strings.SplitSeq(lineage, ",") {
+		if identity, _, ok := strings.Cut(member, ":"); ok {
+			all = append(all, identity)
+		}
+	}
+	return all
+}

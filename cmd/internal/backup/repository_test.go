@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"weir/cmd/internal/points"
+	"weir/sim/weirtest"
+)
+
+func TestAnotherOriginExpiresNothing(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("S", `"subjects":["s"]`)
+		s.publish("s", "real")
+		check(s.backup(r, 0))
+
+		other := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
+		other.PowerCut() // simulated servers have the same id until they restart
+		time.Sleep(time.Minute)
+		if err := other.backup(r, time.Second); !errors.Is(err, errOtherOrigin) {
+			t.Fatalf("a run against an empty server: %v", err)
+		}
+		other.create("S", `"subjects":["s"]`)
+		for range 4 {
+			time.Sleep(time.Minute)
+			check(other.backup(r, time.Second))
+		}
+		if got := must(r.Numbers(s.ctx)); !slices.Equal(got, []uint64{1, 4, 5}) {
+			t.Errorf("the points are %v", got)
+		}
+		check(other.restore(r, 1, "OLD", "S"))
+		other.expect(t, "no longer expire", "OLD: restored with 1 messages")
+
+		options := other.options(time.Second)
+		options.SameOrigin = true
+		check(Run(s.ctx, r, options))
+		if got := must(r.Numbers(s.ctx)); got[0] != 4 {
+			t.Errorf("the points are %v", got)
+		}
+	})
+}
+
+func TestDeletingDelaysNoPointAndHidesNone(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.create("S", `"subjects":["s"]`)
+		store.intercept = func(verb, _ string, do func() error) error {
+			if verb == "delete" {
+				time.Sleep(time.Minute)
+				return errors.New("access denied")
+			}
+			return do()
+		}
+
+		ctx, cancel := context.WithTimeout(s.ctx, 95*time.Second)
+		defer cancel()
+		schedule := Schedule{Options: *s.options(time.Second), Every: 10 * time.Second}
+		schedule.Open = func(context.Context) (*points.Repository, error) { return r, nil }
+		check(schedule.Run(ctx))
+		if got := must(r.Numbers(s.ctx)); len(got) != 10 {
+			t.Errorf("the points are %v", got)
+		}
+		s.expect(t, "old points could not be deleted")
+	})
+}
+
+func TestFailedRunsAreTakenUp(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, _ *points.Repository) {
+		store := newStore()
+		r := must(points.Create(s.ctx, store, must(points.NewKey())))
+		r.SegmentBytes = 1
+		s.create("S", `"subjects":["s"]`)
+		for range 5 {
+			s.publish("s", "x")
+		}
+
+		var sent atomic.Int32
+		store.intercept = func(verb, name string, do func() error) error {
+			if verb == "put" && strings.HasSuffix(name, "segment") && sent.Add(1)%3 == 0 {
+				return errInjected
+			}
+			return do()
+		}
+		for _, want := range []error{errInjected, errInjected, nil} {
+			if err := s.backup(r, 0); !errors.Is(err, want) {
+				t.Fatalf("%v, want %v", err, want)
+			}
+			if want != nil && sent.Load() > 3 {
+				check(s.call("STREAM.MSG.DELETE.S", `{"seq":2}`))
+			}
+		}
+
+		check(s.restore(r, 0, "T", "S"))
+		if got := store.named("segment"); len(got) != 4 {
+			t.Errorf("four messages take %v", got)
+		}
+	})
+}
+
+func TestFullRunBesideTheService(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.create("S", `"subjects":["s"]`)
+		s.publish("s", "x")
+		check(s.backup(r, 0))
+		store.objects[store.named("segment")[0]][20] ^= 1
+
+		service := must(points.Open(s.ctx, &memoryStore{objects: store.objects}, nil))
+		store.intercept = func(verb, name string, do func() error) error {
+			if verb == "put" && strings.HasSuffix(name, "index") {
+				check(s.backup(service, 0))
+			}
+			return do()
+		}
+		options := s.options(0)
+		options.Full = true
+		check(Run(s.ctx, r, options))
+		check(s.restore(r, 0, "T", "S"))
+	})
+}

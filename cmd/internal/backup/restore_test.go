@@ -1,0 +1,123 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/cmd/internal/points"
+	"weir/sim/weirtest"
+)
+
+func TestPartialRestoreNamesItsGaps(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.create("S", `"subjects":["s"]`)
+		for _, payload := range []string{"a", "b", "c"} {
+			s.publish("s", payload)
+			check(s.backup(r, 0))
+		}
+		delete(store.objects, store.named("segment")[1])
+		delete(store.objects, store.named("head")[2])
+
+		restore := s.restorer(r, 0, "T", "S")
+		for _, restore.Partial = range []bool{false, true} {
+			if err := restore.Run(s.ctx); !errors.Is(err, ErrIncomplete) {
+				t.Error(err)
+			}
+		}
+		s.expect(t, "NOT RESTORED", "LOST its consumers", "LOST 1 of the messages 2 to 2", "restored with 2 messages")
+		if got := s.payloads("T"); !slices.Equal(got, []string{"a", "c"}) {
+			t.Error(got)
+		}
+	})
+}
+
+func TestExpiredMessagesAreReportedOrKept(t *testing.T) {
+	for setting, remedy := range map[string]string{`"max_age":2000000000`: "max_age=0", `"allow_msg_ttl":true`: "allow_msg_ttl=false"} {
+		simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+			s.create("S", setting)
+			var options []jetstream.PublishOpt
+			if strings.Contains(setting, "ttl") {
+				options = append(options, jetstream.WithMsgTTL(2*time.Second))
+			}
+			must(s.js().Publish(s.ctx, "S", []byte("x"), options...))
+			check(s.backup(r, 0))
+			time.Sleep(time.Minute)
+
+			check(s.restore(r, 0, "COPY", "S"))
+			check(s.call("STREAM.DELETE.S", `{}`))
+			restore := s.restorer(r, 0, "")
+			check(restore.Run(s.ctx))
+			s.expect(t, "S: restored with 0 messages", "--set "+remedy)
+
+			check(errors.Join(s.call("STREAM.DELETE.S", `{}`), restore.Settings.Set(remedy), restore.Run(s.ctx)))
+			time.Sleep(time.Minute)
+			if got := append(s.payloads("S"), s.payloads("COPY")...); len(got) != 2 {
+				t.Errorf("%s: %q", setting, got)
+			}
+		})
+	}
+}
+
+func TestArchiveOfAShortStreamHasNoGap(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.create("LIVE", `"max_msgs":2`)
+		s.create("A", `"mirror":{"name":"LIVE"}`)
+		s.create("B", `"mirror":{"name":"A"}`)
+		s.create("SHORT", `"mirror":{"name":"A"},"max_msgs":1`)
+		reader := must(s.js().CreateConsumer(s.ctx, "A", jetstream.ConsumerConfig{Durable: "reader"}))
+		store.intercept = func(verb, name string, do func() error) error {
+			for i := 0; i < 3 && verb == "put" && strings.HasSuffix(name, "head"); i++ {
+				s.publish("LIVE", "x")
+				check(must(reader.Next()).DoubleAck(s.ctx))
+				time.Sleep(time.Second)
+			}
+			return do()
+		}
+		check(errors.Join(s.backup(r, 0), s.backup(r, 0)))
+
+		target := newSite(t, weirtest.Start(t))
+		check(target.restore(r, 0, ""))
+		last := must(target.js().Publish(s.ctx, "LIVE", []byte("new"))).Sequence
+		time.Sleep(20 * time.Second)
+		for name, want := range map[string]int{"A": int(last), "B": int(last), "SHORT": 1} {
+			if got := target.payloads(name); len(got) != want || got[want-1] != "new" {
+				t.Errorf("%s has %q of %d", name, got, last)
+			}
+		}
+		if got := must(must(target.js().Consumer(s.ctx, "A", "reader")).Next()).Data(); string(got) != "new" {
+			t.Errorf("the consumer gets %q", got)
+		}
+	})
+}
+
+func TestPurgedQueueDoesNotPassAsRestored(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("S", `"retention":"workqueue"`)
+		worker := must(s.js().CreateConsumer(s.ctx, "S", jetstream.ConsumerConfig{Durable: "worker"}))
+		s.publish("S", "x")
+		check(errors.Join(s.backup(r, 0), s.call("STREAM.PURGE.S", `{}`), s.backup(r, 0), s.call("STREAM.DELETE.S", `{}`), s.restore(r, 2, "")))
+		if err := s.restore(r, 1, ""); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("the restore of the point before the purge returns %v", err)
+		}
+
+		// One that was worked off does.
+		check(errors.Join(s.call("STREAM.DELETE.S", `{}`), s.restore(r, 1, "")))
+		check(must(worker.Next()).DoubleAck(s.ctx))
+		check(s.restore(r, 1, ""))
+	})
+}
+
+func TestOnlyLinksWithinAStoreMove(t *testing.T) {
+	const description = `{"bucket":%q,"options":{"link":{"bucket":%q,"name":"n"}},"size":9007199254740993}`
+	for link, moved := range map[string]string{"live": "copy", "third": "third"} {
+		if got := moveObject(fmt.Appendf(nil, description, "live", link), "copy"); string(got) != fmt.Sprintf(description, "copy", moved) {
+			t.Errorf("%s", got)
+		}
+	}
+}
