@@ -38,9 +38,18 @@ const SliceDefault = index.SliceDefault
 // PrepareFilters starts to index the messages that the filters of a future command select. Each call of step visits at most about budget subjects
 // and reports whether the work is complete. The caller must call release once.
 func (p *Preparer) PrepareFilters(filters []string) (step func(budget int) bool, release func()) {
+	v := p.consumers.Views.Prepare(filters)
+	return p.inSlices(v, v.Fill)
+}
+
+// PrepareConsumer is like PrepareFilters for the creation or update of a consumer. It leaves out the messages before its position.
+func (p *Preparer) PrepareConsumer(name string, config *jsapi.ConsumerConfig) (step func(budget int) bool, release func()) {
+	return p.inSlices(p.consumers.PrepareView(name, config))
+}
+
+func (p *Preparer) inSlices(v *consumerset.View, fill func(budget int) bool) (step func(budget int) bool, release func()) {
 	views := &p.consumers.Views
-	v := views.Prepare(filters)
-	return func(budget int) bool { return v.Fill(min(budget, max(p.index.Slice, sliceMin))) }, func() { views.Release(v) }
+	return func(budget int) bool { return fill(min(budget, max(p.index.Slice, sliceMin))) }, func() { views.Release(v) }
 }
 
 // CaptureConsumers records the consumers as they are now, and does the first slice of that. Until the result is complete, PrepareEntry makes
@@ -137,9 +146,14 @@ func (p *Preparer) prepareCommand(c *command.Command, now int64) {
 // prepareConsumer lists the tasks for a consumer's configuration.
 func (p *Preparer) prepareConsumer(args command.PutConsumerArgs) {
 	config, err := jsapi.ParseConsumerConfig(args.Config)
-	if err != nil || !p.prepareView(config.Filters()) {
+	invalid := func(filter string) bool { return !jsapi.ValidPattern(filter) }
+	if err != nil || slices.ContainsFunc(config.Filters(), invalid) {
 		return
 	}
+
+	view, fill := p.consumers.PrepareView(args.Name, config)
+	p.next.view = view
+	p.next.add(fill)
 	p.consumers.ExpectConfig(args.Config, config)
 	selects := config.DeliverPolicy == jsapi.DeliverLastPerSubject && p.head.config.MaxMsgsPerSubject != 1
 	if selects && p.consumers.ByName(args.Name) == nil {
@@ -206,20 +220,18 @@ func (p *Preparer) prepareMessage(to, hdr []byte) {
 
 func (p *Preparer) preparePurge(args command.PurgeArgs) {
 	if subject.HasWildcard(args.Filter) {
-		p.prepareView([]string{args.Filter})
+		p.prepareView(args.Filter)
 	} else if subject.Valid(args.Filter) {
 		p.next.add(p.index.ExpectSubject(args.Filter))
 	}
 	p.next.tasks = append(p.next.tasks, p.remover.PreparePurge(args))
 }
 
-func (p *Preparer) prepareView(filters []string) (valid bool) {
-	invalid := func(filter string) bool { return !jsapi.ValidPattern(filter) }
-	if !slices.ContainsFunc(filters, invalid) {
-		p.next.view = p.consumers.Views.Prepare(filters)
-		p.next.tasks = append(p.next.tasks, p.next.view.Fill)
+func (p *Preparer) prepareView(filter string) {
+	if jsapi.ValidPattern(filter) {
+		p.next.view = p.consumers.Views.Prepare([]string{filter})
+		p.next.add(p.next.view.Fill)
 	}
-	return p.next.view != nil
 }
 
 // add appends a task, unless it is nil.

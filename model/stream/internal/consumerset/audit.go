@@ -16,7 +16,7 @@ func (l *Locals) Audit() {
 		assert.True(findID(m.view.locals, m.id) == m, "a local consumer hears of new messages", m.id)
 		assert.True(m.state.NumSelected() == 0 || findID(m.view.selecting, m.id) == m, "a selection hears of removals", m.id)
 
-		pending := uint64(m.state.NumSelected()) + m.view.Seqs().CountRange(m.state.Cursor(), math.MaxUint64)
+		pending := uint64(m.state.NumSelected()) + m.view.From(m.state.Cursor()).CountRange(m.state.Cursor(), math.MaxUint64)
 		assert.True(m.state.NumPending() == pending, "num_pending of a local consumer == messages ahead", m.state.NumPending(), pending)
 		if l.set.findName(m.name) == nil {
 			unrecorded++

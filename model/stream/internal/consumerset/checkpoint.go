@@ -83,7 +83,7 @@ func (l *Loader) Finish(s *Set) error {
 			return fmt.Errorf("%w: consumer %d has the flags %#x", section.ErrMalformed, c.id, c.data[0])
 		}
 		m.noteConfig(state.Config())
-		m.view = s.Views.Prepare(state.Config().Filters())
+		m.view = s.Views.prepareFrom(state.Config().Filters(), state.LowestOwed())
 		members = append(members, m)
 	}
 	s.Views.fillAll()

@@ -149,7 +149,7 @@ func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint6
 	s.lastID++
 	m := &member{set: s, id: s.lastID, name: name}
 	m.noteConfig(config)
-	m.view = s.Views.Acquire(config.Filters())
+	m.view = s.Views.follow(config.Filters())
 	m.view.join(m)
 	m.state = consumer.New(consumer.Params{ID: m.id, Name: name, Config: config, Options: s.options()}, m, s.entry.Time)
 	s.insert(m)
@@ -178,7 +178,7 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	}
 	owed := m.state.LowestOwed()
 	// During the update the consumer queries both its old and its new filters.
-	m.next = s.Views.Acquire(config.Filters())
+	m.next = s.Views.follow(config.Filters())
 	s.modify(m).Update(s.entry, config)
 	s.indexDeadLetters(m)
 	before := m.view
@@ -240,7 +240,7 @@ func (s *Set) restore(c command.RestoreConsumerArgs) {
 	if m := s.findName(c.Name); m != nil {
 		if !s.entry.Rules.Has(rules.RestoreKeepsAllExhausted) {
 			progress.Exhausted = slices.DeleteFunc(progress.Exhausted, func(o consumer.Outstanding) bool {
-				return o.Seq > progress.Delivered.Stream || !m.view.Seqs().Contains(o.Seq)
+				return o.Seq > progress.Delivered.Stream || !m.view.From(o.Seq).Contains(o.Seq)
 			})
 		}
 		if s.modify(m).Resume(&progress, s.entry.Rules) {

@@ -91,7 +91,7 @@ func (l *Locals) Adopt(name string) *consumer.State {
 
 func (l *Locals) newMember(name string, config *jsapi.ConsumerConfig) *member {
 	l.lastID++
-	return &member{set: l.set, id: localBit | l.lastID, name: name, view: l.set.Views.Acquire(config.Filters())}
+	return &member{set: l.set, id: localBit | l.lastID, name: name, view: l.set.Views.follow(config.Filters())}
 }
 
 func (l *Locals) insert(m *member) {

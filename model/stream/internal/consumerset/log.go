@@ -37,7 +37,7 @@ func (m *member) Last() uint64 { return m.set.index.Last() }
 
 // Next implements consumer.Log. A view finds the next match directly, so no budget is needed.
 func (m *member) Next(filters []string, from uint64, _ int) (seq uint64, found bool) {
-	seq, found = m.viewFor(filters).Seqs().Next(from)
+	seq, found = m.viewFor(filters).From(from).Next(from)
 	if !found {
 		return max(from, m.Last()+1), false
 	}
@@ -46,7 +46,7 @@ func (m *member) Next(filters []string, from uint64, _ int) (seq uint64, found b
 
 // Count implements consumer.Log.
 func (m *member) Count(filters []string, from uint64) uint64 {
-	return m.viewFor(filters).Seqs().CountRange(from, ^uint64(0))
+	return m.viewFor(filters).From(from).CountRange(from, ^uint64(0))
 }
 
 // LastSeqs implements consumer.Log. Its cost is proportional to the number of subjects at most.
@@ -68,13 +68,17 @@ func (s *Set) onePerSubject() bool {
 
 // LastMatch implements consumer.Log.
 func (m *member) LastMatch(filters []string) uint64 {
-	seq, _ := m.viewFor(filters).Seqs().Last()
+	v := m.viewFor(filters)
+	for !v.hasLast() {
+		v.fillToLast(math.MaxInt)
+	}
+	seq, _ := v.From(v.indexedFrom).Last()
 	return seq
 }
 
 // Matches implements consumer.Log.
 func (m *member) Matches(filters []string, seq uint64) bool {
-	return m.viewFor(filters).Seqs().Contains(seq)
+	return m.viewFor(filters).From(seq).Contains(seq)
 }
 
 // Meta implements consumer.Log.

@@ -23,6 +23,8 @@ type expectation struct {
 	prepared []*consumer.Remainders
 	// allowance is how many more visits may be left to the command itself.
 	allowance int
+	// rewound is the view of a consumer that may be reset to messages which are not indexed, or nil.
+	rewound *View
 }
 
 // ExpectRemovals announces that the next command probably removes these sets, in this order. They must not be modified. StepExpected does
@@ -77,14 +79,36 @@ func (s *Set) ExpectReset(id, seq uint64) {
 		again.RemoveRange(0, min(seq-1, index.SeqMax))
 		s.ExpectRemovals(&again)
 		s.expected.unseen = []*member{m}
+		s.expected.rewound = m.view
+		m.view.want(seq)
 	}
+}
+
+// PrepareView is Views.Prepare for the messages that a consumer needs once it is created or updated with config. fill replaces View.Fill.
+func (s *Set) PrepareView(name string, config *jsapi.ConsumerConfig) (v *View, fill func(budget int) (done bool)) {
+	v = s.Views.prepareFrom(config.Filters(), math.MaxUint64)
+	switch m, policy := s.findName(name), config.DeliverPolicy; {
+	case m != nil && m.view == v: // it has what it needs
+	case m != nil:
+		v.want(min(m.state.LowestOwed(), m.state.Delivered().Stream+1))
+	case policy == jsapi.DeliverNew:
+	case policy == jsapi.DeliverLast:
+		return v, v.fillToLast
+	case policy == jsapi.DeliverByStartSequence:
+		v.want(config.OptStartSeq)
+	case policy == jsapi.DeliverByStartTime && config.OptStartTime != nil:
+		v.want(s.index.SeqAtTime(int64(*config.OptStartTime)))
+	default:
+		v.want(0)
+	}
+	return v, v.Fill
 }
 
 // ExpectUpdate is like ExpectRemovals for the update of a consumer, which may change all its pending messages. config is that of c, and
 // view has its filters. The view must be complete before StepExpected is called.
 func (s *Set) ExpectUpdate(c command.PutConsumerArgs, config *jsapi.ConsumerConfig, view *View) {
 	if m := s.findName(c.Name); m != nil {
-		x := consumer.ExpectedUpdate{Config: config, Gradual: c.Gradual, Selects: func(seq uint64) bool { return view.Seqs().Contains(seq) }}
+		x := consumer.ExpectedUpdate{Config: config, Gradual: c.Gradual, Selects: func(seq uint64) bool { return view.From(seq).Contains(seq) }}
 		if rs := m.state.ExpectUpdate(x, s.index.Slice); rs != nil {
 			s.expected = expectation{prepared: []*consumer.Remainders{rs}}
 		}
@@ -130,6 +154,10 @@ func (s *Set) indexFilters(filters []string) *subject.Patterns {
 // StepExpected visits about budget messages and consumers, and reports whether the work is complete.
 func (s *Set) StepExpected(budget int) (done bool) {
 	x := &s.expected
+	if x.rewound != nil && !x.rewound.Fill(budget) {
+		return false
+	}
+
 	defer func(before int) { s.entry.Visits += uint64(before - budget) }(budget)
 	for len(x.prepared) == 0 || x.prepared[len(x.prepared)-1].Step(&budget) {
 		if len(x.unseen) == 0 || budget <= 0 {

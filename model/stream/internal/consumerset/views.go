@@ -16,6 +16,9 @@ import (
 
 // View is the set of messages that a list of subject filters selects. Consumers with equal filters share one. It makes finding and
 // counting matches exact and logarithmic, whatever else the stream holds.
+//
+// A view follows new messages, and searches the history only as far back as it is asked. How far that is differs between replicas, and
+// changes no result.
 type View struct {
 	views   *Views
 	index   *index.Index
@@ -26,8 +29,11 @@ type View struct {
 	own seqset.Set
 	// unrouted are the last filters of a wide view, which Fill has yet to add to Views.routes. The search begins after that.
 	unrouted []string
-	// unscanned is the rest of the search for the sequences in own, or nil. Only a view from Prepare can be incomplete.
+	// own has every match from indexedFrom on, and perhaps earlier ones. Fill lowers that to wantedFrom.
+	indexedFrom, wantedFrom uint64
+	// unscanned is the rest of the search that lowers it to scanFrom, or nil.
 	unscanned *index.Selection
+	scanFrom  uint64
 	// lasts is a search that StepLasts has begun, or nil. It is valid while the index has the digest lastsState.
 	lasts      *index.Lasts
 	lastsState uint64
@@ -70,8 +76,16 @@ type Seqs interface {
 	Clone() seqset.Set
 }
 
-// Seqs returns the messages of the view. The set is valid until the index changes.
-func (v *View) Seqs() Seqs {
+// Seqs returns all messages of the view. The set is valid until the index changes.
+func (v *View) Seqs() Seqs { return v.From(0) }
+
+// From is like Seqs, but the set may lack messages before seq. It searches at once for what has not been prepared.
+func (v *View) From(seq uint64) Seqs {
+	if seq < v.indexedFrom {
+		v.want(min(seq, v.widened(2))) // a caller that walks backwards must not cause a search at each step
+		v.Fill(math.MaxInt)
+	}
+
 	switch v.kind {
 	case wholeStream:
 		return v.index.Live()
@@ -88,16 +102,55 @@ func (v *View) Seqs() Seqs {
 	}
 }
 
-// Fill visits about budget subjects and reports whether the view is complete. Messages that are stored or removed between two calls reach
+// Fill visits about budget subjects and reports whether the view has what is wanted. Messages that are stored or removed between two calls reach
 // the view as they reach a complete one.
 func (v *View) Fill(budget int) (done bool) {
 	if len(v.unrouted) > 0 && !v.addRoutes(&budget) {
 		return false
 	}
-	if v.unscanned != nil && v.unscanned.Step(budget) {
-		v.unscanned = nil
+	for v.beginSearch() {
+		if !v.unscanned.Step(budget) {
+			return false
+		}
+		v.endSearch()
 	}
-	return v.unscanned == nil
+	return true
+}
+
+// want makes Fill index the messages from seq on.
+func (v *View) want(seq uint64) { v.wantedFrom = min(v.wantedFrom, seq) }
+
+// beginSearch reports whether wanted messages are missing. unscanned then searches for them.
+func (v *View) beginSearch() bool {
+	if v.unscanned == nil && v.wantedFrom < v.indexedFrom {
+		v.unscanned, v.scanFrom = v.index.NewRangeSelection(v.filters, v.wantedFrom, v.indexedFrom-1, &v.own), v.wantedFrom
+	}
+	return v.unscanned != nil
+}
+
+func (v *View) endSearch() { v.unscanned, v.indexedFrom = nil, v.scanFrom }
+
+// widened returns where the indexed range would begin if it were factor times as long.
+func (v *View) widened(factor uint64) uint64 {
+	end := max(v.index.Last()+1, v.indexedFrom)
+	length := max(end-v.indexedFrom, 1)
+	if length > end/factor {
+		return 0
+	}
+	return end - length*factor
+}
+
+// fillToLast is like Fill, and goes back until the view has its last message. It may need several calls with any budget.
+func (v *View) fillToLast(budget int) (done bool) {
+	if !v.hasLast() && v.Fill(budget) && !v.hasLast() {
+		v.want(v.widened(16))
+	}
+	return v.hasLast()
+}
+
+func (v *View) hasLast() bool {
+	last, _ := v.own.Last()
+	return last >= v.indexedFrom
 }
 
 // wide reports whether the view has so many filters that its routes are added and removed in slices.
@@ -115,7 +168,7 @@ func (v *View) addRoutes(budget *int) (done bool) {
 	if len(v.unrouted) > 0 {
 		return false
 	}
-	v.unscanned = v.index.NewSelection(v.filters, &v.own)
+	v.indexedFrom = v.index.Last() + 1
 	*budget -= len(v.filters)
 	return *budget > 0
 }
@@ -207,13 +260,28 @@ func (vs *Views) Acquire(filters []string) *View {
 // Prepare is like Acquire, but the view must not be read. The caller fills it in steps, so that a later Acquire finds it complete. A view
 // without consumers has no effect on the replicated state, so one replica can prepare it on its own.
 func (vs *Views) Prepare(filters []string) *View {
+	return vs.prepareFrom(filters, 0)
+}
+
+// follow is like Acquire, but leaves the search of the history to View.From.
+func (vs *Views) follow(filters []string) *View {
+	v := vs.prepareFrom(filters, math.MaxUint64)
+	if len(v.unrouted) > 0 {
+		v.addRoutes(new(math.MaxInt))
+	}
+	return v
+}
+
+// prepareFrom is Prepare for the messages from seq on.
+func (vs *Views) prepareFrom(filters []string, seq uint64) *View {
 	key := strings.Join(filters, " ")
 	v := vs.byKey[key]
 	if v == nil {
-		v = &View{views: vs, index: vs.index, key: key, filters: filters}
+		v = &View{views: vs, index: vs.index, key: key, filters: filters, wantedFrom: seq}
 		vs.build(v)
 		vs.byKey[key] = v
 	}
+	v.want(seq)
 	v.users++
 	return v
 }
@@ -226,9 +294,9 @@ func (vs *Views) fillAll() {
 		if len(v.unrouted) > 0 {
 			v.addRoutes(new(math.MaxInt))
 		}
-		if v.unscanned != nil {
+		if v.beginSearch() {
 			selections = append(selections, v.unscanned)
-			v.unscanned = nil
+			v.endSearch()
 		}
 	}
 	vs.index.Complete(selections)
@@ -236,7 +304,7 @@ func (vs *Views) fillAll() {
 
 // Indexed returns the read-only set of the messages that a filter selects, or nil if no complete view has it.
 func (vs *Views) Indexed(filter string) Seqs {
-	if v := vs.byKey[filter]; v != nil && len(v.filters) == 1 && v.unscanned == nil {
+	if v := vs.byKey[filter]; v != nil && len(v.filters) == 1 && v.indexedFrom <= vs.index.First() {
 		return v.Seqs()
 	}
 	return nil
@@ -307,7 +375,7 @@ func (vs *Views) Intern(text []byte) string {
 	return string(text)
 }
 
-// build chooses the kind of a view and, if necessary, starts the search for its sequences.
+// build chooses the kind of a view and, unless it is wide, routes new messages to it.
 func (vs *Views) build(v *View) {
 	v.kind = vs.kindOf(v.filters)
 	if v.kind == wholeStream {
@@ -315,14 +383,14 @@ func (vs *Views) build(v *View) {
 		return
 	}
 	if v.wide() {
-		v.unrouted = v.filters
+		v.unrouted, v.indexedFrom = v.filters, math.MaxUint64
 		return
 	}
 	for _, filter := range v.filters {
 		vs.routes.Insert(filter, v)
 	}
 	if v.kind == ownSet {
-		v.unscanned = v.index.NewSelection(v.filters, &v.own)
+		v.indexedFrom = v.index.Last() + 1
 	}
 }
 
@@ -381,7 +449,7 @@ func (vs *Views) recheck(newest uint64) {
 			vs.drop(v)
 			vs.build(v)
 			if v.kind == ownSet {
-				v.own, v.unscanned = vs.index.Live().Clone(), nil
+				v.own, v.indexedFrom = vs.index.Live().Clone(), 0
 				v.own.Remove(newest)
 			}
 		}

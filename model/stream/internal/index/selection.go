@@ -2,6 +2,8 @@ package index
 
 import (
 	"math"
+	"slices"
+	"sort"
 
 	"weir/model/seqset"
 	"weir/model/subject"
@@ -15,9 +17,14 @@ type Selection struct {
 	index      *Index
 	into       *seqset.Set
 	generation uint64
-	// upTo is the last sequence at the start. Later messages may have a subject that took over the ID of a selected one.
-	upTo uint64
-	scan *subject.Scan // nil once all subjects have been visited
+	// from and upTo bound the search. upTo is at most the last sequence at the start: later messages may have a subject that took over the
+	// ID of a selected one.
+	from, upTo uint64
+	patterns   []string
+	// allowance is what visits of subjects may still cost. Beyond that it is cheaper to match each message of the range, and byMessage is set.
+	allowance int
+	byMessage bool
+	scan      *subject.Scan // nil once all subjects have been visited
 	// chunks are those that have yet to be searched, and wanted says for what.
 	chunks seqset.Set
 	wanted map[uint64]*wanted
@@ -41,11 +48,31 @@ const (
 	searchedPerVisit = 1024
 	// addsPerPass is how many messages are added to a set in the time that it takes to search a chunk for one subject.
 	addsPerPass = 256
+	// scanBudgetMin is the smallest budget with which a scan of subjects advances.
+	scanBudgetMin = 2
 )
 
 // NewSelection starts a selection.
 func (x *Index) NewSelection(patterns []string, into *seqset.Set) *Selection {
-	return &Selection{index: x, into: into, generation: x.generation, upTo: x.last, scan: subject.NewScan(patterns)}
+	return x.NewRangeSelection(patterns, 0, x.last, into)
+}
+
+// NewRangeSelection starts a selection of the messages from first to last, whose cost does not depend on those outside. It may add some
+// of their matches too.
+func (x *Index) NewRangeSelection(patterns []string, first, last uint64, into *seqset.Set) *Selection {
+	s := &Selection{index: x, into: into, generation: x.generation, from: first, upTo: min(last, x.last), patterns: patterns, allowance: math.MaxInt}
+	if s.from > s.upTo {
+		return s
+	}
+
+	messages := x.live.CountRange(s.from, s.upTo)
+	if messages > 0 {
+		s.scan = subject.NewScan(patterns)
+	}
+	if messages < x.Len() && len(patterns) > 0 {
+		s.allowance = int(min(messages*uint64(len(patterns)), math.MaxInt))
+	}
+	return s
 }
 
 // Select returns the messages that match any of the patterns.
@@ -59,37 +86,90 @@ func (s *Selection) Step(budget int) (done bool) {
 	if s.generation != s.index.generation { // all messages were stored after the start
 		return true
 	}
-	return s.visitSubjects(&budget) && s.chunks.Drain(&budget, s.search)
+	return s.visitSubjects(&budget) && s.chunks.Drain(&budget, s.search) && s.matchMessages(&budget)
 }
 
 // visitSubjects takes the listed messages of the subjects, and notes their tallies.
 func (s *Selection) visitSubjects(budget *int) (done bool) {
-	if s.scan != nil && s.index.Subjects.Step(s.scan, budget, func(_ string, m *Messages) bool {
-		s.into.Unite(&m.listed)
-		if m.tallied != nil {
-			s.note(m.tallied)
-			*budget -= len(m.tallied.tallies) / talliesPerVisit
+	for s.scan != nil && *budget > 0 {
+		if s.allowance < scanBudgetMin {
+			s.scan, s.wanted, s.byMessage = nil, nil, true
+			s.chunks.Clear()
+			break
 		}
-		return true
-	}) {
-		s.scan = nil
+
+		granted := min(*budget, s.allowance)
+		remaining := granted
+		if s.index.Subjects.Step(s.scan, &remaining, func(_ string, m *Messages) bool {
+			remaining -= s.take(m)
+			return true
+		}) {
+			s.scan = nil
+		}
+		*budget -= granted - remaining
+		s.allowance -= granted
+		if s.allowance > 0 {
+			break // the budget has ended the scan
+		}
 	}
 	return s.scan == nil
 }
 
+// take handles the messages that one subject has in the range.
+func (s *Selection) take(m *Messages) (cost int) {
+	switch first, _ := m.listed.First(); {
+	case first >= s.from:
+		s.into.Unite(&m.listed)
+	case m.listed.CountRange(s.from, s.upTo) <= addsPerPass:
+		for seq, ok := m.listed.Next(s.from); ok && seq <= s.upTo; seq, ok = m.listed.Next(seq + 1) {
+			s.into.Add(seq)
+		}
+	default:
+		recent := m.listed.Clone()
+		recent.RemoveRange(0, s.from-1)
+		s.into.Unite(&recent)
+	}
+	if m.tallied == nil {
+		return 0
+	}
+
+	tallies := m.tallied.tallies
+	tallies = tallies[sort.Search(len(tallies), func(i int) bool { return tallies[i].last() >= s.from }):]
+	tallies = tallies[:sort.Search(len(tallies), func(i int) bool { return tallies[i].first > s.upTo })]
+	s.note(m.tallied.id, tallies)
+	return len(tallies) / talliesPerVisit
+}
+
+// matchMessages goes through the range if byMessage is set.
+func (s *Selection) matchMessages(budget *int) (done bool) {
+	for ; s.byMessage && *budget > 0; *budget -= len(s.patterns) {
+		seq, ok := s.index.live.Next(s.from)
+		if !ok || seq > s.upTo {
+			return true
+		}
+
+		text := s.index.Subject(seq)
+		if slices.ContainsFunc(s.patterns, func(pattern string) bool { return subject.Matches(text, pattern) }) {
+			s.into.Add(seq)
+		}
+		s.from = seq + 1
+	}
+	return !s.byMessage
+}
+
 // note records the chunks in which a subject has tallies. Each is searched once for all subjects.
-func (s *Selection) note(t *tallied) {
+func (s *Selection) note(id uint32, tallies []tally) {
 	if s.wanted == nil {
 		s.wanted = make(map[uint64]*wanted)
 	}
-	for _, tally := range t.tallies {
+	for _, tally := range tallies {
 		w := s.wanted[tally.chunk()]
 		if w == nil {
 			w = new(wanted)
 			s.wanted[tally.chunk()] = w
 			s.chunks.Add(tally.chunk())
 		}
-		w.ids = append(w.ids, t.id)
+		w.ids = append(w.ids, id)
 		w.messages += int(tally.count)
 	}
 }
@@ -97,6 +177,7 @@ func (s *Selection) note(t *tallied) {
 func (s *Selection) search(chunk uint64) (cost int) {
 	w, first := s.wanted[chunk], chunk*chunkSeqs
 	last := min(first+chunkSeqs-1, s.upTo)
+	first = max(first, s.from)
 	delete(s.wanted, chunk)
 	s.index.pages.collect(w.ids, first, last, s.into)
 	return 1 + w.passes()*int(s.index.live.CountRange(first, last))/searchedPerVisit

@@ -130,7 +130,7 @@ func (in *Interest) Sweep() {
 	gone.Clear()
 	for budget := in.entry.Scale.Of(SweepMax); budget > 0 && len(in.sweeps) > 0; budget-- {
 		s := &in.sweeps[0]
-		seq, ok := s.view.Seqs().Next(s.from)
+		seq, ok := s.view.From(s.from).Next(s.from)
 		if !ok || seq > s.to {
 			in.views.Release(s.view)
 			in.sweeps = slices.Delete(in.sweeps, 0, 1)

@@ -77,7 +77,7 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 		}
 		put := func(ended func()) { c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), ended) }
 		if needsPreparation(config, s.State()) {
-			c.scan(&preparation{call: c, stream: s, filters: config.Filters(), propose: put})
+			c.scan(&preparation{call: c, stream: s, consumer: config, propose: put})
 			return
 		}
 		put(func() {})

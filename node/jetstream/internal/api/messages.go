@@ -31,7 +31,7 @@ func (c *call) streamPurge(body []byte) {
 		purge := func(ended func()) { c.purge(entry, &request, ended) }
 		searches := subject.HasWildcard(request.Filter) && jsapi.ValidPattern(request.Filter)
 		if s, ok := c.backend.Stream(entry.Group); ok && searches && s.State().NumSubjects > fillBudget {
-			c.scan(&preparation{call: c, stream: s, filters: []string{request.Filter}, propose: purge})
+			c.scan(&preparation{call: c, stream: s, filter: request.Filter, propose: purge})
 			return
 		}
 		c.inTurn(func() { purge(func() {}) })

@@ -159,9 +159,10 @@ func scansSubjects(config *jsapi.ConsumerConfig) bool {
 
 // preparation indexes the messages that the filters of a consumer or a purge select, and then proposes the command.
 type preparation struct {
-	call    *call
-	stream  Stream
-	filters []string
+	call     *call
+	stream   Stream
+	consumer *jsapi.ConsumerConfig // nil for a purge
+	filter   string                // of a purge
 	// propose must call ended once the index is no longer needed.
 	propose func(ended func())
 
@@ -177,8 +178,12 @@ func (p *preparation) abandon() {
 
 func (p *preparation) step() (done bool) {
 	c := p.call
-	if p.fill == nil {
-		p.fill, p.release = p.stream.Preparer().PrepareFilters(p.filters)
+	switch {
+	case p.fill != nil:
+	case p.consumer != nil:
+		p.fill, p.release = p.stream.Preparer().PrepareConsumer(c.consumer, p.consumer)
+	default:
+		p.fill, p.release = p.stream.Preparer().PrepareFilters([]string{p.filter})
 	}
 	if !p.fill(fillBudget) {
 		return false
