@@ -30,6 +30,8 @@ type ticker struct {
 	ticks      uint64   // since the start of the process
 	awake      []*Group // groups that are ticked
 	awakeSpare []*Group // reused as the next awake
+	// absent are the servers without which groups may have quiesced. None of them was reachable when the tick began.
+	absent []ident.Server
 }
 
 // tickerState is the ticker's state for one group.
@@ -71,6 +73,10 @@ func (t *ticker) tickPeers(sink replica.Sink) {
 		if p.FallsSilent(t.step.Mono, timeout) {
 			t.wakeGroupsOn(p.ID, sink)
 		}
+		if at := slices.Index(t.absent, p.ID); at >= 0 && !p.Silent {
+			t.absent = slices.Delete(t.absent, at, at+1)
+			t.wakeGroupsOn(p.ID, sink)
+		}
 		if since, clogged := p.Clogged(t.step.Mono); clogged {
 			t.assumeHeartbeats(p.ID, since, sink)
 		}
@@ -86,7 +92,8 @@ func (t *ticker) assumeHeartbeats(id ident.Server, since int64, sink replica.Sin
 	}
 }
 
-// wakeGroupsOn wakes the groups with a member on an unresponsive server, since they may need a new leader.
+// wakeGroupsOn wakes the groups with a member on a server that has fallen silent or returned: they may need a new leader, or the member
+// may have to catch up.
 func (t *ticker) wakeGroupsOn(id ident.Server, sink replica.Sink) {
 	for _, g := range t.groups.All() {
 		if slices.ContainsFunc(g.Replica.Members(), func(m replica.Member) bool { return m.Server == id }) {
@@ -129,7 +136,7 @@ func (t *ticker) tickGroup(g *Group, sink replica.Sink) {
 }
 
 // tryQuiesce reports whether the group needs no more ticks. The leader quiesces a group once it has been idle for a while and all followers
-// have caught up.
+// that it can reach have caught up.
 func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
 	if g.Replica.Quiesced() {
 		return true
@@ -140,10 +147,16 @@ func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
 	if len(g.Replica.Members()) == 1 {
 		return true // no followers, so no heartbeats
 	}
-	if g.idleFor(t.step) < time.Duration(quiesceAfterTicks*t.config.TickNanos) || !g.Replica.CanQuiesce() || !t.hasQuorum(g) {
+	if g.idleFor(t.step) < time.Duration(quiesceAfterTicks*t.config.TickNanos) || !t.hasQuorum(g) {
 		return false
 	}
-	g.Replica.Quiesce(sink)
+
+	for _, m := range g.Replica.Members() {
+		if !t.reachable(m.Server) && !slices.Contains(t.absent, m.Server) {
+			t.absent = append(t.absent, m.Server)
+		}
+	}
+	g.Replica.QuiesceWithout(t.absent, sink)
 	return g.Replica.Quiesced()
 }
 
@@ -155,12 +168,16 @@ func (t *ticker) hasQuorum(g *Group) bool {
 			continue
 		}
 		voters++
-		p := t.peers.Get(m.Server)
-		if m.Server == t.config.Server || p != nil && !p.Silent {
+		if t.reachable(m.Server) {
 			reachable++
 		}
 	}
 	return reachable > voters/2
+}
+
+func (t *ticker) reachable(server ident.Server) bool {
+	p := t.peers.Get(server)
+	return server == t.config.Server || p != nil && !p.Silent
 }
 
 // stuck reports whether a group is not ticked although it is not quiescent.

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
@@ -20,7 +22,9 @@ var wakeContext = make([]byte, 8)
 func (r *Replica) Quiesced() bool { return r.quiesced }
 
 // CanQuiesce reports whether the replica leads an idle group in which every member has every entry.
-func (r *Replica) CanQuiesce() bool {
+func (r *Replica) CanQuiesce() bool { return r.canQuiesce(nil) }
+
+func (r *Replica) canQuiesce(absent []ident.Server) bool {
 	if !r.Serving() || r.members.sole || r.quiesced || !r.Idle() || r.members.pending != 0 ||
 		r.commit != r.last || r.applier.raftIndex != r.last || r.node.BasicStatus().LeadTransferee != raft.None {
 		return false
@@ -28,15 +32,20 @@ func (r *Replica) CanQuiesce() bool {
 	ready := true
 	r.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id != r.config.ID && (p.Match != r.last || p.State != tracker.StateReplicate || !p.RecentActive) {
-			ready = false
+			m, _ := r.Member(id)
+			ready = ready && slices.Contains(absent, m.Server)
 		}
 	})
 	return ready
 }
 
 // Quiesce quiesces the group, if possible, by sending a last round of heartbeats.
-func (r *Replica) Quiesce(sink Sink) {
-	if r.CanQuiesce() {
+func (r *Replica) Quiesce(sink Sink) { r.QuiesceWithout(nil, sink) }
+
+// QuiesceWithout is like Quiesce, but does not wait for the members on absent servers. The others must be a majority, and the owner must
+// wake the group when an absent server returns.
+func (r *Replica) QuiesceWithout(absent []ident.Server, sink Sink) {
+	if r.canQuiesce(absent) {
 		r.quiesced = true
 		r.tickRaft()
 		r.Advance(sink)
@@ -126,8 +135,10 @@ func BeatOf(r *Replica, m *pb.Message) (raftwire.Beat, bool) {
 	if !response && m.GetType() != pb.MsgHeartbeat {
 		return raftwire.Beat{}, false
 	}
+	// An absent member may still hear this heartbeat. If it lags, it must not conclude that it has the whole log.
+	quiesces := r.quiesced && r.leader && !response && m.GetCommit() == r.last
 	b := raftwire.Beat{
-		Group: r.config.Group, Response: response, Quiesce: r.quiesced && r.leader && !response,
+		Group: r.config.Group, Response: response, Quiesce: quiesces,
 		From: m.GetFrom(), To: m.GetTo(), Term: m.GetTerm(), Commit: m.GetCommit(), Context: m.GetContext(),
 	}
 	if !response && r.commit != r.last { // otherwise Commit already equals what the follower acknowledged

@@ -140,6 +140,7 @@ func (r *Repairer) ReadSucceeded(group ident.Group) {
 
 // Failed handles the error of a file operation, and starts a repair if it indicates corruption.
 func (r *Repairer) Failed(group ident.Group, err error) {
+	r.scrub.alert()
 	if !errors.Is(err, wal.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		return
 	}

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"errors"
+	"time"
 
 	"weir/disk/msgstore"
 	"weir/disk/wal"
@@ -11,6 +12,13 @@ import (
 
 // ScrubNanos is the interval between calls of Scrub, which finds damage in cold data while other replicas still have it.
 const ScrubNanos = int64(5e9)
+
+// After a pass without damage the scrub rests, in proportion to what it has read: an idle server then leaves its disk alone, and a store
+// that costs nothing to verify is still verified often.
+const (
+	restPerMiB  = time.Minute
+	longestRest = 6 * time.Hour
+)
 
 // scrub is the position of the background scan. It visits groups by id, and in each the blocks and then the checkpoint.
 type scrub struct {
@@ -23,17 +31,33 @@ type scrub struct {
 	block  msgstore.BlockID // what it verifies, unless it is the last
 	// suspect is a group that is scanned without pauses because a peer reported damage; 0: none.
 	suspect ident.Group
+
+	bytes     int64 // of the blocks in this pass over all groups
+	alerted   bool  // there was a sign of damage during this pass
+	restUntil int64 // monotonic
+}
+
+// alert ends a rest, and has the next pass follow this one at once. Damage seldom comes alone, and a clean pass shows that it is gone.
+func (s *scrub) alert() { s.alerted, s.restUntil = true, 0 }
+
+// endPass returns to the first group.
+func (s *scrub) endPass(now int64) {
+	if !s.alerted && s.bytes > 0 {
+		s.restUntil = now + min(s.bytes>>20, int64(longestRest/restPerMiB))*int64(restPerMiB)
+	}
+	s.group, s.after, s.bytes, s.alerted = 0, 0, 0, false
 }
 
 // Suspect verifies a group at once, from its first block on.
 func (r *Repairer) Suspect(group ident.Group) {
 	if s := &r.scrub; s.suspect == 0 && r.env.NextOnDisk(group) == group {
 		s.suspect, s.group, s.after = group, group, 0
+		s.alert()
 		r.Scrub()
 	}
 }
 
-// Scrub submits the verification of the next block or checkpoint, unless one is in flight.
+// Scrub submits the verification of the next block or checkpoint, unless one is in flight or the scrub rests.
 func (r *Repairer) Scrub() {
 	s := &r.scrub
 	if s.ticket != 0 {
@@ -41,11 +65,22 @@ func (r *Repairer) Scrub() {
 	}
 	next := r.env.NextOnDisk(s.group)
 	if next == 0 {
+		s.endPass(r.step.Mono)
 		next = r.env.NextOnDisk(0)
 	}
 	if next == 0 {
 		return
 	}
+
+	// A pass can take hours, so a catalog mismatch that no majority has decided is compared again at every step.
+	h := r.groups[catalog]
+	if r.config.DigestEvery != 0 && (next == catalog || h != nil && h.mismatch && r.env.Replica(catalog) != nil) {
+		r.exchangeDigests(catalog) // memory can be corrupted too, also while the disk rests
+	}
+	if r.step.Mono < s.restUntil {
+		return
+	}
+
 	if next != s.group {
 		s.group, s.after = next, 0
 	}
@@ -56,13 +91,9 @@ func (r *Repairer) Scrub() {
 	s.of, s.block, s.last = next, order.Block, !more
 	if more {
 		s.after = order.Block
+		s.bytes += int64(order.Size)
 	} else {
 		s.group, s.after = next+1, 0
-	}
-	// A pass can take hours, so a catalog mismatch that no majority has decided is compared again at every step.
-	h := r.groups[catalog]
-	if r.config.DigestEvery != 0 && (next == catalog || h != nil && h.mismatch && r.env.Replica(catalog) != nil) {
-		r.exchangeDigests(catalog) // memory can be corrupted too
 	}
 	s.ticket = r.env.Submit(event.Op{Kind: event.Scrub, Group: next, Snapshot: event.Snapshot{Scrub: order}})
 }

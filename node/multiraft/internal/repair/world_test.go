@@ -43,14 +43,15 @@ type fakeFrame struct {
 
 // fakeReplica is a replica whose Raft id is that of its server.
 type fakeReplica struct {
-	id      ident.Server
-	leader  ident.Server // also its Raft id
-	members []replica.Member
-	applied uint64
-	spoiled uint64                   // by how much its state is wrong
-	rotten  map[msgstore.BlockID]int // damaged blocks; 0 is the checkpoint
-	blocks  msgstore.BlockID
-	stopped bool
+	id         ident.Server
+	leader     ident.Server // also its Raft id
+	members    []replica.Member
+	applied    uint64
+	spoiled    uint64                   // by how much its state is wrong
+	rotten     map[msgstore.BlockID]int // damaged blocks; 0 is the checkpoint
+	blocks     msgstore.BlockID
+	blockBytes int
+	stopped    bool
 }
 
 func newWorld() *fakeWorld {
@@ -174,7 +175,7 @@ func (s *fakeServer) NextOnDisk(from ident.Group) (next ident.Group) {
 }
 
 func (s *fakeServer) NextBlock(group ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
-	return msgstore.Scrub{Block: after + 1}, after < s.replicas[group].blocks
+	return msgstore.Scrub{Block: after + 1, Size: s.replicas[group].blockBytes}, after < s.replicas[group].blocks
 }
 
 func (s *fakeServer) Submit(op event.Op) event.Ticket {

@@ -1,0 +1,47 @@
+package integration
+
+import (
+	"testing"
+
+	"weir/model/meta"
+	"weir/node/replica"
+	"weir/spec/ident"
+)
+
+func TestGroupsQuiesceWithoutAServerAndWakeWhenItReturns(t *testing.T) {
+	for victim := range 3 {
+		for _, killed := range []bool{true, false} {
+			c, other := newCluster(t, 3), (victim+1)%3
+			expectQuiet := func(when string) {
+				c.run(100)
+				for i, r := range c.rigs {
+					r.node.Engine().EachReplica(func(group ident.Group, r *replica.Replica) {
+						if !c.down[i] && !r.Quiesced() {
+							t.Errorf("%s %d (killed: %t), group %d is awake on %d", when, victim, killed, group, i)
+						}
+					})
+				}
+			}
+			c.create("S", 3)
+			expectQuiet("with server")
+
+			// Unless it is killed, it keeps its sessions and stays quiescent, so that only the leader can tell it what it has missed.
+			c.down[victim] = true
+			if killed {
+				c.kill(victim)
+			}
+			c.run(100)
+			c.expect(other, "S", "x", `"seq":1`)
+			expectQuiet("without server")
+
+			c.down[victim] = false
+			if killed {
+				c.restart(victim)
+			}
+			expectQuiet("after the return of server")
+			if got, want := c.rigs[victim].replica(meta.FirstGroup).Commit(), c.rigs[other].replica(meta.FirstGroup).Commit(); got != want {
+				t.Errorf("server %d (killed: %t) is at entry %d of %d", victim, killed, got, want)
+			}
+		}
+	}
+}
