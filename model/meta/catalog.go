@@ -21,6 +21,15 @@ func (m *Machine) ByGroup(group ident.Group) *Stream { return m.byGroup[group] }
 
 // Streams returns an account's streams sorted by name, except those being restored. The slice is read-only and valid until the next Apply.
 func (m *Machine) Streams(account string) []*Stream {
+	streams := m.AllOf(account)
+	if m.restoring > 0 {
+		streams = slices.DeleteFunc(slices.Clone(streams), func(s *Stream) bool { return s.Config.Restoring() })
+	}
+	return streams
+}
+
+// AllOf is like Streams, and includes those being restored.
+func (m *Machine) AllOf(account string) []*Stream {
 	lo, _ := slices.BinarySearchFunc(m.order, account, func(s *Stream, account string) int {
 		return cmp.Compare(s.Account, account)
 	})
@@ -28,11 +37,7 @@ func (m *Machine) Streams(account string) []*Stream {
 	end, _ := slices.BinarySearchFunc(m.order[lo:], account+"\x00", func(s *Stream, account string) int {
 		return cmp.Compare(s.Account, account)
 	})
-	streams := m.order[lo:min(hi, lo+end):min(hi, lo+end)]
-	if m.restoring > 0 {
-		streams = slices.DeleteFunc(slices.Clone(streams), func(s *Stream) bool { return s.Config.Restoring() })
-	}
-	return streams
+	return m.order[lo:min(hi, lo+end):min(hi, lo+end)]
 }
 
 // Restoring returns the streams that are being restored, ascending by account and name.

@@ -148,7 +148,7 @@ func (a *Authenticator) namesAuthUser(result *AuthResult) bool {
 
 // delegate does the same in operator mode, for accounts with external authorization. The account has already accepted the user JWT.
 func (t *trust) delegate(result *AuthResult, identity Identity) (Identity, bool) {
-	a := t.accounts[identity.Account]
+	a := t.accounts.Get(identity.Account)
 	external := &a.Claims.Authorization
 	if !external.IsEnabled() {
 		return identity, true

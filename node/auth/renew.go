@@ -32,7 +32,7 @@ func (a *Authenticator) Renew(was *Identity, wall int64) (Identity, error) {
 // renewSigned is Renew in operator mode. The service is never asked again: a slow one would hold up the update of the account.
 func (a *Authenticator) renewSigned(was *Identity, wall int64) (Identity, error) {
 	t := a.trust
-	account := t.accounts[was.Account]
+	account := t.accounts.Get(was.Account)
 	if err := t.checkChain(account, was.Issuer, wall); err != nil {
 		return Identity{}, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nkeys"
 
+	"weir/model/immutable"
 	"weir/transport/wire"
 )
 
@@ -52,20 +53,35 @@ func (t *TrustConfig) AccountNames() func(account string) string {
 // trust authenticates users in operator mode.
 type trust struct {
 	TrustConfig
-	accounts map[string]*Account
+	accounts immutable.Map[*Account] // replaces Accounts and Texts
 }
 
 func newTrust(config *TrustConfig) (*trust, error) {
-	t := &trust{TrustConfig: *config, accounts: make(map[string]*Account, len(config.Accounts))}
+	t := &trust{TrustConfig: *config}
+	t.Accounts, t.Texts = nil, nil
 	for _, key := range config.Keys {
 		if !nkeys.IsValidPublicOperatorKey(key) {
 			return nil, fmt.Errorf("trusted Keys %q are required to be a valid public operator nkey", key)
 		}
 	}
 	for _, a := range config.Accounts {
-		t.accounts[a.Claims.Subject] = a
+		t.accounts = t.accounts.With(a.Claims.Subject, a)
 	}
 	return t, nil
+}
+
+// WithAccounts returns an authenticator in which some accounts are new or replaced, and others are gone. a must be in operator mode, and
+// does not change.
+func (a *Authenticator) WithAccounts(changed []*Account, removed []string) *Authenticator {
+	next, t := *a, *a.trust
+	for _, account := range changed {
+		t.accounts = t.accounts.With(account.Claims.Subject, account)
+	}
+	for _, key := range removed {
+		t.accounts = t.accounts.Without(key)
+	}
+	next.trust = &t
+	return &next
 }
 
 // Reasons for rejection, for the log. They contain no secrets.
@@ -167,7 +183,7 @@ func validAt(c *jwt.ClaimsData, wall int64) bool {
 
 // accountOf returns the user's account after verifying the chain of signatures.
 func (t *trust) accountOf(user *jwt.UserClaims, wall int64) (*Account, error) {
-	a := t.accounts[accountKey(user)]
+	a := t.accounts.Get(accountKey(user))
 	if err := t.checkChain(a, user.Issuer, wall); err != nil {
 		return nil, err
 	}

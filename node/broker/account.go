@@ -20,11 +20,18 @@ type Account struct {
 	name   string
 	number uint64
 	routes *subs.Table
+	// conns, captures and listeners are the account's part of the broker's.
+	conns     clients
+	captures  map[ident.Group]*capture
+	listeners map[uint64]*subs.Sub
+	// shared is what the account exports, imports and maps. imported are its entries among the importers of others.
+	shared   exports.Account
+	imported []*Importer
 	// mappings rewrite published subjects; nil if there are none.
 	mappings *exports.Mappings
 	// mapped holds their source subjects, which are advertised to links.
 	mapped []string
-	// importers has the imports of its streams by other accounts; nil if there are none.
+	// importers has the imports of its streams by other accounts; nil before the first.
 	importers *subject.Sublist[*Importer]
 	// jetStream is set if the account may have streams. api holds the subscriptions of the JetStream API.
 	jetStream bool
@@ -47,12 +54,13 @@ type Account struct {
 // Add adds an account. If the broker is already open, Serve must follow.
 func (b *Broker) Add(name string, jetStream bool) *Account {
 	assert.True(b.named[name] == nil, "names of accounts are unique", uint64(len(b.accounts)))
-	a := &Account{broker: b, name: name, number: uint64(len(b.accounts)), routes: subs.NewTable(b.config.Random), jetStream: jetStream}
+	a := b.Detached(name)
+	a.number, a.jetStream = uint64(len(b.accounts)), jetStream
 	b.accounts = append(b.accounts, a)
 	b.named[name] = a
 	a.routes.EnableBacklog((*backlogOwner)(a))
 	a.routes.OfferMQTT = a.offerMQTT
-	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
+	a.routes.Watches.OnChange = func() { b.watched = append(b.watched, a) }
 	if b.config.Sessions.Info.Cluster != "" { // a standalone server has no peers
 		b.interest.join(name, a.routes)
 		a.routes.Relay = func(stream ident.Group, m *subs.Message) bool { return b.handlers.Cluster.Relay(name, stream, m) }
@@ -63,7 +71,42 @@ func (b *Broker) Add(name string, jetStream bool) *Account {
 	return a
 }
 
-// Accounts returns the accounts, indexed by their numbers. The caller must not modify the slice.
+// Detached returns an empty account that is not one of the broker's. What is sent in it reaches nobody.
+func (b *Broker) Detached(name string) *Account {
+	a := &Account{
+		broker: b, name: name, routes: subs.NewTable(b.config.Random),
+		conns: clients{}, captures: map[ident.Group]*capture{}, listeners: map[uint64]*subs.Sub{},
+	}
+	a.routes.Tracing = msgtrace.Account{Random: b.config.Random, Publish: a.reportTrace}
+	return a
+}
+
+// InUse reports whether a connection, JetStream or another account may depend on the account.
+func (a *Account) InUse() bool {
+	return len(a.conns)+len(a.captures)+len(a.listeners)+a.routes.Watches.Len()+len(a.shared.Imports)+len(a.shared.Exports) > 0
+}
+
+// Remove removes an account that is not in use. Numbers are not reused, so that a late response cannot reach another tenant.
+func (b *Broker) Remove(a *Account) {
+	assert.True(!a.InUse(), "nothing depends on a removed account", a.number)
+	if b.vacant == nil {
+		b.vacant = b.Detached("")
+	}
+
+	for _, sub := range a.api {
+		a.leaveHome(sub, 0)
+	}
+	a.setMappings(nil)
+	b.services.Forget(a.routes)
+	b.interest.remove(a, b.vacant.routes)
+	b.accounts[a.number] = b.vacant
+	delete(b.named, a.name)
+}
+
+// Removed reports whether a only stands at the number of an account that was removed.
+func (a *Account) Removed() bool { return a == a.broker.vacant }
+
+// Accounts returns the accounts, indexed by their numbers; see Account.Removed. The caller must not modify the slice.
 func (b *Broker) Accounts() []*Account { return b.accounts }
 
 // Account returns the named account, or nil.
@@ -71,11 +114,17 @@ func (b *Broker) Account(name string) *Account { return b.named[name] }
 
 // Open connects the accounts' imports and exports and starts their internal services.
 func (b *Broker) Open() {
-	b.importServices()
+	importers := b.setShared(b.config.Shared)
+	b.config.Shared = nil
+	for _, a := range importers {
+		a.importServices()
+	}
 	for _, a := range b.accounts {
 		b.Serve(a)
 	}
-	b.importStreams() // after the subscriptions of the server itself, which do not listen to other accounts
+	for _, a := range importers {
+		a.importStreams() // after the subscriptions of the server itself, which do not listen to other accounts
+	}
 }
 
 // Serve subscribes the internal services of an account. Without JetStream, API requests get a "not enabled" error.
@@ -115,7 +164,7 @@ func (b *Broker) apiSubjects(a *Account) []string {
 	switch {
 	case !b.config.Sessions.Info.JetStream:
 		return nil
-	case !a.jetStream && (b.importsAPI(a) || b.config.Sessions.LeafNodes.SharedAPI[a.name]):
+	case !a.jetStream && (a.importsAPI() || b.config.Sessions.LeafNodes.SharedAPI[a.name]):
 		return nil // another account or system answers
 	case !a.jetStream:
 		return []string{"$JS.API.>"}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/broker/subs"
@@ -67,7 +69,8 @@ func (a *Account) Congested(subject []byte) bool {
 func (a *Account) Listen(token uint64, pattern string) {
 	sub := &subs.Sub{Receiver: bridge.ListenReceiver{To: &a.broker.handlers.JetStream}, Pattern: pattern, Handler: token}
 	a.routes.Subscribe(sub)
-	a.broker.listeners[token] = listener{a.routes, sub}
+	a.broker.listeners[token] = a
+	a.listeners[token] = sub
 }
 
 // Watch reports changes of interest in a subject to JetStream.InterestChanged, and returns the current state. w.Token must be unique.
@@ -81,11 +84,13 @@ func (a *Account) Watch(w *subs.Watch) bool {
 // whether there are more than it infoChanged at once.
 func (b *Broker) TellInterest() (more bool) {
 	b.changed = b.changed[:0]
-	for _, a := range b.accounts {
+	b.watched = slices.DeleteFunc(b.watched, func(a *Account) bool {
 		left := false
 		b.changed, left = a.routes.Watches.Changed(b.changed)
-		more = more || left
-	}
+		return !left
+	})
+	more = len(b.watched) > 0
+
 	for _, w := range b.changed {
 		if _, watched := b.watches[w.Token]; watched { // an earlier callback may have cancelled this watch
 			b.handlers.JetStream.InterestChanged(w.Token, w.Interested())

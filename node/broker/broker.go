@@ -40,7 +40,7 @@ type Config struct {
 	ScopedReplies bool
 	// Claims is set if the host answers requests about account JWTs.
 	Claims bool
-	// Shared holds the validated exports, imports and mappings of the accounts.
+	// Shared holds the validated exports, imports and mappings with which Open connects the accounts.
 	Shared []exports.Account
 	// Random chooses members of queue groups, and destinations of mappings.
 	Random subs.Random
@@ -93,7 +93,8 @@ type Broker struct {
 
 	accounts []*Account // by their numbers
 	named    map[string]*Account
-	renames  bool // an account has mappings
+	vacant   *Account // stands at the numbers of removed accounts
+	renaming int      // accounts with mappings
 	services *exports.Services
 
 	clients clients
@@ -103,6 +104,7 @@ type Broker struct {
 	swept   []*Account     // accounts whose tables hold subscriptions that have ended
 
 	backlogged []*Account // accounts in whose tables messages wait, in the order of their turns
+	watched    []*Account // accounts whose watches have changes to report
 	steps      uint64
 
 	together bool    // another server has connected at least once, so INFO lists URLs

@@ -16,27 +16,22 @@ import (
 type jetStreamSubs struct {
 	interest  *exchange
 	captures  map[ident.Group]*capture // by stream
-	listeners map[uint64]listener      // by token
+	listeners map[uint64]*Account      // by token
 	watches   map[uint64]watch         // by token
 	changed   []*subs.Watch            // scratch
 	capturing []ident.Group            // streams whose Capture may be incomplete, without duplicates
 }
 
 func newJetStreamSubs(interest *exchange) jetStreamSubs {
-	return jetStreamSubs{interest: interest, captures: map[ident.Group]*capture{}, listeners: map[uint64]listener{}, watches: map[uint64]watch{}}
-}
-
-// listener is a subscription of JetStream itself.
-type listener struct {
-	routes *subs.Table
-	sub    *subs.Sub
+	return jetStreamSubs{interest: interest, captures: map[ident.Group]*capture{}, listeners: map[uint64]*Account{}, watches: map[uint64]watch{}}
 }
 
 // Unlisten ends a listener, if it is there.
 func (js *jetStreamSubs) Unlisten(token uint64) {
-	if l, ok := js.listeners[token]; ok {
+	if a, ok := js.listeners[token]; ok {
 		delete(js.listeners, token)
-		l.routes.Unsubscribe(l.sub)
+		a.routes.Unsubscribe(a.listeners[token])
+		delete(a.listeners, token)
 	}
 }
 
@@ -72,7 +67,7 @@ func (a *Account) captureOf(stream ident.Group) *capture {
 	c := a.broker.captures[stream]
 	if c == nil {
 		c = &capture{account: a}
-		a.broker.captures[stream] = c
+		a.broker.captures[stream], a.captures[stream] = c, c
 	}
 	return c
 }
@@ -208,12 +203,12 @@ func (a *Account) eachHome(sub *subs.Sub, by homeCount, change func(account, pat
 }
 
 // countImportedHomes withdraws (-1) or announces (1) the patterns that streams capture through imports, around a change of the imports.
-func (js *jetStreamSubs) countImportedHomes(by int) {
-	for _, stream := range slices.Sorted(maps.Keys(js.captures)) {
-		c := js.captures[stream]
+func (a *Account) countImportedHomes(by int) {
+	for _, stream := range slices.Sorted(maps.Keys(a.captures)) {
+		c := a.captures[stream]
 		for _, sub := range c.subs {
 			for account, pattern := range c.account.routes.Imported(sub) {
-				js.interest.changeHome(account, pattern, homeCount{Count: by, Led: by * c.led()})
+				a.broker.interest.changeHome(account, pattern, homeCount{Count: by, Led: by * c.led()})
 			}
 		}
 	}
@@ -236,6 +231,7 @@ func (js *jetStreamSubs) Release(stream ident.Group) {
 func (js *jetStreamSubs) forgetUnused(stream ident.Group, c *capture) {
 	if len(c.subs)+len(c.missing)+len(c.replies) == 0 && c.name == "" {
 		delete(js.captures, stream)
+		delete(c.account.captures, stream)
 	}
 }
 

@@ -35,7 +35,8 @@ func (b *Broker) Sender(id ident.Conn) backpressure.Sender {
 // client is a connection.
 type client struct {
 	session  *session.Session
-	armed    int64 // monotone time of the deadline that is set; 0: none
+	account  *Account // nil until it is admitted
+	armed    int64    // monotone time of the deadline that is set; 0: none
 	backlog  backlog
 	reported bool // the monitor knows that it has connected
 	parted   bool // it was sent to another server
@@ -139,6 +140,9 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
+	if c.account != nil {
+		delete(c.account.conns, id)
+	}
 	slow := b.handlers.Monitor.Closed(c.session)
 	if a := b.named[c.session.Identity().Account]; slow && a != nil { // nil: the client never authenticated
 		a.slow++
@@ -172,11 +176,22 @@ func (b *Broker) arm(id ident.Conn, c *client) {
 // ids returns the connections, in order.
 func (b *Broker) ids() []ident.Conn { return slices.Sorted(maps.Keys(b.clients)) }
 
+// idsIn returns the connections of some accounts, in order.
+func (b *Broker) idsIn(accounts []string) (ids []ident.Conn) {
+	for _, name := range accounts {
+		if a := b.named[name]; a != nil {
+			ids = append(ids, slices.Sorted(maps.Keys(a.conns))...)
+		}
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
 // FastPathSession returns the session of a client whose messages may go to other clients without the engine (package fastpath); nil if
 // they may not. It changes nothing.
 func (b *Broker) FastPathSession(id ident.Conn) *session.Session {
 	c := b.clients[id]
-	if c == nil || c.backlog.waits() || !c.session.FastPath().MayPublish() || b.renames && b.named[c.session.Identity().Account].mappings != nil {
+	if c == nil || c.backlog.waits() || !c.session.FastPath().MayPublish() || b.renaming > 0 && b.named[c.session.Identity().Account].mappings != nil {
 		return nil
 	}
 	return c.session

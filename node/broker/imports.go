@@ -2,13 +2,13 @@ package broker
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/subject"
 	"weir/node/broker/exports"
-	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -29,110 +29,140 @@ func (b *Broker) describeToService(client ident.Conn, share bool) []byte {
 
 // Reshare replaces the exports, imports and mappings. They are validated, and all their accounts have been added.
 func (b *Broker) Reshare(shared []exports.Account) {
-	b.services.Clear()
-	b.countImportedHomes(-1)
-	defer b.countImportedHomes(1)
-	b.config.Shared, b.renames = shared, false
-	listened := make([][]*subs.Sub, len(b.accounts))
-	for i, a := range b.accounts {
-		a.mappings, a.routes.Tracing.Sampling = nil, msgtrace.Sampling{}
-		a.importers = nil
-		listened[i] = a.routes.Unimport()
+	listed := make(map[string]bool, len(shared))
+	for i := range shared {
+		listed[shared[i].Name] = true
 	}
-	b.importServices()
+
+	shared = slices.Clip(shared)
 	for _, a := range b.accounts {
+		if !a.Removed() && !listed[a.name] {
+			shared = append(shared, exports.Account{Name: a.name})
+		}
+	}
+	b.ReshareSome(shared)
+}
+
+// ReshareSome is like Reshare, but leaves alone the accounts that are not listed. With an account whose exports or mappings change, all its
+// importers must be listed.
+func (b *Broker) ReshareSome(shared []exports.Account) {
+	for _, a := range b.setShared(shared) {
+		a.countImportedHomes(-1)
+		listened := a.unimport()
+
+		a.importServices()
 		if !a.jetStream {
 			b.serveAPI(a) // depends on whether the account imports the API
 		}
-	}
-	b.importStreams()
-	for i, a := range b.accounts {
-		for _, sub := range listened[i] {
+		a.importStreams()
+		for _, sub := range listened {
 			a.routes.Reimport(sub)
 		}
-	}
-	b.eachSubscription((*subs.Table).Reimport)
-}
-
-// eachSubscription visits all subscriptions except those of the JetStream API.
-func (b *Broker) eachSubscription(do func(*subs.Table, *subs.Sub)) {
-	for _, id := range b.ids() {
-		s := b.clients[id].session
-		for _, sub := range s.Subs() {
-			do(s.Table(), sub)
-		}
-	}
-	for _, stream := range slices.Sorted(maps.Keys(b.captures)) {
-		c := b.captures[stream]
-		for _, sub := range c.subs {
-			do(c.account.routes, sub)
-		}
-	}
-	for _, token := range slices.Sorted(maps.Keys(b.listeners)) {
-		do(b.listeners[token].routes, b.listeners[token].sub)
+		a.eachSubscription(a.routes.Reimport)
+		a.countImportedHomes(1)
 	}
 }
 
-// importServices sets up service imports and mappings.
-func (b *Broker) importServices() {
-	for i := range b.config.Shared {
-		shared := &b.config.Shared[i]
-		a := b.named[shared.Name]
-		if len(shared.Mappings) > 0 {
-			mappings, err := exports.NewMappings(shared.Mappings, b.config.Sessions.Info.Cluster)
-			assert.True(err == nil, "mappings of accounts have been checked", a.number)
-			a.mappings, b.renames = mappings, true
+// setShared records what accounts share, and applies their mappings. It returns those whose imports have to be set up again.
+func (b *Broker) setShared(shared []exports.Account) (outdated []*Account) {
+	// A service import holds the export and the mappings of its provider.
+	providers := map[string]bool{}
+	for _, next := range shared {
+		a := b.named[next.Name]
+		remapped := !reflect.DeepEqual(a.shared.Mappings, next.Mappings)
+		if remapped {
+			a.setMappings(next.Mappings)
 		}
-		a.routes.Tracing.Sampling = shared.Trace
+		providers[a.name] = remapped || !reflect.DeepEqual(a.shared.Exports, next.Exports)
 	}
-	for _, a := range b.accounts {
-		a.mapped = a.readvertise(a.mapped, a.mappings.Sources())
-	}
-	b.imports(exports.Service, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
-		for k := range b.config.Shared {
-			if exporter := &b.config.Shared[k]; exporter.Name == from.name {
-				export := exporter.ExportFor(i, a.name)
-				assert.True(export != nil, "imports have been checked", a.number)
-				b.services.Import(a.routes, names, i.Share, exports.Provider{Account: from.name, Routes: from.routes, Export: *export, Mappings: from.mappings})
-			}
+
+	providerChanged := func(i exports.Import) bool { return i.Kind == exports.Service && providers[i.Account] }
+	for _, next := range shared {
+		a := b.named[next.Name]
+		if !slices.Equal(a.shared.Imports, next.Imports) || slices.ContainsFunc(next.Imports, providerChanged) {
+			outdated = append(outdated, a)
 		}
+		a.shared, a.routes.Tracing.Sampling = next, next.Trace
+	}
+	return outdated
+}
+
+func (a *Account) setMappings(list []exports.Mapping) {
+	b := a.broker
+	if a.mappings != nil {
+		a.mappings = nil
+		b.renaming--
+	}
+	if len(list) > 0 {
+		mappings, err := exports.NewMappings(list, b.config.Sessions.Info.Cluster)
+		assert.True(err == nil, "mappings of accounts have been checked", a.number)
+		a.mappings = mappings
+		b.renaming++
+	}
+	a.mapped = a.readvertise(a.mapped, a.mappings.Sources())
+}
+
+// unimport ends the account's imports, and returns the subscriptions that listened to streams.
+func (a *Account) unimport() []*subs.Sub {
+	a.broker.services.Unimport(a.routes)
+	for _, i := range a.imported {
+		i.exporter.importers.Remove(i.Names.There(), i)
+	}
+	a.imported = nil
+	return a.routes.Unimport()
+}
+
+// eachSubscription visits the account's subscriptions except those of the JetStream API.
+func (a *Account) eachSubscription(do func(*subs.Sub)) {
+	for _, id := range slices.Sorted(maps.Keys(a.conns)) {
+		for _, sub := range a.conns[id].session.Subs() {
+			do(sub)
+		}
+	}
+	for _, stream := range slices.Sorted(maps.Keys(a.captures)) {
+		for _, sub := range a.captures[stream].subs {
+			do(sub)
+		}
+	}
+	for _, token := range slices.Sorted(maps.Keys(a.listeners)) {
+		do(a.listeners[token])
+	}
+}
+
+// importServices sets up service imports.
+func (a *Account) importServices() {
+	a.eachImport(exports.Service, func(from *Account, i *exports.Import, names *subject.Renaming) {
+		export := from.shared.ExportFor(i, a.name)
+		assert.True(export != nil, "imports have been checked", a.number)
+		provider := exports.Provider{Account: from.name, Routes: from.routes, Export: *export, Mappings: from.mappings}
+		a.broker.services.Import(a.routes, names, i.Share, provider)
 	})
 }
 
 // importStreams sets up stream imports for subsequent subscriptions.
-func (b *Broker) importStreams() {
-	b.imports(exports.Stream, func(a, from *Account, i *exports.Import, names *subject.Renaming) {
+func (a *Account) importStreams() {
+	a.eachImport(exports.Stream, func(from *Account, i *exports.Import, names *subject.Renaming) {
 		a.routes.Import(subs.StreamImport{Exporter: from.name, From: from.routes, Names: names, Importer: a.name, AllowTrace: i.AllowTrace})
-		from.addImporter(&Importer{Account: a, Names: names})
+		importer := &Importer{Account: a, Names: names, exporter: from}
+		from.addImporter(importer)
+		a.imported = append(a.imported, importer)
 	})
 }
 
-// imports calls do with each import of the kind.
-func (b *Broker) imports(kind exports.Kind, do func(a, from *Account, i *exports.Import, names *subject.Renaming)) {
-	for k := range b.config.Shared {
-		shared := &b.config.Shared[k]
-		for at := range shared.Imports {
-			i := &shared.Imports[at]
-			if i.Kind != kind {
-				continue
-			}
+// eachImport calls do with each import of the kind.
+func (a *Account) eachImport(kind exports.Kind, do func(from *Account, i *exports.Import, names *subject.Renaming)) {
+	for at := range a.shared.Imports {
+		if i := &a.shared.Imports[at]; i.Kind == kind {
 			names, err := subject.NewRenaming(i.Subject, i.Local())
 			assert.True(err == nil, "subjects of imports have been checked")
-			do(b.named[shared.Name], b.named[i.Account], i, names)
+			do(a.broker.named[i.Account], i, names)
 		}
 	}
 }
 
-// importsAPI reports whether an account imports $JS.API from another one. The local "not enabled" responder must then stay silent.
-func (b *Broker) importsAPI(a *Account) bool {
-	for i := range b.config.Shared {
-		shared := &b.config.Shared[i]
-		for at := range shared.Imports {
-			m := &shared.Imports[at]
-			if shared.Name == a.name && m.Kind == exports.Service && subject.Matches("$JS.API.INFO", m.Local()) {
-				return true
-			}
-		}
-	}
-	return false
+// importsAPI reports whether the account imports $JS.API from another one. The local "not enabled" responder must then stay silent.
+func (a *Account) importsAPI() bool {
+	return slices.ContainsFunc(a.shared.Imports, func(i exports.Import) bool {
+		return i.Kind == exports.Service && subject.Matches("$JS.API.INFO", i.Local())
+	})
 }

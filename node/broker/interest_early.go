@@ -83,3 +83,16 @@ func (x *exchange) adopt(a *meshAccount) {
 		}
 	}
 }
+
+// remove undoes join. The other servers may still have the account and it may return, so their interest waits as for an unknown one. An
+// empty table takes its place, because announceAll may be half-way through the list.
+func (x *exchange) remove(a *Account, empty *subs.Table) {
+	mesh := x.named[a.name]
+	if mesh == nil {
+		return // not clustered
+	}
+
+	a.routes.Leave(func(peer ident.Server, i *subs.Interest) { x.early.set(peer, a.name, i) })
+	*mesh = meshAccount{exchange: x, routes: empty}
+	delete(x.named, a.name)
+}

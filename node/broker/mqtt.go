@@ -78,6 +78,8 @@ func (a *Account) offerMQTT(m subs.LinkedMQTT) subs.Audience {
 type Importer struct {
 	Account *Account
 	Names   *subject.Renaming
+
+	exporter *Account
 }
 
 func (a *Account) addImporter(i *Importer) {

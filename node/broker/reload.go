@@ -42,8 +42,15 @@ func (b *Broker) configure(r *event.Reload) (infoChanged bool) {
 
 // Reload applies reloaded settings and closes the clients that they no longer allow.
 func (b *Broker) Reload(r *event.Reload) {
-	infoChanged := b.configure(r)
-	for i, id := range b.ids() {
+	var ids []ident.Conn
+	infoChanged, whole := false, r.Accounts == nil
+	if whole {
+		infoChanged, ids = b.configure(r), b.ids()
+	} else {
+		b.config.Sessions.Auth, ids = r.Users, b.idsIn(r.Accounts)
+	}
+
+	for i, id := range ids {
 		c := b.clients[id]
 		c.session.SetConfig(&b.config.Sessions)
 		if r.Users != nil {
@@ -52,7 +59,7 @@ func (b *Broker) Reload(r *event.Reload) {
 				b.step.Log(event.Info, line)
 			}
 		}
-		if i >= r.Connections {
+		if whole && i >= r.Connections {
 			c.session.Close(wire.MaxConnectionsExceeded, "maximum connections exceeded")
 		}
 		if infoChanged {
@@ -63,7 +70,7 @@ func (b *Broker) Reload(r *event.Reload) {
 	if r.Users == nil {
 		return
 	}
-	for _, id := range slices.Backward(b.ids()) { // the newest have to go
+	for _, id := range slices.Backward(ids) { // the newest have to go
 		b.clients[id].session.EnforceConnectionLimit()
 	}
 }
@@ -81,7 +88,16 @@ func (b *Broker) Consider(id ident.Conn, args []byte) *auth.AuthResult {
 // connections in order.
 func (b *Broker) Reconsider(users *auth.Authenticator, begun map[ident.Conn]*auth.AuthResult) (added []ident.Conn) {
 	users.Inherit(b.config.Sessions.Auth)
-	for _, id := range b.ids() {
+	return b.reconsider(b.ids(), users, begun)
+}
+
+// ReconsiderIn is Reconsider for the clients of some accounts of operators.
+func (b *Broker) ReconsiderIn(accounts []string, users *auth.Authenticator, begun map[ident.Conn]*auth.AuthResult) (added []ident.Conn) {
+	return b.reconsider(b.idsIn(accounts), users, begun)
+}
+
+func (b *Broker) reconsider(ids []ident.Conn, users *auth.Authenticator, begun map[ident.Conn]*auth.AuthResult) (added []ident.Conn) {
+	for _, id := range ids {
 		if begun[id] != nil {
 			continue
 		}

@@ -16,6 +16,15 @@ func (h *sessionHost) Table(account string) *subs.Table {
 	return a.routes
 }
 
+func (h *sessionHost) Bound(id ident.Conn, account string) {
+	c := h.clients[id]
+	if c.account != nil {
+		delete(c.account.conns, id)
+	}
+	c.account = h.named[account]
+	c.account.conns[id] = c
+}
+
 func (h *sessionHost) Members(account string, leaf bool, change int) int {
 	a := h.named[account]
 	members := &a.members
@@ -42,7 +51,7 @@ func (h *sessionHost) Traffic(account string, leaf bool) *session.Traffic {
 func (h *sessionHost) Sweep(account string) { (*Broker)(h).sweepLater(h.named[account]) }
 
 func (h *sessionHost) Rename(s *session.Session, to []byte) ([]byte, bool) {
-	if !h.renames {
+	if h.renaming == 0 {
 		return nil, false
 	}
 	mappings := h.named[s.Identity().Account].mappings

@@ -55,7 +55,7 @@ func (p *process) syncAccounts(end <-chan struct{}) {
 // askForAccounts returns the accounts of other servers as "key|JWT", unless they equal this server's.
 func (p *process) askForAccounts() (packed []string, answered bool) {
 	now := p.current.Load()
-	sum := accountsSum(now.trust)
+	sum := accountsSum(now.listedTrust())
 	request := event.Request{Account: now.SystemAccount, Subject: packSubject, Body: sum[:]}
 	p.host.Gather(request, syncWithin, func(answer []byte) bool {
 		answered = true
@@ -98,7 +98,7 @@ func (p *process) merge(packed []string, fetched bool) error {
 	changed := resolver.Accounts{}
 	for _, entry := range packed {
 		key, text, _ := strings.Cut(entry, "|")
-		a, err := now.accounts.Decode(key, text)
+		a, err := resolver.Accounts{key: now.accounts.Get(key)}.Decode(key, text)
 		switch {
 		case err != nil:
 			problems = append(problems, err)
@@ -117,7 +117,7 @@ func (p *process) merge(packed []string, fetched bool) error {
 
 // isNews reports whether the account supersedes what this server has of it, or was signed after it was deleted here.
 func (s *settings) isNews(a *auth.Account, winsTie bool) bool {
-	if known := s.accounts[a.Claims.Subject]; known != nil {
+	if known := s.accounts.Get(a.Claims.Subject); known != nil {
 		return resolver.Supersedes(a, known, winsTie)
 	}
 	if s.Trust.Dir == "" {

@@ -1,15 +1,11 @@
 package embedded
 
-import (
-	"time"
-
-	"weir/node/broker/exports"
-)
+import "time"
 
 // activationCheckInterval is how often activation tokens are checked. Their expiry has a resolution of one second.
 const activationCheckInterval = time.Second
 
-// expireActivations removes imports when their activation tokens expire, until end is closed.
+// expireActivations begins and ends imports with their activation tokens, until end is closed.
 func (p *process) expireActivations(end <-chan struct{}) {
 	ticker := time.NewTicker(activationCheckInterval)
 	defer ticker.Stop()
@@ -18,15 +14,13 @@ func (p *process) expireActivations(end <-chan struct{}) {
 		case <-end:
 			return
 		case now := <-ticker.C:
-			if !exports.Expired(p.current.Load().shared, now.UnixNano()) {
+			if len(p.current.Load().sharing.Due(now.UnixNano())) == 0 {
 				continue
 			}
 		}
 		p.reloading.Lock()
-		err := p.updateAccounts(nil, nil)
+		next := *p.current.Load()
+		p.activate(&next, next.sharing.Due(time.Now().UnixNano()), nil)
 		p.reloading.Unlock()
-		if err != nil {
-			p.log.Error("Resolver: cannot remove imports with expired activation tokens: " + err.Error())
-		}
 	}
 }

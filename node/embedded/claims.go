@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -19,57 +18,43 @@ import (
 	"weir/node/embedded/internal/resolver"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/node/host"
 )
 
 // Operator tools push account JWTs with requests in the system account, and they take effect immediately.
 
-// sharedByOperators computes what operator-signed accounts share. Imports that their exporter does not permit are dropped and reported.
-func sharedByOperators(t *auth.TrustConfig) (shared []exports.Account, refused []string) {
-	byKey := make(map[string]*auth.Account, len(t.Accounts))
-	for _, a := range t.Accounts {
-		byKey[a.Claims.Subject] = a
-	}
-	for _, a := range t.Accounts {
-		shared = append(shared, exports.FromJWT(a, byKey, time.Now().UnixNano()))
-	}
-	for {
-		problems := exports.Check(shared)
-		if len(problems) == 0 {
-			return shared, refused
-		}
-		for _, p := range slices.Backward(problems) {
-			refused = append(refused, fmt.Sprintf("account %s: %v", p.Account, p.Err))
-			a := &shared[slices.IndexFunc(shared, func(a exports.Account) bool { return a.Name == p.Account })]
-			switch {
-			case p.Import >= 0:
-				a.Imports = slices.Delete(a.Imports, p.Import, p.Import+1)
-			case p.Export >= 0:
-				a.Exports = slices.Delete(a.Exports, p.Export, p.Export+1)
-			default:
-				a.Mappings = slices.Delete(a.Mappings, p.Mapping, p.Mapping+1)
-			}
-		}
-	}
-}
-
-// share computes s.shared from the configuration or the account JWTs, and returns the imports that it had to drop.
+// share computes s.sharing from the account JWTs, if any, and returns what it had to leave out.
 func (s *settings) share() (refused []string) {
-	if s.trust == nil {
-		s.shared = s.Config.Shared()
-	} else {
-		s.shared, refused = sharedByOperators(s.trust)
-	}
-	for i := range s.shared {
-		s.addDefaultDomain(&s.shared[i])
+	if s.trust != nil {
+		s.sharing, _, refused = exports.Graph{}.Update(s.listedTrust().Accounts, nil, time.Now().UnixNano())
 	}
 	return refused
+}
+
+// shared returns the exports, imports and mappings in effect.
+func (s *settings) shared() []exports.Account {
+	all := s.sharing.All()
+	if s.trust == nil {
+		all = s.Config.Shared()
+	}
+	for i := range all {
+		s.addDefaultDomain(&all[i])
+	}
+	return all
+}
+
+// mayStore reports whether an account is granted JetStream.
+func (s *settings) mayStore(account string) bool {
+	if a := s.accounts.Get(account); a != nil {
+		return a.Claims.Limits.IsJSEnabled()
+	}
+	return slices.ContainsFunc(accounts(s), func(a engine.Account) bool { return a.Name == account && a.JetStream != nil })
 }
 
 // addDefaultDomain adds the mappings of default_js_domain, unless the account has JetStream here or maps those subjects itself.
 func (s *settings) addDefaultDomain(a *exports.Account) {
 	mappings := s.JetStream.DefaultDomainMappings(a.Name)
-	storesHere := func(o engine.Account) bool { return o.Name == a.Name && o.JetStream != nil }
-	if len(mappings) == 0 || s.JetStream.Enabled && slices.ContainsFunc(accounts(s), storesHere) {
+	if len(mappings) == 0 || s.JetStream.Enabled && s.mayStore(a.Name) {
 		return
 	}
 	for _, m := range mappings {
@@ -115,7 +100,7 @@ func (p *process) answerClaims(r event.Claims) {
 	switch what {
 	case "LIST":
 		keys := []string{}
-		for _, a := range p.current.Load().trust.Accounts {
+		for _, a := range p.current.Load().listedTrust().Accounts {
 			keys = append(keys, a.Claims.Subject)
 		}
 		value = keys
@@ -163,13 +148,13 @@ func (p *process) answerReload(reply string) {
 func (p *process) lookUp(what string, tokens []string, body []byte) (texts []string) {
 	now := p.current.Load()
 	if what == "LOOKUP" {
-		if a := now.accounts[tokens[3]]; a != nil {
+		if a := now.accounts.Get(tokens[3]); a != nil {
 			return []string{a.Text()}
 		}
 		return []string{""}
 	}
-	if sum := accountsSum(now.trust); !bytes.Equal(body, sum[:]) {
-		for _, a := range now.trust.Accounts {
+	if sum := accountsSum(now.listedTrust()); !bytes.Equal(body, sum[:]) {
+		for _, a := range now.accounts.All() {
 			texts = append(texts, a.Claims.Subject+"|"+a.Text())
 		}
 	}
@@ -186,7 +171,7 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 	}
 	account = a.Claims.Subject
 	now := p.current.Load()
-	t, known := &now.Trust, now.accounts[account]
+	t, known := &now.Trust, now.accounts.Get(account)
 	switch {
 	case !slices.Contains(now.trust.Keys, a.Claims.Issuer):
 		return account, "", errNotTrusted
@@ -194,7 +179,7 @@ func (p *process) pushAccount(tokens []string, text string) (account, message st
 		return account, "", errors.New("jwt update resulted in error - subject does not match jwt content")
 	case known == nil && !resolves(&now.Config):
 		return account, "jwt update skipped", nil
-	case known == nil && t.Limit > 0 && len(now.accounts) >= t.Limit && account != now.SystemAccount:
+	case known == nil && t.Limit > 0 && now.accounts.Len() >= t.Limit && account != now.SystemAccount:
 		return account, "", fmt.Errorf("jwt update resulted in error - the resolver has its limit of %d accounts", t.Limit)
 	case known != nil && known.Claims.IssuedAt > a.Claims.IssuedAt && slices.Contains(now.trust.Keys, known.Claims.Issuer):
 		// An old JWT is no secret, and may grant what has been revoked since.
@@ -256,40 +241,55 @@ func (p *process) deleteAccounts(text string) (message string, err error) {
 	return fmt.Sprintf("deleted %d accounts", len(list)), nil
 }
 
-// updateAccounts stores and activates accounts, and deletes others. What could be stored takes effect even after an error. Without arguments
-// it only evaluates the imports again. The caller holds reloading.
+// updateAccounts stores and activates accounts, and deletes others. What could be stored takes effect even after an error. The caller holds
+// reloading.
 func (p *process) updateAccounts(changed resolver.Accounts, deleted []string) error {
 	next := *p.current.Load()
-	failed := next.storeAccounts(changed, deleted)
-	refused := next.share()
-	change, err := p.change(&next, true)
-	if err != nil {
-		return err
+	stored, gone, err := next.storeAccounts(changed, deleted)
+	p.activate(&next, stored, gone)
+	return err
+}
+
+// activate puts settings into effect that differ from the current ones in the given accounts. The caller holds reloading.
+func (p *process) activate(next *settings, signed []*auth.Account, deleted []string) {
+	sharing, shared, refused := next.sharing.Update(signed, deleted, time.Now().UnixNano())
+	next.sharing = sharing
+	for i := range shared {
+		if next.accounts.Get(shared[i].Name) != nil {
+			next.addDefaultDomain(&shared[i])
+		}
 	}
 	if len(refused) > 0 {
 		p.log.Warn("Resolver: left out: " + strings.Join(refused, "; "))
 	}
-	p.current.Store(&next)
-	p.host.Reload(change)
-	return failed
+
+	p.current.Store(next)
+	p.host.UpdateAccounts(host.AccountsChange{
+		Signed: signed, Accounts: trustedAccounts(signed...), Shared: shared, LeafNodes: next.linkedLeafNodes(),
+		Deleted: deleted, Removed: slices.DeleteFunc(slices.Clone(deleted), next.hasRemote),
+	})
 }
 
-// storeAccounts changes the accounts of s, and their files if there is a directory. It stops at the first error.
-func (s *settings) storeAccounts(changed resolver.Accounts, deleted []string) error {
-	all, t := maps.Clone(s.accounts), &s.Trust
-	defer s.setAccounts(all)
-	s.learned = maps.Clone(s.learned)
+// storeAccounts changes the accounts of s, and their files if there is a directory. It stops at the first error, and returns the accounts
+// that s has gained and lost until then.
+func (s *settings) storeAccounts(changed resolver.Accounts, deleted []string) (stored []*auth.Account, gone []string, err error) {
+	t := &s.Trust
 	for key, a := range changed {
 		if t.Dir == "" {
-			s.learned[key] = a
+			s.learned = s.learned.With(key, a)
 		} else if err := resolver.Store(t.Dir, key, a.Text()); err != nil {
-			return err
+			return stored, nil, err
 		}
-		all[key] = a
+		s.setAccounts(s.accounts.With(key, a))
+		stored = append(stored, a)
 	}
+
 	for _, key := range deleted {
-		delete(all, key)
-		delete(s.learned, key)
+		if s.accounts.Get(key) != nil {
+			s.setAccounts(s.accounts.Without(key))
+			s.learned = s.learned.Without(key)
+			gone = append(gone, key)
+		}
 		if t.Dir == "" {
 			continue
 		}
@@ -298,10 +298,10 @@ func (s *settings) storeAccounts(changed resolver.Accounts, deleted []string) er
 			err = resolver.Purge(t.Dir, key)
 		}
 		if err != nil {
-			return err
+			return stored, gone, err
 		}
 	}
-	return nil
+	return stored, gone, nil
 }
 
 // resolves reports whether accounts can be added at run time.

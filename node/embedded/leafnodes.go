@@ -94,7 +94,7 @@ func (s *settings) loadLeafNodes() (err error) {
 			return fmt.Errorf("%s: with operators, its account has to be the public key of one, not %q", name, config.WithoutSecrets(entry.Account))
 		case entry.Disabled:
 			continue
-		case s.trust != nil && s.accounts[entry.Account] == nil:
+		case s.trust != nil && s.accounts.Get(entry.Account) == nil:
 			s.notice(fmt.Sprintf("leafnodes: %s is dialed once the resolver has its account %s", name, entry.Account))
 		}
 		if entry.Credentials == "" {
@@ -112,7 +112,7 @@ func (s *settings) loadLeafNodes() (err error) {
 func (s *settings) linkedLeafNodes() *host.LeafNodes {
 	linked := *s.leafNodes
 	linked.Remotes = slices.DeleteFunc(slices.Clone(linked.Remotes), func(r remotes.Remote) bool {
-		return s.trust != nil && s.accounts[r.Config.Account] == nil
+		return s.trust != nil && s.accounts.Get(r.Config.Account) == nil
 	})
 	return &linked
 }

@@ -12,11 +12,11 @@ import (
 
 	"github.com/nats-io/jwt/v2"
 
+	"weir/model/immutable"
 	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/config"
 	"weir/node/embedded/flags"
-	"weir/node/embedded/internal/resolver"
 	"weir/node/host"
 	"weir/node/host/cluster"
 	"weir/transport/tcp"
@@ -44,15 +44,19 @@ type settings struct {
 	leafNodes *host.LeafNodes
 	routes    *cluster.Options // nil without a cluster
 
-	trust *auth.TrustConfig // nil without operators
+	trust *auth.TrustConfig // nil without operators; it lists no accounts
+	// listedTrust returns trust with the accounts. That takes long, so it is done on demand.
+	listedTrust func() *auth.TrustConfig
+	// awaitsSystem says that users of the system account may log in as long as its JWT is unknown.
+	awaitsSystem bool
 	// operators holds the claims of those that are given as JWTs.
 	operators []*jwt.OperatorClaims
-	// accounts are those of trust. learned are the ones among them that came while the server ran and that no file holds.
-	accounts, learned resolver.Accounts
+	// accounts are those of the operators. learned are the ones among them that came while the server ran and that no file holds.
+	accounts, learned immutable.Map[*auth.Account]
 	// superseding are the preloaded accounts that are newer than their files.
 	superseding []*auth.Account
-	// shared holds the exports, imports and mappings in effect.
-	shared []exports.Account
+	// sharing holds the exports, imports and mappings of accounts.
+	sharing exports.Graph
 }
 
 // load reads the configuration and the files that it names, as far as there is no error. It writes nothing and dials nobody. previous holds

@@ -114,7 +114,7 @@ func (p *process) findWithExporters(account string, look func(*settings, string)
 	}
 }
 
-// findAccount looks up and activates an unknown account. Accounts found concurrently share one reload.
+// findAccount looks up and activates an unknown account. Accounts found concurrently share one update.
 func (p *process) findAccount(account string, look func(*settings, string) (string, error)) {
 	now := p.current.Load()
 	if !p.lookups.begin(account, func(asked time.Time) bool { return lookupDue(now, account, asked) }) {
@@ -124,7 +124,7 @@ func (p *process) findAccount(account string, look func(*settings, string) (stri
 	text, err := look(now, account)
 	if err != nil {
 		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v", account, err))
-		if errors.Is(err, resolver.ErrUnknown) && now.accounts[account] != nil && account != now.SystemAccount {
+		if errors.Is(err, resolver.ErrUnknown) && now.accounts.Get(account) != nil && account != now.SystemAccount {
 			p.forgetAccount(account)
 		}
 		return
@@ -172,10 +172,10 @@ func (s *settings) fetchSystemAccount() error {
 	if a.Claims.Subject != s.SystemAccount || !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
 		return errors.New("the account server has sent another account, or one that is not signed by a trusted operator")
 	}
-	if err := s.storeAccounts(resolver.Accounts{s.SystemAccount: a}, nil); err != nil {
+	if _, _, err := s.storeAccounts(resolver.Accounts{s.SystemAccount: a}, nil); err != nil {
 		return err
 	}
-	s.share() // what it leaves out is logged with the next update
+	s.share() // what it leaves out waits for exporters that have not been fetched
 	return nil
 }
 
@@ -187,7 +187,7 @@ func (p *process) findRemoteAccounts(find func(account string), end <-chan struc
 	for {
 		now := p.current.Load()
 		for _, r := range now.LeafNodes.Remotes {
-			if !r.Disabled && now.accounts[r.Account] == nil {
+			if !r.Disabled && now.accounts.Get(r.Account) == nil {
 				find(r.Account)
 			}
 		}
@@ -201,7 +201,7 @@ func (p *process) findRemoteAccounts(find func(account string), end <-chan struc
 
 // lookupDue reports whether an account needs a lookup, given the time of the last one (zero: never).
 func lookupDue(now *settings, account string, asked time.Time) bool {
-	known := now.accounts[account]
+	known := now.accounts.Get(account)
 	since := time.Since(asked)
 	switch t := &now.Trust; {
 	case known == nil, known.Claims.Expires != 0 && known.Claims.Expires <= time.Now().Unix():

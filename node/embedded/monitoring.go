@@ -205,14 +205,16 @@ func (m *monitoring) Server() monitor.Server {
 		MemoryBytes: sysinfo.ResidentBytes(os.Getpid()), Cores: runtime.NumCPU(), MaxProcs: runtime.GOMAXPROCS(0), CPU: cpu, Requests: requests,
 		TLSTimeoutNanos: config.DefaultTLSTimeoutNanos, CertificateEndNanos: certificateExpiry(c.guard),
 	}
-	s.Trust, s.InvalidOperators = c.trust, invalidOperators(c.operators, time.Now())
+	if c.trust != nil {
+		s.Trust, s.InvalidOperators = c.listedTrust(), invalidOperators(c.operators, time.Now())
+	}
 	s.MaxConnectLine = c.MaxConnectLineBytes
 	s.UnconnectedRemotes = func() []string { return c.unconnectedRemotes(m.attached()) }
 	s.Certificates, s.Backdate = c.certificates, m.backdate
 	if p.JetStream.Enabled {
 		s.SetAside = func() []string { return m.asides.list(p.dataDir) }
 	}
-	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared, account) }
+	s.Sharing = func(account string) monitor.Sharing { return collector.DescribeSharing(c.shared(), account) }
 	s.Leaf = leafMonitorConfig(&c.Config, m.attached())
 	if c.leafNodes != nil {
 		s.Leaf.CertificateEnd = jsapi.Time(certificateExpiry(c.leafNodes.Guard))

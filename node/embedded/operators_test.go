@@ -141,7 +141,7 @@ func TestPushesKeepTheirOrder(t *testing.T) {
 	for range pushes {
 		must(responses.NextMsg(patience))
 	}
-	if name := s.weir.current.Load().accounts[a.public].Claims.Name; name != fmt.Sprint(pushes) {
+	if name := s.weir.current.Load().accounts.Get(a.public).Claims.Name; name != fmt.Sprint(pushes) {
 		t.Errorf("push %s of %d is in effect", name, pushes)
 	}
 }
@@ -154,8 +154,8 @@ func TestPushVerifiesOnlyItsAccount(t *testing.T) {
 	before := s.weir.current.Load().accounts
 	r.push(s, r.signer.signs(newAccount().claims))
 	s.reload(r.config(fullResolver))
-	for key, a := range before {
-		if s.weir.current.Load().accounts[key] != a {
+	for key, a := range before.All() {
+		if s.weir.current.Load().accounts.Get(key) != a {
 			t.Errorf("account %s was decoded again", key)
 		}
 	}

@@ -40,10 +40,12 @@ func (p *process) reload() error {
 	if err != nil {
 		return err
 	}
-	change, err := p.change(next, difference.Users || admissionDiffers(was, next))
+	removed := removedAccounts(was, next)
+	change, err := p.change(next, difference.Users || len(removed) > 0 || admissionDiffers(was, next))
 	if err != nil {
 		return err
 	}
+	change.Removed = removed
 	if next.routes != nil {
 		change.Cluster = next.routes
 		change.Clients.Advertised = changedURLs(&was.Config, &next.Config)
@@ -66,6 +68,31 @@ func (p *process) reload() error {
 	return nil
 }
 
+// removedAccounts returns the accounts that a reload releases.
+func removedAccounts(was, next *settings) (names []string) {
+	stays := map[string]bool{}
+	for _, a := range accounts(next) {
+		stays[a.Name] = true
+	}
+	for _, a := range accounts(was) {
+		if !stays[a.Name] && !was.hasRemote(a.Name) {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// hasRemote reports whether a leaf remote names an account. Such an account is not released: a link that is being dialed joins it without
+// a login.
+func (s *settings) hasRemote(account string) bool {
+	for i := range s.LeafNodes.Remotes {
+		if s.LeafNodes.Remotes[i].Account == account {
+			return true
+		}
+	}
+	return false
+}
+
 // admissionDiffers reports whether other clients are let in although the users in the configuration are the same: the files of
 // operators or accounts have changed, or the global account has been opened or closed.
 func admissionDiffers(was, next *settings) bool {
@@ -73,7 +100,7 @@ func admissionDiffers(was, next *settings) bool {
 		return onlySystem(&was.Config) != onlySystem(&next.Config)
 	}
 	return !slices.Equal(was.trust.Keys, next.trust.Keys) || !slices.Equal(was.trust.StrictKeys, next.trust.StrictKeys) ||
-		!slices.Equal(was.trust.Texts, next.trust.Texts)
+		!slices.Equal(was.admittingTrust().Texts, next.admittingTrust().Texts)
 }
 
 // keepResolved replaces automatic settings with the values resolved at startup.
@@ -103,7 +130,7 @@ func (p *process) change(next *settings, users bool) (host.Change, error) {
 		AuthTimeoutNanos: limits.AuthTimeoutNanos, TLSPolicy: protection(&next.Config), WebSockets: webSocketEndpoint(&next.Config),
 	}
 	c.Clients.ConnectLineBytes = limits.ConnectLineBytes
-	c.Accounts, c.Shared = accounts(next), next.shared
+	c.Accounts, c.Shared = accounts(next), next.shared()
 	c.Clients.Storage = map[string]*jsapi.AccountLimits{}
 	for _, a := range accounts(next) {
 		if a.JetStream != nil {

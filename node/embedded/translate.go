@@ -60,7 +60,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Linked:        leafEnabled(&s.Config),
 		Claims:        resolves(&s.Config),
 		SystemAccount: s.SystemAccount,
-		Shared:        s.shared,
+		Shared:        s.shared(),
 		Metadata:      s.ServerMetadata,
 		Boot:          self.boot,
 		Server:        self.server,
@@ -147,7 +147,7 @@ func jetStream(j *config.JetStream, dir string) engine.JetStream {
 func accounts(s *settings) []engine.Account {
 	c := &s.Config
 	if s.trust != nil {
-		return trustedAccounts(s.trust)
+		return trustedAccounts(s.listedTrust().Accounts...)
 	}
 	var all []engine.Account
 	for _, a := range c.Accounts {
@@ -178,7 +178,7 @@ func onlySystem(c *config.Config) bool {
 func authConfig(s *settings) auth.Config {
 	c := &s.Config
 	if s.trust != nil {
-		return auth.Config{Trust: s.trust}
+		return auth.Config{Trust: s.admittingTrust()}
 	}
 	a := auth.Config{
 		Token: c.Authorization.Token, NoAuthUser: c.NoAuthUser, Open: onlySystem(c), MapCertificates: c.TLS != nil && c.TLS.VerifyAndMap,

@@ -8,11 +8,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 	_ "time/tzdata" // user JWTs name time zones, and an image may have no files for them
 
 	"github.com/nats-io/jwt/v2"
 
+	"weir/model/immutable"
 	"weir/model/jsapi"
 	"weir/model/schedule"
 	"weir/node/auth"
@@ -46,6 +48,8 @@ func (s *settings) loadTrust(previous *settings) (notices []string, err error) {
 	const missing = "system account %s: it is not among the accounts that the resolver has, nor in resolver_preload"
 	switch {
 	case s.Trust.URL != "": // the start fetches it
+	case s.awaitsSystem:
+		notices = append(notices, fmt.Sprintf(missing+"; until it is pushed, the users that its own key has signed can log in", s.SystemAccount))
 	case s.Trust.Dir != "":
 		notices = append(notices, fmt.Sprintf(missing+"; its users can log in once another server has supplied it", s.SystemAccount))
 	default:
@@ -108,15 +112,21 @@ func invalidOperators(operators []*jwt.OperatorClaims, now time.Time) (reason st
 // loadAccounts combines the stored accounts, those learned under the previous settings, and the preloaded ones. Of two JWTs of an account
 // the newer one counts, wherever it comes from: the older one may grant what has been revoked since.
 func (s *settings) loadAccounts(previous *settings) (notices []string, err error) {
-	all, unusable, err := resolver.Read(s.Trust.Dir, s.trust.Keys, previous.accounts)
+	known := maps.Collect(previous.accounts.All())
+	all, unusable, err := resolver.Read(s.Trust.Dir, s.trust.Keys, known)
 	if err != nil {
 		return nil, err
 	}
-	preloaded, err := s.preloaded(previous.accounts)
+	preloaded, err := s.preloaded(known)
 	if err != nil {
 		return nil, err
 	}
+
+	// Somebody has to push the first accounts. But a JWT that was there and is lost or damaged may have revoked users.
+	neverKnown := previous.trust == nil || previous.awaitsSystem && !previous.hasSystemAccount()
+	s.awaitsSystem = neverKnown && s.Trust.Dir != "" && s.Trust.URL == "" && len(s.operators) == 1 && !s.operators[0].StrictSigningKeyUsage
 	for _, u := range unusable {
+		s.awaitsSystem = s.awaitsSystem && u.Key != s.SystemAccount
 		if a := preloaded[u.Key]; a != nil && u.Account != nil && resolver.Supersedes(a, u.Account, true) {
 			s.superseding = append(s.superseding, a)
 			continue
@@ -124,14 +134,14 @@ func (s *settings) loadAccounts(previous *settings) (notices []string, err error
 		delete(preloaded, u.Key)
 		notices = append(notices, u.Why)
 	}
-	for key, a := range previous.learned {
+	for key, a := range previous.learned.All() {
 		listed := s.Trust.URL != "" || preloaded[key] != nil
 		if listed && slices.Contains(s.trust.Keys, a.Claims.Issuer) {
 			all[key] = a
 		}
 	}
 	if s.Trust.Dir == "" {
-		s.learned = maps.Clone(all)
+		s.learned = frozen(all)
 	}
 	for key, a := range preloaded {
 		switch other := all[key]; {
@@ -139,11 +149,11 @@ func (s *settings) loadAccounts(previous *settings) (notices []string, err error
 			all[key] = a
 		case resolver.Supersedes(a, other, true):
 			all[key] = a
-			delete(s.learned, key)
+			s.learned = s.learned.Without(key)
 			s.superseding = append(s.superseding, a)
 		}
 	}
-	s.setAccounts(all)
+	s.setAccounts(frozen(all))
 	return notices, nil
 }
 
@@ -171,20 +181,41 @@ func (s *settings) preloaded(known resolver.Accounts) (resolver.Accounts, error)
 }
 
 // setAccounts replaces the accounts. It modifies nothing that s shares with other settings.
-func (s *settings) setAccounts(all resolver.Accounts) {
+func (s *settings) setAccounts(all immutable.Map[*auth.Account]) {
 	t := *s.trust
-	t.Accounts, t.Texts = nil, nil
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		t.Accounts = append(t.Accounts, all[key])
-		t.Texts = append(t.Texts, all[key].Text())
-	}
 	s.accounts = all
-	s.trust = &t
+	s.listedTrust = sync.OnceValue(func() *auth.TrustConfig {
+		for _, a := range all.All() {
+			t.Accounts = append(t.Accounts, a)
+			t.Texts = append(t.Texts, a.Text())
+		}
+		return &t
+	})
+}
+
+func frozen(accounts resolver.Accounts) (m immutable.Map[*auth.Account]) {
+	for key, a := range accounts {
+		m = m.With(key, a)
+	}
+	return m
+}
+
+// admittingTrust returns the operators and accounts by which users log in. Claims without any restriction or signing key stand in for a
+// system account that has yet to be pushed.
+func (s *settings) admittingTrust() *auth.TrustConfig {
+	t := *s.listedTrust()
+	if s.awaitsSystem && !s.hasSystemAccount() {
+		claims := jwt.NewAccountClaims(s.SystemAccount)
+		claims.Issuer = s.operators[0].Subject
+		t.Accounts = append(slices.Clip(t.Accounts), &auth.Account{Claims: claims})
+		t.Texts = append(slices.Clip(t.Texts), "")
+	}
+	return &t
 }
 
 // hasSystemAccount reports whether the JWT of the system account is known, or none is needed.
 func (s *settings) hasSystemAccount() bool {
-	return s.SystemAccount == config.DefaultSystemAccount || s.SystemAccount == "" || s.accounts[s.SystemAccount] != nil
+	return s.SystemAccount == config.DefaultSystemAccount || s.SystemAccount == "" || s.accounts.Get(s.SystemAccount) != nil
 }
 
 // storeSuperseding overwrites the files that preloaded JWTs replace, which would otherwise count again once those are taken out of the
@@ -283,9 +314,9 @@ func zone(name string) (*time.Location, error) {
 }
 
 // trustedAccounts are the accounts of operators, and what each may store.
-func trustedAccounts(t *auth.TrustConfig) []engine.Account {
+func trustedAccounts(signed ...*auth.Account) []engine.Account {
 	var all []engine.Account
-	for _, a := range t.Accounts {
+	for _, a := range signed {
 		made := engine.Account{Name: a.Claims.Subject}
 		if l := &a.Claims.Limits; l.IsJSEnabled() {
 			storage := accountLimits(&l.JetStreamLimits)

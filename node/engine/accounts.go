@@ -2,10 +2,12 @@ package engine
 
 import (
 	"cmp"
-	"reflect"
+	"maps"
 	"slices"
+	"time"
 
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 	"weir/node/broker/exports"
 	"weir/node/multiraft"
 )
@@ -27,6 +29,8 @@ type Account struct {
 // openAccounts creates the configured accounts. Without any, the global account gets the server's limits. The global and system accounts
 // always exist.
 func (e *Engine) openAccounts() {
+	e.accounts.Detached = func(name string) bridge.Account { return e.broker.Detached(name) }
+	e.removed = map[string]bool{}
 	if e.config.takesTurns() {
 		e.accounts.Share()
 	}
@@ -67,14 +71,40 @@ func (e *Engine) storageLimits(name string, storage *jsapi.AccountLimits) *jsapi
 	return &limits
 }
 
-// SetAccounts applies the validated accounts, exports and imports of a reloaded configuration. Removed accounts stay, without users. The
+// SetAccounts applies the validated accounts, exports and imports of a reloaded configuration. Others stay until RemoveAccounts. The
 // host calls it before the Reloaded input.
 func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 	e.config.Accounts = all
 	if e.config.takesTurns() {
 		e.accounts.Share()
 	}
-	for _, c := range all {
+	e.putAccounts(all)
+	e.broker.Reshare(shared)
+}
+
+// UpdateAccounts is like SetAccounts, but leaves alone the accounts that it is not given, and also applies the limits. shared must include
+// the importers of the accounts whose exports or mappings change.
+func (e *Engine) UpdateAccounts(changed []Account, shared []exports.Account) {
+	e.putAccounts(changed)
+	e.broker.ReshareSome(shared)
+
+	var storing []*multiraft.Account
+	for _, c := range changed {
+		a := e.accounts.Account(c.Name)
+		if c.JetStream != nil {
+			a.SetLimits(e.storageLimits(c.Name, c.JetStream))
+		}
+		if a.Limits() != nil {
+			storing = append(storing, a)
+		}
+	}
+	e.groups.LimitsChangedOf(storing)
+}
+
+// putAccounts adds the accounts that are new, and grants or withdraws JetStream.
+func (e *Engine) putAccounts(accounts []Account) {
+	for _, c := range accounts {
+		delete(e.removed, c.Name)
 		switch a := e.accounts.Account(c.Name); {
 		case a == nil:
 			a = e.addAccount(c)
@@ -90,9 +120,40 @@ func (e *Engine) SetAccounts(all []Account, shared []exports.Account) {
 			a.SetLimits(e.storageLimits(c.Name, &jsapi.AccountLimits{})) // keep the data, but accept no more
 		}
 	}
-	if len(shared)+len(e.config.Shared) > 0 && !reflect.DeepEqual(shared, e.config.Shared) {
-		e.config.Shared = shared
-		e.broker.Reshare(shared)
+}
+
+// The first attempt to release a removed account leaves its connections time to close. Further ones wait for the rest.
+const (
+	releaseDelay    = time.Second
+	releaseInterval = 10 * time.Second
+)
+
+// RemoveAccounts releases accounts as soon as they have neither connections nor streams. They must share nothing, and after the next
+// Reloaded input no user or leaf remote may name them. The global and system accounts stay.
+func (e *Engine) RemoveAccounts(names []string) {
+	for _, name := range names {
+		if name != globalAccount && name != e.config.SystemAccount && e.broker.Account(name) != nil {
+			e.removed[name] = true
+		}
+	}
+}
+
+// releaseAccounts frees the removed accounts that nothing uses, if that is due.
+func (e *Engine) releaseAccounts() {
+	if e.releaseAt == 0 || e.step.Mono < e.releaseAt {
+		return
+	}
+
+	e.releaseAt = 0
+	for _, name := range slices.Sorted(maps.Keys(e.removed)) {
+		a := e.broker.Account(name)
+		if a.InUse() || e.groups.HasStreams(name) || e.mqtt.Serves(name) {
+			e.releaseAt = e.step.Mono + int64(releaseInterval)
+			continue
+		}
+		e.accounts.Remove(a.Number())
+		e.broker.Remove(a)
+		delete(e.removed, name)
 	}
 }
 

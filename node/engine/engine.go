@@ -30,6 +30,10 @@ type Engine struct {
 	started   int64 // wall-clock time of the start
 	stepAgain bool  // work is left over, so another step is needed immediately
 
+	// removed are the accounts that wait to be released. releaseAt is the monotonic time of the next attempt, or 0.
+	removed   map[string]bool
+	releaseAt int64
+
 	// What the subsystems share.
 	step     step.Context
 	accounts *multiraft.Accounts
@@ -95,7 +99,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.broker.Step(in)
 	case event.Answer:
 		r := in.Request
-		e.accounts.Account(cmp.Or(r.Account, e.config.SystemAccount)).Send([]byte(r.Subject), nil, r.Body)
+		e.accounts.OrDetached(cmp.Or(r.Account, e.config.SystemAccount)).Send([]byte(r.Subject), nil, r.Body)
 	case event.Ask:
 		if a := e.broker.Account(in.Request.Account); a != nil { // a reload may have removed the account
 			a.Request(in.Request)
@@ -142,6 +146,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.setTime(now)
 	e.broker.Tick()
 	e.handleTimers()
+	e.releaseAccounts()
 	e.groups.Resume()
 	e.gate.FollowCatalog()
 	e.groups.EachNewLeader(e.leaderFound) // servers without JetStream track leaders too
@@ -170,6 +175,7 @@ func (e *Engine) Finish(now event.Time, out *event.Outputs) {
 	e.broker.Finish(out)
 	e.step.Flush(out)
 	out.WakeAt = step.Earliest(e.step.Timers.Next(), e.broker.Deadline(), e.groups.Deadline(), e.jetstream.Deadline(), e.mqtt.Deadline(), releaseAt)
+	out.WakeAt = step.Earliest(out.WakeAt, e.releaseAt)
 	if e.stepAgain {
 		out.WakeAt = e.step.Mono
 	}

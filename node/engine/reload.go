@@ -1,9 +1,20 @@
 package engine
 
-import "weir/node/event"
+import (
+	"weir/node/event"
+	"weir/node/internal/step"
+)
 
 // reload applies reloaded client settings.
 func (e *Engine) reload(r *event.Reload) {
+	if len(e.removed) > 0 {
+		e.releaseAt = step.Earliest(e.releaseAt, e.step.Mono+int64(releaseDelay))
+	}
+	if r.Accounts != nil {
+		e.broker.Reload(r)
+		return
+	}
+
 	e.config.Cluster.Tags, e.config.Metadata = r.Tags, r.Metadata
 	if a := r.Advertised; a != nil {
 		e.config.Cluster.Address = a.Address

@@ -63,6 +63,8 @@ type Advertised struct {
 type Reload struct {
 	// Users authenticates clients; nil keeps the current authenticator. Connected clients are checked again, using their original CONNECT.
 	Users *auth.Authenticator
+	// Accounts, unless nil, says that only these accounts have changed. Users must be set, and of the rest only Judgements is read.
+	Accounts []string
 	// Storage maps account names to JetStream limits. Accounts that are not listed keep their limits.
 	Storage map[string]*jsapi.AccountLimits
 	// Judgements are authentication results for connected clients, computed outside the engine with Users. The engine checks the other

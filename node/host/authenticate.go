@@ -139,12 +139,17 @@ func (h *Host) consider(id ident.Conn, login login) (*auth.AuthResult, string) {
 }
 
 // reauthenticate authenticates the connected clients against reloaded users. A second round covers clients that connected meanwhile, and the
-// engine handles the few that remain.
-func (h *Host) reauthenticate(users *auth.Authenticator) map[ident.Conn]*auth.AuthResult {
+// engine handles the few that remain. Unless accounts is nil, only their clients are concerned.
+func (h *Host) reauthenticate(users *auth.Authenticator, accounts []string) map[ident.Conn]*auth.AuthResult {
 	results := map[ident.Conn]*auth.AuthResult{}
 	for range 2 {
 		h.mu.Lock()
-		added := h.node.Engine().Broker().Reconsider(users, results)
+		var added []ident.Conn
+		if b := h.node.Engine().Broker(); accounts == nil {
+			added = b.Reconsider(users, results)
+		} else {
+			added = b.ReconsiderIn(accounts, users, results)
+		}
 		h.mu.Unlock()
 		for _, id := range added {
 			h.authSlots.begin("")

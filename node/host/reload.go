@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
@@ -21,6 +22,8 @@ type Change struct {
 	// Accounts lists all accounts, Shared their exports, imports and mappings.
 	Accounts []engine.Account
 	Shared   []exports.Account
+	// Removed lists the accounts to release; see engine.Engine.RemoveAccounts.
+	Removed []string
 	// JetStream holds the server-wide limits; nil keeps them.
 	JetStream *engine.JetStream
 	// Guard holds the TLS settings for new clients, or nil.
@@ -44,7 +47,7 @@ type Change struct {
 // Reload applies a change. When it returns, clients that are no longer authorized have been sent an error.
 func (h *Host) Reload(change Change) {
 	if users := change.Clients.Users; users != nil {
-		change.Clients.Judgements = h.reauthenticate(users)
+		change.Clients.Judgements = h.reauthenticate(users, nil)
 	}
 	h.renewTracer(change.Trace)
 	h.mu.Lock()
@@ -83,7 +86,47 @@ func (h *Host) Reload(change Change) {
 		h.node.Engine().SetLimits(change.JetStream)
 	}
 	h.node.Engine().SetAccounts(change.Accounts, change.Shared)
+	h.node.Engine().RemoveAccounts(change.Removed)
 	h.stepLocked(0, event.Input{Kind: event.Reloaded, Reload: &change.Clients})
+}
+
+// AccountsChange concerns some accounts of operators.
+type AccountsChange struct {
+	// Signed are the accounts that are new or replaced, and Accounts is what they may store.
+	Signed   []*auth.Account
+	Accounts []engine.Account
+	// Deleted lists the accounts that lose their users, and Removed those of them to release; see engine.Engine.RemoveAccounts.
+	Deleted, Removed []string
+	// Shared holds the exports, imports and mappings of all these accounts and of their importers.
+	Shared []exports.Account
+	// LeafNodes replaces the settings for leaf nodes, of which only the remotes may differ; nil keeps them.
+	LeafNodes *LeafNodes
+}
+
+// UpdateAccounts is like Reload, at a cost that does not depend on the other accounts or their clients. Calls of the two must not overlap.
+func (h *Host) UpdateAccounts(change AccountsChange) {
+	reload := event.Reload{Accounts: append([]string{}, change.Deleted...)}
+	for _, a := range change.Signed {
+		reload.Accounts = append(reload.Accounts, a.Claims.Subject)
+	}
+	h.mu.Lock()
+	users := h.node.Engine().Broker().Sessions().Auth
+	h.mu.Unlock()
+	reload.Users = users.WithAccounts(change.Signed, change.Deleted)
+	reload.Judgements = h.reauthenticate(reload.Users, reload.Accounts)
+
+	h.mu.Lock()
+	if h.ended {
+		h.mu.Unlock()
+		return
+	}
+	if change.LeafNodes != nil {
+		h.leafs.Store(change.LeafNodes)
+		h.remotes.Update(slices.Clone(change.LeafNodes.Remotes))
+	}
+	h.node.Engine().UpdateAccounts(change.Accounts, change.Shared)
+	h.node.Engine().RemoveAccounts(change.Removed)
+	h.stepLocked(0, event.Input{Kind: event.Reloaded, Reload: &reload})
 }
 
 // closeUnpinned closes the connections whose certificates are no longer pinned. mu is held.

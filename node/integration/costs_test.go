@@ -73,7 +73,7 @@ func list(n int, format string) string {
 
 // TestCostsGrowNoFasterThanWhatIsAsked feeds requests, operations and commands of size n and 2n to a server and refuses those
 // for which the number of executed basic blocks more than doubles: one client could then keep the others waiting. Where a
-// request meets something that clients have stored, that is of size n too.
+// request meets something that clients have stored, that is of size n too. What it does not meet (bystanderCosts) must cost nothing.
 //
 //	go test ./node/integration -run TestCosts -covermode=atomic -coverpkg=weir/...,slices,strings,bytes,sort
 //
@@ -198,15 +198,25 @@ func TestCostsGrowNoFasterThanWhatIsAsked(t *testing.T) {
 				t.Fatalf("answer of size %d: %.300q", n, got)
 			}
 		}
-		checkGrowth(t, c.name, c.size, work)
+		checkGrowth(t, c.name, c.size, linear, work)
 	}
 	for _, c := range adminCosts {
-		checkGrowth(t, c.subject, 16, c.work)
+		checkGrowth(t, c.subject, 16, linear, c.work)
+	}
+	for _, c := range bystanderCosts() {
+		checkGrowth(t, c.name, c.size, constant, func(t *testing.T, n int, ask bool) {
+			if r := c.prepared(t, n); ask {
+				c.ask(r, bystanderRepeats)
+			}
+		})
 	}
 }
 
+// The factors by which costs may grow when a size doubles.
+const linear, constant = 2.5, 1.3
+
 // checkGrowth compares the costs of work for size and for twice that. In a child process it does the selected part of the work.
-func checkGrowth(t *testing.T, name string, size int, work func(t *testing.T, n int, ask bool)) {
+func checkGrowth(t *testing.T, name string, size int, factor float64, work func(t *testing.T, n int, ask bool)) {
 	if part, ok := strings.CutPrefix(os.Getenv(costVariable), name+"/"); ok {
 		size, ask, _ := strings.Cut(part, "/")
 		n, _ := strconv.Atoi(size)
@@ -222,7 +232,7 @@ func checkGrowth(t *testing.T, name string, size int, work func(t *testing.T, n 
 			return executedBlocks(t, part+"ask") - executedBlocks(t, part+"prepare")
 		}
 		once, twice := cost(size), cost(2*size)
-		if t.Logf("%d blocks, %d for twice as much", once, twice); float64(twice) > 2.5*float64(once) {
+		if t.Logf("%d blocks, %d for twice as much", once, twice); float64(twice) > factor*float64(once) {
 			t.Errorf("costs grow by %.1f", float64(twice)/float64(once))
 		}
 	})

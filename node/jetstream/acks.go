@@ -83,13 +83,13 @@ func (r *requests) inScope(account *multiraft.Account, ack *jsapi.AckReply) bool
 	if ack.Domain == "" {
 		return true
 	}
-	own, known := r.scopes[account]
+	own, known := r.scopes[account.Name()]
 	if !known {
 		own.domain, own.hash, _ = strings.Cut(strings.TrimSuffix(jsapi.ReplyScope(r.config.Domain, account.Name()), "."), ".")
 		if r.scopes == nil {
-			r.scopes = map[*multiraft.Account]scope{}
+			r.scopes = map[string]scope{}
 		}
-		r.scopes[account] = own
+		r.scopes[account.Name()] = own
 	}
 	return own == scope{ack.Domain, ack.AccountHash}
 }

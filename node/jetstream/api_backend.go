@@ -59,7 +59,7 @@ func (b *apiBackend) Unpin(id ident.Group, consumer uint64, priorityGroup string
 }
 
 func (b *apiBackend) Limits(account string) (*jsapi.Limits, bool) {
-	own := b.accounts.Account(account).Limits()
+	own := b.accounts.OrDetached(account).Limits()
 	return own, own != nil
 }
 
@@ -163,12 +163,12 @@ func (b *apiBackend) Fetch(id ident.Group, seq uint64, done func(*msgstore.Msg, 
 }
 
 func (b *apiBackend) Reply(account, subject string, header, body []byte) {
-	b.forwarder.Reply(b.accounts.Account(account), subject, header, body)
+	b.forwarder.Reply(b.accounts.OrDetached(account), subject, header, body)
 }
 
 func (b *apiBackend) HasInterest(account, subject string) bool {
 	b.subject = append(b.subject[:0], subject...)
-	return b.accounts.Account(account).HasInterest(b.subject)
+	return b.accounts.OrDetached(account).HasInterest(b.subject)
 }
 
 func (b *apiBackend) Pull(id ident.Group, consumer uint64, r *api.Request) {

@@ -109,19 +109,19 @@ func (b *backups) Shared() bool { return b.accounts.Shared() }
 
 func (b *backups) Publish(account string, m *backup.Message) bool {
 	to := []byte(m.Subject)
-	return b.accounts.Account(account).Publish(to, bridge.Message{Subject: to, Reply: []byte(m.Reply), Header: m.Header, Payload: m.Payload}) > 0
+	return b.accounts.OrDetached(account).Publish(to, bridge.Message{Subject: to, Reply: []byte(m.Reply), Header: m.Header, Payload: m.Payload}) > 0
 }
 
 func (b *backups) Congested(account, subject string) bool {
-	return b.accounts.Account(account).Congested([]byte(subject))
+	return b.accounts.OrDetached(account).Congested([]byte(subject))
 }
 
 func (b *backups) HasInterest(account, subject string) bool {
-	return b.accounts.Account(account).HasInterest([]byte(subject))
+	return b.accounts.OrDetached(account).HasInterest([]byte(subject))
 }
 
 func (b *backups) Watch(account, subject string, session uint64) (interested bool) {
-	b.watched[session], interested = b.callbacks.Watch(b.accounts.Account(account), &bridge.Watch{Subject: subject}, func(interested bool) {
+	b.watched[session], interested = b.callbacks.Watch(b.accounts.OrDetached(account), &bridge.Watch{Subject: subject}, func(interested bool) {
 		b.sessions.Interest(session, interested)
 	})
 	return interested
@@ -133,7 +133,7 @@ func (b *backups) Unwatch(session uint64) {
 }
 
 func (b *backups) Listen(account, pattern string, session uint64) {
-	b.chunks[session] = b.callbacks.Subscribe(b.accounts.Account(account), pattern, func(m *bridge.Message) bool {
+	b.chunks[session] = b.callbacks.Subscribe(b.accounts.OrDetached(account), pattern, func(m *bridge.Message) bool {
 		if !m.FromClient() {
 			return false
 		}

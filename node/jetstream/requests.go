@@ -22,7 +22,7 @@ type requests struct {
 	forwarder  *forward.Forwarder
 
 	acks   jsapi.AckParser
-	scopes map[*multiraft.Account]scope // filled on first use
+	scopes map[string]scope // by account, filled on first use
 }
 
 // Requested implements bridge.Requests.
@@ -104,7 +104,7 @@ func (r *requests) flowControl(a *multiraft.Account, m *bridge.Message, path for
 
 // redispatch dispatches an API request as if it had just arrived.
 func (r *requests) redispatch(request *api.Request) {
-	a := r.accounts.Account(request.Account)
+	a := r.accounts.OrDetached(request.Account)
 	m := bridge.Message{Subject: []byte(request.Subject), Reply: []byte(request.Reply), Header: request.Header, Payload: request.Body}
 	if !r.request(a, &m, forward.Path{Client: request.Client}) {
 		a.SendNoResponders(m.Reply)

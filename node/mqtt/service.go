@@ -324,3 +324,6 @@ func (s *Service) Stats(account string) (mqtt.Stats, bool) {
 	}
 	return g.Stream.MQTT().Stats(), true
 }
+
+// Serves reports whether the service holds state of an account.
+func (s *Service) Serves(account string) bool { return s.links[account] != nil }

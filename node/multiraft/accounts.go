@@ -4,6 +4,7 @@ import (
 	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
+	"weir/node/broker/bridge"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/step"
 )
@@ -11,15 +12,19 @@ import (
 // Accounts holds the accounts of a server as JetStream sees them, and shares the engine's time among them: it attributes work to
 // accounts, and spreads long requests over several steps. Package fairshare decides whose turn it is.
 //
-// Accounts are never removed. It is not safe for concurrent use.
+// It is not safe for concurrent use.
 type Accounts struct {
 	// Turns holds the time budgets and the deferred requests.
 	Turns fairshare.Queue
+	// Detached makes an account in which messages reach nobody. An owner that removes accounts must set it.
+	Detached func(name string) bridge.Account
 
 	step    *step.Context
 	report  func(account string, admitted bool)
 	all     []*Account
 	named   map[string]*Account
+	vacant  *Account // stands at the numbers of removed accounts
+	storing *Account // the account that serverLimits has found, or nil
 	shared  bool
 	current *Account // being served; nil for none
 	sliceAt int64    // monotonic time of the next slice; 0 if there is none
@@ -38,7 +43,24 @@ func (t *Accounts) Add(a *Account) {
 	t.named[a.Name()] = a
 }
 
-// All returns the accounts, indexed by their numbers. The caller must not modify the slice.
+// Remove removes the account with a number, which has no streams.
+func (t *Accounts) Remove(number uint64) {
+	if t.vacant == nil {
+		t.vacant = &Account{Account: t.Detached("")}
+	}
+	delete(t.named, t.all[number].Name())
+	t.all[number], t.storing = t.vacant, nil
+}
+
+// OrDetached is like Account for work that may outlast its account. A removed one has no JetStream and no subscribers.
+func (t *Accounts) OrDetached(name string) *Account {
+	if a := t.named[name]; a != nil {
+		return a
+	}
+	return &Account{Account: t.Detached(name)}
+}
+
+// All returns the accounts, indexed by their numbers. Removed ones have neither a name nor limits. The caller must not modify the slice.
 func (t *Accounts) All() []*Account { return t.all }
 
 // Account returns the named account, or nil.
@@ -105,8 +127,12 @@ func (t *Accounts) PublishEvent(a *Account, subject string, build func(advisory.
 
 // serverLimits returns the limits of any account with JetStream, or nil. Those of the server are the same in all.
 func (t *Accounts) serverLimits() *jsapi.Limits {
+	if t.storing != nil && t.storing.limits != nil {
+		return t.storing.limits
+	}
 	for _, a := range t.all {
 		if a.limits != nil {
+			t.storing = a
 			return a.limits
 		}
 	}

@@ -47,9 +47,9 @@ func (gs *Groups) StartStreamsOf(a *Account) {
 	if gs.catalog == nil || a.limits == nil {
 		return
 	}
-	for _, entry := range gs.catalog.All() {
+	for _, entry := range gs.catalog.AllOf(a.Name()) {
 		g := gs.byID[entry.Group]
-		if entry.Account != a.Name() || g == nil || g.Replica != nil || g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage) {
+		if g == nil || g.Replica != nil || g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage) {
 			continue
 		}
 		g.Account = a

@@ -218,5 +218,26 @@ func (gs *Groups) LimitsChanged() {
 	}
 }
 
+// LimitsChangedOf is LimitsChanged for some accounts.
+func (gs *Groups) LimitsChangedOf(accounts []*Account) {
+	if gs.catalog == nil || len(accounts) == 0 {
+		return
+	}
+
+	gs.placement.Introduce() // the handshake has limits only once an account has JetStream
+	for _, a := range accounts {
+		for _, entry := range gs.catalog.AllOf(a.Name()) {
+			if g := gs.byID[entry.Group]; g != nil {
+				gs.usage.update(g)
+			}
+		}
+	}
+}
+
+// HasStreams reports whether the catalog lists a stream of an account.
+func (gs *Groups) HasStreams(account string) bool {
+	return gs.catalog != nil && len(gs.catalog.AllOf(account)) > 0
+}
+
 // CheckProposalSize returns the error for a command of the API that exceeds ProposalBytesMax, or nil.
 func CheckProposalSize(c *command.Command) *jsapi.Error { return quota.CheckProposalSize(c) }

@@ -23,8 +23,12 @@ func findCycles(all []Account) (problems []Problem) {
 				}
 			}
 		}
+		leaving := map[string][]*hop{}
 		for i := range hops {
-			if closes(hops, i) {
+			leaving[hops[i].from] = append(leaving[hops[i].from], &hops[i])
+		}
+		for i := range hops {
+			if closes(leaving, &hops[i]) {
 				at := &hops[i]
 				problems = append(problems, Problem{all[at.account].Name, -1, at.at, -1, ErrCycle})
 			}
@@ -45,16 +49,14 @@ func hopOf(account, at int, name string, i *Import) hop {
 }
 
 // closes searches depth-first from a hop and reports whether it reaches a hop on the search path.
-func closes(hops []hop, i int) bool {
-	s := &hops[i]
+func closes(leaving map[string][]*hop, s *hop) bool {
 	if s.state != 0 {
 		return s.state == 1
 	}
 	s.state = 1
 	cycle := false
-	for next := range hops {
-		n := &hops[next]
-		if n.from == s.to && subject.Overlaps(n.before, s.after) && closes(hops, next) {
+	for _, n := range leaving[s.to] {
+		if subject.Overlaps(n.before, s.after) && closes(leaving, n) {
 			cycle = true
 			break
 		}

@@ -129,15 +129,21 @@ type Problem struct {
 
 // Check validates the accounts and returns their problems in order. Cycles are reported only if there is no other problem.
 func Check(all []Account) (problems []Problem) {
+	named := make(map[string]*Account, len(all))
+	for i := range slices.Backward(all) {
+		named[all[i].Name] = &all[i]
+	}
+
 	for i := range all {
 		a := &all[i]
 		for at := range a.Exports {
-			if err := a.Exports[at].check(all); err != nil {
+			if err := a.Exports[at].check(named); err != nil {
 				problems = append(problems, Problem{a.Name, at, -1, -1, err})
 			}
 		}
+		earlier := importSet{}
 		for at := range a.Imports {
-			if err := a.checkImport(at, all); err != nil {
+			if err := a.checkImport(at, named[a.Imports[at].Account], earlier); err != nil {
 				problems = append(problems, Problem{a.Name, -1, at, -1, err})
 			}
 		}
@@ -153,7 +159,7 @@ func Check(all []Account) (problems []Problem) {
 	return findCycles(all)
 }
 
-func (e *Export) check(all []Account) error {
+func (e *Export) check(named map[string]*Account) error {
 	if !subject.Valid(e.Subject) {
 		return fmt.Errorf("%q is not a valid subject", e.Subject)
 	}
@@ -164,7 +170,7 @@ func (e *Export) check(all []Account) error {
 		return fmt.Errorf("%q is not a valid subject for latencies", e.Latency.Subject)
 	}
 	for _, name := range e.Accounts {
-		if Find(all, name) == nil {
+		if named[name] == nil {
 			return fmt.Errorf("account %q: %w", name, ErrNoAccount)
 		}
 	}
@@ -179,9 +185,22 @@ func Find(all []Account, name string) *Account {
 	return nil
 }
 
-func (a *Account) checkImport(at int, all []Account) error {
+// importSet holds imports of one account, reduced to what makes two of them the same.
+type importSet map[Import]bool
+
+func (s importSet) add(i *Import) (repeated bool) {
+	key := Import{Kind: i.Kind, Account: i.Account, Subject: i.Subject}
+	if i.Kind == Service {
+		key.Subject = i.localPattern()
+	}
+	repeated, s[key] = s[key], true
+	return repeated
+}
+
+// checkImport checks an import against its exporter, which may be nil, and adds it to the earlier ones.
+func (a *Account) checkImport(at int, from *Account, earlier importSet) error {
 	i := &a.Imports[at]
-	from := Find(all, i.Account)
+	repeated := earlier.add(i)
 	if from == nil {
 		return fmt.Errorf("account %q: %w", i.Account, ErrNoAccount)
 	}
@@ -191,10 +210,7 @@ func (a *Account) checkImport(at int, all []Account) error {
 	if from.ExportFor(i, a.Name) == nil {
 		return fmt.Errorf("%s %q of account %q: %w", i.Kind, i.Subject, i.Account, ErrNotExported)
 	}
-	same := func(o Import) bool {
-		return o.Kind == i.Kind && o.Account == i.Account && (o.Subject == i.Subject && i.Kind == Stream || i.Kind == Service && o.localPattern() == i.localPattern())
-	}
-	if slices.ContainsFunc(a.Imports[:at], same) {
+	if repeated {
 		return fmt.Errorf("%s %q of account %q: %w", i.Kind, i.Subject, i.Account, ErrDuplicate)
 	}
 	return nil

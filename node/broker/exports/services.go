@@ -34,7 +34,7 @@ type Services struct {
 	pending map[string]*response
 	// listening holds the tables in which this server subscribes to responses.
 	listening map[*subs.Table]bool
-	imports   []*service
+	imports   map[*subs.Table][]*service // by importer
 	// expiring holds the imports that may have open responses; expireAt is the monotonic time of their next check, or 0.
 	expiring []*service
 	expireAt int64
@@ -70,6 +70,7 @@ type service struct {
 // NewServices returns a Services without imports. Clients must not be able to predict random.
 func NewServices(ctx *step.Context, random subs.Random, describe Describer) *Services {
 	s := &Services{step: ctx, random: random, describe: describe, pending: map[string]*response{}, listening: map[*subs.Table]bool{}}
+	s.imports = map[*subs.Table][]*service{}
 	s.prefix = ReplyPrefix + s.token(4) + "."
 	return s
 }
@@ -81,16 +82,19 @@ func (s *Services) Import(importer *subs.Table, names *subject.Renaming, share b
 	v := &service{Provider: by, owner: s, importer: importer, names: names, share: share}
 	v.sub = &subs.Sub{Receiver: v, Pattern: names.Here(), Home: true, NoImports: true, Through: v}
 	importer.Subscribe(v.sub)
-	s.imports = append(s.imports, v)
+	s.imports[importer] = append(s.imports[importer], v)
 }
 
-// Clear removes all imports. Responses to earlier requests are still delivered.
-func (s *Services) Clear() {
-	for _, v := range s.imports {
-		v.importer.Unsubscribe(v.sub)
+// Unimport removes the imports of an account. Responses to earlier requests are still delivered.
+func (s *Services) Unimport(importer *subs.Table) {
+	for _, v := range s.imports[importer] {
+		importer.Unsubscribe(v.sub)
 	}
-	s.imports = nil
+	delete(s.imports, importer)
 }
+
+// Forget releases the table of a removed account, which no import uses any more.
+func (s *Services) Forget(t *subs.Table) { delete(s.listening, t) }
 
 // enter appends an import to the chain, unless the request has passed it already or has passed too many. Check rejects cycles of
 // imports, but mappings can still close one.

@@ -98,9 +98,3 @@ func activates(token *jwt.ActivationClaims, i *Import, from *auth.Account, wall 
 	}
 	return true
 }
-
-// Expired reports whether the activation token of any import has expired at wall, in unix nanoseconds.
-func Expired(all []Account, wall int64) bool {
-	expired := func(i Import) bool { return i.ExpiresAt != 0 && i.ExpiresAt <= time.Unix(0, wall).Unix() }
-	return slices.ContainsFunc(all, func(a Account) bool { return slices.ContainsFunc(a.Imports, expired) })
-}

@@ -60,6 +60,8 @@ func (b *broker) Table(account string) *subs.Table {
 	return b.tables[account]
 }
 
+func (*broker) Bound(ident.Conn, string) {}
+
 func (b *broker) Members(account string, leaf bool, change int) int {
 	if leaf {
 		account += " leafs"

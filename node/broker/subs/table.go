@@ -160,6 +160,26 @@ func (t *Table) Join(m Mesh) {
 	t.Leafs.clustered = true
 }
 
+// Leave undoes Join for a table that is no longer used. It withdraws the local interest from the other servers, and passes theirs to keep.
+func (t *Table) Leave(keep func(ident.Server, *Interest)) {
+	c := &t.Cluster
+	for _, l := range c.local {
+		c.mesh.Announce(&Interest{Pattern: l.pattern, Queue: l.queue, Origin: l.origin})
+	}
+
+	for len(c.peers) > 0 {
+		p := c.peers[0]
+		for _, s := range p.subs {
+			r := s.remote
+			keep(p.id, &Interest{
+				Pattern: s.Pattern, Queue: s.Queue, Origin: s.Origin, Count: r.count, Behind: r.behind, Slow: r.slow, First: r.first, Stream: r.stream,
+			})
+		}
+		t.DropPeer(p.id)
+	}
+	*c = ClusterInterest{}
+}
+
 // SetInterest records another server's interest. It returns the change in that server's number of interests: 1, 0 or -1.
 func (t *Table) SetInterest(peer ident.Server, i *Interest) int {
 	p := t.Cluster.peer(peer)

@@ -45,6 +45,9 @@ type watched struct {
 
 // Watches are the watches of a table and those whose interest changed.
 type Watches struct {
+	// OnChange, which the owner may set, is called when Changed gets work after it had none.
+	OnChange func()
+
 	index *index
 	byKey map[interestKey]*watched
 	count int
@@ -141,6 +144,9 @@ func (ws *Watches) change(s *Sub, by int) {
 	of.count(s, by)
 	if !s.Home && of.others > 1 {
 		return // every watch had interest before, and has it still
+	}
+	if len(ws.changes) == 0 && ws.OnChange != nil {
+		ws.OnChange()
 	}
 	if of.unchecked == 0 {
 		ws.changes = append(ws.changes, of)

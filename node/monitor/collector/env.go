@@ -21,7 +21,7 @@ type Env interface {
 	Streams
 	// Self describes this server.
 	Self() Self
-	// Publish publishes a message of the server itself to a subject of an account, given by its place in Accounts.
+	// Publish publishes a message of the server itself to a subject of an account, given by its number.
 	Publish(account uint64, to, payload []byte)
 	// Queues returns the lengths of the internal queues.
 	Queues() []monitor.Queue
@@ -29,12 +29,14 @@ type Env interface {
 
 // Clients gives read access to the connections and accounts.
 type Clients interface {
-	// System returns the place of the system account in Accounts, and its subscriptions.
+	// System returns the number of the system account, and its subscriptions.
 	System() (uint64, *subs.Table)
 	// Routes does the same for any account. The table is nil for an unknown one.
 	Routes(account string) (uint64, *subs.Table)
-	// Accounts returns all accounts; their places do not change.
+	// Accounts returns all accounts.
 	Accounts() []Account
+	// Account returns the account with a number.
+	Account(number uint64) Account
 	// EachSession calls visit with every open connection, in no order. The engine may run during visit.
 	EachSession(visit func(*session.Session))
 	// Session returns an open connection, or nil.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
@@ -113,9 +112,8 @@ func (v *Collector) connectionsEvent(t *monitor.Tenant) *connectionsEvent {
 
 // accountStats returns the counters of an account; all zero for an unknown one.
 func (v *Collector) accountStats(name string) *monitor.Tenant {
-	accounts := v.env.Accounts()
-	if at := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == name }); at >= 0 {
-		return &accounts[at].Tenant
+	if number, routes := v.env.Routes(name); routes != nil {
+		return new(v.env.Account(number).Tenant)
 	}
 	return &monitor.Tenant{Name: name}
 }

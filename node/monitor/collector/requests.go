@@ -19,7 +19,7 @@ const accountPrefix = "$SYS.REQ.ACCOUNT."
 // systemRequests is the collector as the receiver of requests about the server, on $SYS.REQ.
 type systemRequests Collector
 
-// Serve subscribes to the system requests of an account, given by its index in Env.Accounts. Clients may query their own identity and
+// Serve subscribes to the system requests of an account, given by its number. Clients may query their own identity and
 // account; those of the system account may query everything.
 func (v *Collector) Serve(number uint64, a *Account) {
 	self := v.env.Self()
@@ -78,7 +78,7 @@ func (q *systemRequests) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	if subject == pingSubject {
 		question.What = "STATSZ"
 	}
-	account := v.env.Accounts()[sub.Handler].Name
+	account := v.env.Account(sub.Handler).Name
 	if account != self.Server.SystemAccount {
 		question.Account = account
 	} else if rest, ok := strings.CutPrefix(subject, accountPrefix); ok {
@@ -96,7 +96,7 @@ func (q *systemRequests) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	return true
 }
 
-// respond has a query answered, in the account with the given place in Env.Accounts.
+// respond has a query answered, in the account with the given number.
 func (v *Collector) respond(account uint64, q Query) {
 	reply, answered := monitor.Busy(), false
 	if delegate := v.env.Self().Delegate; delegate != nil {

@@ -87,16 +87,20 @@ func (s *subsystems) Routes(account string) (uint64, *subs.Table) {
 }
 
 func (s *subsystems) Accounts() []Account {
-	all := make([]Account, len(s.Broker.Accounts()))
-	for i, a := range s.Broker.Accounts() {
-		all[i] = s.describe(a)
+	all := make([]Account, 0, len(s.Broker.Accounts()))
+	for _, a := range s.Broker.Accounts() {
+		if !a.Removed() {
+			all = append(all, s.describe(a))
+		}
 	}
 	return all
 }
 
+func (s *subsystems) Account(number uint64) Account { return s.describe(s.Broker.Accounts()[number]) }
+
 // describe describes an account to monitoring.
 func (s *subsystems) describe(a *broker.Account) Account {
-	limits := s.Deps.Accounts.Account(a.Name()).Limits()
+	limits := s.Deps.Accounts.OrDetached(a.Name()).Limits()
 	members, t, slow := a.Clients()
 	leafs, routes := a.ServerTraffic()
 	return Account{Routes: a.Routes(), Limits: limits, Tenant: monitor.Tenant{
