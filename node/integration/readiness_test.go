@@ -70,10 +70,15 @@ func TestServerIsHealthyOnlyWithItsStreams(t *testing.T) {
 			if wiped {
 				back = c.wipe(2, unchanged)
 			} else {
-				c.restart(2)
+				c.rigs[back].restart()
 			}
 			r := c.rigs[back]
 			r.disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/" + storage.GroupDir(meta.FirstGroup), Err: vfs.ErrNoSpace})
+			if !wiped { // only now, because a quiescent leader sends the snapshot as soon as it is woken
+				c.down[back] = false
+				c.connect(back, 0)
+				c.connect(back, 1)
+			}
 			for tick := range 100 {
 				if r.health() == healthy {
 					t.Fatalf("healthy after %d ticks, without the messages", tick)
