@@ -19,6 +19,16 @@ const dataDirName = "jetstream"
 // temporaryBase is the store_dir of a server whose operator has named none.
 func temporaryBase() string { return filepath.Join(os.TempDir(), "nats") }
 
+// defaultStoreDir returns the store_dir that the environment has for a server without one, or "". The systemd unit sets it, because its
+// temporary directory ends with each stop.
+func defaultStoreDir() string {
+	// An operator may have made the temporary directory last. The data in it stays in use.
+	if entries, _ := os.ReadDir(dataDirIn("")); len(entries) > 0 {
+		return ""
+	}
+	return os.Getenv("WEIR_DEFAULT_STORE_DIR")
+}
+
 // dataDirIn returns the absolute path of the data for a store_dir, which may be "".
 func dataDirIn(base string) string {
 	if base == "" {

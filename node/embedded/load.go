@@ -125,6 +125,9 @@ func readOptions(o *Options) (*settings, error) {
 		return s, err
 	}
 	s.warnings = append(s.warnings, s.Notices()...)
+	if s.JetStream.StoreDir == "" && !s.private {
+		s.JetStream.StoreDir = defaultStoreDir()
+	}
 	s.useStoreDir(s.JetStream.StoreDir)
 	return s, nil
 }

@@ -137,6 +137,28 @@ func TestServersWithoutAStoreDirectoryFindTheirOwn(t *testing.T) {
 	expect("4003", "port-4003/jetstream")
 }
 
+func TestDefaultStoreDirectoryLeavesNoDataBehind(t *testing.T) {
+	fallback, named := t.TempDir(), t.TempDir()
+	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("WEIR_DEFAULT_STORE_DIR", fallback)
+	expect := func(base string, flags ...string) {
+		t.Helper()
+		s, release, err := loadForStart(&Options{Flags: flags})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer release()
+		if s.dataDir != dataDirIn(base) {
+			t.Errorf("%v: the data is in %s, want it below %s", flags, s.dataDir, base)
+		}
+	}
+
+	expect(fallback, "-js")
+	expect(named, "-js", "-sd", named)
+	newTestServer(t, true).start(fmt.Sprintf("jetstream { store_dir: %q }", temporaryBase())).stop()
+	expect(temporaryBase(), "-js")
+}
+
 // TestOnlyTheDataDirectoryHasToBeWritable is the case of a container with a volume at the usual path. A directory in the place of the lock
 // file stands for permissions, which do not bind root.
 func TestOnlyTheDataDirectoryHasToBeWritable(t *testing.T) {

@@ -144,6 +144,10 @@ func serve(args []string) int {
 	// Free the recovery buffers now; on an idle server the next collection may be far off.
 	debug.FreeOSMemory()
 	sysinfo.TuneGC()
+
+	stopReloads := c.answerReloads(server.Reload)
+	defer stopReloads()
+	c.notifyReady()
 	return c.ended(c.obey(server))
 }
 

@@ -49,6 +49,11 @@ func sendSignal(order string) error {
 	if pid <= 0 {
 		return fmt.Errorf("%d is no process id", pid)
 	}
+	if signal == syscall.SIGHUP {
+		if asked, err := requestReload(pid); asked {
+			return err
+		}
+	}
 	if err := kill(pid, signal); err != nil {
 		return fmt.Errorf("signal %q to process %d: %w", word, pid, err)
 	}
