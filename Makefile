@@ -27,6 +27,8 @@
 #   make install [PREFIX=/usr/local] [DESTDIR=]          install binary, manual, completions and lessons; make uninstall removes them
 #   make release [PLATFORMS="linux/amd64"]               archives for Linux, macOS and Windows, .deb and .rpm, with checksums, in dist
 #   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
+#   make guest [PARTS="cuts errors"] [ARGS="-cuts 8"]    under a real kernel in qemu: power cuts, write errors, systemd, Docker; and arm64.
+#                                                        docs/guest.md names the Debian packages that it needs
 #   make manual                                          run the manual's commands, with those of the nats tool
 #   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
 #   make s3 [MINIO=minio] [MEGABYTES=1000]               back up a cluster under load to MinIO on loopback, destroy its disks, restore
@@ -55,7 +57,7 @@ NATS ?= bin/tools/nats
 SITE ?=
 
 .PHONY: run cluster build release quick test soak check race sim plants torture upgrade apps move follow crash oracle sidebyside coverage isolation bench fuzz
-.PHONY: stage install uninstall installcheck manual mqtt s3
+.PHONY: stage install uninstall installcheck guest manual mqtt s3
 
 build:
 	$(GO) build -o bin/weir ./cmd/weir
@@ -100,6 +102,19 @@ release: stage $(if $(filter linux/%,$(PLATFORMS)),$(NFPM))
 installcheck: $(NATS)
 	$(MAKE) release PLATFORMS=linux/$$($(GO) env GOARCH)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" deploy/installcheck $(ARGS)
+
+GUEST_PARTS = $(or $(PARTS),cuts errors controls systemd docker arm64)
+guest_runs = $(filter $(1),$(GUEST_PARTS))
+
+guest: bin/guest/root.img
+	GOARCH=amd64 $(STATIC) -o bin/linux/amd64/weir ./cmd/weir
+	$(if $(call guest_runs,arm64),GOARCH=arm64 $(STATIC) -o bin/linux/arm64/weir ./cmd/weir)
+	$(if $(call guest_runs,systemd),$(MAKE) release PLATFORMS=linux/amd64)
+	$(if $(call guest_runs,controls),GOARCH=amd64 $(STATIC) -o bin/guest/nats-server github.com/nats-io/nats-server/v2)
+	$(GO) run ./cmd/internal/guest -deb dist/weir_$(VERSION)_amd64.deb -reference bin/guest/nats-server $(ARGS) $(GUEST_PARTS)
+
+bin/guest/root.img: cmd/internal/guest/scripts/build cmd/internal/guest/scripts/init
+	$< $(@D)
 
 manual: $(NATS)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" WEIR_SOAK=1 $(GO) test -count=1 -run Manual ./cmd/weir
