@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -118,9 +119,10 @@ func TestManualCommandsRun(t *testing.T) {
 			}
 			ran := 0
 			seen := map[string]bool{}
-			for topic, commands := range pages {
+			// A command that several pages show runs under the first.
+			for _, topic := range slices.Sorted(maps.Keys(pages)) {
 				var lines []string
-				for _, c := range commands {
+				for _, c := range pages[topic] {
 					complete := !c.inline || program == "weir" || strings.Contains(c.line, "backups/")
 					if complete && strings.HasPrefix(c.line, program) && runnable.MatchString(c.line) && !seen[c.line] {
 						lines = append(lines, c.line)
