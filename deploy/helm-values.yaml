@@ -15,11 +15,19 @@ container:
       valueFrom:
         secretKeyRef: { name: weir-routes, key: password }
   merge:
+    # The chart adds the port and scheme of config.monitor, which must stay enabled.
+    # A rollout waits until the replicas of a pod have caught up. A full volume or a damaged stream keeps no client away.
+    startupProbe:
+      httpGet: { path: "/healthz?startup=true" }
+    readinessProbe:
+      httpGet: { path: "/healthz?js-server-only=true" }
+    livenessProbe:
+      httpGet: { path: "/healthz?js-enabled-only=true" }
     lifecycle:
-      # A pod enters lame duck mode only once every stream keeps its majority without it, or is ended after four minutes.
+      # A hook cannot cancel a stop, so this one waits for nothing. The startup probe and the chart's disruption budget protect the majority.
       preStop:
         exec:
-          command: [weir, can-stop, --ignore-unreplicated, --wait, 4m, --signal, ldm=/var/run/nats/nats.pid]
+          command: [weir, --signal, ldm=/var/run/nats/nats.pid]
 
 config:
   cluster:
@@ -44,13 +52,13 @@ podTemplate:
       whenUnsatisfiable: DoNotSchedule
   merge:
     metadata:
-      # Weir serves /metrics itself; the exporter sidecar is optional.
+      # Weir serves /metrics itself; the exporter sidecar is optional. The port is config.monitor.port.
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "8222"
     spec:
-      # The wait of preStop, and then lame duck mode.
-      terminationGracePeriodSeconds: 300
+      # Lame duck mode, and then the shutdown.
+      terminationGracePeriodSeconds: 90
       # The image runs as user 1000, which must be able to write to the volume.
       securityContext:
         fsGroup: 1000

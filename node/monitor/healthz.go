@@ -42,7 +42,7 @@ type healthQuery struct {
 	account, stream, consumer string
 	details                   bool
 	serverOnly, enabledOnly   bool
-	metaOnly                  bool
+	metaOnly, startup         bool
 }
 
 // healthz validates the parameters, checks that JetStream is ready, and then checks the named account, stream or consumer.
@@ -53,6 +53,7 @@ func (r *request) healthz() Answer {
 	h.enabledOnly = q.boolean("js-enabled-only")
 	h.enabledOnly = q.boolean("js-enabled") || h.enabledOnly
 	h.metaOnly = q.boolean("js-meta-only")
+	h.startup = q.boolean("startup")
 	needsRemotes, needsOperators := q.boolean("leaf-remotes-connected"), q.boolean("operators-valid")
 	if q.err != nil {
 		return text(statusBadRequest, q.err.Error())
@@ -81,6 +82,9 @@ func (r *request) healthz() Answer {
 		}
 	case needsOperators && server.InvalidOperators != "":
 		doc.fail(statusUnavailable, healthError{Type: healthConnection, Error: server.InvalidOperators})
+	case h.startup:
+		snapshot := r.source.Snapshot(Want{Streams: true, UnhealthyOnly: true, Recovering: true, FirstOnly: !h.details})
+		doc.report(healthJetStream, snapshot.startupFaults(&server))
 	case !h.serverOnly && !h.enabledOnly:
 		want := Want{Streams: true, Consumers: h.consumer != "", Account: h.account, UnhealthyOnly: h.account == ""}
 		// Only the first problem is shown. Describing all would slow down the very catching up that the probe waits for.

@@ -38,6 +38,8 @@ type Want struct {
 	Account string
 	// UnhealthyOnly omits healthy streams.
 	UnhealthyOnly bool
+	// Recovering omits all streams but those whose replicas will become current without an operator.
+	Recovering bool
 	// FirstOnly cuts each list of streams after its first entry.
 	FirstOnly bool
 	// Needed asks for the groups that would lose their majority if the server stopped.

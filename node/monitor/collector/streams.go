@@ -96,6 +96,7 @@ func (v *survey) streams(account string) []monitor.Stream {
 		g := v.env.Group(entry.Group)
 		switch {
 		case g == nil || g.Replica == nil && g.Damaged == nil: // not recovered yet, or on other servers
+		case v.want.Recovering && !v.recoversByItself(g):
 		case g.Damaged != nil:
 			shown = append(shown, &monitor.Stream{
 				Info: jsapi.StreamInfo{Config: *entry.Config, Created: jsapi.Time(entry.Created)}, Failure: v.notServed(g),
