@@ -39,11 +39,6 @@ groups:
         expr: increase(gnatsd_varz_slow_consumers[10m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has closed clients that do not keep up" }
-      - alert: WeirConsumerStalled
-        expr: jetstream_consumer_num_pending{is_consumer_leader="true"} > 0 and jetstream_consumer_last_delivery_seconds > 600
-        for: 5m
-        labels: { severity: warning }
-        annotations: { summary: "Nobody fetches from {{ $labels.stream_name }} > {{ $labels.consumer_name }} in {{ $labels.account }}" }
       # These metrics come from weir backup, with --metrics or --metrics-file. A single run is expected once a day.
       - alert: WeirBackupTooOld
         expr: >-
@@ -146,7 +141,12 @@ groups:
       - alert: WeirProblemConnectionsFull
         expr: weir_problems{kind="connections_full"} > 0
         labels: { severity: critical }
-        annotations: { summary: "Clients are refused at max_connections; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Clients are refused at max_connections, or for lack of open files; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemLoginUndecided
+        expr: weir_problems{kind="login_undecided"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "Logins fail because the server cannot check them; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemMirrorStopped
         expr: weir_problems{kind="mirror_stopped"} > 0
         labels: { severity: critical }
@@ -177,7 +177,7 @@ groups:
       - alert: WeirProblemCertificateExpiring
         expr: weir_problems{kind="certificate_expiring"} > 0
         labels: { severity: warning }
-        annotations: { summary: "A TLS certificate expires within 14 days; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A TLS certificate expires soon; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemSetAside
         expr: weir_problems{kind="set_aside"} > 0
         labels: { severity: warning }
@@ -225,3 +225,17 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations: { summary: "Messages pile up for an MQTT session without a client; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemUnacknowledged
+        expr: weir_problems{kind="unacknowledged"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "Messages end without an acknowledgement; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemHandshakeFailed
+        expr: weir_problems{kind="handshake_failed"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "TLS handshakes keep failing; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemImportUnfinished
+        expr: weir_problems{kind="import_unfinished"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "An unfinished import hides a stream; see {{ $labels.instance }}/problemz" }

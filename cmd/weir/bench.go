@@ -34,8 +34,9 @@ const (
 	clusterRounds = 5
 )
 
-func benchCommand() *cobra.Command {
-	f := &benchFlags{}
+func benchCommand() *cobra.Command { return new(benchFlags).command() }
+
+func (f *benchFlags) command() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "bench",
 		Short: "Benchmark Weir against nats-server",

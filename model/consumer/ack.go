@@ -60,6 +60,7 @@ func (s *State) acknowledge(b *Batch, d Delivery, sample bool) (reply bool) {
 	if !kept && !s.mayBeDelivered(d.StreamSeq) {
 		return false
 	}
+	s.noteAck(b, d.StreamSeq)
 	if kept {
 		b.acked(d.StreamSeq)
 	}
@@ -179,6 +180,7 @@ func (s *State) RedeliversAtOnce(deliveries uint64) bool {
 
 // Progress restarts the ack wait of a pending message, unless that is already queued for redelivery.
 func (s *State) Progress(b *Batch, d Delivery) {
+	s.noteProgress(b, d.StreamSeq)
 	s.result(b, d.StreamSeq != 0 && s.policy.ack != jsapi.AckNone)
 	e := s.pending.find(d.StreamSeq)
 	if e == nil || e.phase >= queued {

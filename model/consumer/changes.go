@@ -81,7 +81,9 @@ func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
 	if matched && seq >= s.cursor || s.skip.remove(seq) {
 		assert.True(s.numPending > 0, "a message that is removed was counted", seq)
 		s.numPending--
-		s.noteMissed(b, 1, why)
+		if b.Evicting && seq >= s.outcomes.firstMissable(b) {
+			s.outcomes.evictedUndelivered(b, 1)
+		}
 		return
 	}
 	e := s.pending.find(seq)
@@ -91,6 +93,9 @@ func (s *State) Removed(b *Batch, seq uint64, matched bool, why Removal) {
 	before := s.urgency()
 	if why == Deleted {
 		b.Implied++
+	}
+	if b.Evicting {
+		s.outcomes.evictedPending(b, 1, seq)
 	}
 	b.reportRemoved(s.id, e, why)
 	s.raiseFloor(s.remainders.remove(&s.pending, e))
@@ -133,7 +138,7 @@ func (s *State) Purged(b *Batch, first uint64) {
 // RemovedAll is equivalent to Removed for each message in a set, except for BulkReportsMax. Unless it was expected, the cost is proportional
 // to the smaller of that set and the consumer's state, plus one Log.Count.
 func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
-	undelivered := s.numPending
+	undelivered, pending := s.numPending, s.pending.live
 	before := s.urgency()
 	if s.exhausted.seqs.Len() > 0 {
 		s.exhausted.removeAll(b, removed, s.remainders.exhausted())
@@ -144,7 +149,6 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 		b.Visits += uint64(selected - s.skip.live)
 	}
 	s.numPending = uint64(s.skip.live) + s.log.Count(s.policy.filters, s.cursor)
-	s.noteMissed(b, undelivered-min(undelivered, s.numPending), why)
 	if r != nil {
 		r.replace(s, b, why)
 	} else {
@@ -155,6 +159,13 @@ func (s *State) RemovedAll(b *Batch, removed *seqset.Set, why Removal) {
 			b.reportInBulk(s.id, e, why)
 			s.raiseFloor(s.remainders.remove(&s.pending, e))
 		})
+	}
+	if b.Evicting {
+		last, _ := removed.Last()
+		if first := s.outcomes.firstMissable(b); s.numPending < undelivered && first <= last {
+			s.outcomes.evictedUndelivered(b, min(undelivered-s.numPending, removed.CountRange(first, last)))
+		}
+		s.outcomes.evictedPending(b, uint64(pending-s.pending.live), min(last, s.delivered.Stream))
 	}
 	s.wake(b, before)
 	s.check()
@@ -185,14 +196,3 @@ func (b *Batch) reportRemoved(id uint64, e *entry, why Removal) {
 
 // Terminates reports whether Removed would terminate a message.
 func (s *State) Terminates(seq uint64) bool { return s.pending.find(seq) != nil }
-
-func (s *State) noteMissed(b *Batch, messages uint64, why Removal) {
-	if why == Limited && messages > 0 {
-		s.missed += messages
-		s.missedAt = b.Time
-	}
-}
-
-// Missed returns how many messages the limits of the stream have removed before their delivery, and the time of the last such removal. It
-// is for monitoring: the count begins when this replica is loaded, and leaves out some removals by large atomic batches.
-func (s *State) Missed() (messages uint64, last int64) { return s.missed, s.missedAt }

@@ -138,6 +138,7 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 		return nil, fmt.Errorf("%w: ack floor %d/%d is beyond delivered %d/%d", ErrMalformed,
 			s.floor.Consumer, s.floor.Stream, s.delivered.Consumer, s.delivered.Stream)
 	}
+	s.outcomes.firstNew = log.SeqAtTime(s.created)
 	return s, nil
 }
 

@@ -70,6 +70,12 @@ type Batch struct {
 	Quiet bool
 	// Unadvised is set when a message is terminated without an advisory, until the owner clears it. It may differ between replicas.
 	Unadvised bool
+	// Queue is Retains for monitoring, which also needs it outside the commands of consumers.
+	Queue bool
+	// Evicting is set while messages are removed for their age or to make room, and not because they are acknowledged or replaced. Tallied
+	// counts those that consumers add to their Outcomes, until the owner clears it. Both are only for monitoring.
+	Evicting bool
+	Tallied  uint64
 	// Acked collects the messages that were acknowledged, if Retains is set. The stream removes those that no other consumer owes.
 	Acked []uint64
 	// Expected is the set of ExpectRemovals whose removal is being applied, or nil.
@@ -148,9 +154,7 @@ type State struct {
 	// remainders are the outcomes of the expected removals, in order. They are not replicated.
 	remainders Remainders
 	claim      claim
-	// missed and missedAt are the results of Missed. They are not replicated.
-	missed   uint64
-	missedAt int64
+	outcomes   Outcomes
 
 	configJSON string // caches the encoding of config between checkpoints; "" until it is needed
 }
@@ -175,6 +179,7 @@ func New(p Params, log Log, created int64) *State {
 		policy: policyOf(p.Config),
 	}
 	s.paused = s.policy.pauseUntil > created
+	s.outcomes.firstNew = log.Last() + 1
 	s.start()
 	s.rebuildChains()
 	return s

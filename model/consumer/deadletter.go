@@ -159,6 +159,9 @@ func (s *State) giveUp(b *Batch, e *entry, stored bool) {
 	if e.phase != terminated { // Term has reported it
 		out := b.Out.Add(effect.MaxDeliveries)
 		out.Consumer, out.Seq, out.Deliveries = s.id, e.seq, uint64(e.deliveries)
+		if !stored {
+			s.outcomes.GivenUp.Add(1, b.Time)
+		}
 	}
 	if stored {
 		b.acked(e.seq)

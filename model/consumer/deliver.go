@@ -136,6 +136,9 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	if busy {
 		e.phase, e.deadline, e.deliveries = held, never, 0
 	}
+	if s.pending.live == 0 {
+		s.outcomes.FailingSince = 0 // the messages that failed have ended
+	}
 	s.pending.add(e)
 	if s.pending.chains != nil {
 		s.pending.chains.add(seq)

@@ -36,6 +36,7 @@ func (s *State) Tick(b *Batch) (ran uint64) {
 // requeue queues a message for redelivery, unless it has reached max_deliver or the filters no longer select it. An exhausted message stays in
 // the stream, but the ack floor passes it.
 func (s *State) requeue(b *Batch, e *entry) {
+	s.outcomes.failed(b, e)
 	switch last := e.phase.failed() || s.policy.exhausted(uint64(e.deliveries)); {
 	case last && !s.policy.deadLetters:
 		s.giveUp(b, e, false)

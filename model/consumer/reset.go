@@ -17,6 +17,8 @@ func (s *State) Reset(b *Batch, seq uint64) (uint64, *jsapi.Error) {
 	}
 	if seq == 0 {
 		seq = s.floor.Stream + 1
+	} else {
+		s.outcomes.firstNew = s.log.Last() + 1
 	}
 	before := s.urgency()
 	onePerSubject := s.log.OnePerSubject()
@@ -48,6 +50,7 @@ func (s *State) Restart(b *Batch, first uint64) {
 	s.exhausted.clear()
 	s.cursor, s.skip, s.unsent, s.numPending = first, skipList{}, 0, 0
 	s.delivered.Stream = first - 1
+	s.outcomes.firstNew = first
 	if c := s.config; b.Rules.Has(rules.RestartBreaksCopyConsumers) && (c.Direct || c.AckPolicy == jsapi.AckFlowControl) {
 		// A copy in another account or domain takes the gap for a lost delivery. It connects again, and so learns the new identity.
 		s.delivered.Consumer++

@@ -229,6 +229,7 @@ func (m *Machine) applyBatch(entry []byte, out *effect.List) {
 	m.entry = consumer.Batch{
 		Time: m.clock, Index: m.applied, Rules: cmp.Or(r.Stamp(), m.version), Scale: m.entry.Scale, Out: out,
 		Acked: m.entry.Acked, Visits: m.entry.Visits, Unadvised: m.entry.Unadvised,
+		Queue: m.config.Retention != jsapi.LimitsRetention,
 	}
 	m.consumers.AdoptRules()
 	m.checkProbation()

@@ -86,6 +86,10 @@ func (m *Machine) FastBatches() int { return m.fast.Len() }
 // Consumers returns the consumers in a new slice, sorted by name. The states are read-only.
 func (m *Machine) Consumers() []*consumer.State { return m.Locals().Merge(m.consumers.All()) }
 
+// Unconsumed counts the messages that limits have removed from a work queue or interest stream while no consumer had them to do. Like
+// consumer.Outcomes, it is only for monitoring.
+func (m *Machine) Unconsumed() consumer.Tally { return m.remover.Unconsumed() }
+
 // Consumer returns the read-only state of the consumer with an ID, or nil.
 func (m *Machine) Consumer(id uint64) *consumer.State {
 	if IsLocal(id) {

@@ -15,6 +15,7 @@ import (
 	"weir/node/auth"
 	"weir/node/embedded/internal/resolver"
 	"weir/node/event"
+	"weir/node/monitor/collector"
 )
 
 // An unknown account is looked up when its first user connects, at a web server or at the other servers of the cluster.
@@ -126,6 +127,12 @@ func (p *process) findAccount(account string, look func(*settings, string) (stri
 		p.log.Warn(fmt.Sprintf("Resolver: account %s: %v", account, err))
 		if errors.Is(err, resolver.ErrUnknown) && now.accounts.Get(account) != nil && account != now.SystemAccount {
 			p.forgetAccount(account)
+		}
+
+		// Logins go on with an earlier copy of the account.
+		undecided := now.accounts[account] == nil && !errors.Is(err, resolver.ErrUnknown) && !errors.Is(err, errNoServerKnows)
+		if undecided {
+			p.host.NoteRefusal(collector.ResolverFailed, account)
 		}
 		return
 	}

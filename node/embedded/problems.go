@@ -48,11 +48,17 @@ func (s *settings) certificates() (all []monitor.Certificate) {
 			return
 		}
 		for _, chain := range config.Certificates {
-			if len(chain.Certificate) == 0 {
-				continue
-			}
-			if leaf, err := x509.ParseCertificate(chain.Certificate[0]); err == nil {
-				all = append(all, monitor.Certificate{Use: use, NotAfter: leaf.NotAfter})
+			for i, encoded := range chain.Certificate {
+				c, err := x509.ParseCertificate(encoded)
+				if err != nil {
+					continue
+				}
+
+				shown := monitor.Certificate{Use: use, NotBefore: c.NotBefore, NotAfter: c.NotAfter}
+				if i > 0 {
+					shown.Use += fmt.Sprintf(" (number %d of its chain, %s)", i+1, c.Subject)
+				}
+				all = append(all, shown)
 			}
 		}
 	}

@@ -3,22 +3,42 @@
 package embedded
 
 import (
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/nats-io/jwt/v2"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"weir/node/auth"
 	"weir/node/event"
+	"weir/node/monitor"
 )
 
 func TestProblemsOutsideTheEngineAreListedAndFailNoProbe(t *testing.T) {
 	muteHub := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer muteHub.Close()
+
+	// The server's own certificate is valid, and the next one of its chain is not.
+	ca := newAuthority(t)
+	options, chain := ca.issue("server").options, filepath.Join(ca.dir, "server.pem")
+	expired := must(x509.CreateCertificate(rand.Reader, &x509.Certificate{NotAfter: time.Now().Add(-time.Hour)}, ca.cert, &ca.key.PublicKey, ca.key))
+	writeFile(t, chain, string(must(os.ReadFile(chain)))+string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: expired})))
+
 	s := newTestServer(t, true).start(fmt.Sprintf(`jetstream { store_dir: "@DIR@" }, tls { %s }
-		leafnodes { remotes: [{url: "nats-leaf://edge:secret@%s"}] }`, newAuthority(t).issue("server").options, muteHub.Addr()))
+		leafnodes { remotes: [{url: "nats-leaf://edge:secret@%s"}] }`, options, muteHub.Addr()))
 
 	if err := os.MkdirAll(filepath.Join(s.weir.dataDir, event.AsideDir("old-10")), 0o700); err != nil {
 		t.Fatal(err)
@@ -26,7 +46,7 @@ func TestProblemsOutsideTheEngineAreListedAndFailNoProbe(t *testing.T) {
 	<-s.weir.monitor.asides.refresh(s.weir.dataDir)
 
 	listed, metrics := s.get("/problemz"), s.get("/metrics")
-	for _, kind := range []string{"leaf_down", "certificate_expiring", "set_aside"} {
+	for _, kind := range []string{"leaf_down", "certificate_expired", "set_aside"} {
 		counted := regexp.MustCompile(`weir_problems\{kind="` + kind + `".*\} 1\n`).MatchString(metrics)
 		if !strings.Contains(listed, kind) || !counted {
 			t.Errorf("%s is counted: %v; the list is %s", kind, counted, listed)
@@ -38,4 +58,64 @@ func TestProblemsOutsideTheEngineAreListedAndFailNoProbe(t *testing.T) {
 	if strings.Contains(listed+metrics, "secret") {
 		t.Errorf("the password of the remote is shown: %s", listed)
 	}
+}
+
+// expectRefusal has a client fail to log in, and compares the problems, as "KIND ITEM".
+func expectRefusal(t *testing.T, p *process, want string, options ...nats.Option) {
+	t.Helper()
+	if admits(t, p, options...) {
+		t.Fatal("the client is admitted")
+	}
+
+	got := ""
+	for _, problem := range monitor.Problems(p.monitor) {
+		got += string(problem.Kind) + " " + problem.Item
+	}
+	if got != want {
+		t.Errorf("the problems are %q, want %q", got, want)
+	}
+}
+
+func TestACalloutIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	issuer := must(nkeys.CreateAccount())
+	const text = `authorization { timeout: 60, users: [ {user: s, password: s} ], auth_callout { issuer: %q, auth_users: [s] } }`
+	p := startServer(t, fmt.Sprintf(text, must(issuer.PublicKey())))
+
+	service := connect(t, p, nats.UserInfo("s", "s"))
+	must(service.Subscribe(auth.CalloutSubject, func(m *nats.Msg) {
+		request := must(jwt.DecodeAuthorizationRequestClaims(string(m.Data)))
+		response := jwt.NewAuthorizationResponseClaims(request.UserNkey)
+		response.Audience, response.Error = request.Server.ID, "wrong password"
+		answer := must(response.Encode(issuer))
+		issuer = must(nkeys.CreateAccount()) // the server does not know the key of the next answer
+		must(0, m.Respond([]byte(answer)))
+	}))
+	must(0, service.FlushTimeout(patience))
+
+	expectRefusal(t, p, "")
+	expectRefusal(t, p, "login_undecided callout")
+}
+
+func TestAResolverIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
+	t.Chdir(t.TempDir())
+	operator, system := must(nkeys.CreateOperator()), must(must(nkeys.CreateAccount()).PublicKey())
+	var status atomic.Int64
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(int(status.Load()))
+		fmt.Fprint(w, must(jwt.NewAccountClaims(system).Encode(operator)))
+	}))
+	defer web.Close()
+
+	status.Store(http.StatusOK)
+	p := startServer(t, fmt.Sprintf("trusted_keys: %q\nsystem_account: %q\nresolver: \"URL(%s/)\"", must(operator.PublicKey()), system, web.URL))
+	stranger := func() nats.Option {
+		user := must(nkeys.CreateUser())
+		return nats.UserJWTAndSeed(must(jwt.NewUserClaims(must(user.PublicKey())).Encode(must(nkeys.CreateAccount()))), string(must(user.Seed())))
+	}
+
+	status.Store(http.StatusNotFound)
+	expectRefusal(t, p, "", stranger())
+	status.Store(http.StatusBadGateway)
+	expectRefusal(t, p, "login_undecided resolver", stranger())
 }

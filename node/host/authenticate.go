@@ -3,9 +3,11 @@ package host
 import (
 	"net"
 	"sync"
+	"time"
 
 	"weir/node/auth"
 	"weir/node/broker"
+	"weir/node/monitor/collector"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -25,6 +27,9 @@ func newAuthSlots(atOnce int) *authSlots {
 
 // authSlotsMax returns the number of concurrent authentications, which leaves CPUs for other work.
 func authSlotsMax() int { return max(1, processors()/2) }
+
+// loginOverdue is the wait for a slot after which the server is to blame if the client is gone.
+const loginOverdue = time.Second
 
 // lookupsMax bounds concurrent account lookups.
 const lookupsMax = 32
@@ -99,6 +104,7 @@ func (h *Host) authenticateOnce(id ident.Conn, login login, earlier *auth.AuthRe
 	if h.options.FindAccount != nil { // Account verifies a signature
 		h.lookUp(result.Account(), address)
 	}
+	queued := time.Now()
 	h.authSlots.begin(address)
 	// While waiting, the client may have left, its account may have been resolved, or its password may have been cached.
 	if result, _ = h.consider(id, login); result != nil {
@@ -106,6 +112,9 @@ func (h *Host) authenticateOnce(id ident.Conn, login login, earlier *auth.AuthRe
 	}
 	h.authSlots.end() // a callout does not need the slot
 	if result == nil {
+		if time.Since(queued) >= loginOverdue {
+			h.NoteRefusal(collector.LoginOverdue, address)
+		}
 		return nil
 	}
 	result.Reuse(earlier)

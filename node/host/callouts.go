@@ -12,7 +12,9 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
+	"weir/node/auth/callout"
 	"weir/node/event"
+	"weir/node/monitor/collector"
 	"weir/spec/ident"
 )
 
@@ -30,6 +32,9 @@ func (h *Host) delegate(id ident.Conn, result *auth.AuthResult) (account string)
 	}
 	user, err := h.requestCallout(id, q)
 	result.Respond(user, err)
+	if err != nil && !callout.Refused(err) {
+		h.NoteRefusal(collector.CalloutFailed, q.Account)
+	}
 	if err != nil {
 		h.options.Log.Warn(fmt.Sprintf("%s - %s:%d - %v", q.Proof.Address, q.Proof.ConnType.Short(), id, err))
 		return ""

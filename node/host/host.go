@@ -32,6 +32,7 @@ import (
 	"weir/node/host/remotes"
 	"weir/node/host/sysinfo"
 	"weir/node/monitor"
+	"weir/node/monitor/collector"
 	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
@@ -277,6 +278,13 @@ func (h *Host) View(f func(e *engine.Engine, now event.Time)) {
 	f(h.node.Engine(), (*clock)(h).Now())
 }
 
+// NoteRefusal tells the list of problems that a client was turned away. detail is shown there, so it must hold no secret.
+func (h *Host) NoteRefusal(r collector.Refusal, detail string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.node.Engine().View().NoteRefusal(r, (*clock)(h).Now().Mono, detail)
+}
+
 // Run accepts clients until Shutdown. It returns nil after an orderly end.
 func (h *Host) Run() error {
 	h.mu.Lock()
@@ -313,6 +321,7 @@ func (h *Host) acceptLoop(listener net.Listener, way auth.ConnType) error {
 				h.options.Log.Error("Failed to accept a client connection, retrying: " + err.Error())
 			}
 			failing = true
+			h.NoteRefusal(collector.NotAccepted, err.Error())
 			time.Sleep(10 * time.Millisecond)
 			continue
 		}

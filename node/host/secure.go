@@ -10,6 +10,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/node/monitor/collector"
 	"weir/spec/ident"
 	"weir/transport/tcp"
 	"weir/transport/wire"
@@ -24,6 +25,9 @@ func (c *clients) Greet(id ident.Conn) {
 func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 	host, conn := c.host, id
 	if h.Err != nil {
+		if rejected(h.Err) {
+			host.NoteRefusal(collector.CertificateRejected, c.Address().String())
+		}
 		host.logHandshakeError(conn, h.Err)
 		return
 	}
@@ -100,6 +104,13 @@ func connName(c *connection) string {
 		way = auth.WebSocket
 	}
 	return clientName(ident.Conn(c.ID()), c.Address().String(), way)
+}
+
+// rejected reports whether a handshake has failed on the client's certificate, or by an alert from the client. Probes of the port do neither.
+func rejected(err error) bool {
+	var unverified *tls.CertificateVerificationError
+	var alert *net.OpError
+	return errors.As(err, &unverified) || errors.As(err, &alert) && alert.Op == "remote error"
 }
 
 // logHandshakeError logs a failed handshake. Failures typical of port probes are logged at debug level.

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -116,7 +117,7 @@ func TestProblemsOfConsumers(t *testing.T) {
 		{name: "no client", consumer: `"ack_policy":"explicit"`, want: []string{"unread"}},
 		{name: "no acks", consumer: `"ack_policy":"explicit","max_ack_pending":1`, pulls: true, want: []string{"stuck"}},
 		{name: "foreign filter", consumer: `"filter_subject":"order.new"`, want: []string{"filter"}},
-		{name: "mistyped filter", consumer: `"ack_policy":"explicit","filter_subject":"orders.nwe"`, want: []string{"filter"}},
+		{name: "rare subject", consumer: `"ack_policy":"explicit","filter_subject":"orders.refund"`},
 		{name: "max_msgs", stream: `,"max_msgs":2`, consumer: `"ack_policy":"explicit"`, want: []string{"loss", "unread"}},
 		{name: "max_age", stream: `,"max_age":30000000000`, consumer: `"ack_policy":"explicit"`, want: []string{"loss"}},
 		{name: "caught up after a loss", stream: `,"max_msgs":2`, consumer: `"ack_policy":"none"`, pulls: true},
@@ -179,4 +180,123 @@ func TestProblemsNameAnAbandonedMQTTSession(t *testing.T) {
 
 	c.visitByMQTT("laptop", mqttwire.Packet{Type: mqttwire.PINGREQ})
 	c.expectProblems()
+}
+
+// Each case publishes a burst of messages every five seconds, and then lets a worker take its turn.
+func TestProblemsCountHowMessagesEnd(t *testing.T) {
+	const (
+		queue    = `"retention":"workqueue",`
+		expiring = `"max_age":2000000000,`
+		durable  = `"durable_name":"C",`
+
+		consumerLoss, consumerUnacked = "consumer_loss $G > S > C", "unacknowledged $G > S > C"
+	)
+	pull := func(c *cluster, n int) { c.expect(0, "$JS.API.CONSUMER.MSG.NEXT.S.C", fmt.Sprint(n), "$JS.ACK.") }
+	answer := func(c *cluster, seq int, with string) {
+		c.request(0, fmt.Sprintf("$JS.ACK.S.C.1.%d.%[1]d.1.0", seq), with)
+	}
+	answers := func(with string, after time.Duration) func(*cluster, int) {
+		return func(c *cluster, seq int) {
+			pull(c, 1)
+			c.runFor(after)
+			answer(c, seq, with)
+		}
+	}
+
+	for _, test := range []struct {
+		name, stream, consumer string
+		backlog, burst         int
+		work                   func(c *cluster, last int)
+		want                   string
+	}{
+		{name: "given up", consumer: durable + `"max_deliver":1,`, work: answers("-NAK", 0), want: consumerUnacked},
+		{name: "dead letters", consumer: durable + `"max_deliver":1,"filter_subject":"s.job","metadata":{"weir.dead_letter_subject":"s.dead"},`,
+			work: func(c *cluster, _ int) { pull(c, 1) }},
+		{name: "terminated", stream: queue, consumer: durable, work: answers("+TERM", 0)},
+		{name: "served queue", stream: queue + expiring, consumer: durable, work: answers("+ACK", 0)},
+		{name: "queue without a consumer", stream: queue + expiring, want: "consumer_loss $G > S"},
+		{name: "queue overflows", stream: queue + `"max_msgs":2,`, want: "consumer_loss $G > S"},
+		{name: "subject of a queue overflows", stream: queue + `"max_msgs_per_subject":2,`, want: "consumer_loss $G > S"},
+		{name: "subject without a consumer", stream: queue + expiring, consumer: durable + `"filter_subject":"s.other",`, want: "unacknowledged $G > S"},
+		{name: "queue without a worker", stream: queue + expiring, consumer: durable, burst: 5, want: consumerLoss},
+		{name: "expiry with markers", stream: expiring + `"allow_msg_ttl":true,"subject_delete_marker_ttl":1000000000,`, consumer: durable, want: consumerLoss},
+		{name: "expired at the worker", stream: queue + expiring, consumer: durable, burst: 5, work: func(c *cluster, _ int) { pull(c, 5) }, want: consumerUnacked},
+		{name: "acknowledged after its expiry", stream: expiring, consumer: durable, work: answers("+ACK", 3*time.Second)},
+		{name: "log without readers", stream: expiring},
+		{name: "last values", stream: `"max_msgs_per_subject":1,`, consumer: durable, burst: 2, work: answers("+ACK", 0)},
+		{name: "new on a full stream", stream: `"max_msgs":40,`, consumer: durable, backlog: 40, burst: 2, work: func(c *cluster, last int) {
+			pull(c, 1)
+			answer(c, last-39, "+ACK")
+		}},
+		{name: "reader has left", stream: `"max_msgs":2,`, consumer: `"inactive_threshold":300000000000,`},
+		{name: "long job", stream: queue, consumer: durable + `"max_ack_pending":1,`, work: func(c *cluster, last int) {
+			if last == 1 {
+				pull(c, 1)
+			}
+			answer(c, 1, "+WPI")
+		}},
+		{name: "full and nothing refused", stream: `"discard":"new","max_msgs":14,`},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c, last := newCluster(t, 1), 0
+			publish := func(n int) {
+				for range n {
+					c.expect(0, "s.job", "x", `"seq"`)
+					last++
+				}
+			}
+
+			c.expect(0, "$JS.API.STREAM.CREATE.S", `{`+test.stream+`"name":"S","subjects":["s.*"]}`, `"created"`)
+			publish(test.backlog)
+			if test.consumer != "" {
+				c.expect(0, "$JS.API.CONSUMER.CREATE.S.C", `{"stream_name":"S","config":{`+test.consumer+`"name":"C","ack_policy":"explicit"}}`, `"created"`)
+			}
+			for range 14 {
+				publish(max(test.burst, 1))
+				if test.work != nil {
+					test.work(c, last)
+				}
+				c.runFor(5 * time.Second)
+			}
+
+			if test.want != "" {
+				c.expectProblems(test.want)
+				c.runFor(time.Minute)
+			}
+			c.expectProblems()
+		})
+	}
+}
+
+func TestProblemsNameAnUnfinishedImport(t *testing.T) {
+	c := newCluster(t, 1)
+	c.expect(0, "$JS.API.STREAM.RESTORE.S", `{"config":{"name":"S"},"weir_stage":{"action":"append","label":"1:a"}}`, "deliver_subject")
+	c.runFor(time.Minute)
+	c.expectProblems("import_unfinished $G > S")
+
+	c.expect(0, "$JS.API.STREAM.RESTORE.S", `{"weir_stage":{"action":"discard","label":"1:a"}}`, "weir_staged")
+	c.expectProblems()
+}
+
+func TestStartupWaitsForAStreamWhileItsServersMayReturn(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 2)
+	holders := c.holders(meta.FirstGroup)
+	expectStartup := func(want string) {
+		t.Helper()
+		got := monitor.Handle("/healthz", url.Values{"startup": {"true"}}, source{c.rigs[holders[0]]}).Body
+		if !strings.Contains(string(got), want) {
+			t.Fatalf("the startup probe says %s, want %s", got, want)
+		}
+	}
+
+	c.kill(holders[0])
+	c.kill(holders[1])
+	c.restart(holders[0])
+	c.runFor(2 * monitor.StartupGrace)
+	expectStartup("S' is not current")
+
+	c.restart(holders[1])
+	c.runFor(10 * time.Second)
+	expectStartup(healthy)
 }

@@ -44,6 +44,10 @@ const (
 	ProblemMQTTDrops           ProblemKind = "mqtt_drops"
 	ProblemMQTTAbandoned       ProblemKind = "mqtt_abandoned"
 	ProblemConnectionsFull     ProblemKind = "connections_full"
+	ProblemLoginUndecided      ProblemKind = "login_undecided"
+	ProblemHandshakeFailed     ProblemKind = "handshake_failed"
+	ProblemUnacknowledged      ProblemKind = "unacknowledged"
+	ProblemImportUnfinished    ProblemKind = "import_unfinished"
 	ProblemSlowConsumer        ProblemKind = "slow_consumer"
 	ProblemCreateRefused       ProblemKind = "create_refused"
 	ProblemLimit               ProblemKind = "limit"
@@ -57,12 +61,12 @@ var (
 		ProblemServerDown, ProblemExcluded, ProblemRemoved, ProblemSplit, ProblemDiskFailed, ProblemDiskFull, ProblemDiskStalled,
 		ProblemCheckpointFailed, ProblemCertificateExpired, ProblemJWTExpired, ProblemLeafDown, ProblemLost, ProblemDamaged,
 		ProblemUnknownAccount, ProblemNoLeader, ProblemNoQuorum, ProblemServerFull, ProblemAccountFull, ProblemStreamFull,
-		ProblemConnectionsFull, ProblemMirrorStopped, ProblemConsumerLoss, ProblemMQTTDrops,
+		ProblemConnectionsFull, ProblemLoginUndecided, ProblemMirrorStopped, ProblemConsumerLoss, ProblemMQTTDrops,
 	}
 	otherKinds = []ProblemKind{
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
-		ProblemMQTTAbandoned,
+		ProblemUnacknowledged, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,
 	}
 )
 

@@ -12,12 +12,17 @@ import (
 // Certificate is one that the server presents.
 type Certificate struct {
 	// Use says to whom, such as "clients" or "routes".
-	Use      string
-	NotAfter time.Time
+	Use                 string
+	NotBefore, NotAfter time.Time
 }
 
-// certificateNotice is how long before its end a certificate is a problem.
+// certificateNotice is how long before its end a certificate is a problem, at most.
 const certificateNotice = 14 * 24 * time.Hour
+
+// notice returns how long before its end the certificate is a problem. Tools renew short-lived ones when about a third of their life is left.
+func (c *Certificate) notice() time.Duration {
+	return min(certificateNotice, c.NotAfter.Sub(c.NotBefore)/5)
+}
 
 // problems returns those that the engine cannot know of.
 func (s *Server) problems(now jsapi.Time) []Problem {
@@ -44,16 +49,19 @@ func (s *Server) certificateProblems(now time.Time) (all []Problem) {
 	}
 	for _, c := range s.Certificates() {
 		kind, verb, since := ProblemCertificateExpiring, "expires", jsapi.Time(0)
+		date := c.NotAfter
 		switch {
+		case now.Before(c.NotBefore):
+			kind, verb, date = ProblemCertificateExpired, "only becomes valid", c.NotBefore
 		case now.After(c.NotAfter):
 			kind, verb, since = ProblemCertificateExpired, "has expired", jsapi.Time(c.NotAfter.UnixNano())
-		case c.NotAfter.Sub(now) > certificateNotice:
+		case c.NotAfter.Sub(now) > c.notice():
 			continue
 		}
 
 		all = append(all, Problem{
 			Kind: kind, Server: s.Name, Item: c.Use, Since: since,
-			What:   fmt.Sprintf("the TLS certificate for %s %s at %s", c.Use, verb, c.NotAfter.UTC().Format(time.RFC3339)),
+			What:   fmt.Sprintf("the TLS certificate for %s %s at %s", c.Use, verb, date.UTC().Format(time.RFC3339)),
 			Remedy: "Replace the files of the certificate and its key, and reload the server.",
 		})
 	}

@@ -31,7 +31,11 @@ func TestProblemsHaveWhatAHealthReasonHides(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	s := &troubled{
 		server: Server{Name: "n1", Certificates: func() []Certificate {
-			return []Certificate{{"clients", now.Add(-time.Second)}, {"routes", now.Add(time.Hour)}, {"MQTT", now.Add(certificateNotice + 1)}}
+			return []Certificate{
+				{Use: "clients", NotAfter: now.Add(-time.Second)},
+				{Use: "routes", NotAfter: now.Add(time.Hour)},
+				{Use: "MQTT", NotAfter: now.Add(certificateNotice + 1)},
+			}
 		}},
 		snapshot: Snapshot{
 			NowNanos: now.UnixNano(), JetStream: &JetStream{Stall: "no answer; check the volume", Recovering: 1},
@@ -89,6 +93,20 @@ func TestTheCautiousRemedyWinsAMerge(t *testing.T) {
 	for _, list := range [][]Problem{{remove, keep}, {keep, remove}} {
 		if all := MergeProblems(list); len(all) != 1 || all[0].Remedy != keep.Remedy || all[0].Since != 1 {
 			t.Errorf("got %+v", all)
+		}
+	}
+}
+
+func TestTheNoticeOfACertificateFollowsItsLife(t *testing.T) {
+	const day = 24 * time.Hour
+	issued := time.Unix(1_800_000_000, 0)
+	s := Server{Certificates: func() []Certificate { return []Certificate{{NotBefore: issued, NotAfter: issued.Add(6 * day)}} }}
+
+	for age, want := range map[time.Duration][]ProblemKind{
+		-day: {ProblemCertificateExpired}, 0: nil, 4 * day: nil, 5 * day: {ProblemCertificateExpiring}, 7 * day: {ProblemCertificateExpired},
+	} {
+		if got := kindsOf(s.certificateProblems(issued.Add(age))); !slices.Equal(got, want) {
+			t.Errorf("after %v: got %v, want %v", age, got, want)
 		}
 	}
 }

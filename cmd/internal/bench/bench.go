@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"weir/cmd/internal/testbed"
 )
 
 // Options says what to measure and how long.
@@ -48,6 +50,8 @@ type Options struct {
 	Profile string
 	// Progress is where the course of the run is shown.
 	Progress io.Writer
+	// Watch, if not nil, is called when the servers of a measurement have started, and its result before they are stopped.
+	Watch func([]*testbed.Server) (end func())
 }
 
 // Row is one line of the table: the medians of a work, in its unit, and the ratios, which are above 1 when Weir is the
@@ -226,6 +230,10 @@ func (r *run) sample(w work, server *contender, round int, limit time.Duration) 
 	}()
 	if err := t.start(); err != nil {
 		return nil, err
+	}
+	if r.Watch != nil {
+		end := r.Watch(t.nodes)
+		defer end()
 	}
 	return w.drive(t)
 }

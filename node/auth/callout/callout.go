@@ -99,7 +99,7 @@ const jwtStart = "eyJ"
 // Read checks an answer and returns the user that the service has signed. The error is for the operator.
 func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	if len(answer) == 0 {
-		return nil, errors.New("the service gives no reason")
+		return nil, errNoReason
 	}
 	sealed := r.login.Key != "" && !bytes.HasPrefix(answer, []byte(jwtStart))
 	if sealed {
@@ -126,7 +126,7 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	case !sealed && r.login.Operators && response.IssuerAccount != "" && response.IssuerAccount != r.login.Issuer:
 		return nil, errors.New("the answer is issued for another account than that of the service")
 	case response.Error != "":
-		return nil, fmt.Errorf("the service refuses the client: %s", response.Error)
+		return nil, fmt.Errorf("%w: %s", errRefused, response.Error)
 	}
 	user, err := jwt.DecodeUserClaims(response.Jwt)
 	if err != nil {
@@ -142,3 +142,11 @@ func (r *Request) Read(answer []byte) (*jwt.UserClaims, error) {
 	}
 	return user, nil
 }
+
+var (
+	errRefused  = errors.New("the service refuses the client")
+	errNoReason = errors.New("the service gives no reason")
+)
+
+// Refused reports whether an error of Request.Read is the service's decision, and not a defect of its answer.
+func Refused(err error) bool { return errors.Is(err, errRefused) || errors.Is(err, errNoReason) }

@@ -17,6 +17,7 @@ type Collector struct {
 	env       Env
 	step      *step.Context
 	closed    closedClients
+	refusals  [refusalCount]limits.Episode
 	responses uint64 // numbers the answers on $SYS
 	// commits is how long entries took that this server proposed.
 	commits monitor.Histogram

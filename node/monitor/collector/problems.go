@@ -80,16 +80,30 @@ func (d *diagnosis) checkStream(g *Group) {
 		d.countAbsences(g.Entry)
 		d.checkAvailability(g)
 	}
+	d.checkImport(g.Entry)
 	if !g.runs() {
 		return
 	}
 
 	d.checkStorage(g)
-	if g.Leads {
+	if g.Leads && !g.Entry.Config.Restoring() {
 		d.checkStreamLimits(g)
 		d.checkSources(g)
 		d.checkSessions(g)
+		d.checkQueue(g)
 		d.checkConsumers(g) // last, because the engine may run meanwhile
+	}
+}
+
+// checkImport reports a stream that an import hides. Unlike a restore, that never times out.
+func (d *diagnosis) checkImport(entry *meta.Stream) {
+	if _, staged := entry.Config.StageLabel(); staged {
+		d.add(monitor.Problem{
+			Kind: monitor.ProblemImportUnfinished, Account: entry.Account, Stream: entry.Name,
+			What:    "an import has not been switched over, so the stream is hidden, takes no publishes, and its name is taken",
+			Remedy:  "Finish weir import --follow, or run it again. If the source still has the stream, weir import --discard gives up the copy.",
+			Command: "weir help import",
+		})
 	}
 }
 

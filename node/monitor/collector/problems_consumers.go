@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"weir/model/consumer"
@@ -15,13 +14,12 @@ import (
 )
 
 const (
-	// A consumer is stuck when nothing was acknowledged for two ack waits, but at least stuckAfter.
+	// A consumer is stuck when a delivery has failed and no worker has made progress for another ack wait, but at least stuckAfter.
 	stuckAfter = 10 * time.Second
+	// lateAckWithin is how long a worker has to answer for a message that was evicted while it had it.
+	lateAckWithin = 10 * time.Second
 	// unreadAfter is how long a consumer or an MQTT session with a backlog may be without a client.
 	unreadAfter = time.Minute
-	// A filter that could match and never has is suspect while its consumer is between these ages. Later its subject is taken to be rare.
-	unmatchedAfter = time.Minute
-	unmatchedUntil = 24 * time.Hour
 	// comparedPairs is the number of pairs of a filter and a subject up to which they are compared. Longer lists are not typed by hand.
 	comparedPairs = 1024
 )
@@ -39,7 +37,8 @@ func (d *diagnosis) checkConsumers(g *Group) {
 			continue
 		}
 
-		for _, p := range [...]*monitor.Problem{d.consumerLoss(g, c), d.consumerStall(g, c), d.consumerFilter(g, c)} {
+		found := [...]*monitor.Problem{d.consumerLoss(g, c), d.givenUp(c), d.evictedUnacked(g, c), d.consumerStall(g, c), d.consumerFilter(g, c)}
+		for _, p := range found {
 			if p != nil {
 				p.Account, p.Stream, p.Consumer = g.Entry.Account, g.Entry.Name, c.Name()
 				p.Command = cmp.Or(p.Command, monitor.ShellCommand("nats consumer info", p.Stream, p.Consumer))
@@ -49,50 +48,109 @@ func (d *diagnosis) checkConsumers(g *Group) {
 	}
 }
 
+const raiseLimits = "raise the stream's max_msgs, max_bytes, max_age or max_msgs_per_subject."
+
+// recent reports whether a tally has grown lately.
+func (d *diagnosis) recent(t consumer.Tally) bool {
+	return t.Messages > 0 && d.age(t.Last) < limits.EpisodeGap
+}
+
+// browses reports whether a consumer is an ephemeral reader of a stream that keeps nothing for it. It outlives its program for a while.
+func browses(g *Group, c *consumer.State) bool {
+	return c.Config().Durable == "" && g.Stream.Config().Retention == jsapi.LimitsRetention
+}
+
+// checkQueue reports the messages of a work queue or interest stream that were lost without any consumer missing them.
+func (d *diagnosis) checkQueue(g *Group) {
+	lost := g.Stream.Unconsumed()
+	if !d.recent(lost) {
+		return
+	}
+
+	// A queue with workers may leave its dead letters to expire.
+	kind := monitor.ProblemUnacknowledged
+	if g.Stream.State().Consumers == 0 {
+		kind = monitor.ProblemConsumerLoss
+	}
+	d.add(monitor.Problem{
+		Kind: kind, Account: g.Entry.Account, Stream: g.Entry.Name, Since: d.ago(d.age(lost.Last)),
+		What:   fmt.Sprintf("the limits of the stream have removed %s that no consumer was going to deliver", count(lost.Messages, "unacknowledged message")),
+		Remedy: "Give each subject a consumer, or " + raiseLimits, Command: monitor.ShellCommand("nats consumer report", g.Entry.Name),
+	})
+}
+
 func (d *diagnosis) consumerLoss(g *Group, c *consumer.State) *monitor.Problem {
-	missed, last := c.Missed()
-	// The watcher of a key-value bucket wants only the latest value of each key.
-	watches := g.Stream.Config().MaxMsgsPerSubject > 0 && c.Config().AckPolicy == jsapi.AckNone
-	stillBehind := c.NumPending() > 0 && c.Delivered().Last < last
-	over := d.age(last) >= limits.EpisodeGap && !stillBehind
-	if missed == 0 || watches || over {
+	missed := c.Outcomes().Missed
+	stillBehind := c.NumPending() > 0 && c.Delivered().Last < missed.Last
+	if browses(g, c) || !d.recent(missed) && !stillBehind {
 		return nil
 	}
 
 	return &monitor.Problem{
-		Kind: monitor.ProblemConsumerLoss, Since: d.ago(d.age(last)),
-		What:   fmt.Sprintf("the limits of the stream have removed at least %s that the consumer had not received", count(missed, "message")),
-		Remedy: "Start or add workers, or raise the stream's max_msgs, max_bytes, max_age or max_msgs_per_subject.",
+		Kind: monitor.ProblemConsumerLoss, Since: d.ago(d.age(missed.Last)),
+		What:   fmt.Sprintf("the limits of the stream have removed at least %s that the consumer had not received", count(missed.Messages, "message")),
+		Remedy: "Start or add workers, or " + raiseLimits,
+	}
+}
+
+func (d *diagnosis) givenUp(c *consumer.State) *monitor.Problem {
+	failed := c.Outcomes().GivenUp
+	if !d.recent(failed) {
+		return nil
+	}
+
+	return &monitor.Problem{
+		Kind: monitor.ProblemUnacknowledged, Item: "max_deliver", Since: d.ago(d.age(failed.Last)),
+		What:   fmt.Sprintf("the consumer has given up %s at max_deliver, without a dead letter", count(failed.Messages, "message")),
+		Remedy: "Check why its workers fail. To keep such messages apart, give the consumer a dead-letter subject: see weir help streams.",
+	}
+}
+
+func (d *diagnosis) evictedUnacked(g *Group, c *consumer.State) *monitor.Problem {
+	o := c.Outcomes()
+	if browses(g, c) || !d.recent(o.Unacked) || d.age(o.SilentSince) < lateAckWithin {
+		return nil
+	}
+
+	return &monitor.Problem{
+		Kind: monitor.ProblemUnacknowledged, Item: "limits", Since: d.ago(d.age(o.SilentSince)),
+		What:   fmt.Sprintf("the limits of the stream have removed %s that no worker has acknowledged", count(o.Unacked.Messages, "delivered message")),
+		Remedy: "Check that its workers acknowledge, or " + raiseLimits,
 	}
 }
 
 func (d *diagnosis) consumerStall(g *Group, c *consumer.State) *monitor.Problem {
-	noAck := d.age(cmp.Or(c.AckFloor().Last, c.Created())).Round(time.Second)
-	noDelivery := d.age(cmp.Or(c.Delivered().Last, c.Created())).Round(time.Second)
-	patience := max(2*c.Config().AckWait, stuckAfter)
-	// A burst after a quiet time also fills the window, with an old last ack. Then deliveries are recent, and none is repeated.
-	unanswered := c.NumAckPending() > 0 && noAck >= patience && (c.NumRedelivered() > 0 || noDelivery >= patience)
+	if c.Paused() || browses(g, c) && !d.hasClient(g, c) {
+		return nil
+	}
+
+	since := c.Outcomes().FailingSince
+	noAck := d.age(since).Round(time.Second)
+	failing := since != 0 && c.NumAckPending() > 0 && noAck >= max(c.Config().AckWait, stuckAfter)
+
+	// A worker that is busy with a long job has no pull waiting.
+	busy := c.NumAckPending() > 0 && c.NumQueued() == 0
+	due := c.NumPending() + uint64(c.NumQueued())
+	idle := d.age(max(c.Delivered().Last, c.AckFloor().Last, c.Created())).Round(time.Second)
 
 	switch {
-	case c.Paused():
-	case unanswered && c.AtMaxAckPending():
+	case failing && c.AtMaxAckPending():
 		return &monitor.Problem{
 			Kind: monitor.ProblemConsumerStuck,
-			What: fmt.Sprintf("the consumer is stuck: nothing was acknowledged for %v, and its %s fill max_ack_pending while %d more wait",
+			What: fmt.Sprintf("the consumer is stuck: deliveries have failed for %v, and its %s fill max_ack_pending while %d more wait",
 				noAck, count(c.NumAckPending(), "unacknowledged message"), c.NumPending()),
 			Remedy: "Check that its workers run and acknowledge. If certain messages keep failing, set max_deliver and keep them as dead letters.",
 		}
-	case unanswered && c.NumRedelivered() > 0:
+	case failing && c.NumRedelivered() > 0:
 		return &monitor.Problem{
 			Kind:   monitor.ProblemConsumerStuck,
 			What:   fmt.Sprintf("the consumer redelivers %s, and nothing was acknowledged for %v", count(c.NumRedelivered(), "message"), noAck),
 			Remedy: "Check why its workers fail, or raise ack_wait if they are slow.",
 		}
-	case (c.NumPending() > 0 || unanswered) && noDelivery >= unreadAfter && !d.hasClient(g, c):
+	case due > 0 && !busy && idle >= unreadAfter && !d.hasClient(g, c):
 		return &monitor.Problem{
-			Kind: monitor.ProblemConsumerUnread,
-			What: fmt.Sprintf("the consumer has no client and has delivered nothing for %v, with %s to do",
-				noDelivery, count(c.NumPending()+uint64(c.NumAckPending()), "message")),
+			Kind:   monitor.ProblemConsumerUnread,
+			What:   fmt.Sprintf("the consumer has no client and has delivered nothing for %v, with %s to do", idle, count(due, "message")),
 			Remedy: "Start its application, or pause the consumer if it is not needed now.",
 		}
 	}
@@ -110,18 +168,14 @@ func (d *diagnosis) consumerFilter(g *Group, c *consumer.State) *monitor.Problem
 		return nil
 	}
 
-	var what string
-	remedy := "Compare the filter with the subjects of the stream, and correct it."
-	if filter := foreignFilter(g.Stream.Config(), c.Filters()); filter != "" {
-		what = fmt.Sprintf("the filter %s matches no subject that the stream takes", filter)
-	} else if d.neverMatched(g, c) {
-		what = "no message of the stream has ever matched the filter " + strings.Join(c.Filters(), ", ")
-		remedy += " If such messages are only rare, do nothing."
-	} else {
+	filter := foreignFilter(g.Stream.Config(), c.Filters())
+	if filter == "" {
 		return nil
 	}
 	return &monitor.Problem{
-		Kind: monitor.ProblemConsumerFilter, What: what, Remedy: remedy, Command: monitor.ShellCommand("nats stream subjects", g.Entry.Name),
+		Kind: monitor.ProblemConsumerFilter, What: fmt.Sprintf("the filter %s matches no subject that the stream takes", filter),
+		Remedy:  "Compare the filter with the subjects of the stream, and correct it.",
+		Command: monitor.ShellCommand("nats stream subjects", g.Entry.Name),
 	}
 }
 
@@ -137,20 +191,6 @@ func foreignFilter(config *jsapi.StreamConfig, filters []string) string {
 		}
 	}
 	return ""
-}
-
-// neverMatched reports whether a young consumer has passed over messages and delivered none. Watchers, which do not acknowledge, often wait
-// for a key that does not exist yet.
-func (d *diagnosis) neverMatched(g *Group, c *consumer.State) bool {
-	age := d.age(c.Created())
-	missed, _ := c.Missed()
-	matched := c.Delivered().Consumer > 0 || missed > 0
-	if matched || c.Config().AckPolicy == jsapi.AckNone || age < unmatchedAfter || age > unmatchedUntil {
-		return false
-	}
-
-	state := g.Stream.State()
-	return int64(state.LastTime) > c.Created() || state.Msgs > 0 && c.Config().DeliverPolicy == jsapi.DeliverAll
 }
 
 // Devices sleep, so an MQTT session with fewer than abandonedQueue messages may be without its client for abandonedAfter.

@@ -62,7 +62,8 @@ func (d *diagnosis) checkStreamLimits(g *Group) {
 	}
 
 	check := func(option string, room multiraft.Room, last multiraft.Refusal) {
-		if since, full := d.refuses(room, last); full {
+		// A stream may be meant to hold just so many messages.
+		if since, full := d.refuses(room, last); full && last.At != 0 {
 			d.add(monitor.Problem{
 				Kind: monitor.ProblemStreamFull, Account: g.Entry.Account, Stream: g.Entry.Name, Item: option, Since: since,
 				What:    fmt.Sprintf("the stream is full: it has reached %s (%d) and discards new messages, so publishes are refused", option, room.Limit),
@@ -97,6 +98,9 @@ func (d *diagnosis) checkEpisodes() {
 		}
 	}
 
+	for r, episode := range d.refusals {
+		d.addEpisode(episode, refusalProblems[r])
+	}
 	d.addEpisode(d.closed.tooMany, monitor.Problem{
 		Kind: monitor.ProblemConnectionsFull, What: "clients are refused because the server or their account has reached max_connections",
 		Remedy: "Raise max_connections and reload, or find the application that leaks connections.", Command: "nats server report connections",

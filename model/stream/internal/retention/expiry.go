@@ -181,6 +181,8 @@ func (e *Expiry) ageDeadline(now int64) (earliest int64) {
 // removeExpired removes the messages in e.expired and e.marked. The last message of a subject is replaced by a delete marker, so that
 // consumers learn of the deletion, unless it is a tombstone itself.
 func (e *Expiry) removeExpired() {
+	defer e.remover.setEvicting(e.remover.setEvicting(true))
+
 	e.remover.removeAll(&e.expired, consumer.Limited)
 	// Subjects that keep older messages with longer TTLs get no marker. Their expired messages go before any marker is stored, or
 	// limits would evict a live message in their place.

@@ -12,6 +12,7 @@ import (
 
 // EnforceLimits removes the oldest messages that exceed a limit, after a message was stored on the subject with an ID.
 func (r *Remover) EnforceLimits(subjectID uint32, config *jsapi.StreamConfig) {
+	defer r.setEvicting(r.setEvicting(!replacesValues(config)))
 	if limit := config.MaxMsgsPerSubject; limit > 0 {
 		for seqs := r.index.Subjects.Seqs(subjectID); seqs.Len() > uint64(limit); {
 			seq, _ := seqs.First()
@@ -66,6 +67,7 @@ func (r *Remover) newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
 // enforceTotals removes the oldest messages beyond max_msgs and max_bytes.
 func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
 	if r.findExcess(config) {
+		defer r.setEvicting(r.setEvicting(true))
 		r.removeAll(&r.excess, consumer.Limited)
 	}
 }

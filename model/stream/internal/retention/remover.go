@@ -27,6 +27,8 @@ type Remover struct {
 	gathered  seqset.Set
 	gathering bool
 	sizes     map[uint64]uint64 // of removed messages of which storage has yet to be told; see sizes.go
+
+	unconsumed consumer.Tally // see losses.go
 }
 
 // NewRemover returns the remover of a stream. entry describes the log entry being applied, and receives the effects.
@@ -44,6 +46,7 @@ func (r *Remover) remove(seq uint64, why consumer.Removal) {
 		r.forget(seq, seq)
 	}
 	r.consumers.Removed(seq, text, why)
+	r.tally(1)
 	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
 }
 
@@ -73,6 +76,7 @@ func (r *Remover) removeAll(gone *seqset.Set, why consumer.Removal) {
 		r.forgetAll(gone)
 	}
 	r.consumers.RemovedAll(gone, why)
+	r.tally(gone.Len())
 	assert.True(r.index.First() <= r.index.Last()+1, "first <= last+1", r.index.First(), r.index.Last())
 }
 
