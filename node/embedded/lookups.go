@@ -130,7 +130,7 @@ func (p *process) findAccount(account string, look func(*settings, string) (stri
 		}
 
 		// Logins go on with an earlier copy of the account.
-		undecided := now.accounts[account] == nil && !errors.Is(err, resolver.ErrUnknown) && !errors.Is(err, errNoServerKnows)
+		undecided := now.accounts.Get(account) == nil && !errors.Is(err, resolver.ErrUnknown) && !errors.Is(err, errNoServerKnows)
 		if undecided {
 			p.host.NoteRefusal(collector.ResolverFailed, account)
 		}
