@@ -25,6 +25,8 @@ type Snapshot struct {
 	// Verify reads local blocks in full before reusing them as parts of the snapshot. Otherwise only their tables are compared, which does
 	// not detect damaged messages.
 	Verify bool
+	// Discard makes an Unstage remove the staged data instead of keeping it for a later attempt.
+	Discard bool
 	// Part, Offset and Max select a byte range of a part; Max is in [1, PieceBytesMax].
 	Part   uint64
 	Offset uint64
@@ -62,6 +64,16 @@ type Staged struct {
 	More bool
 	// Mended means that a StagePart has completed a damaged block with messages of the replica. That is tried only after a Stage with Verify.
 	Mended bool
+	// ExceedsFree means that the blocks that a Stage has found missing are larger than the free space of the disk.
+	ExceedsFree bool
+}
+
+// MissingBytes returns how much of the missing parts is still to come.
+func (s *Staged) MissingBytes() (bytes uint64) {
+	for _, part := range s.Missing {
+		bytes += part.Bytes - part.Offset
+	}
+	return bytes
 }
 
 // MissingPart is a part of a snapshot that is not staged.

@@ -58,7 +58,8 @@ const (
 	// during the transfer, the part is discarded with ErrCorrupt and must be sent again from its start. Bytes at the wrong offset are
 	// ignored.
 	StagePart
-	// Unstage ends the staging of a snapshot: Group. Its data is kept for another attempt until a Save overtakes it. It has no completion.
+	// Unstage ends the staging of a snapshot: Group, Snapshot.Discard. Unless it is discarded, its data is kept for another attempt until a
+	// Save overtakes it. It has no completion.
 	Unstage
 	// Install atomically replaces the group's state with the completely staged snapshot: Ticket, Group, Snapshot.Manifest. The completion
 	// has Installed, whose Log is empty. Once it is submitted, no operation may refer to the old message index (Keep, Erase, Save, Rewrite,

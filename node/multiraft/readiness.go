@@ -28,6 +28,9 @@ func (gs *Groups) Behind(g *Group) string {
 	switch {
 	case r == nil || r.Serving() || !gs.config.clustered() || gs.isLeaving(g):
 		return ""
+	case gs.LacksRoom(g):
+		return fmt.Sprintf("the disk has no room for a snapshot from the leader, which needs at least %d MiB; enlarge the volume or free space on it",
+			(gs.snapshots.RoomNeeded(g.ID)-1)>>20+1)
 	case gs.snapshots.Receiving(g.ID):
 		return "receiving a snapshot from the leader"
 	case r.Lag() > LagMax:
@@ -37,6 +40,9 @@ func (gs *Groups) Behind(g *Group) string {
 	}
 	return ""
 }
+
+// LacksRoom reports whether the local replica of a group waits for a snapshot that did not fit on the disk.
+func (gs *Groups) LacksRoom(g *Group) bool { return gs.snapshots.RoomNeeded(g.ID) > 0 }
 
 // isLeaving reports whether the stream is moving off this server and no longer needs its vote.
 func (gs *Groups) isLeaving(g *Group) bool {

@@ -436,3 +436,21 @@ func TestInstallHoldsTheSectionsOnce(t *testing.T) {
 		t.Error("the installed state is a second copy of the loaded one")
 	}
 }
+
+func TestDiscardedSnapshotLeavesOnlyTheReplica(t *testing.T) {
+	from, to := sender(t), newCopy(t, 2)
+	to.store(30)
+	must(t, to.save())
+	before := to.fs.Files("data/groups")
+	_, err := to.bring(from, from.pin(), false, nil)
+	must(t, err)
+
+	to.op(event.Unstage, event.Snapshot{Discard: true})
+	if after := to.fs.Files("data/groups"); !slices.Equal(after, before) {
+		t.Fatalf("the files are %v, want %v", after, before)
+	}
+
+	found := to.restart()
+	must(t, found.Damage)
+	to.check(&found)
+}

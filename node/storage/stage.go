@@ -49,6 +49,10 @@ func (s *Storage) stage(op *event.Op) (event.Staged, error) {
 	for i := range st.states {
 		staged.Missing = st.appendMissing(staged.Missing, i)
 	}
+
+	if free, err := g.fs.Free(); err == nil {
+		staged.ExceedsFree = staged.MissingBytes() > uint64(max(free, 0))
+	}
 	return staged, nil
 }
 

@@ -244,6 +244,15 @@ func (g *groupFiles) abandon() {
 	_ = g.leave() // the next Save removes the blocks that this could not
 }
 
+// endStaging carries out event.Unstage. It never discards a snapshot that is half installed, whose files are the replica's state.
+func (s *Storage) endStaging(g *groupFiles, discard bool) {
+	st := g.staging
+	g.abandon()
+	if discard && st != nil && !g.half {
+		_ = s.removeIncoming(g, st.number) // what stays is a leftover like any other
+	}
+}
+
 // beginBlock precedes the first write of a block. An earlier process may have left a file with its id. If the staged snapshot counts on
 // that file, its blocks have to be looked for again.
 func (g *groupFiles) beginBlock(id msgstore.BlockID) {

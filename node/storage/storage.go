@@ -257,7 +257,7 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 		s.shard(op.Group).unpin(op.Snapshot.Pin)
 		return done
 	case event.Unstage:
-		s.files(op.Group).abandon()
+		s.endStaging(s.files(op.Group), op.Snapshot.Discard)
 		return done
 	case event.Hold:
 		c.Pinned.Pin, c.Err = s.shard(op.Group).hold(op)

@@ -135,6 +135,8 @@ type Group struct {
 	Damaged, ReadFailed, SaveFailed, Contradicted error
 	// Behind explains why the replica is not a current voter, and Lost how the stream has lost its only replica. Each may be "".
 	Behind, Lost string
+	// LacksRoom is set if the replica waits for a snapshot that did not fit on the disk.
+	LacksRoom bool
 	// PlacedAt is when the stream's latest placement became known here, in unix nanoseconds.
 	PlacedAt int64
 	// Repairing is set while damaged data is fetched from other servers.

@@ -124,6 +124,9 @@ func (v *Collector) behind(g *Group) (string, monitor.ProblemKind) {
 		// An old leadership announcement may be outdated; trust the replica, which hears no leader.
 		return v.leaderless(g), monitor.ProblemNoLeader
 	}
+	if g.LacksRoom {
+		return g.Behind, monitor.ProblemDiskFull
+	}
 	return g.Behind, monitor.ProblemCatchingUp
 }
 

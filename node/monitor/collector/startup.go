@@ -10,7 +10,7 @@ import (
 	"weir/spec/ident"
 )
 
-// recoversByItself reports whether a stream's replica here is not current yet, and will be without an operator.
+// recoversByItself reports whether a stream's replica here is not current yet, and will be without an operator's access to this server.
 func (v *Collector) recoversByItself(g *Group) bool {
 	if v.env.Self().Cluster == "" || g.Orphan || g.Lost != "" || g.lacksSpace() {
 		return false
@@ -27,6 +27,8 @@ func (v *Collector) recoversByItself(g *Group) bool {
 		return g.Repairing
 	case kind == monitor.ProblemNoLeader:
 		return v.expectsLeader(g)
+	case g.LacksRoom:
+		return true // a rollout that went on would take the stream's majority, and the leader can serve a purge
 	default:
 		return kind == monitor.ProblemCatchingUp
 	}

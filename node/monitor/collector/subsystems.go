@@ -144,7 +144,7 @@ func (s *subsystems) Group(id ident.Group) *Group {
 		Orphan: g.Account == nil || g.Account.Limits() == nil, SaveFailed: g.CheckpointErr(),
 		Contradicted: g.Health.Undecided(), Repairing: g.Health.Fetches(), LastSave: g.LastCheckpoint(),
 	}
-	shown.Behind = s.Groups.Behind(g)
+	shown.Behind, shown.LacksRoom = s.Groups.Behind(g), s.Groups.LacksRoom(g)
 	if g.Entry != nil {
 		shown.PlacedAt = g.PlacedAt()
 	}

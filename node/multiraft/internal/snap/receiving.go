@@ -30,11 +30,13 @@ type receiving struct {
 	missing []event.MissingPart
 	next    int
 	offset  uint64
+	bytes   uint64 // the most that was missing at a time
 	// asked counts the pieces that are on their way, staging those that are being written.
 	asked, staging int
 	spare          [][]byte // memory of pieces that have been written, at most piecesMax
 	failures       int
 	installing     bool
+	tooLarge       bool // it has filled the disk
 	mended         bool // a block has arrived damaged, and was completed here
 	// repair is set if the snapshot replaces damaged data and was not offered by Raft. held is set while Raft messages are withheld from
 	// the replica, so that a snapshot can catch up with it.
@@ -157,6 +159,7 @@ func (t *Transfers) Forget(group ident.Group) {
 		t.giveUp(r, nil) // the files go with the replica
 	}
 	delete(t.spared, group)
+	delete(t.shortages, group)
 }
 
 func (t *Transfers) receivingOf(group ident.Group) *receiving {
@@ -265,8 +268,7 @@ func (t *Transfers) staged(c *event.Completion) {
 	case len(c.Staged.Missing) == 0:
 		t.install(r)
 	default:
-		r.missing, r.next, r.offset = c.Staged.Missing, 0, c.Staged.Missing[0].Offset
-		t.askParts(r)
+		t.fetchIfRoom(r, &c.Staged)
 	}
 }
 
@@ -305,6 +307,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 		}
 		return
 	}
+	t.noteFailure(r, err)
 	t.step.Log(event.Error, fmt.Sprintf("A snapshot of %s cannot be installed: %v", t.env.Name(r.group), err))
 	if errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, event.ErrHalfInstalled) {
 		if r.repair {
@@ -319,7 +322,7 @@ func (t *Transfers) retry(r *receiving, err error) {
 
 // endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
-	t.env.Submit(event.Op{Kind: event.Unstage, Group: r.group})
+	t.env.Submit(event.Op{Kind: event.Unstage, Group: r.group, Snapshot: event.Snapshot{Discard: r.tooLarge}})
 	t.giveUp(r, why)
 }
 
@@ -374,6 +377,7 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	r.installing, r.loader = false, nil
 	err := c.Err
 	if err == nil {
+		delete(t.shortages, r.group)
 		t.env.Installed(r.group, s)
 		t.remove(r)
 		end := peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true}

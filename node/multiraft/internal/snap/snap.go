@@ -129,6 +129,7 @@ type Transfers struct {
 	offers     offerQueue
 	stagings   map[event.Ticket]staging
 	spared     map[ident.Group]pause
+	shortages  map[ident.Group]shortage
 }
 
 // New returns an idle Transfers. electionNanos is the election timeout of the groups. A snapshot of the catalog goes before others.
@@ -136,6 +137,7 @@ func New(ctx *step.Context, env Env, electionNanos int64, catalog ident.Group) *
 	return &Transfers{
 		step: ctx, env: env, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
 		offers: offerQueue{urgent: catalog, latest: map[ident.Group]*receiving{}}, spared: map[ident.Group]pause{}, electionNanos: electionNanos,
+		shortages: map[ident.Group]shortage{},
 	}
 }
 

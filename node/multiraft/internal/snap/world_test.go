@@ -26,6 +26,8 @@ type fakeWorld struct {
 // fakeServer is one server as its Transfers see it.
 type fakeServer struct {
 	*fakeWorld
+	discards  int  // of staged data
+	cramped   bool // no snapshot fits into the free space
 	step      *step.Context
 	id        ident.Server
 	transfers *Transfers
@@ -230,6 +232,9 @@ func (s *fakeServer) carryOut(op *event.Op) {
 		s.pins--
 		return
 	case event.Unstage:
+		if op.Snapshot.Discard {
+			s.discards++
+		}
 		s.staging = false
 		return
 	case event.Pin:
@@ -245,7 +250,7 @@ func (s *fakeServer) carryOut(op *event.Op) {
 	case event.Stage:
 		s.staging = true
 		if c.Err = s.failure("stage"); c.Err == nil {
-			c.Staged.Missing = s.missing(r)
+			c.Staged.Missing, c.Staged.ExceedsFree = s.missing(r), s.cramped
 		}
 	case event.StagePart:
 		if c.Err = s.failure("part"); c.Err == nil && op.Snapshot.Offset == r.staged[part] {
