@@ -200,6 +200,11 @@ groups:
         expr: weir_problems{kind="slow_consumer"} > 0
         labels: { severity: warning }
         annotations: { summary: "Clients that do not keep up are disconnected; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMemoryShort
+        expr: weir_problems{kind="memory_short"} > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations: { summary: "Streams take most of the memory limit; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemMoveStuck
         expr: weir_problems{kind="move_stuck"} > 0
         for: 10m

@@ -96,6 +96,7 @@ func New(env Env, config Config) (*Node, error) {
 	var groups []event.Group
 	if config.Engine.JetStream.Enabled {
 		config.fitVolume()
+		config.fitMemory()
 		if config.Storage.NewServer == 0 {
 			config.Storage.NewServer = config.Engine.Server
 		}
@@ -109,12 +110,16 @@ func New(env Env, config Config) (*Node, error) {
 			return nil, errors.Join(fmt.Errorf("open data directory %q: %w; restore it from a copy", config.Dir, err), n.storage.Close())
 		}
 		config.Engine.Server = n.storage.Server()
+		config.Engine.Replayer = n.storage.Replay()
 		config.Engine.Format = n.storage.Format()
 		config.Engine.Witnessed = n.storage.Positions()
 		config.Engine.BlockSecrets = record.NewSource(config.Storage.Seed.Derive("message blocks"))
 	}
 	var err error
 	n.engine, err = engine.New(config.Engine, groups, env.Clock.Now(), &n.out)
+	if err == nil && n.storage != nil {
+		err = n.storage.Replay().End()
+	}
 	if err != nil {
 		if n.storage != nil {
 			err = errors.Join(err, n.storage.Close())

@@ -43,6 +43,6 @@ func (c *Config) fitVolume() {
 		j.CheckpointLagBytes = cmp.Or(j.CheckpointLagBytes, int(unit))
 	}
 	if unit < msgstore.BlockBytesDefault {
-		j.BlockBytes = cmp.Or(j.BlockBytes, int(unit))
+		j.BlockBytes = cmp.Or(j.BlockBytes, min(int(unit), c.affordableBlockBytes()))
 	}
 }

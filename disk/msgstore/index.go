@@ -37,6 +37,8 @@ type IndexOptions struct {
 	SparseTail bool
 	// LargeBytes is the size from which AppendShared keeps a payload as it is instead of copying it; 0 means LargeBytesDefault.
 	LargeBytes int
+	// GrowBuffers lets the memory of a new block grow with its messages. Otherwise a busy stream takes all of it at once, and copies less.
+	GrowBuffers bool
 }
 
 // BlockWrite is a pending write to a block. Its bytes are immutable.
@@ -220,7 +222,7 @@ func (x *Index) begin(id BlockID, form *form, first uint64, shared bool) *block 
 	if n := len(x.blocks); n > 0 && 2*x.blocks[n-1].Size > x.blockBytes {
 		// A stream that filled its last block will fill this one, with about as many messages.
 		b.table.places = make([]uint32, 0, min(x.blocks[n-1].Count*9/8, x.blockBytes/headBytesMax))
-		if !shared {
+		if !shared && !x.options.GrowBuffers {
 			room = x.blockBytes
 		}
 	}

@@ -56,6 +56,8 @@ type Log struct {
 	reclaim    reclaimState
 
 	stats Stats
+
+	reader *recordReader // of the entries that Open left unread
 }
 
 // Stats count what a log did since Open and describe what it holds.

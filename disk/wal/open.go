@@ -23,7 +23,7 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, Recovered, error) {
 	if err := r.run(); err != nil {
 		return nil, Recovered{}, fmt.Errorf("open the log: %w", err)
 	}
-	l := &Log{fs: fs, dir: dir, opts: opts, groups: make(map[ident.Group]*group, len(r.groups)), live: r.live}
+	l := &Log{fs: fs, dir: dir, opts: opts, groups: make(map[ident.Group]*group, len(r.groups)), live: r.live, reader: r.reader}
 	l.pace.segmentBytes = cmp.Or(opts.ReserveBytes, opts.SegmentBytes)
 	l.secrets = record.NewSource(opts.Seed)
 	l.incomplete, l.created = r.out.Incomplete, r.created
@@ -40,7 +40,7 @@ func Open(fs vfs.FS, dir string, opts Options) (*Log, Recovered, error) {
 
 // release closes the files that are open.
 func (l *Log) release() error {
-	err := errors.Join(l.spare.close(), l.mark.close())
+	err := errors.Join(l.spare.close(), l.mark.close(), l.EndRecovery())
 	if l.f != nil {
 		err = errors.Join(err, l.f.Close())
 	}
@@ -120,9 +120,10 @@ func (l *Log) openTail(r *recovery) error {
 		return fmt.Errorf("clean the end of segment %d: %w", l.id, err)
 	}
 	l.bufAt = l.off / pageBytes * pageBytes
-	size := int64(len(s.data)) // The file may end inside the padding of the last frame.
-	l.filled = size
-	l.buf = append(l.buf, s.data[min(l.bufAt, size):min(l.off, size)]...)
+	l.filled = s.info.FileBytes // The file may end inside the padding of the last frame.
+	if l.buf, err = s.copyOut(l.buf, l.f, l.bufAt, l.off); err != nil {
+		return fmt.Errorf("read the end of segment %d: %w", l.id, err)
+	}
 	l.buf = append(l.buf, zeros[:l.off-l.bufAt-int64(len(l.buf))]...)
 	return nil
 }
@@ -130,7 +131,7 @@ func (l *Log) openTail(r *recovery) error {
 // clean zeroes the frames that a torn append left behind the end, so that they can never follow a later append, and
 // syncs everything before, which a killed process may have left unsynced.
 func (l *Log) clean(s *scan) error {
-	if err := zero(l.f, l.off, min(s.tailEnd, int64(len(s.data)))); err != nil {
+	if err := zero(l.f, l.off, min(s.tailEnd, s.info.FileBytes)); err != nil {
 		return err
 	}
 	if err := l.f.Sync(); err != nil {

@@ -136,7 +136,7 @@ func (l *Log) planRelocation(below uint64) (*relocation, error) {
 			return nil, fmt.Errorf("relocate %d bytes of group %d: %w", g.bytes(), g.id, obstacle)
 		}
 
-		if obstacle == nil && (len(r.groups) == 0 || total <= relocationBytes) {
+		if obstacle == nil && (len(r.groups) == 0 || total <= cmp.Or(l.opts.BufferBytes, relocationBytes)) {
 			r.byID[g.id] = &relocated{group: g}
 			r.groups = append(r.groups, r.byID[g.id])
 		}

@@ -49,7 +49,8 @@ type recovery struct {
 	tail    *scan  // of the last segment
 	news    bool   // there is damage that no table records yet
 
-	out Recovered
+	out    Recovered
+	reader *recordReader // of the Unread in out
 }
 
 // found is the state of a group during recovery.
@@ -57,6 +58,7 @@ type found struct {
 	group
 	entries []Entry      // from above the compaction mark, or from above a gap, to last
 	owned   int          // how many entries, the first ones, have data outside of the buffers of segments
+	unread  Unread       // in place of entries, with Options.BufferBytes
 	at      record.Place // of the newest good record
 	gap     bool         // records were lost, and nothing since repeats the state
 	suspect bool         // records may have been lost
@@ -293,7 +295,7 @@ func (r *recovery) holdsSynced(file *segmentFile) (bool, error) {
 		return false, err
 	}
 	s.look(0)
-	return s.durable > 0 || file.spoiled, nil
+	return s.durable > 0 || file.spoiled, s.err
 }
 
 // readChain reads the live segments in order. If the header of the last one is torn, it drops that segment from the chain and returns
@@ -312,7 +314,7 @@ func (r *recovery) readChain() (again bool, err error) {
 		s.first, s.last = i == 0, i == len(r.chain)-1
 		if !s.last {
 			if next := r.chain[i+1]; next.sound && next.header.prev == file.id {
-				s.limit = min(next.header.prevEnd, int64(len(s.data)))
+				s.limit = min(next.header.prevEnd, s.info.FileBytes)
 				s.durable = next.header.prevEnd
 			} else {
 				s.look(0)
@@ -323,7 +325,11 @@ func (r *recovery) readChain() (again bool, err error) {
 		} else if r.mark.number == 0 && file.spoiled {
 			s.durable = framesAt(file.key) + 1
 		}
-		if torn := s.run(); torn {
+		torn := s.run()
+		if s.err != nil {
+			return false, s.err
+		}
+		if torn {
 			r.chain, r.live.segments = r.chain[:i], nil
 			return true, nil
 		}
@@ -350,6 +356,7 @@ func (r *recovery) conclude() {
 		r.suspectAll(r.lastDamage)
 		r.hide()
 	}
+	r.reader = &recordReader{fs: r.fs, dir: r.dir, chain: r.chain}
 	keep := uint64(0)
 	for _, id := range slices.Sorted(maps.Keys(r.groups)) {
 		f := r.groups[id]
@@ -364,6 +371,10 @@ func (r *recovery) conclude() {
 			continue
 		}
 		g := Group{ID: id, HardState: f.hardState, HasHardState: f.hasHardState, Compact: f.compact, Entries: f.entries}
+		if f.unread.Last > 0 {
+			f.unread.reader = r.reader
+			g.Unread = new(f.unread)
+		}
 		if f.meta != nil {
 			g.Meta = append([]byte{}, f.meta...)
 		}
@@ -387,10 +398,18 @@ func (f *found) verdict() error {
 		return fmt.Errorf("records before number %d are missing: %w", f.records, why)
 	case f.suspect:
 		return fmt.Errorf("records after number %d may be missing: %w", f.records, why)
-	case f.last > f.compact && (len(f.entries) == 0 || f.entries[0].Index != f.compact+1):
+	case f.last > f.compact && f.firstIndex() != f.compact+1:
 		return fmt.Errorf("entries between %d and %d are missing: %w", f.compact+1, f.last, why)
 	}
 	return nil
+}
+
+// firstIndex returns the index of the oldest entry, or 0 if there is none.
+func (f *found) firstIndex() uint64 {
+	if len(f.entries) > 0 {
+		return f.entries[0].Index
+	}
+	return f.unread.First
 }
 
 // suspectAll marks the groups that have no good record after the last place at which records may be lost, which settles the pending damage.

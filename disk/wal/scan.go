@@ -1,12 +1,7 @@
 package wal
 
 import (
-	"errors"
-	"fmt"
-	"io"
-
 	"weir/disk/record"
-	"weir/disk/vfs"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -15,7 +10,10 @@ import (
 type scan struct {
 	r    *recovery
 	file *segmentFile
-	data []byte
+
+	data   []byte // the window; see window.go
+	dataAt int64  // its offset
+	err    error  // of a read that moved it, which voids the scan
 
 	first, last bool  // place in the chain
 	off         int64 // where the next frame should start
@@ -31,67 +29,30 @@ type scan struct {
 	info        SegmentInfo
 }
 
-// load reads the file of a segment. Unreadable sectors are recorded and read as zeros. The data of the previous scan is overwritten.
-func (r *recovery) load(file *segmentFile) (*scan, error) {
-	f, err := r.fs.Open(r.dir + "/" + segmentName(file.id))
-	if err != nil {
-		return nil, fmt.Errorf("open segment %d: %w", file.id, err)
-	}
-	size, err := f.Size()
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("segment %d: %w", file.id, err), f.Close())
-	}
-	if int64(len(r.buffer)) < size {
-		r.buffer = make([]byte, max(size, r.largestLive())) // new memory costs more than the read that fills it, so take it once
-	}
-	s := &scan{r: r, file: file, data: r.buffer[:size], limit: size, off: framesAt(file.key)}
-	s.info = SegmentInfo{ID: file.id, FileBytes: size}
-	n, err := f.ReadAt(s.data, 0)
-	clear(s.data[n:])
-	for off := int64(n); off < size && err != nil && !errors.Is(err, io.EOF); off += pageBytes {
-		off = off / pageBytes * pageBytes
-		_, err = f.ReadAt(s.data[off:min(off+pageBytes, size)], off)
-		if err != nil && (r.opts.Patient || !errors.Is(err, vfs.ErrIO)) {
-			return nil, errors.Join(fmt.Errorf("read segment %d: %w", file.id, err), f.Close())
-		}
-		if err != nil {
-			s.unreadable = min(off+pageBytes, size)
-			r.note("segment %d is unreadable at %d", file.id, off)
-		}
-		err = vfs.ErrIO // read on page by page
-	}
-	return s, f.Close()
-}
-
-// largestLive returns the size of the largest segment of the chain.
-func (r *recovery) largestLive() (bytes int64) {
-	for _, file := range r.chain {
-		bytes = max(bytes, r.sizes[file.id])
-	}
-	return bytes
-}
-
 // next reads the frame at the current offset.
 func (s *scan) next() (record.Frame, error) {
-	return s.file.key.Next(s.data[min(s.off, s.limit):s.limit], s.off, s.durable) // a file may end inside of padding
+	return s.frameAt(s.off, s.durable)
 }
 
 // look searches the rest of the segment, from an offset that may not hold a frame, for evidence of how far it was
 // synced, and for the end of the last frame.
 func (s *scan) look(from int64) {
-	if s.looked {
-		return
+	if !s.looked {
+		s.looked = true
+		s.search(from)
 	}
-	s.looked = true
 	if s.unreadable > from {
 		s.durable = max(s.durable, s.unreadable)
 	}
+}
+
+func (s *scan) search(from int64) {
 	for off := from; off < s.limit; {
-		at, ok := s.file.key.Find(s.data[off:s.limit], off)
+		at, ok := s.find(off)
 		if !ok {
 			return
 		}
-		frame, err := s.file.key.Next(s.data[at:s.limit], at, 0)
+		frame, err := s.frameAt(at, 0)
 		if err == nil && frame.Type == frameAppend {
 			if info, err := decodeAppend(frame.Payload); err == nil {
 				s.durable = max(s.durable, info.synced)
@@ -165,7 +126,7 @@ func (s *scan) skip(bad record.Frame) bool {
 	if from >= s.limit {
 		return false
 	}
-	next, ok := s.file.key.Find(s.data[from:s.limit], from)
+	next, ok := s.find(from)
 	s.off = next
 	return ok
 }
@@ -285,7 +246,7 @@ func (s *scan) explain(info *appendInfo) {
 func (f *found) lose(damage record.Place, live *refs) {
 	f.gap = true
 	f.blame(damage)
-	f.entries, f.owned = nil, 0
+	f.entries, f.owned, f.unread = nil, 0, Unread{}
 	f.unpin(live)
 }
 
@@ -324,7 +285,7 @@ func (r *recovery) record(w *Write, number recordNumber, frame extent) {
 	}
 	if w.Reset {
 		f.gap, f.why, f.told = false, nil, 0
-		f.entries, f.owned = nil, 0
+		f.entries, f.owned, f.unread = nil, 0, Unread{}
 	}
 	if f.gap && len(w.Entries) > 0 {
 		f.last = max(f.last, w.Entries[0].Index-1)
@@ -341,7 +302,12 @@ func (r *recovery) record(w *Write, number recordNumber, frame extent) {
 		ok := f.apply(w, frame, &r.live)
 		assert.True(ok, "entries follow a gap", w.Entries[0].Index)
 	}
-	f.keep(w.Entries)
+	if r.opts.BufferBytes == 0 {
+		f.keep(w.Entries)
+		return
+	}
+	f.unread.add(w.Entries, len(r.out.Segments), frame.from)
+	f.unread.compact(f.compact)
 }
 
 // keep appends entries, which may overwrite a suffix, and drops what is compacted.
@@ -407,6 +373,7 @@ func (s *scan) reconcile(table []group) {
 		}
 		f.release(&r.live)
 		f.keep(nil)
+		f.unread.compact(f.compact)
 	}
 	for id, f := range r.groups { // order-free: removes entries
 		if !listed[id] {

@@ -4,7 +4,7 @@
 // power loss; that what Open recovers for a group is what was appended, possibly followed by writes whose Append never
 // returned, and nothing else; and that damage to bytes that were durable is reported as damage of the groups that it can
 // concern, never read as the end of the log. It does not know what entries mean, keeps no entries in memory, and gives
-// none back after Open: the owner keeps the tail of each group. A Log is used by one caller at a time.
+// none back after recovery: the owner keeps the tail of each group. A Log is used by one caller at a time.
 //
 // # Files
 //
@@ -130,6 +130,9 @@ type Options struct {
 	ReserveBytes int64
 	// LiveSegmentsMax is how many segments the log may hold, besides twice the needed entries, before Reclaim frees the oldest.
 	LiveSegmentsMax int
+	// BufferBytes, unless 0, is how much of the log is in memory at a time while it is recovered or relocated; one record may exceed it.
+	// Open then returns Group.Unread in place of entries.
+	BufferBytes int64
 	// Lazy leaves syncing of data to the caller: Append returns after the write, and only Sync makes it durable. Terms, votes,
 	// members and what begins or ends a group are synced at once all the same.
 	Lazy bool
@@ -182,6 +185,8 @@ type Group struct {
 	Compact uint64
 	// Entries are consecutive. Their data belong to the receiver; those of one segment share a buffer.
 	Entries []Entry
+	// Unread, if not nil, takes the place of Entries.
+	Unread *Unread
 }
 
 // Damage says that a group cannot be recovered from the log.

@@ -260,6 +260,9 @@ const (
 	// connection. It answered them with an error.
 	DroppedPublishesReturn Change = 8
 
+	// BeatNamesCompacted: a heartbeat says which entries the leader has dropped from memory. Followers kept theirs up to a fixed size.
+	BeatNamesCompacted Change = 8
+
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
 

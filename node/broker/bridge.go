@@ -46,10 +46,6 @@ func (a *Account) Charge(work int) { a.routes.Charge(work) }
 // HasInterest reports whether a subject has subscribers, here or on another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
 
-// Stream deliveries pause once a client's pending output exceeds 1/congestedShare of its limit. What remains is kept for messages that cannot
-// wait.
-const congestedShare = 4
-
 // Congested reports whether all subscribers of a subject are falling behind, which is false if there are none, or the account's
 // backlog is crowded.
 func (a *Account) Congested(subject []byte) bool {
@@ -60,7 +56,7 @@ func (a *Account) Congested(subject []byte) bool {
 	found := a.routes.Sample(subject)
 	keepsUp := func(sub *subs.Sub) bool {
 		c := b.clients[sub.Conn]
-		return c == nil || c.session.PendingBytes() <= b.config.Sessions.PendingBytesMax/congestedShare
+		return c == nil || !c.session.Behind()
 	}
 	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.HasRoom)
 }

@@ -62,6 +62,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		SystemAccount: s.SystemAccount,
 		Shared:        s.shared(),
 		Metadata:      s.ServerMetadata,
+		MemoryBytes:   sysinfo.MemoryBudget(),
 		Boot:          self.boot,
 		Server:        self.server,
 		Cluster:       clusterConfig(&s.Config),

@@ -14,6 +14,7 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/broker/session"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/jetstream"
 	"weir/node/monitor/collector"
 	"weir/node/mqtt"
@@ -100,6 +101,10 @@ type Config struct {
 	Server ident.Server
 	// Format is the format of the data directory; node.New sets it.
 	Format rules.Version
+	// MemoryBytes, unless 0, is the memory that the server should fit into. The sizes of caches and queues follow it, unless they are set.
+	MemoryBytes int64
+	// Replayer is needed if the recovered groups have unread entries. Only New uses it.
+	Replayer event.Replayer
 	// Hidden, if not nil, is log damage that may have destroyed whole groups; see multiraft.Config. A standalone server refuses to start then.
 	Hidden error
 	// Witnessed are the positions that the data directory has recorded; see event.SavePositions.
@@ -198,7 +203,7 @@ type JetStream struct {
 	ReadLease bool
 	// UniqueTag is the prefix of the server tag in which the servers of a stream have to differ, "" for no such rule.
 	UniqueTag string
-	// CacheBytes bounds the message bytes that are kept in memory for reading; 0 means CacheBytesDefault.
+	// CacheBytes bounds the message bytes that are kept in memory for reading; 0 means CacheBytesDefault, or less under Config.MemoryBytes.
 	CacheBytes int
 	// Reads is the number of messages that are read from the disk at a time; 0 means multiraft.FetchesMax.
 	Reads int
@@ -247,7 +252,8 @@ func (c *Config) groups() multiraft.Config {
 		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, Unreached: c.Cluster.Unreached, UniqueTag: c.JetStream.UniqueTag,
 		SeedWait: c.Cluster.SeedWait, TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
 		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,
-		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, CacheBytesDefault),
+		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, budget.Budget(c.MemoryBytes).Fit(budget.Cache, CacheBytesDefault)),
+		Replayer:        c.Replayer,
 		ReadsMax:        c.JetStream.Reads,
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
 		CheckpointLagBytes: c.JetStream.CheckpointLagBytes, DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
@@ -284,6 +290,7 @@ func (e *Engine) clients() broker.Config {
 			Auth:               c.Auth,
 			Limits:             wire.Limits{ControlLineBytes: c.Limits.ControlLineBytes, ConnectLineBytes: c.Limits.ConnectLineBytes, PayloadBytes: c.Limits.PayloadBytes},
 			PendingBytesMax:    c.Limits.PendingBytes,
+			Budget:             e.step.Budget,
 			SubscriptionsMax:   c.Limits.Subscriptions,
 			SubTokensMax:       c.Limits.SubTokens,
 			AuthTimeoutNanos:   c.Limits.AuthTimeoutNanos,

@@ -79,6 +79,8 @@ func (e *Engine) HeldBack() string {
 		return "messages or a barrier that wait for a leader"
 	case e.jetstream.HoldsDeliveries():
 		return "an ordered consumer that waits for its record"
+	case e.groups.KeepsNeedlessEntries():
+		return "log entries in memory that every member has"
 	case e.mqtt.Defers():
 		return "deferred MQTT messages"
 	}

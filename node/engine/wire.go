@@ -5,6 +5,7 @@ import (
 	"weir/node/broker"
 	"weir/node/event"
 	"weir/node/internal/admission"
+	"weir/node/internal/budget"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/jetstream"
@@ -20,11 +21,13 @@ import (
 func (e *Engine) wire(now event.Time) {
 	c := &e.config
 	e.step.Random = step.NewRandom(c.Seed, c.SecureRandom)
+	e.step.Budget = budget.Budget(c.MemoryBytes)
 	e.step.Begin(now, now.Wall)
 	e.accounts = multiraft.NewAccounts(&e.step, c.WorkFor)
 	e.accounts.Turns.Measured = c.Rest
 	e.peers = peers.New(peers.Config{
 		Log: e.step.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame, Now: func() int64 { return e.step.Mono },
+		Budget: e.step.Budget,
 	})
 
 	e.broker = broker.New(&e.step, e.peers, e.clients())

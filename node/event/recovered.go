@@ -40,6 +40,16 @@ type Group struct {
 	Damage error
 }
 
+// Replayer is the storage of an engine that is being created, for groups with Log.Unread. Nothing else runs yet, so its calls may block.
+type Replayer interface {
+	// Read returns one or more entries from an index on. They belong to the caller.
+	Read(g *Group, index uint64) ([]wal.Entry, error)
+	// OnlyCommands reports whether it is certain that no entry changes the membership.
+	OnlyCommands(g *Group) bool
+	// Keep executes an operation of that kind.
+	Keep(op *Op)
+}
+
 // StateDigest is the digest of a replica's state machine after one log entry.
 type StateDigest struct {
 	// Replica is the Raft id of the replica.

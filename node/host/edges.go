@@ -9,6 +9,7 @@ import (
 	"weir/node/auth"
 	"weir/node/broker"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/spec/ident"
 	"weir/transport/mqttwire"
 	"weir/transport/tcp"
@@ -205,7 +206,7 @@ func (h *Host) release(buffer []byte) {
 
 // keep adds a buffer to the free list if it is within the limits. Host.writtenMu is held.
 func (h *Host) keep(buffer []byte) {
-	if cap(buffer) > 0 && cap(buffer) <= SpareBytesMax && len(h.spare) < SpareMax {
+	if cap(buffer) > 0 && cap(buffer) <= h.budget.Fit(budget.SpareBuffer, SpareBytesMax) && len(h.spare) < SpareMax {
 		h.spare = append(h.spare, buffer[:0])
 	}
 }

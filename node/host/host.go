@@ -31,6 +31,7 @@ import (
 	"weir/node/host/logqueue"
 	"weir/node/host/remotes"
 	"weir/node/host/sysinfo"
+	"weir/node/internal/budget"
 	"weir/node/monitor"
 	"weir/node/monitor/collector"
 	"weir/spec/ident"
@@ -86,6 +87,7 @@ type Options struct {
 
 // Host is a running server. Its methods may be called from any goroutine.
 type Host struct {
+	budget   budget.Budget
 	options  Options
 	listener net.Listener // nil with DontListen
 	web      net.Listener // nil without WebSockets
@@ -159,6 +161,7 @@ func New(options Options) (*Host, error) {
 	h := &Host{
 		logQueue:  logQueue,
 		options:   options,
+		budget:    budget.Budget(options.Node.Engine.MemoryBytes),
 		started:   time.Now(),
 		conns:     map[ident.Conn]*connection{},
 		queries:   queries{},

@@ -11,6 +11,9 @@ import (
 func (h *Host) Measure(s *monitor.Snapshot) {
 	s.Busy = monitor.BusyTimes{EngineNanos: h.mu.held.nanos.Load(), LogNanos: h.logBusy.nanos.Load(), StoreNanos: h.storeBusy.nanos.Load()}
 	s.LogLinesDropped = h.logQueue.Dropped()
+	if s.Memory != nil {
+		s.Memory = append(s.Memory, monitor.MemoryPart{Name: "block_writes", Bytes: int64(h.store.heldBytes())})
+	}
 	s.Queues = append(s.Queues, h.log.measure("Writes of the log"), h.store.measure("Operations of the storage"))
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()

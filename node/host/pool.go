@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/monitor"
 )
 
@@ -38,13 +39,13 @@ type pool struct {
 
 	mu      sync.Mutex
 	held    int        // bytes of blocks that are not written yet
-	heldMax int        // HeldBytesMax, except in tests
+	heldMax int        // HeldBytesMax or less
 	drained *sync.Cond // signaled when held shrinks
 	stopped bool
 }
 
 func (p *pool) init(h *Host) {
-	p.host, p.heldMax, p.drained = h, HeldBytesMax, sync.NewCond(&p.mu)
+	p.host, p.heldMax, p.drained = h, h.budget.Fit(budget.Writing, HeldBytesMax), sync.NewCond(&p.mu)
 	for i := range p.workers {
 		w := &p.workers[i]
 		w.init(h)
@@ -193,6 +194,12 @@ func blockBytes(op *event.Op) (bytes int) {
 // HeldBytesMax is the size of unwritten message blocks at which the log stalls. Without it, a fast log and slow checkpoints would exhaust
 // memory.
 const HeldBytesMax = 64 << 20
+
+func (p *pool) heldBytes() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.held
+}
 
 // waitForRoom waits until few blocks are left to be written.
 func (p *pool) waitForRoom() {

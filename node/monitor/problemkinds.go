@@ -29,6 +29,7 @@ const (
 	ProblemServerDown          ProblemKind = "server_down"
 	ProblemNoQuorum            ProblemKind = "no_quorum"
 	ProblemServerFull          ProblemKind = "server_full"
+	ProblemMemoryShort         ProblemKind = "memory_short"
 	ProblemAccountFull         ProblemKind = "account_full"
 	ProblemStreamFull          ProblemKind = "stream_full"
 	ProblemLeafDown            ProblemKind = "leaf_down"
@@ -64,6 +65,7 @@ var (
 		ProblemConnectionsFull, ProblemLoginUndecided, ProblemMirrorStopped, ProblemConsumerLoss, ProblemMQTTDrops,
 	}
 	otherKinds = []ProblemKind{
+		ProblemMemoryShort,
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
 		ProblemUnacknowledged, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,

@@ -54,6 +54,8 @@ type Want struct {
 	Raft bool
 	// Pacer, if not nil, lets the engine run while long lists are collected. They then do not show one moment.
 	Pacer Pacer
+	// Memory asks for Snapshot.Memory.
+	Memory bool
 }
 
 // Pacer shares the engine between the collection of a snapshot and the server's other work.
@@ -234,6 +236,9 @@ type Snapshot struct {
 	Commits, Syncs Histogram
 	// Busy is how long the parts of the server have worked.
 	Busy BusyTimes
+	// MemoryLimit is the memory that the server tries to fit into, or 0. Memory says what holds it, with Want.Memory.
+	MemoryLimit int64
+	Memory      []MemoryPart
 	// LogLinesDropped counts the lines that the server log has lost.
 	LogLinesDropped uint64
 	// Remote holds the interest of other servers, at most SubscriptionsMax in total.
@@ -459,4 +464,10 @@ type LimitCount struct {
 // streams. The last is a sum over all workers.
 type BusyTimes struct {
 	EngineNanos, LogNanos, StoreNanos int64
+}
+
+// MemoryPart is the memory that one part of a server holds; docs/sizing.md lists the names.
+type MemoryPart struct {
+	Name  string
+	Bytes int64
 }

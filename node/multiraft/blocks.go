@@ -6,6 +6,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/vfs"
 	"weir/node/event"
+	"weir/node/internal/budget"
 )
 
 // Limits on message bytes that are in the log and in memory but not yet in block files. A group's blocks are written when it has
@@ -59,7 +60,7 @@ func (c *checkpointer) flushBlocks(out *event.Outputs) {
 			continue
 		}
 		c.countUnwritten(g)
-		if b.unwritten >= KeepBytesMin || c.blocks.unwritten > UnwrittenBytesMax || b.writeDue {
+		if b.unwritten >= KeepBytesMin || c.blocks.unwritten > c.step.Budget.Fit(budget.Unwritten, UnwrittenBytesMax) || b.writeDue {
 			c.writeBlocks(g, out)
 		}
 		if g.Index.Gone() >= GoneBlocksMax {

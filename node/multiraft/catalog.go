@@ -25,6 +25,7 @@ type recovery struct {
 	installing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
 	detached   bool                         // the streams do not follow the catalog's replica; see detach.go
 	setAside   bool                         // the data directory is that of a stream which was set aside
+	readErr    error                        // why an unread entry could not be read; see unread.go
 }
 
 // recovered returns the recovered state of a group, or nil if the group is new here.

@@ -67,6 +67,8 @@ type Config struct {
 	// Hidden, if not nil, is log damage that may have destroyed whole groups. A group that is in the catalog but was not recovered is then
 	// treated as damaged, not as new.
 	Hidden error
+	// Replayer serves Open if recovered groups have unread entries.
+	Replayer event.Replayer
 	// Witnessed are the positions that the data directory has recorded; see event.SavePositions.
 	Witnessed map[ident.Group]event.Position
 

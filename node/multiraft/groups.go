@@ -35,6 +35,7 @@ package multiraft
 
 import (
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
@@ -139,7 +140,7 @@ func (gs *Groups) connectParts(uplinks Uplinks) {
 	c := &gs.config
 	gs.journal = journal.New(gs.step, journalEnv{gs}, c.electionNanos())
 	gs.disk.Watch = diskwatch.New(gs.step)
-	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax)
+	gs.fetches = fetch.New(fetchEnv{gs}, c.ReadsMax, gs.step.Budget.Fit(budget.Reads, fetch.BytesMax))
 	gs.ahead = newReadAhead(c.CacheBytes)
 	gs.snapshots = snap.New(gs.step, snapEnv{gs}, c.electionNanos(), CatalogID)
 	gs.repairs = repair.New(gs.step, repairEnv{gs}, c.repairs())
@@ -176,6 +177,10 @@ func (gs *Groups) Open(observer Observer, recovered []event.Group) error {
 		gs.volumes.Survey()
 	}
 	if err := gs.openCatalog(); err != nil {
+		return err
+	}
+	gs.readRemaining()
+	if err := gs.recovery.readErr; err != nil {
 		return err
 	}
 	gs.volumes.Opened(gs.mayBeUnused())

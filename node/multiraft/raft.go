@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"weir/model/rules"
 	"weir/node/internal/peers"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
@@ -17,6 +18,9 @@ import (
 // Send implements replica.Sink. The heartbeats of one step are coalesced per server.
 func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	if b, ok := replica.BeatOf(r, m); ok {
+		if p := gs.peers.Get(to.Server); p == nil || !p.Version().Has(rules.BeatNamesCompacted) {
+			b.Compacted = 0
+		}
 		beats := gs.peers.Beats(to.Server)
 		*beats = raftwire.AppendBeat(*beats, &b)
 		return

@@ -2,9 +2,7 @@ package multiraft
 
 import (
 	"fmt"
-	"slices"
 
-	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -39,7 +37,7 @@ func (gs *Groups) recordDigests() {
 }
 
 // expectDigest makes a replica that is about to start replay its log up to the last orderly stop at once, if that lies ahead of it.
-func (g *Group) expectDigest(config *replica.Config, found *event.Group) {
+func (gs *Groups) expectDigest(g *Group, config *replica.Config, found *event.Group) {
 	g.atStop = event.StateDigest{}
 	g.replayErr = nil
 	if found == nil || found.AtStop.Replica != config.ID || found.AtStop.Index <= config.Snapshot.Index {
@@ -47,7 +45,7 @@ func (g *Group) expectDigest(config *replica.Config, found *event.Group) {
 	}
 	at := found.AtStop
 	// With lazy syncs a power loss may have taken the entry back.
-	if slices.ContainsFunc(config.Log.Entries, func(e wal.Entry) bool { return e.Index == at.Index && e.Term == at.Term }) {
+	if term := gs.recoveredTerm(found, at.Index); term != 0 && term == at.Term {
 		g.atStop = at
 		config.Log.HardState.Commit = max(config.Log.HardState.Commit, at.Index) // it was applied
 	}

@@ -161,6 +161,7 @@ func (gs *Groups) newMachine(entry *meta.Stream, config *jsapi.StreamConfig, ver
 func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
 	return msgstore.NewIndex(msgstore.IndexOptions{
 		BlockBytes: gs.config.BlockBytes, Volatile: gs.volatile(entry), Group: entry.Group, Secrets: gs.config.BlockSecrets,
+		GrowBuffers: gs.step.Budget.Short(),
 	})
 }
 
@@ -239,7 +240,10 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 			return err
 		}
 	}
-	g.expectDigest(&config, s.found)
+	gs.expectDigest(g, &config, s.found)
+	if err := gs.planReplay(g, &config, s.found); err != nil {
+		return err
+	}
 	r, err := replica.New(config)
 	if err != nil {
 		return err
@@ -256,6 +260,9 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 		}
 	}
 	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, journalEnv{gs}, gs.config.DraftBytes), gs)
+	if config.Replay != nil && r.Broken() == nil {
+		gs.writeReplayed(g)
+	}
 	if g.ID == CatalogID && g.replayErr != nil {
 		return fmt.Errorf("the catalog of streams is not usable: %w", g.replayErr)
 	}

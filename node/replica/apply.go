@@ -1,12 +1,9 @@
 package replica
 
 import (
-	"cmp"
 	"fmt"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 
 	"weir/disk/checkpoint"
 	"weir/model/effect"
@@ -175,43 +172,4 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 		r.Proposals.recycle(batch)
 	}
 	r.Reads.answerReady()
-}
-
-// Bounds of the applied entries that are kept in memory for lagging followers.
-const (
-	// LogTailBytesDefault is the default of Config.LogTailBytes, the bound for one group.
-	LogTailBytesDefault = 16 << 20
-	// LogTailsBytesMax is the total for a server above which every group keeps less.
-	LogTailsBytesMax = 256 << 20
-
-	followerDivisor  = 4  // a follower keeps some entries because it may become the leader
-	pressureDivisor  = 16 // applies above LogTailsBytesMax
-	installingFactor = 8  // a follower that installs a snapshot should not need another one afterwards
-)
-
-// compactLog drops applied entries from memory if no follower needs them or if they exceed the bound.
-func (r *Replica) compactLog() {
-	applied := r.applier.raftIndex
-	if r.members.sole {
-		r.log.Compact(applied)
-		return
-	}
-	limit := cmp.Or(r.config.LogTailBytes, LogTailBytesDefault)
-	if r.config.Load.logBytes > LogTailsBytesMax {
-		limit /= pressureDivisor
-	}
-	if !r.leader {
-		r.log.Shrink(limit/followerDivisor, applied)
-		return
-	}
-	replicated, installing := applied, false
-	r.node.WithProgress(func(_ uint64, _ raft.ProgressType, p tracker.Progress) {
-		replicated = min(replicated, p.Match)
-		installing = installing || p.RecentActive && p.Match+1 < r.log.First()
-	})
-	if installing {
-		limit *= installingFactor
-	}
-	r.log.Compact(replicated)
-	r.log.Shrink(limit, applied)
 }

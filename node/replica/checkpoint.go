@@ -6,6 +6,7 @@ import (
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/replica/internal/raftlog"
 	"weir/node/replica/raftwire"
 	"weir/spec/assert"
@@ -110,7 +111,7 @@ func (c *Checkpoints) noteApplied(e *pb.Entry) {
 	c.unsavedBytes += bytes
 	switch {
 	case c.tailDropped || c.config.Volatile:
-	case c.tailBytes+bytes > tailBytesMax || load.tailBytes+bytes > tailsBytesMax:
+	case c.tailBytes+bytes > tailBytesMax || load.tailBytes+bytes > load.Budget.Fit(budget.QuietTails, tailsBytesMax):
 		c.dropTail()
 	default:
 		c.tailBytes += bytes

@@ -11,6 +11,7 @@ import (
 	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/internal/buffers"
 	"weir/node/replica/internal/groupcommit"
 	"weir/spec/ident"
@@ -99,6 +100,8 @@ type Config struct {
 	Log wal.Group
 	// Snapshot is the index and term of the checkpoint that Machine was restored from, or zero.
 	Snapshot checkpoint.Mark
+	// Replay, if not nil, has the entries between Snapshot and those of Log.
+	Replay *Replay
 	// NeedCheckpoint asks the owner for a checkpoint, because a follower needs a newer snapshot. It may be called repeatedly.
 	NeedCheckpoint func(r *Replica)
 	// Meta is opaque data that is written with the first append. It is nil if the log already has it.
@@ -162,12 +165,21 @@ func (c *Config) batchBytes() int {
 // Load accounts for the resources that all replicas of a server share. The zero value is ready to use.
 type Load struct {
 	groupcommit.Disk
+	// Budget lowers the totals at which publishers are slowed down and entries are dropped.
+	Budget budget.Budget
 
+	replicas  int // not retired
 	bytes     int // pending proposals
 	tailBytes int // entries kept for RewriteTail
 	logBytes  int // entries kept for Raft
 	buffers   buffers.Pool
 }
+
+// ProposalBytes returns the size of the commands that are accepted and not yet applied.
+func (l *Load) ProposalBytes() int { return l.bytes }
+
+// EntryBytes returns the size of the durable entries in memory.
+func (l *Load) EntryBytes() int { return l.logBytes + l.tailBytes }
 
 //go:generate go tool stringer -type=Role,ChangeKind,ProgressState -output=enum_string.go
 

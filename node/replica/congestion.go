@@ -1,5 +1,7 @@
 package replica
 
+import "weir/node/internal/budget"
+
 // The backlogs from which publishers are slowed down, far below WaitingBytesMax. All requests to a stream wait behind its backlog, so it is
 // only as large as throughput needs, and a disk takes more than a route.
 const (
@@ -10,7 +12,7 @@ const (
 // Congestion implements backpressure.Queue for the commands that are accepted and not yet applied.
 func (p *Proposals) Congestion() (excess int, drained uint64) {
 	switch {
-	case p.config.Load.bytes >= LoadBytesMax/2: // many groups fill the server together
+	case p.config.Load.bytes >= p.config.Load.Budget.Fit(budget.Publishes, LoadBytesMax/2): // many groups fill the server together
 		return p.bytes, p.resolvedBytes
 	case p.members.soleVoter:
 		return p.bytes - soleCongestedBytes, p.resolvedBytes

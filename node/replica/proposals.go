@@ -318,6 +318,9 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 		return make([]byte, 0, singleHeadBytes)
 	case single:
 		return pool.Get(singleHeadBytes+bytes, singleHeadBytes)
+	case bytes >= mediumBytesMin && p.config.Load.Budget.Short(): // many streams would each leave most of a large buffer unused
+		capacity := min(max(singleHeadBytes+bytes, 2*p.lastBytes), mediumBatchBytes)
+		return pool.Get(capacity, capacity)
 	case bytes >= mediumBytesMin:
 		return pool.Get(mediumBatchBytes, mediumBatchBytes)
 	}

@@ -119,7 +119,11 @@ func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) 
 	if r.broken != nil {
 		return
 	}
-	if !b.Quiesce || b.Response || r.leader || r.leaderID != b.From || b.Term != r.term {
+	if b.Response || r.leader || r.leaderID != b.From || b.Term != r.term {
+		return
+	}
+	r.followCompaction(b)
+	if !b.Quiesce {
 		return
 	}
 	if b.Commit == r.last && r.applier.raftIndex == r.last && r.Idle() {
@@ -148,6 +152,7 @@ func BeatOf(r *Replica, m *pb.Message) (raftwire.Beat, bool) {
 	}
 	if !response {
 		b.AckedTerm, _ = r.log.Term(max(b.Acked, b.Commit)) // 0 if the entry is compacted
+		b.Compacted = r.log.First() - 1
 	}
 	return b, true
 }

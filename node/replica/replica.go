@@ -92,18 +92,25 @@ func New(config Config) (*Replica, error) {
 	hard := config.Log.HardState
 	// The commit index is written lazily, but everything in a checkpoint was committed.
 	hard.Commit = max(hard.Commit, applied)
-	if n := len(config.Log.Entries); n > 0 && config.Log.Entries[n-1].Term > hard.Term {
+	logStart, lastTerm := config.Snapshot, uint64(0)
+	if replay := config.Replay; replay != nil {
+		logStart, lastTerm = checkpoint.Mark{Index: replay.Index, Term: replay.Term}, replay.Term
+	}
+	if n := len(config.Log.Entries); n > 0 {
+		lastTerm = config.Log.Entries[n-1].Term
+	}
+	if lastTerm > hard.Term {
 		// A term that was used and then forgotten could be used twice.
-		return nil, fmt.Errorf("the log has an entry of term %d, its newest term is %d: %w",
-			config.Log.Entries[n-1].Term, hard.Term, wal.ErrCorrupt)
+		return nil, fmt.Errorf("the log has an entry of term %d, its newest term is %d: %w", lastTerm, hard.Term, wal.ErrCorrupt)
 	}
 
-	r := &Replica{config: config, staleLog: raftlog.Stale(&config.Log, config.Snapshot)}
+	r := &Replica{config: config, staleLog: config.Replay == nil && raftlog.Stale(&config.Log, config.Snapshot)}
 	r.config.ElectionTicks = cmp.Or(config.ElectionTicks, ElectionTicksDefault)
 	r.config.Log = wal.Group{} // its entries would keep whole segments in memory
 	r.connectParts()
 	r.writer = newLogWriter(&config, hard)
-	r.log = raftlog.New(config.Snapshot, &config.Load.logBytes)
+	r.applier.raftIndex = logStart.Index
+	r.log = raftlog.New(logStart, &config.Load.logBytes)
 	if !r.staleLog {
 		r.members.noteAppended(r.log.Recover(config.Log.Entries))
 	}
@@ -114,6 +121,7 @@ func New(config Config) (*Replica, error) {
 	if hard.Commit > r.last {
 		return nil, fmt.Errorf("the log of group %d ends at %d, committed is %d: %w", config.Group, r.last, hard.Commit, wal.ErrCorrupt)
 	}
+	config.Load.replicas++
 	r.Rescue = Rescue{log: r.log, members: &r.members}
 	return r, r.startRaft(&storage{Log: r.log, replica: r, hard: r.writer.hard}, r.applier.raftIndex)
 }
@@ -123,7 +131,7 @@ func (r *Replica) connectParts() {
 	c := &r.config
 	first := c.Boot << 24 // numbers of earlier runs may still be in the log or in the network
 	r.members = membership{self: c.ID}
-	r.applier = applier{machine: c.Machine, term: c.Snapshot.Term, raftIndex: c.Snapshot.Index}
+	r.applier = applier{machine: c.Machine, term: c.Snapshot.Term}
 	r.Proposals = Proposals{
 		config: c, members: &r.members, commitDelay: groupcommit.NewDelay(&c.Load.Disk), token: first, time: c.Machine.LastTime()}
 	r.Reads = Reads{config: c, status: &r.status, members: &r.members, proposals: &r.Proposals, applier: &r.applier, round: first}
@@ -139,6 +147,9 @@ func (r *Replica) Start(journal Journal, sink Sink) {
 	if r.staleLog {
 		// Restart the log at the checkpoint, as an append must not leave a gap.
 		r.writer.submit(r.writer.reset(r.applier.index()), pendingAppend{})
+	}
+	if r.config.Replay != nil {
+		r.replay(sink)
 	}
 	r.Advance(sink)
 	r.started = true
@@ -217,6 +228,9 @@ var ErrRetired = errors.New("the group has ended")
 // Retire stops the replica of a deleted group and releases its memory. It returns the pending batches, whose outcome is unknown.
 func (r *Replica) Retire() []*Batch {
 	r.leader, r.serving = false, false
+	if !errors.Is(r.broken, ErrRetired) {
+		r.config.Load.replicas--
+	}
 	r.broken = ErrRetired
 	abandoned := r.Proposals.abandonAll()
 	r.Reads.failAll()

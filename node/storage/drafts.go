@@ -102,7 +102,7 @@ func (s *Storage) dropDrafts(ops []event.Op) {
 
 // recoverDrafts restores the payloads of a group's entries, and adds the names of their drafts to needed.
 func (s *Storage) recoverDrafts(files *groupFiles, g *event.Group, needed map[string]bool) error {
-	drafts, err := ResolveReferences(s.fs, s.dir, &g.Log, g.Checkpoint.Index)
+	drafts, err := s.findDrafts(g)
 	if err != nil {
 		return err
 	}

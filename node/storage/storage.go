@@ -97,7 +97,8 @@ type Storage struct {
 	logReserve  reserve // of those that are
 	headroom    headroom
 
-	preloaded map[ident.Group]preloaded // only during Open
+	preloaded  map[ident.Group]preloaded // only during Open
+	oldEntries *OldEntries
 
 	asides        []event.Aside // whose logs are copied before the next append
 	asideAttempts int
@@ -165,6 +166,12 @@ func Open(fsys vfs.FS, dir string, options Options) (*Storage, []event.Group, er
 		return nil, nil, errors.Join(err, s.release())
 	}
 	options.Log.Patient, options.Log.Seed = options.Patient, options.Seed.Derive("log")
+	if s.oldEntries, err = ReadOldEntries(s.plainFS, s.dir); err != nil {
+		return nil, nil, errors.Join(err, s.release())
+	}
+	if s.oldEntries.Format != 0 && s.oldEntries.Ends == nil {
+		options.Log.BufferBytes = 0 // stampOldEntries has to see them all, once
+	}
 	s.openShards()
 	s.openUploads()
 	awaitPreload := s.startPreload()

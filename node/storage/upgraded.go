@@ -80,12 +80,13 @@ func (f format) old() bool { return f.version != 0 && f.version < rules.Base }
 
 // stampOldEntries stamps the recovered logs. At the first start it also records where they end.
 func (s *Storage) stampOldEntries(groups []event.Group) error {
-	old, err := ReadOldEntries(s.plainFS, s.dir)
-	if err != nil || old.Format == 0 {
-		return err
+	old := s.oldEntries
+	if old.Format == 0 {
+		return nil
 	}
 	if s.format.version == rules.Base {
 		// A first start was interrupted after the note, and the release of rules.Base has run here since. Its replay is what clients saw.
+		*old = OldEntries{}
 		return errors.Join(s.plainFS.Remove(path.Join(s.dir, upgradedFile)), s.plainFS.SyncDir(s.dir))
 	}
 	for i := range groups {

@@ -554,6 +554,9 @@ type Net = plan.Net
 //		CheckpointLagBytes int `json:"checkpoint_lag_bytes,omitempty"`
 //		// ReserveBytes is the space reserved against a full disk, once for the log and once for checkpoints.
 //		ReserveBytes int `json:"reserve_bytes,omitempty"`
+//		// MemoryBytes is the memory limit, and LogBufferBytes how much of the log a start reads at a time; 0 means no bound.
+//		MemoryBytes    int `json:"memory_bytes,omitempty"`
+//		LogBufferBytes int `json:"log_buffer_bytes,omitempty"`
 //		// Reconfigured makes every restart of a server draw new sizes; see Plan.NodeAt.
 //		Reconfigured bool `json:"reconfigured,omitempty"`
 //		// DriftPPM is how much faster than true time the monotonic clock runs, in millionths.

@@ -235,7 +235,7 @@ func (m *machine) config() node.Config {
 			},
 			Seed:   w.key.Draw("node", m.Life()),
 			Boot:   uint64(m.Gen),
-			Server: m.ID, HoldVersion: m.hold(),
+			Server: m.ID, HoldVersion: m.hold(), MemoryBytes: int64(sizes.MemoryBytes),
 			Observe: m.monitor.Applied,
 			Reads:   m.monitor.ReadStarted,
 			// A panic fails the run, even where production would contain it.
@@ -244,7 +244,7 @@ func (m *machine) config() node.Config {
 		},
 		Storage: storage.Options{
 			Log: wal.Options{
-				SegmentBytes: int64(sizes.SegmentBytes),
+				SegmentBytes: int64(sizes.SegmentBytes), BufferBytes: int64(sizes.LogBufferBytes),
 				FirstSegment: 1 + w.key.Draw("first segment", uint64(m.Index))>>16, // as in a log that is old
 			},
 			Patient: m.patient(), Seed: m.secretSeed(), Encryption: m.Encryption,

@@ -76,6 +76,7 @@ type Conn struct {
 	leaf  atomic.Bool
 
 	progress progressReader // owned by the reader
+	released bool           // its parser has given a buffer to parserBuffers; owned by the reader
 
 	mqtt         atomic.Bool
 	payloadBytes atomic.Int64 // see LimitPackets
@@ -286,6 +287,13 @@ func (c *Conn) waitStalled() bool {
 
 // parse passes the operations in data to the handler. It reports false after a protocol error.
 func (c *Conn) parse(data []byte, ops *[]wire.Op) bool {
+	if c.released && len(data) >= ReadBufferMax/4 { // probably another large message
+		c.released = false
+		if buffer, ok := parserBuffers.Get().(*[]byte); ok {
+			c.parser.Reuse(*buffer)
+		}
+	}
+
 	for len(data) > 0 {
 		c.applyControl()
 		out, used, err := c.parser.Feed(data, (*ops)[:0])
@@ -304,8 +312,17 @@ func (c *Conn) parse(data []byte, ops *[]wire.Op) bool {
 			return false
 		}
 	}
+
+	if buffer := c.parser.Release(); buffer != nil {
+		clear((*ops)[:cap(*ops)]) // they point into it
+		c.released = true
+		parserBuffers.Put(new(buffer))
+	}
 	return true
 }
+
+// parserBuffers holds the buffers of parsers between two large messages.
+var parserBuffers sync.Pool
 
 func (c *Conn) applyControl() {
 	c.mu.Lock()

@@ -127,6 +127,24 @@ func (p *Parser) Admit() { p.gated = false }
 // HeldBytes returns how much memory the parser holds for operations that are not complete or were just completed.
 func (p *Parser) HeldBytes() int { return cap(p.carry) + cap(p.given) }
 
+// Release gives up the buffer of a large operation that the caller has finished, so that an idle connection holds none. It returns nil if
+// there is no such buffer, or if the next operation has begun.
+func (p *Parser) Release() (buffer []byte) {
+	if p.phase != phaseIdle {
+		return nil
+	}
+	if cap(p.carry) > carryKeptBytes {
+		buffer, p.carry = p.carry, nil
+	}
+	if cap(p.given) > carryKeptBytes {
+		buffer, p.given = p.given, nil
+	}
+	return buffer
+}
+
+// Reuse offers the next Feed a buffer that any parser has released.
+func (p *Parser) Reuse(buffer []byte) { p.given = buffer[:0] }
+
 // Feed parses the next bytes of the stream and appends the operations that are complete to ops. It returns the longer
 // slice and the number of bytes consumed.
 //

@@ -28,8 +28,9 @@ type trial struct {
 	conns  []*nats.Conn
 	// first is the node that the next client connects to; each takes the one after it.
 	first      int
-	payloadMax int  // see work
-	mqtt       bool // see work
+	payloadMax int      // see work
+	mqtt       bool     // see work
+	env        []string // see work
 }
 
 // start runs the servers and returns once JetStream, or MQTT, answers at each of them.
@@ -71,7 +72,7 @@ func (t *trial) configure() (*testbed.Cluster, error) {
 	}
 	o := testbed.Options{
 		Nodes: t.Replicas, Dir: t.dir, Addresses: addresses, Command: append([]string{t.server.binary}, t.server.args...),
-		Name: "bench", Prefix: "bench", Anonymous: true, JetStream: t.server.extra, SyncDelay: t.SyncDelay,
+		Name: "bench", Prefix: "bench", Anonymous: true, JetStream: t.server.extra, SyncDelay: t.SyncDelay, Env: t.env,
 	}
 	if t.payloadMax > 1<<20 {
 		o.Settings = fmt.Sprintf("max_payload: %d", t.payloadMax)

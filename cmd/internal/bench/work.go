@@ -85,6 +85,7 @@ type work struct {
 	unsynced   bool              // syncs play no part in it, so it is not measured on Weir with sync_interval
 	once       bool              // one round is enough, and long
 	payloadMax int               // max_payload that it needs, if that is above the default
+	env        []string          // added to the environment of the servers
 	mqtt       bool              // its clients speak MQTT, so it is also measured on Mosquitto
 	worst      bool              // also report the slowest round of Weir
 	targets    map[string]string // Weir's target, by row
@@ -171,6 +172,7 @@ var clusterWorks = []work{
 		}},
 	{name: catchUp, about: "a follower that missed many messages, while publishing goes on", drive: driveCatchUp, once: true,
 		targets: map[string]string{catchUp: "> 100 MB/s", catchUpDuring: ">= half of before"}},
+	limitedWork,
 }
 
 // ReplicasOfClusters is how many servers the works on a cluster are measured on.

@@ -128,6 +128,7 @@ func serve(args []string) int {
 	c := &command{sink: sink, queue: queue, log: slog.New(queue), caught: catch()}
 	defer signal.Stop(c.caught)
 	host.AddProcessor()
+	sysinfo.LimitGC()
 	var server *embedded.Server
 	var err error
 	interrupted := c.interruptible(func(ctx context.Context) {

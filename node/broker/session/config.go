@@ -5,6 +5,7 @@ import (
 
 	"weir/node/auth"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -19,6 +20,8 @@ type Config struct {
 	Limits wire.Limits
 	// PendingBytesMax bounds the bytes that wait to be sent; a client that falls further behind is closed.
 	PendingBytesMax int
+	// Budget lowers the output from which a client is Behind.
+	Budget budget.Budget
 	// SubscriptionsMax bounds the subscriptions of a connection; 0 means no limit.
 	SubscriptionsMax int
 	// SubTokensMax limits the tokens in the subject of a client's subscription; 0 means no limit.

@@ -157,7 +157,7 @@ func (l *leaf) Deliver(sub *subs.Sub, m *subs.Message) bool {
 		o.queues = append(append(o.queues, ' '), queue...)
 	}
 	if sub.Delivered++; m.Routed {
-		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config.PendingBytesMax)
+		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config)
 	}
 	return true
 }

@@ -229,7 +229,7 @@ func (s *Session) Flushed(n int) {
 	assert.True(n <= s.flightBytes, "bytes flushed <= bytes taken", uint64(n), uint64(s.flightBytes))
 	s.flightBytes -= n
 	s.flushedBytes += uint64(n)
-	s.lagging.catchUp(s.table, s.PendingBytes(), s.config.PendingBytesMax)
+	s.lagging.catchUp(s.table, s.PendingBytes(), s.config)
 	s.checkPending() // see Parcel.Arrive
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/budget"
 	"weir/spec/ident"
 )
 
@@ -51,13 +52,19 @@ func (s *Session) wait(nanos int64) {
 	}
 }
 
-// Divisors of the pending limit. A client is behind from 1/behindShare until it drops below 1/caughtUpShare, and slow from Congested until
+// Divisors of the pending limit. A client is behind from 1/behindShare until it drops below half of that, and slow from Congested until
 // it drops below 1/steadyShare.
 const (
-	behindShare   = 4
-	caughtUpShare = 8
-	steadyShare   = 2
+	behindShare = 4
+	steadyShare = 2
 )
+
+func (c *Config) behindBytes() int {
+	return c.Budget.Fit(budget.Deliveries, c.PendingBytesMax/behindShare)
+}
+
+// Behind reports whether stream deliveries to the client should pause. The rest of its limit is kept for messages that cannot wait.
+func (s *Session) Behind() bool { return s.PendingBytes() > s.config.behindBytes() }
 
 // lagging lists the subscriptions that other servers know to be behind.
 type lagging struct {
@@ -67,12 +74,12 @@ type lagging struct {
 }
 
 // fallBehind announces the lag of a subscription to the cluster, so that other servers hold back deliveries and stall publishers.
-func (l *lagging) fallBehind(table *subs.Table, sub *subs.Sub, pending, limit int) {
+func (l *lagging) fallBehind(table *subs.Table, sub *subs.Sub, pending int, config *Config) {
 	lag := subs.KeepsUp
 	switch {
-	case congested(pending, limit):
+	case congested(pending, config.PendingBytesMax):
 		lag = subs.Slow
-	case pending > limit/behindShare:
+	case pending > config.behindBytes():
 		lag = subs.Behind
 	}
 	if lag <= sub.Lag() || !sub.Active() {
@@ -85,11 +92,11 @@ func (l *lagging) fallBehind(table *subs.Table, sub *subs.Sub, pending, limit in
 }
 
 // catchUp lowers the announced lag as the pending bytes drain.
-func (l *lagging) catchUp(table *subs.Table, pending, limit int) {
-	if len(l.subs) == 0 || pending >= limit/steadyShare {
+func (l *lagging) catchUp(table *subs.Table, pending int, config *Config) {
+	if len(l.subs) == 0 || pending >= config.PendingBytesMax/steadyShare {
 		return
 	}
-	if pending < limit/caughtUpShare {
+	if pending < config.behindBytes()/2 {
 		for _, sub := range l.subs {
 			if sub.Active() {
 				table.SetLag(sub, subs.KeepsUp)

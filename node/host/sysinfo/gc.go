@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"sync/atomic"
 )
 
 // By default Go lets the heap double between two collections, assuming that the cost of one grows with the heap. Payloads contain
@@ -19,6 +20,17 @@ const (
 func TuneGC() {
 	if os.Getenv("GOGC") == "" {
 		retuneGC(100)
+	}
+}
+
+// limitDerived is set if the runtime's memory limit comes from LimitGC, and not from the operator.
+var limitDerived atomic.Bool
+
+// LimitGC makes the garbage collector keep to MemoryBudget, since Go does not read a cgroup's limit. It does nothing if GOMEMLIMIT is set.
+func LimitGC() {
+	if bytes := MemoryBudget(); bytes > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		limitDerived.Store(true)
+		debug.SetMemoryLimit(bytes)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"weir/model/meta"
 	"weir/model/rules"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -87,6 +88,8 @@ type Config struct {
 	Take func(p *Peer, f *peerwire.Frame) error
 	// Now returns the monotonic time of the step. The owner passes pongs to Table.Pong. If Now is nil, there are no send windows.
 	Now func() int64
+	// Budget bounds the windows and the Raft messages that wait.
+	Budget budget.Budget
 }
 
 // Table has the record of each server. It is not safe for concurrent use.
@@ -119,7 +122,7 @@ func (t *Table) Begin(id ident.Server, hello *peerwire.Hello, mono int64) *Peer 
 	p := &Peer{
 		ID: id, Hello: hello, ClientURLs: slices.Clone(hello.ClientURLs), WebURLs: slices.Clone(hello.WebURLs),
 		LeafURLs: slices.Clone(hello.LeafURLs), HeardNanos: mono, busyNanos: mono, ownNewest: t.newest,
-		Interest: Interest{Unannounced: math.MaxInt}, sender: sender{window: sendWindow{size: smallestWindow}},
+		Interest: Interest{Unannounced: math.MaxInt}, sender: sender{window: sendWindow{size: smallestWindow, budget: t.config.Budget}},
 		output: output{buffer: t.config.Buffer},
 	}
 	at, _ := slices.BinarySearchFunc(t.all, id, func(o *Peer, id ident.Server) int { return cmp.Compare(o.ID, id) })

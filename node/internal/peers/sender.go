@@ -6,6 +6,7 @@ import (
 
 	"weir/model/rules"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -86,7 +87,7 @@ func (s *sender) enqueue(frame []byte, owned bool) {
 		id = laneOf(frame)
 	}
 	l := s.lanes.find(id)
-	crowded := s.lanes.bytes > RaftQueueBytesMax && l != nil && l.bytes > smallestWindow
+	crowded := s.lanes.bytes > s.window.budget.Fit(budget.RouteQueue, RaftQueueBytesMax) && l != nil && l.bytes > smallestWindow
 	if crowded && peerwire.KindOf(frame) == peerwire.Raft {
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/node/internal/budget"
 	"weir/spec/assert"
 )
 
@@ -32,7 +33,8 @@ const (
 // Pings serve as acknowledgements, so it works with servers of every version: a pong confirms all that was sent before its ping. The clock
 // in the pong tells how long the ping was queued on its way there, whatever held up the pong on its way back.
 type sendWindow struct {
-	size int
+	size   int
+	budget budget.Budget
 	// Bytes since the session began. Invariant: confirmed <= pinged <= sent.
 	confirmed, pinged, sent int
 
@@ -111,7 +113,7 @@ func (w *sendWindow) pong(token, remote, mono int64) {
 	if queued > target/2 {
 		size = min(size, scale(p.inFlight, roundTrip-queued+target, roundTrip))
 	}
-	w.size = min(max(size, smallestWindow), largestWindow)
+	w.size = min(max(size, smallestWindow), w.budget.Fit(budget.RouteWindow, largestWindow))
 	w.confirmed, w.resizedAt, w.roundTrip = p.sent, mono, roundTrip
 
 	if p.inFlight >= smallestWindow/2 {
@@ -126,7 +128,7 @@ func (w *sendWindow) backlogBytes(mono int64) int {
 	if bandwidth == 0 || stale && bandwidth > assumedBytes {
 		bandwidth = assumedBytes
 	}
-	return max(2*bandwidth, w.size)
+	return w.budget.Fit(budget.RouteWindow, max(2*bandwidth, w.size))
 }
 
 // scale returns n*by/per, without overflow in between. None of them is negative.

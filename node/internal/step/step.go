@@ -5,6 +5,7 @@ package step
 import (
 	"weir/node/event"
 	"weir/node/internal/backpressure"
+	"weir/node/internal/budget"
 	"weir/node/internal/limits"
 )
 
@@ -14,6 +15,8 @@ type Context struct {
 	Mono, Wall int64
 	Random     Random
 	Timers     Timers
+	// Budget is the memory that the subsystems share.
+	Budget budget.Budget
 	// Limits counts the limits that were reached.
 	Limits limits.Recorder
 	// Backpressure holds back the senders whose messages wait in congested queues.

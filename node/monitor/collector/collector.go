@@ -90,6 +90,9 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	if want.Usage {
 		s.MQTT, s.MQTTLosses = v.mqttSessions(accounts)
 	}
+	if want.Memory {
+		s.MemoryLimit, s.Memory = int64(v.step.Budget), v.memory()
+	}
 	if want.Remote {
 		s.Remote = remoteInterest(accounts)
 	}

@@ -25,6 +25,8 @@ type Env interface {
 	Publish(account uint64, to, payload []byte)
 	// Queues returns the lengths of the internal queues.
 	Queues() []monitor.Queue
+	// Buffers returns the memory of the caches and queues of streams and routes.
+	Buffers() []monitor.MemoryPart
 }
 
 // Clients gives read access to the connections and accounts.

@@ -38,6 +38,8 @@ func (v *survey) problems(now event.Time) []monitor.Problem {
 		return d.found
 	}
 
+	d.checkMemory()
+
 	servers := slices.Clone(v.env.Catalog().Servers())
 	for _, s := range servers {
 		if contact := v.env.Contact(s.ID); d.clustered() && (!contact.Online || contact.Silent) {

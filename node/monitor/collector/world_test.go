@@ -124,6 +124,7 @@ func (w *world) Publish(account uint64, to, payload []byte) {
 }
 
 func (w *world) Queues() []monitor.Queue             { return nil }
+func (w *world) Buffers() []monitor.MemoryPart       { return nil }
 func (w *world) System() (uint64, *subs.Table)       { return 0, w.accounts[0].Routes }
 func (w *world) Routes(string) (uint64, *subs.Table) { return w.System() }
 func (w *world) Account(number uint64) Account       { return w.accounts[number] }

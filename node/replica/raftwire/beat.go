@@ -22,6 +22,8 @@ type Beat struct {
 	Acked uint64
 	// AckedTerm is the term of the sender's entry at the greater of Acked and Commit, or 0 if that is unknown.
 	AckedTerm uint64
+	// Compacted is the last entry that the leader has dropped from memory, or 0; see rules.BeatNamesCompacted.
+	Compacted uint64
 	// Context is Raft's: eight bytes, or none.
 	Context []byte
 }
@@ -33,6 +35,7 @@ const (
 	beatContext   = 4
 	beatAcked     = 8
 	beatAckedTerm = 16
+	beatCompacted = 32
 )
 
 // Message converts b to a Raft message.
@@ -54,7 +57,7 @@ func (b *Beat) Message() *pb.Message {
 	return m
 }
 
-// AppendBeat encodes b: a byte of flags; Group, From, To, Term and Commit as uvarints; then Acked, AckedTerm and Context, if set.
+// AppendBeat encodes b: a byte of flags; Group, From, To, Term and Commit as uvarints; then Acked, AckedTerm, Compacted and Context, if set.
 func AppendBeat(dst []byte, b *Beat) []byte {
 	flags := byte(0)
 	if b.Quiesce {
@@ -72,6 +75,9 @@ func AppendBeat(dst []byte, b *Beat) []byte {
 	if b.AckedTerm != 0 {
 		flags |= beatAckedTerm
 	}
+	if b.Compacted != 0 {
+		flags |= beatCompacted
+	}
 	dst = append(dst, flags)
 	for _, n := range [...]uint64{uint64(b.Group), b.From, b.To, b.Term, b.Commit} {
 		dst = binary.AppendUvarint(dst, n)
@@ -81,6 +87,9 @@ func AppendBeat(dst []byte, b *Beat) []byte {
 	}
 	if b.AckedTerm != 0 {
 		dst = binary.AppendUvarint(dst, b.AckedTerm)
+	}
+	if b.Compacted != 0 {
+		dst = binary.AppendUvarint(dst, b.Compacted)
 	}
 	if flags&beatContext != 0 {
 		dst = append(dst, b.Context...)
@@ -103,10 +112,13 @@ func NextBeat(data []byte, b *Beat) ([]byte, error) {
 	if flags&beatAckedTerm != 0 {
 		b.AckedTerm = r.Uvarint()
 	}
+	if flags&beatCompacted != 0 {
+		b.Compacted = r.Uvarint()
+	}
 	if flags&beatContext != 0 {
 		b.Context = r.Take(8)
 	}
-	bad := flags&^(beatQuiesces|beatResponds|beatContext|beatAcked|beatAckedTerm) != 0 || !ValidID(b.From) || !ValidID(b.To) || b.Term == 0
+	bad := flags >= 2*beatCompacted || !ValidID(b.From) || !ValidID(b.To) || b.Term == 0
 	if r.Failed() || bad {
 		return nil, fmt.Errorf("%w: a heartbeat in %d bytes", ErrMessage, len(data))
 	}

@@ -10,6 +10,7 @@ import (
 	"weir/model/fields"
 	"weir/model/mqtt"
 	"weir/node/event"
+	"weir/node/replica/raftwire"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -131,9 +132,21 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
 	case f.Kind == peerwire.Msg && f.MsgFlags > previousMsgFlags:
 		return "a message that names its publisher"
+	case f.Kind == peerwire.Beat:
+		return tooNewBeats(f.Payload)
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)
+		}
+	}
+	return ""
+}
+
+func tooNewBeats(beats []byte) string {
+	var b raftwire.Beat
+	for len(beats) > 0 {
+		if beats, _ = raftwire.NextBeat(beats, &b); b.Compacted != 0 {
+			return "a heartbeat that names compacted entries"
 		}
 	}
 	return ""

@@ -10,6 +10,8 @@ const (
 
 // changeBetweenStarts adds an operator's changes to some plans.
 func (g *generator) changeBetweenStarts() {
+	g.Node.drawMemory(g.rand("memory"))
+
 	r := g.rand("between starts")
 	if g.Plant != "" || len(g.Faults) == 0 {
 		return
@@ -29,6 +31,7 @@ func (p *Plan) NodeAt(machine, start int) Node {
 		r := keyed.Key(p.Seed).Rand("reconfigured", uint64(machine), uint64(start))
 		n.drawSizes(r)
 		n.ReserveBytes = keyed.Pick(r, 0, 8<<10, 64<<10)
+		n.drawMemory(r)
 	}
 	return n
 }
@@ -38,4 +41,14 @@ func (n *Node) drawSizes(r *keyed.Rand) {
 	n.BlockBytes = keyed.Pick(r, 4<<10, 16<<10, 256<<10)
 	n.SegmentBytes = keyed.Pick(r, 16<<10, 64<<10, 256<<10)
 	n.CacheBytes = keyed.Pick(r, 1, 8<<10, 1<<20)
+}
+
+// shortMemoryPerMille is the share of configurations with a small memory limit.
+const shortMemoryPerMille = 400
+
+func (n *Node) drawMemory(r *keyed.Rand) {
+	n.MemoryBytes, n.LogBufferBytes = 0, 0
+	if r.Chance(shortMemoryPerMille) {
+		n.MemoryBytes, n.LogBufferBytes = keyed.Pick(r, 32<<20, 100<<20), keyed.Pick(r, 4<<10, 32<<10)
+	}
 }

@@ -87,12 +87,14 @@ func limit(n int64) float64 {
 
 // jetStream is JetStream on its way to metrics.
 type jetStream struct {
-	out      chan<- prometheus.Metric
-	server   monitor.Server
-	snapshot *monitor.Snapshot
+	out        chan<- prometheus.Metric
+	server     monitor.Server
+	snapshot   *monitor.Snapshot
+	ofConsumer *sharedLabels
 }
 
 func (j jetStream) collect() {
+	j.ofConsumer = new(sharedLabels)
 	cluster, leader, leads := "", "", true
 	if c := j.snapshot.Cluster; c != nil && c.Meta != nil {
 		cluster, leader, leads = c.Name, c.Meta.Leader, c.Meta.Leading
@@ -198,13 +200,15 @@ func (j jetStream) consumer(c *jsapi.ConsumerInfo, labels []string) {
 	if c.Config != nil {
 		description = c.Config.Description
 	}
-	labels = append(labels, description)
-	emitAll(j.out, consumerMeasures, c, labels)
+	j.ofConsumer.set(lastAck, append(labels, description))
+	for _, m := range consumerMeasures {
+		j.ofConsumer.emit(j.out, m.family, m.of(c))
+	}
 	if c.Delivered.Last != nil {
-		lastDelivery.emit(j.out, float64(c.TimeStamp-*c.Delivered.Last)/1e9, labels...)
+		j.ofConsumer.emit(j.out, lastDelivery, float64(c.TimeStamp-*c.Delivered.Last)/1e9)
 	}
 	if c.AckFloor.Last != nil {
-		lastAck.emit(j.out, float64(c.TimeStamp-*c.AckFloor.Last)/1e9, labels...)
+		j.ofConsumer.emit(j.out, lastAck, float64(c.TimeStamp-*c.AckFloor.Last)/1e9)
 	}
 }
 

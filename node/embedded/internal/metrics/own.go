@@ -13,6 +13,8 @@ var (
 	busy         = newFamily("weir_busy_seconds_total", "Time that the engine, the log or the store has worked", "server_id", "part")
 	limitReached = newFamily("weir_limit_reached_total", "Times that a limit has refused, dropped or held back something", "server_id", "limit")
 	linesDropped = newFamily("weir_log_lines_dropped_total", "Lines that the server log has lost because it was blocked or failed", "server_id")
+	memoryPart   = newFamily("weir_memory_bytes", "Memory that a part of the server holds", "server_id", "part")
+	memoryLimit  = newFamily("weir_memory_limit_bytes", "Memory that the server tries to fit into, or 0 without a limit", "server_id")
 	mqttClients  = newFamily("weir_mqtt_connections", "MQTT clients that are connected", "server_id")
 	recovering   = newFamily("weir_streams_recovering", "Streams that are not served yet after a start", "server_id")
 	writable     = newFamily("weir_storage_writable", "0 while the storage takes no changes, because it is full or has failed", "server_id")
@@ -43,6 +45,10 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 	busy.seconds(out, s.Busy.EngineNanos, id, "engine")
 	busy.seconds(out, s.Busy.LogNanos, id, "log")
 	busy.seconds(out, s.Busy.StoreNanos, id, "store")
+	memoryLimit.emit(out, number(s.MemoryLimit), id)
+	for _, part := range s.Memory {
+		memoryPart.emit(out, number(part.Bytes), id, part.Name)
+	}
 	mqttClients.emit(out, number(s.Traffic.MQTTConnections), id)
 	for _, l := range s.MQTTLosses {
 		mqttDropped.emit(out, number(l.Messages), id, l.Account, l.Session)

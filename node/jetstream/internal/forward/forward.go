@@ -78,6 +78,7 @@ type Forwarder struct {
 func New(config Config, deps Deps) *Forwarder {
 	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}}
 	fw.Relay = newRelay(fw)
+	fw.Relay.budget = fw.Step.Budget
 	fw.Queries = newQueries(queryTransport{&fw.Deps}, config.Server)
 	return fw
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/node/internal/backpressure"
+	"weir/node/internal/budget"
 	"weir/spec/ident"
 )
 
@@ -107,6 +108,9 @@ type Relay struct {
 	newest int64
 	// senders are the servers that pass messages to this one.
 	senders map[ident.Group][]sender
+	// The windows that are in use share the budget. probes counts those of all that are unanswered.
+	budget budget.Budget
+	probes int
 }
 
 // newRelay makes the relay of a server.
@@ -118,6 +122,9 @@ func newRelay(w relayEnv) *Relay {
 
 // Waiting is how many messages wait.
 func (r *Relay) Waiting() int { return r.waiting }
+
+// Bytes is the memory that they take.
+func (r *Relay) Bytes() int { return r.bytes }
 
 // Sending reports whether messages wait that will leave without an election, so that a server which stops should let them.
 func (r *Relay) Sending() bool {
@@ -255,11 +262,17 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 		l.notePassed(r.env.Now(), m.From)
 	}
 
+	if r.budget.Short() {
+		windows := 1 + r.probes/probesPerWindow
+		l.window.ceiling = uint64(max(r.budget.Fit(budget.Forwarded, math.MaxInt)/windows, ceilingBytesMin))
+	}
 	if !m.Request && l.window.add(m.bytes()) {
+		r.probes++
 		position, sentAt := l.window.sent, r.env.Now()
 		receivedAt := m.Until - RelayWaitNanos
 		p := probe{waitedNanos: sentAt - receivedAt, queuedParts: queuedParts(uint64(l.bytes), l.window.size())}
 		r.env.SendProbe(to, group, p, func(yield bool) {
+			r.probes--
 			l.window.confirm(position, r.env.Now()-sentAt, yield)
 			if len(l.held) > 0 {
 				r.forward(group, l)

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -15,6 +16,8 @@ var windowSize = pacing.Controller{Smallest: windowBytesMin, Largest: windowByte
 const (
 	windowBytesMin = 256 << 10
 	windowBytesMax = 8 << 20
+	// ceilingBytesMin keeps the probes few, however many windows share the memory.
+	ceilingBytesMin = 16 << 10
 	// A window yields to another server only if its own probes are delayed by contendedNanos, or one thin route would slow down all.
 	contendedNanos = int64(10e6)
 )
@@ -28,10 +31,13 @@ type window struct {
 	// Positions in the bytes passed so far. Invariant: confirmed <= probed <= sent.
 	sent, probed, confirmed uint64
 	growth                  uint64 // the size beyond windowBytesMin
+	ceiling                 uint64 // its part of the memory budget; 0: no bound
 	fastestNanos            int64  // the shortest time that a probe took; 0 before the first
 }
 
-func (w *window) size() uint64 { return windowBytesMin + w.growth }
+func (w *window) size() uint64 {
+	return min(windowBytesMin+w.growth, cmp.Or(w.ceiling, windowBytesMax))
+}
 
 // probing reports whether the answer to a probe is due.
 func (w *window) probing() bool { return w.confirmed < w.probed }
@@ -65,7 +71,7 @@ func (w *window) confirm(position uint64, tookNanos int64, yield bool) {
 	}
 
 	// A probe stands for its part of a round. Those behind it will not show the growth yet, so a round at most doubles the window.
-	size := int64(w.size())
+	size := int64(windowBytesMin + w.growth)
 	next := min(int64(windowSize.Next(int(size), time.Duration(delay), w.full())), 2*size)
 	part := min(int64(position-w.confirmed), size)
 	w.growth = uint64(next + (size-next)*(size-part)/size - windowBytesMin)

@@ -40,14 +40,15 @@ type Env interface {
 
 // Queue holds the reads of one server. It is not safe for concurrent use.
 type Queue struct {
-	env      Env
-	most     int
-	inFlight map[event.Ticket]read
-	bytes    int                      // of inFlight
-	waiting  int                      // in all lines
-	accounts map[string]*accountQueue // by account, while it has reads queued or in flight
-	ready    []*accountQueue          // those with queued reads, least recently served first
-	missing  []read                   // reads whose message could not be located
+	env       Env
+	most      int
+	mostBytes int
+	inFlight  map[event.Ticket]read
+	bytes     int                      // of inFlight
+	waiting   int                      // in all lines
+	accounts  map[string]*accountQueue // by account, while it has reads queued or in flight
+	ready     []*accountQueue          // those with queued reads, least recently served first
+	missing   []read                   // reads whose message could not be located
 
 	order map[ident.Group][]event.Ticket     // the reads in flight of each stream, oldest first
 	early map[event.Ticket]*event.Completion // those that have ended before an older one
@@ -79,10 +80,10 @@ func (r *read) answer(err error) {
 	r.done(nil, err)
 }
 
-// New returns a queue with at most the given number of reads in flight.
-func New(env Env, most int) *Queue {
+// New returns a queue with at most the given number and size of reads in flight.
+func New(env Env, most, mostBytes int) *Queue {
 	return &Queue{
-		env: env, most: most, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{},
+		env: env, most: most, mostBytes: mostBytes, inFlight: map[event.Ticket]read{}, accounts: map[string]*accountQueue{},
 		order: map[ident.Group][]event.Ticket{}, early: map[event.Ticket]*event.Completion{},
 	}
 }
@@ -98,6 +99,9 @@ func (q *Queue) Admits(account string) bool {
 
 // InFlight returns the number of reads in flight.
 func (q *Queue) InFlight() int { return len(q.inFlight) }
+
+// Bytes returns the size of the reads in flight.
+func (q *Queue) Bytes() int { return q.bytes }
 
 // Request names a message to read.
 type Request struct {
@@ -132,7 +136,7 @@ func (q *Queue) next() (read, bool) {
 	}
 	l := slices.MinFunc(q.ready, func(a, b *accountQueue) int { return cmp.Compare(a.bytes, b.bytes) })
 	r := l.queued[0]
-	if q.bytes > 0 && q.bytes+r.bytes > BytesMax {
+	if q.bytes > 0 && q.bytes+r.bytes > q.mostBytes {
 		return read{}, false // smaller reads must not overtake, or this one could starve
 	}
 	l.queued[0] = read{}

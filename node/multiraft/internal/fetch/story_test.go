@@ -58,7 +58,7 @@ func (s *stage) Failed(_ ident.Group, seq uint64, err error) { s.say("message %d
 func TestStories(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		s := &stage{stored: map[uint64]bool{}}
-		s.queue = New(s, 2)
+		s.queue = New(s, 2, BytesMax)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			s.log = nil
 			s.run(t, d)
@@ -117,7 +117,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 // TestBacklogOfOneAccountDelaysNoOther fills the queue of one account. Another account is still admitted, and gets the next free place.
 func TestBacklogOfOneAccountDelaysNoOther(t *testing.T) {
 	const greedy, modest = "A", "B"
-	q := New(&stage{stored: map[uint64]bool{1: true}}, 2)
+	q := New(&stage{stored: map[uint64]bool{1: true}}, 2, BytesMax)
 	ignore := func(*msgstore.Msg, error) {}
 	for range WaitingMax + 2 {
 		q.Add(Request{Account: greedy, Group: 1, Seq: 1, Bytes: 1 << 20}, ignore)

@@ -12,6 +12,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/internal/step"
 	"weir/node/replica"
 	"weir/spec/assert"
@@ -73,7 +74,9 @@ type persisting struct {
 
 // New returns the log of a server that has just started. electionNanos is the election timeout of its groups.
 func New(ctx *step.Context, env Env, electionNanos int64) *Journal {
-	return &Journal{step: ctx, env: env, electionNanos: electionNanos, dropping: map[ident.Group]event.Ticket{}}
+	return &Journal{
+		step: ctx, env: env, electionNanos: electionNanos, load: replica.Load{Budget: ctx.Budget}, dropping: map[ident.Group]event.Ticket{},
+	}
 }
 
 // StepBytesMax is the append size at which groups must wait for the next step. It keeps appends within the log's limit.
@@ -86,7 +89,12 @@ func (j *Journal) AppendFull() bool { return j.writeBytes >= StepBytesMax }
 const backlogBytes = 4 * StepBytesMax
 
 // Backlogged reports whether the disk is so far behind that followers must leave further entries with their leaders.
-func (j *Journal) Backlogged() bool { return j.appendBytes >= backlogBytes }
+func (j *Journal) Backlogged() bool {
+	return j.appendBytes >= j.step.Budget.Fit(budget.Appends, backlogBytes)
+}
+
+// AppendBytes returns the size of the entries that wait for the disk.
+func (j *Journal) AppendBytes() int { return j.appendBytes }
 
 // Load returns the log's load statistics, which all replicas share.
 func (j *Journal) Load() *replica.Load { return &j.load }

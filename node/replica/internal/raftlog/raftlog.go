@@ -43,6 +43,11 @@ func ToWAL(e *pb.Entry) wal.Entry {
 	return wal.Entry{Term: e.GetTerm(), Index: e.GetIndex(), Type: uint8(e.GetType()), Data: e.GetData()}
 }
 
+// FromWAL is the inverse of ToWAL.
+func FromWAL(e wal.Entry) *pb.Entry {
+	return &pb.Entry{Term: new(e.Term), Index: new(e.Index), Type: pb.EntryType(e.Type).Enum(), Data: e.Data}
+}
+
 // Stale reports whether a recovered log lacks the entry of the checkpoint at mark. This happens if the process stopped after it
 // installed a snapshot and before it reset the log. Entries of a stale log after the checkpoint were never committed.
 func Stale(log *wal.Group, mark checkpoint.Mark) bool {
@@ -61,7 +66,7 @@ func (l *Log) Recover(entries []wal.Entry) []*pb.Entry {
 	for _, e := range entries {
 		if e.Index >= l.first {
 			assert.True(e.Index == l.Last()+1, "recovered entries have no gap", e.Index, l.first)
-			l.Append([]*pb.Entry{{Term: new(e.Term), Index: new(e.Index), Type: pb.EntryType(e.Type).Enum(), Data: e.Data}})
+			l.Append([]*pb.Entry{FromWAL(e)})
 		}
 	}
 	return l.entries

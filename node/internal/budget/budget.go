@@ -1,0 +1,53 @@
+// Package budget divides a server's memory limit among the caches and queues that can do with less.
+//
+// Each of them has a size that is ample for speed, and takes the lesser of that and its share. Only sizes at which something is evicted or
+// waits are lowered, never those at which a client is refused or disconnected.
+package budget
+
+// Budget is the memory limit of a server in bytes, or 0 if it has none.
+type Budget int64
+
+// Share is the divisor that gives a part of a Budget.
+type Share int64
+
+// The shares of the whole server. They add up to less than two thirds: a waiting message is in several buffers at once, and the runtime and
+// the garbage collector need the rest.
+const (
+	Cache      Share = 12 // messages kept for readers; a quarter as much again is read ahead
+	Reads      Share = 32 // messages that are being read from the disk
+	Unwritten  Share = 48 // blocks that gather messages for one write
+	Writing    Share = 24 // blocks that wait for the disk
+	Publishes  Share = 32 // commands that leaders have accepted and not yet applied
+	Forwarded  Share = 48 // publishes on their way to other leaders
+	Appends    Share = 10 // entries that wait for the disk
+	LogTails   Share = 8  // entries kept for followers that lag
+	QuietTails Share = 64 // entries of quiet groups, kept to be appended again
+	LogBuffer  Share = 32 // a piece of the log that is being recovered or relocated
+)
+
+// The shares of one of many.
+const (
+	Block       Share = 32   // a stream's newest block, whose table stays in memory
+	RouteQueue  Share = 16   // Raft messages that wait for a route
+	RouteWindow Share = 48   // bytes in flight on a route
+	Deliveries  Share = 256  // output for a client, from which consumers wait
+	SpareBuffer Share = 4096 // an output buffer that is kept for reuse
+)
+
+const (
+	// least is what a lower limit counts as. The server would only get slower, since its runtime takes the rest anyway.
+	least = 32 << 20
+	// plenty is the limit from which all sizes are ample.
+	plenty = 4 << 30
+)
+
+// Short reports whether the server should save memory at the cost of some speed.
+func (b Budget) Short() bool { return b > 0 && b < plenty }
+
+// Fit returns the lesser of ample and a share of the budget, in bytes.
+func (b Budget) Fit(share Share, ample int) int {
+	if !b.Short() {
+		return ample
+	}
+	return min(ample, int(max(b, least)/Budget(share)))
+}

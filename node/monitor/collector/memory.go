@@ -1,0 +1,115 @@
+package collector
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/node/broker/session"
+	"weir/node/monitor"
+)
+
+const (
+	// residentPercent is the part of the memory limit from which the state of streams is a problem. Under load, caches and queues need the rest.
+	residentPercent = 60
+	// ownersNamed is how many streams that problem names.
+	ownersNamed = 3
+)
+
+// Buffers implements Env.
+func (s *subsystems) Buffers() []monitor.MemoryPart {
+	use, routes := s.Groups.MemoryUse(), 0
+	for _, p := range s.Peers.All() {
+		routes += p.Queued()
+	}
+	return []monitor.MemoryPart{
+		{Name: "cache", Bytes: int64(use.Cache)},
+		{Name: "reads", Bytes: int64(use.Reads)},
+		{Name: "publishes", Bytes: int64(use.Publishes + s.Service.WaitingBytes())},
+		{Name: "appends", Bytes: int64(use.Appends)},
+		{Name: "log_tails", Bytes: int64(use.LogTails)},
+		{Name: "routes", Bytes: int64(routes)},
+	}
+}
+
+// resident estimates the memory of a stream that no budget can shrink.
+type resident struct {
+	account, stream            string
+	index, consumers, messages int64
+}
+
+func (r resident) bytes() int64 { return r.index + r.consumers + r.messages }
+
+func (r resident) String() string {
+	most := "its index"
+	switch max(r.index, r.consumers, r.messages) {
+	case r.messages:
+		most = "messages in memory"
+	case r.consumers:
+		most = "consumers"
+	}
+	return fmt.Sprintf("%s > %s (%d MiB, mostly %s)", r.account, r.stream, r.bytes()>>20, most)
+}
+
+// residents returns the streams with a replica here, and their sum.
+func (v *survey) residents() (all []resident, sum resident) {
+	if v.env.JetStream() == nil {
+		return nil, sum
+	}
+	for _, entry := range slices.Clone(v.env.Catalog().All()) {
+		if g := v.env.Group(entry.Group); g != nil && g.runs() {
+			r := resident{account: entry.Account, stream: entry.Name}
+			r.index, r.consumers = g.Stream.EstimateMemory()
+			if !g.Durable {
+				r.messages = int64(g.Stream.State().Bytes)
+			}
+			all = append(all, r)
+			sum.index, sum.consumers, sum.messages = sum.index+r.index, sum.consumers+r.consumers, sum.messages+r.messages
+		}
+		v.yield()
+	}
+	return all, sum
+}
+
+// memory returns all parts that the engine knows of.
+func (v *survey) memory() []monitor.MemoryPart {
+	var output int64
+	v.env.EachSession(func(s *session.Session) {
+		output += int64(s.PendingBytes())
+		v.yield()
+	})
+
+	_, sum := v.residents()
+	return append(v.env.Buffers(), []monitor.MemoryPart{
+		{Name: "connections", Bytes: output},
+		{Name: "indexes", Bytes: sum.index},
+		{Name: "consumers", Bytes: sum.consumers},
+		{Name: "memory_streams", Bytes: sum.messages},
+	}...)
+}
+
+// checkMemory reports a server whose streams leave too little of its memory limit.
+func (d *diagnosis) checkMemory() {
+	limit := int64(d.step.Budget)
+	if limit <= 0 {
+		return
+	}
+	all, sum := d.residents()
+	if sum.bytes() <= limit/100*residentPercent {
+		return
+	}
+
+	slices.SortStableFunc(all, func(a, b resident) int { return cmp.Compare(b.bytes(), a.bytes()) })
+	var largest []string
+	for _, r := range all[:min(len(all), ownersNamed)] {
+		largest = append(largest, r.String())
+	}
+	d.add(monitor.Problem{
+		Kind: monitor.ProblemMemoryShort, Server: d.env.Self().Server.Name,
+		What: fmt.Sprintf("memory is running out: streams need about %d of the server's %d MiB; the largest are %s",
+			sum.bytes()>>20, limit>>20, strings.Join(largest, ", ")),
+		Remedy:  "Raise the container's memory limit or GOMEMLIMIT and restart, move streams to other servers, or remove messages and consumers.",
+		Command: "nats stream report",
+	})
+}
