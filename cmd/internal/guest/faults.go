@@ -58,6 +58,9 @@ func campaign(dir string, faults int, inject fault) error {
 		running.Go(func() {
 			rounds := (faults + len(setups) - 1 - i) / len(setups)
 			tallies[i], errs[i] = runTrial(filepath.Join(dir, s.String()), s, rounds, inject)
+			if errs[i] != nil {
+				log.Printf("%v has failed; the reason follows when all setups have ended", s)
+			}
 			<-slots
 		})
 	}
