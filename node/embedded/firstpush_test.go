@@ -1,4 +1,4 @@
-package sidebyside
+package embedded_test
 
 import (
 	"fmt"
