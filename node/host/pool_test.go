@@ -116,7 +116,7 @@ func TestColdReadsRunBesideEachOtherAndBesideWrites(t *testing.T) {
 
 func TestReadsDoNotQueueBehindASlowOneAfterFastOnes(t *testing.T) {
 	var p pool
-	p.init(nil)
+	p.init(&Host{})
 	p.cached.Store(true)
 	choose := func() *worker {
 		defer p.wakeSubmitted()

@@ -121,7 +121,7 @@ func TestReadsOvertakeTheWritesOfOtherGroups(t *testing.T) {
 // TestLogWaitsForBlocks checks that the log stalls while unwritten blocks exceed their memory limit.
 func TestLogWaitsForBlocks(t *testing.T) {
 	var p pool
-	p.init(nil)
+	p.init(&Host{})
 	block := event.Op{Kind: event.Keep, Blocks: []msgstore.BlockWrite{{Bytes: make([]byte, HeldBytesMax/2+1)}}}
 	p.submit(&block)
 	p.waitForRoom()
