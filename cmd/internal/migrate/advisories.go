@@ -18,10 +18,10 @@ func isAdvisory(m *archive.Message) bool {
 	return bytes.HasPrefix(m.Subject, []byte("$JS.EVENT.ADVISORY."))
 }
 
-// fromReading reports whether a message is one of readAdvisories.
+// fromReading reports whether a message is one of readAdvisories, or an advisory about a consumer of the import.
 func fromReading(m *archive.Message) bool {
 	matches := func(pattern string) bool { return subject.Overlaps(pattern, string(m.Subject)) }
-	return isAdvisory(m) && slices.ContainsFunc(readAdvisories, matches)
+	return isAdvisory(m) && (slices.ContainsFunc(readAdvisories, matches) || bytes.Contains(m.Subject, []byte("."+pullerPrefix)))
 }
 
 // listensTo reports whether a stream stores messages that match one of the patterns.

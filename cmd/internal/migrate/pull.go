@@ -101,7 +101,8 @@ func (p *puller) fill() error {
 		return err
 	}
 
-	for len(p.ready) < p.batch && !p.ended {
+	// nats-server sends no status if the messages fill the room exactly.
+	for len(p.ready) < p.batch && room != 0 && !p.ended {
 		m, ack, err := p.conn.receive()
 		switch {
 		case err != nil:
@@ -110,6 +111,7 @@ func (p *puller) fill() error {
 			return nil
 		case len(ack) == 0: // the status of an earlier one
 		default:
+			room -= int64(len(m.Subject) + len(ack) + len(m.Header) + len(m.Payload))
 			if err := p.take(m, ack); err != nil {
 				return err
 			}
@@ -120,9 +122,16 @@ func (p *puller) fill() error {
 
 // take completes a delivery from its ack subject, $JS.ACK.[DOMAIN.ACCOUNT.]STREAM.CONSUMER.DELIVERIES.SEQ.CONSUMER_SEQ.TIME.PENDING.
 func (p *puller) take(m archive.Message, ack []byte) error {
-	var numbers [5]uint64
 	_, rest, _ := bytes.Cut(ack, []byte(p.name))
 	rest = bytes.TrimPrefix(rest, []byte("."))
+
+	// Between servers the subject travels behind the ack subject and an "@". nats-server 2.10 parts them at the last one.
+	rest, start, parted := bytes.Cut(rest, []byte("@"))
+	if parted {
+		m.Subject = fmt.Appendf(nil, "%s@%s", start, m.Subject)
+	}
+
+	var numbers [5]uint64
 	for i := range numbers {
 		var token []byte
 		token, rest, _ = bytes.Cut(rest, []byte("."))
