@@ -16,7 +16,7 @@
 #   make upgrade [PREVIOUS=4d416958]                     build the previous release from git, upgrade its servers under load, and go back
 #   make apps [PREVIOUS=4d416958]                        run ordinary applications through outages, beside that release and nats-server
 #   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
-#   make follow [RATE=10000]                             follow one stream of nats-server at that many publishes a second, and print the pause
+#   make follow [MESSAGES=500000]                        follow one stream of nats-server under a busy publisher, and print the rate and the pause
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
@@ -171,7 +171,7 @@ move:
 	WEIR_SOAK=1 $(GO) test -count=1 -v -timeout 2h ./cmd/weir -run 'TestImport(Moves|Lets)' -move-from $(or $(FROM),nats-server) -move-mib $(or $(MIB),1024)
 
 follow:
-	$(GO) test -count=1 -v ./cmd/weir -run TestImportKeepsUp -follow-rate $(or $(RATE),10000)
+	$(GO) test -count=1 -v ./cmd/weir -run TestImportKeepsUp -follow-messages $(or $(MESSAGES),500000)
 
 bin/weir-$(PREVIOUS):
 	@set -euo pipefail; source=$$(mktemp -d); trap 'rm -rf "$$source"' EXIT; \

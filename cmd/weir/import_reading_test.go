@@ -91,25 +91,30 @@ func TestWayBackNamesTheJobsThatWillRunAgain(t *testing.T) {
 	expectImport(t, weir, startReference(t, 1), 1, "nats-server copies the sequences 2 to 5 of ORDERS a second time")
 	from.ack(jobs[:1])
 	expectImport(t, weir, startReference(t, 1), 0, "opt_start_seq 6")
+
+	// With nothing to repeat, the application's own configuration still fits.
+	noError(t, must(from.js.Stream(t.Context(), "ORDERS"))(t).Purge(t.Context()))
+	back := startReference(t, 1)
+	expectImport(t, weir, back, 0)
+	must(connectSite(t, back).js.CreateStream(t.Context(), config))(t)
 }
 
-var followRate = flag.Int("follow-rate", 0, "run TestImportKeepsUp with this many publishes a second")
+var followMessages = flag.Int("follow-messages", 0, "run TestImportKeepsUp with this many messages")
 
-// TestImportKeepsUp follows a stream of nats-server under a steady load, and logs the pause of the publisher.
+// TestImportKeepsUp follows a stream of nats-server whose publisher waits only for its acks, and logs the rate and the pause.
 func TestImportKeepsUp(t *testing.T) {
-	if *followRate == 0 {
+	if *followMessages == 0 {
 		t.Skip("run make follow")
 	}
-	const seconds, burstsPerSecond = 20, 20
+	const burst = 100
 	old, target := startReference(t, 1), startServer(t, t.TempDir()).url
 	from, to := connectSite(t, old), connectSite(t, target)
 	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S", Subjects: []string{"s.*"}}))(t)
 	f := startFollowing(t, "--from", old, "--to", target).await("Caught up")
 
 	began := time.Now()
-	for i := range time.Duration(seconds * burstsPerSecond) {
-		time.Sleep(time.Until(began.Add((i + 1) * time.Second / burstsPerSecond)))
-		from.flood("s", *followRate/burstsPerSecond, 200)
+	for range max(*followMessages/burst, 1) {
+		from.flood("s", burst, 200)
 	}
 
 	paused := time.Now()

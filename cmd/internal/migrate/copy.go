@@ -52,6 +52,7 @@ func (m *migration) copy(ctx context.Context) (*manifest, error) {
 		return nil, err
 	}
 
+	v.info.dropServerMetadata()
 	goesBack, configured := false, v.info
 	if len(v.info.Config.Sources) > 0 {
 		if goesBack, err = m.target.isNATSServer(ctx, m.name); err != nil {
@@ -59,7 +60,7 @@ func (m *migration) copy(ctx context.Context) (*manifest, error) {
 		}
 	}
 	if goesBack {
-		m.pinStarts(configured)
+		m.pinStarts(ctx, configured)
 	}
 
 	// Neither side waits long for the other. The files of an old server are slow to arrive; otherwise the restore is slower to begin.

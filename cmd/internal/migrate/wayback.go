@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"maps"
 	"strings"
 
 	"weir/model/archive"
@@ -41,20 +41,42 @@ func withoutIdentity(hdr []byte) []byte {
 	return bytes.Replace(hdr, value, value[:len(value)-len(words[identityAt])-1], 1)
 }
 
+// dropServerMetadata removes from the configuration to restore what a server adds only to its answers. nats-server would store that, and
+// then refuse each application that creates its stream again.
+func (info *streamInfo) dropServerMetadata() {
+	if len(info.Config.Metadata) == 0 {
+		return
+	}
+	stored := maps.Clone(info.Config.Metadata)
+	delete(stored, jsapi.MetadataServerVersion)
+	delete(stored, jsapi.MetadataServerLevel)
+	info.rawConfig["metadata"] = jsapi.AppendJSON(nil, stored)
+}
+
 // pinStarts has the sources of an emptied stream start behind their positions, since no header is left to tell nats-server.
-func (m *migration) pinStarts(info *streamInfo) {
+func (m *migration) pinStarts(ctx context.Context, info *streamInfo) {
 	if info.State.Msgs > 0 {
 		return
 	}
 
 	positions := info.positions()
 	for _, source := range info.Config.Sources {
-		if at := positions[source.IndexName()]; at != nil && at.Seq > 0 && source.Consumer == nil {
+		if at := positions[source.IndexName()]; at != nil && at.Seq > 0 && source.Consumer == nil && !m.source.staysEmpty(ctx, source) {
 			source.OptStartSeq, source.OptStartTime = max(source.OptStartSeq, at.Seq+1), nil
 			info.rawConfig["sources"] = jsapi.AppendJSON(nil, info.Config.Sources)
 			m.say("its source %s gets opt_start_seq %d, or nats-server would not go on there; keep that until it has copied a message", source.Name, source.OptStartSeq)
 		}
 	}
+}
+
+// staysEmpty reports whether the origin of a source has no message until clients return. Such a source needs no start, which would make
+// the configuration differ from the one with which applications create the stream.
+func (a api) staysEmpty(ctx context.Context, source *jsapi.StreamSource) bool {
+	if source.External != nil {
+		return false
+	}
+	origin, err := a.info(ctx, source.Name)
+	return err == nil && origin.State.Msgs == 0 && len(origin.Config.Copied()) == 0
 }
 
 // copyBack is copyMessages for a stream with sources that goes to nats-server. It adds to sent what that will copy twice or skip.
@@ -87,25 +109,20 @@ func (m *migration) copyBack(ctx context.Context, info *streamInfo, from *conten
 		case source.Consumer != nil: // that has the position
 		case byTime && from.state.Msgs > 0 && reported[name] != nil && reported[name].Lag > 0:
 			sent.problems = append(sent.problems, fmt.Sprintf("nats-server skips up to %d messages of %s; %s", reported[name].Lag, source.Name, remedy))
-		case !byTime && removedAny && m.source.mayOffer(ctx, source, resumes, sent.positions[name]):
-			sent.problems = append(sent.problems,
-				fmt.Sprintf("nats-server copies the sequences %d to %d of %s a second time; %s", resumes, sent.positions[name], source.Name, remedy))
+		case !byTime && removedAny && resumes <= sent.positions[name]:
+			asking, cancel := context.WithTimeout(ctx, originTimeout)
+			shown, err := m.source.offers(asking, source, resumes, func(message *archive.Message) bool { return message.Seq <= sent.positions[name] })
+			cancel()
+
+			repeat := fmt.Sprintf("nats-server copies the sequences %d to %d of %s a second time", resumes, sent.positions[name], source.Name)
+			if shown {
+				sent.problems = append(sent.problems, repeat+"; "+remedy)
+			}
+			if err != nil {
+				sent.predicted = false // the comparison has to judge
+				m.say("WARNING: %s, if that still holds them; %s", repeat, remedy)
+			}
 		}
 	}
 	return nil
-}
-
-// mayOffer reports whether the origin of a source has a message for it from first to last, or cannot be asked.
-func (a api) mayOffer(ctx context.Context, source *jsapi.StreamSource, first, last uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, originTimeout)
-	defer cancel()
-
-	filters := source.Filters()
-	if len(filters) == 0 {
-		filters = []string{">"}
-	}
-	return first <= last && slices.ContainsFunc(filters, func(filter string) bool {
-		m, err := a.ofOrigin(source).firstMessage(ctx, source.Name, filter, first)
-		return m != nil && m.Seq <= last || err != nil && !refused(err, jsapi.CodeStreamNotFound)
-	})
 }
