@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"weir/model/meta"
+	"weir/model/rules"
+	"weir/node/engine"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -41,6 +43,26 @@ func TestGroupsQuiesceWithoutAServerAndWakeWhenItReturns(t *testing.T) {
 			expectQuiet("after the return of server")
 			if got, want := c.rigs[victim].replica(meta.FirstGroup).Commit(), c.rigs[other].replica(meta.FirstGroup).Commit(); got != want {
 				t.Errorf("server %d (killed: %t) is at entry %d of %d", victim, killed, got, want)
+			}
+		}
+	}
+}
+
+// If the follower dropped the entries and then took over, the absent server would need a snapshot for one missed message.
+func TestIdleFollowerKeepsWhatAnAbsentServerLacks(t *testing.T) {
+	for _, hold := range []rules.Version{0, rules.V7} {
+		c := newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = hold })
+		c.create("S", 3)
+		c.run(100)
+
+		c.kill(2)
+		c.run(100)
+		c.expect(0, "S", "x", `"seq":1`)
+		c.run(100)
+
+		for i, r := range c.rigs[:2] {
+			if r.replica(meta.FirstGroup).LogBytes() == 0 {
+				t.Errorf("hold version %d: server %d has dropped the entry", hold, i)
 			}
 		}
 	}

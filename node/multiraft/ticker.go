@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"weir/model/rules"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/placement"
@@ -156,7 +157,17 @@ func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
 			t.absent = append(t.absent, m.Server)
 		}
 	}
-	g.Replica.QuiesceWithout(t.absent, sink)
+
+	// A follower that is not told what its leader keeps takes quiescence to mean that no member needs its log entries.
+	uninformed := func(m replica.Member) bool {
+		p := t.peers.Get(m.Server)
+		return p != nil && !p.Version().Has(rules.BeatNamesCompacted)
+	}
+	if slices.ContainsFunc(g.Replica.Members(), uninformed) {
+		g.Replica.Quiesce(sink)
+	} else {
+		g.Replica.QuiesceWithout(t.absent, sink)
+	}
 	return g.Replica.Quiesced()
 }
 
