@@ -39,6 +39,11 @@ groups:
         expr: increase(gnatsd_varz_slow_consumers[10m]) > 0
         labels: { severity: warning }
         annotations: { summary: "{{ $labels.instance }} has closed clients that do not keep up" }
+      - alert: WeirConsumerStalled
+        expr: jetstream_consumer_num_pending{is_consumer_leader="true"} > 0 and jetstream_consumer_last_delivery_seconds > 600
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "Nobody fetches from {{ $labels.stream_name }} > {{ $labels.consumer_name }} in {{ $labels.account }}" }
       # These metrics come from weir backup, with --metrics or --metrics-file. A single run is expected once a day.
       - alert: WeirBackupTooOld
         expr: >-

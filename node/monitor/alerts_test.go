@@ -27,6 +27,20 @@ func TestEachKindOfProblemHasARuleAndARowInTheManual(t *testing.T) {
 	}
 }
 
+// Routes and silences of Alertmanager match alerts by name. The test above keeps the rules for problems.
+func TestReleasedAlertsKeepTheirNames(t *testing.T) {
+	text, err := os.ReadFile(alertsFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const released = "Down Unhealthy StorageNotWritable DiskStalled ReplicaBehind DiskSlow StorageFillsUp SlowConsumers ConsumerStalled BackupTooOld"
+	for name := range strings.FieldsSeq(released) {
+		if !strings.Contains(string(text), "- alert: Weir"+name+"\n") {
+			t.Errorf("%s lacks Weir%s", alertsFile, name)
+		}
+	}
+}
+
 // alertCase is a test of promtool. A problem lasts from minute 21 to minute 41. Exactly one alert fires, in time, and ends with it.
 const alertCase = `
   - interval: 1m
