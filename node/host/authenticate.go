@@ -15,6 +15,9 @@ import (
 // authSlots is a semaphore for authentication work outside the engine, where one bcrypt hash can take 100 ms of CPU time. Client addresses are
 // served round-robin, so password guessing mostly delays its own address.
 type authSlots struct {
+	// overdue is the wait for a slot after which the server is to blame if the client is gone.
+	overdue time.Duration
+
 	mu      sync.Mutex
 	free    int
 	waiting map[string][]chan struct{} // by address, none of them empty
@@ -22,14 +25,11 @@ type authSlots struct {
 }
 
 func newAuthSlots(atOnce int) *authSlots {
-	return &authSlots{free: atOnce, waiting: map[string][]chan struct{}{}}
+	return &authSlots{overdue: time.Second, free: atOnce, waiting: map[string][]chan struct{}{}}
 }
 
 // authSlotsMax returns the number of concurrent authentications, which leaves CPUs for other work.
 func authSlotsMax() int { return max(1, processors()/2) }
-
-// loginOverdue is the wait for a slot after which the server is to blame if the client is gone.
-const loginOverdue = time.Second
 
 // lookupsMax bounds concurrent account lookups.
 const lookupsMax = 32
@@ -106,21 +106,30 @@ func (h *Host) authenticateOnce(id ident.Conn, login login, earlier *auth.AuthRe
 	}
 	queued := time.Now()
 	h.authSlots.begin(address)
+	if time.Since(queued) >= h.authSlots.overdue && h.hasLeft(id) {
+		// The login is decided all the same: a client may publish and close without waiting for an answer.
+		h.NoteRefusal(collector.LoginOverdue, address)
+	}
 	// While waiting, the client may have left, its account may have been resolved, or its password may have been cached.
 	if result, _ = h.consider(id, login); result != nil {
 		result.Decide()
 	}
 	h.authSlots.end() // a callout does not need the slot
 	if result == nil {
-		if time.Since(queued) >= loginOverdue {
-			h.NoteRefusal(collector.LoginOverdue, address)
-		}
 		return nil
 	}
 	result.Reuse(earlier)
 	// If the lookup finds the account, that is a reload, and the next attempt places the client in it.
 	h.lookUp(h.delegate(id, result), address)
 	return result
+}
+
+// hasLeft reports whether a client is gone. It asks the kernel, because nothing reads a connection whose login waits.
+func (h *Host) hasLeft(id ident.Conn) bool {
+	h.mu.Lock()
+	c := h.conns[id]
+	h.mu.Unlock()
+	return c == nil || c.HungUp()
 }
 
 // lookUp resolves an account unless it is "". A client that names unknown accounts does not delay other addresses.

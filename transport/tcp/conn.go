@@ -112,6 +112,19 @@ func NewConn(id ident.Conn, sock *net.TCPConn, handler Handler, writeDeadline ti
 	return c, nil
 }
 
+// HungUp reports whether the client has closed its socket, although the reader may not have got that far. Only Linux can tell.
+func (c *Conn) HungUp() (ended bool) {
+	sock, ok := c.base.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	raw, err := sock.SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) { ended = hungUp(fd) })
+	}
+	return err != nil || ended
+}
+
 // ID returns the id given to NewConn.
 func (c *Conn) ID() uint64 { return uint64(c.id) }
 

@@ -42,7 +42,7 @@ var refusalProblems = [refusalCount]monitor.Problem{
 	},
 	LoginOverdue: {
 		Kind: monitor.ProblemLoginUndecided, Item: "overload", What: "logins time out while the server verifies other credentials",
-		Remedy: "Raise the timeout of authorization, lower the cost of bcrypt, or add processors.",
+		Remedy: "Raise the clients' connect timeout, lower the cost of bcrypt, or add processors.",
 	},
 }
 
