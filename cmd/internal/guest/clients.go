@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -54,6 +55,7 @@ type clients struct {
 	flows   []flow
 	log     *record.Log
 	pubAcks atomic.Int64
+	served  sync.Map // has the names of the streams with a PubAck, and of the consumer with a confirmed ack, since during was last called
 }
 
 func (c *clients) connect() (*record.Client, error) {
@@ -104,18 +106,23 @@ func (c *clients) during(f func() error) error {
 	if err != nil {
 		return err
 	}
-	repeat := func(step func(context.Context) error) {
+	c.served.Clear()
+	repeat := func(name string, step func(context.Context) error) {
 		for ctx.Err() == nil && !client.JS.Conn().IsClosed() {
 			request, cancel := context.WithTimeout(ctx, requestTimeout)
-			if step(request) != nil {
+			if step(request) == nil {
+				c.served.Store(name, true)
+			} else {
 				testbed.Sleep(ctx, time.Second)
 			}
 			cancel()
 		}
 	}
-	running.Go(func() { repeat(func(ctx context.Context) error { return consume(ctx, client, consumer) }) })
+	running.Go(func() { repeat(worker, func(ctx context.Context) error { return consume(ctx, client, consumer) }) })
 	for _, flow := range c.flows {
-		running.Go(func() { repeat(func(ctx context.Context) error { return c.publish(ctx, client, flow) }) })
+		running.Go(func() {
+			repeat(flow.config.Name, func(ctx context.Context) error { return c.publish(ctx, client, flow) })
+		})
 	}
 	return f()
 }
@@ -148,12 +155,28 @@ func consume(ctx context.Context, client *record.Client, consumer jetstream.Cons
 	return client.DoubleAck(ctx, delivery)
 }
 
-// await waits for n more PubAcks, or until sooner, which may be nil, returns true.
+// unserved names the streams and the consumer for which no request of the present load has succeeded.
+func (c *clients) unserved() []string {
+	return slices.DeleteFunc(append(c.streams(), worker), func(name string) bool {
+		_, served := c.served.Load(name)
+		return served
+	})
+}
+
+func (c *clients) streams() (names []string) {
+	for _, f := range c.flows {
+		names = append(names, f.config.Name)
+	}
+	return names
+}
+
+// await waits for n more PubAcks, and until nothing is unserved: a stream that refuses all would pass the judge. It also ends when sooner,
+// which may be nil, returns true.
 func (c *clients) await(n int, sooner func() bool) error {
 	target, deadline := c.pubAcks.Load()+int64(n), time.Now().Add(patience)
-	for c.pubAcks.Load() < target && (sooner == nil || !sooner()) {
+	for (c.pubAcks.Load() < target || len(c.unserved()) > 0) && (sooner == nil || !sooner()) {
 		if time.Now().After(deadline) {
-			return fmt.Errorf("fewer than %d messages were acknowledged in %v", n, patience)
+			return fmt.Errorf("after %v, %d PubAcks are missing, and these are not served: %v", patience, max(target-c.pubAcks.Load(), 0), c.unserved())
 		}
 		time.Sleep(pollPause)
 	}
@@ -178,19 +201,46 @@ func (c *clients) verify() (tally, error) {
 	}
 	defer client.Close()
 
-	var names []string
-	for _, f := range c.flows {
-		names = append(names, f.config.Name)
-	}
-	finals, err := client.ReadAll(context.Background(), names...)
+	finals, err := client.ReadAll(context.Background(), c.streams()...)
 	if err != nil {
 		return tally{}, err
 	}
 
+	ops := c.log.ByStream()[unlimited]
+	result := count(ops, finals[unlimited])
 	if verdict := judge.Decide(judge.Evidence{Log: c.log, Finals: finals}); len(verdict.Violations) > 0 {
-		err = fmt.Errorf("%w:\n%s", errBroken, strings.Join(verdict.Paragraphs(), "\n"))
+		return result, fmt.Errorf("%w:\n%s", errBroken, strings.Join(verdict.Paragraphs(), "\n"))
 	}
-	return count(c.log.ByStream()[unlimited], finals[unlimited]), err
+	if result.lost > 0 || result.acknowledged == 0 {
+		return result, fmt.Errorf("the judge has no objection, but the count is %v", result)
+	}
+	return result, checkAcks(client, ops)
+}
+
+// checkAcks compares the consumer's state with the confirmed acks. The judge sees a forgotten ack only by its redelivery, and nobody
+// consumes after the last fault.
+func checkAcks(client *record.Client, ops []*record.Op) error {
+	confirmed := map[uint64]bool{}
+	for _, op := range ops {
+		if op.Kind == history.Ack && op.Outcome == history.OK {
+			confirmed[op.At] = true
+		}
+	}
+
+	var consumer jetstream.Consumer
+	err := record.Persist(context.Background(), func(ctx context.Context) (err error) {
+		consumer, err = client.JS.Consumer(ctx, unlimited, worker)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("read consumer %s back: %w", worker, err)
+	}
+
+	info := consumer.CachedInfo()
+	if known := int(info.Delivered.Stream) - info.NumAckPending; known < len(confirmed) {
+		return fmt.Errorf("%w: the consumer knows %d of %d confirmed acks", errBroken, known, len(confirmed))
+	}
+	return nil
 }
 
 func count(ops []*record.Op, final *record.Final) (t tally) {

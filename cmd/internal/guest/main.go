@@ -45,8 +45,8 @@ var parts = map[string]func(dir string) error{
 func main() {
 	log.SetFlags(log.Ltime)
 	flag.Parse()
-	if flag.NArg() == 0 || *parallel < 1 {
-		log.Fatal("name at least one part, and allow at least one guest; see docs/guest.md")
+	if flag.NArg() == 0 || *parallel < 1 || *seeds < 1 {
+		log.Fatal("name at least one part, and allow at least one guest and one seed; see docs/guest.md")
 	}
 
 	code := 0
