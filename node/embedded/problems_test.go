@@ -76,6 +76,24 @@ func expectRefusal(t *testing.T, p *process, want string, options ...nats.Option
 	}
 }
 
+func TestAnAccountAtItsLimitOfConnectionsIsNamed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	p := startServer(t, `accounts { SHOP { limits { max_connections: 1 }, users: [ {user: u, password: p} ] } }`)
+	connect(t, p, nats.UserInfo("u", "p"))
+	if _, err := nats.Connect(p.host.Addr().String(), nats.UserInfo("u", "p"), nats.Timeout(patience)); err == nil {
+		t.Fatal("the second client is admitted")
+	}
+
+	// The refusal counts once its socket has closed.
+	var problems []monitor.Problem
+	for end := time.Now().Add(patience); len(problems) == 0 && time.Now().Before(end); {
+		problems = monitor.Problems(p.monitor)
+	}
+	if len(problems) != 1 || !strings.Contains(problems[0].What, "for SHOP") {
+		t.Errorf("the problems are %+v", problems)
+	}
+}
+
 func TestACalloutIsAProblemOnlyIfItDecidesNothing(t *testing.T) {
 	t.Chdir(t.TempDir())
 	issuer := must(nkeys.CreateAccount())

@@ -224,6 +224,8 @@ func TestProblemsCountHowMessagesEnd(t *testing.T) {
 		{name: "acknowledged after its expiry", stream: expiring, consumer: durable, work: answers("+ACK", 3*time.Second)},
 		{name: "log without readers", stream: expiring},
 		{name: "last values", stream: `"max_msgs_per_subject":1,`, consumer: durable, burst: 2, work: answers("+ACK", 0)},
+		{name: "one value", stream: `"max_msgs":1,`, consumer: durable, burst: 2, work: answers("+ACK", 0)},
+		{name: "queue of one job", stream: queue + `"max_msgs":1,`, consumer: durable, burst: 2, work: answers("+ACK", 0), want: consumerLoss},
 		{name: "new on a full stream", stream: `"max_msgs":40,`, consumer: durable, backlog: 40, burst: 2, work: func(c *cluster, last int) {
 			pull(c, 1)
 			answer(c, last-39, "+ACK")
@@ -266,6 +268,30 @@ func TestProblemsCountHowMessagesEnd(t *testing.T) {
 			c.expectProblems()
 		})
 	}
+}
+
+func TestAHeldLockIsNoProblem(t *testing.T) {
+	c := newCluster(t, 1)
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","discard":"new","max_msgs":1}`, `"created"`)
+	c.expect(0, "S", "x", `"seq":1`)
+	c.expect(0, "S", "x", "maximum messages exceeded")
+	c.expectProblems("stream_full $G > S")
+
+	c.runFor(11 * time.Second)
+	c.expectProblems()
+}
+
+func TestTheFiltersOfACopyAreNoProblem(t *testing.T) {
+	c := newCluster(t, 1)
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["s.*"]}`, `"created"`)
+	c.expect(0, "$JS.API.CONSUMER.DURABLE.CREATE.S.C", `{"stream_name":"S","config":{"durable_name":"C","filter_subject":"s.a"}}`, `"created"`)
+	c.expect(0, "s.b", "x", `"seq":1`)
+	c.expect(0, "$JS.API.STREAM.UPDATE.S", `{"name":"S"}`, `"created"`)
+	c.expectProblems()
+
+	// Without such messages, the stream's subjects were forgotten.
+	c.expect(0, "$JS.API.STREAM.PURGE.S", "", `"success":true`)
+	c.expectProblems("consumer_filter $G > S > C")
 }
 
 func TestProblemsNameAnUnfinishedImport(t *testing.T) {

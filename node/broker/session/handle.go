@@ -117,6 +117,7 @@ func (s *Session) admit() bool {
 		s.leaf.closeStale(&identity)
 	}
 	if limit := s.config.connectionsMax(&identity, s.leaf != nil); limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
+		s.login.fullAccount = identity.Account
 		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
 		return false
 	}

@@ -17,6 +17,7 @@ type Login struct {
 	// result is the edge's decision until it is used, or nil.
 	result         *auth.AuthResult
 	calloutAccount string
+	fullAccount    string
 	// ahead holds the options after the last CONNECT that was considered, until that is handled; otherwise nil.
 	ahead *wire.Connect
 }
@@ -26,6 +27,9 @@ func (s *Session) Login() *Login { return &s.login }
 
 // SetAuthResult supplies the edge's decision, or nil, for the next CONNECT or Reauthenticate.
 func (l *Login) SetAuthResult(result *auth.AuthResult) { l.result = result }
+
+// FullAccount returns the account whose limit of connections has refused the client, or "".
+func (l *Login) FullAccount() string { return l.fullAccount }
 
 // CalloutAccount returns the account of the callout service that was asked about the client, or "".
 func (l *Login) CalloutAccount() string { return l.calloutAccount }

@@ -1,6 +1,7 @@
 package collector
 
 import (
+	"cmp"
 	"slices"
 
 	"weir/node/broker/session"
@@ -64,7 +65,7 @@ func (v *Collector) Closed(s *session.Session) (slow bool) {
 		c.tooSlow.Note(v.step.Mono, shown.Account, shown.Name)
 		slow = true
 	case wire.MaxConnectionsExceeded, wire.MaxAccountConnectionsExceeded:
-		c.tooMany.Note(v.step.Mono, shown.Account, shown.Name)
+		c.tooMany.Note(v.step.Mono, cmp.Or(s.Login().FullAccount(), shown.Account), shown.Name)
 	case wire.StaleConnection:
 		c.stale++
 	}

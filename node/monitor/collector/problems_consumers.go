@@ -168,8 +168,12 @@ func (d *diagnosis) consumerFilter(g *Group, c *consumer.State) *monitor.Problem
 		return nil
 	}
 
-	filter := foreignFilter(g.Stream.Config(), c.Filters())
-	if filter == "" {
+	// A copy that is restored beside its original takes only the default subject, and its consumers keep their filters.
+	config := g.Stream.Config()
+	isCopy := slices.Equal(config.Subjects, []string{config.Name}) && g.Stream.CountFrom(config.Name, 1) < g.Stream.State().Msgs
+
+	filter := foreignFilter(config, c.Filters())
+	if filter == "" || isCopy {
 		return nil
 	}
 	return &monitor.Problem{

@@ -62,8 +62,9 @@ func (d *diagnosis) checkStreamLimits(g *Group) {
 	}
 
 	check := func(option string, room multiraft.Room, last multiraft.Refusal) {
-		// A stream may be meant to hold just so many messages.
-		if since, full := d.refuses(room, last); full && last.At != 0 {
+		// A stream may be meant to hold just so many messages. With room for one it is a lock, which is full for as long as it is held.
+		refused := last.At != 0 && (room.Limit != 1 || d.monoAge(last.At) < refusalLasts)
+		if since, full := d.refuses(room, last); full && refused {
 			d.add(monitor.Problem{
 				Kind: monitor.ProblemStreamFull, Account: g.Entry.Account, Stream: g.Entry.Name, Item: option, Since: since,
 				What:    fmt.Sprintf("the stream is full: it has reached %s (%d) and discards new messages, so publishes are refused", option, room.Limit),

@@ -67,7 +67,7 @@ func (r *Remover) newSubjectLimit(old, config *jsapi.StreamConfig) uint64 {
 // enforceTotals removes the oldest messages beyond max_msgs and max_bytes.
 func (r *Remover) enforceTotals(config *jsapi.StreamConfig) {
 	if r.findExcess(config) {
-		defer r.setEvicting(r.setEvicting(true))
+		defer r.setEvicting(r.setEvicting(!keepsOneValue(config)))
 		r.removeAll(&r.excess, consumer.Limited)
 	}
 }

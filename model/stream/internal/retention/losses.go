@@ -14,6 +14,11 @@ func replacesValues(config *jsapi.StreamConfig) bool {
 	return config.MaxMsgsPerSubject == 1 || config.Retention == jsapi.LimitsRetention && config.MaxMsgsPerSubject <= historyDepth
 }
 
+// keepsOneValue is replacesValues for max_msgs.
+func keepsOneValue(config *jsapi.StreamConfig) bool {
+	return config.MaxMsgs == 1 && config.Retention == jsapi.LimitsRetention
+}
+
 // setEvicting sets consumer.Batch.Evicting and returns its former value, which the caller must put back: a delete marker is stored in the
 // middle of an expiry.
 func (r *Remover) setEvicting(evicting bool) (before bool) {
