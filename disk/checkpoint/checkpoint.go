@@ -167,6 +167,8 @@ type file struct {
 	torn       int64  // if above end, a torn update may have left frames up to here
 	sections   places
 	live       int64 // bytes of the frames of the sections
+
+	unconfirmed bool // the last update may not be durable; see confirm.go
 }
 
 // parse reads a checkpoint file of a group. loaded, if not nil, receives its sections.
@@ -229,6 +231,7 @@ func parse(r *reader, group ident.Group, generation uint64, loaded *contents) (f
 		return file{}, fmt.Errorf("bad bytes between offset %d and the update at %d: %w", f.end, later, ErrCorrupt)
 	}
 	f.torn = r.usedEnd(f.end)
+	f.unconfirmed = f.last.number > 1
 	return f, nil
 }
 

@@ -242,7 +242,7 @@ func TestUnreadableCheckpointIsCorrupt(t *testing.T) {
 	}
 }
 
-func TestFailedSyncEndsTheStore(t *testing.T) {
+func TestFailedSyncIsFollowedByANewGeneration(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	s := newStore(fs, "g")
 	must(t, s.Write(Update{Index: 1, Put: []Section{{1, []byte("x")}}}))
@@ -251,8 +251,30 @@ func TestFailedSyncEndsTheStore(t *testing.T) {
 	if !errors.Is(first, vfs.ErrIO) {
 		t.Fatalf("got %v, want ErrIO", first)
 	}
-	if err := s.Write(Update{Index: 3}); !errors.Is(err, first) {
-		t.Fatalf("got %v, want the first error", err)
+
+	fs.Inject(memfs.Fault{On: memfs.OpWrite, Under: "g/" + fileName(1), Err: vfs.ErrIO})
+	must(t, s.Write(Update{Index: 3}))
+	state, err := load(fs.Crash(memfs.LoseAll, 0), "g")
+	if err != nil || state.Index != 3 || len(state.Sections) != 1 || s.generation != 2 {
+		t.Fatalf("generation %d has %+v (%v)", s.generation, state, err)
+	}
+}
+
+// TestNothingIsAppendedBehindAFailedSync leaves out Sync, as a start does for a checkpoint at the index to which the log is compacted.
+func TestNothingIsAppendedBehindAFailedSync(t *testing.T) {
+	fs := memfs.New(memfs.Options{})
+	s := newStore(fs, "g")
+	must(t, s.Write(Update{Index: 1}))
+	fs.Inject(memfs.Fault{On: memfs.OpSync, Err: vfs.ErrIO})
+	if err := s.Write(Update{Index: 1, Put: []Section{{1, make([]byte, 5000)}}}); !errors.Is(err, vfs.ErrIO) {
+		t.Fatalf("got %v, want ErrIO", err)
+	}
+
+	fs = fs.Crash(memfs.KeepAll, 0)
+	must(t, newStore(fs, "g").Write(Update{Index: 2}))
+	state, err := load(fs.Crash(memfs.LoseAll, 0), "g")
+	if err != nil || state.Index != 2 || len(state.Sections) != 1 {
+		t.Fatalf("index %d with %d sections (%v)", state.Index, len(state.Sections), err)
 	}
 }
 

@@ -26,15 +26,7 @@ type Pin struct {
 
 // Pin pins the newest durable state; nil when there is none. The file of the state stays until Release.
 func (s *Store) Pin() (*Pin, error) {
-	if !s.loaded {
-		if _, err := s.Load(); err != nil {
-			return nil, err
-		}
-	}
-	if s.failed != nil || s.generation == 0 {
-		return nil, s.failed
-	}
-	if err := s.syncAndPrune(); err != nil { // so that the state is durable also when a killed process left it behind
+	if err := s.Settle(); err != nil || s.generation == 0 {
 		return nil, err
 	}
 	f, err := s.fs.Open(s.path(fileName(s.generation)))

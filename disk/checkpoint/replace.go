@@ -70,9 +70,9 @@ func (s *Store) Replace(r *Replacement) error {
 	if err := s.adopt(w, c); err != nil && s.generation != next {
 		return err
 	}
-	s.old, s.failed, s.loaded = generations, nil, true
+	s.old, s.loaded = generations, true
 	if err := s.syncAndPrune(); err != nil {
-		s.failed = err
+		s.failed = true
 		return fmt.Errorf("%w: %w", ErrSwitched, err)
 	}
 	return nil

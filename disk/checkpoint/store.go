@@ -44,7 +44,7 @@ type Store struct {
 	settled bool     // the entries of the directory are durable, and older generations are gone
 	old     []uint64 // generations to remove
 	pinned  []uint64 // generations that are read, one entry for each pin
-	failed  error    // first failed write or sync; permanent
+	failed  bool     // the device has failed a Write, so the next one leaves this generation behind
 	buf     []byte
 }
 
@@ -105,15 +105,11 @@ func list(fs vfs.FS, dir string) ([]uint64, error) {
 	return generations, nil
 }
 
-// Write durably applies an update. After an error the checkpoint is either the previous one or the new one. An error that is
-// vfs.Retriable leaves the store usable, and the next update must include this one's changes. Any other error is returned by every later
-// Write, except that of a whole state, which works like Replace.
+// Write durably applies an update. After an error the checkpoint is either the previous one or the new one. The store stays
+// usable, and the next update must include this one's changes. A whole state works like Replace.
 func (s *Store) Write(u Update) error {
 	if u.Whole {
 		return s.Replace(u.replacement())
-	}
-	if s.failed != nil {
-		return s.failed
 	}
 	if !s.loaded {
 		if _, err := s.Load(); err != nil {
@@ -126,7 +122,7 @@ func (s *Store) Write(u Update) error {
 		err = s.fs.SyncDir(s.dir) // a power loss must not bring the old file back
 	}
 	if err != nil && !vfs.Retriable(err) {
-		s.failed = err
+		s.failed = true
 	}
 	return err
 }
@@ -135,14 +131,17 @@ func (s *Store) write(u *Update) error {
 	if err := s.syncAndPrune(); err != nil {
 		return err
 	}
-	if u.Rewrite {
+	if u.Rewrite || s.failed {
 		// The owner keeps asking, and each attempt would fill the disk for all other groups.
 		if free, err := s.fs.Free(); err == nil && free < s.live {
 			return fmt.Errorf("copy the %d bytes of checkpoint %d: %w", s.live, s.generation, vfs.ErrNoSpace)
 		}
 	}
-	if u.Rewrite || s.generation == 0 || s.key.Old() || s.mostlyGarbage(u) {
+	if u.Rewrite || s.failed || s.generation == 0 || s.key.Old() || s.mostlyGarbage(u) {
 		return s.rewrite(u)
+	}
+	if err := s.confirm(); err != nil {
+		return err
 	}
 	if err := s.open(); err != nil {
 		return err
@@ -219,23 +218,16 @@ func (s *Store) path(name string) string { return s.dir + "/" + name }
 
 func (s *Store) makeDir() error { return vfs.MakeDir(s.fs, s.dir) }
 
-// Sync makes the checkpoint that Load returned durable. A killed process may have written it without syncing it.
+// Sync makes the checkpoint that Load returned durable, and leaves no file open.
 func (s *Store) Sync() error {
-	f, err := s.fs.Open(s.path(fileName(s.generation)))
-	if err == nil {
-		err = errors.Join(f.Sync(), f.Close(), s.fs.SyncDir(s.dir))
-	}
-	if err != nil {
+	if err := s.fs.SyncDir(s.dir); err != nil {
 		return fmt.Errorf("sync checkpoint %d: %w", s.generation, err)
 	}
-	return nil
+	return s.confirmOrSync()
 }
 
 // Settle makes the state that the store reports durable, also after a Write that has failed: no Load will return an older one.
 func (s *Store) Settle() error {
-	if s.failed != nil {
-		return s.failed
-	}
 	if !s.loaded {
 		if _, err := s.Load(); err != nil {
 			return err
@@ -244,15 +236,13 @@ func (s *Store) Settle() error {
 	if s.generation == 0 {
 		return nil
 	}
-	err := s.syncAndPrune()
-	if err != nil && !vfs.Retriable(err) {
-		s.failed = err
+	if err := s.syncAndPrune(); err != nil {
+		return err
 	}
-	return err
+	return s.confirmOrSync()
 }
 
-// syncAndPrune syncs the loaded file and the directory, which a killed process may have left unsynced, and removes older generations. An update
-// that Load returned must be durable before another follows it.
+// syncAndPrune syncs the directory, which a killed process may have left unsynced, and removes older generations.
 func (s *Store) syncAndPrune() error {
 	if s.settled {
 		return nil
@@ -262,14 +252,6 @@ func (s *Store) syncAndPrune() error {
 	}
 	if err := s.fs.SyncDir(s.dir); err != nil {
 		return fmt.Errorf("sync checkpoints: %w", err)
-	}
-	if s.generation > 0 && s.f == nil {
-		if err := s.open(); err != nil {
-			return err
-		}
-		if err := s.f.Sync(); err != nil {
-			return fmt.Errorf("sync checkpoint %d: %w", s.generation, err)
-		}
 	}
 	if err := s.removeOld(); err != nil {
 		return err
@@ -334,7 +316,8 @@ func (s *Store) adopt(w *writer, c commit) error {
 	if s.f != nil {
 		closed = s.f.Close()
 	}
-	s.f, s.settled, s.buf = w.f, false, w.buf
+	s.f, s.buf = w.f, w.buf
+	s.settled, s.failed = false, false
 	s.file = file{generation: w.generation, key: w.key, sections: places{}}
 	s.accept(c, w.bufAt, w.changes, nil)
 	return closed

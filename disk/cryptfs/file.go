@@ -10,10 +10,12 @@ import (
 // chunkBytes bounds the contents that one call of the underlying file reads or writes.
 const chunkBytes = 256 * pageBytes
 
-// file is an open encrypted file. It buffers nothing, so Sync and Close are those of the underlying file.
+// file is an open encrypted file. It buffers nothing.
 type file struct {
 	vfs.File
 	fs *FS
+
+	sized bool // see restateSize
 
 	sealer cellKey
 	seals  uint32  // nonces used with sealer
@@ -57,6 +59,9 @@ func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 	if err == nil && len(p) > 0 {
 		err = f.grow(size, off)
 	}
+	if err == nil && len(p) > 0 && off+int64(len(p)) <= size {
+		err = f.restateSize()
+	}
 	for n < len(p) && err == nil {
 		chunk := p[n:min(len(p), n+int(chunkBytes-off%pageBytes))]
 		if err = f.writeChunk(chunk, off, max(size, off)); err == nil {
@@ -64,6 +69,27 @@ func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 		}
 	}
 	return n, err
+}
+
+// restateSize makes the next Sync cover the size of the file. The size that reads show may be that of a failed sync, and a cell is lost without
+// the padding behind it, which only a write that extends the file includes.
+func (f *file) restateSize() error {
+	if f.sized {
+		return nil
+	}
+	stored, err := f.File.Size()
+	if err == nil {
+		err = f.File.Truncate(stored)
+	}
+	f.sized = err == nil
+	return err
+}
+
+// Sync implements vfs.File.
+func (f *file) Sync() error {
+	err := f.File.Sync()
+	f.sized = f.sized && err == nil
+	return err
 }
 
 // writeChunk writes p, which is not empty, at an offset that is at most size, the current size of the contents.

@@ -19,7 +19,7 @@ const (
 	// LoseAll keeps nothing that was not synced.
 	LoseAll Strategy = iota
 	// KeepAll keeps everything, as when only the process is killed. Unsynced writes stay visible and unsynced, so a later power loss may
-	// lose them.
+	// lose them. Those of a failed Sync stay visible too, and a power loss does lose them.
 	KeepAll
 	// Prefix keeps the first sectors up to a keyed point.
 	Prefix
@@ -92,6 +92,7 @@ func (f *FS) crash(prefixes []string, strategy Strategy, key uint64, lasting boo
 		after := &content{data: survived, synced: survived, truth: slices.Clone(c.truth), shared: true}
 		if strategy == KeepAll {
 			after.synced, after.writes, after.claimed = c.synced, slices.Clone(c.writes), c.claimed
+			after.syncFailed = c.syncFailed
 		}
 		return after
 	})
@@ -147,8 +148,11 @@ type survival struct {
 	atomic   uint64
 }
 
-// survive returns the content of a file after a crash. The result may alias c.synced.
+// survive returns the content of a file after a crash. The result may alias c.synced or c.data.
 func survive(c *content, s survival) []byte {
+	if s.strategy == KeepAll {
+		return c.data
+	}
 	if len(c.writes) == 0 || s.strategy == LoseAll {
 		return c.synced
 	}
@@ -163,8 +167,6 @@ func survive(c *content, s survival) []byte {
 		at := uint64(i)
 		keep := false
 		switch s.strategy {
-		case KeepAll:
-			keep = true
 		case Prefix:
 			keep = at < point
 		case Suffix:
@@ -254,6 +256,9 @@ func (f *FS) Unsynced() (sectors, names int) {
 				stack = append(stack, child)
 				continue
 			}
+			if child.file.onlyCached() {
+				sectors++ // at least
+			}
 			for i := range child.file.writes {
 				sectors += max(1, len(child.file.writes[i].bytes)/f.opts.SectorBytes)
 			}
@@ -269,10 +274,13 @@ func (f *FS) Digest() uint64 {
 	for _, name := range f.Files(".") {
 		c := f.lookup(name).file
 		for i, data := range [...][]byte{c.data, c.synced} {
-			if i == 1 && len(c.writes) == 0 {
+			if i == 1 && len(c.writes) == 0 && !c.onlyCached() {
 				break // the same again
 			}
 			h = Hash(h, name, uint64(len(data)), uint64(crc32.Checksum(data, castagnoli)), uint64(crc32.ChecksumIEEE(data)))
+		}
+		if c.onlyCached() {
+			h = Hash(h, "a sync does not help")
 		}
 	}
 	return h

@@ -108,6 +108,11 @@ func (f *FS) Heal() {
 	}
 }
 
+// FailWriteback leaves every file as a failed Sync does. It counts no operation.
+func (f *FS) FailWriteback() {
+	f.each(func(_ string, c *content) { c.writes, c.claimed, c.syncFailed = nil, 0, true })
+}
+
 // StopAfter turns the machine off after the operation with the given number: later calls have no effect and return
 // ErrStopped. Zero lifts the limit.
 func (f *FS) StopAfter(number uint64) { f.stop = number }

@@ -19,11 +19,18 @@ type content struct {
 
 	handles int // that are open
 
+	syncFailed bool // at some time, so data may have changes that are neither in synced nor in writes
+
 	claimed int    // how many of writes a lying Sync has said to be durable
 	truth   []byte // what readers would see had no write been lost or gone astray; nil: what they see
 
 	shared   bool // data and synced may alias each other or a file of another disk
 	borrowed bool // the bytes of the last write alias data
+}
+
+// onlyCached reports whether a Sync has nothing to do, although readers see what a power loss would take.
+func (c *content) onlyCached() bool {
+	return c.syncFailed && len(c.writes) == 0 && !slices.Equal(c.data, c.synced)
 }
 
 // unshare must be called before synced is modified.
@@ -211,7 +218,7 @@ func (h *handle) Size() (int64, error) {
 	return int64(len(h.c.data)), nil
 }
 
-// Sync implements vfs.File. A failing Sync forgets the unsynced sectors: readers go on seeing them, a crash loses
+// Sync implements vfs.File. A failing Sync forgets the unsynced sectors: readers go on seeing them, even after a kill, a power loss takes
 // them, and a later Sync does not bring them back, as on Linux.
 func (h *handle) Sync() error {
 	err := h.enter(Op{Kind: OpSync})
@@ -224,7 +231,7 @@ func (h *handle) Sync() error {
 	}
 	h.c.claimed = 0
 	if err != nil {
-		h.c.writes = nil
+		h.c.writes, h.c.syncFailed = nil, true
 		return err
 	}
 	for i := range h.c.writes {

@@ -168,7 +168,12 @@ func TestFailedSyncDropsTheDirtySectorsForGood(t *testing.T) {
 		t.Fatalf("got %v, want ErrIO", err)
 	}
 	must(t, h.Sync())
-	if visible, durable := sectors(f, "x"), sectors(f.Crash(KeepAll, 1), "x"); visible != "ba" || durable != "aa" {
+
+	f = f.Crash(KeepAll, 1)
+	h, err = f.Open("x")
+	must(t, err)
+	must(t, h.Sync())
+	if visible, durable := sectors(f, "x"), sectors(f.Crash(LoseAll, 1), "x"); visible != "ba" || durable != "aa" {
 		t.Fatalf("visible %s, durable %s; want ba and aa", visible, durable)
 	}
 }

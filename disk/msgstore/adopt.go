@@ -28,8 +28,8 @@ func (s *BlockState) SealedAs(section StateSection) bool {
 	return err == nil && o.old() == s.old() && o.Outline == s.Outline
 }
 
-// Suits reports whether a block's file has the same messages at the same offsets as s, which may come from another replica. If so, it syncs
-// the file. Within a group a sequence identifies a message, so equal tables imply equal messages, barring damage; whole also verifies each
+// Suits reports whether a block's file has the same messages at the same offsets as s, which may come from another replica. If so, it makes
+// the file durable. Within a group a sequence identifies a message, so equal tables imply equal messages, barring damage; whole also verifies each
 // live message. The table of a packed block does not show its messages, so without whole the caller must have checked SealedAs.
 // read is the number of bytes read. A missing, damaged or different file returns false; an error means that the device
 // failed.
@@ -37,7 +37,7 @@ func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err er
 	if f.promoted(s.ID) != nil {
 		return false, 0, nil // the file may still go back to the log
 	}
-	if f.failed != nil && slices.Contains(f.dirty, s.ID) {
+	if f.unconfirmed[s.ID] || f.failed != nil && slices.Contains(f.dirty, s.ID) {
 		return false, 0, nil // it is unknown how much reached the device
 	}
 	if err := f.flush(); err != nil && !errors.Is(err, vfs.ErrNoSpace) {
@@ -54,15 +54,23 @@ func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err er
 		return false, 0, err
 	}
 	read, err = f.compare(s, file, whole || !s.Sealed)
+	if err == nil {
+		err = f.makeDurable(s, file, whole)
+	}
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) {
 		return false, read, nil
 	}
-	if err == nil {
-		if err = file.Sync(); err != nil { // a killed process may have left it unsynced
-			err = fmt.Errorf("sync block %d: %w", s.ID, err)
-		}
-	}
 	return err == nil, read, err
+}
+
+// makeDurable finishes Suits. An earlier process may have left the file, or an erase in it, unsynced or only in the cache.
+func (f *Files) makeDurable(s *BlockState, file vfs.File, whole bool) error {
+	checkpointed := s.Sealed && !whole
+	overwritten := s.erased > 0 && !s.Packed
+	if (checkpointed || f.durable[s.ID]) && !overwritten {
+		return f.syncFile(s.ID, file)
+	}
+	return f.writeAgain(s, file)
 }
 
 // compare compares a block's file with its state. The error wraps ErrCorrupt if they differ.

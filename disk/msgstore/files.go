@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,7 +34,11 @@ type Files struct {
 	newDir  bool              // the directory has entries that are not durable
 	exists  bool              // the directory exists
 	newDirs bool              // the directory and its parents may not be durable
-	failed  error             // first failed write or sync; permanent
+	failed  error             // first failed write or sync; it lasts until Resume
+	// unconfirmed are the blocks that were unsynced at a failure; see resume.go.
+	unconfirmed map[BlockID]bool
+	// durable are the blocks with no message that an earlier process may have failed to sync.
+	durable map[BlockID]bool
 	// begun has the lengths of the blocks that were written from their start since the last Sync.
 	begun map[BlockID]int64
 	// unwritten are ranges that a full disk refused, in order. They are written before anything else.
@@ -70,6 +75,7 @@ func NewFiles(fsys vfs.FS, dir string, group ident.Group) *Files {
 	return &Files{
 		fs: fsys, dir: dir, group: group, forms: map[BlockID]*form{}, begun: map[BlockID]int64{},
 		doomed: map[BlockID]bool{}, erasing: map[BlockID]bool{}, unhollowed: map[BlockID]Extent{},
+		unconfirmed: map[BlockID]bool{}, durable: map[BlockID]bool{},
 	}
 }
 
@@ -87,7 +93,7 @@ func ParseFileName(name string) (BlockID, bool) {
 }
 
 // Write writes ranges of blocks. They are durable after Sync. If the error is vfs.Retriable, the bytes are retained and written before
-// any later ones, so the caller need not resubmit them. After any other error the files fail permanently.
+// any later ones, so the caller need not resubmit them. After any other error the files fail until Resume.
 func (f *Files) Write(writes []BlockWrite) error {
 	for i := range writes {
 		w := &writes[i]
@@ -263,7 +269,7 @@ func (f *Files) keepOpen(id BlockID, file vfs.File) {
 	}
 }
 
-// Sync makes everything written so far durable. After an error that is not a lack of space it fails for good: which bytes
+// Sync makes everything written so far durable. After an error that is not a lack of space it fails until Resume: which bytes
 // are durable is unknown.
 func (f *Files) Sync() error {
 	if err := f.flush(); err != nil {
@@ -275,7 +281,12 @@ func (f *Files) Sync() error {
 		}
 	}
 	f.dirty = f.dirty[:0]
-	clear(f.erasing)
+	maps.DeleteFunc(f.erasing, func(id BlockID, _ bool) bool { return !f.unconfirmed[id] })
+	return f.syncDirs()
+}
+
+// syncDirs makes the names of the blocks durable.
+func (f *Files) syncDirs() error {
 	if f.newDirs {
 		if err := vfs.MakeDir(f.fs, f.dir); err != nil {
 			if !errors.Is(err, vfs.ErrNoSpace) {
@@ -301,7 +312,7 @@ func (f *Files) Sync() error {
 	return nil
 }
 
-// syncBlock syncs the file of a block. After an error the files fail for good.
+// syncBlock syncs the file of a block. After an error the files fail until Resume.
 func (f *Files) syncBlock(id BlockID) error {
 	file, err := f.file(id)
 	if err == nil {
@@ -313,6 +324,9 @@ func (f *Files) syncBlock(id BlockID) error {
 	if err != nil {
 		f.failed = fmt.Errorf("sync block %d: %w", id, err)
 		return f.failed
+	}
+	if _, whole := f.begun[id]; whole {
+		f.durable[id] = true
 	}
 	delete(f.begun, id)
 	return nil
@@ -379,6 +393,8 @@ func (f *Files) remove(id BlockID) error {
 func (f *Files) forget(id BlockID) {
 	delete(f.forms, id)
 	delete(f.doomed, id)
+	delete(f.unconfirmed, id)
+	delete(f.durable, id)
 	delete(f.begun, id)
 	delete(f.erasing, id)
 	delete(f.unhollowed, id)

@@ -101,7 +101,7 @@ func (f *Files) Hollow(id BlockID, needed Extent) error {
 		err = vfs.Punch(file, hollowFrom, needed.footer-hollowFrom)
 	}
 	if err == nil {
-		err = file.Sync() // a journaling file system hands the space out only after a commit
+		err = f.syncFile(id, file) // a journaling file system hands the space out only after a commit
 	}
 	if err != nil {
 		return fmt.Errorf("free the messages of block %d: %w", id, err)

@@ -49,6 +49,7 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 		return BlockInfo{}, err
 	}
 	f.forms[s.ID] = form
+	f.durable[s.ID] = s.Sealed
 	if s.Packed && s.erased > 0 {
 		f.doomed[s.ID] = true
 	}

@@ -49,6 +49,7 @@ func (f *Files) promote(d *Draft) error {
 		return err
 	}
 	f.newDir, f.renamedFrom = true, path.Dir(d.Path)
+	f.durable[d.Block] = true
 	return nil
 }
 
@@ -77,11 +78,14 @@ func (f *Files) unshare(id BlockID) error {
 	}
 	if err != nil {
 		f.failed = fmt.Errorf("copy the draft of block %d: %w", id, err)
+		f.newDir, f.renamedFrom = true, path.Dir(d.path) // for Resume
+	}
+	if d.promoted {
 		return f.failed
 	}
 	f.unwritten = append(f.unwritten, BlockWrite{Block: id, Bytes: data})
 	f.noteHeader(&f.unwritten[len(f.unwritten)-1])
-	return nil
+	return f.failed
 }
 
 // duplicate gives the log a durable copy of a promoted draft, and leaves the block in place for a checkpoint that may refer to it.

@@ -55,5 +55,5 @@ func (f *Files) overwrite(id BlockID, from, to int64) error {
 	if _, err := file.WriteAt(make([]byte, min(size, to)-from), from); err != nil {
 		return err
 	}
-	return file.Sync()
+	return f.syncFile(id, file)
 }

@@ -105,7 +105,8 @@ type File interface {
 	Size() (int64, error)
 
 	// Sync makes the bytes and the size of the file durable (fdatasync). After an error the state of the unsynced
-	// bytes is unknown and stays so: the caller must not acknowledge anything through this file again.
+	// bytes is unknown until they are written again: reads may show them, also to a later process, and a later Sync
+	// succeeds without them.
 	Sync() error
 
 	// Close releases the file. It does not sync.
@@ -194,6 +195,30 @@ func ReadFull(f File, p []byte, off int64) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
+}
+
+// WriteAgain writes the bytes [from, to) of a file over themselves, as far as it has them, so that the next Sync covers them even if an
+// earlier one has failed. The system may drop such bytes from its cache at any time, so the caller verifies them afterwards.
+func WriteAgain(f File, from, to int64) error {
+	const pieceBytes = 256 << 10
+
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	to = min(to, size)
+
+	buf := make([]byte, min(max(to-from, 0), pieceBytes))
+	for ; from < to; from += pieceBytes {
+		piece := buf[:min(to-from, pieceBytes)]
+		if err := ReadFull(f, piece, from); err != nil {
+			return err
+		}
+		if _, err := f.WriteAt(piece, from); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ReplacementSuffix ends the name of the temporary file of Replace. A crash may leave one behind.

@@ -78,6 +78,18 @@ func (m *markFile) save(next mark) error {
 	return nil
 }
 
+// confirm makes the newest slot durable, because the next one is written over the other. Its writer may have been killed before the sync, or
+// the sync may have failed.
+func (m *markFile) confirm(newest mark) error {
+	if newest.number > 0 {
+		// A full disk must not prevent a start, and an older mark is still true.
+		if err := m.save(newest); !vfs.Retriable(err) {
+			return err
+		}
+	}
+	return m.f.Sync()
+}
+
 // readMark returns the newest valid slot, or the zero mark and a note if there is none. An unreadable slot is an error if patient is set,
 // and otherwise counts as damaged.
 func readMark(f vfs.File, patient bool) (newest mark, note string, err error) {

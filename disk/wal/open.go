@@ -12,8 +12,8 @@ import (
 )
 
 // Open recovers the log in a directory, creating it if necessary, and prepares it for Append. Damage, including the loss of the whole log,
-// is reported in Recovered. The error wraps ErrVersion for an unknown format; after any error no file is open. Open never modifies durable
-// bytes, and syncs the state that it recovers.
+// is reported in Recovered. The error wraps ErrVersion for an unknown format; after any error no file is open. Open never changes durable
+// bytes, and makes the state that it recovers durable.
 func Open(fs vfs.FS, dir string, opts Options) (*Log, Recovered, error) {
 	opts = opts.normalize()
 	if err := vfs.MakeDir(fs, dir); err != nil {
@@ -79,9 +79,8 @@ func (l *Log) start(r *recovery) error {
 func (l *Log) openMark(r *recovery) (err error) {
 	name := l.path(MarkName)
 	if r.marked {
-		// A killed process may have left the newest slot unsynced, and the next one is written over the older one.
 		if l.mark.f, err = l.fs.Open(name); err == nil {
-			err = l.mark.f.Sync()
+			err = l.mark.confirm(r.mark)
 		}
 	} else {
 		l.mark.f, err = l.fs.Create(name)
@@ -108,6 +107,9 @@ func (l *Log) openTail(r *recovery) error {
 	l.f, l.id, l.header, l.secret, l.key = f, s.file.id, s.file.header, s.file.secret, s.file.key
 	l.off, l.recent = s.info.End, s.recent
 	l.pace.tableBytes = s.tableEnd
+	if err := l.writeAgain(s); err != nil {
+		return fmt.Errorf("write the end of segment %d again: %w", l.id, err)
+	}
 	if len(s.info.Damage) > 0 || !s.sound || r.news || l.key.Old() {
 		// Leave the file unchanged; the next table records the damage. Segments of versionOld are never appended to.
 		if err := l.f.Sync(); err != nil {
@@ -125,6 +127,30 @@ func (l *Log) openTail(r *recovery) error {
 		return fmt.Errorf("read the end of segment %d: %w", l.id, err)
 	}
 	l.buf = append(l.buf, zeros[:l.off-l.bufAt-int64(len(l.buf))]...)
+	return nil
+}
+
+// writeAgain writes the frames of the newest segment that nothing proves durable over themselves, for the sync that follows. If an earlier
+// sync has failed, only the cache has them, and later appends would stand behind a hole.
+func (l *Log) writeAgain(s *scan) error {
+	if err := vfs.WriteAgain(l.f, s.durable, s.info.End); err != nil {
+		return err
+	}
+	if len(s.info.Damage) > 0 {
+		return nil // no frame need begin at s.durable
+	}
+
+	// The cache may have dropped them since the scan.
+	const windowBytes = 64 << 10
+	r := recovery{fs: l.fs, dir: l.dir, opts: Options{BufferBytes: windowBytes, Patient: l.opts.Patient}}
+	again := scan{r: &r, file: s.file, limit: s.limit, info: s.info}
+	for at := max(s.durable, framesAt(l.key)); at < s.info.End; {
+		frame, err := again.frameAt(at, 0)
+		if err != nil {
+			return cmp.Or(again.err, fmt.Errorf("offset %d has changed during recovery: %w; start again", at, vfs.ErrIO))
+		}
+		at = frame.End
+	}
 	return nil
 }
 

@@ -35,7 +35,7 @@ func (c *checkpointer) checkUnsaved(g *Group) {
 
 	g.checkpointer.overdue = true
 	c.step.Log(event.Error, fmt.Sprintf("No checkpoint covers the last %d KiB of %s, so this replica takes no messages until one succeeds; "+
-		"remove the cause that was logged before, and restart the server if it was a disk error", bytes>>10, g.describe()))
+		"remove the cause that was logged before", bytes>>10, g.describe()))
 }
 
 // saveIfUnreadable checkpoints a group whose entries the log could not read back: its memory may be their last copy. err may be nil.

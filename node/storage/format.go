@@ -50,7 +50,7 @@ func readFormat(fsys vfs.FS, dir string) (format, error) {
 			return plain, nil
 		case text == encrypted.text() && v > rules.V1:
 			return encrypted, nil
-		case v <= rules.Base && strings.HasPrefix(plain.text(), text): // later formats are never written in place
+		case v <= rules.Base && strings.HasPrefix(plain.text(), text): // earlier releases wrote these in place
 			return format{}, nil
 		}
 	}
@@ -90,7 +90,7 @@ func (s *Storage) openFormat() error {
 	case found.old():
 		return s.spendingReserve(func() error { return replaceFile(s.plainFS, name, text) })
 	case s.format != found:
-		return writeDurably(s.fs, name, text) // of a first start
+		return replaceFile(s.fs, name, text) // of a first start
 	}
 	return nil
 }

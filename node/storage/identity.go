@@ -52,7 +52,7 @@ func (s *Storage) identify() error {
 	if s.server == 0 {
 		s.server = loneServer
 	}
-	return writeDurably(s.fs, name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
+	return replaceFile(s.fs, name, appendIdentity(nil, s.server)) // only an interrupted first start is overwritten
 }
 
 // ErrGone says that the data directory was removed, moved, replaced or unmounted under the running server.
@@ -111,7 +111,7 @@ func (s *Storage) refuseForeign() error {
 	return nil
 }
 
-// syncIdentity syncs an identity file that a killed process may have left unsynced.
+// syncIdentity syncs an identity file whose name a killed process may have left unsynced, and one of an earlier release its content too.
 func (s *Storage) syncIdentity(name string) error {
 	file, err := s.fs.Open(name)
 	if err == nil {

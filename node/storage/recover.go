@@ -98,7 +98,8 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 			state.Index, log.Compact, checkpoint.ErrCorrupt)
 	}
 	if err == nil && (state.Index > log.Compact || installNumber(state.Meta) != 0) {
-		// Nothing proves that this checkpoint is durable, and drafts, blocks and entries are about to be given up for it.
+		// Nothing proves that this checkpoint is durable, and drafts, blocks and entries are about to be given up for it. One at the
+		// compaction mark may not be durable either, but then the one before it covers the same entries, and the store sees to it before a Save.
 		err = files.checkpoints.Sync()
 	}
 	if err == nil {

@@ -241,6 +241,7 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 	case event.Fetch:
 		s.fetch(op, &c)
 	case event.Save:
+		s.files(op.Group).blocks.Resume()
 		s.files(op.Group).eraseAgain()
 		if c.Err = s.saveWithReserve(op); c.Err == nil {
 			g := s.files(op.Group)
@@ -370,6 +371,10 @@ func (s *Storage) save(op *event.Op) error {
 	if err := g.blocks.Sync(); err != nil {
 		return err
 	}
+	section := func(id msgstore.BlockID) []byte { return g.blockSectionAfter(&op.Save.Update, id) }
+	if err := g.blocks.Confirm(op.Save.Blocks, section); err != nil {
+		return err
+	}
 	if err := g.checkpoints.Write(op.Save.Update); err != nil {
 		g.needed.noteDoubtful(&op.Save.Update)
 		g.blocks.DoubtDrafts(op.Save.Update.Index)
@@ -382,6 +387,16 @@ func (s *Storage) save(op *event.Op) error {
 		g.leftover = 0
 	}
 	return g.blocks.RemoveExcept(op.Save.Blocks)
+}
+
+// blockSectionAfter is blockSection once an update has been written.
+func (g *groupFiles) blockSectionAfter(u *checkpoint.Update, id msgstore.BlockID) []byte {
+	for _, section := range u.Put {
+		if section.ID == event.IndexSections+uint64(id) {
+			return section.Data
+		}
+	}
+	return g.blockSection(id)
 }
 
 // Close makes the log durable and releases everything.

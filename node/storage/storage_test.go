@@ -239,24 +239,6 @@ func TestFilesWithoutATraceInTheLogAreDamage(t *testing.T) {
 	must(t, s.Close())
 }
 
-func TestFailedSyncOfBlocksFailsTheSave(t *testing.T) {
-	fs := memfs.New(memfs.Options{})
-	s, _ := open(t, fs)
-	x := msgstore.NewIndex(msgstore.IndexOptions{})
-	x.Append(msgstore.Msg{Seq: 1, Subject: []byte("s"), Payload: []byte("p")})
-	must(t, do(t, s, event.Op{Kind: event.Keep, Group: 3, Blocks: x.TakeWrites(nil)}))
-	fs.Inject(memfs.Fault{On: memfs.OpSync, Under: "data/groups", Times: 1, Err: vfs.ErrIO})
-	for range 2 {
-		u := checkpoint.Update{Index: 1, Term: 1}
-		if err := do(t, s, event.Op{Kind: event.Save, Group: 3, Save: event.Checkpoint{Update: u}}); !errors.Is(err, vfs.ErrIO) {
-			t.Fatalf("got %v, want ErrIO", err)
-		}
-	}
-	if files := fs.Files("data/" + GroupDir(3) + "/checkpoint"); len(files) != 0 {
-		t.Fatalf("a checkpoint was written: %v", files)
-	}
-}
-
 func TestFilesOfManyGroupsAreNotAllOpen(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	s, _ := open(t, fs)

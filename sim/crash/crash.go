@@ -2,7 +2,8 @@
 //
 // For each generated workload it stops before every call that changes the disk, and for every way in which the un-synced
 // bytes and names may survive it recovers a node, compares it with what had been acknowledged, lets it run a little,
-// crashes it once more at a keyed call of the recovery or of what follows, and recovers and compares again. At the end
+// crashes it once more at a keyed call of the recovery or of what follows, and recovers and compares again. Each sync also
+// fails once, after which the process is killed and the next one finds bytes that only the cache has. At the end
 // of a workload it also damages bytes at rest: then every group must be as acknowledged or be reported, and every message
 // must read as stored or be reported. Everything is a pure function of the number of the workload. It tests storage
 // alone: protocols and engines are the simulator's business.
@@ -146,6 +147,9 @@ func (e *enumerator) workload(damages int, crashes bool) {
 		}
 		busy = true
 		e.crashes(fs, op, l)
+		if op.Kind == memfs.OpSync && !e.done() {
+			e.failSync(fs, op, l)
+		}
 		busy = false
 	})
 	encryption := e.options.Encryption
@@ -227,6 +231,19 @@ func (e *enumerator) crashes(fs *memfs.FS, op memfs.Op, l *ledger) {
 			e.fail(fmt.Sprintf("call %d (%s)", op.Number, op), strategy.String(), err)
 			return
 		}
+	}
+}
+
+// failSync tries a failure of the call, a kill, a start and a power loss. The device fails the unsynced writes of all files, as it may when
+// the kernel writes them back by itself.
+func (e *enumerator) failSync(fs *memfs.FS, op memfs.Op, l *ledger) {
+	key := memfs.Hash(l.seed, "failed sync", op.Number)
+	image := fs.Crash(memfs.KeepAll, key)
+	image.FailWriteback()
+	e.report.Images++
+
+	if err := e.recover(image, l.clone(), key, true); err != nil {
+		e.fail(fmt.Sprintf("call %d (%s)", op.Number, op), "failed sync and kill", err)
 	}
 }
 

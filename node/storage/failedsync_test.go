@@ -1,0 +1,199 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/disk/memfs"
+	"weir/disk/msgstore"
+	"weir/disk/vfs"
+	"weir/disk/wal"
+	"weir/node/event"
+)
+
+// reboot ends the process, opens what is left of its disk, and adopts the group as of its checkpoint.
+func (c *copyOf) reboot(strategy memfs.Strategy) *event.Group {
+	c.t.Helper()
+	c.fs = c.fs.Crash(strategy, 0)
+	s, groups, err := Open(c.fs, "data", c.s.options)
+	must(c.t, err)
+	must(c.t, groups[0].Damage)
+
+	c.s = s
+	c.adopt(&groups[0], c)
+	return &groups[0]
+}
+
+// storeDrafted stores two messages by way of a draft.
+func (c *copyOf) storeDrafted() {
+	first, second := messageAt(c.seq+1), messageAt(c.seq+2)
+	d := c.index.Draft([]msgstore.DraftMsg{{Msg: first, Entry: 1}, {Msg: second, Entry: 1, EntryOffset: len(first.Payload)}})
+	w := wal.Write{Group: theGroup, Entries: []wal.Entry{{Term: 1, Index: 1, Data: append(first.Payload, second.Payload...)}}}
+	must(c.t, do(c.t, c.s, event.Op{Kind: event.Persist, Writes: []wal.Write{w}, Drafts: []*msgstore.Draft{d}}))
+	c.index.StartEntry(1)
+	c.store(2)
+}
+
+// eachFailedCall runs a test, plain and encrypted, once for each call that changes the disk after arm. That call fails.
+func eachFailedCall(t *testing.T, test func(c *copyOf, arm func())) {
+	for _, key := range []string{"", "key"} {
+		for call, reached := 1, true; reached; call++ {
+			reached = false
+			t.Run(fmt.Sprint(key, call), func(t *testing.T) {
+				c := newCopy(t, 1)
+				c.s.options.Encryption = Encryption{Key: key, Iterations: 1}
+				c.reboot(memfs.KeepAll)
+				c.index.Allow(true, true)
+				c.store(30)
+				must(t, c.save())
+
+				calls := 0
+				count := func(op memfs.Op) {
+					if op.Kind&memfs.OpChanges == 0 {
+						return
+					}
+					if calls++; calls == call {
+						t.Log(op)
+						reached = true
+						c.fs.Inject(memfs.Fault{On: op.Kind, Times: 1, Err: vfs.ErrIO})
+					}
+				}
+				test(c, func() { c.fs.OnOp(count) })
+			})
+		}
+	}
+}
+
+func TestCheckpointSucceedsOnceTheDiskIsWell(t *testing.T) {
+	eachFailedCall(t, func(c *copyOf, arm func()) {
+		c.storeDrafted()
+		arm()
+		c.erase(3)
+		c.erase(31)
+		c.store(40)
+		if c.save() != nil {
+			c.index.StateFailed(nil)
+			c.store(5)
+			must(c.t, c.save())
+		}
+
+		c.check(c.reboot(memfs.LoseAll))
+		if c.holds(3) || c.holds(31) {
+			c.t.Error("an erased message is back")
+		}
+	})
+}
+
+func TestRestartAfterADiskErrorReliesOnNoCachedBytes(t *testing.T) {
+	eachFailedCall(t, func(c *copyOf, arm func()) {
+		arm()
+		c.store(40)
+		_ = c.save()
+
+		// The next checkpoint may come before the replay has reached the end of what the cache shows.
+		c.seq = c.reboot(memfs.KeepAll).Checkpoint.Index
+		c.live = c.live[:c.seq]
+		c.store(25)
+		must(c.t, c.save())
+		c.check(c.reboot(memfs.LoseAll))
+	})
+}
+
+func TestBlockThatTheCacheHasDroppedGetsNoCheckpoint(t *testing.T) {
+	c := newCopy(t, 1)
+	c.store(10)
+	c.fs.Inject(memfs.Fault{On: memfs.OpSync, Under: blockPath(1), Times: 1, Err: vfs.ErrIO})
+	if err := c.save(); !errors.Is(err, vfs.ErrIO) {
+		t.Fatalf("got %v, want ErrIO", err)
+	}
+	must(t, c.fs.Damage(blockPath(1), memfs.RotZeros, 600))
+
+	for range 2 {
+		c.index.StateFailed(nil)
+		if err := c.save(); err == nil || errors.Is(err, wal.ErrCorrupt) || !strings.Contains(err.Error(), "restart the server") {
+			t.Fatalf("got %v, want the advice to restart", err)
+		}
+	}
+	if index := c.reboot(memfs.KeepAll).Checkpoint.Index; index != 0 {
+		t.Fatalf("there is a checkpoint at index %d", index)
+	}
+}
+
+// TestSnapshotReliesOnNoCachedBlock offers a snapshot to a replica that has the same blocks, but whose sync of them fails: in an earlier
+// process, or while it compares them.
+func TestSnapshotReliesOnNoCachedBlock(t *testing.T) {
+	from := newCopy(t, 1)
+	from.store(40)
+	must(t, from.save())
+	pinned := from.pin()
+
+	for _, earlier := range []bool{true, false} {
+		c := newCopy(t, 2)
+		c.store(40)
+		must(t, do(t, c.s, event.Op{Kind: event.Keep, Group: theGroup, Blocks: c.index.TakeWrites(nil)}))
+		if earlier {
+			must(t, vfs.MakeDir(c.fs, "data/groups/10/msgs"))
+			must(t, c.fs.SyncDir("data/groups/10/msgs"))
+			c.fs.FailWriteback()
+			c.reboot(memfs.KeepAll)
+		} else {
+			c.fs.Inject(memfs.Fault{On: memfs.OpSync, Under: blockPath(1), Times: 1, Err: vfs.ErrIO})
+		}
+
+		_, err := c.bring(from, pinned, false, nil)
+		must(t, err)
+		c.fs.Heal()
+		if earlier {
+			must(t, c.install(pinned).Err)
+		} else {
+			must(t, c.save()) // the log has caught up first
+		}
+		c.check(c.reboot(memfs.LoseAll))
+	}
+}
+
+// TestStartNoticesWhatTheCacheDrops takes bytes away that recovery has read, while it makes them durable.
+func TestStartNoticesWhatTheCacheDrops(t *testing.T) {
+	for _, suffix := range []string{".seg", ".ckpt"} {
+		c := newCopy(t, 1)
+		c.store(1)
+		must(t, c.save())
+		c.store(200)
+		must(t, c.save())
+		must(t, do(t, c.s, event.Op{Kind: event.Persist, Writes: []wal.Write{{Group: theGroup, Entries: entries(1, 200)}}}))
+
+		fs := c.fs.Crash(memfs.KeepAll, 0)
+		var written memfs.Op
+		fs.OnOp(func(op memfs.Op) {
+			if written.Len > 0 {
+				fs.OnOp(nil)
+				must(t, fs.Damage(written.Name, memfs.RotZeros, written.Off+int64(written.Len)/2))
+			} else if op.Kind == memfs.OpWrite && strings.HasSuffix(op.Name, suffix) {
+				written = op
+			}
+		})
+
+		_, groups, err := Open(fs, "data", Options{})
+		if err == nil {
+			err = groups[0].Damage
+		}
+		if err == nil || !strings.Contains(err.Error(), "has changed") {
+			t.Errorf("%s: got %v", suffix, err)
+		}
+	}
+}
+
+func TestStartNeedsNoSpaceForACheckpoint(t *testing.T) {
+	c := newCopy(t, 1)
+	for range 2 {
+		c.store(10)
+		must(t, c.save())
+	}
+
+	c.fs.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/groups", Err: vfs.ErrNoSpace})
+	g := c.restart()
+	must(t, g.Damage)
+	c.check(&g)
+}
