@@ -132,7 +132,9 @@ func (m *machine) beginFault(i int) bool {
 	case plan.FaultError, plan.FaultNoSpace:
 		m.active = append(m.active, i)
 		m.applyDiskFaults()
-		m.failed = m.failed || f.Kind == plan.FaultError && f.Disk != "read"
+		if f.Kind == plan.FaultError && f.Disk != "read" {
+			m.noteDiskError(i)
+		}
 		return true
 	case plan.FaultSlow:
 		m.slow = max(f.N, 1)
@@ -146,6 +148,16 @@ func (m *machine) beginFault(i int) bool {
 		return true
 	}
 	return false
+}
+
+// noteDiskError decides whether the operator restarts the process after a fault. A server gets over errors of blocks and checkpoints by
+// itself, and half of the time it has to.
+func (m *machine) noteDiskError(i int) {
+	m.unaided = nil
+	if !m.failed && m.w.faults[i].On == "groups" && m.w.key.Chance(500, "unaided", m.Life(), uint64(m.w.faults[i].AtMillis)) {
+		m.unaided = m.Node
+	}
+	m.failed = true
 }
 
 // crash kills the process, if it is running, and schedules its restart.
@@ -206,8 +218,8 @@ func (m *machine) endFault(i int) {
 			m.kill(memfs.KeepAll)
 			m.restartAfter(1_000_000, 0)
 		}
-		if len(m.active) == 0 && m.failed && m.Node != nil {
-			// A node stops serving after a failed sync, so the operator restarts it.
+		if len(m.active) == 0 && m.failed && m.Node != nil && m.Node != m.unaided {
+			// A node stops serving after a failed sync of its log, so the operator restarts it.
 			m.kill(memfs.KeepAll)
 			m.restartAfter(20_000_000, 0)
 		}

@@ -69,10 +69,12 @@ type machine struct {
 	active       []int  // active disk faults, by number
 
 	// refused is the error of a start that failed although no fault was active.
-	refused      error
-	mayLose      bool // the cluster tolerates the loss of this disk
-	unread       int  // consecutive starts that failed with a read error
-	failed       bool // a disk error may have stopped the node; it is restarted when the error has gone
+	refused error
+	mayLose bool // the cluster tolerates the loss of this disk
+	unread  int  // consecutive starts that failed with a read error
+	failed  bool // a disk error may have stopped the node; it is restarted when the error has gone
+
+	unaided      *node.Node // the process that is not restarted for it
 	boots        int
 	covered      coverage
 	saved        map[ident.Group]savedUpdate

@@ -31,6 +31,7 @@ var Directions = map[string]Direction{
 	"restored-origin-doubles":   {1, "graph", onlyRestore},
 	"snapshot-keeps-feed":       {3, "graph", missDeletionOfCopy},
 	"sourcing-skips-gap":        {3, "sourcing", loseExternalDeliveries},
+	"start-trusts-cache":        {1, "", cutPowerAfterFailedSync},
 	"stopz-counts-on-hung-disk": {3, "disks", disks.OnlyStoreHangs},
 	"sweep-by-cached-views":     {1, "random-config", sweepInSteps},
 }
@@ -126,6 +127,15 @@ func readAtRestarts(p *plan.Plan, r *keyed.Rand) {
 		repeat(p, r, plan.OpPub, at-400, at-200, 50)
 		p.Faults = append(p.Faults, plan.Fault{AtMillis: at, DurMillis: 1, Kind: plan.FaultCrash, Disk: memfs.KeepAll.String()})
 		repeat(p, r, keyed.Pick(r, plan.OpGet, plan.OpInfo), at, at+300, 15)
+	}
+}
+
+// cutPowerAfterFailedSync fails one sync under load, and cuts the power when the next process has written behind it.
+func cutPowerAfterFailedSync(p *plan.Plan, r *keyed.Rand) {
+	for _, at := range []int64{2_000, 4_000, 6_000} {
+		add(p, plan.Fault{AtMillis: at, DurMillis: 200, Kind: plan.FaultError, Disk: "sync", N: 1, On: keyed.Pick(r, "", "groups")}, 200)
+		add(p, plan.Fault{AtMillis: at + int64(r.Between(300, 900)), DurMillis: 1, Kind: plan.FaultCrash, Disk: memfs.LoseAll.String()}, 1)
+		repeat(p, r, plan.OpPub, at-200, at+600, 10)
 	}
 }
 

@@ -398,6 +398,12 @@ func (g *generator) drawFaults(r *keyed.Rand, chosen *profile) {
 			g.aimFault(r, &f)
 		}
 		g.Faults = append(g.Faults, f)
+		if f.Kind == FaultError && f.Disk == "sync" && chosen.kinds[FaultCrash] > 0 {
+			// Only a power cut shows whether the server, or its next process, has relied on what the sync has left in the cache.
+			cut := Fault{Kind: FaultCrash, Disk: memfs.LoseAll.String(), DurMillis: 1, Nodes: f.Nodes, Leads: f.Leads}
+			cut.AtMillis = f.AtMillis + f.DurMillis + int64(r.LogBetween(50, 2_000))
+			g.Faults = append(g.Faults, cut)
+		}
 	}
 	slices.SortStableFunc(g.Faults, func(a, b Fault) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 	for i := range g.Faults {
