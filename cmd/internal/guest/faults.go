@@ -217,17 +217,21 @@ func (t *trial) cutPower(round int) (string, error) {
 	return fmt.Sprintf("power cut, %d unflushed bytes dropped", dropped), t.machine.boot()
 }
 
-// failWrite fails one write to a checkpoint, the log or a message block, and restarts that server. Linux still has the page that was not
+// failWrite fails one write to a checkpoint, the log or a message block, and mostly restarts that server. Linux still has the page that was not
 // written, and takes it for clean. After more messages, a kill and an unmount show whether the server has relied on it.
 func (t *trial) failWrite(round int) (string, error) {
 	suffixes := []string{"ckpt", "seg", "blk"}
 	suffix, server := suffixes[round%len(suffixes)], 1+rand.N(t.setup.servers)
 	signal := []string{"TERM", "KILL"}[rand.N(2)]
+	stop, remedy := fmt.Sprintf("stop %s %d", signal, server), "SIG"+signal
+	if secondTurn := round/len(suffixes)%2 == 1; secondTurn && suffix != "seg" {
+		stop, remedy = "true", "no restart" // only a failed log needs one
+	}
 
 	if err := t.loadUntilWriteFails(server, suffix); err != nil {
 		return "", err
 	}
-	if _, err := t.servers(fmt.Sprintf("sleep 1; stop %s %d; start", signal, server)); err != nil {
+	if _, err := t.servers("sleep 1; " + stop + "; start"); err != nil {
 		return "", err
 	}
 
@@ -240,7 +244,7 @@ func (t *trial) failWrite(round int) (string, error) {
 		return "", err
 	}
 	_, err := t.servers("stop KILL $all; detach")
-	return fmt.Sprintf("failed write to a .%s file of server %d, SIG%s", suffix, server, signal), err
+	return fmt.Sprintf("failed write to a .%s file of server %d, %s", suffix, server, remedy), err
 }
 
 func (t *trial) loadUntilWriteFails(server int, suffix string) error {
