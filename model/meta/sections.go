@@ -91,11 +91,11 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 		}
 		return dst, true
 	}
-	if id == serversSection {
-		return m.appendServers(dst), len(m.planner.servers) > 0
+	if id == serversSection && len(m.planner.servers) > 0 {
+		return m.appendServers(dst), true
 	}
-	if id == moverSection {
-		return jsapi.AppendJSON(append(dst, versionMover), &m.mover), m.mover != mover{}
+	if id == moverSection && m.mover != (mover{}) {
+		return jsapi.AppendJSON(append(dst, versionMover), &m.mover), true
 	}
 	s := m.byGroup[ident.Group(id)]
 	if s == nil {
