@@ -18,7 +18,7 @@ func (gs *Groups) Audit() {
 
 // KeepsNeedlessEntries reports whether a group at rest has log entries in memory although none of its members is away.
 func (gs *Groups) KeepsNeedlessEntries() bool {
-	away := func(m replica.Member) bool { return !gs.Online(m.Server) }
+	away := func(m replica.Member) bool { return !gs.ticker.reachable(m.Server) }
 	return slices.ContainsFunc(gs.running, func(g *Group) bool {
 		r := g.Replica
 		return r.Quiesced() && r.Broken() == nil && r.LogBytes() > 0 && !slices.ContainsFunc(r.Members(), away)

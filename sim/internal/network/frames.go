@@ -3,6 +3,7 @@ package network
 import (
 	"encoding/binary"
 
+	"weir/model/rules"
 	"weir/sim/internal/sched"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -168,6 +169,11 @@ func (m *Mesh) deliver(e *sched.Event) {
 	}
 	if now.id != e.Conn || now.dead {
 		if len(e.Bytes) == 0 || !peerwire.KindOf(e.Bytes).Datagram() || m.config.Ordered {
+			return
+		}
+		// Heartbeats are encoded for the version of their session, and the receiver may have been downgraded since.
+		newest := rules.Version(now.side(node).hello.Versions.Newest)
+		if now.id != e.Conn && peerwire.KindOf(e.Bytes) == peerwire.Beat && newest == rules.Previous {
 			return
 		}
 	}
