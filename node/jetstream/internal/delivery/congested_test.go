@@ -95,8 +95,29 @@ func TestSearchForAnotherWorkerIsBounded(t *testing.T) {
 	}
 	w.commit()
 	w.congestionChecks = 0
-	w.tick(CongestedNanos)
+	w.tick(firstCheckNanos)
 	if len(w.sent) > 0 || w.congestionChecks != standInsMax {
 		t.Fatalf("%d messages were sent after %d checks", len(w.sent), w.congestionChecks)
+	}
+}
+
+func TestPauseForACongestedClientFollowsItsDelay(t *testing.T) {
+	w := newWorld()
+	w.dispatcher.uncheckedMax, w.listeners["in"] = 0, 1
+	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone, MaxDeliver: -1, DeliverSubject: "in"})
+
+	for i, c := range []struct{ delay, pause int64 }{{0, 1e6}, {3e6, 3e6}, {1e9, 20e6}, {0, 1e6}} {
+		w.congested, w.congestionChecks = true, 0
+		w.publish(fakeMessage{subject: "a.b", size: 1})
+		w.commit()
+		w.tick(c.delay)
+		if len(w.sent) != i || w.congestionChecks > 60 {
+			t.Fatalf("congested for %d ns: %d messages were sent after %d checks", c.delay, len(w.sent), w.congestionChecks)
+		}
+
+		w.congested = false
+		if w.tick(c.pause); len(w.sent) != i+1 {
+			t.Fatalf("congested for %d ns: the message still waits %d ns later", c.delay, c.pause)
+		}
 	}
 }

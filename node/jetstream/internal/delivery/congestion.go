@@ -1,6 +1,9 @@
 package delivery
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // A client that asks for more than its connection can buffer is served at the rate at which it reads. A consumer sends its messages in
 // order, so the other workers would have to wait too. They get the messages that were meant for the congested one instead.
@@ -21,10 +24,13 @@ func (o *outbox) hold(it *item) bool {
 		blocked = o.congested(r) && !o.passOn(it)
 	}
 	if !blocked {
-		o.unchecked = 0
+		o.unchecked, o.heldSince = 0, 0
 		return false
 	}
-	o.heldUntil = after(o.now, CongestedNanos)
+
+	// Under a memory limit one batch congests even a fast client, for a moment. So the pauses begin short, and double.
+	o.heldSince = cmp.Or(o.heldSince, o.now)
+	o.heldUntil = after(o.now, min(max(o.now-o.heldSince, firstCheckNanos), CongestedNanos))
 	o.consumer.arm(o.heldUntil)
 	return true
 }

@@ -48,8 +48,9 @@ const (
 	FetchesMax = 16
 	// RetryNanos is how long a refused proposal waits for the next attempt.
 	RetryNanos = 50_000_000
-	// CongestedNanos is how long messages wait for a congested client.
-	CongestedNanos = 20_000_000
+	// CongestedNanos is the longest time between two checks of a congested client, and firstCheckNanos the shortest.
+	CongestedNanos  = 20_000_000
+	firstCheckNanos = 1_000_000
 	// UncheckedBytesMax is how much a consumer sends before it looks again whether its clients keep up.
 	UncheckedBytesMax = 64 << 10
 	// WaitingDefaultMax bounds the waiting requests of a consumer whose configuration does not.

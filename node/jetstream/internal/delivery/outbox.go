@@ -65,6 +65,8 @@ type outbox struct {
 	// heldUntil is when a congested client is checked again, 0 if none is; unchecked counts the bytes sent since the last check.
 	heldUntil int64
 	unchecked int
+	// heldSince is when the client was first found congested, 0 if the last check has passed.
+	heldSince int64
 }
 
 func (o *outbox) len() int { return len(o.items) - o.head }
