@@ -155,9 +155,9 @@ func TestServerMayStopOnlyWhileTheOthersAreAMajority(t *testing.T) {
 	for range 20 {
 		c.expect(0, "S", strings.Repeat("x", 1<<10), `"seq"`)
 	}
+	c.rigs[2].disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/" + storage.GroupDir(meta.FirstGroup), Err: vfs.ErrNoSpace})
 	c.restart(2)
 	expect("while n3 starts", "catalog[n3] S[n3]")
-	c.rigs[2].disk.Inject(memfs.Fault{On: memfs.OpWrite, Under: "data/" + storage.GroupDir(meta.FirstGroup), Err: vfs.ErrNoSpace})
 	c.run(60)
 	expect("while n3 lacks messages", "S[n3]")
 

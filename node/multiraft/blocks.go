@@ -60,7 +60,7 @@ func (c *checkpointer) flushBlocks(out *event.Outputs) {
 			continue
 		}
 		c.countUnwritten(g)
-		if b.unwritten >= KeepBytesMin || c.blocks.unwritten > c.step.Budget.Fit(budget.Unwritten, UnwrittenBytesMax) || b.writeDue {
+		if c.mustWrite(g) || b.writeDue {
 			c.writeBlocks(g, out)
 		}
 		if g.Index.Gone() >= GoneBlocksMax {
@@ -74,6 +74,11 @@ func (c *checkpointer) flushBlocks(out *event.Outputs) {
 	// Erase last: the bytes to overwrite may have been written in this step.
 	out.Storage = append(out.Storage, c.blocks.erases...)
 	c.blocks.erases = c.blocks.erases[:0]
+}
+
+// mustWrite reports whether a group, or all groups together, have gathered enough unwritten bytes.
+func (c *checkpointer) mustWrite(g *Group) bool {
+	return g.checkpointer.blocks.unwritten >= KeepBytesMin || c.blocks.unwritten > c.step.Budget.Fit(budget.Unwritten, UnwrittenBytesMax)
 }
 
 // writeBlocks emits a group's pending block writes.

@@ -26,6 +26,7 @@ type recovery struct {
 	detached   bool                         // the streams do not follow the catalog's replica; see detach.go
 	setAside   bool                         // the data directory is that of a stream which was set aside
 	readErr    error                        // why an unread entry could not be read; see unread.go
+	commitDue  bool                         // the next append should record the catalog's commit index; see unread.go
 }
 
 // recovered returns the recovered state of a group, or nil if the group is new here.
@@ -221,6 +222,7 @@ func (gs *Groups) catalogChanged(effects *effect.List) {
 		switch f.Kind {
 		case effect.GroupCreated, effect.GroupUpdated, effect.GroupPlaced, effect.GroupConverged, effect.GroupDeleted:
 			gs.streamChanged(f)
+			gs.recovery.commitDue = gs.config.clustered()
 		case effect.ServerRegistered:
 			gs.noteIfReturned(f.Server)
 			gs.ticker.wake(gs.catalogGroup, gs)
@@ -229,6 +231,20 @@ func (gs *Groups) catalogChanged(effects *effect.List) {
 		}
 	}
 	gs.awaitCurrentCatalog()
+}
+
+// writeCatalogCommit appends the commit index of the catalog, if its replica and the log are well.
+func (gs *Groups) writeCatalogCommit() {
+	if gs.status.stopping || !gs.hasCatalog() {
+		return
+	}
+
+	failed, full, short := gs.LogErrors()
+	writable := failed == nil && full == nil && short == nil
+	if catalog := gs.catalogGroup; writable && catalog.Replica.Broken() == nil && gs.Behind(catalog) == "" {
+		gs.journal.Append(catalog.Replica.CommitWrite())
+		gs.recovery.commitDue = false
+	}
 }
 
 // noteIfReturned ends the removal of this server, if it is the given one and the catalog has it as a member.

@@ -99,14 +99,8 @@ func (gs *Groups) logSlowness(slow bool) {
 // sampleDisk appends to an idle log that seems slow. Without that, a server would stay slow in the eyes of the others until it has work again.
 func (gs *Groups) sampleDisk() {
 	needed := slices.ContainsFunc(gs.peers.All(), func(p *peers.Peer) bool { return p.Hello.JetStream && gs.disk.NeedsSample(p.Hello.Disk) })
-	if !needed || gs.status.stopping || !gs.hasCatalog() {
-		return
-	}
-
-	failed, full, short := gs.LogErrors()
-	writable := failed == nil && full == nil && short == nil
-	if catalog := gs.catalogGroup; writable && catalog.Replica.Broken() == nil && gs.Behind(catalog) == "" {
-		gs.journal.Append(catalog.Replica.CommitWrite())
+	if needed {
+		gs.writeCatalogCommit()
 	}
 }
 

@@ -261,7 +261,7 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	}
 	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, journalEnv{gs}, gs.config.DraftBytes), gs)
 	if config.Replay != nil && r.Broken() == nil {
-		gs.writeReplayed(g)
+		gs.endReplay(g)
 	}
 	if g.ID == CatalogID && g.replayErr != nil {
 		return fmt.Errorf("the catalog of streams is not usable: %w", g.replayErr)

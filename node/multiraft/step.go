@@ -232,6 +232,7 @@ func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
 // Flush emits the step's storage operations and reports whether another step is needed immediately.
 func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.upgrade.Flush(out)
+	gs.recordNewStreams()
 	gs.journal.Flush(out, gs.status.stopping)
 	gs.volumes.Flush(out)
 	gs.checkpointer.flushBlocks(out)

@@ -74,20 +74,34 @@ func (gs *Groups) planReplay(g *Group, config *replica.Config, found *event.Grou
 	log.Entries = gs.unreadFrom(found, commit+1)
 	config.Replay = &replica.Replay{Index: commit, Term: gs.recoveredTerm(found, commit)}
 	config.Replay.Read = func(index uint64) ([]wal.Entry, error) {
-		gs.writeReplayed(g)
+		if g.Index.Unwritten() >= min(KeepBytesMin, gs.config.CacheBytes) {
+			gs.writeReplayed(g)
+		}
 		entries := gs.readUnread(found, index)
 		return entries, gs.recovery.readErr
 	}
 	return gs.recovery.readErr
 }
 
-// writeReplayed writes the blocks of a stream at once, and frees their memory, if there is enough of them.
-func (gs *Groups) writeReplayed(g *Group) {
-	if g.Index.Unwritten() < min(KeepBytesMin, gs.config.CacheBytes) {
-		return
+// endReplay writes the rest of a stream's blocks if they are too much together with those of other streams.
+func (gs *Groups) endReplay(g *Group) {
+	if gs.checkpointer.countUnwritten(g); gs.checkpointer.mustWrite(g) {
+		gs.writeReplayed(g)
 	}
+}
+
+// writeReplayed writes the blocks of a stream at once, and frees their memory.
+func (gs *Groups) writeReplayed(g *Group) {
 	gs.config.Replayer.Keep(&event.Op{Kind: event.Keep, Group: g.ID, Blocks: gs.checkpointer.takeWrites(g)})
 	g.Index.Evict(0)
+}
+
+// recordNewStreams lets the next Open start the streams that the catalog has just placed here. Without the commit of that entry they would
+// have to wait for its leader, with all their entries in memory.
+func (gs *Groups) recordNewStreams() {
+	if gs.recovery.commitDue && gs.journal.Gathering() {
+		gs.writeCatalogCommit()
+	}
 }
 
 // readRemaining reads the entries of the groups that may start later, because the log is about to change.

@@ -133,6 +133,9 @@ func (j *Journal) Append(w wal.Write) {
 	j.writes = append(j.writes, w)
 }
 
+// Gathering reports whether writes wait for the next append, so that another one costs no sync.
+func (j *Journal) Gathering() bool { return len(j.writes) > 0 }
+
 // Drop drops a group from the log.
 func (j *Journal) Drop(group ident.Group) {
 	j.Append(wal.Write{Group: group, Drop: true})
