@@ -396,3 +396,27 @@ func TestEveryByteAtEveryPlaceOfAnArgument(t *testing.T) {
 		}
 	}
 }
+
+func TestBufferIsReleasedOnlyBetweenMessagesAndServesAnotherParser(t *testing.T) {
+	const size, chunk = 1 << 20, 64 << 10
+	var buffer []byte
+	for _, letter := range []string{"a", "b"} {
+		p := NewParser(Limits{ControlLineBytes: 100, PayloadBytes: size})
+		p.Reuse(buffer)
+
+		var ops []Op
+		payload := strings.Repeat(letter, size)
+		for piece := range slices.Chunk(fmt.Appendf(nil, "PUB foo %d\r\n%s\r\n", size, payload), chunk) {
+			if ops, _, _ = p.Feed(piece, nil); len(ops) == 0 && p.Release() != nil {
+				t.Fatal("a buffer is released in the middle of a message")
+			}
+		}
+		if len(ops) != 1 || string(ops[0].Payload) != payload {
+			t.Fatalf("the message of %q is not intact", letter)
+		}
+
+		if buffer = p.Release(); cap(buffer) < size || p.HeldBytes() > carryKeptBytes {
+			t.Fatalf("%d bytes are released, and %d held", cap(buffer), p.HeldBytes())
+		}
+	}
+}

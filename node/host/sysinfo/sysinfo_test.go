@@ -53,4 +53,7 @@ func TestMemoryLimitFollowsGOMEMLIMIT(t *testing.T) {
 	if got := MemoryLimit(); got != 48<<20 {
 		t.Errorf("the limit is %d, want three quarters of 64 MiB", got)
 	}
+	if got := MemoryBudget(); got != 64<<20 {
+		t.Errorf("the budget is %d, want 64 MiB", got)
+	}
 }

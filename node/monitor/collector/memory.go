@@ -13,8 +13,9 @@ import (
 const (
 	// residentPercent is the part of the memory limit from which the state of streams is a problem. Under load, caches and queues need the rest.
 	residentPercent = 60
-	// ownersNamed is how many streams that problem names.
-	ownersNamed = 3
+	// ownersNamed is how many streams that problem names. It leaves out those below 1/negligibleOwner of the largest.
+	ownersNamed     = 3
+	negligibleOwner = 20
 )
 
 // Buffers implements Env.
@@ -49,7 +50,8 @@ func (r resident) String() string {
 	case r.consumers:
 		most = "consumers"
 	}
-	return fmt.Sprintf("%s > %s (%d MiB, mostly %s)", r.account, r.stream, r.bytes()>>20, most)
+	tenths := (10*r.bytes() + 1<<19) >> 20
+	return fmt.Sprintf("%s > %s (%d.%d MiB, mostly %s)", r.account, r.stream, tenths/10, tenths%10, most)
 }
 
 // residents returns the streams with a replica here, and their sum.
@@ -103,11 +105,13 @@ func (d *diagnosis) checkMemory() {
 	slices.SortStableFunc(all, func(a, b resident) int { return cmp.Compare(b.bytes(), a.bytes()) })
 	var largest []string
 	for _, r := range all[:min(len(all), ownersNamed)] {
-		largest = append(largest, r.String())
+		if r.bytes() >= all[0].bytes()/negligibleOwner {
+			largest = append(largest, r.String())
+		}
 	}
 	d.add(monitor.Problem{
 		Kind: monitor.ProblemMemoryShort, Server: d.env.Self().Server.Name,
-		What: fmt.Sprintf("memory is running out: streams need about %d of the server's %d MiB; the largest are %s",
+		What: fmt.Sprintf("memory is running out: streams need about %d of the server's %d MiB; the largest: %s",
 			sum.bytes()>>20, limit>>20, strings.Join(largest, ", ")),
 		Remedy:  "Raise the container's memory limit or GOMEMLIMIT and restart, move streams to other servers, or remove messages and consumers.",
 		Command: "nats stream report",

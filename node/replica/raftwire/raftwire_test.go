@@ -88,6 +88,9 @@ func TestBeatsComeBackAsTheyWere(t *testing.T) {
 		if rng.IntN(2) == 0 {
 			b.Acked, b.AckedTerm = rng.Uint64(), rng.Uint64()
 		}
+		if rng.IntN(2) == 0 {
+			b.Compacted = rng.Uint64()
+		}
 		want = append(want, b)
 		data = AppendBeat(data, &b)
 	}

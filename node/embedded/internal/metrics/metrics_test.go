@@ -42,6 +42,9 @@ func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
 	s.Versions = monitor.Versions{Active: 5, Servers: []monitor.ServerVersions{{Name: "a", Oldest: 5, Newest: 6}, {Name: "b", Offline: true}}}
 	s.JetStream.StallNanos = 4500e6
 	s.Busy = monitor.BusyTimes{EngineNanos: 15e8, LogNanos: 2e9, StoreNanos: 3e9}
+	if want.Memory {
+		s.MemoryLimit, s.Memory = 900, []monitor.MemoryPart{{Name: "cache", Bytes: 70}}
+	}
 	s.Syncs.Add(3e6)
 	s.Syncs.Add(60e9)
 	return s
@@ -104,6 +107,8 @@ func TestMetricsIncludeServerInternals(t *testing.T) {
 		`weir_busy_seconds_total{part="engine",server_id="NID"} 1.5`,
 		`weir_busy_seconds_total{part="log",server_id="NID"} 2`,
 		`weir_busy_seconds_total{part="store",server_id="NID"} 3`,
+		`weir_memory_limit_bytes{server_id="NID"} 900`,
+		`weir_memory_bytes{part="cache",server_id="NID"} 70`,
 		`weir_queue_pending{queue="Writes",server_id="NID"} 3`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="0.0025"} 0`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="0.005"} 1`,
