@@ -109,6 +109,7 @@ func (r *Replica) SnapshotDone(id uint64, ok bool) {
 	status := raft.SnapshotFinish
 	if !ok {
 		status = raft.SnapshotFailure
+		r.forgetReturning(id) // its next attempt begins at a new checkpoint
 	}
 	r.node.ReportSnapshot(id, status)
 }

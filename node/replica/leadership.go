@@ -27,6 +27,7 @@ func (r *Replica) Tick(sink Sink) {
 	r.writer.tick()
 	if r.leader {
 		r.retrySnapshots()
+		r.tickReturning()
 		r.compactLog()
 	}
 }

@@ -69,7 +69,8 @@ type Replica struct {
 	advancing       bool // Advance is on the stack
 	quiesced        bool
 
-	trimmed map[uint64]trimmedProbe // by member
+	trimmed   map[uint64]trimmedProbe // by member
+	returning []returning
 }
 
 // status is the Raft state of a replica as of the last Ready. Only Replica changes it.
