@@ -108,6 +108,16 @@ func (x *Index) SealSparseTail() {
 	}
 }
 
+// SealTail seals the last block, so that a Comparison can keep it. It reports whether that has changed the state.
+func (x *Index) SealTail() bool {
+	b := x.tail()
+	if b == nil {
+		return false
+	}
+	x.sealEarly(b)
+	return b.Sealed
+}
+
 // sealEarly seals the last block, unless a draft counts on it.
 func (x *Index) sealEarly(b *block) {
 	if len(x.drafts.pending) > 0 {

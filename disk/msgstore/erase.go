@@ -30,8 +30,8 @@ func (x *Index) Erasing() bool {
 	return slices.ContainsFunc(x.blocks, (*block).erasing)
 }
 
-// erasing reports whether a block still holds a message that was erased.
-func (b *block) erasing() bool { return b.Packed && b.erased > 0 }
+// erasing reports whether a block may still hold a message that was erased.
+func (b *block) erasing() bool { return b.Packed && b.erased > 0 || b.tainted }
 
 // copying describes the latest rewrite. Its messages exist twice until the old blocks are removed.
 type copying struct {

@@ -50,7 +50,7 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 	}
 	f.forms[s.ID] = form
 	f.durable[s.ID] = s.Sealed
-	if s.Packed && s.erased > 0 {
+	if s.Packed && s.erased > 0 || s.tainted {
 		f.doomed[s.ID] = true
 	}
 	return newBlockInfo(s, form, found), nil

@@ -41,6 +41,8 @@ type BlockState struct {
 	usage usage
 	// erased is that of the block; at most 1 for a packed one.
 	erased int
+	// tainted is that of the block. Releases before cluster version 8 cannot read a state that has it.
+	tainted bool
 	// spans are the alternating numbers of live and dead entries; in a packed block, of sequences.
 	spans []int
 }
@@ -54,7 +56,7 @@ const (
 	stateUsage
 	statePacked
 	stateErased
-	stateFlagsEnd
+	stateTainted
 )
 
 // old reports whether the block is one of versionOld.
@@ -209,6 +211,9 @@ func (b *block) stateFlags(summary bool) (flags byte) {
 	if b.erased > 0 && (b.Packed || summary) {
 		flags |= stateErased
 	}
+	if b.tainted {
+		flags |= stateTainted
+	}
 	return flags
 }
 
@@ -336,7 +341,7 @@ func CheckState(sections []StateSection, messages, last uint64) error {
 
 func decodeBlockState(s StateSection) (BlockState, error) {
 	b := BlockState{Outline: Outline{ID: BlockID(s.ID)}}
-	if len(s.Data) == 0 || s.Data[0] >= stateFlagsEnd || !b.decode(s.Data[0], &numberReader{s.Data[1:]}) {
+	if len(s.Data) == 0 || !b.decode(s.Data[0], &numberReader{s.Data[1:]}) {
 		return BlockState{}, fmt.Errorf("block %d: %w", s.ID, errState)
 	}
 	return b, nil
@@ -364,8 +369,9 @@ func (s *BlockState) decode(flags byte, r *numberReader) bool {
 	s.Sparse = flags&stateSparse != 0
 	s.listed = flags&stateListed != 0
 	s.Packed = flags&statePacked != 0
+	s.tainted = flags&stateTainted != 0
 	const packedHas = stateSealed | stateSparse | stateListed | stateSecret | stateUsage
-	if s.Packed && flags&packedHas != packedHas || !s.decodeOutline(r) {
+	if s.Packed && flags&packedHas != packedHas || s.tainted && !s.Sealed || !s.decodeOutline(r) {
 		return false
 	}
 	if flags&stateUsage != 0 && !s.decodeUsage(r) {
@@ -450,11 +456,16 @@ func (x *Index) Restore(next BlockID, blocks []BlockInfo) {
 			x.gone = append(x.gone, info.State.ID)
 			continue
 		}
-		b := &block{catalog: info.contents.frozen(), usage: info.usage, form: info.form, erased: info.State.erased}
-		b.memory = memory{base: b.Size, tail: b.Size}
-		b.written = b.Size
-		b.stable = b.Sealed
-		b.dirty = b.form.secret != info.State.secret // the state is that of another replica
-		x.blocks = append(x.blocks, b)
+		x.blocks = append(x.blocks, info.block())
+	}
+}
+
+// block returns the block for an index.
+func (b *BlockInfo) block() *block {
+	s := &b.State
+	return &block{
+		catalog: b.contents.frozen(), usage: b.usage, form: b.form, erased: s.erased, tainted: s.tainted,
+		memory: memory{base: s.Size, tail: s.Size}, written: s.Size, stable: s.Sealed,
+		dirty: b.form.secret != s.secret, // the state is that of another replica
 	}
 }

@@ -263,6 +263,10 @@ const (
 	// BeatNamesCompacted: a heartbeat says which entries the leader has dropped from memory. Followers kept theirs up to a fixed size.
 	BeatNamesCompacted Change = 8
 
+	// CatchUpBySequence: the receiver of a snapshot has the sender compare the messages of its blocks, and the state of a block can say that
+	// it may hold an erased one. Before, the receiver kept only those files that equalled the sender's.
+	CatchUpBySequence Change = 8
+
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
 

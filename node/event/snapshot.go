@@ -22,16 +22,20 @@ type Snapshot struct {
 	Pin PinID
 	// Manifest describes the snapshot that is staged or installed.
 	Manifest snapshot.Manifest
-	// Verify reads local blocks in full before reusing them as parts of the snapshot. Otherwise only their tables are compared, which does
-	// not detect damaged messages.
+	// Verify reads local blocks in full before reusing them as parts of the snapshot. Otherwise damaged messages go unnoticed.
 	Verify bool
+	// BySequence makes a Stage keep the messages that the replica has, in whichever blocks (rules.CatchUpBySequence). Otherwise it keeps only
+	// the files that equal the sender's.
+	BySequence bool
+	// Question, if not nil, makes a ReadPart answer a Staged.Question instead of reading a range.
+	Question []byte
 	// Discard makes an Unstage remove the staged data instead of keeping it for a later attempt.
 	Discard bool
 	// Part, Offset and Max select a byte range of a part; Max is in [1, PieceBytesMax].
 	Part   uint64
 	Offset uint64
 	Max    int
-	// Data are the bytes of a StagePart. They are not changed until the completion.
+	// Data are the bytes of a StagePart, or for a Stage the answer to the last Staged.Question. They are not changed until the completion.
 	Data []byte
 	// Loader, if not nil, is given the state that an Install brings. The engine does not touch it until the completion.
 	Loader Loader
@@ -62,6 +66,8 @@ type Staged struct {
 	Missing []MissingPart
 	// More means that Stage has done a bounded amount of work and must be repeated before Missing is valid.
 	More bool
+	// Question, if not nil, comes with More. It is for a ReadPart of the sender, whose Data the next Stage needs.
+	Question []byte
 	// Mended means that a StagePart has completed a damaged block with messages of the replica. That is tried only after a Stage with Verify.
 	Mended bool
 	// ExceedsFree means that the blocks that a Stage has found missing are larger than the free space of the disk.

@@ -42,16 +42,16 @@ const (
 	// survive Save and Rewrite; Unpin, Install and Drop release the pin. Pins occupy disk space, so the caller limits their number
 	// (PinsMax) and duration. Without a checkpoint it fails with ErrNoCheckpoint.
 	Pin
-	// ReadPart reads bytes of a pinned snapshot: Ticket, Group, Snapshot.Pin, Part, Offset, Max. The completion has Data,
+	// ReadPart reads bytes of a pinned snapshot: Ticket, Group, Snapshot.Pin, and Question or Part, Offset, Max. The completion has Data,
 	// which has Max bytes unless the part of the sections ends before. It fails with ErrUnpinned when the pin has ended,
 	// and with an error that wraps ErrCorrupt when the bytes are damaged here.
 	ReadPart
 	// Unpin releases a pin and removes the files that only it protected: Group, Snapshot.Pin. It has no completion.
 	Unpin
 	// Stage starts or resumes receiving a snapshot, even after a restart or with another server's manifest: Ticket, Group,
-	// Snapshot.Manifest, Verify. The completion has Staged, which lists only part 0 until that has arrived, and then the blocks that are
-	// neither staged nor present in this replica. The engine alternates Stage and StagePart until nothing is missing. Matching parts staged
-	// for another manifest are reused. The group may keep running meanwhile.
+	// Snapshot.Manifest, Verify, BySequence, Data. The completion has Staged, which lists only part 0 until that has arrived, and then the
+	// blocks with messages that are neither staged nor in this replica. The engine alternates Stage and StagePart until nothing is missing.
+	// Matching parts staged for another manifest are reused. The group may keep running meanwhile.
 	Stage
 	// StagePart appends bytes to a part: Ticket, Group, Snapshot.Part, Offset, Data. The completion has Staged, which lists the part until
 	// it is complete. A complete part is verified and synced. If verification fails, because the source is damaged or an Erase changed it

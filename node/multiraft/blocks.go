@@ -177,7 +177,14 @@ func (c *checkpointer) scheduleRewrite(g *Group) {
 
 // flushRewrites emits the block rewrites that are worthwhile.
 func (c *checkpointer) flushRewrites(out *event.Outputs) {
+	postponed := c.blocks.compactable[:0]
 	for _, g := range c.blocks.compactable {
+		// A snapshot pins the blocks that it keeps, so their copies would only take space.
+		if c.snapshots.Receiving(g.ID) {
+			postponed = append(postponed, g)
+			continue
+		}
+
 		b := &g.checkpointer.blocks
 		b.compactable = false
 		if !c.ownsBlocks(g) {
@@ -196,8 +203,8 @@ func (c *checkpointer) flushRewrites(out *event.Outputs) {
 		b.rewrite = c.journal.Ticket()
 		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: b.rewrite, Group: g.ID, Block: rewrite, Urgent: short})
 	}
-	clear(c.blocks.compactable)
-	c.blocks.compactable = c.blocks.compactable[:0]
+	clear(c.blocks.compactable[len(postponed):])
+	c.blocks.compactable = postponed
 }
 
 // rewritten handles the completion of a block rewrite. The next checkpoint removes the old blocks. A failure changes nothing and is retried

@@ -8,6 +8,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/multiraft/internal/snap"
@@ -149,6 +150,32 @@ func (e snapEnv) Save(id ident.Group) bool {
 	}
 	e.checkpointer.schedule(g)
 	return true
+}
+
+func (e snapEnv) BySequence(from ident.Server) bool {
+	p := e.peers.Get(from)
+	return p != nil && p.Version().Has(rules.CatchUpBySequence) && e.Version().Has(rules.CatchUpBySequence)
+}
+
+func (e snapEnv) SealBlocks(id ident.Group) bool {
+	g := e.withReplica(id)
+	if g == nil || g.Index == nil {
+		return false
+	}
+	if cannotSave := g.checkpointer.err != nil || e.journal.Short() != nil || g.Health.Stopped() || g.Health.Doubtful(); cannotSave {
+		return false
+	}
+	if g.replaying() || g.Replica.Behind() {
+		return true // its own log has more messages
+	}
+
+	if g.Stream.State().Msgs == 0 {
+		return false
+	}
+	if g.Index.SealTail() {
+		e.checkpointer.force(g)
+	}
+	return e.Save(id)
 }
 
 func (e snapEnv) Writing(id ident.Group) bool {

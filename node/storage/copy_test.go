@@ -23,6 +23,8 @@ type copyOf struct {
 	index *msgstore.Index
 	seq   uint64
 	live  []uint64
+
+	byFiles bool // it receives snapshots as before rules.CatchUpBySequence
 }
 
 const theGroup = ident.Group(16)
@@ -141,10 +143,10 @@ func (c *copyOf) pin() event.Pinned {
 
 // bring stages the missing parts of another replica's pinned snapshot and returns their size in bytes. change may corrupt a piece.
 func (c *copyOf) bring(from *copyOf, p event.Pinned, verify bool, change func(order *event.Snapshot)) (bytes uint64, err error) {
-	order := event.Snapshot{Pin: p.Pin, Manifest: p.Manifest, Verify: verify}
+	order := event.Snapshot{Pin: p.Pin, Manifest: p.Manifest, Verify: verify, BySequence: !c.byFiles && p.Manifest.Blocks > 0}
 	for range 5 {
-		done := c.op(event.Stage, order)
-		if done.Err != nil || !done.Staged.More && len(done.Staged.Missing) == 0 {
+		done := c.stage(from, order)
+		if done.Err != nil || len(done.Staged.Missing) == 0 {
 			return bytes, done.Err
 		}
 		for _, m := range done.Staged.Missing {
@@ -167,6 +169,21 @@ func (c *copyOf) bring(from *copyOf, p event.Pinned, verify bool, change func(or
 		}
 	}
 	return bytes, errors.New("parts are still missing")
+}
+
+// stage repeats a Stage until it knows what is missing.
+func (c *copyOf) stage(from *copyOf, order event.Snapshot) event.Completion {
+	for {
+		done := c.op(event.Stage, order)
+		if done.Err != nil || !done.Staged.More {
+			return done
+		}
+		if order.Data = nil; done.Staged.Question != nil {
+			answer := from.op(event.ReadPart, event.Snapshot{Pin: order.Pin, Question: done.Staged.Question})
+			must(c.t, answer.Err)
+			order.Data = answer.Data
+		}
+	}
 }
 
 func (c *copyOf) install(p event.Pinned) event.Completion {

@@ -163,13 +163,20 @@ func TestDeletingAStreamFinishesItsErasing(t *testing.T) {
 }
 
 func TestSnapshotFinishesTheErasingOfBlocksThatItReplaces(t *testing.T) {
-	leader, follower := withBlocks(t, true), withBlocks(t, true)
-	leader.erase(7)
-	leader.rewrite()
-	must(t, leader.save())
-	left := follower.leftOnDevice(follower.erase(7).Block, func() { follower.catchUp(leader) })
-	if len(left) > 0 {
-		t.Errorf("%d bytes were not overwritten", len(left))
+	for _, byFiles := range []bool{false, true} {
+		leader, follower := withBlocks(t, true), withBlocks(t, true)
+		follower.byFiles = byFiles
+		leader.erase(7)
+		leader.rewrite()
+		must(t, leader.save())
+		left := follower.leftOnDevice(follower.erase(7).Block, func() {
+			for follower.catchUp(leader); !byFiles && follower.rewrite(); { // it has kept the block
+				must(t, follower.save())
+			}
+		})
+		if len(left) > 0 {
+			t.Errorf("by files %t: %d bytes were not overwritten", byFiles, len(left))
+		}
 	}
 }
 
@@ -190,6 +197,7 @@ func (c *copyOf) catchUp(from *copyOf) uint64 {
 func TestSnapshotDoesNotReuseABlockThatMissedAnErase(t *testing.T) {
 	for _, seq := range []uint64{7, 99} {
 		leader, absent, present := withBlocks(t, false), withBlocks(t, false), withBlocks(t, false)
+		absent.byFiles, present.byFiles = true, true
 		leader.erase(seq)
 		present.erase(seq)
 		must(t, leader.save())

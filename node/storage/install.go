@@ -32,7 +32,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if st == nil || st.manifest != op.Snapshot.Manifest || !st.ready() {
 		return nil, event.ErrNotStaged
 	}
-	sections := st.allSections()
+	sections := st.installedSections()
 	state, err := loadState(&op.Snapshot, sections)
 	if err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
@@ -96,7 +96,7 @@ func (st *staging) ready() bool {
 			return false
 		}
 	}
-	return true
+	return st.catchUp == nil || st.catchUp.merge.Done()
 }
 
 // durable syncs the directories of the staged files. Their contents were synced when they were verified.
@@ -129,8 +129,8 @@ func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging, stat
 		return nil, err
 	}
 	var ids []msgstore.BlockID
-	for i := range st.states {
-		ids = append(ids, st.states[i].ID)
+	for i := range installed.Blocks {
+		ids = append(ids, installed.Blocks[i].State.ID)
 	}
 	if err := fresh.RemoveExcept(ids); err != nil {
 		return nil, err

@@ -20,6 +20,8 @@ type pin struct {
 	state  *checkpoint.Pin // nil for an archive
 	ends   []uint64        // for each section, where it ends in part 0
 	blocks []msgstore.BlockID
+
+	original *msgstore.Original // from the first question on
 }
 
 // pin pins the newest checkpoint of a group. It reads nothing but what is in memory, however large the group.
@@ -60,11 +62,15 @@ func (s *shard) pin(id ident.Group) (event.Pinned, error) {
 // readPart reads a piece of a pinned snapshot. Of a damaged block it returns what is left, along with the error.
 func (s *shard) readPart(op *event.Op) ([]byte, error) {
 	order := &op.Snapshot
-	assert.True(order.Max > 0 && order.Max <= event.PieceBytesMax, "a piece has a size in its bounds", uint64(order.Max))
 	p := s.pins[order.Pin]
 	if p == nil || p.group != op.Group || p.state == nil {
 		return nil, event.ErrUnpinned
 	}
+	if order.Question != nil {
+		return p.answer(order.Question)
+	}
+
+	assert.True(order.Max > 0 && order.Max <= event.PieceBytesMax, "a piece has a size in its bounds", uint64(order.Max))
 	if order.Part == event.SectionsPart {
 		return p.readSections(order.Offset, order.Max)
 	}

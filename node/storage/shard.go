@@ -21,7 +21,7 @@ import (
 type shard struct {
 	fs      vfs.FS // its own, because an encrypting one serves one caller at a time
 	dir     string
-	secrets *record.Source // of checkpoints
+	secrets *record.Source // of checkpoints, and of the blocks that a catch-up copies
 	groups  map[ident.Group]*groupFiles
 
 	open      []*groupFiles // whose files may be open, least recently used first

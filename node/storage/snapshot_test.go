@@ -154,6 +154,8 @@ func TestTransferResumesAfterARestart(t *testing.T) {
 // TestDamagedBlockIsBroughtAgain spoils a byte of a message in a block that the replica has.
 func TestDamagedBlockIsBroughtAgain(t *testing.T) {
 	from, to := sender(t), newCopy(t, 2)
+	from.index.SealTail()
+	must(t, from.save())
 	p := from.pin()
 	_, err := to.bring(from, p, false, nil)
 	must(t, err)
@@ -163,7 +165,7 @@ func TestDamagedBlockIsBroughtAgain(t *testing.T) {
 	must(t, to.op(event.Scrub, event.Snapshot{}).Err)
 	loc, _ := to.index.Lookup(200)
 	name := "data/" + GroupDir(theGroup) + "/msgs/" + msgstore.FileName(loc.Block)
-	must(t, to.fs.Damage(name, memfs.RotBit, int64(loc.Offset)+40))
+	must(t, to.fs.Damage(name, memfs.RotBit, 1000)) // neither the first message nor the last
 	damaged := 0
 	for block := msgstore.BlockID(0); ; {
 		order, ok := to.index.TakeScrub(block)
@@ -391,6 +393,7 @@ func TestOvertakenTransferIsGivenUp(t *testing.T) {
 // first of their messages again, and its index writes over them.
 func TestLeftoverBlockIsNotInstalledOnceBegunAgain(t *testing.T) {
 	from, to := newCopy(t, 1), newCopy(t, 2)
+	to.byFiles = true
 	from.store(40)
 	must(t, from.save())
 	to.store(40)

@@ -20,7 +20,7 @@ const lookBytes = 4096
 // stage determines which parts of a snapshot are still missing.
 func (s *Storage) stage(op *event.Op) (event.Staged, error) {
 	g := s.files(op.Group)
-	if g.staging != nil && g.staging.manifest != op.Snapshot.Manifest {
+	if g.staging != nil && !g.staging.serves(&op.Snapshot) {
 		if err := g.leave(); err != nil {
 			return event.Staged{}, err
 		}
@@ -30,7 +30,9 @@ func (s *Storage) stage(op *event.Op) (event.Staged, error) {
 		if err != nil {
 			return event.Staged{}, fmt.Errorf("stage a snapshot of group %d: %w", op.Group, err)
 		}
-		g.staging = st
+		if g.staging = st; op.Snapshot.BySequence {
+			st.catchUp = &catchUp{}
+		}
 	}
 	st := g.staging
 	if !st.whole {
@@ -41,19 +43,45 @@ func (s *Storage) stage(op *event.Op) (event.Staged, error) {
 			return event.Staged{}, err
 		}
 	}
-	more, err := st.look(g)
-	if err != nil || more {
-		return event.Staged{More: more}, err
+	if !st.swept {
+		if next, err := st.survey(g, op.Snapshot.Data); next.More || err != nil {
+			return next, err
+		}
 	}
+
 	var staged event.Staged
 	for i := range st.states {
 		staged.Missing = st.appendMissing(staged.Missing, i)
+	}
+	if len(staged.Missing) == 0 && !st.ready() {
+		return st.fit(g, s.shard(op.Group).secrets.Next())
 	}
 
 	if free, err := g.fs.Free(); err == nil {
 		staged.ExceedsFree = staged.MissingBytes() > uint64(max(free, 0))
 	}
 	return staged, nil
+}
+
+// serves reports whether a Stage continues this staging.
+func (st *staging) serves(order *event.Snapshot) bool {
+	return st.manifest == order.Manifest && order.BySequence == (st.catchUp != nil)
+}
+
+// survey finds out which blocks have to be fetched, and removes the staged ones that are of no use. It is complete unless the result has More.
+func (st *staging) survey(g *groupFiles, answer []byte) (event.Staged, error) {
+	if st.catchUp != nil && st.catchUp.merge == nil {
+		return st.compareOwn(g, answer)
+	}
+	if more, err := st.look(g); more || err != nil {
+		return event.Staged{More: more}, err
+	}
+	if st.catchUp != nil {
+		if next, err := st.compareStaged(answer); next.More || err != nil {
+			return next, err
+		}
+	}
+	return event.Staged{}, st.sweep()
 }
 
 func (st *staging) missingSections() []event.MissingPart {
@@ -69,43 +97,51 @@ func (st *staging) appendMissing(dst []event.MissingPart, i int) []event.Missing
 	return append(dst, event.MissingPart{Part: uint64(state.ID), Bytes: uint64(state.Length()), Offset: st.found[i].have})
 }
 
-// look searches for the snapshot's blocks among the replica's own and then among the staged ones. more means that its read budget is spent
-// and it must be called again.
+// look searches for the files of the blocks that are needed. more means that its read budget is spent and it must be called again.
 func (st *staging) look(g *groupFiles) (more bool, err error) {
-	local := g.blocks
 	left := int64(StageBytesMax)
 	for ; st.looked < len(st.states); st.looked++ {
 		if left <= 0 {
 			return true, nil
 		}
 		state, found := &st.states[st.looked], &st.found[st.looked]
+		if !found.whole && st.catchUp == nil {
+			left -= st.keepEqualFile(g, st.looked)
+		}
 		if found.whole {
-			continue // staged and verified before the blocks were looked for again
-		}
-		// An unreadable block is fetched like a missing one.
-		suits, read, err := local.Suits(state, st.verify || !g.knows(state))
-		left -= read + lookBytes
-		if suits {
-			suits, read = local.HasErased(state) // this replica may never apply the entry that erased it
-			left -= read
-		}
-		if err == nil && suits {
-			local.Pin([]msgstore.BlockID{state.ID})
-			st.local = append(st.local, state.ID)
-			*found = stagedBlock{whole: true, local: true}
 			continue
 		}
-		found.whole, read, err = st.blocks.Suits(state, true)
-		left -= read
+
+		suits, read, err := st.blocks.Suits(state, true)
 		if err != nil {
 			return false, fmt.Errorf("staged block %d: %w", state.ID, err)
 		}
+		left -= read + lookBytes
+		if suits {
+			found.whole, read = st.blocks.HasErased(state) // since it was staged
+			left -= read
+		}
 	}
-	local.FreeReadBuffer()
-	if st.swept {
-		return false, nil
+	g.blocks.FreeReadBuffer()
+	return false, nil
+}
+
+// keepEqualFile lets a file of the replica stand for block i if it is equal, and returns the cost in bytes. Only a cluster without
+// rules.CatchUpBySequence needs it.
+func (st *staging) keepEqualFile(g *groupFiles, i int) (cost int64) {
+	state := &st.states[i]
+	suits, cost, err := g.blocks.Suits(state, st.verify || !g.knows(state))
+	if err != nil || !suits {
+		return cost // an unreadable block is fetched like a missing one
 	}
-	return false, st.sweep()
+
+	erased, read := g.blocks.HasErased(state) // this replica may never apply the entry that erased it
+	if erased {
+		g.blocks.Pin([]msgstore.BlockID{state.ID})
+		st.local = append(st.local, state.ID)
+		st.found[i] = stagedBlock{whole: true, local: true}
+	}
+	return cost + read + lookBytes
 }
 
 // lookAgain restarts the search with full verification of local blocks. It removes partly staged blocks that the replica now has itself,
@@ -117,6 +153,10 @@ func (st *staging) lookAgain(g *groupFiles) error {
 		if st.found[i].local || !st.found[i].whole {
 			st.found[i] = stagedBlock{}
 		}
+	}
+	if st.catchUp != nil {
+		st.catchUp = &catchUp{}
+		clear(st.found) // some may have made way for their copies
 	}
 	return g.blocks.Unpin(local)
 }

@@ -43,14 +43,17 @@ type staging struct {
 	looked int // how many blocks were looked for
 	swept  bool
 	verify bool // blocks of the replica are read whole
-	// local are the replica's own blocks that are reused as parts. They are pinned.
+	// local are the replica's own blocks that are kept, or are still being compared. They are pinned.
 	local []msgstore.BlockID
+
+	index   []msgstore.StateSection // of which states is the decoded form
+	catchUp *catchUp                // nil if files are matched instead of messages
 }
 
 // stagedBlock is the progress of one block.
 type stagedBlock struct {
 	whole bool
-	local bool   // in the directory of the replica
+	local bool   // the replica has its messages
 	have  uint64 // bytes, of one that is not whole
 }
 
@@ -184,7 +187,7 @@ func (st *staging) complete() error {
 		return fmt.Errorf("the sections list %d blocks, the manifest %d: %w", len(states), st.manifest.Blocks, snapshot.ErrCorrupt)
 	}
 	slices.SortFunc(states, func(a, b msgstore.BlockState) int { return cmp.Compare(a.ID, b.ID) })
-	st.states, st.found, st.whole = states, make([]stagedBlock, len(states)), true
+	st.index, st.states, st.found, st.whole = index, states, make([]stagedBlock, len(states)), true
 	return nil
 }
 

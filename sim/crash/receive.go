@@ -80,6 +80,12 @@ func (s *script) receive(g *group) error {
 		}
 	}
 	snap := event.Snapshot{Pin: pinned.Pinned.Pin, Manifest: pinned.Pinned.Manifest, Verify: s.draw("verify", 2) == 0}
+	// The others stay with the transfer of earlier releases.
+	if snap.BySequence = g.id%4 != 0; snap.BySequence && s.draw("seal", 2) == 0 && g.index.SealTail() {
+		if err := s.node.save(g); err != nil {
+			return err
+		}
+	}
 	pieces := 1000
 	if s.draw("stop", 3) == 0 {
 		pieces = int(s.draw("pieces", 6))
@@ -101,12 +107,9 @@ type transfer struct {
 // bring stages a snapshot; done says that it is whole.
 func (s *script) bring(t *transfer, g *group, snap event.Snapshot) (done bool, err error) {
 	for round := 0; ; round++ {
-		staged := s.node.do(event.Op{Kind: event.Stage, Group: g.id, Snapshot: snap})[0]
+		staged := s.stage(t, snap)
 		if staged.Err != nil {
 			return false, staged.Err
-		}
-		if staged.Staged.More {
-			continue
 		}
 		if len(staged.Staged.Missing) == 0 {
 			return true, nil
@@ -124,6 +127,26 @@ func (s *script) bring(t *transfer, g *group, snap event.Snapshot) (done bool, e
 				return false, err
 			}
 		}
+	}
+}
+
+// stage repeats a Stage until it knows what is missing, and has the sender answer its questions.
+func (s *script) stage(t *transfer, snap event.Snapshot) event.Completion {
+	for {
+		staged := s.node.do(event.Op{Kind: event.Stage, Group: t.group, Snapshot: snap})[0]
+		if staged.Err != nil || !staged.Staged.More {
+			return staged
+		}
+		if snap.Data = nil; staged.Staged.Question == nil {
+			continue
+		}
+
+		question := event.Snapshot{Pin: snap.Pin, Question: staged.Staged.Question}
+		answer := t.from.do(event.Op{Kind: event.ReadPart, Group: t.group, Snapshot: question})[0]
+		if answer.Err != nil {
+			return answer
+		}
+		snap.Data = answer.Data
 	}
 }
 

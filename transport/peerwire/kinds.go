@@ -41,7 +41,7 @@ const (
 	Ask Kind = 12
 	// Answer answers an Ask: Token, OK, Payload.
 	Answer Kind = 13
-	// SnapGet requests a range of a snapshot: Group, Token, Topic, Snapshot, Payload (the length, as a uvarint).
+	// SnapGet requests a range of a snapshot: Group, Token, Topic, Snapshot, Payload (the length, as a uvarint, or blocks to compare).
 	SnapGet Kind = 14
 	// SnapPart answers a SnapGet: Group, Token, Topic, Snapshot, Payload.
 	SnapPart Kind = 15

@@ -22,6 +22,7 @@ const (
 	Appends    Share = 10 // entries that wait for the disk
 	LogTails   Share = 8  // entries kept for followers that lag
 	QuietTails Share = 64 // entries of quiet groups, kept to be appended again
+	Snapshots  Share = 48 // pieces of snapshots that have been asked for and are not yet written
 	LogBuffer  Share = 32 // a piece of the log that is being recovered or relocated
 )
 

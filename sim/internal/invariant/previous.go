@@ -132,6 +132,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
 	case f.Kind == peerwire.Msg && f.MsgFlags > previousMsgFlags:
 		return "a message that names its publisher"
+	case f.Kind == peerwire.SnapGet && string(f.Topic) == "compare":
+		return "a request to compare message blocks"
 	case f.Kind == peerwire.Beat:
 		return tooNewBeats(f.Payload)
 	case f.Kind == peerwire.Propose:

@@ -10,6 +10,7 @@ import (
 
 	"weir/disk/snapshot"
 	"weir/node/event"
+	"weir/node/internal/budget"
 	"weir/node/internal/peers"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -24,6 +25,10 @@ type receiving struct {
 	pin      uint64
 	manifest snapshot.Manifest
 	loader   event.Loader // of the Install in flight
+	// sealBy is until when it waits for the replica's own checkpoint before it asks for the manifest; 0: it does not.
+	sealBy int64
+	// bySequence is event.Snapshot.BySequence for this manifest. comparing is set while the sender owes the answer to a question.
+	bySequence, comparing bool
 	// newest is the Stage whose answer counts. An earlier one may describe the snapshot of another sender.
 	newest event.Ticket
 	// missing are the parts to fetch; next is the one that is asked for next, from offset on.
@@ -44,7 +49,7 @@ type receiving struct {
 	until        int64
 }
 
-// A snapshot is fetched in pieces of pieceBytes, with piecesMax in flight: enough to fill a fast or distant link, yet small enough to
+// A snapshot is fetched in pieces of pieceBytes, with up to piecesMax in flight: enough to fill a fast or distant link, yet small enough to
 // interleave with messages. failuresMax bounds the retries after a corrupt part.
 const (
 	pieceBytes  = 256 << 10
@@ -54,6 +59,9 @@ const (
 
 // ReceivingsMax bounds the snapshots that are fetched at a time.
 const ReceivingsMax = 4
+
+// sealElections is how many election timeouts a fetch waits for the replica's own checkpoint. Without that it only fetches more.
+const sealElections = 5
 
 // Backoffs count election timeouts, because a group may be unable to commit until this replica has its snapshot.
 const (
@@ -107,6 +115,16 @@ func (t *Transfers) receiveOffers(running int) {
 func (t *Transfers) receive(r *receiving) {
 	if t.receivingOf(r.group) == nil && !t.suspendedFor(r.group, r.from) && len(t.receivings) < ReceivingsMax {
 		t.receivings = append(t.receivings, r)
+		r.sealBy = t.step.Mono + sealElections*t.electionNanos
+		r.until = r.sealBy + IdleNanos
+		t.begin(r)
+	}
+}
+
+// begin asks for the manifest, unless the replica is about to have more messages to keep: only the sealed blocks of its checkpoint count.
+func (t *Transfers) begin(r *receiving) {
+	mayWait := !r.repair && t.step.Mono < r.sealBy && t.env.BySequence(r.from)
+	if !mayWait || !t.env.SealBlocks(r.group) {
 		t.askManifest(r)
 	}
 }
@@ -173,6 +191,7 @@ func (t *Transfers) receivingOf(group ident.Group) *receiving {
 
 func (t *Transfers) askManifest(r *receiving) {
 	r.pin, r.missing, r.next, r.asked, r.newest = 0, nil, 0, 0, 0
+	r.sealBy, r.comparing = 0, false
 	r.until = t.step.Mono + IdleNanos
 	t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Topic: textManifest})
 }
@@ -188,7 +207,7 @@ func (t *Transfers) refused(r *receiving, p *peers.Peer, f *peerwire.Frame) {
 
 // part takes the manifest of a snapshot, or a piece of it.
 func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
-	if r.installing {
+	if r.installing || r.sealBy != 0 {
 		return nil
 	}
 	r.until = t.step.Mono + IdleNanos
@@ -198,7 +217,14 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 			return err
 		}
 		r.manifest, r.pin = m, f.Token
+		r.bySequence = m.Blocks > 0 && t.env.BySequence(r.from)
 		t.stage(r)
+		return nil
+	}
+	if string(f.Topic) == string(textCompare) {
+		if f.Token == r.pin && r.comparing {
+			t.stageWith(r, slices.Clone(f.Payload))
+		}
 		return nil
 	}
 	if f.Token != r.pin || r.asked == 0 {
@@ -231,9 +257,14 @@ func (t *Transfers) order(r *receiving, op event.Op) event.Ticket {
 }
 
 // stage asks storage which parts are still missing.
-func (t *Transfers) stage(r *receiving) {
-	r.missing, r.next, r.offset, r.asked = nil, 0, 0, 0
-	r.newest = t.order(r, event.Op{Kind: event.Stage, Snapshot: event.Snapshot{Manifest: r.manifest, Verify: r.failures > 0 || r.repair}})
+func (t *Transfers) stage(r *receiving) { t.stageWith(r, nil) }
+
+// stageWith is stage with the sender's answer to a question.
+func (t *Transfers) stageWith(r *receiving, answer []byte) {
+	r.missing, r.next, r.offset, r.asked, r.comparing = nil, 0, 0, 0, false
+	r.newest = t.order(r, event.Op{Kind: event.Stage, Snapshot: event.Snapshot{
+		Manifest: r.manifest, Verify: r.failures > 0 || r.repair, BySequence: r.bySequence, Data: answer,
+	}})
 }
 
 // staged continues after a storage operation.
@@ -259,10 +290,15 @@ func (t *Transfers) staged(c *event.Completion) {
 			t.retry(r, c.Err)
 			return
 		}
-		r.spare = append(r.spare, s.data)
+		if len(r.spare) < t.window() {
+			r.spare = append(r.spare, s.data)
+		}
 		t.askParts(r)
 	case c.Err != nil:
 		t.retry(r, c.Err)
+	case c.Staged.Question != nil:
+		r.comparing = true
+		t.env.Send(r.from, &peerwire.Frame{Kind: peerwire.SnapGet, Group: r.group, Token: r.pin, Topic: textCompare, Payload: c.Staged.Question})
 	case c.Staged.More:
 		t.stage(r)
 	case len(c.Staged.Missing) == 0:
@@ -272,9 +308,15 @@ func (t *Transfers) staged(c *event.Completion) {
 	}
 }
 
+// window returns how many pieces a fetch may have in flight. The running fetches share the budget.
+func (t *Transfers) window() int {
+	pieces := t.step.Budget.Fit(budget.Snapshots, ReceivingsMax*piecesMax*pieceBytes) / pieceBytes
+	return min(max(pieces/len(t.receivings), 1), piecesMax)
+}
+
 // askParts requests the next pieces, and stages again once all have arrived.
 func (t *Transfers) askParts(r *receiving) {
-	for r.asked+r.staging < piecesMax && r.next < len(r.missing) {
+	for r.asked+r.staging < t.window() && r.next < len(r.missing) {
 		part := &r.missing[r.next]
 		size := min(part.Bytes-r.offset, pieceBytes)
 		t.env.Send(r.from, &peerwire.Frame{

@@ -36,6 +36,7 @@ type read struct {
 	pin          event.PinID
 	part, offset uint64
 	size         int
+	question     []byte // if not nil, the piece is the answer to it
 }
 
 // Snapshots are rate-limited while clients publish: a snapshot byte costs about as much as a published one, and only publishers are
@@ -64,6 +65,9 @@ func (t *Transfers) Busy() { t.busyUntil = t.step.Mono + busyNanos }
 
 // Saved notes that a checkpoint of a group has become durable.
 func (t *Transfers) Saved(group ident.Group) {
+	if r := t.receivingOf(group); r != nil && r.sealBy != 0 {
+		t.begin(r)
+	}
 	for _, s := range t.sendings {
 		if s.group == group && s.saving {
 			s.saving = false
@@ -129,12 +133,15 @@ func (t *Transfers) get(from ident.Server, group ident.Group, f *peerwire.Frame)
 	switch {
 	case s.pin == 0 || uint64(s.pin) != f.Token:
 		t.refuse(from, group, "the snapshot is no longer there")
-	case n <= 0 || size == 0 || size > event.PieceBytesMax:
-		t.refuse(from, group, "invalid piece size")
 	case len(s.asked) >= askedMax:
 		t.refuse(from, group, "too many pieces requested")
+	case string(f.Topic) == string(textCompare) && len(f.Payload) > 0:
+		s.asked = append(s.asked, read{to: from, group: group, pin: s.pin, question: slices.Clone(f.Payload)})
+		t.readRequested(s)
+	case n <= 0 || size == 0 || size > event.PieceBytesMax:
+		t.refuse(from, group, "invalid piece size")
 	default:
-		s.asked = append(s.asked, read{from, group, s.pin, f.Snapshot.Part, f.Snapshot.Offset, int(size)})
+		s.asked = append(s.asked, read{to: from, group: group, pin: s.pin, part: f.Snapshot.Part, offset: f.Snapshot.Offset, size: int(size)})
 		t.readRequested(s)
 	}
 }
@@ -150,7 +157,8 @@ func (t *Transfers) readRequested(s *sending) {
 	for ; n < len(s.asked) && s.freeAt <= now; n++ {
 		r := s.asked[n]
 		ticket := t.env.Submit(event.Op{
-			Kind: event.ReadPart, Group: r.group, Snapshot: event.Snapshot{Pin: r.pin, Part: r.part, Offset: r.offset, Max: r.size},
+			Kind: event.ReadPart, Group: r.group,
+			Snapshot: event.Snapshot{Pin: r.pin, Part: r.part, Offset: r.offset, Max: r.size, Question: r.question},
 		})
 		t.reads[ticket] = r
 		if now < t.busyUntil {
@@ -167,6 +175,9 @@ func (t *Transfers) readRequested(s *sending) {
 func (t *Transfers) manifest(s *sending) {
 	if s.pinning || s.saving {
 		return
+	}
+	if s.member != 0 {
+		t.env.Replica(s.group).SnapshotBegun(s.member)
 	}
 	if s.saving = t.env.Save(s.group); !s.saving {
 		t.pin(s)
@@ -225,9 +236,14 @@ func (t *Transfers) partRead(c *event.Completion) {
 		t.env.Send(r.to, &peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: uint64(r.pin), Reason: []byte(c.Err.Error())})
 		return
 	}
+
+	topic := textPart
+	if r.question != nil {
+		topic = textCompare
+	}
 	t.env.Send(r.to, &peerwire.Frame{
 		Kind: peerwire.SnapPart, Group: r.group, Token: uint64(r.pin),
-		Snapshot: peerwire.SnapshotRange{Part: r.part, Offset: r.offset}, Topic: textPart, Payload: c.Data,
+		Snapshot: peerwire.SnapshotRange{Part: r.part, Offset: r.offset}, Topic: topic, Payload: c.Data,
 	})
 }
 

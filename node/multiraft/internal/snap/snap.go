@@ -1,7 +1,8 @@
 // Package snap copies snapshots from the leader of a Raft group to replicas that lag behind or have damaged data.
 //
-// Raft only announces a snapshot; the data travels separately. The receiver requests the manifest of the leader's latest checkpoint and
-// then the parts that it lacks. It controls the pace and resumes after interruptions.
+// Raft only announces a snapshot; the data travels separately. The receiver requests the manifest of the leader's latest checkpoint, has
+// the leader compare the messages that it holds already, and requests the blocks with the others. It controls the pace and resumes after
+// interruptions.
 //
 // A snapshot is installed only if all parts match the manifest and the replica has not advanced past it. Switching the replica to the new
 // state is left to Env.
@@ -39,6 +40,10 @@ type Env interface {
 	// Save starts a checkpoint, after which Transfers.Saved or SaveFailed is called. It returns false if the latest checkpoint is already
 	// current.
 	Save(group ident.Group) bool
+	// BySequence reports whether rules.CatchUpBySequence holds for a snapshot from a server.
+	BySequence(from ident.Server) bool
+	// SealBlocks works towards a checkpoint that has all messages of the replica in sealed blocks. It returns whether that is worth waiting for.
+	SealBlocks(group ident.Group) bool
 	// Writing reports whether the group's files are being written and so cannot be replaced.
 	Writing(group ident.Group) bool
 	// Loader returns an empty in-memory state for a group.
@@ -67,7 +72,8 @@ type Replica interface {
 	Broken() error
 	// NeedsSnapshot reports whether a snapshot at the index is ahead of the replica's log.
 	NeedsSnapshot(index uint64) bool
-	// SnapshotDone tells the leader how a snapshot ended that Raft had offered to a member.
+	// SnapshotBegun and SnapshotDone tell the leader that a member fetches a snapshot that Raft has offered, and how that has ended.
+	SnapshotBegun(member uint64)
 	SnapshotDone(member uint64, ok bool)
 }
 
@@ -103,6 +109,7 @@ func (r Refusal) String() string { return [...]string{"damaged", "unusable"}[r] 
 var (
 	textManifest = []byte("manifest")
 	textPart     = []byte("part")
+	textCompare  = []byte("compare")
 	textDamaged  = []byte("damaged")
 	textUnusable = []byte("unusable")
 )
@@ -184,6 +191,8 @@ func (t *Transfers) Tick() {
 	for _, r := range slices.Clone(t.receivings) {
 		if !r.installing && t.stalled(r.from, r.until) {
 			t.endReceiving(r, nil)
+		} else if r.sealBy != 0 {
+			t.begin(r)
 		}
 	}
 }

@@ -27,6 +27,7 @@ type fakeWorld struct {
 type fakeServer struct {
 	*fakeWorld
 	discards  int  // of staged data
+	sealing   bool // a checkpoint with sealed blocks is under way
 	cramped   bool // no snapshot fits into the free space
 	step      *step.Context
 	id        ident.Server
@@ -143,6 +144,10 @@ func (s *fakeServer) Save(group ident.Group) bool {
 	return s.replicas[group].unsaved
 }
 
+func (s *fakeServer) BySequence(ident.Server) bool { return true }
+
+func (s *fakeServer) SealBlocks(ident.Group) bool { return s.sealing }
+
 func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].wrote }
 
 func (s *fakeServer) Loader(ident.Group) event.Loader { return nil }
@@ -190,6 +195,8 @@ func (r *fakeReplica) Commit() uint64 { return r.index }
 func (r *fakeReplica) Broken() error { return r.broken }
 
 func (r *fakeReplica) NeedsSnapshot(index uint64) bool { return !r.IsLeader() && index > r.index }
+
+func (r *fakeReplica) SnapshotBegun(uint64) {}
 
 func (r *fakeReplica) SnapshotDone(member uint64, ok bool) {
 	r.note("%d tells Raft how %d took it: %v", r.id, member, ok)
