@@ -21,6 +21,9 @@ type Direction struct {
 // Directions are indexed by the name of the plant.
 var Directions = map[string]Direction{
 	"balance-to-slow-disk":      {3, "disks", disks.OnlySlow},
+	"catch-up-keeps-removed":    {3, "disks", disks.AwayFromBucket},
+	"catch-up-matches-files":    {3, "disks", disks.AwayFromBucket},
+	"catch-up-mixes-histories":  {3, "disks", disks.AwayFromMirror},
 	"counts-forgotten-entries":  {3, "blackout", returnWithLongerLog},
 	"healthy-right-after-stall": {3, "disks", disks.OnlyLogHangs},
 	"lineage-ignores-end":       {1, "graph", onlyRestore},

@@ -2,6 +2,7 @@
 //
 // While one disk is bad, the clients of every server are served at the pace of the good ones, and all leaderships leave it and stay away.
 // While all are slow, no leadership moves. health.go judges what the servers say of themselves, and has an operator act on it.
+// In away.go a server is switched off instead, and has to catch up.
 package disks
 
 import (
@@ -23,7 +24,7 @@ var Row = scenario.Row{
 	Name: "disks", PerMille: 24, Nodes: servers, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     35 * time.Second,
-		Progress: []string{progress.NotServed, progress.LeaderChanged, "slow-leader", healthUntrue},
+		Progress: []string{progress.NotServed, progress.LeaderChanged, "slow-leader", healthUntrue, notCaughtUp, fetchedTooMuch},
 	},
 }
 
@@ -47,6 +48,7 @@ const (
 	logHangs
 	storeHangs
 	diskHangs
+	away
 )
 
 // The values of "victim".
@@ -70,6 +72,10 @@ func draw(d *scenario.Draw) {
 
 	d.Plan.Node.CheckpointBytes = 2 << 10                          // keeps the store at work
 	d.Plan.Cluster.LogTailBytes = keyed.Pick(d.Rand, 4<<10, 1<<20) // with the smaller, a hung follower needs a snapshot
+
+	if d.Rand.Chance(200) {
+		drawAway(d.Plan, d.Scenario, keyed.Pick[int64](d.Rand, limited, compressed, overwritten, startedOver))
+	}
 }
 
 // OnlyLogHangs changes a plan of the scenario so that a log hangs, nothing else goes wrong, and its server needs a snapshot afterwards.
@@ -104,6 +110,10 @@ type run struct {
 }
 
 func start(e *scenario.Env) scenario.Running {
+	if e.Values["fault"] == away {
+		return startAway(e)
+	}
+
 	r := &run{Env: e, fault: e.Values["fault"]}
 	for server := range r.clients {
 		r.clients[server] = e.ConnectTo(server, "")

@@ -172,6 +172,8 @@ type Monitor struct {
 		ticket event.Ticket
 	}
 
+	fetchedBytes int // see FetchedBytes
+
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
 	lockedLife uint64
 
