@@ -53,6 +53,7 @@ func drillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Clients, "clients", 32, "number of clients")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	c.AddCommand(leafDrillCommand(), upgradeDrillCommand(), wipeDrillCommand(), foundDrillCommand(), mqttDrillCommand(), appsDrillCommand())
+	c.AddCommand(catchUpDrillCommand())
 	return c
 }
 
@@ -116,6 +117,49 @@ func wipeDrillCommand() *cobra.Command {
 	c.Flags().IntVar(&o.Rounds, "rounds", 5, "how often each server is wiped")
 	c.Flags().IntVar(&o.Clients, "clients", 8, "number of clients")
 	c.Flags().BoolSliceVar(&operators, "operator", []bool{false, true}, "for each run, whether it has an operator")
+	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
+	return c
+}
+
+func catchUpDrillCommand() *cobra.Command {
+	o := drill.CatchUpOptions{Options: drill.Options{Out: os.Stdout}}
+	var kinds []string
+	c := &cobra.Command{
+		Use:   "catchup",
+		Short: "Restart three servers in turn under load, and measure what each fetches",
+		Long: "Fills a stream on three servers until their files differ. In each round one after another misses 20 MiB of it, and has to\n" +
+			"become healthy while the writes go on. Even rounds use SIGKILL. The exit code is 1 if a server receives 40 MiB or more\n" +
+			"besides the state and the new messages, if replicas differ, or if an acknowledged message is lost.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) (err error) {
+			if o.Megabytes < 1 {
+				return errors.New("--megabytes has to be at least 1")
+			}
+			if o.Binary, err = os.Executable(); err != nil {
+				return err
+			}
+			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
+			defer stop()
+
+			dir := o.Dir
+			for _, o.Kind = range kinds {
+				fmt.Println("stream:", o.Kind)
+				if dir != "" {
+					o.Dir = filepath.Join(dir, o.Kind)
+				}
+				if err := printDrill(drill.CatchUp(ctx, o)); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	}
+	c.Flags().StringSliceVar(&kinds, "streams", drill.StreamKinds, "for each run, the kind of its stream")
+	c.Flags().IntVar(&o.Megabytes, "megabytes", 1024, "size of the stream on the disk")
+	c.Flags().Float64Var(&o.Volumes, "volumes", 0, "as root on Linux: give each server a tmpfs of so many times that size")
+	c.Flags().StringVar(&o.Previous, "previous", "", "binary of the previous release, to begin with an upgrade")
+	c.Flags().IntVar(&o.Rounds, "rounds", 2, "how often each server is restarted")
+	c.Flags().IntVar(&o.Clients, "clients", 2, "number of clients of other streams")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	return c
 }
