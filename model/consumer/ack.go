@@ -167,7 +167,7 @@ func (s *State) Nak(b *Batch, d Delivery, delay int64) {
 		return
 	}
 	if e.phase != queued {
-		s.requeue(b, e)
+		s.requeue(b, e, e.failedAt(b))
 	}
 	s.wake(b, before)
 	s.check()
@@ -204,7 +204,7 @@ func (s *State) Release(b *Batch, d Delivery) {
 	to := *e
 	to.deliveries--
 	s.pending.update(e, to)
-	s.requeue(b, e)
+	s.requeue(b, e, atFront)
 	s.wake(b, before)
 	s.check()
 }

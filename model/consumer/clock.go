@@ -9,7 +9,11 @@ func (s *State) StepClock(b *Batch, step deadline.Step) {
 	for i := p.head; i < len(p.entries); i++ {
 		if e := &p.entries[i]; e.phase != gone {
 			p.hash ^= e.digest()
-			e.deadline = step.Deadline(e.last, e.deadline)
+			if e.queuedByTime() {
+				e.deadline = step.Time(e.deadline) // it is no wait, and must stay before those of later failures
+			} else {
+				e.deadline = step.Deadline(e.last, e.deadline)
+			}
 			e.last = min(step.Time(e.last), e.deadline)
 			p.hash ^= e.digest()
 		}

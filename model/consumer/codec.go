@@ -17,6 +17,9 @@ const (
 	codecVersionFirst    = 1
 )
 
+// encodedQueuedByTime stands for the phase of a queued entry that has a time; see rules.RedeliveryInDueOrder.
+const encodedQueuedByTime = 0x80
+
 // ErrMalformed is returned for an encoded state or Progress that cannot be decoded.
 var ErrMalformed = errors.New("malformed consumer state")
 
@@ -26,7 +29,7 @@ var ErrMalformed = errors.New("malformed consumer state")
 //	skip list (count, then distances), pending (count, then entries), paused (0 or 1), first unsent message, exhausted messages (a seqset)
 //
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
-// in phases with a timer, deadline - time + 1 (0 for never). Numbers are varints.
+// in phases with a timer or after encodedQueuedByTime, deadline - time + 1 (0 for never). Numbers are varints.
 func (s *State) AppendState(dst []byte) []byte {
 	if s.configJSON == "" {
 		s.configJSON = string(s.config.AppendJSON(nil))
@@ -84,8 +87,12 @@ const entryTailBytes = binary.MaxVarintLen32 + 1 + binary.MaxVarintLen64
 
 // appendTail appends the fields of an entry that are not deltas.
 func (e *entry) appendTail(dst []byte) []byte {
-	dst = append(binary.AppendUvarint(dst, uint64(e.deliveries)), byte(e.phase))
-	if e.phase < queued {
+	encoded := e.phase
+	if e.queuedByTime() {
+		encoded = encodedQueuedByTime
+	}
+	dst = append(binary.AppendUvarint(dst, uint64(e.deliveries)), byte(encoded))
+	if encoded < queued || encoded == encodedQueuedByTime {
 		dst = binary.AppendUvarint(dst, e.wait())
 	}
 	return dst
@@ -185,7 +192,8 @@ func (p *pendingSet) read(r *fields.Reader) {
 			seq: before.seq + r.Uvarint(), cseq: before.cseq + r.Uvarint(), last: before.last + r.Varint(),
 			deliveries: uint32(r.Uvarint()), phase: phase(r.Byte()), deadline: never,
 		}
-		if e.phase < queued {
+		if e.phase < queued || e.phase == encodedQueuedByTime {
+			e.phase = min(e.phase, queued)
 			if wait := r.Uvarint(); wait > 0 {
 				e.deadline = e.last + int64(wait-1)
 			}

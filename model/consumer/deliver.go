@@ -30,8 +30,8 @@ type delivery struct {
 	budget int
 }
 
-// Deliver delivers messages to one request: redeliveries first, in ascending order, then new messages. It emits a Handoff for each, then
-// Delivered and a Result.
+// Deliver delivers messages to one request: redeliveries first, in the order of becoming due, then new messages. It emits a Handoff for
+// each, then Delivered and a Result.
 //
 // StopCount with fewer messages than requested means that the work limit was reached; another Deliver may find more.
 func (s *State) Deliver(b *Batch, req Request) {

@@ -1,5 +1,7 @@
 package consumer
 
+import "weir/model/rules"
+
 // Deadline returns when Tick should be called next, in Unix nanoseconds, or false if there is no timer.
 func (s *State) Deadline() (int64, bool) {
 	e := s.pending.nextDue()
@@ -10,6 +12,22 @@ func (s *State) Deadline() (int64, bool) {
 		return e.deadline, true
 	}
 	return 0, false
+}
+
+// LatestDeadline returns when the last ack wait or NAK delay of the pending messages ends or has ended, in Unix nanoseconds, or 0 if there
+// is none. It costs O(pending).
+func (s *State) LatestDeadline() (latest int64) {
+	for _, e := range s.pending.entries[s.pending.head:] {
+		if e.phase == gone {
+			continue
+		}
+		for _, at := range [...]int64{e.deadline, s.policy.deadline(e.last, uint64(e.deliveries))} {
+			if at != never {
+				latest = max(latest, at)
+			}
+		}
+	}
+	return latest
 }
 
 // Tick runs up to TickMax timers that are due. A message whose ack wait or NAK delay has elapsed is queued for redelivery, or given up if
@@ -25,7 +43,7 @@ func (s *State) Tick(b *Batch) (ran uint64) {
 		if e.postponed() {
 			ran += TickMax/GiveUpMax - 1
 		}
-		s.requeue(b, e)
+		s.requeue(b, e, e.failedAt(b))
 	}
 	b.Visits += ran
 	s.wake(b, before)
@@ -33,9 +51,17 @@ func (s *State) Tick(b *Batch) (ran uint64) {
 	return ran
 }
 
+// failedAt returns when a message became due that has timed out, or is being refused.
+func (e *entry) failedAt(b *Batch) int64 {
+	if !b.Rules.Has(rules.RedeliveryInDueOrder) {
+		return atFront
+	}
+	return max(min(e.deadline, b.Time), e.last)
+}
+
 // requeue queues a message for redelivery, unless it has reached max_deliver or the filters no longer select it. An exhausted message stays in
 // the stream, but the ack floor passes it.
-func (s *State) requeue(b *Batch, e *entry) {
+func (s *State) requeue(b *Batch, e *entry, due int64) {
 	s.outcomes.failed(b, e)
 	switch last := e.phase.failed() || s.policy.exhausted(uint64(e.deliveries)); {
 	case last && !s.policy.deadLetters:
@@ -48,6 +74,6 @@ func (s *State) requeue(b *Batch, e *entry) {
 	case s.pending.blocked(e.seq):
 		s.pending.park(e, held)
 	default:
-		s.pending.park(e, queued)
+		s.pending.enqueue(e, due)
 	}
 }

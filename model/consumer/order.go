@@ -81,7 +81,7 @@ func (p *pendingSet) blocked(seq uint64) bool {
 func (p *pendingSet) unchain(seq uint64) {
 	l := p.chains.links[seq]
 	if next := p.find(p.chains.remove(seq)); next != nil && next.phase == held {
-		p.park(next, queued)
+		p.enqueue(next, atFront)
 	}
 	// A failed message of earlier rules is chained only while another is held for it, as on a replica that rebuilds its chains.
 	if l.next == 0 && !p.chains.failedBlock && p.failed.Contains(l.prev) {

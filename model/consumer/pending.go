@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"math"
 	"sort"
 
 	"weir/model/seqset"
@@ -36,11 +37,26 @@ type entry struct {
 	seq, cseq uint64
 	// last is the time of the last delivery, in-progress acknowledgement or late NAK with a delay, in Unix nanoseconds.
 	last int64
-	// deadline is when the phase times out, or never.
+	// deadline is when the phase times out, or never. For a queued entry it is when that became due, or atFront.
 	deadline int64
 	// deliveries is the delivery count, excluding released deliveries.
 	deliveries uint32
 	phase      phase
+}
+
+// atFront takes the place of the time at which a message became due if it has not failed: it was released, held or redirected. Such
+// messages go first. They cannot starve the others, as a failure sends each of them to the back.
+const atFront = never
+
+// queuedByTime reports whether an entry is queued, and not atFront.
+func (e *entry) queuedByTime() bool { return e.phase == queued && e.deadline != atFront }
+
+// turn returns the place of a queued entry among the redeliveries.
+func (e *entry) turn() hint {
+	if e.deadline == atFront {
+		return hint{at: math.MinInt64, seq: e.seq}
+	}
+	return hint{at: e.deadline, seq: e.seq}
 }
 
 // digest is the contribution of an entry to the digest of its set.
@@ -182,6 +198,15 @@ func (p *pendingSet) park(e *entry, in phase) {
 	p.update(e, to)
 }
 
+// enqueue queues an entry that became due at a time, which may be atFront.
+func (p *pendingSet) enqueue(e *entry, due int64) {
+	to := *e
+	to.phase, to.deadline = queued, due
+	if to != *e {
+		p.update(e, to)
+	}
+}
+
 // retime recomputes the deadlines of the entries whose ack wait is running.
 func (p *pendingSet) retime(r *policy) {
 	for i := p.head; i < len(p.entries); i++ {
@@ -216,7 +241,7 @@ func (p *pendingSet) schedule(e *entry) {
 			p.rebuildRedeliveries()
 			return
 		}
-		p.redeliveries.push(hint{seq: e.seq})
+		p.redeliveries.push(e.turn())
 	case e.deadline != never:
 		if p.deadlines.len() > 2*p.live+slack {
 			p.rebuildDeadlines()
@@ -230,7 +255,7 @@ func (p *pendingSet) rebuildRedeliveries() {
 	p.redeliveries.truncate()
 	for i := p.head; i < len(p.entries); i++ {
 		if e := &p.entries[i]; e.phase == queued {
-			p.redeliveries.add(hint{seq: e.seq})
+			p.redeliveries.add(e.turn())
 		}
 	}
 	p.redeliveries.order()
@@ -319,10 +344,11 @@ func (p *pendingSet) worthRebuilding(stale int) bool {
 	return stale > staleMin+(len(p.entries)-p.head)/entriesPerPop
 }
 
-// nextQueued returns the queued entry with the lowest sequence, or nil.
+// nextQueued returns the queued entry that became due first, or nil. Equal times come in the order of the sequences.
 func (p *pendingSet) nextQueued() *entry {
 	for p.redeliveries.len() > 0 {
-		if e := p.find(p.redeliveries.top().seq); e != nil && e.phase == queued {
+		top := p.redeliveries.top()
+		if e := p.find(top.seq); e != nil && e.phase == queued && e.turn() == top {
 			return e
 		}
 		if p.worthRebuilding(p.redeliveries.len() - p.queued) {

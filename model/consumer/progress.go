@@ -67,6 +67,9 @@ func (c *Capture) Progress() Progress {
 	p.Pending = slices.Grow(p.Pending, pending.live)
 	for _, e := range pending.entries {
 		o := Outstanding{Seq: e.seq, ConsumerSeq: e.cseq, Time: e.last, Deliveries: uint64(e.deliveries)}
+		if e.queuedByTime() {
+			o.Time = e.deadline
+		}
 		wait := c.policy.wait(o.Deliveries)
 		switch {
 		case e.phase == delayed:
@@ -76,7 +79,7 @@ func (c *Capture) Progress() Progress {
 		case wait > 0 && wait != never:
 			o.Time -= wait
 		default:
-			o.Due = e.last // there is no ack wait that could end
+			o.Due = o.Time // there is no ack wait that could end
 		}
 		p.Pending = append(p.Pending, o)
 		if e.phase == terminated {

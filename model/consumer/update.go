@@ -91,6 +91,14 @@ func (u *update) requeues(e *entry) bool {
 	return e.phase != gone && (e.phase >= queued || u.redirected)
 }
 
+// due returns since when a message that the update requeues is due. A new subscriber gets all in the order of the stream.
+func (u *update) due(e *entry) int64 {
+	if e.phase == queued && !u.redirected {
+		return e.deadline
+	}
+	return atFront
+}
+
 // postpones reports whether a message that the update requeues is left for Tick to give up.
 func (u *update) postpones(e *entry) bool {
 	return u.gradual && !e.phase.failed() && u.policy.exhausted(uint64(e.deliveries))
@@ -154,7 +162,7 @@ func (u *update) anticipate(e *entry, blocked bool) {
 	case blocked:
 		e.phase, e.deadline = held, never
 	default:
-		e.phase, e.deadline = queued, never
+		e.phase, e.deadline = queued, u.due(e)
 	}
 }
 
@@ -198,7 +206,7 @@ func (s *State) requeueAll(b *Batch, u *update) {
 		if b.Visits++; u.postpones(e) {
 			s.pending.update(e, e.overdue())
 		} else {
-			s.requeue(b, e)
+			s.requeue(b, e, u.due(e))
 		}
 	}
 }

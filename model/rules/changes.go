@@ -267,6 +267,10 @@ const (
 	// it may hold an erased one. Before, the receiver kept only those files that equalled the sender's.
 	CatchUpBySequence Change = 8
 
+	// RedeliveryInDueOrder: a message that times out or is refused records when it became due, and is redelivered in that order. The lowest
+	// sequence went first, so one that kept failing could take every redelivery.
+	RedeliveryInDueOrder Change = 8
+
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
 

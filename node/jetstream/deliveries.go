@@ -84,6 +84,8 @@ func (d *deliveries) Consumers(id ident.Group) []*consumer.State {
 	return d.groups.Get(id).Stream.Consumers()
 }
 
+func (d *deliveries) Wall() int64 { return d.step.Wall }
+
 func (d *deliveries) Fetch(id ident.Group, seq, ticket uint64) (msgstore.Msg, delivery.Presence) {
 	g := d.groups.Get(id)
 	if g == nil {

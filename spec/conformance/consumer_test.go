@@ -9,6 +9,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/oracle"
 )
 
@@ -37,6 +38,7 @@ func newConsumerRun(t *rapid.T) *consumerRun {
 		"allow_rollup_hdrs":    true,
 	}
 	r.oracle = oracle.New(createStream(t, r.config))
+	r.oracle.Version = rules.Latest
 	return &consumerRun{streamRun: r}
 }
 
@@ -177,11 +179,6 @@ func (r *consumerRun) ack() {
 	if body == "-NAK" && exhausted(c, d.seq) && differs("the refused last delivery ends at once, not when somebody asks for messages") {
 		return
 	}
-	for _, p := range c.Pending {
-		if body == "-NAK" && p.Queued && p.Seq > d.seq && differs("messages that are due again come in the order of the stream") {
-			return
-		}
-	}
 	if _, err := conn.Request(d.reply, []byte(body), requestTimeout); err != nil {
 		r.fatal("acknowledge %s with %q: %v", d.reply, body, err)
 	}
@@ -190,6 +187,7 @@ func (r *consumerRun) ack() {
 	case jsapi.AckAck, jsapi.AckTerm:
 		c.Ack(d.seq)
 	case jsapi.AckNak:
+		r.now++
 		c.Nak(r.now, d.seq, d.cseq, 0)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/oracle"
 )
 
@@ -19,6 +20,7 @@ func newRetentionRun(t *rapid.T) *consumerRun {
 		"max_msgs": oneOf(t, "max_msgs", -1, -1, 4), "allow_rollup_hdrs": true,
 	}
 	r.oracle = oracle.New(createStream(t, r.config))
+	r.oracle.Version = rules.Latest
 	return &consumerRun{streamRun: r}
 }
 

@@ -116,6 +116,9 @@ func (s *Stream) moveWaits(move func(start int64) int64) {
 				p.Due += move(p.Last) - p.Last
 			}
 			p.Last = move(p.Last)
+			if p.Since != 0 {
+				p.Since = move(p.Since)
+			}
 		}
 		if until := c.Config.PauseUntil; until != nil && int64(*until) > s.Clock {
 			c.paused = true

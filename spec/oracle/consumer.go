@@ -48,6 +48,8 @@ type Pending struct {
 	// Due is the redelivery time. Queued is set once the message is due, Delayed if Due comes from a nak with a delay.
 	Due             int64
 	Queued, Delayed bool
+	// Since is when a queued message timed out or was refused. It is 0 if it is queued for another reason, or has to wait for its subject.
+	Since int64
 	// Failed is why a queued message is not delivered again but waits for its dead letter; "" for other messages.
 	Failed string
 }
@@ -193,8 +195,10 @@ func (c *Consumer) UpdateConfig(config *jsapi.ConsumerConfig) {
 		return !matchesAny(c.stream.at(seq).Subject, config.Filters())
 	})
 	for _, p := range slices.Clone(c.Pending) {
-		if p.Queued || redirected {
-			c.again(p.Seq)
+		if redirected {
+			c.again(p.Seq, 0)
+		} else if p.Queued {
+			c.again(p.Seq, p.Since)
 		} else if rewaited && !p.Delayed {
 			c.find(p.Seq).Due = c.dueAt(p.Last, p.Deliveries)
 		}

@@ -10,8 +10,8 @@ import (
 	"weir/model/rules"
 )
 
-// Deliver hands out up to count messages of up to maxBytes in all (0: any): those that are due again first, in ascending
-// order, then new ones as long as max_ack_pending allows. It says why it stopped.
+// Deliver hands out up to count messages of up to maxBytes in all (0: any): those that are due again first, in the order of
+// becoming due, then new ones as long as max_ack_pending allows. It says why it stopped.
 func (c *Consumer) Deliver(now int64, count int, maxBytes uint64) ([]Handoff, effect.Stop) {
 	var out []Handoff
 	left := uint64(math.MaxUint64)
@@ -50,11 +50,15 @@ func (c *Consumer) next() (Handoff, effect.Stop) {
 		return Handoff{}, effect.StopPaused
 	}
 	h := Handoff{ConsumerSeq: c.Delivered.Consumer + 1, Pending: c.NumPending()}
-	for _, p := range c.Pending {
-		if p.Queued && p.Failed == "" && !c.blocked(p.Seq) {
-			h.Seq, h.Deliveries = p.Seq, p.Deliveries+1
-			return h, effect.StopCount
+	var due *Pending
+	for i, p := range c.Pending {
+		if p.Queued && p.Failed == "" && (due == nil || p.Since < due.Since) && !c.blocked(p.Seq) {
+			due = &c.Pending[i]
 		}
+	}
+	if due != nil {
+		h.Seq, h.Deliveries = due.Seq, due.Deliveries+1
+		return h, effect.StopCount
 	}
 	if h.Pending == 0 {
 		return h, effect.StopEmpty
@@ -104,7 +108,7 @@ func (c *Consumer) Release(seq, deliveries uint64) {
 		return
 	}
 	p.Deliveries--
-	c.again(seq)
+	c.again(seq, 0)
 }
 
 // dueAt is when a message is due again after its nth delivery.
@@ -127,7 +131,7 @@ func (c *Consumer) tick(now int64, toFailure bool) (timeouts uint64) {
 			return c.timedOutFinally(&o, now) && (o.Due < p.Due || o.Due == p.Due && o.Seq <= p.Seq)
 		}
 		if !p.Queued && p.Due <= now && !(toFailure && slices.ContainsFunc(c.Pending, stops)) {
-			c.again(p.Seq)
+			c.again(p.Seq, p.Due)
 			timeouts++
 		}
 	}
@@ -149,7 +153,7 @@ func (c *Consumer) deadline() int64 {
 }
 
 // again makes a pending message due, or ends it when it had its last delivery or is no longer selected.
-func (c *Consumer) again(seq uint64) {
+func (c *Consumer) again(seq uint64, since int64) {
 	p := c.find(seq)
 	if p.Failed == "" && c.spent(p) {
 		p.Queued, p.Failed = true, failedMaxDeliver
@@ -164,7 +168,10 @@ func (c *Consumer) again(seq uint64) {
 		c.finish(seq)
 		return
 	}
-	p.Queued, p.Delayed = true, false
+	p.Queued, p.Delayed, p.Since = true, false, since
+	if c.blocked(seq) || !c.stream.Version.Has(rules.RedeliveryInDueOrder) {
+		p.Since = 0
+	}
 }
 
 // spent reports whether a message has had its last delivery.
@@ -264,7 +271,7 @@ func (c *Consumer) Nak(now int64, seq, consumerSeq uint64, delay int64) {
 		return
 	}
 	if !p.Queued {
-		c.again(seq)
+		c.again(seq, min(now, p.Due))
 	}
 }
 

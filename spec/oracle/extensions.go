@@ -70,7 +70,7 @@ func (c *Consumer) giveUp(p Pending, stored bool) {
 func (c *Consumer) DeadLetter(now int64, seq uint64) (stored bool) {
 	s, p := c.stream, c.find(seq)
 	if p != nil && c.timedOutFinally(p, now) {
-		c.again(seq)
+		c.again(seq, p.Due)
 	}
 	if p == nil || p.Failed == "" {
 		return false

@@ -11,28 +11,6 @@ import (
 // orderDifferences are the rows of the table of differences that mostly concern who gets a message, and when.
 var orderDifferences = []difference{
 	{
-		what: "redeliveries come in the order of the stream",
-		why:  "The reference server redelivers in the order in which messages became due, so that a newer message can overtake an older one.",
-		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}
-			api CONSUMER.CREATE.S.c {"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}
-			pub s.a x
-			pub s.a x
-			next S.c {"no_wait":true,"batch":2}
-			ack -NAK
-			wait 40s
-			next S.c {"no_wait":true}`,
-		reference: `$JS.ACK.S.c.2.2.3`, weir: `$JS.ACK.S.c.2.1.3`,
-		explains: func(_ *sequence, want, got []delivery) bool {
-			w, g := ackReplies(want), ackReplies(got)
-			for i := range min(len(w), len(g)) {
-				if w[i].StreamSeq != g[i].StreamSeq {
-					return w[i].Consumer == g[i].Consumer && w[i].Delivered > 1 && g[i].Delivered > 1 && g[i].StreamSeq < w[i].StreamSeq
-				}
-			}
-			return false
-		},
-	},
-	{
 		what: "requests of a priority group keep their order when one of them expires",
 		why:  "The reference server moves the oldest waiting request to the end when it finds an expired one while it can serve none.",
 		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"]}

@@ -75,8 +75,8 @@ func createConsumer(stream, name, options string) Request {
 
 // Bounds tries sizes just below, at and above the server's named bounds. Each step has a stream of its own, and either probes a limit
 // on requests or takes a load of a critical size through publishing, mirroring, delivery and removal. Every request is idempotent and
-// repeated until it succeeds, so work that gets stuck at a bound shows as a run without progress. Most runs end with a bound
-// in time, the inactive threshold.
+// repeated until it succeeds, so work that gets stuck at a bound shows as a run without progress. Most runs end with bounds
+// in time: the wait for a retry, and the inactive threshold.
 type Bounds struct{ done bool }
 
 // StartBounds runs p.Bounds on a client that nothing else uses.
@@ -86,6 +86,7 @@ func StartBounds(client Client, p *plan.Plan) *Bounds {
 		l := &boundLoad{client: client, plan: p, name: fmt.Sprint("BOUNDS", i)}
 		steps = append(steps, l.steps(keyed.Key(key).Rand("bounds"))...)
 	}
+	steps = append(steps, retrySteps(client, p)...)
 	if r := keyed.Key(p.Seed).Rand("inactivity"); r.Chance(700) {
 		steps = append(steps, inactivitySteps(client, p, r)...)
 	}

@@ -28,8 +28,8 @@ type activeConsumer struct {
 	// proposals are the Delivers in flight, InFlightMax at most. Requests do not expire while there are any, because they may
 	// bring messages for them.
 	proposals []proposal
-	// active is when a client last showed interest, delivered when a message was last sent.
-	active, delivered int64
+	// active is when a client last showed interest, or until when it may be busy with a message.
+	active int64
 	// armed is the deadline in the heap that counts, 0 for none; ticked is when tick was last called.
 	armed, ticked int64
 	// retryAt is when proposals may be made again after one was refused; 0 when they may be made.
@@ -48,7 +48,7 @@ type activeConsumer struct {
 
 func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer {
 	scope := s.env.ReplyScope(k.group)
-	c := &activeConsumer{shared: s, key: k, stream: scope + state.Stream(), scopeBytes: len(scope), name: state.Name(), active: s.now, delivered: s.now}
+	c := &activeConsumer{shared: s, key: k, stream: scope + state.Stream(), scopeBytes: len(scope), name: state.Name(), active: s.now}
 	c.pull = puller{shared: s, consumer: c}
 	c.rate = newRateLimiter(c, state)
 	c.out = outbox{shared: s, consumer: c}
@@ -306,8 +306,8 @@ func (c *activeConsumer) idleAt() int64 {
 	return after(c.active, threshold)
 }
 
-// retire proposes to delete a consumer that has been idle for its inactive threshold. Messages that a pull client may still be processing
-// extend the threshold by their ack wait.
+// retire proposes to delete a consumer that has been idle for its inactive threshold. For a pull consumer that counts from the last
+// deadline of its pending messages, until which a client may be processing one or waiting for its retry.
 func (c *activeConsumer) retire() {
 	threshold := c.threshold()
 	if threshold <= 0 {
@@ -330,9 +330,8 @@ func (c *activeConsumer) retire() {
 			c.active = c.now // there is interest: the threshold counts from when it ends
 			return
 		}
-		state := c.state()
-		if state != nil && state.NumAckPending() > 0 && c.now < after(after(c.delivered, longestWait(c.config)), threshold) {
-			c.active = after(c.delivered, longestWait(c.config))
+		if busy := c.busyUntil(); c.now < after(busy, threshold) {
+			c.active = busy
 			return
 		}
 		c.active = c.now
@@ -341,13 +340,14 @@ func (c *activeConsumer) retire() {
 	c.env.Propose(c.key.group, &c.command)
 }
 
-// longestWait is the longest time that the consumer gives a client to acknowledge.
-func longestWait(config *jsapi.ConsumerConfig) int64 {
-	wait := config.AckWait
-	for _, d := range config.BackOff {
-		wait = max(wait, d)
+// busyUntil returns the monotonic time of the last deadline of the pending messages, or of the last activity if there is none.
+func (c *activeConsumer) busyUntil() int64 {
+	if state := c.state(); state != nil {
+		if latest := state.LatestDeadline(); latest != 0 {
+			return after(c.now, latest-c.env.Wall())
+		}
 	}
-	return int64(wait)
+	return c.active
 }
 
 // after returns at+nanos, saturating on overflow.
@@ -361,8 +361,10 @@ func after(at, nanos int64) int64 {
 
 // Active reports that a client of a consumer did something, such as an acknowledgement.
 func (d *Dispatcher) Active(now int64, group ident.Group, id uint64) {
+	d.now = now
 	if c := d.find(group, id); c != nil {
 		c.active = now
+		c.arm(c.idleAt()) // the timer may be waiting for a deadline that this ends
 	}
 }
 

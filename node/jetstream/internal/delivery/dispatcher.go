@@ -83,6 +83,8 @@ type Env interface {
 	Consumer(group ident.Group, id uint64) *consumer.State
 	// Consumers returns the states of all consumers of a stream, in an order that depends on the stream alone.
 	Consumers(group ident.Group) []*consumer.State
+	// Wall returns the time in Unix nanoseconds, by which the deadlines in these states pass.
+	Wall() int64
 	// Fetch gets the bytes of a message. What it returns is valid until the next call of any method.
 	Fetch(group ident.Group, seq, ticket uint64) (msgstore.Msg, Presence)
 	// Propose adds a command to the group's next entry and reports whether it was accepted. It does not retain c. If the outcome of a

@@ -280,7 +280,7 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 		return
 	}
 	o.restartAckWait(it)
-	o.sentStream, o.consumer.delivered = it.streamSeq, o.now
+	o.sentStream = it.streamSeq
 	o.unchecked += size
 	if it.request == nil {
 		switch push := o.consumer.push; {

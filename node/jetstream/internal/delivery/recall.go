@@ -168,7 +168,7 @@ func (o *outbox) allCongested() bool {
 	return !slices.ContainsFunc(waiting[:min(len(waiting), standInsMax)], keepsUp)
 }
 
-// adoptRecalled passes the read of a recalled message on to its new delivery. Redeliveries ascend, so earlier messages will not come.
+// adoptRecalled passes the read of a recalled message on to its new delivery. Released messages ascend, so earlier ones will not come.
 func (o *outbox) adoptRecalled(it *item) {
 	for len(o.recalled) > 0 && o.recalled[0].streamSeq <= it.streamSeq {
 		first := &o.recalled[0]

@@ -126,6 +126,8 @@ func (w *fakeWorld) Consumer(_ ident.Group, id uint64) *consumer.State {
 
 func (w *fakeWorld) Consumers(ident.Group) []*consumer.State { return w.states }
 
+func (w *fakeWorld) Wall() int64 { return w.now }
+
 func (w *fakeWorld) stored(seq uint64) msgstore.Msg {
 	m := w.stream.messages[seq-1]
 	return msgstore.Msg{Subject: []byte(m.subject), Header: []byte(m.header), Payload: make([]byte, m.size)}
