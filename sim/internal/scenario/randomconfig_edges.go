@@ -88,7 +88,9 @@ func (m *randomConfig) pullWhilePaused(r *keyed.Rand) {
 	until := serverTime(world.Epoch + m.client.Now() + millis(r.Between(200, 3000)))
 	m.api("CONSUMER.PAUSE."+m.spec.Name+"."+m.consumer(r), object{"pause_until": until}, func(json.RawMessage) {
 		m.publish(r)
-		m.pull(r)
+		if len(m.consumers) > 0 { // the last one may have been deleted meanwhile
+			m.pull(r)
+		}
 	})
 }
 
