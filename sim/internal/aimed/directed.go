@@ -135,10 +135,13 @@ func readAtRestarts(p *plan.Plan, r *keyed.Rand) {
 
 // cutPowerAfterFailedSync fails one sync under load, and cuts the power when the next process has written behind it.
 func cutPowerAfterFailedSync(p *plan.Plan, r *keyed.Rand) {
-	for _, at := range []int64{2_000, 4_000, 6_000} {
-		add(p, plan.Fault{AtMillis: at, DurMillis: 200, Kind: plan.FaultError, Disk: "sync", N: 1, On: keyed.Pick(r, "", "groups")}, 200)
-		add(p, plan.Fault{AtMillis: at + int64(r.Between(300, 900)), DurMillis: 1, Kind: plan.FaultCrash, Disk: memfs.LoseAll.String()}, 1)
-		repeat(p, r, plan.OpPub, at-200, at+600, 10)
+	// A hole remains only if the lost write has a sector that the next one does not touch.
+	p.Disk.SectorBytes, p.Node.CheckpointBytes = 512, 256
+
+	for at := int64(2_000); at < 9_000; at += 1_000 {
+		add(p, plan.Fault{AtMillis: at, DurMillis: 100, Kind: plan.FaultError, Disk: "sync", On: keyed.Pick(r, "", "groups", "groups"), N: 1}, 100)
+		add(p, plan.Fault{AtMillis: at + int64(r.Between(300, 600)), DurMillis: 1, Kind: plan.FaultCrash, Disk: memfs.LoseAll.String()}, 1)
+		repeat(p, r, plan.OpPub, at-100, at+400, 10)
 	}
 }
 
