@@ -191,9 +191,10 @@ func (t *ticker) reachable(server ident.Server) bool {
 	return server == t.config.Server || p != nil && !p.Silent
 }
 
-// stuck reports whether a group is not ticked although it is not quiescent.
+// stuck reports whether a group is not ticked although it is not quiescent, or awaits the timeout of a transfer.
 func (t *ticker) stuck(g *Group) bool {
 	r := g.Replica
 	alone := r.IsLeader() && len(r.Members()) == 1
-	return t.config.clustered() && !g.ticker.awake && !r.Quiesced() && !alone && r.Broken() == nil
+	needsTicks := !r.Quiesced() && !alone || r.Transferring()
+	return t.config.clustered() && !g.ticker.awake && needsTicks && r.Broken() == nil
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"weir/spec/ident"
 )
 
 // TestProposalThatMayBeInASnapshotIsNotUndone deposes a leader before it learns that its proposal was replicated. The next leader commits
@@ -73,6 +75,9 @@ func TestTransferOutlastsALateTimeoutNow(t *testing.T) {
 	r.Receive(0, &pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(r.ID()), Term: new(r.Term()), Index: new(r.LastIndex())}, a)
 	if almostATimeout(); !r.Transferring() {
 		t.Error("the leader accepts commands while its successor may be campaigning")
+	}
+	if silent, _ := r.Member(2); r.canQuiesce([]ident.Server{silent.Server}) {
+		t.Error("the leader would quiesce, and never end the transfer")
 	}
 	if almostATimeout(); r.Transferring() || !r.Serving() {
 		t.Errorf("after the successor stayed silent: transferring %v, serving %v", r.Transferring(), r.Serving())
