@@ -90,7 +90,11 @@ func (c *Copier) continues(q *request) bool {
 	}
 	// With a clock that is behind, messages from after the restore get that timestamp too.
 	restored := origin.Epoch().ID == 0 && entry.WasRestored() && entry.Created > q.copiedAt
-	if previous, _ := c.env.Predecessor(q.group); !restored && previous != q.incarnation {
+	previous, _ := c.env.Predecessor(q.group)
+	succeeds := restored || previous == q.incarnation
+	// An origin names one predecessor. A crash during a rescue begins a further epoch, possibly before the copy has seen the last.
+	mayDescend := origin.Epoch().Rescued && origin.Epoch().Previous != 0
+	if !succeeds && !mayDescend {
 		return false
 	}
 
@@ -102,7 +106,7 @@ func (c *Copier) continues(q *request) bool {
 	}
 
 	_, stored := origin.Get(q.position)
-	return q.source == "" && !stored && origin.Epoch().Shared >= q.position && !c.isAnotherStream(q)
+	return succeeds && q.source == "" && !stored && origin.Epoch().Shared >= q.position && !c.isAnotherStream(q)
 }
 
 // isAnotherStream reports whether the origin of a restored copy is not the one that it has copied, although it has messages that are as old.

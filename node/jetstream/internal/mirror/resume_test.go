@@ -197,3 +197,39 @@ func TestCopiesNoticeThatAnExternalOriginHasLostItsLastMessages(t *testing.T) {
 		}
 	}
 }
+
+// A server that crashes during a rescue begins a second epoch, and the origin then no longer names the one that its mirror knows.
+func TestMirrorFollowsTwoEpochsUnlessItsMessagesAreLost(t *testing.T) {
+	for lost, want := range map[bool]string{false: "a b c d", true: "a b"} {
+		w, origin := fedWorld(jsapi.LimitsRetention)
+		config := copying()
+		config.Name, config.Mirror = "MIRROR", &jsapi.StreamSource{Name: "O"}
+		w.create(config, 1)
+		mirror := w.byName("MIRROR")
+		origin.raise()
+		mirror.raise()
+		w.tick(1e9)
+
+		origin.publish("a")
+		w.tick(1e9)
+		goBack := w.save(origin)
+		w.tick(1e9)
+		origin.publish("b")
+		w.tick(1e9)
+		if w.lead("O", 0); lost {
+			goBack()
+		}
+
+		for _, subject := range []string{"c", "d"} {
+			w.tick(1e9)
+			origin.propose(&command.Command{Kind: command.BeginEpoch}, nil)
+			origin.publish(subject)
+			w.apply(origin)
+		}
+		w.lead("O", 2)
+		w.tick(2 * retryMaxNanos)
+		if got := mirror.subjects(); got != want {
+			t.Errorf("with b lost (%v) the mirror has %q, want %q", lost, got, want)
+		}
+	}
+}

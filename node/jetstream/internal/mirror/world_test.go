@@ -121,7 +121,12 @@ func (s *fakeServer) Incarnation(group ident.Group) uint64 {
 	return uint64(group) ^ s.byGroup(group).machine.Epoch().ID
 }
 
-func (s *fakeServer) Predecessor(ident.Group) (incarnation, shared uint64) { return 0, 0 }
+func (s *fakeServer) Predecessor(group ident.Group) (incarnation, shared uint64) {
+	if epoch := s.byGroup(group).machine.Epoch(); epoch.Rescued {
+		return uint64(group) ^ epoch.Previous, epoch.Shared
+	}
+	return 0, 0
+}
 
 func (s *fakeServer) Lineage(ident.Group) stream.Lineage { return "" }
 
