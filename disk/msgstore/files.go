@@ -335,6 +335,9 @@ func (f *Files) syncBlock(id BlockID) error {
 // errMissing means that a block has no file.
 var errMissing = fmt.Errorf("is missing: %w", ErrCorrupt)
 
+// IsMissing reports whether err says that a block has no file.
+func IsMissing(err error) bool { return errors.Is(err, errMissing) }
+
 // missing distinguishes a missing block from other errors.
 func missing(id BlockID, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

@@ -38,6 +38,8 @@ type Group struct {
 	AtStop StateDigest
 	// Damage is set if durable data is corrupt or missing, which makes the group unusable. The other fields hold what could be read.
 	Damage error
+	// Incomplete says that the Damage is a missing log or missing files, which a crash during the group's removal leaves too.
+	Incomplete bool
 }
 
 // Replayer is the storage of an engine that is being created, for groups with Log.Unread. Nothing else runs yet, so its calls may block.

@@ -21,6 +21,7 @@ import (
 // recovery is the progress from the groups on the disk to those that a current catalog places here.
 type recovery struct {
 	unclaimed  map[ident.Group]*event.Group // recovered groups that the catalog has not named yet
+	incomplete []*Group                     // see holdIncomplete
 	reading    bool                         // a read barrier on the catalog is in flight
 	installing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
 	detached   bool                         // the streams do not follow the catalog's replica; see detach.go
@@ -187,6 +188,7 @@ func (gs *Groups) awaitCurrentCatalog() {
 		gs.attach()
 		gs.dropUnclaimed()
 		gs.status.catalogCurrent = true
+		gs.resolveIncomplete()
 		own := gs.catalog.Server(gs.config.Server)
 		gs.status.wasMember = own == nil || !own.Removed
 		for _, g := range slices.Clone(gs.running) {
@@ -210,7 +212,7 @@ func (gs *Groups) dropUnclaimed() {
 			gs.setAside(entry)
 			continue
 		}
-		gs.dropLog(id)
+		gs.dropUnstarted(gs.recovery.unclaimed[id])
 	}
 	gs.recovery.unclaimed = nil
 }

@@ -83,18 +83,54 @@ func (gs *Groups) startLocalReplica(g *Group) {
 		gs.dropLog(g.ID) // of its time in a cluster, in which the old messages would otherwise come back
 		found = nil
 	}
+
 	err := gs.startStream(g, found)
-	if err == nil {
-		return
+	switch {
+	case err == nil:
+	case errors.Is(err, errNoStorage):
+		g.kept = found
+		gs.reportUnstarted(g, err)
+	case found != nil && found.Incomplete && !gs.status.catalogCurrent:
+		gs.holdIncomplete(g, err)
+	default:
+		gs.reportUnstarted(g, err)
 	}
+}
+
+// holdIncomplete stops a stream that lacks its log or its files, without an alarm. Both are removed at the same time, so only a current
+// catalog can tell damage from a removal that a crash has interrupted.
+func (gs *Groups) holdIncomplete(g *Group, err error) {
+	gs.noteStopped(g)
+	gs.repairs.Unavailable(g.ID, err)
+	gs.recovery.incomplete = append(gs.recovery.incomplete, g)
+	if gs.config.clustered() {
+		gs.capture(g)
+	}
+}
+
+// resolveIncomplete reports the streams of holdIncomplete that a current catalog still places here, and finishes the removal of the others.
+func (gs *Groups) resolveIncomplete() {
+	for _, g := range gs.recovery.incomplete {
+		switch {
+		case !gs.has(g):
+		case gs.placedHere(g.Entry):
+			cause := g.Health.Cause()
+			gs.repairs.Watch(g.ID)
+			gs.reportUnstarted(g, cause)
+		default:
+			gs.applyPlacement(g, g.Entry)
+		}
+	}
+	gs.recovery.incomplete = nil
+}
+
+// reportUnstarted stops a stream whose replica could not start, and logs why.
+func (gs *Groups) reportUnstarted(g *Group, err error) {
 	if gs.config.clustered() && !errors.Is(err, errNoStorage) {
 		// In a cluster the replica can be replaced from the others, who get this server's publishes meanwhile.
 		gs.repairs.Fence(g.ID, err)
 		gs.capture(g)
 		return
-	}
-	if errors.Is(err, errNoStorage) {
-		g.kept = found
 	}
 	gs.noteStopped(g)
 	gs.repairs.Unavailable(g.ID, err)
@@ -126,7 +162,7 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	}
 	if initial.staleLog {
 		// The log belongs to a replica that has been removed from the group.
-		gs.dropLog(g.ID)
+		gs.dropUnstarted(found)
 		found = nil
 	}
 	g.Stream = gs.newMachine(g.Entry, initial.config, initial.version)

@@ -33,6 +33,18 @@ func (gs *Groups) setAside(entry *meta.Stream) {
 	gs.drops[len(gs.drops)-1].Asides = []event.Aside{aside}
 }
 
+// dropUnstarted drops a recovered replica that the catalog has ended. If its stream lives on, an earlier process may have been about to set
+// it aside, for reasons that only a running replica shows. So intact data is kept.
+func (gs *Groups) dropUnstarted(found *event.Group) {
+	entry := gs.catalog.ByGroup(found.ID)
+	hasData := found.Checkpoint.Index > 0 || found.Log.HardState.Commit > 0
+	if entry != nil && hasData && found.Damage == nil {
+		gs.setAside(entry)
+		return
+	}
+	gs.dropLog(found.ID)
+}
+
 // entryInLog returns a catalog entry for a recovered stream by the metadata in its log, or nil if that is unreadable.
 func (gs *Groups) entryInLog(found *event.Group) *meta.Stream {
 	var m StreamMetadata

@@ -82,7 +82,7 @@ func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 			continue
 		}
 		lost := fmt.Errorf("the log has no trace of the group: %w", wal.ErrCorrupt)
-		orphans = append(orphans, event.Group{ID: ident.Group(id), NextBlock: 1, Damage: lost})
+		orphans = append(orphans, event.Group{ID: ident.Group(id), NextBlock: 1, Damage: lost, Incomplete: true})
 	}
 	return orphans, nil
 }
@@ -92,6 +92,7 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	g := event.Group{ID: log.ID, Log: log, NextBlock: 1, Damage: damage}
 	files := s.files(log.ID)
 	state, err := s.loadCheckpoint(log.ID, files)
+	noCheckpoint := err == nil && state.Index == 0
 	if err == nil && state.Index < log.Compact {
 		// The log gave up entries only once a checkpoint covered them, so a newer checkpoint has been lost.
 		err = fmt.Errorf("the newest readable checkpoint is at index %d, the log begins after index %d: %w",
@@ -122,7 +123,7 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 		err = fmt.Errorf("%w: %w", errInaccessible, err)
 	}
 	if err != nil && g.Damage == nil {
-		g.Damage = err
+		g.Damage, g.Incomplete = err, noCheckpoint || msgstore.IsMissing(err)
 	}
 	return g
 }

@@ -38,6 +38,8 @@ func (k *Keeper) Irreplaceable(g Group, unstarted bool) bool {
 		return true
 	case k.leftBehind(g) || k.movedAway(entry) && k.unsurpassed(g):
 		return true
+	case !k.movedAway(entry) && r.Broken() == nil && !g.hadLeader:
+		return true // an earlier process has asked for its replacement, perhaps because it had diverged
 	}
 
 	// An only voter takes part in its own move. If it has missed that, its volume is an old one, and that of its successor may be too.

@@ -137,7 +137,7 @@ func (k *Keeper) witness(id ident.Group, at event.Position) {
 	if at.Created == old.Created && inLog(at).Before(inLog(old)) {
 		at.Term, at.Index = old.Term, old.Index
 	}
-	if at.Created == old.Created && at.Resumed.Term <= old.Resumed.Term {
+	if at.Created == old.Created && (at.Resumed.Term <= old.Resumed.Term || k.holdsLeftBehind(id)) {
 		at.Resumed = old.Resumed
 	}
 
@@ -146,6 +146,7 @@ func (k *Keeper) witness(id ident.Group, at event.Position) {
 		assert.True(at.Created > old.Created || !inLog(at).Before(inLog(old)), "a witnessed position does not go back", uint64(id))
 		k.witnessed[id] = at
 		k.unsaved = true
+		k.urgent = k.urgent || at.Resumed != old.Resumed
 	}
 }
 
@@ -202,7 +203,7 @@ func (k *Keeper) Save() {
 		_, known := k.env.Group(id)
 		return !known && k.env.Catalog().Deleted(id, k.config.Server)
 	})
-	k.unsaved, k.saving = false, true
+	k.unsaved, k.urgent, k.saving = false, false, true
 	k.env.Submit(event.Op{Kind: event.SavePositions, Positions: maps.Clone(k.witnessed)})
 }
 
@@ -217,7 +218,9 @@ func (k *Keeper) Tick() {
 	k.ticks++
 	k.endSurveyIfDue()
 	k.InformWitnesses()
-	if k.ticks%witnessSaveTicks == 0 && !k.saving {
+
+	// Where a stream has resumed may be all that keeps a snapshot from replacing a newer copy.
+	if due := k.urgent || k.ticks%witnessSaveTicks == 0; due && !k.saving {
 		k.Save()
 	}
 }

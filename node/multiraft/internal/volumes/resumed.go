@@ -6,6 +6,7 @@ import (
 	"weir/model/rules"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/ident"
 )
 
 // Raft shows a replica that the others have lost its entries only if a leader sends it others in their place. A replica that gets a
@@ -42,6 +43,13 @@ func (k *Keeper) resumed(g Group) event.Election {
 func (k *Keeper) leftBehind(g Group) bool {
 	own, election := g.Replica.Committed(), k.resumed(g)
 	return own.Term < election.Term && own.Index > election.After
+}
+
+// holdsLeftBehind reports whether a group has a replica here that is leftBehind. A later election must not replace the one that shows it:
+// the others may have outgrown its log by then.
+func (k *Keeper) holdsLeftBehind(id ident.Group) bool {
+	g, known := k.env.Group(id)
+	return known && g.Replica != nil && k.leftBehind(g)
 }
 
 // unsurpassed reports whether a voter has been out of touch since the start, and no server has reported more than it has committed.

@@ -78,6 +78,7 @@ type Keeper struct {
 	// witnessed is the newest position that each stream is known to have reached while it had one voter, and where it has resumed.
 	witnessed  map[ident.Group]event.Position
 	unsaved    bool
+	urgent     bool // what is unsaved includes where a stream has resumed
 	saving     bool
 	advanced   []ident.Group // unreplicated streams here of whose position the witnesses have yet to hear
 	informedAt int64         // monotonic
