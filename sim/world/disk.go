@@ -48,9 +48,6 @@ func (s *submitter) Submit(ops []event.Op) {
 		if ops[i].Kind.Log() {
 			m.submitted(&ops[i])
 		}
-		if ops[i].Kind == event.Drop {
-			m.monitor.Dropping(ops[i].Group)
-		}
 		m.workers[at].queue = append(m.workers[at].queue, ops[i])
 	}
 	for at := range m.workers {

@@ -360,6 +360,9 @@ func (m *machine) step(in ...event.Input) {
 	m.monitor.Stepped()
 	if m.Node != nil {
 		m.w.Watcher.Stepped(m.Index, m.Node.Engine())
+		if m.w.Invariants.FoundedTwice() && m.w.Yields(m.Index) {
+			m.pushLife(sched.Event{At: m.w.now, Kind: evYield})
+		}
 		m.triggerSuspensions()
 	}
 }

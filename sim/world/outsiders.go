@@ -55,3 +55,13 @@ func (w *World) Yield(server int) error {
 	m.monitor = w.Invariants.Attach(&m.Machine)
 	return err
 }
+
+// rejoin restarts a server that Yields as a new one, once its disk works.
+func (m *machine) rejoin() {
+	if len(m.active) > 0 {
+		return
+	}
+	if m.refused = m.w.Yield(m.Index); m.refused == nil {
+		m.boot(0)
+	}
+}

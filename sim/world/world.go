@@ -50,6 +50,7 @@ const (
 	evLine
 	evFlushed
 	evSuspend
+	evYield
 )
 
 // Clients is the other end of the connections.
@@ -274,7 +275,7 @@ func (w *World) RunUntil(limit int64, done func() bool) bool {
 func (w *World) handle(e *sched.Event) {
 	m := w.machines[e.Node]
 	switch e.Kind {
-	case evOpened, evToNode, evHangup, evClosed, evFlushed, evWake, evDisk, evIdle, evReaders, evSync, evUpgrade:
+	case evOpened, evToNode, evHangup, evClosed, evFlushed, evWake, evDisk, evIdle, evReaders, evSync, evUpgrade, evYield:
 		if e.Gen != m.Gen || m.Node == nil {
 			return
 		}
@@ -344,6 +345,8 @@ func (m *machine) handle(e *sched.Event) {
 			m.w.trace.Add(trace.Woke, uint64(m.mono()), 0, nil)
 			m.step(event.Input{Kind: event.Woke})
 		}
+	case evYield:
+		m.rejoin()
 	case evDisk:
 		m.diskEnd(int(e.Conn))
 	case evIdle:

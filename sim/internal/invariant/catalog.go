@@ -10,7 +10,6 @@ import (
 	"weir/model/meta"
 	"weir/node/replica"
 	"weir/spec/ident"
-	"weir/transport/peerwire"
 )
 
 // The catalog decides which streams exist and where they are placed. A server may act on a decision only once it is committed and known
@@ -88,6 +87,7 @@ func (m *Monitor) Catalog() *meta.Machine {
 // step.
 func (ch *Checker) checkCatalog(m *Monitor) {
 	d, c := &ch.decisions, m.Catalog()
+	ch.founding.formed = ch.founding.formed || c != nil && c.Formed()
 	for _, gone := range d.dropped[m.Index] {
 		ch.checkDrop(m, c, gone)
 	}
@@ -338,18 +338,5 @@ func (ch *Checker) checkServing(m *Monitor, r *replica.Replica) {
 	if at := ch.decisions.looked[m.Index]; at < ch.decisions.atStart[m.Index] {
 		ch.Violate("serves-by-old-catalog", "node %d serves group %d and knows the catalog up to entry %d, %d was committed when it started",
 			m.Index, r.Group(), at, ch.decisions.atStart[m.Index])
-	}
-}
-
-// CheckFounder checks that the server's hello names the one catalog that the cluster was founded with.
-func (m *Monitor) CheckFounder(hello *peerwire.Hello) {
-	ch := m.checker
-	switch {
-	case hello.Catalog == 0 || hello.Catalog == ch.catalogOf:
-	case ch.catalogOf == 0:
-		ch.catalogOf = hello.Catalog
-	default:
-		ch.Violate("second-catalog", "node %d has the catalog founded by %s, that of the cluster was founded by %s",
-			m.Index, hello.Catalog.Short(), ch.catalogOf.Short())
 	}
 }

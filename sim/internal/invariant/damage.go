@@ -4,12 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"weir/disk/memfs"
 	"weir/disk/vfs"
-	"weir/disk/wal"
 	"weir/node/event"
-	"weir/node/storage"
-	"weir/spec/ident"
 )
 
 // A cluster repairs what a server has written wrongly as it does what a disk has damaged, and no client notices. So each report of damage,
@@ -32,7 +28,7 @@ var damageReports = []damageReport{
 	{[]string{"may be wrong", "is disputed", "differs from the majority", "can not restore the state"}, (*Monitor).anyMayHaveForgotten},
 	{
 		[]string{"corrupt record", "is damaged", "cannot be read", "has been repaired", "on this server is stopped"},
-		(*Monitor).mayFindDamage,
+		(*Monitor).diskDamaged,
 	},
 }
 
@@ -78,27 +74,3 @@ func (m *Monitor) anyMayHaveForgotten() bool {
 // mayDoubtSuccessor reports whether the server may have to keep a replica that the catalog has ended. After a start it cannot tell a
 // successor that has not reported from one on an old volume.
 func (m *Monitor) mayDoubtSuccessor() bool { return m.restarted() || m.anyMayHaveForgotten() }
-
-// mayFindDamage reports whether the server's own files may be wrong. A crash in the middle of a deletion leaves a group's log without its
-// files, or the reverse, which the server reports as damage until its catalog has come to that deletion again.
-func (m *Monitor) mayFindDamage() bool { return m.diskDamaged() || m.halfDropped }
-
-// hasRemains reports whether the disk has the log or the directory of a group that the server has begun to remove.
-func (m *Monitor) hasRemains() bool {
-	if len(m.dropped) == 0 {
-		return false
-	}
-
-	image := m.Disk.Crash(memfs.KeepAll, 0) // calls on the disk itself count towards its faults
-	log, err := m.ScanLog(image)
-	if err != nil {
-		return true // it cannot be ruled out
-	}
-	return slices.ContainsFunc(m.dropped, func(group ident.Group) bool {
-		_, err := image.List(Dir + "/" + storage.GroupDir(group))
-		return err == nil || slices.ContainsFunc(log.Groups, func(g wal.Group) bool { return g.ID == group })
-	})
-}
-
-// Dropping records that the server has ordered the removal of a group's files, which it does no later than that of its log.
-func (m *Monitor) Dropping(group ident.Group) { m.dropped = append(m.dropped, group) }

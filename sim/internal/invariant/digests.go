@@ -87,6 +87,9 @@ func (m *Monitor) SpoiledCatalog() {
 // be replaced by copies of the leader's, so that clients need not notice.
 func (m *Monitor) Logged(text string) {
 	m.checkDamageReport(text)
+	if strings.HasSuffix(text, "bootstrapped by this server") {
+		m.noteBootstrap()
+	}
 
 	spoiled := m.checker.digests.spoiled
 	if spoiled != 0 && spoiled&(1<<m.Index) == 0 && strings.Contains(text, "differs from that of the other replicas") {

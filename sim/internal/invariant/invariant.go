@@ -111,7 +111,7 @@ type Checker struct {
 	elections    elections
 	versions     versions
 	rescued      []ident.Group // see Rescuing
-	catalogOf    ident.Server  // founder of the catalog; 0 before it is founded
+	founding     founding
 
 	violation *Violation
 	deferred  *Violation // reported by Conclude
@@ -177,10 +177,6 @@ type Monitor struct {
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
 	lockedLife uint64
 
-	// dropped are the groups that the server has begun to remove. halfDropped is set if it has started on remains of one of them.
-	dropped     []ident.Group
-	halfDropped bool
-
 	// Spoiled is a group whose state in memory a fault has corrupted, or 0. The monitor clears it when the state is repaired.
 	Spoiled ident.Group
 	// Forgot is set by a fault that silently loses synced data. The monitor clears it at the next start.
@@ -190,7 +186,6 @@ type Monitor struct {
 // Starting is called before the server recovers its disk.
 func (m *Monitor) Starting() {
 	m.Spoiled = 0
-	m.halfDropped = m.hasRemains()
 	m.checker.decisions.restart(m.Index, m.checker.raft.commits[CatalogGroup])
 }
 

@@ -19,6 +19,9 @@ import (
 //
 // The founders are therefore closed under the routes, and no server is among those of two candidates. If the routes of all servers lead,
 // directly or not, to a common one, there is one catalog.
+//
+// A restart forgets the agreement. Servers that restart before they have joined, and have no route to the founder, may create a second
+// catalog. The first has taken no request without them, and package admission has one of the two give way.
 
 // announceTicks is the interval at which a server without a catalog repeats its part, which a handshake under way may have missed.
 const announceTicks = 10
