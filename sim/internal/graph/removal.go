@@ -46,7 +46,10 @@ func (s *stream) mayHaveLimited(a arrival) bool {
 		tooMany := v.MaxMsgs > 0 && later >= v.MaxMsgs
 		tooLarge := v.MaxBytes > 0 && later >= v.MaxBytes/largestMessageBytes
 		replaced := v.MaxPerSubject > 0 && min(later, s.rivals(a.message)) >= v.MaxPerSubject
-		return v.mayBegin <= missed.at && (replaced || amongOldest && (tooOld || tooMany || tooLarge))
+		// max_age passes over earlier messages whose timestamps a step back has left in the future.
+		passesOver := v.MaxPerSubject <= 1 && clocks.Setback(until) > 0
+		expiredBehindSetback := tooOld && passesOver && !clocks.TooEarly(stamped+int64(v.MaxAge), until)
+		return v.mayBegin <= missed.at && (replaced || expiredBehindSetback || amongOldest && (tooOld || tooMany || tooLarge))
 	})
 }
 

@@ -123,7 +123,9 @@ func (l *boundLoad) steps(r *keyed.Rand) []func(func()) {
 	}
 	remove := keyed.Pick(r, update(`"max_msgs":1`), update(`"max_msgs_per_subject":1`), ensure(l.client, "STREAM.PURGE."+l.name, `{"keep":1}`))
 	left := 1
-	if r.Chance(400) {
+	// A step back shortens no lifetime, so what was stored before it can outlast the run.
+	expiresInTime := plan.ClocksOf(l.plan).Setback(0) < 60*second
+	if r.Chance(400) && expiresInTime {
 		remove, left = update(`"max_age":100000000,"duplicate_window":100000000`), 0
 	}
 	return []func(func()){

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/model/jsapi"
+	"weir/model/stream"
 	"weir/model/subject"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
@@ -216,11 +217,34 @@ type trip struct {
 
 // look describes the stream and takes a backup of it.
 func (t *trip) look(done func(*view)) {
+	// A consumer that has ended releases its messages over several entries, and is in no list that would explain that.
+	consumers, releasing := t.interest()
+	if releasing {
+		t.retry(func() { t.look(done) })
+		return
+	}
+
 	query(&t.script, "STREAM.INFO."+t.name, func(info *streamInfo) {
 		query(&t.script, "CONSUMER.LIST."+t.name, func(list *struct{ Consumers []consumerInfo }) {
+			if left, _ := t.interest(); left < consumers {
+				t.look(done)
+				return
+			}
 			TakeBackup(t.client, t.name, t.withConsumers, func(a *Archive) { done(&view{*info, list.Consumers, a}) })
 		})
 	})
+}
+
+// interest returns how many consumers the leader of an interest stream has, and whether it is still removing what none of them wants.
+func (t *trip) interest() (consumers int, releasing bool) {
+	leader, term := t.world.Invariants.StreamLeader(t.name)
+	if term == 0 || t.retentions[t.name] != "interest" {
+		return 0, false
+	}
+
+	const atOnce = 1 // the deadline during a sweep
+	m := t.world.Invariants.Replica(leader, t.name).Machine().(*stream.Machine)
+	return len(m.Consumers()), m.Deadline() == atOnce
 }
 
 func (t *trip) backUp(done func()) {

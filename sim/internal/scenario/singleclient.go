@@ -84,6 +84,7 @@ type SingleClient struct {
 	step      int
 	ids       int
 	lastID    string // header of the last message that was stored
+	lastSeq   uint64 // and its sequence
 	life      uint32 // incarnation of the single server that gave the last answer
 
 	// repeated says that the request in progress was sent before without an answer: the first may still arrive.
@@ -357,12 +358,15 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 func (s *SingleClient) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
 	size := (s.model.Bytes() + s.model.Size(subject, header, payload)) * uint64(max(s.spec.Replicas, 1))
 	before := s.model.Last
-	if s.spec.AccountBytes > 0 && size > uint64(s.spec.AccountBytes) && !s.stored(header) {
+	if s.spec.AccountBytes > 0 && size > uint64(s.spec.AccountBytes) {
+		if s.stored(header) { // the stream is not asked, so its own limits do not apply
+			return oracle.PubAck{Seq: s.lastSeq, Duplicate: true}, nil
+		}
 		return oracle.PubAck{Seq: 0}, jsapi.CodeAccountResourcesExceeded.Err()
 	}
 	ack, refused := s.model.Publish(modelTime, subject, header, payload)
 	if s.model.Last > before {
-		s.lastID = header
+		s.lastID, s.lastSeq = header, ack.Seq
 	}
 	return ack, refused
 }
