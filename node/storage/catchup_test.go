@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"weir/disk/memfs"
 	"weir/disk/msgstore"
 	"weir/disk/record"
 	"weir/disk/vfs"
@@ -213,5 +214,29 @@ func TestQuestionThatIsCutOffIsRefused(t *testing.T) {
 	order := event.Snapshot{Pin: from.pin().Pin, Question: []byte{0, 1, 20, 1}}
 	if err := from.op(event.ReadPart, order).Err; !errors.Is(err, msgstore.ErrComparison) {
 		t.Errorf("got %v, want ErrComparison", err)
+	}
+}
+
+// TestCatchUpGoesOnAfterAnyFailure lets each call of the follower's disk fail once, until the snapshot is staged.
+func TestCatchUpGoesOnAfterAnyFailure(t *testing.T) {
+	leader := newLived(t, 1, false)
+	live(nil, 90, leader)
+	must(t, leader.save())
+	p := leader.pin()
+
+	for _, fault := range []error{vfs.ErrIO, vfs.ErrNoSpace} {
+		for call, reached := uint64(1), true; reached; call++ {
+			follower := newLived(t, 2, false)
+			live(nil, 60, follower)
+			follower.index.SealTail()
+			must(t, follower.save())
+
+			at := follower.fs.Ops() + call
+			follower.fs.Inject(memfs.Fault{On: ^memfs.OpKind(0), From: at, To: at, Times: 1, Err: fault})
+			_, err := follower.bring(leader.copyOf, p, false, nil)
+			reached = follower.fs.Ops() >= at
+			follower.fs.Heal()
+			follower.catchUp(leader, err != nil)
+		}
 	}
 }

@@ -46,7 +46,9 @@ type Report struct {
 	// recovered disk. Equal images are recovered once.
 	Workloads, Images, States int
 	// Calls counts the calls of the disk at which crashes were tried.
-	Calls    int
+	Calls int
+	// Fitted counts the blocks of snapshots that had to be fitted between those of the receiver while crashes were tried.
+	Fitted   int
 	Failures []Failure
 }
 
@@ -74,6 +76,9 @@ const encryptedShare = 7
 
 // One workload in gapsShare skips sequences.
 const gapsShare = 5
+
+// In one workload in lagsShare a group catches up again and again. In the others it seldom has blocks to keep.
+const lagsShare = 9
 
 // segmentBytes is the size of log segments, small so that workloads fill several.
 const segmentBytes = 8192
@@ -161,11 +166,12 @@ func (e *enumerator) workload(damages int, crashes bool) {
 	e.options.Log.Lazy = e.number%lazyShare == 1
 	n, _, err := start(fs, seed, seed, e.options)
 	if err == nil {
-		s := script{node: n, ledger: l, key: seed, steps: scriptSteps}
+		s := script{node: n, ledger: l, key: seed, steps: scriptSteps, lags: e.number%lagsShare == lagsShare-1}
 		if forges {
 			s.disk, s.options = fs, e.options
 		}
 		err = s.run()
+		e.report.Fitted += s.fitted
 		if err == nil {
 			err = l.verify(n, nil, false)
 		}

@@ -46,7 +46,7 @@ func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
 		t.Run(fmt.Sprintf("%d-%d", first, last), func(t *testing.T) {
 			t.Parallel()
 			r := Run(Options{Workloads: int(last - first + 1), From: first, FailuresMax: 3, Encrypted: os.Getenv("CRASH_ENCRYPTED") != ""})
-			t.Logf("%d workloads, %d calls, %d images, %d recovered disks", r.Workloads, r.Calls, r.Images, r.States)
+			t.Logf("%d workloads, %d calls, %d images, %d recovered disks, %d fitted blocks", r.Workloads, r.Calls, r.Images, r.States, r.Fitted)
 			for _, f := range r.Failures {
 				t.Error(f)
 			}
@@ -83,6 +83,22 @@ func TestWorkloadWithDrafts(t *testing.T) {
 	}
 	for _, f := range Run(Options{Workloads: 1, From: workload}).Failures {
 		t.Error(f)
+	}
+}
+
+// TestWorkloadThatCatchesUp cuts the power while a group merges blocks of its own with those of a snapshot.
+func TestWorkloadThatCatchesUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("recovers thousands of disks")
+	}
+
+	t.Parallel()
+	r := Run(Options{Workloads: 1, From: 3*lagsShare - 1})
+	for _, f := range r.Failures {
+		t.Error(f)
+	}
+	if r.Fitted == 0 {
+		t.Error("no block was fitted between kept ones")
 	}
 }
 

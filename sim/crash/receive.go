@@ -99,9 +99,10 @@ func (s *script) receive(g *group) error {
 
 // transfer describes a snapshot transfer from another server, limited to a number of pieces.
 type transfer struct {
-	from   *node
-	group  ident.Group
-	pieces int
+	from    *node
+	group   ident.Group
+	pieces  int
+	fetched bool // a block has arrived
 }
 
 // bring stages a snapshot; done says that it is whole.
@@ -138,6 +139,9 @@ func (s *script) stage(t *transfer, snap event.Snapshot) event.Completion {
 			return staged
 		}
 		if snap.Data = nil; staged.Staged.Question == nil {
+			if t.fetched {
+				s.fitted++
+			}
 			continue
 		}
 
@@ -151,7 +155,7 @@ func (s *script) stage(t *transfer, snap event.Snapshot) event.Completion {
 }
 
 func (s *script) bringPart(t *transfer, snap event.Snapshot, m event.MissingPart) (bool, error) {
-	snap.Part = m.Part
+	snap.Part, t.fetched = m.Part, m.Part != event.SectionsPart
 	for m.Offset < m.Bytes {
 		if t.pieces--; t.pieces < 0 {
 			return false, nil

@@ -15,6 +15,9 @@ type script struct {
 	step   uint64
 	nextID ident.Group
 	steps  int
+	// lags makes the first group receive a snapshot every lagSteps. fitted counts the fetched blocks that were copied to fit between kept ones.
+	lags   bool
+	fitted int
 	// disk gives the forging client access to the node's files (see forger.go); nil without one.
 	disk    *memfs.FS
 	options storage.Options
@@ -24,6 +27,7 @@ const (
 	groupsMax   = 4
 	batchMax    = 3
 	scriptSteps = 26
+	lagSteps    = 7
 )
 
 func (s *script) draw(domain string, n uint64) uint64 { return memfs.Hash(s.key, domain, s.step) % n }
@@ -46,6 +50,8 @@ func (s *script) run() error {
 func (s *script) one() error {
 	n := s.node
 	switch kind := s.draw("kind", 17); {
+	case s.lags && s.step%lagSteps == 0:
+		return s.receive(n.groups[0])
 	case kind < 9 || len(n.groups) == 0:
 		return s.publish()
 	case kind < 12:
