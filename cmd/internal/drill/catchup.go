@@ -75,6 +75,7 @@ func CatchUp(ctx context.Context, o CatchUpOptions) (*Report, error) {
 		}
 		cluster, err := testbed.New(testbed.Options{
 			Nodes: clusterSize, Dir: dir, Addresses: addresses, Command: []string{cmp.Or(o.Previous, o.Binary)}, Env: o.Env, Anonymous: true,
+			JetStream: "max_file_store: 1TB", // it counts bytes before compression, and the volume alone is to be the limit
 		})
 		if err != nil {
 			return err
