@@ -47,7 +47,8 @@ type limitedLoad struct {
 	acked atomic.Int64
 }
 
-// driveLimited publishes through all servers. Meanwhile it takes a backup, and then kills and restarts one server after the other.
+// driveLimited publishes through all servers. Meanwhile it backs up a stream, and then kills and restarts one server after the other. In the
+// end it backs up all streams.
 func driveLimited(t *trial) (sample, error) {
 	ctx, cancel := context.WithCancel(t.ctx)
 	var background sync.WaitGroup
@@ -90,6 +91,12 @@ func driveLimited(t *trial) (sample, error) {
 			return nil, err
 		}
 	}
+	for _, name := range l.names {
+		if err := l.backUp(name); err != nil {
+			return nil, err
+		}
+	}
+
 	figures := sample{{work: limitedPublish, unit: "MB/s", value: speed}}
 	if peak.Load() > 0 { // only Linux tells
 		figures = append(figures, megabytes(limitedPeak, float64(peak.Load())))
@@ -163,7 +170,7 @@ func (l *limitedLoad) publish(ctx context.Context, n *testbed.Server) {
 
 // disturb spreads the backup and the kills over the load, and returns at its end.
 func (l *limitedLoad) disturb() error {
-	steps := []func() error{func() error { return l.patiently(l.backUp) }}
+	steps := []func() error{func() error { return l.backUp(l.names[0]) }}
 	for _, n := range l.nodes {
 		steps = append(steps, func() error {
 			n.Kill()
@@ -198,17 +205,23 @@ func (l *limitedLoad) awaitHealthy(n *testbed.Server) error {
 	return n.Await(l.ctx, 100*pollEach, func(ctx context.Context) error { return n.Get(ctx, "/healthz", new(struct{})) })
 }
 
-func (l *limitedLoad) backUp() error {
+func (l *limitedLoad) backUp(stream string) error {
+	return l.patiently(func() error { return l.tryBackup(stream) })
+}
+
+func (l *limitedLoad) tryBackup(stream string) error {
 	nc, err := l.connect()
 	if err != nil {
 		return err
 	}
+	defer nc.Close()
+
 	sub, err := nc.SubscribeSync(nats.NewInbox())
 	if err != nil {
 		return err
 	}
 	request := jsapi.SnapshotRequest{DeliverSubject: sub.Subject, ChunkSize: chunkBytes}
-	if err := l.api(nc, "STREAM.SNAPSHOT."+l.names[0], request, new(struct{})); err != nil {
+	if err := l.api(nc, "STREAM.SNAPSHOT."+stream, request, new(struct{})); err != nil {
 		return err
 	}
 	return l.receive(sub, io.Discard)
