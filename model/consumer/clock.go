@@ -19,6 +19,7 @@ func (s *State) StepClock(b *Batch, step deadline.Step) {
 		}
 	}
 	p.rebuildDeadlines()
+	p.rebuildRedeliveries()
 
 	s.delivered.Last = min(s.delivered.Last, step.Latest)
 	s.floor.Last = min(s.floor.Last, step.Latest)
