@@ -37,8 +37,6 @@ func addBackupCommands(page *cobra.Command) {
 			return errors.New("--to must name a directory or s3://BUCKET/PREFIX")
 		case schedule.Full && schedule.Every > 0:
 			return errors.New("--full is for a single run; leave out --every")
-		case schedule.SameOrigin && schedule.Every > 0:
-			return errors.New("--same-origin is for a single run; leave out --every")
 		}
 
 		var options []nats.Option

@@ -55,7 +55,7 @@ func TestBackupCommands(t *testing.T) {
 	expect("restore --server=NEW --from BACKUP"+before, 0, "ORDERS: is there already")
 	expect("mqtt sessions --server=NEW", 0, "lamp")
 
-	expect("backup --server=USED --to BACKUP", 1, "none of the streams of point 2")
+	expect("backup --server=USED --to BACKUP", 1, "another cluster than that of point 2")
 	expect("backup --server=NEW --to BACKUP", 0, "point 3 ")
 	expect("restore --server=USED --from BACKUP --set max_aeg=0", 1, "unknown field")
 	expect("restore --server=USED --from BACKUP", 1, "other sessions")

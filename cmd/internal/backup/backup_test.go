@@ -238,7 +238,7 @@ func TestStreamsOfADeadServerAreAwaitedOnceAndMissedByARestore(t *testing.T) {
 		requests := must(s.nc.SubscribeSync("$JS.API.STREAM.SNAPSHOT.*"))
 		began := time.Now()
 		err := s.backup(r, 0)
-		if took := time.Since(began); took > 11*time.Second {
+		if took := time.Since(began); took > 9*time.Second {
 			t.Errorf("the run took %v", took)
 		}
 		asked, _, _ := requests.Pending()

@@ -18,7 +18,9 @@ import (
 
 var (
 	errOtherAccount = errors.New("use a directory or prefix of its own for each account")
-	errOtherOrigin  = errors.New("restore them first, or use another directory or prefix; if this is right, run once with --same-origin")
+	errOtherOrigin  = errors.New("check --server, or use another directory or prefix; if it replaces the other, run once with --same-origin")
+	// errNothingToSave ends a run without a point, and is no failure.
+	errNothingToSave = errors.New("this server has no streams")
 )
 
 // knownServers is how many ids of servers a point records.
@@ -32,8 +34,8 @@ func (r *run) checkAccount(name string) error {
 	return nil
 }
 
-// checkOrigin refuses servers that are plainly not those of the previous point. In doubt it begins a new origin, which expires no
-// earlier point.
+// checkOrigin begins a new origin, which expires no earlier point, unless the streams stem from those of the previous point. It refuses
+// only another account, and a cluster that ran beside the origin with streams of the same names.
 func (r *run) checkOrigin(ctx context.Context) error {
 	d, before := r.draft, r.draft.Origin
 	server, addresses := r.Server.Peer()
@@ -66,13 +68,23 @@ func (r *run) checkOrigin(ctx context.Context) error {
 	switch {
 	case related, !hadStreams && !moved:
 		return nil
-	case hadStreams && !sameServer && (empty || moved && certain):
-		return fmt.Errorf("this server has none of the streams of point %d, nor any restored from them; %w", d.Previous.Number, errOtherOrigin)
+	case hadStreams && empty:
+		// After a disaster the newest point has to stay the one to restore.
+		return errNothingToSave
+	case moved && certain && !sameServer && before.First == 0 && slices.ContainsFunc(r.tasks, r.coexisted):
+		// With several origins, this server may be the rightful one that returns.
+		return fmt.Errorf("this is another cluster than that of point %d, with other streams of the same names; %w", d.Previous.Number, errOtherOrigin)
 	}
 
-	r.Out.say("no stream stems from those of point %d, so the points up to it no longer expire; one run with --same-origin lets them", d.Number-1)
+	r.Out.say("ANOTHER ORIGIN: no stream stems from those of point %d, so the points up to it no longer expire; --same-origin lets them", d.Number-1)
 	d.Origin.First, d.Origin.Servers, d.Previous = d.Number, []string{server}, nil
 	return ctx.Err()
+}
+
+// coexisted reports whether a stream was there already when the previous point saved one of its name.
+func (r *run) coexisted(t *task) bool {
+	previous := r.draft.Previous
+	return t.infoErr == nil && previous.Stream(t.name) != nil && int64(t.info.Created) < previous.Time.UnixNano()
 }
 
 // related reports whether a stream is that of the previous point, or shares an ancestor with it. If not, certain says whether all could
@@ -103,7 +115,7 @@ func (r *run) related(ctx context.Context, moved bool) (related, certain bool) {
 		}
 
 		// Of the streams of nats-server, release 0.3.0 has recorded nothing that names them.
-		if saved.Created == 0 && saved.Base == nil && int64(t.info.Created) < previous.Time.UnixNano() {
+		if saved.Created == 0 && saved.Base == nil && r.coexisted(t) {
 			return true, false
 		}
 		certain = certain && ours != nil && theirs != nil && !slices.Contains(theirs, stream.Unnamed)

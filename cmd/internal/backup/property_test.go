@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -44,26 +45,39 @@ type history struct {
 	late []func() error
 	// want has for each point the full backups of its moment.
 	want map[uint64]map[string]fullBackup
-	// outdated are the manifests that arrived after their numbers had expired.
-	outdated map[uint64]bool
-}
+	// revived has the same for manifests that were under way for longer than the retention, and found their numbers free again. A run
+	// without faults has to remove them.
+	revived map[uint64]map[string]fullBackup
 
-func (h *history) exists(number uint64) bool {
-	_, err := h.reader.Manifest(h.ctx, number)
-	return err == nil
-}
-
-func (h *history) numbers() []uint64 {
-	return slices.DeleteFunc(must(h.reader.Numbers(h.ctx)), func(number uint64) bool { return h.outdated[number] })
+	// sideBySide saves the streams as the command does. The seed then does not fix which request fails.
+	sideBySide bool
+	// requests has a line for each request to the store.
+	requests []string
 }
 
 func TestEveryListedPointRestoresItsMoment(t *testing.T) {
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if err := playHistory(t, seed); err != nil {
+			if err := new(history).play(t, seed); err != nil {
 				t.Fatal(err)
 			}
+			if seed%5 != 1 {
+				return
+			}
+			if err := (&history{sideBySide: true}).play(t, seed); err != nil {
+				t.Fatal("side by side: ", err)
+			}
 		})
+	}
+}
+
+func TestSeedsReplay(t *testing.T) {
+	for seed := range uint64(*seeds+6) / 7 {
+		var first, second history
+		check(errors.Join(first.play(t, seed), second.play(t, seed)))
+		if diff := cmp.Diff(first.requests, second.requests); diff != "" {
+			t.Fatalf("seed %d: %.2000s", seed, diff)
+		}
 	}
 }
 
@@ -72,7 +86,7 @@ func TestPlantsAreCaught(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			plants.Put(t, name)
 			for seed := range uint64(60) {
-				if err := playHistory(t, seed); err != nil {
+				if err := new(history).play(t, seed); err != nil {
 					t.Logf("caught by seed %d: %.200s", seed, err)
 					return
 				}
@@ -82,11 +96,10 @@ func TestPlantsAreCaught(t *testing.T) {
 	}
 }
 
-func playHistory(t *testing.T, seed uint64) (err error) {
+func (h *history) play(t *testing.T, seed uint64) (err error) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &history{random: rand.New(rand.NewPCG(testseed.Get(), seed)), servers: 1, lazy: seed%2 == 0, store: newStore()}
-		h.want = map[uint64]map[string]fullBackup{}
-		h.outdated = map[uint64]bool{}
+		h.random, h.servers, h.lazy, h.store = rand.New(rand.NewPCG(testseed.Get(), seed)), 1, seed%2 == 0, newStore()
+		h.want, h.revived = map[uint64]map[string]fullBackup{}, map[uint64]map[string]fullBackup{}
 		h.keep = time.Duration(5+h.random.IntN(60)) * time.Second
 		if seed%6 == 3 {
 			h.servers = 3
@@ -178,13 +191,15 @@ func (h *history) run(faulty bool) error {
 		var number uint64
 		_, err := fmt.Sscanf(name, "points/%d", &number)
 		commits := err == nil && verb == "put"
+		sent := time.Now()
+		h.requests = append(h.requests, fmt.Sprintf("%d %s %s", sent.UnixNano(), verb, path.Ext(name)))
 		recorded := func() error {
-			// A manifest that takes longer than the whole retention finds its number free again, and its objects gone.
-			if commits && h.want[number] != nil {
-				h.outdated[number] = h.outdated[number] || !h.exists(number)
-			}
 			err := do()
-			if commits && err == nil {
+			switch {
+			case !commits || err != nil:
+			case h.want[number] != nil && time.Since(sent) > h.keep:
+				h.revived[number] = moment
+			default:
 				h.want[number] = moment
 			}
 			return err
@@ -197,10 +212,18 @@ func (h *history) run(faulty bool) error {
 
 	options := h.options(h.keep)
 	options.SameOrigin = true // a power cut can coincide with the deletion of all streams
-	if err := Run(h.ctx, h.writer, options); !faulty {
-		return err
+	options.serial = !h.sideBySide
+	err := Run(h.ctx, h.writer, options)
+	if faulty {
+		return nil
 	}
-	return nil
+
+	for _, number := range must(h.reader.Numbers(h.ctx)) {
+		if h.revived[number] != nil {
+			return fmt.Errorf("the expired point %d is still listed", number)
+		}
+	}
+	return err
 }
 
 // disturb carries out a request to the store, or not, or later.
@@ -210,7 +233,7 @@ func (h *history) disturb(do func() error, commits bool) error {
 		h.late = h.late[1:]
 	}
 
-	odds := 200
+	odds := 120
 	if commits {
 		odds = 15
 	}
@@ -239,18 +262,25 @@ func (h *history) disturb(do func() error, commits bool) error {
 // checkPoints compares all listed points with their moments.
 func (h *history) checkPoints() error {
 	h.Heal()
-	for _, number := range h.numbers() {
+	for _, number := range must(h.reader.Numbers(h.ctx)) {
 		p := must(h.reader.Point(h.ctx, number))
-		for name := range h.want[number] {
+		moment, revived := h.revived[number]
+		if !revived {
+			moment = h.want[number]
+		}
+		for name := range moment {
 			if slices.ContainsFunc(p.Problems, func(line string) bool { return strings.HasPrefix(line, name+":") }) {
-				h.want[number][name] = h.want[number-1][name]
+				moment[name] = h.want[number-1][name]
 			}
 
 			got, err := h.stored(p.Stream(name))
+			if revived && errors.Is(err, points.ErrDamaged) { // its objects have expired; what it does give has to be right
+				continue
+			}
 			if err != nil {
 				return fmt.Errorf("point %d: %w", number, err)
 			}
-			if want := h.want[number][name].text; got != want {
+			if want := moment[name].text; got != want {
 				return fmt.Errorf("point %d differs from the full backup of %s:\n%s", number, name, cmp.Diff(want, got))
 			}
 		}
@@ -302,7 +332,7 @@ func (h *history) backUpInFull(name string) (full fullBackup) {
 
 // checkRestores restores each listed point, twice, and compares the result with that of restoring the full backups.
 func (h *history) checkRestores() error {
-	for _, number := range h.numbers() {
+	for _, number := range must(h.reader.Numbers(h.ctx)) {
 		for _, stream := range must(h.reader.Point(h.ctx, number)).Streams {
 			name, full := stream.Name, h.want[number][stream.Name]
 			_ = h.call("STREAM.DELETE."+name, `{}`)

@@ -22,9 +22,8 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 		other := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
 		other.PowerCut() // simulated servers have the same id until they restart
 		time.Sleep(time.Minute)
-		if err := other.backup(r, time.Second); !errors.Is(err, errOtherOrigin) {
-			t.Fatalf("a run against an empty server: %v", err)
-		}
+		check(other.backup(r, time.Second))
+		other.expect(t, "NO POINT")
 		other.create("S", `"subjects":["s"]`)
 		for range 4 {
 			time.Sleep(time.Minute)
@@ -40,6 +39,40 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 		options.SameOrigin = true
 		check(Run(s.ctx, r, options))
 		if got := must(r.Numbers(s.ctx)); got[0] != 4 {
+			t.Errorf("the points are %v", got)
+		}
+	})
+}
+
+func TestOnlyAClusterBesideTheOriginIsRefused(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("S", `"subjects":["s"]`)
+		// Simulated clusters share their ids and addresses, and so the points have to name others.
+		disguise := func() {
+			time.Sleep(time.Minute)
+			d := must(r.Begin(s.ctx, time.Now()))
+			d.Origin.Servers, d.Origin.Addresses = nil, []string{"elsewhere"}
+			d.Carry("S")
+			check(d.Commit(s.ctx, time.Now()))
+			time.Sleep(time.Minute)
+		}
+		other := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
+		other.create("S", `"subjects":["s"]`)
+		check(s.backup(r, 0))
+		disguise()
+		if err := other.backup(r, time.Second); !errors.Is(err, errOtherOrigin) {
+			t.Fatalf("a run against a cluster beside the origin: %v", err)
+		}
+
+		// Now it looks like a fresh install. If that was a mistake, the first cluster is not locked out.
+		check(other.call("STREAM.DELETE.S", `{}`))
+		other.create("S", `"subjects":["s"]`)
+		for _, next := range []*site{other, s} {
+			check(next.backup(r, time.Second))
+			next.expect(t, "ANOTHER ORIGIN")
+			disguise()
+		}
+		if got := must(r.Numbers(s.ctx)); len(got) != 6 {
 			t.Errorf("the points are %v", got)
 		}
 	})

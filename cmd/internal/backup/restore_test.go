@@ -37,6 +37,67 @@ func TestPartialRestoreNamesItsGaps(t *testing.T) {
 	})
 }
 
+func TestPartialRestoreWithoutAnIndex(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		s.create("OTHER", `"subjects":["other"]`)
+		for _, payloads := range []string{"v w x y z", "a b c d e f"} {
+			_ = s.call("STREAM.DELETE.S", `{}`)
+			s.create("S", `"subjects":["s"]`)
+			for payload := range strings.FieldsSeq(payloads) {
+				s.publish("s", payload)
+				s.publish("other", "x")
+				check(s.backup(r, 0))
+			}
+		}
+		check(errors.Join(s.call("STREAM.MSG.DELETE.S", `{"seq":1}`), s.call("STREAM.MSG.DELETE.S", `{"seq":5}`), s.backup(r, 0)))
+		s.publish("s", "later")
+		check(s.backup(r, 0))
+
+		for name, data := range store.objects {
+			if strings.HasSuffix(name, "index") {
+				delete(store.objects, name)
+			} else if strings.HasPrefix(name, "data/000000000008/") { // with the message c
+				data[len(data)/2] ^= 1
+			}
+		}
+		restore := s.restorer(r, 12, "T", "S")
+		restore.Partial = true
+		if err := restore.Run(s.ctx); !errors.Is(err, ErrIncomplete) {
+			t.Error(err)
+		}
+		s.expect(t, "LOST its index", "between 2 and 6 MAY BE BACK")
+		if got := s.payloads("T"); !slices.Equal(got, []string{"b", "d", "e", "f"}) {
+			t.Error(got)
+		}
+	})
+}
+
+func TestMirrorOfABusyBucketEqualsItsOrigin(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
+		keys := must(s.js().CreateKeyValue(s.ctx, jetstream.KeyValueConfig{Bucket: "a"}))
+		must(s.js().CreateKeyValue(s.ctx, jetstream.KeyValueConfig{Bucket: "m", Mirror: &jetstream.StreamSource{Name: "a"}}))
+		count := 0
+		store.intercept = func(verb, name string, do func() error) error {
+			for i := 0; i < 3 && verb == "put" && strings.HasSuffix(name, "head"); i++ {
+				count++
+				must(keys.PutString(s.ctx, "hot", fmt.Sprint(count)))
+				must(keys.PutString(s.ctx, fmt.Sprint(count), "once"))
+				check(keys.Purge(s.ctx, fmt.Sprint(count/2)))
+				time.Sleep(time.Second)
+			}
+			return do()
+		}
+		check(errors.Join(s.backup(r, 0), s.backup(r, 0)))
+
+		target := newSite(t, weirtest.Start(t))
+		check(target.restore(r, 0, ""))
+		time.Sleep(20 * time.Second)
+		if got, want := target.payloads("KV_m"), target.payloads("KV_a"); len(want) != 11 || !slices.Equal(got, want) {
+			t.Errorf("the mirror has %q, and the bucket %q", got, want)
+		}
+	})
+}
+
 func TestExpiredMessagesAreReportedOrKept(t *testing.T) {
 	for setting, remedy := range map[string]string{`"max_age":2000000000`: "max_age=0", `"allow_msg_ttl":true`: "allow_msg_ttl=false"} {
 		simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {

@@ -34,7 +34,9 @@ type Options struct {
 	SameOrigin bool
 	Out        *Output
 
-	now func() time.Time // nil outside of tests
+	// Tests set a clock, and have one stream saved after another so that a seed replays.
+	now    func() time.Time
+	serial bool
 }
 
 func (o *Options) clock() time.Time {
@@ -114,11 +116,16 @@ func makePoint(ctx context.Context, repository *points.Repository, o *Options) (
 		switch isFull := errors.Is(err, blob.ErrFull); {
 		case err == nil, errors.Is(err, ErrIncomplete):
 			return r.retention(), err
+		case errors.Is(err, errNothingToSave):
+			o.Out.say("NO POINT: %v, so point %d stays the newest and none expires; --same-origin makes an empty one", errNothingToSave, draft.Number-1)
+			return retention, nil
 		case isFull && attempt == 1 && o.Keep > 0:
 			o.Out.say("%s is full; the expired points are deleted first", repository)
 			if failed := collect(ctx, repository, r.retention()); failed != nil {
 				return retention, errors.Join(err, failed)
 			}
+		case isFull && draft.Origin.First > 0:
+			return retention, fmt.Errorf("%w; add space, or pass a shorter --keep, with --same-origin for the points before %d", err, draft.Origin.First)
 		case isFull:
 			return retention, fmt.Errorf("%w; add space, or pass a shorter --keep", err)
 		case !draft.Full() || attempt == attempts || !r.overtaken(ctx):
@@ -182,6 +189,10 @@ func (r *run) write(ctx context.Context) error {
 
 func (r *run) saveAll(ctx context.Context) error {
 	order(r.tasks)
+	for i := 1; r.serial && i < len(r.tasks); i++ {
+		r.tasks[i].follow(r.tasks[i-1])
+	}
+
 	group, ctx := errgroup.WithContext(ctx)
 	for _, t := range r.tasks {
 		group.Go(func() error {
@@ -229,6 +240,9 @@ func (r *run) survey(ctx context.Context) error {
 	slices.Sort(names)
 
 	var group errgroup.Group
+	if r.serial {
+		group.SetLimit(1)
+	}
 	for _, name := range slices.Compact(names) {
 		t := &task{name: name, done: make(chan struct{})}
 		r.tasks = append(r.tasks, t)

@@ -45,7 +45,7 @@ func (r *run) save(ctx context.Context, t *task) error {
 		return strings.HasPrefix(problem, t.name+": ")
 	})
 	if leaderless(t.infoErr) && !failedBefore {
-		sleep(ctx, attemptPause)
+		sleep(ctx, attemptPause-time.Since(t.asked)) // a Weir has waited before it answered
 		r.ask(ctx, t)
 	}
 	if leaderless(t.infoErr) {

@@ -130,7 +130,7 @@ type stored struct {
 	*points.Stream
 	config *jsapi.StreamConfig
 	head   *points.Head
-	// lost counts the messages of damaged segments. incomplete is also set without the head.
+	// lost counts the messages of damaged segments. incomplete is also set without the head or the index.
 	lost       uint64
 	incomplete bool
 	// isCopy is set if the stream is restored beside its original.
@@ -198,8 +198,32 @@ func (s *Selection) open(ctx context.Context, saved *points.Stream, mirrors map[
 			stream.lost += gap.Messages
 			stream.incomplete = true
 		}
+		err = s.replaceLostIndex(ctx, stream)
 	}
-	return stream, nil
+	return stream, err
+}
+
+// replaceLostIndex lets a stream whose index is damaged have the messages that can be found without it.
+func (s *Selection) replaceLostIndex(ctx context.Context, stream *stored) error {
+	damage := s.Repository.CheckIndex(ctx, stream.Stream)
+	if !errors.Is(damage, points.ErrDamaged) {
+		return damage
+	}
+	state := &stream.head.State
+	found, err := s.Repository.Rebuild(ctx, stream.Stream, state)
+	if err != nil {
+		return err
+	}
+	if found.Messages == 0 && stream.Messages > 0 {
+		return damage
+	}
+
+	s.Out.say("%s: LOST its index; %d messages are found where it had %d: %v", stream.Name, found.Messages, stream.Messages, damage)
+	if span := state.LastSeq - state.FirstSeq + 1; stream.Messages > 0 && span > stream.Messages {
+		s.Out.say("%s: removed messages between %d and %d MAY BE BACK", stream.Name, state.FirstSeq, state.LastSeq)
+	}
+	stream.Stream, stream.incomplete, state.Msgs = found, true, found.Messages
+	return nil
 }
 
 // dropConsumers leaves some consumers out of the restore.

@@ -76,6 +76,8 @@ type Stream struct {
 	// HeadPatches and IndexPatches take the place of both if one is large.
 	HeadPatches  Patches `json:"head_patches,omitzero"`
 	IndexPatches Patches `json:"index_patches,omitzero"`
+	// rebuilt, if set, takes the place of a lost index.
+	rebuilt *index
 
 	// The other fields only serve the next run, which by them recognizes an idle stream without reading an object.
 
@@ -287,6 +289,9 @@ func (r *Repository) Numbers(ctx context.Context) ([]uint64, error) {
 }
 
 func (r *Repository) index(ctx context.Context, s *Stream) (*index, error) {
+	if s.rebuilt != nil {
+		return s.rebuilt, nil
+	}
 	if s.patched() {
 		return r.patchedIndex(ctx, s)
 	}

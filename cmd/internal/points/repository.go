@@ -6,8 +6,8 @@
 //   - A manifest is deleted before anything that it names.
 //
 // repository.go has the objects and their encryption, and manifest.go the documents, of which patches.go and diff.go store the large ones.
-// draft.go, uploads.go and stream.go write a point, audit.go checks what it builds on, compact.go replaces segments, read.go joins them, and
-// collect.go deletes.
+// draft.go, uploads.go and stream.go write a point, audit.go checks what it builds on, compact.go replaces segments, read.go joins them,
+// rebuild.go finds them without an index, and collect.go deletes.
 package points
 
 import (

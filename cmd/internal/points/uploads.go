@@ -40,6 +40,8 @@ func (r *Repository) tag(data []byte) string {
 	return base32.StdEncoding.EncodeToString(mac.Sum(nil))[:tagLetters]
 }
 
+func (r *Repository) ownerTag(owner, kind string) string { return r.tag([]byte(owner + " " + kind)) }
+
 // stored lists the objects of all attempts at this point.
 func (d *Draft) stored(ctx context.Context) (names []string, err error) {
 	err = d.repository.store.List(ctx, dirOf(d.Number), "", func(name string) bool {
@@ -57,7 +59,7 @@ func (d *Draft) put(ctx context.Context, owner, kind string, plain []byte) (Obje
 		return Object{}, err
 	}
 	r := d.repository
-	ofOwner := dirOf(d.Number) + "/" + r.tag([]byte(owner+" "+kind))
+	ofOwner := dirOf(d.Number) + "/" + r.ownerTag(owner, kind)
 	ofContent := ofOwner + r.tag(plain)
 
 	for _, name := range d.takeLeftovers(ofContent) {
