@@ -107,7 +107,9 @@ func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, head
 
 	ours, theirs := stream.ParseLineage(saved.Lineage), stream.ParseLineage(from.State.Lineage)
 	if ours != "" && theirs != "" {
-		shared, _ := theirs.Common(ours, math.MaxUint64)
+		// Without its end, ours tells where the other branched off. One from a later point may lack what was purged in between.
+		endless := stream.Lineage("").Extend(ours.Identity(), math.MaxUint64)
+		shared, _ := theirs.Common(endless, math.MaxUint64)
 		descends := ours.Identity() != theirs.Identity() && strings.Contains(string(theirs), ours.Identity())
 		return descends && shared == saved.LastSeq
 	}
@@ -178,6 +180,12 @@ func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
 // begin asks the server for the restore, with the operator's changes to the configuration.
 func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[string]json.RawMessage) (*migrate.Upload, error) {
 	maps.Copy(config, r.Settings)
+	var age time.Duration
+	_ = json.Unmarshal(r.Settings["max_age"], &age) // Set has checked it, if it is there
+	if age > 0 && age < s.config.DuplicateWindow && r.Settings["duplicate_window"] == nil {
+		config["duplicate_window"] = config["max_age"] // a server takes no longer one
+	}
+
 	replicas := r.Replicas
 	if replicas > 1 && string(config["persist_mode"]) == `"async"` {
 		replicas = 1
@@ -216,6 +224,8 @@ func (r *Restore) withRemedy(err error) error {
 		return fmt.Errorf("%w; run this again with --replicas N or --set max_bytes=N, which changes no stream that is restored by now", err)
 	case refused(jsapi.CodeStreamMaxBytesRequired, jsapi.CodeStreamMaxStreamBytesExceeded, jsapi.CodeStorageResourcesExceeded, jsapi.CodeMemoryResourcesExceeded):
 		return fmt.Errorf("%w; change the limits, or run this again with --set max_bytes=N", err)
+	case refused(jsapi.CodeStreamSubjectOverlap):
+		return fmt.Errorf("%w; `nats stream ls --subject SUBJECT` names it, and it may be one that --as restored while this one was missing", err)
 	case refused(jsapi.CodeStreamRestore) && strings.Contains(err.Error(), "may not publish"):
 		return fmt.Errorf("%w; run this again as a user who may", err)
 	}

@@ -174,6 +174,23 @@ func TestPurgedQueueDoesNotPassAsRestored(t *testing.T) {
 	})
 }
 
+func TestCopyOfALaterPointDoesNotPassAsRestored(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("S", `"subjects":["s"]`)
+		for range 2 {
+			s.publish("s", "x")
+			check(errors.Join(s.backup(r, 0), s.call("STREAM.PURGE.S", `{}`)))
+		}
+		restore := s.restorer(r, 2, "T", "S")
+		check(errors.Join(restore.Settings.Set("max_age=1m"), restore.Run(s.ctx))) // less than the duplicate window
+		s.publish("T", "y")
+		check(s.restore(r, 2, "T", "S"))
+		if err := s.restore(r, 1, "T", "S"); !errors.Is(err, ErrIncomplete) {
+			t.Errorf("the restore of the point before the purge returns %v", err)
+		}
+	})
+}
+
 func TestOnlyLinksWithinAStoreMove(t *testing.T) {
 	const description = `{"bucket":%q,"options":{"link":{"bucket":%q,"name":"n"}},"size":9007199254740993}`
 	for link, moved := range map[string]string{"live": "copy", "third": "third"} {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
@@ -30,7 +31,11 @@ func (s *Settings) Set(text string) error {
 	}
 	decoder := json.NewDecoder(bytes.NewReader(jsapi.AppendJSON(nil, Settings{name: member})))
 	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&jsapi.StreamConfig{}); err != nil {
+	err := decoder.Decode(&jsapi.StreamConfig{})
+	if _, wrongType := errors.AsType[*json.UnmarshalTypeError](err); wrongType {
+		return fmt.Errorf(`%s takes no such value; write a size as 1000000, a duration as 720h, and a list as ["a","b"]`, name)
+	}
+	if err != nil {
 		return err
 	}
 

@@ -122,6 +122,9 @@ func Open(ctx context.Context, store blob.Store, key *Key) (*Repository, error) 
 			return r, nil
 		}
 	}
+	if r.unmarked && len(numbers) > 0 {
+		err = fmt.Errorf("%w, or --key does not fit its points", err)
+	}
 	return nil, err
 }
 
@@ -177,7 +180,7 @@ func Create(ctx context.Context, store blob.Store, key *Key) (*Repository, error
 // checkNewStore makes sure that the store refuses to overwrite, and that points which have lost their marker do not get another key.
 func (r *Repository) checkNewStore(ctx context.Context) error {
 	if _, _, err := r.chain(ctx); err != nil {
-		return fmt.Errorf("%s has points, but no %s: %w", r, markerName, err)
+		return fmt.Errorf("%s has points, but no %s; check --key: %w", r, markerName, err)
 	}
 
 	probe := newName(0, "probe")
