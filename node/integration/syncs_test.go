@@ -401,6 +401,23 @@ func TestSyncsAreSharedByWorkers(t *testing.T) {
 	})
 }
 
+func TestSyncsOfABusyStreamAreSharedByItsDeliveries(t *testing.T) {
+	eachPlace(t, func(t *testing.T, c *caller, _ func(int, int) int) {
+		writer := c.l.caller(slices.Index(c.l.rigs, c.rig))
+		c.createWorker(`,"filter_subject":"s.1"`)
+		c.publish(nextC, c.inbox, "100")
+		c.l.run(1)
+
+		for i := range 6 {
+			writer.publish(fmt.Sprint("s.", i%2), writer.inbox, fmt.Sprintf("<%d>", i+1))
+		}
+		writer.await(`"seq":6`)
+		if got := c.await("<6>"); got.syncs != 0 {
+			t.Errorf("the delivery comes %d syncs after its PubAck", got.syncs)
+		}
+	})
+}
+
 // Consume of nats.go asks for 500 messages, and for 250 more whenever it has handled as many.
 func TestSyncsOfAConsumerWithAWindow(t *testing.T) {
 	eachPlace(t, func(t *testing.T, c *caller, _ func(int, int) int) {

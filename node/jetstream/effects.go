@@ -136,6 +136,10 @@ func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 	}
 }
 
+func (o *observer) Closing(g *multiraft.Group, batch []byte, messages int) {
+	o.dispatcher.Closing(o.step.Mono, g.ID, batch, messages)
+}
+
 func (o *observer) Committed(nanos int64) { o.monitor.Committed(nanos) }
 
 func (o *observer) NextSchedule(g *multiraft.Group) int64 { return o.copies.scheduler.Deadline(g.ID) }

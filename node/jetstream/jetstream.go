@@ -130,7 +130,7 @@ func New(config Config, deps Deps) *Service {
 	dispatcher := s.deliveries.dispatcher
 	s.api = s.newAPI()
 	s.deliveries.locals.advisories = s.api.Advisories
-	s.ingest = newIngest(s.shared, dispatcher, s.forwarder)
+	s.ingest = newIngest(s.shared, s.forwarder)
 	s.requests = &requests{shared: s.shared, api: s.api, dispatcher: dispatcher, scheduler: s.copies.scheduler, forwarder: s.forwarder}
 	s.observer = &observer{
 		shared: s.shared, api: s.api, ingest: s.ingest, dispatcher: dispatcher, copies: s.copies, backups: s.backups, forwarder: s.forwarder,

@@ -11,7 +11,6 @@ import (
 	"weir/node/internal/backpressure"
 	"weir/node/internal/limits"
 	"weir/node/jetstream/internal/batch"
-	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
 	"weir/node/replica"
@@ -25,9 +24,8 @@ import (
 // machine, in log order.
 type ingest struct {
 	*shared
-	dispatcher *delivery.Dispatcher
-	forwarder  *forward.Forwarder
-	scratch    []byte // for encoding replies
+	forwarder *forward.Forwarder
+	scratch   []byte // for encoding replies
 
 	limits batch.Limits
 	atomic *batch.Stage
@@ -38,9 +36,9 @@ type ingest struct {
 	fastTotal int
 }
 
-func newIngest(s *shared, dispatcher *delivery.Dispatcher, forwarder *forward.Forwarder) *ingest {
+func newIngest(s *shared, forwarder *forward.Forwarder) *ingest {
 	return &ingest{
-		shared: s, dispatcher: dispatcher, forwarder: forwarder, limits: s.config.Batches, atomic: batch.NewStage(s.config.Batches),
+		shared: s, forwarder: forwarder, limits: s.config.Batches, atomic: batch.NewStage(s.config.Batches),
 		fast: map[ident.Group]int{}, fastOf: map[*multiraft.Account]int{},
 	}
 }
@@ -138,9 +136,6 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from replica.Publ
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From, Client: confirmedSender(g, m),
 		Publisher: from,
 	})
-	if g.Replica.Proposals.Lone() {
-		in.dispatcher.Expect(g.ID, m.Subject)
-	}
 	if in.accounts.Shared() {
 		in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 	}

@@ -19,6 +19,8 @@ type Observer interface {
 	// Applied is called after all effects of a stream entry. stored means that messages were added, changed that messages were removed or
 	// the configuration changed.
 	Applied(g *Group, stored, changed bool)
+	// Closing is replica.Config.Closing for a stream.
+	Closing(g *Group, batch []byte, messages int)
 	// ProposalDropped reports that no command of the batch will ever be applied.
 	ProposalDropped(g *Group, batch *replica.Batch)
 

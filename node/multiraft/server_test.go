@@ -107,8 +107,10 @@ func (s *server) Effect(_ *Group, batch *replica.Batch, f *effect.Effect) {
 	}
 }
 
-func (s *server) Release(*Group)                                    {}
-func (s *server) NextSchedule(*Group) int64                         { return 0 }
+func (s *server) Release(*Group)              {}
+func (s *server) NextSchedule(*Group) int64   { return 0 }
+func (s *server) Closing(*Group, []byte, int) {}
+
 func (s *server) RunSchedules(*Group) (command.Kind, time.Duration) { return command.Tick, 0 }
 func (s *server) Committed(int64)                                   {}
 func (s *server) Applied(*Group, bool, bool)                        {}

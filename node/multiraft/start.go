@@ -321,6 +321,7 @@ func (gs *Groups) replicaConfig(g *Group, s *replicaStart) replica.Config {
 		Panicked:       func(fault *replica.Fault) { gs.machinePanicked(g, fault) },
 	}
 	config.HasRoom = gs.space.hasRoom
+	config.Closing = func(batch []byte, messages int) { gs.observer.Closing(g, batch, messages) }
 	if gs.config.clustered() {
 		config.History = gs.volumes.History(g.onVolume)
 	}

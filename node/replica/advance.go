@@ -42,6 +42,7 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	}
 	r.Wake(sink)
 	now.Wall = max(now.Wall, r.applier.machine.LastTime()+1) // an earlier leader's clock may have been ahead
+	r.Proposals.announce()
 	r.beginBypass()
 	proposed := r.Proposals.submit(now, leaving, r.propose)
 	r.Advance(sink)

@@ -125,6 +125,9 @@ type Config struct {
 	LeaseNanos int64
 	// Leases reports whether a lease may be used at the moment.
 	Leases func() bool
+	// Closing, unless nil, is called just before a batch with that many messages is proposed. Commands that it adds share their sync.
+	// batch is valid until it adds one.
+	Closing func(batch []byte, messages int)
 	// Asked lets the simulator observe reads. It is called when a read starts, and its result when the read succeeds.
 	Asked func(r *Replica) (answered func())
 	// Postpones is called before a committed entry with this data is applied. If it returns true, the entry waits until the owner

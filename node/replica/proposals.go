@@ -257,9 +257,13 @@ func (p *Proposals) countMessages(b *Batch, size uint64) {
 	p.storing += size
 }
 
-// Lone reports whether a single message waits for a sync, in a batch that further commands can join, with no other batch before it.
-func (p *Proposals) Lone() bool {
-	return p.open != nil && p.open.published == 1 && !p.open.single && len(p.closed) == 0 && !p.config.Volatile && !p.Async()
+// announce lets the owner add to the open batch, if that has messages that are about to wait for a sync.
+func (p *Proposals) announce() {
+	b := p.open
+	if b == nil || b.published == 0 || b.single || p.config.Volatile || p.Async() || p.config.Closing == nil {
+		return
+	}
+	p.config.Closing(b.data, b.published)
 }
 
 // empty reports whether there is no open or closed batch.

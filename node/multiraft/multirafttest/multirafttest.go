@@ -144,6 +144,8 @@ func (defaultObserver) Committed(int64) {}
 
 func (defaultObserver) Applied(*multiraft.Group, bool, bool) {}
 
+func (defaultObserver) Closing(*multiraft.Group, []byte, int) {}
+
 func (defaultObserver) Elected(*multiraft.Group) {}
 
 func (defaultObserver) LeadershipLost(*multiraft.Group, bool) {}

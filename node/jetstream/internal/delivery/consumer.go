@@ -36,8 +36,6 @@ type activeConsumer struct {
 	retryAt int64
 	// overdue says that requests may have expired while a proposal was under way.
 	overdue bool
-	// expected says that a message for the consumer was proposed in this step; see Dispatcher.Expect.
-	expected bool
 	// unblocked is what the acks that no Deliver has followed yet will allow; see Dispatcher.ExpectAck.
 	unblocked unblocked
 	// marked says that the consumer is in the list of those that may propose.
@@ -138,10 +136,8 @@ func (c *activeConsumer) exclusive() *request {
 	return c.proposals[0].exclusive
 }
 
-// pump proposes a Deliver if a client is waiting and messages are available.
-func (c *activeConsumer) pump() {
-	expected := c.expected
-	c.expected = false
+// pump proposes a Deliver if a client is waiting and messages are available, or that many are expected to precede it in the log.
+func (c *activeConsumer) pump(expected int) {
 	if c.withoutAcks() {
 		c.out.confirmSent()
 	}
@@ -158,7 +154,6 @@ func (c *activeConsumer) pump() {
 		return
 	}
 	c.out.pruneRecalled(state)
-	expected = expected && c.waits(state)
 	if c.push != nil {
 		c.push.pump(state, expected)
 		return

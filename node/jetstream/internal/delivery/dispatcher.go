@@ -9,7 +9,7 @@
 // reads no clock: callers pass monotonic nanoseconds. Transport and permissions are outside its scope.
 //
 // A Dispatcher is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
-// by Tick. Each may send at once. Proposals are made by Flush only, so that whatever comes together in one step is
+// by Tick. Each may send at once. Deliveries are proposed by Flush and Closing only, so that whatever comes together in one step is
 // proposed together; the owner calls it at the end of a step.
 //
 // The Dispatcher only routes these events. Each consumer is served by an activeConsumer, which proposes deliveries and keeps the
@@ -148,13 +148,14 @@ type shared struct {
 	lastToken, lastTicket uint64
 	sending               int // depth of the calls to Env.Send in progress
 
-	pulls   jsapi.PullParser
-	spare   []*request
-	command command.Command
-	message bridge.Message
-	reply   []byte
-	header  []byte
-	pinned  []byte // the header of a message to a pinned client
+	subjects [][]byte
+	pulls    jsapi.PullParser
+	spare    []*request
+	command  command.Command
+	message  bridge.Message
+	reply    []byte
+	header   []byte
+	pinned   []byte // the header of a message to a pinned client
 }
 
 // ledStream is one stream that is led here, with its consumers in their order.
@@ -302,7 +303,7 @@ func (d *Dispatcher) Flush(now int64) {
 		d.ready[i] = nil
 		c.marked = false
 		if !c.closed {
-			c.pump()
+			c.pump(0)
 		}
 	}
 	d.ready = d.ready[:0]

@@ -7,6 +7,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -14,38 +15,61 @@ import (
 // follow the message in the same entry instead. The delivery then leaves with the PubAck, as clients of nats-server expect. If the stream
 // refuses the message, the Deliver finds nothing.
 
-// expectMax bounds the consumers of a stream, and the filters of a consumer, that Expect looks through.
+// expectMax bounds the consumers of a stream, the filters of a consumer and the messages of an entry that Closing looks through.
 const expectMax = 16
 
-// Expect reports that a message has just been proposed to a stream that was idle.
-func (d *Dispatcher) Expect(group ident.Group, to []byte) {
+// Closing ends a batch that publishes that many messages with a Deliver for each consumer that waits for them.
+func (d *Dispatcher) Closing(now int64, group ident.Group, batch []byte, messages int) {
+	d.now = now
 	g := d.groups[group]
 	if g == nil || len(g.consumers) > expectMax {
 		return
 	}
-	selects := func(filter string) bool { return subject.Matches(to, filter) }
+
+	waiting := make([]*activeConsumer, 0, expectMax)
 	for _, c := range g.consumers {
-		state := c.state()
-		if state == nil || stream.IsLocal(state.ID()) || !c.waits(state) {
-			continue
-		}
-		if filters := state.Filters(); len(filters) == 0 || len(filters) <= expectMax && slices.ContainsFunc(filters, selects) {
-			c.expected = true
-			c.mark()
+		if state := c.state(); state != nil && !stream.IsLocal(state.ID()) && c.waits(state) && d.selectsAny(state.Filters(), batch) {
+			waiting = append(waiting, c)
 		}
 	}
+	clear(d.subjects)
+	d.subjects = d.subjects[:0]
+
+	for _, c := range waiting {
+		c.pump(messages)
+	}
+}
+
+// selectsAny reports whether filters select one of the first messages of a batch, whose subjects it leaves in d.subjects for the next call.
+func (d *Dispatcher) selectsAny(filters []string, batch []byte) bool {
+	if len(filters) == 0 || len(filters) > expectMax {
+		return len(filters) == 0
+	}
+
+	if len(d.subjects) == 0 {
+		commands, err := command.Read(batch)
+		assert.True(err == nil, "the open batch is well-formed")
+		for len(d.subjects) < expectMax && commands.Next(&d.command) {
+			if d.command.Kind == command.Publish {
+				d.subjects = append(d.subjects, d.command.Subject)
+			}
+		}
+	}
+	return slices.ContainsFunc(d.subjects, func(to []byte) bool {
+		return slices.ContainsFunc(filters, func(filter string) bool { return subject.Matches(to, filter) })
+	})
 }
 
 // waits reports whether the consumer has sent everything, and would send a new message at once. Priority groups are left out, because they
 // choose a request by the backlog.
 func (c *activeConsumer) waits(state *consumer.State) bool {
-	if len(c.proposals) > 0 || c.out.len() > 0 || !nothingLeft(state) || state.Paused() || state.AtMaxAckPending() {
+	if c.out.len() > 0 || !nothingLeft(state) || state.Paused() || state.AtMaxAckPending() {
 		return false
 	}
 	if c.push != nil {
 		return c.push.active
 	}
-	return c.pull.waiting.len() > 0 && !c.pull.grouped()
+	return c.pull.waiting.len() > 0 && !c.pull.grouped() && !c.pull.impatient
 }
 
 // unblocked estimates what a Deliver will find behind acks that may not be applied yet. The state machine enforces all limits, so a wrong

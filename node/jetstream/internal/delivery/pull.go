@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"cmp"
 	"slices"
 
 	"weir/model/consumer"
@@ -50,6 +51,8 @@ type puller struct {
 
 	// waiting are the requests that may still be assigned messages.
 	waiting queue
+	// impatient says that a request may be among them that ends once nothing is left and no proposal is under way.
+	impatient bool
 	// swept is the position in waiting at which dropUninterested continues.
 	swept int
 	// pin is the pinned client, with the priority policy pinned_client.
@@ -103,6 +106,7 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 		r.heartbeatNanos = max(int64(parsed.IdleHeartbeat), heartbeatNanosMin)
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
 	}
+	p.impatient = p.impatient || r.impatient()
 	p.waiting.push(r)
 	p.consumer.arm(r.expiresAt)
 	p.consumer.arm(r.heartbeatAt)
@@ -152,7 +156,7 @@ func (p *puller) full() bool {
 
 // pump proposes a Deliver for the waiting requests. One is enough for all, since its messages are assigned round-robin. A request with
 // max_bytes needs its own.
-func (p *puller) pump(state *consumer.State, expected bool) {
+func (p *puller) pump(state *consumer.State, expected int) {
 	if state.Paused() {
 		if len(p.consumer.proposals) == 0 {
 			p.endNoWait()
@@ -160,8 +164,8 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		return
 	}
 	available := p.consumer.available(state)
-	if expected {
-		available++
+	if expected > 0 {
+		available = uint64(p.consumer.promised() + expected) // the proposals under way are for earlier entries
 	}
 	if available == 0 {
 		if nothingLeft(state) && len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0 {
@@ -182,7 +186,7 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		return
 	}
 	if head := p.waiting.all()[0]; head.bounded {
-		if head.unsent > 0 || promised > 0 {
+		if head.unsent > 0 || len(p.consumer.proposals) > 0 {
 			return // Its turn, and how many bytes are left, is known once these are sent, which pumps again.
 		}
 		count := 1
@@ -195,7 +199,8 @@ func (p *puller) pump(state *consumer.State, expected bool) {
 		}
 		return
 	}
-	if count := p.consumer.allowed(state, p.sharedCount(promised)); count > 0 {
+	count := min(p.sharedCount(promised), cmp.Or(expected, DeliverBatchMax))
+	if count = p.consumer.allowed(state, count); count > 0 {
 		p.consumer.propose(nil, count, 0)
 	}
 }
@@ -252,6 +257,7 @@ func (p *puller) take(r *request) *request {
 	r.unsent++
 	r.got = true
 	if r.left > 0 {
+		p.impatient = p.impatient || r.noWait
 		p.waiting.push(r)
 	}
 	return r
@@ -335,6 +341,7 @@ func (p *puller) expire() {
 
 // endNoWait ends the requests that do not want to wait for more.
 func (p *puller) endNoWait() {
+	p.impatient = false
 	p.waiting.filter(func(r *request) bool {
 		if !r.impatient() {
 			return true

@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"cmp"
 	"strconv"
 	"time"
 
@@ -76,18 +77,18 @@ func (p *pusher) setActive(active bool) {
 
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
 // when the window is not yet used up, which lets any message through.
-func (p *pusher) pump(state *consumer.State, expected bool) {
-	if !p.active || state.Paused() || !expected && p.consumer.available(state) == 0 {
+func (p *pusher) pump(state *consumer.State, expected int) {
+	if !p.active || state.Paused() || expected == 0 && p.consumer.available(state) == 0 {
 		return
 	}
 	if (p.consumer.config.FlowControl || p.consumer.rate.rate > 0) && len(p.consumer.proposals)+p.consumer.out.len() > 0 {
 		return // How much of the window and of the rate is left is known once its messages are sent, which pumps again.
 	}
-	if promised := p.consumer.promised(); promised > 0 && uint64(promised) >= state.NumPending()+uint64(state.NumQueued()) {
+	if promised := p.consumer.promised(); expected == 0 && promised > 0 && uint64(promised) >= state.NumPending()+uint64(state.NumQueued()) {
 		return
 	}
 	allowed, ok := p.consumer.rate.bytesAllowed()
-	count := p.consumer.allowed(state, DeliverBatchMax)
+	count := p.consumer.allowed(state, cmp.Or(expected, DeliverBatchMax))
 	if !ok || count == 0 {
 		return
 	}
