@@ -8,8 +8,9 @@ import (
 )
 
 // A small append runs inline: on the goroutine of the reader whose input caused it, between two reads. A lone publisher thus waits for no
-// thread switch. Any sync may hang, though, and the connection also carries messages that need no disk. So a timer watches the append, and
-// its goroutine becomes the connection's reader if that takes too long.
+// thread switch. Messages that need no disk pay for it: the connection is not read meanwhile, and often no other one, because the runtime
+// does not replace the thread that has left the network poller. So appends run inline only while syncs are fast. Any sync may hang all the
+// same. A timer watches the append, and its goroutine becomes the connection's reader if that takes too long.
 
 // InlineBytesMax is the largest append that a reader executes itself if the log is idle. A single synchronous publisher saves two thread
 // switches, and a busy one returns to its socket before much input has piled up.
@@ -31,7 +32,11 @@ func inlineBytesFor(n int) int {
 	return InlineBytesMax
 }
 
-// inlineTimeout is how long an append may keep a connection from being read. After a slower one, the next does not run inline.
+// inlineSyncMax is the duration of a sync up to which appends run inline. Local flash is faster, and network volumes are slower. Beside
+// their syncs two thread switches do not count.
+const inlineSyncMax = 500 * time.Microsecond
+
+// inlineTimeout is how long an append may keep a connection from being read.
 const inlineTimeout = 10 * time.Millisecond
 
 // readerID identifies a reader: by its connection or, for a route, by the other server. It is never 0.
@@ -51,16 +56,23 @@ type inlining struct {
 	running   bool          // a reader has been borrowed and is not back yet
 	since     time.Time     // when it was borrowed
 	resume    func()        // goes on reading its connection; nil once the timer has taken it
-	slow      bool          // the last append outlasted inlineTimeout
+	syncPeak  time.Duration // the longest recent sync; see noteSync
 	timer     *time.Timer
 	armed     bool
+}
+
+// noteSync records the duration of a sync. A slow one fades by an eighth with each later one, so that a slow disk does not pass for a fast
+// one after a lucky sync, or a batch that needed none.
+func (in *inlining) noteSync(took time.Duration) {
+	in.syncPeak = max(took, in.syncPeak-in.syncPeak/8)
 }
 
 // offer is drive for a reader that is about to call runInline. If the appends fit into that many bytes, they are left to that call.
 func (w *worker) offer(reader readerID, bytes int) {
 	w.mu.Lock()
 	in := &w.inline
-	offered := w.canBegin() && w.bytes <= bytes && !w.queue[len(w.queue)-1].Background && !in.slow
+	fastDisk := in.syncPeak <= inlineSyncMax
+	offered := fastDisk && w.canBegin() && w.bytes <= bytes && !w.queue[len(w.queue)-1].Background
 	if offered {
 		in.offeredTo.Store(uint64(reader))
 		w.watchInline(inlineTimeout)

@@ -61,5 +61,7 @@ func (w *worker) noteSync(begin time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.syncs.Add(int64(took))
-	w.inline.slow = took > inlineTimeout && w.host.options.SyncInterval == 0 // a lazy append does not wait for this sync
+	if w.host.options.SyncInterval == 0 { // a lazy append does not wait for this sync
+		w.inline.noteSync(took)
+	}
 }

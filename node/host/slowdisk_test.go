@@ -24,8 +24,9 @@ type slowDisk struct {
 type lane struct {
 	rng     *rand.Rand
 	mean    time.Duration
-	stalled atomic.Bool // syncs wait for resume
-	blocked atomic.Bool // a sync has begun to wait
+	least   time.Duration // added to every delay
+	stalled atomic.Bool   // syncs wait for resume
+	blocked atomic.Bool   // a sync has begun to wait
 	resume  chan struct{}
 }
 
@@ -55,7 +56,7 @@ func (d *slowDisk) delay(name string) {
 		<-l.resume
 	}
 	d.mu.Lock()
-	latency := time.Duration(l.rng.ExpFloat64() * float64(l.mean))
+	latency := l.least + time.Duration(l.rng.ExpFloat64()*float64(l.mean))
 	d.mu.Unlock()
 	time.Sleep(latency)
 }

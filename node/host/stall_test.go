@@ -48,16 +48,20 @@ func (s *stallable) addStream(replicas int) {
 	s.must(err)
 }
 
-// hangOn makes the log hang in the sync that a publish of a client causes. It returns the subscription for the PubAck.
+// hangOn is hang for a disk that has been fast.
 func (s *stallable) hangOn(nc *nats.Conn) *nats.Subscription {
 	log := &s.host.log
 	s.await("the log to be idle, so that the append runs inline", func() bool {
 		log.mu.Lock()
 		defer log.mu.Unlock()
-		log.inline.slow = false
+		log.inline.syncPeak = 0
 		return !log.busy && !log.idleArmed
 	})
+	return s.hang(nc)
+}
 
+// hang makes the log hang in the sync that a publish of a client causes. It returns the subscription for the PubAck.
+func (s *stallable) hang(nc *nats.Conn) *nats.Subscription {
 	s.disk.log.stalled.Store(true)
 	acks, err := nc.SubscribeSync("ack")
 	s.must(err)
@@ -98,9 +102,8 @@ func TestClientIsReadWhileItsAppendHangs(t *testing.T) {
 	}
 }
 
-func TestRouteIsReadWhileItsAppendHangs(t *testing.T) {
-	soak.Only(t, soak.Elections)
-	t.Parallel()
+// newStallablePair returns two servers with a stream on both.
+func newStallablePair(t *testing.T, change func(*Options)) (leader, follower *stallable) {
 	var servers []*stallable
 	var routes []cluster.Route
 	for i := range 2 {
@@ -109,10 +112,11 @@ func TestRouteIsReadWhileItsAppendHangs(t *testing.T) {
 			e.ServerID, e.ServerName, e.Server = fmt.Sprint("N", i), fmt.Sprint("n", i), ident.Server(i+1)
 			e.Cluster = engine.Cluster{Name: "C", Expected: 2}
 			o.Cluster = &cluster.Options{Listen: "127.0.0.1:0", Routes: routes}
+			change(o)
 		})
 		servers, routes = append(servers, s), []cluster.Route{{Address: s.host.ClusterAddr().String()}}
 	}
-	leader, follower := servers[0], servers[1]
+	leader, follower = servers[0], servers[1]
 	leader.host.awaitEngine(patience, func(e *engine.Engine, _ event.Time) bool { return e.View().Majority().Voters == 2 })
 	leader.addStream(2)
 	info, err := leader.js.StreamInfo("S")
@@ -120,6 +124,13 @@ func TestRouteIsReadWhileItsAppendHangs(t *testing.T) {
 	if info.Cluster.Leader != "n0" {
 		leader, follower = follower, leader
 	}
+	return leader, follower
+}
+
+func TestRouteIsReadWhileItsAppendHangs(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	t.Parallel()
+	leader, follower := newStallablePair(t, func(*Options) {})
 	core, err := follower.nc.SubscribeSync("core")
 	follower.must(err)
 	_, err = follower.js.StreamInfo("S") // follows the subscription to the leader
