@@ -65,6 +65,13 @@ var sessionCopies = []string{subs.QueuedPrefix + ">", subs.RetainedPrefix + ">"}
 type Sessions interface {
 	// Offer is subs.Table.OfferMQTT for an account.
 	Offer(a *Account, m subs.LinkedMQTT) subs.Audience
+	// OfferRequest is subs.Table.OfferRequest for an account.
+	OfferRequest(a *Account, m *subs.Message) bool
+}
+
+func (a *Account) offerRequest(m *subs.Message) bool {
+	sessions := a.broker.handlers.MQTT
+	return sessions != nil && sessions.OfferRequest(a, m)
 }
 
 func (a *Account) offerMQTT(m subs.LinkedMQTT) subs.Audience {

@@ -5,6 +5,7 @@ import (
 
 	"weir/model/fields"
 	"weir/model/mqtt"
+	"weir/model/rules"
 	"weir/model/subject"
 	"weir/node/broker"
 	"weir/node/broker/subs"
@@ -32,6 +33,8 @@ type foreignMessage struct {
 	// near, chosen and groups are as in subs.Message.
 	near, chosen bool
 	groups       []byte
+	// request is set if only reply leads back to its publisher. The log would not keep that.
+	request bool
 }
 
 func (m *foreignMessage) needsLog() bool { return m.QoS > 0 || m.Retain }
@@ -64,12 +67,30 @@ func (q *imports) count(m *foreignMessage, sign int) {
 	}
 }
 
-// importInto gives a message to the MQTT clients and sessions of an account, if it has any.
-func (s *Service) importInto(a *broker.Account, m foreignMessage) {
+// importInto gives a message to the MQTT clients and sessions of an account. It reports false if there are none, or its subject is no topic.
+func (s *Service) importInto(a *broker.Account, m foreignMessage) bool {
 	isTopic := len(m.Subject) <= mapping.SubjectBytesMax && subject.Storable(m.Subject) && !isReserved(m.Subject)
-	if isTopic && s.hasSessions(a) {
-		s.linkFor(s.Accounts.Account(a.Name())).addImport(m)
+	if !isTopic || !s.hasSessions(a) {
+		return false
 	}
+
+	s.linkFor(s.Accounts.Account(a.Name())).addImport(m)
+	return true
+}
+
+// OfferRequest implements broker.Sessions.
+func (s *Service) OfferRequest(a *broker.Account, in *subs.Message) bool {
+	qos, ofMQTT := mapping.QoS(in.Header)
+	if !ofMQTT || s.stopped || !s.Groups.Version().Has(rules.MQTTImports) {
+		return false
+	}
+
+	m := foreignMessage{from: in.From, reply: in.Reply, request: len(in.Reply) > 0}
+	m.Message = mqtt.Message{Subject: in.Subject, Header: in.Header, Payload: in.Payload, Expiry: mapping.Expiry(in.Header)}
+	if !m.request {
+		m.QoS = qos
+	}
+	return s.importInto(a, m)
 }
 
 func (l *link) addImport(m foreignMessage) {
@@ -116,22 +137,25 @@ func (l *link) tryImport(m *foreignMessage, byLog bool) bool {
 	return true
 }
 
+// nextByLog reports whether the first waiting message goes through the log. As in logHeld, a plain one does if one behind it has to.
+func (q *imports) nextByLog() bool { return q.forLog > 0 && !q.waiting[0].request }
+
 // importsDue reports whether drainImports has something to do.
 func (l *link) importsDue() bool {
 	q, f := &l.imports, &l.flushes
-	if q.forLog == 0 {
+	if !q.nextByLog() {
 		return len(q.waiting) > 0 && q.barrier <= l.confirmed
 	}
 	awaitsFlush := q.flush > f.ended && f.begun > f.ended
 	return l.hasRoomForImports() && !awaitsFlush
 }
 
-// drainImports passes on what has waited. As in logHeld, plain messages go through the log if one behind them has to.
+// drainImports passes on what has waited.
 func (l *link) drainImports() {
 	q := &l.imports
 	for range min(len(q.waiting), resumedPacketsMax) {
 		m := &q.waiting[0]
-		if !l.tryImport(m, q.forLog > 0) {
+		if !l.tryImport(m, q.nextByLog()) {
 			break
 		}
 		q.count(m, -1)

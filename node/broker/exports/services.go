@@ -213,7 +213,11 @@ func (v *service) forward(m, request *subs.Message) bool {
 	} else {
 		v.reportFailure(measured, 400, "Bad Request")
 	}
+	offered := v.offerToSessions(m, request)
 	taken, remainder := v.Routes.Cross(request.Subject, request)
+	if offered {
+		taken++
+	}
 	switch {
 	case taken > 0 || r == nil:
 	case remainder != nil:
@@ -222,6 +226,23 @@ func (v *service) forward(m, request *subs.Message) bool {
 		v.unavailable(r)
 	}
 	return taken > 0
+}
+
+// offerToSessions gives the message of a local MQTT client to the MQTT sessions of the exporting account, so that it keeps its QoS. If it
+// reports true, it has taken their clients out of the audience of request.
+func (v *service) offerToSessions(m, request *subs.Message) bool {
+	// Any client can write the header of an MQTT message, but not these fields.
+	ofLocalMQTT := (m.Logged || m.Publisher != 0) && !m.Routed
+	if !ofLocalMQTT || v.Routes.OfferRequest == nil {
+		return false
+	}
+
+	unanswerable := len(request.Reply) > 0 && !v.Routes.HasInterest(request.Subject)
+	if unanswerable || !v.Routes.OfferRequest(request) {
+		return false
+	}
+	request.Audience = subs.NotOwnMQTT
+	return true
 }
 
 // unavailable closes the return path of a request that nothing has taken, unless it is closed already.
