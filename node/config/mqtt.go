@@ -29,6 +29,8 @@ type MQTT struct {
 	AuthTimeout time.Duration
 	// MaxAckPending bounds the unacknowledged deliveries of a session.
 	MaxAckPending int
+	// AckWait is the time after which an unacknowledged delivery is repeated on its connection; 0 means never.
+	AckWait time.Duration
 	// MaxQueued bounds the messages that wait for a session.
 	MaxQueued int
 	// APITimeout is how long a client may wait for its session's storage.
@@ -79,7 +81,7 @@ func (m *MQTT) take(v value) {
 		{"consumer_inactive_threshold consumer_auto_cleanup", func(v value) { v.duration((*int64)(&m.InactiveThreshold)) }},
 		{"reject_qos2_publish", func(v value) { v.boolean(&m.RejectQoS2Publish) }},
 		{"downgrade_qos2_subscribe", func(v value) { v.boolean(&m.DowngradeQoS2Subscribe) }},
-		ignored("ack_wait ackwait", "deliveries are repeated when the client reconnects, and only then", anyDuration),
+		{"ack_wait ackwait", func(v value) { v.duration((*int64)(&m.AckWait)) }},
 		ignored("consumer_replicas", "sessions have as many copies as their messages; see stream_replicas", anyNumber),
 		ignoredIfOn("consumer_memory_storage", "sessions are stored together with their messages"),
 	})
@@ -137,6 +139,7 @@ func restOfMQTT(c *Config) MQTT {
 	}
 	m.MaxQueued = 0
 	m.MaxAckPending = 0
+	m.AckWait = 0
 	m.Replicas = 0
 	m.InactiveThreshold = 0
 	return m
@@ -150,6 +153,7 @@ func mqttReload(was, next *Config) []option {
 		{name: "MQTT TLS", was: a.TLS, next: b.TLS, line: reloaded("MQTT tls")},
 		{name: "MQTT MaxQueued", was: a.MaxQueued, next: b.MaxQueued, line: reloaded("MQTT max_queued = %v", b.MaxQueued)},
 		{name: "MQTT MaxAckPending", was: a.MaxAckPending, next: b.MaxAckPending, line: reloaded("MQTT max_ack_pending = %v", b.MaxAckPending)},
+		{name: "MQTT AckWait", was: a.AckWait, next: b.AckWait, line: reloaded("MQTT ack_wait = %v", b.AckWait)},
 		{name: "MQTT StreamReplicas", was: a.Replicas, next: b.Replicas, line: reloaded("MQTT stream_replicas = %v", b.Replicas)},
 		{name: "MQTT ConsumerInactiveThreshold", was: a.InactiveThreshold, next: b.InactiveThreshold,
 			line: reloaded("MQTT consumer_inactive_threshold = %v", b.InactiveThreshold)},

@@ -45,7 +45,7 @@ func mqttEngineConfig(c *config.Config) event.MQTT {
 	}
 	return event.MQTT{
 		AuthTimeout: m.AuthTimeout, Timeout: m.APITimeout, Replicas: m.Replicas, MaxAckPending: m.MaxAckPending, MaxQueued: m.MaxQueued,
-		InactiveThreshold: m.InactiveThreshold, RejectQoS2: m.RejectQoS2Publish, DowngradeQoS2: m.DowngradeQoS2Subscribe,
+		InactiveThreshold: m.InactiveThreshold, RejectQoS2: m.RejectQoS2Publish, DowngradeQoS2: m.DowngradeQoS2Subscribe, AckWait: m.AckWait,
 	}
 }
 
@@ -86,6 +86,7 @@ func shownMQTT(s *settings, h *host.Host) monitor.MQTT {
 		return monitor.MQTT{}
 	}
 	shown := monitor.MQTT{Host: mqttHost(&s.Config), Port: m.Port, NoAuthUser: m.NoAuthUser, Domain: m.Domain, MaxAckPending: m.MaxAckPending}
+	shown.AckWait = int64(m.AckWait)
 	if m.AuthTimeout != 0 {
 		shown.AuthTimeout = monitor.Seconds(int64(m.AuthTimeout))
 	}

@@ -13,6 +13,9 @@ type MQTT struct {
 	Replicas int
 	// MaxAckPending bounds the unacknowledged deliveries of a session, up to 65,535. The default is 1,024.
 	MaxAckPending int
+	// AckWait is the time after which a client of 3.1 or 3.1.1 is sent again what it has not acknowledged. By default only its next
+	// connection is.
+	AckWait time.Duration
 	// MaxQueued bounds the messages that wait for a session; the oldest gives way to a new one. The default is 1,000,000.
 	MaxQueued int
 	// InactiveThreshold ends a session of MQTT 3.1.1 that has had no connection for so long, and limits the session expiry interval of

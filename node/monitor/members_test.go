@@ -39,7 +39,7 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		known     map[string]string
 	}{
 		{want: server.Varz{}, got: flatVarz{}, known: map[string]string{
-			"gateway": noGateways, "leaf": noLeafNodes, "mqtt.tls_ocsp_peer_verify": noOCSP, "mqtt.ack_wait": "the option has no effect",
+			"gateway": noGateways, "leaf": noLeafNodes, "mqtt.tls_ocsp_peer_verify": noOCSP,
 			"ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
 			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies, "trusted_operators_claim": noClaims, "trusted_operators_jwt": noClaims,
 			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption,

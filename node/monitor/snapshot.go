@@ -173,6 +173,7 @@ type MQTT struct {
 	TLSTimeout     json.Number `json:"tls_timeout,omitempty"`
 	Pinned         []string    `json:"tls_pinned_certs,omitempty"`
 	Domain         string      `json:"js_domain,omitempty"`
+	AckWait        int64       `json:"ack_wait,omitempty"`
 	MaxAckPending  int         `json:"max_ack_pending,omitempty"`
 	CertificateEnd *jsapi.Time `json:"tls_cert_not_after,omitempty"`
 }

@@ -94,7 +94,7 @@ func (c *client) withhold(id uint16, d *linkwire.Delivery) {
 func (c *client) withheld(id uint16, outcome mqtt.Outcome) {
 	switch outcome {
 	case mqtt.Repeated:
-		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: id})
+		c.sendRelease(id, mqttwire.Success)
 	case mqtt.Refused:
 		c.owner = false
 		c.close(mqttwire.NotAuthorized, wire.SessionsUnavailable, errCrowded)

@@ -113,7 +113,7 @@ func (c *client) handleSome(packets []mqttwire.Packet) int {
 			c.link.block(c)
 			return i
 		}
-		if needsLog(&packets[i]) && !c.mayUseLog() {
+		if c.needsLog(&packets[i]) && !c.mayUseLog() {
 			return i
 		}
 		c.handle(&packets[i])
@@ -202,7 +202,7 @@ func (c *client) confirmed(op *mqtt.Op, p *pendingOp, n *mqtt.Notice, resumed []
 			c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBCOMP, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
 		}
 	case mqtt.Received:
-		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: op.PacketID, Reason: reasonIfUnknown(n.Outcome)})
+		c.sendRelease(op.PacketID, reasonIfUnknown(n.Outcome))
 	case mqtt.Withhold:
 		c.withheld(op.PacketID, n.Outcome)
 	case mqtt.Subscribe, mqtt.Unsubscribe:
@@ -260,6 +260,9 @@ func (c *client) Ended(reason wire.Reason) {
 		return
 	}
 	delete(c.link.clients, c.id)
+	for id := range c.unanswered { // order-free: all are removed
+		c.stopRepeating(id)
+	}
 	c.submitDisconnect()
 }
 

@@ -2,6 +2,8 @@ package mqtt
 
 import (
 	"bytes"
+	"container/list"
+	"time"
 
 	"weir/model/header"
 	"weir/model/mqtt"
@@ -10,6 +12,7 @@ import (
 	"weir/node/internal/limits"
 	"weir/node/internal/mapping"
 	"weir/node/mqtt/internal/linkwire"
+	"weir/node/mqtt/internal/sparkplug"
 	"weir/transport/mqttwire"
 )
 
@@ -24,6 +27,8 @@ type receiver struct {
 	behind bool
 	// unconfirmed are the packet ids of the deliveries at QoS 0 that are confirmed once the output has drained.
 	unconfirmed []uint16
+	// unanswered has its elements of link.unanswered, by packet id.
+	unanswered map[uint16]*list.Element
 }
 
 // Deliver implements session.Protocol. What comes as core NATS has QoS 0.
@@ -65,7 +70,7 @@ func (c *client) deliver(e *linkwire.Event) {
 	c.behind = d.Behind
 	id := mqtt.PacketID(number)
 	if d.Received {
-		c.session.Send(&mqttwire.Packet{Type: mqttwire.PUBREL, ID: id})
+		c.sendRelease(id, mqttwire.Success)
 		return
 	}
 	m := subs.Message{Subject: d.Subject, Header: d.Header, Payload: d.Payload}
@@ -80,7 +85,9 @@ func (c *client) deliver(e *linkwire.Event) {
 		c.session.Delivered(&m)
 	}
 	switch {
-	case c.phase == closed, sent && d.QoS > 0:
+	case c.phase == closed:
+	case sent && d.QoS > 0:
+		c.awaitAck(&p, d)
 	case sent:
 		c.unconfirmed = append(c.unconfirmed, id)
 		c.confirmSent()
@@ -119,6 +126,13 @@ func (c *client) complete(p *mqttwire.Packet, m *subs.Message, identifier, remai
 	s := c.service
 	s.topic = mapping.AppendTopic(s.topic[:0], m.Subject)
 	p.Type, p.Topic, p.Payload = mqttwire.PUBLISH, s.topic, m.Payload
+	switch {
+	case sparkplug.IsCertificate(p.Topic): // Sparkplug demands the flag also for those who have subscribed before
+		p.Retain = true
+	case sparkplug.IsDeath(p.Topic): // a will was written when its client connected
+		p.Payload = sparkplug.Stamp(p.Payload, uint64(s.Step.Wall/int64(time.Millisecond)))
+	}
+
 	if c.v5() {
 		s.properties = s.translator.AppendProperties(s.properties[:0], m.Header, m.Reply, remaining)
 		if identifier != 0 {
@@ -135,6 +149,8 @@ func (c *client) complete(p *mqttwire.Packet, m *subs.Message, identifier, remai
 
 // acknowledged handles PUBACK, PUBREC and PUBCOMP.
 func (c *client) acknowledged(p *mqttwire.Packet) {
+	c.noteAnswer(p)
+
 	op, urgent := mqtt.Op{PacketID: p.ID}, c.behind
 	switch {
 	case p.Type == mqttwire.PUBACK:

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"container/list"
 	"fmt"
 	"maps"
 	"slices"
@@ -70,6 +71,8 @@ type link struct {
 	flushes   routeFlushes
 	// takeovers are the clients whose Connect pauses, in the order in which they go on.
 	takeovers []*client
+	// unanswered has the packets that will be repeated to their clients, the least recently sent first.
+	unanswered list.List
 }
 
 // pendingOp is an operation that has not been confirmed.
@@ -293,6 +296,7 @@ func (l *link) tick() {
 	l.expireFlush()
 	l.resumeTakeovers()
 	l.repeatQuestions()
+	l.repeatOverdue()
 	l.follow()
 	l.markDirty()
 	if l.works() {

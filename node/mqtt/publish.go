@@ -12,6 +12,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/limits"
 	"weir/node/internal/mapping"
+	"weir/node/mqtt/internal/sparkplug"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
 )
@@ -68,7 +69,7 @@ func (c *client) publish(p *mqttwire.Packet) {
 	case c.phase == closed:
 	case !permitted:
 		c.inOrder(heldMessage{message: mqtt.Message{QoS: p.QoS}, id: p.ID, reason: mqttwire.NotAuthorized})
-	case len(m.Subject) == 0, !needsLog(p) && c.mayBypassLog():
+	case len(m.Subject) == 0, !c.needsLog(p) && c.mayBypassLog():
 		c.inOrder(heldMessage{message: m, id: p.ID})
 	default:
 		c.logged = true
@@ -79,12 +80,39 @@ func (c *client) publish(p *mqttwire.Packet) {
 			op.Checksum = mapping.Checksum(topic, p.Payload)
 		}
 		c.link.submit(c, &op, true)
+		if sparkplug.IsBirth(topic) {
+			c.retainCertificate(topic, p.Payload)
+		}
 		c.barrier = c.link.last()
 	}
 }
 
+// retainCertificate publishes a Sparkplug birth a second time, as the retained message of its certificate's topic. A client that may not
+// publish there has no certificate, which is no violation.
+func (c *client) retainCertificate(birth, payload []byte) {
+	topic := append([]byte(sparkplug.CertificatePrefix), birth...)
+	if to := mapping.AppendSubject(nil, topic); len(to) > mapping.SubjectBytesMax || !c.session.MayPublish(to) {
+		return
+	}
+
+	if m, permitted := c.admit(&mqttwire.Packet{Retain: true, Payload: payload}, topic); permitted && len(m.Subject) > 0 {
+		c.link.submit(c, &mqtt.Op{Kind: mqtt.Publish, Message: m}, true)
+	}
+}
+
 // needsLog reports whether a packet is a message that has to be acknowledged or retained.
-func needsLog(p *mqttwire.Packet) bool { return p.Type == mqttwire.PUBLISH && (p.QoS > 0 || p.Retain) }
+func (c *client) needsLog(p *mqttwire.Packet) bool {
+	if p.Type != mqttwire.PUBLISH {
+		return false
+	}
+
+	topic := p.Topic
+	if len(topic) == 0 {
+		alias, _ := p.Properties.Int(mqttwire.TopicAlias)
+		topic = c.aliases[alias]
+	}
+	return p.QoS > 0 || p.Retain || sparkplug.IsBirth(topic)
+}
 
 // mayBypassLog reports whether a message by core NATS stays behind those that the client has sent through the log.
 func (c *client) mayBypassLog() bool { return c.link.progress.reported || !c.logged }

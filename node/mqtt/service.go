@@ -14,13 +14,15 @@
 //	capture.go    hands them to the stream that captures their topic, and acknowledges them; refusal.go if it never will take them
 //	subscribe.go  SUBSCRIBE and UNSUBSCRIBE
 //	deliver.go    messages to a client; merge.go puts them in order, by what position.go and questions.go learn from the leader
+//	repeat.go     sends again what a client leaves unacknowledged
 //	access.go     what a session holds that its connection may not have
 //	requests.go   responses of NATS services
 //	export.go     messages for the sessions of other accounts and systems
 //	imports.go    messages from those; leaf.go takes them from leaf connections
 //
 // Package internal/leader is the other end of a link, internal/linkwire the protocol between the two, and node/internal/mapping translates
-// topics and properties. internal/forms recognizes a message that a leaf connection brings several times.
+// topics and properties. internal/forms recognizes a message that a leaf connection brings several times, and internal/sparkplug
+// the births and deaths of Sparkplug B.
 package mqtt
 
 import (

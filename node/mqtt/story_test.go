@@ -93,7 +93,7 @@ func newStory(t *testing.T, d *datadriven.TestData) *story {
 func configure(t *testing.T, c *engine.Config, o options) {
 	c.MQTT = event.MQTT{
 		MaxAckPending: o.int("window"), MaxQueued: o.int("queued"), Replicas: o.int("replicas"), InactiveThreshold: time.Duration(o.int("inactive")) * time.Second,
-		RejectQoS2: o.has("noqos2"), DowngradeQoS2: o.has("noqos2"),
+		RejectQoS2: o.has("noqos2"), DowngradeQoS2: o.has("noqos2"), AckWait: time.Duration(o.int("ackwait")) * time.Second,
 	}
 	c.HoldVersion = rules.Version(o.int("hold"))
 	c.Limits.PayloadBytes = cmp.Or(o.int("payload"), c.Limits.PayloadBytes)
@@ -138,6 +138,7 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		{Name: "a", Password: "a", Account: "A"}, {Name: "limited", Password: "limited", Account: "A", Permissions: limited}, demoted,
 		{Name: "responder", Password: "responder", Account: "A", Permissions: permissions(auth.PermissionsConfig{Responses: &auth.DefaultResponses})},
 		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed,
+		{Name: "sensor", Password: "sensor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"spBv1//0.>"}}})},
 		{Name: "sys", Password: "sys", Account: "$SYS"},
 	}})
 	if err != nil {
