@@ -42,7 +42,8 @@ func (f *benchFlags) command() *cobra.Command {
 		Short: "Benchmark Weir against nats-server",
 		Long: "Starts this server and the reference server (nats-server, built from its Go module) in turn on fresh\n" +
 			"directories, drives both with the same client code, and prints a table with ratios. A ratio above 1\n" +
-			"means that this server is the better one. The figures are medians of several alternating rounds.\n" +
+			"means that this server is the better one. The figures are medians of several alternating rounds,\n" +
+			"followed by the lowest and the highest round. Long workloads get one round unless --rounds is given.\n" +
 			"\"always\" is the reference server with sync_interval: always, and \"lazy\" is Weir with the sync_interval\n" +
 			"that the reference server has by default: both pairs give equal guarantees.\n\n" +
 			"Workloads:\n  " + strings.Join(bench.Works(1), "\n  ") + "\n\nWorkloads with --replicas 3, on three servers:\n  " +
@@ -61,6 +62,7 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
 	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each sync of all servers, as on a cloud volume: 2ms, for example (Linux only)")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds per work and server (default: %d, with --replicas 3 %d)", rounds, clusterRounds))
+	c.Flags().BoolVar(&f.DefaultsOnly, "defaults-only", false, "leave out the columns \"always\" and \"lazy\", which take most of the time")
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")
 	c.Flags().IntVar(&f.Stored, "stored", 1_000_000, "messages of the restart row; the sizes of the rows about memory, disk, replay and workers follow it")
 	c.Flags().BoolVar(&f.quick, "quick", false, "one short round and a tenth of the stored messages: shows that all workloads run, not how fast")
@@ -72,6 +74,7 @@ func (f *benchFlags) run() (err error) {
 	if f.Replicas != 1 && f.Replicas != bench.ReplicasOfClusters {
 		return fmt.Errorf("--replicas %d is not supported: it is 1 or %d", f.Replicas, bench.ReplicasOfClusters)
 	}
+	f.RepeatLong = f.Rounds != 0
 	if f.Rounds == 0 {
 		f.Rounds = rounds
 		if f.Replicas > 1 {

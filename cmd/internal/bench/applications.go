@@ -21,6 +21,7 @@ var applicationWorks = []work{
 	{name: "kv-get-beside-writer", about: "KV get, while another client puts", drive: driveGetBesideWriter},
 	{name: "info-beside-writer", about: "consumer info, while another client publishes", drive: driveInfoBesideWriter},
 	{name: "worker-serial", about: "jobs of a worker with max_ack_pending 1", drive: driveSerialWorker, always: true},
+	{name: "worker-fetch-1", about: "jobs of a worker that fetches 1", drive: workers{count: 1, batch: 1}.drive, always: true},
 	{name: "worker-fetch-10", about: "jobs of a worker that fetches 10", drive: workers{count: 1, batch: 10}.drive, always: true},
 	{name: "workers-16", about: "jobs of 16 workers that fetch 1", drive: workers{count: clients, batch: 1}.drive, always: true},
 	{name: "burst-ids", about: "bursts of 500 publishes with message ids", drive: driveBurstsWithIDs, always: true},

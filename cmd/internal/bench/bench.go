@@ -4,7 +4,7 @@
 //
 // It promises that both servers are driven by the same client code in the same run, each on a fresh directory and alone
 // on the machine while it is measured, that the rounds of the servers alternate, and that the figure of a row is the
-// median of its rounds. It judges nothing: the table shows ratios and the targets they are held against.
+// median of its rounds. It judges nothing: the table shows the medians, the spread of the rounds, and ratios.
 package bench
 
 import (
@@ -40,6 +40,10 @@ type Options struct {
 	Only []string
 	// Rounds is how often each work is measured on each server.
 	Rounds int
+	// RepeatLong gives the long works as many rounds as the others, instead of one.
+	RepeatLong bool
+	// DefaultsOnly leaves out the servers with another sync_interval than their default.
+	DefaultsOnly bool
 	// Span is how long one measurement of an open-ended work lasts.
 	Span time.Duration
 	// Stored is the number of messages of the restart row. The large stream has ten times as many, and the other sizes follow it.
@@ -78,8 +82,17 @@ type Row struct {
 	// WeirSyncs are the syncs of Weir's log per operation, and WeirLock the microseconds under the lock of its engine, over all servers.
 	WeirSyncs *float64 `json:"weir_syncs,omitempty"`
 	WeirLock  *float64 `json:"weir_lock_us,omitempty"`
+	// The spreads belong to the medians of the same name. They are nil after a single round.
+	WeirSpread        *Spread `json:"weir_spread,omitempty"`
+	PeerDefaultSpread *Spread `json:"peer_default_spread,omitempty"`
+	PeerAlwaysSpread  *Spread `json:"peer_always_spread,omitempty"`
+	WeirLazySpread    *Spread `json:"weir_lazy_spread,omitempty"`
+}
 
-	target string
+// Spread is the lowest and the highest figure among the rounds of a work.
+type Spread struct {
+	Min float64 `json:"min"`
+	Max float64 `json:"max"`
 }
 
 // The servers of a run, in the order of their first round.
@@ -161,14 +174,14 @@ type sampler func(w work, server *contender, round int, limit time.Duration) (sa
 // measure runs all rounds of a work and returns its rows.
 func (r *run) measure(w work, take sampler) ([]Row, error) {
 	rounds := r.Rounds
-	if w.once {
+	if w.once && !r.RepeatLong {
 		rounds = 1
 	}
 	servers := r.servers
-	if !w.always {
+	if !w.always || r.DefaultsOnly {
 		servers[alwaysColumn] = nil
 	}
-	if w.unsynced {
+	if w.unsynced || r.DefaultsOnly {
 		servers[lazyColumn] = nil
 	}
 	if !w.mqtt {
@@ -184,11 +197,11 @@ func (r *run) measure(w work, take sampler) ([]Row, error) {
 				continue
 			}
 			fmt.Fprintf(r.Progress, "%-24s round %d of %d, %s: ", w.name, round+1, rounds, server.name)
-			began := time.Now()
+			began, ticks := time.Now(), readProcessorTicks()
 			s, err := take(w, server, round, limit)
 			switch {
 			case err == nil:
-				fmt.Fprintln(r.Progress, s.text())
+				fmt.Fprintln(r.Progress, s.text()+stealNote(ticks, readProcessorTicks()))
 				samples[column] = append(samples[column], s)
 			case column == weirColumn || column == lazyColumn || r.ctx.Err() != nil:
 				fmt.Fprintln(r.Progress, "failed")
@@ -274,7 +287,7 @@ func (s sample) text() string {
 func rowsOf(w work, samples [columnCount][]sample) []Row {
 	var rows []Row
 	for i, first := range samples[weirColumn][0] {
-		row := Row{Work: first.work, Unit: first.unit, target: w.targets[first.work]}
+		row := Row{Work: first.work, Unit: first.unit}
 		row.Weir = median(samples[weirColumn], i, valueOf)
 		row.WeirCPU = median(samples[weirColumn], i, cpuOf)
 		row.WeirSyncs = median(samples[weirColumn], i, syncsOf)
@@ -283,6 +296,8 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		row.PeerCPU = median(samples[defaultColumn], i, cpuOf)
 		row.PeerAlways = median(samples[alwaysColumn], i, valueOf)
 		row.WeirLazy = median(samples[lazyColumn], i, valueOf)
+		row.WeirSpread, row.WeirLazySpread = spread(samples[weirColumn], i), spread(samples[lazyColumn], i)
+		row.PeerDefaultSpread, row.PeerAlwaysSpread = spread(samples[defaultColumn], i), spread(samples[alwaysColumn], i)
 		more := first.unit == "op/s" || first.unit == "MB/s"
 		row.RatioDefault = ratio(row.Weir, row.PeerDefault, more)
 		row.RatioAlways = ratio(row.Weir, row.PeerAlways, more)
@@ -292,7 +307,7 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		rows = append(rows, row)
 	}
 	if w.worst {
-		rows = append(rows, worstRow(w, &rows[0], samples[weirColumn]))
+		rows = append(rows, worstRow(&rows[0], samples[weirColumn]))
 	}
 	return rows
 }
@@ -300,13 +315,13 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 const worstSuffix = "-worst-round"
 
 // worstRow compares the lowest rate of Weir's rounds with the medians of the reference server.
-func worstRow(w work, medians *Row, rounds []sample) Row {
+func worstRow(medians *Row, rounds []sample) Row {
 	lowest, name := *medians.Weir, medians.Work+worstSuffix
 	for _, s := range rounds {
 		lowest = min(lowest, s[0].value)
 	}
 	return Row{
-		Work: name, Unit: medians.Unit, Weir: &lowest, target: w.targets[name],
+		Work: name, Unit: medians.Unit, Weir: &lowest,
 		RatioDefault: ratio(&lowest, medians.PeerDefault, true), RatioAlways: ratio(&lowest, medians.PeerAlways, true),
 	}
 }
@@ -314,6 +329,24 @@ func worstRow(w work, medians *Row, rounds []sample) Row {
 // median returns the middle value of a figure over the samples, the lower one of two middle values, or nil when no
 // sample has it.
 func median(samples []sample, i int, of quantity) *float64 {
+	values := sorted(samples, i, of)
+	if len(values) == 0 {
+		return nil
+	}
+	return &values[(len(values)-1)/2]
+}
+
+// spread returns the extremes of a figure over the samples, or nil unless several have it.
+func spread(samples []sample, i int) *Spread {
+	values := sorted(samples, i, valueOf)
+	if len(values) < 2 {
+		return nil
+	}
+	return &Spread{Min: values[0], Max: values[len(values)-1]}
+}
+
+// sorted returns a quantity of figure i from all samples that have it, in ascending order.
+func sorted(samples []sample, i int, of quantity) []float64 {
 	var values []float64
 	for _, s := range samples {
 		if i >= len(s) {
@@ -323,11 +356,8 @@ func median(samples []sample, i int, of quantity) *float64 {
 			values = append(values, value)
 		}
 	}
-	if len(values) == 0 {
-		return nil
-	}
 	slices.Sort(values)
-	return &values[(len(values)-1)/2]
+	return values
 }
 
 // ratio is above 1 when a is better than b; more says whether more is better.

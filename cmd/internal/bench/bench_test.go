@@ -64,7 +64,7 @@ func TestWorksAreChosenByName(t *testing.T) {
 }
 
 func TestRowsOfTheTable(t *testing.T) {
-	w := work{name: publishSync1, targets: map[string]string{publishSync1: "goal"}}
+	w := work{name: publishSync1}
 	var samples [columnCount][]sample
 	samples[weirColumn] = []sample{{{work: publishSync1, unit: "op/s", value: 300, cpu: 7}}}
 	samples[alwaysColumn] = []sample{{{work: publishSync1, unit: "op/s", value: 100}}}
@@ -76,8 +76,65 @@ func TestRowsOfTheTable(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	var out strings.Builder
-	if err := WriteTable(&out, rows); err != nil || !strings.Contains(out.String(), "goal (bare 2.00)") {
+	if err := WriteTable(&out, rows); err != nil || !strings.Contains(out.String(), " (bare 2.00)") {
 		t.Errorf("table is\n%s", out.String())
+	}
+}
+
+func TestMediansHaveTheirSpread(t *testing.T) {
+	var samples [columnCount][]sample
+	samples[weirColumn] = []sample{{{unit: "op/s", value: 900}}, {{value: 100}}, {{value: 500}}}
+	samples[defaultColumn] = []sample{{{value: 250}}}
+	rows := rowsOf(work{}, samples)
+	if r := rows[0]; *r.WeirSpread != (Spread{100, 900}) || r.PeerDefaultSpread != nil || r.PeerAlwaysSpread != nil {
+		t.Errorf("got %+v", r)
+	}
+
+	var out strings.Builder
+	if err := WriteTable(&out, rows); err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), "500 (100-900) 250 2.00") {
+		t.Errorf("table is\n%s", out.String())
+	}
+}
+
+func TestServersTakeTurns(t *testing.T) {
+	for _, c := range []struct {
+		options Options
+		work    work
+		want    string
+	}{
+		{Options{}, work{always: true}, "wlda ldaw dawl"},
+		{Options{DefaultsOnly: true}, work{always: true}, "wd dw dw"},
+		{Options{}, work{once: true}, "wld"},
+		{Options{RepeatLong: true}, work{once: true}, "wld ldw dwl"},
+	} {
+		r := &run{Options: c.options, ctx: context.Background()}
+		r.Rounds, r.Progress = 3, io.Discard
+		for column, name := range map[int]string{weirColumn: "w", lazyColumn: "l", defaultColumn: "d", alwaysColumn: "a"} {
+			r.servers[column] = &contender{name: name}
+		}
+
+		rounds := make([]string, r.Rounds)
+		_, err := r.measure(c.work, func(_ work, server *contender, round int, _ time.Duration) (sample, error) {
+			rounds[round] += server.name
+			return sample{{}}, nil
+		})
+		if got := strings.TrimSpace(strings.Join(rounds, " ")); err != nil || got != c.want {
+			t.Errorf("%+v: the order is %q, want %q: %v", c.options, got, c.want, err)
+		}
+	}
+}
+
+func TestStealTimeIsNoted(t *testing.T) {
+	before := parseProcessorTicks("cpu  100 0 100 100 0 0 0 10 0 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n")
+	for stat, want := range map[string]string{
+		"cpu  200 0 150 132 0 0 0 28 70 0\n": " (steal time 9 %)",
+		"cpu  200 0 150 149 0 0 0 11 0 0\n":  "",
+		"cpu  200 0 150 132\n":               "",
+		"":                                   "",
+	} {
+		if got := stealNote(before, parseProcessorTicks(stat)); got != want {
+			t.Errorf("%q gives %q, want %q", stat, got, want)
+		}
 	}
 }
 

@@ -37,13 +37,11 @@ func (l largeWork) writtenRow() string { return "written-per-byte-" + l.size }
 func (l largeWork) memoryRow() string  { return "memory-in-flight-" + l.size }
 func (l largeWork) bareRow() string    { return "write-loop-" + l.size }
 
-// work describes l, with the targets for its rate, for the bytes written and for memory.
-func (l largeWork) work(rate, written, memory string) work {
+func (l largeWork) work() work {
 	return work{
 		name: l.publishRow(), drive: l.drive, payloadMax: l.bytes,
 		about: fmt.Sprintf("asynchronous publish of %d B, %d clients with %d in flight each; bytes written, peak memory, a bare loop",
 			l.bytes, largeClients, l.inFlight),
-		targets: map[string]string{l.publishRow(): rate, l.writtenRow(): written, l.memoryRow(): memory},
 	}
 }
 

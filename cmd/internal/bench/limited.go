@@ -36,7 +36,7 @@ const (
 
 var limitedWork = work{
 	name: limited, about: "the most anonymous memory under GOMEMLIMIT=100MiB: 1 GB into 100 streams, slow consumers, a backup and kills",
-	drive: driveLimited, env: []string{"GOMEMLIMIT=100MiB"}, once: true, unsynced: true, targets: map[string]string{limitedPeak: "< 134 MB"},
+	drive: driveLimited, env: []string{"GOMEMLIMIT=100MiB"}, once: true, unsynced: true,
 }
 
 // limitedLoad is the load of limitedWork.

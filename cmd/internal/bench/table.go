@@ -12,25 +12,36 @@ import (
 
 // WriteTable prints rows for a person. Ratios above 1 mean that Weir is the better one; "bare" is the loop of write
 // and fdatasync of the same run. "always" compares servers that both sync before they acknowledge, "lazy" servers that both do not.
+// A median is followed by its lowest and highest round.
 func WriteTable(out io.Writer, rows []Row) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "work\tunit\tweir\treference\tratio\tref. always\tratio always\tweir lazy\tratio lazy\tweir CPU us\tref. CPU us\t"+
-		"weir syncs\tweir lock us\t  target\t")
+		"weir syncs\tweir lock us\t")
 	for _, row := range rows {
-		target := row.target
+		notes := ""
 		if row.RatioBare != nil {
-			target += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
+			notes += fmt.Sprintf(" (bare %.2f)", *row.RatioBare)
 		}
 		if row.Mosquitto != nil {
-			target += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), times(row.RatioMosquitto))
+			notes += fmt.Sprintf(" (Mosquitto %s, ratio %s)", number(row.Mosquitto), times(row.RatioMosquitto))
 		}
 		cells := []string{
-			row.Work, row.Unit, number(row.Weir), number(row.PeerDefault), times(row.RatioDefault), number(row.PeerAlways), times(row.RatioAlways),
-			number(row.WeirLazy), times(row.RatioLazy), times(row.WeirCPU), times(row.PeerCPU), fraction(row.WeirSyncs), times(row.WeirLock), "  " + target,
+			row.Work, row.Unit, withSpread(row.Weir, row.WeirSpread),
+			withSpread(row.PeerDefault, row.PeerDefaultSpread), times(row.RatioDefault),
+			withSpread(row.PeerAlways, row.PeerAlwaysSpread), times(row.RatioAlways),
+			withSpread(row.WeirLazy, row.WeirLazySpread), times(row.RatioLazy),
+			times(row.WeirCPU), times(row.PeerCPU), fraction(row.WeirSyncs), times(row.WeirLock), notes,
 		}
-		fmt.Fprintln(w, strings.Join(cells, "\t")+"\t")
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
 	}
 	return w.Flush()
+}
+
+func withSpread(median *float64, s *Spread) string {
+	if s == nil {
+		return number(median)
+	}
+	return fmt.Sprintf("%s (%s-%s)", number(median), format(s.Min), format(s.Max))
 }
 
 func number(v *float64) string {
