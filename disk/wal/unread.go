@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
 	"sort"
 
@@ -134,6 +135,15 @@ func (r *recordReader) close() error {
 	}
 	r.open = nil
 	return r.f.Close()
+}
+
+// Rescan is Scan for an open log, with about that many bytes of it in memory at a time. The groups have Unread in place of entries, and
+// EndRecovery must follow.
+func (l *Log) Rescan(bufferBytes int64) (Recovered, error) {
+	r := recovery{fs: l.fs, dir: l.dir, opts: Options{BufferBytes: bufferBytes}}
+	err := errors.Join(l.EndRecovery(), r.run())
+	l.reader = r.reader
+	return r.out, err
 }
 
 // EndRecovery releases what Unread needs.

@@ -20,18 +20,23 @@ import (
 // A group is set aside in two halves, one for each worker: copyAsides writes a data directory with its log, before the append that drops
 // it, and moveGroupAside adds its checkpoint and blocks.
 
-// asideSegmentBytes is the size of the segments of a log that is set aside.
-const asideSegmentBytes = 64 << 10
+const (
+	// asideSegmentBytes is the size of the segments of a log that is set aside.
+	asideSegmentBytes = 64 << 10
+	// asidePieceBytes is about how much of a log is read or copied at a time. A server that ran out of memory here would do so at every start.
+	asidePieceBytes = 2 << 20
+)
 
 // copyAsides completes the log's half for all groups that wait for it. After an error it can be repeated.
-func (s *Storage) copyAsides() error {
+func (s *Storage) copyAsides() (err error) {
 	if len(s.asides) == 0 {
 		return nil
 	}
-	found, err := wal.Scan(s.logFS, path.Join(s.dir, logDir), nil)
+	found, err := s.log.Rescan(asidePieceBytes)
 	if err != nil {
 		return fmt.Errorf("read the log to set streams aside: %w", err)
 	}
+	defer func() { err = errors.Join(err, s.log.EndRecovery()) }()
 
 	for ; len(s.asides) > 0; s.asides = s.asides[1:] {
 		a := &s.asides[0]
@@ -98,21 +103,38 @@ func writeAsideLog(log *wal.Log, a *event.Aside, g *wal.Group) error {
 		{Group: meta.Group, Reset: true, Meta: a.CatalogMeta, Compact: a.Catalog.Index, HasHardState: true, HardState: wal.HardState{Term: a.Catalog.Term}},
 		{Group: g.ID, Reset: true, Meta: a.Meta, Compact: g.Compact, HasHardState: true, HardState: wal.HardState{Term: g.HardState.Term}},
 	})
+	if g.Unread == nil {
+		return err
+	}
 
-	first, bytes := 0, 0
-	for i := 0; i < len(g.Entries) && err == nil; i++ {
-		e := &g.Entries[i]
-		if changesMembers := e.Type != 0 && e.Type != EntryReference; changesMembers {
-			e.Type, e.Data = 0, nil
+	for index := g.Unread.First; index <= g.Unread.Last && err == nil; {
+		var entries []wal.Entry
+		if entries, err = readAsidePiece(g.Unread, index); err == nil {
+			err = log.Append([]wal.Write{{Group: g.ID, Entries: entries}})
 		}
-
-		bytes += len(e.Data)
-		if bytes >= MergedBytesMax || i == len(g.Entries)-1 {
-			err = log.Append([]wal.Write{{Group: g.ID, Entries: g.Entries[first : i+1]}})
-			first, bytes = i+1, 0
-		}
+		index += uint64(len(entries))
 	}
 	return err
+}
+
+// readAsidePiece returns entries from an index on, with empty ones in place of changes of members.
+func readAsidePiece(unread *wal.Unread, index uint64) (entries []wal.Entry, err error) {
+	for bytes := 0; bytes < asidePieceBytes && index <= unread.Last; {
+		record, err := unread.Read(index)
+		if err != nil {
+			return nil, err
+		}
+
+		for _, e := range record {
+			if changesMembers := e.Type != 0 && e.Type != EntryReference; changesMembers {
+				e.Type, e.Data = 0, nil
+			}
+			entries = append(entries, e)
+			bytes += len(e.Data)
+		}
+		index += uint64(len(record))
+	}
+	return entries, nil
 }
 
 // moveDrafts moves the drafts of a group from one data directory to another.

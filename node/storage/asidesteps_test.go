@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"bytes"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -68,5 +70,32 @@ func TestGroupIsSetAsideOnAFullDisk(t *testing.T) {
 	must(t, err)
 	if !slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return len(g.Entries) == 3 }) {
 		t.Fatalf("the copy has %+v", found.Groups)
+	}
+}
+
+func TestGroupIsSetAsideInBoundedPieces(t *testing.T) {
+	const records, size = 60, 100 << 10
+	fs := memfs.New(memfs.Options{})
+	s, _ := open(t, fs)
+	var want []wal.Entry
+	for index := uint64(1); index <= records; index++ {
+		next := []wal.Entry{{Term: 1, Index: index, Data: bytes.Repeat([]byte{byte(index)}, size)}}
+		must(t, do(t, s, event.Op{Kind: event.Persist, Writes: []wal.Write{{Group: 0x1a, Entries: next}, {Group: 0x1b, Entries: next}}}))
+		want = append(want, next...)
+	}
+
+	largest := 0
+	fs.OnOp(func(op memfs.Op) { largest = max(largest, op.Len) })
+	aside := event.Aside{Group: 0x1a, Dir: event.AsideDir("today-1a"), Catalog: checkpoint.Update{Index: 1, Term: 1, Whole: true}}
+	aside.Meta, aside.CatalogMeta = []byte("stream"), []byte("catalog")
+	must(t, do(t, s, event.Op{Kind: event.Persist, Asides: []event.Aside{aside}, Writes: []wal.Write{{Group: 0x1a, Drop: true}}}))
+	if largest > records*size/2 {
+		t.Errorf("%d bytes were read or written at once", largest)
+	}
+
+	found, err := wal.Scan(fs, "data/"+aside.Dir+"/"+logDir, nil)
+	must(t, err)
+	if !slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return reflect.DeepEqual(g.Entries, want) }) {
+		t.Error("the copy has other entries")
 	}
 }
