@@ -84,6 +84,41 @@ func TestStartUnderALimitReplaysTheNewestStreamWithoutALeader(t *testing.T) {
 	}
 }
 
+// The log would hold the entries twice in memory, and append them in one piece.
+func TestErasureCopiesNoLongLogOfAnotherStream(t *testing.T) {
+	const messages, size = 4, 500_000
+	s := soleClient{newRig(t, withSmallLimit)}
+	s.cutPower()
+	s.succeed("$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
+	s.succeed("$JS.API.STREAM.CREATE.BUSY", `{"name":"BUSY"}`)
+	s.succeed("S", "secret")
+	for range messages {
+		s.succeed("BUSY", strings.Repeat("x", size))
+	}
+
+	largest := 0
+	s.disk.OnOp(func(op memfs.Op) {
+		if op.Kind == memfs.OpWrite && strings.HasPrefix(op.Name, "data/wal") {
+			largest = max(largest, op.Len)
+		}
+	})
+	s.succeed("$JS.API.STREAM.MSG.DELETE.S", `{"seq":1}`)
+	const seconds = 30
+	for range seconds {
+		s.succeed("BUSY", strings.Repeat("x", size/50)) // neither the stream nor the server comes to rest
+		s.idle(1)
+	}
+
+	if largest > size {
+		t.Errorf("the log has appended %d bytes at once", largest)
+	}
+	s.cutPower()
+	if found := s.filesWith("data", "secret"); len(found) > 0 {
+		t.Errorf("the erased message is still in %v", found)
+	}
+	s.expectMessages("BUSY", messages+seconds)
+}
+
 func TestReplicasKeepEntriesOnlyWhileOneLacksThem(t *testing.T) {
 	const size = 10_000
 	for _, hold := range []rules.Version{0, rules.V7} {

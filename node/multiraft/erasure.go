@@ -14,11 +14,15 @@ import (
 //
 //  1. The stream's checkpoint is written to a new file, without the superseded sections, which have the subject and the message ID.
 //  2. Once the log knows that it no longer needs the entry, it retires its files.
-//  3. A sweep later it removes them. On a busy server most groups have left them by then, so that little has to be relocated.
+//  3. A sweep later it removes them. Groups with many entries in them are checkpointed meanwhile, so that little has to be relocated.
 //
 // Until the end the checkpoints of the stream carry erasureMark, and a start that finds it begins again.
 
 const erasureMark = "E"
+
+// relocatedBytes is the size of a group's uncovered entries from which it gets a checkpoint for step 3. A relocation has all of them in memory
+// twice, and every stream waits while they are appended.
+const relocatedBytes = 1 << 20
 
 // erasures is the checkpointer's state for the erased messages of all groups. A round is one pass through steps 2 and 3.
 type erasures struct {
@@ -122,6 +126,11 @@ func (c *checkpointer) retireLog() {
 	c.journal.Erase(event.RetireLog, func(done *event.Completion) {
 		e.retired = c.erasureStepDone(done)
 		e.due = e.due || !e.retired
+		for _, g := range c.groups.All() {
+			if e.retired && g.Durable() && g.Replica.Checkpoints.UnsavedBytes() >= relocatedBytes {
+				c.schedule(g)
+			}
+		}
 		if c.status.stopping {
 			c.expungeLog()
 		}
