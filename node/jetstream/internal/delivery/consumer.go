@@ -278,11 +278,11 @@ func (c *activeConsumer) deadline() int64 {
 }
 
 // threshold returns for how long the consumer may be idle, or 0 for ever. As in nats-server, the client of a pull consumer has some time
-// for its next request however short the configured threshold is.
+// beyond the configured threshold, so that one which asks at just that interval keeps its consumer.
 func (c *activeConsumer) threshold() int64 {
 	threshold := int64(c.config.InactiveThreshold)
 	if threshold > 0 && c.push == nil {
-		return max(threshold, pullIdleNanosMin)
+		return after(threshold, pullGraceNanos)
 	}
 	return threshold
 }
