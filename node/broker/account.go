@@ -221,8 +221,9 @@ func (a *Account) reportTrace(t *msgtrace.Trace) {
 	if !a.HasInterest(to) {
 		return
 	}
-	if report := t.Report(b.handlers.Monitor.ServerInfo(), b.config.Sessions.Limits.PayloadBytes); report != nil {
-		a.Send(to, nil, report)
+	hdr := t.Header()
+	if report := t.Report(b.handlers.Monitor.ServerInfo(), b.config.Sessions.Limits.PayloadBytes-len(hdr)); report != nil {
+		a.Send(to, hdr, b.reports.Compress(t, report))
 	}
 	if t.Incomplete {
 		b.step.Reached(limits.TraceEvents, a.name)

@@ -12,6 +12,7 @@ package broker
 import (
 	"weir/node/broker/bridge"
 	"weir/node/broker/exports"
+	"weir/node/broker/msgtrace"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/event"
@@ -96,6 +97,7 @@ type Broker struct {
 	vacant   *Account // stands at the numbers of removed accounts
 	renaming int      // accounts with mappings
 	services *exports.Services
+	reports  msgtrace.Compressor
 
 	clients clients
 	outbox  session.Outbox

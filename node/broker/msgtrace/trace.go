@@ -119,6 +119,8 @@ type Trace struct {
 	hopPrefix string
 	// textBytes counts towards textBytesMax.
 	textBytes int
+	// encoding is that of the report; see encodingFor.
+	encoding string
 }
 
 // Ingress describes the arrival of a message.
@@ -133,7 +135,7 @@ type Ingress struct {
 
 // Start begins the trace of a message.
 func Start(r Request, in Ingress) *Trace {
-	t := &Trace{Request: r}
+	t := &Trace{Request: r, encoding: encodingFor(in.Header)}
 	fields, count := map[string][]string{}, 0
 	for name, value := range header.Fields(in.Header) {
 		if value = bytes.Trim(value, " \t"); len(name) > 0 && len(value) > 0 && count < headerFieldsMax {
