@@ -75,6 +75,9 @@ func (c *Config) Notices() Problems {
 			time.Duration(j.SyncIntervalNanos))
 	}
 	c.noticeMQTT(add)
+	if len(c.Cluster.Routes) > 0 && c.Cluster.Port == 0 {
+		add("the cluster block has routes but no port, so this server runs alone; to join the cluster, set \"listen\" in that block")
+	}
 	if c.Cluster.HashIsPassword() {
 		add("no route has a password in its URL, so the bcrypt hash of the cluster is itself the password too; " +
 			"to prevent that, list a route with the password, if need be to this server")

@@ -215,9 +215,6 @@ func (c *Config) checkCluster(add func(string, ...any)) {
 	if k.Port < -1 || k.Port > PortMax {
 		add("cluster port %d is not within -1 and %d", k.Port, PortMax)
 	}
-	if len(k.Routes) > 0 && k.Port == 0 {
-		add("solicited routes require cluster capabilities, e.g. --cluster")
-	}
 	if k.Port != 0 {
 		k.TLS.checkCertificate("cluster", add)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -163,7 +164,7 @@ func (v value) integer64(dst *int64, lo, hi int64) {
 func (v value) size(dst *int64) {
 	s, ok := v.raw.(string)
 	if !ok {
-		v.integer64(dst, Dynamic, sizeMax)
+		v.integer64(dst, Dynamic, math.MaxInt64)
 		return
 	}
 	if s == "" {
@@ -173,7 +174,7 @@ func (v value) size(dst *int64) {
 	shift := strings.IndexByte("KMGT", s[len(s)-1])
 	n, err := strconv.ParseInt(s[:len(s)-1], 10, 64)
 	bits := 10 * (shift + 1)
-	if shift < 0 || err != nil || n < 0 || n > sizeMax>>bits {
+	if shift < 0 || err != nil || n < 0 || n > math.MaxInt64>>bits {
 		v.problem("%q is %q; a size in quotes is a number followed by K, M, G or T", v.key, s)
 		return
 	}

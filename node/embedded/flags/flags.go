@@ -22,6 +22,7 @@ type Flags struct {
 	Signal     string // signal to send to another process
 	Profile    string // profiling mode
 	ProfileDir string
+	Routes     bool                   // routes are given
 	settings   []func(*config.Config) // to be applied after the file, in the order given
 	// unsupported is the name of a flag that only other versions have, "" when there is none.
 	unsupported string
@@ -202,6 +203,7 @@ func (f *Flags) registerCluster(set *flag.FlagSet) {
 	}
 	set.Func("routes", "", func(text string) error {
 		routes, err := config.ParseRoutes(text)
+		f.Routes = len(routes) > 0
 		f.settings = append(f.settings, func(c *config.Config) { c.Cluster.Routes = routes })
 		return err
 	})
