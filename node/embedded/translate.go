@@ -67,6 +67,7 @@ func nodeConfig(s *settings, self identity) (node.Config, error) {
 		Server:        self.server,
 		Cluster:       clusterConfig(&s.Config),
 	}}
+	c.Engine.NoSystemAccount = s.SystemAccount == "" && !s.JetStream.Enabled // JetStream has one in any case, as in nats-server
 	c.Engine.AdvertiseHost, c.Engine.AdvertisePort = config.SplitAdvertised(s.ClientAdvertise)
 	if s.JetStream.Enabled {
 		c.VolumeBytes = volumeBytes(&s.JetStream, s.dataDir)

@@ -56,6 +56,8 @@ type Config struct {
 	// empty means "$SYS".
 	Accounts      []Account
 	SystemAccount string
+	// NoSystemAccount makes monitoring leave out the system account, and the subscriptions with which the server answers on $SYS.
+	NoSystemAccount bool
 	// Shared holds the validated exports, imports and mappings of the accounts.
 	Shared []exports.Account
 	// Metadata is the operator's description of the server, shown in its events.

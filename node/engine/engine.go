@@ -30,6 +30,8 @@ type Engine struct {
 	started   int64 // wall-clock time of the start
 	stepAgain bool  // work is left over, so another step is needed immediately
 
+	statisticsInterval int64 // nanoseconds from the last STATSZ broadcast to the next
+
 	// removed are the accounts that wait to be released. releaseAt is the monotonic time of the next attempt, or 0.
 	removed   map[string]bool
 	releaseAt int64
@@ -55,11 +57,11 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 		config.SystemAccount = systemAccount
 	}
 	config.JetStream.Limits.Clustered = config.Cluster.Name != ""
-	e := &Engine{config: config, started: now.Wall}
+	e := &Engine{config: config, started: now.Wall, statisticsInterval: firstStatisticsNanos}
 	e.wire(now)
 	e.openAccounts()
 	if config.Delegate != nil {
-		e.step.Timers.Set(now.Mono+1e9, step.TimerStatistics, 0)
+		e.step.Timers.Set(now.Mono+e.statisticsInterval, step.TimerStatistics, 0)
 	}
 	if !config.JetStream.Enabled {
 		return e, nil

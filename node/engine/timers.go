@@ -2,8 +2,11 @@ package engine
 
 import "weir/node/internal/step"
 
-// statisticsNanos is the interval of the STATSZ broadcast.
-const statisticsNanos = int64(10e9)
+// The interval of the STATSZ broadcast doubles from the first to the usual one, so that monitors soon see a server that has started.
+const (
+	firstStatisticsNanos = int64(250e6)
+	statisticsNanos      = int64(10e9)
+)
 
 // handleTimers handles expired timers.
 func (e *Engine) handleTimers() {
@@ -19,7 +22,8 @@ func (e *Engine) handleTimers() {
 			e.accounts.RunSlice(t.At)
 		case step.TimerStatistics:
 			e.collector.AnnounceStatistics()
-			e.step.Timers.Set(e.step.Mono+statisticsNanos, step.TimerStatistics, 0)
+			e.statisticsInterval = min(2*e.statisticsInterval, statisticsNanos)
+			e.step.Timers.Set(e.step.Mono+e.statisticsInterval, step.TimerStatistics, 0)
 		default:
 			e.groups.HandleTimer(t)
 		}

@@ -40,7 +40,7 @@ func (e *Engine) wire(now event.Time) {
 	})
 	e.mqtt = mqtt.New(c.mqtt(), mqtt.Deps{Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker})
 	e.collector = collector.New(collector.Deps{
-		Settings: server{e}, SystemAccount: c.SystemAccount, ClusterName: c.Cluster.Name, Gate: e.gate,
+		Settings: server{e}, SystemAccount: c.SystemAccount, NoSystemAccount: c.NoSystemAccount, ClusterName: c.Cluster.Name, Gate: e.gate,
 		Step: &e.step, Accounts: e.accounts, Groups: e.groups, Peers: e.peers, Broker: e.broker, Service: e.jetstream,
 	})
 	e.jetstream.SetRequestQueue(c.JetStream.RequestQueue)

@@ -32,7 +32,7 @@ type MetaGroup struct {
 	Leader, Peer string
 	// Leading reports that this server is the leader.
 	Leading bool
-	// Replicas are the other members.
+	// Replicas are the other members. A follower calls only its leader current, since it does not know the progress of the rest.
 	Replicas []*jsapi.PeerInfo
 	// Size is the number of voters, and Quorum a majority of them.
 	Size, Quorum int
@@ -80,14 +80,10 @@ func (s *Snapshot) meta() *metaCluster {
 		return nil
 	}
 	m := s.Cluster.Meta
-	doc := &metaCluster{
-		Name: s.Cluster.Name, Leader: m.Leader, Peer: m.Peer, Size: m.Size, Quorum: m.Quorum, Pending: m.Pending,
+	return &metaCluster{
+		Name: s.Cluster.Name, Leader: m.Leader, Peer: m.Peer, Replicas: m.Replicas, Size: m.Size, Quorum: m.Quorum, Pending: m.Pending,
 		Snapshot: &metaSnapshot{m.UnsavedEntries, m.UnsavedBytes, jsapi.Time(m.SavedNanos), m.SaveNanos},
 	}
-	if m.Leading {
-		doc.Replicas = m.Replicas // a follower does not know whether the others are current
-	}
-	return doc
 }
 
 // leads reports whether the server leads the catalog. A standalone server always does.

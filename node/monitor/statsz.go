@@ -42,6 +42,9 @@ func (r *request) statsz() *statsz {
 		config, stats, limits := j.config(), j.stats(), j.Limits
 		config.StoreDir = ""
 		doc.JetStream = &varzJetStream{Config: config, Stats: &stats, Meta: n.meta(), Limits: &limits}
+		if meta := doc.JetStream.Meta; meta != nil && !n.leads() {
+			meta.Replicas = nil // tools take the list from whichever server has one
+		}
 	}
 	return doc
 }

@@ -50,18 +50,12 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 		s.Traffic.InBytes += t.InBytes
 		s.Traffic.OutMsgs += t.OutMsgs
 		s.Traffic.OutBytes += t.OutBytes
-	}
-	for i := range accounts {
-		table := accounts[i].Routes
-		routes := table.Stats()
-		s.Tenants[i].Interest = monitor.Interest{
-			Count: table.Len(), Inserts: routes.Inserts, Removes: routes.Removes, Matches: routes.Matches, Hits: routes.Hits,
-		}
-		s.Subscriptions.Count += table.Len()
-		s.Subscriptions.Inserts += routes.Inserts
-		s.Subscriptions.Removes += routes.Removes
-		s.Subscriptions.Matches += routes.Matches
-		s.Subscriptions.Hits += routes.Hits
+
+		s.Subscriptions.Count += t.Interest.Count
+		s.Subscriptions.Inserts += t.Interest.Inserts
+		s.Subscriptions.Removes += t.Interest.Removes
+		s.Subscriptions.Matches += t.Interest.Matches
+		s.Subscriptions.Hits += t.Interest.Hits
 	}
 	switch {
 	case want.List != nil:

@@ -64,9 +64,11 @@ func (v *Collector) clusterInfo(id ident.Group) *jsapi.ClusterInfo {
 	if entry != nil && !entry.IsConverged() {
 		info.Desired = v.desired(entry, members)
 	}
-	slices.SortFunc(info.Replicas, func(a, b *jsapi.PeerInfo) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(info.Replicas, byName)
 	return info
 }
+
+func byName(a, b *jsapi.PeerInfo) int { return cmp.Compare(a.Name, b.Name) }
 
 // member describes a follower. Its progress is known only to the leader and to itself.
 func (v *Collector) member(id uint64, entry *meta.Stream, m *replica.Member, leader ident.Server) *jsapi.PeerInfo {
@@ -179,12 +181,17 @@ func (v *Collector) cluster(c *Cluster) *monitor.Cluster {
 		return &shown
 	}
 	m.SavedNanos, m.SaveNanos = g.LastSave.Wall, g.LastSave.Nanos
-	m.Replicas = v.clusterInfo(meta.Group).Replicas
 	for _, member := range g.Replica.Members() {
 		if !member.Learner {
 			m.Size++
 		}
+		if member.Server != self.ID {
+			info := v.member(uint64(meta.Group), nil, &member, leader)
+			info.Current = info.Current || member.Server == leader && !info.Offline
+			m.Replicas = append(m.Replicas, info)
+		}
 	}
+	slices.SortFunc(m.Replicas, byName)
 	m.Quorum = m.Size/2 + 1
 	m.Pending = g.Replica.Lag()
 	m.Unsaved = g.unsaved()

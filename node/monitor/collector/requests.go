@@ -16,6 +16,12 @@ const pingSubject = "$SYS.REQ.SERVER.PING"
 
 const accountPrefix = "$SYS.REQ.ACCOUNT."
 
+// ownAccountRequests are those with which clients ask about their own account.
+var ownAccountRequests = [...]string{pingSubject + ".CONNZ", accountPrefix + "PING.CONNZ", accountPrefix + "PING.STATZ"}
+
+// servedInEveryAccount counts those subscriptions, and the one to userInfoSubject.
+const servedInEveryAccount = len(ownAccountRequests) + 1
+
 // systemRequests is the collector as the receiver of requests about the server, on $SYS.REQ.
 type systemRequests Collector
 
@@ -28,9 +34,9 @@ func (v *Collector) Serve(number uint64, a *Account) {
 		a.Routes.Subscribe(&subs.Sub{Receiver: (*systemRequests)(v), Pattern: pattern, Handler: number})
 	}
 	if a.Name != self.Server.SystemAccount {
-		subscribe(pingSubject + ".CONNZ")
-		subscribe(accountPrefix + "PING.CONNZ")
-		subscribe(accountPrefix + "PING.STATZ")
+		for _, pattern := range ownAccountRequests {
+			subscribe(pattern)
+		}
 		return
 	}
 	v.serveCommands(number, a)

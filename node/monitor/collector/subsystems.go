@@ -29,6 +29,8 @@ type Deps struct {
 	Settings
 	// SystemAccount is the name of the system account. ClusterName is "" on a standalone server.
 	SystemAccount, ClusterName string
+	// NoSystemAccount is that of engine.Config.
+	NoSystemAccount bool
 
 	Step     *step.Context
 	Accounts *multiraft.Accounts
@@ -89,7 +91,9 @@ func (s *subsystems) Routes(account string) (uint64, *subs.Table) {
 func (s *subsystems) Accounts() []Account {
 	all := make([]Account, 0, len(s.Broker.Accounts()))
 	for _, a := range s.Broker.Accounts() {
-		if !a.Removed() {
+		members, _, _ := a.Clients()
+		hidden := s.NoSystemAccount && a.Name() == s.SystemAccount && members+a.Leafs() == 0
+		if !a.Removed() && !hidden {
 			all = append(all, s.describe(a))
 		}
 	}
@@ -103,8 +107,16 @@ func (s *subsystems) describe(a *broker.Account) Account {
 	limits := s.Deps.Accounts.OrDetached(a.Name()).Limits()
 	members, t, slow := a.Clients()
 	leafs, routes := a.ServerTraffic()
+
+	stats := a.Routes().Stats()
+	interest := monitor.Interest{Count: a.Routes().Len(), Inserts: stats.Inserts, Removes: stats.Removes, Matches: stats.Matches, Hits: stats.Hits}
+	if s.NoSystemAccount && !a.Removed() {
+		interest.Count -= servedInEveryAccount
+		interest.Inserts -= uint64(servedInEveryAccount)
+	}
+
 	return Account{Routes: a.Routes(), Limits: limits, Tenant: monitor.Tenant{
-		Name: a.Name(), JetStream: limits != nil, Connections: members, Leafs: a.Leafs(), Subscriptions: a.Routes().Len(),
+		Name: a.Name(), JetStream: limits != nil, Connections: members, Leafs: a.Leafs(), Subscriptions: interest.Count, Interest: interest,
 		InMsgs: t.InMsgs, InBytes: t.InBytes, OutMsgs: t.OutMsgs, OutBytes: t.OutBytes, SlowConsumers: slow,
 		Published: t.InMsgs - t.Control, LeafTraffic: exchanged(leafs), RouteTraffic: exchanged(routes),
 	}}
