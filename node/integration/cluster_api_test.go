@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -387,5 +388,93 @@ func TestListDoesNotWaitForAStreamThatIsDeleted(t *testing.T) {
 	c.ask(1, "$JS.API.STREAM.LIST", "", &list)
 	if len(list.Streams) != 1 || len(list.Missing) > 0 {
 		t.Errorf("%d streams, missing %v", len(list.Streams), list.Missing)
+	}
+}
+
+func TestAccountInfoCountsTheRequestsOfAllServers(t *testing.T) {
+	c := newCluster(t, 3)
+	for i := range 3 { // each has another leader, which answers for it
+		name := fmt.Sprintf("S%d", i)
+		c.create(name, 1)
+		c.expect(0, "$JS.API.CONSUMER.INFO."+name+".none", "", "consumer not found")
+	}
+
+	for i := range c.rigs {
+		var info jsapi.AccountInfoResponse
+		c.ask(i, "$JS.API.INFO", "", &info)
+		if want := (jsapi.APIStats{Level: jsapi.APILevel, Total: uint64(6 + i), Errors: 3}); info.API != want {
+			t.Errorf("through n%d: %+v, want %+v", i+1, info.API, want)
+		}
+	}
+}
+
+// catalogLeader returns the index of the server that leads the catalog.
+func (c *cluster) catalogLeader() int {
+	return int(source{c.rigs[0]}.Snapshot(monitor.Want{}).Cluster.Meta.Leader[1] - '1')
+}
+
+func TestEveryServerListsTheOtherMembersOfTheCatalog(t *testing.T) {
+	c := newCluster(t, 3)
+	leader := c.catalogLeader()
+	for i, r := range c.rigs {
+		var got, want []string
+		for j := range c.rigs {
+			if j != i {
+				want = append(want, fmt.Sprintf("n%d %t", j+1, i == leader || j == leader))
+			}
+		}
+
+		var jsz struct {
+			Meta struct{ Replicas []jsapi.PeerInfo } `json:"meta_cluster"`
+		}
+		if err := json.Unmarshal(monitor.Handle("/jsz", nil, source{r}).Body, &jsz); err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range jsz.Meta.Replicas {
+			got = append(got, fmt.Sprintf("%s %t", p.Name, p.Current))
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("n%d lists %q, want %q", i+1, got, want)
+		}
+	}
+}
+
+func TestTheLastServerSaysWhyItCannotPlaceAStream(t *testing.T) {
+	c := newCluster(t, 3)
+	last := c.catalogLeader()
+	c.kill((last + 1) % 3)
+	c.expect(last, "$JS.API.STREAM.CREATE.T", `{"name":"T","num_replicas":3}`, `"created"`)
+
+	c.kill((last + 2) % 3)
+	const config = `{"name":"S","num_replicas":3}`
+	c.expect(last, "$JS.API.STREAM.CREATE.S", config, "no suitable peers for placement, peer offline")
+	c.expect(last, "$JS.API.STREAM.RESTORE.S", `{"config":`+config+`}`, "no suitable peers for placement, peer offline")
+}
+
+func TestARestoredStreamHasALeaderOnlyOnceItExists(t *testing.T) {
+	c := newCluster(t, 3)
+	watcher := c.rigs[0]
+	watcher.open(7, `"headers":true`)
+	watcher.send(7, "SUB $JS.EVENT.ADVISORY.STREAM.*.S 1\r\n")
+	c.settle()
+	advisories := func() (kinds []string) {
+		c.run(10)
+		for _, m := range watcher.messages(7) {
+			kinds = append(kinds, strings.Split(m.subject, ".")[4])
+		}
+		slices.Sort(kinds)
+		return kinds
+	}
+
+	var begun jsapi.RestoreResponse
+	c.ask(0, "$JS.API.STREAM.RESTORE.S", `{"config":{"name":"S","num_replicas":3}}`, &begun)
+	if got := advisories(); !slices.Equal(got, []string{"RESTORE_CREATE"}) {
+		t.Errorf("before the upload: %q", got)
+	}
+
+	c.request(0, begun.DeliverSubject, string(oneMessageArchive(watcher.now.Wall)))
+	c.expect(0, begun.DeliverSubject, "", `"messages":1`)
+	if got := advisories(); !slices.Equal(got, []string{"CREATED", "LEADER_ELECTED", "RESTORE_COMPLETE"}) {
+		t.Errorf("after the upload: %q", got)
 	}
 }

@@ -15,7 +15,9 @@ func (o *observer) Release(g *multiraft.Group) { o.broker.Release(g.ID) }
 // Elected releases the requests that were waiting for a leader of the catalog. Those for a stream wait for StreamServed.
 func (o *observer) Elected(g *multiraft.Group) {
 	if len(g.Replica.Members()) > 1 {
-		o.api.Advisories.LeaderElected(g.ID)
+		if g.Entry == nil || !g.Entry.Config.Restoring() { // see StreamChanging
+			o.api.Advisories.LeaderElected(g.ID)
+		}
 		if g.Entry != nil {
 			o.step.Log(event.Info, fmt.Sprintf("JetStream cluster new stream leader for '%s > %s'", g.Entry.Account, g.Entry.Name))
 		}
@@ -78,6 +80,12 @@ func (o *observer) StreamChanging(g *multiraft.Group, next *meta.Stream) {
 	}
 	if next == nil || next.Version != g.Entry.Version {
 		o.copies.reconcileOrigins(g.Entry, next)
+	}
+
+	// To clients a stream exists only once it is restored, and so does its leader.
+	restored := next != nil && g.Entry.Config.Restoring() && !next.Config.Restoring()
+	if restored && g.Leads() && len(g.Replica.Members()) > 1 {
+		o.api.Advisories.LeaderElected(g.ID)
 	}
 }
 

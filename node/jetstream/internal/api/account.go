@@ -15,31 +15,37 @@ func (c *call) accountInfo([]byte) {
 			c.refuse(err)
 			return
 		}
-		c.gatherUsage(func(of map[ident.Group]usage) {
+		c.gatherUsage(func(of map[ident.Group]usage, requests jsapi.APIStats) {
 			c.answer(func() (any, *jsapi.Error) {
 				stats := c.api.account(c.account, of)
+				stats.API = requests
 				return jsapi.AccountInfoResponse{Response: c.response(), AccountStats: &stats}, nil
 			})
 		})
 	})
 }
 
-// gatherUsage asks the leaders of the account's streams for their usage and calls done with it, keyed by group.
-func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
+// gatherUsage asks the leaders of the account's streams for their usage and calls done with it, keyed by group, and with the sum of
+// the requests that each server has answered for the account.
+func (c *call) gatherUsage(done func(map[ident.Group]usage, jsapi.APIStats)) {
 	var of map[ident.Group]usage // fallback for streams whose leader does not answer
 	if !c.api.guarded(c.subject, func() { of = c.api.usageHere(c.account) }) {
 		c.refuse(defect())
 		return
 	}
+	requests := jsapi.APIStats{Level: jsapi.APILevel}
 	add := func(list []usage) {
 		for _, u := range list {
-			if known, ok := of[u.Group]; !ok || known.Index <= u.Index {
+			if u.API != nil {
+				requests.Total += u.API.Total
+				requests.Errors += u.API.Errors
+			} else if known, ok := of[u.Group]; !ok || known.Index <= u.Index {
 				of[u.Group] = u
 			}
 		}
 	}
 	if !c.api.clustered() {
-		done(of)
+		done(of, c.api.Stats(c.account))
 		return
 	}
 	servers := c.backend.Servers()
@@ -53,7 +59,7 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage)) {
 			}
 			waiting--
 			if waiting == 0 {
-				done(of)
+				done(of, requests)
 			}
 		})
 	}
@@ -64,8 +70,7 @@ func (a *API) usageHere(account string) map[ident.Group]usage {
 	of := map[ident.Group]usage{}
 	for _, entry := range a.backend.Catalog().Streams(account) {
 		if s, ok := a.backend.Stream(entry.Group); ok {
-			state := s.State()
-			of[entry.Group] = usage{entry.Group, s.Applied(), state.Bytes, state.Consumers}
+			of[entry.Group] = usageOf(entry.Group, s)
 		}
 	}
 	return of
@@ -73,7 +78,7 @@ func (a *API) usageHere(account string) map[ident.Group]usage {
 
 // account returns the JetStream usage and limits of the account. Each replica of a stream counts.
 func (a *API) account(account string, of map[ident.Group]usage) jsapi.AccountStats {
-	stats := jsapi.AccountStats{Domain: a.config.Domain, API: a.Stats(account)}
+	stats := jsapi.AccountStats{Domain: a.config.Domain}
 	if limits, ok := a.backend.Limits(account); ok {
 		stats.Limits = limits.Account
 	}
@@ -119,16 +124,20 @@ func (a *API) tiers(account string, of map[ident.Group]usage, limits map[string]
 	return tiers
 }
 
-// usage returns the usage of the account's streams that this node leads.
+// usage answers QueryUsage: the account's requests to this node, and the usage of its streams that this node leads.
 func (a *API) usage(account string) []usage {
-	list := []usage{}
+	list := []usage{{API: new(a.Stats(account))}}
 	for _, entry := range a.backend.Catalog().Streams(account) {
 		if a.backend.Leads(entry.Group) {
 			if s, ok := a.backend.Stream(entry.Group); ok {
-				state := s.State()
-				list = append(list, usage{entry.Group, s.Applied(), state.Bytes, state.Consumers})
+				list = append(list, usageOf(entry.Group, s))
 			}
 		}
 	}
 	return list
+}
+
+func usageOf(group ident.Group, s Stream) usage {
+	state := s.State()
+	return usage{Group: group, Index: s.Applied(), Bytes: state.Bytes, Consumers: state.Consumers}
 }

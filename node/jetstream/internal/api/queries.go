@@ -25,12 +25,14 @@ type queryResult struct {
 }
 
 // usage is the resource usage of one stream, in the answer to QueryUsage. Of two answers for a stream, the one with the higher index is
-// newer.
+// newer. One more element, without a group, has the server's counts of the account's requests.
 type usage struct {
 	Group     ident.Group `json:"group"`
 	Index     uint64      `json:"index"`
 	Bytes     uint64      `json:"bytes"`
 	Consumers int         `json:"consumers"`
+
+	API *jsapi.APIStats `json:"api,omitempty"`
 }
 
 // HandleQuery answers a query that another server asked, or this one itself. It calls done once, now or later, with nil

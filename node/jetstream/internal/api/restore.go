@@ -79,6 +79,10 @@ func (c *call) proposeRestore(config *jsapi.StreamConfig, stage *jsapi.StageRequ
 		c.refuse(err)
 		return
 	}
+	if c.refusedAsUnplaceable(config) {
+		return
+	}
+
 	token := jsapi.EventID(c.api.step.Random.Uint64(), c.api.step.Random.Uint64())
 	hidden, action := config.ForRestore(token), ""
 	if stage != nil {

@@ -44,6 +44,10 @@ func (c *call) proposeCreate(config *jsapi.StreamConfig, err *jsapi.Error) {
 
 // addToCatalog proposes a stream, and calls then unless the catalog refuses it.
 func (c *call) addToCatalog(config *jsapi.StreamConfig, then func(group ident.Group, isNew bool)) {
+	if c.refusedAsUnplaceable(config) {
+		return
+	}
+
 	proposal := c.creationView().Create(c.account, config, c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		if r.Err != nil {
@@ -52,6 +56,22 @@ func (c *call) addToCatalog(config *jsapi.StreamConfig, then func(group ident.Gr
 		}
 		then(r.Group, r.Changed)
 	})
+}
+
+// refusedAsUnplaceable refuses a new stream for which too few servers are online, if the catalog has no majority to say so. The client
+// would otherwise wait in vain.
+func (c *call) refusedAsUnplaceable(config *jsapi.StreamConfig) bool {
+	catalog := c.backend.Catalog()
+	if !c.api.clustered() || catalog.Stream(c.account, config.Name) != nil {
+		return false
+	}
+
+	online := len(c.backend.Servers())
+	if online > config.Replicas/2 || online > len(catalog.Servers())/2 {
+		return false
+	}
+	c.refuse(jsapi.CodeClusterNoPeers.With("no suitable peers for placement, peer offline"))
+	return true
 }
 
 // deleteIfLost deletes the request's stream if its only replica is gone for good, so that the request begins it anew.
