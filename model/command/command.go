@@ -135,6 +135,9 @@ const (
 	MQTT Kind = 64
 	// MQTTControl changes those sessions for the leader, an operator or a restore: MQTTControlArgs. Its result has a Count.
 	MQTTControl Kind = 65
+	// Sent records the deliveries that a leader has made on credit, and renews that: Consumer, Token, StreamSeq and ConsumerSeq of the
+	// last one, and Count (the credit from there on).
+	Sent Kind = 66
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -285,6 +288,8 @@ func appendBody(b []byte, c *Command) []byte {
 	switch c.Kind {
 	case Deliver:
 		return appendOptional(appendUvarints(b, c.Consumer, c.Token, c.Count, c.MaxBytes), c.Span)
+	case Sent:
+		return appendUvarints(b, c.Consumer, c.Token, c.StreamSeq, c.ConsumerSeq, c.Count)
 	case Ack, Progress, Release:
 		return appendUvarints(b, c.Consumer, c.StreamSeq, c.ConsumerSeq, c.Deliveries)
 	case Nak:

@@ -11,7 +11,7 @@ import (
 )
 
 func drawCommand(t *rapid.T) Command {
-	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
+	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Sent, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Converge, PlaceStream,
 		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
@@ -37,6 +37,9 @@ func drawCommand(t *rapid.T) Command {
 		c.Reason = text.Draw(t, "reason")
 	case Tick, TickToFailure:
 		c.Count, c.Span, c.Due = number.Draw(t, "count"), number.Draw(t, "span"), int64(number.Draw(t, "due"))
+	case Sent:
+		c.Consumer, c.Token, c.Count = number.Draw(t, "consumer"), number.Draw(t, "token"), number.Draw(t, "count")
+		c.StreamSeq, c.ConsumerSeq = number.Draw(t, "stream seq"), number.Draw(t, "consumer seq")
 	case Reset, AckCopied:
 		c.Consumer, c.StreamSeq = number.Draw(t, "consumer"), number.Draw(t, "seq")
 	case Copy:

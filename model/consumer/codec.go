@@ -11,7 +11,9 @@ import (
 )
 
 // codecVersion is the first byte of an encoded state. Version 2 added the unsent and exhausted messages, and version 3 the paused flag.
+// Version 4 adds the credit. Only a state that has some is written in it, so that earlier releases can read all others.
 const (
+	codecVersionCredit   = 4
 	codecVersion         = 3
 	codecVersionRetained = 2
 	codecVersionFirst    = 1
@@ -26,7 +28,8 @@ var ErrMalformed = errors.New("malformed consumer state")
 // AppendState appends the canonical form of the state: equal states give equal bytes. It costs O(pending).
 //
 //	version, id, created, name, configuration (JSON), cursor, delivered, ack floor, count of messages to deliver,
-//	skip list (count, then distances), pending (count, then entries), paused (0 or 1), first unsent message, exhausted messages (a seqset)
+//	skip list (count, then distances), pending (count, then entries), paused (0 or 1), credit, first unsent message,
+//	exhausted messages (a seqset)
 //
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
 // in phases with a timer or after encodedQueuedByTime, deadline - time + 1 (0 for never). Numbers are varints.
@@ -34,7 +37,11 @@ func (s *State) AppendState(dst []byte) []byte {
 	if s.configJSON == "" {
 		s.configJSON = string(s.config.AppendJSON(nil))
 	}
-	dst = append(dst, codecVersion)
+	version := byte(codecVersion)
+	if s.Credit() > 0 {
+		version = codecVersionCredit
+	}
+	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, s.id)
 	dst = binary.AppendVarint(dst, s.created)
 	dst = fields.AppendText(dst, s.name)
@@ -54,6 +61,9 @@ func (s *State) AppendState(dst []byte) []byte {
 		before = seq
 	}
 	dst = fields.AppendBool(s.pending.append(dst), s.paused)
+	if version == codecVersionCredit {
+		dst = binary.AppendUvarint(dst, s.Credit())
+	}
 	dst = binary.AppendUvarint(dst, s.unsent)
 	return s.exhausted.seqs.AppendBinary(dst)
 }
@@ -116,7 +126,7 @@ func appendPosition(dst []byte, p Position) []byte {
 func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	r := fields.NewReader(data)
 	version := r.Byte()
-	if version < codecVersionFirst || version > codecVersion {
+	if version < codecVersionFirst || version > codecVersionCredit {
 		return nil, fmt.Errorf("%w: version of %d bytes", ErrMalformed, len(data))
 	}
 	s := &State{log: log, options: options}
@@ -127,6 +137,9 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	s.pending.read(&r)
 	if version > codecVersionRetained {
 		s.paused = r.Bool()
+	}
+	if version == codecVersionCredit {
+		s.creditLimit = s.delivered.Consumer + r.Uvarint()
 	}
 	if version >= codecVersionRetained {
 		s.unsent = r.Uvarint()
@@ -144,6 +157,9 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	if s.floor.Consumer > s.delivered.Consumer || s.floor.Stream > s.delivered.Stream {
 		return nil, fmt.Errorf("%w: ack floor %d/%d is beyond delivered %d/%d", ErrMalformed,
 			s.floor.Consumer, s.floor.Stream, s.delivered.Consumer, s.delivered.Stream)
+	}
+	if version == codecVersionCredit && (s.Credit() == 0 || s.Credit() > s.policy.creditMax) {
+		return nil, fmt.Errorf("%w: a credit of %d, where at most %d is allowed", ErrMalformed, s.Credit(), s.policy.creditMax)
 	}
 	s.outcomes.firstNew = log.SeqAtTime(s.created)
 	return s, nil

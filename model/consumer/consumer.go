@@ -148,6 +148,8 @@ type State struct {
 	unsent uint64
 	// paused suspends deliveries until a Tick reaches pause_until.
 	paused bool
+	// creditLimit is the highest consumer sequence that the leader may use ahead of the log. Only its excess over delivered matters.
+	creditLimit uint64
 
 	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64

@@ -119,6 +119,12 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	} else if !s.emitHandoff(d, handoff{seq: seq, deliveries: 1, pending: s.numPending - 1}) {
 		return false
 	}
+	s.takeNew(d.batch, seq, busy)
+	return true
+}
+
+// takeNew moves the consumer past a new message, which has got the latest consumer sequence. It is held if its subject is busy.
+func (s *State) takeNew(b *Batch, seq uint64, busy bool) {
 	s.numPending--
 	if !s.skip.remove(seq) {
 		assert.True(seq == s.cursor, "new messages come from the cursor", seq, s.cursor)
@@ -129,10 +135,10 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	// With the ack policy "none" a message counts as acknowledged as soon as it is delivered.
 	if s.policy.ack == jsapi.AckNone {
 		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, seq
-		s.keepUnsent(d.batch, seq)
-		return true
+		s.keepUnsent(b, seq)
+		return
 	}
-	e := entry{seq: seq, cseq: s.delivered.Consumer, last: d.batch.Time, deadline: s.policy.deadline(d.batch.Time, 1), deliveries: 1}
+	e := entry{seq: seq, cseq: s.delivered.Consumer, last: b.Time, deadline: s.policy.deadline(b.Time, 1), deliveries: 1}
 	if busy {
 		e.phase, e.deadline, e.deliveries = held, never, 0
 	}
@@ -143,7 +149,6 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 	if s.pending.chains != nil {
 		s.pending.chains.add(seq)
 	}
-	return true
 }
 
 // handoff describes a message that is about to be delivered.

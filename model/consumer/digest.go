@@ -14,6 +14,9 @@ func (s *State) Digest() uint64 {
 	if s.exhausted.hash != 0 || s.unsent != 0 { // earlier versions had neither
 		h = mix(h ^ s.exhausted.hash ^ mix(s.unsent))
 	}
+	if credit := s.Credit(); credit > 0 {
+		h = mix(h ^ credit)
+	}
 	if s.paused {
 		h = mix(h)
 	}

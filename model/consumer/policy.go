@@ -10,6 +10,7 @@ type policy struct {
 	backoffNanos  []int64
 	maxDeliver    uint64 // 0: no limit
 	maxAckPending int    // 0: no limit
+	creditMax     uint64 // see credit.go
 	samplePercent uint64
 	overflow      bool  // the priority policy is overflow
 	pauseUntil    int64 // Unix nanoseconds, 0: not paused
@@ -23,6 +24,7 @@ func policyOf(c *jsapi.ConsumerConfig) policy {
 		filters:       c.Filters(),
 		ack:           c.AckPolicy,
 		ackWaitNanos:  int64(c.AckWait),
+		creditMax:     creditMax(c),
 		samplePercent: uint64(c.SamplePercent()),
 		deadLetters:   c.DeadLetterSubject() != "",
 		ordered:       c.OrdersPerSubject(),

@@ -12,7 +12,10 @@ import (
 // Update replaces the configuration with one that passed CheckUpdate, keeping the position. Pending messages that new filters do not select
 // are not redelivered. A new deliver subject redelivers everything pending at once, as the old subscriber may be gone. Messages that would
 // be redelivered but have reached max_deliver are given up, or left to Tick if b.Gradual is set. Unless it was expected, it costs O(pending).
+//
+// Credit that the leader has not returned is settled first, by the old configuration.
 func (s *State) Update(b *Batch, config *jsapi.ConsumerConfig) {
+	s.record(b, Settlement)
 	before := s.urgency()
 	old, u := s.policy, s.newUpdate(config, b.Gradual)
 	u.redirected = u.redirected && b.Rules.Has(rules.RedirectRedelivers)

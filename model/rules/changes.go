@@ -271,6 +271,10 @@ const (
 	// sequence went first, so one that kept failing could take every redelivery.
 	RedeliveryInDueOrder Change = 8
 
+	// DeliveryOnCredit: the command Sent exists, and the checkpoint of a consumer can hold credit. Every delivery was committed before its
+	// message left.
+	DeliveryOnCredit Change = 8
+
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
 

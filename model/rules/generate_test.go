@@ -400,6 +400,10 @@ func (g *generator) consumerCommand() command.Command {
 		to.Next, to.Selected = to.Delivered.Stream+1, nil
 		return command.SeekConsumerArgs{Name: s.Name(), Created: s.Created(), Idle: g.oneIn(2), Final: g.oneIn(4), Progress: to.AppendBinary(nil)}.Command()
 	}
+	if g.version.Has(rules.DeliveryOnCredit) && g.oneIn(5) {
+		at := s.Delivered()
+		return command.Command{Kind: command.Sent, Consumer: s.ID(), StreamSeq: g.seq(), ConsumerSeq: at.Consumer + g.Uint64N(3), Count: g.Uint64N(5)}
+	}
 	if g.oneIn(2) {
 		return command.Command{Kind: command.Deliver, Consumer: s.ID(), Count: 1 + g.Uint64N(4)}
 	}

@@ -152,7 +152,7 @@ func (e *Estimator) EstimateWork(c Proposal, storing uint64) cost.Work {
 			work += e.consumers.BulkLoad(max(c.Bytes/e.index.OldSize(), count) - count)
 		}
 		return work
-	case command.Deliver:
+	case command.Deliver, command.Sent: // credit is used as soon as it is applied
 		return e.consumers.DeliverLoad(c.Consumer, c.Count, coming)
 	}
 	return e.consumers.RemovalLoad(c.Kind)

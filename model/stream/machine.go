@@ -254,7 +254,7 @@ func (m *Machine) applyCommand() {
 		m.writer.publishAtomic(c)
 	case command.PublishFast:
 		m.writer.publishFast(c, m.fast)
-	case command.PutConsumer, command.DeleteConsumer, command.Deliver, command.Ack, command.Nak, command.Progress,
+	case command.PutConsumer, command.DeleteConsumer, command.Deliver, command.Sent, command.Ack, command.Nak, command.Progress,
 		command.Term, command.Release, command.Reset, command.AckCopied, command.RestoreConsumer, command.SeekConsumer:
 		m.consumers.Apply(c)
 	case command.Tick, command.TickToFailure:

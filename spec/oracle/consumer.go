@@ -32,6 +32,8 @@ type Consumer struct {
 	unsentFrom uint64
 	// paused says that nothing is delivered until a Tick reaches pause_until.
 	paused bool
+	// creditLimit is the consumer sequence up to which the leader may deliver ahead of the log.
+	creditLimit uint64
 }
 
 // Position is a place in the sequences of a consumer and of its stream.
@@ -187,6 +189,7 @@ func (c *Consumer) NumRedelivered() int {
 // UpdateConfig replaces the configuration; the position stays. Running ack waits are those of the new configuration.
 // Pending messages that the filters no longer select, or that had their last delivery, end when they are due.
 func (c *Consumer) UpdateConfig(config *jsapi.ConsumerConfig) {
+	c.settle()
 	config = config.WithPause(c.Config.PauseUntil)
 	rewaited := config.AckWait != c.Config.AckWait || !slices.Equal(config.BackOff, c.Config.BackOff)
 	redirected := c.Config.DeliverSubject != "" && c.Config.DeliverSubject != config.DeliverSubject

@@ -328,6 +328,7 @@ func (r *machineRun) compareState() {
 		if owed := m.ConsumerByName(c.Name).LowestOwed(); owed != c.LowestOwed() {
 			r.fail("consumer %s owes from %d on, in the oracle from %d on", c.Name, owed, c.LowestOwed())
 		}
+		r.compare("credit of "+c.Name, fmt.Sprint(m.ConsumerByName(c.Name).Credit()), fmt.Sprint(c.Credit()))
 		d := m.Deliverable(r.ids[c.Name])
 		r.compare("consumer "+c.Name,
 			fmt.Sprint(info.Delivered.Consumer, info.Delivered.Stream, " floor ", info.AckFloor.Consumer, info.AckFloor.Stream,

@@ -9,6 +9,7 @@ func (c *Consumer) Pause(now, until int64) {
 		config = c.Config.WithPause(new(jsapi.Time(until)))
 	}
 	if !config.Equal(c.Config) {
+		c.settle()
 		c.Config, c.paused = config, until > now
 	}
 }

@@ -142,7 +142,7 @@ func (s *Stream) describe(m *stream.Machine, consumers []*consumer.State) {
 		if c.Config().Direct { // as in any backup: nats-server refuses it, and its mirror or source creates a new one
 			continue
 		}
-		byName[c.Name()] = archive.Consumer{Name: c.Name(), Config: archive.FitReplicas(c.Config(), s.Config), Progress: c.Capture().Progress()}
+		byName[c.Name()] = archive.Consumer{Name: c.Name(), Config: archive.FitReplicas(c.Config(), s.Config), Progress: c.SettledProgress()}
 	}
 	s.Consumers = nil
 	for _, name := range slices.Sorted(maps.Keys(byName)) {

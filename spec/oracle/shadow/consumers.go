@@ -106,6 +106,8 @@ func (s *Shadow) consumer(c *command.Command) {
 	case command.Deliver:
 		handoffs, _ := of.Deliver(s.clock, int(min(c.Count, 1024)), c.MaxBytes)
 		s.expected.handoffs = append(s.expected.handoffs, handoffs...)
+	case command.Sent:
+		of.Sent(s.clock, oracle.Position{Consumer: c.ConsumerSeq, Stream: c.StreamSeq}, c.Count)
 	case command.DeadLetter:
 		of.DeadLetter(s.clock, c.StreamSeq)
 	case command.Term:
@@ -135,7 +137,7 @@ type (
 		ackPending, redelivered                                        int
 		pending                                                        uint64
 		deliverable                                                    bool
-		lowestOwed                                                     uint64
+		lowestOwed, credit                                             uint64
 	}
 )
 
@@ -165,9 +167,9 @@ func (s *Shadow) compare(m *stream.Machine) string {
 			return "consumer " + c.Name + " is not there"
 		}
 		got := consumerSummary{has.Delivered().Consumer, has.Delivered().Stream, has.AckFloor().Consumer, has.AckFloor().Stream,
-			has.NumAckPending(), has.NumRedelivered(), has.NumPending(), m.Deliverable(has.ID()).Any(), has.LowestOwed()}
+			has.NumAckPending(), has.NumRedelivered(), has.NumPending(), m.Deliverable(has.ID()).Any(), has.LowestOwed(), has.Credit()}
 		want := consumerSummary{c.Delivered.Consumer, c.Delivered.Stream, c.Floor.Consumer, c.Floor.Stream,
-			len(c.Pending), c.NumRedelivered(), c.NumPending(), c.Deliverable(), c.LowestOwed()}
+			len(c.Pending), c.NumRedelivered(), c.NumPending(), c.Deliverable(), c.LowestOwed(), c.Credit()}
 		if got != want {
 			return differ("consumer "+c.Name+" has", got, want)
 		}

@@ -43,6 +43,11 @@ func (s *Set) Apply(c *command.Command) {
 		before := state.Delivered().Consumer
 		state.Deliver(s.entry, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes, Span: c.Span})
 		s.Views.load += cost.Of(state.Delivered().Consumer-before, cost.Send)
+	case command.Sent:
+		before := state.Delivered().Consumer + state.Credit()
+		state.Sent(s.entry, consumer.Sent{Token: c.Token, StreamSeq: c.StreamSeq, ConsumerSeq: c.ConsumerSeq, Credit: c.Count})
+		after := state.Delivered().Consumer + state.Credit()
+		s.Views.load += cost.Of(after-min(before, after), cost.Send) // requests may be waiting for the new credit
 	case command.Ack:
 		state.Ack(s.entry, delivery)
 	case command.Nak:
