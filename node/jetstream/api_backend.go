@@ -141,8 +141,10 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 	if put, ok := c.Args.(command.PutConsumerArgs); ok {
 		ended = b.mirrors.ConsumerChanging(id, put.Name)
 	}
+	resumeCredit := b.deliveries.suspendCredit(g, c)
 	b.deliveries.locals.propose(g, c, func(result *effect.Effect) {
 		ended()
+		resumeCredit()
 		if result == nil {
 			result = &effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}
 		}

@@ -8,6 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
@@ -148,14 +149,12 @@ func (d *deliveries) Propose(id ident.Group, c *command.Command) bool {
 	case stream.IsLocal(deletion.ID):
 		d.locals.retire(g, deletion.ID)
 		return true
-	case d.groups.CheckWritable(g) != nil:
+	case !d.accepts(g, c):
 		return false
-	case c.Kind == command.Deliver && g.Replica.Transferring():
-		return false // the transfer waits for the last delivery
 	}
 
 	var done func(*effect.Effect)
-	if c.Kind == command.Deliver {
+	if c.Kind == command.Deliver || c.Kind == command.Sent { // a server that stops also waits for this
 		consumer, token := c.Consumer, c.Token
 		done = func(result *effect.Effect) {
 			if result == nil {
@@ -165,6 +164,49 @@ func (d *deliveries) Propose(id ident.Group, c *command.Command) bool {
 	}
 	d.groups.Propose(g, c, done)
 	return true
+}
+
+// accepts reports whether a stream that is led here takes a command of the dispatcher now.
+func (d *deliveries) accepts(g *multiraft.Group, c *command.Command) bool {
+	delivers := c.Kind == command.Deliver || c.Kind == command.Sent
+	switch {
+	case delivers && g.Replica.Transferring():
+		return false // the transfer waits for the last delivery
+	case c.Kind == command.Sent && c.Count == 0:
+		return d.groups.CheckManageable(g) == nil // credit must end before the updates and step-downs that a short disk still allows
+	}
+	return d.groups.CheckWritable(g) == nil
+}
+
+func (d *deliveries) ProposeLazily(id ident.Group, c *command.Command) bool {
+	g := d.groups.Get(id)
+	if g == nil || !g.Leads() || !d.accepts(g, c) {
+		return false
+	}
+	d.groups.ProposeLazily(g, 0, c, nil)
+	return true
+}
+
+func (d *deliveries) AllowsCredit(id ident.Group) bool {
+	g := d.groups.Get(id)
+	// Without a sync there is no wait to save, and an account that has had its share is paced by the log.
+	waitsForSync := g != nil && g.Durable() && !g.Replica.Proposals.Async()
+	return waitsForSync && g.Stream.Version().Has(rules.DeliveryOnCredit) && d.ThrottleDelay(id) == 0
+}
+
+func (d *deliveries) ConfirmLeader(id ident.Group, consumer, token uint64) {
+	d.groups.ReadCommitted(d.groups.Get(id), func(ok bool) { d.dispatcher.LeaderConfirmed(d.step.Mono, id, consumer, token, ok) })
+}
+
+// suspendCredit is Dispatcher.SuspendCredit for the consumer that a command of the API changes, if there is one.
+func (d *deliveries) suspendCredit(g *multiraft.Group, c *command.Command) (resume func()) {
+	id := c.Consumer
+	if put, ok := c.Args.(command.PutConsumerArgs); ok {
+		if state := g.Stream.ConsumerByName(put.Name); state != nil {
+			id = state.ID()
+		}
+	}
+	return d.dispatcher.SuspendCredit(d.step.Mono, g.ID, id)
 }
 
 func (d *deliveries) ReplyScope(id ident.Group) string {

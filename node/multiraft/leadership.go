@@ -114,7 +114,7 @@ func (gs *Groups) forgetMemoryConsumers(g *Group) {
 		case !c.Config().MemoryStorage:
 		case !interest:
 			gs.Propose(g, new(command.DeleteConsumerArgs{Name: c.Name(), ID: c.ID()}.Command()), nil)
-		case c.NumAckPending() > 0:
+		case c.NumAckPending() > 0 || c.Credit() > 0:
 			gs.Propose(g, &command.Command{Kind: command.Reset, Consumer: c.ID()}, nil)
 		}
 	}

@@ -32,6 +32,7 @@ type proposer struct {
 // proposerState is the proposer's state for one group. Times are monotonic.
 type proposerState struct {
 	dirty         bool  // in proposer.dirty
+	onlyReads     bool  // it is there only for ReadCommitted
 	lazy          bool  // a timer is set for lazy proposals
 	lazyUntil     int64 // time at which those in the open batch have waited long enough
 	delayedUntil  int64 // time of the timer that ends a group commit delay; 0: none
@@ -121,7 +122,7 @@ func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, 
 		g.proposer.lazyUntil = p.step.Mono + int64(lazyDelay)
 	}
 	g.Replica.Proposals.Propose(c, nil)
-	if s := &g.proposer; !s.dirty && !s.lazy {
+	if s := &g.proposer; (!s.dirty || s.onlyReads) && !s.lazy {
 		s.lazy = true
 		p.step.Timers.Set(p.step.Mono+int64(lazyDelay), step.TimerLazy, uint64(g.ID))
 	}
@@ -205,8 +206,18 @@ func (p *proposer) ConfirmLeadership(g *Group, done func(ok bool)) {
 	p.markIfDirty(g)
 }
 
+// ReadCommitted is a read barrier that waits for no proposal, and so leaves the lazy ones waiting for company.
+func (p *proposer) ReadCommitted(g *Group, then func(ok bool)) {
+	g.Replica.Reads.ReadCommitted(then)
+	if g.Replica.Reads.Pending() && !g.proposer.dirty {
+		p.markDirty(g)
+		g.proposer.onlyReads = true
+	}
+}
+
 // markDirty has the group flushed at the end of the step.
 func (p *proposer) markDirty(g *Group) {
+	g.proposer.onlyReads = false
 	if !g.proposer.dirty {
 		g.proposer.dirty = true
 		p.dirty = append(p.dirty, g)
@@ -237,6 +248,11 @@ func (p *proposer) flush(sink replica.Sink) (proposed bool) {
 		}
 		p.accounts.WorkFor(g.Account)
 		now := event.Time{Mono: p.step.Mono, Wall: g.now(p.step)}
+		if g.proposer.onlyReads {
+			proposed = g.Replica.FlushReads(now, sink) || proposed
+			continue
+		}
+
 		flushed := !p.journal.AppendFull() && g.Replica.Flush(now, sink)
 		proposed = proposed || flushed
 		waits := g.Replica.Proposals.WaitsForRoom()

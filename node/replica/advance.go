@@ -24,13 +24,7 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	if now.Mono >= r.Proposals.pausedUntil {
 		r.Proposals.pausedUntil = 0
 	}
-	reading := r.Reads.needRound()
-	if reading {
-		r.Wake(sink)
-		if !r.Reads.answerByLease(now) {
-			r.startReadRound(now, sink)
-		}
-	}
+	reading := r.FlushReads(now, sink)
 	if !r.leader && !r.members.soleVoter {
 		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 	}
@@ -47,6 +41,19 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	proposed := r.Proposals.submit(now, leaving, r.propose)
 	r.Advance(sink)
 	return reading || proposed
+}
+
+// FlushReads is the part of Flush that starts a round for pending reads. It reports whether there were any.
+func (r *Replica) FlushReads(now event.Time, sink Sink) bool {
+	if r.broken != nil || !r.Reads.needRound() {
+		return false
+	}
+
+	r.Wake(sink)
+	if !r.Reads.answerByLease(now) {
+		r.startReadRound(now, sink)
+	}
+	return true
 }
 
 // GatherUntil returns the monotonic time at which Flush must be called for messages that group commit or MarkSlow holds back, or 0.

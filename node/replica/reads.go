@@ -63,6 +63,16 @@ func (q *Reads) ReadQuorum(done func(ok bool)) {
 	q.add(read{done: done, after: q.proposals.lastIn(Scope{}), needsQuorum: true})
 }
 
+// ReadCommitted is like Read, but waits for no command that was proposed here. If the replica leads both before and after, it shows that
+// no other leader was elected before the call.
+func (q *Reads) ReadCommitted(done func(ok bool)) {
+	if q.members.soleVoter {
+		done(q.status.serving)
+		return
+	}
+	q.add(read{done: done})
+}
+
 // Pending reports whether any read waits.
 func (q *Reads) Pending() bool { return len(q.queue) > 0 }
 

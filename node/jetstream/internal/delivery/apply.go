@@ -14,7 +14,9 @@ func (d *Dispatcher) Apply(now int64, group ident.Group, e *effect.Effect) {
 	d.now = now
 	switch e.Kind {
 	case effect.Handoff:
-		d.handoff(group, e)
+		if c := d.find(group, e.Consumer); c != nil && c.queue(e) && c.out.len() == 1 {
+			c.out.drain()
+		}
 	case effect.Delivered:
 		d.deliverEnded(group, e)
 	case effect.Wake:
@@ -40,12 +42,8 @@ func (d *Dispatcher) Apply(now int64, group ident.Group, e *effect.Effect) {
 	}
 }
 
-// handoff assigns one message to its recipient.
-func (d *Dispatcher) handoff(group ident.Group, e *effect.Effect) {
-	c := d.find(group, e.Consumer)
-	if c == nil {
-		return
-	}
+// queue assigns the message of a Handoff to its recipient, and reports whether it has joined the outbox. It sends nothing.
+func (c *activeConsumer) queue(e *effect.Effect) bool {
 	if e.ConsumerSeq != c.out.handed+1 {
 		c.out.skipped = 0 // the consumer was reset, or this is the first handoff here
 	}
@@ -57,13 +55,13 @@ func (d *Dispatcher) handoff(group ident.Group, e *effect.Effect) {
 		c.rate.handed(e.Seq, e.Time)
 	}
 	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
-	it.proposedAt, it.handedAt = d.now, d.now
+	it.proposedAt, it.handedAt = c.now, c.now
 
 	p := c.proposed(e.Token)
 	if p != nil {
 		if p.recalled {
 			c.out.recall(it)
-			return
+			return false
 		}
 		it.proposedAt = p.proposedAt
 	}
@@ -75,18 +73,16 @@ func (d *Dispatcher) handoff(group ident.Group, e *effect.Effect) {
 		}
 		if it.request == nil {
 			c.out.release(&it)
-			return
+			return false
 		}
 	}
 
 	c.out.adoptRecalled(&it)
 	c.out.push(it)
-	if c.out.len() == 1 {
-		c.out.drain()
-	}
+	return true
 }
 
-// deliverEnded handles the end of a Deliver: why there are no more messages.
+// deliverEnded handles the end of a Deliver, which says why there are no more messages, or of a Sent.
 func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	c := d.find(group, e.Consumer)
 	if c == nil {
@@ -94,8 +90,12 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	}
 	p := c.proposed(e.Token)
 	if p == nil {
+		c.sentApplied(e.Token)
 		return
 	}
+	c.credit.pace.committed(c.now - p.proposedAt)
+	c.credit.pace.add(c.now, e.Count)
+
 	r, missing := p.exclusive, p.count
 	if p.recalled {
 		r = nil // it has got none of the bytes that were counted

@@ -25,7 +25,8 @@ type activeConsumer struct {
 	rate rateLimiter
 	out  outbox
 
-	// proposals are the Delivers in flight, InFlightMax at most. Requests do not expire while there are any, because they may
+	credit credit
+	// proposals are those in flight, InFlightMax at most. Requests do not expire while there are any, because they may
 	// bring messages for them.
 	proposals []proposal
 	// active is when a client last showed interest, or until when it may be busy with a message.
@@ -50,11 +51,18 @@ func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer 
 	c.pull = puller{shared: s, consumer: c}
 	c.rate = newRateLimiter(c, state)
 	c.out = outbox{shared: s, consumer: c}
+	c.credit.inherited = state.Credit() > 0
 	return c
 }
 
 // state returns the applied state of the consumer, or nil if it was deleted.
 func (c *activeConsumer) state() *consumer.State { return c.env.Consumer(c.key.group, c.key.id) }
+
+// ahead returns that state with the deliveries on credit that it does not show yet.
+func (c *activeConsumer) ahead() (state consumer.Ahead, exists bool) {
+	state = consumer.Ahead{State: c.state(), Last: c.credit.last}
+	return state, state.State != nil
+}
 
 // configure takes over the configuration of the consumer.
 func (c *activeConsumer) configure(state *consumer.State) {
@@ -86,7 +94,7 @@ func (c *activeConsumer) mark() {
 	}
 }
 
-// proposal is a Deliver that was proposed and not yet applied.
+// proposal is a Deliver that was proposed and not yet applied, or its counterpart on credit.
 type proposal struct {
 	token uint64
 	// count is how many more messages it may bring.
@@ -96,6 +104,8 @@ type proposal struct {
 	proposedAt int64
 	// recalled says that its deliveries are to be taken back as soon as they are applied.
 	recalled bool
+	// onCredit says that it is not in the log, and waits only for the confirmation of the leader.
+	onCredit bool
 }
 
 // proposed returns the proposal with the token, nil when it is not under way.
@@ -146,11 +156,11 @@ func (c *activeConsumer) pump(expected int) {
 		return
 	case c.rate.waitUntil > c.now && !c.rate.inGap: // a gap is measured again, as another message may be next by now
 		return
-	case c.overdue || c.retryAt != 0 || c.out.len() > OutgoingMax || !c.out.retryReleases():
+	case c.overdue || c.retryAt != 0 || c.out.len() > OutgoingMax || !c.out.retryReleases() || !c.settle():
 		return
 	}
-	state := c.state()
-	if state == nil {
+	state, exists := c.ahead()
+	if !exists {
 		return
 	}
 	c.out.pruneRecalled(state)
@@ -162,7 +172,7 @@ func (c *activeConsumer) pump(expected int) {
 }
 
 // allowed returns how many of the wanted messages may be proposed now.
-func (c *activeConsumer) allowed(state *consumer.State, wanted int) int {
+func (c *activeConsumer) allowed(state consumer.Ahead, wanted int) int {
 	if len(c.out.recalled) > 0 {
 		wanted = min(wanted, c.out.readRecalled())
 		if wanted <= 0 {
@@ -179,24 +189,42 @@ func (c *activeConsumer) allowed(state *consumer.State, wanted int) int {
 	return c.rate.replaying(state, wanted)
 }
 
-// propose proposes a Deliver with the given limits on messages and bytes.
-func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) {
-	c.lastToken++
-	token := c.lastToken
+// propose proposes a Deliver with the given limits on messages and bytes, and reports whether it could. If not, the consumer is
+// pumped again.
+func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) bool {
+	if c.awaitsConfirmation() {
+		return false
+	}
+
 	count = min(count, DeliverBatchMax)
-	c.unblocked.use(count)
-	assert.True(exclusive == nil || len(c.proposals) == 0, "a request with its own Deliver is served alone")
-	c.proposals = append(c.proposals, proposal{token: token, count: count, exclusive: exclusive, proposedAt: c.now})
+	token := c.addProposal(proposal{count: count, exclusive: exclusive})
 	c.command = command.Command{Kind: command.Deliver, Consumer: c.key.id, Token: token, Count: uint64(count),
 		MaxBytes: uint64(maxBytes), Span: consumer.SpanMax}
 	if !c.env.Propose(c.key.group, &c.command) {
 		c.retryLater(token)
+		return false
 	}
+	return true
+}
+
+// addProposal notes a proposal that is made now, and returns its token.
+func (c *activeConsumer) addProposal(p proposal) uint64 {
+	assert.True(p.exclusive == nil || len(c.proposals) == 0, "a request with its own Deliver is served alone")
+	c.lastToken++
+	p.token, p.proposedAt = c.lastToken, c.now
+	c.unblocked.use(p.count)
+	c.proposals = append(c.proposals, p)
+	return p.token
 }
 
 // retryLater gives a proposal of the consumer up and tries again after a while.
 func (c *activeConsumer) retryLater(token uint64) {
 	c.withdraw(token)
+	c.backOff()
+}
+
+// backOff stops proposals for a while, after one was refused.
+func (c *activeConsumer) backOff() {
 	c.retryAt = c.now + RetryNanos
 	c.arm(c.retryAt)
 }
@@ -219,6 +247,7 @@ func (c *activeConsumer) catchUp() {
 		c.pull.expire()
 		c.rearm()
 	}
+	c.arm(c.creditCheckAt())
 	c.mark()
 }
 
@@ -237,9 +266,10 @@ func (c *activeConsumer) tick() {
 		c.out.drain()
 	}
 	c.out.recallIfDue()
+	c.checkCredit()
 	c.pull.expirePin()
 	if len(c.proposals) > 0 {
-		c.overdue = true
+		c.overdue = c.overdue || slices.ContainsFunc(c.pull.waiting.all(), func(r *request) bool { return r.expired(c.now) })
 	} else {
 		c.pull.expire()
 	}
@@ -263,6 +293,7 @@ func (c *activeConsumer) deadline() int64 {
 	at(c.rate.waitUntil)
 	at(c.out.heldUntil)
 	at(c.out.recallAt())
+	at(c.creditCheckAt())
 	at(c.pull.pin.until)
 	for _, r := range c.pull.waiting.all() {
 		if !c.overdue {
@@ -321,7 +352,7 @@ func (c *activeConsumer) retire() {
 			return
 		}
 		c.pull.dropUninterested(c.pull.waiting.len())
-		if c.pull.waiting.len() > 0 {
+		if c.pull.waiting.len() > 0 || c.credit.newest != 0 {
 			c.active = c.now // there is interest: the threshold counts from when it ends
 			return
 		}
@@ -364,6 +395,6 @@ func (d *Dispatcher) Active(now int64, group ident.Group, id uint64) {
 }
 
 // nothingLeft reports whether a consumer has neither new messages nor redeliveries.
-func nothingLeft(state *consumer.State) bool {
+func nothingLeft(state consumer.Ahead) bool {
 	return state.NumPending() == 0 && state.NumQueued() == 0
 }

@@ -1,11 +1,11 @@
 // Package delivery holds a stream leader's soft state about the clients of its consumers: waiting pull requests, bound push subscriptions,
 // flow control, heartbeats and inactivity (ADR-13, ADR-15). The state may be lost at any time.
 //
-// It guarantees that a request never gets more messages or bytes than it asked for; that a Deliver is applied before its messages are
-// sent; that a consumer's messages are sent in handoff order, even if some must be read from disk; that a message that reached no
+// It guarantees that a request never gets more messages or bytes than it asked for; that a Deliver, or credit for it, is applied before its
+// messages are sent; that a consumer's messages are sent in handoff order, even if some must be read from disk; that a message that reached no
 // subscriber, or waits long to be sent, is released; and that waiting requests are ended with the statuses of the reference server.
 //
-// It makes no durable decisions: it proposes Deliver, Release, Progress and DeleteConsumer commands and executes the resulting Handoff effects. It
+// It makes no durable decisions: it proposes Deliver, Sent, Release, Progress and DeleteConsumer commands and executes the resulting Handoff effects. It
 // reads no clock: callers pass monotonic nanoseconds. Transport and permissions are outside its scope.
 //
 // A Dispatcher is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
@@ -18,11 +18,13 @@
 package delivery
 
 import (
+	"maps"
 	"slices"
 
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
@@ -90,6 +92,12 @@ type Env interface {
 	// Propose adds a command to the group's next entry and reports whether it was accepted. It does not retain c. If the outcome of a
 	// Deliver becomes unknown, Dropped is called.
 	Propose(group ident.Group, c *command.Command) bool
+	// ProposeLazily is Propose for a Sent that may wait a moment to share its sync. The order of commands is kept.
+	ProposeLazily(group ident.Group, c *command.Command) bool
+	// AllowsCredit reports whether the consumers of a stream may deliver on credit now.
+	AllowsCredit(group ident.Group) bool
+	// ConfirmLeader checks that no other server has been elected to lead the stream. LeaderConfirmed follows, possibly at once.
+	ConfirmLeader(group ident.Group, id, token uint64)
 	// Feeds reports whether a push consumer feeds another stream, in which case its deliver subject needs no subscriber.
 	Feeds(group ident.Group, id uint64) bool
 	// HasInterest reports whether the subject has a subscriber.
@@ -147,7 +155,9 @@ type shared struct {
 	uncheckedMax          int // UncheckedBytesMax, except in tests
 	lastToken, lastTicket uint64
 	sending               int // depth of the calls to Env.Send in progress
+	stopping              bool
 
+	handoffs effect.List
 	subjects [][]byte
 	pulls    jsapi.PullParser
 	spare    []*request
@@ -221,16 +231,12 @@ func (d *Dispatcher) closeStream(now int64, group ident.Group, why status) {
 	}
 }
 
-// Shutdown notifies all waiting requests of the server's shutdown. The consumers are still served afterwards.
+// Shutdown notifies all waiting requests of the server's shutdown, and returns all credit. The consumers are still served afterwards.
 func (d *Dispatcher) Shutdown(now int64) {
-	d.now = now
-	ids := make([]ident.Group, 0, len(d.groups))
-	for group := range d.groups { // order-free: sorted below
-		ids = append(ids, group)
-	}
-	slices.Sort(ids)
-	for _, group := range ids {
+	d.now, d.stopping = now, true
+	for _, group := range slices.Sorted(maps.Keys(d.groups)) {
 		for _, c := range d.groups[group].consumers {
+			c.returnCredit()
 			c.pull.dismiss(statusServerShutdown)
 		}
 	}
@@ -259,6 +265,7 @@ func (d *Dispatcher) open(group ident.Group, state *consumer.State) {
 	d.consumers[k] = c
 	g.consumers = append(g.consumers, c)
 	c.configure(state)
+	c.settle()
 }
 
 // close stops serving a consumer and ends its waiting requests with the given status.

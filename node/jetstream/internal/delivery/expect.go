@@ -28,7 +28,7 @@ func (d *Dispatcher) Closing(now int64, group ident.Group, batch []byte, message
 
 	waiting := make([]*activeConsumer, 0, expectMax)
 	for _, c := range g.consumers {
-		if state := c.state(); state != nil && !stream.IsLocal(state.ID()) && c.waits(state) && d.selectsAny(state.Filters(), batch) {
+		if state, exists := c.ahead(); exists && !stream.IsLocal(state.ID()) && c.waits(state) && d.selectsAny(state.Filters(), batch) {
 			waiting = append(waiting, c)
 		}
 	}
@@ -62,7 +62,7 @@ func (d *Dispatcher) selectsAny(filters []string, batch []byte) bool {
 
 // waits reports whether the consumer has sent everything, and would send a new message at once. Priority groups are left out, because they
 // choose a request by the backlog.
-func (c *activeConsumer) waits(state *consumer.State) bool {
+func (c *activeConsumer) waits(state consumer.Ahead) bool {
 	if c.out.len() > 0 || !nothingLeft(state) || state.Paused() || state.AtMaxAckPending() {
 		return false
 	}
@@ -92,7 +92,7 @@ func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent 
 	if c == nil {
 		return true
 	}
-	state := c.state()
+	state, _ := c.ahead()
 	if c.pull.grouped() || !state.Outstanding(ack.StreamSeq, ack.Deliveries) {
 		return state.AtMaxAckPending()
 	}
@@ -114,7 +114,7 @@ func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent 
 }
 
 // available returns how many messages a Deliver may find.
-func (c *activeConsumer) available(state *consumer.State) uint64 {
+func (c *activeConsumer) available(state consumer.Ahead) uint64 {
 	coming := c.unblocked
 	if c.pull.grouped() || state.AtServerLimit() || state.NumAckPending() == 0 {
 		coming = unblocked{}

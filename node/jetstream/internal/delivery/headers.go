@@ -17,7 +17,12 @@ type measurement struct {
 
 // proposeHeaders proposes a Deliver for a request with max_bytes, once the next message is measured.
 func (p *puller) proposeHeaders(r *request) {
-	if seq := p.consumer.state().Upcoming(); seq != p.measured.seq && p.measured.ticket == 0 {
+	state, _ := p.consumer.ahead()
+	if state.Unrecorded() > 0 {
+		return // their record tells which message is next, and pumps again
+	}
+
+	if seq := state.Upcoming(); seq != p.measured.seq && p.measured.ticket == 0 {
 		p.measure(seq)
 	}
 	switch {

@@ -83,7 +83,7 @@ func (p *puller) admitPinned(r *jsapi.PullRequest) (refusal string) {
 }
 
 // pumpGroup proposes a Deliver for the requests that the priority policy serves now.
-func (p *puller) pumpGroup(state *consumer.State, available uint64) {
+func (p *puller) pumpGroup(state consumer.Ahead, available uint64) {
 	if len(p.consumer.proposals) > 0 || p.waiting.len() == 0 {
 		return
 	}

@@ -238,11 +238,39 @@ func (w *fakeWorld) history() (text string) {
 // complete in any order, rejected proposals and passing time, and checks everything that is sent.
 func TestNoRequestIsOverServedAndNoMessageIsLost(t *testing.T) {
 	for range 20 { // what goes wrong takes several things at once, and a run is short
-		rapid.Check(t, checkDesk)
+		rapid.Check(t, func(t *rapid.T) { checkDesk(t, false) })
 	}
 }
 
-func checkDesk(t *rapid.T) {
+// TestCreditOverServesNoRequestAndLosesNoMessage is the same for a consumer that begins with credit and stored messages.
+func TestCreditOverServesNoRequestAndLosesNoMessage(t *testing.T) {
+	for range 20 {
+		rapid.Check(t, func(t *rapid.T) { checkDesk(t, true) })
+	}
+}
+
+// earnCredit stores messages, and fetches a part of them at a pace that earns credit for the others.
+func (p *watcher) earnCredit() {
+	w := p.w
+	w.credit, w.replicated = true, rapid.Bool().Draw(p.t, "replicated")
+	for range 60 {
+		w.publish(fakeMessage{subject: "a.b", size: 10})
+	}
+
+	for i, batch := range []int{25, 1} {
+		inbox := fmt.Sprint("first", i)
+		p.clients[inbox], w.listeners[inbox] = &client{batch: batch}, 1
+		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, fmt.Append(nil, batch)})
+		w.dispatcher.Flush(w.now)
+		w.now += 20_000_000
+		w.commit()
+	}
+	if credit := w.states[0].Credit(); credit != 25 {
+		p.t.Fatalf("25 deliveries in one commit have earned a credit of %d", credit)
+	}
+}
+
+func checkDesk(t *rapid.T, credit bool) {
 	w := newWorld()
 	w.dispatcher.uncheckedMax = 0
 	p := &watcher{t: t, w: w, clients: map[string]*client{}, counts: map[uint64]uint64{}, acked: map[uint64]bool{}}
@@ -252,9 +280,17 @@ func checkDesk(t *rapid.T) {
 	}
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: wait,
 		MaxDeliver: -1, MaxWaiting: 4})
+	if credit {
+		p.earnCredit()
+	}
+
 	steps := rapid.IntRange(1, 60).Draw(t, "steps")
 	for number := range steps {
 		p.step(number)
+		if credit && rapid.Bool().Draw(t, "confirm") {
+			w.dispatcher.Flush(w.now)
+			w.confirm()
+		}
 		p.judge()
 	}
 	p.finish(steps)

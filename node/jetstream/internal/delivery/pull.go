@@ -116,8 +116,8 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 
 // refuseNoWait checks a no_wait request against the available messages and the requests queued ahead of it.
 func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
-	state := p.consumer.state()
-	if state == nil {
+	state, exists := p.consumer.ahead()
+	if !exists {
 		return statusConsumerDeleted
 	}
 	pending := state.NumPending() + uint64(max(state.NumQueued(), len(p.consumer.out.recalled)))
@@ -156,7 +156,7 @@ func (p *puller) full() bool {
 
 // pump proposes a Deliver for the waiting requests. One is enough for all, since its messages are assigned round-robin. A request with
 // max_bytes needs its own.
-func (p *puller) pump(state *consumer.State, expected int) {
+func (p *puller) pump(state consumer.Ahead, expected int) {
 	if state.Paused() {
 		if len(p.consumer.proposals) == 0 {
 			p.endNoWait()
@@ -200,8 +200,12 @@ func (p *puller) pump(state *consumer.State, expected int) {
 		return
 	}
 	count := min(p.sharedCount(promised), cmp.Or(expected, DeliverBatchMax))
-	if count = p.consumer.allowed(state, count); count > 0 {
+	switch count = p.consumer.allowed(state, count); {
+	case count <= 0:
+	case expected > 0:
 		p.consumer.propose(nil, count, 0)
+	default:
+		p.consumer.proposeStored(state, count)
 	}
 }
 
@@ -330,7 +334,7 @@ func (p *puller) end(r *request, s status) {
 // expire ends the requests whose time is over.
 func (p *puller) expire() {
 	p.waiting.filter(func(r *request) bool {
-		if r.expiresAt == 0 || p.now < r.expiresAt {
+		if !r.expired(p.now) {
 			return true
 		}
 		p.consumer.active = max(p.consumer.active, r.expiresAt)

@@ -77,7 +77,7 @@ func (p *pusher) setActive(active bool) {
 
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
 // when the window is not yet used up, which lets any message through.
-func (p *pusher) pump(state *consumer.State, expected int) {
+func (p *pusher) pump(state consumer.Ahead, expected int) {
 	if !p.active || state.Paused() || expected == 0 && p.consumer.available(state) == 0 {
 		return
 	}

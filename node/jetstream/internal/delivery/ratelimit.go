@@ -116,7 +116,7 @@ func (p *rateLimiter) handed(seq uint64, storedAt int64) {
 
 // replaying returns how many messages may be proposed now: most when the consumer is not replaying, 1 when the gap before
 // the next message is over, 0 when it is not. Redeliveries do not wait, and come first.
-func (p *rateLimiter) replaying(state *consumer.State, most int) int {
+func (p *rateLimiter) replaying(state consumer.Ahead, most int) int {
 	if p.replayTo == 0 {
 		return most
 	}

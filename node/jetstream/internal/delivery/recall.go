@@ -198,7 +198,7 @@ func (it *item) raisePending(to uint64) {
 }
 
 // pruneRecalled forgets the first recalled messages if they were acknowledged or removed meanwhile.
-func (o *outbox) pruneRecalled(state *consumer.State) {
+func (o *outbox) pruneRecalled(state consumer.Ahead) {
 	for len(o.recalled) > 0 {
 		first := &o.recalled[0]
 		// The Release, which lowers the count, may not be applied yet.

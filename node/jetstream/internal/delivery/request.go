@@ -31,6 +31,13 @@ type request struct {
 // impatient reports whether a no_wait request should end now: it has no expiry, or has received a message.
 func (r *request) impatient() bool { return r.noWait && (r.expiresAt == 0 || r.got) }
 
+func (r *request) expired(now int64) bool { return r.expiresAt != 0 && now >= r.expiresAt }
+
+// endsBefore reports whether a timer may end the request by a time.
+func (r *request) endsBefore(at int64) bool {
+	return r.expired(at) || r.impatient() && r.heartbeatAt != 0
+}
+
 // queue is a first-in first-out queue of requests. What a request wants does not change while it is queued.
 type queue struct {
 	items []*request

@@ -76,8 +76,8 @@ func (p *puller) sendStatus(r *request, s status) {
 // sendHeartbeat tells an idle client how far the consumer is; stalled is the flow control subject that a push consumer
 // waits for.
 func (o *outbox) sendHeartbeat(to, stalled []byte) {
-	state := o.consumer.state()
-	if state == nil {
+	state, exists := o.consumer.ahead()
+	if !exists {
 		return
 	}
 	at := state.Delivered()

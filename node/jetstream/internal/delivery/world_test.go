@@ -36,8 +36,13 @@ func (s *fakeStream) Next(_ []string, from uint64, _ int) (uint64, bool) {
 	}
 	return from, from <= s.Last()
 }
-func (s *fakeStream) Count(_ []string, from uint64) uint64 {
-	return s.Last() + 1 - min(from, s.Last()+1)
+func (s *fakeStream) Count(_ []string, from uint64) (n uint64) {
+	for seq := max(from, 1); seq <= s.Last(); seq++ {
+		if !s.messages[seq-1].removed {
+			n++
+		}
+	}
+	return n
 }
 func (s *fakeStream) OnePerSubject() bool           { return false }
 func (s *fakeStream) LastSeqs([]string) []uint64    { return nil }
@@ -104,7 +109,13 @@ type fakeWorld struct {
 	pins             []string // what was reported of pinned clients
 	retains          bool     // the stream has interest retention
 	settled          []uint64 // what it may have removed by now, in that case
+
+	credit        bool // the stream allows credit
+	replicated    bool // the leader is not confirmed at once
+	confirmations []confirmation
 }
+
+type confirmation struct{ id, token uint64 }
 
 type read struct{ seq, ticket uint64 }
 
@@ -150,6 +161,28 @@ func (w *fakeWorld) Propose(_ ident.Group, c *command.Command) bool {
 	}
 	w.entry = append(w.entry, *c)
 	return true
+}
+
+func (w *fakeWorld) ProposeLazily(group ident.Group, c *command.Command) bool {
+	return w.Propose(group, c)
+}
+
+func (w *fakeWorld) AllowsCredit(ident.Group) bool { return w.credit }
+
+func (w *fakeWorld) ConfirmLeader(_ ident.Group, id, token uint64) {
+	w.confirmations = append(w.confirmations, confirmation{id, token})
+	if !w.replicated {
+		w.confirm()
+	}
+}
+
+// confirm answers the calls of ConfirmLeader.
+func (w *fakeWorld) confirm() {
+	due := w.confirmations
+	w.confirmations = nil
+	for _, c := range due {
+		w.dispatcher.LeaderConfirmed(w.now, testGroup, c.id, c.token, true)
+	}
 }
 
 func (w *fakeWorld) ReplyScope(ident.Group) string { return "" }
@@ -214,7 +247,8 @@ func (w *fakeWorld) listen(subject string, how int) {
 
 // commit flushes the dispatcher and applies what was proposed, until nothing is.
 func (w *fakeWorld) commit() {
-	for w.dispatcher.Flush(w.now); len(w.entry) > 0; w.dispatcher.Flush(w.now) {
+	for w.dispatcher.Flush(w.now); len(w.entry)+len(w.confirmations) > 0; w.dispatcher.Flush(w.now) {
+		w.confirm()
 		w.applyEntry()
 	}
 }
@@ -262,6 +296,8 @@ func (w *fakeWorld) apply(b *consumer.Batch, c *command.Command) {
 	switch c.Kind {
 	case command.Deliver:
 		s.Deliver(b, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes})
+	case command.Sent:
+		s.Sent(b, consumer.Sent{Token: c.Token, StreamSeq: c.StreamSeq, ConsumerSeq: c.ConsumerSeq, Credit: c.Count})
 	case command.Release:
 		s.Release(b, d)
 	case command.Progress:
@@ -309,7 +345,7 @@ func (w *fakeWorld) publish(m fakeMessage) {
 	w.handOn()
 }
 
-// remove takes away a message. Count does not notice, so one that a consumer has yet to hand out must not be counted again.
+// remove takes away a message.
 func (w *fakeWorld) remove(seq uint64) {
 	w.gone[seq], w.stream.messages[seq-1].removed = true, true
 	b := w.batch()
