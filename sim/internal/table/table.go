@@ -22,6 +22,7 @@ import (
 	"weir/sim/internal/thinroutes"
 	"weir/sim/internal/uploads"
 	"weir/sim/internal/volumes"
+	"weir/sim/internal/workers"
 )
 
 // Rows are the scenarios, in the order in which they are drawn and started.
@@ -78,6 +79,7 @@ var Rows = []*scenario.Row{
 	&thinroutes.Row,
 	&uploads.Row,
 	&volumes.Row,
+	&workers.Row,
 	&slowread.Row,
 	&thincopy.Row,
 	&stuck.Row,

@@ -1,0 +1,158 @@
+package workers
+
+import (
+	"fmt"
+
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+)
+
+// consumer is a consumer with jobs of its own, its workers, and what they have seen.
+type consumer struct {
+	*run
+	name, ackPolicy           string
+	maxAckPending, maxDeliver int
+	workers                   int
+
+	// batches is how many jobs its workers ask for at a time, together.
+	batches int
+	// counts has the highest delivery count of each job, and numbers the consumer sequences.
+	counts  map[uint64]uint64
+	numbers map[uint64]bool
+	// answered are the jobs for which an ack was sent, and confirmedAt has the time of the first confirmation.
+	answered    map[uint64]bool
+	confirmedAt map[uint64]int64
+	// late counts the jobs that first came as a redelivery.
+	late    int
+	drained bool
+}
+
+// creation returns the request that creates or updates the consumer.
+func (c *consumer) creation(description string) (subject, body string) {
+	const format = `{"stream_name":%q,"config":{"durable_name":%q,"description":%q,"filter_subject":"%[1]s.%[2]s",` +
+		`"ack_policy":%[4]q,"ack_wait":%d,"max_ack_pending":%d,"max_deliver":%d}}`
+	body = fmt.Sprintf(format, stream, c.name, description, c.ackPolicy, ackWait, c.maxAckPending, c.maxDeliver)
+	return "CONSUMER.DURABLE.CREATE." + stream + "." + c.name, body
+}
+
+// fill stores the jobs. Nothing fails yet.
+func (c *consumer) fill(done func()) {
+	job := scenario.Request{Subject: stream + "." + c.name, Body: []byte("job")}
+	c.admin.WhenReady(func() {
+		for range jobs - 1 {
+			c.admin.Publish(job)
+		}
+		c.admin.Once(job, func(*scenario.Answer) { done() })
+	})
+}
+
+func (c *consumer) solo() bool { return c == c.consumers[0] }
+
+func (c *consumer) startWorkers() {
+	for range c.workers {
+		server := c.leader
+		if !c.solo() {
+			server = c.rand.Below(c.World.Machines())
+		}
+		batch := c.rand.Between(1, 4)
+		c.batches += batch
+		c.work(c.ConnectTo(server, ""), batch)
+	}
+}
+
+// work fetches again as soon as it has its jobs.
+func (c *consumer) work(client scenario.Client, batch int) {
+	if c.drained {
+		return
+	}
+
+	client.WhenReady(func() {
+		asked := c.World.Now()
+		pull := scenario.Pull{Consumer: stream + "." + c.name, Inbox: "_W.w", Batch: batch, ExpiresNanos: second}
+		pull.Each = func(m *scenario.Answer) { c.take(client, asked, m) }
+		client.Pull(pull, func(last *scenario.Answer) {
+			if last == nil || last.Status != 0 {
+				client.Later(func() { c.work(client, batch) })
+			} else {
+				c.work(client, batch)
+			}
+		})
+	})
+}
+
+// take judges a delivery to a request that was made at a time, and acknowledges it.
+func (c *consumer) take(client scenario.Client, asked int64, m *scenario.Answer) {
+	d, ok := response.ParseDelivery(m.Reply)
+	confirmedAt, confirmed := c.confirmedAt[d.StreamSeq]
+	switch {
+	case !ok:
+		c.Wrong("consumer-invented", "%s: a delivery has the reply subject %q", c.name, m.Reply)
+	case c.numbers[d.ConsumerSeq]:
+		c.Wrong("consumer-order", "%s: consumer sequence %d came twice", c.name, d.ConsumerSeq)
+	case d.Count == c.counts[d.StreamSeq] || c.maxDeliver > 0 && d.Count > uint64(c.maxDeliver):
+		c.Wrong("consumer-count", "%s: delivery %d of job %d came after delivery %d", c.name, d.Count, d.StreamSeq, c.counts[d.StreamSeq])
+	case confirmed && asked > confirmedAt:
+		c.Wrong("consumer-redelivered", "%s: job %d came after its ack was confirmed", c.name, d.StreamSeq)
+	case c.solo() && c.cutOff(asked):
+		c.Wrong("leader-without-majority", "%s: job %d came from a server that was cut off before the request", c.name, d.StreamSeq)
+	}
+
+	if c.counts[d.StreamSeq] == 0 && d.Count > 1 {
+		c.late++
+	}
+	c.counts[d.StreamSeq], c.numbers[d.ConsumerSeq] = max(c.counts[d.StreamSeq], d.Count), true
+	if open := len(c.counts) - len(c.answered); open > c.maxAckPending {
+		c.Wrong("consumer-max-ack-pending", "%s: %d jobs are not answered, and max_ack_pending is %d", c.name, open, c.maxAckPending)
+	}
+
+	c.acknowledge(client, d.StreamSeq, m)
+	if c.solo() && c.disturbedAt == 0 && int64(len(c.counts)) >= c.Values["after_jobs"] {
+		c.disturb()
+	}
+}
+
+// acknowledge mostly acks at once. Workers that share a consumer keep some jobs for a while, which takes up max_ack_pending.
+func (c *consumer) acknowledge(client scenario.Client, job uint64, m *scenario.Answer) {
+	keeps := c.workers > 1 && c.rand.Chance(200)
+	if !keeps && !c.rand.Chance(100) {
+		c.answered[job] = true
+		client.Respond(m, "+ACK")
+		return
+	}
+
+	ack, at := scenario.Request{Subject: string(m.Reply), Body: []byte("+ACK")}, c.World.Now()
+	if keeps {
+		at += int64(c.rand.Between(1, 100)) * millisecond
+	}
+	client.At(at, func() {
+		c.answered[job] = true
+		client.Once(ack, func(a *scenario.Answer) {
+			if _, earlier := c.confirmedAt[job]; a != nil && a.Status == 0 && !earlier {
+				c.confirmedAt[job] = c.World.Now()
+			}
+		})
+	})
+}
+
+// judge checks what the case has cost the consumer, once that is drained.
+func (c *consumer) judge() {
+	unseen := jobs - len(c.counts)
+	comesAgain := c.ackPolicy == "explicit" && c.maxDeliver == 0
+	if comesAgain && unseen > 0 {
+		c.Wrong("consumer-lost", "%s: it is drained, and %d of %d jobs never came", c.name, unseen, jobs)
+	}
+
+	allowed := 0
+	switch c.Values["case"] {
+	case stops: // deliveries can end with their connection
+		allowed = c.batches
+	case crashes, partitions:
+		allowed = c.batches
+		if comesAgain {
+			allowed += c.maxAckPending / 2
+		}
+	}
+	if held := c.late + unseen; held > allowed {
+		c.Wrong("jobs-held-back", "%s: %d jobs counted as delivered without coming, where %d may", c.name, held, allowed)
+	}
+}
