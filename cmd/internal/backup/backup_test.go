@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/points"
+	"weir/model/archive"
 	"weir/sim/weirtest"
 )
 
@@ -190,6 +191,31 @@ func TestBucketsUnderAnotherName(t *testing.T) {
 		object := must(must(js.ObjectStore(s.ctx, "b")).GetString(s.ctx, "name"))
 		if string(value) != "value" || object != "object" {
 			t.Fatalf("%q, %q", value, object)
+		}
+	})
+}
+
+func TestRenamedBucketHasNothingUnderItsOldName(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		s.create("KV_origin", `"subjects":["$KV.origin.>"]`)
+		s.create("KV_a", `"subjects":["$KV.a.>"],"republish":{"src":"$KV.a.>","dest":"feed.>"},
+			"subject_transform":{"src":"$KV.a.alias","dest":"$KV.a.key"},
+			"sources":[{"name":"KV_origin","subject_transforms":[{"src":"$KV.origin.>","dest":"$KV.a.>"}]}]`)
+		check(errors.Join(s.backup(r, 0), s.call("STREAM.DELETE.KV_a", `{}`), s.restore(r, 0, "KV_b", "KV_a")))
+		s.expect(t, "KV_b: does not get the sources of KV_a")
+
+		feed := must(s.nc.SubscribeSync("feed.>"))
+		s.publish("$KV.origin.other", "sourced")
+		s.publish("$KV.b.alias", "own")
+		if m, err := feed.NextMsg(time.Minute); err != nil || m.Subject != "feed.key" {
+			t.Errorf("republished: %v, %v", m, err)
+		}
+
+		time.Sleep(10 * time.Second)
+		var subjects []string
+		s.read("KV_b", func(m *archive.Message) { subjects = append(subjects, string(m.Subject)) })
+		if !slices.Equal(subjects, []string{"$KV.b.key"}) {
+			t.Errorf("the bucket has %q", subjects)
 		}
 	})
 }

@@ -112,7 +112,29 @@ func (r *Restore) renameBucket(s *stored, config map[string]json.RawMessage) boo
 		subjects = []string{prefix + newName + ".>"}
 	}
 	config["subjects"] = jsapi.AppendJSON(nil, subjects)
+
+	if !s.isCopy { // a copy has lost these already
+		r.moveRouting(s, config, func(subject string) string { return string(move([]byte(subject))) })
+	}
 	return true
+}
+
+// moveRouting adapts what else in the configuration of a renamed bucket names its subjects.
+func (r *Restore) moveRouting(s *stored, config map[string]json.RawMessage, move func(subject string) string) {
+	if s.config.Republish != nil {
+		moved := *s.config.Republish
+		moved.Source = move(moved.Source)
+		config["republish"] = jsapi.AppendJSON(nil, moved)
+	}
+	if old := s.config.SubjectTransform; old != nil {
+		config["subject_transform"] = jsapi.AppendJSON(nil, jsapi.SubjectTransform{Source: move(old.Source), Destination: move(old.Destination)})
+	}
+
+	// A source with another transform is a new one, which would start over and replace newer values. The operator has to decide that.
+	if len(s.config.Sources) > 0 {
+		delete(config, "sources")
+		r.Out.say("%s: does not get the sources of %s, which store keys under the old name; added anew, they copy from the start", r.As, s.Name)
+	}
 }
 
 // moveObject returns the description of an object in another store. Clients write to the store that it names, and follow its link.

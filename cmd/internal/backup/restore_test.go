@@ -125,6 +125,20 @@ func TestExpiredMessagesAreReportedOrKept(t *testing.T) {
 	}
 }
 
+func TestOnlyDurationsAreReadAsDurations(t *testing.T) {
+	for setting, want := range map[string]string{
+		"max_age=1m": "60000000000", "duplicate_window=1s": "1000000000", "subject_delete_marker_ttl=0": "0",
+		"max_bytes=100m": "", "max_msgs=1m": "", "max_bytes=0": "0", "description=5m": `"5m"`,
+	} {
+		var settings Settings
+		err := settings.Set(setting)
+		name, _, _ := strings.Cut(setting, "=")
+		if got := string(settings[name]); got != want || (err != nil) != (want == "") {
+			t.Errorf("%s gives %q, %v; want %q", setting, got, err, want)
+		}
+	}
+}
+
 func TestArchiveOfAShortStreamHasNoGap(t *testing.T) {
 	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
 		s.create("LIVE", `"max_msgs":2`)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 // Settings are members of a stream's configuration. It is a flag that takes NAME=VALUE, and may be repeated.
 type Settings map[string]json.RawMessage
 
+// durationMembers are the members that take a duration. For any other, "100m" would become a size of 6 TB.
+var durationMembers = []string{"max_age", "duplicate_window", "subject_delete_marker_ttl"}
+
 // Set adds a member. Its value is JSON, a duration, or a word.
 func (s *Settings) Set(text string) error {
 	name, value, ok := strings.Cut(text, "=")
@@ -24,7 +28,7 @@ func (s *Settings) Set(text string) error {
 	}
 
 	member := json.RawMessage(value)
-	if duration, err := time.ParseDuration(value); err == nil {
+	if duration, err := time.ParseDuration(value); err == nil && slices.Contains(durationMembers, name) {
 		member = jsapi.AppendJSON(nil, duration)
 	} else if !json.Valid(member) {
 		member = jsapi.AppendJSON(nil, value)
