@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"strings"
+
 	"weir/model/subject"
 	"weir/node/broker/bridge"
 	"weir/node/broker/exports"
@@ -144,7 +146,21 @@ func (b *Broker) GrantStreams(a *Account) {
 func (b *Broker) serveAPI(a *Account) {
 	former := a.api
 	a.api = nil
-	for _, pattern := range b.apiSubjects(a) {
+
+	patterns, info := b.apiSubjects(a), &b.config.Sessions.Info
+	a.routes.DomainPrefix = ""
+	if info.JetStream && info.Domain != "" {
+		// An import under the name of the domain serves those requests itself. Permissions for the local API must not open it.
+		imported := a.importsService(b.domainSubjects())
+		if a.jetStream || !imported {
+			patterns = append(patterns, b.domainSubjects())
+		}
+		if !imported {
+			a.routes.DomainPrefix = strings.TrimSuffix(b.domainSubjects(), ">")
+		}
+	}
+
+	for _, pattern := range patterns {
 		sub := &subs.Sub{Receiver: bridge.RequestReceiver{To: &b.handlers.JetStream}, Pattern: pattern, Handler: a.number, Home: true, NoImports: true}
 		// Links learn the acknowledgement subjects of each stream instead, so that acknowledgements for other systems stay there.
 		sub.Unannounced = pattern != b.domainSubjects() && (pattern != "$JS.API.>" || !b.config.Sessions.LeafNodes.SharedAPI[a.name])
@@ -159,21 +175,17 @@ func (b *Broker) serveAPI(a *Account) {
 	}
 }
 
-// apiSubjects returns the $JS subjects that this server handles in an account.
+// apiSubjects returns the $JS subjects that this server handles in an account, apart from those that name its domain.
 func (b *Broker) apiSubjects(a *Account) []string {
 	switch {
 	case !b.config.Sessions.Info.JetStream:
 		return nil
-	case !a.jetStream && (a.importsAPI() || b.config.Sessions.LeafNodes.SharedAPI[a.name]):
+	case !a.jetStream && (a.importsService("$JS.API.INFO") || b.config.Sessions.LeafNodes.SharedAPI[a.name]):
 		return nil // another account or system answers
 	case !a.jetStream:
 		return []string{"$JS.API.>"}
 	}
-	subjects := []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>"}
-	if b.config.Sessions.Info.Domain != "" {
-		subjects = append(subjects, b.domainSubjects())
-	}
-	return subjects
+	return []string{"$JS.API.>", "$JS.ACK.>", "$JS.FC.>"}
 }
 
 // domainSubjects returns the subjects of requests that name the domain of this server.

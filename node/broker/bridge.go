@@ -95,7 +95,8 @@ func (b *Broker) TellInterest() (more bool) {
 	return more
 }
 
-// domainRequests is the subs.Receiver for API requests with this server's domain prefix.
+// domainRequests is the subs.Receiver for API requests with this server's domain prefix. It is the one place that removes the prefix, for
+// clients, links, imports, other servers and mirrors alike. Whatever serves the local subject in the account then gets the request.
 type domainRequests Account
 
 // Deliver routes the message again under the subject that it has without a domain. Buckets have their subjects there too:

@@ -51,7 +51,7 @@ func (b *Broker) ReshareSome(shared []exports.Account) {
 		listened := a.unimport()
 
 		a.importServices()
-		if !a.jetStream {
+		if !a.jetStream || b.config.Sessions.Info.Domain != "" {
 			b.serveAPI(a) // depends on whether the account imports the API
 		}
 		a.importStreams()
@@ -160,9 +160,9 @@ func (a *Account) eachImport(kind exports.Kind, do func(from *Account, i *export
 	}
 }
 
-// importsAPI reports whether the account imports $JS.API from another one. The local "not enabled" responder must then stay silent.
-func (a *Account) importsAPI() bool {
+// importsService reports whether the account imports a service under a subject that overlaps the pattern.
+func (a *Account) importsService(pattern string) bool {
 	return slices.ContainsFunc(a.shared.Imports, func(i exports.Import) bool {
-		return i.Kind == exports.Service && subject.Matches("$JS.API.INFO", i.Local())
+		return i.Kind == exports.Service && subject.Overlaps(pattern, i.Local())
 	})
 }

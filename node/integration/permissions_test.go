@@ -54,8 +54,8 @@ var open = []string{
 	"$JS.API.CONSUMER.CREATE.S.p", "$JS.D.API.CONSUMER.CREATE.S.p", "$JS.API.STREAM.SNAPSHOT.S",
 }
 
-// mayAppear is the specification: a client can cause a message on a subject only if it may publish there under every name of the subject,
-// or if the subject is an inbox that it may subscribe to and the message is a response.
+// mayAppear is the specification: a client can cause a message on a subject only if it is allowed under this name or the local one and
+// denied under neither, or if the subject is an inbox that it may subscribe to and the message is a response.
 func mayAppear(config *auth.PermissionsConfig, way, to string) bool {
 	matches := func(list []string, to string) bool {
 		for _, p := range list {
@@ -66,7 +66,8 @@ func mayAppear(config *auth.PermissionsConfig, way, to string) bool {
 		return false
 	}
 	local := strings.Replace(to, "$JS.D.API.", "$JS.API.", 1)
-	publishes := matches(config.Publish.Allow, to) && !matches(config.Publish.Deny, to) && !matches(config.Publish.Deny, local)
+	allowed := matches(config.Publish.Allow, to) || matches(config.Publish.Allow, local)
+	publishes := allowed && !matches(config.Publish.Deny, to) && !matches(config.Publish.Deny, local)
 	inbox := strings.HasPrefix(to, "_INBOX") && matches(config.Subscribe.Allow, to) && !matches(config.Subscribe.Deny, to)
 	return publishes || inbox && way != "publish"
 }

@@ -207,7 +207,26 @@ func (p *policy) ofOtherUser(sub *subs.Sub) bool {
 
 // mayCause reports whether the client may publish to a subject or a whole pattern, including its form without a domain.
 func (p *policy) mayCause(to []byte) bool {
-	return !reserved(to, p.system) && (p.permissions == nil || p.permissions.MayPublishAll(to) && !p.deniedByDomain(to))
+	if reserved(to, p.system) {
+		return false
+	}
+	return p.permissions == nil || (p.permissions.MayPublishAll(to) || p.allowedByDomain(to)) && !p.deniedByDomain(to)
+}
+
+// allowedByDomain reports whether a subject names this server's domain, and its local form is allowed. A leaf node needs permission for the
+// subject on the wire, which is the one that it checks itself.
+func (p *policy) allowedByDomain(to []byte) bool {
+	prefix := p.table.DomainPrefix
+	if prefix == "" || p.leaf || len(to) <= len(prefix) || string(to[:len(prefix)]) != prefix {
+		return false
+	}
+	if next := to[len(prefix)]; next == '*' || next == '>' {
+		return false // stands for the subjects of buckets too
+	}
+
+	local, _ := jsapi.AppendLocal(p.local[:0], to)
+	p.local = local[:0]
+	return p.permissions.MayPublishAll(local) && !p.permissions.Denies(to)
 }
 
 // deniedByDomain reports whether a subject has a domain prefix and its local form is denied.
@@ -335,7 +354,7 @@ func (p *policy) mayPublish(to []byte) bool {
 	if to[0] == '$' && p.deniedByDomain(to) {
 		return false
 	}
-	return p.permissions.MayPublish(to) || p.replies != nil && p.replies.Spend(to, p.step.Mono)
+	return p.permissions.MayPublish(to) || p.allowedByDomain(to) || p.replies != nil && p.replies.Spend(to, p.step.Mono)
 }
 
 // denies reports whether a subject is reserved or matches a deny rule for publishing, whatever the allow rules say.

@@ -41,6 +41,8 @@ type Table struct {
 	Watches Watches
 	// Tracing configures message tracing in the account. The owner sets it.
 	Tracing msgtrace.Account
+	// DomainPrefix is "$JS.<domain>.API." if subjects that begin with it are only other names for local ones, or empty. The owner sets it.
+	DomainPrefix string
 	// OfferMQTT, which the owner may set, gives a message from a link to the MQTT sessions before it is routed. It returns the audience
 	// that remains for an ordinary one.
 	OfferMQTT func(LinkedMQTT) Audience
