@@ -1,5 +1,10 @@
 package jsapi
 
+// FastBatchSuffix ends the reply subjects of messages of fast batches, which say everything about the batch:
+//
+//	<inbox>.<batch id>.<flow>.<ok or fail>.<position>.<operation>.$FI
+const FastBatchSuffix = ".$FI"
+
 // PubAck is the answer to a stored publish.
 type PubAck struct {
 	Stream    string `json:"stream"`

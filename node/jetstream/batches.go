@@ -25,8 +25,8 @@ func (in *ingest) dropAtomic(g *multiraft.Group) { in.atomic.Drop(g.ID) }
 
 // publishInBatch handles a message that belongs to a batch, and returns false for any other. size is its stored size.
 func (in *ingest) publishInBatch(g *multiraft.Group, m *bridge.Message, size uint64) bool {
-	if batch.IsFast(m.Reply) {
-		in.publishFast(g, m, size)
+	if original := batch.OriginalReply(m.Reply, m.Header); batch.IsFast(original) {
+		in.publishFast(g, m, original, size)
 		return true
 	}
 	config := g.Stream.Config()
@@ -113,9 +113,9 @@ func (in *ingest) admitBatch(g *multiraft.Group, members command.Members) replic
 }
 
 // publishFast proposes a message of a fast batch. Its batch sequence is checked when it is applied.
-func (in *ingest) publishFast(g *multiraft.Group, m *bridge.Message, size uint64) {
+func (in *ingest) publishFast(g *multiraft.Group, m *bridge.Message, originalReply []byte, size uint64) {
 	config := g.Stream.Config()
-	place, refused := batch.ParseFast(m.Reply)
+	place, refused := batch.ParseFast(originalReply)
 	if refused != nil {
 		if !config.AllowBatched {
 			refused = jsapi.CodeBatchPublishDisabled.Err()

@@ -57,7 +57,7 @@ func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsa
 // not left to the log, where the message would be stored if its ID had left the duplicate window by then.
 func (in *ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
 	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.groups.Time(g))
-	if original == 0 || batch.IsFast(m.Reply) || header.Has(m.Header, header.BatchID) {
+	if original == 0 || batch.IsFast(batch.OriginalReply(m.Reply, m.Header)) || header.Has(m.Header, header.BatchID) {
 		in.sendPubAckError(g, m.Reply, refused)
 	} else if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
 		in.sendPubAck(g, m.Reply, jsapi.PubAck{Seq: original, Duplicate: true})

@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 
+	"weir/model/jsapi"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
@@ -66,15 +67,35 @@ func (v *service) expect(from, to *subs.Table, reply []byte) *response {
 	now := s.step.Mono
 	v.expire(now)
 	if v.open.Len() >= ResponsesMax {
-		s.step.Reached(limits.ServiceResponses, v.Account, v.Export.Subject)
+		if fastBatchTail(v.oldest().reply) == "" { // most messages of a fast batch get no response
+			s.step.Reached(limits.ServiceResponses, v.Account, v.Export.Subject)
+		}
 		v.forget(v.oldest())
 	}
-	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, subject: s.prefix + s.token(12), reply: bytes.Clone(reply), usedAt: now}
+	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, reply: bytes.Clone(reply), usedAt: now}
+	r.subject = s.prefix + s.token(12) + fastBatchTail(reply)
 	assert.True(s.pending[r.subject] == nil, "reply subjects of services are unique")
 	r.element = v.open.PushBack(r)
 	s.pending[r.subject] = r
 	v.scheduleExpiry(now)
 	return r
+}
+
+// fastBatchTail returns the end of a reply subject that gives a message its place in a fast batch, or "". The stream must see it, or it
+// would store the batch's markers as messages.
+func fastBatchTail(reply []byte) string {
+	if !bytes.HasSuffix(reply, []byte(jsapi.FastBatchSuffix)) {
+		return ""
+	}
+
+	const tokens = 6
+	start := len(reply)
+	for range tokens {
+		if start = bytes.LastIndexByte(reply[:start], '.'); start < 0 {
+			return jsapi.FastBatchSuffix // as malformed as the original
+		}
+	}
+	return string(reply[start:])
 }
 
 func (v *service) oldest() *response { return v.open.Front().Value.(*response) }

@@ -2,30 +2,48 @@ package batch
 
 import (
 	"bytes"
+	"encoding/json"
 	"math"
 	"strconv"
 
 	"weir/model/command"
+	"weir/model/header"
 	"weir/model/jsapi"
 )
-
-// FastSuffix ends the reply subjects of messages of fast batches, which say everything about the batch:
-//
-//	<inbox>.<batch id>.<flow>.<ok or fail>.<position>.<operation>.$FI
-const FastSuffix = ".$FI"
 
 // flowDefault is the flow of publishers that ask for none.
 const flowDefault = 10
 
 // IsFast reports whether a message belongs to a fast batch.
 func IsFast(reply []byte) bool {
-	return len(reply) > len(FastSuffix) && string(reply[len(reply)-len(FastSuffix):]) == FastSuffix
+	const suffix = jsapi.FastBatchSuffix
+	return len(reply) > len(suffix) && string(reply[len(reply)-len(suffix):]) == suffix
+}
+
+// OriginalReply returns the reply subject to give to IsFast and ParseFast. A service import of a nats-server, behind a leaf connection,
+// replaces the publisher's and passes it on in the header.
+func OriginalReply(reply, hdr []byte) []byte {
+	if len(hdr) == 0 || !bytes.HasPrefix(reply, []byte("_R_.")) {
+		return reply
+	}
+
+	info := header.Get(hdr, header.RequestInfo)
+	if !bytes.Contains(info, []byte(jsapi.FastBatchSuffix)) {
+		return reply
+	}
+	var client struct {
+		Reply string `json:"reply"`
+	}
+	if json.Unmarshal(info, &client) != nil || !IsFast([]byte(client.Reply)) {
+		return reply
+	}
+	return []byte(client.Reply)
 }
 
 // ParseFast reads the reply subject of a message for which IsFast holds. The id aliases it.
 func ParseFast(reply []byte) (command.Fast, *jsapi.Error) {
 	invalid := jsapi.CodeBatchPublishInvalidPattern.Err()
-	rest := reply[:len(reply)-len(FastSuffix)]
+	rest := reply[:len(reply)-len(jsapi.FastBatchSuffix)]
 	var tokens [4][]byte // operation, position, gap, flow
 	for i := range tokens {
 		dot := bytes.LastIndexByte(rest, '.')
