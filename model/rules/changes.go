@@ -281,4 +281,8 @@ const (
 	// ExpiryByTimestamp: no message or MQTT session expires before its own timestamp plus its lifetime. Before, a clock that was set back
 	// moved the start of all lifetimes back with it, even if that clock was the wrong one.
 	ExpiryByTimestamp Change = 8
+
+	// DormantTTLs: a stream without allow_msg_ttl records the TTLs of the messages that it copies, and they apply once that is switched on.
+	// Such messages had no TTL.
+	DormantTTLs Change = 8
 )

@@ -3,9 +3,11 @@ package stream
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"weir/model/command"
 	"weir/model/effect"
+	"weir/model/stream/internal/retention"
 )
 
 // TestBatchVisitsAroundTheirBound has a batch with two costly rollups, of which the first is prepared in slices and does not count.
@@ -29,5 +31,22 @@ func TestBatchVisitsAroundTheirBound(t *testing.T) {
 	}
 	if !fits(rollup) || !fits(rollup, plain, rollup) {
 		t.Error("the first rollup counts, or another message adds nothing to the bound")
+	}
+}
+
+func TestOverdueTicksAroundTheirBound(t *testing.T) {
+	config := unlimited()
+	config.MaxAge = time.Hour
+	m, publish := benchMachine(1, config)
+
+	for needed := overdueTicksMax - 1; needed <= overdueTicksMax+1; needed++ {
+		m.Apply(m.Applied()+1, publish(needed*retention.ExpireMax-1-int(m.index.Len())), &effect.List{})
+		due := m.expiry.Deadline(m.clock)
+		if got := m.Estimator().OverdueTicks(due - 1); got != 0 {
+			t.Errorf("%d ticks before anything has expired", got)
+		}
+		if got := m.Estimator().OverdueTicks(due); got != min(needed, overdueTicksMax) {
+			t.Errorf("%d ticks where %d are needed", got, needed)
+		}
 	}
 }

@@ -247,6 +247,17 @@ func (e *Estimator) NextTick(kind command.Kind, now int64) (tick command.Command
 	return tick, min(1+e.ticksBehind, ticksMax)
 }
 
+// overdueTicksMax bounds the result of OverdueTicks, and so how long a stream's readers wait for them.
+const overdueTicksMax = 16
+
+// OverdueTicks returns about how many Ticks remove the messages that have expired by now, or 0 if none has.
+func (e *Estimator) OverdueTicks(now int64) int {
+	if due := e.expiry.Deadline(now); due == 0 || due > now {
+		return 0
+	}
+	return int(min(1+e.index.Len()/uint64(e.scale.Of(retention.ExpireMax)), overdueTicksMax))
+}
+
 // ticked notes whether a Tick with a Span has left expired messages.
 func (e *Estimator) ticked(behind bool) {
 	if behind {

@@ -249,7 +249,7 @@ func (w *writer) insert(p *admit.Message, seq uint64, time int64) uint32 {
 	if w.transforms.republish != nil {
 		previous = w.index.Subjects.Last(p.Subject)
 	}
-	ttl := w.checker.TTL(p) // may change the header, and so the size
+	ttl := w.checker.TTL(p, w.entry.Rules) // may change the header, and so the size
 	subjectID, isNew := w.index.Add(seq, p.Subject, index.Attrs{Time: time, Size: p.Size(), TTL: ttl})
 	if isNew {
 		w.consumers.Views.Observe(p.Subject)

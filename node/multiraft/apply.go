@@ -55,7 +55,7 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g)
-	var stored, changed, partOfMore bool
+	var stored, changed, updated, partOfMore bool
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
 		switch f.Kind {
@@ -81,7 +81,7 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 			gs.checkpointer.renewIfSparse(g)
 			gs.observer.Effect(g, batch, f)
 		case effect.StreamUpdated:
-			changed = true
+			changed, updated = true, true
 			gs.capture(g)
 			gs.observer.Effect(g, batch, f)
 		default:
@@ -100,6 +100,9 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 		gs.proposer.noteBatchApplied(g)
 	}
 	if g.Leads() {
+		if updated && g.serving {
+			gs.proposer.expireOverdue(g)
+		}
 		gs.serve(g)
 		gs.proposer.armDeadline(g, gs.observer)
 		gs.volumes.Applied(g.onVolume())

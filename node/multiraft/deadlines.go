@@ -80,6 +80,26 @@ func (p *proposer) deadlinePassed(g *Group, at int64, schedules Observer) {
 	}
 }
 
+// expireOverdue removes the messages of a stream that expired while it had no leader, or that a new configuration has made too old, ahead
+// of all later reads and commands. Clients would otherwise see them until the regular Ticks have caught up.
+func (p *proposer) expireOverdue(g *Group) {
+	if !g.Stream.Version().Has(rules.TickHasHorizon) || g.Replica.Transferring() {
+		return
+	}
+	now := g.now(p.step)
+	times := g.Stream.Estimator().OverdueTicks(now)
+	if times == 0 || p.CheckWritable(g) != nil {
+		return
+	}
+
+	tick, _ := g.Stream.Estimator().NextTick(command.Tick, now)
+	tick.Due = 1 // the timers of consumers are left to deadlinePassed, which knows what has been sent
+	for range times {
+		g.Replica.Proposals.ProposeAheadOfReads(&tick)
+	}
+	p.markDirty(g)
+}
+
 // noteBatchApplied counts a batch that was proposed here as one Tick. The Ticks may be in later batches, but further ones do no harm.
 func (p *proposer) noteBatchApplied(g *Group) {
 	g.proposer.ticksInFlight = max(g.proposer.ticksInFlight-1, 0)

@@ -96,6 +96,7 @@ func (gs *Groups) serve(g *Group) {
 		return
 	}
 	gs.proposeConfig(g)
+	gs.proposer.expireOverdue(g)
 	gs.usage.queueReport(g)
 	if !gs.config.clustered() && !g.servedBefore {
 		gs.forgetMemoryConsumers(g)

@@ -79,6 +79,12 @@ func (a *audience) includes(s Scope) bool {
 	return s.Consumer != 0 && a.consumers.has(s.Consumer)
 }
 
+// ProposeAheadOfReads is like Propose, but all later reads wait for the command, whatever its kind.
+func (p *Proposals) ProposeAheadOfReads(c *command.Command) {
+	p.Propose(c, nil)
+	p.open.audience.everyone = true
+}
+
 // ProposeInBackground is like Propose for a command that changes nothing that clients see, so that their reads do not wait for it.
 func (p *Proposals) ProposeInBackground(c *command.Command, done func(result *effect.Effect)) {
 	p.add(c, nil, done)

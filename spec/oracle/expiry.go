@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"weir/model/rules"
 )
 
 // lifeOf parses a TTL into whole seconds: 0 is no TTL, -1 never expires. It reports false for invalid text.
@@ -26,10 +28,13 @@ func lifeOf(text string) (seconds int64, valid bool) {
 
 // give sets the TTL of a message about to be stored. A TTL shorter than the stream's marker TTL is raised to it.
 func (s *Stream) give(m *Message, fields map[string]string) {
+	seconds, valid := lifeOf(fields["Nats-TTL"])
 	if !s.Config.AllowMsgTTL {
+		if valid && seconds > 0 && s.Version.Has(rules.DormantTTLs) {
+			m.Life = seconds // counts once the stream allows it
+		}
 		return
 	}
-	seconds, _ := lifeOf(fields["Nats-TTL"])
 	if least := int64(s.Config.SubjectDeleteMarkerTTL.Seconds()); seconds > 0 && seconds < least && s.Config.MaxMsgsPerSubject != 1 {
 		seconds = least
 		var lines []string
@@ -45,7 +50,7 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 
 // ends returns when the message's own TTL expires; never if it has none.
 func (s *Stream) ends(m *Message) int64 {
-	if m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-s.ageStart(m)/int64(time.Second)-1 {
+	if !s.Config.AllowMsgTTL || m.Life <= 0 || m.Life > math.MaxInt64/int64(time.Second)-s.ageStart(m)/int64(time.Second)-1 {
 		return math.MaxInt64
 	}
 	return s.ageStart(m) + m.Life*int64(time.Second)

@@ -62,12 +62,20 @@ func (e *Expiry) Restarted() { e.cursor = 0 }
 
 // Deadline returns when Tick should be called next, or 0 if no message will expire. now is the clock of the stream.
 func (e *Expiry) Deadline(now int64) int64 {
-	return deadline.Earliest(e.ageDeadline(now), e.index.TTLDeadline())
+	return deadline.Earliest(e.ageDeadline(now), e.ttlDeadline())
+}
+
+// ttlDeadline is that of the index, unless the TTLs are dormant; see rules.DormantTTLs.
+func (e *Expiry) ttlDeadline() int64 {
+	if !e.config.AllowMsgTTL {
+		return 0
+	}
+	return e.index.TTLDeadline()
 }
 
 // Piecemeal reports whether messages may expire in many separate removals, each of which visits the consumers.
 func (e *Expiry) Piecemeal() bool {
-	return e.index.TTLDeadline() != 0 || e.config.MaxAge != 0 && e.config.SubjectDeleteMarkerTTL > 0
+	return e.ttlDeadline() != 0 || e.config.MaxAge != 0 && e.config.SubjectDeleteMarkerTTL > 0
 }
 
 // Tick removes messages that have expired by now. Unless span is 0, expiry by age and by TTL each end when they have used that much:
@@ -76,8 +84,10 @@ func (e *Expiry) Tick(now int64, span uint64) {
 	span = cmp.Or(span, math.MaxUint64)
 	e.span = span
 	e.expireAged(now)
-	e.span = span
-	e.index.ExpireTTLs(now, e.limit(), &e.expired, e.removePage)
+	if e.config.AllowMsgTTL {
+		e.span = span
+		e.index.ExpireTTLs(now, e.limit(), &e.expired, e.removePage)
+	}
 }
 
 // limit returns ExpireMax at the scale of the stream.

@@ -84,6 +84,10 @@ func (e *Expiry) PrepareTick(now int64, span uint64) Task {
 			aged.Add(seq)
 		}
 	}
+	if !e.config.AllowMsgTTL {
+		return e.remover.planIfCostly(parts...)
+	}
+
 	e.span = span
 	limit := e.limit()
 	for _, page := range e.index.ExpiringPages(now, predictedPages) {

@@ -99,7 +99,7 @@ func TestLimitsApplyAlikeOnPublishAndOnUpdate(t *testing.T) {
 }
 
 func TestMessagesExpireExactlyAtTheirDeadlines(t *testing.T) {
-	f := newFixture(jsapi.StreamConfig{MaxAge: 10 * time.Second, SubjectDeleteMarkerTTL: time.Hour}, "")
+	f := newFixture(jsapi.StreamConfig{MaxAge: 10 * time.Second, AllowMsgTTL: true, SubjectDeleteMarkerTTL: time.Hour}, "")
 	f.store("a", index.Attrs{TTL: index.NeverExpires})
 	f.store("b", index.Attrs{})
 	f.store("b", index.Attrs{TTL: 2})
