@@ -220,10 +220,7 @@ func (s *State) NumAckPending() int { return s.pending.live }
 // NumRedelivered returns the number of unacknowledged messages that were delivered more than once. As in nats-server, that
 // includes those that reached max_deliver and are still in the stream.
 func (s *State) NumRedelivered() int {
-	switch s.policy.maxDeliver {
-	case 0:
-		return s.pending.redelivered
-	case 1:
+	if s.policy.maxDeliver == 1 {
 		return 0
 	}
 	return s.pending.redelivered + int(s.exhausted.seqs.Len())

@@ -4,6 +4,17 @@ import (
 	"slices"
 )
 
+// ConsumerOn returns the configuration that a consumer shows on a stream. Without limits retention it has the stream's replicas, also if the
+// stream has changed since. Another number would be refused when a client sends the configuration back.
+func ConsumerOn(stream *StreamConfig, config *ConsumerConfig) *ConsumerConfig {
+	if stream.Retention == LimitsRetention || config.Replicas == 0 || config.Replicas == stream.Replicas {
+		return config
+	}
+	shown := *config
+	shown.Replicas = stream.Replicas
+	return &shown
+}
+
 // ConsumerMembers derives a consumer's cluster info from that of its stream, whose group it shares. Clients compare the member count with
 // num_replicas, so only that many are shown: the leader first, then current members.
 func ConsumerMembers(stream *ClusterInfo, of *StreamConfig, config *ConsumerConfig) *ClusterInfo {

@@ -21,6 +21,8 @@ type PullRequest struct {
 	MinAckPending int64         `json:"min_ack_pending,omitempty"`
 	ID            string        `json:"id,omitempty"`
 	Priority      int           `json:"priority,omitempty"`
+	// Plain is set if the body was no JSON object. Such a request needs no priority group.
+	Plain bool `json:"-"`
 }
 
 // Statuses that end or accompany a pull request or a direct get. Clients compare code and text.
@@ -80,6 +82,7 @@ func ParsePullRequest(body []byte) (r PullRequest, status string) {
 			r.Batch = n
 		}
 	}
+	r.Plain = len(body) == 0 || body[0] != '{'
 	r.Batch = max(r.Batch, 1)
 	r.MaxBytes = max(r.MaxBytes, 0)
 	r.IdleHeartbeat = max(r.IdleHeartbeat, 0)
@@ -103,6 +106,7 @@ func (r *PullRequest) Check(config *ConsumerConfig) (status string) {
 		return statusNotPinned
 	case r.Priority < 0 || r.Priority > priorityMax:
 		return statusPriorityRange
+	case r.Plain:
 	case config.PriorityPolicy != PriorityNone && r.Group == "":
 		return statusGroupMissing
 	case config.PriorityPolicy != PriorityNone && !slices.Contains(config.PriorityGroups, r.Group):

@@ -7,10 +7,10 @@ import (
 
 func TestPullBodies(t *testing.T) {
 	for body, want := range map[string]PullRequest{
-		"":                                 {Batch: 1},
-		"  7 ":                             {Batch: 7},
-		"-3":                               {Batch: 1},
-		"whatever":                         {Batch: 1},
+		"":                                 {Batch: 1, Plain: true},
+		"  7 ":                             {Batch: 7, Plain: true},
+		"-3":                               {Batch: 1, Plain: true},
+		"whatever":                         {Batch: 1, Plain: true},
 		`{}`:                               {Batch: 1},
 		`{"batch":5,"x":1}`:                {Batch: 5},
 		`{"max_bytes":-1}`:                 {Batch: 1},

@@ -175,7 +175,7 @@ func (c *Consumer) awaits(m *Message) bool {
 // NumRedelivered is the number of pending messages that were handed out more than once, and of those that reached max_deliver.
 func (c *Consumer) NumRedelivered() int {
 	n := 0
-	if c.Config.MaxDeliver > 1 {
+	if c.Config.MaxDeliver != 1 {
 		n = len(c.exhausted)
 	}
 	for _, p := range c.Pending {

@@ -213,10 +213,10 @@ func (v *survey) consumers(g *Group, members *jsapi.ClusterInfo) []jsapi.Consume
 			continue
 		}
 		c := g.Stream.ConsumerByName(info.Name)
-		info.TimeStamp, info.Config = v.now(), c.Config()
+		info.TimeStamp, info.Config = v.now(), jsapi.ConsumerOn(g.Stream.Config(), c.Config())
 		v.env.FillConsumerInfo(id, c.ID(), &info)
 		if clustered {
-			info.Cluster = jsapi.ConsumerMembers(members, g.Entry.Config, c.Config())
+			info.Cluster = jsapi.ConsumerMembers(members, g.Entry.Config, info.Config)
 		}
 		shown = append(shown, info)
 	}

@@ -17,7 +17,7 @@ func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsap
 		Stream:         entry.Name,
 		Name:           state.Name(),
 		Created:        jsapi.Time(state.Created()),
-		Config:         state.Config(),
+		Config:         jsapi.ConsumerOn(entry.Config, state.Config()),
 		Delivered:      state.Delivered().Info(),
 		AckFloor:       state.AckFloor().Info(),
 		NumAckPending:  state.NumAckPending(),
@@ -26,7 +26,7 @@ func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsap
 		TimeStamp:      jsapi.Time(c.api.step.Wall),
 	}
 	if c.api.clustered() {
-		info.Cluster = jsapi.ConsumerMembers(c.api.members(entry.Group), entry.Config, state.Config())
+		info.Cluster = jsapi.ConsumerMembers(c.api.members(entry.Group), entry.Config, info.Config)
 	}
 	if until := state.Config().PauseUntil; until != nil && int64(*until) > c.api.step.Wall {
 		info.Paused, info.PauseRemaining = true, time.Duration(int64(*until)-c.api.step.Wall)

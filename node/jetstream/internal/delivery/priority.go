@@ -101,7 +101,7 @@ func (p *puller) pumpGroup(state consumer.Ahead, available uint64) {
 	if next.bounded && next.unsent > 0 {
 		return // How many bytes are left is known once these are sent, which pumps again.
 	}
-	if pins && p.pin.id == "" {
+	if pins && p.pin.id == "" && next.terms.group != "" { // the client of a plain request could not name its pin
 		p.pinClient(next)
 	}
 	// Messages are measured for one request at a time, so they can not be shared while any has a bound of bytes.

@@ -356,11 +356,11 @@ func (p *puller) endNoWait() {
 	})
 }
 
-// dropUninterested drops those of the first n requests whose inbox has no subscriber. It checks at most sweepMax per call and continues
-// from there on the next.
+// dropUninterested drops the requests whose inbox has no subscriber, until it has found n that have one. It checks at most sweepMax per
+// call, and for a larger n continues from there on the next.
 func (p *puller) dropUninterested(n int) {
 	all := p.waiting.all()
-	all = all[:min(n, len(all))]
+	all = all[:min(max(n, sweepMax), len(all))]
 	if len(all) > sweepMax {
 		from := p.swept % len(all)
 		p.swept = from + sweepMax
@@ -370,6 +370,8 @@ func (p *puller) dropUninterested(n int) {
 	for _, r := range all {
 		if !p.env.HasInterest(p.consumer.key.group, r.inbox) {
 			r.lost, lost = true, true
+		} else if n--; n <= 0 {
+			break
 		}
 	}
 	if !lost {
