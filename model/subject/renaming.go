@@ -24,7 +24,8 @@ type side struct {
 var errRenaming = errors.New("both subjects need the same wildcards, each once")
 
 // NewRenaming returns the translation between the remote pattern there and the local pattern here. here may repeat the wildcards as "*" in
-// the same order, or refer to them by number as $1 or {{wildcard(1)}}.
+// the same order, or refer to them by number as $1 or {{wildcard(1)}}. If there is a literal, a "*" in here stands for any token on the
+// way there, and for itself on the way here.
 func NewRenaming(there, here string) (*Renaming, error) {
 	r := &Renaming{there: newSide(there), here: newSide(here)}
 	var wildcards []int
@@ -38,7 +39,7 @@ func NewRenaming(there, here string) (*Renaming, error) {
 		number, named := wildcardNumber(token)
 		switch {
 		case named:
-		case token == "*":
+		case token == "*" && HasWildcard(there):
 			next++
 			number = next
 		default:

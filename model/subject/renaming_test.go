@@ -14,6 +14,7 @@ func TestRenamingTranslatesBothWays(t *testing.T) {
 		{"a.*.b.*", "x.*.*", "a.1.b.2", "x.1.2"},
 		{"a.*.b.*", "x.$2.y.$1", "a.1.b.2", "x.2.y.1"},
 		{"a.*.>", "{{wildcard(1)}}.>", "a.1.2.3", "1.2.3"},
+		{"a.b", "x.*", "a.b", "x.*"},
 		{">", "all.>", "a.b", "all.a.b"},
 	} {
 		r, err := NewRenaming(c.there, c.here)
@@ -34,7 +35,7 @@ func TestRenamingTranslatesBothWays(t *testing.T) {
 
 func TestRenamingNeedsTheSameWildcards(t *testing.T) {
 	for _, c := range [][2]string{
-		{"a.*", "b"}, {"a", "b.*"}, {"a.>", "b"}, {"a", "b.>"}, {"a.*.*", "b.$1.$1"}, {"a.*", "b.$2"}, {"a.*", "b.$0"}, {"a..b", "c"}, {"a", "b c"},
+		{"a.*", "b"}, {"a", "b.$1"}, {"a.>", "b"}, {"a", "b.>"}, {"a.*.*", "b.$1.$1"}, {"a.*", "b.$2"}, {"a.*", "b.$0"}, {"a..b", "c"}, {"a", "b c"},
 	} {
 		if r, err := NewRenaming(c[0], c[1]); err == nil {
 			t.Errorf("%s is renamed to %s as %v", c[0], c[1], r)
