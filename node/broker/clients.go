@@ -77,7 +77,7 @@ func (b *Broker) greet(in *event.Input) {
 func (b *Broker) secured(in *event.Input) {
 	if c := b.clients[in.Conn]; c != nil {
 		if in.ConnType == auth.LeafWebSocket {
-			c.session.BecomeLeaf()
+			c.session.BecomeLeaf(in.Deflated)
 		}
 		if in.ConnType == auth.MQTTWebSocket {
 			c.session.BecomeMQTT()

@@ -103,6 +103,8 @@ type Input struct {
 	InProcess bool
 	// Proxied is set if the address in Text may be that of a proxy. The Secured input then has the client's.
 	Proxied bool
+	// Deflated is set in the Secured input of a WebSocket that compresses its messages.
+	Deflated bool
 	// Nonce is the unpredictable text that the client signs to prove possession of an nkey.
 	Nonce string
 	// TLS describes the TLS session. The engine retains it.

@@ -31,7 +31,7 @@ func (c *connection) Secured(id ident.Conn, h tcp.Handshake) {
 		host.logHandshakeError(conn, h.Err)
 		return
 	}
-	in := event.Input{Kind: event.Secured, Conn: conn, Text: c.Address().String(), Cookies: cookies(h.Web)}
+	in := event.Input{Kind: event.Secured, Conn: conn, Text: c.Address().String(), Cookies: cookies(h.Web), Deflated: h.Deflated}
 	if c.Web() && c.Leaf() {
 		in.ConnType = auth.LeafWebSocket
 		host.leafOpened(c, " over WebSocket")

@@ -41,6 +41,8 @@ type Handshake struct {
 	First bool
 	// Web holds the credentials from WebSocket cookies.
 	Web Credentials
+	// Deflated is set if the WebSocket compresses its messages.
+	Deflated bool
 	// Err is set if a handshake failed.
 	Err error
 }

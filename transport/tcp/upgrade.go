@@ -325,6 +325,7 @@ func (c *Conn) finishHandshake(h Handshake) bool {
 		c.end(wire.ProtocolViolation)
 		return false
 	}
+	h.Deflated = c.sock.(*framed).compresses
 	c.handler.Secured(c.id, h)
 	c.Flush()
 	return true

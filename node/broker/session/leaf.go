@@ -59,6 +59,8 @@ type leaf struct {
 	// compression is the setting with which the connection began, mode the current outcome.
 	compression wire.Compression
 	mode        wire.CompressionMode
+	// deflated is set on an accepted WebSocket that compresses its messages.
+	deflated bool
 
 	// granted holds the permissions that the dialed server gives this one; nil allows everything.
 	granted *auth.Permissions
@@ -102,8 +104,9 @@ func (s *Session) LeafStatus() LeafStatus {
 	return LeafStatus{Spoke: s.leaf.link.Up, Isolated: s.leaf.link.Isolated, Compression: s.leaf.mode}
 }
 
-// BecomeLeaf turns a WebSocket session into a leaf connection, because its HTTP request asked for that. It precedes Secured.
-func (s *Session) BecomeLeaf() {
+// BecomeLeaf turns a WebSocket session into a leaf connection, because its HTTP request asked for that. It precedes Secured. deflated says that
+// the WebSocket compresses its messages.
+func (s *Session) BecomeLeaf(deflated bool) {
 	if s.reason != 0 || !s.handshaking {
 		return
 	}
@@ -111,6 +114,7 @@ func (s *Session) BecomeLeaf() {
 	s.params.Way, s.admitted, s.identity = auth.LeafWebSocket, false, auth.Identity{}
 	s.begin()
 	s.openLeaf()
+	s.leaf.deflated = deflated
 	s.setLimits()
 }
 

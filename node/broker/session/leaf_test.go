@@ -195,6 +195,27 @@ func TestLeafNodeMustIdentifyItself(t *testing.T) {
 	}
 }
 
+func TestHubWithoutCompressionTakesNoINFOBeforeCONNECT(t *testing.T) {
+	hub := newEnd(t, "HUB", nil)
+	hub.session.leaf.compression.Mode = wire.CompressionOff
+	hub.session.Handle(&wire.Op{Kind: wire.KindInfo, Args: []byte(`{}`)})
+	if hub.session.Closed() != wire.AuthenticationFailure {
+		t.Errorf("the connection ends with %v", hub.session.Closed())
+	}
+}
+
+func TestDeflatedWebSocketIsOfferedNoCompression(t *testing.T) {
+	for _, deflated := range []bool{false, true} {
+		e := newEnd(t, "HUB", nil)
+		s := New(Params{ID: 7, Way: auth.WebSocket, Nonce: "n", Start: event.TLSFirst}, e.session.config, &e.broker.step, e.broker)
+		s.BecomeLeaf(deflated)
+		s.Secured(nil, nil)
+		if info := string(s.Take().Bytes); !strings.Contains(info, `"info_on_connect"`) || strings.Contains(info, `"compression"`) == deflated {
+			t.Errorf("deflated: %t; the leaf node is greeted with %s", deflated, info)
+		}
+	}
+}
+
 // TestALeafNodeAsksForNoMoreThanItMay has a leaf node with few permissions ask for what the hub would do in turn.
 func TestALeafNodeAsksForNoMoreThanItMay(t *testing.T) {
 	hub, leaf := newEnd(t, "HUB", nil), newEnd(t, "LEAF", &event.Uplink{Account: auth.GlobalAccount})

@@ -70,6 +70,9 @@ func (l *leaf) info() *wire.LeafInfo {
 	} else {
 		info.Nonce, info.Compression = s.params.Nonce, l.compression.Offer()
 	}
+	if l.deflated {
+		info.Compression = "" // an older leaf node would take up the offer, and compress twice
+	}
 	return info
 }
 
@@ -87,7 +90,7 @@ func (l *leaf) handleInfo(args []byte) {
 		l.refuse(wire.ProtocolViolation, "malformed INFO")
 	case l.uplink != nil:
 		l.handleAcceptorInfo(&info)
-	case l.greeted:
+	case l.greeted || l.compression.Offer() == wire.CompressionOff: // before CONNECT, an INFO serves only to agree on compression
 		l.session.Fail(wire.FailureAuthorization)
 	default:
 		l.greeted = true
