@@ -313,7 +313,7 @@ func (c *activeConsumer) deadline() int64 {
 func (c *activeConsumer) threshold() int64 {
 	threshold := int64(c.config.InactiveThreshold)
 	if threshold > 0 && c.push == nil {
-		return after(threshold, pullGraceNanos)
+		return max(after(threshold, min(threshold, pullGraceNanos)), pullIdleNanosMin)
 	}
 	return threshold
 }

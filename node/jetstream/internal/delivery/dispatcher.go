@@ -44,7 +44,9 @@ const (
 	queuedMax = 4096
 	// heartbeatNanosMin is the shortest interval between the heartbeats of a pull request.
 	heartbeatNanosMin = 1_000_000
-	// pullGraceNanos is added to the inactive threshold of a pull consumer. nats-server adds between 0.1 and 1 s.
+	// pullIdleNanosMin is the shortest inactive threshold in effect for a pull consumer.
+	pullIdleNanosMin = 100_000_000
+	// pullGraceNanos is added to that threshold; a shorter one is doubled. nats-server adds between 0.1 and 1 s.
 	pullGraceNanos = 500_000_000
 	// FetchesMax bounds the reads under way for one consumer.
 	FetchesMax = 16
