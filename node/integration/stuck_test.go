@@ -8,6 +8,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/model/meta"
 	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
@@ -191,22 +192,47 @@ func TestErasedMessageLeavesEveryFile(t *testing.T) {
 }
 
 func TestErasedMessageLeavesReplicaThatCatchesUpFromSnapshot(t *testing.T) {
-	c := newClusterOf(t, 3, func(c *engine.Config) { c.Cluster.LogTailBytes, c.JetStream.CheckpointBytes = 1<<10, 1<<10 })
-	c.create("S", 3)
-	c.expect(0, "S", "secret", `"seq":1`)
-	c.kill(2)
-	c.run(50)
-	c.expect(0, "$JS.API.STREAM.MSG.DELETE.S", `{"seq":1}`, `"success":true`)
-	for range 20 {
-		c.expect(0, "S", strings.Repeat("x", 1<<10), `"seq"`)
-	}
+	for name, test := range map[string]struct {
+		published int // after the snapshot, so that a checkpoint follows it
+		powerCut  bool
+	}{
+		"running":                            {},
+		"power cut":                          {powerCut: true},
+		"power cut after another checkpoint": {published: 2, powerCut: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newClusterOf(t, 3, func(c *engine.Config) { c.Cluster.LogTailBytes, c.JetStream.CheckpointBytes = 1<<10, 1<<10 })
+			publish := func(n int) {
+				for range n {
+					c.expect(0, "S", strings.Repeat("x", 1<<10), `"seq"`)
+				}
+			}
+			c.create("S", 3)
+			c.expect(0, "S", "secret", `"seq":1`)
+			c.run(5)
+			c.kill(2)
+			c.run(50)
+			c.expect(0, "$JS.API.STREAM.MSG.DELETE.S", `{"seq":1}`, `"success":true`)
+			publish(20)
 
-	c.restart(2)
-	c.run(int(60e9 / engine.TickNanosDefault))
-	for i, r := range c.rigs {
-		if found := r.filesWith("data", "secret"); len(found) > 0 {
-			t.Errorf("server %d has the message in %v", i, found)
-		}
+			c.restart(2)
+			for c.rigs[2].replica(meta.FirstGroup).Applied().Index < 20 {
+				c.run(1)
+			}
+			publish(test.published)
+			if test.powerCut {
+				c.kill(2)
+				c.rigs[2].disk = c.rigs[2].disk.Crash(memfs.LoseAll, 0)
+				c.restart(2)
+			}
+
+			c.run(int(60e9 / engine.TickNanosDefault))
+			for i, r := range c.rigs {
+				if found := r.filesWith("data", "secret"); len(found) > 0 {
+					t.Errorf("server %d has the message in %v", i, found)
+				}
+			}
+		})
 	}
 }
 

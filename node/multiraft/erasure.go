@@ -45,9 +45,21 @@ type erasureState struct {
 
 // noteErased starts removing the copies of a message that a stream has erased.
 func (c *checkpointer) noteErased(g *Group) {
+	g.checkpointer.erasure.stale = true
+	c.markErasing(g)
+}
+
+// noteInstalled handles a snapshot that takes the place of entries, which may erase messages that are in the log here. Its checkpoint is a
+// new file already, so only steps 2 and 3 are left.
+func (c *checkpointer) noteInstalled(g *Group) {
 	s := &g.checkpointer.erasure
-	s.stale = true
-	if !s.marked {
+	s.round = max(s.round, c.erasures.round+1)
+	c.markErasing(g)
+	c.noteEntriesSkipped()
+}
+
+func (c *checkpointer) markErasing(g *Group) {
+	if s := &g.checkpointer.erasure; !s.marked {
 		s.marked = true
 		c.erasures.marked = append(c.erasures.marked, g)
 	}
@@ -56,7 +68,8 @@ func (c *checkpointer) noteErased(g *Group) {
 
 // resumeErasures takes over what an earlier process has left to do for a stream. found may be nil.
 func (c *checkpointer) resumeErasures(g *Group, found *event.Group) {
-	if found != nil && string(found.Checkpoint.Meta) == erasureMark {
+	// The checkpoint of a snapshot has a mark of the storage in place of erasureMark.
+	if found != nil && len(found.Checkpoint.Meta) > 0 {
 		c.noteErased(g)
 	}
 }

@@ -55,8 +55,8 @@ func (gs *Groups) installSnapshot(g *Group, s *snap.Snapshot) {
 	if g == gs.catalogGroup {
 		gs.installCatalog(installation, s.Repair)
 	} else {
-		if g.Stream.Applied() > 0 {
-			gs.checkpointer.noteEntriesSkipped()
+		if g.Replica.LastIndex() > 0 {
+			gs.checkpointer.noteInstalled(g)
 		}
 		g.Stream = loaded.machine.(*stream.Machine)
 		g.Index = loaded.index
