@@ -48,6 +48,8 @@ type PutConsumerArgs struct {
 	AccountMax uint64
 	// Gradual makes an update leave the messages that it would give up, because they have reached max_deliver, to the following Ticks.
 	Gradual bool
+	// Tier, unless it is 0, makes AccountMax count only the consumers with so many replicas.
+	Tier uint64
 }
 
 // Command implements Args.
@@ -57,8 +59,11 @@ func (a PutConsumerArgs) append(b []byte) []byte {
 	b = append(b, byte(a.Action))
 	b = fields.AppendText(b, a.Name)
 	b = fields.AppendBytes(b, a.Config)
-	if a.Gradual {
-		return appendUvarints(b, a.AccountMax, 1)
+	switch {
+	case a.Gradual:
+		return appendOptional(appendUvarints(b, a.AccountMax, 1), a.Tier)
+	case a.Tier != 0:
+		return appendUvarints(b, a.AccountMax, 0, a.Tier)
 	}
 	return appendOptional(b, a.AccountMax)
 }
@@ -432,6 +437,7 @@ func readArgs(kind Kind, r *fields.Reader) Args {
 	case PutConsumer:
 		return PutConsumerArgs{
 			Action: Action(r.Byte()), Name: string(r.Bytes()), Config: r.Bytes(), AccountMax: readOptional(r), Gradual: readOptional(r) != 0,
+			Tier: readOptional(r),
 		}
 	case DeleteConsumer:
 		return DeleteConsumerArgs{Name: string(r.Bytes()), ID: r.Uvarint()}

@@ -21,3 +21,11 @@ func (l *Limits) For(replicas int) (*Limits, *Error) {
 	tier.Account, tier.Tier = account, max(replicas, 1)
 	return &tier, nil
 }
+
+// TierOn returns the replica count by which a consumer of the stream is charged.
+func (c *ConsumerConfig) TierOn(stream *StreamConfig) int {
+	if c.Replicas > 0 && c.Replicas < stream.Replicas {
+		return c.Replicas
+	}
+	return max(stream.Replicas, 1)
+}

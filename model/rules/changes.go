@@ -275,6 +275,9 @@ const (
 	// message left.
 	DeliveryOnCredit Change = 8
 
+	// ConsumersCountInTheirTier: the creation of a consumer can name the tier whose consumers its limit counts. All of the stream counted.
+	ConsumersCountInTheirTier Change = 8
+
 	// ProbeNamesQueue: a probe says how much waits behind its window. A server got the same share of a leader for any number of publishers.
 	ProbeNamesQueue Change = 8
 

@@ -1,11 +1,15 @@
 package integration
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 
+	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/engine"
+	"weir/spec/ident"
 )
 
 // TestAccountsLimitOfConsumersHoldsForRequestsThatComeTogether requests ten consumers in one write, in an account that allows two per
@@ -30,5 +34,53 @@ func TestAccountsLimitOfConsumersHoldsForRequestsThatComeTogether(t *testing.T) 
 	r.pub(1, "$JS.API.CONSUMER.NAMES.S", "answers", "")
 	if got := r.read(1); !strings.Contains(got, `"total":2`) {
 		t.Errorf("the stream has %s", got)
+	}
+}
+
+// TestConsumersCountInTheirOwnTier requests consumers of a stream with three replicas in one write.
+func TestConsumersCountInTheirOwnTier(t *testing.T) {
+	for _, test := range []struct {
+		name   string
+		limits map[string]int
+		hold   rules.Version
+		// replicas has those of each consumer that is requested, and want the consumers of each tier afterwards.
+		replicas []int
+		want     map[string]int
+	}{
+		{"watchers first", map[string]int{"R1": 2, "R3": 1}, 0, []int{1, 1, 1, 0, 3}, map[string]int{"R1": 2, "R3": 1}},
+		{"durables first", map[string]int{"R1": 2, "R3": 1}, 0, []int{3, 0, 1, 1, 1}, map[string]int{"R1": 2, "R3": 1}},
+		{"unlimited watchers", map[string]int{"R1": -1, "R3": 1}, 0, []int{1, 3, 1, 3, 1}, map[string]int{"R1": 3, "R3": 1}},
+		{"no tier for watchers", map[string]int{"R3": 2}, 0, []int{1, 1, 1}, map[string]int{"R3": 2}},
+		{"previous version", map[string]int{"R1": 2, "R3": 1}, rules.Previous, []int{3, 1}, map[string]int{"R1": 0, "R3": 1}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			tiers := map[string]jsapi.AccountLimits{}
+			for name, most := range test.limits {
+				tiers[name] = jsapi.AccountLimits{MaxStore: -1, MaxMemory: -1, MaxConsumers: most}
+			}
+			c := newClusterOf(t, 3, func(config *engine.Config) {
+				config.HoldVersion, config.JetStream.Limits.Account.Tiers = test.hold, tiers
+			})
+			c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"did_create":true`)
+
+			var requests strings.Builder
+			for i, replicas := range test.replicas {
+				body := fmt.Sprintf(`{"stream_name":"S","config":{"ack_policy":"none","mem_storage":true,"num_replicas":%d}}`, replicas)
+				fmt.Fprintf(&requests, "PUB $JS.API.CONSUMER.CREATE.S.c%d _INBOX.q.1 %d\r\n%s\r\n", i, len(body), body)
+			}
+			c.exchange(0, func(r *rig, id ident.Conn) { r.send(id, requests.String()) })
+			c.run(2)
+
+			answer := c.request(1, "$JS.API.INFO", "")
+			var info jsapi.AccountStats
+			if err := json.NewDecoder(strings.NewReader(answer[strings.Index(answer, "{"):])).Decode(&info); err != nil {
+				t.Fatal(err)
+			}
+			for name, want := range test.want {
+				if got := info.Tiers[name].Consumers; got != want || len(info.Tiers) != len(test.want) {
+					t.Errorf("%s has %d consumers, want %d: %s", name, got, want, answer)
+				}
+			}
+		})
 	}
 }

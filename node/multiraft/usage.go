@@ -91,7 +91,9 @@ func (u *usage) check(g *Group, size uint64) *jsapi.Error {
 		return nil
 	}
 	if tiers := g.Account.tiers; tiers != nil {
-		limits = tiers[s.tier]
+		if limits = tiers[s.tier]; limits.Tier == 0 { // the account has no such tier
+			return jsapi.CodeNoLimits.Err()
+		}
 	}
 	err := u.book.Check(&g.Account.used[s.tier], &s.counted, size, limits)
 	if err != nil && (u.warnedAt == 0 || time.Duration(u.step.Mono-u.warnedAt) > limitInterval) {

@@ -58,6 +58,9 @@ func tooNewCommand(c *command.Command) string {
 	if c.Kind == command.MQTT {
 		return tooNewOperation(c.Payload)
 	}
+	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Tier != 0 {
+		return "the tier of a consumer"
+	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}

@@ -1,6 +1,8 @@
 package shadow
 
 import (
+	"cmp"
+
 	"fmt"
 
 	"weir/model/command"
@@ -87,6 +89,15 @@ func (s *Shadow) full(c command.PutConsumerArgs, config *jsapi.ConsumerConfig) b
 		alike = counted
 		if config.Direct || config.Sourcing {
 			alike, limit = len(s.stream.Consumers)-counted, max(limit, jsapi.ConsumersDefaultMax)
+		}
+	}
+	if c.Tier != 0 {
+		alike = 0
+		for _, other := range s.stream.Consumers {
+			replicas := min(cmp.Or(other.Config.Replicas, s.stream.Config.Replicas), s.stream.Config.Replicas)
+			if !other.Config.Direct && !other.Config.Sourcing && replicas == int(c.Tier) {
+				alike++
+			}
 		}
 	}
 	if c.AccountMax > 0 && alike >= limit {

@@ -95,7 +95,7 @@ func (s *Set) put(c command.PutConsumerArgs) {
 	case existing == nil && c.Action == command.UpdateOnly:
 		s.entry.Reject(jsapi.CodeConsumerDoesNotExist.Err())
 	case existing == nil:
-		s.create(c.Name, config, c.AccountMax)
+		s.create(c.Name, config, c.AccountMax, int(c.Tier))
 	case existing.state.Config().Equal(config): // creating is idempotent
 		s.entry.Result().Consumer = existing.id
 	case c.Action == command.CreateOnly:
@@ -137,8 +137,15 @@ func (s *Set) Full(config *jsapi.ConsumerConfig, limit uint64, version rules.Ver
 }
 
 // create adds a consumer if the limits allow it. The account's limit travels in the command, because concurrent requests would all
-// pass a check made before proposing.
-func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint64) {
+// pass a check made before proposing. With a tier, the consumers of other tiers do not count towards it.
+func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint64, tier int) {
+	if tier != 0 {
+		for _, m := range s.byID {
+			if other := m.state.Config(); !other.Direct && !other.Sourcing && other.TierOn(s.config) != tier {
+				accountMax++
+			}
+		}
+	}
 	if s.Full(config, accountMax, s.entry.Rules) {
 		s.entry.Reject(jsapi.CodeMaximumConsumersLimit.Err())
 		return
@@ -241,7 +248,7 @@ func (s *Set) restore(c command.RestoreConsumerArgs) {
 		return
 	}
 	before := len(s.entry.Out.Effects)
-	s.create(c.Name, config, 0)
+	s.create(c.Name, config, 0, 0)
 	if m := s.findName(c.Name); m != nil {
 		if !s.entry.Rules.Has(rules.RestoreKeepsAllExhausted) {
 			progress.Exhausted = slices.DeleteFunc(progress.Exhausted, func(o consumer.Outstanding) bool {

@@ -70,10 +70,24 @@ func (a *API) usageHere(account string) map[ident.Group]usage {
 	of := map[ident.Group]usage{}
 	for _, entry := range a.backend.Catalog().Streams(account) {
 		if s, ok := a.backend.Stream(entry.Group); ok {
-			of[entry.Group] = usageOf(entry.Group, s)
+			of[entry.Group] = a.usageOf(entry, s)
 		}
 	}
 	return of
+}
+
+// usageOf returns the usage of one stream.
+func (a *API) usageOf(entry *meta.Stream, s Stream) usage {
+	state := s.State()
+	u := usage{Group: entry.Group, Index: s.Applied(), Bytes: state.Bytes, Consumers: state.Consumers}
+	if limits, ok := a.backend.Limits(entry.Account); ok && limits.Account.Tiers != nil {
+		for _, c := range s.Consumers() {
+			if tier := c.Config().TierOn(s.Config()); tier < s.Config().Replicas {
+				u.InLowerTiers[tier]++
+			}
+		}
+	}
+	return u
 }
 
 // account returns the JetStream usage and limits of the account. Each replica of a stream counts.
@@ -113,6 +127,14 @@ func (a *API) tiers(account string, of map[ident.Group]usage, limits map[string]
 		t := tiers[name]
 		t.Streams++
 		t.Consumers += u.Consumers
+		for replicas, n := range u.InLowerTiers {
+			lowerName := jsapi.TierName(replicas)
+			if _, granted := limits[lowerName]; granted && lowerName != name {
+				lower := tiers[lowerName]
+				t.Consumers, lower.Consumers = t.Consumers-n, lower.Consumers+n
+				tiers[lowerName] = lower
+			}
+		}
 		bytes, reserved := u.Bytes*uint64(max(entry.Config.Replicas, 1)), uint64(max(entry.Config.MaxBytes, 0))
 		if entry.Config.Storage == jsapi.MemoryStorage {
 			t.Memory, t.ReservedMemory = t.Memory+bytes, t.ReservedMemory+reserved
@@ -130,14 +152,9 @@ func (a *API) usage(account string) []usage {
 	for _, entry := range a.backend.Catalog().Streams(account) {
 		if a.backend.Leads(entry.Group) {
 			if s, ok := a.backend.Stream(entry.Group); ok {
-				list = append(list, usageOf(entry.Group, s))
+				list = append(list, a.usageOf(entry, s))
 			}
 		}
 	}
 	return list
-}
-
-func usageOf(group ident.Group, s Stream) usage {
-	state := s.State()
-	return usage{Group: group, Index: s.Applied(), Bytes: state.Bytes, Consumers: state.Consumers}
 }

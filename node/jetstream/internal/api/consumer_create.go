@@ -8,6 +8,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 )
 
 // decodeConsumer reads the body of a consumer create; the reference server does so before anything else.
@@ -55,7 +56,8 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 				config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = old.DeliverPolicy, old.OptStartSeq, old.OptStartTime
 			}
 		}
-		limits, err := c.limits.For(s.Config().Replicas)
+		account := c.limits
+		limits, err := account.For(s.Config().Replicas)
 		if err == nil {
 			c.limits, err = limits, config.NormalizeWith(s.Config(), limits, c.create.Pedantic, filters)
 		}
@@ -71,11 +73,12 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 				c.consumer = name
 			}
 		}
-		if err := c.checkLive(entry, s); err != nil {
+		limit := c.consumerLimit(s, account)
+		if err := c.checkLive(entry, s, limit); err != nil {
 			c.refuse(err)
 			return
 		}
-		put := func(ended func()) { c.putConsumer(entry, c.limits.ConsumersMax(s.Config()), ended) }
+		put := func(ended func()) { c.putConsumer(entry, limit, ended) }
 		if needsPreparation(config, s.State()) {
 			c.scan(&preparation{call: c, stream: s, consumer: config, propose: put})
 			return
@@ -148,9 +151,45 @@ func (c *call) matchSubject() *jsapi.Error {
 	return nil
 }
 
+// consumerLimit is how many consumers a stream may have in a tier or, if that is 0, in all. most is 0 for no limit.
+type consumerLimit struct{ most, tier int }
+
+// consumerLimit returns the limit that the new consumer is held to: that of its own tier, as long as there is room in it. Otherwise it is
+// that of the stream's tier over all consumers, so a watcher with one replica does not depend on the account having such a tier.
+func (c *call) consumerLimit(s Stream, account *jsapi.Limits) consumerLimit {
+	config, stream := &c.create.Config, s.Config()
+	ofStream := consumerLimit{most: c.limits.ConsumersMax(stream)}
+	if c.limits.Tier <= 1 || copies(config) || !c.backend.Catalog().Version().Has(rules.ConsumersCountInTheirTier) {
+		return ofStream
+	}
+	own, err := account.For(config.TierOn(stream))
+	if err != nil {
+		return ofStream
+	}
+
+	limit := consumerLimit{most: own.ConsumersMax(stream)}
+	if own.Account.MaxConsumers <= 0 { // then it is the stream's or the server's, which know no tiers
+		if limit.most != 0 {
+			limit.most = max(limit.most, ofStream.most)
+		}
+		return limit
+	}
+	inTier := 0
+	for _, state := range s.Consumers() {
+		if other := state.Config(); !copies(other) && other.TierOn(stream) == own.Tier {
+			inTier++
+		}
+	}
+	if inTier >= limit.most {
+		return ofStream
+	}
+	limit.tier = own.Tier
+	return limit
+}
+
 // checkLive runs the checks that depend on soft state: a bound push consumer cannot change its deliver subject, and an account may allow
 // fewer consumers than the stream. The state machine runs all other checks.
-func (c *call) checkLive(entry *meta.Stream, s Stream) *jsapi.Error {
+func (c *call) checkLive(entry *meta.Stream, s Stream, limit consumerLimit) *jsapi.Error {
 	config := &c.create.Config
 	old := s.ConsumerByName(c.consumer)
 	if old != nil && config.Push() && old.Config().Push() && config.DeliverSubject != old.Config().DeliverSubject {
@@ -159,7 +198,7 @@ func (c *call) checkLive(entry *meta.Stream, s Stream) *jsapi.Error {
 		}
 	}
 	if old == nil && c.create.Action != jsapi.ActionUpdate {
-		if s.ConsumersFull(config, c.limits.ConsumersMax(s.Config())) {
+		if limit.tier == 0 && s.ConsumersFull(config, limit.most) { // a tier is chosen only if it has room
 			return jsapi.CodeMaximumConsumersLimit.Err()
 		}
 	}
@@ -172,16 +211,17 @@ var actions = [...]command.Action{
 	jsapi.ActionUpdate:         command.UpdateOnly,
 }
 
-// putConsumer proposes the normalised configuration and answers with the consumer as it is then. most is how many consumers the
-// stream may have. It calls ended once the command is applied, has failed, or is left to another server.
-func (c *call) putConsumer(entry *meta.Stream, most int, ended func()) {
+// putConsumer proposes the normalised configuration and answers with the consumer as it is then. It calls ended once the command is
+// applied, has failed, or is left to another server.
+func (c *call) putConsumer(entry *meta.Stream, limit consumerLimit, ended func()) {
 	config := &c.create.Config
 	if c.forwarded(entry.Group) {
 		ended()
 		return
 	}
 	put := command.PutConsumerArgs{
-		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil), AccountMax: uint64(max(most, 0)),
+		Name: c.consumer, Action: actions[c.create.Action], Config: config.AppendJSON(nil),
+		AccountMax: uint64(max(limit.most, 0)), Tier: uint64(limit.tier),
 	}
 	var reset *command.Command
 	if s, ok := c.backend.Stream(entry.Group); ok {

@@ -31,6 +31,8 @@ type usage struct {
 	Index     uint64      `json:"index"`
 	Bytes     uint64      `json:"bytes"`
 	Consumers int         `json:"consumers"`
+	// InLowerTiers has, by their replicas, those of Consumers that ask for fewer than the stream has.
+	InLowerTiers [jsapi.ReplicasMax]int `json:"in_lower_tiers,omitzero"`
 
 	API *jsapi.APIStats `json:"api,omitempty"`
 }
