@@ -26,7 +26,7 @@ import (
 // share computes s.sharing from the account JWTs, if any, and returns what it had to leave out.
 func (s *settings) share() (refused []string) {
 	if s.trust != nil {
-		s.sharing, _, refused = exports.Graph{}.Update(s.listedTrust().Accounts, nil, time.Now().UnixNano())
+		s.sharing, _, refused = exports.Graph{SystemAccount: s.SystemAccount}.Update(s.listedTrust().Accounts, nil, time.Now().UnixNano())
 	}
 	return refused
 }

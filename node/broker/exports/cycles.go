@@ -28,7 +28,7 @@ func findCycles(all []Account) (problems []Problem) {
 			leaving[hops[i].from] = append(leaving[hops[i].from], &hops[i])
 		}
 		for i := range hops {
-			if closes(leaving, &hops[i]) {
+			if closes(kind, leaving, &hops[i]) {
 				at := &hops[i]
 				problems = append(problems, Problem{all[at.account].Name, -1, at.at, -1, ErrCycle})
 			}
@@ -49,14 +49,17 @@ func hopOf(account, at int, name string, i *Import) hop {
 }
 
 // closes searches depth-first from a hop and reports whether it reaches a hop on the search path.
-func closes(leaving map[string][]*hop, s *hop) bool {
+func closes(kind Kind, leaving map[string][]*hop, s *hop) bool {
 	if s.state != 0 {
 		return s.state == 1
 	}
 	s.state = 1
 	cycle := false
 	for _, n := range leaving[s.to] {
-		if subject.Overlaps(n.before, s.after) && closes(leaving, n) {
+		if n == s && kind == Service {
+			continue // an account imports its own service to measure its latency, and no request passes an import twice
+		}
+		if subject.Overlaps(n.before, s.after) && closes(kind, leaving, n) {
 			cycle = true
 			break
 		}

@@ -16,11 +16,20 @@ import (
 //
 // A Graph is immutable. The zero value has no accounts.
 type Graph struct {
+	// SystemAccount names the account that has systemExports besides those in its JWT.
+	SystemAccount string
+
 	accounts immutable.Map[*vertex]
 	// importers has the importer under the key "exporter importer" for each import in a JWT, even from an unknown account.
 	importers immutable.Map[string]
 	// due is the time, in unix seconds, at which the next activation token of an account begins or ends.
 	due immutable.Map[int64]
+}
+
+// systemExports let every account ask the servers about itself.
+var systemExports = []Export{
+	{Kind: Service, Subject: "$SYS.REQ.ACCOUNT.*.CONNZ", TokenPosition: 4, Responses: Streamed},
+	{Kind: Service, Subject: "$SYS.REQ.ACCOUNT.*.STATZ", TokenPosition: 4, Responses: Streamed},
 }
 
 // vertex is one account of a Graph.
@@ -107,13 +116,15 @@ func (g Graph) upstream(names []string) []*edge {
 	return g.reach(edges, func(*edge) bool { return true })
 }
 
-// reach returns the usable edges at the end of a path from start. An edge leads to those by which its exporter imports the same subjects.
+// reach returns the usable edges at the end of a path from start. An edge leads to those by which its exporter imports the same subjects,
+// but a service not to itself; see closes.
 func (g Graph) reach(start []*edge, usable func(*edge) bool) []*edge {
 	queue, seen := slices.Clip(start), map[*edge]bool{}
 	for i := 0; i < len(queue); i++ {
 		e := queue[i]
 		for _, next := range g.accounts.Get(e.Account).edges {
-			if next.Kind == e.Kind && subject.Overlaps(next.here, e.there) && !seen[next] && usable(next) {
+			follows := next.Kind == e.Kind && subject.Overlaps(next.here, e.there) && (next != e || e.Kind == Stream)
+			if follows && !seen[next] && usable(next) {
 				seen[next] = true
 				queue = append(queue, next)
 			}
@@ -170,6 +181,15 @@ func (u *update) add(a *auth.Account) {
 		_, err := m.compile("")
 		return u.refuses(shared.Name, err)
 	})
+	if shared.Name == u.SystemAccount {
+		for _, implied := range systemExports {
+			// An export in the JWT may restrict the same subjects.
+			covers := func(e Export) bool { return e.Kind == Service && subject.Subset(implied.Subject, e.Subject) }
+			if !slices.ContainsFunc(shared.Exports, covers) {
+				shared.Exports = append(shared.Exports, implied)
+			}
+		}
+	}
 
 	for _, i := range shared.Imports {
 		u.importers = u.importers.With(i.Account+" "+shared.Name, shared.Name)
