@@ -199,9 +199,11 @@ func TestOperatorsThatDoNotFitAreRefused(t *testing.T) {
 		{"operator: " + good(func(o *jwt.OperatorClaims) { o.Expires = 1 }), "claim is expired"},
 		{"operator: " + good(func(o *jwt.OperatorClaims) { o.SystemAccount = account.public }), "error resolving system account " + account.public},
 		{"operator: " + good(func(o *jwt.OperatorClaims) { o.SystemAccount = account.public }) + "\nsystem_account: X", "must be identical"},
-		{"operator: " + good(func(*jwt.OperatorClaims) {}) + "\n" + preload(account), "is not signed by a trusted operator"},
+		{"operator: " + good(func(*jwt.OperatorClaims) {}) + "\n" + preload(account), ""},
+		{"operator: " + good(func(o *jwt.OperatorClaims) { o.SystemAccount = account.public }) + "\n" + preload(account), "is not signed by a trusted operator"},
 		{"operator: " + good(func(o *jwt.OperatorClaims) { o.SigningKeys.Add(strict.public); o.StrictSigningKeyUsage = true }) + "\n" + preload(strict), ""},
-		{"operator: " + good(func(o *jwt.OperatorClaims) { o.SigningKeys.Add(strict.public); o.StrictSigningKeyUsage = true }) + "\n" + preload(operator),
+		{"operator: " + good(func(o *jwt.OperatorClaims) { o.SigningKeys.Add(strict.public); o.StrictSigningKeyUsage = true }) + "\n" + preload(operator) +
+			"\nsystem_account: " + account.public,
 			"is not signed by a trusted operator"},
 	} {
 		file := filepath.Join(dir, "a.conf")

@@ -10,6 +10,7 @@ import (
 	"crypto/subtle"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/crypto/bcrypt"
@@ -25,7 +26,7 @@ const redacted = "[REDACTED]"
 
 // Identity describes an authenticated client.
 type Identity struct {
-	// User is the name to be shown, empty for an anonymous client; a token is never shown.
+	// User identifies the user, and is empty for an anonymous client. It is never a token.
 	User string
 	// Account is the name of the account that the client is bound to.
 	Account string
@@ -42,6 +43,8 @@ type Identity struct {
 	// Issuer is the key that signed the user JWT; Tags are its tags.
 	Issuer string
 	Tags   []string
+	// JWT is the user JWT of the login, unless that is a bearer token and thus a secret.
+	JWT string
 	// EndNanos and AccountEndNanos are the expiry times of the user and the account, in unix nanoseconds; 0: never.
 	EndNanos, AccountEndNanos int64
 	// Delegated is set if an auth callout service assigned the identity.
@@ -53,6 +56,15 @@ type Identity struct {
 	sentinel string
 	// grant is the response of the callout service if Delegated is set.
 	grant *calloutGrant
+}
+
+// ShownUser returns the name for monitoring and events. If a callout service has not named the user, that is the name which the client gave.
+// Nobody may have verified that one, so it must not decide anything.
+func (i Identity) ShownUser() string {
+	if i.grant != nil && i.grant.user.Name == "" {
+		return cmp.Or(i.grant.login, i.User)
+	}
+	return i.User
 }
 
 // User is one configured user.
@@ -100,6 +112,8 @@ type Config struct {
 	// WebSockets, if not nil, applies to WebSocket clients. MapWebSockets is their MapCertificates.
 	WebSockets    *Override
 	MapWebSockets bool
+	// NoWebSocketCertificates says that no client presents a certificate on the WebSocket port, so none can be mapped there.
+	NoWebSocketCertificates bool
 	// MQTT, if not nil, applies to MQTT clients, also on the WebSocket port. MapMQTT is their MapCertificates.
 	MQTT    *Override
 	MapMQTT bool
@@ -127,7 +141,8 @@ type Authenticator struct {
 	policies [connTypes]policy
 	trust    *trust // nil unless in operator mode
 	nkeys    bool   // there are users with keys
-	maps     bool   // some connection type maps certificates to users
+	// mapping lists the connection types by which a certificate can name one of users.
+	mapping []ConnType
 	// callout is asked about clients; nil: the configuration decides.
 	callout *Callout
 	zone    func(name string) (*time.Location, error)
@@ -208,7 +223,6 @@ func New(config Config) (*Authenticator, error) {
 	web := &a.policies[WebSocket]
 	*web = *standard
 	standard.maps, web.maps = config.MapCertificates, config.MapWebSockets
-	a.maps = standard.maps || web.maps || config.MapLeafNodes || config.MapMQTT
 	if o := config.WebSockets; o != nil {
 		if err := a.override(web, o, config.DefaultPermissions); err != nil {
 			return nil, err
@@ -225,6 +239,13 @@ func New(config Config) (*Authenticator, error) {
 	a.policies[MQTTWebSocket] = *mqtt
 	a.policies[LeafNode] = leafPolicy(*standard, &config)
 	a.policies[LeafWebSocket] = leafWebPolicy(a.policies[LeafNode], *web, &config)
+
+	for way := range ConnType(connTypes) {
+		overWebSocket := way == MQTTWebSocket || way == LeafWebSocket
+		if d := &a.policies[way]; d.maps && d.own == nil && !(overWebSocket && config.NoWebSocketCertificates) {
+			a.mapping = append(a.mapping, way)
+		}
+	}
 	return a, nil
 }
 
@@ -395,12 +416,17 @@ func (a *Authenticator) user(d *policy, result *AuthResult) *account {
 		return nil
 	case user.empty && d.maps: // the certificate is its only credential
 		return user
-	case user.empty && a.maps && d.own == nil: // and must not be bypassed on a listener that does not ask for it
+	case user.empty && d.own == nil && user != d.anonymous && a.mayBeMapped(user): // and must not be bypassed on a listener that does not ask for it
 		return nil
 	case !result.proves(user, given):
 		return nil
 	}
 	return user
+}
+
+// mayBeMapped reports whether a listener that the user may connect to maps certificates.
+func (a *Authenticator) mayBeMapped(user *account) bool {
+	return slices.ContainsFunc(a.mapping, func(way ConnType) bool { return (&Proof{ConnType: way}).isOfType(user.connTypes) })
 }
 
 // usersOf returns the users of a connection type by name, and those whose name is a distinguished one.
@@ -421,17 +447,16 @@ func (a *Authenticator) claimed(d *policy, c *wire.Connect, p *Proof) (user *acc
 	switch {
 	case d.token != nil:
 		return d.token, c.Token
-	case d.maps:
-		users, byCert := a.usersOf(d)
-		return holder(p.Certificate, users, byCert), c.Password
-	case d.own != nil:
-		return d.own[c.User], c.Password
-	case d.only == nil:
-		return a.users[c.User], c.Password
-	case c.User == d.onlyName:
+	case d.only != nil && c.User == d.onlyName:
 		return d.only, c.Password
+	case d.only != nil: // a certificate must not bring in the users that the override replaces
+		return nil, ""
 	}
-	return nil, ""
+	users, byCert := a.usersOf(d)
+	if d.maps {
+		return holder(p.Certificate, users, byCert), c.Password
+	}
+	return users[c.User], c.Password
 }
 
 // secret is a password or token, or its bcrypt hash. It does not change.

@@ -187,6 +187,8 @@ type calloutGrant struct {
 	user *jwt.UserClaims // read-only
 	// service is the account of the service.
 	service string
+	// login is the name under which the client has presented itself, or "".
+	login string
 	// proof describes the connection at its login.
 	proof Proof
 }
@@ -196,7 +198,12 @@ func (a *Authenticator) place(q *CalloutRequest, user *jwt.UserClaims) (Identity
 	if q.Operators && !q.mayPlaceIn(accountKey(user)) {
 		return Identity{}, fmt.Errorf("authorization callout: the service of account %s may not place clients in account %.100q", q.Account, accountKey(user))
 	}
-	identity, err := a.identityFor(&calloutGrant{user: user, service: q.Account, proof: q.Proof}, q.Proof.Wall)
+
+	grant := &calloutGrant{user: user, service: q.Account, login: cmp.Or(q.Connect.Nkey, q.Connect.User), proof: q.Proof}
+	if grant.login == "" && q.Connect.Token != "" {
+		grant.login = redacted
+	}
+	identity, err := a.identityFor(grant, q.Proof.Wall)
 	if err != nil {
 		return Identity{}, fmt.Errorf("authorization callout: %w", err)
 	}

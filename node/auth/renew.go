@@ -42,7 +42,7 @@ func (a *Authenticator) renewSigned(was *Identity, wall int64) (Identity, error)
 	}
 	switch {
 	case !t.pins(loginAccount):
-		return Identity{}, errPinned
+		return Identity{}, ErrNotPinned
 	case was.sentinel != "" && was.sentinel != t.Sentinel:
 		return Identity{}, ErrNotRenewable
 	case account == was.signed:

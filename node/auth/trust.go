@@ -89,7 +89,6 @@ var (
 	errNoJWT      = errors.New("authentication requires a user JWT")
 	errJWT        = errors.New("user JWT not valid")
 	errUserTime   = errors.New("user JWT no longer, or not yet, valid")
-	errPinned     = errors.New("account is not listed as a pinned account")
 	errAccount    = errors.New("account of the user JWT is not known")
 	errOperator   = errors.New("account JWT not signed by trusted operator")
 	errAccountEnd = errors.New("account JWT has expired")
@@ -103,8 +102,18 @@ var (
 	errProxy      = errors.New("user has to connect through a proxy, which this version does not know")
 )
 
-// ErrRevoked is the reason for rejecting a user that its account has revoked.
-var ErrRevoked = errors.New("user authentication revoked")
+// Reasons for rejection that callers tell apart.
+var (
+	// ErrRevoked means that the account has revoked the user.
+	ErrRevoked = errors.New("user authentication revoked")
+	// ErrNotPinned means that only the users of other accounts may connect.
+	ErrNotPinned = errors.New("account is not listed as a pinned account")
+)
+
+// AccountEnded reports whether a reason for rejection is that the account has expired, or is not known any more.
+func AccountEnded(reason error) bool {
+	return errors.Is(reason, errAccountEnd) || errors.Is(reason, errAccount)
+}
 
 // secondNanos converts the times of JWTs.
 const secondNanos = int64(time.Second)
@@ -124,7 +133,7 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 		return Identity{}, err
 	}
 	if !t.pins(accountKey(user)) {
-		return Identity{}, errPinned
+		return Identity{}, ErrNotPinned
 	}
 	results := jwt.CreateValidationResults()
 	user.User.Validate(results)
@@ -147,6 +156,9 @@ func (t *trust) authenticate(c *wire.Connect, p *Proof) (Identity, error) {
 	}
 	identity, err := identityOf(user, a, p.ConnType, end)
 	identity.sentinel = sentinel
+	if !user.BearerToken {
+		identity.JWT = cmp.Or(sentinel, c.JWT)
+	}
 	return identity, err
 }
 

@@ -192,7 +192,7 @@ func TestSignedClaimsDecide(t *testing.T) {
 			r.connect.JWT = "eyJhbGciOiJub25lIn0.e30.x"
 		}},
 		"pinned":            {change: func(r *realm) { r.config.Pinned = []string{r.account.public} }},
-		"not pinned":        {change: func(r *realm) { r.config.Pinned = []string{r.signing.public} }, want: errPinned},
+		"not pinned":        {change: func(r *realm) { r.config.Pinned = []string{r.signing.public} }, want: ErrNotPinned},
 		"revoked":           {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, time.Now().Add(time.Hour)) }, want: ErrRevoked},
 		"revoked before":    {change: func(r *realm) { r.accountClaims.RevokeAt(r.user.public, noon.Add(-1e6*time.Hour)) }},
 		"all revoked":       {change: func(r *realm) { r.accountClaims.RevokeAt(jwt.All, time.Now().Add(time.Hour)) }, want: ErrRevoked},

@@ -226,7 +226,11 @@ func (b *Broker) Describer(id ident.Conn) func() *advisory.ClientInfo {
 	if c == nil {
 		return nil
 	}
-	return func() *advisory.ClientInfo { return describe(c.session, &b.config.Sessions.Info) }
+	return func() *advisory.ClientInfo {
+		info := describe(c.session, &b.config.Sessions.Info)
+		info.JWT = "" // it would be most of each audit
+		return info
+	}
 }
 
 func describe(s *session.Session, server *wire.Info) *advisory.ClientInfo {

@@ -140,15 +140,17 @@ func (k key) signs(claims jwt.Claims) string { return must(claims.Encode(k)) }
 
 // login holds the fields of a CONNECT, and the key that signs the nonce.
 type login struct {
-	User   string `json:"user,omitempty"`
-	Pass   string `json:"pass,omitempty"`
-	Token  string `json:"auth_token,omitempty"`
-	Nkey   string `json:"nkey,omitempty"`
-	JWT    string `json:"jwt,omitempty"`
-	Sig    string `json:"sig,omitempty"`
-	Name   string `json:"name"`
-	Talks  bool   `json:"verbose"`
-	signer key
+	User  string `json:"user,omitempty"`
+	Pass  string `json:"pass,omitempty"`
+	Token string `json:"auth_token,omitempty"`
+	Nkey  string `json:"nkey,omitempty"`
+	JWT   string `json:"jwt,omitempty"`
+	Sig   string `json:"sig,omitempty"`
+	Name  string `json:"name"`
+	Talks bool   `json:"verbose"`
+	// Protocol is 1 for a client that wants to be told its account.
+	Protocol int `json:"protocol,omitempty"`
+	signer   key
 }
 
 // option logs in a client of the Go library with the JWT.

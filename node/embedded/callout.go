@@ -39,7 +39,7 @@ func (p *process) calloutServer() *callout.Server {
 	if name == "" {
 		name = p.self.id
 	}
-	id := jwt.ServerID{Name: name, Host: p.Host, ID: p.self.id, Version: jsapi.Version, Tags: p.ServerTags}
+	id := jwt.ServerID{Name: name, Host: p.Host, ID: p.self.id, Version: jsapi.Version, Tags: p.ServerTags, Cluster: p.Cluster.Name}
 	if p.Cluster.Port != 0 {
 		id.Cluster = clusterName(&p.Config)
 	}

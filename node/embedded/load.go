@@ -49,8 +49,9 @@ type settings struct {
 	listedTrust func() *auth.TrustConfig
 	// awaitsSystem says that users of the system account may log in as long as its JWT is unknown.
 	awaitsSystem bool
-	// operators holds the claims of those that are given as JWTs.
-	operators []*jwt.OperatorClaims
+	// operators holds the claims of those that are given as JWTs, and operatorJWTs their texts.
+	operators    []*jwt.OperatorClaims
+	operatorJWTs []string
 	// accounts are those of the operators. learned are the ones among them that came while the server ran and that no file holds.
 	accounts, learned immutable.Map[*auth.Account]
 	// superseding are the preloaded accounts that are newer than their files.

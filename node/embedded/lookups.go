@@ -186,6 +186,16 @@ func (s *settings) fetchSystemAccount() error {
 	return nil
 }
 
+// checkAccountServer warns if the web server does not answer, which would otherwise show only when a user is refused.
+func (p *process) checkAccountServer() {
+	if p.Trust.URL == "" {
+		return
+	}
+	if _, err := p.fetch(""); err != nil && !errors.Is(err, resolver.ErrUnknown) {
+		p.log.Warn(fmt.Sprintf("Resolver: %v; until it answers, only users of known accounts can log in", err))
+	}
+}
+
 // remoteAccountsInterval is how often the unknown accounts of leaf remotes are looked up.
 const remoteAccountsInterval = 5 * time.Second
 

@@ -207,6 +207,7 @@ func (m *monitoring) Server() monitor.Server {
 	}
 	if c.trust != nil {
 		s.Trust, s.InvalidOperators = c.listedTrust(), invalidOperators(c.operators, time.Now())
+		s.OperatorJWTs, s.Operators = c.operatorJWTs, c.operators
 	}
 	s.MaxConnectLine = c.MaxConnectLineBytes
 	s.UnconnectedRemotes = func() []string { return c.unconnectedRemotes(m.attached()) }

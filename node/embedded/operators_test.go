@@ -4,6 +4,7 @@ package embedded
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -55,6 +56,9 @@ func TestClaimsDecideTheLogin(t *testing.T) {
 		during := func(start, end string) login {
 			return a.user(a.signer, func(u *jwt.UserClaims) { u.Times = []jwt.TimeRange{{Start: start, End: end}} })
 		}
+		admin := s.connect(r.admin.option())
+		refusals := must(admin.SubscribeSync("$SYS.SERVER.*.CLIENT.AUTH.ERR"))
+		must(0, admin.FlushTimeout(patience))
 		for name, c := range map[string]struct {
 			login
 			want bool
@@ -67,7 +71,12 @@ func TestClaimsDecideTheLogin(t *testing.T) {
 		} {
 			if got := s.admits(c.login); got != c.want {
 				t.Errorf("%s: admitted: %t", name, got)
+			} else if !got {
+				must(refusals.NextMsg(patience)) // it is counted by then
 			}
+		}
+		if varz := s.get("/varz"); !strings.Contains(varz, `"pinned_account_fails": 1,`) {
+			t.Errorf("/varz shows %s", varz)
 		}
 		tagged := s.dial(auth.Standard, a.user(a.role, func(u *jwt.UserClaims) { u.Tags.Add("pub:orders.>", "x:a", "x:b") }))
 		for subject, want := range map[string]bool{"orders.new.1": true, "other": false, "a.a": true, "b.b": true, "a.b": false} {
@@ -256,6 +265,155 @@ func TestMonitoringNamesAccountsAsTheirJWTs(t *testing.T) {
 		}
 		if labels := `account="billing",account_id="` + a.public + `",account_name="billing"`; s.weir != nil && !strings.Contains(s.get("/metrics"), labels) {
 			t.Errorf("no metric has the labels %s", labels)
+		}
+	})
+}
+
+func TestPreloadedAccountOfAnotherOperatorHarmsOnlyItself(t *testing.T) {
+	besideReference(t, func(t *testing.T, s *testServer) {
+		r, a, foreign := newRealm(), newAccount(), newAccount()
+		s.start(r.config(memoryResolver, r.signer.signs(a.claims), newKey(nkeys.CreateOperator).signs(foreign.claims)))
+		if !s.admits(a.user(a.key, nil)) || s.admits(foreign.user(foreign.key, nil)) {
+			t.Error("the signer does not decide")
+		}
+		if s.weir != nil {
+			s.await(foreign.public+" is not signed by a trusted operator", 1)
+		}
+	})
+}
+
+func TestStreamWhoseTierIsWithdrawnTakesNoMessages(t *testing.T) {
+	r, a, s := newRealm(), newAccount(), newTestServer(t, true)
+	unlimited := jwt.JetStreamLimits{DiskStorage: -1, Streams: -1}
+	a.claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R1": unlimited}
+	s.start(r.config(memoryResolver, r.signer.signs(a.claims)) + `jetstream { store_dir: "@DIR@" }`)
+	js := must(s.connect(a.user(a.key, nil).option()).JetStream(nats.MaxWait(patience)))
+	must(js.AddStream(&nats.StreamConfig{Name: "S"}))
+
+	a.claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R3": unlimited}
+	r.push(s, r.signer.signs(a.claims))
+	var refusal *nats.APIError
+	if _, err := js.Publish("S", nil); !errors.As(err, &refusal) || refusal.ErrorCode != 10120 {
+		t.Errorf("a publish is answered %v", err)
+	}
+}
+
+func TestFailingAccountServerIsReportedAtTheStart(t *testing.T) {
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
+	defer site.Close()
+	r := newRealm()
+	r.claims.SystemAccount = ""
+	newTestServer(t, true).start(r.config("URL("+site.URL+"/)")).await("it answers 502", 1)
+}
+
+func TestMonitoringShowsTheJWTsOfOperatorsAndUsers(t *testing.T) {
+	besideReference(t, func(t *testing.T, s *testServer) {
+		r, a := newRealm(), newAccount()
+		s.start(r.config(memoryResolver, r.signer.signs(a.claims)))
+		var varz struct {
+			JWTs   []string             `json:"trusted_operators_jwt"`
+			Claims []jwt.OperatorClaims `json:"trusted_operators_claim"`
+		}
+		must(0, json.Unmarshal([]byte(s.get("/varz")), &varz))
+		if len(varz.JWTs) != 1 || len(varz.Claims) != 1 || must(jwt.DecodeOperatorClaims(varz.JWTs[0])).Subject != r.operator.public ||
+			varz.Claims[0].Subject != r.operator.public {
+			t.Errorf("/varz shows %+v", varz)
+		}
+
+		admin := s.connect(r.admin.option())
+		events := must(admin.SubscribeSync("$SYS.ACCOUNT." + a.public + ".CONNECT"))
+		must(0, admin.FlushTimeout(patience))
+		for i, l := range []login{a.user(a.key, nil), a.user(a.key, bearer)} {
+			s.dial(auth.Standard, l)
+			secret := i == 1
+			if strings.Contains(s.get("/connz?auth=1"), l.JWT) == secret {
+				t.Errorf("/connz shows a JWT: %t, which is a bearer token: %t", secret, secret)
+			}
+			// nats-server publishes bearer tokens too.
+			if event := must(events.NextMsg(patience)).Data; strings.Contains(string(event), l.JWT) != (!secret || s.weir == nil) {
+				t.Errorf("the event of a bearer (%t) is %s", secret, event)
+			}
+		}
+	})
+}
+
+func TestAccountsImportTheirOwnFiguresWithoutAnExport(t *testing.T) {
+	besideReference(t, func(t *testing.T, s *testServer) {
+		r, a := newRealm(), newAccount()
+		for local, remote := range map[string]string{"connz": a.public + ".CONNZ", "statz": a.public + ".STATZ", "others": r.system.public + ".CONNZ"} {
+			a.claims.Imports.Add(&jwt.Import{
+				Type: jwt.Service, Account: r.system.public, Subject: jwt.Subject("$SYS.REQ.ACCOUNT." + remote), LocalSubject: jwt.RenamingSubject(local),
+			})
+		}
+		s.start(r.config(memoryResolver, r.signer.signs(a.claims)))
+		s.connect(r.admin.option(), nats.Name("of the system"))
+		nc := s.connect(a.user(a.key, nil).option(), nats.Name("of the tenant"))
+
+		if connz := string(must(nc.Request("connz", nil, patience)).Data); !strings.Contains(connz, "of the tenant") || strings.Contains(connz, "of the system") {
+			t.Errorf("its connections are %s", connz)
+		}
+		if statz := string(must(nc.Request("statz", nil, patience)).Data); !strings.Contains(statz, a.public) || strings.Contains(statz, r.system.public) {
+			t.Errorf("its statistics are %s", statz)
+		}
+		if _, err := nc.Request("others", nil, patience); !errors.Is(err, nats.ErrNoResponders) {
+			t.Errorf("it asks about another account: %v", err)
+		}
+	})
+}
+
+func TestAccountImportsItsOwnServiceToMeasureIt(t *testing.T) {
+	r, a := newRealm(), newAccount()
+	a.claims.Exports.Add(&jwt.Export{Type: jwt.Service, Subject: "echo", Latency: &jwt.ServiceLatency{Sampling: 100, Results: "took"}})
+	a.claims.Imports.Add(&jwt.Import{Type: jwt.Service, Account: a.public, Subject: "echo"})
+	const listed = `accounts { A { users: [ {user: u, password: p} ]
+		exports: [ {service: echo, latency: took} ], imports: [ {service: {account: A, subject: echo}} ] } }`
+
+	for text, user := range map[string]nats.Option{
+		listed: nats.UserInfo("u", "p"), r.config(memoryResolver, r.signer.signs(a.claims)): a.user(a.key, nil).option(),
+	} {
+		besideReference(t, func(t *testing.T, s *testServer) {
+			nc := s.start(text).connect(user)
+			requests, measured := must(nc.SubscribeSync("echo")), must(nc.SubscribeSync("took"))
+			must(0, nc.PublishRequest("echo", "answer", nil))
+			must(0, nc.FlushTimeout(patience))
+			if n, _, _ := requests.Pending(); n != 2 {
+				t.Fatalf("the request arrives %d times, not once directly and once through the import", n)
+			}
+			must(nc.SubscribeSync("answer"))
+			for range 2 {
+				must(0, must(requests.NextMsg(patience)).Respond(nil))
+			}
+			if event := must(measured.NextMsg(patience)).Data; !strings.Contains(string(event), `"status":200`) {
+				t.Errorf("the measurement is %s", event)
+			}
+		})
+	}
+}
+
+func TestUserWhomTheCalloutDoesNotNameKeepsItsLoginName(t *testing.T) {
+	besideReference(t, func(t *testing.T, s *testServer) {
+		issuer := newKey(nkeys.CreateAccount)
+		s.start(fmt.Sprintf(`cluster { name: alone }
+			authorization { timeout: 30, users: [ {user: s, password: s} ], auth_callout { issuer: %s, auth_users: [s] } }`, issuer.public))
+		serveCallout(s.connect(nats.UserInfo("s", "s")), issuer, func(request *jwt.AuthorizationRequestClaims) string {
+			if request.Server.Cluster != "alone" {
+				t.Errorf("the service is told %+v", request.Server)
+			}
+			user := jwt.NewUserClaims(request.UserNkey)
+			user.Audience, user.Name = auth.GlobalAccount, request.ClientInformation.Name
+			return issuer.signs(user)
+		})
+
+		for want, options := range map[string][]nats.Option{
+			"joe": {nats.UserInfo("joe", "p")}, "[REDACTED]": {nats.Token("t")}, "renamed": {nats.UserInfo("ann", "p"), nats.Name("renamed")},
+		} {
+			info := string(must(s.connect(options...).Request("$SYS.REQ.USER.INFO", nil, patience)).Data)
+			if !strings.Contains(info, `"user":"`+want+`"`) || !strings.Contains(info, `"subscribe":{}`) {
+				t.Errorf("%s is told %s", want, info)
+			}
+			if connz := s.get("/connz?auth=1"); !strings.Contains(connz, `"authorized_user": "`+want+`"`) {
+				t.Errorf("%s is missing in %s", want, connz)
+			}
 		}
 	})
 }

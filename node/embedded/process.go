@@ -85,6 +85,7 @@ func (p *process) start(ctx context.Context) (err error) {
 	if err := p.fetchSystemAccount(); err != nil {
 		return fmt.Errorf("error resolving system account %s: %w", p.SystemAccount, err)
 	}
+	p.checkAccountServer()
 	if err := p.storeSuperseding(); err != nil {
 		return err
 	}

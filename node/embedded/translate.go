@@ -203,7 +203,9 @@ func authConfig(s *settings) auth.Config {
 	for _, account := range c.Accounts {
 		add(account.Users, account.Name, memberLimits(account.Limits))
 	}
-	if w := &c.WebSocket; w.Port != 0 {
+	w := &c.WebSocket
+	a.NoWebSocketCertificates = w.Port == 0 || w.TLS == nil || !w.TLS.Verify && !w.TLS.VerifyOptional
+	if w.Port != 0 {
 		a.MapWebSockets = w.TLS != nil && w.TLS.VerifyAndMap
 		if w.Overrides() {
 			a.WebSockets = &auth.Override{User: w.User, Password: w.Password, Token: w.Token, NoAuthUser: w.NoAuthUser}
@@ -213,7 +215,7 @@ func authConfig(s *settings) auth.Config {
 	if m := &c.MQTT; m.Overrides() {
 		a.MQTT = &auth.Override{User: m.User, Password: m.Password, Token: m.Token, NoAuthUser: m.NoAuthUser}
 	}
-	a.LeafNodes, a.MapLeafNodes = leafUsers(c), c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
+	a.LeafNodes, a.MapLeafNodes = leafUsers(c), c.LeafNodes.Port != 0 && c.LeafNodes.TLS != nil && c.LeafNodes.TLS.VerifyAndMap
 	a.Callout, a.Zone = calloutConfig(c), zone
 	a.DefaultPermissions = permissions(c.Authorization.Permissions)
 	return a

@@ -62,12 +62,12 @@ func (s *settings) loadTrust(previous *settings) (notices []string, err error) {
 func (s *settings) loadOperators() error {
 	t := &auth.TrustConfig{Keys: slices.Clone(s.Trust.Keys), Sentinel: s.Trust.Sentinel, Zone: zone}
 	var systemAccounts []string
-	for i, text := range s.Trust.Operators {
-		o, err := operator(text)
+	for i, given := range s.Trust.Operators {
+		o, text, err := operator(given)
 		if err != nil {
 			return errors.New("error parsing operator JWT: " + config.WithoutSecrets(err.Error()))
 		}
-		s.operators = append(s.operators, o)
+		s.operators, s.operatorJWTs = append(s.operators, o), append(s.operatorJWTs, text)
 		if o.StrictSigningKeyUsage {
 			t.StrictKeys = append(t.StrictKeys, o.SigningKeys...)
 		} else {
@@ -117,7 +117,7 @@ func (s *settings) loadAccounts(previous *settings) (notices []string, err error
 	if err != nil {
 		return nil, err
 	}
-	preloaded, err := s.preloaded(known)
+	preloaded, notices, err := s.preloaded(known)
 	if err != nil {
 		return nil, err
 	}
@@ -157,27 +157,30 @@ func (s *settings) loadAccounts(previous *settings) (notices []string, err error
 	return notices, nil
 }
 
-// preloaded decodes resolver_preload.
-func (s *settings) preloaded(known resolver.Accounts) (resolver.Accounts, error) {
+// preloaded decodes resolver_preload. It leaves out, with a notice, the accounts that no trusted operator has signed.
+func (s *settings) preloaded(known resolver.Accounts) (preloaded resolver.Accounts, notices []string, err error) {
 	byText := make(map[string]*auth.Account, len(known))
 	for _, a := range known {
 		byText[a.Text()] = a
 	}
-	preloaded := resolver.Accounts{}
+	preloaded = resolver.Accounts{}
 	for _, text := range s.Trust.Preload {
 		a := byText[text]
 		if a == nil {
-			var err error
 			if a, err = auth.DecodeAccount(text); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		}
-		if !slices.Contains(s.trust.Keys, a.Claims.Issuer) {
-			return nil, fmt.Errorf("account %s is not signed by a trusted operator", a.Claims.Subject)
+		switch key := a.Claims.Subject; {
+		case slices.Contains(s.trust.Keys, a.Claims.Issuer):
+			preloaded[key] = a
+		case key == s.SystemAccount: // without it an empty resolver would admit users that it may have revoked
+			return nil, nil, fmt.Errorf("system account %s is not signed by a trusted operator", key)
+		default:
+			notices = append(notices, fmt.Sprintf("resolver_preload: account %s is not signed by a trusted operator, and is left out", key))
 		}
-		preloaded[a.Claims.Subject] = a
 	}
-	return preloaded, nil
+	return preloaded, notices, nil
 }
 
 // setAccounts replaces the accounts. It modifies nothing that s shares with other settings.
@@ -238,40 +241,41 @@ func defaultResolver(t *config.Trust) {
 		return
 	}
 	// Without a usable operator, the check of the configuration reports the missing resolver.
-	if o, err := operator(t.Operators[0]); err == nil && strings.HasPrefix(o.AccountServerURL, "http") {
+	if o, _, err := operator(t.Operators[0]); err == nil && strings.HasPrefix(o.AccountServerURL, "http") {
 		t.Resolver, t.URL = true, o.AccountServerURL+"/accounts"
 	}
 }
 
 // operator reads the JWT of an operator, or a file that holds one.
-func operator(text string) (*jwt.OperatorClaims, error) {
-	if strings.HasPrefix(text, "eyJ") {
-		return decodeOperator(text)
+func operator(given string) (claims *jwt.OperatorClaims, text string, err error) {
+	if strings.HasPrefix(given, "eyJ") {
+		text = strings.TrimSpace(given)
+		claims, err = decodeOperator(text)
+		return claims, text, err
 	}
-	info, err := os.Stat(text)
+	info, err := os.Stat(given)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if info.Size() > operatorFileMax {
-		return nil, fmt.Errorf("%s is too large", text)
+		return nil, "", fmt.Errorf("%s is too large", given)
 	}
-	content, err := readText(text)
+	content, err := readText(given)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	bare, err := jwt.ParseDecoratedJWT(content)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", text, err)
+	if text, err = jwt.ParseDecoratedJWT(content); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", given, err)
 	}
-	claims, err := decodeOperator(bare)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", text, err)
+	text = strings.TrimSpace(text)
+	if claims, err = decodeOperator(text); err != nil {
+		return nil, "", fmt.Errorf("%s: %w", given, err)
 	}
-	return claims, nil
+	return claims, text, nil
 }
 
 func decodeOperator(text string) (*jwt.OperatorClaims, error) {
-	claims, err := jwt.DecodeOperatorClaims(strings.TrimSpace(text))
+	claims, err := jwt.DecodeOperatorClaims(text)
 	if err != nil {
 		return nil, err
 	}

@@ -268,6 +268,11 @@ func TestEndOfAnAccountReachesEveryClient(t *testing.T) {
 				clients := m.start(s, c.resolver)
 				c.end(m, s)
 				for _, client := range clients {
+					if strings.HasPrefix(name, "deleted") && client.way == auth.Standard {
+						if told, _ := client.readUntil("the end"); !strings.Contains(told, "Account Authentication Expired") {
+							t.Errorf("%s is told %q", client.kind, told)
+						}
+					}
 					if s.weir != nil || name != "no longer preloaded" || !client.way.Leaf() { // a reload of nats-server passes over leaf nodes
 						client.expect(t, closed)
 					}

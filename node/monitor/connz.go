@@ -51,6 +51,7 @@ type connInfo struct {
 	Account       string      `json:"account,omitempty"`
 	List          []string    `json:"subscriptions_list,omitempty"`
 	Details       []subDetail `json:"subscriptions_list_detail,omitempty"`
+	JWT           string      `json:"jwt,omitempty"`
 	Issuer        string      `json:"issuer_key,omitempty"`
 	NameTag       string      `json:"name_tag,omitempty"`
 	Tags          []string    `json:"tags,omitempty"`
@@ -226,7 +227,7 @@ func (q *connzQuery) describe(c *Connection, now int64) connInfo {
 		info.Stop, info.Idle = &stop, uptime(c.StopNanos-c.LastNanos)
 	}
 	if q.auth {
-		info.User, info.NameTag, info.Issuer, info.Tags = c.User, c.tag(), c.Issuer, c.Tags
+		info.User, info.NameTag, info.JWT, info.Issuer, info.Tags = c.User, c.tag(), c.JWT, c.Issuer, c.Tags
 		if c.Account != "$G" {
 			info.Account = c.Account
 		}

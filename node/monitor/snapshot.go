@@ -6,6 +6,8 @@
 package monitor
 
 import (
+	"github.com/nats-io/jwt/v2"
+
 	"encoding/json"
 
 	"weir/model/jsapi"
@@ -119,6 +121,9 @@ type Server struct {
 	Sharing func(account string) Sharing
 	// Trust holds the account JWTs; nil without operators.
 	Trust *auth.TrustConfig
+	// OperatorJWTs are the JWTs of the trusted operators, and Operators their claims.
+	OperatorJWTs []string
+	Operators    []*jwt.OperatorClaims
 	// MemoryBytes, Cores and MaxProcs describe the process. CPU is the share of one processor it uses, in percent.
 	MemoryBytes     int64
 	Cores, MaxProcs int
@@ -271,6 +276,8 @@ type Traffic struct {
 	InMsgs, InBytes, OutMsgs, OutBytes uint64
 	// SlowConsumers and StaleConnections count clients that were closed for these reasons.
 	SlowConsumers, StaleConnections uint64
+	// PinnedAccountFails counts clients that were refused because their account is not pinned.
+	PinnedAccountFails uint64
 	// TotalConnections counts all connections since the start, and OpenConnections the current ones.
 	TotalConnections uint64
 	OpenConnections  int
@@ -329,6 +336,8 @@ type Connection struct {
 	// AccountTag is the account's display name, if it has one. Issuer and Tags come from the user JWT.
 	AccountTag, Issuer string
 	Tags               []string
+	// JWT is the user JWT, unless that is a secret.
+	JWT string
 	// TLS is nil for a plain connection.
 	TLS *TLS
 }

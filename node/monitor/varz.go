@@ -3,6 +3,8 @@ package monitor
 import (
 	"encoding/json"
 
+	"github.com/nats-io/jwt/v2"
+
 	"weir/model/jsapi"
 )
 
@@ -120,17 +122,20 @@ type varzTraffic struct {
 
 // varzStatus describes the loaded configuration and signs of trouble.
 type varzStatus struct {
-	ConfigLoadTime jsapi.Time        `json:"config_load_time"`
-	ConfigDigest   string            `json:"config_digest"`
-	Tags           []string          `json:"tags,omitempty"`
-	Metadata       map[string]string `json:"metadata,omitempty"`
-	Features       FeatureFlags      `json:"feature_flags"`
-	SystemAccount  string            `json:"system_account,omitempty"`
-	SlowStats      kinds             `json:"slow_consumer_stats"`
-	StaleStats     kinds             `json:"stale_connection_stats"`
-	IOWaits        ioWaits           `json:"disk_io_wait_stats"`
-	CertificateEnd *jsapi.Time       `json:"tls_cert_not_after,omitempty"`
-	Weir           varzWeir          `json:"weir,omitzero"`
+	ConfigLoadTime jsapi.Time            `json:"config_load_time"`
+	ConfigDigest   string                `json:"config_digest"`
+	Tags           []string              `json:"tags,omitempty"`
+	Metadata       map[string]string     `json:"metadata,omitempty"`
+	Features       FeatureFlags          `json:"feature_flags"`
+	OperatorJWTs   []string              `json:"trusted_operators_jwt,omitempty"`
+	Operators      []*jwt.OperatorClaims `json:"trusted_operators_claim,omitempty"`
+	SystemAccount  string                `json:"system_account,omitempty"`
+	PinnedFails    uint64                `json:"pinned_account_fails,omitempty"`
+	SlowStats      kinds                 `json:"slow_consumer_stats"`
+	StaleStats     kinds                 `json:"stale_connection_stats"`
+	IOWaits        ioWaits               `json:"disk_io_wait_stats"`
+	CertificateEnd *jsapi.Time           `json:"tls_cert_not_after,omitempty"`
+	Weir           varzWeir              `json:"weir,omitzero"`
 }
 
 type varzJetStream struct {
@@ -232,6 +237,7 @@ func (r *request) varz() *varz {
 	v.status = varzStatus{
 		ConfigLoadTime: jsapi.Time(s.ConfigNanos), ConfigDigest: s.ConfigDigest, Tags: s.Tags, Metadata: s.Metadata,
 		SystemAccount: s.SystemAccount, Features: s.Features,
+		OperatorJWTs: s.OperatorJWTs, Operators: s.Operators, PinnedFails: n.Traffic.PinnedAccountFails,
 		SlowStats: kinds{Clients: n.Traffic.SlowConsumers}, StaleStats: kinds{Clients: n.Traffic.StaleConnections},
 	}
 	v.status.Weir = varzWeir{Release: s.Release, Commit: s.GitCommit, Versions: n.Versions}

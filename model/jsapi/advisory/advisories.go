@@ -87,6 +87,7 @@ type ClientInfo struct {
 	RTT       int64       `json:"rtt,omitempty"`
 	Server    string      `json:"server,omitempty"`
 	Cluster   string      `json:"cluster,omitempty"`
+	JWT       string      `json:"jwt,omitempty"`
 	IssuerKey string      `json:"issuer_key,omitempty"`
 	NameTag   string      `json:"name_tag,omitempty"`
 	// Tags are the client's tags, as set by its issuer.

@@ -11,8 +11,8 @@ func (s *Session) Describe() *advisory.ClientInfo {
 	stats, connect, identity := s.Stats(), s.Connect(), s.Identity()
 	start := jsapi.Time(stats.StartWall)
 	info := &advisory.ClientInfo{
-		Start: &start, Host: s.Address(), ID: s.ID(), Account: identity.Account, User: identity.User, IssuerKey: identity.Issuer,
-		NameTag: identity.AccountTag, Tags: identity.Tags, Name: connect.Name, Lang: connect.Lang, Version: connect.Version,
+		Start: &start, Host: s.Address(), ID: s.ID(), Account: identity.Account, User: identity.ShownUser(), IssuerKey: identity.Issuer,
+		JWT: identity.JWT, NameTag: identity.AccountTag, Tags: identity.Tags, Name: connect.Name, Lang: connect.Lang, Version: connect.Version,
 		RTT: stats.RoundTripNanos, Kind: "Client", ClientType: "nats",
 	}
 	switch s.Way() {

@@ -23,6 +23,8 @@ func (s *Session) Reauthenticate() (removed []string) {
 	switch {
 	case !ok && errors.Is(s.refusal, auth.ErrRevoked):
 		s.Close(wire.CredentialsRevoked, "User Authentication Revoked")
+	case !ok && auth.AccountEnded(s.refusal):
+		s.Close(wire.AuthenticationExpired, "Account Authentication Expired")
 	case !ok && errors.Is(s.refusal, auth.ErrRoleChanged):
 		s.Close(wire.AuthenticationFailure, "") // without an error, so that the client comes back
 	case !ok:

@@ -290,7 +290,7 @@ func summarize(s *session.Session, c *monitor.Connection) {
 	c.InMsgs, c.OutMsgs, c.InBytes, c.OutBytes = stats.InMsgs, stats.OutMsgs, stats.InBytes, stats.OutBytes
 	c.Stalls = stats.Stalls
 	c.PendingBytes, c.Subscriptions = int64(s.PendingBytes()), len(s.Subs())
-	c.User, c.Account = s.Identity().User, s.Identity().Account
+	c.User, c.Account = s.Identity().ShownUser(), s.Identity().Account
 	c.MQTTClient = ""
 	if m := s.MQTT(); m != nil {
 		c.MQTTClient = m.ClientID()
@@ -308,7 +308,7 @@ func showConnection(s *session.Session) monitor.Connection {
 	if shown.MQTTClient != "" {
 		shown.MQTTVersion = s.MQTT().Version().String()
 	}
-	shown.AccountTag, shown.Issuer, shown.Tags = identity.AccountTag, identity.Issuer, identity.Tags
+	shown.AccountTag, shown.JWT, shown.Issuer, shown.Tags = identity.AccountTag, identity.JWT, identity.Issuer, identity.Tags
 	t := s.TLS()
 	if t == nil {
 		return shown

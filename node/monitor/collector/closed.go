@@ -2,8 +2,10 @@ package collector
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 
+	"weir/node/auth"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
@@ -27,6 +29,8 @@ type closedClients struct {
 	listed, bare int
 	// slow and stale count those that were closed for that reason.
 	slow, stale uint64
+	// notPinned counts the clients of accounts that are not pinned.
+	notPinned uint64
 	// tooSlow and tooMany are the latest closes of slow consumers, and for max_connections.
 	tooSlow, tooMany limits.Episode
 	// mqtt holds the open connections of MQTT clients that have logged in.
@@ -68,6 +72,10 @@ func (v *Collector) Closed(s *session.Session) (slow bool) {
 		c.tooMany.Note(v.step.Mono, cmp.Or(s.Login().FullAccount(), shown.Account), shown.Name)
 	case wire.StaleConnection:
 		c.stale++
+	case wire.AuthenticationFailure:
+		if errors.Is(s.Refusal(), auth.ErrNotPinned) {
+			c.notPinned++
+		}
 	}
 	shown.StopNanos, shown.Reason, shown.Subscriptions = v.step.Wall, s.Closed().String(), len(s.LastSubs())
 	c.remember(shown)

@@ -41,8 +41,8 @@ type userInfo struct {
 }
 
 type userPermissions struct {
-	Publish   *userRules     `json:"publish,omitempty"`
-	Subscribe *userRules     `json:"subscribe,omitempty"`
+	Publish   userRules      `json:"publish"`
+	Subscribe userRules      `json:"subscribe"`
 	Responses *userResponses `json:"responses,omitempty"`
 }
 
@@ -73,7 +73,7 @@ func (u *userInfos) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	}{
 		Server: v.signature(),
 		Data: userInfo{
-			User: identity.User, Account: identity.Account, AccountName: identity.Account, UserName: identity.Name,
+			User: identity.ShownUser(), Account: identity.Account, AccountName: identity.Account, UserName: identity.Name,
 			Permissions: showPermissions(identity.Permissions),
 		},
 	}
@@ -107,16 +107,9 @@ func showPermissions(p *auth.Permissions) *userPermissions {
 		return nil
 	}
 	config := p.Config()
-	shown := &userPermissions{Publish: showRules(config.Publish), Subscribe: showRules(config.Subscribe)}
+	shown := &userPermissions{Publish: userRules(config.Publish), Subscribe: userRules(config.Subscribe)}
 	if r := config.Responses; r != nil {
 		shown.Responses = &userResponses{Max: r.Max, TTLNanos: r.ExpiresNanos}
 	}
 	return shown
-}
-
-func showRules(r auth.Rules) *userRules {
-	if len(r.Allow) == 0 && len(r.Deny) == 0 {
-		return nil
-	}
-	return &userRules{Allow: r.Allow, Deny: r.Deny}
 }
