@@ -15,7 +15,6 @@ const (
 	noLeafNodes = "there are no leaf nodes"
 	noOCSP      = "OCSP is refused"
 	noProxies   = "the PROXY protocol is refused"
-	noClaims    = "JWTs are shown by those who signed them; what follows from them is in other members"
 	noRoutePool = "servers are connected by one connection, which carries all accounts and has no permissions"
 	noOption    = "the option is refused"
 	noResponses = "open responses are not listed: their subjects are secrets"
@@ -41,14 +40,14 @@ func TestMonitoringHasAllMembers(t *testing.T) {
 		{want: server.Varz{}, got: flatVarz{}, known: map[string]string{
 			"gateway": noGateways, "leaf": noLeafNodes, "mqtt.tls_ocsp_peer_verify": noOCSP,
 			"ocsp_peer_cache": noOCSP, "tls_ocsp_peer_verify": noOCSP,
-			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies, "trusted_operators_claim": noClaims, "trusted_operators_jwt": noClaims,
+			"websocket.tls_ocsp_peer_verify": noOCSP, "proxies": noProxies,
 			"websocket.tls_pinned_certs": noOption, "write_timeout": noOption, "cluster.write_timeout": noOption,
 			"jetstream.config.compress_ok": "it belongs to the servers among themselves",
-			"jetstream.meta.rescue":        "a rescue ends with its request", "pinned_account_fails": noRoutePool,
-			"ip": "it is deprecated: host says the same", "gomemlimit": "the operator set it in the environment, and sees it there",
+			"jetstream.meta.rescue":        "a rescue ends with its request",
+			"ip":                           "it is deprecated: host says the same", "gomemlimit": "the operator set it in the environment, and sees it there",
 		}},
 		{want: server.Connz{}, got: connz{}, known: map[string]string{
-			"connections.jwt": noClaims, "connections.proxy": noProxies,
+			"connections.proxy": noProxies,
 		}},
 		{want: server.Routez{}, got: routez{}, known: map[string]string{
 			"import": noRoutePool, "export": noRoutePool, "routes.import": noRoutePool, "routes.export": noRoutePool, "routes.account": noRoutePool,

@@ -13,7 +13,6 @@ import (
 
 // clientKnown are the members of a client in an advisory that Weir does not have.
 var clientKnown = map[string]string{
-	"client.jwt":  "the claims of a user are for who signed them",
 	"client.alts": "it is for leaf nodes and gateways", "client.reply": "it is for requests that come by imports",
 	"client.nonce": "it is for callouts of authorization, which have it",
 }
