@@ -25,7 +25,7 @@ func (b *Broker) updateURLs() {
 	b.config.Sessions.WebURLs = b.connectURLs(b.config.WebURLs, func(p *peers.Peer) []string { return p.WebURLs })
 	b.config.Sessions.LeafURLs = b.connectURLs(b.config.LeafURLs, func(p *peers.Peer) []string { return p.LeafURLs })
 
-	// A leaf node before 2.15 takes an INFO without these for that of a client port.
+	// Like nats-server, a single hub names its own port.
 	if !b.together {
 		b.config.Sessions.LeafURLs = b.config.LeafURLs
 	}

@@ -365,3 +365,13 @@ func TestSingleHubNamesItsPortForOlderLeafNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestHubThatAdvertisesNothingSendsAnEmptyListForOlderLeafNodes(t *testing.T) {
+	address := newTestServer(t, true).start(`leafnodes { listen: "127.0.0.1:-1", no_advertise: true }`).addresses[auth.LeafNode]
+	sock := must(net.Dial("tcp", address))
+	info := must(bufio.NewReader(sock).ReadString('\n'))
+	must(0, sock.Close())
+	if !strings.Contains(info, `"leafnode_urls":[]`) {
+		t.Errorf("Weir sends %s", info)
+	}
+}

@@ -12,7 +12,7 @@ type LeafInfo struct {
 	// InfoOnConnect says that another INFO answers CONNECT.
 	InfoOnConnect bool `json:"info_on_connect,omitempty"`
 	// LeafURLs are the addresses (host:port) of all servers of the hub that take leaf nodes.
-	LeafURLs []string `json:"leafnode_urls,omitempty"`
+	LeafURLs []string `json:"leafnode_urls,omitzero"`
 	// WebURLs are the WebSocket addresses of the same servers.
 	WebURLs []string `json:"ws_connect_urls,omitempty"`
 	// Compression is the mode that the sender offers.

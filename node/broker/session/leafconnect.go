@@ -63,6 +63,10 @@ func (l *leaf) info() *wire.LeafInfo {
 	s, port := l.session, &l.session.config.LeafNodes
 	info := &wire.LeafInfo{Info: s.info(), InfoOnConnect: true, LeafURLs: s.config.LeafURLs, WebURLs: s.config.WebURLs}
 	info.Proto, info.AuthRequired, info.ConnectURLs, info.Host, info.Port = leafProtocol, true, nil, port.Host, port.Port
+	if info.LeafURLs == nil {
+		info.LeafURLs = []string{} // a leaf node before 2.15 takes an INFO without the list for that of a client port
+	}
+
 	direct := s.params.Way == auth.LeafNode // a WebSocket has negotiated TLS already
 	info.TLSRequired, info.TLSVerify, info.TLSAvailable = port.Protected && direct, port.Verify && direct, false
 	if s.connected {
