@@ -32,6 +32,8 @@ type side struct {
 	name    string
 	options Options
 	cluster *testbed.Cluster
+	// dialOptions is added to the leafnodes block of a spoke.
+	dialOptions string
 }
 
 // pair is a hub and a spoke.
@@ -46,7 +48,8 @@ type pair struct {
 
 // pairs returns the combinations of Weir and the reference server, Weir with itself first and the reference with itself last.
 func (o *LeafOptions) pairs() (all []*pair) {
-	kinds := []side{{name: "weir", options: o.Options}}
+	// nats-server keeps its default of a second, since 2.9 takes no fraction of one.
+	kinds := []side{{name: "weir", options: o.Options, dialOptions: `reconnect: "100ms"`}}
 	if o.Reference != "" {
 		kinds = append(kinds, side{name: "nats", options: Options{Binary: o.Reference}})
 	}
@@ -54,21 +57,23 @@ func (o *LeafOptions) pairs() (all []*pair) {
 		for _, spoke := range kinds {
 			all = append(all, &pair{
 				name: hub.name + "-hub+" + spoke.name + "-spoke",
-				hub:  side{name: "hub", options: hub.options}, spoke: side{name: "spoke", options: spoke.options},
+				hub:  side{name: "hub", options: hub.options}, spoke: side{name: "spoke", options: spoke.options, dialOptions: spoke.dialOptions},
 			})
 		}
 	}
 	return all
 }
 
-// start starts both sides. The caller calls stop even if it fails.
+// start starts both sides, with options that nats-server knows from 2.9 on. The caller calls stop even if it fails.
 func (p *pair) start(ctx context.Context, dir string, nodes int) error {
 	dir = filepath.Join(dir, p.name)
-	addresses, err := p.hub.start(ctx, dir, nodes, "")
-	if err != nil {
+	if err := p.hub.create(dir, nodes); err != nil {
 		return err
 	}
-	for i, address := range addresses {
+
+	var urls []string
+	for _, server := range p.hub.cluster.Servers {
+		address := server.Leaf
 		if !p.direct {
 			proxy, err := testbed.NewProxy(testbed.Loopback(0), address)
 			if err != nil {
@@ -77,28 +82,33 @@ func (p *pair) start(ctx context.Context, dir string, nodes int) error {
 			p.proxies = append(p.proxies, proxy)
 			address = proxy.Address()
 		}
-		addresses[i] = strconv.Quote("nats-leaf://" + address)
-	}
-	// Discovered addresses would bypass the proxies.
-	remote := fmt.Sprintf("{ urls: [%s], ignore_discovered_servers: true, %s }", strings.Join(addresses, ", "), p.linkOptions)
-	_, err = p.spoke.start(ctx, dir, nodes, remote)
-	return err
-}
+		urls = append(urls, strconv.Quote("nats-leaf://"+address))
 
-// start starts the servers of a side and returns the addresses of their leaf node ports.
-func (s *side) start(ctx context.Context, dir string, nodes int, remotes string) (addresses []string, err error) {
-	s.cluster, err = newCluster(&s.options, filepath.Join(dir, s.name), nodes, s.name)
-	if err != nil {
-		return nil, err
-	}
-	for _, server := range s.cluster.Servers {
-		addresses = append(addresses, server.Leaf)
-		settings := fmt.Sprintf("leafnodes { listen: %q, reconnect: \"100ms\", remotes: [%s] }", server.Leaf, remotes)
-		if err := server.Configure(settings); err != nil {
-			return nil, err
+		// A spoke that learned the server's own address would bypass the proxy.
+		if err := server.Configure(fmt.Sprintf("leafnodes { listen: %q, advertise: %q }", server.Leaf, address)); err != nil {
+			return err
 		}
 	}
-	return addresses, startAll(ctx, s.cluster)
+	if err := startAll(ctx, p.hub.cluster); err != nil {
+		return err
+	}
+
+	if err := p.spoke.create(dir, nodes); err != nil {
+		return err
+	}
+	remote := fmt.Sprintf("{ urls: [%s], %s }", strings.Join(urls, ", "), p.linkOptions)
+	for _, server := range p.spoke.cluster.Servers {
+		if err := server.Configure(fmt.Sprintf("leafnodes { remotes: [%s], %s }", remote, p.spoke.dialOptions)); err != nil {
+			return err
+		}
+	}
+	return startAll(ctx, p.spoke.cluster)
+}
+
+// create picks the ports of a side, which other programs can take until it starts.
+func (s *side) create(dir string, nodes int) (err error) {
+	s.cluster, err = newCluster(&s.options, filepath.Join(dir, s.name), nodes, s.name)
+	return err
 }
 
 func (p *pair) stop() {

@@ -4,6 +4,7 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -117,19 +118,37 @@ func (f *flow) createStreams(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, err := across.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".store"}, Replicas: replicas}); err != nil {
+	// This may be a second attempt, and a cluster of nats-server 2.9 does not create the same stream twice.
+	ensure := func(js jetstream.JetStream, config jetstream.StreamConfig) error {
+		_, err := js.Stream(ctx, config.Name)
+		if errors.Is(err, jetstream.ErrStreamNotFound) {
+			_, err = js.CreateStream(ctx, config)
+		}
 		return err
 	}
-	// With a history, a put that the link doubles does not replace itself.
-	if f.bucket, err = across.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, History: 2, Replicas: replicas}); err != nil {
+
+	if err := ensure(across, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".store"}, Replicas: replicas}); err != nil {
 		return err
 	}
+	if f.bucket, err = across.KeyValue(ctx, name); errors.Is(err, jetstream.ErrBucketNotFound) {
+		// With a history, a put that the link doubles does not replace itself.
+		f.bucket, err = across.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: name, History: 2, Replicas: replicas})
+	}
+	if err != nil {
+		return err
+	}
+
 	origin := &jetstream.StreamSource{Name: name, External: &jetstream.ExternalStream{APIPrefix: "$JS." + name + ".API"}}
-	if _, err := f.near[0].CreateStream(ctx, jetstream.StreamConfig{Name: "mirror", Mirror: origin, Replicas: replicas}); err != nil {
-		return err
+	for _, config := range []jetstream.StreamConfig{
+		{Name: "mirror", Mirror: origin, Replicas: replicas},
+		{Name: "source", Sources: []*jetstream.StreamSource{origin}, Replicas: replicas},
+	} {
+		f.log.Configure(&config)
+		if err := ensure(f.near[0].JS, config); err != nil {
+			return err
+		}
 	}
-	_, err = f.near[0].CreateStream(ctx, jetstream.StreamConfig{Name: "source", Sources: []*jetstream.StreamSource{origin}, Replicas: replicas})
-	return err
+	return nil
 }
 
 // start runs each kind of operation on a goroutine of its own until ctx ends.
