@@ -3,6 +3,8 @@ package backup
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -41,6 +43,29 @@ func TestAnotherOriginExpiresNothing(t *testing.T) {
 		if got := must(r.Numbers(s.ctx)); got[0] != 4 {
 			t.Errorf("the points are %v", got)
 		}
+	})
+}
+
+func TestRunWithoutAPointIsNoSuccessForTheAlert(t *testing.T) {
+	simulate(t, func(t *testing.T, s *site, _ *memoryStore, r *points.Repository) {
+		file := filepath.Join(t.TempDir(), "backup.prom")
+		writesMetrics := func(s *site) bool {
+			open := func(context.Context) (*points.Repository, error) { return r, nil }
+			check((&Schedule{Options: *s.options(0), Open: open, MetricsFile: file}).Run(s.ctx))
+			return os.Remove(file) == nil
+		}
+
+		s.create("S", `"subjects":["s"]`)
+		if !writesMetrics(s) {
+			t.Error("a run that made a point is not reported")
+		}
+
+		wiped := newSite(t, weirtest.Start(t, weirtest.Seed(2)))
+		wiped.PowerCut() // simulated servers have the same id until they restart
+		if writesMetrics(wiped) {
+			t.Error("a run that made no point is reported as a success")
+		}
+		wiped.expect(t, "NO POINT")
 	})
 }
 

@@ -79,8 +79,22 @@ type run struct {
 // Run makes a point, and deletes those that have expired. A stream that cannot be read stays as the previous point has it, and the error is
 // then ErrIncomplete.
 func Run(ctx context.Context, repository *points.Repository, o *Options) error {
+	_, err := runAndCollect(ctx, repository, o)
+	return err
+}
+
+// runAndCollect is Run, and also reports whether the repository is up to date.
+func runAndCollect(ctx context.Context, repository *points.Repository, o *Options) (current bool, _ error) {
 	retention, err := makePoint(ctx, repository, o)
-	return errors.Join(err, collect(ctx, repository, retention))
+	return err == nil, errors.Join(failure(err), collect(ctx, repository, retention))
+}
+
+// failure returns the error of makePoint, unless that only says that a server without streams got no point.
+func failure(err error) error {
+	if errors.Is(err, errNothingToSave) {
+		return nil
+	}
+	return err
 }
 
 func collect(ctx context.Context, repository *points.Repository, retention points.Retention) error {
@@ -118,7 +132,7 @@ func makePoint(ctx context.Context, repository *points.Repository, o *Options) (
 			return r.retention(), err
 		case errors.Is(err, errNothingToSave):
 			o.Out.say("NO POINT: %v, so point %d stays the newest and none expires; --same-origin makes an empty one", errNothingToSave, draft.Number-1)
-			return retention, nil
+			return retention, errNothingToSave
 		case isFull && attempt == 1 && o.Keep > 0:
 			o.Out.say("%s is full; the expired points are deleted first", repository)
 			if failed := collect(ctx, repository, r.retention()); failed != nil {

@@ -75,10 +75,10 @@ func (s *Schedule) fail(ctx context.Context, err error) {
 	}
 }
 
-// advance is Run, but with an interval it does not wait for old points to be deleted.
-func (s *Schedule) advance(ctx context.Context, repository *points.Repository) error {
+// advance is runAndCollect, but with an interval it does not wait for old points to be deleted.
+func (s *Schedule) advance(ctx context.Context, repository *points.Repository) (current bool, _ error) {
 	if s.Every == 0 {
-		return Run(ctx, repository, &s.Options)
+		return runAndCollect(ctx, repository, &s.Options)
 	}
 
 	retention, err := makePoint(ctx, repository, &s.Options)
@@ -88,7 +88,7 @@ func (s *Schedule) advance(ctx context.Context, repository *points.Repository) e
 		}
 		return nil
 	})
-	return err
+	return err == nil, failure(err)
 }
 
 func (s *Schedule) runOnce(ctx context.Context) (err error) {
@@ -99,7 +99,8 @@ func (s *Schedule) runOnce(ctx context.Context) (err error) {
 	}
 
 	began := time.Now()
-	if err := s.advance(ctx, s.repository); err != nil {
+	// A job that is aimed at a wiped server makes no points, and its alert must notice.
+	if current, err := s.advance(ctx, s.repository); err != nil || !current {
 		return err
 	}
 	s.lastSuccess.Set(float64(began.Unix()))
