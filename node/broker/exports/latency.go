@@ -93,7 +93,8 @@ func (v *service) reportSuccess(m *measurement, by ident.Conn) {
 	if e.Responder != nil {
 		way = e.Responder.RTT
 	}
-	e.Service, e.Total = max(took-way, 0), took
+	e.Service = max(took-way, 0) // the round trip is an estimate, and may be longer than it all took
+	e.Total = e.Service + way
 	if m.requestor != nil {
 		e.Total += m.requestor.RTT
 	}

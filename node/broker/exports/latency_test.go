@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/node/broker/subs"
+	"weir/spec/ident"
 )
 
 // TestLatenciesAreReported asks a service that is slow, then one that does not answer, one that is not there, and one that can not answer.
@@ -47,6 +48,28 @@ func TestLatenciesAreReported(t *testing.T) {
 	}
 	if want := "503 Service Unavailable 0, 200  7, 400 Bad Request 0, 408 Request Timeout 0, 504 Service Timeout 0"; strings.Join(got, ", ") != want {
 		t.Errorf("got  %s\nwant %s", strings.Join(got, ", "), want)
+	}
+}
+
+// TestPartsOfALatencyAddUp has a responder whose last round trip took longer than this whole request.
+func TestPartsOfALatencyAddUp(t *testing.T) {
+	s := newStage(t, Export{Kind: Service, Subject: "help.*", Latency: &Latency{Subject: "lat", Percent: 100}})
+	s.services.describe = func(ident.Conn, bool) []byte { return []byte(`{"rtt":10}`) }
+	var e latencyEvent
+	s.listen(s.serves, "lat", func(m *subs.Message) {
+		if err := json.Unmarshal(m.Payload, &e); err != nil {
+			t.Fatal(err)
+		}
+	})
+	s.listen(s.asks, "inbox.*", nil)
+	s.listen(s.serves, "help.>", func(m *subs.Message) {
+		s.step.Mono += 7
+		publish(s.serves, string(m.Reply), "", "1")
+	})
+
+	publish(s.asks, "ask.me", "inbox.1", "")
+	if e.Status != 200 || e.Service != 0 || e.Total != 20 {
+		t.Errorf("two round trips of 10 give %+v", e)
 	}
 }
 
