@@ -39,7 +39,15 @@ type rule struct {
 	pattern string
 	// queue is a literal or a pattern; empty when the entry names no group.
 	queue string
+	// implied is set if it follows from another rule, and is not configured.
+	implied bool
 }
+
+// The server repeats the births of Sparkplug B, which are among sparkplugSubjects, with certificatePrefix before their subjects.
+const (
+	sparkplugSubjects = "spBv1//0.>"
+	certificatePrefix = "$sparkplug.certificates."
+)
 
 // Permissions are a client's compiled publish and subscribe rules. They are immutable.
 type Permissions struct {
@@ -68,9 +76,20 @@ func NewPermissions(config PermissionsConfig) (*Permissions, error) {
 			*list.rules = append(*list.rules, r)
 		}
 	}
+	p.subscribeDeny = append(p.subscribeDeny, deniedCertificates(p.subscribeDeny)...)
 	p.publishesAll = len(p.publishAllow) == 0 && config.Responses == nil
 	p.subscribesAll = len(p.subscribeAllow) == 0
 	return p, nil
+}
+
+// deniedCertificates returns the rules that keep a client from reading in a certificate the birth that it is denied.
+func deniedCertificates(deny []rule) (implied []rule) {
+	for _, r := range deny {
+		if births, overlaps := subject.Intersection(r.pattern, sparkplugSubjects); overlaps {
+			implied = append(implied, rule{pattern: certificatePrefix + births, queue: r.queue, implied: true})
+		}
+	}
+	return implied
 }
 
 func parseRule(entry string, queues bool) (rule, error) {
@@ -221,7 +240,9 @@ func (p *Permissions) SubscribeChecksum() (sum uint32) {
 		sum += crc32.ChecksumIEEE([]byte("allow " + r.pattern + " " + r.queue))
 	}
 	for _, r := range p.subscribeDeny {
-		sum += crc32.ChecksumIEEE([]byte("deny " + r.pattern + " " + r.queue))
+		if !r.implied {
+			sum += crc32.ChecksumIEEE([]byte("deny " + r.pattern + " " + r.queue))
+		}
 	}
 	return sum
 }

@@ -139,6 +139,7 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		{Name: "responder", Password: "responder", Account: "A", Permissions: permissions(auth.PermissionsConfig{Responses: &auth.DefaultResponses})},
 		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed,
 		{Name: "sensor", Password: "sensor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Publish: auth.Rules{Allow: []string{"spBv1//0.>"}}})},
+		{Name: "visitor", Password: "visitor", Account: "A", Permissions: permissions(auth.PermissionsConfig{Subscribe: auth.Rules{Deny: []string{"*.secret.>"}}})},
 		{Name: "sys", Password: "sys", Account: "$SYS"},
 	}})
 	if err != nil {
