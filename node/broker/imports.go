@@ -20,7 +20,9 @@ func (b *Broker) describeToService(client ident.Conn, share bool) []byte {
 	if c == nil {
 		return nil
 	}
+
 	info := describe(c.session, &b.config.Sessions.Info)
+	info.User = c.session.Identity().User // services trust it, and the name that is shown may be the client's own choice
 	if !share {
 		info = &advisory.ClientInfo{Account: info.Account, RTT: info.RTT}
 	}

@@ -417,3 +417,25 @@ func TestUserWhomTheCalloutDoesNotNameKeepsItsLoginName(t *testing.T) {
 		}
 	})
 }
+
+func TestServiceIsNotToldANameThatNobodyHasVerified(t *testing.T) {
+	s, issuer := newTestServer(t, true), newKey(nkeys.CreateAccount)
+	s.start(fmt.Sprintf(`accounts {
+			A { users: [ {user: s, password: s} ], exports: [ {service: who} ] }
+			B { imports: [ {service: {account: A, subject: who}, share: true} ] }
+		}
+		authorization { timeout: 30, auth_callout { issuer: %s, account: A, auth_users: [s] } }`, issuer.public))
+	service := s.connect(nats.UserInfo("s", "s"))
+	requests, key := must(service.SubscribeSync("who")), make(chan string, 1)
+	serveCallout(service, issuer, func(request *jwt.AuthorizationRequestClaims) string {
+		key <- request.UserNkey
+		user := jwt.NewUserClaims(request.UserNkey)
+		user.Audience = "B"
+		return issuer.signs(user)
+	})
+
+	must(0, s.connect(nats.UserInfo("admin", "")).Publish("who", nil))
+	if info := must(requests.NextMsg(patience)).Header.Get("Nats-Request-Info"); !strings.Contains(info, `"user":"`+<-key+`"`) {
+		t.Errorf("the service is told %s", info)
+	}
+}
