@@ -71,7 +71,9 @@ func newImportRig(t *testing.T, imports ...exports.Import) *rig {
 		c.JetStream.Domain, c.SystemAccount, c.Auth, c.Linked = "hub", "SYS", users, true
 		c.Accounts = []engine.Account{{Name: "A", JetStream: new(jsapi.Unlimited())}, {Name: "B"}, {Name: "SYS"}}
 		c.Shared = []exports.Account{
-			{Name: "A", Exports: []exports.Export{{Kind: exports.Service, Subject: ">", Responses: exports.Streamed}}},
+			{Name: "A", Exports: []exports.Export{
+				{Kind: exports.Service, Subject: ">", Responses: exports.Streamed}, {Kind: exports.Service, Subject: "single", Responses: exports.Single},
+			}},
 			{Name: "B", Imports: imports},
 		}
 	})

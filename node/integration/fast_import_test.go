@@ -50,6 +50,23 @@ func TestFastBatchCrossesAnImport(t *testing.T) {
 	}
 }
 
+func TestFastBatchGetsAllAnswersOfASingletonExport(t *testing.T) {
+	r := newImportRig(t, exports.Import{Subject: "single"})
+	r.api("STREAM.CREATE.S", `{"name":"S","subjects":["single"],"allow_batched":true}`)
+
+	r.pub(2, "single", "in.id.1.fail.1.0.$FI", "one")
+	r.sleep(gatherNanos)
+	if got := r.read(2); !strings.Contains(got, `"seq":0`) || !strings.Contains(got, `"seq":1`) {
+		t.Errorf("the first message, which fills the flow, gets %q", got)
+	}
+
+	r.pub(2, "single", "in.id.1.fail.3.1.$FI", "three")
+	r.sleep(gatherNanos)
+	if got := r.read(2); !strings.Contains(got, `"type":"gap"`) || !strings.Contains(got, `"batch":"id","count":1`) {
+		t.Errorf("a gap, which ends the batch, gets %q", got)
+	}
+}
+
 // TestFastBatchCrossesAnImportOfNATSServer sends what a leaf node makes of a batch that has passed one of its service imports.
 func TestFastBatchCrossesAnImportOfNATSServer(t *testing.T) {
 	r := newFastImportRig(t)

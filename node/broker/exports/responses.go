@@ -73,7 +73,11 @@ func (v *service) expect(from, to *subs.Table, reply []byte) *response {
 		v.forget(v.oldest())
 	}
 	r := &response{service: v, kind: v.Export.Responses, from: from, to: to, reply: bytes.Clone(reply), usedAt: now}
-	r.subject = s.prefix + s.token(12) + fastBatchTail(reply)
+	tail := fastBatchTail(reply)
+	if tail != "" {
+		r.kind = Streamed // one message can get several answers, such as a gap and the end of the batch
+	}
+	r.subject = s.prefix + s.token(12) + tail
 	assert.True(s.pending[r.subject] == nil, "reply subjects of services are unique")
 	r.element = v.open.PushBack(r)
 	s.pending[r.subject] = r
