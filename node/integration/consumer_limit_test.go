@@ -51,6 +51,7 @@ func TestConsumersCountInTheirOwnTier(t *testing.T) {
 		{"durables first", map[string]int{"R1": 2, "R3": 1}, 0, []int{3, 0, 1, 1, 1}, map[string]int{"R1": 2, "R3": 1}},
 		{"unlimited watchers", map[string]int{"R1": -1, "R3": 1}, 0, []int{1, 3, 1, 3, 1}, map[string]int{"R1": 3, "R3": 1}},
 		{"no tier for watchers", map[string]int{"R3": 2}, 0, []int{1, 1, 1}, map[string]int{"R3": 2}},
+		{"no tier for the first ones", map[string]int{"R3": 2}, 0, []int{1, 3, 1, 3}, map[string]int{"R3": 2}},
 		{"previous version", map[string]int{"R1": 2, "R3": 1}, rules.Previous, []int{3, 1}, map[string]int{"R1": 0, "R3": 1}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -82,5 +83,24 @@ func TestConsumersCountInTheirOwnTier(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestBorrowedPlacesCountInTheTierOfTheStream(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) {
+		config.JetStream.Limits.Account.Tiers = map[string]jsapi.AccountLimits{
+			"R1": {MaxStore: -1, MaxMemory: -1, MaxConsumers: 1}, "R3": {MaxStore: -1, MaxMemory: -1, MaxConsumers: 3},
+		}
+	})
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"did_create":true`)
+
+	// The second and the third borrow a place, which leaves one.
+	for i, replicas := range []int{1, 1, 1, 3, 3} {
+		want := `"created"`
+		if i == 4 {
+			want = `"err_code":10026`
+		}
+		body := fmt.Sprintf(`{"stream_name":"S","config":{"durable_name":"c%d","ack_policy":"explicit","num_replicas":%d}}`, i, replicas)
+		c.expect(0, fmt.Sprint("$JS.API.CONSUMER.CREATE.S.c", i), body, want)
 	}
 }

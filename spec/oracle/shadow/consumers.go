@@ -2,7 +2,6 @@ package shadow
 
 import (
 	"cmp"
-
 	"fmt"
 
 	"weir/model/command"

@@ -174,17 +174,40 @@ func (c *call) consumerLimit(s Stream, account *jsapi.Limits) consumerLimit {
 		}
 		return limit
 	}
-	inTier := 0
+	inTier := map[int]int{}
 	for _, state := range s.Consumers() {
-		if other := state.Config(); !copies(other) && other.TierOn(stream) == own.Tier {
-			inTier++
+		if other := state.Config(); !copies(other) {
+			inTier[other.TierOn(stream)]++
 		}
 	}
-	if inTier >= limit.most {
+	if own.Tier == c.limits.Tier {
+		borrowed, hasLower := borrowedPlaces(account, own.Tier, inTier)
+		if !hasLower {
+			return ofStream
+		}
+		limit.most -= borrowed
+	}
+	if inTier[own.Tier] >= limit.most {
 		return ofStream
 	}
 	limit.tier = own.Tier
 	return limit
+}
+
+// borrowedPlaces returns how many consumers of a stream hold a place in its tier because their own is missing or full, and whether the
+// account has any lower tier.
+func borrowedPlaces(account *jsapi.Limits, streamTier int, inTier map[int]int) (borrowed int, hasLower bool) {
+	for tier := 1; tier < streamTier; tier++ {
+		lower, missing := account.For(tier)
+		switch {
+		case missing != nil:
+			borrowed += inTier[tier]
+		case lower.Account.MaxConsumers > 0:
+			borrowed += max(inTier[tier]-lower.Account.MaxConsumers, 0)
+		}
+		hasLower = hasLower || missing == nil
+	}
+	return borrowed, hasLower
 }
 
 // checkLive runs the checks that depend on soft state: a bound push consumer cannot change its deliver subject, and an account may allow
