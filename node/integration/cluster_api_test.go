@@ -478,3 +478,20 @@ func TestARestoredStreamHasALeaderOnlyOnceItExists(t *testing.T) {
 		t.Errorf("after the upload: %q", got)
 	}
 }
+
+func TestRepeatedStepDownsReachEveryReplica(t *testing.T) {
+	for _, replicas := range []int{3, 5} {
+		c := newCluster(t, replicas)
+		c.create("S", replicas)
+
+		led := map[string]bool{}
+		for range replicas {
+			var done jsapi.SuccessResponse
+			c.ask(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", &done)
+			led[c.leaderOf("S")] = true
+		}
+		if len(led) != replicas {
+			t.Errorf("after %d step-downs only %v have led", replicas, led)
+		}
+	}
+}

@@ -174,7 +174,11 @@ func (h *handovers) review(g *Group, known succession.Handicaps, preferred ident
 // successor returns the Raft id of the best other member, even if it is worse than this leader, or 0. Unless on is 0, only that server counts.
 func (h *handovers) successor(g *Group, on ident.Server) uint64 {
 	others := slices.DeleteFunc(h.candidates(g), func(m succession.Member) bool { return on != 0 && m.Server != on })
-	best, _ := succession.Best(others, 0)
+
+	// Equal members take turns in a ring, so that repeated step-downs reach each of them.
+	slices.SortFunc(others, func(a, b succession.Member) int { return cmp.Compare(a.ID, b.ID) })
+	next := slices.IndexFunc(others, func(m succession.Member) bool { return m.ID > g.Replica.ID() })
+	best, _ := succession.Best(others, uint64(max(next, 0)))
 	return best.ID
 }
 
