@@ -373,6 +373,9 @@ func (l *Log) releaseSegments() error {
 	return nil
 }
 
+// MayHold reports whether the log has the group, or damage that may hide it.
+func (l *Log) MayHold(id ident.Group) bool { return l.incomplete || l.groups[id] != nil }
+
 // Stats returns the counters.
 func (l *Log) Stats() Stats {
 	s := l.stats

@@ -105,10 +105,11 @@ const MergedBytesMax = 16 << 20
 
 // merge gathers writes for appends in each of which a group occurs once, as the log wants it.
 type merge struct {
-	writes []wal.Write
-	at     map[ident.Group]int
-	bytes  int
-	single bool // writes is the caller's slice, which is not to be changed
+	writes  []wal.Write
+	at      map[ident.Group]int
+	bytes   int
+	single  bool // writes is the caller's slice, which is not to be changed
+	omitted bool // omitEnded has removed writes
 }
 
 // add takes the writes of one operation; false means that they do not go together with the ones before. The first
@@ -193,8 +194,44 @@ func (m *merge) put(w *wal.Write) {
 	joined.Compact = max(joined.Compact, w.Compact)
 }
 
-// append appends everything, starting a further append wherever a group comes a second time.
+// append appends everything that makes a difference to the log.
 func (m *merge) append(log *wal.Log) error {
+	m.omitEnded(log)
+	if err := m.appendAll(log); err != nil || !m.omitted {
+		return err
+	}
+	return log.Sync() // as a drop does in lazy mode
+}
+
+// omitEnded removes the writes of groups that end before the log has them.
+//
+// A start that replays the catalog creates and drops again each stream that was deleted since the catalog's checkpoint. There may be
+// thousands. Each would cost a sync, and together they would not fit into the room that the log keeps for a full disk.
+func (m *merge) omitEnded(log *wal.Log) {
+	var ends map[ident.Group]int // the position after the last drop
+	for i := range m.writes {
+		if w := &m.writes[i]; w.Drop && !log.MayHold(w.Group) {
+			if ends == nil {
+				ends = map[ident.Group]int{}
+			}
+			ends[w.Group] = i + 1
+		}
+	}
+	if ends == nil {
+		return
+	}
+
+	var needed []wal.Write
+	for i, w := range m.writes {
+		if i >= ends[w.Group] {
+			needed = append(needed, w)
+		}
+	}
+	m.writes, m.omitted = needed, true
+}
+
+// appendAll starts a further append wherever a group comes a second time.
+func (m *merge) appendAll(log *wal.Log) error {
 	if m.single || distinct(m.writes) {
 		return log.Append(m.writes)
 	}
