@@ -15,15 +15,26 @@ type BlockInfo struct {
 	contents catalog
 	usage    usage
 	form     *form
+	unsaved  bool // LoadForRepair has sealed it, which the checkpoint does not know
 }
 
 // Load checks that the blocks of a checkpoint are there. Of a sealed block it reads the header, and the footer only if the header is not
 // as expected or the state lacks the sequences. It scans a block that is unsealed. The error wraps ErrCorrupt if it finds a block missing
 // or too damaged to use. Other damage shows when a message is read or scrubbed.
 func (f *Files) Load(states []BlockState) ([]BlockInfo, error) {
+	return f.loadEach(states, f.load)
+}
+
+// LoadForRepair is like Load, but also accepts a block in which the messages cannot be found, if its state says which they are. That block
+// counts as sealed, with a damaged footer: reading any of its messages fails, until another replica's block replaces it.
+func (f *Files) LoadForRepair(states []BlockState) ([]BlockInfo, error) {
+	return f.loadEach(states, f.loadDamaged)
+}
+
+func (f *Files) loadEach(states []BlockState, load func(*BlockState) (BlockInfo, error)) ([]BlockInfo, error) {
 	infos := make([]BlockInfo, 0, len(states))
 	for i := range states {
-		info, err := f.load(&states[i])
+		info, err := load(&states[i])
 		if err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
@@ -54,6 +65,22 @@ func (f *Files) load(s *BlockState) (BlockInfo, error) {
 		f.doomed[s.ID] = true
 	}
 	return newBlockInfo(s, form, found), nil
+}
+
+func (f *Files) loadDamaged(s *BlockState) (BlockInfo, error) {
+	info, err := f.load(s)
+	// The state of a sparse block counts messages, not sequences, and an old block cannot be mended.
+	if !errors.Is(err, ErrCorrupt) || IsMissing(err) || s.Sparse || s.old() {
+		return info, err
+	}
+
+	sealed := *s
+	sealed.Sealed = true
+	f.forms[s.ID] = formOf(s.secret, f.group, s.ID)
+	f.doomed[s.ID] = true // the file may go on with later messages, where no erase would find them
+	info = newBlockInfo(&sealed, f.forms[s.ID], table{})
+	info.unsaved = !s.Sealed
+	return info, nil
 }
 
 // looksRight reports whether a file has the header and the length that its state says.

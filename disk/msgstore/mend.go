@@ -29,8 +29,8 @@ func (f *Files) ReadWhatIsLeft(id BlockID, offset int64, p []byte) error {
 
 	failures := 0
 	for sector := range slices.Chunk(p, sectorBytes) {
-		if failures >= badSectors || f.ReadRange(id, offset, sector) != nil {
-			clear(sector)
+		clear(sector) // first, so that the end of a file without its footer stays
+		if failures < badSectors && f.ReadRange(id, offset, sector) != nil {
 			failures++
 		}
 		offset += sectorBytes

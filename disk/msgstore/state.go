@@ -466,6 +466,6 @@ func (b *BlockInfo) block() *block {
 	return &block{
 		catalog: b.contents.frozen(), usage: b.usage, form: b.form, erased: s.erased, tainted: s.tainted,
 		memory: memory{base: s.Size, tail: s.Size}, written: s.Size, stable: s.Sealed,
-		dirty: b.form.secret != s.secret, // the state is that of another replica
+		dirty: b.unsaved || b.form.secret != s.secret, // with another secret, the state is that of another replica
 	}
 }

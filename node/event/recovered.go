@@ -40,6 +40,9 @@ type Group struct {
 	Damage error
 	// Incomplete says that the Damage is a missing log or missing files, which a crash during the group's removal leaves too.
 	Incomplete bool
+	// Repairable says that the Damage is confined to the messages in some blocks. The other fields are complete, so a replica that can
+	// get those messages from others may run.
+	Repairable bool
 }
 
 // Replayer is the storage of an engine that is being created, for groups with Log.Unread. Nothing else runs yet, so its calls may block.

@@ -71,6 +71,57 @@ func TestTwoDamagedReplicasMendEachOther(t *testing.T) {
 	}
 }
 
+// TestReplicasThatStartDamagedMendEachOther hides where the messages of the last block are, on one server or both.
+func TestReplicasThatStartDamagedMendEachOther(t *testing.T) {
+	for _, kind := range []memfs.Rot{memfs.RotZeros, memfs.RotNoise, memfs.RotUnreadable} {
+		for _, seqs := range [][]int{{1}, {1, markedMessages - 1}, {markedMessages - 1, 1}} {
+			t.Run(fmt.Sprint(kind, seqs), func(t *testing.T) {
+				c := markedPair(t)
+				var log strings.Builder
+				for i, seq := range seqs {
+					c.damageMessage(i, seq, kind)
+					c.rigs[i].logged = func(line event.LogLine) { log.WriteString(line.Text + "\n") }
+					if len(damagedGroups(t, c.rigs[i].disk)) != 1 {
+						t.Fatalf("a start would not notice the damage of server %d", i)
+					}
+				}
+
+				c.restartAll()
+				c.run(600)
+				if text := log.String(); strings.Count(text, "has been repaired") != len(seqs) || strings.Contains(text, "is stopped") {
+					t.Fatalf("the log says:\n%s", text)
+				}
+				c.expectMarked(1)
+				c.expect(0, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+				c.expectMarked(1)
+			})
+		}
+	}
+}
+
+// TestReplicasThatStartDamagedBeyondRepairGoOn loses the same message on both replicas. The second start finds the block sealed in the
+// checkpoint, and without a footer.
+func TestReplicasThatStartDamagedBeyondRepairGoOn(t *testing.T) {
+	c := markedPair(t)
+	for i := range c.rigs {
+		c.damageMessage(i, 1, memfs.RotZeros)
+	}
+
+	last := markedMessages
+	for range 2 {
+		c.restartAll()
+		for range 5 {
+			last++
+			c.expect(0, "S", marked(last), fmt.Sprintf(`"seq":%d`, last))
+		}
+		c.run(300)
+
+		c.expect(0, "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`, "message cannot be read")
+		c.expect(0, "$JS.API.STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, markedMessages+1), `"data"`)
+		c.expect(0, "$JS.API.STREAM.INFO.S", "", fmt.Sprintf(`"messages":%d,`, last))
+	}
+}
+
 // TestDamageBeyondRepairCostsNoOtherMessage loses message 1 on both replicas, and another on each. Neither replica may be removed then.
 func TestDamageBeyondRepairCostsNoOtherMessage(t *testing.T) {
 	c := markedPair(t)

@@ -150,10 +150,12 @@ func (gs *Groups) noteStopped(g *Group) {
 
 // startStream creates the state machine and the message index of a stream, and starts its replica.
 func (gs *Groups) startStream(g *Group, found *event.Group) error {
+	// A stopped replica can only be replaced, which takes a majority without it, and an intact one among them.
+	repairable := found != nil && found.Repairable && gs.config.clustered() && len(g.Entry.Replicas) > 1
 	switch {
 	case g.Account == nil || g.Account.limits == nil:
 		return errNoStorage
-	case found != nil && found.Damage != nil:
+	case found != nil && found.Damage != nil && !repairable:
 		return found.Damage
 	}
 	initial, err := initialStateOf(g.Entry, gs.config.Server, found)
@@ -179,6 +181,9 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	gs.checkpointer.resumeErasures(g, found)
 	if found != nil && found.Unremoved {
 		gs.checkpointer.force(g)
+	}
+	if found != nil && found.Damage != nil {
+		gs.repairs.Failed(g.ID, found.Damage)
 	}
 	gs.raiseStream(g)
 	gs.capture(g)

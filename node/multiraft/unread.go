@@ -115,7 +115,7 @@ func (gs *Groups) readRemaining() {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(waiting)) {
-		if found := waiting[id]; found.Log.Unread != nil && found.Damage == nil {
+		if found := waiting[id]; found.Log.Unread != nil && (found.Damage == nil || found.Repairable) {
 			found.Log.Entries = gs.unreadFrom(found, found.Checkpoint.Index)
 			found.Log.Unread = nil
 		}

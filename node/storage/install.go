@@ -125,7 +125,7 @@ func (s *Storage) finishInstall(id ident.Group, g *groupFiles, st *staging, stat
 		return nil, err
 	}
 	installed := &event.Group{ID: id, Log: wal.Group{ID: id}, NextBlock: 1, Checkpoint: state}
-	if err := loadBlocks(fresh, installed); err != nil {
+	if err := loadBlocks(fresh.Load, installed); err != nil {
 		return nil, err
 	}
 	var ids []msgstore.BlockID

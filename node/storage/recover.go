@@ -106,9 +106,13 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	if err == nil {
 		err = s.resumeInstall(log.ID, files, &state)
 	}
+	var blockDamage error
 	if err == nil {
 		g.Checkpoint = state
-		err = loadBlocks(files.blocks, &g)
+		err = loadBlocks(files.blocks.Load, &g)
+		if errors.Is(err, msgstore.ErrCorrupt) && loadBlocks(files.blocks.LoadForRepair, &g) == nil {
+			blockDamage, err = err, nil
+		}
 	}
 	if err == nil {
 		err = s.recoverDrafts(files, &g, drafts)
@@ -125,6 +129,9 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	if err != nil && g.Damage == nil {
 		g.Damage, g.Incomplete = err, noCheckpoint || msgstore.IsMissing(err)
 	}
+	if blockDamage != nil && g.Damage == nil {
+		g.Damage, g.Repairable = blockDamage, true
+	}
 	return g
 }
 
@@ -140,13 +147,13 @@ func isDamage(err error) bool {
 }
 
 // loadBlocks finds the message blocks that a checkpoint refers to.
-func loadBlocks(files *msgstore.Files, g *event.Group) error {
+func loadBlocks(load func([]msgstore.BlockState) ([]msgstore.BlockInfo, error), g *event.Group) error {
 	states, next, err := msgstore.DecodeState(event.IndexState(&g.Checkpoint))
 	if err != nil {
 		return fmt.Errorf("%w: %w", checkpoint.ErrCorrupt, err)
 	}
 	g.NextBlock = next
-	g.Blocks, err = files.Load(states)
+	g.Blocks, err = load(states)
 	return err
 }
 

@@ -18,8 +18,7 @@ import (
 // replicas must mend each other with few changes of leader.
 var RotRow = scenario.Row{
 	Name: "mutual-repair", PerMille: 25, Nodes: servers, Alone: true, Draw: drawRot, Start: startRot,
-	// A start stops a replica whose last block is damaged. With the others damaged too, only the operator can then help.
-	UnderFaults: scenario.UnderFaults{Span: 15 * time.Second, KeepsClients: true, Progress: []string{"leader-bounces"}},
+	UnderFaults: scenario.UnderFaults{Span: 15 * time.Second, Progress: []string{"leader-bounces"}},
 }
 
 const (
