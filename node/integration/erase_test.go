@@ -2,10 +2,12 @@ package integration
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
 	"weir/disk/vfs"
+	"weir/model/meta"
 	"weir/node/multiraft"
 )
 
@@ -63,5 +65,35 @@ func TestDeletedMessageIsOverwrittenUnlessItNeedNotBe(t *testing.T) {
 	r.pub(2, "$JS.API.STREAM.MSG.GET.S", "in.y", `{"seq":1}`)
 	if got := r.read(2); !strings.Contains(got, "cGxhaW4gdGhyZWU=") || !strings.Contains(got, `"err_code":10037`) {
 		t.Errorf("after the restart: %s", got)
+	}
+}
+
+// TestErasureCheckpointsNoEmptyReplica gives a server a new replica in place of one that had an erasure to finish, and no entry reaches it.
+// It need not have written to the log either, and a start would then take its checkpoint for the remains of a lost one.
+func TestErasureCheckpointsNoEmptyReplica(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 3)
+	c.expect(0, "S", "secret", `"seq"`)
+	c.expect(0, "$JS.API.STREAM.MSG.DELETE.S", `{"seq":1}`, `"success":true`)
+	c.expect(0, "$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["S"],"num_replicas":1}`, `"num_replicas":1`)
+	c.run(20)
+
+	holder := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup) != nil })
+	c.mute = meta.FirstGroup
+	c.expect(holder, "$JS.API.STREAM.UPDATE.S", `{"name":"S","subjects":["S"],"num_replicas":2}`, `"num_replicas":2`)
+	c.kill(holder)
+	c.run(400)
+
+	replicas := 0
+	for i, r := range c.rigs {
+		if r.replica(meta.FirstGroup) != nil {
+			replicas++
+		}
+		if files := r.disk.Files("data/groups/10"); i != holder && len(files) > 0 {
+			t.Errorf("server %d has written %v", i, files)
+		}
+	}
+	if replicas != 2 {
+		t.Errorf("%d servers have a replica, want 2", replicas)
 	}
 }

@@ -152,6 +152,11 @@ func (c *checkpointer) canSave(g *Group) bool {
 	if !c.groups.has(g) || g.Replica == nil || g.checkpointer.saving || c.snapshots.Installing(g.ID) || g.replaying() {
 		return false
 	}
+
+	// The log may not know a new replica yet, and a start would take its files for the remains of a lost one.
+	if g.Stream != nil && g.Replica.Applied().Index == 0 {
+		return false
+	}
 	return !g.Health.Stopped() && !g.Health.Doubtful() && c.unsaved(g)
 }
 
@@ -245,7 +250,7 @@ func (c *checkpointer) noteApplied(g *Group, bytes int) {
 	if g.checkpointer.firstUnsaved == 0 {
 		g.checkpointer.firstUnsaved = c.logBytes
 	}
-	// One that was forced during a replay was skipped.
+	// One that was forced during a replay, or before the first entry, was skipped.
 	if g.Replica.Checkpoints.UnsavedBytes() >= c.config.CheckpointBytes || g.checkpointer.forced && g.checkpointer.err == nil {
 		c.schedule(g)
 	}
