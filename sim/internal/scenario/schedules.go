@@ -224,7 +224,7 @@ func judgeSchedules(e *Env, final *SchedulesFinal) {
 		e.WrongAt(at, class, "%s: %s", p.Schedules.Name, fmt.Sprintf(format, args...))
 	}
 	clock := plan.ClocksOf(p)
-	leap := clock.Leap(final.At)
+	leap, setback := clock.Leap(final.At), clock.Setback(final.At)
 	for i, seen := range final.Seen {
 		spec := &p.Schedules.Each[i]
 		every := int64(spec.Seconds) * second
@@ -233,8 +233,9 @@ func judgeSchedules(e *Env, final *SchedulesFinal) {
 			next -= second / 2 // counted from the nearest second
 		}
 		for n, fired := range seen.Fired {
-			// After a step back, a schedule goes on from the new time.
-			rescheduled := clock.Jump && fired.Next != next && fired.At >= next-clock.Setback(final.At)
+			// After a step back, a schedule goes on from the new time. It can meet the same due time again if that was a whole period earlier.
+			newTime := fired.Next != next || setback >= every
+			rescheduled := clock.Jump && newTime && fired.At >= next-setback
 			switch {
 			case n > 0 && !spec.Repeats, n > 0 && fired.At < next && !rescheduled:
 				add(fired.At, "fired-twice", "schedule %d published again at %d ms, it was due at %d ms", i, fired.At/1_000_000, next/1_000_000)
