@@ -214,7 +214,7 @@ func (r *run) measure(w work, take sampler) ([]Row, error) {
 					servers[alwaysColumn] = nil // it would hang as well
 				}
 			}
-			if round == 0 && column == weirColumn {
+			if round == 0 && column == weirColumn && !w.slowPeer {
 				limit = max(patienceMin, patienceFactor*time.Since(began))
 			}
 		}

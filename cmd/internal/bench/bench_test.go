@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -181,6 +182,21 @@ func TestFailureOfTheReferenceCostsOnlyItsFigures(t *testing.T) {
 		case failing == defaultColumn && (err != nil || len(rows) != 1 || *rows[0].Weir != 2 || *rows[0].WeirLazy != 2 || rows[0].PeerDefault != nil):
 			t.Errorf("a failure of the reference gives %+v, %v", rows, err)
 		}
+	}
+}
+
+func TestSlowReferenceGetsAsLongAsWeir(t *testing.T) {
+	r := &run{Options: Options{Rounds: 2, Progress: io.Discard}, ctx: context.Background()}
+	r.servers[weirColumn], r.servers[defaultColumn] = &contender{}, &contender{}
+
+	var limits []time.Duration
+	_, err := r.measure(work{slowPeer: true}, func(_ work, _ *contender, _ int, limit time.Duration) (sample, error) {
+		limits = append(limits, limit)
+		return sample{{unit: "ms", value: 1}}, nil
+	})
+
+	if want := slices.Repeat([]time.Duration{sampleMax}, 4); err != nil || !slices.Equal(limits, want) {
+		t.Errorf("the rounds may take %v, want %v; error: %v", limits, want, err)
 	}
 }
 

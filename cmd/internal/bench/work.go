@@ -84,6 +84,7 @@ type work struct {
 	always     bool     // also on the reference with sync always
 	unsynced   bool     // syncs play no part in it, so it is not measured on Weir with sync_interval
 	once       bool     // a round is long, so there is only one unless Options.RepeatLong is set
+	slowPeer   bool     // the reference takes many times as long as Weir, so its rounds are not limited by Weir's
 	payloadMax int      // max_payload that it needs, if that is above the default
 	env        []string // added to the environment of the servers
 	mqtt       bool     // its clients speak MQTT, so it is also measured on Mosquitto
@@ -138,8 +139,9 @@ var clusterWorks = []work{
 	{name: ackSync16, about: "confirmed acks, 16 clients of one consumer", drive: driveAckSync16, always: true},
 	{name: consume, about: "pull consumer, each message acked", drive: driveConsume},
 	{name: fetch, about: "fetch by 100, each message acked", drive: driveFetch},
-	{name: failover, about: "time without an acknowledgement after the stream's leader is killed", drive: driveFailover, once: true},
-	{name: streams, about: "many streams with one consumer each: to make them, at rest, and a server that starts with all of them", drive: driveStreams, once: true},
+	{name: failover, about: "time without an acknowledgement after the stream's leader is killed", drive: driveFailover, once: true, slowPeer: true},
+	{name: streams, about: "many streams with one consumer each: to make them, at rest, and a server that starts with all of them", drive: driveStreams, once: true,
+		slowPeer: true},
 	{name: catchUp, about: "a follower that missed many messages, while publishing goes on", drive: driveCatchUp, once: true},
 	limitedWork,
 }
