@@ -36,10 +36,14 @@ type raftState struct {
 	seen    []map[ident.Group]*replicaState // by machine
 	due     []applied                       // entries applied first in this step
 	commits map[ident.Group]uint64          // the highest commit of a leader
+	answers map[ident.Group]uint64          // the highest entry that a leader has applied, and so may have answered
 }
 
 func newRaftState(machines int) raftState {
-	i := raftState{leaders: map[lead]int{}, commits: map[ident.Group]uint64{}, newest: map[ident.Group]lead{}, seen: make([]map[ident.Group]*replicaState, machines)}
+	i := raftState{
+		leaders: map[lead]int{}, newest: map[ident.Group]lead{}, seen: make([]map[ident.Group]*replicaState, machines),
+		commits: map[ident.Group]uint64{}, answers: map[ident.Group]uint64{},
+	}
 	for k := range i.seen {
 		i.seen[k] = map[ident.Group]*replicaState{}
 	}
@@ -156,6 +160,9 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	case s.leader:
 		// It committed and stepped down in the same step.
 		ch.raft.commits[group] = max(ch.raft.commits[group], r.Commit())
+	}
+	if leads || s.leader {
+		ch.raft.answers[group] = max(ch.raft.answers[group], now)
 	}
 	for _, at := range ch.raft.due {
 		if at.group == group && at.index > ch.raft.commits[group] {

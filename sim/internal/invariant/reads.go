@@ -8,10 +8,14 @@ import (
 )
 
 // ReadStarted records the start of a read and returns the function to call when it is answered. By then the replica must
-// have applied everything that any leader had committed at the start (Raft thesis, section 6.4).
+// have applied everything that any leader had committed at the start (Raft thesis, section 6.4). A sole voter needs no read index: an
+// entry that it has committed but postponed has been shown to nobody.
 func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 	ch, group := m.checker, r.Group()
 	committed, at := ch.raft.commits[group], ch.world.Now()
+	if ch.voters(r) == 1 {
+		committed = min(committed, ch.raft.answers[group])
+	}
 	needsQuorum := !ch.plan.Cluster.ReadLease && ch.voters(r) > 1
 	return func() {
 		if ch.hidden(group) || r.Volatile() {
