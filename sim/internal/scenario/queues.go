@@ -303,7 +303,8 @@ func (q *Queue) work(i int) {
 			Pending    uint64          `json:"num_pending"`
 			Paused     bool            `json:"paused"`
 		}
-		publishing := len(q.Sent) < q.Spec.Count || q.Sent[len(q.Sent)-1].Return == history.Never && !q.published
+		lastUnanswered := len(q.Sent) > 0 && q.Sent[len(q.Sent)-1].Return == history.Never // a shrunk plan may send nothing
+		publishing := len(q.Sent) < q.Spec.Count || lastUnanswered && !q.published
 		switch {
 		case json.Unmarshal(m.Payload, &info) != nil || info.Error != nil || publishing && info.Pending+info.AckPending == 0:
 			q.client.Later(func() { q.work(i) })
