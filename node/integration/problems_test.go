@@ -304,6 +304,25 @@ func TestProblemsNameAnUnfinishedImport(t *testing.T) {
 	c.expectProblems()
 }
 
+func TestHealthWaitsForTheReplicasOfAnImport(t *testing.T) {
+	c := newCluster(t, 3)
+	c.expect(0, "$JS.API.STREAM.RESTORE.S", `{"config":{"name":"S","num_replicas":2},"weir_stage":{"action":"append","label":"1:a"}}`, "deliver_subject")
+	c.runFor(time.Minute)
+	holders := c.holders(meta.FirstGroup)
+
+	c.kill(holders[1])
+	c.runFor(10 * time.Second)
+	if got := c.rigs[holders[0]].health(); !strings.Contains(got, "S' is not current") {
+		t.Errorf("without a majority for the copy, health is %s", got)
+	}
+
+	c.restart(holders[1])
+	c.runFor(10 * time.Second)
+	if got := c.rigs[holders[0]].health(); got != healthy {
+		t.Errorf("with both replicas, health is %s", got)
+	}
+}
+
 func TestStartupWaitsForAStreamWhileItsServersMayReturn(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create("S", 2)

@@ -89,8 +89,8 @@ func (v *Collector) Streams(account string) []monitor.Stream {
 
 func (v *survey) streams(account string) []monitor.Stream {
 	var shown []*monitor.Stream // the descriptions are large, so growing a list of them would take long
-	v.eachStream(account, func(entry *meta.Stream) {
-		if v.want.FirstOnly && len(shown) > 0 {
+	v.eachOf((*meta.Machine).AllOf, account, func(entry *meta.Stream) {
+		if v.want.FirstOnly && len(shown) > 0 || v.hides(entry) {
 			return
 		}
 		g := v.env.Group(entry.Group)
@@ -118,6 +118,14 @@ func (v *survey) streams(account string) []monitor.Stream {
 		}
 	})
 	return list
+}
+
+// hides reports whether a stream is left out because it is being restored. The copy of an import counts for health all the same: it lives
+// for hours, and a rollout that did not wait for its replicas could replace them all.
+func (v *survey) hides(entry *meta.Stream) bool {
+	_, staged := entry.Config.StageLabel()
+	awaited := staged && entry.Config.Replicas > 1 && v.want.UnhealthyOnly
+	return entry.Config.Restoring() && !awaited
 }
 
 // orphans describes the streams that are placed here, but belong to no account with JetStream that this server knows.

@@ -44,9 +44,14 @@ func (v *survey) eachSession(visit func(*session.Session)) {
 	})
 }
 
-// eachStream visits the streams of an account in the order of their names.
+// eachStream visits the streams of an account in the order of their names, except those being restored.
 func (v *survey) eachStream(account string, visit func(*meta.Stream)) {
-	for entries := v.env.Catalog().Streams(account); len(entries) > 0; {
+	v.eachOf((*meta.Machine).Streams, account, visit)
+}
+
+// eachOf is like eachStream for any list of an account's streams that is sorted by name.
+func (v *survey) eachOf(list func(*meta.Machine, string) []*meta.Stream, account string, visit func(*meta.Stream)) {
+	for entries := list(v.env.Catalog(), account); len(entries) > 0; {
 		name, pauses := entries[0].Name, v.pauses
 		visit(entries[0])
 		v.yield()
@@ -54,7 +59,7 @@ func (v *survey) eachStream(account string, visit func(*meta.Stream)) {
 			entries = entries[1:]
 			continue
 		}
-		entries = v.env.Catalog().Streams(account) // the catalog changes its list in place
+		entries = list(v.env.Catalog(), account) // the catalog changes its list in place
 		next, found := slices.BinarySearchFunc(entries, name, func(s *meta.Stream, name string) int { return cmp.Compare(s.Name, name) })
 		if found {
 			next++
