@@ -89,6 +89,9 @@ type SingleClient struct {
 
 	// repeated says that the request in progress was sent before without an answer: the first may still arrive.
 	repeated bool
+	// repeats counts all such repetitions. strayBytes is the size of those of publishes, which can be in the leader's log at any later time.
+	repeats    int
+	strayBytes uint64
 	// fixed forbids further updates: an earlier one may still arrive.
 	fixed bool
 	// over ends the comparison: what may still arrive would change the stream.
@@ -136,6 +139,7 @@ func (s *SingleClient) insist(r Request, decided func(m *Answer) bool) {
 			return
 		}
 		s.repeated = true
+		s.repeats++
 		s.client.Later(func() { s.insist(r, decided) })
 	})
 }
@@ -320,6 +324,7 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 	}
 	subject, payload := s.subject(r), bytes.Repeat([]byte("x"), size)
 	header := fmt.Sprintf("NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", s.ids)
+	repeatsBefore := s.repeats
 	s.insist(Request{Subject: subject, Header: []byte(header), Body: payload}, func(m *Answer) bool {
 		var a singleClientAnswer
 		captured := s.captures(subject)
@@ -335,13 +340,21 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 			s.proceed()
 			return true
 		}
+
+		size := s.model.Size(subject, header, string(payload))
+		s.strayBytes += uint64(s.repeats-repeatsBefore) * size
+		if a.code() == int(jsapi.CodeAccountResourcesExceeded) {
+			// A repetition counts against the account until it is applied, and found to be a duplicate.
+			crowdedOut := !s.exceedsAccount(size) && s.exceedsAccount(size+s.strayBytes)
+			if s.repeated || crowdedOut {
+				s.over = s.over || s.repeated // the first attempt may have taken the space
+				s.proceed()
+				return true
+			}
+		}
+
 		ack, refused := s.store(subject, header, string(payload))
 		code := 0
-		if a.code() == int(jsapi.CodeAccountResourcesExceeded) && s.repeated {
-			s.over = true // the first attempt may have taken the space
-			s.proceed()
-			return true
-		}
 		if refused != nil {
 			code = int(refused.ErrCode)
 			s.over = s.repeated // the first may arrive when there is space
@@ -356,9 +369,8 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 
 // store publishes to the model, within what the account may store.
 func (s *SingleClient) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
-	size := (s.model.Bytes() + s.model.Size(subject, header, payload)) * uint64(max(s.spec.Replicas, 1))
 	before := s.model.Last
-	if s.spec.AccountBytes > 0 && size > uint64(s.spec.AccountBytes) {
+	if s.exceedsAccount(s.model.Size(subject, header, payload)) {
 		if s.stored(header) { // the stream is not asked, so its own limits do not apply
 			return oracle.PubAck{Seq: s.lastSeq, Duplicate: true}, nil
 		}
@@ -369,6 +381,11 @@ func (s *SingleClient) store(subject, header, payload string) (oracle.PubAck, *j
 		s.lastID, s.lastSeq = header, ack.Seq
 	}
 	return ack, refused
+}
+
+// exceedsAccount reports whether the account may not store that many further bytes in the stream.
+func (s *SingleClient) exceedsAccount(more uint64) bool {
+	return s.spec.AccountBytes > 0 && (s.model.Bytes()+more)*uint64(max(s.spec.Replicas, 1)) > uint64(s.spec.AccountBytes)
 }
 
 // stored reports whether a message with the header, which is an id alone, is known.
