@@ -288,4 +288,8 @@ const (
 	// DormantTTLs: a stream without allow_msg_ttl records the TTLs of the messages that it copies, and they apply once that is switched on.
 	// Such messages had no TTL.
 	DormantTTLs Change = 8
+
+	// RestoreKeepsSchedules: a restored message that ends a schedule removes nothing. It purged the schedule's subject if the stream allows
+	// rollups, although the original had kept those messages.
+	RestoreKeepsSchedules Change = 8
 )

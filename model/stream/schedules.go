@@ -151,8 +151,10 @@ func (w *writer) endSchedule(p *admit.Message) {
 		return
 	}
 	finished := string(f.ScheduleNext) == header.ScheduleNextPurge
+	// What the original has purged is not in its archive.
+	archived := w.config.Restoring() && w.entry.Rules.Has(rules.RestoreKeepsSchedules)
 	switch {
-	case finished && w.config.AllowRollup && !w.config.DenyPurge:
+	case finished && w.config.AllowRollup && !w.config.DenyPurge && !archived:
 		w.remover.PurgeFilter(string(f.Scheduler), 0, 0)
 	case !w.entry.Rules.Has(rules.CopiedSchedulesEnd):
 	case finished:
