@@ -89,6 +89,15 @@ func (j *Journal) Retry() {
 	j.full = nil
 }
 
+// retryBeforeStop makes one more attempt without waiting for the timer. There may be space by now, and a stream with persist_mode async has
+// acknowledged the messages of these appends already.
+func (j *Journal) retryBeforeStop() {
+	if !j.retriedAtStop && len(j.stalled) > 0 && len(j.appends) == 0 {
+		j.retriedAtStop = true
+		j.Retry()
+	}
+}
+
 // flushRetries hands out the appends that are tried again, before anything newer.
 func (j *Journal) flushRetries(out *event.Outputs) {
 	for i := range j.retries {

@@ -57,6 +57,8 @@ type Journal struct {
 	full         error        // why the log can not be written at the moment
 	fullNanos    int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
 
+	retriedAtStop bool // see retryBeforeStop
+
 	appendBytes int // of appends
 	space       space
 }
@@ -151,8 +153,11 @@ func (j *Journal) Dropping(group ident.Group) bool {
 // Deadline returns the monotonic time until which the append waits for another account, or 0.
 func (j *Journal) Deadline() int64 { return j.syncs.Deadline() }
 
-// Flush emits this step's append unless it should wait for another account's writes. last disables the wait.
+// Flush emits this step's append unless it should wait for another account's writes. Nothing waits if last is set, as the server stops.
 func (j *Journal) Flush(out *event.Outputs, last bool) {
+	if last {
+		j.retryBeforeStop()
+	}
 	j.flushRetries(out)
 	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.step.Mono, j.load.SyncNanos())) {
 		p := persisting{accounts: j.syncs.Begin(), ticket: j.ticket, writers: j.writers, writes: j.writes, bytes: j.writeBytes, began: j.step.Mono}

@@ -50,7 +50,7 @@ func (s *stage) number(d *datadriven.TestData) uint64 {
 //
 //	write GROUP [BYTES]         a group writes, and waits for it
 //	end GROUP                   a group ends
-//	flush                       the step ends
+//	flush [last]                the step ends; last: the server is stopping
 //	done TICKET [full|broken|short]
 //	after DURATION              time passes, and deadlines fire
 func TestStories(t *testing.T) {
@@ -83,7 +83,7 @@ func (s *stage) run(t *testing.T, d *datadriven.TestData) {
 		s.journal.Drop(ident.Group(s.number(d)))
 	case "flush":
 		var out event.Outputs
-		s.journal.Flush(&out, false)
+		s.journal.Flush(&out, d.HasArg("last"))
 		for i := range out.Storage {
 			op := &out.Storage[i]
 			if op.Kind == event.Probe {
