@@ -166,6 +166,7 @@ func (s *SingleClient) forget(c *modelConsumer) {
 // fetch asks for messages without waiting, and compares those that come.
 func (s *SingleClient) fetch(c *modelConsumer, count int) {
 	var got []handoff
+	began := s.client.Now()
 	s.client.Pull(Pull{Consumer: s.spec.Name + "." + c.name, Inbox: "_S.s", Batch: count, Each: func(m *Answer) {
 		if meta, ok := response.ParseDelivery(m.Reply); ok {
 			got = append(got, handoff{oracle.Handoff{
@@ -173,14 +174,14 @@ func (s *SingleClient) fetch(c *modelConsumer, count int) {
 			}, string(m.Reply)})
 		}
 	}}, func(last *Answer) {
-		s.fetched(c, count, got, last)
+		s.fetched(c, count, got, last, s.client.Now()-began)
 		s.proceed()
 	})
 }
 
 // fetched compares the deliveries of a request, whose last message is m; nil when there was none. Between servers messages may
 // be lost without a sign, and then the consumer is not compared any more.
-func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *Answer) {
+func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *Answer, took int64) {
 	if m == nil || m.Status == response.NoResponders {
 		s.forget(c)
 		return
@@ -196,9 +197,32 @@ func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *An
 	}
 	s.forget(c)
 	ended := m.Status == shutdown // the server has taken the request back, perhaps with a delivery that it could not send
-	if !ended && (s.plan.Machines() == 1 || s.plan.Undisturbed()) {
+	recalled := s.mayRecall(c, took) && onlyGaps(got, want)
+	if !ended && !recalled && (s.plan.Machines() == 1 || s.plan.Undisturbed()) {
 		s.wrong("solo-fetch", "step %d: %s delivered %+v, want %+v; its configuration is %v", s.step, c.name, got, want, c.config)
 	}
+}
+
+// recallDelay is how long a server lets a recorded delivery wait for its read, before it takes it back and makes it again.
+const recallDelay = 500 * millisecond
+
+// mayRecall reports whether a single server can have recalled a delivery during a request that took so long.
+func (s *SingleClient) mayRecall(c *modelConsumer, took int64) bool {
+	onItsClock := took + took*s.plan.Drift(0)/1_000_000
+	return onItsClock >= recallDelay && c.config["ack_policy"] != "none" && !s.plan.Undisturbed()
+}
+
+// onlyGaps reports whether the deliveries are the wanted ones, except that they skip consumer sequences.
+func onlyGaps(got []handoff, want []oracle.Handoff) bool {
+	var skipped uint64
+	return slices.EqualFunc(got, want, func(h handoff, wanted oracle.Handoff) bool {
+		if h.ConsumerSeq < wanted.ConsumerSeq+skipped {
+			return false
+		}
+		skipped = h.ConsumerSeq - wanted.ConsumerSeq
+		wanted.ConsumerSeq = h.ConsumerSeq
+		return h.Handoff == wanted
+	})
 }
 
 // acknowledge confirms a delivery, with ack policy all every one before it too.
