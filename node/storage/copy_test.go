@@ -68,7 +68,9 @@ func (c *copyOf) op(kind event.OpKind, order event.Snapshot) event.Completion {
 	return done[0]
 }
 
-func (c *copyOf) save() error {
+func (c *copyOf) save() error { return c.saved().Err }
+
+func (c *copyOf) saved() event.Completion {
 	c.s.Do([]event.Op{{Kind: event.Keep, Group: theGroup, Blocks: c.index.TakeWrites(nil)}}, nil)
 	u := checkpoint.Update{Index: c.seq, Term: 1, Put: []checkpoint.Section{{ID: 1, Data: fmt.Appendf(nil, "state at %d", c.seq)}}}
 	for _, s := range c.index.TakeState() {
@@ -79,7 +81,7 @@ func (c *copyOf) save() error {
 		u.Put = append(u.Put, checkpoint.Section{ID: event.IndexSections + s.ID, Data: s.Data})
 	}
 	op := event.Op{Kind: event.Save, Ticket: 1, Group: theGroup, Save: event.Checkpoint{Update: u, Blocks: c.index.Blocks(nil)}}
-	return c.s.Do([]event.Op{op}, nil)[0].Err
+	return c.s.Do([]event.Op{op}, nil)[0]
 }
 
 func (c *copyOf) rewrite() bool {

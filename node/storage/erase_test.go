@@ -234,7 +234,33 @@ func TestEraseOfWhatWasNeverWrittenIsNoFailure(t *testing.T) {
 		c.store(50)
 		loc, _ := c.index.Erase(seq)
 		c.s.Do([]event.Op{{Kind: event.Erase, Group: theGroup, Loc: loc}}, nil)
-		must(t, c.s.files(theGroup).unerased)
+		if failed := c.s.files(theGroup).unerased; failed != nil {
+			t.Fatal(failed)
+		}
+	}
+}
+
+// TestFailedEraseIsReportedUnlessItsBlockIsShredded erases a message whose bytes cannot be recognized.
+func TestFailedEraseIsReportedUnlessItsBlockIsShredded(t *testing.T) {
+	fail := func() (*copyOf, msgstore.BlockID) {
+		c := withBlocks(t, false)
+		loc, _ := c.index.Lookup(7)
+		for at := range int64(8) {
+			must(t, c.fs.Damage(blockPath(loc.Block), memfs.RotBit, int64(loc.Offset)+at))
+		}
+		return c, c.erase(7).Block
+	}
+
+	c, _ := fail()
+	if done := c.saved(); done.Err != nil || !errors.Is(done.Unerased, msgstore.ErrCorrupt) {
+		t.Errorf("with a block that stays: %v, unerased: %v", done.Err, done.Unerased)
+	}
+
+	c, block := fail()
+	c.forget(func(uint64) bool { return true })
+	var done event.Completion
+	if left := c.leftOnDevice(block, func() { done = c.saved() }); len(left) > 0 || done.Err != nil || done.Unerased != nil {
+		t.Errorf("with a block that goes: %d bytes are left; %v, unerased: %v", len(left), done.Err, done.Unerased)
 	}
 }
 

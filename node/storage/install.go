@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -55,7 +54,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}
 	g.needed = blockNeeds{} // the same ids stand for other blocks
-	g.unerased = cmp.Or(g.unerased, g.blocks.Shred(unerased))
+	g.unerased.add(failedErase{err: g.blocks.Shred(unerased)})
 	installed, err := s.finishInstall(op.Group, g, st, state)
 	if err != nil {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)

@@ -34,6 +34,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strconv"
 
 	"weir/disk/checkpoint"
@@ -116,11 +117,11 @@ type groupFiles struct {
 	dir         string
 	checkpoints *checkpoint.Store
 	blocks      *msgstore.Files
-	staging     *staging // the snapshot that is being received, or nil
-	leftover    uint64   // index of a snapshot that an earlier process was receiving, at least 1; 0: none
-	half        bool     // a snapshot is installed in part
-	counted     int      // files that were open after the group's last use
-	unerased    error    // of the first erase that failed since the last Save
+	staging     *staging     // the snapshot that is being received, or nil
+	leftover    uint64       // index of a snapshot that an earlier process was receiving, at least 1; 0: none
+	half        bool         // a snapshot is installed in part
+	counted     int          // files that were open after the group's last use
+	unerased    failedErases // since the last Save
 	// toErase holds the messages whose erase has failed, for the next Save to try again.
 	toErase []msgstore.Loc
 	// needed says what of their blocks the checkpoints need that a restart may find, beyond what the newest durable one says.
@@ -245,7 +246,7 @@ func (s *Storage) do(op *event.Op, done []event.Completion) []event.Completion {
 		s.files(op.Group).eraseAgain()
 		if c.Err = s.saveWithReserve(op); c.Err == nil {
 			g := s.files(op.Group)
-			c.Unerased, g.unerased = g.unerased, nil
+			c.Unerased, g.unerased = g.unerased.remaining(op.Save.Blocks), nil
 		}
 	case event.Rewrite:
 		if c.Err = event.ErrHalfInstalled; !s.files(op.Group).half {
@@ -337,12 +338,43 @@ func (g *groupFiles) noteErase(loc msgstore.Loc, err error) {
 	if err == nil || vfs.Retriable(err) {
 		return
 	}
-	if g.unerased == nil {
-		g.unerased = fmt.Errorf("message %d: %w", loc.Seq, err)
+	failure := failedErase{err: fmt.Errorf("message %d: %w", loc.Seq, err)}
+	if lasting(err) {
+		failure.damaged = loc.Block
 	}
+	g.unerased.add(failure)
 	if !lasting(err) && len(g.toErase) < erasesKept {
 		g.toErase = append(g.toErase, loc)
 	}
+}
+
+// failedErase is why a message may still be on the disk.
+type failedErase struct {
+	err     error
+	damaged msgstore.BlockID // the block, if its wrong bytes are the cause; otherwise 0
+}
+
+// failedErases has the first failure for each damaged block, and the first with another cause.
+type failedErases []failedErase
+
+func (f *failedErases) add(failure failedErase) {
+	known := slices.ContainsFunc(*f, func(other failedErase) bool { return other.damaged == failure.damaged })
+	if failure.err != nil && !known {
+		*f = append(*f, failure)
+	}
+}
+
+// remaining returns the first failure that a checkpoint with these blocks has not made up for, or nil. It has shredded the other blocks.
+//
+// Wrong bytes in one of those need not be damage: a replay skips the writes of a block that it empties at once, so its erases meet the
+// unsynced file that a power cut has left.
+func (f failedErases) remaining(blocks []msgstore.BlockID) error {
+	for _, failure := range f {
+		if failure.damaged == 0 || slices.Contains(blocks, failure.damaged) {
+			return failure.err
+		}
+	}
+	return nil
 }
 
 // lasting reports whether a block is missing or has wrong bytes, as opposed to a failure of the disk that may pass.
