@@ -35,8 +35,9 @@ func (t *trip) compare(after *view) string {
 			return fmt.Sprintf("it has the message %+.40v", m)
 		}
 	}
-	// A consumer that ends or advances may release messages, unless the stream keeps them regardless.
-	releases := t.withConsumers && before.Config.Retention != "limits" &&
+	// A consumer that ends or advances may release messages, unless the stream keeps them regardless. If the backup has no consumers, that
+	// can happen only in the original, between its state and its archive.
+	releases := (t.withConsumers || slices.Equal(want, got)) && before.Config.Retention != "limits" &&
 		slices.ContainsFunc(before.consumers, func(c consumerInfo) bool { return c.mayEnd() || c.options().DeliverSubject != "" })
 	unchanged := before.State == after.State && slices.Equal(want, got)
 	if !unchanged && !before.expires() && !releases && !overtaken {
