@@ -128,7 +128,10 @@ func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) 
 	if !b.Quiesce {
 		return
 	}
-	if b.Commit == r.last && r.applier.raftIndex == r.last && r.Idle() {
+
+	// A replica that may have promised a lease ignores elections, and only ticks end that.
+	current := b.Commit == r.last && r.applier.raftIndex == r.last
+	if current && r.Idle() && !r.Reads.mayHavePromised() {
 		r.quiesced = true
 		return
 	}
