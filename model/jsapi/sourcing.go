@@ -96,6 +96,19 @@ func (c *Copier) ConsumerName(source string, namesakes bool) string {
 	return "JS_SRC_" + shortHash(id)
 }
 
+// Made reports whether the metadata of a consumer names this stream as its copy, as that of ConsumerConfig does.
+func (c *Copier) Made(consumer *ConsumerConfig) bool {
+	prefix, m := c.metadataPrefix(), consumer.Metadata
+	return m[prefix+"stream"] == c.Config.Name && m[prefix+"acc"] == c.Account && m[prefix+"domain"] == c.Domain
+}
+
+func (c *Copier) metadataPrefix() string {
+	if c.Config.Mirror != nil {
+		return "_nats.mirror."
+	}
+	return "_nats.src."
+}
+
 // SourcingSubject returns the deliver subject in the ConsumerConfig of the named consumer of an origin.
 func SourcingSubject(consumer, origin string) string {
 	if strings.HasPrefix(consumer, "JS_MIRROR_") {
@@ -114,16 +127,13 @@ func (c *ConsumerConfig) MakeDurableForSourcing() {
 // ConsumerConfig returns the configuration of the consumer to create on an origin. The caller must normalize it.
 func (c *Copier) ConsumerConfig(origin *StreamSource) *ConsumerConfig {
 	name := c.Consumer(origin).Name
-	kind := "src"
-	if c.Config.Mirror != nil {
-		kind = "mirror"
-	}
+	prefix := c.metadataPrefix()
 	config := &ConsumerConfig{
 		Durable: name, Name: name, AckPolicy: AckFlowControl, DeliverSubject: SourcingSubject(name, origin.Name), Sourcing: true,
-		Metadata: map[string]string{"_nats." + kind + ".stream": c.Config.Name, "_nats." + kind + ".acc": c.Account},
+		Metadata: map[string]string{prefix + "stream": c.Config.Name, prefix + "acc": c.Account},
 	}
 	if c.Domain != "" {
-		config.Metadata["_nats."+kind+".domain"] = c.Domain
+		config.Metadata[prefix+"domain"] = c.Domain
 	}
 	if filters := origin.Filters(); len(filters) == 1 {
 		config.FilterSubject = filters[0]

@@ -113,7 +113,8 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 
 	used, incomplete := map[string]bool{}, map[ident.Group]bool{}
 	needsBarrier := false
-	for _, w := range c.wantedFeeds(entry) {
+	wanted := c.wantedFeeds(entry)
+	for _, w := range wanted {
 		if !w.Own && !interest && !workQueue {
 			continue
 		}
@@ -138,11 +139,15 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 
 	superseded := map[ident.Group]bool{}
 	for _, state := range origin.Consumers() {
-		if used[state.Name()] || !isFeed(entry, state) {
+		if used[state.Name()] {
 			continue
 		}
+		of, known := c.copyOf(entry, state, wanted)
+		if !known {
+			continue
+		}
+
 		// The name of a feed depends on the other sources of its copy. Its successor must exist first, or messages would be missed.
-		of := stampOf(entry, state).copy
 		awaitsSuccessor := incomplete[of] || of == 0 && len(incomplete) > 0
 		if workQueue && (awaitsSuccessor || !current) {
 			superseded[of] = true
@@ -175,6 +180,27 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 // feeds are needed before that applies, and until it does.
 func (c *Copier) hasRetention(origin *meta.Stream, policy jsapi.RetentionPolicy) bool {
 	return origin.Config.Retention == policy || c.env.Stream(origin.Group).Config().Retention == policy
+}
+
+// copyOf returns the copy whose feed a consumer is, or 0 if an earlier release has not recorded that. It returns false for other consumers.
+func (c *Copier) copyOf(origin *meta.Stream, state *consumer.State, wanted []wantedFeed) (ident.Group, bool) {
+	if isFeed(origin, state) {
+		return stampOf(origin, state).copy, true
+	}
+
+	config := state.Config()
+	archived := config.Sourcing && strings.HasPrefix(config.DeliverSubject, jsapi.SourcingSubject(state.Name(), origin.Name))
+	if !archived {
+		return 0, false
+	}
+
+	// A copy whose sources have changed since the backup uses another name, and would never claim this feed.
+	for _, w := range wanted {
+		if !w.Own && !w.copy.Config.Restoring() && c.copier(w.copy).Made(config) {
+			return w.copy.Group, true
+		}
+	}
+	return 0, false
 }
 
 // isFeed reports whether this stream has made a consumer for a copy in its own catalog. A feed that came with an archive does not count
