@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/model/rules"
+	"weir/node/event"
 	"weir/node/internal/peers"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
@@ -86,13 +87,30 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 			return nil
 		}
 		g.readiness.confirmed = false
-		gs.snapshots.Offered(g.ID, p.ID, m)
+		gs.acceptSnapshot(g, p, m)
 	}
 	gs.proposer.markIfDirty(g)
 	if !g.Replica.Quiesced() {
 		gs.ticker.wake(g, gs)
 	}
 	return nil
+}
+
+// acceptSnapshot fetches the snapshot that a leader offers.
+func (gs *Groups) acceptSnapshot(g *Group, from *peers.Peer, offer *pb.Message) {
+	r := g.Replica
+	if r.Applied().Index > 0 || gs.snapshots.Receiving(g.ID) {
+		gs.snapshots.Offered(g.ID, from.ID, offer)
+		return
+	}
+
+	// The log may not know a new replica yet, and a start would take the installed files for the remains of a lost one.
+	gs.journal.Persist(r.CommitWrite(), func(event.Ticket) {
+		stillOffered := gs.peers.Get(from.ID) == from && offer.GetTerm() >= r.Term()
+		if stillOffered && r.NeedsSnapshot(offer.GetSnapshot().GetMetadata().GetIndex()) && !gs.volumes.Suspended(g.ID) {
+			gs.snapshots.Offered(g.ID, from.ID, offer)
+		}
+	})
 }
 
 // receiveHeartbeats handles a frame of coalesced heartbeats.
