@@ -2,6 +2,7 @@ package world
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"weir/disk/memfs"
@@ -161,9 +162,17 @@ func (m *machine) diskEnd(at int) {
 
 // execute carries out a batch.
 func (m *machine) execute(batch []event.Op, done []event.Completion) []event.Completion {
-	m.executing = batch
 	defer func() { m.executing = nil }()
-	return m.Node.Storage().Do(batch, done)
+	for len(batch) > 0 {
+		// An exempt operation runs alone, so that checkBlocksDurable knows whose syncs it sees.
+		n := len(batch)
+		if i := slices.IndexFunc(batch, syncsOtherCheckpoint); i >= 0 {
+			n = max(i, 1)
+		}
+		m.executing, batch = batch[:n], batch[n:]
+		done = m.Node.Storage().Do(m.executing, done)
+	}
+	return done
 }
 
 // account reports finished operations to the checks.

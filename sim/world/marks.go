@@ -8,7 +8,6 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
-	"weir/node/storage"
 	"weir/spec/ident"
 )
 
@@ -75,15 +74,15 @@ func (c *coverage) follow(op *event.Op) {
 	}
 }
 
-// checkBlocksDurable checks, before a checkpoint file is synced, that the group's message blocks are durable. Snapshot installs are exempt,
-// because they replace the blocks. So is a Hollow without a Save: it syncs an earlier checkpoint, whose blocks were synced before it was written.
+// syncsOtherCheckpoint reports whether an operation syncs a checkpoint that is not about the present blocks. An Install replaces the blocks. A
+// Hollow syncs an earlier checkpoint, whose blocks were synced before it was written.
+func syncsOtherCheckpoint(op event.Op) bool {
+	return op.Kind == event.Install || op.Kind == event.Hollow
+}
+
+// checkBlocksDurable checks, before a checkpoint file is synced, that the group's message blocks are durable.
 func (m *machine) checkBlocksDurable(name string) {
-	has := func(kind event.OpKind) bool {
-		return slices.ContainsFunc(m.executing, func(op event.Op) bool {
-			return op.Kind == kind && (kind == event.Install || strings.Contains(name, "/"+storage.GroupDir(op.Group)+"/"))
-		})
-	}
-	if has(event.Install) || has(event.Hollow) && !has(event.Save) {
+	if slices.ContainsFunc(m.executing, syncsOtherCheckpoint) {
 		return
 	}
 	group, file, found := strings.Cut(name, "/checkpoint/")

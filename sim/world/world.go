@@ -207,7 +207,8 @@ func (w *World) Heal() {
 // Retire permanently stops the servers in a bit mask, as far as the cluster must tolerate their loss.
 func (w *World) Retire(nodes uint64) {
 	for i, m := range w.machines {
-		if nodes>>i&1 == 1 && m.monitor.Expendable() {
+		// With few routes, the others can found the catalog alone. Streams that need this server could then never be created.
+		if nodes>>i&1 == 1 && m.monitor.Expendable() && m.monitor.Joined() {
 			m.retire()
 		}
 	}

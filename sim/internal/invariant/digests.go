@@ -48,6 +48,9 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 	ch.advanceTwin(m, at, digest)
 	// What was derived from the former configuration is the most likely to differ after a checkpoint.
 	updated := slices.ContainsFunc(effects, func(f effect.Effect) bool { return f.Kind == effect.StreamUpdated })
+	if index == 1 || updated {
+		ch.noteRetention(m.stream(group))
+	}
 	if at.index%digestEvery != 0 && !updated {
 		return
 	}

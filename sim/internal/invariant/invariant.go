@@ -112,6 +112,7 @@ type Checker struct {
 	versions     versions
 	rescued      []ident.Group // see Rescuing
 	founding     founding
+	queues       []string // see WasQueue
 
 	violation *Violation
 	deferred  *Violation // reported by Conclude

@@ -40,6 +40,13 @@ func (ch *Checker) Founded() bool {
 	return c != nil && c.Formed()
 }
 
+// Joined reports whether the leader of the catalog knows a server of this machine's name, or the machine has no JetStream to register.
+func (m *Monitor) Joined() bool {
+	ch := m.checker
+	bare := m.Index+1 == ch.plan.Cluster.Bare
+	return bare || ch.Founded() && ch.machines[ch.Leader(CatalogGroup)].Catalog().ServerNamed(m.Name) != nil
+}
+
 func (ch *Checker) majorityWithout(members []replica.Member, m *Monitor) bool {
 	voters, whole, concerned := 0, 0, false
 	for i := range members {

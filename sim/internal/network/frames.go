@@ -60,6 +60,10 @@ func (m *Mesh) Send(from, to int, peer ident.Server, frames []byte) {
 
 // carry exposes frames to the latency and the faults of the mesh.
 func (m *Mesh) carry(s *session, from, to int, frames []byte) {
+	if s.dead {
+		return // no connection goes on carrying Raft's messages while it loses all others
+	}
+
 	ordered := 0 // bytes of ordered frames that go together
 	rest := frames
 	for len(rest) > 0 {

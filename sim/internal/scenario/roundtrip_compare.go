@@ -89,7 +89,8 @@ func (t *trip) mayHaveLeft(m archived, after *view) bool {
 // have begun there, after it was added again.
 func (t *trip) hasCopied(source *originInfo, messages []archived) bool {
 	name := source.IndexName()
-	return t.retentions[source.Name] == "limits" && slices.ContainsFunc(messages, func(m archived) bool {
+	alwaysLimits := t.retentions[source.Name] == "limits" && !t.world.Invariants.WasQueue(source.Name)
+	return alwaysLimits && slices.ContainsFunc(messages, func(m archived) bool {
 		field := header.Get([]byte(m.header), header.StreamSource)
 		from, seq, ok := header.ParseSource(field)
 		// An earlier stream of that name had the same sequences.

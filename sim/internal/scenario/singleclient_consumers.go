@@ -197,7 +197,7 @@ func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *An
 	}
 	s.forget(c)
 	ended := m.Status == shutdown // the server has taken the request back, perhaps with a delivery that it could not send
-	recalled := s.mayRecall(c, took) && onlyGaps(got, want)
+	recalled := mayRecall(s.plan, took) && c.config["ack_policy"] != "none" && onlyGaps(got, want)
 	if !ended && !recalled && (s.plan.Machines() == 1 || s.plan.Undisturbed()) {
 		s.wrong("solo-fetch", "step %d: %s delivered %+v, want %+v; its configuration is %v", s.step, c.name, got, want, c.config)
 	}
@@ -206,10 +206,14 @@ func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *An
 // recallDelay is how long a server lets a recorded delivery wait for its read, before it takes it back and makes it again.
 const recallDelay = 500 * millisecond
 
-// mayRecall reports whether a single server can have recalled a delivery during a request that took so long.
-func (s *SingleClient) mayRecall(c *modelConsumer, took int64) bool {
-	onItsClock := took + took*s.plan.Drift(0)/1_000_000
-	return onItsClock >= recallDelay && c.config["ack_policy"] != "none" && !s.plan.Undisturbed()
+// mayRecall reports whether a server can have recalled a delivery during a request that took so long.
+func mayRecall(p *plan.Plan, took int64) bool {
+	for node := range p.Machines() {
+		if onItsClock := took + took*p.Drift(node)/1_000_000; onItsClock >= recallDelay {
+			return true
+		}
+	}
+	return false
 }
 
 // onlyGaps reports whether the deliveries are the wanted ones, except that they skip consumer sequences.

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 )
 
@@ -36,13 +37,14 @@ const sparseOrigin, sparseMirror = "JUMPING", "SPARSE"
 // and its subject says whether that is odd.
 type sparse struct {
 	script
+	plan *plan.Plan
 	// next is the next sequence of the origin, and held are those that the mirror must have.
 	next uint64
 	held []uint64
 }
 
 func startSparse(e *Env) Running {
-	s := &sparse{script: script{client: e.Connect("")}, next: uint64(max(e.Values["first_seq"], 1))}
+	s := &sparse{script: script{client: e.Connect("")}, plan: e.Plan, next: uint64(max(e.Values["first_seq"], 1))}
 	origin := object{"name": sparseOrigin, "subjects": []string{sparseOrigin + ".*"}, "first_seq": s.next, "num_replicas": e.Plan.SafeReplicas()}
 	mirror := object{"name": sparseMirror, "mirror": object{"name": sparseOrigin}, "num_replicas": e.Plan.SafeReplicas()}
 	if e.Values["compressed"] != 0 {
@@ -131,11 +133,19 @@ func (s *sparse) compare(done func()) {
 // consume pulls the odd messages once. Those that arrive must leave none out, and count the rest.
 func (s *sparse) consume(done func()) {
 	odd := slices.DeleteFunc(slices.Clone(s.held), func(seq uint64) bool { return seq%2 == 0 })
+	began := s.client.Now()
+	var previous, skipped uint64 // the position of the last delivery, and the consumer sequences of recalled ones
+
 	each := func(a *Answer) {
 		d, _ := response.ParseDelivery(a.Reply)
 		s.expectPayload(d.StreamSeq, a.Payload)
 		position := uint64(slices.Index(odd, d.StreamSeq) + 1)
-		inPlace := d.ConsumerSeq == position && d.Pending == uint64(len(odd))-position
+		if position == previous+1 && d.ConsumerSeq > position+skipped && mayRecall(s.plan, s.client.Now()-began) {
+			skipped = d.ConsumerSeq - position
+		}
+		previous = position
+
+		inPlace := d.ConsumerSeq == position+skipped && d.Pending == uint64(len(odd))-position
 		s.expect(inPlace || d.Count > 1, "sparse", "of the messages %v, one was delivered as %+v", odd, d)
 	}
 	pull := Pull{Consumer: sparseMirror + ".odd", Inbox: "_S.sparse", Batch: len(odd) + 1, ExpiresNanos: second, Each: each}
