@@ -30,6 +30,8 @@ const (
 	StreamIdentity = "Nats-Stream-Identity"
 	// StreamShared is the sequence up to which an incarnation has messages of an earlier one. A response has it if the request does.
 	StreamShared = "Weir-Stream-Shared"
+	// ResumeAfter is the sequence up to which a restored copy has the messages. Its consumer starts by time, but no later than after that.
+	ResumeAfter = "Weir-Resume-After"
 	// StreamLineage names the incarnations whose messages a stream has. A response has it if the request has StreamShared.
 	StreamLineage = "Weir-Stream-Lineage"
 	// Release turns the request for a sourcing consumer into one that acknowledges copied jobs: their first and last sequence and timestamp.

@@ -47,6 +47,8 @@ type call struct {
 	wantsShared bool
 	// lineage is the value of header.StreamLineage for the response, and release that of header.Release in the request.
 	lineage, release string
+	// resumeAfter is the value of header.ResumeAfter in the request.
+	resumeAfter string
 	// missing, if set, is called by lookup when the stream does not exist. It reports whether it answered the request.
 	missing func() bool
 	// kept is a copy of the request for forwarding after a leader change; nil if it cannot be forwarded.
@@ -74,6 +76,7 @@ func (c *call) admit(r *Request) bool {
 	c.limited = header.Has(r.Header, header.LimitedClient)
 	c.expected = string(header.Get(r.Header, header.StreamIdentity))
 	c.release = string(header.Get(r.Header, header.Release))
+	c.resumeAfter = string(header.Get(r.Header, header.ResumeAfter))
 	c.wantsShared = header.Has(r.Header, header.StreamShared)
 	if c.endpoint.system {
 		return true

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strconv"
 	"strings"
 
 	"weir/model/command"
@@ -105,6 +106,12 @@ func (c *call) adaptCopying(entry *meta.Stream, s Stream) {
 		config.Name += "-" + jsapi.ConsumerName(c.api.step.Random.Uint64())
 	default:
 		config.MakeDurableForSourcing()
+
+		// After a setback of the clock, the time can lead past messages that the copy lacks. A durable consumer could not go back for them.
+		after, err := strconv.ParseUint(c.resumeAfter, 10, 63)
+		if err == nil && config.OptStartTime != nil && s.SeqAtTime(int64(*config.OptStartTime)) > after+1 {
+			config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = jsapi.DeliverByStartSequence, after+1, nil
+		}
 	}
 }
 

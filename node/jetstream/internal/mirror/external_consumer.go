@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"hash/fnv"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -89,6 +90,9 @@ func (c *Copier) connect(a *external, q *request) {
 		m.Header = header.Set(m.Header, header.StreamIdentity, try.identity)
 	}
 	m.Header = header.Set(m.Header, header.StreamShared, "?")
+	if a.archivedThrough != 0 {
+		m.Header = header.Set(m.Header, header.ResumeAfter, strconv.FormatUint(a.archivedThrough, 10))
+	}
 	a.probe.subject = m.Subject
 	m.Reply = []byte("$JS.M." + c.token())
 	a.unsubscribe = c.env.Listen(f.group, string(m.Reply), func(m *bridge.Message) { c.connected(a, &try, m) })
