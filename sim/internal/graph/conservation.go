@@ -144,7 +144,7 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 	filters := l.config.filters()
 	for _, m := range origin.messages {
 		passed := origin.removesAcked() && m.sentAt <= l.inheritedAt
-		if m.selectedBy(filters) && m.seq >= l.startSeq && !passed {
+		if m.selectedBy(filters) && m.seq >= l.startSeq && !passed && !l.mayMistake(origin, m.message) {
 			add(m.message, "its origin %s has it")
 		}
 	}
@@ -160,6 +160,13 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 		}
 	}
 	return owed
+}
+
+// mayMistake reports whether a restored source can take a message for one that it has copied. Only timestamps tell it which messages a mirror
+// has kept when it started over, and a clock that was set back gives new messages the timestamps of old ones.
+func (l *link) mayMistake(origin *stream, m *message) bool {
+	renumbered := origin.wasMirror() && origin.links[0].origin.mayRenumber()
+	return renumbered && !l.copy.wasMirror() && l.copy.restoredAt != 0 && l.origin.graph.clocks.Setback(m.sentAt) > 0
 }
 
 // checkMirrored checks that a mirror and its origin agree on the sequences that both have.

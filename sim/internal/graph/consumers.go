@@ -160,6 +160,9 @@ func (o *owner) checkNotWithheld(c *consumer, seq uint64) {
 	}
 }
 
+// defaultAckWait is the shortest ack wait of a consumer that does not wait briefly.
+const defaultAckWait = 30 * time.Second
+
 // longNak puts a message off for longer than any run, and than the steps of its clocks.
 var longNak = fmt.Sprintf(`-NAK {"delay":%d}`, ages)
 
@@ -180,9 +183,11 @@ func (o *owner) answer(c *consumer, d delivery, r *keyed.Rand, done func()) {
 			c.ackedThrough = max(c.ackedThrough, d.seq)
 		}
 	}
-	// A push consumer may have passed its ack wait, and then repeats the delivery whatever delay comes too late.
-	late := c.config["deliver_subject"] != nil && slices.ContainsFunc(c.configs, (*consumerVersion).waitsBriefly)
+	sentAt := o.client.Now()
 	o.client.Once(request{Subject: d.reply, Body: []byte(body)}, func(a *answer) {
+		// A push consumer may have passed its ack wait, and then repeats the delivery whatever delay comes too late.
+		leapt := !o.graph.clocks.TooEarly(sentAt+int64(defaultAckWait), o.client.Now())
+		late := c.config["deliver_subject"] != nil && (leapt || slices.ContainsFunc(c.configs, (*consumerVersion).waitsBriefly))
 		if a != nil && a.Status == 0 && len(a.Payload) == 0 && (body[0] == '+' || body == longNak && !late) {
 			c.withheld[d.seq] = body
 		}

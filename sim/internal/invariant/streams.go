@@ -5,6 +5,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/spec/ident"
 )
 
 // WasQueue reports whether a stream of that name has had work-queue or interest retention at any time of the run.
@@ -15,4 +16,19 @@ func (ch *Checker) noteRetention(s *stream.Machine) {
 	if s != nil && s.Config().Retention != jsapi.LimitsRetention && !ch.WasQueue(s.Config().Name) {
 		ch.queues = append(ch.queues, s.Config().Name)
 	}
+}
+
+// Stores reports whether a running replica of the named stream has the message with a sequence.
+func (ch *Checker) Stores(name string, seq uint64) bool {
+	holds := func(h hosted) bool {
+		s, ok := h.replica.Machine().(*stream.Machine)
+		if !ok || s.Config().Name != name {
+			return false
+		}
+		_, stored := s.Get(seq)
+		return stored
+	}
+
+	groups, of := ch.replicas()
+	return slices.ContainsFunc(groups, func(group ident.Group) bool { return slices.ContainsFunc(of[group], holds) })
 }
