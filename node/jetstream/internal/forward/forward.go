@@ -66,6 +66,8 @@ type Forwarder struct {
 	retryArmed bool // the retry timer is set
 	// unflushed counts the resignations and returns that each server has yet to confirm. It is nil until Leave.
 	unflushed map[ident.Server]int
+	// answering counts the resigned groups whose last answers are still to be sent and flushed.
+	answering int
 
 	// Scratch space, so that forwarding a message allocates nothing.
 	frame    peerwire.Frame

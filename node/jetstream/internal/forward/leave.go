@@ -1,11 +1,15 @@
 package forward
 
-import "weir/spec/ident"
+import (
+	"weir/node/replica"
+	"weir/spec/ident"
+)
 
 // A message that is forwarded to a server which has exited gets no answer. So a stopping server follows each resignation with a barrier
 // to the others. They forward nothing to a leader that has resigned, and their answers arrive behind all that they sent before.
 //
-// Each returned message is followed by a barrier too, which shows that it has arrived.
+// Each returned message is followed by a barrier too, which shows that it has arrived. So are the last answers of a former leader: what is
+// still on a route when the process exits can be lost.
 
 // Leave tells the Forwarder that the server is about to stop.
 func (fw *Forwarder) Leave() {
@@ -22,7 +26,21 @@ func (fw *Forwarder) Left() bool {
 			return false
 		}
 	}
-	return true
+	return fw.answering == 0
+}
+
+// flushAfterAnswers follows the answers that a former leader still owes with a barrier, if the server is stopping by then.
+func (fw *Forwarder) flushAfterAnswers(r *replica.Replica) {
+	answered := func() bool { return r.Broken() != nil || r.Serving() || !r.HasWaiters() }
+	if answered() {
+		return
+	}
+
+	fw.answering++
+	fw.Awaits.Add(fw.Step.Mono+RelayWaitNanos, answered, func(bool) {
+		fw.answering--
+		fw.flushAllIfLeaving()
+	})
 }
 
 func (fw *Forwarder) flushAllIfLeaving() {

@@ -54,6 +54,7 @@ func (fw *Forwarder) Resigned(g *multiraft.Group) {
 		for conn := range g.Replica.Proposals.InDoubt(nil) {
 			fw.Relay.Deposed(g.ID, conn)
 		}
+		fw.flushAfterAnswers(g.Replica)
 	}
 	fw.awaitOutcome(g, nil, func() { fw.Relay.Drained(fw.Server, g.ID) })
 	fw.flushAllIfLeaving()
