@@ -113,7 +113,7 @@ func (o *owner) configure(s *stream, api string, config object, done func(refusa
 			v.begun = o.client.Now()
 			o.config = config
 			s.adopt(v)
-		} else if o.doubtAt != 0 && !refusesEveryAttempt(refusal) {
+		} else if o.doubtAt != 0 && !refusesEveryAttempt(v, refusal) {
 			s.doubt(v)
 		}
 		done(refusal)
@@ -121,8 +121,10 @@ func (o *owner) configure(s *stream, api string, config object, done func(refusa
 }
 
 // refusesEveryAttempt reports whether the reason lies in the stream's own configurations. A cycle depends on those of other streams.
-func refusesEveryAttempt(e *response.Error) bool {
-	return e.ErrCode == streamInvalid && !strings.Contains(e.Description, "detected cycle")
+// A seal switches on deny_delete and deny_purge, so its own repetition is refused for lacking them.
+func refusesEveryAttempt(v *streamVersion, e *response.Error) bool {
+	repeatsSeal := v.Sealed && strings.Contains(e.Description, "can not cancel deny")
+	return e.ErrCode == streamInvalid && !repeatsSeal && !strings.Contains(e.Description, "detected cycle")
 }
 
 // doubt records a configuration that was refused for a reason which may not have held for an earlier attempt.
