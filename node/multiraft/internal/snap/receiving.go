@@ -381,15 +381,16 @@ func (t *Transfers) remove(r *receiving) {
 // install replaces the group's files with the snapshot, unless the replica has advanced past it.
 func (t *Transfers) install(r *receiving) {
 	own := t.env.Replica(r.group)
+	follows := own.Leader() != 0 && !own.IsLeader()
 	switch {
 	case r.brings(own):
-	case r.repair && !r.held && !own.IsLeader() && own.Broken() == nil:
-		// Under load the replica always outruns the snapshot. Pause it for the next attempt.
+	case r.repair && !r.held && follows && own.Broken() == nil:
+		// Under load the replica always outruns the snapshot. Pause it for the next attempt, unless it would miss the votes of an election.
 		r.held = true
 		t.askManifest(r)
 		return
 	default:
-		t.endReceiving(r, nil) // the log has caught up, or this replica now leads
+		t.endReceiving(r, nil) // the log has caught up, or this replica no longer follows
 		return
 	}
 	if t.env.Writing(r.group) {
