@@ -61,7 +61,8 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 	e := &ch.elections
 	_, seen := e.led[group]
 	for _, h := range all {
-		if !seen || h.replica.Serving() && !h.machine.Paused {
+		elected := h.replica.Serving() || awaitsSnapshot(h.replica)
+		if !seen || elected && !h.machine.Paused {
 			e.led[group] = ch.world.Now()
 			return
 		}
@@ -86,6 +87,24 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 		}
 		ch.Violate("no-leader", "group %d has had no leader for %d ms, though a majority of its voters is well%s", group, (ch.world.Now()-since)/1_000_000, text)
 	}
+}
+
+// awaitsSnapshot reports whether a leader can commit nothing until a voter has installed a snapshot. No election timeout bounds that.
+func awaitsSnapshot(r *replica.Replica) bool {
+	voters, replicating, installing := 0, 0, false
+	for _, m := range r.Members() {
+		p, known := r.Progress(m.ID)
+		if !known || m.Learner {
+			continue
+		}
+
+		voters++
+		installing = installing || p.State == replica.Installing
+		if p.State == replica.Replicating {
+			replicating++
+		}
+	}
+	return installing && replicating <= voters/2
 }
 
 // majorityWell returns since when some set of servers has been healthy that is a majority under every membership that the replicas know.
