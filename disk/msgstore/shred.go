@@ -16,6 +16,22 @@ import (
 // unerased reports whether the device may still have an erased message of a block.
 func (f *Files) unerased(id BlockID) bool { return f.doomed[id] || f.erasing[id] }
 
+// SyncErased makes the erasing in some blocks durable. Unlike Sync it writes nothing, so it also works on a full disk.
+func (f *Files) SyncErased(ids []BlockID) error {
+	for _, id := range ids {
+		if !f.erasing[id] {
+			continue
+		}
+		if f.failed != nil {
+			return f.failed
+		}
+		if err := f.syncBlock(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Unerased returns the blocks that have to be shredded, ascending. It is for a caller that disposes of the files by other means than
 // RemoveExcept.
 func (f *Files) Unerased() []BlockID {

@@ -295,3 +295,19 @@ func TestCopyThatNoCheckpointHadIsRemoved(t *testing.T) {
 		t.Errorf("the blocks %v have the files %v", c.index.Blocks(nil), files)
 	}
 }
+
+func TestSnapshotSyncsTheErasingOfBlocksThatItKeeps(t *testing.T) {
+	for _, byFiles := range []bool{false, true} {
+		leader, follower := withBlocks(t, false), withBlocks(t, false)
+		follower.byFiles = byFiles
+		leader.erase(7)
+		must(t, leader.save())
+		follower.erase(7)
+		follower.catchUp(leader)
+
+		follower.fs = follower.fs.Crash(memfs.LoseAll, 0)
+		if follower.holds(7) {
+			t.Errorf("by files %t: a power cut has brought the erased message back", byFiles)
+		}
+	}
+}

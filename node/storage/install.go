@@ -40,6 +40,9 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 	if err := st.durable(g); err != nil {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
+	// After the switch no replay would erase these messages again.
+	g.unerased.add(failedErase{err: g.blocks.SyncErased(st.local)})
+
 	state.Meta = installMeta(st.number)
 	err = g.checkpoints.Replace(&checkpoint.Replacement{
 		Index: st.manifest.Index, Term: st.manifest.Term, Meta: state.Meta, Sections: sections,
