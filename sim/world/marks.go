@@ -89,11 +89,12 @@ func (m *machine) checkBlocksDurable(name string) {
 	if !found {
 		return
 	}
-	fresh := func(name string) bool { return !slices.Contains(m.inherited, name) }
-	if !slices.ContainsFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), fresh) || m.Disk.Deceived(group) {
+	inherited := func(name string) bool { return slices.Contains(m.inherited, name) }
+	unsynced := slices.DeleteFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), inherited)
+	if len(unsynced) == 0 || m.Disk.Deceived(group) {
 		return
 	}
-	m.w.Invariants.Violate("checkpoint-before-blocks", "node %d syncs %s of %s, and the message blocks there are not durable", m.Index, file, group)
+	m.w.Invariants.Violate("checkpoint-before-blocks", "node %d syncs %s of %s, and %v are not durable", m.Index, file, group, unsynced)
 }
 
 // submitted checks a log operation that the server hands to the disk.

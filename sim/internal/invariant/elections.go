@@ -23,7 +23,7 @@ type elections struct {
 	next int64 // time of the next check
 	well HealthHistory
 	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
-	// deposedAt is when a leader last lost its role without handing it over, or 0.
+	// deposedAt is when a leader last lost its role without handing it over, or an election failed; or 0.
 	deposedAt int64
 
 	stepDowns int // requests that clients have sent
@@ -34,7 +34,7 @@ func newElections(machines int) elections {
 	return elections{well: NewHealthHistory(machines), led: map[ident.Group]int64{}, handovers: map[ident.Group]handovers{}}
 }
 
-// DeposedSince reports whether a leader has lost its role against its will at or after a time.
+// DeposedSince reports whether a leader has lost its role against its will, or found no successor, at or after a time.
 func (ch *Checker) DeposedSince(at int64) bool { return ch.elections.deposedAt >= max(at, 1) }
 
 // electionUnit returns the unit of the election bounds in nanoseconds.

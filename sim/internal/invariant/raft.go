@@ -141,7 +141,10 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	if s.leader && !leads && s.leaving {
 		ch.handedOver(group)
 	}
-	if s.leader && !leads && !s.leaving {
+	// A handover whose election fails leaves the group as leaderless as a deposal does.
+	newest, led := ch.raft.newest[group]
+	electsAgain := led && term > s.term && term > newest.term+1
+	if s.leader && !leads && !s.leaving || electsAgain {
 		ch.elections.deposedAt = ch.world.Now()
 	}
 	if leads && (!s.leader || s.term != term) {

@@ -2,6 +2,7 @@ package scenario
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -36,6 +37,8 @@ type RoundTrip struct {
 	world  *world.World
 	// retentions has the policy of each stream, and identities the identity of each that is backed up.
 	retentions, identities map[string]string
+	// lagging has the last sequence of each copy that was behind its origin.
+	lagging map[string]uint64
 }
 
 // The checks of a RoundTrip that a plan can leave out.
@@ -62,6 +65,11 @@ func StartRoundTrip(e *Env) *RoundTrip {
 
 func (t *RoundTrip) begin() {
 	query(&t.script, "STREAM.LIST", func(list *streamList) {
+		if t.copiesAdvance(list) {
+			t.client.At(t.client.Now()+int64(lastRequestsMax), t.begin)
+			return
+		}
+
 		var backups, deletions, restores []func(func())
 		for _, s := range list.Streams {
 			trip := &trip{RoundTrip: t, name: s.Config.Name}
@@ -78,6 +86,18 @@ func (t *RoundTrip) begin() {
 			Together(deletions, func() { InTurn(restores, func() { t.finished = true }) })
 		})
 	})
+}
+
+// copiesAdvance reports whether a mirror or source is behind its origin, and was not at the same place in the previous list.
+func (t *RoundTrip) copiesAdvance(list *streamList) bool {
+	previous := t.lagging
+	t.lagging = map[string]uint64{}
+	for _, s := range list.Streams {
+		if s.Mirror.Lag > 0 || slices.ContainsFunc(s.Sources, func(o originInfo) bool { return o.Lag > 0 }) {
+			t.lagging[s.Config.Name] = s.State.Last
+		}
+	}
+	return len(t.lagging) > 0 && !maps.Equal(t.lagging, previous)
 }
 
 type streamList struct {
@@ -121,6 +141,7 @@ type streamInfo struct {
 type originInfo struct {
 	jsapi.StreamSource
 	Seq uint64 `json:"seq"`
+	Lag uint64 `json:"lag"`
 }
 
 func (s *streamInfo) hasExternalOrigin() bool {
