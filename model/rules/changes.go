@@ -292,4 +292,8 @@ const (
 	// RestoreKeepsSchedules: a restored message that ends a schedule removes nothing. It purged the schedule's subject if the stream allows
 	// rollups, although the original had kept those messages.
 	RestoreKeepsSchedules Change = 8
+
+	// RestoreKnownToOtherSources: a source takes its origin for restored as long as the messages fit what any source of that name has taken.
+	// Only its own history counted, which may be of an unrelated stream.
+	RestoreKnownToOtherSources Change = 8
 )

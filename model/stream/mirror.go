@@ -182,5 +182,5 @@ func (m *Machine) copySource(c *command.Command) {
 	if len(c.Subject) > 0 || c.Origin.Time != 0 {
 		m.noteSourceTime(c.Origin.Source, c.Origin.Time)
 	}
-	m.sources.Advance(c.Origin.Source, c.Origin.Seq, c.Origin.Time)
+	m.sources.Advance(c.Origin.Source, c.Origin.Seq, c.Origin.Time, m.entry.Rules)
 }

@@ -70,10 +70,6 @@ type history struct {
 // take records that the source has stored a message, or found that the stream has it. With exact, no span has a gap.
 func (h *history) take(incarnation uint64, m point, exact bool) {
 	h.returned = false
-	if m.seq <= h.shared && contradicts(h.spans, incarnation, m) {
-		h.shared = 0
-	}
-
 	if h.runFirst == 0 || len(h.spans) == 0 {
 		h.runFirst = m.seq
 	} else if last := &h.spans[len(h.spans)-1].last; m.time >= last.time && (!exact || m.seq == last.seq+1) {
@@ -94,19 +90,16 @@ func (h *history) take(incarnation uint64, m point, exact bool) {
 // contradicts reports whether a message shows that, from there on, an incarnation has none of the messages that spans record of others: it
 // has the sequence of one of these, and not its timestamp.
 func contradicts(spans []span, incarnation uint64, m point) bool {
-	clashes := false
-	for i := range spans {
-		s := &spans[i]
-		if s.incarnation == incarnation {
-			continue
-		}
+	clashes := func(s span) bool { return s.incarnation != incarnation && m.seq <= s.last.seq }
+	return slices.ContainsFunc(spans, clashes) && !fits(spans, incarnation, m)
+}
+
+// fits reports whether a message of an incarnation lies before or within one of the spans of another.
+func fits(spans []span, incarnation uint64, m point) bool {
+	return slices.ContainsFunc(spans, func(s span) bool {
 		precedes := m.seq < s.first.seq && m.time <= s.first.time
-		if precedes || s.covers(m) {
-			return false
-		}
-		clashes = clashes || m.seq <= s.last.seq
-	}
-	return clashes
+		return s.incarnation != incarnation && (precedes || s.covers(m))
+	})
 }
 
 // configure records whether a generation of the configuration has the source, and reports whether that is a change.

@@ -33,10 +33,10 @@ func TestASourceInheritsOnlyFromThoseThatItReplaces(t *testing.T) {
 	sources := new(NewSources(section.NewDirty()))
 	old, beside, next := &jsapi.StreamSource{Name: "O", FilterSubject: "a"}, &jsapi.StreamSource{Name: "O", FilterSubject: "*"}, &jsapi.StreamSource{Name: "O"}
 	name := configured(sources, beside, old)
-	sources.Advance(name, 2, 20)
-	sources.Advance(name, 5, 50)
-	sources.Advance(name, 7, 0)
-	sources.Advance(name, 8, 80)
+	sources.Advance(name, 2, 20, rules.Latest)
+	sources.Advance(name, 5, 50, rules.Latest)
+	sources.Advance(name, 7, 0, rules.Latest)
+	sources.Advance(name, 8, 80, rules.Latest)
 	name = configured(sources, beside, next)
 	sources = reloaded(sources)
 
@@ -65,15 +65,41 @@ func TestAnotherIncarnationIsTrustedAsFarAsItAgrees(t *testing.T) {
 	}{{5, 10, true}, {1, 10, false}, {5, 11, false}} {
 		sources := new(NewSources(section.NewDirty()))
 		name := configured(sources, &jsapi.StreamSource{Name: "O"})
-		sources.Advance(name, 1, 10)
-		sources.Advance(name, 9, 90)
+		sources.Advance(name, 1, 10, rules.Latest)
+		sources.Advance(name, 9, 90, rules.Latest)
 		sources.Switch(name, Position{Incarnation: 8}, c.shared)
 
 		running := sources.Taken(name, false)
 		running.Has(1, c.firstTime, nil)
-		sources.Advance(name, 1, c.firstTime)
+		sources.Advance(name, 1, c.firstTime, rules.Latest)
 		if a, b := running.Has(2, 20, nil), reloaded(sources).Taken(name, false).Has(2, 20, nil); a != c.want || b != c.want {
 			t.Errorf("%+v: taken is %t, and %t after a restart", c, a, b)
+		}
+	}
+}
+
+// A source has copied an earlier stream of its origin's name, and returns after its replacement has copied one that is then restored.
+func TestAnUnrelatedHistoryDoesNotHideARestore(t *testing.T) {
+	for _, version := range []rules.Version{7, 8} {
+		sources := new(NewSources(section.NewDirty()))
+		returning, replacement := &jsapi.StreamSource{Name: "O", FilterSubject: "a"}, &jsapi.StreamSource{Name: "O"}
+		sources.Advance(configured(sources, returning), 9, 90, version)
+
+		name := configured(sources, replacement)
+		sources.Switch(name, Position{Incarnation: 8}, 0)
+		sources.Advance(name, 1, 110, version)
+		sources.Advance(name, 2, 120, version)
+
+		name = configured(sources, returning)
+		sources.Switch(name, Position{Incarnation: 9}, 2)
+		if !sources.Taken(name, true).Has(1, 110, []byte("a")) {
+			t.Errorf("version %d: the first message is copied again", version)
+		}
+
+		sources.Advance(name, 1, 110, version)
+		want := version.Has(rules.RestoreKnownToOtherSources)
+		if got := reloaded(sources).Taken(name, true).Has(2, 120, []byte("a")); got != want {
+			t.Errorf("version %d: after a restart, taken is %t for the second message", version, got)
 		}
 	}
 }

@@ -7,6 +7,7 @@ package source
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"weir/model/fields"
 	"weir/model/jsapi"
@@ -64,6 +65,9 @@ func newSource(name string, p Position) source {
 	return source{name: name, Position: p, namesConsumer: jsapi.IndexNameHasConsumer(name)}
 }
 
+// origin returns the part of the name that all sources of one stream have in common.
+func (s *source) origin() string { return s.name[:strings.IndexByte(s.name, ' ')+1] }
+
 // Sources holds the position in each source of a stream. Sources are identified by jsapi.StreamSource.IndexName.
 type Sources struct {
 	list []source // oldest first
@@ -106,15 +110,22 @@ func (t *Sources) Switch(name []byte, p Position, shared uint64) {
 }
 
 // Advance moves a known source to the message with a sequence and a timestamp. With the time 0 it passes over all up to the sequence.
-func (t *Sources) Advance(name []byte, seq uint64, time int64) {
-	s := t.find(name)
+func (t *Sources) Advance(name []byte, seq uint64, time int64, version rules.Version) {
+	s, m := t.find(name), point{seq, time}
 	s.Through = seq
+	t.dirty.Add(section.Sources)
 	if time == 0 {
 		s.runFirst = 0
-	} else {
-		s.take(s.Incarnation, point{seq, time}, s.namesConsumer)
+		return
 	}
-	t.dirty.Add(section.Sources)
+
+	if seq <= s.shared && contradicts(s.spans, s.Incarnation, m) {
+		knows := func(other source) bool { return other.origin() == s.origin() && fits(other.spans, s.Incarnation, m) }
+		if !version.Has(rules.RestoreKnownToOtherSources) || !slices.ContainsFunc(t.list, knows) {
+			s.shared = 0
+		}
+	}
+	s.take(s.Incarnation, m, s.namesConsumer)
 }
 
 // NothingCopied is the time of a source from which no message has been copied yet.

@@ -48,7 +48,7 @@ func (t *Sources) Taken(name []byte, inherit bool) *Taken {
 		return taken
 	}
 
-	origin := s.name[:strings.IndexByte(s.name, ' ')+1]
+	origin := s.origin()
 	precedes := func(p *span) bool { return !p.vague() && p.retired != 0 && p.retired <= s.added }
 	for i := range t.list {
 		other := &t.list[i]
@@ -75,7 +75,9 @@ func (t *Taken) Has(seq uint64, time int64, subject []byte) bool {
 		return false
 	}
 	m := point{seq, time}
-	if seq <= t.shared && contradicts(t.own, t.incarnation, m) {
+	// A source that was added again may remember an older stream of that name than its predecessors do.
+	knows := func(p predecessor) bool { return fits(p.spans, t.incarnation, m) }
+	if seq <= t.shared && contradicts(t.own, t.incarnation, m) && !slices.ContainsFunc(t.predecessors, knows) {
 		t.shared = 0
 	}
 
