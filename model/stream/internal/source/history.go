@@ -52,6 +52,11 @@ func (s *span) covers(m point) bool {
 	return m.seq > s.first.seq && m.seq < s.last.seq && m.time >= s.first.time && m.time <= s.last.time
 }
 
+// fits reports whether a message lies before or within the span.
+func (s *span) fits(m point) bool {
+	return m.seq < s.first.seq && m.time <= s.first.time || s.covers(m)
+}
+
 // history is what one source has taken.
 type history struct {
 	spans []span // oldest first
@@ -91,14 +96,16 @@ func (h *history) take(incarnation uint64, m point, exact bool) {
 // has the sequence of one of these, and not its timestamp.
 func contradicts(spans []span, incarnation uint64, m point) bool {
 	clashes := func(s span) bool { return s.incarnation != incarnation && m.seq <= s.last.seq }
-	return slices.ContainsFunc(spans, clashes) && !fits(spans, incarnation, m)
+	fits := func(s span) bool { return s.incarnation != incarnation && s.fits(m) }
+	return slices.ContainsFunc(spans, clashes) && !slices.ContainsFunc(spans, fits)
 }
 
-// fits reports whether a message of an incarnation lies before or within one of the spans of another.
-func fits(spans []span, incarnation uint64, m point) bool {
-	return slices.ContainsFunc(spans, func(s span) bool {
-		precedes := m.seq < s.first.seq && m.time <= s.first.time
-		return s.incarnation != incarnation && (precedes || s.covers(m))
+// explains reports whether a message that contradicts a source's own spans fits those of another source, in an earlier incarnation that
+// it has not ruled out.
+func explains(others, own []span, incarnation uint64, m point) bool {
+	return slices.ContainsFunc(others, func(other span) bool {
+		rulesOut := func(s span) bool { return s.incarnation == other.incarnation && m.seq <= s.last.seq }
+		return other.incarnation != incarnation && other.fits(m) && !slices.ContainsFunc(own, rulesOut)
 	})
 }
 

@@ -104,6 +104,21 @@ func TestAnUnrelatedHistoryDoesNotHideARestore(t *testing.T) {
 	}
 }
 
+func TestAnotherSourceDoesNotOutweighAContradiction(t *testing.T) {
+	sources := new(NewSources(section.NewDirty()))
+	early, late := &jsapi.StreamSource{Name: "O", FilterSubject: "a"}, &jsapi.StreamSource{Name: "O", FilterSubject: "b"}
+	sources.Advance(configured(sources, early, late), 10, 100, rules.Latest)
+	name := []byte(early.IndexName())
+	sources.Advance(name, 1, 10, rules.Latest)
+	sources.Advance(name, 9, 90, rules.Latest)
+
+	sources.Switch(name, Position{Incarnation: 8}, 10)
+	sources.Advance(name, 1, 15, rules.Latest)
+	if reloaded(sources).Taken(name, true).Has(2, 25, []byte("a")) {
+		t.Error("the source passes over a message from the backup of another stream")
+	}
+}
+
 func TestHistoriesAreBounded(t *testing.T) {
 	var filtered, exact history
 	for i := range uint64(exactSpansMax + 1) {

@@ -120,7 +120,9 @@ func (t *Sources) Advance(name []byte, seq uint64, time int64, version rules.Ver
 	}
 
 	if seq <= s.shared && contradicts(s.spans, s.Incarnation, m) {
-		knows := func(other source) bool { return other.origin() == s.origin() && fits(other.spans, s.Incarnation, m) }
+		knows := func(other source) bool {
+			return other.origin() == s.origin() && explains(other.spans, s.spans, s.Incarnation, m)
+		}
 		if !version.Has(rules.RestoreKnownToOtherSources) || !slices.ContainsFunc(t.list, knows) {
 			s.shared = 0
 		}

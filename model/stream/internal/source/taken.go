@@ -76,7 +76,7 @@ func (t *Taken) Has(seq uint64, time int64, subject []byte) bool {
 	}
 	m := point{seq, time}
 	// A source that was added again may remember an older stream of that name than its predecessors do.
-	knows := func(p predecessor) bool { return fits(p.spans, t.incarnation, m) }
+	knows := func(p predecessor) bool { return explains(p.spans, t.own, t.incarnation, m) }
 	if seq <= t.shared && contradicts(t.own, t.incarnation, m) && !slices.ContainsFunc(t.predecessors, knows) {
 		t.shared = 0
 	}
