@@ -152,7 +152,7 @@ func (c *Comparison) TakeAnswer(answer []byte) error {
 		before := b.live.Len()
 		b.live.Subtract(&removed)
 		b.unmeasured += int(before - b.live.Len())
-		b.tainted = b.tainted || verdict == agreesTainted || c.files.doomed[b.ID]
+		b.tainted = b.tainted || verdict == agreesTainted || c.files.unerased(b.ID)
 		if c.hasDigest(b, theirs) {
 			c.agreed = append(c.agreed, b)
 		}
