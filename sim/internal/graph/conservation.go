@@ -166,7 +166,13 @@ func (l *link) owed(origin *stream, arrivals []arrival) (owed []arrival) {
 // has kept when it started over, and a clock that was set back gives new messages the timestamps of old ones.
 func (l *link) mayMistake(origin *stream, m *message) bool {
 	renumbered := origin.wasMirror() && origin.links[0].origin.mayRenumber()
-	return renumbered && !l.copy.wasMirror() && l.copy.restoredAt != 0 && l.origin.graph.clocks.Setback(m.sentAt) > 0
+	if !renumbered || l.copy.wasMirror() || l.copy.restoredAt == 0 {
+		return false
+	}
+
+	clocks := l.origin.graph.clocks
+	setback := clocks.Setback(m.sentAt)
+	return setback > 0 && clocks.Leap(m.sentAt) > 0 && m.sentAt-setback <= l.copy.restoredAt
 }
 
 // checkMirrored checks that a mirror and its origin agree on the sequences that both have.

@@ -144,10 +144,22 @@ func (m *Monitor) proposed(c *command.Command) {
 	}
 	m.checker.decisions.reported[placementKey{report.Group, report.Placement}] = true
 	if catalog := m.Catalog(); catalog != nil {
-		if s := catalog.ByGroup(report.Group); s != nil && s.Placement == report.Placement {
+		if s := catalog.ByGroup(report.Group); s != nil && s.Placement == report.Placement && !m.checker.superseded(s) {
 			m.checker.checkSettled(m, s)
 		}
 	}
+}
+
+// superseded reports whether some server has applied a later placement of a stream. A leader with a slow disk applies it after the others,
+// and a report that it appends meanwhile has no effect.
+func (ch *Checker) superseded(s *meta.Stream) bool {
+	return slices.ContainsFunc(ch.machines, func(m *Monitor) bool {
+		if m.Node == nil || m.Catalog() == nil {
+			return false
+		}
+		known := m.Catalog().ByGroup(s.Group)
+		return known != nil && known.Placement > s.Placement
+	})
 }
 
 // checkSettled checks a report that a placement has been reached: the voters must be the wanted replicas, and a majority of

@@ -197,7 +197,7 @@ func (s *SingleClient) fetched(c *modelConsumer, count int, got []handoff, m *An
 	}
 	s.forget(c)
 	ended := m.Status == shutdown // the server has taken the request back, perhaps with a delivery that it could not send
-	recalled := mayRecall(s.plan, took) && c.config["ack_policy"] != "none" && onlyGaps(got, want)
+	recalled := !s.plan.Undisturbed() && mayRecall(s.plan, took) && c.config["ack_policy"] != "none" && onlyGaps(got, want)
 	if !ended && !recalled && (s.plan.Machines() == 1 || s.plan.Undisturbed()) {
 		s.wrong("solo-fetch", "step %d: %s delivered %+v, want %+v; its configuration is %v", s.step, c.name, got, want, c.config)
 	}
