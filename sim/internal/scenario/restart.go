@@ -9,8 +9,7 @@ import (
 // restartAtTheEnd makes the orderly restart of a server the last fault of most plans, so that it has to load all that a scenario has stored.
 func restartAtTheEnd(d *Draw) {
 	p, r := d.Plan, d.Rand
-	rollsOut := slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultRollout })
-	if !plan.ToleratesRestarts(p) || rollsOut || !r.Chance(700) {
+	if !plan.ToleratesRestarts(p) || rollsOut(p) || !r.Chance(700) {
 		return
 	}
 
@@ -20,4 +19,9 @@ func restartAtTheEnd(d *Draw) {
 	}
 	p.Faults = append(p.Faults, stop)
 	p.HealMillis += stop.DurMillis + 10
+}
+
+// rollsOut holds if one server after another gets an empty disk.
+func rollsOut(p *plan.Plan) bool {
+	return slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultRollout })
 }

@@ -66,6 +66,8 @@ var Rows = []*scenario.Row{
 	&scenario.PoisonRow,
 	&devices.MailboxesRow,
 	&scenario.ManyStreamsRow,
+	&scenario.FanoutRow,
+	&scenario.OperatorRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
