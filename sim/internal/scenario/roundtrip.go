@@ -38,7 +38,8 @@ type RoundTrip struct {
 	// retentions has the policy of each stream, and identities the identity of each that is backed up.
 	retentions, identities map[string]string
 	// lagging has the last sequence of each copy that was behind its origin.
-	lagging map[string]uint64
+	lagging   map[string]uint64
+	startedAt int64
 }
 
 // The checks of a RoundTrip that a plan can leave out.
@@ -58,14 +59,14 @@ func StartRoundTrip(e *Env) *RoundTrip {
 	client, p := e.Connect(""), e.Plan
 	t := &RoundTrip{script: script{client: client}, without: p.RoundTrip.Without, abroad: p.Via() == plan.ViaAccount}
 	t.clocks, t.world, t.retentions = plan.ClocksOf(p), e.World, map[string]string{}
-	t.identities = map[string]string{}
+	t.identities, t.startedAt = map[string]string{}, client.Now()
 	client.At(client.Now()+int64(lastRequestsMax), t.begin)
 	return t
 }
 
 func (t *RoundTrip) begin() {
 	query(&t.script, "STREAM.LIST", func(list *streamList) {
-		if t.copiesAdvance(list) {
+		if t.copiesAdvance(list) || t.awaitsOrigin(list) {
 			t.client.At(t.client.Now()+int64(lastRequestsMax), t.begin)
 			return
 		}
@@ -98,6 +99,19 @@ func (t *RoundTrip) copiesAdvance(list *streamList) bool {
 		}
 	}
 	return len(t.lagging) > 0 && !maps.Equal(t.lagging, previous)
+}
+
+// reconnectMax is how long an external copy takes to give up a silent consumer and to ask for another.
+const reconnectMax = 20 * time.Second
+
+// awaitsOrigin reports whether an external copy has not heard from its origin since the other clients have ended. That may have been
+// created again, and the copy would start over in the middle of its round trip.
+func (t *RoundTrip) awaitsOrigin(list *streamList) bool {
+	waited := time.Duration(t.client.Now() - t.startedAt)
+	unheard := func(o originInfo) bool { return o.External != nil && (o.Active < 0 || o.Active > waited) }
+	return waited < reconnectMax && slices.ContainsFunc(list.Streams, func(s streamInfo) bool {
+		return unheard(s.Mirror) || slices.ContainsFunc(s.Sources, unheard)
+	})
 }
 
 type streamList struct {
@@ -142,6 +156,8 @@ type originInfo struct {
 	jsapi.StreamSource
 	Seq uint64 `json:"seq"`
 	Lag uint64 `json:"lag"`
+	// Active is the time since the origin was last heard, and negative if it never was.
+	Active time.Duration `json:"active"`
 }
 
 func (s *streamInfo) hasExternalOrigin() bool {

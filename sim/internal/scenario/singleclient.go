@@ -343,14 +343,17 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 
 		size := s.model.Size(subject, header, string(payload))
 		s.strayBytes += uint64(s.repeats-repeatsBefore) * size
-		if a.code() == int(jsapi.CodeAccountResourcesExceeded) {
-			// A repetition counts against the account until it is applied, and found to be a duplicate.
-			crowdedOut := !s.exceedsAccount(size) && s.exceedsAccount(size+s.strayBytes)
-			if s.repeated || crowdedOut {
-				s.over = s.over || s.repeated // the first attempt may have taken the space
-				s.proceed()
-				return true
-			}
+		// A repetition counts against the account until it is applied, and found to be a duplicate.
+		crowdedOut := !s.exceedsAccount(size) && s.exceedsAccount(size+s.strayBytes)
+		if a.code() == int(jsapi.CodeAccountResourcesExceeded) && (s.repeated || crowdedOut) {
+			s.over = s.over || s.repeated // the first attempt may have taken the space
+			s.proceed()
+			return true
+		}
+		// A full account acknowledges a duplicate without asking the stream, whose limits might refuse it.
+		if crowdedOut && s.stored(header) && a.code() == 0 && a.Seq == s.lastSeq {
+			s.proceed()
+			return true
 		}
 
 		ack, refused := s.store(subject, header, string(payload))
