@@ -44,6 +44,12 @@ func (m *Machine) SourceRun(name string) source.Run { return m.sources.Run([]byt
 // SourceSpan is a part of an origin of which a source has taken all that it selects.
 type SourceSpan = source.Span
 
+// BoundShared lowers the sequence up to which a restored origin of a source may have messages that were copied before, as far as its
+// lineage rules that out.
+func (m *Machine) BoundShared(name string, origin Lineage, shared uint64) uint64 {
+	return m.sources.BoundShared([]byte(name), origin, shared)
+}
+
 // FinishedSpans returns what sources have taken before they were removed, restored or otherwise interrupted.
 func (m *Machine) FinishedSpans() []SourceSpan { return m.sources.Finished() }
 

@@ -119,6 +119,33 @@ func TestAnotherSourceDoesNotOutweighAContradiction(t *testing.T) {
 	}
 }
 
+func TestLineagesBoundWhatARestoredOriginShares(t *testing.T) {
+	sources := new(NewSources(section.NewDirty()))
+	name := configured(sources, &jsapi.StreamSource{Name: "O"})
+	sources.SetLineage(name, "AAAAAAAA:999")
+	sources.Advance(name, 11, 110, rules.Latest)
+
+	for origin, want := range map[Lineage]uint64{
+		"BBBBBBBB:999,AAAAAAAA:20":               20,
+		"CCCCCCCC:999,BBBBBBBB:20,AAAAAAAA:6":    6,
+		"CCCCCCCC:999,BBBBBBBB:20,AAAAAAAA:6;ab": 20, // a mirror has copied the rest again
+		"CCCCCCCC:999,DDDDDDDD:20":               20, // it may have been a mirror of the first
+		"":                                       20,
+	} {
+		if got := sources.BoundShared(name, origin, 20); got != want {
+			t.Errorf("%q shares up to %d, want %d", origin, got, want)
+		}
+	}
+
+	// The source has gone on with a restore of sequence 6, and now meets one of a later backup.
+	sources.Switch(name, Position{Incarnation: 8}, 6)
+	sources.SetLineage(name, "BBBBBBBB:999,AAAAAAAA:6")
+	sources.Advance(name, 15, 150, rules.Latest)
+	if got := sources.BoundShared(name, "CCCCCCCC:999,AAAAAAAA:20", 20); got != 11 {
+		t.Errorf("a later backup of the first incarnation shares up to %d, want 11", got)
+	}
+}
+
 func TestHistoriesAreBounded(t *testing.T) {
 	var filtered, exact history
 	for i := range uint64(exactSpansMax + 1) {

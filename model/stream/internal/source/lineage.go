@@ -121,19 +121,64 @@ func (l Lineage) Common(followed Lineage, held uint64) (through uint64, known bo
 		return 0, false
 	}
 
-	for _, a := range ours {
-		for _, b := range theirs {
-			if a.identity != b.identity || a.identity == Unnamed {
-				continue
-			}
-			// A restored mirror copies the messages that its backup lacks again, under the same sequences.
-			through = min(a.last, b.last, held)
-			return through, through == held || !strings.Contains(string(l), mirrorMark)
-		}
+	if last, related := fork(ours, theirs); related {
+		// A restored mirror copies the messages that its backup lacks again, under the same sequences.
+		through = min(last, held)
+		return through, through == held || !l.isMirror()
 	}
 
 	complete := func(all []ancestor) bool { return all[len(all)-1].identity != Unnamed }
 	return 0, complete(ours) && complete(theirs)
+}
+
+func (l Lineage) isMirror() bool { return strings.Contains(string(l), mirrorMark) }
+
+// fork returns the last sequence that two streams have from their newest common ancestor, or false if they name none.
+func fork(ours, theirs []ancestor) (last uint64, related bool) {
+	for _, a := range ours {
+		for _, b := range theirs {
+			if a.identity == b.identity && a.identity != Unnamed {
+				return min(a.last, b.last), true
+			}
+		}
+	}
+	return 0, false
+}
+
+// BoundShared lowers shared, the end of the archive that a source's origin was restored from, to the last sequence under which that origin
+// can have a message that was taken from another incarnation. The two differ if the archive is of a stream that was itself restored from
+// an older backup.
+func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64 {
+	own, ancestors := t.find(name), origin.parse()
+	if own == nil || shared == 0 || origin.isMirror() {
+		return shared
+	}
+
+	forks := map[uint64]uint64{} // by incarnation
+	var spans []span
+	for i := range t.list {
+		s := &t.list[i]
+		if s.origin() != own.origin() {
+			continue
+		}
+		spans = append(spans, s.spans...)
+		if last, related := fork(ancestors, s.lineage.parse()); related && !s.lineage.isMirror() && s.Incarnation != 0 {
+			forks[s.Incarnation] = last
+		}
+	}
+	if len(forks) == 0 {
+		return shared
+	}
+
+	highest := uint64(0)
+	for _, s := range spans {
+		last, known := forks[s.incarnation]
+		if !known {
+			last = s.last.seq
+		}
+		highest = max(highest, last)
+	}
+	return min(shared, highest)
 }
 
 // Lineage returns that of the incarnation that a source copies, or "".

@@ -343,6 +343,7 @@ func (c *Copier) begin(f *follower, r *response) {
 	if !into.Version().Has(rules.SourcesKeepHistory) {
 		r.shared = 0
 	}
+	r.shared = into.BoundShared(f.source, r.lineage, r.shared) // beyond that, a wrong clock could make new messages look copied
 	if restored := before == 0 || before == formerIncarnation; restored && r.lineage.MirrorsLike(into.FollowedLineage(f.source)) {
 		r.shared = stream.SeqMax // after a disaster, a mirror is often created again instead of restored
 	}
