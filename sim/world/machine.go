@@ -143,6 +143,10 @@ func (m *machine) boot(again uint64) {
 	m.monitor.Starting()
 	n, err := node.New(m.env(), m.configured())
 	m.Disk.StopAfter(0)
+	if err != nil && again == 0 && m.Disk.Deceived(Dir+"/wal") {
+		m.crashDisk(memfs.KeepAll) // a failed start ends a process too, so its lost writes count as damage or are undone
+	}
+
 	switch {
 	case again > 0:
 		// Advancing the generation discards the events that the crashed recovery has scheduled.
