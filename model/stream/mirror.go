@@ -50,6 +50,12 @@ func (m *Machine) BoundShared(name string, origin Lineage, shared uint64) uint64
 	return m.sources.BoundShared([]byte(name), origin, shared)
 }
 
+// SharedWithMirror returns the sequence up to which a mirror may have messages that a source has copied from one with the same origin and
+// filters, or 0.
+func (m *Machine) SharedWithMirror(name string, mirror Lineage) uint64 {
+	return m.sources.SharedWithMirror([]byte(name), mirror)
+}
+
 // FinishedSpans returns what sources have taken before they were removed, restored or otherwise interrupted.
 func (m *Machine) FinishedSpans() []SourceSpan { return m.sources.Finished() }
 

@@ -181,6 +181,22 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 	return min(shared, highest)
 }
 
+// SharedWithMirror returns how far the sources of an origin have followed a mirror like the given one, or 0 if the named source has not.
+// Spans beyond that may be of a mirror with other filters, in whose gaps this one has messages.
+func (t *Sources) SharedWithMirror(name []byte, mirror Lineage) (shared uint64) {
+	own := t.find(name)
+	if own == nil || !mirror.MirrorsLike(own.lineage) {
+		return 0
+	}
+
+	for i := range t.list {
+		if s := &t.list[i]; s.origin() == own.origin() && mirror.MirrorsLike(s.lineage) {
+			shared = max(shared, s.Through, s.shared)
+		}
+	}
+	return shared
+}
+
 // Lineage returns that of the incarnation that a source copies, or "".
 func (t *Sources) Lineage(name []byte) Lineage {
 	if s := t.find(name); s != nil {

@@ -344,11 +344,12 @@ func (c *Copier) begin(f *follower, r *response) {
 		r.shared = 0
 	}
 	r.shared = into.BoundShared(f.source, r.lineage, r.shared) // beyond that, a wrong clock could make new messages look copied
-	if restored := before == 0 || before == formerIncarnation; restored && r.lineage.MirrorsLike(into.FollowedLineage(f.source)) {
-		r.shared = stream.SeqMax // after a disaster, a mirror is often created again instead of restored
-	}
 	if r.incarnation == formerIncarnation {
 		r.lineage = into.FollowedLineage(f.source) // a backup has to say whose messages the stream holds
+	}
+	// After a disaster, a mirror is often created again instead of restored.
+	if restored := before == 0 || before == formerIncarnation; restored || r.incarnation == formerIncarnation {
+		r.shared = max(r.shared, into.SharedWithMirror(f.source, r.lineage))
 	}
 
 	c.propose(f, new(f.followCommand(r, before, continues)), c.applied(f))
