@@ -79,10 +79,12 @@ func (e *Engine) HeldBack() string {
 		return "messages or a barrier that wait for a leader"
 	case e.jetstream.HoldsDeliveries():
 		return "an ordered consumer that waits for its record"
-	case e.groups.KeepsNeedlessEntries():
-		return "log entries in memory that every member has"
 	case e.mqtt.Defers():
 		return "deferred MQTT messages"
 	}
 	return ""
 }
+
+// KeepsNeedlessEntries is an invariant check for the simulator. It reports whether a group at rest has log entries in memory although none
+// of its members is away.
+func (e *Engine) KeepsNeedlessEntries() bool { return e.groups.KeepsNeedlessEntries() }
