@@ -12,6 +12,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/admit"
 	"weir/sim/plants"
 	_ "weir/spec/testseed"
@@ -69,7 +70,10 @@ func archivedStory(t *testing.T, rng *rand.Rand) *Machine {
 
 // archived restores a stream from what m holds and returns how the two differ, "" when they do not.
 func archived(m *Machine, now int64) string {
-	restored := New(options(m.config.ForRestore("test")))
+	// The oldest rules drop a message that was given up if max_deliver has been lifted since.
+	target := options(m.config.ForRestore("test"))
+	target.Version = rules.Latest
+	restored := New(target)
 	refused := ""
 	apply := func(c command.Command) {
 		var out effect.List
