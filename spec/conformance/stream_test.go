@@ -278,6 +278,11 @@ func (r *streamRun) check() {
 	if s.LastSeq == 0 && differs("a file stream that never held a message has no deleted sequence 0") {
 		s.Deleted = nil
 	}
+	beforeFirst := func(seq uint64) bool { return seq < s.FirstSeq }
+	if slices.ContainsFunc(s.Deleted, beforeFirst) && differs("a purged stream lists no deleted sequence before its first") {
+		s.Deleted = slices.DeleteFunc(s.Deleted, beforeFirst)
+	}
+
 	got := fmt.Sprintf("messages %d bytes %d first %d last %d subjects %v deleted %v", s.Msgs, s.Bytes, s.FirstSeq, s.LastSeq,
 		bySubject(s.Subjects), s.Deleted)
 	o := r.oracle
