@@ -124,6 +124,7 @@ func TestLineagesBoundWhatARestoredOriginShares(t *testing.T) {
 	name := configured(sources, &jsapi.StreamSource{Name: "O"})
 	sources.SetLineage(name, "AAAAAAAA:999")
 	sources.Advance(name, 11, 110, rules.Latest)
+	sources.SetTime(name, 110)
 
 	for origin, want := range map[Lineage]uint64{
 		"BBBBBBBB:999,AAAAAAAA:20":               20,
@@ -137,10 +138,21 @@ func TestLineagesBoundWhatARestoredOriginShares(t *testing.T) {
 		}
 	}
 
-	// The source has gone on with a restore of sequence 6, and now meets one of a later backup.
-	sources.Switch(name, Position{Incarnation: 8}, 6)
+	restored := new(NewSources(section.NewDirty()))
+	restored.Resume(name, 11, rules.Latest)
+	restored.SetTime(name, 110)
+	restored.ResumeHistory(name, sources.AppendHistory(nil, name))
+	if got := restored.BoundShared(name, "CCCCCCCC:999,BBBBBBBB:20,AAAAAAAA:6", 20); got != 6 {
+		t.Errorf("with a restored source the origin shares up to %d, want 6", got)
+	}
+
+	// In a new cluster it goes on with a restore of sequence 6, which has got the same number, and then meets one of a later backup.
+	sources = restored
+	sources.Switch(name, Position{Incarnation: 7, Through: 6}, 6)
 	sources.SetLineage(name, "BBBBBBBB:999,AAAAAAAA:6")
+	sources.Advance(name, 7, 140, rules.Latest)
 	sources.Advance(name, 15, 150, rules.Latest)
+	sources.SetTime(name, 150)
 	if got := sources.BoundShared(name, "CCCCCCCC:999,AAAAAAAA:20", 20); got != 11 {
 		t.Errorf("a later backup of the first incarnation shares up to %d, want 11", got)
 	}

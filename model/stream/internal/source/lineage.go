@@ -154,31 +154,39 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 		return shared
 	}
 
-	forks := map[uint64]uint64{} // by incarnation
-	var spans []span
+	highest, bounded := uint64(0), false
 	for i := range t.list {
 		s := &t.list[i]
-		if s.origin() != own.origin() {
+		if len(s.spans) == 0 || s.origin() != own.origin() {
 			continue
 		}
-		spans = append(spans, s.spans...)
-		if last, related := fork(ancestors, s.lineage.parse()); related && !s.lineage.isMirror() && s.Incarnation != 0 {
-			forks[s.Incarnation] = last
+
+		unexplained := s.spans
+		if last, related := fork(ancestors, s.lineage.parse()); related && !s.lineage.isMirror() {
+			unexplained = s.earlierSpans()
+			highest, bounded = max(highest, last), true
+		}
+		for _, span := range unexplained {
+			highest = max(highest, span.last.seq)
 		}
 	}
-	if len(forks) == 0 {
+	if !bounded {
 		return shared
 	}
-
-	highest := uint64(0)
-	for _, s := range spans {
-		last, known := forks[s.incarnation]
-		if !known {
-			last = s.last.seq
-		}
-		highest = max(highest, last)
-	}
 	return min(shared, highest)
+}
+
+// earlierSpans returns the spans that do not lead up to the position, and of which the lineage so says nothing. The incarnation alone does
+// not tell: a restored source knows none, and another cluster uses the same numbers.
+func (s *source) earlierSpans() []span {
+	n := len(s.spans) - 1
+	if n < 0 || s.spans[n].last != (point{s.Through, s.time}) {
+		return s.spans
+	}
+	for n > 0 && s.spans[n-1].incarnation == s.spans[n].incarnation && s.spans[n-1].last.seq < s.spans[n].first.seq {
+		n--
+	}
+	return s.spans[:n]
 }
 
 // SharedWithMirror returns how far the sources of an origin have followed a mirror like the given one, or 0 if the named source has not.
