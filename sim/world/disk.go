@@ -49,6 +49,9 @@ func (s *submitter) Submit(ops []event.Op) {
 		if ops[i].Kind.Log() {
 			m.submitted(&ops[i])
 		}
+		if ops[i].Kind == event.Install {
+			m.checkLogged(ops[i].Group)
+		}
 		m.workers[at].queue = append(m.workers[at].queue, ops[i])
 	}
 	for at := range m.workers {

@@ -6,6 +6,7 @@ import (
 
 	"weir/disk/checkpoint"
 	"weir/disk/memfs"
+	"weir/disk/wal"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -37,6 +38,15 @@ func (m *machine) checkLog() {
 	found, err := m.ScanLog(m.imageOf(Dir+"/wal", memfs.KeepAll))
 	if (err != nil || len(found.Damaged) > 0) && m.honestDisk() {
 		m.w.Invariants.Violate("log-unrecoverable", "node %d has freed a segment, and recovery would now find %+v (%v)", m.Index, found.Damaged, err)
+	}
+}
+
+// checkLogged checks that the log knows a group that is about to get files. A start would otherwise take them for the remains of a lost log.
+func (m *machine) checkLogged(group ident.Group) {
+	found, err := m.ScanLog(m.imageOf(Dir+"/wal", memfs.KeepAll))
+	logged := slices.ContainsFunc(found.Groups, func(g wal.Group) bool { return g.ID == group })
+	if err == nil && !logged && m.honestDisk() {
+		m.w.Invariants.Violate("files-before-log", "node %d installs a snapshot of group %d, which its log does not know yet", m.Index, group)
 	}
 }
 
