@@ -97,7 +97,18 @@ func startAway(e *scenario.Env) scenario.Running {
 }
 
 func (r *awayRun) api(endpoint, body string, then func(reply []byte)) {
-	r.client.Ask(scenario.Request{Subject: "$JS.API.STREAM." + endpoint, Body: []byte(body)}, func(a *scenario.Answer) { then(a.Payload) })
+	r.insist(scenario.Request{Subject: "$JS.API.STREAM." + endpoint, Body: []byte(body)}, then)
+}
+
+// insist repeats a request that random faults have left without a leader.
+func (r *awayRun) insist(request scenario.Request, then func(reply []byte)) {
+	r.client.Ask(request, func(a *scenario.Answer) {
+		if len(r.Faults) > 0 && bytes.Contains(a.Payload, []byte(`"err_code":10008`)) {
+			r.client.Later(func() { r.insist(request, then) })
+			return
+		}
+		then(a.Payload)
+	})
 }
 
 // create begins a history of the stream.
@@ -136,7 +147,7 @@ func (r *awayRun) publish(messages int, then func()) {
 	r.sent++
 	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", r.sent)
 	request := scenario.Request{Subject: fmt.Sprint(subject, ".", key), Header: header, Body: r.payload(len(r.keys))}
-	r.client.Ask(request, func(*scenario.Answer) { r.publish(messages-1, then) })
+	r.insist(request, func([]byte) { r.publish(messages-1, then) })
 }
 
 // awaitMirror waits until the mirror has all messages, and purges it if it has stopped.

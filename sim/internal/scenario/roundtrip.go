@@ -291,6 +291,12 @@ func (t *trip) backUp(done func()) {
 	}
 	t.withConsumers = slices.Contains(t.without, checkNoConsumers) || !t.client.Key().Chance(withoutPerMille, "without consumers "+t.name)
 	t.look(func(v *view) {
+		// A copy that has just connected reports no lag yet.
+		if copies := v.Mirror.Name != "" || len(v.Sources) > 0; copies && v.archive.LastSeq != v.State.Last && !v.expires() {
+			t.backUp(done)
+			return
+		}
+
 		t.before = v
 		taken, _ := v.archive.read()
 		t.identities[t.name], _, _ = strings.Cut(taken.state.Lineage, ":")
