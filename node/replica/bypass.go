@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"encoding/binary"
 	"math"
 
 	"go.etcd.io/raft/v3"
@@ -24,6 +25,34 @@ type bypass struct {
 	active    bool
 	disabled  bool        // for the test that compares both ways
 	unwritten []*pb.Entry // proposed, and not yet passed to the journal
+	rounds    roundNumbers
+}
+
+// roundNumbers keeps the numbers of read rounds unique within a term. Heartbeats carry them, and each RawNode counts from one. So a late
+// response to an earlier RawNode, from a member that has left and returned, would confirm reads that began after it was sent.
+type roundNumbers struct {
+	// sent is the highest number that has left, and offset its value when the last bypass began.
+	sent, offset uint64
+}
+
+// outbound adds the offset to the number in a heartbeat.
+func (n *roundNumbers) outbound(m *pb.Message) {
+	if m.GetType() != pb.MsgHeartbeat || len(m.Context) != 8 {
+		return
+	}
+
+	number := binary.LittleEndian.Uint64(m.Context) + n.offset
+	n.sent = max(n.sent, number)
+	if n.offset > 0 {
+		m.Context = binary.LittleEndian.AppendUint64(nil, number) // the heartbeats of a round share their context
+	}
+}
+
+// inbound undoes outbound in a response. A round of an earlier RawNode becomes zero, which confirms nothing.
+func (n *roundNumbers) inbound(m *pb.Message) {
+	if n.offset > 0 && m.GetType() == pb.MsgHeartbeatResp && len(m.Context) == 8 {
+		m.Context = binary.LittleEndian.AppendUint64(nil, max(binary.LittleEndian.Uint64(m.Context), n.offset)-n.offset)
+	}
 }
 
 // beginBypass starts to bypass the RawNode if this replica leads alone and owes it no response.
@@ -35,6 +64,9 @@ func (r *Replica) beginBypass() {
 	alone := r.serving && r.members.sole && r.members.settledBy <= r.last
 	drained := r.applier.raftIndex == r.last && len(r.writer.pending) == r.writer.released.writes
 	r.bypass.active = alone && drained && !r.node.HasReady()
+	if r.bypass.active {
+		r.bypass.rounds.offset = r.bypass.rounds.sent
+	}
 }
 
 // propose appends a copy of the entry of a MsgProp to the leader's log.
@@ -84,7 +116,7 @@ func (r *Replica) endBypass() {
 		return
 	}
 	unwritten := r.bypass.unwritten
-	r.bypass = bypass{}
+	r.bypass.active, r.bypass.unwritten = false, nil
 
 	uncommitted, err := r.log.Entries(r.commit+1, r.log.Last()+1, math.MaxUint64)
 	assert.True(err == nil, "uncommitted entries are not compacted", r.commit)

@@ -12,6 +12,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // soleRun drives a sole voter at random, also from inside its sink, and records all that its owner can see.
@@ -110,5 +111,50 @@ func TestBypassEqualsRaft(t *testing.T) {
 		if !slices.Equal(got.trace, want.trace) {
 			t.Fatalf("seed %d: %d events, want %d", seed, len(got.trace), len(want.trace))
 		}
+	}
+}
+
+// A member leaves and returns within a term, and its response to a read round from before arrives after that.
+func TestRoundBeforeBypassConfirmsNoRead(t *testing.T) {
+	w := directed(t)
+	a := w.host(1)
+	change := func(kind ChangeKind, id uint64) {
+		t.Helper()
+		if err := a.replica.ChangeMembers(Change{Kind: kind, Member: Member{ID: id, Server: ident.Server(id)}}, a); err != nil {
+			t.Fatal(err)
+		}
+		for range 4 { // a member that returns needs a snapshot
+			w.work(1, 2, 3)
+			a.checkpoint()
+			w.host(id).install()
+			a.tick()
+		}
+		w.work(1, 2, 3)
+	}
+	w.elect(1, 2)
+	change(Remove, 3)
+
+	a.read()
+	a.flush()
+	w.deliver()
+	late := slices.Clone(w.net)
+	change(Remove, 2)
+	a.propose()
+	w.work(1)
+	if !a.replica.bypass.active || len(late) != 1 || w.reads != 1 {
+		t.Fatalf("bypass %v, %d responses held, %d reads answered", a.replica.bypass.active, len(late), w.reads)
+	}
+	change(AddLearner, 2)
+	change(Promote, 2)
+
+	a.read()
+	a.flush()
+	w.net = late
+	if w.deliver(); w.reads != 1 {
+		t.Fatal("a response from before the read confirms it")
+	}
+	a.tick()
+	if w.work(1, 2); w.reads != 2 {
+		t.Error("a new response does not confirm the read")
 	}
 }

@@ -104,6 +104,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 // step passes a message of another replica to Raft, unless it violates Raft's assumptions.
 func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	r.endBypass()
+	r.bypass.rounds.inbound(m)
 	r.members.noteSender(m.GetFrom(), server)
 	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit(), 0, sink) {
 		return
@@ -191,6 +192,7 @@ func (r *Replica) send(m *pb.Message, sink Sink) {
 	if m.GetType() == pb.MsgTimeoutNow {
 		r.transfer.grace = r.config.ElectionTicks
 	}
+	r.bypass.rounds.outbound(m)
 	addAckedTerm(m, r.log)
 	sink.Send(r, to, m)
 }
