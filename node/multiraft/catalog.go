@@ -21,7 +21,7 @@ import (
 // recovery is the progress from the groups on the disk to those that a current catalog places here.
 type recovery struct {
 	unclaimed  map[ident.Group]*event.Group // recovered groups that the catalog has not named yet
-	incomplete []*Group                     // see holdIncomplete
+	incomplete []incompleteGroup            // see holdIncomplete
 	reading    bool                         // a read barrier on the catalog is in flight
 	installing bool                         // a catalog snapshot is being installed and its groups are not claimed yet
 	detached   bool                         // the streams do not follow the catalog's replica; see detach.go

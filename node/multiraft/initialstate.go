@@ -128,6 +128,13 @@ func matchesCatalog(entry *meta.Stream, server ident.Server, id uint64, found *e
 	return bytes.Equal(found.Log.Meta, encodeMetadata(entry, id, initialMembers(entry, server)))
 }
 
+// logIsBehind reports whether a log belongs to an older replica than the one that the catalog places on a server.
+func logIsBehind(entry *meta.Stream, server ident.Server, found *event.Group) bool {
+	mine, here := entry.On(server)
+	var m StreamMetadata
+	return here && json.Unmarshal(found.Log.Meta, &m) == nil && m.Created == entry.Created && m.Replica < mine.ID
+}
+
 // logIsAhead reports whether a log belongs to a newer replica than the one that the catalog places on a server. Replica ids only increase.
 func logIsAhead(entry *meta.Stream, server ident.Server, found *event.Group) bool {
 	mine, here := entry.On(server)

@@ -91,18 +91,24 @@ func (gs *Groups) startLocalReplica(g *Group) {
 		g.kept = found
 		gs.reportUnstarted(g, err)
 	case found != nil && found.Incomplete && !gs.status.catalogCurrent:
-		gs.holdIncomplete(g, err)
+		gs.holdIncomplete(g, found, err)
 	default:
 		gs.reportUnstarted(g, err)
 	}
 }
 
+// incompleteGroup is a stream of holdIncomplete, with what the start has found of it.
+type incompleteGroup struct {
+	group *Group
+	found *event.Group
+}
+
 // holdIncomplete stops a stream that lacks its log or its files, without an alarm. Both are removed at the same time, so only a current
 // catalog can tell damage from a removal that a crash has interrupted.
-func (gs *Groups) holdIncomplete(g *Group, err error) {
+func (gs *Groups) holdIncomplete(g *Group, found *event.Group, err error) {
 	gs.noteStopped(g)
 	gs.repairs.Unavailable(g.ID, err)
-	gs.recovery.incomplete = append(gs.recovery.incomplete, g)
+	gs.recovery.incomplete = append(gs.recovery.incomplete, incompleteGroup{g, found})
 	if gs.config.clustered() {
 		gs.capture(g)
 	}
@@ -110,9 +116,13 @@ func (gs *Groups) holdIncomplete(g *Group, err error) {
 
 // resolveIncomplete reports the streams of holdIncomplete that a current catalog still places here, and finishes the removal of the others.
 func (gs *Groups) resolveIncomplete() {
-	for _, g := range gs.recovery.incomplete {
-		switch {
+	for _, held := range gs.recovery.incomplete {
+		switch g := held.group; {
 		case !gs.has(g):
+		case logIsBehind(g.Entry, gs.config.Server, held.found):
+			// The stream has left this server and come back. What is stopped is not its new replica.
+			g.stoppedID = 0
+			gs.applyPlacement(g, g.Entry)
 		case gs.placedHere(g.Entry):
 			cause := g.Health.Cause()
 			gs.repairs.Watch(g.ID)
