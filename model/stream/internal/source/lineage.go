@@ -127,9 +127,11 @@ func (l Lineage) Common(followed Lineage, held uint64) (through uint64, known bo
 		return through, through == held || !l.isMirror()
 	}
 
-	complete := func(all []ancestor) bool { return all[len(all)-1].identity != Unnamed }
 	return 0, complete(ours) && complete(theirs)
 }
+
+// complete reports whether a lineage names all ancestors.
+func complete(all []ancestor) bool { return len(all) > 0 && all[len(all)-1].identity != Unnamed }
 
 func (l Lineage) isMirror() bool { return strings.Contains(string(l), mirrorMark) }
 
@@ -147,10 +149,10 @@ func fork(ours, theirs []ancestor) (last uint64, related bool) {
 
 // BoundShared lowers shared, the end of the archive that a source's origin was restored from, to the last sequence under which that origin
 // can have a message that was taken from another incarnation. The two differ if the archive is of a stream that was itself restored from
-// an older backup.
+// an older backup, or of another mirror than the one that was copied.
 func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64 {
 	own, ancestors := t.find(name), origin.parse()
-	if own == nil || shared == 0 || origin.isMirror() {
+	if own == nil || shared == 0 {
 		return shared
 	}
 
@@ -161,8 +163,15 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 			continue
 		}
 
+		followed := s.lineage.parse()
+		last, related := fork(ancestors, followed)
+		unrelated := !related && complete(ancestors) && complete(followed)
+		forked := related && !origin.isMirror() && !s.lineage.isMirror()
+		// A mirror with other filters, promoted or not, has its messages in the gaps of the first, where their timestamps fit.
+		selectsOthers := unrelated && s.lineage.isMirror() && !origin.MirrorsLike(s.lineage)
+
 		unexplained := s.spans
-		if last, related := fork(ancestors, s.lineage.parse()); related && !s.lineage.isMirror() {
+		if forked || selectsOthers {
 			unexplained = s.earlierSpans()
 			highest, bounded = max(highest, last), true
 		}

@@ -43,8 +43,10 @@ func (c *Copier) hasFeed(f *follower) bool {
 	case f.external != nil:
 		return f.external.consumer != ""
 	}
+
+	// A response can outlive its origin. Assuming a feed then loses nothing: the source only passes over what the stream has copied.
 	origin := c.env.Entry(f.origin)
-	return origin != nil && origin.Config.Retention != jsapi.LimitsRetention
+	return origin == nil || origin.Config.Retention != jsapi.LimitsRetention
 }
 
 // mustRewind reports whether a source that was added again has to begin like a new one. Its feed has served others meanwhile, and may hold
