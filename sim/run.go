@@ -217,12 +217,13 @@ func (r *run) epilogue(row *scenario.Row) []verdict.Finding {
 }
 
 // scaledLoadsNanos returns the time that the loads of plan.Bounds may add to DrainMax. Where thresholds are scaled down, a mirror copies
-// their thousands of messages one for each round trip.
+// their thousands of messages one for each round trip, and each expires with a sync of its own.
 func (r *run) scaledLoadsNanos() int64 {
-	const perLoad = 400 * second
+	const syncsPerLoad = 20_000
 	if r.plan.Bounds == nil || r.plan.Node.Scale == 0 {
 		return 0
 	}
+	perLoad := 400*second + syncsPerLoad*(r.plan.Disk.SyncMinMicros+r.plan.Disk.SyncMeanMicros)*1000
 	return int64(len(r.plan.Bounds.Steps)) * perLoad
 }
 

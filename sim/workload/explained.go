@@ -62,7 +62,9 @@ func (l *Workload) explained(k *call, m *message) {
 		c.outage = nil
 		return
 	}
-	if c.outage == nil || k.at-c.outage.last > outagePause {
+	// A request can go down with a route that is back, and off the list, by the time that the client gives up.
+	wentWithRoute := m == nil && l.world.LostRouteSince(c.link.Machine(), k.at)
+	if c.outage == nil || k.at-c.outage.last > outagePause || wentWithRoute {
 		c.outage = &outage{since: now, lookedAt: now}
 	}
 	o := c.outage

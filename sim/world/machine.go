@@ -48,16 +48,17 @@ type machine struct {
 
 	held []sched.Event
 
-	wallOffset int64
-	slow       int64
-	offUntil   int64 // see PowerOff
-	leaveUntil int64 // deadline of a graceful shutdown
-	workers    [event.DiskQueues]worker
-	executing  []event.Op // the batch that is making disk calls
-	slowdowns  []Slowdown
-	inputs     []event.Input
-	deferred   []event.Input // for the next step: completed writes, and operations that join it
-	spare      [][]byte
+	routeLostAt int64 // when it last learned that a route broke
+	wallOffset  int64
+	slow        int64
+	offUntil    int64 // see PowerOff
+	leaveUntil  int64 // deadline of a graceful shutdown
+	workers     [event.DiskQueues]worker
+	executing   []event.Op // the batch that is making disk calls
+	slowdowns   []Slowdown
+	inputs      []event.Input
+	deferred    []event.Input // for the next step: completed writes, and operations that join it
+	spare       [][]byte
 
 	backup *memfs.FS // of the FaultRestore in progress
 	// lastLogWrite is the last write to a segment of the log.

@@ -96,6 +96,7 @@ func (p *peers) Up(node int, peer *peerwire.Hello) {
 func (p *peers) Down(node int, peer ident.Server) {
 	m := p.machines[node]
 	p.trace.Add(trace.PeerDown, m.Life(), uint64(p.servers[peer]), nil)
+	m.routeLostAt = m.w.Now()
 	m.step(event.Input{Kind: event.PeerDown, Peer: peer})
 }
 

@@ -2,6 +2,9 @@ package world
 
 import "weir/node/monitor"
 
+// LostRouteSince reports whether a server has learned after a time that one of its routes broke.
+func (w *World) LostRouteSince(server int, at int64) bool { return w.machines[server].routeLostAt > at }
+
 // Problems returns what the running servers list together. Looking changes nothing in the run.
 func (w *World) Problems() []monitor.Problem {
 	var lists [][]monitor.Problem

@@ -43,7 +43,9 @@ type Fleet struct {
 	// messages are all that were published, wills included, by their payload.
 	messages map[string]*message
 	sent     []*message
-	finished bool
+	// consumedAt is when a subscriber last got a message for the first time.
+	consumedAt int64
+	finished   bool
 }
 
 // message is something that subscribers may get.
@@ -122,10 +124,7 @@ func (f *Fleet) conclude() {
 	f.rivals.retire()
 	f.registers.readAll()
 	f.when(func() bool { return f.publishers[0].idle() && f.publishers[1].idle() && f.registers.idle() }, func() {
-		limit := f.client.Now() + int64(deliveryTime)
-		f.when(func() bool {
-			return f.subscribers[0].complete() && f.subscribers[1].complete() || f.client.Now() > limit
-		}, func() { f.gauge.conclude(f.judge) })
+		f.within(func() bool { return f.subscribers[0].complete() && f.subscribers[1].complete() }, func() { f.gauge.conclude(f.judge) })
 	})
 }
 
@@ -186,10 +185,10 @@ func (f *Fleet) retireAll() {
 	}
 }
 
-// within runs do once a condition holds, or after deliveryTime.
+// within runs do once a condition holds, or after deliveryTime without a new message. A busy disk delays messages and loses none.
 func (f *Fleet) within(holds func() bool, do func()) {
-	limit := f.client.Now() + int64(deliveryTime)
-	f.when(func() bool { return holds() || f.client.Now() > limit }, do)
+	began := f.client.Now()
+	f.when(func() bool { return holds() || f.client.Now() > max(began, f.consumedAt)+int64(deliveryTime) }, do)
 }
 
 // expect reports a finding unless ok.

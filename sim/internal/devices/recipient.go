@@ -209,6 +209,9 @@ func (r *recipient) checkExpiry(m *message, p *mqttwire.Packet, began int64) {
 // checkOthers checks that a message reaches a second member only at QoS 1, and when the first has had its time.
 func (r *recipient) checkOthers(a *audience, m *message) {
 	first := a.first[m]
+	if first == nil {
+		r.fleet.consumedAt = r.fleet.client.Now()
+	}
 	if first == nil || first == r {
 		a.first[m] = r
 		return

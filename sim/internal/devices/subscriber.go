@@ -133,6 +133,7 @@ func (s *subscriber) consume(m *message) {
 		return
 	}
 	s.got[m] = true
+	s.fleet.consumedAt = s.fleet.client.Now()
 	if m.topic == willTopic {
 		return // those of different connections have no order
 	}

@@ -69,7 +69,8 @@ func (o *owner) schedule(r *keyed.Rand, done func()) {
 	now := o.client.Now()
 	due := time.Unix(0, world.Epoch+now).Add(time.Duration(r.Below(1000)) * time.Millisecond)
 	header := fmt.Sprintf("NATS/1.0\r\nNats-Schedule: @at %s\r\nNats-Schedule-Target: %s.fired.x\r\n\r\n", due.UTC().Format(time.RFC3339), o.name)
-	name := fmt.Sprint("at", now)
+	o.schedules++
+	name := fmt.Sprint("at", o.index, "-", o.schedules)
 	o.send(request{Subject: o.name + ".schedule." + name, Header: []byte(header), Body: []byte(name)}, func(uint64) { done() })
 }
 

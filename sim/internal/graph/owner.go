@@ -26,6 +26,8 @@ type owner struct {
 	doubtAt int64
 	// seen holds the messages that reads have found.
 	seen map[place]*message
+	// schedules counts those that it has published.
+	schedules int
 }
 
 // step is an action that begins at a time, or when the one before has ended. Its key draws everything about it.

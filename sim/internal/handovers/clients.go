@@ -55,6 +55,12 @@ func (p *publisher) publish(ended func()) {
 		defer ended()
 		p.unanswered--
 		ack, ok := resultOf(a)
+		// Two followers can draw the same timeout and split the vote. The next election may end after a publish has stopped waiting,
+		// and those behind it are refused with it.
+		splitVote := p.Values["case"] == pauses && p.World.Invariants.ElectionRepeatedSince(p.World.Now()-patience)
+		if !ok && a != nil && splitVote {
+			return
+		}
 		if !ok {
 			p.Wrong("publish-failed", "publish %d at %s got %s, though nothing has died", number, p.server, describe(a))
 			return

@@ -23,8 +23,9 @@ type elections struct {
 	next int64 // time of the next check
 	well HealthHistory
 	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
-	// deposedAt is when a leader last lost its role without handing it over, or an election failed; or 0.
-	deposedAt int64
+	// deposedAt is when a leader last lost its role without handing it over, and repeatedAt when an election last followed one that
+	// nobody won; or 0.
+	deposedAt, repeatedAt int64
 
 	stepDowns int // requests that clients have sent
 	handovers map[ident.Group]handovers
@@ -35,7 +36,12 @@ func newElections(machines int) elections {
 }
 
 // DeposedSince reports whether a leader has lost its role against its will, or found no successor, at or after a time.
-func (ch *Checker) DeposedSince(at int64) bool { return ch.elections.deposedAt >= max(at, 1) }
+func (ch *Checker) DeposedSince(at int64) bool {
+	return ch.elections.deposedAt >= max(at, 1) || ch.ElectionRepeatedSince(at)
+}
+
+// ElectionRepeatedSince reports whether, at or after a time, an election has followed one that nobody won.
+func (ch *Checker) ElectionRepeatedSince(at int64) bool { return ch.elections.repeatedAt >= max(at, 1) }
 
 // electionUnit returns the unit of the election bounds in nanoseconds.
 func (ch *Checker) electionUnit() int64 { return ch.plan.ElectionMillis() * 1_000_000 }

@@ -144,7 +144,10 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	// A handover whose election fails leaves the group as leaderless as a deposal does.
 	newest, led := ch.raft.newest[group]
 	electsAgain := led && term > s.term && term > newest.term+1
-	if s.leader && !leads && !s.leaving || electsAgain {
+	if electsAgain {
+		ch.elections.repeatedAt = ch.world.Now()
+	}
+	if s.leader && !leads && !s.leaving {
 		ch.elections.deposedAt = ch.world.Now()
 	}
 	if leads && (!s.leader || s.term != term) {
