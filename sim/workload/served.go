@@ -36,5 +36,8 @@ func (l *Workload) served(k *call, m *message) {
 	if l.plan.DisksMayStall() && l.world.Invariants.DeposedSince(k.at) {
 		return // a sync outlasted an election, and the leader that was overtaken refuses what it could not commit
 	}
+	if m.status != response.NoResponders && l.world.Invariants.OvertakenSince(k.at) {
+		return // a snapshot does not tell a former leader what has become of its proposals
+	}
 	l.wrong("unserved", "%s was answered with status %d, %q", k.subject, m.status, m.payload)
 }

@@ -26,6 +26,8 @@ type elections struct {
 	// deposedAt is when a leader last lost its role without handing it over, and repeatedAt when an election last followed one that
 	// nobody won; or 0.
 	deposedAt, repeatedAt int64
+	// overtakenAt is the latest time at which a replica has led that has installed a snapshot since, or 0.
+	overtakenAt int64
 
 	stepDowns int // requests that clients have sent
 	handovers map[ident.Group]handovers
@@ -42,6 +44,9 @@ func (ch *Checker) DeposedSince(at int64) bool {
 
 // ElectionRepeatedSince reports whether, at or after a time, an election has followed one that nobody won.
 func (ch *Checker) ElectionRepeatedSince(at int64) bool { return ch.elections.repeatedAt >= max(at, 1) }
+
+// OvertakenSince reports whether a replica has led at or after a time, and has then installed a snapshot.
+func (ch *Checker) OvertakenSince(at int64) bool { return ch.elections.overtakenAt >= max(at, 1) }
 
 // electionUnit returns the unit of the election bounds in nanoseconds.
 func (ch *Checker) electionUnit() int64 { return ch.plan.ElectionMillis() * 1_000_000 }

@@ -27,6 +27,9 @@ type replicaState struct {
 	last    uint64
 	leader  bool
 	members []replica.Member
+
+	machine  replica.Machine
+	ledUntil int64 // when it last stopped leading, or 0
 }
 
 // raftState tracks leaders and commit indexes across all servers.
@@ -137,6 +140,13 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	}
 	if term != s.term || leads != s.leader {
 		ch.trace.Add(trace.Role, m.Life(), uint64(group), fmt.Appendf(nil, "node %d group %d: leads %v in term %d", m.Index, group, leads, term))
+	}
+	if s.leader && !leads {
+		s.ledUntil = ch.world.Now()
+	}
+	if installed := s.machine != r.Machine(); installed {
+		s.machine = r.Machine()
+		ch.elections.overtakenAt = max(ch.elections.overtakenAt, s.ledUntil)
 	}
 	if s.leader && !leads && s.leaving {
 		ch.handedOver(group)
