@@ -173,3 +173,33 @@ func TestHistoriesAreBounded(t *testing.T) {
 		t.Errorf("%d exact spans, the first %+v", len(exact.spans), exact.spans[0])
 	}
 }
+
+func TestAnotherMirrorSharesNothingWithEitherOfTwoSources(t *testing.T) {
+	sources := new(NewSources(section.NewDirty()))
+	both := []*jsapi.StreamSource{{Name: "M", FilterSubject: "a"}, {Name: "M", FilterSubject: "b"}}
+	configured(sources, both...)
+	for _, s := range both {
+		name := []byte(s.IndexName())
+		sources.SetLineage(name, "AAAAAAAA:999;ab")
+		sources.Advance(name, 11, 110, rules.Latest)
+		sources.SetTime(name, 110)
+	}
+
+	const other = "CCCCCCCC:999,BBBBBBBB:20;cd"
+	for _, s := range both {
+		name := []byte(s.IndexName())
+		for origin, want := range map[Lineage]uint64{
+			other:                         0,
+			"CCCCCCCC:999,BBBBBBBB:20":    0,  // promoted
+			"CCCCCCCC:999,BBBBBBBB:20;ab": 20, // with the same filters
+			"CCCCCCCC:999,AAAAAAAA:20":    20, // the first one, promoted
+			"CCCCCCCC:999,?:20":           20, // it may be that
+		} {
+			if got := sources.BoundShared(name, origin, 20); got != want {
+				t.Errorf("%q shares up to %d with %q, want %d", origin, got, name, want)
+			}
+		}
+		sources.Switch(name, Position{Incarnation: 8}, 0)
+		sources.SetLineage(name, other)
+	}
+}

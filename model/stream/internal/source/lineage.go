@@ -1,6 +1,7 @@
 package source
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -159,7 +160,9 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 	highest, bounded := uint64(0), false
 	for i := range t.list {
 		s := &t.list[i]
-		if len(s.spans) == 0 || s.origin() != own.origin() {
+		// Sources side by side copy for themselves.
+		matters := s == own || slices.ContainsFunc(s.spans, own.inherits)
+		if len(s.spans) == 0 || !matters || s.origin() != own.origin() {
 			continue
 		}
 

@@ -34,28 +34,27 @@ func (t *Sources) Taken(name []byte, inherit bool) *Taken {
 	}
 
 	taken := &Taken{incarnation: s.Incarnation, shared: s.shared}
-	ahead := func(all []span, counts func(*span) bool) (kept []span) {
+	ahead := func(all []span, counts func(span) bool) (kept []span) {
 		for i := range all {
-			if all[i].last.seq > s.Through && counts(&all[i]) {
+			if all[i].last.seq > s.Through && counts(all[i]) {
 				kept = append(kept, all[i])
 				taken.highest = max(taken.highest, all[i].last.seq)
 			}
 		}
 		return kept
 	}
-	taken.own = ahead(s.spans, func(*span) bool { return true })
+	taken.own = ahead(s.spans, func(span) bool { return true })
 	if !inherit {
 		return taken
 	}
 
 	origin := s.origin()
-	precedes := func(p *span) bool { return !p.vague() && p.retired != 0 && p.retired <= s.added }
 	for i := range t.list {
 		other := &t.list[i]
 		if other == s || !strings.HasPrefix(other.name, origin) {
 			continue
 		}
-		p := predecessor{spans: ahead(other.spans, precedes)}
+		p := predecessor{spans: ahead(other.spans, s.inherits)}
 		if len(p.spans) == 0 {
 			continue
 		}
@@ -66,6 +65,11 @@ func (t *Sources) Taken(name []byte, inherit bool) *Taken {
 		taken.predecessors = append(taken.predecessors, p)
 	}
 	return taken
+}
+
+// inherits reports whether a span of another source is exact, and had been retired when this source was added.
+func (s *source) inherits(other span) bool {
+	return !other.vague() && other.retired != 0 && other.retired <= s.added
 }
 
 // Has reports whether the stream has copied the message with a sequence, timestamp and subject in the origin. Call it for each message that

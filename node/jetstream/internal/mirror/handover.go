@@ -40,8 +40,8 @@ func (c *Copier) hasFeed(f *follower) bool {
 	switch {
 	case f.source == "" || f.config.Consumer != nil:
 		return false
-	case f.external != nil:
-		return f.external.consumer != ""
+	case f.config.External != nil:
+		return f.external != nil && f.external.consumer != ""
 	}
 
 	// A response can outlive its origin. Assuming a feed then loses nothing: the source only passes over what the stream has copied.
