@@ -16,12 +16,15 @@ const (
 	explainedWithin = 10 * second
 	// outagePause is the time without a request that ends an outage.
 	outagePause = second
+	// routesLostMax is how many requests of an outage a broken route explains. One that keeps breaking has to show in the list.
+	routesLostMax = 3
 )
 
 // outage is a run of failed requests of one client, in which no problem was seen.
 type outage struct {
 	since, last int64
 	lookedAt    int64
+	routesLost  int
 }
 
 // outageCauses are the kinds of problems for which requests fail.
@@ -62,13 +65,18 @@ func (l *Workload) explained(k *call, m *message) {
 		c.outage = nil
 		return
 	}
-	// A request can go down with a route that is back, and off the list, by the time that the client gives up.
-	wentWithRoute := m == nil && l.world.LostRouteSince(c.link.Machine(), k.at)
-	if c.outage == nil || k.at-c.outage.last > outagePause || wentWithRoute {
+	if c.outage == nil || k.at-c.outage.last > outagePause {
 		c.outage = &outage{since: now, lookedAt: now}
 	}
 	o := c.outage
 	o.last = now
+
+	// A request can go down with a route that is back, and off the list, by the time that the client gives up.
+	wentWithRoute := m == nil && l.world.LostRouteSince(c.link.Machine(), k.at)
+	if wentWithRoute && o.routesLost < routesLostMax {
+		o.routesLost++
+		o.since = now
+	}
 	if now-o.lookedAt < second {
 		return
 	}

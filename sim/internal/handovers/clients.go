@@ -1,6 +1,7 @@
 package handovers
 
 import (
+	"bytes"
 	"fmt"
 
 	"weir/sim/internal/keyed"
@@ -58,7 +59,7 @@ func (p *publisher) publish(ended func()) {
 		// Two followers can draw the same timeout and split the vote. The next election may end after a publish has stopped waiting,
 		// and those behind it are refused with it.
 		splitVote := p.Values["case"] == pauses && p.World.Invariants.ElectionRepeatedSince(p.World.Now()-patience)
-		if !ok && a != nil && splitVote {
+		if splitVote && a != nil && bytes.Contains(a.Payload, []byte("the message was not stored")) {
 			return
 		}
 		if !ok {
