@@ -149,6 +149,12 @@ func (x *Index) RenewState() {
 // Gone returns the number of empty blocks whose removal TakeState has not reported yet.
 func (x *Index) Gone() int { return len(x.gone) }
 
+// DiscardGone takes the place of TakeState for a volatile index, whose empty blocks have no files to remove.
+func (x *Index) DiscardGone() {
+	assert.True(x.options.Volatile, "the files of empty blocks go with a checkpoint")
+	x.gone = x.gone[:0]
+}
+
 // Blocks appends the ids of all blocks.
 func (x *Index) Blocks(dst []BlockID) []BlockID {
 	for _, b := range x.blocks {

@@ -64,7 +64,7 @@ func (c *checkpointer) flushBlocks(out *event.Outputs) {
 			c.writeBlocks(g, out)
 		}
 		if g.Index.Gone() >= GoneBlocksMax {
-			c.schedule(g)
+			c.releaseGone(g)
 		}
 		c.space.noteRemoved(g)
 		c.boundCache(g)
@@ -74,6 +74,18 @@ func (c *checkpointer) flushBlocks(out *event.Outputs) {
 	// Erase last: the bytes to overwrite may have been written in this step.
 	out.Storage = append(out.Storage, c.blocks.erases...)
 	c.blocks.erases = c.blocks.erases[:0]
+}
+
+// releaseGone frees what is left of a group's empty blocks.
+func (c *checkpointer) releaseGone(g *Group) {
+	if g.Replica == nil || g.Durable() {
+		c.schedule(g)
+		return
+	}
+
+	// A memory stream of a single server has no checkpoints, but its lists of what the next one would hold grow all the same.
+	g.Index.DiscardGone()
+	g.Stream.MarkClean()
 }
 
 // mustWrite reports whether a group, or all groups together, have gathered enough unwritten bytes.

@@ -40,7 +40,7 @@ type Checkpoints struct {
 	tailDropped bool
 }
 
-// UnsavedBytes returns the size of the entries applied since the last checkpoint was taken.
+// UnsavedBytes returns the size of the entries applied since the last checkpoint was taken. A volatile replica has none to save.
 func (c *Checkpoints) UnsavedBytes() int { return c.unsavedBytes }
 
 // LastEntryBytes returns how much the last applied entry added to UnsavedBytes.
@@ -108,9 +108,13 @@ func (c *Checkpoints) clearUnsaved() {
 func (c *Checkpoints) noteApplied(e *pb.Entry) {
 	bytes, load := raftlog.Size(e), c.config.Load
 	c.lastBytes = bytes
+	if c.config.Volatile {
+		return
+	}
+
 	c.unsavedBytes += bytes
 	switch {
-	case c.tailDropped || c.config.Volatile:
+	case c.tailDropped:
 	case c.tailBytes+bytes > tailBytesMax || load.tailBytes+bytes > load.Budget.Fit(budget.QuietTails, tailsBytesMax):
 		c.dropTail()
 	default:
