@@ -55,6 +55,10 @@ func newRaftState(machines int) raftState {
 
 // Leader returns the machine that leads a group in the highest term seen, or -1 if there is none.
 func (ch *Checker) Leader(group ident.Group) int {
+	if group == CatalogGroup && ch.FoundedTwice() {
+		return ch.runningLeader(group) // the catalog that has given way may have reached a higher term
+	}
+
 	newest, ok := ch.raft.newest[group]
 	if !ok {
 		return -1
@@ -188,6 +192,19 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	}
 	s.last, s.leaving = r.LastIndex(), r.Transferring()
 	s.term, s.commit, s.applied, s.leader, s.members = term, r.Commit(), now, leads, r.Members()
+}
+
+// runningLeader returns the machine with the highest term among those that lead a group now, or -1.
+func (ch *Checker) runningLeader(group ident.Group) int {
+	leader, term := -1, uint64(0)
+	for _, m := range ch.machines {
+		s := ch.raft.seen[m.Index][group]
+		leads := m.Node != nil && s != nil && s.gen == m.Gen && s.leader
+		if leads && s.term > term {
+			leader, term = m.Index, s.term
+		}
+	}
+	return leader
 }
 
 // elected checks a new leader.
