@@ -30,6 +30,12 @@ func (c *call) snapshot(body []byte) {
 			c.refuse(jsapi.CodeSnapshotDeliverSubjectInvalid.Err())
 			return
 		}
+		// A full disk can hold up the last step of a restore. The archive would have the provisional configuration, without sources or limits.
+		if s.Config().Restoring() && !entry.Config.Restoring() {
+			c.refuse(jsapi.CodeStreamSnapshot.With("the stream has not finished its restore; try again once its disk has room"))
+			return
+		}
+
 		order := &backup.Backup{
 			Account: c.account, Stream: entry.Name, Group: entry.Group, State: archive.State{StreamState: s.State()},
 			Deliver: request.DeliverSubject, ChunkBytes: request.ChunkSize, WindowBytes: request.WindowSize, Messages: s,
