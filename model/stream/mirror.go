@@ -50,6 +50,11 @@ func (m *Machine) BoundShared(name string, origin Lineage, shared uint64) uint64
 	return m.sources.BoundShared([]byte(name), origin, shared)
 }
 
+// BoundByFollowed lowers that sequence for an origin that comes from a backup of the incarnation in which the source has its position.
+func (m *Machine) BoundByFollowed(name string, origin Lineage, shared uint64) uint64 {
+	return m.sources.BoundByFollowed([]byte(name), origin, shared)
+}
+
 // SharedWithMirror returns the sequence up to which a mirror may have messages that a source has copied from one with the same origin and
 // filters, or 0.
 func (m *Machine) SharedWithMirror(name string, mirror Lineage) uint64 {

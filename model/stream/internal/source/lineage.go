@@ -188,6 +188,29 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 	return min(shared, highest)
 }
 
+// BoundByFollowed lowers shared if the whole archive is of the incarnation in which the source has its position. The restored origin then has
+// no more of the messages of earlier ones than that had.
+func (t *Sources) BoundByFollowed(name []byte, origin Lineage, shared uint64) uint64 {
+	own := t.find(name)
+	if own == nil {
+		return shared
+	}
+	if last, related := fork(origin.parse(), own.lineage.parse()); !related || last < shared {
+		return shared
+	}
+
+	highest := max(own.shared, own.Through)
+	for i := range t.list {
+		s := &t.list[i]
+		for _, span := range s.spans {
+			if span.incarnation == own.Incarnation && (s == own || own.inherits(span)) {
+				highest = max(highest, span.last.seq)
+			}
+		}
+	}
+	return min(shared, highest)
+}
+
 // earlierSpans returns the spans that do not lead up to the position, and of which the lineage so says nothing. The incarnation alone does
 // not tell: a restored source knows none, and another cluster uses the same numbers.
 func (s *source) earlierSpans() []span {

@@ -350,6 +350,8 @@ func (c *Copier) begin(f *follower, r *response) {
 	// After a disaster, a mirror is often created again instead of restored.
 	if restored := before == 0 || before == formerIncarnation; restored || r.incarnation == formerIncarnation {
 		r.shared = max(r.shared, into.SharedWithMirror(f.source, r.lineage))
+	} else {
+		r.shared = into.BoundByFollowed(f.source, r.lineage, r.shared)
 	}
 
 	c.propose(f, new(f.followCommand(r, before, continues)), c.applied(f))

@@ -58,7 +58,7 @@ func (c *Copier) lineageChanged(a *external, origin stream.Lineage, shared uint6
 	restored := a.connectedFor.resumes()
 	after, known := a.connectedFor.resumeIn(origin)
 	// Only while a source is at its position does its lineage tell which of the origin's restored messages it can have.
-	boundsShared := known && restored && a.f.source != "" && shared > 0 && !origin.MirrorsLike(a.connectedFor.lineage)
+	boundsShared := known && restored && a.f.source != "" && !origin.MirrorsLike(a.connectedFor.lineage)
 
 	switch {
 	case after > 0 || boundsShared:
