@@ -67,6 +67,8 @@ type Rules struct {
 	Forgets bool
 	// Unread holds sequences that the server said it could not read, for a reason that the caller accepts.
 	Unread map[uint64]bool
+	// ExpiresOutOfOrder says that a message may expire before an older one of its subject, as after a clock was set back.
+	ExpiresOutOfOrder bool
 }
 
 // judge holds one history while it is judged.

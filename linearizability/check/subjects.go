@@ -105,7 +105,7 @@ func (j *judge) subjects() {
 		want := w.ExpectSubject.Seq
 		fits := want == previous || want == 0 && j.mayBeEmpty(w.Subject, w.Return)
 		fits = fits || want > previous && want < w.Seq && len(j.unresolved) > 0
-		fits = fits || want < previous && j.deleted(previous)
+		fits = fits || want < previous && (j.deleted(previous) || j.rules.ExpiresOutOfOrder)
 		if !fits {
 			j.fail(Expectation, w.Return, "publish #%d on %s expected %d and was stored at %d right after %d",
 				w.ID, w.Subject, want, w.Seq, previous)

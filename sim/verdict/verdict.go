@@ -130,6 +130,8 @@ func Rules(p *plan.Plan, stream int) *check.Rules {
 		Name: s.Name, MaxMsgs: s.MaxMsgs, MaxMsgsPerSubject: s.MaxMsgsPerSubject,
 		Vanishes: s.MaxBytes != 0 || s.MaxAgeMillis != 0,
 		Window:   window*1_000_000 - setback, Forgets: forgets,
+
+		ExpiresOutOfOrder: s.MaxAgeMillis != 0 && s.MaxMsgsPerSubject == 0 && setback > 0,
 	}
 }
 

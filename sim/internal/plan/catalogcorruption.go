@@ -10,14 +10,15 @@ const (
 	spoilGapMillis = 100
 )
 
-// drawCatalogCorruption adds this fault to a cluster plan that ends with at least three catalog replicas.
+// drawCatalogCorruption adds this fault to a cluster plan that ends with enough catalog replicas to outvote one.
 func (g *generator) drawCatalogCorruption() {
 	r := g.rand("spoil")
 	left := g.Founders()
 	for gone := g.Gone; gone != 0; gone &= gone - 1 {
 		left--
 	}
-	if !r.Chance(catalogCorruptionPerMille) || g.Porcupine || left < 3 {
+	outvoted := left-1 > g.Founders()/2 // a server that is gone still counts as a voter
+	if !r.Chance(catalogCorruptionPerMille) || g.Porcupine || !outvoted {
 		return
 	}
 	f := Fault{AtMillis: g.HealMillis/4 + int64(r.Below(int(g.HealMillis))), Kind: FaultMemory, Nodes: 1 << r.Below(g.Nodes)}
