@@ -229,7 +229,9 @@ func (m *Monitor) recovered() {
 			l.entries = l.entries[min(1, len(l.entries)):]
 		}
 	})
-	m.Forgot = false
+
+	// If a write of the start itself has gone astray, the scan has not seen what the server has recovered. The next one will.
+	m.Forgot = m.Forgot && m.Disk.Deceived(Dir+"/wal")
 }
 
 // resolveReferences replaces recovered entries that refer to a draft with the entries that were submitted.
