@@ -192,7 +192,7 @@ func (t *Sources) BoundShared(name []byte, origin Lineage, shared uint64) uint64
 // no more of the messages of earlier ones than that had.
 func (t *Sources) BoundByFollowed(name []byte, origin Lineage, shared uint64) uint64 {
 	own := t.find(name)
-	if own == nil {
+	if own == nil || own.returned { // others may have copied later incarnations while it was removed
 		return shared
 	}
 	if last, related := fork(origin.parse(), own.lineage.parse()); !related || last < shared {
@@ -215,9 +215,17 @@ func (t *Sources) BoundByFollowed(name []byte, origin Lineage, shared uint64) ui
 // not tell: a restored source knows none, and another cluster uses the same numbers.
 func (s *source) earlierSpans() []span {
 	n := len(s.spans) - 1
-	if n < 0 || s.spans[n].last != (point{s.Through, s.time}) {
+	if n < 0 {
+		return nil
+	}
+
+	// A restored source of a mirror gives up its position while it waits for a new origin, and keeps it as shared.
+	last := s.spans[n].last
+	waits := s.Through == 0 && s.lineage.isMirror() && s.shared >= last.seq
+	if last.time != s.time || last.seq != s.Through && !waits {
 		return s.spans
 	}
+
 	for n > 0 && s.spans[n-1].incarnation == s.spans[n].incarnation && s.spans[n-1].last.seq < s.spans[n].first.seq {
 		n--
 	}

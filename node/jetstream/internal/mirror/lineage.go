@@ -57,13 +57,10 @@ func (c *Copier) recordLineage(f *follower, r *response) {
 func (c *Copier) lineageChanged(a *external, origin stream.Lineage, shared uint64) {
 	restored := a.connectedFor.resumes()
 	after, known := a.connectedFor.resumeIn(origin)
-	// Only while a source is at its position does its lineage tell which of the origin's restored messages it can have.
-	boundsShared := known && restored && a.f.source != "" && !origin.MirrorsLike(a.connectedFor.lineage)
-
 	switch {
-	case after > 0 || boundsShared:
+	case after > 0:
 		incarnation := binary.BigEndian.Uint64([]byte(origin.Identity()))
-		c.switchOrigin(a, &response{incarnation: incarnation, through: after, shared: shared, continues: after > 0, lineage: origin})
+		c.switchOrigin(a, &response{incarnation: incarnation, through: after, shared: shared, continues: true, lineage: origin})
 	case known && restored:
 		c.switchOrigin(a, &response{incarnation: formerIncarnation})
 	case known:
