@@ -67,7 +67,7 @@ type Scheduler interface {
 type Cluster interface {
 	// FlushPeer calls done once a server has processed everything that was sent to it, has disconnected, or has timed out.
 	FlushPeer(server ident.Server, done func())
-	// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it knows no such stream.
+	// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it cannot track that leader.
 	Relay(account string, stream ident.Group, m *bridge.Message) bool
 }
 

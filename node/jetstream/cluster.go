@@ -64,7 +64,7 @@ func (s *Service) LeaderFound(id ident.Group) {
 // FlushPeer calls done once another server has processed everything that was sent to it, has disconnected, or has timed out.
 func (s *Service) FlushPeer(server ident.Server, done func()) { s.forwarder.FlushPeer(server, done) }
 
-// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it knows no such stream.
+// Relay sends a message from a server without JetStream to the leader of a stream. It returns false if it cannot track that leader.
 func (s *Service) Relay(account string, stream ident.Group, m *bridge.Message) bool {
 	return s.forwarder.PublishRemote(s.accounts.OrDetached(account), stream, m)
 }

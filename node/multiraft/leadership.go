@@ -19,9 +19,9 @@ func (gs *Groups) Leader(id ident.Group) ident.Server {
 	return gs.leaders.leader(id, roleIn(g))
 }
 
-// AnnouncedLeader is Leader for a server without a catalog. known reports whether any leader of the group has ever been announced.
-func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, known bool) {
-	return gs.leaders.leader(id, roleIn(gs.byID[id])), gs.leaders.knows(id)
+// AnnouncedLeader is Leader for a server without a catalog. tracked reports whether announcements for the group are recorded.
+func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, tracked bool) {
+	return gs.leaders.leader(id, roleIn(gs.byID[id])), gs.leaders.knows(id) || len(gs.leaders.known) < leadersMax
 }
 
 // HasResigned reports whether a server was the latest known leader of a group, and has taken that back.

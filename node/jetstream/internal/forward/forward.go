@@ -128,14 +128,14 @@ func (fw *Forwarder) publish(a *multiraft.Account, stream ident.Group, m *bridge
 	}
 }
 
-// PublishRemote is Publish on a server without JetStream, which knows a stream only from the announcements of its leaders. It returns false
-// if there has been none.
+// PublishRemote is Publish on a server without JetStream, which knows a stream only from the announcements of its leaders. Before the first
+// one the message waits, as in any election. It returns false if the server would miss that announcement.
 func (fw *Forwarder) PublishRemote(a *multiraft.Account, stream ident.Group, m *bridge.Message) bool {
-	_, known := fw.Groups.AnnouncedLeader(stream)
-	if known {
+	_, tracked := fw.Groups.AnnouncedLeader(stream)
+	if tracked {
 		fw.publish(a, stream, m)
 	}
-	return known
+	return tracked
 }
 
 var auditSubject = []byte(advisory.SubjectAPIAudit)
