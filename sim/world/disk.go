@@ -272,13 +272,22 @@ func (m *machine) watchDisk() {
 		switch {
 		case op.Kind == memfs.OpWrite && strings.Contains(op.Name, "/wal/") && !strings.HasSuffix(op.Name, "/mark") &&
 			!m.workers[logWorker].idling:
-			m.lastLogWrite = op
+			m.noteLogWrite(op)
 		case op.Kind&(memfs.OpSync|memfs.OpSyncDir|memfs.OpRename) != 0 && m.syncsLeft > 0:
 			if m.syncsLeft--; m.syncsLeft == 0 {
 				m.Disk.StopAfter(op.Number)
 			}
 		}
 	})
+}
+
+// noteLogWrite records a write to a segment, unless it is the zeros with which an append extends the file behind itself.
+func (m *machine) noteLogWrite(op memfs.Op) {
+	last := m.lastLogWrite
+	extends := m.w.now == m.lastLogWriteAt && op.Name == last.Name && op.Off == last.Off+int64(last.Len)
+	if !extends {
+		m.lastLogWrite, m.lastLogWriteAt = op, m.w.now
+	}
 }
 
 func (m *machine) crashDisk(strategy memfs.Strategy) {

@@ -61,13 +61,14 @@ type machine struct {
 	spare       [][]byte
 
 	backup *memfs.FS // of the FaultRestore in progress
-	// lastLogWrite is the last write to a segment of the log.
-	lastLogWrite memfs.Op
-	damage       damage
-	syncsLeft    uint64 // of a cut; 0: none
-	crashAimed   bool   // the current crash was aimed at the current batch
-	armed        []int  // crashes that wait for the disk, by number
-	active       []int  // active disk faults, by number
+	// lastLogWrite is the last append to a segment of the log, made at lastLogWriteAt.
+	lastLogWrite   memfs.Op
+	lastLogWriteAt int64
+	damage         damage
+	syncsLeft      uint64 // of a cut; 0: none
+	crashAimed     bool   // the current crash was aimed at the current batch
+	armed          []int  // crashes that wait for the disk, by number
+	active         []int  // active disk faults, by number
 
 	// refused is the error of a start that failed although no fault was active.
 	refused error
