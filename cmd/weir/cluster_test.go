@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -33,18 +34,23 @@ type playground struct {
 	ended chan error
 }
 
+var portsTried atomic.Int64
+
+// untriedPorts returns the first of n ports that no other test has got. They lie below the ephemeral range, so that no outgoing connection
+// takes one before its server does.
+func untriedPorts(n int) int {
+	return 10000 + (os.Getpid()*499+int(portsTried.Add(int64(n)))-n)%20000
+}
+
 // ports returns the first of n free ports that follow each other.
 func ports(t *testing.T, n int) int {
 	t.Helper()
 	soak.Only(t, soak.Ports)
+
 	for range 100 {
-		first, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		base := first.Addr().(*net.TCPAddr).Port
-		held := []net.Listener{first}
-		for i := 1; i < n; i++ {
+		base := untriedPorts(n)
+		var held []net.Listener
+		for i := range n {
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base+i))
 			if err != nil {
 				break

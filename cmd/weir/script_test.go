@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -148,15 +147,13 @@ func (s *script) read(name string) string {
 var (
 	examplePort = regexp.MustCompile(`\b(622\d|742\d|808\d|844\d|909\d)\b`)
 	networking  = regexp.MustCompile(examplePort.String() + `|cluster|include`)
-	portsTried  atomic.Int64
 )
 
 // localize replaces well-known ports with free ones, and relative paths with paths in the script's directory.
 func (s *script) localize(text string) string {
 	text = examplePort.ReplaceAllStringFunc(text, func(port string) string {
 		for s.ports[port] == "" {
-			// Below the ephemeral range, so that no outgoing connection takes the port before the server does.
-			candidate := strconv.Itoa(10000 + (os.Getpid()*499+int(portsTried.Add(1)))%20000)
+			candidate := strconv.Itoa(untriedPorts(1))
 			if l, err := net.Listen("tcp", ":"+candidate); err == nil {
 				succeed(s.t, l.Close())
 				s.ports[port] = candidate
