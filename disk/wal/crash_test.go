@@ -302,6 +302,32 @@ func TestDamagedHeaderOfANewSegmentIsNeverSilent(t *testing.T) {
 	}
 }
 
+// A start writes again what follows the mark, and cannot if that begins in an unreadable sector.
+func TestUnreadableSectorAtTheMarkIsDamage(t *testing.T) {
+	opts := Options{SegmentBytes: 1 << 16}
+	gen := generator{rng: rand.New(rand.NewPCG(6, 9))}
+	fs := memfs.New(memfs.Options{Seed: 6})
+	l, _, err := Open(fs, "wal", opts)
+	must(t, err)
+
+	state := twin{}
+	for range 100 {
+		must(t, l.SaveMark())
+		segment, marked := l.id, l.synced
+		ws := gen.writes(state)
+		must(t, l.Append(ws))
+		for _, w := range ws {
+			state.apply(w)
+		}
+
+		image := fs.Crash(memfs.KeepAll, 0)
+		must(t, image.Damage("wal/"+segmentName(segment), memfs.RotUnreadable, marked-1))
+		if _, err := checkDamage(image, state, opts); err != nil {
+			t.Fatalf("segment %d, marked at %d: %v", segment, marked, err)
+		}
+	}
+}
+
 func TestTornMarkLeavesTheOneBefore(t *testing.T) {
 	fs := memfs.New(memfs.Options{})
 	l, _, err := Open(fs, "wal", Options{})

@@ -133,7 +133,8 @@ func (l *Log) openTail(r *recovery) error {
 // writeAgain writes the frames of the newest segment that nothing proves durable over themselves, for the sync that follows. If an earlier
 // sync has failed, only the cache has them, and later appends would stand behind a hole.
 func (l *Log) writeAgain(s *scan) error {
-	if err := vfs.WriteAgain(l.f, s.durable, s.info.End); err != nil {
+	// All before the end of an unreadable sector counts as synced, and the scan has reported what it lacks of that.
+	if err := vfs.WriteAgain(l.f, max(s.durable, s.unreadable), s.info.End); err != nil {
 		return err
 	}
 	if len(s.info.Damage) > 0 {
