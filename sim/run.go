@@ -24,7 +24,7 @@ const (
 	second = 1_000_000_000
 	// OperationsMax bounds the time until every client has carried out its operations, beside the time that its fetches ask to wait.
 	OperationsMax = 120 * second
-	// DrainMax bounds the time until every consumer has delivered and had acknowledged what it owes.
+	// DrainMax bounds the time until every consumer has delivered and had acknowledged what it owes, unless new messages still come.
 	DrainMax = 180 * second
 	// ReadBackMax bounds the time to read back everything stored.
 	ReadBackMax = 60 * second
@@ -156,7 +156,7 @@ func (r *run) phases() []verdict.Finding {
 	r.load.Settle()
 	drained, read := false, false
 	r.load.Drain(&drained)
-	r.world.RunUntil(r.world.Now()+DrainMax+r.scaledLoadsNanos(), func() bool { return drained || r.stopped() })
+	r.awaitDrain(func() bool { return drained || r.stopped() })
 	if f := r.trouble("consumers", drained); f != nil {
 		return f
 	}
@@ -214,6 +214,32 @@ func (r *run) epilogue(row *scenario.Row) []verdict.Finding {
 		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
 	}
 	return r.trouble("the scenario "+row.Name, done())
+}
+
+// awaitDrain runs until ended holds or DrainMax has passed, and beyond that while consumers get on. One that takes a message for each sync
+// of a slow disk needs minutes.
+func (r *run) awaitDrain(ended func() bool) {
+	const pauseMax = 20 * second
+
+	for limit := r.world.Now() + DrainMax + r.scaledLoadsNanos(); ; {
+		r.world.RunUntil(limit, ended)
+		next := r.lastNewDelivery() + pauseMax
+		if ended() || next <= limit {
+			return
+		}
+		limit = next
+	}
+}
+
+// lastNewDelivery returns when a consumer last delivered a message beyond all that it had delivered before, or 0.
+func (r *run) lastNewDelivery() (at int64) {
+	highest := map[int]uint64{}
+	for i := range r.load.Deliveries {
+		if d := &r.load.Deliveries[i]; d.StreamSeq > highest[d.Consumer] {
+			highest[d.Consumer], at = d.StreamSeq, d.At
+		}
+	}
+	return at
 }
 
 // scaledLoadsNanos returns the time that the loads of plan.Bounds may add to DrainMax. Where thresholds are scaled down, a mirror copies
