@@ -199,6 +199,11 @@ func (r *streamRun) purge() {
 	case "both":
 		seq, keep = 2, 1
 	}
+
+	upToDeletedLast := seq != 0 && seq == r.oracle.Last && r.oracle.Get(seq) == nil
+	if upToDeletedLast && differs("a purge up to a deleted last sequence moves the first sequence") {
+		return
+	}
 	r.purgeForm(filter, seq, keep)
 }
 
