@@ -319,6 +319,9 @@ func (m *Mesh) same(e *end) bool {
 
 func (m *Mesh) opened(s *session, side *end) {
 	other := s.other(side.node)
+	if !m.same(side) && other.state == open {
+		m.kill(s, "ended") // Ended has not found a session that only the other end knew of
+	}
 	if side.state != opening || !m.same(side) {
 		return
 	}
