@@ -283,6 +283,40 @@ func TestRestoredStreamAppearsWhole(t *testing.T) {
 	}
 }
 
+// TestBackupAtTheEndOfARestore asks for a backup after each round of disk operations that ends a restore. The stream is either unknown or
+// has its final configuration.
+func TestBackupAtTheEndOfARestore(t *testing.T) {
+	config := fmt.Sprintf(backedUp, "file")
+	for rounds, restored := 0, false; !restored; rounds++ {
+		r := backupRig(t, "file")
+		data, _ := r.backup("S", nil)
+		r.api("STREAM.DELETE.S", "")
+		to := r.api("STREAM.RESTORE.S", `{"config":`+config+`}`)["deliver_subject"].(string)
+		r.pub(1, to, "answer", string(data))
+		r.read(1)
+		r.open(2, `"headers":true`)
+		r.send(2, "SUB began 1\r\n")
+
+		r.roundsMax = 1
+		r.pub(1, to, "answer", "")
+		r.roundsMax = rounds + 1
+		r.settle()
+		restored = r.read(1) != ""
+
+		r.roundsMax = 0
+		r.pub(2, "$JS.API.STREAM.SNAPSHOT.S", "began", `{"deliver_subject":"began"}`)
+		var answer jsapi.SnapshotResponse
+		if err := json.Unmarshal(r.messages(2)[0].payload, &answer); err != nil {
+			t.Fatal(err)
+		}
+
+		unknown := jsapi.CodeStreamNotFound.Is(answer.Error) && !restored
+		if !unknown && (answer.Error != nil || answer.Config.Restoring()) {
+			t.Errorf("after %d rounds: error %v, configuration %+v", rounds, answer.Error, answer.Config)
+		}
+	}
+}
+
 // TestRestoreTakesChunksWhileItReads sends chunks without waiting for responses: every second chunk arrives while the storage worker is
 // still reading the previous ones.
 func TestRestoreTakesChunksWhileItReads(t *testing.T) {

@@ -30,9 +30,17 @@ func (c *call) snapshot(body []byte) {
 			c.refuse(jsapi.CodeSnapshotDeliverSubjectInvalid.Err())
 			return
 		}
-		// A full disk can hold up the last step of a restore. The archive would have the provisional configuration, without sources or limits.
+
+		// An election or a full disk can hold up the last step of a restore. The archive would have the provisional configuration, without
+		// sources or limits, so the stream takes that step first.
 		if s.Config().Restoring() && !entry.Config.Restoring() {
-			c.refuse(jsapi.CodeStreamSnapshot.With("the stream has not finished its restore; try again once its disk has room"))
+			c.info(entry, entry.Version, createWaitNanos, func(_ *jsapi.StreamInfo, err *jsapi.Error) {
+				if err != nil {
+					c.refuse(err)
+					return
+				}
+				c.snapshot(body)
+			})
 			return
 		}
 
