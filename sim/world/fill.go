@@ -1,6 +1,9 @@
 package world
 
-import "weir/sim/trace"
+import (
+	"weir/node/monitor"
+	"weir/sim/trace"
+)
 
 // FillDisks leaves no free space on any disk, until EmptyDisks. Another writer takes whatever is freed, up to that many bytes on each.
 func (w *World) FillDisks(rival int64) {
@@ -21,6 +24,20 @@ func (w *World) EmptyDisks() {
 		m.Disk.SetRival(0)
 		m.applyDiskFaults()
 	}
+}
+
+// CatalogLacksRoom reports whether a server waits for a snapshot of the catalog that did not fit on its disk.
+func (w *World) CatalogLacksRoom() bool {
+	for _, m := range w.machines {
+		if !w.Responds(m.Index) {
+			continue
+		}
+		cluster := (*monitored)(m).Snapshot(monitor.Want{}).Cluster
+		if cluster != nil && cluster.Meta != nil && cluster.Meta.BehindKind == monitor.ProblemDiskFull {
+			return true
+		}
+	}
+	return false
 }
 
 // CutPower crashes all running servers, which start again at once.
