@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -93,21 +94,29 @@ func (l *Log) readFrames(r *relocation, until, end int64) (err error) {
 	return nil
 }
 
-// read returns the bytes [from, to) of a segment, with zeros for the pages that cannot be read.
+// read is readAround, and keeps its error.
 func (r *relocation) read(f vfs.File, from, to int64) []byte {
-	data := make([]byte, to-from)
+	data, err := readAround(f, from, to)
+	r.unreadable = cmp.Or(err, r.unreadable)
+	return data
+}
+
+// readAround returns the bytes [from, to) of a segment. As in a scan, a page is zeros from where it cannot be read. The error is that of
+// the last such page.
+func readAround(f vfs.File, from, to int64) (data []byte, unreadable error) {
+	data = make([]byte, to-from)
 	if vfs.ReadFull(f, data, from) == nil {
-		return data
+		return data, nil
 	}
 
 	for at := from; at < to; at = wholePages(at + 1) {
 		page := data[at-from : min(wholePages(at+1), to)-from]
-		if err := vfs.ReadFull(f, page, at); err != nil {
-			clear(page)
-			r.unreadable = err
+		if n, err := f.ReadAt(page, at); n < len(page) {
+			clear(page[n:])
+			unreadable = err
 		}
 	}
-	return data
+	return data, unreadable
 }
 
 // take collects the entries of the record at the cursor, if it belongs to one of the groups.

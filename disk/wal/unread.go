@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sort"
@@ -122,11 +123,13 @@ func (r *recordReader) read(segment *segmentFile, offset int64) ([]Entry, error)
 }
 
 func (r *recordReader) frame(from, to int64) (record.Frame, error) {
-	data := make([]byte, to-from)
-	if err := vfs.ReadFull(r.f, data, from); err != nil {
-		return record.Frame{}, err
+	// The scan has accepted a frame that had zeros in an unreadable sector. So the checksum decides here too, or no start would succeed.
+	data, unreadable := readAround(r.f, from, to)
+	frame, err := r.open.key.Next(data, from, to)
+	if err != nil {
+		return frame, cmp.Or(unreadable, err)
 	}
-	return r.open.key.Next(data, from, to)
+	return frame, nil
 }
 
 func (r *recordReader) close() error {

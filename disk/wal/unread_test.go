@@ -73,3 +73,20 @@ func TestUnreadEntryIsVerifiedAgain(t *testing.T) {
 		t.Error("a damaged entry is returned")
 	}
 }
+
+// Open reads an unreadable sector as zeros, so it accepts an entry that had zeros there.
+func TestUnreadEntryWithZerosInAnUnreadableSector(t *testing.T) {
+	whole, bounded := Options{SegmentBytes: 64 << 10}, Options{SegmentBytes: 64 << 10, BufferBytes: pageBytes}
+	fs := memfs.New(memfs.Options{SectorBytes: 512})
+	l, _, err := Open(fs, "wal", whole)
+	must(t, err)
+	must(t, l.Append([]Write{{Group: 1, Entries: []Entry{entry(1, strings.Repeat("\x00", 4*pageBytes))}}}))
+
+	for at := int64(0); at < l.off; at += 512 {
+		image := fs.Crash(memfs.KeepAll, 0)
+		must(t, image.Damage("wal/"+segmentName(l.id), memfs.RotUnreadable, at))
+		if got, want := recoverCopy(t, image, bounded), recoverCopy(t, image, whole); got != want {
+			t.Errorf("unreadable at %d: recovered\n%.200q\nwant\n%.200q", at, got, want)
+		}
+	}
+}
