@@ -59,6 +59,8 @@ type LastByte struct {
 	spec  *plan.LastByte
 	disks Disks
 	acked []uint64 // sequences, ascending
+	// catalogChanged says that the remedy is an entry of the catalog, and has been accepted.
+	catalogChanged bool
 }
 
 const (
@@ -139,6 +141,7 @@ func (l *LastByte) remedy() {
 		request = apiRequest("STREAM.DELETE."+lastByteStream, nil)
 	}
 	l.insist(request, streamNotFound, "refuses to free it", func() {
+		l.catalogChanged = l.spec.Remedy == plan.RemedyLimit || l.spec.Remedy == plan.RemedyDelete
 		if l.spec.CrashMicros > 0 {
 			l.client.At(l.client.Now()+l.spec.CrashMicros*1000, func() {
 				l.disks.CutPower()
@@ -194,7 +197,7 @@ func (l *LastByte) insist(r Request, expected int, failure string, done func()) 
 				done()
 			case l.client.Now() < deadline:
 				l.poll(attempt)
-			case l.disks.CatalogLacksRoom():
+			case l.catalogChanged && l.disks.CatalogLacksRoom():
 				// That server has missed the remedy, and cannot learn of it while the other writer takes its reserves.
 				l.disks.EmptyDisks()
 				l.insist(r, expected, failure, done)
