@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 
 	"weir/disk/record"
@@ -113,7 +114,9 @@ func readAround(f vfs.File, from, to int64) (data []byte, unreadable error) {
 		page := data[at-from : min(wholePages(at+1), to)-from]
 		if n, err := f.ReadAt(page, at); n < len(page) {
 			clear(page[n:])
-			unreadable = err
+			if unreadable = err; errors.Is(err, io.EOF) {
+				unreadable = io.ErrUnexpectedEOF // the segment has shrunk, which is damage
+			}
 		}
 	}
 	return data, unreadable
