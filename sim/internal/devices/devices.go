@@ -124,7 +124,11 @@ func (f *Fleet) conclude() {
 	f.rivals.retire()
 	f.registers.readAll()
 	f.when(func() bool { return f.publishers[0].idle() && f.publishers[1].idle() && f.registers.idle() }, func() {
-		f.within(func() bool { return f.subscribers[0].complete() && f.subscribers[1].complete() }, func() { f.gauge.conclude(f.judge) })
+		complete := func() bool { return f.subscribers[0].complete() && f.subscribers[1].complete() }
+		f.within(complete, func() {
+			// A will that is not due may arrive meanwhile, and its exchange has to end too.
+			f.gauge.conclude(func() { f.within(complete, f.judge) })
+		})
 	})
 }
 
