@@ -44,6 +44,22 @@ func TestDamagedMessageIsNotAnsweredAsAbsent(t *testing.T) {
 	}
 }
 
+// TestBackupReportsDamage lets no time pass, so only the backup can find the damage.
+func TestBackupReportsDamage(t *testing.T) {
+	r := newRigAtRest(t)
+	reports := 0
+	r.logged = func(line event.LogLine) { reports += strings.Count(line.Text, "is damaged on the disk") }
+	if err := r.disk.Damage(blocksOf(r)[0], memfs.RotNoise, 4<<10); err != nil {
+		t.Fatal(err)
+	}
+
+	r.send(1, "SUB chunks 2\r\n")
+	r.pub(1, "$JS.API.STREAM.SNAPSHOT.S", "in.x", `{"deliver_subject":"chunks"}`)
+	if got := r.read(1); !strings.Contains(got, "NATS/1.0 500") || reports != 1 {
+		t.Errorf("%d reports of damage after the backup %q", reports, got)
+	}
+}
+
 // TestMessagesExpireByTheWallClock steps the wall clock while the timer of an age limit waits.
 func TestMessagesExpireByTheWallClock(t *testing.T) {
 	r := newRig(t, nil)

@@ -103,6 +103,10 @@ func (b *backups) complete(c *event.Completion) {
 	if done != nil {
 		done(c)
 	}
+
+	if c.Kind == event.Pack && c.Err != nil {
+		b.groups.BackupReadFailed(c.Group, c.Err)
+	}
 }
 
 func (b *backups) Shared() bool { return b.accounts.Shared() }

@@ -1,7 +1,10 @@
 package multiraft
 
 import (
+	"errors"
+
 	"weir/disk/msgstore"
+	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/repair"
@@ -12,6 +15,19 @@ import (
 
 // armScrub sets the timer for the next scrub.
 func (gs *Groups) armScrub() { gs.step.Timers.Set(gs.step.Mono+repair.ScrubNanos, step.TimerScrub, 0) }
+
+// BackupReadFailed has a stream verified at once if a backup has met corruption, or every backup would fail until the scrub gets there. The
+// error alone proves nothing, since a backup also reads blocks that the stream has given up.
+func (gs *Groups) BackupReadFailed(id ident.Group, err error) {
+	g := gs.withReplica(id)
+	if g == nil || !errors.Is(err, wal.ErrCorrupt) {
+		return
+	}
+
+	if known := g.Health.State() == repair.Damaged || g.Health.Fetches(); !known {
+		gs.repairs.Suspect(id)
+	}
+}
 
 // repairEnv adapts Groups to repair.Env.
 type repairEnv struct{ *Groups }
