@@ -77,6 +77,21 @@ func TestOnlyLimitsRetentionLetsAnUpdatedSourceCopyAgain(t *testing.T) {
 	}
 }
 
+func TestOriginMayStoreTwiceBeforeItsSourcesAreAnswered(t *testing.T) {
+	s := newSystem(limits, "")
+	s.store(s.copy)
+	s.store(s.copy)
+	s.copy.messages[1].source.seq = 2
+	if s.copy.checkCopiedOnce() == nil {
+		t.Error("an origin without sources may store a message twice")
+	}
+
+	s.origin.unanswered = &streamVersion{Retention: limits, Sources: []*sourceConfig{{Name: "G2"}, {Name: "G2", Filter: "*.a.>"}}}
+	if v := s.copy.checkCopiedOnce(); v != nil {
+		t.Errorf("while the origin asks for two sources, the verdict is %v", v)
+	}
+}
+
 func TestVerdicts(t *testing.T) {
 	const selects, other, lost = "*.a.>", "*.b.>", "not-conserved"
 	for _, c := range []struct {

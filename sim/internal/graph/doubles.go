@@ -59,8 +59,7 @@ func (s *stream) mayCopyAgain(first, second sourceField) bool {
 		sideBySide := func(o *link) bool { return o.mayBegin < l.mayEnd && l.mayBegin < o.mayEnd }
 		// A new source of such a stream begins at its start, as in nats-server.
 		keepsAll := func(o *stream) bool {
-			asksForLimits := o.unanswered != nil && o.unanswered.Retention == limits
-			return asksForLimits || o.ever(l.mayBegin, func(v *streamVersion) bool { return v.Retention == limits })
+			return o.ever(l.mayBegin, func(v *streamVersion) bool { return v.Retention == limits })
 		}
 		return slices.ContainsFunc(s.linksOf(first), sideBySide) || slices.ContainsFunc(origin.incarnations, keepsAll)
 	})
@@ -71,7 +70,7 @@ func (s *stream) mayCopyAgain(first, second sourceField) bool {
 func (o *owner) mayHaveStoredTwice(first, second sourceField) bool {
 	s := o.incarnations[0]
 	switch {
-	case !slices.ContainsFunc(o.incarnations, func(s *stream) bool { return len(s.links) > 0 }):
+	case !slices.ContainsFunc(o.incarnations, (*stream).mayHaveCopied):
 		return false
 	case first.seq != second.seq:
 		return true

@@ -156,7 +156,12 @@ func (s *stream) config() *streamVersion { return s.configs[len(s.configs)-1] }
 // ever reports whether a configuration that may have been in force at or after a time has a property.
 func (s *stream) ever(since int64, has func(*streamVersion) bool) bool {
 	counts := func(v *streamVersion) bool { return v.ended >= since && has(v) }
-	return slices.ContainsFunc(s.configs, counts) || slices.ContainsFunc(s.doubted, counts)
+	return slices.ContainsFunc(s.configs, counts) || slices.ContainsFunc(s.doubted, counts) || s.unanswered != nil && has(s.unanswered)
+}
+
+// mayHaveCopied reports whether the stream may ever have had a mirror or source.
+func (s *stream) mayHaveCopied() bool {
+	return len(s.links) > 0 || s.unanswered != nil && len(s.unanswered.origins()) > 0
 }
 
 // wasMirror reports whether the stream was created as a mirror.
