@@ -26,7 +26,7 @@ type worker struct {
 	// idling is set while the log preallocates space.
 	idling bool
 	ends   uint64 // number of completed batches
-	// slow is set if the current batch was started during a FaultSlow or a Slowdown.
+	// slow is set if the current batch was started during a FaultSlow or a Slowdown, or takes longer than an election timeout.
 	slow  bool
 	began int64 // when the current batch did
 }
@@ -125,7 +125,11 @@ func (m *machine) scheduleCompletion(at int, what uint64) {
 	}
 	delay := m.diskDelay(at)
 	took = took*m.slow + delay
-	m.workers[at].slow = m.slow > 1 || delay > 0
+
+	// A vote has to be synced before the candidate times out, so Raft promises no leader on such a disk.
+	cluster := &m.w.plan.Cluster
+	outlastsElection := cluster.TickMillis > 0 && took > cluster.TickMillis*int64(cluster.ElectionTicks)*1_000_000
+	m.workers[at].slow = m.slow > 1 || delay > 0 || outlastsElection
 	m.workers[at].began = m.w.now
 	m.triggerCrash(at, took)
 	m.pushLife(sched.Event{At: m.w.now + took, Kind: evDisk, Conn: uint64(at)})
