@@ -39,7 +39,7 @@ type Options struct {
 type FS struct {
 	opts    Options
 	root    *node
-	pending []nameOp // name operations since the oldest one that is not durable, in order
+	pending []nameOp // name operations that are not durable, and those behind them in the same directory, in order
 	locks   map[string]bool
 	used    int64 // sum of visible file sizes, without holes
 	rival   int64 // see SetRival
@@ -284,14 +284,26 @@ func (f *FS) SyncDir(dir string) error {
 	return nil
 }
 
-// settle makes the oldest name operations durable that wait for nothing.
+// settle makes the name operations durable that wait for nothing, and follow no pending one in their directories. A directory that is
+// never synced must not hold up the others: a pending removal keeps the whole file in memory.
 func (f *FS) settle() {
-	settled := 0
-	for settled < len(f.pending) && len(f.pending[settled].waits) == 0 {
-		f.pending[settled].apply(func(d *node) map[string]*node { return d.durable })
-		settled++
+	heldUp := map[*node]bool{}
+	pending := f.pending[:0]
+	for _, op := range f.pending {
+		if len(op.waits) == 0 && !heldUp[op.toDir] && !heldUp[op.fromDir] {
+			op.apply(func(d *node) map[string]*node { return d.durable })
+			continue
+		}
+
+		pending = append(pending, op)
+		heldUp[op.toDir] = true
+		if op.kind == OpRename {
+			heldUp[op.fromDir] = true
+		}
 	}
-	f.pending = slices.Delete(f.pending, 0, settled)
+
+	clear(f.pending[len(pending):])
+	f.pending = pending
 }
 
 // apply performs the operation on the entries that the function gives for a directory. An operation that lost one it

@@ -140,6 +140,20 @@ func TestEntriesAreDurableAfterSyncDirOnly(t *testing.T) {
 	}
 }
 
+func TestUnsyncedDirectoryKeepsNoRemovedFileOfAnother(t *testing.T) {
+	f := New(Options{})
+	must(t, errors.Join(f.MkdirAll("idle"), f.MkdirAll("busy"), f.SyncDir("."), f.MkdirAll("idle/unsynced")))
+	for range 10 {
+		segment, err := f.Create("busy/segment")
+		must(t, err)
+		must(t, errors.Join(segment.Close(), f.Remove("busy/segment"), f.SyncDir("busy")))
+	}
+
+	if _, names := f.Unsynced(); names != 1 {
+		t.Errorf("%d name operations are pending, want 1", names)
+	}
+}
+
 func TestRenameBetweenDirectoriesNeedsBothSynced(t *testing.T) {
 	f := New(Options{})
 	must(t, vfs.MakeDir(f, "a"))
