@@ -347,6 +347,27 @@ func TestTornMarkLeavesTheOneBefore(t *testing.T) {
 	}
 }
 
+func TestSavingTheMarkHealsAnUnreadableSlot(t *testing.T) {
+	const sectorBytes = 512
+	fs := memfs.New(memfs.Options{SectorBytes: sectorBytes})
+	l, _, err := Open(fs, "wal", Options{})
+	must(t, err)
+	saveEverySlot := func() {
+		for range markSlots {
+			must(t, l.Append([]Write{{Group: 1, HasHardState: true}}))
+			must(t, l.SaveMark())
+		}
+	}
+
+	saveEverySlot()
+	must(t, fs.Damage("wal/"+MarkName, memfs.RotUnreadable, markSlotBytes-sectorBytes))
+	saveEverySlot()
+
+	if m, _, err := readMark(l.mark.f, true); err != nil || m != l.mark.last {
+		t.Errorf("mark %d reads as %d, %v", l.mark.last.number, m.number, err)
+	}
+}
+
 func TestMissingFileIsNeverSilent(t *testing.T) {
 	for seed := range uint64(20) {
 		clean, state := filled(t, seed)

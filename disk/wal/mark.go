@@ -68,7 +68,9 @@ func (m *markFile) save(next mark) error {
 	slot = binary.LittleEndian.AppendUint64(slot, next.segment)
 	slot = binary.LittleEndian.AppendUint64(slot, uint64(next.offset))
 	slot = markKey.Finish(append(slot, next.secret[:]...), 0, frameMark, at)
-	if _, err := m.f.WriteAt(slot, at); err != nil {
+
+	// To change a part of a page the system first reads it, which fails for ever if its sector is unreadable.
+	if _, err := m.f.WriteAt(slot[:markSlotBytes], at); err != nil {
 		return err
 	}
 	if err := m.f.Sync(); err != nil {

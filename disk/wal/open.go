@@ -110,7 +110,8 @@ func (l *Log) openTail(r *recovery) error {
 	if err := l.writeAgain(s); err != nil {
 		return fmt.Errorf("write the end of segment %d again: %w", l.id, err)
 	}
-	if len(s.info.Damage) > 0 || !s.sound || r.news || l.key.Old() {
+	intact := len(s.info.Damage) == 0 && s.sound && s.unreadable == 0
+	if !intact || r.news || l.key.Old() {
 		// Leave the file unchanged; the next table records the damage. Segments of versionOld are never appended to.
 		if err := l.f.Sync(); err != nil {
 			return fmt.Errorf("sync segment %d: %w", l.id, err)

@@ -82,11 +82,19 @@ func TestUnreadEntryWithZerosInAnUnreadableSector(t *testing.T) {
 	must(t, err)
 	must(t, l.Append([]Write{{Group: 1, Entries: []Entry{entry(1, strings.Repeat("\x00", 4*pageBytes))}}}))
 
-	for at := int64(0); at < l.off; at += 512 {
-		image := fs.Crash(memfs.KeepAll, 0)
-		must(t, image.Damage("wal/"+segmentName(l.id), memfs.RotUnreadable, at))
-		if got, want := recoverCopy(t, image, bounded), recoverCopy(t, image, whole); got != want {
-			t.Errorf("unreadable at %d: recovered\n%.200q\nwant\n%.200q", at, got, want)
+	// A segment that was not allocated ahead may end with its last frame.
+	name, cut := "wal/"+segmentName(l.id), fs.Crash(memfs.KeepAll, 0)
+	f, err := cut.Open(name)
+	must(t, err)
+	must(t, f.Truncate(l.off))
+
+	for i, intact := range []*memfs.FS{fs, cut} {
+		for at := int64(0); at < l.off; at += 512 {
+			image := intact.Crash(memfs.KeepAll, 0)
+			must(t, image.Damage(name, memfs.RotUnreadable, at))
+			if got, want := recoverCopy(t, image, bounded), recoverCopy(t, image, whole); got != want {
+				t.Errorf("image %d, unreadable at %d: recovered\n%.200q\nwant\n%.200q", i, at, got, want)
+			}
 		}
 	}
 }
