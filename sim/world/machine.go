@@ -30,6 +30,9 @@ import (
 // Dir is the data directory on the simulated disks.
 const Dir = invariant.Dir
 
+// AuthTimeoutNanos is how long a simulated server waits for credentials.
+const AuthTimeoutNanos = 2_000_000_000
+
 // machine is one computer: a disk, clocks, and the process of a node when it runs.
 type machine struct {
 	invariant.Machine
@@ -232,7 +235,7 @@ func (m *machine) config() node.Config {
 			ServerID: id, ServerName: m.Name, Host: "127.0.0.1", Port: 4222, GoVersion: "go", Auth: everybody,
 			Limits: engine.Limits{
 				ControlLineBytes: 4096, PayloadBytes: 1 << 20, PendingBytes: 64 << 20, Connections: 1 << 16,
-				PingIntervalNanos: 120_000_000_000, PingsOut: 2, AuthTimeoutNanos: 2_000_000_000,
+				PingIntervalNanos: 120_000_000_000, PingsOut: 2, AuthTimeoutNanos: AuthTimeoutNanos,
 			},
 			JetStream: engine.JetStream{
 				Enabled: m.Index+1 != w.plan.Cluster.Bare, StoreDir: Dir, Limits: limits, Strict: true,
