@@ -240,7 +240,7 @@ func (m *machine) endFault(i int) {
 
 // resume continues a paused node. Timers fire first, then all held events arrive in a burst.
 func (m *machine) resume() {
-	m.Paused = false
+	m.Paused, m.resumedAt = false, m.w.now
 	held := m.held
 	m.held = nil
 	slices.SortStableFunc(held, func(a, b sched.Event) int { return rank(a.Kind) - rank(b.Kind) })

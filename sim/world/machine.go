@@ -50,6 +50,8 @@ type machine struct {
 	installed string // the binary of the next start
 
 	held []sched.Event
+	// resumedAt is when its last pause ended, or 0.
+	resumedAt int64
 
 	routeLostAt int64 // when it last learned that a route broke
 	wallOffset  int64

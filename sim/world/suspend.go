@@ -45,3 +45,6 @@ func (m *machine) suspend(fault int) {
 	m.w.struck[fault] = []*machine{m}
 	m.w.endLater(fault)
 }
+
+// ResumedAt returns when the last pause of a server ended, or 0 if it has had none.
+func (w *World) ResumedAt(server int) int64 { return w.machines[server].resumedAt }

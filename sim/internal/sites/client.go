@@ -23,9 +23,7 @@ type Client struct {
 	// greeting is the CONNECT and all changes of subscriptions so far, which a new connection repeats.
 	greeting []byte
 	flushing bool
-	// dialedAt is when the connection began. accepted is set once it has brought a PONG or a message.
-	dialedAt time.Duration
-	accepted bool
+	dialedAt time.Duration // of the connection
 	// ended is set if the story itself has ended the connection.
 	ended bool
 	// expectsError keeps an -ERR from failing the run.
@@ -88,7 +86,7 @@ func (s *Site) dial(server int, user string) *Client {
 // open gives the client with a number a new connection.
 func (c *Client) open(number, server int) {
 	c.link = c.site.Dial(number, server)
-	c.dialedAt, c.accepted = c.site.pair.Now(), false
+	c.dialedAt = c.site.pair.Now()
 	c.parser = wire.NewClientParser(wire.Limits{ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes})
 	c.send(c.greeting)
 	if c.flushing {
@@ -165,9 +163,7 @@ func (c *Client) handle(op *wire.Op) {
 		c.send(wire.AppendPong(nil))
 	case wire.KindPong:
 		c.pongs++
-		c.accepted = true
 	case wire.KindMsg:
-		c.accepted = true
 		m := &Message{Subject: string(op.Subject), Reply: string(op.Reply), Header: bytes.Clone(op.Header), Payload: bytes.Clone(op.Payload)}
 		dispatch(c.subscriptions, string(op.Sid), m)
 	case wire.KindErr:
@@ -180,9 +176,8 @@ func (c *Client) handle(op *wire.Op) {
 // handshakeTimedOut reports whether an -ERR is that of a server which a fault has paused between its INFO and the CONNECT. Its timer fires
 // before it reads, and the client connects again.
 func (c *Client) handshakeTimedOut(op *wire.Op) bool {
-	p := c.site.pair
-	overdue := !c.accepted && p.Now()-c.dialedAt >= world.AuthTimeoutNanos
-	return p.faults.redialing && overdue && bytes.Contains(op.Args, []byte("Authentication Timeout"))
+	pausedPastTimeout := c.site.ResumedAt(c.link.Machine()) >= int64(c.dialedAt)+world.AuthTimeoutNanos
+	return pausedPastTimeout && bytes.Contains(op.Args, []byte("Authentication Timeout"))
 }
 
 // dispatch calls the handler with a decimal index.
