@@ -152,3 +152,19 @@ func Parse(data []byte) (Command, error) {
 	}
 	return c, nil
 }
+
+// Erases reports whether a batch has a deletion that overwrites its message. An empty or malformed batch has none.
+func Erases(batch []byte) bool {
+	if len(batch) == 0 {
+		return false
+	}
+
+	r, err := Read(batch)
+	var c Command
+	for err == nil && r.Next(&c) {
+		if args, ok := c.Args.(DeleteMsgArgs); ok && !args.NoErase {
+			return true
+		}
+	}
+	return false
+}

@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/model/meta"
+	"weir/node/engine"
+	"weir/node/event"
 	"weir/node/multiraft"
 )
 
@@ -95,5 +98,42 @@ func TestErasureCheckpointsNoEmptyReplica(t *testing.T) {
 	}
 	if replicas != 2 {
 		t.Errorf("%d servers have a replica, want 2", replicas)
+	}
+}
+
+// TestTornErasureIsNoDamage cuts the power while a replica overwrites a message. After the start no leader tells it of the commit.
+func TestTornErasureIsNoDamage(t *testing.T) {
+	c := newClusterOf(t, 3, func(config *engine.Config) {
+		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 4<<10, 8<<10
+	})
+	c.create("S", 3)
+	for range 60 {
+		c.expect(0, "S", strings.Repeat("text", 100), `"seq"`)
+	}
+	c.run(300)
+
+	c.expect(0, "$JS.API.STREAM.MSG.DELETE.S", `{"seq":1}`, `"success":true`)
+	r := c.rigs[0]
+	const inFirstPayload = 300
+	if err := r.disk.Damage(blocksOf(r)[0], memfs.RotBit, inFirstPayload); err != nil {
+		t.Fatal(err)
+	}
+	r.logged = func(line event.LogLine) {
+		if strings.Contains(line.Text, "damaged") {
+			t.Errorf("the server logs: %s", line.Text)
+		}
+	}
+
+	c.mute = meta.FirstGroup
+	c.restart(0)
+	c.run(2000)
+	if !r.replica(meta.FirstGroup).RecoveredErasure() {
+		t.Fatal("the replica has applied the deletion without a leader")
+	}
+
+	c.mute = 0
+	c.run(2000)
+	if r.replica(meta.FirstGroup).RecoveredErasure() {
+		t.Error("the replica has not applied the deletion again")
 	}
 }

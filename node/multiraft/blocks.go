@@ -199,7 +199,7 @@ func (c *checkpointer) flushRewrites(out *event.Outputs) {
 
 		b := &g.checkpointer.blocks
 		b.compactable = false
-		if !c.ownsBlocks(g) {
+		if !c.ownsBlocks(g) || g.mayHaveTornErasure() { // a checkpoint follows the erasure, and schedules the rewrite again
 			continue
 		}
 		c.writeBlocks(g, out)

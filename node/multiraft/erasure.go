@@ -74,6 +74,10 @@ func (c *checkpointer) resumeErasures(g *Group, found *event.Group) {
 	}
 }
 
+// mayHaveTornErasure reports whether a live message may be partly overwritten: a power cut can tear an erasure, and the replica finishes it
+// only when a leader has told it of the commit again. Until then a wrong checksum in a block is no sign of damage.
+func (g *Group) mayHaveTornErasure() bool { return g.Replica != nil && g.Replica.RecoveredErasure() }
+
 // noteEntriesSkipped handles a replica that will not apply some entries of its stream. They may erase messages that are in the log here.
 func (c *checkpointer) noteEntriesSkipped() {
 	c.erasures.due = true

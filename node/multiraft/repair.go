@@ -117,7 +117,7 @@ func (e repairEnv) NextOnDisk(from ident.Group) (next ident.Group) {
 }
 
 func (e repairEnv) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
-	if g := e.byID[id]; g.Index != nil && !g.replaying() {
+	if g := e.byID[id]; g.Index != nil && !g.replaying() && !g.mayHaveTornErasure() {
 		return g.Index.TakeScrub(after)
 	}
 	return msgstore.Scrub{}, false

@@ -29,11 +29,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/disk/checkpoint"
 	"weir/disk/wal"
+	"weir/model/command"
 	"weir/node/replica/internal/groupcommit"
 	"weir/node/replica/internal/raftlog"
 	"weir/node/replica/raftwire"
@@ -202,6 +206,19 @@ func (r *Replica) Broken() error { return r.broken }
 
 // Recovered reports whether the last applied entry was recovered at startup. Recovered entries share large buffers.
 func (r *Replica) Recovered() bool { return r.applier.index() <= r.recoveredIndex }
+
+// RecoveredErasure reports whether an entry that was recovered at startup, and has yet to be applied, erases a message. The commit index
+// is written lazily, so the earlier process may have applied it.
+func (r *Replica) RecoveredErasure() bool {
+	first, last := max(r.applier.index()+1, r.log.First()), min(r.recoveredIndex, r.log.Last())
+	if first > last {
+		return false
+	}
+
+	entries, err := r.log.Entries(first, last+1, math.MaxUint64)
+	assert.True(err == nil, "the log has its entries", first, last)
+	return slices.ContainsFunc(entries, func(e *pb.Entry) bool { return e.GetType() == pb.EntryNormal && command.Erases(e.GetData()) })
+}
 
 // Idle reports whether no proposal, write, committed entry or read is pending.
 func (r *Replica) Idle() bool {

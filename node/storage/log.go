@@ -86,19 +86,7 @@ func holdsErasure(ops []event.Op) bool {
 	})
 }
 
-func erases(e wal.Entry) bool {
-	if e.Type != 0 || len(e.Data) == 0 {
-		return false
-	}
-	batch, err := command.Read(e.Data)
-	var c command.Command
-	for err == nil && batch.Next(&c) {
-		if args, ok := c.Args.(command.DeleteMsgArgs); ok && !args.NoErase {
-			return true
-		}
-	}
-	return false
-}
+func erases(e wal.Entry) bool { return e.Type == 0 && command.Erases(e.Data) }
 
 // MergedBytesMax bounds the data of operations that are appended together.
 const MergedBytesMax = 16 << 20
