@@ -34,6 +34,7 @@ type blockState struct {
 	compactable bool         // in blockQueues.compactable
 	writeDue    bool         // the blocks are written at the end of this step, however small
 	rewrite     event.Ticket // of the block rewrite in flight; 0: none
+	mayBeTorn   bool         // that rewrite may meet a torn erasure
 	unwritten   int          // its share of blockQueues.unwritten
 	cached      int          // its share of blockQueues.cached
 }
@@ -199,7 +200,7 @@ func (c *checkpointer) flushRewrites(out *event.Outputs) {
 
 		b := &g.checkpointer.blocks
 		b.compactable = false
-		if !c.ownsBlocks(g) || g.mayHaveTornErasure() { // a checkpoint follows the erasure, and schedules the rewrite again
+		if !c.ownsBlocks(g) {
 			continue
 		}
 		c.writeBlocks(g, out)
@@ -212,7 +213,7 @@ func (c *checkpointer) flushRewrites(out *event.Outputs) {
 		if !ok {
 			continue
 		}
-		b.rewrite = c.journal.Ticket()
+		b.rewrite, b.mayBeTorn = c.journal.Ticket(), g.mayHaveTornErasure()
 		out.Storage = append(out.Storage, event.Op{Kind: event.Rewrite, Ticket: b.rewrite, Group: g.ID, Block: rewrite, Urgent: short})
 	}
 	clear(c.blocks.compactable[len(postponed):])
@@ -235,6 +236,8 @@ func (c *checkpointer) rewritten(done *event.Completion) {
 		g.Index.Rewritten(done.Rewritten)
 		c.boundCache(g)
 		c.force(g)
+	case g.checkpointer.blocks.mayBeTorn && errors.Is(done.Err, msgstore.ErrCorrupt):
+		// A checkpoint follows the erasure, and real damage shows in the rewrite after it.
 	case !errors.Is(done.Err, vfs.ErrNoSpace):
 		if again := g.Index.RewriteFailed(); again {
 			c.scheduleRewrite(g)
