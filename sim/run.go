@@ -154,10 +154,7 @@ func (r *run) phases() []verdict.Finding {
 		return f
 	}
 	r.load.Settle()
-	drained, read := false, false
-	r.load.Drain(&drained)
-	r.awaitDrain(func() bool { return drained || r.stopped() })
-	if f := r.trouble("consumers", drained); f != nil {
+	if f := r.drain(r.load.Drain); f != nil {
 		return f
 	}
 	r.phase(2)
@@ -170,9 +167,13 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.dissolve(); f != nil {
 		return f
 	}
+	read := false
 	r.load.ReadBack(&read)
 	r.world.RunUntil(r.world.Now()+ReadBackMax, func() bool { return read || r.stopped() })
 	if f := r.trouble("read-back", read); f != nil {
+		return f
+	}
+	if f := r.drain(r.load.DrainLate); f != nil {
 		return f
 	}
 	mirrored := false
@@ -214,6 +215,14 @@ func (r *run) epilogue(row *scenario.Row) []verdict.Finding {
 		return []verdict.Finding{{Class: w.Class, Detail: w.Detail, At: w.At}}
 	}
 	return r.trouble("the scenario "+row.Name, done())
+}
+
+// drain starts a drain of the consumers and waits for its end.
+func (r *run) drain(start func(done *bool)) []verdict.Finding {
+	drained := false
+	start(&drained)
+	r.awaitDrain(func() bool { return drained || r.stopped() })
+	return r.trouble("consumers", drained)
 }
 
 // awaitDrain runs until ended holds or DrainMax has passed, and beyond that while consumers get on. One that takes a message for each sync

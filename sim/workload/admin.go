@@ -181,6 +181,33 @@ func (l *Workload) drain(i int, begun int64, done *bool) {
 	})
 }
 
+// DrainLate follows ReadBack, and drains again if a publish that was still under way has given an empty consumer another message. A route
+// that a partition has held up delivers when the faults end, long after its clients have stopped waiting.
+func (l *Workload) DrainLate(done *bool) {
+	for i := range l.plan.Consumers {
+		if l.gotLateMessage(i) {
+			l.drain(i, l.world.Now(), done)
+			return
+		}
+	}
+	*done = true
+}
+
+// gotLateMessage reports whether the read-back has found a message for the i-th consumer that was unanswered when the drain ended.
+func (l *Workload) gotLateMessage(i int) bool {
+	spec := &l.plan.Consumers[i]
+	state, final := l.Consumers[i], l.Finals[spec.Stream]
+	if state == nil || final == nil {
+		return false
+	}
+
+	return slices.ContainsFunc(final.Messages, func(m history.Message) bool {
+		wanted := spec.Key < 0 || m.Subject == l.plan.Streams[spec.Stream].Subject(spec.Key)
+		unanswered := func(r history.Record) bool { return r.ID == m.Value && r.Return > state.Call }
+		return wanted && m.Seq > state.Delivered.Stream && slices.ContainsFunc(l.History.Records, unanswered)
+	})
+}
+
 // consumerInfo asks for the state of a consumer; state is nil when the server does not serve it.
 func (l *Workload) consumerInfo(i int, done func(state *ConsumerState)) {
 	call := l.world.Now()
