@@ -144,21 +144,29 @@ func (m *Monitor) proposed(c *command.Command) {
 	}
 	m.checker.decisions.reported[placementKey{report.Group, report.Placement}] = true
 	if catalog := m.Catalog(); catalog != nil {
-		if s := catalog.ByGroup(report.Group); s != nil && s.Placement == report.Placement && !m.checker.superseded(s) {
+		if s := catalog.ByGroup(report.Group); s != nil && s.Placement == report.Placement && !m.checker.superseded(s, catalog.Applied()) {
 			m.checker.checkSettled(m, s)
 		}
 	}
 }
 
-// superseded reports whether some server has applied a later placement of a stream. A leader with a slow disk applies it after the others,
-// and a report that it appends meanwhile has no effect.
-func (ch *Checker) superseded(s *meta.Stream) bool {
-	return slices.ContainsFunc(ch.machines, func(m *Monitor) bool {
+// superseded reports whether some server has applied a later placement of a stream, or its deletion, than the catalog at index has. One
+// server applies that after the others, and a report that it makes meanwhile has no effect.
+func (ch *Checker) superseded(s *meta.Stream, index uint64) bool {
+	// checkDrop has asked the server's catalog, which cannot be read while it is down.
+	dropped := func(r meta.Replica) bool {
+		return ch.decisions.ending[ledgerKey{ch.servers[r.Server], ch.disks[r.Server], s.Group}].id == r.ID
+	}
+
+	return slices.ContainsFunc(s.Replicas, dropped) || slices.ContainsFunc(ch.machines, func(m *Monitor) bool {
 		if m.Node == nil || m.Catalog() == nil {
 			return false
 		}
 		known := m.Catalog().ByGroup(s.Group)
-		return known != nil && known.Placement > s.Placement
+		if known == nil {
+			return m.Catalog().Applied() > index
+		}
+		return known.Placement > s.Placement
 	})
 }
 
