@@ -78,6 +78,24 @@ func TestAnotherIncarnationIsTrustedAsFarAsItAgrees(t *testing.T) {
 	}
 }
 
+// The origin is replaced by the backup of a mirror, whose timestamps are those of a stream that ran at the same time.
+func TestALaterSpanDoesNotKeepAContradictedOneInForce(t *testing.T) {
+	sources := new(NewSources(section.NewDirty()))
+	name := configured(sources, &jsapi.StreamSource{Name: "O"})
+	sources.Advance(name, 1, 10, rules.Latest)
+	sources.Advance(name, 8, 80, rules.Latest)
+	sources.Switch(name, Position{Incarnation: 8, Through: 8}, 8)
+	sources.Advance(name, 9, 90, rules.Latest)
+	sources.Switch(name, Position{Incarnation: 9}, 9)
+
+	running := sources.Taken(name, false)
+	running.Has(1, 15, nil)
+	sources.Advance(name, 1, 15, rules.Latest)
+	if a, b := running.Has(2, 25, nil), reloaded(sources).Taken(name, false).Has(2, 25, nil); a || b {
+		t.Errorf("taken is %t, and %t after a restart", a, b)
+	}
+}
+
 // A source has copied an earlier stream of its origin's name, and returns after its replacement has copied one that is then restored.
 func TestAnUnrelatedHistoryDoesNotHideARestore(t *testing.T) {
 	for _, version := range []rules.Version{7, 8} {

@@ -13,8 +13,9 @@ import (
 type Taken struct {
 	incarnation, shared uint64
 	// highest is the last sequence of all its spans.
-	highest      uint64
-	own          []span
+	highest uint64
+	// own are the spans of the source, and trusted those of them that no message of the present incarnation has ruled out.
+	own, trusted []span
 	predecessors []predecessor
 }
 
@@ -44,6 +45,11 @@ func (t *Sources) Taken(name []byte, inherit bool) *Taken {
 		return kept
 	}
 	taken.own = ahead(s.spans, func(span) bool { return true })
+	taken.trusted = slices.Clone(taken.own)
+	if n := len(s.spans); n > 0 && s.runFirst != 0 { // the newest span is of the present run
+		taken.ruleOut(s.spans[n-1].first)
+		taken.ruleOut(s.spans[n-1].last)
+	}
 	if !inherit {
 		return taken
 	}
@@ -84,9 +90,23 @@ func (t *Taken) Has(seq uint64, time int64, subject []byte) bool {
 	if seq <= t.shared && contradicts(t.own, t.incarnation, m) && !slices.ContainsFunc(t.predecessors, knows) {
 		t.shared = 0
 	}
+	t.ruleOut(m)
 
 	covers := func(s span) bool { return (s.incarnation == t.incarnation || seq <= t.shared) && s.covers(m) }
-	return slices.ContainsFunc(t.own, covers) || slices.ContainsFunc(t.predecessors, func(p predecessor) bool {
+	return slices.ContainsFunc(t.trusted, covers) || slices.ContainsFunc(t.predecessors, func(p predecessor) bool {
 		return slices.ContainsFunc(p.spans, covers) && (p.patterns == nil || p.patterns.Matches(subject))
+	})
+}
+
+// ruleOut stops trusting the spans of other incarnations that have the sequence of a message and not its timestamp. The message may still
+// fit a third incarnation, so shared alone would keep them in force.
+func (t *Taken) ruleOut(m point) {
+	if m.seq > t.shared {
+		return
+	}
+
+	t.trusted = slices.DeleteFunc(t.trusted, func(s span) bool {
+		hasSequence := !s.vague() && s.first.seq <= m.seq && m.seq <= s.last.seq
+		return s.incarnation != t.incarnation && hasSequence && !s.covers(m)
 	})
 }
