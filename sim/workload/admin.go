@@ -148,52 +148,15 @@ const rottenDrainMax = 30 * second
 
 // Drain fetches and acknowledges everything that consumers still have to deliver. It sets done when all are empty or
 // permanently unavailable.
-func (l *Workload) Drain(done *bool) { l.drain(0, l.world.Now(), done) }
-
-// drain drains the i-th consumer, begun at the given time, and everything after it.
-func (l *Workload) drain(i int, begun int64, done *bool) {
-	if i == len(l.plan.Consumers) {
-		l.awaitScenarios(begun, done)
-		return
-	}
-	l.consumerInfo(i, func(state *ConsumerState) {
-		if l.world.Rotten() && (state == nil || l.world.Now()-begun > rottenDrainMax) {
-			l.Consumers[i] = nil
-			l.drain(i+1, l.world.Now(), done)
-			return
-		}
-		if state == nil {
-			l.later(func() { l.drain(i, begun, done) })
-			return
-		}
-		l.Consumers[i] = state
-		if state.Pending == 0 && state.AckPending == 0 {
-			l.drain(i+1, l.world.Now(), done)
-			return
-		}
-
-		othersCanCome := state.AckPending > 1 || state.Pending > 0 && l.plan.Consumers[i].MaxAckPending != 1
-		if !othersCanCome {
-			l.poisons[i].End()
-		}
-		c := l.admin()
-		c.whenReady(func() { c.fetch(i, 50, 300, func() { l.drain(i, begun, done) }) })
-	})
+func (l *Workload) Drain(done *bool) {
+	l.drainEach(func(int) bool { return true }, func() { l.awaitScenarios(l.world.Now(), done) })
 }
 
-// DrainLate follows ReadBack, and drains again if a publish that was still under way has given an empty consumer another message. A route
-// that a partition has held up delivers when the faults end, long after its clients have stopped waiting.
-func (l *Workload) DrainLate(done *bool) {
-	for i := range l.plan.Consumers {
-		if l.gotLateMessage(i) {
-			l.drain(i, l.world.Now(), done)
-			return
-		}
-	}
-	*done = true
-}
+// DrainLate follows ReadBack, and drains those consumers again that have got a message since their drain. A route that a partition has held
+// up delivers when the faults end, long after its clients have stopped waiting.
+func (l *Workload) DrainLate(done *bool) { l.drainEach(l.gotLateMessage, func() { *done = true }) }
 
-// gotLateMessage reports whether the read-back has found a message for the i-th consumer that was unanswered when the drain ended.
+// gotLateMessage reports whether the read-back has found a message for the i-th consumer that no replica had when its drain ended.
 func (l *Workload) gotLateMessage(i int) bool {
 	spec := &l.plan.Consumers[i]
 	state, final := l.Consumers[i], l.Finals[spec.Stream]
@@ -203,8 +166,47 @@ func (l *Workload) gotLateMessage(i int) bool {
 
 	return slices.ContainsFunc(final.Messages, func(m history.Message) bool {
 		wanted := spec.Key < 0 || m.Subject == l.plan.Streams[spec.Stream].Subject(spec.Key)
-		unanswered := func(r history.Record) bool { return r.ID == m.Value && r.Return > state.Call }
-		return wanted && m.Seq > state.Delivered.Stream && slices.ContainsFunc(l.History.Records, unanswered)
+		return wanted && m.Seq > max(state.storedBefore, state.Delivered.Stream)
+	})
+}
+
+// drainEach drains the selected consumers in turn.
+func (l *Workload) drainEach(selected func(i int) bool, done func()) {
+	var drains []func(done func())
+	for i := range l.plan.Consumers {
+		if selected(i) {
+			drains = append(drains, func(done func()) { l.drain(i, l.world.Now(), done) })
+		}
+	}
+	scenario.InTurn(drains, done)
+}
+
+// drain drains the i-th consumer, begun at the given time.
+func (l *Workload) drain(i int, begun int64, done func()) {
+	stored := l.world.Invariants.LastSeq(l.plan.Streams[l.plan.Consumers[i].Stream].Name)
+	l.consumerInfo(i, func(state *ConsumerState) {
+		if l.world.Rotten() && (state == nil || l.world.Now()-begun > rottenDrainMax) {
+			l.Consumers[i] = nil
+			done()
+			return
+		}
+		if state == nil {
+			l.later(func() { l.drain(i, begun, done) })
+			return
+		}
+		state.storedBefore = stored
+		l.Consumers[i] = state
+		if state.Pending == 0 && state.AckPending == 0 {
+			done()
+			return
+		}
+
+		othersCanCome := state.AckPending > 1 || state.Pending > 0 && l.plan.Consumers[i].MaxAckPending != 1
+		if !othersCanCome {
+			l.poisons[i].End()
+		}
+		c := l.admin()
+		c.whenReady(func() { c.fetch(i, 50, 300, func() { l.drain(i, begun, done) }) })
 	})
 }
 

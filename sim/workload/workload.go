@@ -162,6 +162,8 @@ type ConsumerState struct {
 	Delivered, AckFloor     response.SeqPair
 	AckPending, Redelivered uint64
 	Pending                 uint64
+
+	storedBefore uint64 // in a drain: the last sequence of the stream on any replica, at Call
 }
 
 // Workload drives the clients of one run.

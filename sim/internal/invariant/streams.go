@@ -32,3 +32,16 @@ func (ch *Checker) Stores(name string, seq uint64) bool {
 	groups, of := ch.replicas()
 	return slices.ContainsFunc(groups, func(group ident.Group) bool { return slices.ContainsFunc(of[group], holds) })
 }
+
+// LastSeq returns the highest last sequence among the running replicas of the named stream.
+func (ch *Checker) LastSeq(name string) (last uint64) {
+	groups, of := ch.replicas()
+	for _, group := range groups {
+		for _, h := range of[group] {
+			if s, ok := h.replica.Machine().(*stream.Machine); ok && s.Config().Name == name {
+				last = max(last, s.State().LastSeq)
+			}
+		}
+	}
+	return last
+}
