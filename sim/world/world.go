@@ -86,7 +86,8 @@ type World struct {
 	queue *sched.Queue
 	now   int64
 
-	events int // so far
+	events        int   // so far
+	longestAppend int64 // so far
 
 	site *SiteConfig // nil unless the world is one of Sites
 
