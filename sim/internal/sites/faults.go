@@ -41,6 +41,9 @@ func (p *Pair) Report() scenario.Running {
 // HasFaults reports whether the scenario has random faults.
 func (p *Pair) HasFaults() bool { return p.faults.env != nil && p.faults.env.HasFaults() }
 
+// FaultsBegun returns how many of the random faults have struck.
+func (p *Pair) FaultsBegun() int { return p.faults.begun }
+
 // UnderFaults runs a part of the story under the next of the scenario's random faults, and then lets the servers recover. Meanwhile clients
 // reconnect. The part must not switch servers on or off, except with PowerOff.
 func (p *Pair) UnderFaults(part func()) {

@@ -276,9 +276,13 @@ func (r *run) shrinkDuringRestart() {
 	r.Sleep(6 * time.Second)
 	r.put("UPDATE", "SHRUNK", 1)
 
+	faultsBefore := r.FaultsBegun()
 	r.switchOn(r.c)
 	r.judge("SHRUNK")
-	if dirs := r.site.SetAside(r.c); len(dirs) > 0 {
+
+	// A fault can keep the remaining replica from reporting, and then this one may be the last.
+	undisturbed := r.FaultsBegun() == faultsBefore
+	if dirs := r.site.SetAside(r.c); len(dirs) > 0 && undisturbed {
 		r.Fail("needless-copy", "%s has set %v aside after an ordinary restart", name(r.c), dirs)
 	}
 }
