@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -267,16 +268,27 @@ func TestMonitoringSeesWhatWasRead(t *testing.T) {
 			t.Fatal(subject)
 		}
 	}
-	h.mu.Lock()
-	conn := h.conns[1]
-	h.mu.Unlock()
-	for pending := 1; pending > 0; {
-		written := conn.written.Load() > 0
-		h.View(func(e *engine.Engine, _ event.Time) { pending = e.Broker().Session(1).PendingBytes() })
-		if written && pending > 0 {
-			t.Fatalf("%d bytes wait for a client that has read everything", pending)
-		}
+
+	// A client can read bytes before the host is told that they were written.
+	for !knowsAllWritten(h, 1) {
+		runtime.Gosched()
 	}
+	h.View(func(e *engine.Engine, _ event.Time) {
+		if pending := e.Broker().Session(1).PendingBytes(); pending > 0 {
+			t.Errorf("%d bytes wait for a client that has read everything", pending)
+		}
+	})
+}
+
+// knowsAllWritten reports whether the next step would take all pending bytes of a connection as written. It does not step the engine.
+func knowsAllWritten(h *Host, id ident.Conn) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.writtenMu.Lock()
+	defer h.writtenMu.Unlock()
+
+	c, pending := h.conns[id], h.node.Engine().Broker().Session(id).PendingBytes()
+	return pending == 0 || slices.Contains(h.written, c) && int(c.written.Load()) == pending
 }
 
 // TestClientThatDoesNotReadIsClosed makes a client a slow consumer with messages that bypass the engine.
