@@ -131,15 +131,9 @@ func (m *machine) scheduleCompletion(at int, what uint64) {
 	outlastsElection := cluster.TickMillis > 0 && took > cluster.TickMillis*int64(cluster.ElectionTicks)*1_000_000
 	m.workers[at].slow = m.slow > 1 || delay > 0 || outlastsElection
 	m.workers[at].began = m.w.now
-	if at == logWorker {
-		m.w.longestAppend = max(m.w.longestAppend, took)
-	}
 	m.triggerCrash(at, took)
 	m.pushLife(sched.Event{At: m.w.now + took, Kind: evDisk, Conn: uint64(at)})
 }
-
-// LongestAppend returns the longest time that any server's log has taken for a batch of writes.
-func (w *World) LongestAppend() int64 { return w.longestAppend }
 
 // diskEnd executes a worker's batch and passes the completions to the node.
 func (m *machine) diskEnd(at int) {

@@ -86,8 +86,7 @@ type World struct {
 	queue *sched.Queue
 	now   int64
 
-	events        int   // so far
-	longestAppend int64 // so far
+	events int // so far
 
 	site *SiteConfig // nil unless the world is one of Sites
 

@@ -225,7 +225,6 @@ func judgeSchedules(e *Env, final *SchedulesFinal) {
 	}
 	clock := plan.ClocksOf(p)
 	leap, setback := clock.Leap(final.At), clock.Setback(final.At)
-	storingMax := second + e.World.LongestAppend() // a message has its header when it is proposed, and its time when the log has room for it
 	for i, seen := range final.Seen {
 		spec := &p.Schedules.Each[i]
 		every := int64(spec.Seconds) * second
@@ -242,7 +241,8 @@ func judgeSchedules(e *Env, final *SchedulesFinal) {
 				add(fired.At, "fired-twice", "schedule %d published again at %d ms, it was due at %d ms", i, fired.At/1_000_000, next/1_000_000)
 			case fired.At < clock.Earliest(next)-leap:
 				add(fired.At, "fired-early", "schedule %d published %d ms before its time", i, (next-fired.At)/1_000_000)
-			case spec.Repeats && fired.Next < fired.At-storingMax:
+			case n > 0 && fired.Next < min(seen.Fired[n-1].At, fired.At)-second:
+				// The header is made after the previous message was stored, and may wait any time for its own timestamp.
 				add(fired.At, "fired-for-the-past", "schedule %d is due next %d ms before it has published", i, (fired.At-fired.Next)/1_000_000)
 			}
 			next = fired.Next
