@@ -28,6 +28,9 @@ func (w *World) ShapeRoutes(shape network.Shape) {
 // BreakRoutes ends the sessions of a server with all others. They begin again unless their lines are silent.
 func (w *World) BreakRoutes(server int) { w.mesh.Reset(server) }
 
+// HasDeadRoute reports whether a server still relies on a route that has ended, and so on the subscriptions behind it.
+func (w *World) HasDeadRoute() bool { return w.mesh != nil && w.mesh.HasDeadSession() }
+
 // NewLine returns a line for connections other than routes.
 func (w *World) NewLine(shape network.Shape) *network.Line { return w.lines.New(shape) }
 

@@ -11,6 +11,8 @@
 package network
 
 import (
+	"slices"
+
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/sched"
 	"weir/spec/assert"
@@ -368,6 +370,11 @@ func (m *Mesh) forget(s *session) {
 		s.dead = true
 		delete(m.sessions, s.id)
 	}
+}
+
+// HasDeadSession reports whether a server has yet to learn that one of its sessions has ended.
+func (m *Mesh) HasDeadSession() bool {
+	return slices.ContainsFunc(m.current, func(id uint64) bool { return id != 0 && m.sessions[id].dead })
 }
 
 // Connected says whether both ends of a pair have one and the same session.

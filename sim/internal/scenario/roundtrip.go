@@ -33,10 +33,8 @@ type RoundTrip struct {
 	without []string
 	// abroad is set if external origins are in another account, where they stay.
 	abroad bool
-	// serverGone is set if a server has lost power for good. The others keep the subscriptions of its clients until their routes time out.
-	serverGone bool
-	clocks     plan.Clocks
-	world      *world.World
+	clocks plan.Clocks
+	world  *world.World
 	// retentions has the policy of each stream, and identities the identity of each that is backed up.
 	retentions, identities map[string]string
 	// lagging has the last sequence of each copy that was behind its origin.
@@ -61,14 +59,14 @@ func StartRoundTrip(e *Env) *RoundTrip {
 	client, p := e.Connect(""), e.Plan
 	t := &RoundTrip{script: script{client: client}, without: p.RoundTrip.Without, abroad: p.Via() == plan.ViaAccount}
 	t.clocks, t.world, t.retentions = plan.ClocksOf(p), e.World, map[string]string{}
-	t.identities, t.startedAt, t.serverGone = map[string]string{}, client.Now(), p.Gone != 0
+	t.identities, t.startedAt = map[string]string{}, client.Now()
 	client.At(client.Now()+int64(lastRequestsMax), t.begin)
 	return t
 }
 
 func (t *RoundTrip) begin() {
 	query(&t.script, "STREAM.LIST", func(list *streamList) {
-		if t.copiesAdvance(list) || t.awaitsOrigin(list) {
+		if t.world.HasDeadRoute() || t.copiesAdvance(list) || t.awaitsOrigin(list) {
 			t.client.At(t.client.Now()+int64(lastRequestsMax), t.begin)
 			return
 		}
@@ -168,9 +166,8 @@ func (s *streamInfo) hasExternalOrigin() bool {
 
 // consumerInfo is what CONSUMER.INFO says, as far as it is compared.
 type consumerInfo struct {
-	Name      string          `json:"name"`
-	Config    json.RawMessage `json:"config"`
-	PushBound bool            `json:"push_bound"`
+	Name   string          `json:"name"`
+	Config json.RawMessage `json:"config"`
 	consumerProgress
 }
 

@@ -118,8 +118,7 @@ func (t *trip) compareConsumer(c *consumerInfo, after *view, still bool, message
 
 	// A copy resets the consumer that it names whenever it connects.
 	wentBack := restored.AckFloor.Stream < c.AckFloor.Stream && o.AckPolicy != "flow_control"
-	boundToGoneServer := t.serverGone && (c.PushBound || restored.PushBound)
-	rests := still && !boundToGoneServer && !c.mayAdvance() && !c.mayWaitForUnselected(messages)
+	rests := still && !c.mayAdvance() && !c.mayWaitForUnselected(messages)
 	if wentBack || rests && !restored.continues(c.consumerProgress) {
 		return fmt.Sprintf("consumer %s is at %+v, want %+v", c.Name, restored.consumerProgress, c.consumerProgress)
 	}
