@@ -57,13 +57,14 @@ func (m *Mesh) closeOnStop(conn *tcp.PeerConn) (undo func() bool) {
 	})
 }
 
-// introduction returns this server's greeting. Only the dialing side, which has a route, sends credentials.
-func (m *Mesh) introduction(r *route) *peerwire.Greeting {
+// introduction returns this server's greeting for a session. Only the dialing side, which has a route, sends credentials.
+func (m *Mesh) introduction(s *session) *peerwire.Greeting {
 	m.server.Lock()
 	defer m.server.Unlock()
+	s.reintroductions = m.reintroductions
 	hello := m.server.Hello()
 	hello.Server = m.self.ServerID
-	switch o := m.options.Load(); {
+	switch r, o := s.route, m.options.Load(); {
 	case r == nil:
 		hello.User, hello.Password = "", ""
 	case r.User != "":
@@ -77,7 +78,7 @@ func (m *Mesh) introduction(r *route) *peerwire.Greeting {
 // dialHandshake performs the handshake on a dialed connection.
 func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
 	s := &session{conn: conn, solicited: true, route: r, options: m.options.Load()}
-	if err := conn.Greet(m.introduction(r)); err != nil {
+	if err := conn.Greet(m.introduction(s)); err != nil {
 		return nil, err
 	}
 	answer, err := m.readGreeting(conn)
@@ -156,7 +157,7 @@ func (m *Mesh) acceptHandshake(conn *tcp.PeerConn, pending *handshake) (*session
 	if m.authenticatesPeers() {
 		m.pending.markAuthenticated(pending)
 	}
-	answer := m.introduction(nil)
+	answer := m.introduction(s)
 	answer.Session = m.sessionWith(s.hello.ID)
 	if err := conn.Greet(answer); err != nil {
 		return nil, err

@@ -143,6 +143,8 @@ type Mesh struct {
 	touched  []*tcp.PeerConn   // to be flushed after the lock is released
 	number   uint64            // of the newest session that this server decided on
 	changed  chan struct{}     // closed and replaced whenever sessions or routes change
+	// reintroductions counts the calls of Reintroduce.
+	reintroductions uint64
 
 	traffic traffic
 }
@@ -159,6 +161,8 @@ type session struct {
 	route     *route
 	// options were in effect when the handshake began.
 	options *Options
+	// reintroductions is the count of the Mesh when this server introduced itself.
+	reintroductions uint64
 }
 
 // name returns the prefix of log lines about the session.

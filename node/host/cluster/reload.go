@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 )
 
@@ -60,11 +61,18 @@ func (m *Mesh) replaceRoutes(was, next []Route) {
 var errReintroduced = errors.New("connecting again to announce new addresses")
 
 // Reintroduce closes all sessions, since only a handshake tells the other servers this one's addresses. They are dialed again at once.
+// Handshakes that have already told the old addresses fail. The engine lock is not held.
 func (m *Mesh) Reintroduce() {
-	if m == nil || m.published.Load() == nil {
+	if m == nil {
 		return
 	}
-	for _, s := range *m.published.Load() {
+
+	m.server.Lock()
+	m.reintroductions++
+	sessions := slices.Collect(maps.Values(m.sessions))
+	m.server.Unlock()
+
+	for _, s := range sessions {
 		s.conn.Close(errReintroduced)
 	}
 }

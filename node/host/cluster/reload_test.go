@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"testing"
+
+	"weir/transport/peerwire"
 )
 
 // reroute changes the cluster configuration and closes the affected sessions, as Reload does.
@@ -37,6 +39,18 @@ func TestRoutesChangeWhileServersRun(t *testing.T) {
 	b.Unlock()
 	b.send(1, 7)
 	a.expect("from 2: 7")
+}
+
+func TestHandshakeThatToldOldAddressesFails(t *testing.T) {
+	b := link(t, who{name: "b", id: 2, boot: 2}, Options{})
+	a := dialAs(t, b)
+	a.say(&peerwire.Greeting{Hello: who{name: "a", id: 1}.hello(), Boot: 1})
+
+	b.mesh.Reintroduce()
+	if err := a.conn.Greet(&peerwire.Greeting{Verdict: 1}); err != nil {
+		t.Fatal(err)
+	}
+	b.lines.await(t, errReintroduced.Error())
 }
 
 // TestCertificatesBetweenServersAreRenewed rejects a server with another CA until both servers trust that CA.

@@ -22,6 +22,9 @@ var errReplaced = errors.New("replaced by a newer connection")
 // sent first. begin is called with the engine lock held and releases it.
 func (m *Mesh) begin(s *session, last *peerwire.Greeting) error {
 	err := m.options.Load().recheck(s) // a reload may have overtaken the handshake
+	if err == nil && s.reintroductions != m.reintroductions {
+		err = errReintroduced
+	}
 	if err == nil {
 		err = s.conn.Start(last)
 	}
