@@ -84,5 +84,5 @@ func (p *profiler) close() error {
 	if p.server == nil {
 		return nil
 	}
-	return p.server.Close()
+	return closeHTTP(p.server, p.listener)
 }

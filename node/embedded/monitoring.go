@@ -91,6 +91,13 @@ func listenHTTP(host string, port int) (net.Listener, error) {
 	return tcp.ListenPrivileged(net.JoinHostPort(host, strconv.Itoa(max(port, 0))))
 }
 
+// closeHTTP ends a server and frees its port, also if Serve has not begun yet.
+func closeHTTP(server *http.Server, listener net.Listener) error {
+	err := server.Close()
+	_ = listener.Close() // fails if the server has closed it
+	return err
+}
+
 // tlsConfig returns the current TLS settings of the client port, without client certificates: health probes have none.
 func (m *monitoring) tlsConfig(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	c := m.process.current.Load().guard.Config
@@ -126,7 +133,7 @@ func (m *monitoring) close() error {
 	if m.server == nil {
 		return nil
 	}
-	return m.server.Close()
+	return closeHTTP(m.server, m.listener)
 }
 
 // ServeHTTP answers any method, as the reference server does.
