@@ -407,7 +407,7 @@ func TestMQTTSessionOutlivesAShutdown(t *testing.T) {
 	s := newTestServer(t, true).start(withMQTT(""))
 	d := s.device(s.deviceOptions("d").SetCleanSession(false))
 	d.await(d.Subscribe("t", 1, nil))
-	d.Disconnect(0)
+	d.Disconnect(uint(patience.Milliseconds())) // with 0 it returns while the client can still take the message
 	sender := s.plainDevice(mqttwire.Connect{CleanStart: true})
 	sender.check(sender.ask(publishPacket("t", 1, 0)), mqttwire.PUBACK, mqttwire.Success)
 	s.stop()

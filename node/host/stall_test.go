@@ -201,7 +201,7 @@ func TestMonitoringDoesNotWaitForTheDisk(t *testing.T) {
 	s.hangOn(s.nc)
 
 	looks.Store(0)
-	s.await("the stall to be noticed", func() bool { return s.stallText() != "" })
+	s.await("the stall to be noticed", func() bool { return s.stallText() != "" && looks.Load() > 0 })
 	if n := looks.Load(); n != 1 {
 		t.Errorf("%d threads wait for the disk on behalf of monitoring, want 1", n)
 	}

@@ -12,9 +12,6 @@ func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
 	v.start()
 	for range 3 {
 		v.use()
-		if v.asleep.Load() {
-			t.Fatal("the log is in use but the damper is asleep")
-		}
 		v.use()
 		for !v.asleep.Load() {
 			runtime.Gosched()
@@ -22,4 +19,15 @@ func TestSysmonDamperBeginsAgainWithTheNextUse(t *testing.T) {
 	}
 	v.use()
 	v.stop() // while it is active
+}
+
+// The damper has no goroutine here, which could put it to sleep again at any time.
+func TestSysmonDamperIsWokenOnce(t *testing.T) {
+	v := sysmonDamper{wakeup: make(chan struct{}, 2)}
+	v.asleep.Store(true)
+	v.use()
+	v.use()
+	if v.asleep.Load() || len(v.wakeup) != 1 {
+		t.Errorf("after two uses the damper has %d wakeups, want 1; asleep: %v", len(v.wakeup), v.asleep.Load())
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -53,17 +54,19 @@ func TestFramesComeAsTheyWereSent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b := peers(t, with[0], with[1])
 			done := make(chan error, 2)
+			var senders sync.WaitGroup
 			for i, p := range []*PeerConn{a, b} {
 				other := []*PeerConn{b, a}[i]
 				if err := errors.Join(a.Start(nil), b.Start(nil)); err != nil {
 					t.Fatal(err)
 				}
-				go send(p, uint64(i))
+				senders.Go(func() { send(p, uint64(i)) })
 				go receive(other, uint64(i), done)
 			}
 			if err := errors.Join(<-done, <-done); err != nil {
 				t.Fatal(err)
 			}
+			senders.Wait() // a frame can arrive before it is counted as sent
 			if x, y := a.Traffic(), b.Traffic(); x.FramesOut != framesSent || x.BytesOut != y.BytesIn || y.FramesIn != framesSent || y.LastNanos == 0 {
 				t.Errorf("the ends count %+v and %+v", x, y)
 			}

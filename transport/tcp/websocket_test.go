@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -37,6 +38,12 @@ func (w *web) Ops(_ ident.Conn, ops []wire.Op) {
 	for i := range ops {
 		w.ops = append(w.ops, fmt.Sprintf("%s %s", ops[i].Subject, ops[i].Payload))
 	}
+}
+
+func (w *web) hasOps() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.ops) > 0
 }
 
 func (w *web) Refused(_ ident.Conn, failure wire.Failure) {
@@ -274,7 +281,7 @@ func TestFramesThatAreNoneEndTheConnection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			here, there := net.Pipe()
-			f := newFramed(here, c.compresses, true)
+			f := newFramed(patient{here}, c.compresses, true)
 			go func() {
 				there.Write(c.sent)
 			}()
@@ -398,6 +405,12 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
+// patient is a socket whose writes wait for the reader, however late it is.
+type patient struct{ net.Conn }
+
+// SetWriteDeadline implements net.Conn.
+func (patient) SetWriteDeadline(time.Time) error { return nil }
+
 // expiring is a socket on which the deadline of a write has passed as soon as that is done.
 type expiring struct{ net.Conn }
 
@@ -414,7 +427,15 @@ func TestControlFramesAreAnsweredHoweverLongAgoTheLastWriteWas(t *testing.T) {
 	conn.sock = expiring{conn.sock}
 	go conn.Serve()
 	in := dial(t, client, "")
-	<-w.greeted
+
+	// The handshake ends with a flush, which must not become the writer. Operations are read after it.
+	if _, err := client.Write(frame(ws.OpBinary, true, "PING\r\n")); err != nil {
+		t.Fatal(err)
+	}
+	for !w.hasOps() {
+		runtime.Gosched()
+	}
+
 	conn.Queue([]byte("PING\r\n"))
 	if starts, waits := conn.startWriting(); !starts || !waits {
 		t.Fatal("nobody else writes, and a WebSocket may have to wait")
