@@ -16,6 +16,25 @@ func laggingWorld() (*fakeWorld, *fakeServer) {
 	return w, s
 }
 
+func TestRepairWithholdsNoVotesFromAnElection(t *testing.T) {
+	w, s := laggingWorld()
+	leader, own := w.servers[0], s.replicas[7]
+	own.index = 101 // ahead of the snapshot, as under load
+
+	// The leader falls silent between the first attempt and the second, for which the replica is held.
+	s.transfers.Repair(7, leader.id)
+	w.deliverUntil(func() bool { return s.transfers.Holds(7) })
+	leader.halted = true
+	if s.tick(1e8); !s.transfers.Holds(7) {
+		t.Fatal("the replica is not held")
+	}
+
+	own.leader = 0
+	if s.tick(1e8); s.transfers.Holds(7) {
+		t.Error("the replica is still held, although it has no leader")
+	}
+}
+
 func TestFetchWaitsForTheReplicasOwnCheckpoint(t *testing.T) {
 	ends := map[string]func(*fakeServer){
 		"it is saved":       func(s *fakeServer) { s.sealing = false; s.transfers.Saved(7); s.deliver() },

@@ -189,7 +189,9 @@ func (t *Transfers) Tick() {
 		}
 	}
 	for _, r := range slices.Clone(t.receivings) {
-		if !r.installing && t.stalled(r.from, r.until) {
+		// A held replica hears neither a new leader nor a candidate, and could not install the snapshot without a leader.
+		missesElection := r.held && t.env.Replica(r.group).Leader() == 0
+		if !r.installing && (missesElection || t.stalled(r.from, r.until)) {
 			t.endReceiving(r, nil)
 		} else if r.sealBy != 0 {
 			t.begin(r)

@@ -203,8 +203,11 @@ func (r *fakeReplica) SnapshotDone(member uint64, ok bool) {
 }
 
 // deliver runs all pending work without advancing time.
-func (w *fakeWorld) deliver() {
-	for busy := true; busy; {
+func (w *fakeWorld) deliver() { w.deliverUntil(func() bool { return false }) }
+
+// deliverUntil is deliver, but stops between two rounds once done reports true.
+func (w *fakeWorld) deliverUntil(done func() bool) {
+	for busy := true; busy && !done(); {
 		busy = false
 		for _, s := range w.servers {
 			frames := s.in
