@@ -89,6 +89,10 @@ func (s *SingleClient) createConsumer(r *keyed.Rand) {
 	if c.config["ack_policy"] == "none" {
 		delete(c.config, "max_ack_pending")
 	}
+	if c.config["ack_policy"] == "explicit" && !s.plan.Undisturbed() {
+		// A new leader settles the credit of the former one, which the model cannot foresee. Any limit on deliveries rules credit out.
+		c.config["max_deliver"] = 1000
+	}
 	s.putConsumer(c, func(config *jsapi.ConsumerConfig) {
 		c.model = s.model.AddConsumer(c.name, config)
 		s.consumers = append(s.consumers, c)
