@@ -1,6 +1,8 @@
 package verdict
 
 import (
+	"slices"
+
 	"weir/linearizability/history"
 	"weir/sim/internal/plan"
 	"weir/sim/workload"
@@ -28,7 +30,7 @@ func mirror(p *plan.Plan, o *workload.Observations, i int) []Finding {
 			want.Time = 0 // a sourcing stream assigns its own timestamps
 		}
 		switch got, ok := held[want.Seq]; {
-		case !ok && final.Behind == "":
+		case !ok && final.Behind == "" && !slices.Contains(final.Expired, want.Seq):
 			found = append(found, Finding{Class: "mirror-lacks", Detail: sprintf("%s of %s has no message %d, its last is %d",
 				m.Name, stream.Name, want.Seq, final.Last)})
 		case ok && got != want:

@@ -23,8 +23,7 @@ func (l *Workload) awaitsOtherSource(i int, info *mirrorState) bool {
 
 		name, last := l.plan.Streams[other].Name, final.Messages[len(final.Messages)-1].Seq
 		passed := slices.ContainsFunc(info.Sources, func(s sourceState) bool { return s.Name == name && s.Seq >= last })
-		expired := l.plan.Streams[other].MaxAgeMillis > 0 && !l.world.Invariants.Stores(name, last) // since it was read back
-		if !passed && !expired && !l.world.Damaged(func(stream string) bool { return stream == name || stream == m.Name }) {
+		if !passed && !l.expired(other, last) && !l.world.Damaged(func(stream string) bool { return stream == name || stream == m.Name }) {
 			return true
 		}
 	}

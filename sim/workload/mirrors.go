@@ -20,6 +20,8 @@ type MirrorFinal struct {
 	Messages []history.Message
 	// Behind explains an incomplete mirror: data of its origin is damaged.
 	Behind string
+	// Expired has the sequences of the origin that have expired since it was read back, perhaps before they were copied.
+	Expired []uint64
 	// Gathered lists the origin of each message, in order, for a stream with several sources. Messages then holds those of the first
 	// source, with origin sequences and without times.
 	Gathered []scenario.Gathered
@@ -142,11 +144,18 @@ func (l *Workload) wantedOfMirror(i int) uint64 {
 		return 0
 	}
 	for _, msg := range slices.Backward(final.Messages) {
-		if m.Key < 0 || msg.Subject == l.plan.Streams[m.Stream].Subject(m.Key) {
+		selected := m.Key < 0 || msg.Subject == l.plan.Streams[m.Stream].Subject(m.Key)
+		if selected && !l.expired(m.Stream, msg.Seq) {
 			return msg.Seq
 		}
 	}
 	return 0
+}
+
+// expired reports whether a message that was read back from a stream has expired since.
+func (l *Workload) expired(stream int, seq uint64) bool {
+	s := &l.plan.Streams[stream]
+	return s.MaxAgeMillis > 0 && !l.world.Invariants.Stores(s.Name, seq)
 }
 
 // readMirrorAll reads every sequence of a mirror.
@@ -157,6 +166,13 @@ func (l *Workload) readMirrorAll(i int, info *mirrorState, final *MirrorFinal, d
 	}
 	scenario.Together(reads, func() {
 		slices.SortFunc(final.Messages, func(a, b history.Message) int { return cmp.Compare(a.Seq, b.Seq) })
+		if origin := l.plan.Mirrors[i].Stream; l.Finals[origin] != nil {
+			for _, m := range l.Finals[origin].Messages {
+				if l.expired(origin, m.Seq) {
+					final.Expired = append(final.Expired, m.Seq)
+				}
+			}
+		}
 		l.Mirrors[i] = final
 		done()
 	})
