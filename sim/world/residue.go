@@ -55,7 +55,8 @@ func (w *World) residue() string {
 		if err != nil && !m.Rotten {
 			return fmt.Sprintf("the log of node %d cannot be read: %v", m.Index, err)
 		}
-		if text := cmp.Or(m.leftovers(&found), m.excessSegments(&found), m.excessBlocks(), m.excessOpenFiles(), m.monitor.HeldBack()); text != "" {
+		heldBack := m.monitor.HeldBack(w.mesh != nil && w.mesh.LostBeatTo(m.Index))
+		if text := cmp.Or(m.leftovers(&found), m.excessSegments(&found), m.excessBlocks(), m.excessOpenFiles(), heldBack); text != "" {
 			return fmt.Sprintf("node %d %s", m.Index, text)
 		}
 	}

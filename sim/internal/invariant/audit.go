@@ -1,11 +1,5 @@
 package invariant
 
-import (
-	"slices"
-
-	"weir/sim/internal/plan"
-)
-
 // auditEvery is the number of steps between two audits of a server. A count that has gone wrong stays so, and need not be seen at once.
 const auditEvery = 64
 
@@ -17,17 +11,16 @@ func (m *Monitor) audit() {
 	}
 }
 
-// HeldBack audits a running server whose faults and clients have ended. It describes what still waits there, or returns "".
-func (m *Monitor) HeldBack() string {
+// HeldBack audits a running server whose faults and clients have ended. It describes what still waits there, or returns "". lostBeat says
+// whether the network has dropped a heartbeat to it.
+func (m *Monitor) HeldBack(lostBeat bool) string {
 	m.audit()
 	if what := m.Node.Engine().HeldBack(); what != "" {
 		return "still has " + what
 	}
 
 	// One heartbeat tells a quiescent follower what it can drop. If that is lost, the entries stay until the group wakes.
-	p := m.checker.plan
-	loses := p.Cluster.LossPerMille > 0 || slices.ContainsFunc(p.Faults, func(f plan.Fault) bool { return f.Kind == plan.FaultLoss })
-	if (p.Cluster.Ordered || !loses) && m.Node.Engine().KeepsNeedlessEntries() {
+	if !lostBeat && m.Node.Engine().KeepsNeedlessEntries() {
 		return "still has log entries in memory that every member has"
 	}
 	return ""

@@ -97,6 +97,8 @@ type link struct {
 	drained int64 // arrival of the last ordered frame that a factor delayed; it holds up all later ones
 	loss    []uint64
 	held    []heldFrames // frames held until the link heals
+	// lostBeat is set once it has dropped a heartbeat.
+	lostBeat bool
 }
 
 type heldFrames struct {
