@@ -15,6 +15,7 @@ const ClockSlack = 3_000_000_000
 type Clocks struct {
 	// Jump is set if the time of the servers may step, so that deadlines can pass late. With JumpAhead they can pass early too.
 	Jump, JumpAhead bool
+	clustered       bool
 	// fast is how much faster than the true time servers may count, in millionths. None is slower: each reads its wall clock too.
 	fast int64
 	// slack is an additional tolerance in both directions.
@@ -71,10 +72,10 @@ func (c Clocks) extremeUntil(now int64) (last extreme) {
 // ClocksOf returns the bounds of the clocks in a plan.
 func ClocksOf(p *Plan) Clocks {
 	outvoted := p.WrongClocks() && p.ClocksAgree()
-	c := Clocks{Jump: p.WrongClocks() && !outvoted}
+	c := Clocks{Jump: p.WrongClocks() && !outvoted, clustered: p.Machines() > 1}
 	// In a cluster, even a step back makes the time leap: when a server with the right clock takes over from one that cannot compare.
 	stepsAhead := func(f Fault) bool { return f.Kind == FaultClock && f.N > 0 }
-	c.JumpAhead = c.Jump && (p.Machines() > 1 || slices.ContainsFunc(p.Faults, stepsAhead))
+	c.JumpAhead = c.Jump && (c.clustered || slices.ContainsFunc(p.Faults, stepsAhead))
 	if c.Jump {
 		c.stepped = steppedNanos(p)
 		c.errors = slices.DeleteFunc(slices.Clone(p.Faults), func(f Fault) bool { return f.Kind != FaultClock })
@@ -142,14 +143,17 @@ func (c Clocks) Setback(now int64) int64 {
 	return 0
 }
 
-// OldestFound returns the earliest timestamp that a lookup from a time on may find. If a step forward has followed a setback, the lookup
-// may begin at the setback.
+// OldestFound returns the earliest timestamp that a lookup from a time on may find. If the time has leapt forward after a setback, the
+// lookup may begin at the setback.
 func (c Clocks) OldestFound(since, now int64) int64 {
 	setback := c.Setback(now)
-	back := slices.IndexFunc(c.errors, func(f Fault) bool { return f.N < 0 })
 	corrects := func(f Fault) bool { return f.N > 0 && f.AtMillis*million <= now }
-	if setback > 0 && back >= 0 && slices.ContainsFunc(c.errors[back:], corrects) {
-		since = min(since, c.errors[back].AtMillis*million)
+	for i, f := range c.errors {
+		// In a cluster, any wrong clock can cause both: the time goes back and forth with the leadership.
+		backAndForth := c.clustered && f.N != 0 || f.N < 0 && slices.ContainsFunc(c.errors[i:], corrects)
+		if setback > 0 && backAndForth {
+			since = min(since, f.AtMillis*million)
+		}
 	}
 	return since - setback
 }
