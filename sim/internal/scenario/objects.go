@@ -3,6 +3,7 @@ package scenario
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -170,7 +171,9 @@ func (o *Objects) audit() {
 			want = append(want, metadataSubject(name)+" "+string(v.metadata()))
 		}
 	}
-	o.config["sealed"] = true
+
+	// The request names what sealing implies. Without that, a repeat after a lost answer is refused.
+	maps.Copy(o.config, object{"sealed": true, "deny_delete": true, "deny_purge": true, "allow_rollup_hdrs": false})
 	o.call(apiRequest("STREAM.UPDATE."+objectStream, o.config), 0, func(*reply) {
 		o.readAll(objectStream, 1, func(r *reply) {
 			if m := &r.Message; !o.abandoned[m.Subject] {
