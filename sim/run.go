@@ -153,6 +153,9 @@ func (r *run) phases() []verdict.Finding {
 	if f := r.endRedistribution(); f != nil {
 		return f
 	}
+
+	// A shutdown can outlast its fault, and scenarios expect no restart once the run is steady.
+	r.world.RunUntil(r.world.Now()+SettleMax, func() bool { return !r.world.Leaving() || r.stopped() })
 	r.load.Settle()
 	if f := r.drain(r.load.Drain); f != nil {
 		return f

@@ -1,6 +1,8 @@
 package world
 
 import (
+	"slices"
+
 	"weir/disk/memfs"
 	"weir/node/event"
 	"weir/sim/internal/sched"
@@ -21,6 +23,11 @@ func (m *machine) leave(down int64) {
 	m.step(event.Input{Kind: event.Leave})
 	m.leaveUntil = m.w.now + leaveMax
 	m.pushLife(sched.Event{At: m.w.now, Kind: evLeave, N: uint64(down)})
+}
+
+// Leaving reports whether a server is in the middle of a graceful shutdown.
+func (w *World) Leaving() bool {
+	return slices.ContainsFunc(w.machines, func(m *machine) bool { return m.Node != nil && m.leaveUntil > 0 })
 }
 
 // pollShutdown stops the process once the handover is complete or has timed out.
