@@ -291,8 +291,8 @@ func (t *trip) backUp(done func()) {
 	}
 	t.withConsumers = slices.Contains(t.without, checkNoConsumers) || !t.client.Key().Chance(withoutPerMille, "without consumers "+t.name)
 	t.look(func(v *view) {
-		// A copy that has just connected reports no lag yet.
-		if copies := v.Mirror.Name != "" || len(v.Sources) > 0; copies && v.archive.LastSeq != v.State.Last && !v.expires() {
+		// A copy that has just connected reports no lag yet, and a consumer that has just stored its dead letter has nothing pending.
+		if v.archive.LastSeq != v.State.Last && !v.expires() {
 			t.backUp(done)
 			return
 		}
