@@ -75,12 +75,10 @@ func (h *Host) Reload(change Change) {
 		return
 	}
 	defer closeRemoved()
+	outdated := false
 	if a := change.Clients.Advertised; a != nil && change.Cluster != nil {
 		change.Clients.Advertised = h.completeAdvertised(*a, change.Cluster.NoAdvertise)
-		outdated := h.advertise(change.Clients.Advertised)
-		if outdated {
-			defer h.mesh.Reintroduce()
-		}
+		outdated = h.advertise(change.Clients.Advertised)
 	}
 	if change.JetStream != nil {
 		h.node.Engine().SetLimits(change.JetStream)
@@ -88,6 +86,9 @@ func (h *Host) Reload(change Change) {
 	h.node.Engine().SetAccounts(change.Accounts, change.Shared)
 	h.node.Engine().RemoveAccounts(change.Removed)
 	h.stepLocked(0, event.Input{Kind: event.Reloaded, Reload: &change.Clients})
+	if outdated {
+		h.mesh.Reintroduce()
+	}
 }
 
 // AccountsChange concerns some accounts of operators.
