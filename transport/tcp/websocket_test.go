@@ -29,7 +29,6 @@ type web struct {
 	handshakes []Handshake
 	ops        []string
 	refused    []wire.Failure
-	greeted    chan struct{}
 }
 
 func (w *web) Ops(_ ident.Conn, ops []wire.Op) {
@@ -56,16 +55,13 @@ func (w *web) Secured(_ ident.Conn, h Handshake) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.handshakes = append(w.handshakes, h)
-	if h.Err == nil {
-		close(w.greeted)
-	}
 }
 
 // socket returns a connection that is to become a WebSocket, and the client's side.
 func socket(t *testing.T, how *WebSockets) (*Conn, *net.TCPConn, *web) {
 	t.Helper()
 	c, client, r := pair(t, time.Minute)
-	w := &web{recorder: r, greeted: make(chan struct{})}
+	w := &web{recorder: r}
 	c.handler = w
 	if how.Timeout == 0 {
 		how.Timeout = time.Minute
