@@ -43,7 +43,7 @@ func (m *Monitor) checkDamageReport(text string) {
 	// The archive of a restore comes from a client, and a snapshot is refused for many harmless reasons.
 	harmless := has("Restore of stream") || has("snapshot") && !slices.ContainsFunc([]string{"corrupt", "damaged", "rejected"}, has)
 	// A corrupted state travels in snapshots and digests, so any server may complain. Logged checks that the right one is stopped.
-	if harmless || m.checker.digests.everSpoiled {
+	if harmless || m.checker.digests.everSpoiled || m.reportsRemains(text) {
 		return
 	}
 
@@ -51,6 +51,28 @@ func (m *Monitor) checkDamageReport(text string) {
 	if at >= 0 && !damageReports[at].caused(m) {
 		m.checker.Violate("damage-without-cause", "no fault explains that node %d logs: %s", m.Index, text)
 	}
+}
+
+// reportsRemains reports whether a line is about the files of a replica whose log the server has dropped itself, of a stream that has since
+// come back to it. A crash can leave such files, and without a log they look like those of the new replica.
+func (m *Monitor) reportsRemains(text string) bool {
+	if !strings.Contains(text, "the log has no trace of the group") || !m.restarted() || m.Node == nil || m.Catalog() == nil {
+		return false
+	}
+
+	_, quoted, _ := strings.Cut(text, "'")
+	quoted, _, _ = strings.Cut(quoted, "'")
+	account, name, _ := strings.Cut(quoted, " > ")
+	entry := m.Catalog().Stream(account, name)
+	if entry == nil {
+		return false
+	}
+
+	key := ledgerKey{m.Index, m.Wipes, entry.Group}
+	gone, current := m.checker.ledgers.dropped[key], m.checker.ledgers.logs[key]
+	droppedLast := gone != nil && gone.meta != "" && (current == nil || current.meta == "")
+	mine, here := entry.On(m.Node.Engine().Hello().ID)
+	return droppedLast && here && replicaOf([]byte(gone.meta)) < mine.ID
 }
 
 func (m *Monitor) restarted() bool { return m.Gen > 1 }
