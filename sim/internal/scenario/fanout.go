@@ -52,12 +52,14 @@ func startFanout(e *Env) Running {
 
 func (f *fanout) subscribe(members int) {
 	f.client.Subscribe("end", crowdEnd, func(*Answer) { f.begin(crowdMessages + 1) })
+
+	// A message can overtake part of the interest on its way to another server. In this order none is meant for the groups alone.
+	for i := range f.plain {
+		f.client.Subscribe(fmt.Sprint("p", i), crowdSubject, func(a *Answer) { f.receive(a, &f.plain[i]) })
+	}
 	for i := range members {
 		group := i % len(f.groups)
 		f.client.QueueSubscribe(fmt.Sprint("q", i), crowdSubject, fmt.Sprint("g", group), func(a *Answer) { f.receive(a, &f.groups[group]) })
-	}
-	for i := range f.plain {
-		f.client.Subscribe(fmt.Sprint("p", i), crowdSubject, func(a *Answer) { f.receive(a, &f.plain[i]) })
 	}
 
 	f.client.Flush(func() {
