@@ -35,6 +35,10 @@ type rig struct {
 	// roundsMax, if not 0, ends settle early: streams that feed each other never run out of storage operations.
 	roundsMax int
 
+	// delays, if not nil, picks the completions that wait in delayed until the test hands them in.
+	delays  func(c *event.Completion) bool
+	delayed []event.Input
+
 	submitted func(ops []event.Op) // is shown every operation
 	peers     func(out []event.PeerOut)
 	logged    func(line event.LogLine)
@@ -114,7 +118,11 @@ func (r *rig) settle() {
 		r.ops = nil
 		if len(ops) > 0 {
 			for _, c := range r.node.Storage().Do(ops, nil) {
-				inputs = append(inputs, event.Input{Kind: event.Done, Done: c})
+				if done := (event.Input{Kind: event.Done, Done: c}); r.delays != nil && r.delays(&c) {
+					r.delayed = append(r.delayed, done)
+				} else {
+					inputs = append(inputs, done)
+				}
 			}
 		}
 		r.node.StepAll(inputs)

@@ -124,7 +124,14 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 			return err
 		}
 		g := gs.withReplica(b.Group)
-		if g == nil || gs.snapshots.Holds(g.ID) || gs.volumes.Suspended(g.ID) || b.To != g.Replica.ID() {
+		if g == nil || gs.volumes.Suspended(g.ID) || b.To != g.Replica.ID() {
+			continue
+		}
+		if gs.snapshots.Holds(g.ID) {
+			// A repair ends when its replica loses the leader. It may take longer than an election timeout if the others can do without it.
+			if !gs.snapshots.Installing(g.ID) && gs.ticker.hasQuorumWithout(g, gs.config.Server) {
+				g.Replica.KeepLeader(p.ID, &b, gs)
+			}
 			continue
 		}
 		g.Replica.ReceiveBeat(p.ID, &b, gs)

@@ -138,6 +138,25 @@ func (r *Replica) ReceiveBeat(server ident.Server, b *raftwire.Beat, sink Sink) 
 	r.requestHeartbeat(r.leaderID, sink)
 }
 
+// KeepLeader is ReceiveBeat for a follower that has to stand still. A heartbeat of its leader postpones an election, but commits nothing.
+// It gets no response either, so the leader steps down unless it has a majority without this replica.
+func (r *Replica) KeepLeader(server ident.Server, b *raftwire.Beat, sink Sink) {
+	fromLeader := !b.Response && !r.leader && b.From == r.leaderID && b.Term == r.term
+	if !fromLeader || r.broken != nil || r.quiesced {
+		return
+	}
+
+	m := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(b.From), To: new(r.config.ID), Term: new(r.term)}
+	if !r.Rescue.drops(server, m) && r.node.Step(m) == nil {
+		r.Advance(muted{sink})
+	}
+}
+
+// muted is a Sink that loses all messages.
+type muted struct{ Sink }
+
+func (muted) Send(*Replica, Member, *pb.Message) {}
+
 // BeatOf converts an outgoing message of r to a Beat. It returns false unless m is a heartbeat or a heartbeat response.
 func BeatOf(r *Replica, m *pb.Message) (raftwire.Beat, bool) {
 	response := m.GetType() == pb.MsgHeartbeatResp
