@@ -51,14 +51,19 @@ func (s *slowRepair) publishUntil(what string, done func() bool) {
 		}
 
 		s.expect(s.leader, "S", "x", `"seq"`)
-		s.run(1)
-
-		if r := s.rigs[s.damaged]; s.ticks%stageTicks == 0 {
-			staged := r.delayed
-			r.delayed = nil
-			r.node.StepAll(staged)
+		if s.run(1); s.ticks%stageTicks == 0 {
+			s.finishStage()
 		}
 	}
+}
+
+// finishStage ends the step of the verification that is under way.
+func (s *slowRepair) finishStage() {
+	r := s.rigs[s.damaged]
+	staged := r.delayed
+	r.delayed = nil
+	r.node.StepAll(staged)
+	s.settle()
 }
 
 // awaitHold publishes until the damaged replica has taken no entry for half an election timeout.
@@ -66,6 +71,46 @@ func (s *slowRepair) awaitHold() {
 	s.t.Helper()
 	commit := func(server int) uint64 { return s.rigs[server].replica(meta.FirstGroup).Commit() }
 	s.publishUntil("the replica is held", func() bool { return commit(s.leader)-commit(s.damaged) >= engine.ElectionTicksDefault/2 })
+}
+
+// awaitQuiescentHold lets the group outrun the first pass and quiesce, and waits until the second pass has begun.
+func (s *slowRepair) awaitQuiescentHold() {
+	s.t.Helper()
+	r := s.rigs[s.damaged]
+	s.publishUntil("the first pass has begun", func() bool { return len(r.delayed) > 0 })
+	s.expect(s.leader, "S", "x", `"seq"`)
+
+	passes := 1
+	s.rigs[s.leader].submitted = func(ops []event.Op) {
+		if slices.ContainsFunc(ops, func(op event.Op) bool { return op.Kind == event.Pin }) {
+			passes++
+		}
+	}
+	for range 100 {
+		s.run(stageTicks)
+		if s.finishStage(); passes > 1 {
+			break
+		}
+	}
+	if passes != 2 || !r.replica(meta.FirstGroup).Quiesced() {
+		s.t.Fatalf("the replica is not quiescent in the second pass; %d have begun", passes)
+	}
+}
+
+// fillOther publishes until the intact follower has no room for messages.
+func (s *slowRepair) fillOther() {
+	s.t.Helper()
+	r := s.rigs[s.other]
+	r.disk.SetCapacity(r.disk.Used())
+	for range 100 {
+		if got := s.request(s.leader, "S", strings.Repeat("x", 64<<10)); !strings.Contains(got, `"seq"`) {
+			s.t.Fatalf("while the follower's disk fills, a publish gets %q", got)
+		}
+		if r.node.Engine().Hello().Troubles.DiskFull {
+			return
+		}
+	}
+	s.t.Fatal("the follower's disk does not fill")
 }
 
 func TestSlowRepairFinishesWhilePublishesGoOn(t *testing.T) {
@@ -79,17 +124,34 @@ func TestSlowRepairFinishesWhilePublishesGoOn(t *testing.T) {
 }
 
 func TestSlowRepairGivesWayWhenTheMajorityNeedsTheReplica(t *testing.T) {
-	for _, role := range []string{"leader", "follower"} {
-		t.Run("without the "+role, func(t *testing.T) {
-			s := newSlowRepair(t)
-			s.awaitHold()
-
-			gone := s.other
-			if role == "leader" {
-				gone = s.leader
-			}
-			s.kill(gone)
-			s.expect(s.damaged, "S", "x", `"seq"`)
-		})
+	losses := map[string]func(s *slowRepair){
+		"the leader stops":            func(s *slowRepair) { s.kill(s.leader) },
+		"the follower stops":          func(s *slowRepair) { s.kill(s.other) },
+		"the follower's disk is full": (*slowRepair).fillOther,
 	}
+	holds := map[string]func(s *slowRepair){"busy": (*slowRepair).awaitHold, "quiescent": (*slowRepair).awaitQuiescentHold}
+
+	for state, await := range holds {
+		for loss, lose := range losses {
+			t.Run(state+"/"+loss, func(t *testing.T) {
+				s := newSlowRepair(t)
+				await(s)
+
+				lose(s)
+				s.expect(s.damaged, "S", "x", `"seq"`)
+			})
+		}
+	}
+}
+
+func TestNobodyCountsOnAReplicaThatARepairHolds(t *testing.T) {
+	s := newSlowRepair(t)
+	s.awaitHold()
+
+	impaired := func() bool { return slices.Contains(s.rigs[s.damaged].node.Engine().Hello().Impaired, meta.FirstGroup) }
+	if s.run(engine.ElectionTicksDefault); !impaired() {
+		t.Error("the held replica is announced as current")
+	}
+
+	s.publishUntil("the replica is repaired and current", func() bool { return s.repaired && !impaired() })
 }

@@ -62,8 +62,14 @@ func (gs *Groups) sendDelayed(d *delayedCommit) {
 // receiveMessage handles a Raft message from another server.
 func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.withReplica(f.Group)
-	if g == nil || gs.snapshots.Holds(g.ID) || gs.volumes.Suspended(g.ID) {
+	if g == nil || gs.volumes.Suspended(g.ID) {
 		return nil // a group that this server does not have, or not yet
+	}
+	if gs.snapshots.Holds(g.ID) {
+		// The group goes on without the replica. The other servers must hear of that, and only ticks tell them.
+		g.readiness.confirmed = false
+		gs.ticker.wake(g, gs)
+		return nil
 	}
 	m, err := raftwire.ParseMessage(f.Payload)
 	if err != nil {
@@ -129,7 +135,7 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 		}
 		if gs.snapshots.Holds(g.ID) {
 			// A repair ends when its replica loses the leader. It may take longer than an election timeout if the others can do without it.
-			if !gs.snapshots.Installing(g.ID) && gs.ticker.hasQuorumWithout(g, gs.config.Server) {
+			if !gs.snapshots.Installing(g.ID) && gs.othersSuffice(g) {
 				g.Replica.KeepLeader(p.ID, &b, gs)
 			}
 			continue

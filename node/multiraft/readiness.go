@@ -154,6 +154,21 @@ func (gs *Groups) Dependable(server ident.Server, group ident.Group) bool {
 	return dependable(gs.peers.Get(server), group)
 }
 
+// othersSuffice reports whether a group can commit entries without the local replica, by what the other servers have announced.
+func (gs *Groups) othersSuffice(g *Group) bool {
+	voters, able := 0, 0
+	for _, m := range g.Replica.Members() {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if p := gs.peers.Get(m.Server); dependable(p, g.ID) && !p.Hello.Troubles.DiskFull {
+			able++
+		}
+	}
+	return able > voters/2
+}
+
 func dependable(p *peers.Peer, group ident.Group) bool {
 	return p != nil && !p.Silent && !p.Hello.Unready && !p.Hello.Leaving && !slices.Contains(p.Hello.Impaired, group)
 }

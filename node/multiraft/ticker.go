@@ -172,17 +172,14 @@ func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
 }
 
 // hasQuorum reports whether a majority of the voters of the group can be reached.
-func (t *ticker) hasQuorum(g *Group) bool { return t.hasQuorumWithout(g, 0) }
-
-// hasQuorumWithout is hasQuorum as if the given server could not be reached.
-func (t *ticker) hasQuorumWithout(g *Group, server ident.Server) bool {
+func (t *ticker) hasQuorum(g *Group) bool {
 	voters, reachable := 0, 0
 	for _, m := range g.Replica.Members() {
 		if m.Learner {
 			continue
 		}
 		voters++
-		if m.Server != server && t.reachable(m.Server) {
+		if t.reachable(m.Server) {
 			reachable++
 		}
 	}
