@@ -152,6 +152,21 @@ func TestNobodyCountsOnAReplicaThatARepairHolds(t *testing.T) {
 	if s.run(engine.ElectionTicksDefault); !impaired() {
 		t.Error("the held replica is announced as current")
 	}
+	if s.rigs[s.damaged].replica(meta.FirstGroup).HasWaiters() {
+		t.Error("the held replica waits for an answer that it would drop")
+	}
 
 	s.publishUntil("the replica is repaired and current", func() bool { return s.repaired && !impaired() })
+}
+
+func TestReadEndsTheHoldOfAQuiescentReplicaThatTheMajorityNeeds(t *testing.T) {
+	s := newSlowRepair(t)
+	s.awaitQuiescentHold()
+	s.kill(s.other)
+
+	r := s.rigs[s.leader]
+	r.pub(900, "$JS.API.STREAM.MSG.GET.S", "_INBOX.q.1", `{"seq":1}`)
+	if s.settle(); s.rigs[s.damaged].replica(meta.FirstGroup).Quiesced() {
+		t.Error("the held replica stays quiescent")
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"weir/node/internal/peers"
 	"weir/node/replica"
 	"weir/node/replica/raftwire"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -134,10 +135,7 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 			continue
 		}
 		if gs.snapshots.Holds(g.ID) {
-			// A repair ends when its replica loses the leader. It may take longer than an election timeout if the others can do without it.
-			if !gs.snapshots.Installing(g.ID) && gs.othersSuffice(g) {
-				g.Replica.KeepLeader(p.ID, &b, gs)
-			}
+			gs.withholdBeat(g, p.ID, &b)
 			continue
 		}
 		g.Replica.ReceiveBeat(p.ID, &b, gs)
@@ -147,6 +145,18 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 		}
 	}
 	return nil
+}
+
+// withholdBeat handles a heartbeat for a replica that is held. The hold of a repair ends when the replica loses its leader, which it is
+// kept from as long as the group can do without it.
+func (gs *Groups) withholdBeat(g *Group, from ident.Server, b *raftwire.Beat) {
+	switch {
+	case gs.snapshots.Installing(g.ID):
+	case gs.othersSuffice(g):
+		g.Replica.KeepLeader(from, b, gs)
+	case !b.Quiesce:
+		gs.ticker.wake(g, gs) // a quiescent replica never times out
+	}
 }
 
 // fenceIfLogLost fences a stream's replica whose log lacks entries that it acknowledged, or holds entries that a majority has lost.

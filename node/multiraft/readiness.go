@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"weir/node/internal/peers"
+	"weir/node/multiraft/internal/succession"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -62,6 +63,7 @@ func (gs *Groups) confirmCurrent(g *Group) {
 	case r.Leader() == 0:
 		// The others may be going on without it, unless the group is only waiting for its first election.
 		s.confirmed = s.confirmed && gs.isNew(g)
+	case gs.snapshots.Holds(g.ID): // the answer to a read barrier would be dropped, and a shutdown would wait for it
 	case !s.confirmed && !s.reading && r.Votes() && !gs.status.leaving:
 		s.reading = true
 		gs.ReadBarrier(g, func(ok bool) {
@@ -162,7 +164,9 @@ func (gs *Groups) othersSuffice(g *Group) bool {
 			continue
 		}
 		voters++
-		if p := gs.peers.Get(m.Server); dependable(p, g.ID) && !p.Hello.Troubles.DiskFull {
+
+		p := gs.peers.Get(m.Server)
+		if dependable(p, g.ID) && !p.Hello.Troubles.DiskFull && announcedHandicaps(p, g)&succession.NoSnapshot == 0 {
 			able++
 		}
 	}
