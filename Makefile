@@ -111,9 +111,9 @@ guest: bin/guest/root.img
 	$(if $(call guest_runs,arm64),GOARCH=arm64 $(STATIC) -o bin/linux/arm64/weir ./cmd/weir)
 	$(if $(call guest_runs,systemd),$(MAKE) release PLATFORMS=linux/amd64)
 	$(if $(call guest_runs,controls),GOARCH=amd64 $(STATIC) -o bin/guest/nats-server github.com/nats-io/nats-server/v2)
-	$(GO) run ./cmd/internal/guest -deb dist/weir_$(VERSION)_amd64.deb -reference bin/guest/nats-server $(ARGS) $(GUEST_PARTS)
+	$(GO) run ./cmd/internal/servertest/guest -deb dist/weir_$(VERSION)_amd64.deb -reference bin/guest/nats-server $(ARGS) $(GUEST_PARTS)
 
-bin/guest/root.img: cmd/internal/guest/scripts/build cmd/internal/guest/scripts/init
+bin/guest/root.img: cmd/internal/servertest/guest/scripts/build cmd/internal/servertest/guest/scripts/init
 	$< $(@D)
 
 manual: $(NATS)

@@ -15,7 +15,7 @@ import (
 
 	"weir/cmd/internal/backup"
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 )
 
@@ -49,7 +49,7 @@ func addBackupCommands(page *cobra.Command) {
 		}
 		defer nc.Close()
 
-		schedule.Server, schedule.Out = migrate.NewClient(nc), backupOutput()
+		schedule.Server, schedule.Out = importer.NewClient(nc), backupOutput()
 		schedule.Open = func(ctx context.Context) (*points.Repository, error) { return to.open(ctx, points.Create) }
 		return schedule.Run(ctx)
 	})

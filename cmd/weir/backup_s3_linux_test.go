@@ -25,8 +25,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/importer"
+	"weir/cmd/internal/servertest/testbed"
 )
 
 var (
@@ -212,7 +212,7 @@ func (s *s3Trial) underLoad(work func()) {
 }
 
 func (s *s3Trial) checkStream(promised uint64) {
-	stream := must(migrate.NewClient(&connect.Conn{Conn: s.nc}).Snapshot(s.Context(), "S", nil))(s.T)
+	stream := must(importer.NewClient(&connect.Conn{Conn: s.nc}).Snapshot(s.Context(), "S", nil))(s.T)
 	defer stream.Close()
 
 	found := map[uint64]bool{}

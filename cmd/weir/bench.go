@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/bench"
+	"weir/cmd/internal/servertest/bench"
 )
 
 // benchFlags are the flags of `weir bench`.

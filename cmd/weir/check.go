@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/livecheck"
+	"weir/cmd/internal/servertest/check"
 	"weir/node/config"
 	"weir/node/embedded/release"
 )
@@ -38,13 +38,13 @@ const checkExamples = `  weir check --server localhost:4222
 
 // checkFlags are the flags of weir check.
 type checkFlags struct {
-	livecheck.Options
+	check.Options
 	server      connect.Settings
 	proxy, page string
 }
 
 func checkCommand() *cobra.Command {
-	o := &checkFlags{Options: livecheck.Options{Out: os.Stderr}}
+	o := &checkFlags{Options: check.Options{Out: os.Stderr}}
 	c := &cobra.Command{
 		Use:     "check --server URL",
 		Short:   "Check a live NATS server or cluster for lost messages and stale reads",
@@ -72,7 +72,7 @@ func checkCommand() *cobra.Command {
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
 	f.StringVar(&o.page, "html", "weir-check.html", "file for the report; the default one is written only if there are violations")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
-	f.StringSliceVar(&o.Load.Workloads, "workloads", livecheck.Workloads, "what the clients use")
+	f.StringSliceVar(&o.Load.Workloads, "workloads", check.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
 	f.IntVar(&o.Load.Keys, "keys", 3, "subjects of each workload")
 	f.IntVar(&o.Load.Rate, "rate", 500, "requests per second of all clients together, at most")
@@ -93,14 +93,14 @@ func checkCommand() *cobra.Command {
 }
 
 func (o *checkFlags) validate() error {
-	unknown := func(w string) bool { return !slices.Contains(livecheck.Workloads, w) }
+	unknown := func(w string) bool { return !slices.Contains(check.Workloads, w) }
 	switch {
 	case len(o.Servers) == 0:
 		return errors.New("--server is missing: say which server to check, such as nats://localhost:4222")
 	case o.Load.Clients < 1 || o.Load.Keys < 1 || o.Load.Rate < 1:
 		return errors.New("--clients, --keys and --rate must be at least 1")
 	case len(o.Load.Workloads) == 0 || slices.ContainsFunc(o.Load.Workloads, unknown):
-		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(livecheck.Workloads, ", "))
+		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(check.Workloads, ", "))
 	case o.server.Domain != "" || o.server.APIPrefix != "":
 		return errors.New("a check connects to each server that it judges: leave out the JetStream domain, and name a server of that domain")
 	case o.server.TLSFirst && o.proxy != "":
@@ -111,7 +111,7 @@ func (o *checkFlags) validate() error {
 	return nil
 }
 
-func (o *checkFlags) run() (*livecheck.Report, error) {
+func (o *checkFlags) run() (*check.Report, error) {
 	if err := errors.Join(o.loadConnection(), o.validate()); err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (o *checkFlags) run() (*livecheck.Report, error) {
 	defer stop()
 	context.AfterFunc(ctx, stop) // The first signal heals and judges; a second one ends the process.
 	if o.proxy == "" {
-		return livecheck.Run(ctx, o.Options)
+		return check.Run(ctx, o.Options)
 	}
 	listener, err := net.Listen("tcp", o.proxy)
 	if err != nil {
@@ -129,7 +129,7 @@ func (o *checkFlags) run() (*livecheck.Report, error) {
 	if o.server.Cert != "" && !listener.Addr().(*net.TCPAddr).IP.IsLoopback() {
 		return nil, errors.Join(errors.New("--proxy lends --tlscert to all its clients, so it must listen on a loopback address"), listener.Close())
 	}
-	return livecheck.Record(ctx, o.Options, listener)
+	return check.Record(ctx, o.Options, listener)
 }
 
 func (o *checkFlags) loadConnection() (err error) {
@@ -179,7 +179,7 @@ func commandWithoutSecrets(flags *pflag.FlagSet) string {
 }
 
 // concludeCheck prints the report, writes it to the named page if there are violations or if it is wanted, and returns the exit code.
-func concludeCheck(report *livecheck.Report, page string, wanted bool) error {
+func concludeCheck(report *check.Report, page string, wanted bool) error {
 	fmt.Print(report)
 	if wanted && page != "" || len(report.Violations) > 0 {
 		file, err := os.Create(page)

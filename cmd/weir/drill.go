@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/bench"
-	"weir/cmd/internal/drill"
+	"weir/cmd/internal/servertest/bench"
+	"weir/cmd/internal/servertest/drill"
 )
 
 func drillCommand() *cobra.Command {

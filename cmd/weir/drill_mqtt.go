@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/drill"
+	"weir/cmd/internal/servertest/drill"
 )
 
 func mqttDrillCommand() *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"weir/cmd/internal/drill"
+	"weir/cmd/internal/servertest/drill"
 	"weir/model/rules"
 	"weir/sim/plants"
 	"weir/spec/soak"

@@ -8,7 +8,7 @@ import (
 	"os"
 	"testing"
 
-	"weir/cmd/internal/drill"
+	"weir/cmd/internal/servertest/drill"
 	"weir/spec/soak"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/docs"
 )
 
@@ -71,7 +71,7 @@ func (o *importFlags) run(ctx context.Context) error {
 		return err
 	}
 
-	var accounts []*migrate.Options
+	var accounts []*importer.Options
 	for _, a := range wanted {
 		options, err := a.connect(!o.discard)
 		if err != nil {
@@ -86,14 +86,14 @@ func (o *importFlags) run(ctx context.Context) error {
 		return o.copy(ctx, accounts, wanted[0].from)
 	}
 	for _, options := range accounts {
-		if err := migrate.Discard(ctx, options); err != nil {
+		if err := importer.Discard(ctx, options); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (o *importFlags) copy(ctx context.Context, accounts []*migrate.Options, source connect.Settings) error {
+func (o *importFlags) copy(ctx context.Context, accounts []*importer.Options, source connect.Settings) error {
 	leftOut, err := o.leftOut(ctx, accounts, source)
 	if err != nil {
 		return err
@@ -104,15 +104,15 @@ func (o *importFlags) copy(ctx context.Context, accounts []*migrate.Options, sou
 
 	follows := o.follow || o.switchNow
 	if follows {
-		err = migrate.Follow(ctx, &migrate.Following{Accounts: accounts, Switch: o.awaitWord(), Idle: o.idle, Out: os.Stdout})
+		err = importer.Follow(ctx, &importer.Following{Accounts: accounts, Switch: o.awaitWord(), Idle: o.idle, Out: os.Stdout})
 	} else {
-		err = migrate.Run(ctx, accounts, os.Stdout)
+		err = importer.Run(ctx, accounts, os.Stdout)
 	}
 
 	switch {
 	case len(leftOut) > 0:
 		return errors.Join(err, fmt.Errorf("accounts were left out: %s", strings.Join(leftOut, ", ")))
-	case follows && errors.Is(err, migrate.ErrIncomplete):
+	case follows && errors.Is(err, importer.ErrIncomplete):
 		return fmt.Errorf("%w. Switch the clients only if you accept what is listed; they can also go back to the source", err)
 	case follows && err == nil:
 		fmt.Println("Clients may switch to the target now.")
@@ -121,7 +121,7 @@ func (o *importFlags) copy(ctx context.Context, accounts []*migrate.Options, sou
 }
 
 // leftOut returns the accounts with streams that the import does not cover, if it has a user of the system account.
-func (o *importFlags) leftOut(ctx context.Context, accounts []*migrate.Options, source connect.Settings) ([]string, error) {
+func (o *importFlags) leftOut(ctx context.Context, accounts []*importer.Options, source connect.Settings) ([]string, error) {
 	system, err := o.system.Resolve()
 	if err != nil || system == (connect.Settings{}) {
 		return nil, err
@@ -135,7 +135,7 @@ func (o *importFlags) leftOut(ctx context.Context, accounts []*migrate.Options, 
 		return nil, fmt.Errorf("--system: %w", err)
 	}
 	defer nc.Close()
-	return migrate.LeftOut(ctx, nc.Conn, accounts)
+	return importer.LeftOut(ctx, nc.Conn, accounts)
 }
 
 // awaitWord returns a channel that is closed when the operator asks for the switch.

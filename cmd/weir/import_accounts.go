@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 )
 
 // importAccount has the flags of weir import that can differ between accounts.
@@ -121,7 +121,7 @@ func parseImportAccount(line string) (*importAccount, error) {
 }
 
 // connect opens the connections, which the caller closes.
-func (a *importAccount) connect(withSource bool) (_ *migrate.Options, err error) {
+func (a *importAccount) connect(withSource bool) (_ *importer.Options, err error) {
 	what := strings.TrimSpace("import " + a.name)
 	from := &connect.Conn{}
 	if withSource {
@@ -138,7 +138,7 @@ func (a *importAccount) connect(withSource bool) (_ *migrate.Options, err error)
 		from.Close()
 		return nil, fmt.Errorf("%s into: %w", what, err)
 	}
-	return &migrate.Options{
+	return &importer.Options{
 		From: from.Conn, FromAPI: from.Prefix, To: to.Conn, ToAPI: to.Prefix,
 		Account: a.name, Streams: a.streams, Replicas: a.replicas, Out: os.Stdout,
 	}, nil

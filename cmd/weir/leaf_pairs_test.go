@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"weir/cmd/internal/drill"
+	"weir/cmd/internal/servertest/drill"
 	"weir/spec/soak"
 )
 

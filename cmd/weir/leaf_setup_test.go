@@ -18,7 +18,7 @@ import (
 	reference "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 )
 
 // leafServer is a Weir process or a reference server in this process.

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/model/jsapi"
 )
 
@@ -177,7 +177,7 @@ func (m *mqttClient) restore(ctx context.Context, dir string) error {
 	if m.asJSON {
 		progress = io.Discard
 	}
-	if err := migrate.RestoreSessions(ctx, m.nc.Conn, dir, m.replace, progress); err != nil {
+	if err := importer.RestoreSessions(ctx, m.nc.Conn, dir, m.replace, progress); err != nil {
 		return errors.Join(err, m.nc.LastError())
 	}
 	return m.print(map[string]bool{"restored": true}, func(w io.Writer) { fmt.Fprintln(w, "Restored the sessions and retained messages") })

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 	"weir/node/embedded"
 	"weir/transport/mqttwire"
 )

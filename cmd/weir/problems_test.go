@@ -14,8 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"weir/cmd/internal/bench"
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/bench"
+	"weir/cmd/internal/servertest/testbed"
 	"weir/node/monitor"
 	"weir/spec/soak"
 )

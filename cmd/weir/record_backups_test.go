@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 )
 
 // recordedBackups is what TestRepositoriesOfReleases of cmd/internal/backup reads.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 	"weir/transport/mqttwire"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 	"weir/disk/record"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"weir/cmd/internal/backup"
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 )
 
 func restoreCommand() *cobra.Command {
@@ -33,7 +33,7 @@ func restoreCommand() *cobra.Command {
 		}
 		defer nc.Close()
 
-		r.Server = migrate.NewClient(nc)
+		r.Server = importer.NewClient(nc)
 		return r.Run(ctx)
 	})
 

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/testbed/nemesis"
-	"weir/cmd/internal/testbed/noisy"
-	"weir/cmd/internal/torture"
+	"weir/cmd/internal/servertest/testbed/nemesis"
+	"weir/cmd/internal/servertest/testbed/noisy"
+	"weir/cmd/internal/servertest/torture"
 )
 
 const tortureHelp = "Starts servers as processes, each in a network namespace of its own (or on loopback with proxies between them),\n" +

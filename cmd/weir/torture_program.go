@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"weir/cmd/internal/torture"
+	"weir/cmd/internal/servertest/torture"
 )
 
 const programHelp = `With a PROGRAM, that is the only client. It finds the servers in NATS_URL, and faults aim at the streams that it creates. After

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -117,7 +117,7 @@ func (s *Selection) exportStream(ctx context.Context, stream *stored, dir string
 		config["storage"] = json.RawMessage(`"file"`)
 	}
 
-	file, err := os.Create(filepath.Join(dir, migrate.ArchiveFile))
+	file, err := os.Create(filepath.Join(dir, importer.ArchiveFile))
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (s *Selection) exportStream(ctx context.Context, stream *stored, dir string
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, migrate.InfoFile), info, 0o600)
+	return os.WriteFile(filepath.Join(dir, importer.InfoFile), info, 0o600)
 }
 
 // members returns the configuration in a form that keeps the members of later releases.

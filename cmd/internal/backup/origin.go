@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/jsapi"
 	"weir/model/stream"
@@ -46,7 +46,7 @@ func (r *run) checkOrigin(ctx context.Context) error {
 	}
 
 	// An archive names its account. Without a stream there is none.
-	empty := !slices.ContainsFunc(r.tasks, func(t *task) bool { return !migrate.Refused(t.infoErr, jsapi.CodeStreamNotFound) })
+	empty := !slices.ContainsFunc(r.tasks, func(t *task) bool { return !importer.Refused(t.infoErr, jsapi.CodeStreamNotFound) })
 	sameAccount := d.Account != ""
 	if empty && sameAccount {
 		account := r.Server.Account(ctx)
@@ -92,7 +92,7 @@ func (r *run) coexisted(t *task) bool {
 func (r *run) related(ctx context.Context, moved bool) (related, certain bool) {
 	previous := r.draft.Previous
 	namesakes := slices.DeleteFunc(slices.Clone(r.tasks), func(t *task) bool {
-		return previous.Stream(t.name) == nil || migrate.Refused(t.infoErr, jsapi.CodeStreamNotFound)
+		return previous.Stream(t.name) == nil || importer.Refused(t.infoErr, jsapi.CodeStreamNotFound)
 	})
 	for _, t := range namesakes {
 		// One that does not answer is carried over, and has to be: its server may be lost.

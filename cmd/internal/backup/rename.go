@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -20,8 +20,8 @@ func (r *Restore) rename(ctx context.Context, s *stored, config map[string]json.
 	config["name"] = jsapi.AppendJSON(nil, r.As)
 
 	_, err := streamInfo(ctx, r.Server, s.Name)
-	s.isCopy = err == nil || leaderless(err) || migrate.Refused(err, jsapi.CodeStreamOfflineReason)
-	if !s.isCopy && !migrate.Refused(err, jsapi.CodeStreamNotFound) {
+	s.isCopy = err == nil || leaderless(err) || importer.Refused(err, jsapi.CodeStreamOfflineReason)
+	if !s.isCopy && !importer.Refused(err, jsapi.CodeStreamNotFound) {
 		return err
 	}
 	// The copy must take neither messages nor reserved storage from the original, and send nothing to its clients.

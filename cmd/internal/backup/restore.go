@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -24,7 +24,7 @@ import (
 // Restore brings streams of a point back. It changes no stream that exists.
 type Restore struct {
 	Selection
-	Server migrate.Client
+	Server importer.Client
 	// As is another name for the only selected stream, or "".
 	As string
 	// Replicas is 0 for as many as each stream had, or one on a server on its own.
@@ -54,9 +54,9 @@ func (r *Restore) Run(ctx context.Context) error {
 		name := cmp.Or(r.As, s.Name)
 		present, err := streamInfo(ctx, r.Server, name)
 		switch {
-		case migrate.Refused(err, jsapi.CodeStreamNotFound):
+		case importer.Refused(err, jsapi.CodeStreamNotFound):
 			return r.withRemedy(r.restore(ctx, s, name))
-		case migrate.Refused(err, jsapi.CodeStreamOffline):
+		case importer.Refused(err, jsapi.CodeStreamOffline):
 			return fmt.Errorf("%s exists: %w; start its server, or, if it is damaged, delete it first", name, err)
 		case err != nil:
 			return err
@@ -178,7 +178,7 @@ func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
 }
 
 // begin asks the server for the restore, with the operator's changes to the configuration.
-func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[string]json.RawMessage) (*migrate.Upload, error) {
+func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[string]json.RawMessage) (*importer.Upload, error) {
 	maps.Copy(config, r.Settings)
 	var age time.Duration
 	_ = json.Unmarshal(r.Settings["max_age"], &age) // Set has checked it, if it is there
@@ -193,7 +193,7 @@ func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[
 	}
 
 	to, err := r.Server.Restore(ctx, name, config, &s.head.State.StreamState, replicas, r.Out.Writer)
-	if migrate.Refused(err, jsapi.CodeStreamMaxBytesRequired) && s.isCopy {
+	if importer.Refused(err, jsapi.CodeStreamMaxBytesRequired) && s.isCopy {
 		// A bucket's new name is in each subject, and in the descriptions of objects.
 		room := s.Bytes + 3*s.Messages*uint64(len(name)) + copySpareBytes
 		if s.config.MaxBytes > 0 {
@@ -212,7 +212,7 @@ const copySpareBytes = 64 << 10
 // withRemedy adds to the error of a restore what the operator can do about it.
 func (r *Restore) withRemedy(err error) error {
 	refused := func(codes ...jsapi.Code) bool {
-		return slices.ContainsFunc(codes, func(code jsapi.Code) bool { return migrate.Refused(err, code) })
+		return slices.ContainsFunc(codes, func(code jsapi.Code) bool { return importer.Refused(err, code) })
 	}
 
 	switch {
@@ -236,7 +236,7 @@ func (r *Restore) withRemedy(err error) error {
 const keepAlive = time.Second
 
 // upload sends the archive, which it reads meanwhile.
-func (r *Restore) upload(ctx context.Context, s *stored, to *migrate.Upload) error {
+func (r *Restore) upload(ctx context.Context, s *stored, to *importer.Upload) error {
 	type piece struct {
 		frames   []byte
 		messages uint64

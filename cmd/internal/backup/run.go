@@ -18,14 +18,14 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"weir/cmd/internal/blob"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/jsapi"
 )
 
 // Options say how to make a point.
 type Options struct {
-	Server migrate.Client
+	Server importer.Client
 	// Keep is how far back a restore has to reach; 0 keeps all points.
 	Keep time.Duration
 	// Full sends all messages, so that the point shares nothing with earlier ones.
@@ -284,7 +284,7 @@ func acquire(tokens chan struct{}) (release func()) {
 	return sync.OnceFunc(func() { <-tokens })
 }
 
-func streamInfo(ctx context.Context, server migrate.Client, name string) (*jsapi.StreamInfo, error) {
+func streamInfo(ctx context.Context, server importer.Client, name string) (*jsapi.StreamInfo, error) {
 	info := &jsapi.StreamInfo{}
 	return info, server.Call(ctx, "STREAM.INFO."+name, struct{}{}, info)
 }

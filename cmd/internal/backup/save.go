@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -35,7 +35,7 @@ type task struct {
 }
 
 func leaderless(err error) bool {
-	return migrate.Refused(err, jsapi.CodeStreamOffline) || migrate.Refused(err, jsapi.CodeClusterNotAvail)
+	return importer.Refused(err, jsapi.CodeStreamOffline) || importer.Refused(err, jsapi.CodeClusterNotAvail)
 }
 
 // save adds a stream to the draft, or notes its problem. It returns only errors that end the run.
@@ -65,7 +65,7 @@ func (r *run) save(ctx context.Context, t *task) error {
 		switch {
 		case err == nil:
 			return nil
-		case migrate.Refused(err, jsapi.CodeStreamNotFound):
+		case importer.Refused(err, jsapi.CodeStreamNotFound):
 			if r.draft.Previous.Stream(t.name) != nil {
 				r.Out.say("%s: no longer exists; point %d is the last that has it", t.name, r.draft.Previous.Number)
 			}
@@ -127,7 +127,7 @@ func (r *run) copyStream(ctx context.Context, t *task, since *archive.Since) err
 	release := acquire(r.downloads)
 	defer release()
 	from, err := r.Server.Snapshot(ctx, t.name, since)
-	if migrate.Refused(err, jsapi.CodeInvalidJSON) {
+	if importer.Refused(err, jsapi.CodeInvalidJSON) {
 		from, err = r.Server.Snapshot(ctx, t.name, nil)
 	}
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 
 	"weir/cmd/internal/blob"
 	"weir/cmd/internal/connect"
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/model/jsapi"
@@ -136,7 +136,7 @@ type site struct {
 	*weirtest.Cluster
 	ctx    context.Context
 	nc     *nats.Conn
-	client migrate.Client
+	client importer.Client
 	log    bytes.Buffer
 	// skew is how far the clock of the command is ahead.
 	skew time.Duration
@@ -144,7 +144,7 @@ type site struct {
 
 func newSite(t *testing.T, c *weirtest.Cluster) *site {
 	s := &site{Cluster: c, ctx: t.Context(), nc: c.Connect()}
-	s.client = migrate.NewClient(&connect.Conn{Conn: s.nc})
+	s.client = importer.NewClient(&connect.Conn{Conn: s.nc})
 	t.Cleanup(func() { t.Log(s.log.String()) })
 	return s
 }
@@ -190,9 +190,9 @@ func (s *site) restorer(r *points.Repository, number uint64, as string, streams 
 }
 
 // read takes an ordinary, full backup. It returns nil if there is no such stream.
-func (s *site) read(name string, visit func(*archive.Message)) *migrate.Snapshot {
+func (s *site) read(name string, visit func(*archive.Message)) *importer.Snapshot {
 	from, err := s.client.Snapshot(s.ctx, name, nil)
-	if migrate.Refused(err, jsapi.CodeStreamNotFound) {
+	if importer.Refused(err, jsapi.CodeStreamNotFound) {
 		return nil
 	}
 	check(err)

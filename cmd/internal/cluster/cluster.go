@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 )
 
 // Options configure a local cluster.

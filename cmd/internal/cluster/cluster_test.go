@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/conf"
 
-	"weir/cmd/internal/testbed"
+	"weir/cmd/internal/servertest/testbed"
 	"weir/node/config"
 )
 

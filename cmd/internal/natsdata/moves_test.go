@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"weir/cmd/internal/migrate"
+	"weir/cmd/internal/importer"
 	"weir/spec/testseed"
 )
 
@@ -52,14 +52,14 @@ func TestMovedDataGoesOn(t *testing.T) {
 	moved := map[string]client{
 		"adopt": startWeir(t, adopted, "adopt: true"), "import": startWeir(t, t.TempDir(), ""), "follow": startWeir(t, t.TempDir(), ""), "back": back,
 	}
-	between := func(from, to client) []*migrate.Options {
-		return []*migrate.Options{{From: from.Conn, To: to.Conn, Out: t.Output()}}
+	between := func(from, to client) []*importer.Options {
+		return []*importer.Options{{From: from.Conn, To: to.Conn, Out: t.Output()}}
 	}
 	now := make(chan struct{})
 	close(now)
-	check(t, migrate.Run(t.Context(), between(old, moved["import"]), t.Output()))
-	check(t, migrate.Follow(t.Context(), &migrate.Following{Accounts: between(old, moved["follow"]), Switch: now, Idle: 1, Out: t.Output()}))
-	check(t, migrate.Run(t.Context(), between(moved["adopt"], back), t.Output()))
+	check(t, importer.Run(t.Context(), between(old, moved["import"]), t.Output()))
+	check(t, importer.Follow(t.Context(), &importer.Following{Accounts: between(old, moved["follow"]), Switch: now, Idle: 1, Out: t.Output()}))
+	check(t, importer.Run(t.Context(), between(moved["adopt"], back), t.Output()))
 
 	want := old.goOn(seed)
 	for way, c := range moved {

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"weir/sim/internal/aimed"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/aimed"
 )
 
 // Find returns the row with a name, or nil.

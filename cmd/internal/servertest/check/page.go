@@ -1,0 +1,93 @@
+package check
+
+import (
+	_ "embed"
+	"html/template"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"weir/cmd/internal/servertest/judge"
+)
+
+//go:embed page.html
+var pageSource string
+
+// WriteHTML writes the report as a self-contained page for a reader who was not there: what was checked, when and how, the faults and the
+// violations on one timeline, and a picture of each example.
+func (r *Report) WriteHTML(w io.Writer) error {
+	page, err := template.New("page").Funcs(template.FuncMap{"bars": bars}).Parse(pageSource)
+	if err != nil {
+		return err
+	}
+	return page.Execute(w, map[string]any{
+		"Report": r, "Summary": strings.Split(r.summary(), "\n"), "Timeline": r.timeline(), "Clock": judge.ClockLayout,
+		"Lasted": r.Ended.Sub(r.Began).Round(time.Second),
+	})
+}
+
+// row is a line of the timeline: the faults of one server, or the violations of one class.
+type row struct {
+	Name  string
+	Wrong bool
+	Spans []span
+}
+
+// span is a part of the timeline, in percent.
+type span struct {
+	Text        string
+	Left, Width float64
+}
+
+// timelineSteps is the resolution of the timeline. Violations within one step get one mark.
+const timelineSteps = 400
+
+func (r *Report) timeline() []row {
+	whole := max(r.Ended.Sub(r.Began), 1)
+	position := func(t time.Time) float64 {
+		share := min(max(float64(t.Sub(r.Began))/float64(whole), 0), 1)
+		return math.Round(share*timelineSteps) * 100 / timelineSteps
+	}
+	var rows []row
+	for _, server := range r.Servers {
+		faults := row{Name: server.Name}
+		for _, f := range r.Faults {
+			if f.Server == server.Name {
+				faults.Spans = append(faults.Spans, span{Text: f.Name, Left: position(f.Began), Width: position(f.Ended) - position(f.Began)})
+			}
+		}
+		rows = append(rows, faults)
+	}
+	for _, group := range r.Violations {
+		seen := row{Name: group.Class, Wrong: true}
+		for _, t := range slices.SortedFunc(slices.Values(group.Times), time.Time.Compare) {
+			seen.Spans = append(seen.Spans, span{Left: position(t)})
+		}
+		seen.Spans = slices.Compact(seen.Spans)
+		rows = append(rows, seen)
+	}
+	return rows
+}
+
+// bar is a step placed on the time axis, in percent.
+type bar struct {
+	judge.Step
+	Left, Width int
+}
+
+// bars spaces the calls and returns of a proof evenly. Only their order matters, and to scale a gap of microseconds would be invisible.
+func bars(steps []judge.Step) []bar {
+	var times []time.Time
+	for _, s := range steps {
+		times = append(times, s.Call, s.Return)
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	position := func(t time.Time) int { return 100 * slices.IndexFunc(times, t.Equal) / (len(times) - 1) }
+	var placed []bar
+	for _, s := range steps {
+		placed = append(placed, bar{s, position(s.Call), position(s.Return) - position(s.Call)})
+	}
+	return placed
+}

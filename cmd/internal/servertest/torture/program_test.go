@@ -1,0 +1,50 @@
+//go:build unix
+
+package torture
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/cmd/internal/serve"
+	"weir/cmd/internal/servertest/testbed"
+	"weir/cmd/internal/servertest/testbed/nemesis"
+	"weir/spec/soak"
+)
+
+// survived is the exit code of the program once it has lost its server and reconnected.
+const survived = 7
+
+func TestMain(m *testing.M) {
+	switch {
+	case len(os.Args) > 1 && os.Args[1] == "server":
+		os.Exit(serve.Run(os.Args[2:]))
+	case len(os.Args) > 1 && os.Args[1] == "program":
+		_, err := nats.Connect(os.Getenv("NATS_URL"), nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1),
+			nats.ReconnectWait(10*time.Millisecond), nats.ReconnectHandler(func(*nats.Conn) { os.Exit(survived) }))
+		if err == nil {
+			time.Sleep(2 * time.Minute)
+		}
+		os.Exit(1)
+	}
+	m.Run()
+}
+
+func TestProgramMeetsFaultsAndDecidesTheExitCode(t *testing.T) {
+	soak.Only(t, soak.Elections)
+	port, err := testbed.FreePorts()
+	if err != nil {
+		t.Fatal(err)
+	}
+	code, err := RunProgram(t.Context(), ProgramOptions{
+		Program: []string{os.Args[0], "program"}, Duration: time.Hour, Out: t.Output(),
+		Cluster: testbed.Options{Nodes: 1, Dir: t.TempDir(), Network: "off", Port: port, Command: []string{os.Args[0], "server"}},
+		Nemesis: nemesis.Options{Faults: []string{"kill-leader"}, Quiet: time.Second, Hold: 10 * time.Millisecond},
+	})
+	if code != survived || err != nil {
+		t.Errorf("exit code %d, error %v; want %d", code, err, survived)
+	}
+}
