@@ -28,7 +28,7 @@
 #   make release [PLATFORMS="linux/amd64"]               archives for Linux, macOS and Windows, .deb and .rpm, with checksums, in dist
 #   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
 #   make guest [PARTS="cuts errors"] [ARGS="-cuts 8"]    under a real kernel in qemu: power cuts, write errors, systemd, Docker; and arm64.
-#                                                        docs/guest.md names the Debian packages that it needs
+#                                                        docs/power-failure-tests.md names the Debian packages that it needs
 #   make manual                                          run the manual's commands, with those of the nats tool
 #   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
 #   make s3 [MINIO=minio] [MEGABYTES=1000]               back up a cluster under load to MinIO on loopback, destroy its disks, restore

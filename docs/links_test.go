@@ -12,7 +12,7 @@ var (
 	// link finds the file that a Markdown link leads to, unless it is on the web.
 	link = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
 	// sectionLink finds the page, which is empty for the same one, and the anchor of a link to a section.
-	sectionLink = regexp.MustCompile(`\]\(([a-z./]*)#([^)]+)\)`)
+	sectionLink = regexp.MustCompile(`\]\(([a-zA-Z./-]*)#([^)]+)\)`)
 	// heading finds the text of a heading.
 	heading = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	// punctuation finds what the anchor of a heading leaves out.

@@ -8,7 +8,7 @@ import (
 )
 
 // topicReference finds `weir help TOPIC` in documents.
-var topicReference = regexp.MustCompile("weir help ([a-z]+)")
+var topicReference = regexp.MustCompile("weir help ([a-z]+(?:-[a-z]+)*)")
 
 func TestPagesHaveTitlesAndReferToPagesThatExist(t *testing.T) {
 	topics := map[string]bool{}

@@ -28,7 +28,7 @@ By default its own clients use a new stream, a Key-Value bucket and a work queue
 the traffic of your application instead. Faults are optional, and hit the leader of a stream.
 
 Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 0 if nothing is wrong, 1 for
-violations, and 2 if the check could not be completed. "weir help checking" has the details.`
+violations, and 2 if the check could not be completed. "weir help linearizability" has the details.`
 
 const checkExamples = `  weir check --server localhost:4222
   weir check --server localhost:4222 --duration 5m --kill --pause

@@ -32,7 +32,7 @@ func salvageCommand() *cobra.Command {
 		Long: "Reads the store directory of a stopped server, or data that a server has set aside, and writes all intact streams, consumers and\n" +
 			"messages as a backup for `weir restore`. It names the lost sequences, and changes nothing in DIR. With streams of several accounts,\n" +
 			"each account gets a backup in BACKUP/ACCOUNT. The exit code is 0 if the backup was written, whatever the damage.\n" +
-			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ". See `weir help damage`.",
+			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ". See `weir help corruption`.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if f.to.location == "" {

@@ -43,7 +43,7 @@ func simCommand() *cobra.Command {
 			"0 as soon as a seed fails, or with \"not caught\" and exit code 1. Faults that are patches of the source are built\n" +
 			"first, which needs Go and a checkout. Each runs in the scenario that it names. --plant known tries every one until it\n" +
 			"is caught, and --plant all on all seeds; both begin at --from and print a table.\n\n" +
-			"--campaign searches for hours, guided by coverage; --exhaust tries every order of a few events. See weir help searching.",
+			"--campaign searches for hours, guided by coverage; --exhaust tries every order of a few events. See weir help fuzzing.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if swarm != "on" && swarm != "off" {

@@ -13,7 +13,7 @@ import (
 )
 
 const programHelp = `With a PROGRAM, that is the only client. It finds the servers in NATS_URL, and faults aim at the streams that it creates. After
---duration everything heals. The run ends when the program does, and with its exit code. See weir help testing.
+--duration everything heals. The run ends when the program does, and with its exit code. See weir help testing-applications.
 
 `
 

@@ -179,7 +179,7 @@ func TestFaultsOfASchedule(t *testing.T) {
 
 // TestManualShowsATestThatPasses compares the manual with the test in orders_test.go.
 func TestManualShowsATestThatPasses(t *testing.T) {
-	manual, err := os.ReadFile("../../docs/testing.md")
+	manual, err := os.ReadFile("../../docs/testing-applications.md")
 	if err != nil {
 		t.Fatal(err)
 	}
