@@ -6,7 +6,7 @@ groups:
         expr: up{job="weir"} == 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} does not answer" }
+        annotations: { summary: "{{ $labels.instance }} does not answer Prometheus" }
       - alert: WeirUnhealthy
         expr: gnatsd_healthz_status == 1
         for: 2m
@@ -15,7 +15,7 @@ groups:
       - alert: WeirStorageNotWritable
         expr: weir_storage_writable == 0
         labels: { severity: critical }
-        annotations: { summary: "{{ $labels.instance }} refuses changes: its disk is full or has failed" }
+        annotations: { summary: "{{ $labels.instance }} refuses writes because its disk is full or has failed" }
       - alert: WeirDiskStalled
         expr: weir_disk_stalled_seconds > 10
         labels: { severity: critical }
@@ -24,26 +24,26 @@ groups:
         expr: weir_replica_lag_entries > 10000
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.replica }} is {{ $value }} entries behind in {{ $labels.account }} {{ $labels.stream_name }}" }
+        annotations: { summary: "{{ $labels.replica }} is {{ $value }} log entries behind in {{ $labels.account }} > {{ $labels.stream_name }}" }
       - alert: WeirDiskSlow
         expr: histogram_quantile(0.99, rate(weir_log_sync_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "One sync in a hundred takes {{ $value }} s on {{ $labels.instance }}; publishers wait for it" }
+        annotations: { summary: "The slowest 1% of fsyncs take {{ $value }} s or more on {{ $labels.instance }}, which delays publishers" }
       - alert: WeirStorageFillsUp
         expr: gnatsd_varz_jetstream_stats_storage / gnatsd_varz_jetstream_config_max_storage > 0.85
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of the storage that streams may take" }
+        annotations: { summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its max_file_store" }
       - alert: WeirSlowConsumers
         expr: increase(gnatsd_varz_slow_consumers[10m]) > 0
         labels: { severity: warning }
-        annotations: { summary: "{{ $labels.instance }} has closed clients that do not keep up" }
+        annotations: { summary: "{{ $labels.instance }} has disconnected clients that read too slowly" }
       - alert: WeirConsumerStalled
         expr: jetstream_consumer_num_pending{is_consumer_leader="true"} > 0 and jetstream_consumer_last_delivery_seconds > 600
         for: 5m
         labels: { severity: warning }
-        annotations: { summary: "Nobody fetches from {{ $labels.stream_name }} > {{ $labels.consumer_name }} in {{ $labels.account }}" }
+        annotations: { summary: "{{ $labels.account }} > {{ $labels.stream_name }} > {{ $labels.consumer_name }} has a backlog and delivers nothing" }
       # These metrics come from weir backup, with --metrics or --metrics-file. A single run is expected once a day.
       - alert: WeirBackupTooOld
         expr: >-
@@ -75,11 +75,11 @@ groups:
         expr: weir_problems{kind="split"} > 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "The servers have different catalogs of streams; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "This server is not part of the same JetStream cluster as its peers; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemDiskFailed
         expr: weir_problems{kind="disk_failed"} > 0
         labels: { severity: critical }
-        annotations: { summary: "A write or sync has failed; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A write or fsync to the disk has failed; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemDiskFull
         expr: weir_problems{kind="disk_full"} > 0
         labels: { severity: critical }
@@ -105,7 +105,7 @@ groups:
         expr: weir_problems{kind="leaf_down"} > 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "A leaf remote has no link; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "This leaf node is not connected to a remote; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemLost
         expr: weir_problems{kind="lost"} > 0
         for: 1m
@@ -114,7 +114,7 @@ groups:
       - alert: WeirProblemDamaged
         expr: weir_problems{kind="damaged"} > 0
         labels: { severity: critical }
-        annotations: { summary: "A replica is damaged; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A replica is corrupt or has stopped; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemUnknownAccount
         expr: weir_problems{kind="unknown_account"} > 0
         for: 2m
@@ -124,25 +124,25 @@ groups:
         expr: weir_problems{kind="no_leader"} > 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "The catalog or a stream has no leader; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A stream or the catalog (meta group) has no leader; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemNoQuorum
         expr: weir_problems{kind="no_quorum"} > 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "A stream has too few current replicas to commit; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A stream has too few up-to-date replicas to commit writes; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemServerFull
         expr: weir_problems{kind="server_full"} > 0
         labels: { severity: critical }
-        annotations: { summary: "The storage limit of the server refuses publishes; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Publishes are refused because the server has reached its storage limit; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemAccountFull
         expr: weir_problems{kind="account_full"} > 0
         labels: { severity: critical }
-        annotations: { summary: "The storage limit of an account refuses publishes; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Publishes are refused because an account has reached its storage limit; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemStreamFull
         expr: weir_problems{kind="stream_full"} > 0
         for: 1m
         labels: { severity: critical }
-        annotations: { summary: "A full stream refuses publishes; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Publishes are refused because a stream is full; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemConnectionsFull
         expr: weir_problems{kind="connections_full"} > 0
         labels: { severity: critical }
@@ -163,17 +163,17 @@ groups:
       - alert: WeirProblemMQTTDrops
         expr: weir_problems{kind="mqtt_drops"} > 0
         labels: { severity: critical }
-        annotations: { summary: "An MQTT session loses messages; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Messages for an MQTT session are being dropped; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemStopping
         expr: weir_problems{kind="stopping"} > 0
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "The server takes long to stop; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "The server has been stopping for ten minutes; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemCatchingUp
         expr: weir_problems{kind="catching_up"} > 0
         for: 15m
         labels: { severity: warning }
-        annotations: { summary: "A replica takes long to catch up; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Replicas have been catching up for 15 minutes; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemClock
         expr: weir_problems{kind="clock"} > 0
         for: 5m
@@ -186,25 +186,25 @@ groups:
       - alert: WeirProblemSetAside
         expr: weir_problems{kind="set_aside"} > 0
         labels: { severity: warning }
-        annotations: { summary: "Data that may be the last copy is set aside; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Quarantined data may hold the last copy of some messages; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemSourceFailing
         expr: weir_problems{kind="source_failing"} > 0
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "A mirror or source cannot copy; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A mirror or source cannot copy messages; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemLimit
         expr: weir_problems{kind="limit"} > 0
         for: 2m
         labels: { severity: warning }
-        annotations: { summary: "A limit of the server keeps refusing or dropping; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "The server keeps refusing requests or dropping messages at an internal limit; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemCreateRefused
         expr: weir_problems{kind="create_refused"} > 0
         labels: { severity: warning }
-        annotations: { summary: "A limit refuses new streams or consumers; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "New streams or consumers are refused because of a limit; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemSlowConsumer
         expr: weir_problems{kind="slow_consumer"} > 0
         labels: { severity: warning }
-        annotations: { summary: "Clients that do not keep up are disconnected; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Clients that read too slowly are being disconnected; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemMemoryShort
         expr: weir_problems{kind="memory_short"} > 0
         for: 1m
@@ -214,7 +214,7 @@ groups:
         expr: weir_problems{kind="move_stuck"} > 0
         for: 10m
         labels: { severity: warning }
-        annotations: { summary: "A drain or rebalance cannot go on; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "A drain or rebalance is stuck; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemConsumerStuck
         expr: weir_problems{kind="consumer_stuck"} > 0
         for: 5m
@@ -238,7 +238,7 @@ groups:
       - alert: WeirProblemUnacknowledged
         expr: weir_problems{kind="unacknowledged"} > 0
         labels: { severity: warning }
-        annotations: { summary: "Messages end without an acknowledgement; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "Messages were removed or reached max_deliver without an acknowledgement; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemHandshakeFailed
         expr: weir_problems{kind="handshake_failed"} > 0
         for: 5m
