@@ -16,13 +16,15 @@ import (
 
 // undoPurge carries out the commands in the numbered steps of the manual. The point before the purge is the first.
 func undoPurge(t *testing.T, s *site, r *points.Repository, stream string) {
-	_, steps, _ := strings.Cut(string(must(os.ReadFile("../../../docs/backup.md"))), "\n1. Stop its publishers")
-	steps, _, _ = strings.Cut(steps, "\n\n")
-	steps = strings.NewReplacer("ORDERS", stream, "--point 17", "--point 1").Replace(steps)
-	check(s.backup(r, 0))
+	_, steps, _ := strings.Cut(string(must(os.ReadFile("../../../docs/restore.md"))), "\n1. Stop the publishers")
+	steps, _, _ = strings.Cut(steps, "\n#")
+	steps = strings.NewReplacer("ORDERS", stream, "--point 3", "--point 1").Replace(steps)
 
-	for _, match := range regexp.MustCompile("`((?:weir|nats) [^`]+)`").FindAllStringSubmatch(steps, -1) {
+	var last uint64
+	for _, match := range regexp.MustCompile(`(?m)^ {7}(?:\$ )?((?:weir|nats) .+)$`).FindAllStringSubmatch(steps, -1) {
 		switch words := strings.Fields(match[1]); strings.Join(words[:3], " ") {
+		case "weir backup --to":
+			check(s.backup(r, 0))
 		case "weir restore --from":
 			flags := pflag.NewFlagSet("", pflag.PanicOnError)
 			point, as, streams := flags.Uint64("point", 0, ""), flags.String("as", "", ""), flags.StringArray("stream", nil, "")
@@ -30,8 +32,9 @@ func undoPurge(t *testing.T, s *site, r *points.Repository, stream string) {
 			check(s.restore(r, *point, *as, *streams...))
 		case "nats stream rm":
 			check(s.js().DeleteStream(s.ctx, words[3]))
+		case "nats stream state":
+			last = must(streamInfo(s.ctx, s.client, words[3])).State.LastSeq
 		case "nats stream purge":
-			last := must(streamInfo(s.ctx, s.client, stream)).State.LastSeq
 			check(s.call("STREAM.PURGE."+words[3], `{"seq":%d}`, last+1))
 		case "nats stream edit":
 			config := must(s.js().Stream(s.ctx, words[3])).CachedInfo().Config
