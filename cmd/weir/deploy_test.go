@@ -28,6 +28,9 @@ func TestExamplesStart(t *testing.T) {
 		t.Fatalf("examples %v: %v", examples, err)
 	}
 	for _, example := range examples {
+		if example == productionFile {
+			continue // it needs certificates, so production_test.go starts it
+		}
 		t.Run(filepath.Base(example), func(t *testing.T) {
 			text, err := os.ReadFile(example)
 			if err != nil {
