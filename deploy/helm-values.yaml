@@ -39,13 +39,14 @@ config:
   jetstream:
     enabled: true
     fileStore:
-      # The chart would allow streams the whole volume, which also holds the log and checkpoints. Change both sizes together.
+      # The chart would allow streams the whole volume, which also holds the log and checkpoints.
+      # Set both sizes before the first install. To enlarge the volumes of a running release, see docs/kubernetes.md.
       maxSize: 7Gi
       pvc:
         size: 10Gi
 
 podTemplate:
-  # An acknowledgement needs a majority, so no two servers may share a node.
+  # An acknowledgement needs a majority, so spread the servers over the nodes. With too few nodes, two servers still share one.
   topologySpreadConstraints:
     kubernetes.io/hostname:
       maxSkew: 1
