@@ -67,27 +67,27 @@ type timer struct {
 type timed interface{ timer() *timer }
 
 // timers is a heap from which any item can be removed, so that its size does not depend on how often deadlines change.
-type timers[T timed] []T
+type timers []timed
 
-func (h timers[T]) Len() int { return len(h) }
+func (h timers) Len() int { return len(h) }
 
-func (h timers[T]) Less(i, j int) bool {
+func (h timers) Less(i, j int) bool {
 	a, b := h[i].timer(), h[j].timer()
 	return a.at < b.at || a.at == b.at && a.order < b.order
 }
 
-func (h timers[T]) Swap(i, j int) {
+func (h timers) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
 	h[i].timer().index = i
 	h[j].timer().index = j
 }
 
-func (h *timers[T]) Push(item any) {
-	item.(T).timer().index = len(*h)
-	*h = append(*h, item.(T))
+func (h *timers) Push(item any) {
+	item.(timed).timer().index = len(*h)
+	*h = append(*h, item.(timed))
 }
 
-func (h *timers[T]) Pop() any {
+func (h *timers) Pop() any {
 	last := len(*h) - 1
 	item := (*h)[last]
 	*h = slices.Delete(*h, last, last+1)
@@ -95,7 +95,7 @@ func (h *timers[T]) Pop() any {
 }
 
 // set changes the deadline of an item; 0 removes it.
-func (h *timers[T]) set(item T, at int64, order uint64) {
+func (h *timers) set(item timed, at int64, order uint64) {
 	t := item.timer()
 	if t.at != 0 {
 		heap.Remove(h, t.index)
@@ -107,16 +107,16 @@ func (h *timers[T]) set(item T, at int64, order uint64) {
 }
 
 // next returns the earliest deadline, or 0.
-func (h timers[T]) next() int64 {
+func (h timers) next() int64 {
 	if len(h) == 0 {
 		return 0
 	}
 	return h[0].timer().at
 }
 
-func (h timers[T]) due(now int64) bool { return len(h) > 0 && h.next() <= now }
+func (h timers) due(now int64) bool { return len(h) > 0 && h.next() <= now }
 
-func (h timers[T]) first() T { return h[0] }
+func (h timers) first() timed { return h[0] }
 
 // removeAt removes an element of a queue by moving those on its shorter side. An empty queue keeps only a small array.
 func removeAt[T any](queue []T, i int) []T {

@@ -101,7 +101,7 @@ func (t *Table) setRemoval(l *lifetime, at int64) {
 // removeExpired frees the storage of as many expired messages as one Tick may.
 func (t *Table) removeExpired() {
 	for n := 0; n < timersMax && t.removalTimers.due(t.stream.Now()); n++ {
-		l := t.removalTimers.first()
+		l := t.removalTimers.first().(*lifetime)
 		t.setRemoval(l, 0)
 		if l.inFlight == 0 {
 			t.removeMessage(l.seq)

@@ -127,9 +127,9 @@ func (t *Table) Retained(f Filter) iter.Seq[RetainedInfo] {
 func (t *Table) matchRetained(f Filter) iter.Seq[*retained] {
 	return func(yield func(*retained) bool) {
 		more := true
-		visit := func(to []byte, r **retained) bool {
+		visit := func(to []byte, slot *uint32) bool {
 			if f.Pattern == "" || !Hidden(to, f.Pattern) {
-				more = yield(*r)
+				more = yield(t.retained.items[*slot])
 			}
 			return more
 		}

@@ -28,11 +28,11 @@ func (t *Table) makesRoom(m *Message) bool {
 	if !m.Retain || len(m.Payload) > 0 {
 		return false
 	}
-	r := t.byTopic.Get(m.Subject)
-	if r == nil {
+	slot := t.byTopic.Get(m.Subject)
+	if slot == nil {
 		return false
 	}
-	size, _ := t.stream.Size((*r).seq)
+	size, _ := t.stream.Size(t.retained.items[*slot].seq)
 	return len(m.Header) <= size+spareBytes
 }
 
@@ -46,7 +46,7 @@ func (t *Table) retain(subject string, m Queued) {
 }
 
 func (t *Table) indexRetained(r *retained, expires int64) {
-	t.byTopic.Put([]byte(r.subject), r)
+	t.byTopic.Put([]byte(r.subject), uint32(r.slot))
 	t.retainedTimers.set(r, expires, r.seq)
 	t.bytes += retainedBytes + 2*len(r.subject)
 	t.sum += r.hash()
@@ -54,8 +54,8 @@ func (t *Table) indexRetained(r *retained, expires int64) {
 
 // clearRetained removes the retained message of a topic, if it has one.
 func (t *Table) clearRetained(to []byte) {
-	if r := t.byTopic.Get(to); r != nil {
-		t.dropRetained(*r)
+	if slot := t.byTopic.Get(to); slot != nil {
+		t.dropRetained(t.retained.items[*slot])
 	}
 }
 
@@ -79,9 +79,9 @@ func (t *Table) dropRetained(r *retained) {
 
 // sendRetained queues the retained messages that a subscription matches, in the order of their topics.
 func (t *Table) sendRetained(sub *Subscription) {
-	send := func(to []byte, found **retained) bool {
+	send := func(to []byte, slot *uint32) bool {
 		t.work += cost.Visit
-		if r := *found; !Hidden(to, sub.Filter.Pattern) {
+		if r := t.retained.items[*slot]; !Hidden(to, sub.Filter.Pattern) {
 			if t.held[r.seq].holders == 1 { // one from before rules.MQTTKeyedOrder would hold up all that follows it
 				t.setKeys(r.seq, to, formerPublisher)
 			}

@@ -101,12 +101,12 @@ type Table struct {
 
 	byClientID map[string]*Session
 	routes     routes
-	byTopic    subject.Tree[*retained]
+	byTopic    subject.Tree // the slots of retained messages
 	// held has the stored messages by their sequences.
 	held           map[uint64]held
-	removalTimers  timers[*lifetime]
-	sessionTimers  timers[*Session]
-	retainedTimers timers[*retained]
+	removalTimers  timers // of *lifetime
+	sessionTimers  timers // of *Session
+	retainedTimers timers // of *retained
 	bytes, queued  int
 	// sum adds up the hashes of the sessions, of the retained messages and of the keys.
 	sum uint64
@@ -168,7 +168,7 @@ func (t *Table) Estimate(op *Op) cost.Work {
 			receivers += len(r.members)
 		}
 	case op.Kind == Subscribe && subject.HasWildcard(op.Filter.Pattern):
-		t.byTopic.Query([]byte(op.Filter.Pattern), func([]byte, **retained) bool {
+		t.byTopic.Query([]byte(op.Filter.Pattern), func([]byte, *uint32) bool {
 			receivers++
 			return cost.Of(receivers, cost.Wake) < cost.Slice
 		})
@@ -198,7 +198,7 @@ func (t *Table) Deadline() int64 {
 func (t *Table) Tick() cost.Work {
 	t.runDueTimers()
 	for n := 0; n < timersMax && t.retainedTimers.due(t.stream.Now()); n++ {
-		t.dropRetained(t.retainedTimers.first())
+		t.dropRetained(t.retainedTimers.first().(*retained))
 	}
 	if t.has(rules.MQTTExpiryFrees) {
 		t.removeExpired()
@@ -209,7 +209,7 @@ func (t *Table) Tick() cost.Work {
 // runDueTimers runs the timers of sessions, as many as the command may.
 func (t *Table) runDueTimers() {
 	for n := 0; n < timersMax && !t.spent() && t.sessionTimers.due(t.stream.Now()); n++ {
-		t.runTimers(t.sessionTimers.first())
+		t.runTimers(t.sessionTimers.first().(*Session))
 	}
 }
 

@@ -126,7 +126,7 @@ func (e *Estimator) BatchStartsEntry(batch BatchEstimate) bool {
 
 // ownSubjects holds the subjects of the first messages of a batch. They are stored by the time a later wildcard rollup searches the stream.
 type ownSubjects struct {
-	tree   subject.Tree[struct{}]
+	tree   subject.Tree // its values are not used
 	count  int
 	unread command.Members
 }
@@ -135,14 +135,14 @@ type ownSubjects struct {
 func (o *ownSubjects) read(e *Estimator, count int) {
 	for ; o.count < count; o.count++ {
 		to, _, _, _ := o.unread.Next()
-		o.tree.Put(e.storedSubject(to), struct{}{})
+		o.tree.Put(e.storedSubject(to), 0)
 	}
 }
 
 // chargeRollup deducts the visits that these subjects add to the rollup of a pattern.
 func (o *ownSubjects) chargeRollup(e *Estimator, pattern string, budget *int) {
 	matches := 0
-	if !o.tree.Step(subject.NewScan([]string{pattern}), budget, func([]byte, *struct{}) bool { matches++; return true }) {
+	if !o.tree.Step(subject.NewScan([]string{pattern}), budget, func([]byte, *uint32) bool { matches++; return true }) {
 		*budget = -1
 	}
 	if matches > 0 {

@@ -94,16 +94,20 @@ func (b *breadth) prune(at *shape) {
 }
 
 // Count makes the sublist, which must be empty, track the values that counts selects for Fits. Its answer for a value must not change.
-func (s *Sublist[V]) Count(counts func(V) bool) { s.counts = counts }
+func (s *Sublist[V]) Count(counts func(V) bool) {
+	s.trie.counts = func(value any) bool { return counts(value.(V)) }
+}
 
 // Fits reports whether another counted value of a valid pattern would stay within ShapeLevelsMax and BreadthMax.
-func (s *Sublist[V]) Fits(pattern string) bool {
-	b := &s.breadth
-	if s.count < BreadthMax && b.levels+len(pattern) <= ShapeLevelsMax {
+func (s *Sublist[V]) Fits(pattern string) bool { return s.trie.fits(pattern) }
+
+func (t *trie) fits(pattern string) bool {
+	b := &t.breadth
+	if t.count < BreadthMax && b.levels+len(pattern) <= ShapeLevelsMax {
 		return true
 	}
 	others := 0
-	if at := s.find(pattern); at != nil {
+	if at := t.find(pattern); at != nil {
 		others = at.counted
 	}
 	at := b.find(pattern)

@@ -59,7 +59,7 @@ func TestShapesBoundTheLevelsOfALookup(t *testing.T) {
 	for i, pattern := range patterns {
 		list.Remove(pattern, i)
 	}
-	if b := list.breadth; b.levels != 0 || b.sums[16] != 0 {
+	if b := list.trie.breadth; b.levels != 0 || b.sums[16] != 0 {
 		t.Errorf("%d levels and a sum of %d are left", b.levels, b.sums[16])
 	}
 }

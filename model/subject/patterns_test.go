@@ -55,17 +55,17 @@ func TestPatternsAgreeWithComparingEachPair(t *testing.T) {
 // TestScanFindsWhatAnyPatternMatches scans in steps of any size.
 func TestScanFindsWhatAnyPatternMatches(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var tree Tree[int]
+		var tree Tree
 		stored := rapid.SliceOfN(patternsOf("a", "b", "c", "ab"), 0, 60).Draw(t, "subjects")
 		for i, text := range stored {
-			tree.Put([]byte(text), i)
+			tree.Put([]byte(text), uint32(i))
 		}
 		list := rapid.SliceOfN(patternsOf("a", "b", "ab", "*"), 0, 12).Draw(t, "patterns")
 		found := map[string]bool{}
 		scan := NewScan(list)
 		for steps := 0; ; steps++ {
 			budget := rapid.IntRange(2, 20).Draw(t, "budget")
-			if tree.Step(scan, &budget, func(text []byte, _ *int) bool {
+			if tree.Step(scan, &budget, func(text []byte, _ *uint32) bool {
 				found[string(text)] = true
 				return true
 			}) {
@@ -85,10 +85,10 @@ func TestScanFindsWhatAnyPatternMatches(t *testing.T) {
 
 // TestScanCostsNoMoreThanTheSubjects uses patterns that would each need a full walk on their own.
 func TestScanCostsNoMoreThanTheSubjects(t *testing.T) {
-	var tree Tree[int]
+	var tree Tree
 	const subjects, patterns = 10_000, 5000
 	for i := range subjects {
-		tree.Put(fmt.Appendf(nil, "s.%d.%d", i%100, i), i)
+		tree.Put(fmt.Appendf(nil, "s.%d.%d", i%100, i), uint32(i))
 	}
 	var list []string
 	for i := range patterns {
@@ -97,7 +97,7 @@ func TestScanCostsNoMoreThanTheSubjects(t *testing.T) {
 	found := 0
 	const room = 10 * subjects
 	budget := room
-	if !tree.Step(NewScan(list), &budget, func([]byte, *int) bool { found++; return true }) || found != patterns {
+	if !tree.Step(NewScan(list), &budget, func([]byte, *uint32) bool { found++; return true }) || found != patterns {
 		t.Errorf("found %d of %d for %d", found, patterns, room-budget)
 	}
 }

@@ -9,12 +9,12 @@ import (
 
 // Query visits the subjects that match a pattern in ascending order until visit returns false. At worst it examines every subject with the
 // pattern's literal prefix; literal tokens after a wildcard let it skip ranges.
-func (t *Tree[V]) Query(pattern []byte, visit func(subject []byte, v *V) bool) {
+func (t *Tree) Query(pattern []byte, visit func(subject []byte, v *uint32) bool) {
 	t.QueryFrom(pattern, nil, visit)
 }
 
 // QueryFrom is like Query, starting at the first subject >= from.
-func (t *Tree[V]) QueryFrom(pattern, from []byte, visit func(subject []byte, v *V) bool) {
+func (t *Tree) QueryFrom(pattern, from []byte, visit func(subject []byte, v *uint32) bool) {
 	unbounded := math.MaxInt
 	t.query(pattern, from, &unbounded, visit)
 }

@@ -76,7 +76,7 @@ func literalAfterWildcard(pattern string) bool {
 
 // Step continues a scan and reports whether it is complete. It stops early if visit returns false or the budget runs out; each subject and
 // pattern examined costs about one unit. A subject may be visited once per matching pattern. visit must not modify the tree.
-func (t *Tree[V]) Step(s *Scan, budget *int, visit func(subject []byte, v *V) bool) (done bool) {
+func (t *Tree) Step(s *Scan, budget *int, visit func(subject []byte, v *uint32) bool) (done bool) {
 	for len(s.parts) > 0 {
 		part := &s.parts[0]
 		if len(part.unindexed) > 0 {
@@ -86,7 +86,7 @@ func (t *Tree[V]) Step(s *Scan, budget *int, visit func(subject []byte, v *V) bo
 		}
 		wanted := visit
 		if part.all != nil {
-			wanted = func(subject []byte, v *V) bool {
+			wanted = func(subject []byte, v *uint32) bool {
 				before := part.all.Steps
 				matches := part.all.Matches(subject)
 				*budget -= part.all.Steps - before
@@ -108,7 +108,7 @@ func (t *Tree[V]) Step(s *Scan, budget *int, visit func(subject []byte, v *V) bo
 }
 
 // query is QueryFrom with a budget. If it is not complete, it returns the subject at which to resume.
-func (t *Tree[V]) query(pattern, from []byte, budget *int, visit func(subject []byte, v *V) bool) (resume []byte, complete bool) {
+func (t *Tree) query(pattern, from []byte, budget *int, visit func(subject []byte, v *uint32) bool) (resume []byte, complete bool) {
 	*budget--
 	prefix := pattern[:LiteralPrefix(pattern)]
 	if len(prefix) == len(pattern) || !Valid(pattern) {

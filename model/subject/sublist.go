@@ -2,105 +2,47 @@ package subject
 
 import (
 	"bytes"
-	"maps"
 	"math"
 	"slices"
-
-	"weir/spec/assert"
 )
 
 // Sublist maps patterns to values and finds the values of all patterns that match a published subject. It is a trie of
 // tokens, so a lookup costs one map access per token for each partial match. The zero value is not usable; see
 // NewSublist. A Sublist is not safe for concurrent use, Match included, as it reuses scratch space; MatchWith is, as long as nothing is
 // inserted or removed.
-type Sublist[V comparable] struct {
-	root    *level[V]
-	count   int
-	version uint64
-	scratch Scratch[V]
-	// counts selects the values that breadth tracks; nil for none.
-	counts  func(V) bool
-	breadth breadth
+//
+// Values must not be nil interfaces, and should be pointers, since Insert may allocate for other types.
+//
+// The methods only add the type of the values to trie, and should stay that small. Go compiles them again in every package that can
+// reach a Sublist through fields. It would do so for each pointer type separately if V were declared comparable.
+type Sublist[V any] struct {
+	trie    trie
+	scratch Scratch
 }
 
 // Scratch is reusable working memory for lookups. The zero value is ready to use.
-type Scratch[V comparable] struct {
-	// frontier and next are the partial matches of the tokens read so far.
-	frontier, next []*level[V]
-}
-
-// level is a node of the trie. values belong to the pattern that ends here.
-type level[V comparable] struct {
-	parent *level[V]
-	// token leads from the parent to this level.
-	token string
-	// only is the sole literal child. It moves to literals when a second one is added, so that long chains need no map per token.
-	only     *level[V]
-	literals map[string]*level[V]
-	// star and tail are the children for "*" and ">".
-	star, tail *level[V]
-	values     values[V]
-	// counted is the number of values that Sublist.counts selects.
-	counted int
+type Scratch struct {
+	// frontier and next are the partial matches of the tokens read so far, and found are the complete matches.
+	frontier, next, found []*level
 }
 
 // NewSublist returns an empty sublist.
 func NewSublist[V comparable]() *Sublist[V] {
-	return &Sublist[V]{root: &level[V]{}}
+	return &Sublist[V]{trie: trie{root: &level{}}}
 }
 
 // Len returns the number of pairs of a pattern and a value.
-func (s *Sublist[V]) Len() int { return s.count }
+func (s *Sublist[V]) Len() int { return s.trie.count }
 
 // Version changes with each Insert and each Remove that took effect. Caches of results compare it.
-func (s *Sublist[V]) Version() uint64 { return s.version }
+func (s *Sublist[V]) Version() uint64 { return s.trie.version }
 
 // Insert adds the value to the pattern, which has to be Valid. The same pair may be inserted repeatedly and then counts
 // as often.
-func (s *Sublist[V]) Insert(pattern string, value V) {
-	assert.True(Valid(pattern), "pattern of a sublist is valid", uint64(len(pattern)))
-	at := s.root
-	for lo := 0; lo <= len(pattern); {
-		hi := TokenEnd(pattern, lo)
-		at = at.grow(pattern[lo:hi])
-		lo = hi + 1
-	}
-	at.values.add(value)
-	if s.counts != nil && s.counts(value) {
-		s.breadth.add(pattern, at.counted)
-		at.counted++
-	}
-	s.count++
-	s.version++
-}
-
-// find returns the level of a pattern, or nil.
-func (s *Sublist[V]) find(pattern string) *level[V] {
-	at := s.root
-	for lo := 0; at != nil && lo <= len(pattern); {
-		hi := TokenEnd(pattern, lo)
-		at = at.child(pattern[lo:hi])
-		lo = hi + 1
-	}
-	return at
-}
+func (s *Sublist[V]) Insert(pattern string, value V) { s.trie.insert(pattern, value) }
 
 // Remove deletes one occurrence of the pair and reports whether there was one. The order of the remaining values is preserved.
-func (s *Sublist[V]) Remove(pattern string, value V) bool {
-	at := s.find(pattern)
-	if at == nil || !at.values.remove(value) {
-		return false
-	}
-	if s.counts != nil && s.counts(value) {
-		at.counted--
-		s.breadth.remove(pattern, at.counted)
-	}
-	s.count--
-	s.version++
-	at.prune()
-	assert.True(s.count >= 0, "sublist count >= 0")
-	return true
-}
+func (s *Sublist[V]) Remove(pattern string, value V) bool { return s.trie.remove(pattern, value) }
 
 // Match appends to dst the values of all patterns that match the subject, in an order that depends only on the patterns
 // and on the order of insertion. A subject with an empty token matches nothing. Match allocates only when dst or the
@@ -133,184 +75,38 @@ func (s *Sublist[V]) MatchScope(subject []byte, dst []V, limit int) (values []V,
 }
 
 // MatchWith is MatchScope with scratch space of the caller. It only reads the sublist.
-func (s *Sublist[V]) MatchWith(scratch *Scratch[V], subject []byte, dst []V, limit int) (values []V, scope Scope) {
-	if len(subject) == 0 || hasEmptyToken(subject, 0) {
-		return dst, Scope{}
-	}
-	scope.Family = true
-	frontier, next := append(scratch.frontier[:0], s.root), scratch.next[:0]
-	for lo := 0; lo <= len(subject); {
-		if len(frontier) == 0 {
-			scope.Stem = lo
-			break
-		}
-		if scope.Forks += len(frontier) - 1; len(dst)+scope.Forks > limit {
-			break
-		}
-		hi := TokenEnd(subject, lo)
-		token := subject[lo:hi]
-		last := hi == len(subject)
-		for _, at := range frontier {
-			if at.tail != nil {
-				dst = at.tail.values.appendTo(dst, limit)
-			}
-			var literal *level[V]
-			if at.only != nil || at.literals != nil {
-				literal = at.literal(token)
-				scope.Family = scope.Family && !last
-			}
-			for _, child := range [2]*level[V]{at.star, literal} {
-				if child == nil {
-					continue
-				}
-				if last {
-					dst = child.values.appendTo(dst, limit)
-					continue
-				}
-				next = append(next, child)
-			}
-		}
-		frontier, next = next, frontier[:0]
-		lo = hi + 1
-	}
-	scratch.frontier, scratch.next = frontier[:0], next[:0]
-	if len(dst)+scope.Forks > limit {
-		return dst, Scope{Forks: scope.Forks, Partial: true}
-	}
-	return dst, scope
-}
-
-// HasMatch reports whether any pattern matches the subject.
-func (s *Sublist[V]) HasMatch(subject []byte) bool {
-	var room [8]V
-	return len(s.Match(subject, room[:0])) > 0
-}
-
-func (at *level[V]) child(token string) *level[V] {
-	switch token {
-	case "*":
-		return at.star
-	case ">":
-		return at.tail
-	default:
-		return at.literal([]byte(token))
-	}
-}
-
-// literal returns the child for a literal token, or nil.
-func (at *level[V]) literal(token []byte) *level[V] {
-	if at.only != nil && at.only.token == string(token) {
-		return at.only
-	}
-	return at.literals[string(token)]
-}
-
-// grow returns the child for a token, creating it if necessary.
-func (at *level[V]) grow(token string) *level[V] {
-	if child := at.child(token); child != nil {
-		return child
-	}
-	// The token is cloned so that a long pattern is not kept alive by one of its tokens.
-	child := &level[V]{parent: at, token: string([]byte(token))}
-	switch token {
-	case "*":
-		at.star = child
-	case ">":
-		at.tail = child
-	default:
-		at.addLiteral(child)
-	}
-	return child
-}
-
-func (at *level[V]) addLiteral(child *level[V]) {
-	if at.only == nil && at.literals == nil {
-		at.only = child
-		return
-	}
-	if at.literals == nil {
-		at.literals = map[string]*level[V]{at.only.token: at.only}
-		at.only = nil
-	}
-	at.literals[child.token] = child
-}
-
-// prune removes the level and its ancestors as long as they are empty.
-func (at *level[V]) prune() {
-	for at.parent != nil && at.values.len() == 0 && at.only == nil && at.literals == nil && at.star == nil && at.tail == nil {
-		parent := at.parent
-		switch at.token {
-		case "*":
-			parent.star = nil
-		case ">":
-			parent.tail = nil
-		default:
-			parent.dropLiteral(at)
-		}
-		at = parent
-	}
-}
-
-func (at *level[V]) dropLiteral(child *level[V]) {
-	if at.only == child {
-		at.only = nil
-		return
-	}
-	if delete(at.literals, child.token); len(at.literals) == 0 {
-		at.literals = nil
-	}
+func (s *Sublist[V]) MatchWith(scratch *Scratch, subject []byte, dst []V, limit int) (values []V, scope Scope) {
+	found, scope := s.trie.match(scratch, subject, limit-len(dst))
+	return appendValues(dst, found, limit), scope
 }
 
 // AppendOverlapping appends the values of all patterns that have a subject in common with a valid pattern, in no order. It also returns
 // the number of levels that it has visited.
 func (s *Sublist[V]) AppendOverlapping(dst []V, pattern []byte) (_ []V, visited int) {
-	dst = s.root.appendOverlapping(dst, pattern, &visited)
-	return dst, visited
-}
-
-// appendOverlapping is AppendOverlapping for the part of a pattern that follows this level, which may be nil.
-func (at *level[V]) appendOverlapping(dst []V, pattern []byte, visited *int) []V {
-	if at == nil {
-		return dst
-	}
-	*visited++
-	token, next, _ := bytes.Cut(pattern, []byte{separator})
-	if len(token) == 0 {
-		return at.values.appendTo(dst, math.MaxInt)
-	}
-	if at.tail != nil {
-		dst = at.tail.values.appendTo(dst, math.MaxInt)
-	}
-	descend := func(child *level[V]) {
-		dst = child.appendOverlapping(dst, next, visited)
-		if string(token) == ">" { // it may stand for further tokens, too
-			dst = child.appendOverlapping(dst, token, visited)
-		}
-	}
-	descend(at.star)
-	if !HasWildcard(token) {
-		descend(at.literal(token))
-		return dst
-	}
-	descend(at.only)
-	for _, child := range at.literals { // order-free: the contract says so
-		descend(child)
-	}
-	return dst
+	found := s.trie.root.appendOverlapping(s.scratch.found[:0], pattern, &visited)
+	s.scratch.found = found[:0]
+	return appendValues(dst, found, math.MaxInt), visited
 }
 
 // All returns every value, in an order that depends only on the patterns and the order of insertion.
 func (s *Sublist[V]) All() []V {
-	all := make([]V, 0, s.count)
-	for stack := []*level[V]{s.root}; len(stack) > 0; {
-		l := stack[len(stack)-1]
-		if stack = stack[:len(stack)-1]; l == nil {
-			continue
+	return appendValues(make([]V, 0, s.trie.count), s.trie.levels(), math.MaxInt)
+}
+
+// appendValues appends the values of levels to dst, and stops once that has more than limit.
+func appendValues[V any](dst []V, levels []*level, limit int) []V {
+	for _, at := range levels {
+		if len(at.values.list) > cap(dst)-len(dst) {
+			dst = slices.Grow(dst, max(min(at.values.len(), limit-len(dst)), 0))
 		}
-		all, stack = l.values.appendTo(all, math.MaxInt), append(stack, l.only, l.star, l.tail)
-		for _, token := range slices.Sorted(maps.Keys(l.literals)) {
-			stack = append(stack, l.literals[token])
+		for _, value := range at.values.list {
+			if len(dst) > limit {
+				return dst
+			}
+			if value != nil {
+				dst = append(dst, value.(V))
+			}
 		}
 	}
-	return all
+	return dst
 }

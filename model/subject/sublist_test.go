@@ -41,9 +41,6 @@ func TestSublistEqualsAListOfPairs(t *testing.T) {
 			}
 		}
 		got := list.Match([]byte(literal), nil)
-		if list.HasMatch([]byte(literal)) != (len(want) > 0) {
-			t.Fatalf("seed %d step %d: HasMatch(%q)", seed, step, literal)
-		}
 		slices.Sort(got)
 		slices.Sort(want)
 		if !slices.Equal(got, want) {
@@ -53,7 +50,7 @@ func TestSublistEqualsAListOfPairs(t *testing.T) {
 	for _, p := range naive {
 		list.Remove(p.pattern, p.value)
 	}
-	if root := list.root; root.only != nil || root.literals != nil || root.star != nil || root.tail != nil {
+	if root := list.trie.root; root.only != nil || root.literals != nil || root.star != nil || root.tail != nil {
 		t.Fatal("levels are left after all pairs were removed")
 	}
 	if list.Version() == version {
@@ -77,7 +74,7 @@ func TestVersionStaysWhenNothingChanges(t *testing.T) {
 func TestMatchDoesNotAllocate(t *testing.T) {
 	list := filled(1000)
 	subject, room := []byte("orders.77.new"), make([]int, 0, 16)
-	if n := testing.AllocsPerRun(100, func() { list.Match(subject, room); list.HasMatch(subject) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { list.Match(subject, room) }); n != 0 {
 		t.Fatalf("%v allocations", n)
 	}
 }

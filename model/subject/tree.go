@@ -14,54 +14,53 @@ const (
 	pageTextMax = 16 << 10
 )
 
-// Tree is an ordered map from literal subjects to values: a B+ tree whose pages share key prefixes, so that millions of
+// Tree is an ordered map from literal subjects to numbers: a B+ tree whose pages share key prefixes, so that millions of
 // subjects cost few bytes each and no pointer. The order is that of bytes. The zero value is an empty tree. A Tree is
 // not safe for concurrent use.
 //
 // Pointers to values are valid until the next Put or Delete. Subjects passed to visits are valid during the visit only.
 // The tree must not be changed during a visit: stop, change, and resume from the subject after the last one seen.
-type Tree[V any] struct {
-	root  *branch[V]
+//
+// To store more than a number, store an index into a table. Tree is not generic, because Go compiles all methods of a generic type again
+// in every package that can reach the type through fields, which for this one is most of the server and the simulator.
+type Tree struct {
+	root  *page // a branch, or nil if the tree is empty
 	count int
 	// path is scratch space for updates: the branches from the root to a leaf.
-	path []step[V]
-}
-
-// branch is an inner node. The key of a child is a lower bound of the child's keys. Exactly one of below and leaves is used, the same
-// throughout a level. The key of the first child equals the branch's own key in its parent, and is empty at the root.
-type branch[V any] struct {
-	below  page[*branch[V]]
-	leaves page[*page[V]]
+	path []step
 }
 
 // step is a branch on a path, with the position of the child taken.
-type step[V any] struct {
-	at    *branch[V]
+type step struct {
+	at    *page
 	child int
 }
 
 // Len returns the number of subjects.
-func (t *Tree[V]) Len() int { return t.count }
+func (t *Tree) Len() int { return t.count }
 
 // Get returns the value of the subject, nil when it has none.
-func (t *Tree[V]) Get(subject []byte) *V {
-	leaf := t.leaf(subject)
-	if leaf == nil {
+func (t *Tree) Get(subject []byte) *uint32 {
+	if t.root == nil {
 		return nil
 	}
-	i, ok := leaf.search(subject)
+	at := t.root
+	for at.isBranch() {
+		at = at.children[at.childOf(subject)]
+	}
+	i, ok := at.search(subject)
 	if !ok {
 		return nil
 	}
-	return &leaf.values[i]
+	return &at.values[i]
 }
 
 // Put sets the value of the subject, which must not be empty, and returns where the tree keeps it.
-func (t *Tree[V]) Put(subject []byte, value V) *V {
+func (t *Tree) Put(subject []byte, value uint32) *uint32 {
 	assert.True(len(subject) > 0, "subject of a tree is not empty")
 	if t.root == nil {
-		t.root = &branch[V]{}
-		t.root.leaves.insert(0, nil, &page[V]{})
+		t.root = &page{}
+		t.root.insertChild(0, nil, &page{})
 	}
 	leaf := t.descend(subject)
 	i, ok := leaf.search(subject)
@@ -69,7 +68,7 @@ func (t *Tree[V]) Put(subject []byte, value V) *V {
 		leaf.values[i] = value
 		return &leaf.values[i]
 	}
-	leaf.insert(i, subject, value)
+	leaf.insertValue(i, subject, value)
 	t.count++
 	if leaf.overfull() {
 		t.split(leaf, i)
@@ -79,7 +78,7 @@ func (t *Tree[V]) Put(subject []byte, value V) *V {
 }
 
 // Delete removes the subject and reports whether it was there.
-func (t *Tree[V]) Delete(subject []byte) bool {
+func (t *Tree) Delete(subject []byte) bool {
 	if t.root == nil {
 		return false
 	}
@@ -99,34 +98,20 @@ func (t *Tree[V]) Delete(subject []byte) bool {
 	return true
 }
 
-// leaf returns the leaf whose range covers the subject.
-func (t *Tree[V]) leaf(subject []byte) *page[V] {
-	if t.root == nil {
-		return nil
-	}
-	at := t.root
-	for at.below.len() > 0 {
-		at = at.below.values[childOf(&at.below, subject)]
-	}
-	return at.leaves.values[childOf(&at.leaves, subject)]
-}
-
-// descend is like leaf, and records the path.
-func (t *Tree[V]) descend(subject []byte) *page[V] {
+// descend returns the leaf whose range covers the subject, and records the path to it.
+func (t *Tree) descend(subject []byte) *page {
 	t.path = t.path[:0]
 	at := t.root
-	for at.below.len() > 0 {
-		i := childOf(&at.below, subject)
-		t.path = append(t.path, step[V]{at, i})
-		at = at.below.values[i]
+	for at.isBranch() {
+		i := at.childOf(subject)
+		t.path = append(t.path, step{at, i})
+		at = at.children[i]
 	}
-	i := childOf(&at.leaves, subject)
-	t.path = append(t.path, step[V]{at, i})
-	return at.leaves.values[i]
+	return at
 }
 
 // childOf returns the position of the child that covers the subject.
-func childOf[T any](p *page[T], subject []byte) int {
+func (p *page) childOf(subject []byte) int {
 	i, ok := p.search(subject)
 	if ok || i == 0 {
 		return i
@@ -134,13 +119,13 @@ func childOf[T any](p *page[T], subject []byte) int {
 	return i - 1
 }
 
-func (p *page[T]) overfull() bool {
+func (p *page) overfull() bool {
 	return p.len() > 1 && (p.len() > pageMax || len(p.text) > pageTextMax)
 }
 
 // cutAt returns where to split an overfull page after an insertion at i. Subjects that arrive in ascending order leave
 // full pages behind.
-func (p *page[T]) cutAt(i int) int {
+func (p *page) cutAt(i int) int {
 	if i == p.len()-1 {
 		return i
 	}
@@ -149,124 +134,85 @@ func (p *page[T]) cutAt(i int) int {
 
 // split divides the leaf at the end of path, in which position i was filled last, and then every branch above that
 // became overfull.
-func (t *Tree[V]) split(leaf *page[V], i int) {
-	right, separator := splitPage(leaf, i)
-	last := t.path[len(t.path)-1]
-	last.at.leaves.insert(last.child+1, shortest(leaf, separator), right)
-	for depth := len(t.path) - 1; depth >= 0; depth-- {
-		s := t.path[depth]
-		twin := &branch[V]{}
-		switch {
-		case s.at.leaves.overfull():
-			var half *page[*page[V]]
-			half, separator = splitPage(&s.at.leaves, s.child+1)
-			twin.leaves = *half
-		case s.at.below.overfull():
-			var half *page[*branch[V]]
-			half, separator = splitPage(&s.at.below, s.child+1)
-			twin.below = *half
-		default:
+func (t *Tree) split(leaf *page, i int) {
+	right, separator := leaf.split(i)
+	separator = leaf.shortest(separator)
+	for _, s := range slices.Backward(t.path) {
+		s.at.insertChild(s.child+1, separator, right)
+		if !s.at.overfull() {
 			return
 		}
-		if depth > 0 {
-			parent := t.path[depth-1]
-			parent.at.below.insert(parent.child+1, separator, twin)
-			continue
-		}
-		t.root = &branch[V]{}
-		t.root.below.insert(0, nil, s.at)
-		t.root.below.insert(1, separator, twin)
+		right, separator = s.at.split(s.child + 1)
 	}
+
+	// The root has split, so the tree grows by a level.
+	left := t.root
+	t.root = &page{}
+	t.root.insertChild(0, nil, left)
+	t.root.insertChild(1, separator, right)
 }
 
-// splitPage moves the upper entries of p to a new page and returns it with its first key.
-func splitPage[T any](p *page[T], inserted int) (right *page[T], first []byte) {
+// split moves the upper entries of p to a new page and returns it with its first key.
+func (p *page) split(inserted int) (right *page, first []byte) {
 	cut := p.cutAt(inserted)
 	assert.True(cut > 0, "a split leaves something on the left", uint64(p.len()))
 	upper := p.part(cut, p.len())
-	p.copyFrom(p, 0, cut)
+	*p = p.part(0, cut)
 	return &upper, upper.appendKey(nil, 0)
 }
 
 // shortest returns the shortest prefix of the key that is above all keys of the page, which are below the key.
-func shortest[T any](p *page[T], key []byte) []byte {
+func (p *page) shortest(key []byte) []byte {
 	shared := commonPrefix(p.appendKey(nil, p.len()-1), key)
 	return slices.Clip(key[:shared+1])
 }
 
-// rebalance restores the tree after a removal from the leaf at the end of path. It deletes empty nodes and merges small siblings.
-func (t *Tree[V]) rebalance() {
+// rebalance restores the tree after a removal from the leaf at the end of path. It deletes empty pages and merges small siblings.
+func (t *Tree) rebalance() {
 	depth := len(t.path) - 1
-	last := t.path[depth]
-	lost := false
-	if last.at.leaves.values[last.child].len() > 0 {
-		lost = mergeLeaves(&last.at.leaves, last.child)
-	} else {
+	if last := t.path[depth]; last.at.children[last.child].len() == 0 {
 		for t.path[depth].at.len() == 1 {
 			depth--
 			assert.True(depth >= 0, "a tree with subjects has a leaf that is not empty", uint64(t.count))
 		}
 		t.path[depth].at.drop(t.path[depth].child)
-		lost = true
+		depth--
 	}
-	for depth--; lost && depth >= 0; depth-- {
-		lost = mergeBranches(&t.path[depth].at.below, t.path[depth].child)
+
+	// A merge takes a child from a branch, which may then be small enough to merge in turn.
+	for depth >= 0 && t.path[depth].at.merge(t.path[depth].child) {
+		depth--
 	}
-	for t.root.below.len() == 1 {
-		t.root = t.root.below.values[0]
+
+	for t.root.len() == 1 && t.root.children[0].isBranch() {
+		t.root = t.root.children[0]
 	}
 }
 
-func (at *branch[V]) len() int { return at.below.len() + at.leaves.len() }
-
 // drop removes child i. A child that becomes the first takes over the lower bound, and so does its own first child on every level.
-func (at *branch[V]) drop(i int) {
-	var bound []byte
-	if at.below.len() > 0 {
-		bound = at.below.appendKey(nil, i)
-		at.below.remove(i)
-	} else {
-		bound = at.leaves.appendKey(nil, i)
-		at.leaves.remove(i)
-	}
+func (p *page) drop(i int) {
+	bound := p.appendKey(nil, i)
+	p.remove(i)
 	if i > 0 {
 		return
 	}
-	for ; at.below.len() > 0; at = at.below.values[0] {
-		setFirstKey(&at.below, bound)
+	for at := p; at.isBranch(); at = at.children[0] {
+		first := at.children[0]
+		at.remove(0)
+		at.insertChild(0, bound, first)
 	}
-	setFirstKey(&at.leaves, bound)
 }
 
-// setFirstKey replaces the first key of a branch's page with a lower one.
-func setFirstKey[T any](p *page[T], key []byte) {
-	value := p.values[0]
-	p.remove(0)
-	p.insert(0, key, value)
-}
-
-// mergeLeaves joins child i with a neighbour when both are small and reports whether it did.
-func mergeLeaves[V any](parent *page[*page[V]], i int) bool {
-	for left := max(i-1, 0); left <= i && left+1 < parent.len(); left++ {
-		a, b := parent.values[left], parent.values[left+1]
-		if a.len()+b.len() <= mergeMax && len(a.text)+len(b.text) <= pageTextMax/2 {
+// merge joins child i with a neighbour when both are small, and reports whether it did. Branches keep their keys, as the first key of
+// the right one is its lower bound.
+func (p *page) merge(i int) bool {
+	for left := max(i-1, 0); left <= i && left+1 < p.len(); left++ {
+		a, b := p.children[left], p.children[left+1]
+		fewKeys := a.len()+b.len() <= mergeMax
+		littleText := a.isBranch() || len(a.text)+len(b.text) <= pageTextMax/2
+		if fewKeys && littleText {
 			a.join(b)
-			parent.remove(left + 1)
-			return true
-		}
-	}
-	return false
-}
-
-// mergeBranches is mergeLeaves for branches. Joining keeps their keys, as the first key of the right one is its lower
-// bound.
-func mergeBranches[V any](parent *page[*branch[V]], i int) bool {
-	for left := max(i-1, 0); left <= i && left+1 < parent.len(); left++ {
-		a, b := parent.values[left], parent.values[left+1]
-		if a.len()+b.len() <= mergeMax {
-			a.below.join(&b.below)
-			a.leaves.join(&b.leaves)
-			parent.remove(left + 1)
+			p.remove(left + 1)
 			return true
 		}
 	}
@@ -275,36 +221,27 @@ func mergeBranches[V any](parent *page[*branch[V]], i int) bool {
 
 // seek returns the leaf with the smallest subject >= from and its position there, nil when there is none. The result is
 // valid until the tree changes.
-func (t *Tree[V]) seek(from []byte) (*page[V], int) {
+func (t *Tree) seek(from []byte) (*page, int) {
 	if t.root == nil {
 		return nil, 0
 	}
 	at := t.root
-	// beside is the deepest branch on the path that has a further child, at position next.
-	var beside *branch[V]
-	next := 0
-	for at.below.len() > 0 {
-		i := childOf(&at.below, from)
-		if i+1 < at.below.len() {
-			beside, next = at, i+1
+	// next is the nearest page to the right of the path.
+	var next *page
+	for at.isBranch() {
+		i := at.childOf(from)
+		if i+1 < at.len() {
+			next = at.children[i+1]
 		}
-		at = at.below.values[i]
+		at = at.children[i]
 	}
-	i := childOf(&at.leaves, from)
-	leaf := at.leaves.values[i]
-	if k, _ := leaf.search(from); k < leaf.len() {
-		return leaf, k
+	if i, _ := at.search(from); i < at.len() {
+		return at, i
 	}
+
 	// Everything in this leaf is smaller, so the answer is the first subject of the next leaf.
-	if i+1 < at.leaves.len() {
-		return at.leaves.values[i+1], 0
+	for next != nil && next.isBranch() {
+		next = next.children[0]
 	}
-	if beside == nil {
-		return nil, 0
-	}
-	at = beside.below.values[next]
-	for at.below.len() > 0 {
-		at = at.below.values[0]
-	}
-	return at.leaves.values[0], 0
+	return next, 0
 }

@@ -14,10 +14,10 @@ import (
 // naiveTree is a sorted list of subjects and a map of their values.
 type naiveTree struct {
 	subjects []string
-	values   map[string]int
+	values   map[string]uint32
 }
 
-func (n *naiveTree) put(subject string, v int) {
+func (n *naiveTree) put(subject string, v uint32) {
 	if _, ok := n.values[subject]; !ok {
 		i := sort.SearchStrings(n.subjects, subject)
 		n.subjects = slices.Insert(n.subjects, i, subject)
@@ -44,47 +44,37 @@ func (n *naiveTree) query(pattern, from string) (found []string) {
 	return found
 }
 
-// verify checks the invariants that branch states, and the order of all keys.
-func verify[V any](t *testing.T, tree *Tree[V]) {
+// verify checks the invariants that page states, and the order of all keys.
+func verify(t *testing.T, tree *Tree) {
 	t.Helper()
 	if tree.root == nil {
 		return
 	}
-	type bounded struct {
-		at    *branch[V]
-		lower []byte
-	}
-	depths := map[int]bool{}
-	layer := []bounded{{tree.root, nil}}
-	for depth := 0; len(layer) > 0; depth++ {
-		var next []bounded
-		for _, b := range layer {
-			if (b.at.below.len() > 0) == (b.at.leaves.len() > 0) {
-				t.Fatalf("a branch has %d branches and %d leaves", b.at.below.len(), b.at.leaves.len())
-			}
-			checkBranchKeys(t, &b.at.below, b.lower)
-			checkBranchKeys(t, &b.at.leaves, b.lower)
-			for i := range b.at.below.len() {
-				next = append(next, bounded{b.at.below.values[i], b.at.below.appendKey(nil, i)})
-			}
-			for i, leaf := range b.at.leaves.values {
-				depths[depth] = true
-				if leaf.len() == 0 {
-					t.Fatal("a leaf is empty")
-				}
-				if first := leaf.appendKey(nil, 0); bytes.Compare(first, b.at.leaves.appendKey(nil, i)) < 0 {
-					t.Fatalf("leaf begins with %q below its separator", first)
-				}
-			}
+	leafDepths := map[int]bool{}
+	var check func(p *page, lower []byte, depth int)
+	check = func(p *page, lower []byte, depth int) {
+		if p.len() == 0 || len(p.values)+len(p.children) != p.len() || len(p.values) > 0 == p.isBranch() {
+			t.Fatalf("a page has %d keys, %d values and %d children", p.len(), len(p.values), len(p.children))
 		}
-		layer = next
+		if p.isBranch() {
+			checkBranchKeys(t, p, lower)
+			for i, child := range p.children {
+				check(child, p.appendKey(nil, i), depth+1)
+			}
+			return
+		}
+		leafDepths[depth] = true
+		if first := p.appendKey(nil, 0); bytes.Compare(first, lower) < 0 {
+			t.Fatalf("leaf begins with %q below its separator", first)
+		}
 	}
-	if len(depths) != 1 {
-		t.Fatalf("leaves on levels %v", depths)
+	check(tree.root, nil, 0)
+	if len(leafDepths) != 1 || leafDepths[0] {
+		t.Fatalf("leaves on levels %v", leafDepths)
 	}
 }
 
-func checkBranchKeys[T any](t *testing.T, p *page[T], lower []byte) {
+func checkBranchKeys(t *testing.T, p *page, lower []byte) {
 	t.Helper()
 	for i := range p.len() {
 		key := p.appendKey(nil, i)
@@ -107,9 +97,9 @@ func TestTreeEqualsASortedList(t *testing.T) {
 	for _, growing := range []int{80, 50, 20} {
 		seed := int64(growing)
 		r := rand.New(rand.NewSource(seed))
-		var tree Tree[int]
-		naive := naiveTree{values: map[string]int{}}
-		for step := range 12_000 {
+		var tree Tree
+		naive := naiveTree{values: map[string]uint32{}}
+		for step := range uint32(12_000) {
 			s := randomSubject(r, tokens)
 			if r.Intn(2) == 0 && len(naive.subjects) > 0 {
 				s = naive.subjects[r.Intn(len(naive.subjects))]
@@ -145,11 +135,11 @@ func TestTreeEqualsASortedList(t *testing.T) {
 	}
 }
 
-func checkQuery(t *testing.T, tree *Tree[int], naive *naiveTree, pattern, from string) {
+func checkQuery(t *testing.T, tree *Tree, naive *naiveTree, pattern, from string) {
 	t.Helper()
 	want := naive.query(pattern, from)
 	var got []string
-	tree.QueryFrom([]byte(pattern), []byte(from), func(subject []byte, v *int) bool {
+	tree.QueryFrom([]byte(pattern), []byte(from), func(subject []byte, v *uint32) bool {
 		got = append(got, fmt.Sprint(string(subject), "=", *v))
 		return true
 	})
@@ -160,7 +150,7 @@ func checkQuery(t *testing.T, tree *Tree[int], naive *naiveTree, pattern, from s
 	paged, next := 0, []byte(from)
 	for found := true; found && paged < 50; {
 		found = false
-		tree.QueryFrom([]byte(pattern), next, func(subject []byte, v *int) bool {
+		tree.QueryFrom([]byte(pattern), next, func(subject []byte, v *uint32) bool {
 			if fmt.Sprint(string(subject), "=", *v) != want[paged] {
 				t.Fatalf("page %d of %q is %q, want %q", paged, pattern, subject, want[paged])
 			}
@@ -176,9 +166,9 @@ func checkQuery(t *testing.T, tree *Tree[int], naive *naiveTree, pattern, from s
 
 func TestTreeOfLongSubjects(t *testing.T) {
 	r := rand.New(rand.NewSource(1))
-	var tree Tree[int]
-	naive := naiveTree{values: map[string]int{}}
-	for i := range 400 {
+	var tree Tree
+	naive := naiveTree{values: map[string]uint32{}}
+	for i := range uint32(400) {
 		s := strings.Repeat("long.", r.Intn(2000)) + fmt.Sprint(i)
 		tree.Put([]byte(s), i)
 		naive.put(s, i)
@@ -194,7 +184,7 @@ func TestTreeOfLongSubjects(t *testing.T) {
 }
 
 func TestQuerySkipsWhatCannotMatch(t *testing.T) {
-	var tree Tree[int]
+	var tree Tree
 	for i := range 100 {
 		for j := range 500 {
 			tree.Put(fmt.Appendf(nil, "s.%03d.%03d", i, j), 0)
@@ -203,7 +193,7 @@ func TestQuerySkipsWhatCannotMatch(t *testing.T) {
 	seen := 0
 	allocated := testing.AllocsPerRun(10, func() {
 		seen = 0
-		tree.Query([]byte("s.*.499"), func(_ []byte, _ *int) bool {
+		tree.Query([]byte("s.*.499"), func(_ []byte, _ *uint32) bool {
 			seen++
 			return true
 		})
@@ -219,7 +209,7 @@ func TestTreeTakesFewBytesPerSubject(t *testing.T) {
 		var before, after runtime.MemStats
 		runtime.GC()
 		runtime.ReadMemStats(&before)
-		var tree Tree[uint32]
+		var tree Tree
 		var buf []byte
 		for i := range n {
 			buf = fmt.Appendf(buf[:0], "$KV.bucket.user.%08d", order(i))
@@ -239,7 +229,7 @@ func TestTreeTakesFewBytesPerSubject(t *testing.T) {
 }
 
 func BenchmarkTreeGetOfMillion(b *testing.B) {
-	var tree Tree[uint32]
+	var tree Tree
 	keys := make([][]byte, 1<<20)
 	for i := range keys {
 		keys[i] = fmt.Appendf(nil, "$KV.bucket.user.%08d", i)
@@ -256,18 +246,18 @@ func BenchmarkTreeGetOfMillion(b *testing.B) {
 func TestTreeKeepsSubjectsBelowAnEmptiedBranch(t *testing.T) {
 	const branchKeys = pageMax * pageMax // ascending keys fill their pages
 	key := func(i int) []byte { return fmt.Appendf(nil, "k.%06d", i) }
-	var tree Tree[int]
+	var tree Tree
 	for i := range 3 * branchKeys {
-		tree.Put(key(i), i)
+		tree.Put(key(i), uint32(i))
 	}
 	for i := range branchKeys {
 		tree.Delete(key(i))
 	}
 	for i := range branchKeys {
-		tree.Put(key(i), i)
+		tree.Put(key(i), uint32(i))
 	}
 	for i := range 3 * branchKeys {
-		if got := tree.Get(key(i)); got == nil || *got != i {
+		if got := tree.Get(key(i)); got == nil || *got != uint32(i) {
 			t.Fatalf("%s is lost", key(i))
 		}
 	}

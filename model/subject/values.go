@@ -7,27 +7,26 @@ const indexedMin = 64
 
 // values holds the values of one pattern in insertion order. Removal takes amortized constant time: it leaves a gap, and the list is
 // compacted once half of it is gaps.
-type values[V comparable] struct {
-	list  []V
-	index *index[V] // nil if there are few values, or duplicates
+type values struct {
+	list  []any  // nil in a gap
+	index *index // nil if there are few values, or duplicates
 }
 
 // index locates the values of a long list.
-type index[V comparable] struct {
-	at   map[V]int
-	gap  []bool // marks removed elements
+type index struct {
+	at   map[any]int
 	gaps int
 }
 
 // len returns the number of values.
-func (vs *values[V]) len() int {
+func (vs *values) len() int {
 	if vs.index == nil {
 		return len(vs.list)
 	}
 	return len(vs.list) - vs.index.gaps
 }
 
-func (vs *values[V]) add(value V) {
+func (vs *values) add(value any) {
 	vs.list = append(vs.list, value)
 	if vs.index == nil {
 		if len(vs.list)&(len(vs.list)-1) == 0 { // only at powers of two, so that a list with duplicates is not rescanned on each insertion
@@ -41,26 +40,25 @@ func (vs *values[V]) add(value V) {
 		return
 	}
 	vs.index.at[value] = len(vs.list) - 1
-	vs.index.gap = append(vs.index.gap, false)
 }
 
 // build creates the index if the list is long and has no duplicates.
-func (vs *values[V]) build() {
+func (vs *values) build() {
 	vs.index = nil
 	if len(vs.list) < indexedMin {
 		return
 	}
-	at := make(map[V]int, len(vs.list))
+	at := make(map[any]int, len(vs.list))
 	for i, value := range vs.list {
 		at[value] = i
 	}
 	if len(at) == len(vs.list) {
-		vs.index = &index[V]{at: at, gap: make([]bool, len(vs.list))}
+		vs.index = &index{at: at}
 	}
 }
 
 // remove deletes the first occurrence and reports whether there was one.
-func (vs *values[V]) remove(value V) bool {
+func (vs *values) remove(value any) bool {
 	if vs.index == nil {
 		for i, v := range vs.list {
 			if v == value {
@@ -78,8 +76,7 @@ func (vs *values[V]) remove(value V) bool {
 		return false
 	}
 	delete(vs.index.at, value)
-	clear(vs.list[i : i+1])
-	vs.index.gap[i] = true
+	vs.list[i] = nil
 	if vs.index.gaps++; 2*vs.index.gaps > len(vs.list) {
 		vs.compact()
 		vs.build()
@@ -88,28 +85,6 @@ func (vs *values[V]) remove(value V) bool {
 }
 
 // compact closes the gaps, which invalidates the index.
-func (vs *values[V]) compact() {
-	n := 0
-	for i, value := range vs.list {
-		if i >= len(vs.index.gap) || !vs.index.gap[i] {
-			vs.list[n] = value
-			n++
-		}
-	}
-	clear(vs.list[n:])
-	vs.list = vs.list[:n]
-}
-
-// appendTo appends the values to dst, and stops once that has more than limit.
-func (vs *values[V]) appendTo(dst []V, limit int) []V {
-	if len(vs.list) <= limit-len(dst) && (vs.index == nil || vs.index.gaps == 0) {
-		return append(dst, vs.list...)
-	}
-	dst = slices.Grow(dst, max(min(vs.len(), limit-len(dst)), 0))
-	for i := 0; i < len(vs.list) && len(dst) <= limit; i++ {
-		if vs.index == nil || !vs.index.gap[i] {
-			dst = append(dst, vs.list[i])
-		}
-	}
-	return dst
+func (vs *values) compact() {
+	vs.list = slices.DeleteFunc(vs.list, func(value any) bool { return value == nil })
 }

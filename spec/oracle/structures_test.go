@@ -97,9 +97,9 @@ func compareSeqs(d *dice, set *seqset.Set, has []bool) {
 
 func TestSubjectTreesAgreeWithOracle(t *testing.T) {
 	forSeeds(t, 1000, func(d *dice) {
-		var tree subject.Tree[int]
-		values := map[string]int{}
-		for step := range 12 {
+		var tree subject.Tree
+		values := map[string]uint32{}
+		for step := range uint32(12) {
 			first, stride, add := d.IntN(3000), pick(d, 1, 1, 7919), step%4 < 2
 			for i := range pick(d, 100, 7000, 9000) {
 				n := (first + i*stride) % 10_000
@@ -113,9 +113,9 @@ func TestSubjectTreesAgreeWithOracle(t *testing.T) {
 			}
 			pattern := pick(d, ">", "3.>", "*.17.*", "*.*.5", "*.*")
 			var order []string
-			got, want := map[string]int{}, maps.Clone(values)
-			maps.DeleteFunc(want, func(name string, _ int) bool { return !subject.Matches(name, pattern) })
-			tree.Query([]byte(pattern), func(name []byte, v *int) bool {
+			got, want := map[string]uint32{}, maps.Clone(values)
+			maps.DeleteFunc(want, func(name string, _ uint32) bool { return !subject.Matches(name, pattern) })
+			tree.Query([]byte(pattern), func(name []byte, v *uint32) bool {
 				order, got[string(name)] = append(order, string(name)), *v
 				return true
 			})

@@ -15,7 +15,7 @@ type Finder struct {
 	// subjects and families are direct-mapped, as in the cache of a table.
 	subjects [findingSlots]finding
 	families [familySlots]finding
-	scratch  subject.Scratch[*Sub]
+	scratch  subject.Scratch
 	matched  []*Sub
 	long     finding // of the last subject that is too long to be remembered
 }

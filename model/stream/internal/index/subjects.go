@@ -23,7 +23,7 @@ type subjectRow struct {
 //
 // Callers must not keep the sets that they are given while messages are added.
 type Subjects struct {
-	index subject.Tree[uint32]
+	index subject.Tree
 	// The row of an ID is chunks[id/subjectChunk][id%subjectChunk]. The first chunk grows as needed, because most streams have
 	// few subjects.
 	chunks [][]subjectRow
@@ -199,7 +199,7 @@ func (t *Subjects) removeAll(r *removal) {
 // reindex replaces the tree with one that has no garbage.
 func (t *Subjects) reindex() {
 	ids := t.IDs()
-	t.index, t.unindexed = subject.Tree[uint32]{}, t.stale.Clone()
+	t.index, t.unindexed = subject.Tree{}, t.stale.Clone()
 	t.unindexed.Subtract(&ids)
 	for id, ok := ids.First(); ok; id, ok = ids.Next(id + 1) {
 		t.index.Put([]byte(t.Text(uint32(id))), uint32(id))
