@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"weir/disk/msgstore"
+	"weir/node/event"
 	"weir/node/internal/limits"
 	"weir/node/multiraft/internal/fetch"
 	"weir/spec/ident"
@@ -54,15 +55,18 @@ func (gs *Groups) MessageView(g *Group) (view *msgstore.View, blocks []msgstore.
 // errReplaced is returned for reads while this server has no complete replica of the stream.
 var errReplaced = errors.New("the replica of the stream on this server is being replaced")
 
-// fetchEnv adapts Groups to fetch.Env.
-type fetchEnv struct{ *Groups }
+// fetchEnv adapts Groups to fetch.Env. Like the other adapters it does not embed Groups, because the compiler would generate two
+// wrappers for each of its methods.
+type fetchEnv struct{ gs *Groups }
+
+func (e fetchEnv) Ticket() event.Ticket { return e.gs.Ticket() }
 
 func (e fetchEnv) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
-	g := e.byID[id]
+	g := e.gs.byID[id]
 	switch {
 	case g == nil: // the stream has been deleted
 		return msgstore.Loc{}, fetch.ErrGone
-	case g.Index == nil || e.snapshots.Installing(id):
+	case g.Index == nil || e.gs.snapshots.Installing(id):
 		return msgstore.Loc{}, errReplaced
 	}
 	loc, ok := g.Index.Lookup(seq)
@@ -72,8 +76,8 @@ func (e fetchEnv) Locate(id ident.Group, seq uint64) (msgstore.Loc, error) {
 	return loc, nil
 }
 
-func (e fetchEnv) Succeeded(id ident.Group) { e.repairs.ReadSucceeded(id) }
+func (e fetchEnv) Succeeded(id ident.Group) { e.gs.repairs.ReadSucceeded(id) }
 
 func (e fetchEnv) Failed(id ident.Group, seq uint64, err error) {
-	e.repairs.ReadFailed(id, fmt.Sprintf("Message %d", seq), err)
+	e.gs.repairs.ReadFailed(id, fmt.Sprintf("Message %d", seq), err)
 }

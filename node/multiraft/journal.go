@@ -23,12 +23,19 @@ func (gs *Groups) Dropping(id ident.Group) bool { return gs.journal.Dropping(id)
 // Ticket returns a new ticket for a storage operation.
 func (gs *Groups) Ticket() event.Ticket { return gs.journal.Ticket() }
 
+// Dirty has a replica flushed that a completed append has unblocked.
+func (gs *Groups) Dirty(r *replica.Replica) {
+	if g := gs.byID[r.Group()]; g != nil {
+		gs.proposer.markDirty(g)
+	}
+}
+
 // journalEnv lets the groups react to the state of the log.
-type journalEnv struct{ *Groups }
+type journalEnv struct{ gs *Groups }
 
 // Failed stops all proposals. The applied state stays readable.
 func (e journalEnv) Failed(err error) {
-	for _, g := range e.running {
+	for _, g := range e.gs.running {
 		g.Replica.Fail(err)
 	}
 }
@@ -36,21 +43,14 @@ func (e journalEnv) Failed(err error) {
 // Full answers the reads that wait behind entries which cannot be appended. The applied state suffices, since nothing later was
 // acknowledged.
 func (e journalEnv) Full() {
-	for _, g := range e.running {
+	for _, g := range e.gs.running {
 		g.Replica.Reads.SkipProposals()
 	}
 	e.Short()
 }
 
 // Short moves the leaderships to servers that still have disk space.
-func (e journalEnv) Short() { e.handovers.sweep() }
-
-// Dirty has a replica flushed that a completed append has unblocked.
-func (e journalEnv) Dirty(r *replica.Replica) {
-	if g := e.byID[r.Group()]; g != nil {
-		e.proposer.markDirty(g)
-	}
-}
+func (e journalEnv) Short() { e.gs.handovers.sweep() }
 
 // journalGroup adapts a Group to journal.Group.
 type journalGroup struct {

@@ -59,63 +59,67 @@ func (gs *Groups) FillHello(h *peerwire.Hello) {
 }
 
 // placementEnv adapts Groups to placement.Env.
-type placementEnv struct{ *Groups }
+type placementEnv struct{ gs *Groups }
 
-func (e placementEnv) Hello() peerwire.Hello { return e.hello() }
+func (e placementEnv) Unclaimed() int { return e.gs.Unclaimed() }
+
+func (e placementEnv) Catalog() *meta.Machine { return e.gs.Catalog() }
+
+func (e placementEnv) Hello() peerwire.Hello { return e.gs.hello() }
 
 func (e placementEnv) Start(initial *placement.InitialState) error {
-	return e.startCatalog(initial, nil)
+	return e.gs.startCatalog(initial, nil)
 }
 
-func (e placementEnv) ReadBarrier(then func(ok bool)) { e.CatalogReadBarrier(then) }
+func (e placementEnv) ReadBarrier(then func(ok bool)) { e.gs.CatalogReadBarrier(then) }
 
 func (e placementEnv) ConfirmLeadership(then func(ok bool)) {
-	e.proposer.ConfirmLeadership(e.catalogGroup, then)
+	e.gs.proposer.ConfirmLeadership(e.gs.catalogGroup, then)
 }
 
-func (e placementEnv) Propose(c *command.Command) { e.proposeToCatalog(c) }
+func (e placementEnv) Propose(c *command.Command) { e.gs.proposeToCatalog(c) }
 
 func (e placementEnv) Replica(id ident.Group) placement.Replica {
-	if g := e.withReplica(id); g != nil {
+	if g := e.gs.withReplica(id); g != nil {
 		return g.Replica
 	}
 	return nil
 }
 
-func (e placementEnv) Leads(id ident.Group) bool { return e.leads(id) }
+func (e placementEnv) Leads(id ident.Group) bool { return e.gs.leads(id) }
 
 func (e placementEnv) CanChange(id ident.Group) bool {
-	return e.leads(id) && !e.byID[id].Health.Stopped() && e.journal.Full() == nil && e.journal.Failure() == nil
+	return e.gs.leads(id) && !e.gs.byID[id].Health.Stopped() && e.gs.journal.Full() == nil && e.gs.journal.Failure() == nil
 }
 
 func (e placementEnv) MaxHAAssets() int {
-	if limits := e.accounts.serverLimits(); limits != nil {
+	if limits := e.gs.accounts.serverLimits(); limits != nil {
 		return limits.MaxHAAssets
 	}
 	return 0
 }
 
-func (e placementEnv) RaiseExpected() bool { return e.upgrade.Expected() }
+func (e placementEnv) RaiseExpected() bool { return e.gs.upgrade.Expected() }
 
-func (e placementEnv) Wake(id ident.Group) { e.ticker.wake(e.byID[id], e.Groups) }
+func (e placementEnv) Wake(id ident.Group) { e.gs.ticker.wake(e.gs.byID[id], e.gs) }
 
 func (e placementEnv) ProposeTick(id ident.Group) {
-	g := e.byID[id]
-	tick, _ := g.Stream.Estimator().NextTick(command.Tick, e.Time(g))
-	e.proposer.Propose(g, &tick, nil)
+	g := e.gs.byID[id]
+	tick, _ := g.Stream.Estimator().NextTick(command.Tick, e.gs.Time(g))
+	e.gs.proposer.Propose(g, &tick, nil)
 }
 
 func (e placementEnv) Change(id ident.Group, c replica.Change) {
-	_ = e.byID[id].Replica.ChangeMembers(c, e.Groups) // refused while another change is under way
+	_ = e.gs.byID[id].Replica.ChangeMembers(c, e.gs) // refused while another change is under way
 }
 
 func (e placementEnv) HandOver(id ident.Group) {
-	e.handovers.review(e.byID[id], succession.Outgoing, 0)
+	e.gs.handovers.review(e.gs.byID[id], succession.Outgoing, 0)
 }
 
 func (e placementEnv) Damaged(server ident.Server, id ident.Group) bool {
-	if p := e.peers.Get(server); p != nil {
+	if p := e.gs.peers.Get(server); p != nil {
 		return p.Hello.Troubles.HasDamage(id)
 	}
-	return server == e.config.Server && e.handovers.announced.HasDamage(id)
+	return server == e.gs.config.Server && e.gs.handovers.announced.HasDamage(id)
 }

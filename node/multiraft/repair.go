@@ -30,31 +30,31 @@ func (gs *Groups) BackupReadFailed(id ident.Group, err error) {
 }
 
 // repairEnv adapts Groups to repair.Env.
-type repairEnv struct{ *Groups }
+type repairEnv struct{ gs *Groups }
 
-func (e repairEnv) Name(id ident.Group) string { return e.byID[id].describe() }
+func (e repairEnv) Name(id ident.Group) string { return e.gs.byID[id].describe() }
 
-func (e repairEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }
+func (e repairEnv) Send(to ident.Server, f *peerwire.Frame) { e.gs.peers.Send(to, f) }
 
-func (e repairEnv) Submit(op event.Op) event.Ticket { return e.submitWithTicket(op) }
+func (e repairEnv) Submit(op event.Op) event.Ticket { return e.gs.submitWithTicket(op) }
 
 func (e repairEnv) Replica(id ident.Group) repair.Replica {
-	if g := e.withReplica(id); g != nil {
+	if g := e.gs.withReplica(id); g != nil {
 		return g.Replica
 	}
 	return nil
 }
 
-func (e repairEnv) Leads(id ident.Group) bool { return e.leads(id) }
+func (e repairEnv) Leads(id ident.Group) bool { return e.gs.leads(id) }
 
-func (e repairEnv) Demote(id ident.Group) { e.handovers.watch(e.byID[id]) }
+func (e repairEnv) Demote(id ident.Group) { e.gs.handovers.watch(e.gs.byID[id]) }
 
 func (e repairEnv) Shared(id ident.Group) bool {
-	g := e.byID[id]
+	g := e.gs.byID[id]
 	switch {
-	case !e.config.clustered():
+	case !e.gs.config.clustered():
 		return false
-	case g == e.catalogGroup:
+	case g == e.gs.catalogGroup:
 		_, member := g.Replica.Member(g.Replica.ID())
 		return g.replicated() || !member // a joining replica does not know the members yet
 	}
@@ -62,54 +62,54 @@ func (e repairEnv) Shared(id ident.Group) bool {
 	return len(g.Entry.Replicas) > 1 || shrinking
 }
 
-func (e repairEnv) Fetch(id ident.Group, from ident.Server) { e.snapshots.Repair(id, from) }
+func (e repairEnv) Fetch(id ident.Group, from ident.Server) { e.gs.snapshots.Repair(id, from) }
 
 func (e repairEnv) ForceCheckpoint(id ident.Group) {
-	g := e.byID[id]
+	g := e.gs.byID[id]
 	markAllSections(g)
-	e.checkpointer.schedule(g)
+	e.gs.checkpointer.schedule(g)
 }
 
-func (e repairEnv) Postpone(id ident.Group, nanos int64) { e.snapshots.Suspend(id, nanos) }
+func (e repairEnv) Postpone(id ident.Group, nanos int64) { e.gs.snapshots.Suspend(id, nanos) }
 
-func (e repairEnv) Postponed(id ident.Group) bool { return e.snapshots.Suspended(id) }
+func (e repairEnv) Postponed(id ident.Group) bool { return e.gs.snapshots.Suspended(id) }
 
 func (e repairEnv) Stop(id ident.Group, why error) {
-	g := e.byID[id]
+	g := e.gs.byID[id]
 	if g.Replica != nil {
-		e.handovers.review(g, succession.Stopping, 0)
+		e.gs.handovers.review(g, succession.Stopping, 0)
 		g.Replica.Fail(why)
-		e.resign(g)
+		e.gs.resign(g)
 	}
-	e.noteStopped(g)
-	if e.capturesByCatalog(g) && g.capturedVersion < g.Entry.Version {
-		e.capture(g) // the replica will never apply the update
+	e.gs.noteStopped(g)
+	if e.gs.capturesByCatalog(g) && g.capturedVersion < g.Entry.Version {
+		e.gs.capture(g) // the replica will never apply the update
 	}
 }
 
 // Replace asks the catalog for a new replica. Replacing a replica deletes its data, so the leader must first confirm that it has a majority.
 // Without one, or while all others are damaged too, this may be the last copy of acknowledged messages and is kept for manual recovery.
 func (e repairEnv) Replace(id ident.Group) bool {
-	g := e.byID[id]
-	stopped, here := g.Entry.Member(e.config.Server)
-	if !e.config.clustered() || !here || len(g.Entry.Replicas) < 2 {
+	g := e.gs.byID[id]
+	stopped, here := g.Entry.Member(e.gs.config.Server)
+	if !e.gs.config.clustered() || !here || len(g.Entry.Replicas) < 2 {
 		return false
 	}
-	e.observer.QueryQuorum(g, func(confirmed bool) {
-		if !confirmed || !e.has(g) || !g.Health.Stopped() || e.placement.AllDamaged(g.Entry, e.config.Server) {
+	e.gs.observer.QueryQuorum(g, func(confirmed bool) {
+		if !confirmed || !e.gs.has(g) || !g.Health.Stopped() || e.gs.placement.AllDamaged(g.Entry, e.gs.config.Server) {
 			return
 		}
-		if mine, ok := g.Entry.Member(e.config.Server); ok && mine.ID == stopped.ID {
-			view := e.placement.View()
-			e.proposeToCatalog(new(view.Replace(g.Entry, mine.ID)))
+		if mine, ok := g.Entry.Member(e.gs.config.Server); ok && mine.ID == stopped.ID {
+			view := e.gs.placement.View()
+			e.gs.proposeToCatalog(new(view.Replace(g.Entry, mine.ID)))
 		}
 	})
 	return true
 }
 
 func (e repairEnv) NextOnDisk(from ident.Group) (next ident.Group) {
-	for _, g := range e.running {
-		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() && !e.snapshots.Installing(g.ID) {
+	for _, g := range e.gs.running {
+		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() && !e.gs.snapshots.Installing(g.ID) {
 			next = g.ID
 		}
 	}
@@ -117,7 +117,7 @@ func (e repairEnv) NextOnDisk(from ident.Group) (next ident.Group) {
 }
 
 func (e repairEnv) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
-	if g := e.byID[id]; g.Index != nil && !g.replaying() && !g.mayHaveTornErasure() {
+	if g := e.gs.byID[id]; g.Index != nil && !g.replaying() && !g.mayHaveTornErasure() {
 		return g.Index.TakeScrub(after)
 	}
 	return msgstore.Scrub{}, false

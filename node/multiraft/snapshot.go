@@ -107,62 +107,62 @@ func (gs *Groups) switchReplica(g *Group, installation *replica.Installation, fo
 }
 
 // snapEnv adapts Groups to snap.Env.
-type snapEnv struct{ *Groups }
+type snapEnv struct{ gs *Groups }
 
 func (e snapEnv) Name(id ident.Group) string {
-	if g := e.byID[id]; g != nil {
+	if g := e.gs.byID[id]; g != nil {
 		return g.describe()
 	}
 	return fmt.Sprintf("the deleted group %d", id)
 }
 
-func (e snapEnv) Online(server ident.Server) bool { return e.peers.Get(server) != nil }
+func (e snapEnv) Online(server ident.Server) bool { return e.gs.peers.Get(server) != nil }
 
 func (e snapEnv) Congested(server ident.Server) bool {
-	p := e.peers.Get(server)
-	return p != nil && p.Congested(e.step.Mono)
+	p := e.gs.peers.Get(server)
+	return p != nil && p.Congested(e.gs.step.Mono)
 }
 
-func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.peers.Send(to, f) }
+func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.gs.peers.Send(to, f) }
 
 func (e snapEnv) Submit(op event.Op) event.Ticket {
 	// A damaged block is mended from the replica's files, so these need the messages that are only in memory so far.
-	if g := e.withReplica(op.Group); g != nil && op.Snapshot.Verify {
+	if g := e.gs.withReplica(op.Group); g != nil && op.Snapshot.Verify {
 		g.checkpointer.blocks.writeDue = true
-		e.checkpointer.noteIndexChanged(g)
+		e.gs.checkpointer.noteIndexChanged(g)
 	}
-	return e.submitWithTicket(op)
+	return e.gs.submitWithTicket(op)
 }
 
 func (e snapEnv) Replica(id ident.Group) snap.Replica {
-	if g := e.withReplica(id); g != nil {
+	if g := e.gs.withReplica(id); g != nil {
 		return g.Replica
 	}
 	return nil
 }
 
-func (e snapEnv) Leads(id ident.Group) bool { return e.leads(id) }
+func (e snapEnv) Leads(id ident.Group) bool { return e.gs.leads(id) }
 
 func (e snapEnv) Save(id ident.Group) bool {
-	g := e.byID[id]
-	if !e.checkpointer.saving(g) && !e.checkpointer.unsaved(g) {
+	g := e.gs.byID[id]
+	if !e.gs.checkpointer.saving(g) && !e.gs.checkpointer.unsaved(g) {
 		return false
 	}
-	e.checkpointer.schedule(g)
+	e.gs.checkpointer.schedule(g)
 	return true
 }
 
 func (e snapEnv) BySequence(from ident.Server) bool {
-	p := e.peers.Get(from)
-	return p != nil && p.Version().Has(rules.CatchUpBySequence) && e.Version().Has(rules.CatchUpBySequence)
+	p := e.gs.peers.Get(from)
+	return p != nil && p.Version().Has(rules.CatchUpBySequence) && e.gs.Version().Has(rules.CatchUpBySequence)
 }
 
 func (e snapEnv) SealBlocks(id ident.Group) bool {
-	g := e.withReplica(id)
+	g := e.gs.withReplica(id)
 	if g == nil || g.Index == nil {
 		return false
 	}
-	if cannotSave := g.checkpointer.err != nil || e.journal.Short() != nil || g.Health.Stopped() || g.Health.Doubtful(); cannotSave {
+	if cannotSave := g.checkpointer.err != nil || e.gs.journal.Short() != nil || g.Health.Stopped() || g.Health.Doubtful(); cannotSave {
 		return false
 	}
 	if g.replaying() || g.Replica.Behind() {
@@ -173,33 +173,33 @@ func (e snapEnv) SealBlocks(id ident.Group) bool {
 		return false
 	}
 	if g.Index.SealTail() {
-		e.checkpointer.force(g)
+		e.gs.checkpointer.force(g)
 	}
 	return e.Save(id)
 }
 
 func (e snapEnv) Writing(id ident.Group) bool {
-	g := e.byID[id]
+	g := e.gs.byID[id]
 	if g.Replica.Behind() {
-		g.Replica.CatchUp(e.Groups) // entries applied later would be written into the snapshot's files
+		g.Replica.CatchUp(e.gs) // entries applied later would be written into the snapshot's files
 		return true
 	}
-	return e.checkpointer.writing(g)
+	return e.gs.checkpointer.writing(g)
 }
 
 func (e snapEnv) ReadFailed(id ident.Group, err error) {
-	e.repairs.Failed(id, err)
+	e.gs.repairs.Failed(id, err)
 	if errors.Is(err, wal.ErrCorrupt) {
-		e.repairs.Suspect(id) // which renews the checkpoint, if that is what is damaged
+		e.gs.repairs.Suspect(id) // which renews the checkpoint, if that is what is damaged
 	}
 }
 
 func (e snapEnv) Refused(id ident.Group, why snap.Refusal) {
 	switch {
 	case why == snap.Damaged:
-		e.repairs.Suspect(id)
+		e.gs.repairs.Suspect(id)
 	case id != CatalogID: // for the catalog, digests decide which replica is right
-		e.handovers.noteUnusable(e.byID[id])
+		e.gs.handovers.noteUnusable(e.gs.byID[id])
 	}
 }
 
@@ -207,10 +207,10 @@ func (e snapEnv) Refused(id ident.Group, why snap.Refusal) {
 // intact, so it keeps running while the install is retried.
 func (e snapEnv) HalfInstalled(id ident.Group, err error) (again bool) {
 	if id != CatalogID {
-		e.repairs.Fence(id, err)
+		e.gs.repairs.Fence(id, err)
 		return false
 	}
-	e.repairs.Failed(id, err)
+	e.gs.repairs.Failed(id, err)
 	return true
 }
 
@@ -218,8 +218,8 @@ func (e snapEnv) Loader(id ident.Group) event.Loader {
 	if id == CatalogID {
 		return &snapshotLoader{machine: meta.New()}
 	}
-	entry := e.byID[id].Entry
-	return &snapshotLoader{machine: e.newMachine(entry, entry.Config, entry.Version), index: e.newIndex(entry)}
+	entry := e.gs.byID[id].Entry
+	return &snapshotLoader{machine: e.gs.newMachine(entry, entry.Config, entry.Version), index: e.gs.newIndex(entry)}
 }
 
-func (e snapEnv) Installed(id ident.Group, s *snap.Snapshot) { e.installSnapshot(e.byID[id], s) }
+func (e snapEnv) Installed(id ident.Group, s *snap.Snapshot) { e.gs.installSnapshot(e.gs.byID[id], s) }

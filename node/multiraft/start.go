@@ -310,7 +310,7 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 			gs.openStream(entry)
 		}
 	}
-	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, journalEnv{gs}, gs.config.DraftBytes), gs)
+	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, gs, gs.config.DraftBytes), gs)
 	if config.Replay != nil && r.Broken() == nil {
 		gs.endReplay(g)
 	}

@@ -6,8 +6,10 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/model/rules"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // Version returns the cluster version as this server knows it. It never falls. Commands of that version may be proposed to every group that
@@ -38,31 +40,35 @@ func (gs *Groups) raiseStream(g *Group) {
 }
 
 // upgradeEnv adapts Groups to upgrade.Env.
-type upgradeEnv struct{ *Groups }
+type upgradeEnv struct{ gs *Groups }
 
-func (e upgradeEnv) Ticket() event.Ticket { return e.journal.Ticket() }
+func (e upgradeEnv) Catalog() *meta.Machine { return e.gs.Catalog() }
+
+func (e upgradeEnv) CatalogID() ident.Server { return e.gs.CatalogID() }
+
+func (e upgradeEnv) Ticket() event.Ticket { return e.gs.journal.Ticket() }
 
 func (e upgradeEnv) Introduce() {
-	if e.config.clustered() {
-		e.placement.Introduce()
+	if e.gs.config.clustered() {
+		e.gs.placement.Introduce()
 	}
 }
 
 func (e upgradeEnv) KnowsMembers() bool {
-	if !(placementEnv(e)).CanChange(CatalogID) || !e.placement.FoundersRegistered() {
+	if !(placementEnv(e)).CanChange(CatalogID) || !e.gs.placement.FoundersRegistered() {
 		return false
 	}
-	r := e.catalogGroup.Replica
+	r := e.gs.catalogGroup.Replica
 	return !r.Dirty() && r.Applied().Index == r.LastIndex()
 }
 
 func (e upgradeEnv) RaiseCatalog(to rules.Version) {
-	e.Propose(e.catalogGroup, new(command.RaiseVersionArgs{To: to}.Command()), nil)
+	e.gs.Propose(e.gs.catalogGroup, new(command.RaiseVersionArgs{To: to}.Command()), nil)
 }
 
 func (e upgradeEnv) RaiseStreams() {
-	e.clock.groupsAhead = true // earlier versions cannot correct that
-	for _, g := range e.running {
-		e.raiseStream(g)
+	e.gs.clock.groupsAhead = true // earlier versions cannot correct that
+	for _, g := range e.gs.running {
+		e.gs.raiseStream(g)
 	}
 }

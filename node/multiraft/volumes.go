@@ -81,34 +81,42 @@ func (gs *Groups) setAsideIfOther(entry *meta.Stream, found *event.Group) bool {
 }
 
 // volumesEnv adapts Groups to volumes.Env.
-type volumesEnv struct{ *Groups }
+type volumesEnv struct{ gs *Groups }
 
-func (e volumesEnv) Name(id ident.Group) string { return e.byID[id].describe() }
+func (e volumesEnv) Catalog() *meta.Machine { return e.gs.Catalog() }
 
-func (e volumesEnv) Hello() peerwire.Hello { return e.hello() }
+func (e volumesEnv) CatalogID() ident.Server { return e.gs.CatalogID() }
 
-func (e volumesEnv) CatalogCurrent() bool { return e.status.catalogCurrent }
+func (e volumesEnv) Dependable(server ident.Server, id ident.Group) bool {
+	return e.gs.Dependable(server, id)
+}
 
-func (e volumesEnv) Submit(op event.Op) { e.submitWithTicket(op) }
+func (e volumesEnv) Name(id ident.Group) string { return e.gs.byID[id].describe() }
 
-func (e volumesEnv) Wake(id ident.Group) { e.ticker.wake(e.byID[id], e.Groups) }
+func (e volumesEnv) Hello() peerwire.Hello { return e.gs.hello() }
+
+func (e volumesEnv) CatalogCurrent() bool { return e.gs.status.catalogCurrent }
+
+func (e volumesEnv) Submit(op event.Op) { e.gs.submitWithTicket(op) }
+
+func (e volumesEnv) Wake(id ident.Group) { e.gs.ticker.wake(e.gs.byID[id], e.gs) }
 
 func (e volumesEnv) Campaign(id ident.Group) {
-	if g := e.withReplica(id); g != nil {
-		g.Replica.Campaign(e.Groups)
+	if g := e.gs.withReplica(id); g != nil {
+		g.Replica.Campaign(e.gs)
 	}
 }
 
 func (e volumesEnv) Group(id ident.Group) (volumes.Group, bool) {
-	if g := e.byID[id]; g != nil {
+	if g := e.gs.byID[id]; g != nil {
 		return g.onVolume(), true
 	}
 	return volumes.Group{}, false
 }
 
 func (e volumesEnv) Running() []volumes.Group {
-	all := make([]volumes.Group, len(e.running))
-	for i, g := range e.running {
+	all := make([]volumes.Group, len(e.gs.running))
+	for i, g := range e.gs.running {
 		all[i] = g.onVolume()
 	}
 	return all
@@ -116,9 +124,9 @@ func (e volumesEnv) Running() []volumes.Group {
 
 // Surveyed drops the replicas that the catalog has ended while reports were missing.
 func (e volumesEnv) Surveyed() {
-	for _, g := range slices.Clone(e.running) {
-		if g.Entry != nil && !e.placedHere(g.Entry) {
-			e.applyPlacement(g, g.Entry)
+	for _, g := range slices.Clone(e.gs.running) {
+		if g.Entry != nil && !e.gs.placedHere(g.Entry) {
+			e.gs.applyPlacement(g, g.Entry)
 		}
 	}
 }
