@@ -29,7 +29,7 @@ const (
 	// ReadBackMax bounds the time to read back everything stored.
 	ReadBackMax = 60 * second
 	// MirrorMax bounds the time until mirrors have what their streams have and schedules have fired or are given up, which takes
-	// scenario.ScheduleOverdue where a clock was set back, and to read them back.
+	// features.ScheduleOverdue where a clock was set back, and to read them back.
 	MirrorMax = 180 * second
 	// WatchMax bounds the time until watches have caught up.
 	WatchMax = 60 * second

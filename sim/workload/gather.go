@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"weir/linearizability/history"
-	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 )
 
 // sourceState is what STREAM.INFO says of a source.
@@ -40,7 +40,7 @@ func (l *Workload) readGathered(i int, info *mirrorState, done, again func()) {
 	final := &MirrorFinal{Last: info.State.Last}
 	l.readMirrorAll(i, info, final, func() {
 		first := l.plan.Streams[l.plan.Mirrors[i].Stream].Name
-		final.Gathered = make([]scenario.Gathered, len(final.Messages))
+		final.Gathered = make([]features.Gathered, len(final.Messages))
 		var ofFirst []history.Message
 		for at := range final.Messages {
 			m := final.Messages[at]

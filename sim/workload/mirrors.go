@@ -11,6 +11,7 @@ import (
 	"weir/linearizability/history"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 )
 
 // MirrorFinal is the read-back of a mirror.
@@ -24,8 +25,8 @@ type MirrorFinal struct {
 	Expired []uint64
 	// Gathered lists the origin of each message, in order, for a stream with several sources. Messages then holds those of the first
 	// source, with origin sequences and without times.
-	Gathered []scenario.Gathered
-	origins  map[uint64]scenario.Gathered // by the sequence in the stream that has the sources
+	Gathered []features.Gathered
+	origins  map[uint64]features.Gathered // by the sequence in the stream that has the sources
 }
 
 // startMirrors lets the administrator create the mirrors at their times, and ask their leaders to step down.
@@ -195,9 +196,9 @@ func (l *Workload) readMirrorSeq(i int, seq uint64, final *MirrorFinal, done fun
 			if at, err := time.Parse(time.RFC3339Nano, response.Field(m.header, "Nats-Time-Stamp")); err == nil {
 				msg.Time = at.UnixNano()
 			}
-			if origin := scenario.OriginOf(response.Field(m.header, "Nats-Stream-Source")); origin.Stream != "" {
+			if origin := features.OriginOf(response.Field(m.header, "Nats-Stream-Source")); origin.Stream != "" {
 				if final.origins == nil {
-					final.origins = map[uint64]scenario.Gathered{}
+					final.origins = map[uint64]features.Gathered{}
 				}
 				final.origins[msg.Seq] = origin
 			}

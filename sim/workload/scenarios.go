@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 	"weir/sim/internal/table"
 )
 
@@ -46,17 +47,17 @@ func (l *Workload) start(row *scenario.Row) {
 	l.scenarios = append(l.scenarios, started{row.Name, env.Clients.(sideClients).reach, running})
 
 	switch seen := running.Seen.(type) {
-	case []*scenario.Queue:
+	case []*features.Queue:
 		l.Queues = seen
-	case *scenario.Batches:
+	case *features.Batches:
 		l.Batches = seen
-	case *scenario.TTLStream:
+	case *features.TTLStream:
 		l.Lives = seen
-	case *scenario.Move:
+	case *features.Move:
 		l.Move = seen
-	case *scenario.Schedules:
+	case *features.Schedules:
 		l.Schedules = seen
-	case *scenario.Counters:
+	case *features.Counters:
 		l.Counters = seen
 	}
 }

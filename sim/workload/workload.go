@@ -14,6 +14,7 @@ import (
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 	"weir/sim/trace"
 	"weir/sim/world"
 )
@@ -49,19 +50,19 @@ type Observations struct {
 	// Mirrors are the read-backs of the mirrors, by index; nil when one was not available.
 	Mirrors []*MirrorFinal
 	// Batches is the stream with batches; nil without one.
-	Batches *scenario.Batches
+	Batches *features.Batches
 	// Lives is the stream with TTLs; nil without one.
-	Lives *scenario.TTLStream
+	Lives *features.TTLStream
 	// Move is the plan's move; nil without one.
-	Move *scenario.Move
+	Move *features.Move
 	// Schedules is the stream with schedules, nil without one.
-	Schedules *scenario.Schedules
+	Schedules *features.Schedules
 	// Counters is the counter stream; nil without one.
-	Counters *scenario.Counters
+	Counters *features.Counters
 	// Rebirths holds the outcomes of the plan's recreated streams, by index.
 	Rebirths []*Recreated
 	// Queues holds the outcomes of the plan's queues, by index.
-	Queues []*scenario.Queue
+	Queues []*features.Queue
 	// Consumers are the last states of the plan's consumers, by index; nil when not available. States are those that
 	// clients saw on the way.
 	Consumers []*ConsumerState
@@ -180,7 +181,7 @@ type Workload struct {
 	numbers   int // client numbers of the history
 	calls     map[uint64]*call
 	tokens    uint64
-	poisons   []scenario.Poison // by consumer
+	poisons   []features.Poison // by consumer
 
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
@@ -212,7 +213,7 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	}
 	l.Consumers = make([]*ConsumerState, len(p.Consumers))
 	for i := range p.Consumers {
-		l.poisons = append(l.poisons, scenario.NewPoison(p, p.Consumers[i].Name))
+		l.poisons = append(l.poisons, features.NewPoison(p, p.Consumers[i].Name))
 	}
 	for i := range p.Clients + 1 {
 		c := &client{load: l, index: i}

@@ -1,16 +1,11 @@
-// Package scenario defines what a scenario of the simulator is (Row) and what its clients can do (Client), and holds the scenarios that
-// need no package of their own. Each begins with its row, and draws, runs and judges itself, beside the operations whose history is
-// checked for linearizability.
+// Package scenario defines what a scenario of the simulator is (Row), the run that it is part of (Env), and what its clients can do
+// (Client). The scenarios themselves are below sim/internal/scenarios.
 package scenario
 
 import (
-	"encoding/json"
 	"fmt"
-	"strings"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/internal/plan"
-	"weir/sim/internal/response"
 )
 
 // Client is a client of the simulated servers, with the clock of the simulation in nanoseconds.
@@ -55,6 +50,12 @@ type Client interface {
 	// Wrong reports an answer that no correct server gives.
 	Wrong(class, format string, args ...any)
 }
+
+// Durations in virtual nanoseconds.
+const (
+	millisecond = int64(1_000_000)
+	second      = 1000 * millisecond
+)
 
 // AnswerMax is how long a client waits for an answer, in virtual nanoseconds.
 const AnswerMax = 4 * second
@@ -104,20 +105,6 @@ type Answer struct {
 	Reply, Header, Payload []byte
 }
 
-// retryNanos is how long to wait before something is tried again.
-const retryNanos = second / 2
-
-// ackOf parses an answer and reports false if it is not a JetStream response.
-func ackOf(a *Answer) (result response.Result, ok bool) {
-	ok = a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &result) == nil
-	return result, ok
-}
-
-func refused(a *Answer) bool {
-	result, ok := ackOf(a)
-	return !ok || result.Error != nil
-}
-
 // InTurn begins each step when the one before is done.
 func InTurn(steps []func(done func()), finish func()) {
 	if len(steps) == 0 {
@@ -139,31 +126,4 @@ func Together(steps []func(done func()), finish func()) {
 		step(end)
 	}
 	end()
-}
-
-// ensure returns a step that repeats an idempotent API request until it succeeds. The step never ends on a damaged single server.
-func ensure(client Client, subject, format string, args ...any) func(done func()) {
-	return func(done func()) {
-		client.Ask(Request{Subject: "$JS.API." + subject, Body: fmt.Appendf(nil, format, args...)}, func(a *Answer) {
-			if !refused(a) {
-				done()
-			} else if !client.Rotten() {
-				client.Later(func() { ensure(client, subject, format, args...)(done) })
-			}
-		})
-	}
-}
-
-// ensureStream returns a step that creates a stream for the subjects below its name. options are JSON members, each after a comma.
-func ensureStream(client Client, p *plan.Plan, name, options string) func(done func()) {
-	return ensure(client, "STREAM.CREATE."+name, `{"name":%q,"subjects":["%[1]s.>"],"allow_direct":true,"num_replicas":%d%s}`,
-		name, p.SafeReplicas(), options)
-}
-
-// ensureConsumer returns a step that creates the durable consumer "STREAM.NAME" with explicit acks. options are as for ensureStream.
-func ensureConsumer(client Client, consumer string, ackWaitNanos int64, options string) func(done func()) {
-	stream, name, _ := strings.Cut(consumer, ".")
-	return ensure(client, "CONSUMER.DURABLE.CREATE."+consumer,
-		`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit","max_ack_pending":-1,"ack_wait":%d%s}}`,
-		stream, name, ackWaitNanos, options)
 }

@@ -1,10 +1,12 @@
 package scenario
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
 	"weir/sim/internal/plan"
+	"weir/sim/internal/response"
 )
 
 // UnderFaults says how a row that runs alone also runs under random faults. The scenario decides when they begin, with Env.BeginFaults
@@ -104,8 +106,9 @@ type Acks struct{ last uint64 }
 
 // Stored reports whether an answer, which may be nil, acknowledges a publish.
 func (k *Acks) Stored(client Client, a *Answer) bool {
-	ack, ok := ackOf(a)
-	if !ok || ack.Error != nil {
+	var ack response.Result
+	answered := a != nil && a.Status == 0 && json.Unmarshal(a.Payload, &ack) == nil
+	if !answered || ack.Error != nil {
 		return false
 	}
 

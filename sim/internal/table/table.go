@@ -8,6 +8,7 @@ import (
 	"weir/sim/internal/scenarios/clocksteps"
 	"weir/sim/internal/scenarios/devices"
 	"weir/sim/internal/scenarios/disks"
+	"weir/sim/internal/scenarios/features"
 	"weir/sim/internal/scenarios/graph"
 	"weir/sim/internal/scenarios/handovers"
 	"weir/sim/internal/scenarios/lastvalue"
@@ -28,46 +29,46 @@ import (
 // Rows are the scenarios, in the order in which they are drawn and started.
 var Rows = []*scenario.Row{
 	// They replace the faults, and most rows exclude them.
-	&scenario.GrowthRow,
-	&scenario.BlackoutRow,
+	&features.GrowthRow,
+	&features.BlackoutRow,
 
 	// With fields of their own in the plan.
-	&scenario.QueuesRow,
-	&scenario.BatchesRow,
-	&scenario.SingleClientRow,
-	&scenario.TTLRow,
-	&scenario.MoveRow,
-	&scenario.SchedulesRow,
-	&scenario.CountersRow,
-	&scenario.JobsRow,
-	&scenario.BackupRow,
-	&scenario.RandomConfigRow,
-	&scenario.PipelineRow,
-	&scenario.BoundsRow,
-	&scenario.PubSubRow,
-	&scenario.SourcingRow,
-	&scenario.ObjectsRow,
+	&features.QueuesRow,
+	&features.BatchesRow,
+	&features.SingleClientRow,
+	&features.TTLRow,
+	&features.MoveRow,
+	&features.SchedulesRow,
+	&features.CountersRow,
+	&features.JobsRow,
+	&features.BackupRow,
+	&features.RandomConfigRow,
+	&features.PipelineRow,
+	&features.BoundsRow,
+	&features.PubSubRow,
+	&features.SourcingRow,
+	&features.ObjectsRow,
 	&devices.Row,
 	&graph.Row,
-	&scenario.AsyncRow,
-	&scenario.LazySyncRow, // replaces the faults that the rows above have added
-	&scenario.QuietRow,    // aims at one of the faults
-	&scenario.RoundTripRow,
-	&scenario.LastByteRow,
+	&features.AsyncRow,
+	&features.LazySyncRow, // replaces the faults that the rows above have added
+	&features.QuietRow,    // aims at one of the faults
+	&features.RoundTripRow,
+	&features.LastByteRow,
 
 	// Beside the operations and faults of a seed. A new row comes last, so that it changes no seed that does not draw it.
 	&reload.Row,
-	&scenario.SparseRow,
+	&features.SparseRow,
 	&devices.SessionsRow,
-	&scenario.ReadersRow,
+	&features.ReadersRow,
 	&aimed.ClocksRow,
 	&aimed.LeadersRow,
-	&scenario.SlowClientsRow,
-	&scenario.PoisonRow,
+	&features.SlowClientsRow,
+	&features.PoisonRow,
 	&devices.MailboxesRow,
-	&scenario.ManyStreamsRow,
-	&scenario.FanoutRow,
-	&scenario.OperatorRow,
+	&features.ManyStreamsRow,
+	&features.FanoutRow,
+	&features.OperatorRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 	"weir/transport/mqttwire"
 )
 
@@ -51,7 +51,7 @@ type recipient struct {
 	audiences  []*audience
 	window     int
 	subscribed bool
-	poison     scenario.Poison
+	poison     features.Poison
 	// stalled makes it acknowledge nothing.
 	stalled bool
 	// hasGuests lets guestUser make some of its connections until it is settled. guest is set during those.
@@ -81,7 +81,7 @@ func newRecipient(o *postOffice, id string, audiences ...*audience) *recipient {
 	r.version = keyed.Pick(r.random, mqttwire.V5, r.version) // only version 5 has a window
 	r.window = r.random.Between(1, 3)
 	if r.window > 1 {
-		r.poison = scenario.NewPoison(o.plan, id)
+		r.poison = features.NewPoison(o.plan, id)
 	}
 	return r
 }

@@ -8,6 +8,7 @@ import (
 
 	"weir/model/mqtt"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 )
 
 const streamNotFound = 10059
@@ -19,7 +20,7 @@ func (f *Fleet) restoreSessions(done func()) {
 		done()
 	}
 	backUp := func() {
-		scenario.TakeBackup(f.client, mqtt.StreamName, true, func(archive *scenario.Archive) {
+		features.TakeBackup(f.client, mqtt.StreamName, true, func(archive *features.Archive) {
 			archive.Config["num_replicas"] = 1 // servers may have left
 			f.deleteSessions(func() { archive.Restore(f.client, restored) })
 		})

@@ -286,7 +286,7 @@ func sourceFields() fieldTable {
 		}
 	}
 	return fieldTable{
-		"consumer":       nil, // its filter and position are the user's; scenario.Sourcing covers it
+		"consumer":       nil, // its filter and position are the user's; features.Sourcing covers it
 		"name":           (*draft).changeOrigin,
 		"opt_start_seq":  exclusive("opt_start_time", optional(3)),
 		"opt_start_time": exclusive("opt_start_seq", optional(longAgo)),

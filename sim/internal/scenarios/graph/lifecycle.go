@@ -9,6 +9,7 @@ import (
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 )
 
 // create creates a stream with a random configuration, and up to two consumers.
@@ -249,9 +250,9 @@ func (o *owner) remove(done func()) {
 
 // backUpAndDelete replaces the stream by its backup, which a later step restores.
 func (o *owner) backUpAndDelete(r *keyed.Rand, done func()) {
-	var archive *scenario.Archive
+	var archive *features.Archive
 	backUp := func(done func()) {
-		scenario.TakeBackup(o.client, o.name, true, func(taken *scenario.Archive) {
+		features.TakeBackup(o.client, o.name, true, func(taken *features.Archive) {
 			archive = taken
 			done()
 		})
@@ -261,7 +262,7 @@ func (o *owner) backUpAndDelete(r *keyed.Rand, done func()) {
 }
 
 // replaceBy deletes the stream, and leaves a backup of it for a later step.
-func (o *owner) replaceBy(archive *scenario.Archive, r *keyed.Rand, done func()) {
+func (o *owner) replaceBy(archive *features.Archive, r *keyed.Rand, done func()) {
 	s := o.stream
 	o.outrunBackup(r, func() {
 		o.remove(func() {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"weir/sim/internal/keyed"
-	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/features"
 )
 
 // owner is the only client of the streams of one name.
@@ -21,7 +21,7 @@ type owner struct {
 	config       object
 	incarnations []*stream
 	// archive is the backup of the last incarnation while that is deleted and waits for its restore.
-	archive *scenario.Archive
+	archive *features.Archive
 	// doubtAt is when a change was last left without a clear outcome, or 0; see change.
 	doubtAt int64
 	// seen holds the messages that reads have found.

@@ -1,0 +1,206 @@
+package features
+
+import (
+	"fmt"
+	"slices"
+
+	"weir/model/archive"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+)
+
+// BackupRow takes a series of incremental backups of a stream while it is written, consumed and updated. Each must show a moment between its
+// request and its end (backup_judge.go). They are restored under another name, at once or in stages (backup_restore.go).
+var BackupRow = scenario.Row{
+	Name: "backup", PerMille: 200,
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
+	Plants:   []string{"restore-"},
+	In:       func(p *plan.Plan) bool { return p.Backup != nil },
+	Draw:     drawBackup,
+	Start:    startBackup,
+}
+
+func drawBackup(d *scenario.Draw) {
+	p, r := d.Plan, d.Rand
+	p.Backup = &plan.Backup{
+		Name: "BACKUP", Replicas: p.SafeReplicas(), Count: r.Between(plan.BackupCountMin, 24),
+		AtMillis: int64(r.Below(int(p.HealMillis)/2 + 1)), EveryMillis: int64(r.LogBetween(5, 500)),
+	}
+}
+
+const (
+	backupFirstSeq = 100
+	backupRounds   = 3
+	backupSubjects = 3
+	// backupDelay puts a message off for far longer than any run, and than the steps of its clocks.
+	backupDelay = 1000 * 3600 * second
+)
+
+// backupRun is the client. Each of its requests to the original may take effect twice, or late, without harm.
+type backupRun struct {
+	script
+	spec *plan.Backup
+	rand *keyed.Rand
+	// fates are those of the messages that were sent, from backupFirstSeq on.
+	fates []fate
+	// point is what the backups so far add up to.
+	point contents
+	stage stage
+}
+
+// fate is what the client has asked for a message, and what it was told.
+type fate struct {
+	stored, delivered, delayed bool
+	ackSent, acked             bool
+	deletionSent, deleted      bool
+}
+
+func startBackup(e *scenario.Env) scenario.Running {
+	b := &backupRun{script: script{client: e.Connect("")}, spec: e.Plan.Backup}
+	b.rand = b.client.Key().Rand("backup steps")
+	name, staged := b.spec.Name, b.rand.Chance(600)
+
+	steps := []func(func()){
+		ensure(b.client, "STREAM.CREATE."+name, "%s", encodeObject(b.config(name))),
+		ensureConsumer(b.client, name+".c", second, ""),
+		ensureConsumer(b.client, name+".idle", second, ""),
+		func(done func()) { b.publishShare(0, done) },
+		b.consume,
+		func(done func()) { e.At(b.spec.AtMillis*millisecond, done) },
+	}
+	for round := 1; round <= backupRounds; round++ {
+		steps = append(steps, func(done func()) { b.round(round, done) })
+		if staged && round < backupRounds {
+			steps = append(steps, b.appendToStage)
+		}
+	}
+	if staged {
+		steps = append(steps, b.finishStage)
+	} else {
+		steps = append(steps, b.restoreAtOnce)
+	}
+
+	scenario.InTurn(append(steps, b.compareCopy, b.whenSteady, b.compareCopy, b.compareReads), func() { b.finished = true })
+	return scenario.Running{Done: b.Done}
+}
+
+func (b *backupRun) config(name string) object {
+	return object{"name": name, "subjects": []string{name + ".>"}, "first_seq": backupFirstSeq, "num_replicas": b.spec.Replicas}
+}
+
+// updatedConfig allows fewer consumers than the stream has, which only an update or a restore may do.
+func (b *backupRun) updatedConfig(name string) object {
+	config := b.config(name)
+	config["max_consumers"] = 1
+	config["compression"] = keyed.Pick(b.rand, "none", "s2")
+	return config
+}
+
+// round begins a backup and everything else within a few commits of each other.
+func (b *backupRun) round(n int, done func()) {
+	parts := []func(func()){b.backUp, b.consume, b.deleteOne, b.update, func(done func()) { b.publishShare(n, done) }}
+	for i, part := range parts {
+		parts[i] = func(done func()) { b.after(int64(b.rand.LogBetween(1, 50)), func() { part(done) }) }
+	}
+	scenario.Together(parts, done)
+}
+
+// message returns the publish for a sequence. Its payload is incompressible, so that an archive takes several chunks.
+func (b *backupRun) message(seq uint64) scenario.Request {
+	m := numbered(fmt.Sprint(b.spec.Name, ".", seq%backupSubjects), seq)
+	r := b.client.Key().Rand("backup payload", seq)
+	for range 300 {
+		m.Body = append(m.Body, byte(r.Below(256)))
+	}
+	return m
+}
+
+// publishShare publishes the messages of a round. Round 0 precedes the backups.
+func (b *backupRun) publishShare(round int, done func()) {
+	i := len(b.fates)
+	if i >= b.spec.Count*(round+1)/(backupRounds+1) {
+		done()
+		return
+	}
+
+	b.fates = append(b.fates, fate{})
+	b.call(b.message(backupFirstSeq+uint64(i)), wrongLastSequence, func(*reply) {
+		b.fates[i].stored = true
+		b.publishShare(round, done)
+	})
+}
+
+// consume pulls a few messages, and acknowledges each, puts it off for good, or leaves it.
+func (b *backupRun) consume(done func()) {
+	each := func(a *scenario.Answer) {
+		d, _ := response.ParseDelivery(a.Reply)
+		i := d.StreamSeq - backupFirstSeq
+		if i >= uint64(len(b.fates)) {
+			b.expect(false, "backup", "%s delivers sequence %d, which nobody has published", b.spec.Name, d.StreamSeq)
+			return
+		}
+		b.fates[i].delivered = true
+		if b.rand.Chance(300) {
+			return
+		}
+
+		acks, body := b.rand.Chance(600), fmt.Sprintf(`-NAK {"delay":%d}`, backupDelay)
+		if acks {
+			b.fates[i].ackSent, body = true, "+ACK"
+		}
+		b.client.Once(scenario.Request{Subject: string(a.Reply), Body: []byte(body)}, func(a *scenario.Answer) {
+			switch confirmed := a != nil && a.Status == 0 && len(a.Payload) == 0; {
+			case confirmed && acks:
+				b.fates[i].acked = true
+			case confirmed:
+				b.fates[i].delayed = true
+			}
+		})
+	}
+	pull := scenario.Pull{Consumer: b.spec.Name + ".c", Inbox: "_B.p", Batch: b.rand.Between(1, 4), Each: each}
+	b.client.Pull(pull, func(*scenario.Answer) { done() })
+}
+
+// deleteOne deletes a message, most often at one of the ends, where the marks of an incremental backup are.
+func (b *backupRun) deleteOne(done func()) {
+	i := keyed.Pick(b.rand, 0, len(b.fates)-1, b.rand.Below(len(b.fates)), b.rand.Below(len(b.fates)))
+	b.fates[i].deletionSent = true
+	request := apiRequest("STREAM.MSG.DELETE."+b.spec.Name, object{"seq": backupFirstSeq + i, "no_erase": b.rand.Chance(600)})
+	b.client.Once(request, func(a *scenario.Answer) {
+		if !refused(a) {
+			b.fates[i].deleted = true
+		}
+		done()
+	})
+}
+
+func (b *backupRun) update(done func()) {
+	b.client.Once(apiRequest("STREAM.UPDATE."+b.spec.Name, b.updatedConfig(b.spec.Name)), func(*scenario.Answer) { done() })
+}
+
+// backUp takes the next backup, and judges the point that it makes with those before.
+func (b *backupRun) backUp(done func()) {
+	since, before := &archive.Since{}, slices.Clone(b.fates)
+	if earlier := b.point.state.Increment; earlier != nil {
+		since.Base = earlier.Base
+	}
+	if b.rand.Chance(250) {
+		since.Below = backupFirstSeq + uint64(b.rand.Below(len(b.fates)))
+	}
+
+	takeBackup(b.client, b.spec.Name, object{"weir_since": since}, func(a *Archive) {
+		next, _ := a.read()
+		wrong := b.addIncrement(next, since)
+		if wrong == "" {
+			wrong = b.judgePoint(before)
+		}
+		if wrong != "" {
+			b.expect(false, "backup", "the backup of %s up to sequence %d %s", b.spec.Name, next.state.LastSeq, wrong)
+			b.finished = true
+			return
+		}
+		done()
+	})
+}

@@ -1,0 +1,194 @@
+package features
+
+import (
+	"fmt"
+	"strconv"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+)
+
+// JobsRow is a work queue with dead letters.
+var JobsRow = scenario.Row{
+	Name: "jobs", PerMille: 200,
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
+	In:       func(p *plan.Plan) bool { return p.Jobs != nil },
+	Draw:     drawJobs,
+	Start: func(e *scenario.Env) scenario.Running {
+		return scenario.Running{Done: StartJobs(e.Admin(), e.Plan).Done}
+	},
+}
+
+func drawJobs(d *scenario.Draw) {
+	p, r := d.Plan, d.Rand
+	count := r.Between(5, 30)
+	p.Jobs = &plan.Jobs{
+		Name: "JOBS", Replicas: min(max(p.Nodes, 1), 3), Count: count, Keys: r.Between(1, 4), Workers: r.Between(2, 3),
+		EveryMillis: int64(r.Below(int(p.HealMillis)/count + 1)), Ordered: r.Chance(700),
+		Policy: keyed.Pick(r, "", "overflow", "prioritized", "pinned_client"),
+	}
+}
+
+// Jobs drives a work queue with unreliable workers. It checks that every job is acknowledged or has exactly one dead letter, that jobs
+// of one subject are delivered one after the other, and that a pin belongs to one worker.
+type Jobs struct {
+	script
+	spec   *plan.Jobs
+	poison Poison
+	// published has the sequences of the jobs whose publishing was acknowledged.
+	published []uint64
+	drained   bool
+	// deliveries are in the order of their arrival. acked has the jobs that a worker acknowledged.
+	deliveries []jobDelivery
+	acked      map[uint64]bool
+	// pins has the pin ID of each worker, owners the worker of each pin ID.
+	pins   []string
+	owners map[string]int
+}
+
+type jobDelivery struct {
+	response.Delivery
+	// subject is also the payload of the job.
+	subject string
+}
+
+const jobDeliveriesMax = 3
+
+// StartJobs creates the queue and starts its publisher and workers.
+func StartJobs(client scenario.Client, p *plan.Plan) *Jobs {
+	spec := p.Jobs
+	j := &Jobs{script: script{client: client}, spec: spec, poison: NewPoison(p, spec.Name)}
+	j.acked, j.pins, j.owners = map[uint64]bool{}, make([]string, spec.Workers), map[string]int{}
+	stream := object{"name": spec.Name, "subjects": []string{spec.Name + ".>"}, "retention": "workqueue", "num_replicas": spec.Replicas}
+	consumer := object{
+		"durable_name": "w", "ack_policy": "explicit", "filter_subject": spec.Name + ".job.*",
+		"max_deliver": jobDeliveriesMax, "backoff": []int64{300 * millisecond, 600 * millisecond},
+		"metadata": object{
+			"weir.dead_letter_subject": spec.Name + ".dead", "weir.nak_backoff": "true", "weir.order_per_subject": fmt.Sprint(spec.Ordered),
+		},
+	}
+	if spec.Policy != "" {
+		consumer["priority_policy"], consumer["priority_groups"], consumer["priority_timeout"] = spec.Policy, []string{"g"}, 3*second
+	}
+	j.call(apiRequest("STREAM.CREATE."+spec.Name, stream), 0, func(*reply) {
+		j.call(apiRequest("CONSUMER.CREATE."+j.consumer(), object{"stream_name": spec.Name, "config": consumer}), 0, func(*reply) {
+			j.publish(0)
+			for worker := range spec.Workers {
+				j.work(worker)
+			}
+		})
+	})
+	return j
+}
+
+func (j *Jobs) consumer() string { return j.spec.Name + ".w" }
+
+func (j *Jobs) publish(n int) {
+	if n == j.spec.Count || n > 0 && j.client.Steady() {
+		j.whenSteady(j.awaitDrained)
+		return
+	}
+	subject := fmt.Sprint(j.spec.Name, ".job.", j.client.Key().Below(uint64(j.spec.Keys), "job", uint64(n)))
+	j.client.Once(scenario.Request{Subject: subject, Body: []byte(subject)}, func(a *scenario.Answer) {
+		if result, ok := succeeded(a); ok {
+			j.published = append(j.published, result.Seq)
+		}
+		if j.spec.Policy == "pinned_client" && j.client.Key().Chance(100, "unpin", uint64(n)) {
+			j.client.Publish(apiRequest("CONSUMER.UNPIN."+j.consumer(), object{"group": "g"}))
+		}
+		j.after(j.spec.EveryMillis, func() { j.publish(n + 1) })
+	})
+}
+
+// work pulls until the queue is drained. Worker 0 has no threshold and the highest priority.
+func (j *Jobs) work(worker int) {
+	if j.drained {
+		return
+	}
+	pull := scenario.Pull{
+		Consumer: j.consumer(), Inbox: "_J.j", Batch: 3, ExpiresNanos: second,
+		Each: func(m *scenario.Answer) { j.delivered(worker, m) },
+	}
+	switch j.spec.Policy {
+	case "overflow":
+		pull.Members = fmt.Sprintf(`,"group":"g","min_pending":%d`, worker)
+	case "prioritized":
+		pull.Members = fmt.Sprintf(`,"group":"g","priority":%d`, worker)
+	case "pinned_client":
+		pull.Members = fmt.Sprintf(`,"group":"g","id":%q`, j.pins[worker])
+	}
+	j.client.Pull(pull, func(last *scenario.Answer) {
+		if last != nil && last.Status == 423 {
+			j.pins[worker] = ""
+		}
+		j.retry(func() { j.work(worker) })
+	})
+}
+
+func (j *Jobs) delivered(worker int, m *scenario.Answer) {
+	meta, ok := response.ParseDelivery(m.Reply)
+	j.expect(ok && meta.Count <= jobDeliveriesMax, "max-deliver", "%s: delivery %s", j.spec.Name, m.Reply)
+	j.deliveries = append(j.deliveries, jobDelivery{meta, string(m.Payload)})
+	if j.spec.Policy == "pinned_client" {
+		pin := response.Field(m.Header, "Nats-Pin-Id")
+		owner, known := j.owners[pin]
+		j.expect(pin != "" && (!known || owner == worker), "two-pinned", "%s: worker %d got a job with pin %q", j.spec.Name, worker, pin)
+		j.pins[worker], j.owners[pin] = pin, worker
+	}
+	switch draw := j.client.Key().Below(10, "job answer", meta.ConsumerSeq); {
+	case j.poison.Refuses(meta.StreamSeq):
+		j.client.Respond(m, "-NAK")
+	case draw < 3 || j.client.Steady():
+		j.acked[meta.StreamSeq] = true
+		j.client.Respond(m, "+ACK")
+	case draw < 4:
+		j.client.Respond(m, "+TERM")
+	case draw < 8:
+		j.client.Respond(m, "-NAK")
+	}
+}
+
+// awaitDrained judges the run once the consumer has nothing left.
+func (j *Jobs) awaitDrained() {
+	j.call(apiRequest("CONSUMER.INFO."+j.consumer(), nil), 0, func(r *reply) {
+		if r.Pending+r.AckPending > 0 {
+			j.retry(j.awaitDrained)
+			return
+		}
+		j.drained = true
+		left, letters := map[uint64]bool{}, map[uint64]int{}
+		j.readAll(j.spec.Name, 1, func(r *reply) {
+			m := &r.Message
+			left[m.Seq] = true
+			if m.Subject != j.spec.Name+".dead" {
+				return
+			}
+			seq, err := strconv.ParseUint(response.Field(m.Header, "Weir-Dead-Letter-Sequence"), 10, 64)
+			letters[seq]++
+			j.expect(err == nil && letters[seq] == 1 && string(m.Data) == response.Field(m.Header, "Weir-Dead-Letter-Subject"),
+				"dead-letter", "%s: dead letter %d of job %d has header %q and payload %q", j.spec.Name, letters[seq], seq, m.Header, m.Data)
+		}, func() { j.judge(left, letters) })
+	})
+}
+
+// judge checks the jobs against the messages that are left in the stream and the number of dead letters of each job.
+func (j *Jobs) judge(left map[uint64]bool, letters map[uint64]int) {
+	j.finished = true
+	for _, seq := range j.published {
+		j.expect(j.acked[seq] || letters[seq] > 0, "dead-letter", "%s: job %d has neither an ack nor a dead letter", j.spec.Name, seq)
+		j.expect(!left[seq], "dead-letter", "%s: job %d is still in the drained queue", j.spec.Name, seq)
+	}
+	if !j.spec.Ordered {
+		return
+	}
+	for _, a := range j.deliveries {
+		for _, b := range j.deliveries {
+			if a.subject == b.subject && a.StreamSeq < b.StreamSeq {
+				j.expect(a.ConsumerSeq < b.ConsumerSeq, "subject-order", "%s: job %d was delivered while job %d was pending",
+					a.subject, b.StreamSeq, a.StreamSeq)
+			}
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package features
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/response"
+	"weir/sim/internal/scenario"
+)
+
+// ObjectsRow is an object store.
+var ObjectsRow = scenario.Row{
+	Name: "objects", PerMille: 60,
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
+	In:       func(p *plan.Plan) bool { return p.Objects != nil },
+	Draw:     func(d *scenario.Draw) { d.Plan.Objects = new(d.Spread(d.Rand.Between(4, 12))) },
+	Start: func(e *scenario.Env) scenario.Running {
+		return scenario.Running{Done: StartObjects(e.Connect(""), e.Plan).Done}
+	},
+}
+
+const (
+	objectStream = "OBJ_files"
+	objectNames  = 2
+	chunksMax    = 5
+	chunkBytes   = 500
+)
+
+// Objects uses an object store as nats.go does (ADR-20). A put publishes chunks without waiting, rolls up the object's metadata and purges
+// the previous chunks; a get reads the chunks through an ordered consumer. It checks that a get returns the last put, and that the sealed
+// bucket finally holds the current objects and nothing of earlier ones.
+//
+// Unlike nats.go it publishes metadata with an expected sequence, so that a delayed attempt cannot overwrite a later put.
+type Objects struct {
+	script
+	spec    *plan.Script
+	config  object
+	current [objectNames]version
+	// ids counts uploads and downloads, each of which has a subject of its own.
+	ids int
+	// abandoned has the subjects of failed uploads, whose chunks may arrive after their purge.
+	abandoned map[string]bool
+}
+
+// version is one upload of an object. A deleted object has no chunks, and one that never existed has the ID 0.
+type version struct{ id, chunks int }
+
+func (v version) subject() string    { return fmt.Sprint("$O.files.C.", v.id) }
+func (v version) chunk(i int) []byte { return fmt.Appendf(nil, "%d/%-*d", v.id, chunkBytes, i) }
+
+func (v version) metadata() []byte {
+	if v.id == 0 {
+		return nil
+	}
+	return encodeObject(object{"nuid": strconv.Itoa(v.id), "chunks": v.chunks, "deleted": v.chunks == 0})
+}
+
+func metadataSubject(name int) string { return fmt.Sprint("$O.files.M.", name) }
+
+// StartObjects runs p.Objects on a client that nothing else uses.
+func StartObjects(client scenario.Client, p *plan.Plan) *Objects {
+	o := &Objects{script: script{client: client}, spec: p.Objects, abandoned: map[string]bool{}, config: object{
+		"name": objectStream, "subjects": []string{"$O.files.C.>", "$O.files.M.>"}, "num_replicas": p.SafeReplicas(),
+		"discard": "new", "allow_rollup_hdrs": true, "allow_direct": true,
+	}}
+	client.At(o.spec.AtMillis*millisecond, func() {
+		o.call(apiRequest("STREAM.CREATE."+objectStream, o.config), 0, func(*reply) { o.step(0) })
+	})
+	return o
+}
+
+func (o *Objects) step(at int) {
+	if at == len(o.spec.Steps) || at > 1 && o.client.Steady() {
+		o.whenSteady(o.audit)
+		return
+	}
+	r := keyed.Key(o.spec.Steps[at]).Rand("objects")
+	name, next := r.Below(objectNames), func() { o.after(o.spec.EveryMillis, func() { o.step(at + 1) }) }
+	o.call(apiRequest("STREAM.MSG.GET."+objectStream, object{"last_by_subj": metadataSubject(name)}), messageNotFound, func(info *reply) {
+		v := o.current[name]
+		o.expect(bytes.Equal(info.Message.Data, v.metadata()), "object", "object %d is %q, want %q", name, info.Message.Data, v.metadata())
+		if v.chunks > 0 && r.Chance(500) {
+			o.download(v, next)
+			return
+		}
+		o.upload(r.Between(0, chunksMax), func(v version) { o.replace(name, v, info.Message.Seq, next) })
+	})
+}
+
+// upload publishes the chunks of a new version. If one fails, it purges them and starts over.
+func (o *Objects) upload(chunks int, done func(version)) {
+	o.ids++
+	v := version{o.ids, chunks}
+	var publishes []func(func())
+	for i := range chunks {
+		publishes = append(publishes, func(answered func()) {
+			o.client.Once(scenario.Request{Subject: v.subject(), Body: v.chunk(i)}, func(a *scenario.Answer) {
+				if _, ok := succeeded(a); !ok {
+					o.abandoned[v.subject()] = true
+				}
+				answered()
+			})
+		})
+	}
+	scenario.Together(publishes, func() {
+		if o.abandoned[v.subject()] {
+			o.purge(v, func() { o.poll(func() { o.upload(chunks, done) }) })
+			return
+		}
+		done(v)
+	})
+}
+
+// replace makes v the current version of the object whose metadata has the sequence seq.
+func (o *Objects) replace(name int, v version, seq uint64, done func()) {
+	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Rollup: sub\r\nNats-Expected-Last-Subject-Sequence: %d\r\n\r\n", seq)
+	o.call(scenario.Request{Subject: metadataSubject(name), Header: header, Body: v.metadata()}, wrongLastSequence, func(*reply) {
+		previous := o.current[name]
+		o.current[name] = v
+		o.purge(previous, done)
+	})
+}
+
+func (o *Objects) purge(v version, done func()) {
+	o.call(apiRequest("STREAM.PURGE."+objectStream, object{"filter": v.subject()}), 0, func(*reply) { done() })
+}
+
+// download reads the chunks of a version, and starts over with a new consumer if deliveries were lost.
+func (o *Objects) download(v version, done func()) {
+	o.client.WhenReady(func() {
+		o.ids++
+		inbox, received, ended := fmt.Sprint("_O.", o.ids), 0, false
+		end := func(next func()) {
+			if !ended {
+				ended = true
+				o.client.Unsubscribe(inbox, 0)
+				o.retry(next)
+			}
+		}
+		o.client.Subscribe(inbox, inbox, func(m *scenario.Answer) {
+			d, ok := response.ParseDelivery(m.Reply)
+			if ended || !ok || d.ConsumerSeq != uint64(received+1) {
+				return
+			}
+			// nats.go takes the chunk with nothing pending for the last one.
+			o.expect(bytes.Equal(m.Payload, v.chunk(received)) && d.Pending == uint64(v.chunks-received-1), "object",
+				"chunk %d of %s is %.10q, with %d pending", received, v.metadata(), m.Payload, d.Pending)
+			if received++; received == v.chunks {
+				end(done)
+			}
+		})
+		o.client.Once(apiRequest("CONSUMER.CREATE."+objectStream, object{"stream_name": objectStream, "config": object{
+			"deliver_subject": inbox, "filter_subject": v.subject(), "ack_policy": "none", "max_deliver": 1,
+			"flow_control": true, "idle_heartbeat": 5 * second, "mem_storage": true, "num_replicas": 1,
+		}}), func(*scenario.Answer) {
+			o.client.At(o.client.Now()+scenario.AnswerMax, func() { end(func() { o.download(v, done) }) })
+		})
+	})
+}
+
+// audit seals the bucket and compares its messages with the current objects.
+func (o *Objects) audit() {
+	var got, want []string
+	for name, v := range o.current {
+		for i := range v.chunks {
+			want = append(want, v.subject()+" "+string(v.chunk(i)))
+		}
+		if v.id != 0 {
+			want = append(want, metadataSubject(name)+" "+string(v.metadata()))
+		}
+	}
+
+	// The request names what sealing implies. Without that, a repeat after a lost answer is refused.
+	maps.Copy(o.config, object{"sealed": true, "deny_delete": true, "deny_purge": true, "allow_rollup_hdrs": false})
+	o.call(apiRequest("STREAM.UPDATE."+objectStream, o.config), 0, func(*reply) {
+		o.readAll(objectStream, 1, func(r *reply) {
+			if m := &r.Message; !o.abandoned[m.Subject] {
+				got = append(got, m.Subject+" "+string(m.Data))
+			}
+		}, func() {
+			o.finished = true
+			slices.Sort(got)
+			slices.Sort(want)
+			o.expect(slices.Equal(got, want), "object", "the bucket holds %.24q, want %.24q", got, want)
+		})
+	})
+}
