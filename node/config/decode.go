@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"weir/node/config/spelling"
 )
 
 // token is a parsed value with its position in the file.
@@ -296,9 +298,25 @@ func (v value) block(fields []field) {
 		case f != nil:
 			pair.refuse()
 		case !pair.variable:
-			pair.problem("unknown field %q", pair.key)
+			pair.unknown(fields)
 		}
 	}
+}
+
+// unknown reports an entry that is none of the fields of its block, and suggests a supported one with a similar name.
+func (v value) unknown(fields []field) {
+	var names []string
+	for _, f := range fields {
+		if f.take != nil {
+			names = append(names, strings.Fields(f.names)...)
+		}
+	}
+
+	if meant := spelling.Closest(strings.ToLower(v.key), names); meant != "" {
+		v.problem("unknown field %q; did you mean %q?", v.key, meant)
+		return
+	}
+	v.problem("unknown field %q", v.key)
 }
 
 func find(fields []field, key string) *field {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"weir/node/config"
+	"weir/node/config/spelling"
 )
 
 // Flags is a command line that has been read.
@@ -53,7 +54,7 @@ func Parse(args []string) (*Flags, error) {
 		if f.unsupported != "" {
 			return nil, fmt.Errorf("flag -%s is not supported by this version of weir (weir -h lists what is)", f.unsupported)
 		}
-		return nil, UsageError{errors.New(config.WithoutSecrets(err.Error()))}
+		return nil, UsageError{errors.New(config.WithoutSecrets(err.Error()) + suggestion(set, err))}
 	}
 	switch rest := set.Args(); {
 	case len(rest) == 0:
@@ -65,6 +66,23 @@ func Parse(args []string) (*Flags, error) {
 		return nil, fmt.Errorf("unrecognized command: %q", rest[0])
 	}
 	return f, nil
+}
+
+// suggestion returns the words to append to an error about an unknown flag if a flag has a similar name, and otherwise "".
+func suggestion(set *flag.FlagSet, err error) string {
+	// Package flag has no type for this error.
+	typed, unknown := strings.CutPrefix(err.Error(), "flag provided but not defined: -")
+	if !unknown {
+		return ""
+	}
+
+	var names []string
+	set.VisitAll(func(f *flag.Flag) { names = append(names, f.Name) })
+	meant := spelling.Closest(typed, names)
+	if meant == "" {
+		return ""
+	}
+	return "; did you mean --" + meant + "?"
 }
 
 // FlagSet returns the flags of the server, for those who list them.

@@ -84,3 +84,15 @@ func TestWrongFlagsAreUsageErrors(t *testing.T) {
 		t.Errorf("an unknown command gave %v", err)
 	}
 }
+
+func TestMistypedFlagGetsASuggestion(t *testing.T) {
+	for args, want := range map[string]string{
+		"--store-dir /d": "flag provided but not defined: -store-dir; did you mean --store_dir?",
+		"-jetsream":      "flag provided but not defined: -jetsream; did you mean --jetstream?",
+		"-frobnicate":    "flag provided but not defined: -frobnicate",
+	} {
+		if _, err := Parse(strings.Fields(args)); err == nil || err.Error() != want {
+			t.Errorf("%q: got %v, want %s", args, err, want)
+		}
+	}
+}
