@@ -175,6 +175,8 @@ func (gs *Groups) Open(observer Observer, recovered []event.Group) error {
 	}
 	if len(recovered) > 0 {
 		gs.volumes.Survey()
+	} else {
+		gs.upgrade.StartsEmpty()
 	}
 	if err := gs.openCatalog(); err != nil {
 		return err

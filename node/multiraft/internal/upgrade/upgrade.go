@@ -74,6 +74,8 @@ type Controller struct {
 	writing  rules.Version // the format that is being written; 0: none
 	proposed rules.Version // by a single server
 	writeAt  int64         // monotonic time at which a failed write is repeated; 0 if none has failed
+	// newDirectory holds from a start on an empty directory until its first format is written.
+	newDirectory bool
 	// initial is what handshakes said at the start, and announced what they say now.
 	initial, announced peerwire.Versions
 }
@@ -86,6 +88,9 @@ func New(ctx *step.Context, env Env, config Config, others *peers.Table) *Contro
 	c.Hold(config.Hold)
 	return c
 }
+
+// StartsEmpty notes that the data directory holds no groups. Writing its first format is then no upgrade, and is not logged as one.
+func (c *Controller) StartsEmpty() { c.newDirectory = c.format < c.newest() }
 
 // Active returns the cluster version as this server knows it. It never falls.
 func (c *Controller) Active() rules.Version { return c.active }
@@ -159,7 +164,10 @@ func (c *Controller) raiseCatalog(catalog *meta.Machine) {
 		return
 	}
 	if _, stored := c.common(); stored > catalog.Version() {
-		c.step.Log(event.Info, fmt.Sprintf("Raising the cluster version from %d to %d: all servers are ready for it", catalog.Version(), stored))
+		// A cluster that is still bootstrapping begins at the oldest version too, but nobody has upgraded it.
+		if catalog.Formed() {
+			c.step.Log(event.Info, fmt.Sprintf("Raising the cluster version from %d to %d: all servers are ready for it", catalog.Version(), stored))
+		}
 		c.env.RaiseCatalog(stored)
 	}
 }
@@ -250,7 +258,10 @@ func (c *Controller) Written(err error) {
 	}
 	c.format = format
 	c.writeAt = 0
-	c.step.Log(event.Info, fmt.Sprintf("The data directory has format %d; earlier releases no longer start on it", format))
+	if !c.newDirectory {
+		c.step.Log(event.Info, fmt.Sprintf("The data directory has format %d; earlier releases no longer start on it", format))
+	}
+	c.newDirectory = false
 	c.Advance()
 }
 
