@@ -21,7 +21,7 @@ const (
 // FindSeed returns the first seed, from that of its plan on, with which the lesson does what its text says, both with the rule and without
 // it. The plan fixes the faults, but any change of the server can change who wins an election.
 //
-// It needs a build with planted faults, and switches them, so no other simulation may run meanwhile.
+// It needs a build with planted bugs, and switches them, so no other simulation may run meanwhile.
 func (l *Lesson) FindSeed() (uint64, error) {
 	p, err := plan.Decode(l.Plan)
 	if err != nil {
@@ -29,7 +29,7 @@ func (l *Lesson) FindSeed() (uint64, error) {
 	}
 	plant, found := plants.Find(l.Plant)
 	if !found || plant.Patched() && !plants.Built {
-		return 0, fmt.Errorf("lesson %s needs the planted fault %q, which this simulator was built without", l.Name, l.Plant)
+		return 0, fmt.Errorf("lesson %s needs the planted bug %q, which this simulator was built without", l.Name, l.Plant)
 	}
 
 	for range lessonSeedsMax {

@@ -20,7 +20,7 @@ var lessonFiles embed.FS
 type Lesson struct {
 	Name  string `json:"name"`
 	Title string `json:"title"`
-	// Part is the part of the course, Plant the planted fault that takes the rule away, Shows the class of the recording.Harm then.
+	// Part is the part of the course, Plant the planted bug that takes the rule away, Shows the class of the recording.Harm then.
 	Part  string `json:"part"`
 	Plant string `json:"plant"`
 	Shows string `json:"shows"`
@@ -28,6 +28,8 @@ type Lesson struct {
 	Leaders string `json:"-"`
 	// Harm is the sentence with which the lesson begins: what a client sees without the rule.
 	Harm string `json:"harm"`
+	// Kept takes the place of that sentence once the rule is restored: what the client sees then.
+	Kept string `json:"kept"`
 	// Code is where the rule is kept: a file and a word that stands in it.
 	Code string          `json:"code"`
 	Text []string        `json:"text"`
@@ -60,7 +62,10 @@ func parseLesson(name, text string) (Lesson, error) {
 	head, body, _ := strings.Cut(text, "\n\n")
 	lines := strings.Split(head, "\n")
 	l.Title = lines[0]
-	settings := map[string]*string{"part": &l.Part, "plant": &l.Plant, "shows": &l.Shows, "leaders": &l.Leaders, "harm": &l.Harm, "code": &l.Code}
+	settings := map[string]*string{
+		"part": &l.Part, "plant": &l.Plant, "shows": &l.Shows, "leaders": &l.Leaders, "harm": &l.Harm, "kept": &l.Kept,
+		"code": &l.Code,
+	}
 	for _, line := range lines[1:] {
 		key, value, _ := strings.Cut(line, ": ")
 		if settings[key] == nil {

@@ -32,7 +32,7 @@ func TestLessonsPassWithTheirRuleAndNameTheCodeThatKeepsIt(t *testing.T) {
 		if r.Class() != "" || r.Events > lessonEventsMax {
 			t.Errorf("%s: %d events, %v", l.Name, r.Events, r.Findings)
 		}
-		if _, found := plants.Find(l.Plant); !found || l.Title == "" || l.Part == "" || l.Shows == "" || l.Harm == "" || len(l.Text) < 2 {
+		if _, found := plants.Find(l.Plant); !found || l.Title == "" || l.Part == "" || l.Shows == "" || l.Harm == "" || l.Kept == "" || len(l.Text) < 2 {
 			t.Errorf("%s is not complete", l.Name)
 		}
 		file, word, _ := strings.Cut(l.Code, " ")

@@ -21,7 +21,7 @@ import (
 var web embed.FS
 
 // scripts are the parts of the page's program in the order of their use.
-var scripts = []string{"model.js", "view.js", "draw.js", "overview.js", "meanings.js", "panel.js", "list.js", "legend.js", "main.js", "controls.js",
+var scripts = []string{"model.js", "view.js", "draw.js", "overview.js", "panel.js", "list.js", "legend.js", "main.js", "controls.js",
 	"simulator.js", "lab.js", "lessons.js", "start.js"}
 
 func asset(name string) string {

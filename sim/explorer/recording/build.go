@@ -48,7 +48,7 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 	}
 	for i := range result.Findings {
 		f := &result.Findings[i]
-		out.Findings = append(out.Findings, Finding{f.Class, f.Detail, f.At})
+		out.Findings = append(out.Findings, Finding{Class: f.Class, Detail: f.Detail, At: f.At, Text: r.named(f.Detail), Meaning: meanings[f.Class]})
 	}
 	for i := range p.Machines() {
 		out.Lanes = append(out.Lanes, Lane{fmt.Sprintf("server %d", i+1)})
@@ -66,6 +66,7 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 		out.Harm = b.harm(result)
 	}
 	out.Groups, out.States, out.Logs, out.Texts = r.groups, r.states, r.logs, r.texts.list
+	out.renumberTerms()
 	return out
 }
 

@@ -56,7 +56,7 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 		}
 		return b.begins(i, at), cause, fmt.Sprintf("hears from server %d", r.B+1)
 	case trace.PeerUp, trace.PeerDown:
-		what := map[trace.Code]string{trace.PeerUp: "connected with", trace.PeerDown: "has lost"}[r.Code]
+		what := map[trace.Code]string{trace.PeerUp: "connected with", trace.PeerDown: "has lost its connection to"}[r.Code]
 		return b.begins(i, at), None, fmt.Sprintf("%s server %d", what, r.B+1)
 	case trace.ToPeer:
 		return at, b.input, fmt.Sprintf("sends to server %d", r.B+1)
@@ -170,7 +170,7 @@ func (b *builder) atClient(r *trace.Record) (lane, cause int, text string) {
 
 // phaseText says which part of the run begins.
 func phaseText(r *trace.Record) string {
-	texts := [...]string{"the run begins", "no more faults from here on", "everything is read back", "the run is over", "judged: "}
+	texts := [...]string{"the run begins", "no more faults from here on", "everything is read back", "the run is over", "violation: "}
 	return texts[min(int(r.A), len(texts)-1)] + r.Text
 }
 
@@ -188,9 +188,9 @@ func (b *builder) role(r *trace.Record) string {
 func crashText(kept memfs.Strategy) string {
 	switch kept {
 	case memfs.KeepAll:
-		return "killed; its disk keeps everything written"
+		return "is killed; its disk keeps everything written"
 	case memfs.LoseAll:
-		return "power cut; its disk keeps only what was synced"
+		return "loses power; its disk keeps only what was synced"
 	}
-	return "power cut; of what was not synced its disk keeps a part (" + kept.String() + ")"
+	return "loses power; its disk keeps a part of what was not synced (" + kept.String() + ")"
 }

@@ -12,17 +12,17 @@ import (
 // faultNames say what a fault does to servers.
 var faultNames = map[string]string{
 	plan.FaultCrash: "power cut", plan.FaultStop: "restart", plan.FaultError: "disk errors", plan.FaultNoSpace: "full disk", plan.FaultSlow: "slow disk",
-	plan.FaultClock: "clock jumps", plan.FaultReset: "connections of clients break", plan.FaultPause: "pause", plan.FaultRot: "damaged disk",
-	plan.FaultWipe: "emptied disk", plan.FaultStray: "disk loses writes", plan.FaultLie: "disk lies about syncs", plan.FaultMemory: "wrong state in memory",
-	plan.FaultBlind: "damaged catalogs", plan.FaultLeave: "gone for good", plan.FaultJoin: "joins", plan.FaultPartition: "cut off",
-	plan.FaultRestore: "restored from a copy", plan.FaultInstall: "another binary", plan.FaultRelease: "version no longer held",
-	plan.FaultSuspend: "pause of a busy leader",
-	plan.FaultGray:    "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
+	plan.FaultClock: "clock jumps", plan.FaultReset: "connections of clients break", plan.FaultPause: "pause", plan.FaultRot: "corrupt file",
+	plan.FaultWipe: "wiped disk", plan.FaultStray: "disk loses writes", plan.FaultLie: "disk lies about syncs", plan.FaultMemory: "corrupt memory",
+	plan.FaultBlind: "corrupt catalog", plan.FaultLeave: "lost permanently", plan.FaultJoin: "joins", plan.FaultPartition: "cut off",
+	plan.FaultRestore: "restored from a copy", plan.FaultInstall: "version change", plan.FaultRelease: "no longer pinned to the old version",
+	plan.FaultSuspend: "pause of a busy leader", plan.FaultRollout: "each disk is replaced in turn",
+	plan.FaultGray: "slow network", plan.FaultLoss: "network loses messages", plan.FaultSessions: "connections between servers break",
 }
 
 // shapes say in which direction servers are cut off.
 var shapes = map[string]string{
-	plan.ShapeBoth: "cut off", plan.ShapeOut: "can not send", plan.ShapeIn: "can not receive", plan.ShapeBridge: "the others are split, and reach only",
+	plan.ShapeBoth: "cut off", plan.ShapeOut: "cannot send", plan.ShapeIn: "cannot receive", plan.ShapeBridge: "the others are split, and reach only",
 	plan.ShapeRing: "each reaches its neighbours only",
 }
 
@@ -36,7 +36,7 @@ func (r *Recorder) fault(p *plan.Plan, i uint64) string {
 	case f.Kind == plan.FaultPartition:
 		what = shapes[f.On]
 	}
-	if f.Kind == plan.FaultReset || f.Kind == plan.FaultSuspend && f.Leads == 0 {
+	if f.Kind == plan.FaultReset || f.Kind == plan.FaultRollout || f.Kind == plan.FaultSuspend && f.Leads == 0 {
 		return what
 	}
 	var who []string

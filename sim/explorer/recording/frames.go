@@ -62,13 +62,13 @@ func (r *Recorder) describeFrame(m *message, data []byte) {
 	case peerwire.Raft:
 		m.group = r.group(f.Group)
 		if msg, err := raftwire.ParseMessage(f.Payload); err == nil {
-			m.kind, m.term, m.text = raftKind(msg), int(msg.GetTerm()), r.texts.add(raftText(msg))
+			m.kind, m.term, m.text = raftKind(msg), msg.GetTerm(), r.texts.add(raftText(msg))
 		}
 	case peerwire.Beat:
 		m.kind, m.text = Heartbeat, r.texts.add(beatText(f.Payload))
 		var b raftwire.Beat
 		if rest, err := raftwire.NextBeat(f.Payload, &b); err == nil && len(rest) == 0 {
-			m.group, m.term = r.group(b.Group), int(b.Term)
+			m.group, m.term = r.group(b.Group), b.Term
 		}
 	case peerwire.Msg, peerwire.Publish, peerwire.Request, peerwire.Reply:
 		m.kind, m.text = Routed, r.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], f.Subject)
@@ -108,7 +108,7 @@ func raftText(m *pb.Message) string {
 		} else if n > 1 {
 			entries = fmt.Sprintf("entries %d to %d", index+1, index+uint64(n))
 		}
-		return fmt.Sprintf("%s behind %d, committed %d (term %d)", entries, index, m.GetCommit(), term)
+		return fmt.Sprintf("%s after entry %d, committed %d (term %d)", entries, index, m.GetCommit(), term)
 	case pb.MsgAppResp:
 		if m.GetReject() {
 			return fmt.Sprintf("refuses what follows entry %d (term %d)", index, term)
@@ -122,11 +122,11 @@ func raftText(m *pb.Message) string {
 		would := map[pb.MessageType]string{pb.MsgPreVoteResp: "would vote", pb.MsgVoteResp: "votes"}[m.GetType()]
 		return fmt.Sprintf("%s %s in term %d", would, map[bool]string{true: "no", false: "yes"}[m.GetReject()], term)
 	case pb.MsgTimeoutNow:
-		return fmt.Sprintf("take over the lead (term %d)", term)
+		return fmt.Sprintf("take over as the leader (term %d)", term)
 	case pb.MsgSnap:
 		return fmt.Sprintf("begin with a snapshot at entry %d (term %d)", m.GetSnapshot().GetMetadata().GetIndex(), term)
 	case pb.MsgReadIndex:
-		return "which entries has a read to wait for?"
+		return "which entries must a read wait for?"
 	case pb.MsgReadIndexResp:
 		return fmt.Sprintf("a read has to wait for entry %d", index)
 	}

@@ -40,7 +40,7 @@ type message struct {
 	cause, effect int
 	kind          Kind
 	group, text   int
-	term          int
+	term          uint64
 }
 
 // frameKey tells frames apart on their way, by their checksum.

@@ -38,6 +38,9 @@ type Recording struct {
 	States   States     `json:"states"`
 	Logs     Logs       `json:"logs"`
 	Calls    Calls      `json:"calls"`
+
+	// Renumbered is nil if all terms are the real ones.
+	Renumbered *Renumbering `json:"renumbered,omitempty"`
 }
 
 // Finding is a violation found in the run.
@@ -45,6 +48,9 @@ type Finding struct {
 	Class  string `json:"class"`
 	Detail string `json:"detail"`
 	At     int64  `json:"at"`
+	// Text is Detail with the names that the recording gives to servers, groups and terms. Meaning explains the class, or is "".
+	Text    string `json:"text"`
+	Meaning string `json:"meaning,omitempty"`
 }
 
 // Lane is a server or a client.
@@ -69,16 +75,16 @@ type Events struct {
 
 // Messages lists the network messages in sending order.
 type Messages struct {
-	From   []int   `json:"from"` // lanes
-	To     []int   `json:"to"`
-	Sent   []int64 `json:"sent"` // nanoseconds since the one before was sent
-	Took   []int64 `json:"took"` // nanoseconds, None for what was lost
-	Cause  []int   `json:"cause"`
-	Effect []int   `json:"effect"` // the event of its arrival, or None
-	Kind   []int   `json:"kind"`
-	Group  []int   `json:"group"` // index in Groups, or None
-	Term   []int   `json:"term"`  // of the sender; 0 when it says none
-	Text   []int   `json:"text"`
+	From   []int    `json:"from"` // lanes
+	To     []int    `json:"to"`
+	Sent   []int64  `json:"sent"` // nanoseconds since the one before was sent
+	Took   []int64  `json:"took"` // nanoseconds, None for what was lost
+	Cause  []int    `json:"cause"`
+	Effect []int    `json:"effect"` // the event of its arrival, or None
+	Kind   []int    `json:"kind"`
+	Group  []int    `json:"group"` // index in Groups, or None
+	Term   []uint64 `json:"term"`  // of the sender; 0 when it says none
+	Text   []int    `json:"text"`
 }
 
 // States are the states of replicas, each from an event on.

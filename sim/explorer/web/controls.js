@@ -92,6 +92,8 @@ function hover(page, tip, event) {
   if (i !== undefined) {
     const lost = m.arrives[i] < 0, took = lost ? "lost" : `${((m.arrives[i] - m.sent[i]) / MS).toFixed(2)} ms`;
     tip.replaceChildren(make("b", {}, `${run.laneName(m.from[i])} → ${run.laneName(m.to[i])}`), ` ${took}`, make("br"), run.texts[m.text[i]]);
+  } else if (found.faults) {
+    tip.replaceChildren(...found.faults.map(f => make("div", {}, make("b", {}, clockText(f.at)), ` ${f.text}`)));
   } else if (found.call) {
     tip.replaceChildren(make("b", {}, run.laneName(found.call.lane)), ` ${clockText(found.call.call, 6)}`, make("br"), found.call.text);
   } else {

@@ -70,28 +70,32 @@ class Diagram {
     }
   }
 
+  // faults draws every fault into one thin strip. Below it, a fault gets a bar with its name if one of the rows has room for both.
   faults() {
-    const c = this.context, { view, colours } = this;
-    const shown = view.run.faults.filter(f => f.at <= view.to && view.x(Math.max(f.end, f.at)) + 3 >= LANE.label);
-    for (const f of shown) {
-      const from = view.x(f.at), to = Math.max(view.x(f.end), from + 3);
-      c.fillStyle = colours.fault;
-      c.globalAlpha = 0.22;
-      c.fillRect(from, LANE.axis + 2, to - from, 17);
-      c.globalAlpha = 1;
-      c.fillRect(from, LANE.axis + 2, 2, 17);
-    }
+    const c = this.context, { view, colours } = this, top = LANE.axis + 2;
+    const freeFrom = new Array(view.faultRows).fill(-Infinity);
+    this.unnamedFaults = 0;
     c.textAlign = "left";
-    c.strokeStyle = colours.page;
-    c.lineWidth = 4;
-    c.lineJoin = "round";
-    shown.reduce((free, f) => {
-      const x = Math.max(view.x(f.at), LANE.label) + 7;
-      if (x < free) return free;
-      c.strokeText(f.text, x, LANE.axis + 11);
-      c.fillText(f.text, x, LANE.axis + 11);
-      return x + c.measureText(f.text).width + 10;
-    }, -Infinity);
+    for (const f of view.run.faults) {
+      const from = view.x(f.at), to = Math.max(view.x(f.end), from + 3);
+      if (from > view.width || to < LANE.label) continue;
+      c.fillStyle = colours.fault;
+      c.fillRect(from, top, to - from, LANE.faultStrip - 3);
+
+      const left = Math.max(from, LANE.label), row = freeFrom.findIndex(x => x <= left);
+      if (row < 0) {
+        this.unnamedFaults++;
+        continue;
+      }
+      const y = top + LANE.faultStrip + row * LANE.fault, height = LANE.fault - 2;
+      c.fillRect(from, y, 2, height);
+      c.globalAlpha = 0.18;
+      c.fillRect(from, y, to - from, height);
+      c.globalAlpha = 1;
+      c.fillStyle = colours.text;
+      c.fillText(f.text, left + 6, y + height / 2 + 0.5);
+      freeFrom[row] = Math.max(to + 2, left + c.measureText(f.text).width + 14);
+    }
   }
 
   // server draws when a server ran, the role of its replica and what its disk did.
@@ -139,13 +143,14 @@ class Diagram {
       return;
     }
     const [left, right] = this.band(from, to, lane.y, s.role === ROLE.leader ? 16 : 4, colour);
-    if (s.role === ROLE.leader && right - left > 96) {
-      c.fillStyle = "#fff";
-      c.textAlign = "left";
-      c.font = "600 11px system-ui, sans-serif";
-      c.fillText(`leads in term ${s.term}`, Math.max(left, LANE.label) + 7, lane.y + 0.5);
-      c.font = "12px system-ui, sans-serif";
-    }
+    if (s.role !== ROLE.leader) return;
+    c.fillStyle = "#fff";
+    c.textAlign = "left";
+    c.font = "600 11px system-ui, sans-serif";
+    const term = this.view.run.termText(s.term), start = Math.max(left, LANE.label) + 6;
+    const text = [`leads in term ${term}`, `term ${term}`, term].find(words => start + c.measureText(words).width + 2 <= right);
+    if (text) c.fillText(text, start, lane.y + 0.5);
+    c.font = "12px system-ui, sans-serif";
   }
 
   // ends marks the end of a process, and its next beginning.
@@ -371,7 +376,9 @@ class Diagram {
     c.textAlign = "left";
     if (run.faults.length) {
       c.fillStyle = colours.fault;
-      c.fillText("faults", 14, LANE.axis + 11);
+      c.fillText("faults", 14, LANE.axis + 18);
+      c.fillStyle = colours.soft;
+      if (this.unnamedFaults) c.fillText(`zoom in for ${this.unnamedFaults} more`, 14, LANE.axis + 18 + LANE.fault, LANE.label - 20);
     }
     view.lanes.forEach((lane, i) => {
       if (!lane) return;
@@ -385,13 +392,17 @@ class Diagram {
       c.fillText(lane.name, 14, lane.y - 8);
       c.font = "12px system-ui, sans-serif";
       c.fillStyle = colours.soft;
-      c.fillText(run.role(i, view.group, view.time), 14, lane.y + 9);
+      c.fillText(run.role(i, view.group, view.time), 14, lane.y + 9, LANE.label - 20);
     });
   }
 
-  // near returns the event or message at a point: {event} or {message}, or null.
+  // near returns what is at a point: {faults}, {message}, {call} or {event}, or null.
   near(x, y) {
     const { view } = this, { run } = view, m = run.messages;
+    if (y >= LANE.axis && y < view.lanesTop && x >= LANE.label) {
+      const faults = run.faults.filter(f => view.x(f.at) - 3 <= x && x <= view.x(f.end) + 5);
+      return faults.length ? { faults, event: faults.at(-1).event } : null;
+    }
     let best = 6, found = null;
     if (this.clear > 0) this.each((i, from) => {
       const a = view.lanes[m.from[i]].y, b = view.lanes[m.to[i]].y, to = m.arrives[i] < 0 ? from + 12 : view.x(m.arrives[i]);

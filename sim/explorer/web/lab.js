@@ -33,7 +33,7 @@ class Lab {
       this.show(raw);
       this.say(`${outcome(raw)}${before ? `. Before: ${outcome(before)}` : ""}.`);
     } catch (error) {
-      this.say(`This plan can not be run: ${error.message}`);
+      this.say(`This plan cannot be run: ${error.message}`);
     }
   }
 
@@ -53,7 +53,7 @@ class Lab {
     try {
       this.plan = JSON.parse(text);
     } catch (error) {
-      return this.say(`This is no JSON: ${error.message}`);
+      return this.say(`This is not valid JSON: ${error.message}`);
     }
     this.run();
   }

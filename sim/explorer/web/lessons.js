@@ -38,7 +38,7 @@ class Course {
     try {
       seed = await (lesson.seed ??= this.lab.simulator.seedOf(lesson.name));
     } catch (error) {
-      return $("verdict").replaceChildren(`This lesson can not be run: ${error.message}`);
+      return $("verdict").replaceChildren(`This lesson cannot be run: ${error.message}`);
     }
     if (this.at !== at || this.broken !== broken) return; // the reader has moved on meanwhile
     await this.lab.open({ ...structuredClone(lesson.plan), seed, plant: broken ? lesson.plant : undefined });
@@ -48,7 +48,8 @@ class Course {
     const lesson = this.lessons[this.at], button = (text, at, kind) => make("button", { type: "button", class: kind, onclick: () => this.visit(at) }, text);
     const way = (text, broken) => make("button", { type: "button", "aria-pressed": String(this.broken === broken), onclick: () => this.open(this.at, broken) }, text);
     this.box.replaceChildren(make("p", { class: "hint" }, `${lesson.part}, lesson ${this.at + 1} of ${this.lessons.length}`), make("h2", { class: "big" }, lesson.title),
-      make("p", { class: "harm" }, lesson.harm), make("div", { class: "kinds" }, way("Without the rule", true), way("With the rule", false)),
+      make("div", { class: "kinds" }, way("Without the rule", true), way("With the rule", false)),
+      this.broken ? make("p", { class: "harm" }, lesson.harm) : make("p", { class: "harm kept" }, lesson.kept),
       ...lesson.text.map(p => make("p", {}, p)), make("p", { class: "hint" }, "In the code: ", make("code", {}, lesson.code)),
       make("div", { class: "run" }, button("All lessons", -1), this.at > 0 && button("Back", this.at - 1),
         this.at + 1 < this.lessons.length && button("Next lesson", this.at + 1, "main")),

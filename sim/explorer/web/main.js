@@ -40,11 +40,11 @@ class Page {
 
   // tell says in one sentence how the run went.
   tell() {
-    const { run } = this, plant = run.plan.plant ? `, planted fault ${run.plan.plant}` : "";
+    const { run } = this, plant = run.plan.plant ? `, planted bug ${run.plan.plant}` : "";
     const f = run.findings[0];
     let name = "All promises kept", text = `${run.count.toLocaleString("en")} events in ${clockText(run.end, 1)}, hash ${run.hash}`;
     if (run.harm) [name, text] = [capital(run.harm.class), `${capital(run.harm.sentence)}.`];
-    else if (f) [name, text] = [capital(f.class.replaceAll("-", " ")), MEANINGS[f.class] ?? run.named(f.detail)];
+    else if (f) [name, text] = [capital(f.class.replaceAll("-", " ")), f.meaning ?? f.text];
     $("title").textContent = current.title ?? `Seed ${run.plan.seed}${plant}`;
     $("verdict").className = f ? "verdict wrong" : "verdict";
     $("verdict").replaceChildren(make("b", {}, name), ` ${text}`);

@@ -33,7 +33,7 @@ function firstFrom(list, x) {
 class Run {
   constructor(raw) {
     Object.assign(this, { plan: raw.plan, hash: raw.hash, count: raw.count, end: Math.max(raw.end, 1), findings: raw.findings, harm: raw.harm,
-      lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts });
+      lanes: raw.lanes, servers: raw.servers, groups: raw.groups || [], texts: raw.texts, renumbered: raw.renumbered });
     // Findings without a time concern the final state. One of them is marked there if there is nothing else to jump to.
     if (this.findings.length && !this.findings.some(f => f.at)) this.findings[0].at = this.end;
     const e = raw.events, m = raw.messages;
@@ -147,7 +147,7 @@ class Run {
     const event = this.eventAt(time), state = this.state(lane, group, event), life = this.lives[lane].findLast(l => l.event <= event);
     if (!this.runs(lane, time)) return "down";
     if (!state) return "no replica";
-    return life && state.event < life.event ? "starts" : `${["follows", "leads", "no leader"][state.role]}, term ${state.term}`;
+    return life && state.event < life.event ? "starting" : `${["follower", "leader", "no leader"][state.role]}, term ${this.termText(state.term)}`;
   }
 
   // log returns the terms and texts of the entries [from, to] of a replica at an event; undefined where it has none.
@@ -194,10 +194,8 @@ class Run {
     return `${text}: ${this.texts[this.messages.text[m]]}${this.about(this.messages.group[m])}`;
   }
 
-  // named puts names of streams where a text has numbers of groups, and counts servers from one.
-  named(text) {
-    return text.replace(/\bgroup (\d+)\b/g, (all, id) => this.groups.find(g => g.id === Number(id))?.name ?? all).replace(/\bnode (\d+)\b/g, (all, n) => `server ${Number(n) + 1}`);
-  }
+  // termText marks a term that the recording has renumbered.
+  termText(term) { return this.renumbered && term >= this.renumbered.first ? `${term}*` : String(term); }
 
   about(group) { return group < 0 ? "" : `, ${this.groups[group].name}`; }
 

@@ -45,11 +45,12 @@ class Overview {
     c.fillText("whole run", 14, 24);
     c.fillText(clockText(run.end, 1), 14, 41);
     const row = Math.min(44 / run.servers, 12);
-    for (const f of run.faults) {
-      c.fillStyle = colours.fault;
-      c.globalAlpha = 0.25;
-      c.fillRect(this.x(f.at), 6, Math.max(this.x(f.end) - this.x(f.at), 2), 52);
-    }
+    // One path for all faults, so that those which overlap do not darken the leaders.
+    c.beginPath();
+    for (const f of run.faults) c.rect(this.x(f.at), 6, Math.max(this.x(f.end) - this.x(f.at), 2), 52);
+    c.fillStyle = colours.fault;
+    c.globalAlpha = 0.2;
+    c.fill();
     c.globalAlpha = 1;
     for (let lane = 0; lane < run.servers; lane++) {
       const y = 10 + (lane + 0.5) * row;

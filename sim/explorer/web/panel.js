@@ -11,28 +11,39 @@ function make(tag, attributes = {}, ...children) {
   return element;
 }
 
-const ENTRIES = 12; // that are shown of each log
+// entriesShown is how many entries of a log fit into a width in pixels, if the last one has the given index.
+const entriesShown = (width, index) => Math.min(Math.max(Math.floor(width / (String(index).length * 8 + 10)), 1), 12);
 
 // showReplicas lists each server with the end of its log; the same index stands in the same column everywhere.
 function showReplicas(box, view) {
-  if (box.shown?.view === view && box.shown.time === view.time && box.shown.group === view.group) return; // only the window has moved
-  box.shown = { view, time: view.time, group: view.group };
+  const shown = { view, time: view.time, group: view.group, width: box.clientWidth };
+  if (Object.keys(shown).every(key => box.shown?.[key] === shown[key])) return; // only the window has moved
+  box.shown = shown;
   const { run } = view, event = run.eventAt(view.time), rows = [];
   let end = 0;
   for (let lane = 0; lane < run.servers; lane++) {
     const list = run.logs.get(run.key(lane, view.group)), newest = run.last(list, event);
     if (newest >= 0) end = Math.max(end, list[newest].from + list[newest].terms.length - 1, list[newest].base);
   }
-  const from = Math.max(end - ENTRIES + 1, 1);
+  const from = Math.max(end - entriesShown(shown.width, end) + 1, 1);
   for (let lane = 0; lane < run.servers; lane++) rows.push(replica(view, lane, event, [from, Math.max(end, from)]));
   const name = run.groups[view.group]?.name ?? "";
-  box.replaceChildren(run.findings.length ? wrong(run) : "", make("h2", {}, name, " ", make("small", {}, `at ${clockText(view.time, 6)}`)), ...rows);
+  box.replaceChildren(run.findings.length ? wrong(run) : "", make("h2", {}, name, " ", make("small", {}, `at ${clockText(view.time, 6)}`)), ...rows, termNote(view, event));
+}
+
+// termNote explains the asterisk, while a replica is in a renumbered term.
+function termNote({ run, group }, event) {
+  const term = Math.max(...run.lives.map((_, lane) => run.state(lane, group, event)?.term ?? 0));
+  const real = run.renumbered?.real[term - run.renumbered.first];
+  if (!real) return "";
+  return make("p", { class: "hint note" }, `* Term ${term} is a short name for term ${real}. Raft only needs terms to grow. A server that cannot be sure `,
+    "which terms were used before, for example after all servers have restarted, skips them by taking the Unix time as its next term.");
 }
 
 // wrong says in full what was wrong, and what that means.
 function wrong(run) {
-  const { class: name, detail } = run.findings[0];
-  const report = make("p", { class: "hint" }, run.named(detail)), meaning = MEANINGS[name] && make("p", {}, MEANINGS[name]);
+  const { class: name, text, meaning: sentence } = run.findings[0];
+  const report = make("p", { class: "hint" }, text), meaning = sentence && make("p", {}, sentence);
   if (!run.harm) return make("div", { class: "finding" }, make("strong", {}, name.replaceAll("-", " ")), meaning, report);
   return make("details", { class: "finding" }, make("summary", {}, "What the simulator's checker reports"), meaning, report);
 }
@@ -40,32 +51,34 @@ function wrong(run) {
 function replica(view, lane, event, [from, to]) {
   const { run } = view, up = run.runs(lane, view.time), state = run.state(lane, view.group, event), role = run.role(lane, view.group, view.time);
   const head = make("div", { class: "who" }, make("strong", {}, run.lanes[lane].name),
-    make("span", { class: role.startsWith("leads") ? "role leads" : "role", style: state && `--term: var(--term-${state.term % 8})` }, role));
+    make("span", { class: role.startsWith("leader") ? "role leads" : "role", style: state && `--term: var(--term-${state.term % 8})` }, role));
   if (!state) return make("div", { class: "replica" }, head);
   const log = run.log(lane, view.group, event, from, to);
   const cells = [];
-  for (let index = from; index <= to; index++) cells.push(make("i", cell(log, index, index - from, state), String(index)));
+  for (let index = from; index <= to; index++) cells.push(make("i", cell(run, log, index, index - from, state), String(index)));
   const facts = [`committed ${state.commit}`, `applied ${state.applied}`];
   if (state.last) facts.push(state.count ? `messages ${state.first}–${state.last}${state.last - state.first + 1 > state.count ? ` (${state.count})` : ""}` : `no messages up to ${state.last}`);
-  facts.push(make("code", { title: "Digest of the whole state: equal where the same entries are applied" }, `#${state.digest}`));
-  return make("div", { class: up ? "replica" : "replica gone" }, head, log && make("div", { class: "log", role: "img", "aria-label": `log up to ${to}` }, cells),
+  facts.push(make("span", { title: "A hash of the whole state. It is equal on replicas that have applied the same entries." }, `digest ${state.digest}`));
+  const behind = log && from > 1 && log.base < from && !log.entries[0];
+  const entries = behind ? make("div", { class: "hint" }, `Its log ends before entry ${from}.`) : make("div", { class: "log", role: "img", "aria-label": `log up to ${to}` }, cells);
+  return make("div", { class: up ? "replica" : "replica gone" }, head, log && entries,
     make("div", { class: "facts" }, facts.map(f => make("span", {}, f))), consumers(state));
 }
 
 // cell is one entry of a log: its colour is its term, it is full when committed, and has a line below when it is on the disk.
-function cell(log, index, place, state) {
+function cell(run, log, index, place, state) {
   const e = log?.entries[place];
   if (log && index <= log.base) return { class: "entry saved", title: `entry ${index}: part of a checkpoint` };
   if (!e) return { class: "entry none", title: `no entry ${index}` };
   const classes = ["entry", index <= state.commit ? "committed" : "open", index <= log.synced ? "synced" : "unsynced"];
   return { class: classes.join(" "), style: `--term: var(--term-${e.term % 8})`,
-    title: `entry ${index}, term ${e.term}: ${e.text}\n${index <= state.commit ? "committed" : "not committed here"}, ${index <= log.synced ? "on disk" : "not on disk yet"}` };
+    title: `entry ${index}, term ${run.termText(e.term)}: ${e.text}\n${index <= state.commit ? "committed" : "not committed here"}, ${index <= log.synced ? "on disk" : "not on disk yet"}` };
 }
 
 function consumers(state) {
   return state.consumers.split("\n").filter(Boolean).map(line => {
     const [name, delivered, acked, open, coming] = line.split("\t");
-    return make("div", { class: "facts" }, make("b", {}, name), [`delivered ${delivered}`, `acked ${acked}`, Number(open) ? `${open} open` : "", Number(coming) ? `${coming} to come` : ""]
+    return make("div", { class: "facts" }, make("b", {}, name), [`delivered ${delivered}`, `acked ${acked}`, Number(open) ? `${open} unacknowledged` : "", Number(coming) ? `${coming} pending` : ""]
       .filter(Boolean).map(text => make("span", {}, text)));
   });
 }

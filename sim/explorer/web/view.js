@@ -1,6 +1,7 @@
 // The window on time, and the place of each lane: what every part of the diagram shares.
 
-const LANE = { axis: 30, faults: 26, server: 74, client: 26, harmed: 72, label: 132, edge: 14 };
+const LANE = { axis: 30, faultStrip: 8, fault: 19, server: 74, client: 26, harmed: 72, label: 144, edge: 14 };
+const FAULT_ROWS_MAX = 3;
 
 class View {
   constructor(run) {
@@ -19,7 +20,9 @@ class View {
   // place gives servers and those clients a lane that do something. They share the height, if there is more than they need.
   place(available) {
     const { run } = this, used = new Set(run.calls.map(c => c.lane)), clients = run.lanes.filter((_, i) => i >= run.servers && used.has(i)).length;
-    let y = LANE.axis + (run.faults.length ? LANE.faults : 4);
+    this.faultRows = Math.min(run.faults.length, FAULT_ROWS_MAX);
+    this.lanesTop = LANE.axis + (this.faultRows ? LANE.faultStrip + this.faultRows * LANE.fault : 0) + 4;
+    let y = this.lanesTop;
     const harmed = new Set(run.harm?.steps.map(s => s.lane)); // these need room for what they were told
     const wanted = run.servers * LANE.server + (clients - harmed.size) * LANE.client + harmed.size * LANE.harmed, wide = Math.min(Math.max((available - y - 10 - LANE.edge) / wanted, run.harm ? 0.8 : 1), 3);
     this.lanes = run.lanes.map((lane, i) => {
