@@ -10,7 +10,7 @@
 #                                                        new seeds for DURATION; lists the functions that no seed entered
 #   make check                                           vet, staticcheck and the architecture test alone
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
-#   make sim [NODES=3] [SEEDS=500] [FROM=0]              simulate seeds
+#   make sim [NODES=3] [SEEDS=20] [FROM=0]               simulate clusters under seeded faults, and summarize what was checked
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
 #   make upgrade [PREVIOUS=4d416958]                     build the previous release from git, upgrade its servers under load, and go back
@@ -151,8 +151,9 @@ race:
 	WEIR_SOAK=1 $(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
 	$(GO) test -race -run MonitoringWhile ./node/embedded
 
+# Unless SEEDS is given, this takes fewer seeds than the other targets, so that a first try ends within a minute.
 sim: build
-	bin/weir sim --nodes $(NODES) --seeds $(SEEDS) --from $(FROM) $(ARGS)
+	bin/weir sim --nodes $(NODES) --seeds $(if $(filter file,$(origin SEEDS)),20,$(SEEDS)) --from $(FROM) $(ARGS)
 
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)

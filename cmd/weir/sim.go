@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -33,23 +34,31 @@ func tuneForSimulation() []byte {
 func simCommand() *cobra.Command {
 	o := &simulate.Options{}
 	var swarm string
+	var seed uint64
 	c := &cobra.Command{
 		Use:   "sim",
-		Short: "Simulate servers under faults, from seeds",
-		Long: "Runs one server or a cluster in a simulated world, with virtual time, network and disk, under simulated clients and\n" +
-			"faults drawn from a seed, and judges what the clients saw. The last line is \"COUNT passed, 0 failed\" and\n" +
-			"the exit code 0; or each failing seed is named with the one command that replays it, and the exit code is 1.\n\n" +
-			"With --plant NAME the server carries a deliberate fault: the run ends with \"caught by seed S\" and exit code\n" +
-			"0 as soon as a seed fails, or with \"not caught\" and exit code 1. Faults that are patches of the source are built\n" +
-			"first, which needs Go and a checkout. Each runs in the scenario that it names. --plant known tries every one until it\n" +
-			"is caught, and --plant all on all seeds; both begin at --from and print a table.\n\n" +
-			"--campaign searches for hours, guided by coverage; --exhaust tries every order of a few events. See weir help fuzzing.",
+		Short: "Simulate servers under seeded faults, and check what their clients saw",
+		Long: "Runs one server or a cluster with virtual time, network and disks. A seed determines the clients' operations and the\n" +
+			"injected faults, so the same seed always gives the same run. Every run is checked for linearizability, lost messages\n" +
+			"and violations of Raft's rules.\n\n" +
+			"The output ends with a summary and the line \"COUNT passed, COUNT failed\". Each failing seed is printed with the command\n" +
+			"that replays it, and the exit code is then 1. The default of 500 seeds takes minutes.\n\n" +
+			"With --plant NAME the server contains a deliberate bug, to show that the simulator finds it. The output ends with\n" +
+			"\"caught by seed S\" and exit code 0, or with \"not caught\" and exit code 1. Most planted bugs are patches of the source,\n" +
+			"and need Go and a checkout of Weir.\n\n" +
+			"See weir help simulation, weir help scenarios, weir help fuzzing and weir help explorer.",
+		Example: "  weir sim --nodes 3 --seeds 20                   # simulate 20 clusters of three servers\n" +
+			"  weir sim --nodes 3 --seed 17 --html run.html    # run one seed, and write a page that shows it\n" +
+			"  weir sim --plant wiped-keeps-identity --shrink  # catch a planted bug, and print a small counterexample",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if swarm != "on" && swarm != "off" {
 				return fmt.Errorf("--swarm is on or off, not %q", swarm)
 			}
 			o.Swarm, o.Args = swarm == "on", os.Args[1:]
+			if c.Flags().Changed("seed") {
+				o.Replay = strconv.FormatUint(seed, 10)
+			}
 			defer runtime.KeepAlive(tuneForSimulation())
 			if o.Campaign != "" && !c.Flags().Changed("seeds") {
 				o.Seeds = 0
@@ -61,27 +70,30 @@ func simCommand() *cobra.Command {
 		},
 	}
 	flags := c.Flags()
-	flags.IntVar(&o.Nodes, "nodes", 0, "servers of the cluster (default: 3 for deliberate faults of clusters, else 1)")
-	flags.Uint64Var(&o.Seeds, "seeds", 500, "number of seeds")
-	flags.Uint64Var(&o.From, "from", 0, "first seed")
+	flags.IntVar(&o.Nodes, "nodes", 0, "number of servers (default 1, or as many as the planted bug or the scenario needs)")
+	flags.Uint64Var(&o.Seeds, "seeds", 500, "number of seeds to run")
+	flags.Uint64Var(&seed, "seed", 0, "run only this seed; the same as --replay SEED")
+	flags.Uint64Var(&o.From, "from", 0, "first seed to run")
 	flags.IntVar(&o.Procs, "procs", runtime.NumCPU(), "number of parallel runs")
-	flags.StringVar(&o.Plant, "plant", "", "deliberate fault of the server; see --list-plants")
-	flags.StringVar(&o.Profile, "profile", "", "let every seed use this tuned profile of operations and faults; a wrong name lists them")
-	flags.StringVar(&o.Scenario, "scenario", "", "let every seed draw this scenario; see --list-scenarios")
-	flags.BoolVar(&o.ListScenarios, "list-scenarios", false, "list the scenarios and which of the seeds draw each, without running them")
-	flags.StringVar(&swarm, "swarm", "on", "on: half of the seeds draw which kinds of faults they use; off: tuned profiles only")
+	flags.StringVar(&o.Plant, "plant", "", "run a server with this planted bug (see --list-plants); \"known\" tries every bug until it is caught, \"all\" on all seeds")
+	flags.StringVar(&o.Profile, "profile", "", "use this mix of operations and faults in every seed; an unknown name prints the list")
+	flags.StringVar(&o.Scenario, "scenario", "", "include this scenario in every seed; see --list-scenarios")
+	flags.BoolVar(&o.ListScenarios, "list-scenarios", false, "list the scenarios, the seeds that include each, and what each checks; runs nothing")
+	flags.StringVar(&swarm, "swarm", "on", "on: half of the seeds use a random subset of the kinds of faults; off: all seeds use predefined profiles")
 	flags.BoolVar(&o.Twice, "twice", false, "run every seed twice and compare the hashes")
 	flags.BoolVar(&o.Hash, "hash", false, "print SEED HASH for each seed")
-	flags.BoolVar(&o.ListPlants, "list-plants", false, "list the planted faults, one per line")
-	flags.StringVar(&o.Replay, "replay", "", "run one plan again: a file, or a seed")
-	flags.StringVar(&o.Trace, "trace", "", "write all events of one run to this file: the replayed one, the first that fails, or the first")
-	flags.StringVar(&o.HTML, "html", "", "write a page that shows that run to this file; see weir help explorer")
-	flags.StringVar(&o.Serve, "serve", "", "serve the explorer, in which plans can be changed, at this address; see weir help explorer")
+	flags.BoolVar(&o.ListPlants, "list-plants", false, "list the planted bugs, one per line")
+	flags.StringVar(&o.Replay, "replay", "", "run only this seed, or the plan in this file")
+	flags.StringVar(&o.Trace, "trace", "", "write all events of one run to this file as JSON lines: of --seed or --replay, else of the first failing seed, else of the first seed")
+	flags.StringVar(&o.HTML, "html", "", "write a page that shows one run to this file; the run is chosen as for --trace")
+	flags.StringVar(&o.Serve, "serve", "", "serve the explorer with its lessons at this address; see weir help explorer")
 	flags.Lookup("serve").NoOptDefVal = "127.0.0.1:8090"
-	flags.StringVar(&o.Site, "site", "", "write the explorer to this folder, for any web server to publish")
+	flags.StringVar(&o.Site, "site", "", "write the explorer to this directory, for any web server to publish")
 	flags.StringVar(&o.Dir, "dir", "", "directory for the shrunk plan of the first failing seed (default: a temporary directory)")
 	flags.BoolVar(&o.Panic, "panic", false, "let a panic of the server end the process with its stack")
 	addSearchFlags(c, o)
+	c.MarkFlagsMutuallyExclusive("seed", "seeds")
+	c.MarkFlagsMutuallyExclusive("seed", "from")
 	return c
 }
 
@@ -90,11 +102,11 @@ func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags := c.Flags()
 	flags.StringVar(&o.Campaign, "campaign", "", "run or resume a coverage-guided campaign in this `directory`, which gets a report.html")
 	flags.DurationVar(&o.Duration, "duration", 0, "with --campaign: stop after this time (default: at Ctrl-C, or after --seeds runs)")
-	flags.StringVar(&o.Exhaust, "exhaust", "", "check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
+	flags.StringVar(&o.Exhaust, "exhaust", "", "model-check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
 	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
-	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the plan that catches it; with --plant known, print the sizes for all")
-	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: write the checker that catches each plant into its file")
-	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "shrink", "renew")
+	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the failing run and print it; with --plant known: print the size of every shrunk run")
+	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: record in the file of each planted bug which checker caught it")
+	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "seed", "shrink", "renew")
 	c.AddCommand(&cobra.Command{
 		Use:    simulate.WorkerCommand,
 		Short:  "Run the plans of a campaign from the standard input",

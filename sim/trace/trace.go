@@ -108,6 +108,8 @@ type Trace struct {
 	Records []Record
 	// Events counts all records.
 	Events uint64
+	// Tally counts faults and elections.
+	Tally Tally
 	// Observe, if not nil, is called for each record.
 	Observe func(code Code, a, b uint64)
 

@@ -5,6 +5,8 @@
 package verdict
 
 import (
+	"slices"
+
 	"weir/linearizability/check"
 	"weir/linearizability/history"
 	"weir/sim/internal/plan"
@@ -38,7 +40,7 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	var found []Finding
 	for i := range p.Streams {
 		final := o.Finals[i]
-		if final == nil || final.Down != "" {
+		if !served(final) {
 			continue // The server says that it does not serve the stream; the caller decides whether it may.
 		}
 		rules := Rules(p, i)
@@ -73,6 +75,29 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 		found = append(found, watch(p, o, w)...)
 	}
 	return found
+}
+
+// served reports whether a stream could be read back.
+func served(final *workload.Final) bool { return final != nil && final.Down == "" }
+
+// Histories returns how many histories of streams Judge checks for linearizability in a run that passes, and how many of these Porcupine
+// searches as well. It leaves out streams to which nobody has published.
+func Histories(p *plan.Plan, o *workload.Observations) (checked, searched int) {
+	if _, _, blackout := p.Forgiven(); blackout {
+		return 0, 0
+	}
+	for i := range p.Streams {
+		publishes := func(r history.Record) bool { return r.Kind == history.Publish && r.Stream == p.Streams[i].Name }
+		if !served(o.Finals[i]) || !slices.ContainsFunc(o.History.Records, publishes) {
+			continue
+		}
+		checked++
+		// Porcupine has no model of a stream whose messages vanish by age or size.
+		if p.Porcupine && !Rules(p, i).Vanishes {
+			searched++
+		}
+	}
+	return checked, searched
 }
 
 // unserved checks that in a run without faults no publish finds its stream missing.

@@ -41,6 +41,7 @@ func (w *World) beginFault(i int) {
 		w.trace.Note(f.Kind + " " + f.Disk)
 	}
 	if f.Between() {
+		w.trace.CountFault(f.Kind)
 		w.cutLinks(i)
 		return
 	}
@@ -56,6 +57,7 @@ func (w *World) beginFault(i int) {
 	w.struck[i] = machines
 	if f.Kind == plan.FaultBlind {
 		if w.damageCatalogs(i, machines) {
+			w.trace.CountFault(f.Kind)
 			w.endLater(i)
 		}
 		return
@@ -81,6 +83,13 @@ func (m *machine) beginFault(i int) bool {
 		m.w.trace.Note("not now: " + f.Kind)
 		return false
 	}
+
+	// A crash may wait for disk work that never comes, so it is counted when it happens. Other faults do not count against a server that is down.
+	strikesNow := f.Kind != plan.FaultCrash && m.Node != nil
+	if strikesNow || f.Kind == plan.FaultJoin {
+		m.w.trace.CountFault(f.Kind)
+	}
+
 	down := max(f.DurMillis, 1) * 1_000_000
 	switch f.Kind {
 	case plan.FaultCrash:
@@ -169,8 +178,18 @@ func (m *machine) crash(f *plan.Fault) {
 		} else {
 			strategy = m.tolerableLoss(strategy)
 		}
+		m.countCrash(strategy)
 		m.kill(strategy)
 		m.restartAfter(max(f.DurMillis, 1)*1_000_000, f.Again)
+	}
+}
+
+// countCrash counts a crash as a power failure, unless the disk keeps all that was written.
+func (m *machine) countCrash(strategy memfs.Strategy) {
+	if strategy == memfs.KeepAll {
+		m.w.trace.CountFault(trace.Kill)
+	} else {
+		m.w.trace.CountFault(plan.FaultCrash)
 	}
 }
 

@@ -44,7 +44,9 @@ func (w *World) CatalogLacksRoom() bool {
 func (w *World) CutPower() {
 	for _, m := range w.machines {
 		if m.Node != nil {
-			m.kill(m.tolerableLoss(m.strategy("cut power", m.Life())))
+			strategy := m.tolerableLoss(m.strategy("cut power", m.Life()))
+			m.countCrash(strategy)
+			m.kill(strategy)
 			m.restartAfter(1_000_000, 0)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 // SwitchOff cuts the power of a server, if it runs.
 func (w *World) SwitchOff(server int) {
 	if m := w.machines[server]; m.Node != nil {
+		m.countCrash(memfs.LoseAll)
 		m.kill(memfs.LoseAll)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"weir/node/monitor"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/spec/assert"
@@ -29,6 +30,7 @@ func (w *World) rollOut(fault int) {
 		w.trace.Add(trace.Fault, uint64(fault), 0, nil)
 		w.trace.Note("rollout wipes " + next.Name)
 		w.struck[fault] = []*machine{next}
+		w.trace.CountFault(plan.FaultWipe)
 		next.wipe()
 		next.restartAfter(max(w.faults[fault].DurMillis, 1)*1_000_000, 0)
 	}

@@ -45,12 +45,12 @@ func runCampaign(o *Options, stdout io.Writer) int {
 func equip(o *campaign.Options) error {
 	root, err := checkout()
 	if err != nil || o.Plans.Plant != "" {
-		fmt.Fprintln(o.Out, "guided by states only: code coverage needs Go and a checkout of Weir, and no --plant")
+		fmt.Fprintln(o.Out, "the campaign is guided by Raft states only, because code coverage needs Go and a checkout of Weir, and does not work with --plant")
 		self, err := os.Executable()
 		o.Worker = []string{self, "sim", WorkerCommand}
 		return err
 	}
-	fmt.Fprintln(o.Out, "building bin/weir-covered, which counts the code that it runs")
+	fmt.Fprintln(o.Out, "building bin/weir-covered, which measures code coverage; the first build takes minutes")
 	o.Worker = []string{filepath.Join(root, "bin", "weir-covered"), "sim", WorkerCommand}
 	if err := buildCovered(root, o.Worker[0]); err != nil {
 		return err

@@ -2,16 +2,14 @@
 //
 // The runs themselves are pure functions of their plans (package sim); goroutines and files are here. The package
 // promises the output that scripts rely on: the last line of a sweep is "COUNT passed, N failed", that of a sweep with a
-// planted fault "caught by seed S" or "not caught".
+// planted bug "caught by seed S" or "not caught".
 package simulate
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,10 +17,8 @@ import (
 	"time"
 
 	"weir/sim"
-	"weir/sim/explorer"
-	"weir/sim/explorer/recording"
 	"weir/sim/plan"
-	"weir/sim/shrink"
+	"weir/sim/plants"
 )
 
 // Options are the flags of the command.
@@ -38,14 +34,14 @@ type Options struct {
 	// Scenario makes every seed draw one scenario. ListScenarios prints which of the seeds draw each, and runs none.
 	Scenario      string
 	ListScenarios bool
-	// Plant names a planted fault, "" is none; "all" and "known" survey them.
+	// Plant names a planted bug, "" is none; "all" and "known" survey them.
 	Plant string
 	// ordinary makes planted runs use the same plans as the same seeds without the plant.
 	ordinary bool
 	// soundPlans and soundWorkloads have passed a control run without a plant: the hashes of plans, and the numbers of crash workloads.
 	soundPlans     [][sha256.Size]byte
 	soundWorkloads []uint64
-	// Args is the command line, for a build that carries planted faults to repeat.
+	// Args is the command line, for a build that carries planted bugs to repeat.
 	Args []string
 	// Swarm says whether half of the seeds draw their kinds of faults and operations.
 	Swarm bool
@@ -59,9 +55,9 @@ type Options struct {
 	Site, Serve string
 	// Hash prints the hash of every seed, Twice runs every seed twice and compares.
 	Hash, Twice bool
-	// ListPlants prints the planted faults, a name and what it does a line.
+	// ListPlants prints the planted bugs, a name and what it does a line.
 	ListPlants bool
-	// Shrink also shrinks the plans that catch planted faults.
+	// Shrink also shrinks the plans that catch planted bugs.
 	Shrink bool
 	// Renew writes the checkers that catch the plants of a survey into their files.
 	Renew bool
@@ -90,7 +86,7 @@ func Main(o Options, stdout io.Writer) int {
 		return 0
 	}
 	if o.writesRun() && (o.Exhaust != "" || o.Campaign != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
-		fmt.Fprintln(stdout, "weir sim: --html and --trace show one run, and write nothing for a search or a survey; add them to --replay")
+		fmt.Fprintln(stdout, "weir sim: --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
 		o.HTML, o.Trace = "", ""
 	}
 	if o.Plant != "" {
@@ -113,10 +109,10 @@ func simulate(o *Options, stdout io.Writer) int {
 	}
 	switch {
 	case o.Nodes < 0 || o.Nodes > plan.NodesMax:
-		fmt.Fprintf(stdout, "weir sim: --nodes %d, want 1 to %d\n", o.Nodes, plan.NodesMax)
+		fmt.Fprintf(stdout, "weir sim: --nodes must be between 1 and %d, not %d\n", plan.NodesMax, o.Nodes)
 		return 2
 	case o.Profile != "" && !slices.Contains(plan.Profiles(o.Nodes), o.Profile):
-		fmt.Fprintf(stdout, "weir sim: there is no profile %q for %d nodes, there are %s\n", o.Profile, o.Nodes,
+		fmt.Fprintf(stdout, "weir sim: there is no profile %q for --nodes %d; the profiles are %s\n", o.Profile, o.Nodes,
 			strings.Join(plan.Profiles(o.Nodes), ", "))
 		return 2
 	}
@@ -148,6 +144,8 @@ type outcome struct {
 	differs bool
 	// took is the real time of one run.
 	took time.Duration
+	// counts is the summary of this run alone.
+	counts *summary
 }
 
 func (r *outcome) failed() bool { return r.differs || r.result.Class() != "" }
@@ -168,6 +166,7 @@ func runSeed(o *Options, seed uint64) outcome {
 		second := sim.Run(plan.Generate(seed, o.generate()), sim.Options{Crash: o.Panic})
 		out.differs = second.Hash != out.result.Hash
 	}
+	out.counts = summarize(out.result)
 	out.result.Seen = nil // A sweep keeps verdicts, not observations.
 	return out
 }
@@ -229,13 +228,15 @@ func spread(o *Options, each func(outcome) bool) {
 // sweep runs many seeds.
 func sweep(o *Options, stdout io.Writer) int {
 	var passed, failed, events uint64
-	var virtual, busy time.Duration
+	var busy time.Duration
+	total := newSummary()
 	var first *outcome
 	caught := false
 	began, said := time.Now(), time.Now()
 	spread(o, func(out outcome) bool {
 		events += out.result.Events
-		virtual, busy = virtual+time.Duration(out.result.VirtualNanos), busy+out.took
+		busy += out.took
+		total.add(out.counts)
 		if o.Hash {
 			fmt.Fprintf(stdout, "%d %016x\n", out.seed, out.result.Hash)
 		}
@@ -248,15 +249,17 @@ func sweep(o *Options, stdout io.Writer) int {
 			}
 			if o.Plant != "" {
 				caught = true
+				if p, found := plants.Find(o.Plant); found {
+					fmt.Fprintf(stdout, "planted bug: a server that %s\n", p.What)
+				}
 				fmt.Fprintf(stdout, "seed %d: %s\nreplay: %s\n", out.seed, describe(&out), command(o, out.seed))
 				return false
 			}
 			fmt.Fprintf(stdout, "seed %d failed: %s; replay: %s\n", out.seed, describe(&out), command(o, out.seed))
 		}
-		if time.Since(said) >= progressEvery {
+		if done := passed + failed; done < o.Seeds && time.Since(said) >= progressEvery {
 			said = time.Now()
-			fmt.Fprintf(stdout, "%d of %d seeds, %d failed, %d seeds/min\n",
-				passed+failed, o.Seeds, failed, int64(passed+failed)*int64(time.Minute)/int64(time.Since(began)))
+			fmt.Fprintln(stdout, progressLine(done, failed, o.Seeds, time.Since(began)))
 		}
 		return true
 	})
@@ -278,8 +281,9 @@ func sweep(o *Options, stdout io.Writer) int {
 	if first != nil && first.result.Class() != "" {
 		keep(o, first, stdout)
 	}
+	total.print(stdout)
 	fmt.Fprintf(stdout, "%d events in %s, %.0f virtual seconds per second of one core\n",
-		events, time.Since(began).Round(time.Millisecond), virtual.Seconds()/max(busy, 1).Seconds())
+		events, time.Since(began).Round(time.Millisecond), total.virtual.Seconds()/max(busy, 1).Seconds())
 	fmt.Fprintf(stdout, "%d passed, %d failed\n", passed, failed)
 	if failed > 0 {
 		return 1
@@ -316,41 +320,6 @@ func command(o *Options, seed uint64) string {
 	return text
 }
 
-// keep shrinks the first failing plan and saves it with its visualizations.
-func keep(o *Options, out *outcome, stdout io.Writer) {
-	dir, err := o.Dir, error(nil)
-	if dir == "" {
-		dir, err = os.MkdirTemp("", "weir-sim-")
-	} else {
-		err = os.MkdirAll(dir, 0o755)
-	}
-	if err != nil {
-		fmt.Fprintf(stdout, "the failing plan is not kept: %v\n", err)
-		return
-	}
-	class := out.result.Class()
-	small, runs := shrink.Shrink(out.result.Plan, class, ShrinkRuns, classOf)
-	faults, ops := shrink.Size(small)
-	recorded, result := recording.Run(small, sim.Options{})
-	base := filepath.Join(dir, fmt.Sprintf("%s-%d", class, out.seed))
-	err = errors.Join(
-		os.WriteFile(base+".json", small.Encode(), 0o644),
-		os.WriteFile(base+".html", explorer.HTML(recorded), 0o644),
-	)
-	for i := range result.Findings {
-		if page := result.Findings[i].HTML; page != nil {
-			err = errors.Join(err, os.WriteFile(base+"-porcupine.html", page, 0o644))
-			break
-		}
-	}
-	if err != nil {
-		fmt.Fprintf(stdout, "the failing plan is not kept: %v\n", err)
-		return
-	}
-	fmt.Fprintf(stdout, "seed %d shrunk in %d runs to %d operations and %d faults: weir sim --replay %s.json\n",
-		out.seed, runs, ops, faults, base)
-}
-
 // replay runs one plan and shows what happened.
 func replay(o *Options, stdout io.Writer) int {
 	p, err := load(o)
@@ -366,6 +335,9 @@ func replay(o *Options, stdout io.Writer) int {
 	if err := writeRun(o, result, recorded); err != nil {
 		fmt.Fprintf(stdout, "weir sim: %v\n", err)
 		return 2
+	}
+	if len(result.Findings) == 0 {
+		summarize(result).print(stdout)
 	}
 	for i := range result.Findings {
 		f := &result.Findings[i]
@@ -394,7 +366,7 @@ func load(o *Options) (*plan.Plan, error) {
 	}
 	data, err := os.ReadFile(o.Replay)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("--replay takes a seed or the file of a plan: %w", err)
 	}
 	p, err := plan.Decode(data)
 	if err == nil && o.Plant != "" {

@@ -44,6 +44,31 @@ func TestPlantIsCaught(t *testing.T) {
 	}
 }
 
+// The manual shows this command, which needs no build with planted bugs.
+func TestShrunkPlantIsPrintedAsACounterexample(t *testing.T) {
+	dir := t.TempDir()
+	out, code := run(t, Options{Seeds: 100, Plant: "wiped-keeps-identity", Shrink: true, Swarm: true, Dir: dir})
+	timeline := regexp.MustCompile(`(?s)\nCounterexample with \d servers:\n.*s  fault +wiped disk: .*starts again\n.*s  VIOLATION  identity-reused: .*\ncaught by seed \d+\n$`)
+	if code != 0 || !timeline.MatchString(out) {
+		t.Fatalf("exit code %d: %s", code, out)
+	}
+
+	file := regexp.MustCompile(`--replay (.*\.json)\n`).FindStringSubmatch(out)[1]
+	if out, code := run(t, Options{Replay: file}); code != 1 || !strings.HasPrefix(out, "identity-reused") {
+		t.Errorf("the replay has exit code %d: %s", code, out)
+	}
+}
+
+func TestPlantedBuildOutsideACheckoutSaysSo(t *testing.T) {
+	if plants.Built {
+		t.Skip("this build has the planted bugs already")
+	}
+	t.Chdir(t.TempDir())
+	if out, code := run(t, Options{Plant: "lost-dedup"}); code != 2 || !strings.Contains(out, "inside a checkout of Weir") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+}
+
 func TestFailingSeedIsNamedKeptAndReplayed(t *testing.T) {
 	// A plan that fails comes from a planted fault; the sweep without --plant must report it like any failure.
 	dir := t.TempDir()

@@ -25,7 +25,7 @@ func (o *Options) scopes() []string {
 	return []string{o.Exhaust}
 }
 
-// searchScopes searches each scope until one breaks a rule. With a planted fault, that is success.
+// searchScopes searches each scope until one breaks a rule. With a planted bug, that is success.
 func searchScopes(o *Options, stdout io.Writer) int {
 	for passed, scope := range o.scopes() {
 		r, err := searchScope(o, scope, stdout)

@@ -41,7 +41,7 @@ func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
 	if err := writeRun(o, result, recorded); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "wrote the run of seed %d; --replay chooses another\n", seed)
+	fmt.Fprintf(stdout, "wrote the run of seed %d; use --seed to choose another seed\n", seed)
 	return nil
 }
 

@@ -30,14 +30,14 @@ const (
 	byTests   = "test"  // tests of packages
 )
 
-// planted runs the requested planted faults. Most are source patches, which keeps them out of the product, so they need a separate build
+// planted runs the requested planted bugs. Most are source patches, which keeps them out of the product, so they need a separate build
 // from the checkout in which the command runs.
 func planted(o *Options, stdout io.Writer) int {
 	p, found := plants.Find(o.Plant)
 	survey := o.Plant == everyPlant || o.Plant == knownPlant
 	switch {
 	case !found && !survey:
-		fmt.Fprintf(stdout, "weir sim: there is no planted fault %q; --list-plants names them\n", o.Plant)
+		fmt.Fprintf(stdout, "weir sim: there is no planted bug %q; --list-plants lists the names\n", o.Plant)
 		return 2
 	case !plants.Built && (survey || p.Patched()):
 		return runPlantedBuild(o, stdout)
@@ -48,7 +48,7 @@ func planted(o *Options, stdout io.Writer) int {
 	case survey:
 		return surveyPlants(o, stdout)
 	case p.Checker == byTests && p.Missing == "":
-		fmt.Fprintf(stdout, "weir sim: tests of packages find %s: go test -overlay bin/_planted/overlay.json -run Plant ./...\n", p.Name)
+		fmt.Fprintf(stdout, "weir sim: the simulator cannot catch %s, but package tests do: go test -overlay bin/_planted/overlay.json -run Plant ./...\n", p.Name)
 		return 2
 	}
 	plants.Activate(&p)
@@ -76,10 +76,9 @@ func (o *Options) aimAt(p *plants.Plant) {
 
 // runPlantedBuild builds the binary with all plants and runs the same command with it.
 func runPlantedBuild(o *Options, stdout io.Writer) int {
-	fmt.Fprintln(stdout, "building bin/weir-planted, which carries the planted faults")
-	binary, err := buildPlanted()
+	binary, err := buildPlanted(stdout)
 	if err != nil {
-		fmt.Fprintf(stdout, "weir sim: planted faults are patches of the source, so they take Go and a checkout of Weir to run in: %v\n", err)
+		fmt.Fprintf(stdout, "weir sim: cannot build a server with planted bugs, which are patches of the source: %v\n", err)
 		return 2
 	}
 	child := exec.Command(binary, o.Args...)
@@ -97,12 +96,13 @@ func runPlantedBuild(o *Options, stdout io.Writer) int {
 }
 
 // buildPlanted builds bin/weir-planted in the checkout of the working directory and returns its path. The overlay stays in
-// bin/_planted: tests that need planted faults take it as well.
-func buildPlanted() (string, error) {
+// bin/_planted: tests that need planted bugs take it as well.
+func buildPlanted(stdout io.Writer) (string, error) {
 	root, overlay, err := plantedSource()
 	if err != nil {
 		return "", err
 	}
+	fmt.Fprintln(stdout, "building bin/weir-planted, which contains the planted bugs; the first build takes minutes")
 	binary := filepath.Join(root, "bin", "weir-planted")
 	build := exec.Command("go", "build", "-overlay", overlay, "-o", binary, "./cmd/weir")
 	build.Dir = root
@@ -139,12 +139,15 @@ func plantedSource() (root, overlay string, err error) {
 // checkout returns the root of the checkout of Weir that the working directory belongs to.
 func checkout() (string, error) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Path}}\n{{.Dir}}").Output()
+	if errors.Is(err, exec.ErrNotFound) {
+		return "", errors.New("there is no go command on the PATH; install Go, and run this command inside a checkout of Weir")
+	}
 	if err != nil {
-		return "", fmt.Errorf("go list: %w", err)
+		return "", fmt.Errorf("cannot find a checkout of Weir, because go list -m failed: %w", err)
 	}
 	module, root, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
 	if module != "weir" {
-		return "", fmt.Errorf("the working directory belongs to module %q", module)
+		return "", errors.New("the current directory is not inside a checkout of Weir; change into one and run the command again")
 	}
 	return root, nil
 }
@@ -371,7 +374,7 @@ func surveyCrashes(o *Options, p *plants.Plant) row {
 	return r
 }
 
-// listPlants prints the name and the effect of each planted fault.
+// listPlants prints the name and the effect of each planted bug.
 func listPlants(stdout io.Writer) {
 	for _, p := range plants.All() {
 		fmt.Fprintf(stdout, "%-32s %s (checker: %s)\n", p.Name, p.What, cmp.Or(p.Checker, "none yet"))

@@ -3,16 +3,36 @@ package simulate
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
+	"weir/docs"
 	"weir/sim/plan"
 )
 
 // seedsListed is how many seeds the list of scenarios names for each.
-const seedsListed = 20
+const seedsListed = 3
 
-// listScenarios prints how many of the seeds draw each scenario, and the first of them. It runs none.
+// scenarioRow finds the name and the description of a scenario in a table of the manual.
+var scenarioRow = regexp.MustCompile("(?m)^\\| `([a-z-]+)` \\| (.+) \\|$")
+
+// scenarioDescriptions returns a sentence for each scenario, by name. They come from the manual, so that the page and the list cannot differ.
+func scenarioDescriptions() map[string]string {
+	descriptions := map[string]string{}
+	for _, page := range docs.Pages() {
+		if page.Topic != "scenarios" {
+			continue
+		}
+		for _, row := range scenarioRow.FindAllStringSubmatch(page.Text, -1) {
+			descriptions[row[1]] = strings.ReplaceAll(row[2], "`", "")
+		}
+	}
+	return descriptions
+}
+
+// listScenarios prints a line for each scenario: its name, how many of the seeds draw it, the first of these seeds, and what it checks.
+// It runs no seed.
 func listScenarios(o *Options, stdout io.Writer) {
 	drawnBy := map[string][]uint64{}
 	for i := range o.Seeds {
@@ -21,13 +41,14 @@ func listScenarios(o *Options, stdout io.Writer) {
 		}
 	}
 
+	descriptions := scenarioDescriptions()
 	for _, name := range plan.Scenarios() {
 		seeds := drawnBy[name]
 		first := strings.Trim(fmt.Sprint(seeds[:min(len(seeds), seedsListed)]), "[]")
 		if len(seeds) > seedsListed {
 			first += " ..."
 		}
-		fmt.Fprintf(stdout, "%-16s %4d of %d seeds  %s\n", name, len(seeds), o.Seeds, first)
+		fmt.Fprintf(stdout, "%-17s %4d of %d seeds  %-15s  %s\n", name, len(seeds), o.Seeds, first, descriptions[name])
 	}
 }
 
@@ -37,7 +58,7 @@ func checkScenario(o *Options) error {
 	case o.Scenario == "":
 		return nil
 	case !slices.Contains(plan.Scenarios(), o.Scenario):
-		return fmt.Errorf("there is no scenario %q, there are %s", o.Scenario, strings.Join(plan.Scenarios(), ", "))
+		return fmt.Errorf("there is no scenario %q; the scenarios are %s", o.Scenario, strings.Join(plan.Scenarios(), ", "))
 	case !slices.Contains(plan.ScenariosOf(plan.Generate(o.From, o.generate())), o.Scenario):
 		return fmt.Errorf("the scenario %q cannot be combined with these flags; try it with --nodes 3 and without --profile", o.Scenario)
 	}

@@ -42,7 +42,7 @@ func publish(o *Options, r *recording.Recording, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "open http://%s/ in a browser; Ctrl-C ends\n", listener.Addr())
+	fmt.Fprintf(stdout, "open http://%s/ in a browser; Ctrl-C stops serving\n", listener.Addr())
 	server := http.Server{Handler: siteHandler(files), ReadHeaderTimeout: readHeaderMax}
 	return server.Serve(listener)
 }
@@ -78,11 +78,11 @@ func simulator(stdout io.Writer) (code, starter []byte, err error) {
 			return code, starter, nil
 		}
 	}
-	fmt.Fprintln(stdout, "building the simulator for the browser")
+	fmt.Fprintln(stdout, "building the simulator for the browser; the first build takes minutes")
 	code, starter, err = buildSimulator()
 	if err != nil {
-		return nil, nil, fmt.Errorf("the simulator for the browser is neither in site beside this binary nor in ../share/weir/site, "+
-			"where releases have it, and building it needs Go and a checkout of Weir: %w", err)
+		return nil, nil, fmt.Errorf("the simulator for the browser is not installed (releases have it in site or ../share/weir/site, "+
+			"relative to this binary), and it cannot be built: %w", err)
 	}
 	return code, starter, nil
 }
@@ -103,7 +103,7 @@ func installedSimulator(binary string) (code, starter []byte, found bool) {
 	return nil, nil, false
 }
 
-// buildSimulator builds the simulator with all planted faults for browsers, and returns it, compressed, with the script that starts it.
+// buildSimulator builds the simulator with all planted bugs for browsers, and returns it, compressed, with the script that starts it.
 func buildSimulator() (code, starter []byte, err error) {
 	root, overlay, err := plantedSource()
 	if err != nil {

@@ -200,8 +200,8 @@ func (m *Monitor) Started() {
 	m.recovered()
 	id := m.Node.Engine().Hello().ID
 	if node, known := ch.servers[id]; known && (node != m.Index || ch.disks[id] != m.Wipes) {
-		ch.Violate("identity-reused", "server %s on disk %d of node %d was disk %d of node %d before: what that one promised is forgotten",
-			id.Short(), m.Wipes, m.Index, ch.disks[id], node)
+		ch.Violate("identity-reused", "node %d starts on a new disk under the identity %s, which node %d had on an earlier disk",
+			m.Index, id.Short(), node)
 	}
 	ch.servers[id], ch.disks[id] = m.Index, m.Wipes
 }

@@ -22,9 +22,9 @@ func answer(data []byte) ([]byte, error) {
 		plant, known := plants.Find(p.Plant)
 		switch {
 		case !known:
-			return nil, fmt.Errorf("there is no planted fault %q", p.Plant)
+			return nil, fmt.Errorf("there is no planted bug %q", p.Plant)
 		case plant.Patched() && !plants.Built:
-			return nil, fmt.Errorf("this simulator was built without planted faults, but %q needs one", p.Plant)
+			return nil, fmt.Errorf("this simulator was built without planted bugs, but %q needs one", p.Plant)
 		}
 		plants.Activate(&plant)
 		defer plants.Activate(nil)

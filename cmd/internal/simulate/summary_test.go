@@ -1,0 +1,89 @@
+package simulate
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"weir/sim"
+	"weir/sim/plan"
+)
+
+// smallPlan returns a plan for three servers in which Porcupine checks three publishes to one stream.
+func smallPlan(faults ...plan.Fault) *plan.Plan {
+	return &plan.Plan{
+		V: plan.Version, Seed: 1, Tie: "fifo", Nodes: 3, Clients: 1, HealMillis: 9_000, Porcupine: true,
+		Cluster: plan.Cluster{TickMillis: 50, ElectionTicks: 10, LogTailBytes: 1 << 20, LatencyMinMicros: 100, Ordered: true},
+		Node:    plan.Node{CheckpointBytes: 1 << 20, BlockBytes: 1 << 16, SegmentBytes: 1 << 16, CacheBytes: 1 << 16},
+		Net:     plan.Net{LatencyMinMicros: 100},
+		Disk:    plan.Disk{SyncMinMicros: 100, SectorBytes: 4096},
+		Streams: []plan.Stream{{Name: "ORDERS", Prefix: "orders", Keys: 1, Replicas: 3}},
+		Ops:     []plan.Op{{AtMillis: 2_000, Kind: plan.OpPub}, {AtMillis: 2_100, Kind: plan.OpPub}, {AtMillis: 2_200, Kind: plan.OpPub}},
+		Faults:  faults,
+	}
+}
+
+func summaryOf(t *testing.T, p *plan.Plan) *summary {
+	t.Helper()
+	result := sim.Run(p, sim.Options{})
+	if result.Class() != "" {
+		t.Fatal(result.Findings)
+	}
+	return summarize(result)
+}
+
+func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
+	calm := summaryOf(t, smallPlan())
+	troubled := summaryOf(t, smallPlan(
+		plan.Fault{AtMillis: 3_000, DurMillis: 500, Kind: plan.FaultCrash, Disk: "lose-all", Nodes: 0b111},
+		plan.Fault{AtMillis: 3_100, DurMillis: 10, Kind: plan.FaultPause, Nodes: 0b001}, // the server is down
+		plan.Fault{AtMillis: 6_000, DurMillis: 100, Kind: plan.FaultCrash, Disk: "keep-all", Nodes: 0b010},
+		plan.Fault{AtMillis: 7_000, DurMillis: 100, Kind: plan.FaultPartition, Nodes: 0b100},
+	))
+	// The catalog and the stream each need a leader at the start, and again after the power failure.
+	if calm.elections < 2 || troubled.elections < calm.elections+2 {
+		t.Errorf("%d elections without faults, and %d with them", calm.elections, troubled.elections)
+	}
+
+	total := newSummary()
+	total.add(calm)
+	total.add(troubled)
+	var out strings.Builder
+	total.print(&out)
+	for _, want := range []string{
+		`^Simulated \w+ of virtual time in 2 runs:\n`,
+		`\n  injected faults +5\n    power failure 3, kill -9 1, partition 1\n`,
+		`\n  stream histories +2 linearizable, 2 of them also accepted by Porcupine\n`,
+	} {
+		if !regexp.MustCompile(want).MatchString(out.String()) {
+			t.Errorf("the summary lacks %s:\n%s", want, &out)
+		}
+	}
+}
+
+func TestSummaryCreditsPorcupineOnlyWithHistoriesThatItSearched(t *testing.T) {
+	unasked := smallPlan()
+	unasked.Porcupine = false
+	withoutModel := smallPlan()
+	withoutModel.Streams[0].MaxBytes = 1 << 20
+
+	for name, p := range map[string]*plan.Plan{"unasked": unasked, "without a model": withoutModel} {
+		if s := summaryOf(t, p); s.linearizable != 1 || s.porcupine != 0 {
+			t.Errorf("%s: %d histories, of which Porcupine searched %d", name, s.linearizable, s.porcupine)
+		}
+	}
+}
+
+func TestSummaryIncludesTheSitesOfAScenario(t *testing.T) {
+	p := plan.Generate(0, plan.Options{Nodes: 3, Scenario: "rescue"})
+	if s := summaryOf(t, p); len(s.faults) == 0 {
+		t.Error("a majority was lost without a fault")
+	}
+}
+
+func TestProgressLineEstimatesTheRemainingTime(t *testing.T) {
+	if got, want := progressLine(20, 1, 500, 10*time.Second), "20 of 500 seeds, 1 failed, 120 seeds/min, about 4m0s left"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}

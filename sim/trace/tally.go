@@ -1,0 +1,31 @@
+package trace
+
+// Tally counts what a summary of a run reports, including what happened at its sites. It is no part of the hash.
+type Tally struct {
+	// Faults counts the faults that struck, by the kinds that plans use and by Kill. A fault of servers counts once for each server.
+	Faults map[string]int
+	// Elections counts how often a replica became the leader of its Raft group.
+	Elections int
+}
+
+// Kill is the kind under which a Tally counts a crash that loses nothing that the process has written.
+const Kill = "kill"
+
+// CountFault adds a fault to the tally of the run.
+func (t *Trace) CountFault(kind string) {
+	tally := t.tallyOfRun()
+	if tally.Faults == nil {
+		tally.Faults = map[string]int{}
+	}
+	tally.Faults[kind]++
+}
+
+// CountElection adds an election to the tally of the run.
+func (t *Trace) CountElection() { t.tallyOfRun().Elections++ }
+
+func (t *Trace) tallyOfRun() *Tally {
+	if t.outer != nil {
+		return t.outer.tallyOfRun()
+	}
+	return &t.Tally
+}
