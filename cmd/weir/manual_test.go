@@ -103,7 +103,7 @@ func TestManualNamesCommandsFlagsAndTargetsThatExist(t *testing.T) {
 // runnable matches the commands that need only a server or two and take a moment. The others run for minutes, serve until they are stopped,
 // or need a cluster that has failed.
 var runnable = regexp.MustCompile(`^(nats (--js-domain \w+ )?(stream|consumer|pub|kv|object|trace) |nats backup .*backups/[a-z]+( --force)?$|` +
-	`weir (-v$|-t -c |health|import --from |can-stop http://\S+$|sim .*--replay \d+ --html ))`)
+	`weir (-v$|-t -c |health|import --from |can-stop http://\S+$|sim .*--(replay|seed) \d+ --html ))`)
 
 // TestManualCommandsRun runs the commands of each page in their order, against a new server. Those of the nats tool need it in the PATH,
 // which `make manual` sees to.
@@ -121,6 +121,9 @@ func TestManualCommandsRun(t *testing.T) {
 			seen := map[string]bool{}
 			// A command that several pages show runs under the first.
 			for _, topic := range slices.Sorted(maps.Keys(pages)) {
+				if topic == "tutorial" {
+					continue // it needs a cluster; see TestManualTutorial
+				}
 				var lines []string
 				for _, c := range pages[topic] {
 					complete := !c.inline || program == "weir" || strings.Contains(c.line, "backups/")
