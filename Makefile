@@ -13,8 +13,8 @@
 #   make sim [NODES=3] [SEEDS=20] [FROM=0]               simulate clusters under seeded faults, and summarize what was checked
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
-#   make upgrade [PREVIOUS=4d416958]                     build the previous release from git, upgrade its servers under load, and go back
-#   make apps [PREVIOUS=4d416958]                        run ordinary applications through outages, beside that release and nats-server
+#   make upgrade [PREVIOUS=5822635d]                     build the previous release from git, upgrade its servers under load, and go back
+#   make apps [PREVIOUS=5822635d]                        run ordinary applications through outages, beside that release and nats-server
 #   make move [FROM=nats-server] [MIB=1024]              move a cluster of that binary to Weir under load, and print the clients' pause
 #   make follow [MESSAGES=500000]                        follow one stream of nats-server under a busy publisher, and print the rate and the pause
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
@@ -46,7 +46,7 @@ FUZZTIME ?= 60s
 WORKLOADS ?= 1000
 DURATION ?= 10m
 ARGS ?=
-PREVIOUS ?= 4d416958
+PREVIOUS ?= 5822635d
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 PREFIX ?= /usr/local
 VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/embedded/release/release.go)

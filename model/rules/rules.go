@@ -25,14 +25,15 @@ const (
 	V5 Version = 5 // 08de537e
 	V6 Version = 6 // 160f34e2
 	V7 Version = 7 // 4d416958
-	V8 Version = 8
+	V8 Version = 8 // 5822635d
+	V9 Version = 9
 
 	// Base is in force in a log until an entry raises it. It is the oldest version that this server writes or speaks.
 	Base = V5
 	// Previous is the newest version that the previous release knows.
-	Previous = V7
+	Previous = V8
 	// Latest is the newest version that this server knows.
-	Latest = V8
+	Latest = V9
 )
 
 // Change is a change of behaviour. Its value is the version that introduced it.

@@ -52,7 +52,7 @@ func TestConsumersCountInTheirOwnTier(t *testing.T) {
 		{"unlimited watchers", map[string]int{"R1": -1, "R3": 1}, 0, []int{1, 3, 1, 3, 1}, map[string]int{"R1": 3, "R3": 1}},
 		{"no tier for watchers", map[string]int{"R3": 2}, 0, []int{1, 1, 1}, map[string]int{"R3": 2}},
 		{"no tier for the first ones", map[string]int{"R3": 2}, 0, []int{1, 3, 1, 3}, map[string]int{"R3": 2}},
-		{"previous version", map[string]int{"R1": 2, "R3": 1}, rules.Previous, []int{3, 1}, map[string]int{"R1": 0, "R3": 1}},
+		{"version 7", map[string]int{"R1": 2, "R3": 1}, rules.V7, []int{3, 1}, map[string]int{"R1": 0, "R3": 1}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			tiers := map[string]jsapi.AccountLimits{}

@@ -10,12 +10,11 @@ import (
 	"weir/model/fields"
 	"weir/model/mqtt"
 	"weir/node/event"
-	"weir/node/replica/raftwire"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
-// This file describes what the previous release, 4d416958, can read. It uses that release's numbers and none of today's constants, so that
+// This file describes what the previous release, 5822635d, can read. It uses that release's numbers and none of today's constants, so that
 // a new kind or layout counts as too new without anybody saying so. Only a new field in an old kind needs a case here.
 //
 // Each function tooNew... returns what the previous release would not understand, or "" if there is nothing.
@@ -23,21 +22,19 @@ import (
 var (
 	previousCommands = []command.Kind{
 		1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25, 26, 27, 29, 30, 32, 33, 34, 35, 36, 37, 38, 39, 47,
-		48, 49, 52, 56, 61, 62, 64, 65,
+		48, 49, 52, 56, 61, 62, 64, 65, 66,
 	}
 	previousSections = []uint64{1, 2, 3, 4, 5, 6, 7, 10, 12, 13, 15}
 )
 
 const (
-	previousVersion       = 7
+	previousVersion       = 8
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 6
 	previousLastFrame     = 26
 	previousLastMQTTOp    = 15
-	previousLastMQTTLink  = 10
-	previousMsgFlags      = 0x3ff
-	previousBlockFlags    = 0x7f
+	previousLastMQTTLink  = 11
 
 	// A head in one of these layouts continues with the version of the rules.
 	streamHead, streamHeadLayout   = 1 << 56, 6
@@ -47,7 +44,10 @@ const (
 // previousOpens reports whether it starts on a format file with this text. It takes the beginning of its own text, and zeros, for what an
 // interrupted first start has left.
 func previousOpens(format string) bool {
-	known := []string{"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n"}
+	known := []string{
+		"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n",
+		"weir data 8\n", "weir data 8, encrypted\n",
+	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
 
@@ -57,9 +57,6 @@ func tooNewCommand(c *command.Command) string {
 	}
 	if c.Kind == command.MQTT {
 		return tooNewOperation(c.Payload)
-	}
-	if args, ok := c.Args.(command.PutConsumerArgs); ok && args.Tier != 0 {
-		return "the tier of a consumer"
 	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
@@ -100,8 +97,6 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 	for _, s := range sections {
 		kind, layoutMax := s.ID>>56, byte(previousStreamLayout)
 		switch {
-		case len(s.Data) > 0 && s.ID > event.IndexSections && s.Data[0]&^previousBlockFlags != 0:
-			return fmt.Sprintf("a message block with the flags %#x", s.Data[0])
 		case len(s.Data) == 0 || s.ID >= event.MembersSection:
 			continue
 		case group == CatalogGroup:
@@ -133,25 +128,9 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
-	case f.Kind == peerwire.Msg && f.MsgFlags > previousMsgFlags:
-		return "a message that names its publisher"
-	case f.Kind == peerwire.SnapGet && string(f.Topic) == "compare":
-		return "a request to compare message blocks"
-	case f.Kind == peerwire.Beat:
-		return tooNewBeats(f.Payload)
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)
-		}
-	}
-	return ""
-}
-
-func tooNewBeats(beats []byte) string {
-	var b raftwire.Beat
-	for len(beats) > 0 {
-		if beats, _ = raftwire.NextBeat(beats, &b); b.Compacted != 0 {
-			return "a heartbeat that names compacted entries"
 		}
 	}
 	return ""
