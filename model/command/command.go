@@ -138,6 +138,8 @@ const (
 	// Sent records the deliveries that a leader has made on credit, and renews that: Consumer, Token, StreamSeq and ConsumerSeq of the
 	// last one, and Count (the credit from there on).
 	Sent Kind = 66
+	// Forwarded names the servers that have forwarded the publishes before it in its batch: Payload (see Run). It changes no state.
+	Forwarded Kind = 67
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -251,6 +253,8 @@ func Append(dst []byte, c *Command) []byte {
 	case MQTT:
 		dst = binary.AppendUvarint(append(dst, byte(MQTT)), uint64(uvarintLen(len(c.Header))+len(c.Header)+len(c.Payload)))
 		return append(fields.AppendBytes(dst, c.Header), c.Payload...)
+	case Forwarded:
+		return fields.AppendBytes(append(dst, byte(Forwarded)), c.Payload)
 	case PublishBatch:
 		return AppendBatch(dst, c.Atomic.ID, c.Atomic.Members)
 	}

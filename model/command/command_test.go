@@ -13,7 +13,7 @@ import (
 func drawCommand(t *rapid.T) Command {
 	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Sent, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Converge, PlaceStream,
-		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute}
+		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute, Forwarded}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
 	number := rapid.Uint64()
 	c := Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
@@ -24,6 +24,8 @@ func drawCommand(t *rapid.T) Command {
 	switch c.Kind {
 	case Publish:
 		c.Subject, c.Header, c.Payload = text.Draw(t, "subject"), text.Draw(t, "header"), text.Draw(t, "payload")
+	case Forwarded:
+		c.Payload = text.Draw(t, "runs")
 	case Deliver:
 		c.Consumer, c.Token = number.Draw(t, "consumer"), number.Draw(t, "token")
 		c.Count, c.MaxBytes = number.Draw(t, "count"), number.Draw(t, "max bytes")

@@ -123,6 +123,8 @@ func (c *Command) readBody(f *fields.Reader) {
 		c.Atomic = Atomic{ID: f.Bytes(), Members: f.Rest()}
 	case MQTT:
 		c.Header, c.Payload = f.Bytes(), f.Rest()
+	case Forwarded:
+		c.Payload = f.Rest()
 	case PublishFast:
 		c.readFast(f)
 	default:

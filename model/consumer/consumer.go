@@ -235,6 +235,12 @@ func (s *State) Outstanding(seq, deliveries uint64) bool {
 	return e != nil && !e.phase.failed() && uint64(e.deliveries) == deliveries
 }
 
+// AwaitsAck is Outstanding for a delivery whose ack wait is still running: it has neither timed out nor been refused.
+func (s *State) AwaitsAck(seq, deliveries uint64) bool {
+	e := s.pending.find(seq)
+	return e != nil && e.phase == waiting && uint64(e.deliveries) == deliveries
+}
+
 // AtMaxAckPending reports whether new messages wait for acknowledgements, because of max_ack_pending or AckPendingMax.
 func (s *State) AtMaxAckPending() bool {
 	return s.policy.full(s.inFlight()) || s.AtServerLimit()

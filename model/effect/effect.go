@@ -222,6 +222,8 @@ type List struct {
 	Commands int
 	// ClockStep is the correction of the machine's time in nanoseconds, negative for a step back, or 0.
 	ClockStep int64
+	// Forwarded is the Payload of the entry's command.Forwarded, or empty. It aliases the entry.
+	Forwarded []byte
 }
 
 // Add appends a zeroed effect of the kind and returns it for filling in. The pointer is valid until the next Add.
@@ -247,5 +249,5 @@ func (l *List) Reset() {
 	if cap(l.Effects) > max(keptMax, 64*len(l.Effects)) {
 		l.Effects = nil
 	}
-	l.Effects, l.Commands, l.ClockStep = l.Effects[:0], 0, 0
+	*l = List{Effects: l.Effects[:0]}
 }

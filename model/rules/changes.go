@@ -297,3 +297,10 @@ const (
 	// Only its own history counted, which may be of an unrelated stream.
 	RestoreKnownToOtherSources Change = 8
 )
+
+// Version 9.
+const (
+	// Repeats: the command Forwarded and the frame Response exist, and a forwarded message can have a return address. The server of the
+	// client repeats it at the next leader. Before, a message was lost with the leader that had it.
+	Repeats Change = 9
+)

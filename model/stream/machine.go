@@ -292,6 +292,9 @@ func (m *Machine) applyCommand() {
 		m.entry.Result()
 	case command.MQTTControl:
 		m.controlSessions(c.Args.(command.MQTTControlArgs).Control)
+	case command.Forwarded:
+		m.entry.Out.Forwarded = c.Payload
+		m.entry.Result()
 	case command.SetClockBack:
 		m.setClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:

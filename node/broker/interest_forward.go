@@ -131,7 +131,7 @@ func (x *exchange) pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn
 
 	behind := !p.KeepsUp()
 	var sent bool
-	if publisher == 0 && f.Kind == peerwire.Msg {
+	if publisher == 0 && (f.Kind == peerwire.Msg || f.Kind == peerwire.Response) {
 		sent = x.peers.PassOwn(p, f)
 	} else {
 		sent = x.peers.Pass(p, f)

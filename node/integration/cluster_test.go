@@ -24,6 +24,8 @@ type cluster struct {
 	unaware int
 	// mute is a group whose frames are all dropped, so that it cannot elect a leader; 0 for none.
 	mute ident.Group
+	// drops, if not nil, picks further frames that are lost.
+	drops func(from, to int, f *peerwire.Frame) bool
 	// sentBytes counts the frames of all servers.
 	sentBytes int
 }
@@ -31,7 +33,7 @@ type cluster struct {
 // pass returns the frames that go from one server to another.
 func (c *cluster) pass(from, to int, frames []byte) []byte {
 	unaware := c.unaware >= 0 && (from == c.unaware || to == c.unaware)
-	if !unaware && c.mute == 0 {
+	if !unaware && c.mute == 0 && c.drops == nil {
 		return frames
 	}
 	var passed []byte
@@ -43,6 +45,10 @@ func (c *cluster) pass(from, to int, frames []byte) []byte {
 		}
 		if err != nil {
 			c.t.Fatal(err)
+		}
+		if c.drops != nil && c.drops(from, to, &f) {
+			frames = rest
+			continue
 		}
 		raft := f.Kind == peerwire.Raft
 		if lost := unaware && (f.Kind == peerwire.Beat || raft && f.Group == meta.Group) || raft && f.Group == c.mute; !lost {

@@ -5,9 +5,11 @@ import (
 	"strings"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
+	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
@@ -33,6 +35,9 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 	if (r.config.Linked || account.Leafs() > 0) && r.isForeign(g, &ack) {
 		return false
 	}
+	if path.Repeated && r.predatesConsumer(g, consumer.ID(), &ack, path.After) {
+		return true
+	}
 	r.dispatcher.Active(r.step.Mono, g.ID, consumer.ID())
 	if r.groups.CheckWritable(g) != nil {
 		// The ack is not recorded, so it must not be confirmed. The client times out and retries.
@@ -55,6 +60,10 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 		confirmAck(account, m.Reply)
 		return true
 	}
+	if path.Repeated && !stillConcerns(consumer, &c) {
+		confirmAck(account, m.Reply) // as the first attempt would have been
+		return true
+	}
 	next := body.Kind == jsapi.AckNext
 	var done func(*effect.Effect)
 	if len(m.Reply) > 0 && !next {
@@ -69,12 +78,37 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 	default:
 		r.groups.Propose(g, &c, done)
 	}
-	if next {
-		r.dispatcher.Pull(r.step.Mono, delivery.PullRequest{
-			Group: g.ID, Consumer: consumer.ID(), Reply: string(m.Reply), Body: body.Next,
-		})
+	if next && len(m.Reply) > 0 {
+		pull := api.Request{Account: account.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Body: m.Payload, From: m.From}
+		if reply := r.forwarder.Pull(g, &pull); reply != "" {
+			r.dispatcher.Pull(r.step.Mono, delivery.PullRequest{Group: g.ID, Consumer: consumer.ID(), Reply: reply, Body: body.Next})
+		}
 	}
 	return true
+}
+
+// predatesConsumer reports whether a repeated ack may be older than the present run of its consumer. An ack names a message only by its
+// sequence, so after a reset, or for a consumer that was created again, it would end a delivery that its worker has never seen. after is an
+// index that was applied before the ack was first sent.
+func (r *requests) predatesConsumer(g *multiraft.Group, id uint64, ack *jsapi.AckReply, after uint64) bool {
+	// This replica cannot know what the entries in its checkpoint have done.
+	begunBy := max(g.Stream.ConsumerBegunAt(id), g.Outcomes().SeenAfter())
+	// The timestamp of the message differs if a mirror has started over.
+	return begunBy > after || r.resetting[consumerKey{g.ID, id}] > 0 || r.isForeign(g, ack)
+}
+
+// stillConcerns reports whether a repeated ack is to be applied. Its first attempt may have been, and the message may have been delivered
+// again since.
+func stillConcerns(state *consumer.State, c *command.Command) bool {
+	// A delivery on credit is recorded by a command that the new leader has proposed ahead of this one.
+	unrecorded := c.StreamSeq > state.Delivered().Stream
+	switch {
+	case c.Kind == command.Ack || unrecorded:
+		return true // the work is done, whichever delivery is out now
+	case c.Kind == command.Term:
+		return state.Outstanding(c.StreamSeq, c.Deliveries)
+	}
+	return state.AwaitsAck(c.StreamSeq, c.Deliveries)
 }
 
 // inScope reports whether an ack in the long form names this domain and account. With other tokens in their place, it would pass for

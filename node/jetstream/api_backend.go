@@ -141,6 +141,9 @@ func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effe
 	if put, ok := c.Args.(command.PutConsumerArgs); ok {
 		ended = b.mirrors.ConsumerChanging(id, put.Name)
 	}
+	if c.Kind == command.Reset {
+		ended = b.deliveries.beginReset(consumerKey{id, c.Consumer})
+	}
 	resumeCredit := b.deliveries.suspendCredit(g, c)
 	b.deliveries.locals.propose(g, c, func(result *effect.Effect) {
 		ended()
@@ -178,7 +181,9 @@ func (b *apiBackend) Pull(id ident.Group, consumer uint64, r *api.Request) {
 	if g == nil || g.Health.Stopped() {
 		return
 	}
-	b.deliveries.pull(g, r.From, delivery.PullRequest{Group: id, Consumer: consumer, Reply: r.Reply, Body: r.Body})
+	if reply := b.forwarder.Pull(g, r); reply != "" {
+		b.deliveries.pull(g, r, delivery.PullRequest{Group: id, Consumer: consumer, Reply: reply, Body: r.Body})
+	}
 }
 
 func (b *apiBackend) Mirror(id ident.Group) *jsapi.StreamSourceInfo { return b.mirrors.Info(id) }

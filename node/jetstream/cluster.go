@@ -3,12 +3,12 @@ package jetstream
 import (
 	"fmt"
 
+	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/internal/peers"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft"
-	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -24,6 +24,9 @@ func (s *Service) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Publish, peerwire.Request:
 		s.peers.Passed(p, f)
 		s.forwarder.HandleForwarded(p, f)
+	case peerwire.Response:
+		s.peers.Passed(p, f)
+		s.forwarder.HandleResponse(f)
 	case peerwire.NotLeader:
 		return s.forwarder.HandleReturned(p, f)
 	case peerwire.Ask:
@@ -81,7 +84,7 @@ func (s *Service) Relaying() bool { return s.forwarder.Relay.Sending() }
 // forwarded implements forward.Handler. What has waited for a leader, or comes from another server, is dispatched like any input.
 type forwarded struct{ s *Service }
 
-func (f forwarded) Store(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool {
+func (f forwarded) Store(g *multiraft.Group, m *bridge.Message, from forward.Source) bool {
 	return f.s.ingest.storeForwarded(g, m, from)
 }
 
@@ -92,3 +95,11 @@ func (f forwarded) Dispatch(a *multiraft.Account, m *bridge.Message, path forwar
 func (f forwarded) HandleQuery(q *api.Query, done func([]byte)) { f.s.api.HandleQuery(q, done) }
 
 func (f forwarded) Unavailable(r *api.Request) api.Outcome { return f.s.api.Unavailable(r) }
+
+func (f forwarded) SendPubAck(g *multiraft.Group, reply []byte, ack jsapi.PubAck) {
+	f.s.ingest.sendPubAck(g, reply, ack)
+}
+
+func (f forwarded) Captures(g *multiraft.Group, subject []byte) bool {
+	return captures(g.Entry.Config, subject)
+}

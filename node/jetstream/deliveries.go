@@ -12,6 +12,7 @@ import (
 	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
+	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/delivery"
 	"weir/node/jetstream/internal/mirror"
 	"weir/node/multiraft"
@@ -29,10 +30,11 @@ type deliveries struct {
 	pulls      []pull                 // the pull requests of this step
 	unreadable []unreadable           // failed reads that consumers are waiting for
 	watches    map[consumerKey]uint64 // tokens of the watches of deliver subjects
+	resetting  map[consumerKey]int    // counts the resets that are proposed and not yet applied
 }
 
 func newDeliveries(s *shared, mirrors *mirror.Copier) *deliveries {
-	d := &deliveries{shared: s, mirrors: mirrors, watches: map[consumerKey]uint64{}}
+	d := &deliveries{shared: s, mirrors: mirrors, watches: map[consumerKey]uint64{}, resetting: map[consumerKey]int{}}
 	d.dispatcher = delivery.New(d, &s.step.Random, delivery.Config{Boot: s.config.Boot})
 	d.locals = &locals{shared: s, deliveries: d, streams: map[ident.Group]*localStream{}}
 	return d
@@ -45,10 +47,14 @@ type pull struct {
 	from     ident.Conn
 }
 
-// pull passes on the pull request of a client, which is 0 on another server.
-func (d *deliveries) pull(g *multiraft.Group, from ident.Conn, r delivery.PullRequest) {
-	d.pulls = append(d.pulls, pull{g, r.Consumer, from})
-	d.dispatcher.Pull(d.step.Mono, r)
+// pull passes on the pull request that a client has made through the API.
+func (d *deliveries) pull(g *multiraft.Group, made *api.Request, r delivery.PullRequest) {
+	d.pulls = append(d.pulls, pull{g, r.Consumer, made.From})
+	if made.Repeated {
+		d.dispatcher.Resume(d.step.Mono, r)
+	} else {
+		d.dispatcher.Pull(d.step.Mono, r)
+	}
 }
 
 // flush proposes the deliveries that are due.
@@ -207,6 +213,17 @@ func (d *deliveries) suspendCredit(g *multiraft.Group, c *command.Command) (resu
 		}
 	}
 	return d.dispatcher.SuspendCredit(d.step.Mono, g.ID, id)
+}
+
+// beginReset notes that the reset of a consumer is proposed, until ended is called.
+func (d *deliveries) beginReset(key consumerKey) (ended func()) {
+	d.resetting[key]++
+	return func() {
+		d.resetting[key]--
+		if d.resetting[key] == 0 {
+			delete(d.resetting, key)
+		}
+	}
 }
 
 func (d *deliveries) ReplyScope(id ident.Group) string {

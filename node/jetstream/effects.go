@@ -131,7 +131,7 @@ func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
 			o.ingest.sendPubAckError(g, reply, jsapi.CodeInsufficientResources.Err())
 		case publish != nil && o.forwarder.ReturnDropped(g, dropped.Origin(i).Publisher, publish, reply):
 		default:
-			o.ingest.sendPubAckError(g, reply, jsapi.NotStored())
+			o.ingest.sendPubAckError(g, reply, jsapi.NotStored()) // a server that has kept the message repeats it instead
 		}
 	}
 }

@@ -124,14 +124,18 @@ func New(config Config, deps Deps) *Service {
 	s.copies = newCopies(s.shared)
 	s.deliveries = newDeliveries(s.shared, s.copies.mirrors)
 	s.backups = newBackups(s.shared)
-	s.forwarder = forward.New(forward.Config{Server: config.Server, Clustered: s.clustered(), JetStream: config.Enabled}, forward.Deps{
+	forwarding := forward.Config{Server: config.Server, Clustered: s.clustered(), JetStream: config.Enabled, Boot: config.Boot}
+	s.forwarder = forward.New(forwarding, forward.Deps{
 		Step: s.step, Accounts: s.accounts, Groups: s.groups, Peers: s.peers, Awaits: &s.awaits, Broker: s.broker, Handler: forwarded{s},
 	})
 	dispatcher := s.deliveries.dispatcher
 	s.api = s.newAPI()
 	s.deliveries.locals.advisories = s.api.Advisories
 	s.ingest = newIngest(s.shared, s.forwarder)
-	s.requests = &requests{shared: s.shared, api: s.api, dispatcher: dispatcher, scheduler: s.copies.scheduler, forwarder: s.forwarder}
+	s.requests = &requests{
+		shared: s.shared, api: s.api, dispatcher: dispatcher, scheduler: s.copies.scheduler, forwarder: s.forwarder,
+		resetting: s.deliveries.resetting,
+	}
 	s.observer = &observer{
 		shared: s.shared, api: s.api, ingest: s.ingest, dispatcher: dispatcher, copies: s.copies, backups: s.backups, forwarder: s.forwarder,
 		locals: s.deliveries.locals,

@@ -110,7 +110,7 @@ func (o *observer) StreamDeleting(g *multiraft.Group) {
 	if g.Leads() {
 		o.api.StreamDeleting(g.Entry, g.Stream)
 	}
-	o.forwarder.Relay.Forget(id)
+	o.forwarder.Forget(id)
 	o.broker.Release(id)
 	if g.Serving() {
 		o.broker.Resign(id)

@@ -89,7 +89,7 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 		return true
 	}
 	if in.forwarder.Local(g) || g.Offline() {
-		return in.forwarder.RefuseOvertaken(g.Account, g.ID, m) || in.store(g, m, in.forwarder.Publisher(m))
+		return in.forwarder.RefuseOvertaken(g.Account, g.ID, m) || in.store(g, m, forward.Source{Publisher: in.forwarder.Publisher(m)})
 	}
 	if lost := in.groups.CheckLost(g); lost != nil {
 		in.sendPubAckError(g, m.Reply, lost)
@@ -107,7 +107,7 @@ func confirmedSender(g *multiraft.Group, m *bridge.Message) uint64 {
 }
 
 // store proposes a message to its stream, which this server leads.
-func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool {
+func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Source) bool {
 	if g.Replica == nil && !g.Health.Stopped() {
 		return false
 	}
@@ -129,12 +129,12 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from replica.Publ
 	if in.publishInBatch(g, m, size) {
 		return true
 	}
-	if from.Conn != 0 && !bytes.Equal(m.To, m.Subject) {
-		from = replica.Publisher{} // the log lacks the subject by which it would be routed again
+	if from.Publisher.Conn != 0 && !bytes.Equal(m.To, m.Subject) {
+		from.Publisher = replica.Publisher{} // the log lacks the subject by which it would be routed again
 	}
 	in.groups.Publish(g, &replica.Published{
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From, Client: confirmedSender(g, m),
-		Publisher: from,
+		Publisher: from.Publisher, Sender: from.Sender,
 	})
 	if in.accounts.Shared() {
 		in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
@@ -152,14 +152,16 @@ func (in *ingest) slowDown(g *multiraft.Group, m *bridge.Message) {
 // storeForwarded stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can
 // still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
 // itself in the relay.
-func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool {
+func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message, from forward.Source) bool {
 	if captures(g.Entry.Config, m.To) {
 		return in.store(g, m, from)
 	}
 	m.Stream = g.ID // leaves this stream out
-	taken := g.Account.RouteHome(m) > 0
+	rerouted := *m
+	rerouted.Reply = forward.ClientReply(m.Reply) // the server that keeps the message knows it as one for this stream
+	taken := g.Account.RouteHome(&rerouted) > 0
 	if g.Stream != nil && captures(g.Stream.Config(), m.To) {
-		return in.store(g, m, replica.Publisher{}) || taken // if it went back, the other stream would get it twice
+		return in.store(g, m, forward.Source{Sender: from.Sender}) || taken // if it went back, the other stream would get it twice
 	}
 	return taken
 }

@@ -6,8 +6,8 @@ import (
 
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
+	"weir/node/jetstream/internal/forward"
 	"weir/node/multiraft/multirafttest"
-	"weir/node/replica"
 )
 
 func startIngest(config jsapi.StreamConfig) (*multirafttest.Server, *ingest) {
@@ -72,8 +72,8 @@ func TestMessageBehindForwardedOnesIsOnlyForwarded(t *testing.T) {
 
 func TestForwardedMessageOnAFormerSubjectIsRoutedAgain(t *testing.T) {
 	s, in := startIngest(jsapi.StreamConfig{})
-	in.storeForwarded(s.Stream, multirafttest.Message("former", "r", "x"), replica.Publisher{})
-	in.storeForwarded(s.Stream, multirafttest.Message("s", "r", "y"), replica.Publisher{})
+	in.storeForwarded(s.Stream, multirafttest.Message("former", "r", "x"), forward.Source{})
+	in.storeForwarded(s.Stream, multirafttest.Message("s", "r", "y"), forward.Source{})
 	s.Sync()
 	s.Clients.Expect(t, "former x", `"seq":1`)
 }

@@ -21,6 +21,8 @@ type requests struct {
 	scheduler  *scheduler.Scheduler
 	forwarder  *forward.Forwarder
 
+	resetting map[consumerKey]int // that of deliveries
+
 	acks   jsapi.AckParser
 	scopes map[string]scope // by account, filled on first use
 }
@@ -56,7 +58,7 @@ func (r *requests) dispatch(a *multiraft.Account, m *bridge.Message, path forwar
 func (r *requests) request(a *multiraft.Account, m *bridge.Message, path forward.Path) bool {
 	request := api.Request{
 		Account: a.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Header: m.Header, Body: m.Payload, Client: path.Client,
-		From: m.From, Sender: m.Sender(),
+		From: m.From, Sender: m.Sender(), Repeated: path.Repeated,
 	}
 	g, open := r.targetGroup(&request)
 	if !open || g != nil && r.groups.OutOfReach(g) {

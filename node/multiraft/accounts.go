@@ -21,6 +21,7 @@ type Accounts struct {
 
 	step    *step.Context
 	report  func(account string, admitted bool)
+	wrap    func(bridge.Account) bridge.Account // see Wrap; may be nil
 	all     []*Account
 	named   map[string]*Account
 	vacant  *Account // stands at the numbers of removed accounts
@@ -39,8 +40,19 @@ func NewAccounts(context *step.Context, report func(account string, admitted boo
 
 // Add adds an account. Its number is the count of those added before.
 func (t *Accounts) Add(a *Account) {
+	if t.wrap != nil {
+		a.Account = t.wrap(a.Account)
+	}
 	t.all = append(t.all, a)
 	t.named[a.Name()] = a
+}
+
+// Wrap puts the result of wrap between JetStream and the clients of each account, including those that are added later.
+func (t *Accounts) Wrap(wrap func(clients bridge.Account) bridge.Account) {
+	t.wrap = wrap
+	for _, a := range t.all {
+		a.Account = wrap(a.Account)
+	}
 }
 
 // Remove removes the account with a number, which has no streams.

@@ -53,6 +53,7 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
+	g.outcomeTable().Applied(r.Machine().Applied(), effects)
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g)
 	var stored, changed, updated, partOfMore bool

@@ -39,6 +39,9 @@ func (gs *Groups) NewestTerm(id ident.Group) uint64 {
 	return term
 }
 
+// LeaderTerm returns the term of a group's latest known leader, or 0.
+func (gs *Groups) LeaderTerm(id ident.Group) uint64 { return gs.leaders.term(id) }
+
 // LeaderSince returns the wall-clock time at which the group's leader was elected, or 0 if unknown.
 func (gs *Groups) LeaderSince(id ident.Group) int64 { return gs.leaders.since(id, roleIn(gs.byID[id])) }
 

@@ -35,6 +35,7 @@ type Batch struct {
 	origins   []Origin
 	replies   []byte // concatenated reply subjects
 	audience  audience
+	senders   []command.Run // of the publishes that other servers keep
 
 	messages   int  // number of commands that publish messages or come from ProposeFrom, and of pull requests
 	delivers   bool // it holds a Deliver
@@ -77,6 +78,27 @@ func (b *Batch) Late() bool { return b.endedTerm != 0 }
 func (b *Batch) addOrigin(reply []byte, done func(*effect.Effect)) {
 	b.replies = append(b.replies, reply...)
 	b.origins = append(b.origins, Origin{Done: done, replyEnd: len(b.replies)})
+}
+
+// noteSender records the sender of the command that was just encoded.
+func (b *Batch) noteSender(s *command.Sender) {
+	position := uint64(b.Len() - 1)
+	if n := len(b.senders); n == 0 || !b.senders[n-1].Extend(position, s) {
+		b.senders = append(b.senders, command.Run{First: position, Count: 1, Sender: *s})
+	}
+}
+
+// nameSenders ends a batch with the command that names its senders, if it has any. It returns by how many bytes the batch has grown.
+func (b *Batch) nameSenders() (grown int) {
+	if len(b.senders) == 0 {
+		return 0
+	}
+
+	before := b.bytes()
+	b.data = command.AppendForwarded(b.data, b.senders)
+	b.addOrigin(nil, nil)
+	b.stores++ // it is a part of the publishes, and must not make them wait for a sync that they would not wait for
+	return b.bytes() - before
 }
 
 // bytes estimates the memory of the batch.

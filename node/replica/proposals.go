@@ -98,6 +98,8 @@ type Published struct {
 	Client uint64
 	// Publisher gets the message back if it is dropped.
 	Publisher Publisher
+	// Sender is written into the log with the message, unless its Number is 0.
+	Sender command.Sender
 }
 
 // Publish adds a message to the open batch. The slices are copied.
@@ -112,7 +114,10 @@ func (p *Proposals) Publish(m *Published) {
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
 	b.addOrigin(m.Reply, nil)
 	b.origins[b.Len()-1].Publisher = m.Publisher
-	if m.Publisher.Via != nil {
+	if m.Sender.Number != 0 {
+		b.noteSender(&m.Sender)
+	}
+	if m.Publisher.Via != nil || m.Sender.Number != 0 {
 		p.pace.sharedAt = p.pace.now
 	}
 	b.published++
@@ -277,6 +282,9 @@ func (p *Proposals) delivering() bool {
 	return slices.ContainsFunc(p.closed[:p.proposed], func(b *Batch) bool { return b.delivers })
 }
 
+// Newest returns the token of the newest batch, for Decided.
+func (p *Proposals) Newest() uint64 { return p.token }
+
 // resolvedToken returns the highest token up to which no batch is open or closed.
 func (p *Proposals) resolvedToken() uint64 {
 	switch {
@@ -336,6 +344,7 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 // close closes the open batch, if there is one.
 func (p *Proposals) close() {
 	if p.open != nil {
+		p.countBytes(p.open.nameSenders())
 		p.lastBytes = len(p.open.data)
 		p.closed = append(p.closed, p.open)
 		p.open = nil
@@ -520,7 +529,7 @@ func (p *Proposals) recycle(b *Batch) {
 	if len(p.spare) < spareBatchesMax {
 		clear(b.origins)
 		nobody := audience{clients: b.audience.clients[:0], consumers: b.audience.consumers[:0]}
-		*b = Batch{origins: b.origins[:0], replies: b.replies[:0], publishers: b.publishers[:0], audience: nobody}
+		*b = Batch{origins: b.origins[:0], replies: b.replies[:0], senders: b.senders[:0], publishers: b.publishers[:0], audience: nobody}
 		p.spare = append(p.spare, b)
 	}
 }

@@ -28,7 +28,8 @@ const (
 	// Publish forwards a message to the leader of a stream: Group, Token, Conn, Account, Subject, MsgSubject, Reply, Header, Payload.
 	// Index is the newest term of the group that the sender knows, or 0.
 	Publish Kind = 7
-	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject and Index, and Client.
+	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject, and Client.
+	// Index is 0 unless Reply is a return address (defined by node/jetstream/internal/forward).
 	Request Kind = 8
 	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
 	Reply Kind = 9
@@ -71,8 +72,11 @@ const (
 	// Positions lists committed entries: Payload (group, time of its creation, term and index, as uvarints). With OK they are those of the
 	// sender's voters at the start of the session, otherwise those of unreplicated streams anywhere.
 	Positions Kind = 26
+	// Response answers a Publish or Request whose Reply was a return address: Account, Subject (that address), MsgSubject, Reply, Header,
+	// Payload. Index is the index up to which the sender has applied the stream's log, or 0.
+	Response Kind = 27
 
-	kindMax = Positions
+	kindMax = Response
 
 	// Known gossips about a third server: Server, Address. Without these it is a keep-alive. It never reaches the engine.
 	Known Kind = 128
@@ -82,7 +86,8 @@ var kindNames = map[Kind]string{
 	Raft: "Raft", Beat: "Beat", Ping: "Ping", Pong: "Pong", Interest: "Interest", Msg: "Msg", Publish: "Publish",
 	Request: "Request", Reply: "Reply", NotLeader: "NotLeader", Lead: "Lead", Ask: "Ask", Answer: "Answer", SnapGet: "SnapGet",
 	SnapPart: "SnapPart", SnapEnd: "SnapEnd", Digest: "Digest", Join: "Join", Propose: "Propose", Taken: "Taken", Follow: "Follow",
-	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Positions: "Positions", Known: "Known",
+	Copies: "Copies", Use: "Use", Piece: "Piece", MQTT: "MQTT", Positions: "Positions", Response: "Response",
+	Known: "Known",
 }
 
 // String implements fmt.Stringer.
@@ -144,7 +149,7 @@ type Frame struct {
 	Index, Digest uint64
 	// Clock is the sender's wall clock in Unix nanoseconds.
 	Clock uint64
-	// TakenBytes is the total MsgCost of the Msg, Publish, Request, Copies and MQTT frames processed in this session.
+	// TakenBytes is the total MsgCost of the Msg, Publish, Request, Response, Copies and MQTT frames processed in this session.
 	TakenBytes uint64
 	// Server and Address identify a third server.
 	Server  ident.Server
@@ -213,6 +218,8 @@ func (f *Frame) slots() slots {
 		s.flag, s.offset, s.text = &f.Plain, &f.MsgFlags, &f.MsgSubject
 	case Publish:
 		s.count, s.text = &f.Conn, &f.MsgSubject
+	case Response:
+		s.text = &f.MsgSubject
 	case Request:
 		s.count = &f.Conn
 	case NotLeader:

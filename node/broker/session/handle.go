@@ -167,7 +167,7 @@ func (s *Session) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	if sub.Delivered == sub.Max {
 		s.removeSub(sub)
 	}
-	if s.sent(m, bytes); m.Routed && s.reason == 0 {
+	if s.sent(m, bytes); m.PacedElsewhere() && s.reason == 0 {
 		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config)
 	}
 	return true

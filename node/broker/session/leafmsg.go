@@ -156,7 +156,7 @@ func (l *leaf) Deliver(sub *subs.Sub, m *subs.Message) bool {
 		}
 		o.queues = append(append(o.queues, ' '), queue...)
 	}
-	if sub.Delivered++; m.Routed {
+	if sub.Delivered++; m.PacedElsewhere() {
 		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config)
 	}
 	return true

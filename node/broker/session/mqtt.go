@@ -277,7 +277,7 @@ func (q *MQTT) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	}
 	sub.Delivered++
 	q.Delivered(m)
-	if m.Routed && s.reason == 0 {
+	if m.PacedElsewhere() && s.reason == 0 {
 		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config)
 	}
 	return true

@@ -75,6 +75,9 @@ func (r *router) Send(to []byte, m *Message) int {
 	} else if r.index.HasInterest(to) && r.backlog.postpone(r.keep(to, m), 0) {
 		taken = 1
 	}
+	if m.Relayed {
+		r.announceIfCrowded(to)
+	}
 	r.backlog.charge(r.Work() - before)
 	return taken
 }
@@ -198,11 +201,16 @@ func (r *router) postponeLocal(in *Outgoing) {
 		extra += sliceBytes + len(queue)
 	}
 	r.backlog.postpone(f, extra)
+	r.announceIfCrowded(in.To)
+}
+
+// announceIfCrowded tells the other servers that the subscriptions to a subject are slow, if the backlog is crowded. They then slow down the
+// publishers and consumers that send to it.
+func (r *router) announceIfCrowded(to []byte) {
 	if !r.backlog.crowded {
 		return
 	}
-	// The other servers slow down the publishers and consumers that send to a slow interest.
-	for _, s := range r.index.matchSome(in.To, quickMax) {
+	for _, s := range r.index.matchSome(to, quickMax) {
 		key := s.key()
 		if b := &r.backlog; len(b.slowed) < slowedMax && r.cluster.setCrowded(key, true) {
 			b.slowed = append(b.slowed, key)

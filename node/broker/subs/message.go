@@ -28,6 +28,8 @@ type Message struct {
 	Payload []byte
 	// Routed says that the message came from another server.
 	Routed bool
+	// Relayed says that this server publishes the message for the leader of a stream on another server.
+	Relayed bool
 	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
 	Stream ident.Group
 	// Own marks a request that the server makes on its own behalf, like a client.
@@ -65,6 +67,9 @@ type Message struct {
 // FromClient reports whether the message may be executed as a request. Other server messages go to subjects that clients choose, so
 // executing them would bypass permissions.
 func (m *Message) FromClient() bool { return m.From != 0 || m.Routed || m.Own }
+
+// PacedElsewhere reports whether the source of the message is on another server, which has to be told of receivers that do not keep up.
+func (m *Message) PacedElsewhere() bool { return m.Routed || m.Relayed }
 
 // Sender returns a number that is the same for all messages of one connection, or 0 if that is not known.
 func (m *Message) Sender() uint64 { return uint64(m.From) | m.Remote }

@@ -19,6 +19,7 @@ const (
 	Writing    Share = 24 // blocks that wait for the disk
 	Publishes  Share = 32 // commands that leaders have accepted and not yet applied
 	Forwarded  Share = 48 // publishes on their way to other leaders
+	Kept       Share = 48 // those publishes, kept until they are answered; forwarded requests may take as much again
 	Appends    Share = 10 // entries that wait for the disk
 	LogTails   Share = 8  // entries kept for followers that lag
 	QuietTails Share = 64 // entries of quiet groups, kept to be appended again

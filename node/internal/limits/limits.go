@@ -37,6 +37,7 @@ const (
 	PendingReads
 	DiskReads
 	ForwardedMessages
+	KeptRequests
 	AckPending
 	DuplicateIDs
 	TerminatedAdvisories
@@ -81,6 +82,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	PendingReads:         {"pending_reads", "reads are refused with error 10008 because too many wait for a majority"},
 	DiskReads:            {"disk_reads", "gets of messages fail, and copying and schedules pause, because too many reads wait for the disk"},
 	ForwardedMessages:    {"forwarded_messages", "publishes and requests are refused because too many wait for a leader, or wait too long"},
+	KeptRequests:         {"kept_requests", "some pull requests, acks and reads would be lost with their leader, because too many are unanswered"},
 	AckPending:           {"ack_pending", "a consumer delivers no new messages until some of its pending ones are acknowledged"},
 	DuplicateIDs:         {"duplicate_ids", "messages with an ID are refused with error 10023; shorten duplicate_window"},
 	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
@@ -107,7 +109,7 @@ func (l Limit) Effect() string { return descriptions[l].effect }
 // Harmless reports whether the limit only slows clients down or shortens a report, so that reaching it is no problem.
 func (l Limit) Harmless() bool {
 	switch l {
-	case AccountBacklog, Backpressure, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, MQTTPending, MQTTSlowRoute:
+	case AccountBacklog, Backpressure, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, KeptRequests, MQTTPending, MQTTSlowRoute:
 		return true
 	default:
 		return false

@@ -70,6 +70,8 @@ func (r *Recorder) describeFrame(m *message, data []byte) {
 		if rest, err := raftwire.NextBeat(f.Payload, &b); err == nil && len(rest) == 0 {
 			m.group, m.term = r.group(b.Group), b.Term
 		}
+	case peerwire.Response:
+		m.kind, m.text = Routed, r.texts.add("answer to a forwarded message")
 	case peerwire.Msg, peerwire.Publish, peerwire.Request, peerwire.Reply:
 		m.kind, m.text = Routed, r.texts.addf("%s %s", [...]string{"message on", "publish on", "request to", "answer to"}[f.Kind-peerwire.Msg], f.Subject)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:

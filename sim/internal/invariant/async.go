@@ -36,7 +36,7 @@ func (e *ledgerEntry) onlyPublishes() bool {
 	r, err := command.Read(e.data)
 	only := e.kind == 0 && err == nil
 	for c := new(command.Command); only && r.Next(c); {
-		only = c.Kind == command.Publish || c.Kind == command.PublishFast
+		only = c.Kind == command.Publish || c.Kind == command.PublishFast || c.Kind == command.Forwarded
 	}
 	return only
 }

@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -128,6 +129,10 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
+	case bytes.HasPrefix(f.Reply, []byte("\n")):
+		return "a message with a return address"
+	case f.Kind == peerwire.Ask && (string(f.Topic) == "report" || string(f.Topic) == "applied"):
+		return "a query about forwarded messages"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

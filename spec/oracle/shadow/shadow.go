@@ -137,6 +137,7 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 			s.forget(name)
 		}
 	case command.BeginEpoch, command.PutLineage, command.ConfirmDeparture: // only copies can tell
+	case command.Forwarded: // it only names senders
 	case command.SetClockBack:
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:

@@ -159,7 +159,7 @@ func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint6
 		return
 	}
 	s.lastID++
-	m := &member{set: s, id: s.lastID, name: name}
+	m := &member{set: s, id: s.lastID, name: name, begunAt: s.entry.Index}
 	m.noteConfig(config)
 	m.view = s.Views.follow(config.Filters())
 	m.view.join(m)
@@ -214,6 +214,7 @@ func (s *Set) reset(c *command.Command, m *member) {
 		s.entry.Reject(err)
 		return
 	}
+	m.begunAt = s.entry.Index
 	s.retention.Abandoned(m.view, owed)
 	r := s.entry.Result()
 	r.Consumer, r.Seq = c.Consumer, seq

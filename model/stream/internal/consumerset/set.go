@@ -36,6 +36,8 @@ type member struct {
 	refiltered bool
 	lag        lag
 	timer      timer
+	// begunAt is the index of the entry that created or last reset the consumer. It is not replicated, and is 0 after a checkpoint is loaded.
+	begunAt uint64
 	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
 	dirtyIn uint64
 	// held is consumer.State.FirstHeld while batch.uncounted is set, and otherwise 0.
@@ -218,6 +220,14 @@ func (s *Set) modify(m *member) *consumer.State {
 	}
 	s.deadlines.invalidate(m)
 	return m.state
+}
+
+// BegunAt returns the index of the entry that created or last reset a consumer, or 0 if this Set has not applied that entry.
+func (s *Set) BegunAt(id uint64) uint64 {
+	if m := s.find(id); m != nil {
+		return m.begunAt
+	}
+	return 0
 }
 
 func (s *Set) find(id uint64) *member { return findID(s.byID, id) }

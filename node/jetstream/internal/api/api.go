@@ -121,6 +121,8 @@ type Request struct {
 	// From is the connection of the requester if it is on this server. Sender identifies it on any server. Either may be 0.
 	From   ident.Conn
 	Sender uint64
+	// Repeated says that an earlier leader may have had the request.
+	Repeated bool
 	// Client describes the requester for the audit; nil leaves it out.
 	Client func() *advisory.ClientInfo
 }

@@ -21,7 +21,13 @@ type PullRequest struct {
 }
 
 // Pull takes a pull request.
-func (d *Dispatcher) Pull(now int64, r PullRequest) {
+func (d *Dispatcher) Pull(now int64, r PullRequest) { d.take(now, r, false) }
+
+// Resume takes the rest of a pull request that has waited at an earlier leader. Its first heartbeat is due at once, because the client may
+// have heard nothing for almost an interval before the election began.
+func (d *Dispatcher) Resume(now int64, r PullRequest) { d.take(now, r, true) }
+
+func (d *Dispatcher) take(now int64, r PullRequest, resumed bool) {
 	d.now = now
 	c := d.find(r.Group, r.Consumer)
 	if c == nil || r.Reply == "" {
@@ -31,7 +37,7 @@ func (d *Dispatcher) Pull(now int64, r PullRequest) {
 		d.postponed = append(d.postponed, postponed{c, r.Reply, string(r.Body)})
 		return
 	}
-	if refusal := c.pull.admit(r.Reply, r.Body); refusal != "" {
+	if refusal := c.pull.admit(r.Reply, r.Body, resumed); refusal != "" {
 		d.sendText(r.Group, []byte(r.Reply), refusal)
 		return
 	}
@@ -64,7 +70,7 @@ type puller struct {
 }
 
 // admit queues a request, or returns the status that refuses it.
-func (p *puller) admit(reply string, body []byte) (refusal string) {
+func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string) {
 	if p.consumer.config.Push() {
 		return statuses[statusPushBased].text
 	}
@@ -105,6 +111,9 @@ func (p *puller) admit(reply string, body []byte) (refusal string) {
 	if parsed.IdleHeartbeat > 0 {
 		r.heartbeatNanos = max(int64(parsed.IdleHeartbeat), heartbeatNanosMin)
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
+		if resumed {
+			r.heartbeatAt = after(p.now, heartbeatNanosMin)
+		}
 	}
 	p.impatient = p.impatient || r.impatient()
 	p.waiting.push(r)

@@ -13,11 +13,16 @@ func (r *Relay) Audit() {
 	want := Relay{accounts: map[string]int{}}
 	for _, group := range slices.Sorted(maps.Keys(r.queues)) {
 		l, id := r.queues[group], uint64(group)
-		assert.True(r.busy[group] || len(l.held)+len(l.formers) == 0 && !l.draining, "new messages queue behind those that wait", id)
+		assert.True(r.busy[group] || len(l.held)+len(l.formers) == 0 && !l.draining && !l.inquiring, "new messages queue behind those that wait", id)
 		assert.True(l.draining || len(l.returned) == 0, "returned messages wait for a barrier", id)
 		assert.True(l.former(l.last) == nil, "a former leader is sent nothing", id)
 
+		assert.True(!l.inquiring || l.last == 0 && r.kept.unsettled[group], "an inquiry follows a drain, and is pursued", id)
+		assert.True(l.sent.empty() || l.inquiring || l.last == l.sent.leader, "what is kept is with the last server", id)
+		assert.True(l.sent.commands.empty() || r.kept.unsettled[group], "kept commands get confirmed", id)
+
 		want.recount(l, id)
+		want.recountKept(&l.sent, id)
 		for _, f := range l.formers {
 			want.recount(f.parked, id)
 		}
@@ -25,6 +30,10 @@ func (r *Relay) Audit() {
 
 	same := r.waiting == want.waiting && r.bytes == want.bytes && maps.Equal(r.accounts, want.accounts)
 	assert.True(same, "the relay counts the messages of its queues", uint64(r.waiting), uint64(want.waiting))
+
+	want.kept.requestBytes += r.kept.local.cost()
+	same = r.kept.publishBytes == want.kept.publishBytes && r.kept.requestBytes == want.kept.requestBytes
+	assert.True(same, "the relay counts what it keeps", uint64(r.kept.publishBytes), uint64(r.kept.requestBytes))
 }
 
 // recount adds the messages of another relay's queue to the counts of r, and asserts that the queue's own counts are right.
@@ -36,6 +45,25 @@ func (r *Relay) recount(l *queue, group uint64) {
 		}
 	}
 
-	same := l.bytes == counted.bytes && l.awaited == counted.awaited && maps.Equal(l.byConn, counted.byConn)
+	same := l.bytes == counted.bytes && l.awaited == counted.awaited && l.repeatedPulls == counted.repeatedPulls && maps.Equal(l.byConn, counted.byConn)
 	assert.True(same, "a queue of the relay counts its messages", group, uint64(l.bytes), uint64(counted.bytes))
+}
+
+// recountKept is recount for what is kept for one group.
+func (r *Relay) recountKept(o *outstanding, group uint64) {
+	counted := outstanding{requestBytes: o.requests.cost()}
+	r.kept.requestBytes += counted.requestBytes
+	for _, c := range o.commands.all() {
+		r.countCommand(&counted, &c, 1)
+	}
+
+	same := o.publishBytes == counted.publishBytes && o.requestBytes == counted.requestBytes
+	assert.True(same, "a queue of the relay counts what it keeps", group, uint64(o.publishBytes), uint64(o.requestBytes))
+}
+
+func (q *requests) cost() (total int) {
+	for _, k := range q.byNumber { // order-free: a sum
+		total += k.cost()
+	}
+	return total
 }

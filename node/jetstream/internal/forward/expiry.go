@@ -17,6 +17,7 @@ const barrierNanos = int64(500e6)
 
 // Tick retries queued messages and rejects expired ones. Call it several times a second while messages or barriers are waiting.
 func (r *Relay) Tick(now int64) {
+	r.tickOutstanding(now)
 	for _, group := range slices.Sorted(maps.Keys(r.busy)) {
 		l := r.queues[group]
 		if l == nil {
@@ -40,6 +41,7 @@ func (r *Relay) Tick(now int64) {
 		if r.env.Down(group) {
 			l.leaderless = true
 			r.RefusePublishes(group)
+			r.refuseRepeatedPulls(group, l)
 		}
 		r.expire(now, group, l)
 		for _, f := range l.formers {
@@ -74,6 +76,16 @@ func (r *Relay) RefusePublishes(group ident.Group) {
 		} else {
 			r.env.Refuse(group, m, tooLate)
 		}
+	}
+}
+
+// refuseRepeatedPulls ends the pull requests that have lost their leader, since no other can be elected.
+func (r *Relay) refuseRepeatedPulls(group ident.Group, l *queue) {
+	if l.repeatedPulls == 0 {
+		return
+	}
+	for _, m := range r.remove(l, (*Message).isRepeatedPull) {
+		r.env.Refuse(group, &m, groupDown)
 	}
 }
 
@@ -118,6 +130,7 @@ func (r *Relay) Forget(group ident.Group) {
 
 	delete(r.queues, group)
 	delete(r.busy, group)
+	r.forgetOutstanding(group, l)
 	for _, f := range l.formers {
 		r.unpark(l, f, math.MaxInt64)
 	}

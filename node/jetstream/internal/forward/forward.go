@@ -1,14 +1,16 @@
 // Package forward carries JetStream traffic between the server of a client and the leader of a group: publishes and requests one way,
 // responses the other, and queries of one server to another.
 //
-// A Forwarder encodes and validates the frames. Its Relay keeps forwarded messages in order across changes of leadership, and its Queries
-// are retried when a leader moves or a server is lost.
+// A Forwarder encodes and validates the frames. Its Relay keeps forwarded messages in order across changes of leadership (relay.go), and
+// takes those that a leader has not answered to the next one (outstanding.go). Its Queries are retried when a leader moves or a server is
+// lost.
 package forward
 
 import (
 	"bytes"
 	"math/bits"
 
+	"weir/model/command"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/rules"
@@ -26,13 +28,24 @@ import (
 // Handler executes what has reached the leader of its group, or the server that was queried.
 type Handler interface {
 	// Store proposes a message to a stream that is led here. It returns false for no-responders.
-	Store(g *multiraft.Group, m *bridge.Message, from replica.Publisher) bool
+	Store(g *multiraft.Group, m *bridge.Message, from Source) bool
 	// Dispatch handles a message on a $JS subject. It returns false for no-responders.
 	Dispatch(a *multiraft.Account, m *bridge.Message, path Path) bool
 	// HandleQuery responds to a query, or calls done with nil if this server cannot.
 	HandleQuery(q *api.Query, done func(response []byte))
 	// Unavailable answers a request whose group has no leader.
 	Unavailable(r *api.Request) api.Outcome
+	// SendPubAck confirms a stored message, and Captures reports whether a subject is one of a stream's. Neither needs a replica.
+	SendPubAck(g *multiraft.Group, reply []byte, ack jsapi.PubAck)
+	Captures(g *multiraft.Group, subject []byte) bool
+}
+
+// Source says how a publish reaches the next leader if this one fails to commit it. At most one of the fields is set.
+type Source struct {
+	// Publisher gets the message back from this leader.
+	Publisher replica.Publisher
+	// Sender has kept the message, and asks the next leader about it.
+	Sender command.Sender
 }
 
 // Config is the fixed part of a Forwarder.
@@ -40,6 +53,8 @@ type Config struct {
 	// Server is the identity of this server. Clustered is set if it belongs to a cluster, and JetStream if it runs JetStream.
 	Server               ident.Server
 	Clustered, JetStream bool
+	// Boot distinguishes this run of the process from all earlier ones.
+	Boot uint64
 }
 
 // Deps are the dependencies of a Forwarder.
@@ -61,7 +76,8 @@ type Forwarder struct {
 	Relay   *Relay
 	Queries *Queries
 
-	origins    map[origin]ident.Server // the senders of forwarded requests
+	origins    map[origin]ident.Server      // the senders of forwarded requests
+	withdrawn  map[ident.Group][]withdrawal // for the groups that are led here
 	repeats    repeats
 	retryArmed bool // the retry timer is set
 	// unflushed counts the resignations and returns that each server has yet to confirm. It is nil until Leave.
@@ -72,15 +88,18 @@ type Forwarder struct {
 	// Scratch space, so that forwarding a message allocates nothing.
 	frame    peerwire.Frame
 	account  []byte
+	subjects []byte
 	outgoing buffers.Boxes[Message]
 	incoming buffers.Boxes[bridge.Message]
 }
 
 // New returns a Forwarder with nothing queued.
 func New(config Config, deps Deps) *Forwarder {
-	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}}
+	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}, withdrawn: map[ident.Group][]withdrawal{}}
 	fw.Relay = newRelay(fw)
 	fw.Relay.budget = fw.Step.Budget
+	fw.Relay.boot = config.Boot
+	fw.Accounts.Wrap(func(a bridge.Account) bridge.Account { return &clients{Account: a, fw: fw} })
 	fw.Queries = newQueries(queryTransport{&fw.Deps}, config.Server)
 	return fw
 }
@@ -97,6 +116,10 @@ type Path struct {
 	Taken ident.Group
 	// Client describes the client; it may be nil.
 	Client func() *advisory.ClientInfo
+	// Repeated says that an earlier leader may have had the request. For an ack, After is then an index of the stream's log that was
+	// applied before the client's server first passed it on.
+	Repeated bool
+	After    uint64
 }
 
 // Local reports whether a message for the group can be proposed here without overtaking earlier ones.
@@ -153,6 +176,35 @@ func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge
 	return true
 }
 
+// Pull prepares a pull request that this server is about to serve, and returns the reply subject to serve it with. It returns "" if the
+// stream is between two terms. The request then waits for the next leader, which on a single server is the same one.
+func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
+	ofOtherServer := r.From == 0 || isAddress(r.Reply)
+	if g.Leads() && ofOtherServer {
+		return r.Reply
+	}
+
+	fw.subjects = append(append(fw.subjects[:0], r.Subject...), r.Reply...)
+	m := fw.outgoing.Get(Message{
+		Request: true, Account: r.Account, From: r.From, repeated: r.Repeated,
+		Subject: fw.subjects[:len(r.Subject)], Reply: fw.subjects[len(r.Subject):], Header: r.Header, Payload: r.Body,
+	})
+	defer fw.outgoing.Put(m)
+	if g.Leads() {
+		return string(fw.Relay.KeepLocal(g.ID, m))
+	}
+
+	fw.Relay.Hold(fw.Step.Mono, g.ID, m)
+	fw.armRelay()
+	return ""
+}
+
+// Forget refuses the messages that wait for a deleted group.
+func (fw *Forwarder) Forget(id ident.Group) {
+	delete(fw.withdrawn, id)
+	fw.Relay.Forget(id)
+}
+
 // send forwards a client's message to the group's leader, or queues it until there is one.
 func (fw *Forwarder) send(group ident.Group, a *multiraft.Account, m *bridge.Message, out Message) {
 	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
@@ -165,9 +217,9 @@ func (fw *Forwarder) send(group ident.Group, a *multiraft.Account, m *bridge.Mes
 	fw.armRelay()
 }
 
-// armRelay sets the retry timer if messages are waiting for a leader.
+// armRelay sets the retry timer if messages are waiting for a leader or for its answer.
 func (fw *Forwarder) armRelay() {
-	if fw.Relay.Waiting() > 0 {
+	if fw.Relay.NeedsTicks() {
 		fw.armRetry()
 	}
 }
@@ -189,9 +241,16 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	if sentIn := f.Index; sentIn != 0 && sentIn < term {
 		term = 0 // later messages may have gone to a leader in between
 	}
-	var from replica.Publisher
-	if p.Version().Has(rules.DroppedPublishesReturn) {
-		from = replica.Publisher{Via: p, Conn: ident.Conn(f.Conn), Token: f.Token}
+
+	var from Source
+	var at address
+	if keptBy(p, f, &at) {
+		from.Sender = command.Sender{Server: at.server, Boot: at.boot, Number: at.number, Oldest: at.oldest}
+		if len(at.reply) == 0 {
+			m.Reply = nil // the address has only named the message
+		}
+	} else if p.Version().Has(rules.DroppedPublishesReturn) {
+		from.Publisher = replica.Publisher{Via: p, Conn: ident.Conn(f.Conn), Token: f.Token}
 	}
 
 	switch {
@@ -199,11 +258,11 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 		fw.returnForwarded(p, f)
 	case f.Kind == peerwire.Request:
 		fw.noteOrigin(p.ID, f)
-		if !fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client)}) {
-			sendNoResponders(a, string(f.Reply))
+		if !fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client), Repeated: at.repeated, After: at.after}) {
+			sendNoResponders(a, string(m.Reply))
 		}
 	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Handler.Store(g, m, from):
-		sendNoResponders(a, string(f.Reply))
+		sendNoResponders(a, string(m.Reply))
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"weir/node/internal/step"
 	"weir/node/multiraft"
 	"weir/node/multiraft/multirafttest"
-	"weir/node/replica"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -36,13 +35,13 @@ func start() *fixture {
 	return x
 }
 
-func (x *fixture) Store(_ *multiraft.Group, m *bridge.Message, _ replica.Publisher) bool {
+func (x *fixture) Store(_ *multiraft.Group, m *bridge.Message, _ Source) bool {
 	x.executed = append(x.executed, string(m.Payload))
 	return true
 }
 
 func (x *fixture) Dispatch(_ *multiraft.Account, m *bridge.Message, _ Path) bool {
-	return x.Store(nil, m, replica.Publisher{})
+	return x.Store(nil, m, Source{})
 }
 
 func (x *fixture) receive(kind peerwire.Kind, group ident.Group, account, payload string) {

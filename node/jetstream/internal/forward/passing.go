@@ -77,9 +77,9 @@ func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 	switch {
 	case !taken:
 	case m.Request:
-		taken = fw.Handler.Dispatch(a, routed, Path{Taken: g.ID, Client: clientOf(m.Client)})
+		taken = fw.Handler.Dispatch(a, routed, Path{Taken: g.ID, Client: clientOf(m.Client), Repeated: m.repeated, After: m.after})
 	default:
-		taken = fw.Handler.Store(g, routed, replica.Publisher{Conn: m.From, Token: uint64(m.Until)})
+		taken = fw.Handler.Store(g, routed, Source{Publisher: replica.Publisher{Conn: m.From, Token: uint64(m.Until)}})
 	}
 	if !taken {
 		sendNoResponders(a, string(m.Reply))
@@ -97,7 +97,8 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 	}
 	if m.Request {
 		fw.frame.Kind = peerwire.Request
-	} else if fw.speaks(to, rules.PublishNamesTerm) {
+	}
+	if isAddress(m.Reply) || !m.Request && fw.speaks(to, rules.PublishNamesTerm) {
 		fw.frame.Index = fw.Groups.NewestTerm(id)
 	}
 	passed := fw.Broker.Pass(to, &fw.frame, m.From)

@@ -37,6 +37,10 @@ func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
 		fw.awaitOutcome(fw.Groups.Get(ident.Group(group)), session, func() { answer([]byte{}) })
 	case topic == probeQuery:
 		fw.handleProbe(from, f.Payload, answer)
+	case topic == inquiryQuery:
+		fw.handleInquiry(from, f.Payload, answer)
+	case topic == confirmQuery:
+		fw.handleConfirm(from, ident.Group(group), answer)
 	case !fw.JetStream:
 		answer(nil)
 	default:
@@ -67,7 +71,7 @@ func (fw *Forwarder) Retry() {
 	fw.retryArmed = false
 	fw.Queries.Tick(fw.Step.Mono)
 	fw.Relay.Tick(fw.Step.Mono)
-	if fw.Queries.Waiting() > 0 || fw.Relay.Waiting() > 0 {
+	if fw.Queries.Waiting() > 0 || fw.Relay.NeedsTicks() {
 		fw.armRetry()
 	}
 }

@@ -28,8 +28,12 @@ type queue struct {
 	barrierAt int64
 	loaded    bool
 
+	// sent is what has been passed on and may have to be repeated.
+	sent outstanding
+	failover
+
 	window window
-	// paced says that the first of held waits for the window and for nothing else.
+	// paced says that the first of held waits for the window, or for room to keep it, and for nothing else.
 	paced bool
 	// leaderless says that no leader is expected soon: the group is down, or messages have expired since the last one left.
 	leaderless bool
@@ -42,6 +46,8 @@ type queue struct {
 	// byConn counts the queued messages by Message.From, awaited those whose senders wait for a PubAck.
 	byConn  map[ident.Conn]int
 	awaited int
+	// repeatedPulls counts those that are the rest of a pull request.
+	repeatedPulls int
 }
 
 func newQueue() *queue { return &queue{byConn: map[ident.Conn]int{}, passedAt: map[ident.Conn]int64{}} }

@@ -3,6 +3,7 @@ package forward
 import (
 	"bytes"
 
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/internal/limits"
@@ -33,6 +34,11 @@ func (fw *Forwarder) Refuse(id ident.Group, m *Message, why refusal) {
 		return
 	}
 
+	if m.isRepeatedPull() {
+		fw.SendStatus(m, header.AppendEnd(statusLine(pullStatus(why))))
+		return
+	}
+
 	// The catalog no longer names that group, so the request is due elsewhere: at the leader of the catalog, which says that the stream
 	// is not found, or at a new stream of its name.
 	outlivedStream := why == groupDeleted && m.Request && bytes.HasPrefix(m.Subject, apiPrefix)
@@ -52,6 +58,14 @@ func (fw *Forwarder) Refuse(id ident.Group, m *Message, why refusal) {
 	default:
 		fw.refusePublish(a, id, m.Reply, jsapi.NotStored())
 	}
+}
+
+// pullStatus returns the status for a pull request that cannot be continued at another leader.
+func pullStatus(why refusal) string {
+	if why == groupDeleted {
+		return jsapi.StatusConsumerDeleted
+	}
+	return jsapi.StatusLeadershipChange
 }
 
 var apiPrefix = []byte("$JS.API.")
@@ -123,6 +137,9 @@ func (fw *Forwarder) Down(id ident.Group) bool {
 	g := fw.Groups.Get(id)
 	if g == nil || g.Entry == nil || fw.Groups.Leader(id) != 0 {
 		return false
+	}
+	if !fw.Clustered {
+		return g.Health.Stopped()
 	}
 
 	online := 0

@@ -6,6 +6,7 @@ import (
 
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
+	"weir/node/internal/outcomes"
 	"weir/spec/ident"
 )
 
@@ -16,7 +17,8 @@ import (
 // If that takes too long, or it has accepted publishes that it may still drop, the queue goes on without it (former.go). It returns
 // the others even if it leads again by then, since each names the term in which it was sent.
 //
-// A message is resent only if it was returned. One that was lost with a server may have been stored.
+// A message is resent if it was returned. One that was lost with a server may have been stored, so it is resent only if a copy was kept, and
+// the next leader has said what became of it (failover.go).
 //
 // Publishes leave at the pace of the route and of the leader (window.go), and those that wait slow their connections down.
 
@@ -47,6 +49,9 @@ type Message struct {
 	Until int64
 	// cameBack says that a leader has returned it. Later ones of its connection may still come back, or have been refused already.
 	cameBack bool
+	// repeated and after are Repeated and After of Path.
+	repeated bool
+	after    uint64
 }
 
 func (m *Message) bytes() int {
@@ -57,6 +62,8 @@ func (m *Message) bytes() int {
 func (m *Message) cost() int { return m.bytes() + backpressure.MessageBytes }
 
 func (m *Message) awaitsPubAck() bool { return !m.Request && len(m.Reply) > 0 }
+
+func (m *Message) isRepeatedPull() bool { return m.repeated && isPull(m) }
 
 // repeatable reports whether a repeat of the publish would be recognized, and its place among those of its connection known.
 func (m *Message) repeatable() bool { return m.From != 0 && !m.cameBack }
@@ -93,6 +100,29 @@ type relayEnv interface {
 	Charge(q backpressure.Queue, m *Message)
 	// Refuse tells the client that its message could not be delivered.
 	Refuse(group ident.Group, m *Message, why refusal)
+
+	failoverEnv
+}
+
+// failoverEnv is the part of the server that a relay uses for the messages that it keeps.
+type failoverEnv interface {
+	// Keeps reports whether the messages that are passed to a server can be repeated, and where their group's log stands.
+	Keeps(to ident.Server, group ident.Group) (logPosition, bool)
+	// LeaderTerm is the term of the group's latest known leader.
+	LeaderTerm(group ident.Group) uint64
+	// SendInquiry calls done with the report of a server, which may be this one, or with nil if it does not lead.
+	SendInquiry(server ident.Server, group ident.Group, q inquiry, done func(*report))
+	// SendConfirm calls done once a server has applied or refused all that it was sent for a group, or cannot say so any more.
+	SendConfirm(server ident.Server, group ident.Group, done func(applied uint64, confirmed bool))
+	// Acknowledge sends the client of a publish its result, and SendStatus that of a pull request a header block.
+	Acknowledge(group ident.Group, m *Message, result *outcomes.Result)
+	SendStatus(m *Message, hdr []byte)
+	// Captures reports whether the subject of a publish still belongs to its stream.
+	Captures(group ident.Group, m *Message) bool
+	// HasInterest reports whether anybody listens on the reply subject of a request.
+	HasInterest(m *Message) bool
+	// NotKept reports that there was no room for the copy of a request.
+	NotKept(m *Message)
 }
 
 // Relay is the relay of one server. It is not safe for concurrent use.
@@ -111,26 +141,33 @@ type Relay struct {
 	// The windows that are in use share the budget. probes counts those of all that are unanswered.
 	budget budget.Budget
 	probes int
+	// boot is Config.Boot.
+	boot uint64
+	kept keeping
 }
 
 // newRelay makes the relay of a server.
 func newRelay(w relayEnv) *Relay {
 	return &Relay{
 		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]int{}, senders: map[ident.Group][]sender{},
+		kept: keeping{unsettled: map[ident.Group]bool{}},
 	}
 }
 
 // Waiting is how many messages wait.
 func (r *Relay) Waiting() int { return r.waiting }
 
-// Bytes is the memory that they take.
-func (r *Relay) Bytes() int { return r.bytes }
+// Bytes is the memory that they take, with the copies of those that have been passed on.
+func (r *Relay) Bytes() int { return r.bytes + r.kept.publishBytes + r.kept.requestBytes }
+
+// NeedsTicks reports whether Tick has anything to do.
+func (r *Relay) NeedsTicks() bool { return r.waiting > 0 || len(r.kept.unsettled) > 0 }
 
 // Sending reports whether messages wait that will leave without an election, so that a server which stops should let them.
 func (r *Relay) Sending() bool {
 	hasParked := func(f *former) bool { return len(f.parked.held) > 0 }
 	for group := range r.busy { // order-free: any one decides
-		if l := r.queues[group]; l.paced || l.draining || slices.ContainsFunc(l.formers, hasParked) {
+		if l := r.queues[group]; l.paced || l.draining || l.asked != 0 || slices.ContainsFunc(l.formers, hasParked) {
 			return true
 		}
 	}
@@ -153,6 +190,13 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	l := r.queue(group)
 	r.keep(group, l, &l.held, m)
 	r.forward(group, l)
+}
+
+// Hold queues a message until the next announcement of a leader, or the next Tick.
+func (r *Relay) Hold(now int64, group ident.Group, m *Message) {
+	m.Until = r.nextDeadline(now)
+	l := r.queue(group)
+	r.keep(group, l, &l.held, m)
 }
 
 // nextDeadline returns the Until of a message that has just come from its client.
@@ -209,18 +253,30 @@ func (r *Relay) resume(group ident.Group, l *queue) {
 	l.window.restart()
 	l.requeue(l.returned)
 	l.returned = nil
+	if !l.sent.empty() {
+		r.beginInquiry(group, l)
+	}
 	r.forward(group, l)
 }
 
 // LeaderChanged forwards the group's queued messages. Call it before sending anything else to the new leader.
 func (r *Relay) LeaderChanged(group ident.Group) {
-	if l := r.queues[group]; l != nil {
-		l.backoff, l.leaderless = 0, false
-		if l.last != r.env.Leader(group) {
-			r.drain(group, l) // also if this server leads and takes no messages yet: once it does, they would bypass the relay
-		}
-		r.forward(group, l)
+	l := r.queues[group]
+	if l == nil {
+		return
 	}
+
+	l.backoff, l.leaderless = 0, false
+	r.withdrawEndedPulls(group, l)
+	// A server that is elected again has dropped what it had, like any other former leader.
+	reelected := !l.sent.empty() && l.sent.term != r.env.LeaderTerm(group)
+	if l.last != r.env.Leader(group) || reelected {
+		r.drain(group, l) // also if this server leads and takes no messages yet: once it does, they would bypass the relay
+	}
+	if l.inquiring {
+		r.inquire(group, l)
+	}
+	r.forward(group, l)
 }
 
 func (r *Relay) queue(group ident.Group) *queue {
@@ -253,13 +309,15 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 
 // pass sends a message to another server, unless it has to wait for the window.
 func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) bool {
-	if r.waitsForWindow(l, m) || !r.env.Pass(to, group, m) {
+	if !m.Request && r.keepsEnough(l) {
+		r.confirm(group, l) // publishes without a reply subject would otherwise hold their room until the next Tick
+	}
+	if r.waitsForWindow(l, m) || !r.passAndKeep(to, group, l, m) {
 		return false
 	}
 	l.last, l.leaderless = to, false
 	if !m.Request {
 		l.overtake(m)
-		l.notePassed(r.env.Now(), m.From)
 	}
 
 	if r.budget.Short() {
@@ -282,10 +340,14 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 	return true
 }
 
-// waitsForWindow reports whether m must wait for the answer to a probe. On a congested route each stream gets one probe at a time, or the
+// waitsForWindow reports whether m must wait for an answer to earlier messages. On a congested route each stream gets one probe at a time, or the
 // windows of many would overflow it.
 func (r *Relay) waitsForWindow(l *queue, m *Message) bool {
-	return !m.Request && l.window.probing() && (l.window.full() || r.env.Congested(l.last))
+	if m.Request {
+		return false
+	}
+	windowClosed := l.window.probing() && (l.window.full() || r.env.Congested(l.last))
+	return windowClosed || r.keepsEnough(l)
 }
 
 // keep appends a copy of a message to a list of l, if the limits allow it.
@@ -320,6 +382,9 @@ func (r *Relay) count(l *queue, m *Message, sign int) {
 	if m.awaitsPubAck() {
 		l.awaited += sign
 	}
+	if m.isRepeatedPull() {
+		l.repeatedPulls += sign
+	}
 }
 
 // addCount changes a count in a map that holds no zeros.
@@ -335,6 +400,7 @@ func (r *Relay) drain(group ident.Group, l *queue) {
 	if l.last != 0 && !l.draining {
 		l.draining, l.paced = true, false
 		l.barrierAt, l.loaded = r.env.Now(), l.window.probing()
+		l.drainedFor = r.env.Leader(group)
 		r.busy[group] = true
 		r.env.SendBarrier(l.last, group)
 	}
@@ -342,7 +408,7 @@ func (r *Relay) drain(group ident.Group, l *queue) {
 
 // forward sends as many of the group's queued messages as possible.
 func (r *Relay) forward(group ident.Group, l *queue) {
-	if l.draining || l.forwarding {
+	if l.draining || l.inquiring || l.forwarding {
 		return
 	}
 	to := r.env.Leader(group)
@@ -351,7 +417,7 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		return
 	}
 	l.forwarding = true // executing a message may produce more
-	for len(l.held) > 0 {
+	for len(l.held) > 0 && !l.draining && !l.inquiring {
 		if f := l.awaitedBy(r.env.Now(), &l.held[0]); f != nil {
 			r.enqueue(f.parked, &f.parked.held, l.held[0])
 		} else if !r.deliver(group, &l.held[0]) {
@@ -363,8 +429,11 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		l.held = l.held[1:]
 	}
 	l.forwarding = false
+	if l.draining || l.inquiring {
+		return
+	}
 	l.paced = len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0])
-	if len(l.held) == 0 && !l.draining {
+	if len(l.held) == 0 {
 		l.held, l.arena = nil, nil
 		if len(l.formers) == 0 {
 			delete(r.busy, group)

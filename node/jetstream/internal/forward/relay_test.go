@@ -39,7 +39,10 @@ type node struct {
 const group = 7
 
 // calm is the part of a relayEnv in which no time passes, no server is missing, routes are busy and every probe is answered at once.
-type calm struct{}
+// Its leaders are of a version at which nothing is kept.
+type calm struct{ failoverEnv }
+
+func (calm) Keeps(ident.Server, ident.Group) (logPosition, bool) { return logPosition{}, false }
 
 func (calm) Now() int64                                                        { return 1 }
 func (calm) Heard(ident.Server) int64                                          { return 1 }

@@ -14,7 +14,8 @@ import (
 )
 
 // A message returns to the server of its client in two cases: at once if the receiver does not lead, and later if the receiver has
-// proposed it and then been deposed. The second kind is older, and arrives last.
+// proposed it and then been deposed. The second kind is older, and arrives last. It is only needed for publishes of which no server keeps a
+// copy (outstanding.go): those of the leader's own clients, of servers without JetStream, and of a cluster before rules.Repeats.
 
 // Publisher returns where a message that is proposed on the server of its client, without the relay, goes back to.
 func (fw *Forwarder) Publisher(m *bridge.Message) replica.Publisher {
@@ -50,6 +51,7 @@ func (fw *Forwarder) ReturnDropped(g *multiraft.Group, from replica.Publisher, c
 
 // Resigned is called when this server has announced that it leads a group no more.
 func (fw *Forwarder) Resigned(g *multiraft.Group) {
+	delete(fw.withdrawn, g.ID) // all pull requests end with the leadership
 	if g.Replica != nil {
 		for conn := range g.Replica.Proposals.InDoubt(nil) {
 			fw.Relay.Deposed(g.ID, conn)
@@ -102,6 +104,11 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 	if f.OK {
 		m.From = ident.Conn(f.Index)
 	}
+	var at address
+	kept := at.parse(f.Reply) && at.server == fw.Server && at.boot == fw.Boot && at.group == f.Group
+	if kept {
+		m.Reply = at.reply
+	}
 
 	switch {
 	case f.ReturnedKind == 0: // a server of an earlier version has refused it
@@ -110,6 +117,9 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
 	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
 		fw.Refuse(f.Group, &m, groupDeleted)
+	case kept:
+		fw.Relay.ReturnedKept(fw.Step.Mono, p.ID, &at, &m)
+		fw.armRelay()
 	default:
 		fw.Relay.Returned(fw.Step.Mono, p.ID, f.Group, &m)
 		fw.armRelay()

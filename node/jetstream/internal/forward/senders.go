@@ -71,4 +71,5 @@ func (r *Relay) ServerDown(from ident.Server) {
 	for group := range r.senders { // order-free: each group is changed by itself
 		r.HandleBarrier(from, group)
 	}
+	r.leaderLost(from)
 }

@@ -1,0 +1,75 @@
+package forward
+
+import (
+	"encoding/binary"
+
+	"weir/model/fields"
+	"weir/spec/ident"
+)
+
+// A server can only repeat what is still unanswered if it sees every answer. So it replaces the reply subject of a message that it keeps
+// by a return address, which names the server and the message. The leader treats the address like any reply subject, and responses.go
+// brings whatever is sent to it back to that server.
+
+// addressMark begins a return address. No subject can hold it, so no client can make one up.
+const addressMark = '\n'
+
+// address is a decoded return address.
+type address struct {
+	kind kind
+	// repeated says that an earlier leader may have had the message.
+	repeated bool
+	// server and boot identify the process that keeps the message, and group and number the message there.
+	server ident.Server
+	boot   uint64
+	group  ident.Group
+	number uint64
+	// oldest is command.Sender.Oldest, for a publish.
+	oldest uint64
+	// after is Message.after, for a repeated ack.
+	after uint64
+	// reply is the client's own reply subject. It may be empty.
+	reply []byte
+}
+
+// isAddress reports whether a reply subject is a return address.
+func isAddress[T string | []byte](reply T) bool { return len(reply) > 0 && reply[0] == addressMark }
+
+func (a *address) append(dst []byte) []byte {
+	dst = append(dst, addressMark, byte(a.kind))
+	dst = fields.AppendBool(dst, a.repeated)
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(a.server))
+	dst = binary.LittleEndian.AppendUint64(dst, a.boot)
+	for _, n := range [...]uint64{uint64(a.group), a.number, a.oldest, a.after} {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return append(dst, a.reply...)
+}
+
+// parse decodes a reply subject into a, and reports whether it is a well-formed return address. a.reply aliases it.
+func (a *address) parse(reply []byte) bool {
+	if !isAddress(reply) {
+		return false
+	}
+
+	r := fields.NewReader(reply[1:])
+	a.kind = kind(r.Byte())
+	a.repeated = r.Bool()
+	a.server = ident.Server(r.Fixed64())
+	a.boot = r.Fixed64()
+	a.group = ident.Group(r.Uvarint())
+	a.number = r.Uvarint()
+	a.oldest = r.Uvarint()
+	a.after = r.Uvarint()
+	a.reply = r.Rest()
+	return !r.Failed() && !isAddress(a.reply)
+}
+
+// ClientReply returns the client's own reply subject, given that or a return address.
+func ClientReply(reply []byte) []byte {
+	var a address
+	if a.parse(reply) {
+		return a.reply
+	}
+	return reply
+}

@@ -1,0 +1,330 @@
+package forward
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"weir/model/jsapi"
+	"weir/node/internal/budget"
+	"weir/spec/ident"
+)
+
+// A leader that dies takes with it the pull requests that waited there, and whatever it had not answered yet. The clients are still
+// connected to their own servers, and would notice only when they time out. So from rules.Repeats on, a server keeps what it forwards until
+// it is answered:
+//
+//	outstanding.go  keeps copies, and numbers them
+//	address.go      gives each a return address in place of its reply subject
+//	responses.go    brings the answers back, which end the keeping
+//	failover.go     takes what is left to the next leader
+
+// outstanding is what this server keeps of the messages that it has passed to the leader of one group.
+type outstanding struct {
+	// leader is the server that has been sent all of them, and term the one in which it was known to lead when it was sent the first.
+	leader   ident.Server
+	term     uint64
+	commands commands
+	requests requests
+	// newest is the highest number so far.
+	newest uint64
+	// applied is an index that the group's leaders have said to be applied. It can fall, as a log can after a rescue.
+	applied uint64
+
+	// superseded is the number up to which messages have been repeated or answered from here, so that late responses must be dropped.
+	// endedPulls is the same for pull requests alone, and is not lower.
+	superseded, endedPulls uint64
+	// unkept has, for connections that have passed a publish of kindOther, the value of newest at that time.
+	unkept map[ident.Conn]uint64
+
+	publishBytes, requestBytes int
+	// ticked is newest at the last Tick. confirming is the server that has been asked to confirm commands, or 0.
+	ticked     uint64
+	confirming ident.Server
+}
+
+func (o *outstanding) empty() bool { return o.commands.empty() && len(o.requests.byNumber) == 0 }
+
+// Bounds on the memory of what is kept. Publishes and requests each have their own, because pull requests stay for long. Beyond the bound
+// a publish waits for answers to earlier ones, and a request is passed on without a copy.
+const (
+	// KeptBytesMax holds for all groups together, unless the memory budget is lower.
+	KeptBytesMax = 64 << 20
+	// keptReserveBytes is what each group may keep even if a silent leader of another one has used that up.
+	keptReserveBytes = 16 << 10
+)
+
+// spareRequestsMax bounds the keptRequests that are reused, and spareRequestBytes the buffer of each.
+const (
+	spareRequestsMax  = 256
+	spareRequestBytes = 1 << 10
+)
+
+// keeping is the part of the Relay's state that all groups share for what they keep.
+type keeping struct {
+	publishBytes, requestBytes int
+	// unsettled are the groups that keep commands or wait for a report, and so need Ticks.
+	unsettled map[ident.Group]bool
+	// local are the pull requests that wait on this server. Their numbers go up to newestLocal.
+	local       requests
+	newestLocal uint64
+	// sweepAllAt is the earliest time for the next sweepAll.
+	sweepAllAt int64
+
+	// Scratch space, so that keeping a message allocates nothing.
+	spare     []*keptRequest
+	pulls     jsapi.PullParser
+	addressed Message
+	address   []byte
+}
+
+func (r *Relay) keptBytesMax() int { return r.budget.Fit(budget.Kept, KeptBytesMax) }
+
+// keepsEnough reports whether the publishes for a group have to wait until earlier ones are answered.
+func (r *Relay) keepsEnough(l *queue) bool {
+	return l.sent.publishBytes >= keptReserveBytes && r.kept.publishBytes >= r.keptBytesMax()
+}
+
+// passAndKeep passes a message to another server, and keeps a copy if it could be repeated. It returns false if the route takes no more.
+func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Message) bool {
+	o := &l.sent
+	position, keeps := r.env.Keeps(to, group)
+	k := kindOther
+	if keeps {
+		k = kindOf(group, m)
+	}
+	// A repeat has had room before, and an ack needs its address to be recognized as one.
+	needsRoom := k != kindOther && m.Request && !m.repeated
+	if needsRoom && !r.hasRoomForRequest(o.requestBytes, m) {
+		k = kindOther
+	}
+	if k == kindOther {
+		return r.passUnkept(to, group, l, m)
+	}
+
+	// The message cannot be in an entry that is applied already. A repeated ack stands for its first attempt.
+	c := keptCommand{number: o.newest + 1, term: position.term, after: max(position.applied, o.applied), isAck: m.Request}
+	at := address{kind: k, repeated: m.repeated, group: group, number: c.number, reply: m.Reply}
+	if k == kindAck && m.repeated {
+		c.after = m.after
+		at.after = m.after
+	}
+	if k == kindPublish {
+		at.oldest = o.oldestCommand()
+	}
+
+	r.kept.addressed = *m
+	r.kept.addressed.Reply = r.encode(&at)
+	passed := r.env.Pass(to, group, &r.kept.addressed)
+	r.kept.addressed = Message{}
+	if !passed {
+		return false
+	}
+
+	if o.empty() {
+		o.leader = to
+		o.term = r.env.LeaderTerm(group)
+	}
+	o.newest = c.number
+	switch k {
+	case kindPublish, kindAck:
+		r.keepCommand(group, o, c, m)
+	default:
+		o.requestBytes += r.keepRequest(&o.requests, c.number, k == kindPull, m)
+		o.requestBytes -= r.sweepIfGrown(&o.requests)
+	}
+	if k == kindPull && acksAndPulls(m) {
+		r.keepCommand(group, o, c, &Message{Account: m.Account, Subject: m.Subject, From: m.From, Until: m.Until})
+	}
+	return true
+}
+
+// passUnkept passes a message of which no copy is kept. If it is a publish, only its leader can bring it back (former.go).
+func (r *Relay) passUnkept(to ident.Server, group ident.Group, l *queue, m *Message) bool {
+	if !r.env.Pass(to, group, m) {
+		return false
+	}
+	if m.Request {
+		return true
+	}
+
+	l.notePassed(r.env.Now(), m.From)
+	if o := &l.sent; !o.commands.empty() {
+		if o.unkept == nil {
+			o.unkept = map[ident.Conn]uint64{}
+		}
+		o.unkept[m.From] = o.newest
+	}
+	return true
+}
+
+// oldestCommand returns the lowest number of a command that is kept or may yet be.
+func (o *outstanding) oldestCommand() uint64 {
+	if o.commands.empty() {
+		return o.newest + 1
+	}
+	return o.commands.all()[0].number
+}
+
+// encode returns a return address that leads to this process. It is valid until the next call.
+func (r *Relay) encode(at *address) []byte {
+	at.server = r.env.Self()
+	at.boot = r.boot
+	r.kept.address = at.append(r.kept.address[:0])
+	return r.kept.address
+}
+
+// hasRoomForRequest reports whether a request may be kept beside that many bytes of its group. If not, it reports the limit.
+func (r *Relay) hasRoomForRequest(groupBytes int, m *Message) bool {
+	if groupBytes < keptReserveBytes || r.kept.requestBytes < r.keptBytesMax() {
+		return true
+	}
+
+	r.sweepAll()
+	if r.kept.requestBytes < r.keptBytesMax() {
+		return true
+	}
+	r.env.NotKept(m)
+	return false
+}
+
+func (r *Relay) keepCommand(group ident.Group, o *outstanding, c keptCommand, m *Message) {
+	if o.commands.empty() {
+		r.kept.unsettled[group] = true
+	}
+
+	c.account = m.Account
+	c.from = m.From
+	c.until = m.Until
+	r.countCommand(o, o.commands.add(c, m), 1)
+}
+
+// trimCommands frees the commands that are done. Each takes memory until all before it are done too.
+func (r *Relay) trimCommands(o *outstanding) {
+	o.commands.trim(func(c *keptCommand) { r.countCommand(o, c, -1) })
+}
+
+// countCommand adds a command to the usage (sign 1) or subtracts it (-1).
+func (r *Relay) countCommand(o *outstanding, c *keptCommand, sign int) {
+	bytes := sign * c.cost()
+	if c.isAck {
+		o.requestBytes += bytes
+		r.kept.requestBytes += bytes
+	} else {
+		o.publishBytes += bytes
+		r.kept.publishBytes += bytes
+	}
+}
+
+// keepRequest adds a copy of a read or a pull request to q, and returns its cost.
+func (r *Relay) keepRequest(q *requests, number uint64, isPull bool, m *Message) (cost int) {
+	owed := jsapi.PullRequest{}
+	expiresAt := m.Until
+	if isPull {
+		var refusal string
+		if owed, refusal = r.kept.pulls.Parse(pullBody(m)); refusal != "" {
+			return 0 // any leader refuses it
+		}
+		expiresAt = expiryOf(r.env.Now(), &owed)
+	}
+
+	k := r.spareRequest()
+	k.copyFrom(m)
+	k.isPull = isPull
+	k.owed = owed
+	k.expiresAt = expiresAt
+	q.put(number, k)
+	r.kept.requestBytes += k.cost()
+	return k.cost()
+}
+
+// expiryOf returns when a pull request that arrives now expires, or 0 for never.
+func expiryOf(now int64, pull *jsapi.PullRequest) int64 {
+	if pull.Expires == 0 {
+		return 0
+	}
+	return now + min(max(int64(pull.Expires), 1), math.MaxInt64-now)
+}
+
+func (r *Relay) spareRequest() *keptRequest {
+	last := len(r.kept.spare) - 1
+	if last < 0 {
+		return &keptRequest{}
+	}
+	k := r.kept.spare[last]
+	r.kept.spare = r.kept.spare[:last]
+	return k
+}
+
+// takeRequest removes a request from q and from the server's usage, and returns it.
+func (r *Relay) takeRequest(q *requests, number uint64) *keptRequest {
+	k := q.byNumber[number]
+	delete(q.byNumber, number)
+	r.kept.requestBytes -= k.cost()
+	return k
+}
+
+// releaseRequest is takeRequest for a request that is not needed any more. It returns its cost.
+func (r *Relay) releaseRequest(q *requests, number uint64) (cost int) {
+	k := r.takeRequest(q, number)
+	if len(r.kept.spare) < spareRequestsMax && cap(k.buffer) <= spareRequestBytes {
+		r.kept.spare = append(r.kept.spare, k)
+	}
+	return k.cost()
+}
+
+// sweepCountMin is the number of requests below which a sweep is not worth its cost.
+const sweepCountMin = 16
+
+// sweepIfGrown sweeps requests whenever their number has doubled.
+func (r *Relay) sweepIfGrown(q *requests) (cost int) {
+	if len(q.byNumber) <= max(q.sweepAbove, sweepCountMin) {
+		return 0
+	}
+	return r.sweep(q)
+}
+
+// sweepAllNanos is the shortest time between two sweeps of all requests.
+const sweepAllNanos = int64(1e9)
+
+// sweepAll sweeps the requests of all groups, unless it has just done so.
+func (r *Relay) sweepAll() {
+	if r.env.Now() < r.kept.sweepAllAt {
+		return
+	}
+	r.kept.sweepAllAt = r.env.Now() + sweepAllNanos
+
+	r.sweep(&r.kept.local)
+	for _, group := range slices.Sorted(maps.Keys(r.queues)) {
+		o := &r.queues[group].sent
+		o.requestBytes -= r.sweep(&o.requests)
+	}
+}
+
+// sweep releases the requests that nobody waits for, and returns their cost. A leader drops such a request without a response.
+func (r *Relay) sweep(q *requests) (cost int) {
+	for _, number := range q.numbers() {
+		if r.abandoned(q.byNumber[number]) {
+			cost += r.releaseRequest(q, number)
+		}
+	}
+	q.sweepAbove = 2 * len(q.byNumber)
+	return cost
+}
+
+func (r *Relay) abandoned(k *keptRequest) bool {
+	return k.overdue(r.env.Now()) || !r.env.HasInterest(&k.Message)
+}
+
+// KeepLocal keeps a pull request that is about to wait on this server, so that it can follow the leadership to another. It returns the
+// reply subject to serve it with, which is valid until the next call of the Relay.
+func (r *Relay) KeepLocal(group ident.Group, m *Message) []byte {
+	r.sweepIfGrown(&r.kept.local)
+	if len(r.kept.local.byNumber) > sweepCountMin && !r.hasRoomForRequest(keptReserveBytes, m) {
+		return m.Reply
+	}
+
+	r.kept.newestLocal++
+	r.keepRequest(&r.kept.local, r.kept.newestLocal, true, m)
+	return r.encode(&address{kind: kindLocalPull, group: group, number: r.kept.newestLocal, reply: m.Reply})
+}

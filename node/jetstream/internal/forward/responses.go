@@ -1,0 +1,180 @@
+package forward
+
+import (
+	"bytes"
+
+	"weir/model/jsapi"
+	"weir/node/broker/bridge"
+	"weir/node/internal/peers"
+	"weir/spec/ident"
+	"weir/transport/peerwire"
+)
+
+// clients is the bridge to the clients of an account, extended to return addresses. JetStream sends everything through it, so no response
+// can pass by the server that keeps its request.
+type clients struct {
+	bridge.Account
+	fw *Forwarder
+}
+
+func (c *clients) Send(to, hdr, payload []byte) {
+	if !isAddress(to) {
+		c.Account.Send(to, hdr, payload)
+		return
+	}
+	c.fw.respond(c.Account, to, &bridge.Message{Subject: to, Header: hdr, Payload: payload})
+}
+
+var noResponders = []byte("NATS/1.0 503\r\n\r\n")
+
+func (c *clients) SendNoResponders(reply []byte) {
+	if !isAddress(reply) {
+		c.Account.SendNoResponders(reply)
+		return
+	}
+	c.Send(reply, noResponders, nil)
+}
+
+func (c *clients) Publish(to []byte, m bridge.Message) int {
+	if !isAddress(to) {
+		return c.Account.Publish(to, m)
+	}
+	return c.fw.respond(c.Account, to, &m)
+}
+
+func (c *clients) HasInterest(subject []byte) bool {
+	if !isAddress(subject) {
+		return c.Account.HasInterest(subject)
+	}
+	var at address
+	return at.parse(subject) && !c.fw.isWithdrawn(&at) && c.Account.HasInterest(at.reply)
+}
+
+func (c *clients) Congested(subject []byte) bool { return c.Account.Congested(ClientReply(subject)) }
+
+// respond sends a message to a return address, and returns the number of its receivers. It changes m.
+func (fw *Forwarder) respond(a bridge.Account, to []byte, m *bridge.Message) int {
+	var at address
+	if !at.parse(to) || fw.isWithdrawn(&at) {
+		return 0
+	}
+	if !isDelivery(m) {
+		m.Subject = at.reply
+	}
+
+	switch {
+	case at.server == fw.Server:
+		return fw.passToClient(a, &at, 0, m)
+	case fw.Peers.Get(at.server) == nil:
+		// The client may have moved to another server. If it has not, it is out of reach too, so its server misses nothing.
+		return a.Publish(at.reply, *m)
+	case isDelivery(m) && !a.HasInterest(at.reply):
+		return 0 // so that the message is released at once, and not after the ack wait
+	}
+
+	fw.account = append(fw.account[:0], a.Name()...)
+	fw.frame = peerwire.Frame{Kind: peerwire.Response, Account: fw.account, Subject: to, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
+	if isDelivery(m) {
+		fw.frame.MsgSubject = m.Subject
+	}
+	if g := fw.Groups.Get(at.group); g != nil && g.Stream != nil {
+		fw.frame.Index = g.Stream.Applied()
+	}
+
+	passed := fw.Broker.Pass(at.server, &fw.frame, 0)
+	fw.frame = peerwire.Frame{}
+	if !passed {
+		return 0
+	}
+	return 1
+}
+
+// HandleResponse passes the response to a message that this server has kept on to its client.
+func (fw *Forwarder) HandleResponse(f *peerwire.Frame) {
+	var at address
+	a := fw.Accounts.Account(string(f.Account))
+	if a == nil || !at.parse(f.Subject) {
+		return
+	}
+
+	m := bridge.Message{Subject: shownSubject(at.reply, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload, Relayed: true}
+	if at.kind == kindPull {
+		m.Stream = at.group
+	}
+	fw.passToClient(a, &at, f.Index, &m)
+}
+
+// passToClient publishes a response on the server that its return address names, unless it is late. It returns the number of receivers.
+func (fw *Forwarder) passToClient(a bridge.Account, at *address, applied uint64, m *bridge.Message) int {
+	// An earlier process has no count to keep, but its client may be connected again.
+	if at.boot == fw.Boot && !fw.Relay.Responded(at, applied, m, fw.onlyLosesLeader(at, m)) {
+		fw.armRelay()
+		return 0
+	}
+	if len(at.reply) == 0 {
+		return 0
+	}
+	return a.Publish(at.reply, *m)
+}
+
+var (
+	leadershipChange = statusLine(jsapi.StatusLeadershipChange)
+	serverShutdown   = statusLine(jsapi.StatusServerShutdown)
+	notStored        = []byte(jsapi.NotStored().Description)
+)
+
+// onlyLosesLeader reports whether a response ends a pull request, or refuses a publish, that another leader could go on with.
+func (fw *Forwarder) onlyLosesLeader(at *address, m *bridge.Message) bool {
+	if at.kind == kindPublish {
+		return bytes.Contains(m.Payload, notStored)
+	}
+	isPull := at.kind == kindPull || at.kind == kindLocalPull
+	if !isPull || isDelivery(m) {
+		return false
+	}
+	if bytes.HasPrefix(m.Header, leadershipChange) {
+		return true
+	}
+
+	// A server that stops has no successor for its own clients, nor for a stream that only it holds.
+	if at.kind == kindLocalPull || !bytes.HasPrefix(m.Header, serverShutdown) {
+		return false
+	}
+	g := fw.Groups.Get(at.group)
+	return g != nil && g.Entry != nil && len(g.Entry.Replicas) > 1
+}
+
+// withdrawal says that a process no longer wants its pull requests up to a number served.
+type withdrawal struct {
+	server       ident.Server
+	boot, number uint64
+}
+
+// withdraw ends the pull requests that another server has forwarded to this leader. To the consumer they look like requests whose client
+// has gone.
+func (fw *Forwarder) withdraw(group ident.Group, w withdrawal) {
+	for i := range fw.withdrawn[group] {
+		if earlier := &fw.withdrawn[group][i]; earlier.server == w.server {
+			*earlier = w
+			return
+		}
+	}
+	fw.withdrawn[group] = append(fw.withdrawn[group], w)
+}
+
+func (fw *Forwarder) isWithdrawn(at *address) bool {
+	if at.kind != kindPull {
+		return false
+	}
+	for _, w := range fw.withdrawn[at.group] {
+		if w.server == at.server && w.boot == at.boot {
+			return at.number <= w.number
+		}
+	}
+	return false
+}
+
+// keptBy parses the return address of a forwarded message, and reports whether the server that has sent the frame keeps that message.
+func keptBy(p *peers.Peer, f *peerwire.Frame, at *address) bool {
+	return at.parse(f.Reply) && at.server == p.ID && at.group == f.Group
+}
