@@ -13,11 +13,26 @@ import (
 // server, which the kernel reports as soon as the process dies.
 
 const (
-	// firstElectionTicks is how long the preferred leader of a new group campaigns on every tick.
+	// firstElectionTicks is how long the preferred leader of a new group campaigns again and again.
 	firstElectionTicks = 20
-	// successionTicks is how long the members take turns campaigning after their leader has disconnected.
-	successionTicks = 8
+	// successionTurns is how often the members take turns campaigning after their leader has disconnected.
+	successionTurns = 8
+	// campaignRoundTrips is the time that a campaign is given before the next one cuts it short. The pre-vote takes one round trip, the
+	// vote another, and the news of the winner half of one. The rest is for the syncs.
+	campaignRoundTrips = 4
 )
+
+// campaignTicks returns how long a campaign may take in a group: one tick if its servers are close to each other.
+func (t *ticker) campaignTicks(g *Group) uint64 {
+	var roundTripNanos int64
+	for _, m := range g.Replica.Members() {
+		if p := t.peers.Get(m.Server); p != nil && !p.Silent {
+			roundTripNanos = max(roundTripNanos, p.RTTNanos)
+		}
+	}
+	ticks := 1 + campaignRoundTrips*roundTripNanos/t.config.TickNanos
+	return uint64(min(ticks, int64(t.config.ElectionTicks)))
+}
 
 // campaignIfPreferred starts the first election of a new group if this server is its preferred leader.
 func (t *ticker) campaignIfPreferred(g *Group, sink replica.Sink) {
@@ -25,6 +40,7 @@ func (t *ticker) campaignIfPreferred(g *Group, sink replica.Sink) {
 		return
 	}
 	g.ticker.createdTick = max(t.ticks, 1)
+	g.ticker.nextCampaign = 0
 	t.campaignIfDue(g, sink)
 }
 
@@ -48,7 +64,7 @@ func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
 		return
 	}
 	s := &g.ticker
-	if s.orphanedAt != 0 {
+	if s.turnsLeft > 0 {
 		t.campaignInTurn(g, sink)
 	}
 	if s.createdTick == 0 {
@@ -58,11 +74,14 @@ func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
 		s.createdTick = 0
 		return
 	}
-	g.Replica.Campaign(sink)
+	if t.ticks >= s.nextCampaign {
+		s.nextCampaign = t.ticks + t.campaignTicks(g)
+		g.Replica.Campaign(sink)
+	}
 }
 
 // replaceLeader starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
-// once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on with each tick.
+// once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on.
 func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 	r := g.Replica
 	leader, ok := r.Member(r.Leader())
@@ -71,22 +90,29 @@ func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 	}
 	t.wake(g, sink)
 	r.ForgetLeader(sink)
-	g.ticker.orphanedAt = t.ticks + 1
+	g.ticker.turnsLeft = 1 + successionTurns
+	g.ticker.nextCampaign = 0
 	t.campaignInTurn(g, sink)
 }
 
 // campaignInTurn campaigns if it is the local replica's turn.
 func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
-	r := g.Replica
-	turn := t.ticks + 1 - g.ticker.orphanedAt
-	if r.Leader() != 0 || turn > successionTicks {
-		g.ticker.orphanedAt = 0
+	r, s := g.Replica, &g.ticker
+	if r.Leader() != 0 {
+		s.turnsLeft = 0
 		return
 	}
+	if t.ticks < s.nextCampaign {
+		return
+	}
+
+	turn := 1 + successionTurns - s.turnsLeft
+	s.turnsLeft--
+	s.nextCampaign = t.ticks + t.campaignTicks(g)
 	candidates := slices.DeleteFunc(slices.Clone(r.Members()), func(m replica.Member) bool {
 		return m.Learner || !t.online(m.Server) || t.diskOf(m.Server).LogStalled
 	})
-	if len(candidates) > 0 && candidates[turn%uint64(len(candidates))].ID == r.ID() && !t.status.leaving {
+	if len(candidates) > 0 && candidates[turn%len(candidates)].ID == r.ID() && !t.status.leaving {
 		r.Campaign(sink)
 	}
 }

@@ -37,9 +37,10 @@ type ticker struct {
 
 // tickerState is the ticker's state for one group.
 type tickerState struct {
-	awake       bool   // in ticker.awake
-	createdTick uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
-	orphanedAt  uint64 // 1 + the tick at which the leader's server disconnected; 0: it has a leader
+	awake        bool   // in ticker.awake
+	createdTick  uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
+	turnsLeft    int    // to campaign, since the leader's server has disconnected; 0 once the group has a leader
+	nextCampaign uint64 // the tick at which the present one of these early campaigns has had its time
 }
 
 // arm sets the timer of the next tick.

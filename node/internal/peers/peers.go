@@ -33,7 +33,7 @@ type Peer struct {
 	// HeardNanos is the monotonic time of its last frame. Silent is set after an election timeout without one.
 	HeardNanos int64
 	Silent     bool
-	// RTTNanos is the round-trip time of the last ping, for monitoring.
+	// RTTNanos is the round-trip time of the last ping.
 	RTTNanos int64
 	// Interest is owned by package broker, Catalog by package placement.
 	Interest Interest
