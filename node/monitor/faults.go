@@ -22,8 +22,15 @@ type fault struct {
 }
 
 // catalogRemedy is for a catalog without a leader.
-const catalogRemedy = "Start a majority of the servers with their data directories, and check the routes between them; none can be removed " +
-	"or replaced before. If they are gone for good, rescue the cluster: see weir help clusters."
+const catalogRemedy = "Start a majority of the servers with their data directories, and check the routes between them. " +
+	"Until a majority of the servers runs, none can be removed or replaced. If their data is permanently lost, see weir help lost-majority."
+
+// runbooks names the page of the manual that has the steps to recover from a kind of problem.
+var runbooks = map[ProblemKind]string{
+	ProblemDamaged:  "corruption",
+	ProblemNoLeader: "lost-majority",
+	ProblemExcluded: "upgrading",
+}
 
 // Explained returns the problem for a text that says what has happened and, after a semicolon, what to do. Without that part, the remedy
 // is the usual one for the kind.
@@ -33,22 +40,30 @@ func Explained(kind ProblemKind, account, stream, text string) Problem {
 
 	switch {
 	case kind == ProblemDiskFull:
-		p.Remedy = "Enlarge the volume or free space on it, or purge streams that are backed up or no longer needed. Writes resume by themselves."
+		p.Remedy = "Enlarge the volume or free space on it, or purge streams that are backed up or no longer needed. " +
+			"Writes then resume automatically. See weir help sizing."
 	case kind == ProblemLost:
-		p.Remedy = "If that data directory still exists, first save its messages with weir salvage DIR --to BACKUP. Restore a backup, or " + advice + "."
+		p.Remedy = "If that data directory still exists, first save its messages with weir salvage DIR --to BACKUP. " +
+			"Then restore a backup (see weir help restore), or " + advice + "."
 	case advice != "":
 		first, size := utf8.DecodeRuneInString(advice)
 		p.Remedy = string(unicode.ToUpper(first)) + advice[size:] + "."
 	case kind == ProblemNoLeader:
-		p.Remedy = "An election takes a few seconds. If this lasts, mend the problems of the stream's servers, and check the routes between them."
+		p.Remedy = "An election takes a few seconds. If there is still no leader after that, fix the problems of the stream's servers, " +
+			"and check the routes between them."
 	case kind == ProblemCatchingUp:
-		p.Remedy = "The server catches up by itself. Stop no healthy server until it has."
+		p.Remedy = "The server catches up automatically. Do not stop a healthy server until this one has caught up."
 	case kind == ProblemStopping:
-		p.Remedy = "Stop no healthy server until this one is back."
+		p.Remedy = "Do not stop a healthy server until this one is back. See weir help maintenance."
 	case kind == ProblemRemoved:
 		p.Remedy = "Stop the server once it has handed over its streams, or restart it to join as a new server."
 	default:
 		p.Remedy = "Keep the data directory, read the log of the server, and see weir help troubleshooting."
+	}
+
+	// Without advice the trouble usually passes by itself, as an election does, and a page about recovery would mislead.
+	if page := runbooks[kind]; page != "" && advice != "" {
+		p.Remedy += " See weir help " + page + "."
 	}
 	return p
 }

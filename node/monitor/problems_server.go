@@ -37,7 +37,7 @@ func (s *Server) leafProblems() (all []Problem) {
 	for _, r := range s.UnconnectedRemotes() {
 		all = append(all, Problem{
 			Kind: ProblemLeafDown, Server: s.Name, Item: r, What: r,
-			Remedy: "Check that the hub runs and can be reached; the log of this server says why connecting fails. The server keeps trying.",
+			Remedy: "Check that the hub is running and reachable. This server keeps trying to connect, and its log says why that fails.",
 		})
 	}
 	return all
@@ -83,7 +83,8 @@ func (s *Server) jwtProblems(now time.Time) (all []Problem) {
 		if end := a.Claims.Expires; end > 0 && end <= now.Unix() {
 			all = append(all, Problem{
 				Kind: ProblemJWTExpired, Account: a.Claims.Subject, Since: jsapi.Time(time.Unix(end, 0).UnixNano()),
-				What: "the JWT of the account has expired, so its clients are refused", Remedy: "Issue a new JWT for the account, and push it.",
+				What:   "the JWT of the account has expired, so its clients are refused",
+				Remedy: "Issue a new JWT for the account, and push it to the resolver.",
 			})
 		}
 	}
@@ -97,9 +98,9 @@ func (s *Server) asideProblems() (all []Problem) {
 	for _, dir := range s.SetAside() {
 		all = append(all, Problem{
 			Kind: ProblemSetAside, Server: s.Name, Item: dir,
-			What: "data that may have messages which the cluster lacks is set aside in " + dir,
-			Remedy: "Save its messages with weir salvage DIR --to BACKUP, and restore what the cluster lacks. " +
-				"Then move the directory out of the data directory.",
+			What: "quarantined data may hold messages that the cluster does not have; it is in " + dir,
+			Remedy: "Save these messages with weir salvage DIR --to BACKUP, and restore those that the cluster is missing. " +
+				"Then move the quarantined directory out of the data directory. See weir help volume-snapshots.",
 			Command: "weir salvage " + ShellWord(dir) + " --to BACKUP",
 		})
 	}
@@ -116,14 +117,16 @@ func (s *Snapshot) placementProblems() (all []Problem) {
 	if b := r.Rebalance; b != nil && b.State == jsapi.RebalanceRunning && len(b.WaitsFor) > 0 {
 		all = append(all, Problem{
 			Kind: ProblemMoveStuck, What: "the rebalance waits for " + strings.Join(b.WaitsFor, ", "),
-			Remedy: "Mend the problems of these servers, or end the rebalance with: weir rebalance --cancel",
+			Remedy: "Fix the problems of these servers, or cancel the rebalance with: weir rebalance --cancel",
 		})
 	}
 	for _, stuck := range r.Stuck {
 		all = append(all, Problem{
 			Kind: ProblemMoveStuck, Server: stuck.Server,
-			What:    fmt.Sprintf("it cannot be emptied, because %s > %s cannot leave it: %s", stuck.Account, stuck.Stream, stuck.Reason),
-			Remedy:  "Add a server, or change the stream's placement or replicas. To give up: weir drain " + ShellWord(stuck.Server) + " --undo",
+			What: fmt.Sprintf("the server cannot be drained, because the stream %s > %s cannot move away: %s",
+				stuck.Account, stuck.Stream, stuck.Reason),
+			Remedy: "Add a server, or change the stream's placement or replicas. See weir help maintenance. " +
+				"To cancel the drain, run: weir drain " + ShellWord(stuck.Server) + " --undo",
 			Command: "weir placement",
 		})
 	}

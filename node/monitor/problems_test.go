@@ -49,6 +49,18 @@ func TestProblemsHaveWhatAHealthReasonHides(t *testing.T) {
 	}
 }
 
+func TestARemedyLeadsToItsRunbook(t *testing.T) {
+	p := Explained(ProblemDamaged, "A", "S", "message 7 is damaged; restore the stream")
+	if want := "Restore the stream. See weir help corruption."; p.Remedy != want {
+		t.Errorf("got %q, want %q", p.Remedy, want)
+	}
+
+	// An ordinary election must not send the operator to a forced recovery.
+	if p := Explained(ProblemNoLeader, "A", "S", "group leader unknown"); strings.Contains(p.Remedy, "lost-majority") {
+		t.Errorf("during an election: %q", p.Remedy)
+	}
+}
+
 func TestAProblemKeepsItsBeginningUntilItEnds(t *testing.T) {
 	s := &troubled{server: Server{Backdate: new(Onsets).Backdate}}
 	var since []jsapi.Time

@@ -102,8 +102,9 @@ func (d *diagnosis) checkImport(entry *meta.Stream) {
 	if _, staged := entry.Config.StageLabel(); staged {
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemImportUnfinished, Account: entry.Account, Stream: entry.Name,
-			What:    "an import has not been switched over, so the stream is hidden, takes no publishes, and its name is taken",
-			Remedy:  "Finish weir import --follow, or run it again. If the source still has the stream, weir import --discard gives up the copy.",
+			What: "the import of this stream is not finished, so the stream is hidden and accepts no publishes, and its name cannot be used",
+			Remedy: "Finish weir import --follow, or run it again. If the old cluster still has the stream, " +
+				"you can delete the unfinished copy with weir import --discard.",
 			Command: "weir help import",
 		})
 	}
@@ -141,8 +142,8 @@ func (d *diagnosis) countAbsences(entry *meta.Stream) {
 
 func (d *diagnosis) addServerDown(s *meta.Server, lack *absence) {
 	p := monitor.Problem{
-		Kind: monitor.ProblemServerDown, Server: s.Name, What: "it is down or unreachable from " + d.env.Self().Server.Name,
-		Remedy: "Start it again with its data directory, or check its routes if it runs. Stop no healthy server meanwhile. ",
+		Kind: monitor.ProblemServerDown, Server: s.Name, What: "the server is down or unreachable from " + d.env.Self().Server.Name,
+		Remedy: "Start the server again with its data directory. If it is running, check its routes. Do not stop a healthy server meanwhile. ",
 	}
 	if contact := d.env.Contact(s.ID); contact.Heard {
 		p.Since = d.ago(d.monoAge(contact.HeardNanos))
@@ -152,10 +153,11 @@ func (d *diagnosis) addServerDown(s *meta.Server, lack *absence) {
 	}
 
 	if lack.needed > 0 {
-		p.Remedy += fmt.Sprintf("Do not empty, replace or remove it while that directory exists: %s of messages of %s, such as %s.",
+		p.Remedy += fmt.Sprintf("Do not wipe, replace or remove the server while its data directory exists: %s of messages of %s, such as %s.",
 			monitor.LastCopyWarning, count(lack.needed, "stream"), lack.example)
 	} else {
-		p.Remedy += "If it is gone for good, start an empty server under its name, or remove it with: " +
+		p.Remedy += "If the server is permanently lost, start an empty server with the same name (see weir help replace-server), " +
+			"or remove the lost server with: " +
 			monitor.ShellCommand("nats server cluster peer-remove", s.Name)
 	}
 	d.add(p)
@@ -190,8 +192,8 @@ func (d *diagnosis) checkQuorum(g *Group) {
 	if 2*len(missing) >= voters {
 		d.add(monitor.Problem{
 			Kind: monitor.ProblemNoQuorum, Account: g.Entry.Account, Stream: g.Entry.Name,
-			What:   "fewer than a majority of its replicas are current, so writes wait for " + strings.Join(missing, " or "),
-			Remedy: "Mend the problems of these servers, and stop no healthy server. The stream then resumes by itself.",
+			What:   "fewer than a majority of the stream's replicas are up to date, so writes wait for " + strings.Join(missing, " or "),
+			Remedy: "Fix the problems of these servers, and do not stop a healthy server. The stream then resumes automatically.",
 		})
 	}
 }
@@ -213,15 +215,15 @@ func (d *diagnosis) checkSources(g *Group) {
 		if source.External != nil {
 			p.Item += " at " + source.External.APIPrefix
 		}
-		p.What = fmt.Sprintf("it cannot copy from %s: %s", p.Item, source.Error.Description)
+		p.What = fmt.Sprintf("the stream cannot copy messages from %s: %s", p.Item, source.Error.Description)
 		p.Remedy = "Check that the origin exists and can be reached from this account, and that this stream has room for its messages and " +
-			"accepts them. The server keeps trying."
+			"accepts them. The server keeps trying. See weir help mirrors."
 
 		if g.MirrorDiverged {
 			p.Kind = monitor.ProblemMirrorStopped
 			p.What = fmt.Sprintf("the mirror has stopped, because its origin %s was recreated", p.Item)
-			p.Remedy = "The mirror may hold the last copy of the earlier messages. Back it up, and then purge it to follow the new stream; " +
-				"or keep it, and create another mirror."
+			p.Remedy = "The mirror may hold the last copy of the earlier messages. Back the mirror up, and then purge it so that it follows " +
+				"the new stream. Or keep this mirror as it is, and create another. See weir help mirrors."
 			p.Command = monitor.ShellCommand("nats stream backup", entry.Name, "BACKUP")
 		}
 		d.add(p)

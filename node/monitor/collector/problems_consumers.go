@@ -74,8 +74,9 @@ func (d *diagnosis) checkQueue(g *Group) {
 	}
 	d.add(monitor.Problem{
 		Kind: kind, Account: g.Entry.Account, Stream: g.Entry.Name, Since: d.ago(d.age(lost.Last)),
-		What:   fmt.Sprintf("the limits of the stream have removed %s that no consumer was going to deliver", count(lost.Messages, "unacknowledged message")),
-		Remedy: "Give each subject a consumer, or " + raiseLimits, Command: monitor.ShellCommand("nats consumer report", g.Entry.Name),
+		What:    fmt.Sprintf("the limits of the stream have removed %s that no consumer was going to deliver", count(lost.Messages, "unacknowledged message")),
+		Remedy:  "Make sure that a consumer reads each subject, or " + raiseLimits,
+		Command: monitor.ShellCommand("nats consumer report", g.Entry.Name),
 	})
 }
 
@@ -101,8 +102,9 @@ func (d *diagnosis) givenUp(c *consumer.State) *monitor.Problem {
 
 	return &monitor.Problem{
 		Kind: monitor.ProblemUnacknowledged, Item: "max_deliver", Since: d.ago(d.age(failed.Last)),
-		What:   fmt.Sprintf("the consumer has given up %s at max_deliver, without a dead letter", count(failed.Messages, "message")),
-		Remedy: "Check why its workers fail. To keep such messages apart, give the consumer a dead-letter subject: see weir help streams.",
+		What: fmt.Sprintf("the consumer has stopped delivering %s at max_deliver, without storing a dead letter",
+			count(failed.Messages, "message")),
+		Remedy: "Check why the consumer's workers fail. To collect such messages, give the consumer a dead-letter subject. See weir help consumers.",
 	}
 }
 
@@ -115,7 +117,7 @@ func (d *diagnosis) evictedUnacked(g *Group, c *consumer.State) *monitor.Problem
 	return &monitor.Problem{
 		Kind: monitor.ProblemUnacknowledged, Item: "limits", Since: d.ago(d.age(o.SilentSince)),
 		What:   fmt.Sprintf("the limits of the stream have removed %s that no worker has acknowledged", count(o.Unacked.Messages, "delivered message")),
-		Remedy: "Check that its workers acknowledge, or " + raiseLimits,
+		Remedy: "Check that the consumer's workers acknowledge their messages, or " + raiseLimits,
 	}
 }
 
@@ -139,19 +141,20 @@ func (d *diagnosis) consumerStall(g *Group, c *consumer.State) *monitor.Problem 
 			Kind: monitor.ProblemConsumerStuck,
 			What: fmt.Sprintf("the consumer is stuck: deliveries have failed for %v, and its %s fill max_ack_pending while %d more wait",
 				noAck, count(c.NumAckPending(), "unacknowledged message"), c.NumPending()),
-			Remedy: "Check that its workers run and acknowledge. If certain messages keep failing, set max_deliver and keep them as dead letters.",
+			Remedy: "Check that the consumer's workers are running and acknowledge their messages. " +
+				"If certain messages keep failing, set max_deliver and a dead-letter subject. See weir help consumers.",
 		}
 	case failing && c.NumRedelivered() > 0:
 		return &monitor.Problem{
 			Kind:   monitor.ProblemConsumerStuck,
 			What:   fmt.Sprintf("the consumer redelivers %s, and nothing was acknowledged for %v", count(c.NumRedelivered(), "message"), noAck),
-			Remedy: "Check why its workers fail, or raise ack_wait if they are slow.",
+			Remedy: "Check why the consumer's workers fail, or raise ack_wait if they are slow.",
 		}
 	case due > 0 && !busy && idle >= unreadAfter && !d.hasClient(g, c):
 		return &monitor.Problem{
 			Kind:   monitor.ProblemConsumerUnread,
-			What:   fmt.Sprintf("the consumer has no client and has delivered nothing for %v, with %s to do", idle, count(due, "message")),
-			Remedy: "Start its application, or pause the consumer if it is not needed now.",
+			What:   fmt.Sprintf("the consumer has no client and has delivered nothing for %v, with %s waiting", idle, count(due, "message")),
+			Remedy: "Start the application that reads from the consumer, or pause the consumer if it is not needed now.",
 		}
 	}
 	return nil
@@ -177,7 +180,7 @@ func (d *diagnosis) consumerFilter(g *Group, c *consumer.State) *monitor.Problem
 		return nil
 	}
 	return &monitor.Problem{
-		Kind: monitor.ProblemConsumerFilter, What: fmt.Sprintf("the filter %s matches no subject that the stream takes", filter),
+		Kind: monitor.ProblemConsumerFilter, What: fmt.Sprintf("the filter %s matches none of the stream's subjects", filter),
 		Remedy:  "Compare the filter with the subjects of the stream, and correct it.",
 		Command: monitor.ShellCommand("nats stream subjects", g.Entry.Name),
 	}
@@ -205,7 +208,7 @@ const (
 	abandonedPerAccount = 10
 )
 
-const endSession = "Only if the device is gone for good, give up its messages with weir mqtt end."
+const endSession = "If the device will never return, delete its session and its queued messages with weir mqtt end."
 
 func (d *diagnosis) checkSessions(g *Group) {
 	sessions := g.Stream.MQTT()
@@ -224,7 +227,7 @@ func (d *diagnosis) checkSessions(g *Group) {
 			Kind: monitor.ProblemMQTTAbandoned, Account: g.Entry.Account, Session: s.ClientID, Since: d.ago(d.age(s.LeftAt)),
 			What: fmt.Sprintf("the MQTT session has had no client for %v, and keeps %s (%d bytes)",
 				d.age(s.LeftAt).Round(time.Second), count(s.Queued, "message"), s.QueuedBytes),
-			Remedy: "Bring the device back. " + endSession, Command: "weir mqtt sessions",
+			Remedy: "Reconnect the device. " + endSession, Command: "weir mqtt sessions",
 		})
 	}
 }

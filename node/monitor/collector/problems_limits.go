@@ -88,13 +88,14 @@ func (d *diagnosis) checkEpisodes() {
 			d.addEpisode(episode, monitor.Problem{
 				Kind: monitor.ProblemMQTTDrops, Account: episode.Where[0], Session: episode.Where[1],
 				What:    "messages for MQTT sessions are dropped because too many wait or storage is short",
-				Remedy:  "Bring the device back, or give the sessions more room: see weir help mqtt. " + endSession,
+				Remedy:  "Reconnect the device, or raise the limits for sessions (see weir help mqtt). " + endSession,
 				Command: "weir mqtt sessions",
 			})
 		default:
 			d.addEpisode(episode, monitor.Problem{
 				Kind: monitor.ProblemLimit, Item: l.String(), What: "the limit " + l.String() + " is reached: " + l.Effect(),
-				Remedy: "Mend any problem of servers, disks or routes first. Then look up " + l.String() + " in the manual.", Command: "weir help limits",
+				Remedy:  "First fix any problem with servers, disks or routes. Then look up " + l.String() + " in the manual.",
+				Command: "weir help limits",
 			})
 		}
 	}
@@ -108,12 +109,13 @@ func (d *diagnosis) checkEpisodes() {
 	})
 	d.addEpisode(d.closed.tooSlow, monitor.Problem{
 		Kind: monitor.ProblemSlowConsumer, What: "clients that do not read fast enough are disconnected, and miss messages",
-		Remedy: "Find them in /connz?state=closed. Spread their work over a queue group, or let them read from a stream.",
+		Remedy: "Find these clients in /connz?state=closed. Spread their work over a queue group, or let them read from a stream.",
 	})
 	if d.env.JetStream() != nil {
 		d.addEpisode(d.env.RefusedCreations(), monitor.Problem{
 			Kind: monitor.ProblemCreateRefused, What: "requests for streams or consumers are refused because a limit leaves no room for them",
-			Remedy: "Raise the limit that the error names, add a server, or ask for less in max_bytes or replicas.", Command: "nats account info",
+			Remedy:  "Raise the limit that the error names, add a server, or request a lower max_bytes or fewer replicas.",
+			Command: "nats account info",
 		})
 	}
 }

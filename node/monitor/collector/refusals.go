@@ -34,11 +34,12 @@ var refusalProblems = [refusalCount]monitor.Problem{
 	},
 	CalloutFailed: {
 		Kind: monitor.ProblemLoginUndecided, Item: "callout", What: "logins fail because the callout service gives no valid answer in time",
-		Remedy: "Start the service, or check its keys and its speed; the log has the reasons. It should answer wrong credentials with an error.",
+		Remedy: "Start the callout service, or check its keys and its response time. The server's log has the reasons. " +
+			"The service should answer wrong credentials with an error, not with silence.",
 	},
 	ResolverFailed: {
 		Kind: monitor.ProblemLoginUndecided, Item: "resolver", What: "logins fail because the resolver cannot fetch their accounts",
-		Remedy: "Check that the account server runs and can be reached; the log has the reasons.",
+		Remedy: "Check that the account server is running and reachable. The log of this server has the reasons.",
 	},
 	LoginOverdue: {
 		Kind: monitor.ProblemLoginUndecided, Item: "overload", What: "logins time out while the server verifies other credentials",
