@@ -114,7 +114,8 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 			"n1 is draining, with 2 replicas left", "A rebalance has moved 3 replicas", "total 182/s", "−60 min",
 		}},
 		{"consumer", clickLink, marked("about"), []string{
-			"Not delivering: at max_ack_pending", "10 of 10", "ack_wait30 s", marked("what"), monitor.ShellWord(marked("worker")),
+			"Not delivering: at max_ack_pending", "10 of 10", "ack_wait30 s", monitor.ShellWord(marked("worker")),
+			"a problem for 1 h", marked("remedy"),
 		}},
 		{"stream", clickLink, marked("ORDERS"), []string{
 			marked("orders"), marked("key"), "Stored72/s", "lag 42", "nats stream view " + monitor.ShellWord(marked("ORDERS")),
@@ -122,7 +123,7 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 		{"account", clickLink, marked("SHOP"), []string{"3 MiB of 3 MiB · 100%", "2 clients"}},
 		{"server", clickLink, marked("n2") + " leads", []string{"max_connections", "nats server info " + monitor.ShellWord(marked("n2"))}},
 		{"flow", clickLink, "Flow", []string{marked("worker"), marked("dead"), marked("error"), "external stream", "lag 42", "72/s"}},
-		{"consumers", clickLink, "Consumers", []string{marked("worker"), "at max_ack_pending"}},
+		{"consumers", clickLink, "Consumers", []string{marked("worker"), "at max_ack_pending", "0/s"}},
 		{"accounts", clickLink, "Accounts", []string{marked("SHOP"), "100%"}},
 		{"connections", clickLink, "Connections", []string{marked("app"), marked("go")}},
 		{"leafs", clickLink, "Leaf links", []string{marked("edge"), "leaf node"}},
@@ -140,6 +141,9 @@ func TestChromiumOpensEveryKindOfPage(t *testing.T) {
 			if !strings.Contains(text, want) {
 				t.Errorf("the page %q lacks %s: %.3000s", step.page, want, text)
 			}
+		}
+		if strings.Contains(text, "Not delivering") && strings.Contains(text, marked("what")) {
+			t.Errorf("the page %q states its trouble twice: %.3000s", step.page, text)
 		}
 		for _, unwanted := range []string{"SECRET", "undefined", "NaN", "[object"} {
 			if strings.Contains(text, unwanted) {

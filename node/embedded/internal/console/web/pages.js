@@ -101,18 +101,35 @@ function stream(state, route) {
   ];
 }
 
+/** @type {Record<string, string>} the kind of problem that a reason for not delivering becomes when it lasts */
+const PROBLEM_OF_REASON = {
+  'at max_ack_pending': 'consumer_stuck',
+  'nobody pulls': 'consumer_unread',
+  'nobody subscribes': 'consumer_unread',
+  'no subject matches': 'consumer_filter',
+};
+
 /** @type {Page} */
 function consumer(state, route) {
   const c = state.consumers?.[0];
   if (!c || !state.detail?.why) return missing(state, 'consumer', route.consumer);
 
   const {why} = state.detail;
-  const flowing = consumerTone({...c, trouble: false}) === 'ok';
+  const tone = consumerTone({...c, trouble: false});
+
+  // A problem that repeats the reason gets no notice of its own. It only adds its age and its remedy.
+  const problems = concerning(state);
+  const repeated = problems.find(p => p.consumer === c.name && p.kind === PROBLEM_OF_REASON[c.reason ?? '']);
   return [
     title(['consumer of ', link(streamRoute(c.account_id, c.stream), c.stream), ' in ', link(accountRoute(c.account_id), c.account)], c.name),
-    html('section', `notice why ${consumerTone(c)}`,
-      html('h2', 'sentence', flowing ? c.reason : `Not delivering: ${c.reason}`), html('p', '', why.text), ...commands(why.commands ?? [])),
-    problemList(concerning(state)),
+    html('section', `notice why ${tone}`,
+      html('div', 'heading',
+        html('h2', 'sentence', tone === 'ok' ? c.reason : `Not delivering: ${c.reason}`),
+        repeated?.since && html('small', {title: repeated.since}, `a problem for ${timeFromNow(repeated.since)}`)),
+      html('p', '', why.text),
+      repeated && html('p', 'sentence soft', repeated.remedy),
+      ...commands(why.commands ?? [])),
+    problemList(problems.filter(p => p !== repeated)),
     plots(state, route, ['delivered', 'backlog', 'ack_pending'], {backlog: c.backlog, ack_pending: c.ack_pending}),
     details(state.detail, c.account),
   ];
