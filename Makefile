@@ -1,11 +1,12 @@
-# `make run` starts a server. Every change must pass `make test`.
+# `make run` starts a server. `make test` runs the tests. Every change must pass `make gate`.
 #
 #   make build                                           build bin/weir
 #   make run [PORT=4222] [DIR=./data] [ARGS="-m 8222"]   build and serve with JetStream in DIR
 #   make cluster [NODES=3] [PORT=4222] [DIR=./data] [ARGS="-D"]  build and run a local cluster;
 #                                                        routes are on PORT+2000, monitoring is on PORT+4000
 #   make quick                                           after an edit: the short tests of the packages that it can affect
-#   make test [SEEDS=100]                                the gate: gofmt, vet, staticcheck, tests, simulations; one answer for one commit
+#   make test [SEEDS=3]                                  the tests of every package except the long ones, and a few simulated seeds
+#   make gate                                            before a merge: make test, gofmt, vet, staticcheck, the long tests, all seeds
 #   make soak [DURATION=10m] [SEED=] [PARTS=]            before a release: real clusters, plants, the race detector, other platforms, then
 #                                                        new seeds for DURATION; lists the functions that no seed entered
 #   make check                                           vet, staticcheck and the architecture test alone
@@ -56,11 +57,14 @@ NATS ?= bin/tools/nats
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: run cluster build release quick test soak check race sim plants torture upgrade apps move follow crash oracle sidebyside coverage isolation bench fuzz
+.PHONY: run cluster build release quick test gate soak check race sim plants torture upgrade apps move follow crash oracle sidebyside coverage isolation bench fuzz
 .PHONY: stage install uninstall installcheck guest manual mqtt s3
 
+# Without information for debuggers Go compiles faster. With the flags of .ci/steps, all targets use the same entries of its cache.
+export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false -ldflags=-w
+
 build:
-	$(GO) build -o bin/weir ./cmd/weir
+	GOGC=400 $(GO) build -o bin/weir ./cmd/weir
 
 run: build
 	exec bin/weir serve -js -sd "$(DIR)" -p $(PORT) $(ARGS)
@@ -141,14 +145,18 @@ check:
 quick:
 	.ci/quick
 
+# These scripts see SEEDS only if the user has set it.
 test:
-	SEEDS=$(SEEDS) .ci/test
+	.ci/test
+
+gate: test
+	.ci/gate
 
 soak:
 	DURATION=$(DURATION) SEED=$(SEED) .ci/soak $(PARTS)
 
 race:
-	WEIR_SOAK=1 $(GO) test -race -timeout 30m ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
+	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
 	$(GO) test -race -run MonitoringWhile ./node/embedded
 
 # Unless SEEDS is given, this takes fewer seeds than the other targets, so that a first try ends within a minute.
@@ -201,9 +209,9 @@ sidebyside:
 
 isolation: CASES ?= 1000000
 isolation:
-	ISOLATION_CASES=$(CASES) ISOLATION_REFERENCE_CASES=$$(($(CASES)/100)) $(GO) test ./spec/isolation -count=1 -timeout 2h -v
+	ISOLATION_CASES=$(CASES) ISOLATION_REFERENCE_CASES=$$(($(CASES)/100)) $(GO) test ./spec/isolation -run . -count=1 -timeout 2h -v
 
-COVER = $(GO) test -timeout 1h -coverpkg=weir/model/... -coverprofile
+COVER = $(GO) test -timeout 1h -run . -coverpkg=weir/model/... -coverprofile
 
 coverage:
 	mkdir -p bin

@@ -7,14 +7,13 @@ import (
 
 	"weir/sim/plan"
 	"weir/sim/trace"
+	"weir/spec/gate"
 )
 
 // TestNothingIsLostWhileCatalogsAreDamaged temporarily damages the catalog on most or all servers. No server mistakes that for absence, the
 // damage is logged, and once the bytes are restored every acknowledged write is back.
 func TestNothingIsLostWhileCatalogsAreDamaged(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	struck := map[bool]int{}
 	for seed := range uint64(12) {

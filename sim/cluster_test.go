@@ -7,28 +7,8 @@ import (
 	"weir/sim/plan"
 	"weir/sim/plants"
 	"weir/sim/shrink"
+	"weir/spec/gate"
 )
-
-// clusterSeeds is how many seeds of clusters the test runs; `weir sim --nodes 3` runs more.
-const clusterSeeds = 8
-
-func TestClustersPassAndRepeatByteForByte(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
-
-	for seed := range uint64(clusterSeeds) {
-		options := plan.Options{Swarm: true, Nodes: 3 + 2*int(seed%4/3)}
-		first := Run(plan.Generate(seed, options), Options{})
-		if class := first.Class(); class != "" {
-			t.Errorf("seed %d on %d nodes: %s: %s", seed, options.Nodes, class, first.Findings[0].Detail)
-			continue
-		}
-		if second := Run(plan.Generate(seed, options), Options{Keep: true}); second.Hash != first.Hash {
-			t.Errorf("seed %d on %d nodes has the hashes %016x and %016x", seed, options.Nodes, first.Hash, second.Hash)
-		}
-	}
-}
 
 // TestCalmClusterLosesNothing runs plans without faults: what clients of any server ask is answered.
 func TestCalmClusterLosesNothing(t *testing.T) {
@@ -38,9 +18,7 @@ func TestCalmClusterLosesNothing(t *testing.T) {
 // TestClientsOfAServerWithoutJetStreamAreAnswered has one of five servers without JetStream, to which a fifth of the clients
 // are connected.
 func TestClientsOfAServerWithoutJetStreamAreAnswered(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	for bare := 1; bare <= 5; bare += 2 {
 		p := plan.Generate(3, plan.Options{Nodes: 5, Profile: "calm"})
@@ -55,9 +33,7 @@ func TestClientsOfAServerWithoutJetStreamAreAnswered(t *testing.T) {
 // TestPublishesAreAnsweredWhileLeadersStepDown has leaders of streams and of the catalog asked to step down all the time,
 // without any fault.
 func TestPublishesAreAnsweredWhileLeadersStepDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	publishes := 0
 	for seed := range uint64(4) {

@@ -3,14 +3,14 @@ package sim
 import (
 	"strings"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // TestOneWrongClockExpiresNothing has the clock of one server step by an hour, and that server lead a stream with a max_age: what was
 // published a moment ago is found, as the verdict on early expiry says.
 func TestOneWrongClockExpiresNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	noticed := 0
 	for seed := range uint64(10) {

@@ -4,11 +4,14 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 // TestOneServerBecomesAClusterAndBack restarts a standalone server as the first of a cluster, and replicates its streams to the others. In
 // the end one of the three continues standalone.
 func TestOneServerBecomesAClusterAndBack(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	for seed := range uint64(3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})
 		p.Porcupine = false

@@ -5,14 +5,13 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 // TestRequestsAreAnsweredWhileLeadersStepDown has leaders of streams and of the catalog asked to step down all the time, without
 // any fault.
 func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	requests := 0
 	for seed := range uint64(10) {
@@ -31,9 +30,7 @@ func TestRequestsAreAnsweredWhileLeadersStepDown(t *testing.T) {
 // TestNoPublishIsRefusedWhileServersEnd shuts servers down cleanly, one after the other, while leaders step down. Their clients may lose a
 // response with the connection, but none is told that there is no stream.
 func TestNoPublishIsRefusedWhileServersEnd(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	for seed := range uint64(4) {
 		var faults []plan.Fault

@@ -6,13 +6,12 @@ import (
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/world"
+	"weir/spec/gate"
 )
 
 // TestRolloutThatTrustsHealthLosesNothing wipes one server after another under load, each as soon as the one before is healthy.
 func TestRolloutThatTrustsHealthLosesNothing(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	for _, seed := range []uint64{1, 6} {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

@@ -9,6 +9,7 @@ import (
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/table"
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 // seedsPerScenario is in how many runs each row of the table takes part at least.
@@ -16,15 +17,16 @@ const seedsPerScenario = 10
 
 // TestEveryScenarioPasses asks for each row until it has had its runs. A run counts for all the rows that its seed draws.
 func TestEveryScenarioPasses(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 	runs := map[string]int{}
 	for _, row := range table.Rows {
 		t.Run(row.Name, func(t *testing.T) {
 			if row.Alone {
 				for _, seed := range seedsAlone(row) {
-					t.Run(fmt.Sprint(seed), func(t *testing.T) { runScenario(t, row.Name, 3, seed) })
+					t.Run(fmt.Sprint(seed), func(t *testing.T) {
+						t.Parallel()
+						runScenario(t, row.Name, 3, seed)
+					})
 				}
 				return
 			}
@@ -62,6 +64,8 @@ func seedsAlone(row *scenario.Row) (seeds []uint64) {
 }
 
 func TestChosenSeedsOfScenariosPass(t *testing.T) {
+	gate.Only(t, "simulates long runs")
+
 	for _, c := range []struct {
 		scenario string
 		nodes    int

@@ -4,13 +4,12 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 // TestStreamsShrinkWhileAServerIsGone has streams give up replicas when one of them is on a server that never comes back.
 func TestStreamsShrinkWhileAServerIsGone(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	for seed := range uint64(3) {
 		p := plan.Generate(seed, plan.Options{Nodes: 3, Profile: "calm"})

@@ -6,30 +6,12 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
-// seeds is how many seeds the test runs; `weir sim` runs more.
-const seeds = 60
-
-func TestSeedsPassAndRepeatByteForByte(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
-
-	for seed := range uint64(seeds) {
-		options := plan.Options{Swarm: true}
-		first := Run(plan.Generate(seed, options), Options{})
-		if class := first.Class(); class != "" {
-			t.Errorf("seed %d: %s: %s", seed, class, first.Findings[0].Detail)
-			continue
-		}
-		if second := Run(plan.Generate(seed, options), Options{Keep: true}); second.Hash != first.Hash {
-			t.Errorf("seed %d has the hashes %016x and %016x", seed, first.Hash, second.Hash)
-		}
-	}
-}
-
 func TestDifferentSeedsAreDifferentRuns(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	hashes := map[uint64]uint64{}
 	for seed := range uint64(10) {
 		hash := Run(plan.Generate(seed, plan.Options{}), Options{}).Hash
@@ -42,9 +24,7 @@ func TestDifferentSeedsAreDifferentRuns(t *testing.T) {
 
 // TestPlansThatFailedOnceStayFixed replays the corpus: plans that a defect once failed, made small.
 func TestPlansThatFailedOnceStayFixed(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	files, err := filepath.Glob("testdata/seeds/*.json")
 	if err != nil {

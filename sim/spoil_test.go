@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 // TestWrongStateOfAStreamIsFoundAndReplaced spoils the state of a stream in the memory of one server of three, in a run without any
 // other fault, whether that leads or follows.
 func TestWrongStateOfAStreamIsFoundAndReplaced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	led, replaced := map[bool]int{}, 0
 	for seed := range uint64(10) {

@@ -9,11 +9,14 @@ import (
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/world"
+	"weir/spec/gate"
 )
 
 // TestMixedVersions runs seeds whose servers change their binaries; `weir sim --nodes 3 --profile mixed` runs more. Some of them have to end
 // raised and some not, or the profile tests less than it says.
 func TestMixedVersions(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	for _, nodes := range []int{1, 3} {
 		var formats []string
 		for seed := uint64(0); len(formats) < 2; seed++ {

@@ -23,6 +23,15 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+          cache: false # it saves the caches only when go.sum changes
+      - uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/go-build
+            ~/.cache/staticcheck
+            ~/go/pkg/mod
+          key: gate-${{ runner.os }}-${{ hashFiles('go.mod', 'go.sum') }}-${{ github.sha }}
+          restore-keys: gate-${{ runner.os }}-${{ hashFiles('go.mod', 'go.sum') }}-
       - run: .ci/run
 
   soak:

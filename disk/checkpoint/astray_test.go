@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/gate"
 )
 
 // TestWritesThatTheDeviceLostAreFoundOut has the device acknowledge writes that it loses or misdirects. The store never returns wrong data
 // as valid, and the file of the next generation holds the correct state.
 func TestWritesThatTheDeviceLostAreFoundOut(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	outcomes := map[string]int{}
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 11))

@@ -13,6 +13,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/record"
 	"weir/disk/vfs"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -116,6 +117,8 @@ func TestWithoutFileThereIsNoCheckpoint(t *testing.T) {
 
 // TestCrashAtEveryCallKeepsOneState crashes at every call, and once more during what follows.
 func TestCrashAtEveryCallKeepsOneState(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	states := 0
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 2))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/gate"
 )
 
 func must(t testing.TB, err error) {
@@ -296,6 +297,8 @@ func (s *store) rewrite(rng *rand.Rand) error {
 }
 
 func TestStoreEqualsTwin(t *testing.T) {
+	gate.Only(t, "compares many stores")
+
 	for seed := range uint64(12) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		s := newStore(IndexOptions{BlockBytes: 4096, Compress: seed%4 < 2, Volatile: seed == 11, LargeBytes: 150})

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // key is that of the file that log writes.
@@ -53,6 +55,8 @@ func TestFrameIsBoundToItsPlaceAndUse(t *testing.T) {
 // TestNoTwoPlacesShareAFrame is a birthday search for a frame that is valid in two uses of a file, or at two offsets. If the place were folded
 // into 32 bits, each search would be expected to find eight, and recovery would occasionally take a stale frame for a new one.
 func TestNoTwoPlacesShareAFrame(t *testing.T) {
+	gate.Only(t, "compares many frames")
+
 	const places = 1 << 18
 	for name, frameAt := range map[string]func(int64) []byte{
 		"uses":    func(i int64) []byte { return NewKey(Secret{1}, "test", uint64(i)).Append(nil, 1, nil, 0) },

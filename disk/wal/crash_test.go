@@ -11,6 +11,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/sim/plants"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -162,6 +163,8 @@ func enumerate(t *testing.T, seed uint64, opts Options) (int, error) {
 }
 
 func TestCrashAtEveryCallLosesNothingAcknowledged(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	states := 0
 	for seed := range uint64(4) {
 		n, err := enumerate(t, seed, Options{SegmentBytes: 8192, Lazy: seed%4 == 3})
@@ -174,6 +177,8 @@ func TestCrashAtEveryCallLosesNothingAcknowledged(t *testing.T) {
 }
 
 func TestCrashWhileSegmentsChangeTheirSizeLosesNothing(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	if _, err := enumerate(t, 1, Options{SegmentBytes: 16 << 10, ReserveBytes: 4 << 10}); err != nil {
 		t.Fatal(err)
 	}
@@ -247,6 +252,8 @@ func checkDamage(fs *memfs.FS, state twin, opts Options) (damaged int, err error
 }
 
 func TestDamageIsNeverSilent(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	for seed := range uint64(1) {
 		clean, state := filled(t, seed)
 		total, runs := 0, 0

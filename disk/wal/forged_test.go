@@ -12,6 +12,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/sim/plants"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -67,6 +68,8 @@ func whereTo(t *testing.T, fs *memfs.FS, opts Options, ws []Write, marker []byte
 // TestPayloadsAreNeverTakenForFrames publishes forged log frames that match the offsets where they will be stored, and tries every crash
 // while segments are recycled. The first segment has a high number, as in an old log.
 func TestPayloadsAreNeverTakenForFrames(t *testing.T) {
+	gate.Only(t, "recovers many disks")
+
 	states := 0
 	for seed := range uint64(3) {
 		n, err := forgery(t, seed, Options{SegmentBytes: 8192})

@@ -6,6 +6,7 @@ import (
 
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // saturated returns a consumer without max_ack_pending that has delivered as much as a leader would propose.
@@ -24,6 +25,8 @@ func saturated(t *testing.T) (*State, *Batch) {
 }
 
 func TestAckPendingMaxLimitsOnlyTheLeader(t *testing.T) {
+	gate.Only(t, "delivers very many messages")
+
 	s, b := saturated(t)
 	s.Ack(b, Delivery{StreamSeq: 1})
 	if !s.Deliverable() || !slices.ContainsFunc(b.Out.Effects, func(e effect.Effect) bool { return e.Kind == effect.Wake }) {

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/jsapi"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -47,6 +48,8 @@ func grown(t *testing.T, streams, replicas, added int) *world {
 }
 
 func TestRebalanceEndsEvenWithinItsThrottle(t *testing.T) {
+	gate.Only(t, "rebalances many clusters")
+
 	rapid.Check(t, func(r *rapid.T) {
 		w := grown(t, rapid.IntRange(1, 30).Draw(r, "streams"), rapid.IntRange(1, 3).Draw(r, "replicas"), rapid.IntRange(1, 3).Draw(r, "added"))
 		throttle := rapid.SampledFrom([]int{1, 3, MovesMax}).Draw(r, "throttle")

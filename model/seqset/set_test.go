@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"unsafe"
+
+	"weir/spec/gate"
 )
 
 func TestSetIsSmall(t *testing.T) {
@@ -119,6 +121,8 @@ type shape struct {
 }
 
 func TestSetEqualsASortedSlice(t *testing.T) {
+	gate.Only(t, "compares many large sets")
+
 	shapes := []shape{
 		{"few", 1, 12, 10, 55, 4},
 		{"one chunk", 1, 3000, 10, 45, 300},

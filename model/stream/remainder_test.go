@@ -12,16 +12,21 @@ import (
 	"weir/model/effect"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // TestPreparedRemovalsLeaveConsumersTheSame applies random entries to a replica that prepares them and to one that does not. The
 // consumers have pending messages in all phases, exhausted ones and selected ones.
 func TestPreparedRemovalsLeaveConsumersTheSame(t *testing.T) {
+	gate.Only(t, "compares many streams")
+
 	comparePrepared(t, randomRemovalCommand)
 }
 
 // TestPreparedUpdatesLeaveConsumersTheSame does the same with frequent updates of everything that concerns pending messages.
 func TestPreparedUpdatesLeaveConsumersTheSame(t *testing.T) {
+	gate.Only(t, "compares many streams")
+
 	comparePrepared(t, randomUpdateCommand)
 }
 

@@ -9,6 +9,7 @@ import (
 	"weir/model/effect"
 	"weir/model/stream/query"
 	"weir/model/subject"
+	"weir/spec/gate"
 )
 
 // searched is a randomly changing stream with thousands of subjects.
@@ -45,6 +46,8 @@ func (s *searched) want(pattern string, newest bool, from uint64) (found uint64)
 // TestSearchesAgreeWithTheStreamAtTheirEnd changes the stream between steps, mostly by removing the expected result, and also continues
 // completed searches.
 func TestSearchesAgreeWithTheStreamAtTheirEnd(t *testing.T) {
+	gate.Only(t, "compares many streams")
+
 	s := &searched{r: rand.New(rand.NewPCG(1, 2))}
 	s.m, _ = benchMachine(1, unlimited())
 	s.publish(8000)

@@ -20,6 +20,7 @@ import (
 
 	"weir/node/adopt"
 	"weir/node/auth"
+	"weir/spec/gate"
 	"weir/transport/mqttwire"
 )
 
@@ -94,6 +95,8 @@ func withOneMessage(t *testing.T, text string, options ...nats.Option) *testServ
 }
 
 func TestAdoptionThereAndBack(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	r, a := newRealm(), newAccount()
 	a.claims.Limits.JetStreamTieredLimits = jwt.JetStreamTieredLimits{"R1": {DiskStorage: -1, Streams: -1, Consumer: -1}}
 	byURL, _ := accountServer(t, r.systemJWT, r.signer.signs(a.claims))

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/node/auth"
+	"weir/spec/gate"
 	"weir/transport/tcp"
 )
 
@@ -200,9 +201,8 @@ func (a loginAttempt) stricter(l login) bool {
 
 // TestLoginsEndAsInNatsServer presents all kinds of credentials on all ports, under the combinations of the ways to secure them.
 func TestLoginsEndAsInNatsServer(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts many servers")
-	}
+	gate.Only(t, "starts many servers")
+
 	ca, user, stranger := newAuthority(t), newKey(nkeys.CreateUser), newKey(nkeys.CreateUser)
 	own, certificates := ca.issue("server"), map[string]*tls.Config{}
 	for _, name := range []string{"known", "guarded", "unknown"} {

@@ -21,6 +21,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/gate"
 )
 
 func start(t *testing.T, o Options) *Server {
@@ -126,6 +128,8 @@ func TestKilledProgramFindsItsMessages(t *testing.T) {
 
 // TestStartsAndStopsLeaveNothing also fails starts, after the data directory and some ports were opened. It counts in a process of its own.
 func TestStartsAndStopsLeaveNothing(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	if cmd := alone(t); cmd != nil {
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)

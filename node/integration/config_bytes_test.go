@@ -7,10 +7,13 @@ import (
 
 	"weir/node/event"
 	"weir/node/jetstream"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
 func TestLargeConfigurationsOfAnAccountAreBounded(t *testing.T) {
+	gate.Only(t, "stores large configurations")
+
 	const size, own, other = 100_000, 1, 2
 	r := twoAccounts(t)
 	r.open(own, `"user":"a"`)

@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -75,6 +76,8 @@ func (c *cluster) askInSteps(request string) string {
 
 // TestConfigurationsAtTheirBoundsAreCutIntoSlices also checks that a change is in effect when it is answered.
 func TestConfigurationsAtTheirBoundsAreCutIntoSlices(t *testing.T) {
+	gate.Only(t, "stores large configurations")
+
 	for _, servers := range []int{1, 3} {
 		c := &cluster{t: t, rigs: []*rig{newRig(t, nil)}}
 		if servers > 1 {

@@ -13,6 +13,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/fairshare"
 	"weir/node/replica"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -250,6 +251,8 @@ func TestCumulativeAcksAreCutIntoSlices(t *testing.T) {
 }
 
 func TestAtomicBatchesFitIntoOneStepOrAreRefused(t *testing.T) {
+	gate.Only(t, "stores many messages")
+
 	const rollup = "Nats-Rollup: sub"
 	const expect = "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: "
 	for _, c := range []struct {
@@ -345,6 +348,8 @@ func TestUpdateOfManyPendingMessagesIsCutIntoSlices(t *testing.T) {
 }
 
 func TestUpdateOfManyQueuedMessagesIsCutIntoSlices(t *testing.T) {
+	gate.Only(t, "stores many messages")
+
 	const messages = 40_000
 	const ordered, deadLetters = `"metadata":{"` + jsapi.MetadataSubjectOrder + `":"true"},`, `"metadata":{"` + jsapi.MetadataDeadLetter + `":"s.dead"},`
 	for _, c := range []struct {

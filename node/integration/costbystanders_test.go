@@ -10,6 +10,7 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -108,6 +109,8 @@ func (c costCase) prepared(t *testing.T, n int) *rig {
 
 // TestBystandersCauseNoAllocations is the part of TestCostsGrowNoFasterThanWhatIsAsked that needs no instrumented build.
 func TestBystandersCauseNoAllocations(t *testing.T) {
+	gate.Only(t, "measures large servers")
+
 	for _, c := range bystanderCosts() {
 		allocated := func(n int) uint64 {
 			r := c.prepared(t, n)

@@ -9,6 +9,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -93,6 +94,8 @@ func (f *founders) catalogs() (all []ident.Server, without int) {
 }
 
 func TestPartialRoutesFoundOneCatalog(t *testing.T) {
+	gate.Only(t, "starts many clusters")
+
 	for _, c := range []struct {
 		name   string
 		routes [][]int

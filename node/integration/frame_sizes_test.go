@@ -13,6 +13,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/jetstream"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 	"weir/transport/wire"
@@ -59,9 +60,7 @@ var fillings = []filling{
 // a session or overrun the queue of a new one. The bounds are the real ones, which makes a case slow: only one is drawn for each filling,
 // from above the bound, unless FRAME_SEEDS asks for more. Odd seeds draw from below.
 func TestSizesAroundTheBoundsOfFrames(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it moves gigabytes")
-	}
+	gate.Only(t, "moves gigabytes")
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the gate's GOGC would multiply this large heap
 	seeds, _ := strconv.Atoi(os.Getenv("FRAME_SEEDS"))
 	for seed := range max(seeds, 1) {

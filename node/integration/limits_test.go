@@ -10,6 +10,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -74,9 +75,7 @@ func TestBurstsOfRequestsAreAnsweredOrReported(t *testing.T) {
 
 // TestTwoMillionMessagesMayBePending never acknowledges, and puts some messages off with a NAK.
 func TestTwoMillionMessagesMayBePending(t *testing.T) {
-	if testing.Short() {
-		t.Skip("stores two million messages")
-	}
+	gate.Only(t, "stores two million messages")
 	defer debug.SetGCPercent(debug.SetGCPercent(100)) // the gate's GOGC would multiply this large heap
 
 	const batch = 1 << 9

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"strconv"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // options are the names that any path, or any question on $SYS, understands; the values stand for the edges of what each can
@@ -65,6 +67,8 @@ func checkQuestions(t *testing.T, body []byte, source Source) {
 
 // TestEveryOptionTakesEveryValue tries each value for each option, alone and beside each edge of the page, then mixtures.
 func TestEveryOptionTakesEveryValue(t *testing.T) {
+	gate.Only(t, "tries many requests")
+
 	source := sources[3]
 	for _, value := range values {
 		for _, name := range options {

@@ -4,14 +4,13 @@ import (
 	"testing"
 
 	"weir/sim/plants"
+	"weir/spec/gate"
 )
 
 // TestPlantsAreFound plays seeds with each fault until a property breaks. Those that
 // need a rarer order of events have tests of their own.
 func TestPlantsAreFound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plays many seeds")
-	}
+	gate.Only(t, "plays many seeds")
 	const seedsMax = 1000 // every change of the package moves the seeds that find a fault
 	for _, plant := range []string{
 		"ack-before-sync", "vote-before-sync", "forgotten-vote", "read-before-term", "skip-catch-up-entry", "removed-counts", "two-changes",

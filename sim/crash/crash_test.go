@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/gate"
 )
 
 func TestMain(m *testing.M) {
@@ -36,9 +37,7 @@ const batch = 20
 // TestCrashesAndDamageBreakNoPromise runs a few workloads; CRASH_WORKLOADS=1000 and CRASH_FROM ask for others, and
 // CRASH_ENCRYPTED=1 encrypts all of them.
 func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recovers thousands of disks")
-	}
+	gate.Only(t, "recovers thousands of disks")
 
 	from, workloads := number(t, "CRASH_FROM", 0), number(t, "CRASH_WORKLOADS", 4)
 	for first := from; first < from+workloads; first += batch {
@@ -61,9 +60,7 @@ func TestCrashesAndDamageBreakNoPromise(t *testing.T) {
 // 529: of a block pieces were staged, then the replica wrote it itself; the pieces were installed over it.
 // 11: a start removed a draft for a checkpoint that a killed process had not synced.
 func TestWorkloadsThatFailedOnce(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recovers thousands of disks")
-	}
+	gate.Only(t, "recovers thousands of disks")
 
 	t.Parallel()
 	for _, number := range []uint64{529, 11} {
@@ -76,6 +73,8 @@ func TestWorkloadsThatFailedOnce(t *testing.T) {
 
 // TestWorkloadWithDrafts runs the first workload that writes payloads once.
 func TestWorkloadWithDrafts(t *testing.T) {
+	gate.Only(t, "recovers thousands of disks")
+
 	t.Parallel()
 	const workload = 4
 	if !usesDrafts(memfs.Hash(workload, "crash")) {
@@ -88,9 +87,7 @@ func TestWorkloadWithDrafts(t *testing.T) {
 
 // TestWorkloadThatCatchesUp cuts the power while a group merges blocks of its own with those of a snapshot.
 func TestWorkloadThatCatchesUp(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recovers thousands of disks")
-	}
+	gate.Only(t, "recovers thousands of disks")
 
 	t.Parallel()
 	r := Run(Options{Workloads: 1, From: 3*lagsShare - 1})
@@ -104,9 +101,7 @@ func TestWorkloadThatCatchesUp(t *testing.T) {
 
 // TestEncryptedWorkloads runs a workload whose directory is encrypted afterwards, and an encrypted one with drafts whose key is rotated.
 func TestEncryptedWorkloads(t *testing.T) {
-	if testing.Short() {
-		t.Skip("recovers thousands of disks")
-	}
+	gate.Only(t, "recovers thousands of disks")
 
 	t.Parallel()
 	for _, f := range Run(Options{Workloads: 2, From: 3, Encrypted: true}).Failures {

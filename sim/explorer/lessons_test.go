@@ -14,6 +14,7 @@ import (
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
 	"weir/sim/plants"
+	"weir/spec/gate"
 )
 
 // planOf returns the plan of a lesson.
@@ -63,6 +64,8 @@ func TestPlantsOfLessonsHarmAClient(t *testing.T) {
 
 // The plant of this lesson is a fault of the simulated world, so an ordinary build has it.
 func TestLessonFindsASeedThatFitsItsText(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	all := Lessons()
 	l := all[slices.IndexFunc(all, func(l Lesson) bool { return l.Name == "wiped-keeps-identity" })]
 	p := planOf(t, &l)

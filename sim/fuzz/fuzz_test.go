@@ -10,9 +10,12 @@ import (
 	"weir/sim"
 	"weir/sim/internal/keyed"
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 func TestProbeDoesNotChangeTheRun(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	p := plan.Generate(1, plan.Options{Nodes: 3, Profile: "crashes"})
 	probe := NewProbe(p)
 	if watched, plain := sim.Run(p, sim.Options{Watch: probe.Begin}), sim.Run(p, sim.Options{}); watched.Hash != plain.Hash {

@@ -8,11 +8,14 @@ import (
 
 	"weir/sim/internal/keyed"
 	"weir/sim/plants"
+	"weir/spec/gate"
 )
 
 const statesMax = 5_000_000
 
 func TestSmallScopesPassWithEqualCounts(t *testing.T) {
+	gate.Only(t, "searches many states")
+
 	for _, text := range []string{"propose=2,crash", "propose,timeout", "propose,read,pause", "spare,change,heartbeat", "timeout,drop,duplicate,delay,in-order"} {
 		scope := must(ParseScope(text))
 		first, second := must(Search(scope, statesMax, nil)), must(Search(scope, statesMax, nil))

@@ -17,6 +17,7 @@ import (
 	"weir/cmd/internal/blob"
 	"weir/cmd/internal/points"
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
@@ -95,6 +96,8 @@ func (a *application) compare(t *testing.T) {
 
 // Before each run the repository loses objects or is full, or the clock is wrong. Then the application goes on with what was restored.
 func TestApplicationsGoOnAfterRestores(t *testing.T) {
+	gate.Only(t, "restores many backups")
+
 	for seed := range uint64(*seeds+2) / 3 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, s *site, store *memoryStore, _ *points.Repository) {

@@ -20,6 +20,7 @@ import (
 	"weir/model/jsapi"
 	"weir/sim/plants"
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
@@ -56,6 +57,8 @@ type history struct {
 }
 
 func TestEveryListedPointRestoresItsMoment(t *testing.T) {
+	gate.Only(t, "restores many backups")
+
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			if err := new(history).play(t, seed); err != nil {

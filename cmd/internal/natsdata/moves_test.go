@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/importer"
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
@@ -25,9 +26,7 @@ const drained = "DRAINED"
 
 // TestMovedDataGoesOn moves a random history in every way. Then the same clients use each copy and the original, and must see the same.
 func TestMovedDataGoesOn(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers on the disk")
-	}
+	gate.Only(t, "starts servers on the disk")
 	seed, dir := testseed.Get(), t.TempDir()
 	old, stop := startReference(t, dir)
 	h := history{client: old, Rand: rand.New(rand.NewPCG(seed, 0)), minor: 15}

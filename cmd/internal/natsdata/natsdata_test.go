@@ -20,6 +20,7 @@ import (
 
 	"weir/cmd/internal/servertest/testbed"
 	"weir/node/embedded"
+	"weir/spec/gate"
 )
 
 var (
@@ -45,9 +46,7 @@ type outcome struct {
 const outcomeFile = "outcome.json"
 
 func TestRecordedHistories(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts servers on the disk")
-	}
+	gate.Only(t, "starts servers on the disk")
 	names, _ := filepath.Glob(recordings + "/*.zip")
 	if len(names) == 0 {
 		t.Fatal("no recordings")

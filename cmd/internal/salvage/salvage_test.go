@@ -20,6 +20,7 @@ import (
 	"weir/disk/msgstore"
 	"weir/model/archive"
 	"weir/model/command"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -157,6 +158,8 @@ func payloads(r *recording) map[string]bool {
 }
 
 func TestRandomDamageInventsNothingAndHidesNoLoss(t *testing.T) {
+	gate.Only(t, "salvages many directories")
+
 	for _, name := range must(filepath.Glob(releases + "format[16]-servers1*")) {
 		r := load(name)
 		intact, published := salvageAll(r.disk(), r.Key), payloads(&r)

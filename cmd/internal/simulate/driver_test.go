@@ -11,6 +11,7 @@ import (
 
 	"weir/sim/plan"
 	"weir/sim/plants"
+	"weir/spec/gate"
 )
 
 func run(t *testing.T, o Options) (string, int) {
@@ -21,6 +22,8 @@ func run(t *testing.T, o Options) (string, int) {
 }
 
 func TestSweepEndsWithTheLineThatScriptsReadAndAgreesOnAnyNumberOfProcessors(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	o := Options{Nodes: 1, Seeds: 6, From: 3, Procs: 1, Swarm: true, Hash: true, Twice: true}
 	one, code := run(t, o)
 	if code != 0 || !strings.HasSuffix(one, "\n6 passed, 0 failed\n") {

@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 func TestPlansOfClustersAreEqualValidAndSurviveBeingWritten(t *testing.T) {
+	gate.Only(t, "generates many plans")
+
 	profiles, kinds, ops := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for seed := range uint64(300) {
 		options := Options{Swarm: true, Nodes: 3 + 2*int(seed%2)}

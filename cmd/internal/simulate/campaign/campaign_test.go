@@ -11,6 +11,7 @@ import (
 	"weir/sim"
 	"weir/sim/fuzz"
 	"weir/sim/plan"
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -37,6 +38,8 @@ func options(t *testing.T, worker string, runs uint64) Options {
 }
 
 func TestResumedCampaignEqualsAnUninterruptedOne(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+
 	whole, halves := options(t, "worker", 6), options(t, "worker", 3)
 	for _, o := range []Options{whole, halves, halves} {
 		if _, _, err := Run(t.Context(), o); err != nil {

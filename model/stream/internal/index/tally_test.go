@@ -13,6 +13,7 @@ import (
 	"weir/model/seqset"
 	"weir/model/stream/internal/section"
 	"weir/model/subject"
+	"weir/spec/gate"
 )
 
 // naive is an index, its checkpoint, and a list of the messages that it should have.
@@ -188,6 +189,8 @@ func (n *naive) checkSubject(text string, seqs []uint64) {
 
 // TestCompactionIsInvisible compares an index with a list, across removals, restarts and the change from one format to the next.
 func TestCompactionIsInvisible(t *testing.T) {
+	gate.Only(t, "compares many indexes")
+
 	const small, large = 24, 1
 	for seed := range uint64(small + large) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -10,11 +10,14 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // A Deliver continues with new messages after the redeliveries, so a client that keeps rejecting one message must not get a full batch
 // each time.
 func TestRedeliveriesBringNoNewMessagesBeyondAckPendingMax(t *testing.T) {
+	gate.Only(t, "delivers very many messages")
+
 	for _, c := range []struct{ name, deliverTo, pull string }{
 		{"pull", "", `{"batch":100}`}, {"pull with max_bytes", "", `{"batch":100,"max_bytes":1000000}`}, {"push", "inbox", ""},
 	} {
