@@ -1,4 +1,4 @@
-// Package docs holds the manual for users: short pages in Markdown, which `weir help TOPIC` prints and which the README links to.
+// Package docs holds the manual for users: pages in Markdown, which `weir help TOPIC` prints and which the README links to.
 package docs
 
 import (
@@ -15,6 +15,8 @@ var pages embed.FS
 type Page struct {
 	// Topic is the name by which users ask for the page: its file name without ".md".
 	Topic string
+	// FormerTopics are the names that the page had in earlier releases. They still lead to it.
+	FormerTopics []string
 	// Title is its heading.
 	Title string
 	// Text is the whole page, heading included.
@@ -37,10 +39,12 @@ func Pages() []Page {
 			text = appendExamples(text)
 		}
 		heading, _, _ := strings.Cut(string(text), "\n")
+		topic := strings.TrimSuffix(file, ".md")
 		all = append(all, Page{
-			Topic: strings.TrimSuffix(file, ".md"),
-			Title: strings.TrimPrefix(heading, "# "),
-			Text:  string(text),
+			Topic:        topic,
+			FormerTopics: formerTopics[topic],
+			Title:        strings.TrimPrefix(heading, "# "),
+			Text:         string(text),
 		})
 	}
 	return all

@@ -19,22 +19,32 @@ import (
 	"weir/cmd/internal/points"
 )
 
-// addBackupCommands makes a command of the manual's page on backups.
-func addBackupCommands(page *cobra.Command) {
+const backupHelp = `Copies all streams of one account from a running server to a directory or to S3, with their consumers and the MQTT sessions.
+Each run creates a restore point, and after the first run only the changes are sent. "weir restore" brings a restore point back.
+
+"weir help backup" explains retention, encryption, S3 and monitoring.`
+
+const backupExamples = `  weir backup --server nats://USER:PASSWORD@HOST:4222 --to /backups/shop
+  weir backup --to s3://backups/shop --every 1m --keep 30d
+  weir backup list --from /backups/shop`
+
+func backupCommand() *cobra.Command {
 	var (
 		server   connect.Settings
 		to       backupLocation
 		schedule backup.Schedule
 	)
-	page.Use = "backup --to DIR|s3://BUCKET/PREFIX"
-	page.Short = "Back up the streams of an account, once or continuously; the manual of backups"
-	page.Args = cobra.NoArgs
-	page.RunE = interruptible(func(ctx context.Context) error {
+	c := &cobra.Command{
+		Use:     "backup --to DIR|s3://BUCKET/PREFIX",
+		Short:   "Back up the streams of an account, once or continuously",
+		Long:    backupHelp,
+		Example: backupExamples,
+		Args:    cobra.NoArgs,
+	}
+	c.RunE = interruptible(func(ctx context.Context) error {
 		switch {
-		case page.Flags().NFlag() == 0:
-			return page.Help()
 		case to.location == "":
-			return errors.New("--to must name a directory or s3://BUCKET/PREFIX")
+			return errors.New("--to must name a directory or s3://BUCKET/PREFIX; see `weir backup --help`, or `weir help backup` for the manual")
 		case schedule.Full && schedule.Every > 0:
 			return errors.New("--full is for a single run; leave out --every")
 		}
@@ -54,17 +64,18 @@ func addBackupCommands(page *cobra.Command) {
 		return schedule.Run(ctx)
 	})
 
-	flags := page.Flags()
+	flags := c.Flags()
 	server.AddFlags(flags, "the account")
 	to.addFlags(flags, "to")
-	flags.Var((*longDuration)(&schedule.Every), "every", "go on, and make a point at this interval, such as 1m")
-	flags.Var((*longDuration)(&schedule.Keep), "keep", "delete what no restore within this time needs, such as 30d (default: keep all)")
-	flags.BoolVar(&schedule.Full, "full", false, "send all messages, and share nothing with earlier points")
-	flags.BoolVar(&schedule.SameOrigin, "same-origin", false, "take this server for the origin of all earlier points, so that --keep deletes them")
+	flags.Var((*longDuration)(&schedule.Every), "every", "keep running, and create a restore point at this interval, such as 1m")
+	flags.Var((*longDuration)(&schedule.Keep), "keep", "how far back a restore must be possible, such as 30d; older data is deleted (default: keep all)")
+	flags.BoolVar(&schedule.Full, "full", false, "send all messages again, and share no data with earlier restore points")
+	flags.BoolVar(&schedule.SameOrigin, "same-origin", false, "declare that all earlier restore points came from this cluster, so that --keep may delete them")
 	flags.StringVar(&schedule.MetricsAddress, "metrics", "", "serve /metrics at `HOST:PORT`")
 	flags.StringVar(&schedule.MetricsFile, "metrics-file", "", "write the metrics to `FILE` after each complete run")
 
-	page.AddCommand(backupListCommand(), backupVerifyCommand(), backupExportCommand(), backupKeygenCommand())
+	c.AddCommand(backupListCommand(), backupVerifyCommand(), backupExportCommand(), backupKeygenCommand())
+	return c
 }
 
 // interruptible returns the RunE of a command that moves backups. Signals end its context.
@@ -86,13 +97,13 @@ func backupOutput() *backup.Output {
 	return &backup.Output{Writer: os.Stdout, Terminal: err == nil && info.Mode()&os.ModeCharDevice != 0}
 }
 
-// pointCommand returns a command that reads a point. It fills in s before it calls run.
+// pointCommand returns a command that reads a restore point. It fills in s before it calls run.
 func pointCommand(use, short string, s *backup.Selection, run func(context.Context) error) *cobra.Command {
 	var from backupLocation
 	c := &cobra.Command{Use: use, Short: short, Long: short + ".\nSee `weir help backup`.", Args: cobra.NoArgs}
 	c.RunE = interruptible(func(ctx context.Context) (err error) {
 		if c.Flags().Changed("point") && s.Number == 0 {
-			return errors.New("points are numbered from 1")
+			return errors.New("restore points are numbered from 1")
 		}
 		if s.Repository, err = from.open(ctx, points.Open); err != nil {
 			return err
@@ -103,8 +114,8 @@ func pointCommand(use, short string, s *backup.Selection, run func(context.Conte
 
 	flags := c.Flags()
 	from.addFlags(flags, "from")
-	flags.Var((*moment)(&s.At), "at", "use the last point up to this `TIME`: 2026-03-01T14:30:00Z, '2026-03-01 14:30' (local), or 10m (ago)")
-	flags.Uint64Var(&s.Number, "point", 0, "use the point with this `NUMBER` (default: the newest)")
+	flags.Var((*moment)(&s.At), "at", "use the last restore point up to this `TIME`: 2026-03-01T14:30:00Z, '2026-03-01 14:30' (local), or 10m (ago)")
+	flags.Uint64Var(&s.Number, "point", 0, "use the restore point with this `NUMBER` (default: the newest)")
 	flags.StringArrayVar(&s.Streams, "stream", nil, "only the stream with this `NAME`; may be repeated")
 	c.MarkFlagsMutuallyExclusive("at", "point")
 	cobra.CheckErr(c.MarkFlagRequired("from"))
@@ -114,20 +125,22 @@ func pointCommand(use, short string, s *backup.Selection, run func(context.Conte
 func backupListCommand() *cobra.Command {
 	var s backup.Selection
 	var last int
-	c := pointCommand("list --from BACKUP", "List the points of a backup", &s, func(ctx context.Context) error { return s.List(ctx, last) })
-	c.Flags().IntVar(&last, "last", 100, "show this many points; 0 for all")
+	c := pointCommand("list --from BACKUP", "List the restore points of a backup", &s, func(ctx context.Context) error {
+		return s.List(ctx, last)
+	})
+	c.Flags().IntVar(&last, "last", 100, "show this many restore points; 0 for all")
 	return c
 }
 
 func backupVerifyCommand() *cobra.Command {
 	var s backup.Selection
-	return pointCommand("verify --from BACKUP", "Read and check all of a point, without a server", &s, s.Verify)
+	return pointCommand("verify --from BACKUP", "Read a whole restore point and check it, without a server", &s, s.Verify)
 }
 
 func backupExportCommand() *cobra.Command {
 	var s backup.Selection
 	var dir string
-	c := pointCommand("export --from BACKUP --to DIR", "Write a point as a backup of the nats tool", &s, func(ctx context.Context) error {
+	c := pointCommand("export --from BACKUP --to DIR", "Write a restore point in the format of the nats tool", &s, func(ctx context.Context) error {
 		return s.Export(ctx, dir)
 	})
 	c.Flags().StringVar(&dir, "to", "", "`DIR` that gets a directory for each stream")
@@ -138,7 +151,7 @@ func backupExportCommand() *cobra.Command {
 func backupKeygenCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "keygen FILE",
-		Short: "Write a new key for --key",
+		Short: "Write a new encryption key for --key",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			key, err := points.NewKey()

@@ -30,9 +30,9 @@ func canStopCommand() *cobra.Command {
 	)
 	c := &cobra.Command{
 		Use:   "can-stop [URL]",
-		Short: "Tell whether a server may stop without costing a majority",
-		Long: "Asks the server whose monitoring port is at URL (default http://127.0.0.1:8222) whether the catalog and every stream\n" +
-			"would keep a majority of current replicas without it. If not, prints those that would not, and exits with 1.",
+		Short: "Tell whether a server can stop without any stream losing its majority",
+		Long: "Asks the server whose monitoring port is at URL (default http://127.0.0.1:8222) whether every stream, and the catalog (the meta\n" +
+			"group), would keep a majority of current replicas without it. If not, lists the groups that need the server, and exits with 1.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			base := "http://127.0.0.1:8222"

@@ -22,10 +22,11 @@ import (
 	"weir/node/embedded/release"
 )
 
-const checkHelp = `Checks a running NATS server or cluster, of any make, for lost messages, stale reads, lost updates, duplicates and lost jobs.
+const checkHelp = `Checks that a running server or cluster, Weir or nats-server, is linearizable. It looks for lost messages, stale reads, lost updates,
+duplicates, and jobs that a work queue has lost.
 
 By default its own clients use a new stream, a Key-Value bucket and a work queue, which are deleted afterwards. With --proxy it records
-the traffic of your application instead. Faults are optional, and hit the leader of a stream.
+the traffic of your application instead. Faults are optional, and hit the leader of a stream; use them on test clusters only.
 
 Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 0 if nothing is wrong, 1 for
 violations, and 2 if the check could not be completed. "weir help linearizability" has the details.`
@@ -47,7 +48,7 @@ func checkCommand() *cobra.Command {
 	o := &checkFlags{Options: check.Options{Out: os.Stderr}}
 	c := &cobra.Command{
 		Use:     "check --server URL",
-		Short:   "Check a live NATS server or cluster for lost messages and stale reads",
+		Short:   "Check a running server or cluster for linearizability: no lost messages, no stale reads",
 		Long:    checkHelp,
 		Example: checkExamples,
 		Args:    cobra.NoArgs,
@@ -102,7 +103,7 @@ func (o *checkFlags) validate() error {
 	case len(o.Load.Workloads) == 0 || slices.ContainsFunc(o.Load.Workloads, unknown):
 		return fmt.Errorf("--workloads takes one or more of %s", strings.Join(check.Workloads, ", "))
 	case o.server.Domain != "" || o.server.APIPrefix != "":
-		return errors.New("a check connects to each server that it judges: leave out the JetStream domain, and name a server of that domain")
+		return errors.New("a check connects to each server that it tests: leave out the JetStream domain, and name a server of that domain")
 	case o.server.TLSFirst && o.proxy != "":
 		return errors.New("--proxy does not work with --tlsfirst")
 	case o.Faults.HealCommand != "" && o.Faults.Command == "":

@@ -34,8 +34,8 @@ func commandLine(root *cobra.Command) compat.Facts {
 
 func describeCommand(facts compat.Facts, path string, c *cobra.Command) {
 	facts[path] = "command"
-	// A page of the manual may have commands below it.
-	if slices.ContainsFunc(helpTopics(), func(page *cobra.Command) bool { return page.Long == c.Long }) {
+	// Releases have recorded these two as pages with commands below them. TestEveryReleasedTopicLeadsToItsPage checks their pages.
+	if c.IsAdditionalHelpTopicCommand() || path == "weir backup" || path == "weir mqtt" {
 		facts[path] = "help topic"
 	}
 	describeFlag := func(f *pflag.Flag) {

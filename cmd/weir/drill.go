@@ -25,13 +25,13 @@ func drillCommand() *cobra.Command {
 	o := drill.Options{Out: os.Stderr}
 	c := &cobra.Command{
 		Use:   "drill restart|kill|stop",
-		Short: "Stop servers under load and measure the effect on clients",
-		Long: "Starts servers on free ports, stops them under client load, and reports the outcome of every request.\n" +
-			"Then it reads every acknowledged message back, and judges what the clients saw as weir check does.\n\n" +
+		Short: "Repeat one kind of outage under load, and measure the effect on clients",
+		Long: "Starts servers on free ports, repeats one kind of outage under client load, and reports the outcome of every request.\n" +
+			"Then it reads every acknowledged message back, and checks the history as weir check does.\n\n" +
 			"  restart  rolling restart of three servers with SIGTERM: no request fails or goes unanswered\n" +
 			"  kill     the leader of a stream is killed: publishes wait for the next one, and none is refused\n" +
 			"  stop     SIGTERM to a server with an overloaded disk: it exits in time and keeps all acknowledged messages\n\n" +
-			"The exit code is 1 when anything is wrong, or took longer than promised.",
+			"The exit code is 1 if anything is wrong, or took longer than promised. See \"weir help fault-injection\".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
 			run := drill.Drills[args[0]]
@@ -61,10 +61,10 @@ func upgradeDrillCommand() *cobra.Command {
 	o := drill.UpgradeOptions{Options: drill.Options{Out: os.Stdout}}
 	c := &cobra.Command{
 		Use:   "upgrade --previous BINARY",
-		Short: "Upgrade servers of the previous release under load, and go back",
-		Long: "Starts one and then three servers of the previous release, and replaces them one at a time: by this binary with the version\n" +
-			"held, by the previous release again, and by this binary for good. The exit code is 1 if a request fails, a message is lost, or a\n" +
-			"publish waits a second longer than in a rolling restart without an upgrade.",
+		Short: "Upgrade servers of the previous release under load, and roll back",
+		Long: "Starts one server of the previous release, and later a cluster of three. It replaces each server three times: by this binary\n" +
+			"pinned to the old cluster version, by the previous release again, and by this binary without the pin. The exit code is 1 if a\n" +
+			"request fails, a message is lost, or a publish waits a second longer than in a rolling restart without an upgrade.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			if o.Previous == "" {
@@ -90,9 +90,9 @@ func wipeDrillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wipe",
 		Short: "Wipe three servers in turn under load, trusting only /healthz",
-		Long: "Fills a stream on three servers. In each round it stops one after another, deletes its data, starts it, and goes on as soon\n" +
-			"as its /healthz is ok. It does so without an operator, and then with one, whose resolver directory is deleted too. The exit\n" +
-			"code is 1 if an acknowledged message is lost. The disk needs about five times the size of the stream.",
+		Long: "Fills a stream on three servers. In each round it stops each server in turn, deletes its data, starts it, and continues as soon as\n" +
+			"its /healthz is ok. The drill runs twice: without an operator JWT, and with one, where it deletes the resolver's directory too.\n" +
+			"The exit code is 1 if an acknowledged message is lost. The disk needs about five times the size of the stream.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			if o.Binary, err = os.Executable(); err != nil {
@@ -127,9 +127,9 @@ func catchUpDrillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "catchup",
 		Short: "Restart three servers in turn under load, and measure what each fetches",
-		Long: "Fills a stream on three servers until their files differ. In each round one after another misses 20 MiB of it, and has to\n" +
-			"become healthy while the writes go on. Even rounds use SIGKILL. The exit code is 1 if a server receives 40 MiB or more\n" +
-			"besides the state and the new messages, if replicas differ, or if an acknowledged message is lost.",
+		Long: "Fills a stream on three servers until their files differ. In each round, each server in turn misses 20 MiB of messages, and has to\n" +
+			"become healthy while the writes continue. Even rounds use SIGKILL. The exit code is 1 if a server receives 40 MiB or more besides\n" +
+			"the stream's state and the new messages, if replicas differ, or if an acknowledged message is lost.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			if o.Megabytes < 1 {
@@ -168,9 +168,10 @@ func foundDrillCommand() *cobra.Command {
 	o := drill.FoundOptions{Options: drill.Options{Out: os.Stdout}}
 	c := &cobra.Command{
 		Use:   "found",
-		Short: "Start new clusters from partial route lists, with random pauses",
-		Long: "Starts three new servers again and again. Each has one route: to the next in a ring, to a single seed, or to a name that has\n" +
-			"the addresses of all; the last needs Linux and unshare. The exit code is 1 unless they become one cluster every time.",
+		Short: "Bootstrap new clusters from partial route lists, with random pauses",
+		Long: "Bootstraps a cluster of three new servers again and again. Each server has one route: to the next server in a ring, to a single\n" +
+			"seed server, or to a DNS name that has the addresses of all three, which needs Linux and unshare. The exit code is 1 unless the\n" +
+			"servers form one cluster every time.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			if o.Binary, err = os.Executable(); err != nil {
@@ -182,7 +183,7 @@ func foundDrillCommand() *cobra.Command {
 		},
 	}
 	c.Flags().StringSliceVar(&o.Shapes, "routes", []string{drill.Ring, drill.Seed, drill.SharedName}, "shapes of the route lists")
-	c.Flags().IntVar(&o.Rounds, "rounds", 100, "foundings from each shape")
+	c.Flags().IntVar(&o.Rounds, "rounds", 100, "clusters to bootstrap from each shape")
 	c.Flags().StringVar(&o.Dir, "dir", "", "directory for data and logs (default: a temporary one)")
 	return c
 }

@@ -37,12 +37,12 @@ func appsDrillCommand() *cobra.Command {
 			return printDrill(drill.Apps(ctx, o))
 		},
 	}
-	c.Flags().StringVar(&o.Binary, "server", "", "the server binary that is judged (default: this one)")
+	c.Flags().StringVar(&o.Binary, "server", "", "the server binary to test (default: this one)")
 	c.Flags().StringSliceVar(&o.Previous, "previous", nil, "binaries of earlier releases")
 	c.Flags().StringVar(&o.Reference, "peer", "reference", "the other server: reference, none, or the path of a nats-server")
 	c.Flags().StringSliceVar(&o.Outages, "outages", drill.AppsOutages, "the outages to run")
 	c.Flags().IntVar(&o.Rounds, "rounds", 6, "how often each outage happens")
-	c.Flags().DurationVar(&o.SyncDelay, "sync-delay", 0, "time added to every sync of the servers; needs Linux")
+	c.Flags().DurationVar(&o.SyncDelay, "sync-delay", 0, "time added to every fsync of the servers; needs Linux")
 	c.Flags().StringVar(&o.Dir, "dir", "", "a new directory for data and logs (default: a temporary one)")
 	return c
 }

@@ -18,7 +18,7 @@ func mqttDrillCommand() *cobra.Command {
 		Use:   "mqtt",
 		Short: "Kill a server under the durable sessions of many MQTT devices",
 		Long: "Connects devices with a durable session and a QoS 1 filter each to three servers, sends each a message, and meanwhile kills the\n" +
-			"server that leads the sessions. The exit code is 1 if a session does not go on or an acknowledged message does not arrive.",
+			"server that leads the sessions. The exit code is 1 if a session does not resume or an acknowledged message does not arrive.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			if o.Binary, err = os.Executable(); err != nil {

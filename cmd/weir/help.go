@@ -1,25 +1,124 @@
 package main
 
 import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/serve"
 	"weir/docs"
 )
 
-// helpTopics returns the pages of the manual in the form that cobra lists as additional help topics: commands that can not be run.
-func helpTopics() []*cobra.Command {
-	var topics []*cobra.Command
-	for _, page := range docs.Pages() {
-		if page.Topic == "import" { // the command shows it
-			continue
-		}
-		topics = append(topics, &cobra.Command{Use: page.Topic, Short: page.Title, Long: page.Text})
-		if page.Topic == "backup" {
-			addBackupCommands(topics[len(topics)-1])
-		}
-		if page.Topic == "mqtt" {
-			addMQTTCommands(topics[len(topics)-1])
+const usageLines = `Weir is a JetStream server: NATS clients and the nats tool work with it unchanged.
+
+Usage: weir [serve] [options]     run the server
+       weir COMMAND [options]     run a command; weir COMMAND --help explains it
+       weir help [TOPIC]          list the pages of the manual, or print one
+`
+
+// printUsage prints the answer to `weir --help`: the commands, and the options of the server.
+func printUsage(w io.Writer) {
+	fmt.Fprint(w, usageLines)
+	printCommands(w)
+	fmt.Fprint(w, "\n", serve.Options)
+}
+
+// printOverview prints the answer to `weir help`: the commands, and the pages of the manual.
+func printOverview(w io.Writer) {
+	fmt.Fprint(w, usageLines)
+	printCommands(w)
+
+	pages := docs.Pages()
+	for _, section := range docs.Contents() {
+		fmt.Fprintf(w, "\nManual: %s\n", section.Name)
+		for _, topic := range section.Topics {
+			if page, found := findPage(pages, topic); found {
+				fmt.Fprintf(w, "    %-22s%s\n", topic, page.Title)
+			}
 		}
 	}
-	return topics
+}
+
+func printCommands(w io.Writer) {
+	for _, group := range commandGroups() {
+		fmt.Fprintf(w, "\n%s:\n", group.title)
+		for _, c := range group.commands {
+			fmt.Fprintf(w, "    %-12s%s\n", c.Name(), c.Short)
+		}
+	}
+}
+
+func findPage(pages []docs.Page, topic string) (page docs.Page, found bool) {
+	for _, page := range pages {
+		if page.Topic == topic || slices.Contains(page.FormerTopics, topic) {
+			return page, true
+		}
+	}
+	return docs.Page{}, false
+}
+
+// addManual adds `weir help`, and lets `weir TOPIC` print each page whose topic is not the name of a command.
+func addManual(root *cobra.Command) {
+	for _, page := range docs.Pages() {
+		// Cobra prints the long text of a command that cannot be run.
+		if !hasCommand(root, page.Topic) {
+			root.AddCommand(&cobra.Command{Use: page.Topic, Aliases: page.FormerTopics, Short: page.Title, Long: page.Text})
+		}
+	}
+
+	root.SetHelpCommand(&cobra.Command{
+		Use:               "help [TOPIC | COMMAND]",
+		Short:             "List the commands and the pages of the manual, or print one",
+		ValidArgsFunction: completeHelp,
+		RunE:              func(_ *cobra.Command, args []string) error { return help(root, args) },
+	})
+}
+
+func hasCommand(root *cobra.Command, name string) bool {
+	return slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == name && c.Runnable() })
+}
+
+// help prints the page or the usage that the arguments of `weir help` name. If both have that name, it prints the page.
+func help(root *cobra.Command, args []string) error {
+	out := root.OutOrStdout()
+	if len(args) == 0 {
+		printOverview(out)
+		return nil
+	}
+
+	topic := strings.Join(args, " ")
+	if page, found := findPage(docs.Pages(), topic); found {
+		fmt.Fprint(out, page.Text)
+		if hasCommand(root, topic) {
+			fmt.Fprintf(out, "\n`weir %s --help` prints the usage of the command.\n", topic)
+		}
+		return nil
+	}
+
+	c, rest, err := root.Find(args)
+	// An argument of a command may follow its name, as in `weir help drill restart`.
+	if err != nil || c == root || len(rest) > 0 && !c.Runnable() {
+		return unknownTopic(root, topic)
+	}
+	c.InitDefaultHelpFlag()
+	return c.Help()
+}
+
+// completeHelp offers a shell the words that may follow `weir help`.
+func completeHelp(c *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	parent, _, err := c.Root().Find(args)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+
+	var words []cobra.Completion
+	for _, sub := range parent.Commands() {
+		if !sub.Hidden && strings.HasPrefix(sub.Name(), typed) {
+			words = append(words, cobra.CompletionWithDesc(sub.Name(), sub.Short))
+		}
+	}
+	return words, cobra.ShellCompDirectiveNoFileComp
 }

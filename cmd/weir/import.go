@@ -16,7 +16,6 @@ import (
 
 	"weir/cmd/internal/connect"
 	"weir/cmd/internal/importer"
-	"weir/docs"
 )
 
 // importFlags are the flags of weir import.
@@ -28,23 +27,31 @@ type importFlags struct {
 	idle                       time.Duration
 }
 
-// importCommand copies the streams of a running server into another one. Its help is the page of the manual that has its name.
+const importHelp = `Copies streams with their consumers, and MQTT sessions, from a running Weir or nats-server to another server, and then compares
+both sides. The data of the source is only read. Stop the clients first, or use --follow to copy while they keep working.
+
+Each connection flag, such as --user or --tlsca, applies to both servers. With --from- or --to- in front, as in --to-tlsca, it applies
+to one of them, and with --system- to the connection of --system.
+
+The exit code is 0 if all messages and consumers have arrived. "weir help import" explains the output, and what can differ.`
+
+const importExamples = `  weir import --from nats://USER:PASSWORD@OLD:4222 --to nats://USER:PASSWORD@NEW:4222
+  weir import --follow --from-context old --to-context new`
+
+// importCommand copies the streams of a running server into another one.
 func importCommand() *cobra.Command {
 	var o importFlags
 	c := &cobra.Command{
-		Use:   "import --from URL",
-		Short: "Copy the streams of a running server, Weir or nats-server, into another one",
-		Args:  cobra.NoArgs,
+		Use:     "import --from URL",
+		Short:   "Copy the streams of a running server, Weir or nats-server, into another one",
+		Long:    importHelp,
+		Example: importExamples,
+		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			return o.run(ctx)
 		},
-	}
-	for _, page := range docs.Pages() {
-		if page.Topic == c.Name() {
-			c.Long = page.Text
-		}
 	}
 
 	f := c.Flags()

@@ -20,11 +20,11 @@ func inspectCommand() *cobra.Command {
 	var group string
 	c := &cobra.Command{
 		Use:   "inspect DIR",
-		Short: "Print log, store and checkpoints of a stopped server",
-		Long: "Prints what a stopped server has stored in DIR (its store directory, or the jetstream directory in it): the\n" +
-			"segments of the log, and for each group its Raft state, log, checkpoint and message blocks, and the state that\n" +
-			"a start would rebuild from them. Every message is read and checked; damage is marked DAMAGE. Nothing is changed.\n" +
-			"The exit code is 1 if there is damage, or if the directory cannot be read.\n" +
+		Short: "Print and check what a stopped server has on its disk",
+		Long: "Prints what a stopped server has stored in DIR, which is its store directory or the jetstream directory in it. The output shows\n" +
+			"the segments of the log. For each Raft group it shows the Raft state, log, checkpoint and message blocks, and the state that a\n" +
+			"start would rebuild from them. Every message is read and checked, and corrupt data is marked DAMAGE. Nothing is changed.\n" +
+			"The exit code is 1 if data is corrupt, or if the directory cannot be read.\n" +
 			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {

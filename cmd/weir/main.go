@@ -1,8 +1,7 @@
 // Command weir is a JetStream server whose acknowledgements can be trusted, and the tools around it.
 //
-// `weir serve`, or weir with nothing but flags, runs the server; `weir cluster` runs several on this machine. `weir sim`,
-// `weir torture`, `weir bench` and `weir inspect` simulate it, break it, measure it, and print what it has stored; `weir import`
-// copies the streams of another server.
+// `weir serve`, or weir with nothing but flags, runs the server. commandGroups lists the other commands, and `weir help` prints the pages of
+// package docs.
 package main
 
 import (
@@ -16,6 +15,7 @@ import (
 
 	"weir/cmd/internal/serve"
 	"weir/node/config"
+	"weir/node/embedded/flags"
 	"weir/node/embedded/release"
 )
 
@@ -31,8 +31,14 @@ func main() { os.Exit(run(os.Args[1:])) }
 
 func run(args []string) int {
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
+		// Whoever asks weir itself for help may not know that it has commands.
+		if f, err := flags.Parse(args); err == nil && f.Help {
+			printUsage(os.Stdout)
+			return 0
+		}
 		return serve.Run(args)
 	}
+
 	root := rootCommand()
 	root.SetArgs(args)
 	err := root.Execute()
@@ -47,20 +53,39 @@ func run(args []string) int {
 	return 0
 }
 
+// commandGroup is a heading of the help, with the commands below it.
+type commandGroup struct {
+	title    string
+	commands []*cobra.Command
+}
+
+// commandGroups returns all commands, in the order of the help.
+func commandGroups() []commandGroup {
+	return []commandGroup{
+		{title: "Run servers", commands: append([]*cobra.Command{serveCommand(), versionCommand()}, localClusterCommands()...)},
+		{title: "Test and measure", commands: append([]*cobra.Command{simCommand(), checkCommand()}, testbedCommands()...)},
+		{title: "Operate", commands: []*cobra.Command{
+			healthCommand(), canStopCommand(), placementCommand(), drainCommand(), rebalanceCommand(), mqttCommand(),
+		}},
+		{title: "Copy and recover data", commands: []*cobra.Command{
+			backupCommand(), restoreCommand(), importCommand(), inspectCommand(), salvageCommand(),
+		}},
+	}
+}
+
 func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "weir",
 		Short:         "A JetStream server whose acknowledgements can be trusted",
-		Long:          "Weir is a JetStream server: NATS clients and the nats command line talk to it.\nWithout a command, weir takes the flags of serve.",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(serveCommand(), simCommand(), importCommand(), inspectCommand(), checkCommand(), canStopCommand(), healthCommand(), versionCommand())
-	root.AddCommand(drainCommand(), rebalanceCommand(), placementCommand())
-	root.AddCommand(restoreCommand(), salvageCommand())
-	root.AddCommand(tools()...)
-	root.AddCommand(helpTopics()...)
+	for _, group := range commandGroups() {
+		root.AddCommand(group.commands...)
+	}
+	addManual(root)
+	explainMistakes(root)
 	return root
 }
 

@@ -31,22 +31,32 @@ type mqttClient struct {
 	out io.Writer
 }
 
-// addMQTTCommands puts the commands for MQTT sessions below the page of the manual that has their name.
-func addMQTTCommands(page *cobra.Command) {
-	page.Short = "List, remove and restore MQTT sessions and retained messages; the manual of MQTT"
-	page.Args = cobra.NoArgs
-	page.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
+const mqttHelp = `Lists and removes the MQTT sessions and retained messages of one account, and restores them from a backup. The commands connect to
+a running server as a NATS client of that account.
+
+"weir help mqtt" explains how Weir serves MQTT clients.`
+
+func mqttCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "mqtt",
+		Short: "List, remove and restore MQTT sessions and retained messages",
+		Long:  mqttHelp,
+		Args:  cobra.NoArgs,
+		// Like every other topic of the manual, `weir mqtt` alone prints its page.
+		RunE: func(c *cobra.Command, _ []string) error { return help(c.Root(), []string{c.Name()}) },
+	}
 
 	var m mqttClient
 	restore := m.command("restore DIRECTORY", "Restore sessions and retained messages from a backup, also while devices connect", cobra.ExactArgs(1), m.restore)
 	restore.Flags().BoolVar(&m.replace, "replace", false, "delete the account's present sessions and retained messages")
-	page.AddCommand(
+	c.AddCommand(
 		restore,
 		m.command("sessions [CLIENT_ID]", "List the sessions of an account, the largest queue first", cobra.MaximumNArgs(1), m.sessions),
 		m.command("end CLIENT_ID", "End a session, with its connection and its queue", cobra.ExactArgs(1), m.end),
 		m.command("retained [FILTER]", "List retained messages", cobra.MaximumNArgs(1), m.retained),
 		m.command("remove FILTER", "Remove the retained messages that match a topic filter", cobra.ExactArgs(1), m.remove),
 	)
+	return c
 }
 
 func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, arg string) error) *cobra.Command {
@@ -63,7 +73,7 @@ func (m *mqttClient) command(use, short string, args cobra.PositionalArgs, run f
 
 	f := c.Flags()
 	m.server.AddFlags(f, "the account")
-	f.DurationVar(&m.timeout, "timeout", 30*time.Second, "time for one response")
+	f.DurationVar(&m.timeout, "timeout", 30*time.Second, "how long to wait for each response")
 	f.BoolVar(&m.asJSON, "json", false, "print JSON")
 	return c
 }
@@ -80,7 +90,7 @@ func (m *mqttClient) call(ctx context.Context, words string, request, response a
 	defer cancel()
 	reply, err := m.nc.RequestWithContext(ctx, to, jsapi.AppendJSON(nil, request))
 	if err != nil {
-		return fmt.Errorf("request %s: %w; it needs JetStream, Weir 0.3.0 or later on all servers, and a user who may publish there",
+		return fmt.Errorf("request %s: %w; the account needs JetStream on a Weir server, and the user must be allowed to publish to that subject",
 			to, cmp.Or(m.nc.LastError(), err))
 	}
 

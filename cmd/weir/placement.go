@@ -43,7 +43,7 @@ func (p *placementClient) addFlags(c *cobra.Command) {
 func (p *placementClient) addMoveFlags(c *cobra.Command, until string) {
 	p.addFlags(c)
 	c.Flags().IntVar(&p.throttle.MaxMoves, "max-moves", 0,
-		fmt.Sprintf("from now on, move this many replicas at a time (at first %d)", meta.MovesDefault))
+		fmt.Sprintf("from now on, move this many replicas at a time (a new cluster moves %d)", meta.MovesDefault))
 	c.Flags().DurationVar(&p.wait, "wait", 0, "wait this long until "+until+", and exit with 1 if it is not")
 }
 
@@ -53,8 +53,9 @@ func drainCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "drain SERVER",
 		Short: "Move all replicas off a server and keep new ones away",
-		Long: "The server gets no new replicas, and those that it has move to other servers, a few at a time. This holds across\n" +
-			"restarts until --undo, which also ends an evacuation.",
+		Long: "The server gets no new replicas, and its replicas move to other servers, a few at a time. It stays drained across restarts until\n" +
+			"you run the command with --undo, which also ends an evacuation. The command needs a user of the system account.\n" +
+			"See \"weir help maintenance\".",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			server := jsapi.ServerRequest{Server: args[0]}
@@ -86,9 +87,9 @@ func rebalanceCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rebalance",
 		Short: "Even out the number of replicas on the servers of a cluster",
-		Long: "Moves replicas from the servers with the most to those with the fewest, a few at a time, as far as the placement of\n" +
-			"their streams allows. The cluster does the work, so this command may be interrupted, and given again to wait or to\n" +
-			"change --max-moves.",
+		Long: "Moves replicas from the servers that have the most to the servers that have the fewest, a few at a time, as far as the placement\n" +
+			"rules of the streams allow. The cluster does the work, so you may interrupt this command, and run it again to wait or to change\n" +
+			"--max-moves. The command needs a user of the system account. See \"weir help maintenance\".",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if cancel {
@@ -98,7 +99,7 @@ func rebalanceCommand() *cobra.Command {
 		},
 	}
 	p.addMoveFlags(c, "the rebalance is finished")
-	c.Flags().BoolVar(&cancel, "cancel", false, "end the rebalance, and take back its moves in progress")
+	c.Flags().BoolVar(&cancel, "cancel", false, "end the rebalance, and undo the moves that are in progress")
 	c.MarkFlagsMutuallyExclusive("cancel", "wait")
 	c.MarkFlagsMutuallyExclusive("cancel", "max-moves")
 	return c
@@ -180,8 +181,13 @@ func (p *placementClient) await(ctx context.Context, nc *connect.Conn, report *j
 func askPlacement(ctx context.Context, nc *connect.Conn, subject string, request any) (*jsapi.PlacementReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, placementTimeout)
 	defer cancel()
-	const needs = "this needs a user of the system account, and a cluster of Weir 0.2 or later"
+	const needs = "this command needs a Weir cluster and a user of its system account, as in --server nats://USER:PASSWORD@HOST:4222"
 	m, err := nc.RequestWithContext(ctx, nc.API(subject), jsapi.AppendJSON(nil, request))
+	if errors.Is(err, context.DeadlineExceeded) {
+		// The request of any other user is dropped in silence, so the two causes look alike.
+		return nil, fmt.Errorf("no answer to %s within %v: %s. If you have given such a user, check that a majority of the servers is running",
+			subject, placementTimeout, needs)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; %s", subject, err, needs)
 	}

@@ -16,7 +16,7 @@ import (
 func restoreCommand() *cobra.Command {
 	var server connect.Settings
 	var r backup.Restore
-	const short = "Restore streams from a point of a backup, without overwriting any"
+	const short = "Restore streams from a backup, without overwriting any"
 	c := pointCommand("restore --from DIR|s3://BUCKET/PREFIX", short, &r.Selection, func(ctx context.Context) error {
 		switch {
 		case r.As != "" && len(r.Streams) != 1:
@@ -37,10 +37,13 @@ func restoreCommand() *cobra.Command {
 		return r.Run(ctx)
 	})
 
+	c.Long = "Creates the streams of a restore point on a running server, with their consumers. It takes the newest restore point unless\n" +
+		"--point or --at names another. An existing stream is never overwritten. \"weir help restore\" has the steps."
+
 	server.AddFlags(c.Flags(), "the account")
 	c.Flags().StringVar(&r.As, "as", "", "restore the stream under this `NAME`")
 	c.Flags().IntVar(&r.Replicas, "replicas", 0, "replicas of the streams (default: as they were)")
 	c.Flags().Var(&r.Settings, "set", "change the configuration of the streams by `NAME=VALUE`, such as max_age=0; may be repeated")
-	c.Flags().BoolVar(&r.Partial, "partial", false, "restore what is intact of a damaged stream, and name the gaps")
+	c.Flags().BoolVar(&r.Partial, "partial", false, "restore what is intact of a corrupt stream, and list the missing sequences")
 	return c
 }

@@ -28,10 +28,10 @@ func salvageCommand() *cobra.Command {
 	var f salvageFlags
 	c := &cobra.Command{
 		Use:   "salvage DIR --to BACKUP",
-		Short: "Write what is intact in a damaged data directory as a backup",
-		Long: "Reads the store directory of a stopped server, or data that a server has set aside, and writes all intact streams, consumers and\n" +
-			"messages as a backup for `weir restore`. It names the lost sequences, and changes nothing in DIR. With streams of several accounts,\n" +
-			"each account gets a backup in BACKUP/ACCOUNT. The exit code is 0 if the backup was written, whatever the damage.\n" +
+		Short: "Save what is intact in a corrupt data directory as a backup",
+		Long: "Reads the store directory of a stopped server, or data that a server has quarantined, and writes all intact streams, consumers and\n" +
+			"messages as a backup for `weir restore`. It lists the lost sequences, and changes nothing in DIR. If several accounts have streams,\n" +
+			"each account gets a backup in BACKUP/ACCOUNT. The exit code is 0 if the backup was written, even if messages are lost.\n" +
 			"The key of an encrypted directory is read from the environment variable " + datadir.KeyVariable + ". See `weir help corruption`.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -4,7 +4,10 @@ package main
 
 import "github.com/spf13/cobra"
 
-// tools are the commands that start servers and send them signals.
-func tools() []*cobra.Command {
-	return []*cobra.Command{clusterCommand(), tortureCommand(), drillCommand(), benchCommand()}
+// The commands of this file start servers and send them signals.
+
+func localClusterCommands() []*cobra.Command { return []*cobra.Command{clusterCommand()} }
+
+func testbedCommands() []*cobra.Command {
+	return []*cobra.Command{tortureCommand(), drillCommand(), benchCommand()}
 }

@@ -2,5 +2,8 @@ package main
 
 import "github.com/spf13/cobra"
 
-// tools are the commands that start servers and send them signals, which Windows does not have.
-func tools() []*cobra.Command { return nil }
+// These commands would start servers and send them signals, which Windows does not have.
+
+func localClusterCommands() []*cobra.Command { return nil }
+
+func testbedCommands() []*cobra.Command { return nil }

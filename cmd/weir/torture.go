@@ -19,20 +19,23 @@ import (
 	"weir/cmd/internal/servertest/torture"
 )
 
-const tortureHelp = "Starts servers as processes, each in a network namespace of its own (or on loopback with proxies between them),\n" +
-	"lets clients of nats.go publish, read, use a bucket, watch it and consume, while servers are killed, paused, cut\n" +
-	"off and asked to step down. Some clients stay with one server whatever happens to it, and go on to read, write and\n" +
-	"acknowledge there: this exposes a deposed leader that still answers while its successor accepts writes.\n" +
-	"Alongside, users and limits change by reload, and hostile clients of another account come and go.\n" +
-	"Then everything heals, the streams are read back from every replica, and the history is judged: linearizable,\n" +
-	"nothing acknowledged lost, no message id stored twice, nothing delivered again after a confirmed acknowledgement.\n" +
-	"The seed draws the schedule of faults; processes, network and disk are real, so equal seeds do not make equal runs.\n" +
-	"Faults stop if a server exits unexpectedly. The exit code is 1 if a check fails; then history.jsonl, the\n" +
-	"logs of the servers and Porcupine's pictures are in the directory.\n\n" +
-	programHelp + "With --hostile there are no faults other than the hostile clients, which try to exhaust the servers. The run compares\n" +
-	"the first account's performance with and without them: it must keep half of its throughput, and its p99 latency\n" +
-	"may grow at most fivefold. The hostile clients run at a lower priority, because a real attacker uses a separate\n" +
-	"machine: the work of making requests is not charged to the servers, but that of answering them is.\n\nFaults:\n  "
+const tortureHelp = `Starts a cluster of real server processes, and injects faults while clients of nats.go publish, read, consume and watch a bucket.
+Servers are killed, paused, partitioned and asked to step down, their data is wiped or corrupted, their users and limits are reloaded, and
+hostile clients of another account connect. Some clients stay with one server whatever happens to it, which exposes a deposed leader that
+still answers. Each server has a network namespace of its own, or else the servers talk through proxies on loopback.
+
+At the end all faults are healed, the streams are read back from every replica, and the history is checked: it is linearizable, nothing
+acknowledged is lost, no message ID is stored twice, and nothing is delivered again after a confirmed ack. Faults stop early if a server
+exits unexpectedly. The exit code is 1 if a check fails. The directory then keeps history.jsonl, the logs and Porcupine's pictures.
+
+The seed determines the schedule of faults. Processes, network and disk are real, so two runs with one seed still differ.
+
+` + programHelp + `With --hostile there are no faults except the hostile clients, which try to exhaust the servers. The run measures an ordinary account with
+and without them. That account must keep half of its throughput, and its p99 latency may grow at most fivefold. The hostile clients run at
+a lower priority, because a real attacker has a machine of its own, and only the work of answering should count against the servers.
+
+"weir help fault-injection" describes each fault:
+  `
 
 // The range and the unit of --link-mbits.
 const (
@@ -41,14 +44,14 @@ const (
 	bytesPerMbit = 125_000.0
 )
 
-// tortureCommand runs a real cluster under faults and judges it.
+// tortureCommand runs a real cluster under faults and checks its history.
 func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
 	binary, hostile := "", false
 	var linkMbits float64
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
-		Short: "Run a real cluster under clients and faults, and judge what the clients saw",
+		Short: "Inject random faults into a real cluster, and check what its clients saw",
 		Long:  tortureHelp + strings.Join(nemesis.Kinds(), " "),
 		Args:  programArgs,
 		RunE: func(c *cobra.Command, program []string) error {
@@ -99,7 +102,7 @@ func tortureCommand() *cobra.Command {
 	f.IntVar(&o.Cluster.Nodes, "nodes", 3, "number of servers")
 	f.DurationVar(&o.Duration, "duration", 10*time.Minute, "how long faults happen")
 	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "seed for faults and client operations (default: from the clock)")
-	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for configurations, data, logs and the history, without those of an earlier run (default: a temporary one, removed when nothing is wrong)")
+	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for data, logs and the history, which no earlier run may have used (default: a temporary one, removed if the run passes)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
@@ -107,7 +110,7 @@ func tortureCommand() *cobra.Command {
 	f.StringSliceVar(&o.Nemesis.Faults, "faults", nil, "kinds of faults to draw from, separated by commas, or all (default: all but thin-link and hung-disk)")
 	f.DurationVar(&o.Nemesis.Quiet, "quiet", 1500*time.Millisecond, "mean time between faults")
 	f.DurationVar(&o.Nemesis.Hold, "hold", 3*time.Second, "mean time that a fault lasts")
-	f.Float64Var(&linkMbits, "link-mbits", nemesis.DefaultLinkRate/bytesPerMbit, "bandwidth of a route during the fault thin-link, in Mbit/s")
+	f.Float64Var(&linkMbits, "link-mbits", nemesis.DefaultLinkRate/bytesPerMbit, "bandwidth between servers during the fault thin-link, in Mbit/s")
 	return c
 }
 

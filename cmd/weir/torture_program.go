@@ -12,8 +12,8 @@ import (
 	"weir/cmd/internal/servertest/torture"
 )
 
-const programHelp = `With a PROGRAM, that is the only client. It finds the servers in NATS_URL, and faults aim at the streams that it creates. After
---duration everything heals. The run ends when the program does, and with its exit code. See weir help testing-applications.
+const programHelp = `With a PROGRAM, your program is the only client. It finds the servers in NATS_URL, and the faults aim at the streams that it creates.
+After --duration all faults are healed. The run ends when the program does, and with its exit code. See "weir help testing-applications".
 
 `
 

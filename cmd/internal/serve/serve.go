@@ -28,7 +28,8 @@ func Run(args []string) int {
 	var wrong flags.UsageError
 	switch {
 	case errors.As(err, &wrong):
-		fmt.Fprintf(os.Stderr, "weir: %v\n%s", wrong, Usage)
+		// The whole usage would push the error off the screen.
+		fmt.Fprintf(os.Stderr, "weir: %v\n`weir --help` lists the flags and the commands.\n", wrong)
 		return 2
 	case err != nil:
 		return exitCode(err)
@@ -42,6 +43,8 @@ func Run(args []string) int {
 		return exitCode(sendSignal(f.Signal))
 	case f.TestReload != "":
 		return testReload(f, args)
+	case f.Check && f.File == "":
+		return exitCode(rehearse(f, args))
 	case f.Check:
 		return exitCode(check(f.File, args))
 	}
@@ -68,19 +71,45 @@ func exitCode(err error) int {
 	return 1
 }
 
+var errNoFile = errors.New("must specify [-c, --config] option to check configuration file syntax")
+
 // check is the -t flag: it says whether a configuration could be served, and prints its notices.
 func check(file string, args []string) error {
 	if file == "" {
-		return errors.New("must specify [-c, --config] option to check configuration file syntax")
+		return errNoFile
 	}
-	digest, notices, err := embedded.Check(embedded.Options{Flags: args})
-	for _, notice := range notices {
-		fmt.Fprintf(os.Stderr, "weir: %s\n", notice)
-	}
+	digest, err := checkAndNotify(args)
 	if err == nil {
 		fmt.Fprintf(os.Stderr, "weir: configuration file %s is valid (%s)\n", file, digest)
 	}
 	return err
+}
+
+// rehearse is -t without a configuration file: it tries the adoption of a nats-server that was started with flags alone.
+func rehearse(f *flags.Flags, args []string) error {
+	var given config.Config
+	f.Apply(&given)
+	// Otherwise -c with an unset shell variable would pass as a valid configuration.
+	if !given.JetStream.Adopt && !given.JetStream.AdoptDamaged {
+		return errNoFile
+	}
+
+	// Without JetStream nothing would be read, and the silence would look like success.
+	if !given.JetStream.Enabled {
+		fmt.Fprintln(os.Stderr, "weir: rehearsing with -js, which the real start needs too")
+		args = append(slices.Clone(args), "-js")
+	}
+	_, err := checkAndNotify(args)
+	return err
+}
+
+// checkAndNotify checks the configuration that a command line describes, and prints its notices.
+func checkAndNotify(args []string) (digest string, err error) {
+	digest, notices, err := embedded.Check(embedded.Options{Flags: args})
+	for _, notice := range notices {
+		fmt.Fprintf(os.Stderr, "weir: %s\n", notice)
+	}
+	return digest, err
 }
 
 // exitRestartRequired is the exit code of --test_reload for a valid configuration that only a restart can apply.

@@ -5,7 +5,10 @@ const Usage = `
 Usage: weir [serve] [options]
        weir COMMAND [options]   (weir help lists the commands and the manual)
 
-Server options:
+` + Options
+
+// Options is the part of Usage that describes the flags.
+const Options = `Server options:
     -a, --addr, --net <host>         Bind to host address (default: 0.0.0.0)
     -p, --port <port>                Use port for clients, -1 for any free one (default: 4222)
     -n, --name
@@ -14,13 +17,13 @@ Server options:
     -m, --http_port <port>           Use port for http monitoring (default: off)
     -ms,--https_port <port>          Use port for https monitoring, with the certificate for clients
     -c, --config <file>              Configuration file
-    -t                               Test configuration and exit
+    -t                               Test the configuration and exit; with --adopt, also rehearse the conversion
         --test_reload <file>         With -t, test whether a reload could change to this file (exit code 3 if not)
     -sl,--signal <signal>=<pid>      Send signal to a weir process (ldm, stop, quit, term, reopen, reload)
                                      <pid> is a process id (e.g. 1) or the path of a PID file
         --client_advertise <string>  Client URL to advertise
         --ports_file_dir <dir>       Create a ports file in the directory (<executable>_<pid>.ports)
-        --hold_version <n>           Keep cluster and data at this version, so that the previous release can return
+        --hold_version <n>           Pin the server to this cluster version, so that an upgrade can be rolled back
 
 Logging options:
     -l, --log <file>                 File to redirect log output (default: standard error)
@@ -39,8 +42,8 @@ Logging options:
 JetStream options:
     -js, --jetstream                 Enable JetStream
     -sd, --store_dir <dir>           Set the storage directory; data is kept in <dir>/jetstream
-        --adopt                      Convert the streams that a stopped nats-server has there; its files stay
-        --adopt_damaged              The same, leaving out what cannot be read of them
+        --adopt                      Convert the streams of a stopped nats-server in that directory; its files are kept
+        --adopt_damaged              Like --adopt, but leave out the parts of those streams that cannot be read
 
 Authorization options (visible in the list of processes; a configuration file is not):
         --user <user>                User required for connections
@@ -59,7 +62,7 @@ Cluster options:
         --cluster_listen <url>       Where other servers connect: nats://[user:password@]host:port (default: off)
         --routes <urls>              Servers to connect to, separated by commas; the rest are discovered
         --cluster_name <name>        Name of the cluster
-        --cluster_advertise <addr>   Address to tell other servers instead of the one that it listens on
+        --cluster_advertise <addr>   Address to advertise to other servers (default: the one that it listens on)
         --no_advertise               Do not tell other servers where clients connect
         --connect_retries <n>        Connection attempts for discovered servers (default: unlimited)
 

@@ -1,0 +1,125 @@
+//go:build unix
+
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"weir/docs"
+)
+
+// answer runs a command that needs no server in this process, and returns what it prints through cobra, or its error.
+func answer(line string) (string, error) {
+	var out bytes.Buffer
+	root := rootCommand()
+	root.SetOut(&out)
+	root.SetArgs(strings.Fields(line))
+	err := root.Execute()
+	return out.String(), err
+}
+
+func TestEveryReleasedTopicLeadsToItsPage(t *testing.T) {
+	const released = `accounts backup checking clusters configuration console damage differences embedding examples explorer glossary guarantees
+		guest import install kubernetes leafnodes limits metrics migrating monitoring mqtt options performance problems running searching security
+		simulation sizing streams testing tracing troubleshooting upgrading volumes`
+	renamed := map[string]string{
+		"checking": "linearizability", "testing": "testing-applications", "guest": "power-failure-tests", "searching": "fuzzing",
+		"damage": "corruption", "volumes": "volume-snapshots",
+	}
+
+	for topic := range strings.FieldsSeq(released) {
+		page := string(must(os.ReadFile("../../docs/" + cmp.Or(renamed[topic], topic) + ".md"))(t))
+		lines := []string{"help " + topic, topic}
+		// Alone, these two are commands that lack their arguments.
+		if topic == "backup" || topic == "import" {
+			lines = lines[:1]
+		}
+
+		for _, line := range lines {
+			if out, err := answer(line); err != nil || !strings.HasPrefix(out, strings.TrimSpace(page)) {
+				t.Errorf("weir %s: error %v, output %.60q, want the page %.60q", line, err, out, page)
+			}
+		}
+	}
+}
+
+func TestHelpPrintsThePageAndTheFlagPrintsTheUsage(t *testing.T) {
+	shared := 0
+	for _, page := range docs.Pages() {
+		if out, err := answer("help " + page.Topic); err != nil || !strings.HasPrefix(out, page.Text) {
+			t.Errorf("weir help %s: error %v, output %.60q", page.Topic, err, out)
+		}
+		if !hasCommand(rootCommand(), page.Topic) {
+			continue
+		}
+
+		shared++
+		out, err := answer(page.Topic + " --help")
+		if err != nil || !strings.Contains(out, "Usage:\n  weir "+page.Topic) || strings.Contains(out, "# "+page.Title) {
+			t.Errorf("weir %s --help: error %v, output:\n%s", page.Topic, err, out)
+		}
+	}
+	if shared == 0 {
+		t.Error("no page has the name of a command")
+	}
+}
+
+func TestHelpListsThePagesInTheOrderOfTheManual(t *testing.T) {
+	_, rest, _ := strings.Cut(must(answer("help"))(t), "\nManual: ")
+	for _, section := range docs.Contents() {
+		for _, topic := range section.Topics {
+			_, after, found := strings.Cut(rest, "\n    "+topic+" ")
+			if !found {
+				t.Errorf("%s is missing, or stands too early", topic)
+				continue
+			}
+			rest = after
+		}
+	}
+}
+
+func TestBothFormsOfHelpListEveryCommand(t *testing.T) {
+	for _, form := range []string{"--help", "help"} {
+		out, code := command(t, form)
+		for _, c := range rootCommand().Commands() {
+			if c.Runnable() && !strings.Contains(out, "\n    "+c.Name()+" ") || code != 0 {
+				t.Fatalf("weir %s: exit code %d, want 0 and the command %s:\n%s", form, code, c.Name(), out)
+			}
+		}
+	}
+}
+
+func TestHelpCompletesPagesAndCommands(t *testing.T) {
+	for line, want := range map[string]string{"help linear": "linearizability", "help can": "can-stop", "help backup ver": "verify"} {
+		if out := must(answer("__completeNoDesc " + line))(t); !slices.Contains(strings.Fields(out), want) {
+			t.Errorf("%s: got %q, want %s", line, out, want)
+		}
+	}
+}
+
+func TestMistakesAreErrorsThatSayWhatToType(t *testing.T) {
+	for _, c := range []struct{ line, want string }{
+		{line: "backup", want: "--to must name a directory"},
+		{line: "backup lsit", want: "did you mean `weir backup list`?"},
+		{line: "mqtt sesions", want: "did you mean `weir mqtt sessions`?"},
+		{line: "drain", want: "an argument is missing; usage: weir drain SERVER"},
+		{line: "drain n1 n2", want: "usage: weir drain SERVER"},
+		{line: "cluster --node 3", want: "unknown flag: --node; did you mean --nodes?"},
+		{line: "cluster -nodes=3", want: "did you mean --nodes?"},
+		{line: "backup list --form x", want: "did you mean --from?"},
+		{line: "check --frobnicate", want: "`weir check --help` lists the flags"},
+		{line: "help frobnicate", want: "`weir help` lists them"},
+		{line: "help streams frobnicate", want: "`weir help` lists them"},
+		{line: "help linearisability", want: "did you mean `weir help linearizability`?"},
+		{line: "help rapid", want: "did you mean `weir help property-tests`?"},
+	} {
+		if _, err := answer(c.line); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("weir %s: got %v, want %q", c.line, err, c.want)
+		}
+	}
+}
