@@ -44,8 +44,11 @@ func (r *Report) String() string {
 }
 
 func (r *Report) summary() string {
-	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer, under %d faults.",
-		r.OK, r.Refused, r.Unknown, len(r.Faults))}
+	faults := fmt.Sprintf("%d faults", len(r.Faults))
+	if len(r.Faults) == 1 {
+		faults = "1 fault"
+	}
+	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer, under %s.", r.OK, r.Refused, r.Unknown, faults)}
 	lines = append(lines, r.Notes...)
 	var classes []string
 	for _, group := range r.Violations {
