@@ -35,6 +35,15 @@ var kindNames = [kinds]string{
 // String returns the name in words.
 func (k Kind) String() string { return kindNames[k] }
 
+// constant returns the name of the kind in Go.
+func (k Kind) constant() string {
+	name := ""
+	for word := range strings.FieldsSeq(k.String()) {
+		name += strings.ToUpper(word[:1]) + word[1:]
+	}
+	return name
+}
+
 // Fault is a temporary failure.
 type Fault struct {
 	// Kind is the kind of fault.
@@ -67,6 +76,38 @@ func (f Fault) String() string {
 	return text
 }
 
+// GoString returns the fault as a Go expression with named kinds and units of time. It is what the verb %#v prints.
+func (f Fault) GoString() string { return "weirtest.Fault" + f.literal() }
+
+// literal returns the fault as the braces of a composite literal, without the optional fields that are zero.
+func (f Fault) literal() string {
+	fields := []string{"Kind: weirtest." + f.Kind.constant()}
+	if len(f.Servers) > 0 {
+		fields = append(fields, fmt.Sprintf("Servers: %#v", f.Servers))
+	}
+	fields = append(fields, "At: "+durationExpression(f.At), "For: "+durationExpression(f.For))
+	if f.By != 0 {
+		fields = append(fields, "By: "+durationExpression(f.By))
+	}
+	if f.BitsPerSecond != 0 {
+		fields = append(fields, fmt.Sprintf("BitsPerSecond: %d", f.BitsPerSecond))
+	}
+	return "{" + strings.Join(fields, ", ") + "}"
+}
+
+// durationExpression returns a duration as a Go expression in the largest unit that divides it.
+func durationExpression(d time.Duration) string {
+	switch {
+	case d == 0:
+		return "0"
+	case d%time.Second == 0:
+		return fmt.Sprintf("%d * time.Second", d/time.Second)
+	case d%time.Millisecond == 0:
+		return fmt.Sprintf("%d * time.Millisecond", d/time.Millisecond)
+	}
+	return fmt.Sprintf("%d * time.Nanosecond", d)
+}
+
 // Schedule is a number of faults, in any order. They may overlap.
 type Schedule []Fault
 
@@ -77,6 +118,20 @@ func (s Schedule) String() string {
 		fmt.Fprintf(&text, "at %v for %v: %v\n", f.At, f.For, f)
 	}
 	return text.String()
+}
+
+// GoString returns the schedule as a Go expression with a line for each fault. Package rapid prints a counterexample in this form, so it can
+// be pasted into a call of Play.
+func (s Schedule) GoString() string {
+	if len(s) == 0 {
+		return "weirtest.Schedule{}"
+	}
+
+	var text strings.Builder
+	for _, f := range s {
+		fmt.Fprintf(&text, "\t%s, // %v\n", f.literal(), f)
+	}
+	return "weirtest.Schedule{\n" + text.String() + "}"
 }
 
 // hits reports whether the fault is about a server.

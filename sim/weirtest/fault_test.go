@@ -1,0 +1,30 @@
+package weirtest_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"weir/sim/weirtest"
+)
+
+func TestSchedulePrintsAsItIsWritten(t *testing.T) {
+	schedule := weirtest.Schedule{
+		{Kind: weirtest.PartitionOneWay, Servers: []int{0, 2}, At: 0, For: 2 * time.Second},
+		{Kind: weirtest.SlowDisk, At: 1500 * time.Millisecond, For: 0, By: 7 * time.Nanosecond},
+		{Kind: weirtest.ThinLink, Servers: []int{1}, At: 0, For: 0, BitsPerSecond: 9600},
+	}
+	const want = `weirtest.Schedule{
+	{Kind: weirtest.PartitionOneWay, Servers: []int{0, 2}, At: 0, For: 2 * time.Second}, // partition one way of server-0, server-2
+	{Kind: weirtest.SlowDisk, At: 1500 * time.Millisecond, For: 0, By: 7 * time.Nanosecond}, // slow disk by 7ns of all servers
+	{Kind: weirtest.ThinLink, Servers: []int{1}, At: 0, For: 0, BitsPerSecond: 9600}, // thin link at 9600 bit/s of server-1
+}`
+	if got := fmt.Sprintf("%#v", schedule); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+
+	const alone = "weirtest.Fault{Kind: weirtest.PowerOff, At: 0, For: 0} weirtest.Schedule{}"
+	if got := fmt.Sprintf("%#v %#v", weirtest.Fault{}, weirtest.Schedule(nil)); got != alone {
+		t.Errorf("got %s, want %s", got, alone)
+	}
+}
