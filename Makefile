@@ -12,6 +12,8 @@
 #   make check                                           vet, staticcheck and the architecture test alone
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make sim [NODES=3] [SEEDS=20] [FROM=0]               simulate clusters under seeded faults, and summarize what was checked
+#   make properties [CHECKS=100] [SEED=1] [PACKAGES=]    run the main rapid properties; PACKAGES=./... runs all of them
+#   make power-cut [ARGS="--duration 1m"]                cut the power of nats-server and of Weir under load, and compare what they lose
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make torture [DURATION=10m] [NODES=3] [ARGS="--seed 1"]  inject faults into a real cluster and check the history
 #   make upgrade [PREVIOUS=5822635d]                     build the previous release from git, upgrade its servers under load, and go back
@@ -54,6 +56,7 @@ VERSION := $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' node/embedded/relea
 # Tools that go.mod does without. Each may be the path of one that is installed.
 NFPM ?= bin/tools/nfpm
 NATS ?= bin/tools/nats
+NATS_SERVER ?= bin/tools/nats-server
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
@@ -162,6 +165,16 @@ race:
 # Unless SEEDS is given, this takes fewer seeds than the other targets, so that a first try ends within a minute.
 sim: build
 	bin/weir sim --nodes $(NODES) --seeds $(if $(filter file,$(origin SEEDS)),20,$(SEEDS)) --from $(FROM) $(ARGS)
+
+.PHONY: properties power-cut
+properties:
+	@CHECKS=$(CHECKS) SEED=$(SEED) .ci/properties $(PACKAGES)
+
+power-cut: build $(NATS_SERVER)
+	@cmd/internal/servertest/power-cut bin/weir $(NATS_SERVER) $(ARGS)
+
+bin/tools/nats-server: go.mod
+	$(GO) build -o $@ github.com/nats-io/nats-server/v2
 
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)
