@@ -16,7 +16,7 @@ func Contents() []Section {
 			"simulation", "scenarios", "fuzzing", "explorer", "property-tests", "linearizability", "fault-injection", "testing-applications",
 			"power-failure-tests",
 		}},
-		{Name: "Use", Topics: []string{"streams", "consumers", "mirrors", "mqtt", "embedding"}},
+		{Name: "Use", Topics: []string{"streams", "consumers", "mirrors", "failover", "mqtt", "embedding"}},
 		{Name: "Deploy", Topics: []string{
 			"install", "running", "production", "clusters", "kubernetes", "configuration", "accounts", "security", "leafnodes", "sizing",
 			"migrating", "import",
@@ -24,7 +24,7 @@ func Contents() []Section {
 		{Name: "Operate", Topics: []string{"monitoring", "console", "tracing", "backup", "upgrading", "maintenance", "troubleshooting"}},
 		{Name: "Recover", Topics: []string{"replace-server", "lost-majority", "corruption", "volume-snapshots", "restore"}},
 		{Name: "Reference", Topics: []string{
-			"options", "examples", "differences", "limits", "metrics", "problems", "performance", "glossary", "rare-cases",
+			"options", "examples", "differences", "mqtt-reference", "limits", "metrics", "problems", "performance", "glossary", "rare-cases",
 		}},
 	}
 }
