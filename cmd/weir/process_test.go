@@ -225,7 +225,7 @@ func TestExitCodesAndTexts(t *testing.T) {
 		{"cluster --nodes 0", 1, "between 1 and 9 servers"},
 		{"check", 2, "--server is missing"},
 		{"frobnicate", 1, "unknown command"},
-		{"sim --nodes 10", 2, "--nodes 10"},
+		{"sim --nodes 10", 2, "--nodes must be between 1 and 9, not 10"},
 		{"bench --replicas 2", 1, "it is 1 or 3"},
 	} {
 		out, code := command(t, strings.Fields(c.args)...)
