@@ -32,8 +32,8 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 		return
 	}
 	faults, ops := shrink.Size(small)
-	fmt.Fprintf(stdout, "seed %d shrunk in %d runs to %s and %s: weir sim --replay %s.json\n",
-		out.seed, runs, counted(ops, "operation"), counted(faults, "fault"), base)
+	fmt.Fprintf(stdout, "seed %d shrunk in %s to %s and %s: weir sim --replay %s.json\n",
+		out.seed, counted(runs, "run"), counted(ops, "operation"), counted(faults, "fault"), base)
 	fmt.Fprintf(stdout, "to see this run in a browser, open %s.html\n", base)
 }
 

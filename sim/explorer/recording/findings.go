@@ -48,7 +48,7 @@ var meanings = map[string]string{
 	"consumer-redelivered":        "A message was delivered again after its acknowledgement had been confirmed.",
 	"core-lost":                   "A core message did not reach a subscriber that should have received it.",
 	"count-refused":               "A counter includes an addition that was refused.",
-	"digest":                      "The same entries have led to two different states.",
+	"digest":                      "One index of the log has had two different states, so entries were lost, replaced or applied differently.",
 	"digest-of-twin":              "A stream restored from its checkpoint differs from the original.",
 	"dropped-unasked":             "A server deleted a replica without a current catalog telling it to.",
 	"end-forgotten":               "A server deleted a replica before the decision was durable; a restart would create it again without its votes.",

@@ -8,6 +8,7 @@ function show(raw) {
   current.page?.stop();
   current.page = new Page(raw, current.page?.view);
   $("kinds").replaceChildren(...kindButtons(current.page));
+  current.page.resize(); // the buttons may have taken a second line from the diagram
   showTab(current.page, tab);
 }
 

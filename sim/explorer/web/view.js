@@ -26,7 +26,7 @@ class View {
     const harmed = new Set(run.harm?.steps.map(s => s.lane)); // these need room for what they were told
     const wanted = run.servers * LANE.server + (clients - harmed.size) * LANE.client + harmed.size * LANE.harmed, wide = Math.min(Math.max((available - y - 10 - LANE.edge) / wanted, run.harm ? 0.8 : 1), 3);
     this.lanes = run.lanes.map((lane, i) => {
-      const server = i < run.servers, height = Math.round((server ? LANE.server : harmed.has(i) ? LANE.harmed : LANE.client) * wide);
+      const server = i < run.servers, height = Math.floor((server ? LANE.server : harmed.has(i) ? LANE.harmed : LANE.client) * wide);
       if (!server && !used.has(i)) return null;
       const placed = { y: y + (server ? 34 : height / 2), top: y, height, server, name: lane.name };
       y += height + (i === run.servers - 1 ? 10 : 0);
