@@ -22,7 +22,7 @@ func (s *Stream) PublishBatch(now int64, drafts []Draft) (uint64, *jsapi.Error) 
 	}
 	var before []Message
 	for _, d := range drafts {
-		header := withoutStatus(d.Header)
+		header := asStored(d.Header)
 		m := Message{Seq: s.Last + 1 + uint64(len(before)), Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 		fields := parseFields(header)
 		if fields["Nats-Expected-Last-Msg-Id"] != "" {

@@ -129,7 +129,7 @@ func (t *fastTalk) ping(place command.Fast) []string {
 // message stores the next message, unless it is a duplicate or refused.
 func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	s, b := t.stream, t.batch
-	header := withoutStatus(d.Header)
+	header := asStored(d.Header)
 	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 	fields := parseFields(header)
 	alone := !b.GapOK && b.Last == 1

@@ -3,6 +3,7 @@ package oracle
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"weir/model/jsapi"
@@ -19,7 +20,7 @@ type PubAck struct {
 
 // Publish stores a message or refuses it. A refusal changes nothing.
 func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *jsapi.Error) {
-	header, subject = withoutStatus(header), s.rename(subject)
+	header, subject = asStored(header), s.rename(subject)
 	fields := parseFields(header)
 	m := Message{Seq: s.Last + 1, Time: now, Subject: subject, Header: header, Payload: payload}
 	if err := s.checkForm(m, fields); err != nil {
@@ -218,6 +219,20 @@ func parseFields(header string) map[string]string {
 		}
 	}
 	return fields
+}
+
+// asStored returns what a stream keeps of a header block: no status, and not the field that a service import adds.
+func asStored(header string) string {
+	header = withoutStatus(header)
+	lines := strings.Split(header, "\r\n")
+	kept := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return strings.HasPrefix(line, "Nats-Request-Info:") })
+	if len(kept) == len(lines) {
+		return header
+	}
+	if header = strings.Join(kept, "\r\n"); header == "NATS/1.0\r\n\r\n" {
+		return ""
+	}
+	return header
 }
 
 // withoutStatus strips the status from the first line. A block that had a status and no fields becomes empty.
