@@ -98,12 +98,17 @@ func (w *worker) start(response.Result) {
 	w.pull()
 }
 
+// conflict is the status of "Leadership Change" and "Server Shutdown".
+const conflict = 409
+
 func (w *worker) pull() {
 	w.unanswered++
 	pull := scenario.Pull{Consumer: stream + "." + w.name, Inbox: "_H." + w.name, Batch: 20, ExpiresNanos: second, Each: w.take}
 	w.client.Pull(pull, func(last *scenario.Answer) {
 		w.unanswered--
-		if last == nil || last.Status == response.NoResponders {
+		// A pull request follows the leadership. Only a paused server may have had to give up on the election.
+		dismissed := last != nil && last.Status == conflict && w.Values["case"] != pauses
+		if last == nil || last.Status == response.NoResponders || dismissed {
 			w.Wrong("pull-unanswered", "a pull request at %s got %s, though nothing has died", w.name, describe(last))
 			w.after(100, 500, w.pull)
 		} else if !w.over() {

@@ -1,8 +1,8 @@
 // Package handovers is the scenario in which a stream changes its leader although no server or route dies: the leader steps down, is
 // paused for up to three seconds, or stops gracefully.
 //
-// Clients must not notice more than a delay. Each publish is stored once and in order, each pull request is answered, and consumers go on
-// within a second of a step-down.
+// Clients must not notice more than a delay. Each publish is stored once and in order, each pull request is answered without an error, and
+// consumers go on within a second of a step-down.
 package handovers
 
 import (
