@@ -28,6 +28,12 @@ func (w *World) ShapeRoutes(shape network.Shape) {
 // BreakRoutes ends the sessions of a server with all others. They begin again unless their lines are silent.
 func (w *World) BreakRoutes(server int) { w.mesh.Reset(server) }
 
+// BreakRoute is BreakRoutes for the session of two servers.
+func (w *World) BreakRoute(a, b int) { w.mesh.End(a, b) }
+
+// HasRoute reports whether two servers have a session that both know of.
+func (w *World) HasRoute(a, b int) bool { return w.mesh.Connected(a, b) }
+
 // HasDeadRoute reports whether a server still relies on a route that has ended, and so on the subscriptions behind it.
 func (w *World) HasDeadRoute() bool { return w.mesh != nil && w.mesh.HasDeadSession() }
 

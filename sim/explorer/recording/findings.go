@@ -31,6 +31,7 @@ func (r *Recorder) named(detail string) string {
 
 // meanings explain the classes of findings to people who read them for the first time.
 var meanings = map[string]string{
+	"ack-crosses-reset":           "An ack from before the reset of a consumer has ended a delivery from after the reset.",
 	"acknowledged-before-durable": "A server reported that entries are on its disk before they were.",
 	"acknowledged-lost":           "A message was acknowledged and is not there any more.",
 	"applied-before-commit":       "A server has acted on an entry that no majority has yet. The next leader may not know it.",
@@ -54,6 +55,7 @@ var meanings = map[string]string{
 	"end-forgotten":               "A server deleted a replica before the decision was durable; a restart would create it again without its votes.",
 	"entry-astray":                "A log entry of a deleted stream reached another stream.",
 	"expectation-broken":          "A conditional publish was accepted although its condition did not hold.",
+	"failover-unanswered":         "A client got no answer after an election, although its own server and a majority stayed up.",
 	"fired-for-the-past":          "A schedule fired, and its next time is already in the past.",
 	"fired-wrong":                 "A schedule published a message that it should not have.",
 	"identity-reused":             "A server with an empty disk uses its old identity. The other servers count on votes and entries that it no longer has.",
@@ -75,6 +77,8 @@ var meanings = map[string]string{
 	"oracle":                      "A second, simpler implementation of streams computes a different state from the same entries.",
 	"pipeline-refused-stored":     "A publish was refused, but its message was stored.",
 	"promoted-unaware":            "A learner became a voter before its log held the entry that added it.",
+	"publish-overtaken":           "A message was stored ahead of an earlier message of the same connection.",
+	"pull-overserved":             "A pull request got more than it had asked for.",
 	"read-unconfirmed":            "A read was answered before a majority had confirmed the leader.",
 	"refuses-to-start":            "The server refuses to start from the data on its disk.",
 	"right-replica-stopped":       "The memory of one server was corrupted, and another server, whose state was correct, gave up its replica.",

@@ -24,6 +24,8 @@ type Client struct {
 	greeting []byte
 	flushing bool
 	dialedAt time.Duration // of the connection
+	// redialed is set once it has had to connect again.
+	redialed bool
 	// ended is set if the story itself has ended the connection.
 	ended bool
 	// expectsError keeps an -ERR from failing the run.
@@ -120,8 +122,11 @@ func (c *Client) Flush() {
 }
 
 // Publish sends a message.
-func (c *Client) Publish(subject string, payload []byte) {
-	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Payload: payload}))
+func (c *Client) Publish(subject string, payload []byte) { c.PublishWithHeader(subject, nil, payload) }
+
+// PublishWithHeader is Publish with a header block, which may be nil.
+func (c *Client) PublishWithHeader(subject string, header, payload []byte) {
+	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Header: header, Payload: payload}))
 }
 
 // PublishRequest sends a message with a reply subject of the caller's choice.
@@ -131,10 +136,24 @@ func (c *Client) PublishRequest(subject, reply string, payload []byte) {
 
 // RequestAsync sends a request, whose answers go to a handler that must not wait.
 func (c *Client) RequestAsync(subject string, payload []byte, each func(*Message)) {
+	c.RequestWithHeader(subject, nil, payload, each)
+}
+
+// RequestWithHeader is RequestAsync with a header block, which may be nil.
+func (c *Client) RequestWithHeader(subject string, header, payload []byte, each func(*Message)) {
 	reply := c.inbox + strconv.Itoa(len(c.requests))
 	c.requests = append(c.requests, each)
-	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Reply: []byte(reply), Payload: payload}))
+	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Reply: []byte(reply), Header: header, Payload: payload}))
 }
+
+// Inbox returns a prefix of subjects that no other client uses. The client's requests take those with one more token.
+func (c *Client) Inbox() string { return c.inbox }
+
+// Interrupted reports whether the first connection has ended at either end. After a crash, a real client may not know that yet.
+func (c *Client) Interrupted() bool { return c.redialed || !c.link.Alive() }
+
+// Close ends the connection.
+func (c *Client) Close() { c.site.Hangup(c.link) }
 
 // Request returns the answer to a request, or nil after the timeout.
 func (c *Client) Request(subject string, payload []byte, timeout time.Duration) *Message {

@@ -104,6 +104,7 @@ func (s *Site) redial() {
 		if server := c.link.Machine(); !c.link.Alive() && !c.ended && s.Responds(server) {
 			s.Hangup(c.link)
 			c.open(c.link.Client, server)
+			c.redialed = true
 		}
 	}
 }

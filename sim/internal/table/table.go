@@ -8,6 +8,7 @@ import (
 	"weir/sim/internal/scenarios/clocksteps"
 	"weir/sim/internal/scenarios/devices"
 	"weir/sim/internal/scenarios/disks"
+	"weir/sim/internal/scenarios/failover"
 	"weir/sim/internal/scenarios/features"
 	"weir/sim/internal/scenarios/graph"
 	"weir/sim/internal/scenarios/handovers"
@@ -89,4 +90,5 @@ var Rows = []*scenario.Row{
 	&causes.Row,
 	&overload.Row,
 	&disks.RotRow,
+	&failover.Row,
 }
