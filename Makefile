@@ -135,6 +135,9 @@ s3:
 bin/tools/node_modules/mqtt:
 	npm install --silent --ignore-scripts --prefix bin/tools mqtt@5.17.0
 
+bin/tools/node_modules/@nats-io/jetstream:
+	npm install --silent --ignore-scripts --save-exact --prefix bin/tools @nats-io/transport-node@3.4.0 @nats-io/jetstream@3.4.0
+
 bin/tools/nfpm:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
@@ -186,8 +189,9 @@ torture: build
 upgrade: build bin/weir-$(PREVIOUS)
 	bin/weir drill upgrade --previous bin/weir-$(PREVIOUS) $(ARGS)
 
-apps: build bin/weir-$(PREVIOUS)
-	bin/weir drill apps --previous bin/weir-$(PREVIOUS) $(if $(filter Linux,$(shell uname)),--sync-delay 10ms) $(ARGS)
+apps: build bin/weir-$(PREVIOUS) $(if $(shell command -v npm),bin/tools/node_modules/@nats-io/jetstream)
+	bin/weir drill apps --previous bin/weir-$(PREVIOUS) --node-modules bin/tools/node_modules \
+		$(if $(filter Linux,$(shell uname)),--sync-delay 10ms) $(ARGS)
 
 move:
 	WEIR_SOAK=1 $(GO) test -count=1 -v -timeout 2h ./cmd/weir -run 'TestImport(Moves|Lets)' -move-from $(or $(FROM),nats-server) -move-mib $(or $(MIB),1024)

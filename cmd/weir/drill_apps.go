@@ -17,10 +17,14 @@ func appsDrillCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "apps",
 		Short: "Compare what ordinary applications notice of outages on several servers",
-		Long: "Runs nats.go applications on their defaults, and MQTT clients, through step-downs, restarts, pauses of 3 s and kills. It prints\n" +
-			"their failed operations and longest stalls on this binary, earlier releases and nats-server side by side.\n\n" +
+		Long: "Runs applications of nats.go and nats.js on their defaults, and MQTT clients, through step-downs, restarts, pauses of 3 s, kills\n" +
+			"and silences. A silence freezes the leader for 6 s and then kills it. The drill prints failed operations, stalls, duplicates\n" +
+			"and late messages on this binary, earlier releases and nats-server side by side, with a table for the clients of the servers\n" +
+			"that survive and one for those of the server that fails. nats.js is left out if Node.js or its packages are missing.\n\n" +
 			"The exit code is 1 if this binary loses or corrupts data, fails a publish at a step-down or a pause, stalls Consume for more\n" +
-			"than a second at a step-down, or does clearly worse than an earlier release.",
+			"than a second at a step-down, or does clearly worse than an earlier release. From cluster version 9 on, it is also 1 if a\n" +
+			"JetStream or MQTT client of a surviving server sees a failed operation, a duplicate, or a stall of more than a second. That\n" +
+			"second begins after the election in a silence, and after the pause in a pause.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
@@ -43,6 +47,7 @@ func appsDrillCommand() *cobra.Command {
 	c.Flags().StringSliceVar(&o.Outages, "outages", drill.AppsOutages, "the outages to run")
 	c.Flags().IntVar(&o.Rounds, "rounds", 6, "how often each outage happens")
 	c.Flags().DurationVar(&o.SyncDelay, "sync-delay", 0, "time added to every fsync of the servers; needs Linux")
+	c.Flags().StringVar(&o.NodeModules, "node-modules", "", "the directory that holds @nats-io/transport-node and @nats-io/jetstream")
 	c.Flags().StringVar(&o.Dir, "dir", "", "a new directory for data and logs (default: a temporary one)")
 	return c
 }

@@ -33,6 +33,7 @@ const (
 	kvPut          = "kv-put"
 	kvPut16        = "kv-put-16"
 	failover       = "failover"
+	nextDelivery   = "failover-delivery"
 	streams        = "streams"
 	streamsCreate  = "streams-create"
 	streamsIdle    = "streams-idle"
@@ -139,7 +140,7 @@ var clusterWorks = []work{
 	{name: ackSync16, about: "confirmed acks, 16 clients of one consumer", drive: driveAckSync16, always: true},
 	{name: consume, about: "pull consumer, each message acked", drive: driveConsume},
 	{name: fetch, about: "fetch by 100, each message acked", drive: driveFetch},
-	{name: failover, about: "time without an acknowledgement after the stream's leader is killed", drive: driveFailover, once: true, slowPeer: true},
+	{name: failover, about: "time from killing the stream's leader to the next PubAck and delivery", drive: driveFailover, once: true, slowPeer: true},
 	{name: streams, about: "many streams with one consumer each: to make them, at rest, and a server that starts with all of them", drive: driveStreams, once: true,
 		slowPeer: true},
 	{name: catchUp, about: "a follower that missed many messages, while publishing goes on", drive: driveCatchUp, once: true},

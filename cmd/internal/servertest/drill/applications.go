@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,29 +21,37 @@ import (
 	"weir/transport/mqttwire"
 )
 
-// applications are the rows of Apps, in the order in which they start. They leave timeouts, retries and reconnects to nats.go.
-var applications = []struct {
+// application is a row of Apps. It leaves timeouts, retries and reconnects to its client library.
+type application struct {
 	name string
 	// start begins work in the background, or fails and can be repeated. Its context has no deadline, which would replace the library's.
 	start func(*instance, context.Context) error
 	// stores says that its operations are publishes, which neither a step-down nor a pause may fail.
 	stores bool
-}{
-	{"publish", (*instance).startPublish, true},
-	{"async publish", (*instance).startAsyncPublish, true},
-	{"KV put", (*instance).startKeyPut, true},
-	{"KV get", (*instance).startKeyGet, false},
-	{"object put", (*instance).startObjectPut, true},
-	{"object get", (*instance).startObjectGet, false},
-	{consumeApp, (*instance).startConsume, false},
-	{"request", (*instance).startRequest, false},
-	{"leaf subscriber", (*instance).startLeafSubscriber, false},
-	{"MQTT subscriber", (*instance).startMQTTSubscriber, false},
-	{"MQTT publish", (*instance).startMQTTPublish, true},
+	// core says that it uses core NATS, which loses the messages that are on their way through a failed server, whoever sent them.
+	core bool
+}
+
+// applications are those that need no other program, in the order in which they start.
+var applications = []application{
+	{name: "publish", start: (*instance).startPublish, stores: true},
+	{name: "async publish", start: (*instance).startAsyncPublish, stores: true},
+	{name: "KV put", start: (*instance).startKeyPut, stores: true},
+	{name: "KV get", start: (*instance).startKeyGet},
+	{name: "object put", start: (*instance).startObjectPut, stores: true},
+	{name: "object get", start: (*instance).startObjectGet},
+	{name: "request", start: (*instance).startRequest, core: true},
+	{name: "leaf subscriber", start: (*instance).startLeafSubscriber, core: true},
+	{name: "MQTT subscriber", start: (*instance).startMQTTSubscriber},
+	{name: "MQTT publish", start: (*instance).startMQTTPublish, stores: true},
+	{name: consumeApp, start: calmWorker(consume)},
+	{name: "busy Consume", start: busyWorker(consume)},
+	{name: "calm Fetch", start: calmWorker(fetch)},
+	{name: "busy Fetch", start: busyWorker(fetch)},
 }
 
 const (
-	consumeApp = "Consume"
+	consumeApp = "calm Consume"
 	// The pauses keep the load light, so that a stall is the outage's and not the machine's.
 	appPause    = 100 * time.Millisecond
 	objectPause = 500 * time.Millisecond
@@ -67,8 +77,19 @@ func (in *instance) startPublish(ctx context.Context) error {
 // startAsyncPublish sends bursts, whether or not the earlier ones have been answered.
 func (in *instance) startAsyncPublish(ctx context.Context) error {
 	burst := slices.Repeat([]record.Message{in.message()}, asyncBurst)
+
+	// Each burst shares this lock until it has all its answers, so whoever gets the lock alone knows that none is outstanding.
+	var outstanding sync.RWMutex
+	in.settle = func(context.Context) error {
+		outstanding.Lock()
+		defer outstanding.Unlock()
+		return nil
+	}
+
 	in.repeat(appPause, func() {
+		outstanding.RLock()
 		in.load.senders.Go(func() {
+			defer outstanding.RUnlock()
 			ctx, cancel := context.WithTimeout(ctx, asyncPatience)
 			defer cancel()
 
@@ -118,12 +139,26 @@ func (o objects) put(ctx context.Context, n uint64) error {
 
 // get reads an object whose put has succeeded. Wrong contents are a violation, not an error, so that no retry hides them.
 func (o objects) get(ctx context.Context, n uint64) error {
-	data, err := o.store.GetBytes(ctx, o.name(n))
-	if errors.Is(err, jetstream.ErrDigestMismatch) || err == nil && record.Value(data) != n {
-		o.owner.load.violated(fmt.Errorf("object %s is corrupt", o.name(n)))
-		return nil
+	begin := time.Now()
+	object, err := o.store.Get(ctx, o.name(n))
+	if err != nil {
+		return fmt.Errorf("open: %w", err)
 	}
-	return err
+	defer object.Close()
+	data, err := io.ReadAll(object)
+
+	// If a chunk arrives just after its timeout, nats.go ends the object there, and may report a wrong digest in place of the timeout.
+	want := record.Payload(n, objectBytes)
+	cutShort := len(data) < len(want) && bytes.HasPrefix(want, data) && time.Since(begin) >= o.owner.JS.Options().DefaultTimeout
+	switch {
+	case errors.Is(err, jetstream.ErrDigestMismatch) && cutShort:
+		return fmt.Errorf("read: %w", nats.ErrTimeout)
+	case errors.Is(err, jetstream.ErrDigestMismatch), err == nil && !bytes.Equal(data, want):
+		o.owner.load.violated(fmt.Errorf("object %s is corrupt: got %d of %d bytes", o.name(n), len(data), len(want)))
+	case err != nil:
+		return fmt.Errorf("read: %w", err)
+	}
+	return nil
 }
 
 func (in *instance) startObjectPut(ctx context.Context) error {
@@ -164,47 +199,6 @@ func (in *instance) startObjectGet(ctx context.Context) error {
 	}
 
 	in.measure(objectPause, func() error { return o.get(ctx, 1) })
-	return nil
-}
-
-// startConsume gives each instance a durable consumer of its own, so that none hides the stall of another.
-func (in *instance) startConsume(ctx context.Context) error {
-	consumer, err := in.JS.CreateConsumer(ctx, streamName, jetstream.ConsumerConfig{Durable: in.id})
-	if err != nil {
-		return err
-	}
-
-	// The handler only passes messages on, because the library may still call it while the log is judged.
-	messages, asked := make(chan jetstream.Msg), in.Log.Now()
-	consuming, err := consumer.Consume(func(m jetstream.Msg) {
-		select {
-		case messages <- m:
-		case <-ctx.Done():
-		}
-	})
-	if err != nil {
-		return err
-	}
-
-	in.expectAll(streamName)
-	in.load.receivers.Go(func() {
-		defer consuming.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case m := <-messages:
-				delivery, err := in.Delivered(m, asked)
-				if err == nil {
-					in.receive(record.Value(m.Data()))
-					err = in.Ack(delivery)
-				}
-				if err != nil {
-					in.end(err)
-				}
-			}
-		}
-	})
 	return nil
 }
 
@@ -277,6 +271,7 @@ func (in *instance) dialMQTT(ctx context.Context, durable bool) (c *testbed.MQTT
 		server := in.load.cluster.Servers[(in.home+i)%clusterSize]
 		if c, err = testbed.DialMQTT(server.MQTT, in.id, durable, mqttPatience); err == nil {
 			context.AfterFunc(ctx, c.Close)
+			in.otherServer.Store(server.Name)
 			break
 		}
 	}
@@ -302,7 +297,9 @@ func (in *instance) startMQTTSubscriber(ctx context.Context) error {
 		for {
 			c.Patience = 0
 			for p, err := c.Receive(); err == nil; p, err = c.Receive() {
-				in.receive(recordDelivery(in.Client, in.id, string(p.Topic), p.Payload))
+				publish := recordDelivery(in.Client, in.id, string(p.Topic), p.Payload)
+				in.noteReceipt(publish)
+				in.delivered(publish, 1) // MQTT has no delivery counts.
 			}
 			c.Close()
 

@@ -11,11 +11,15 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"weir/cmd/internal/servertest/record"
 	"weir/cmd/internal/servertest/testbed"
+	"weir/model/jsapi/advisory"
 )
 
 // AppsOptions configures Apps, which ignores Clients.
@@ -28,6 +32,8 @@ type AppsOptions struct {
 	Outages []string
 	// SyncDelay is as in testbed.Options. On a fast disk a change of leader is over before a request meets it.
 	SyncDelay time.Duration
+	// NodeModules is the node_modules directory that holds nats.js. If it is "", Node.js looks in its usual places.
+	NodeModules string
 }
 
 const (
@@ -35,14 +41,17 @@ const (
 	restartOutage  = "restart"
 	pauseOutage    = "pause"
 	killOutage     = "kill"
+	silenceOutage  = "silence"
 )
 
 // AppsOutages are the outages that Apps knows.
-var AppsOutages = []string{stepDownOutage, restartOutage, pauseOutage, killOutage}
+var AppsOutages = []string{stepDownOutage, restartOutage, pauseOutage, killOutage, silenceOutage}
 
 const (
 	// pauseTime is long enough for an election, and shorter than the timeout of nats.go.
 	pauseTime = 3 * time.Second
+	// silenceTime is longer than that timeout, so that a request which waits for the silent server fails.
+	silenceTime = 6 * time.Second
 	// calmTime follows each outage.
 	calmTime = 2 * time.Second
 )
@@ -59,9 +68,16 @@ func Apps(ctx context.Context, o AppsOptions) (*Report, error) {
 		}
 	}
 
+	apps := applications
+	if err := checkNatsJS(ctx, o.NodeModules); err != nil {
+		_, _ = fmt.Fprintf(o.Out, "the drill goes on without nats.js: %v\n\n", err)
+	} else {
+		apps = slices.Concat(apps, natsJSApplications(o.NodeModules))
+	}
+
 	return withDir(o.Options, func(dir string, report *Report) error {
 		for _, outage := range o.Outages {
-			columns, err := o.compare(ctx, filepath.Join(dir, outage), outage)
+			columns, err := o.compare(ctx, filepath.Join(dir, outage), outage, apps)
 			if err != nil {
 				return fmt.Errorf("%s: %w", outage, err)
 			}
@@ -73,7 +89,7 @@ func Apps(ctx context.Context, o AppsOptions) (*Report, error) {
 }
 
 // compare runs one outage on all kinds of servers, and returns their columns: o.Binary, o.Previous, o.Reference.
-func (o *AppsOptions) compare(ctx context.Context, dir, outage string) ([]column, error) {
+func (o *AppsOptions) compare(ctx context.Context, dir, outage string, apps []application) ([]column, error) {
 	binaries := append([]string{o.Binary}, o.Previous...)
 	if o.Reference != "" {
 		binaries = append(binaries, o.Reference)
@@ -96,7 +112,7 @@ func (o *AppsOptions) compare(ctx context.Context, dir, outage string) ([]column
 				Dir: filepath.Join(dir, fmt.Sprint(i+1, "-", name)), Addresses: addresses[i*servers:][:servers],
 				Command: []string{binary}, Env: o.Env, Anonymous: true, SyncDelay: o.SyncDelay,
 			}
-			columns[i].name = name
+			columns[i] = column{name: name, apps: apps}
 			if err := o.measure(ctx, bed, outage, &columns[i]); err != nil {
 				abort(fmt.Errorf("%s: %w", name, err))
 			}
@@ -120,11 +136,8 @@ func (o *AppsOptions) measure(ctx context.Context, bed testbed.Options, outage s
 	}
 
 	report := &Report{Counts: map[string]int{}}
-	err = runSchedule(ctx, &o.Options, hub, report, func(r *run) (err error) {
-		result.cells, err = r.underApps(ctx, leaf.URL(0), func(round int) error { return r.inflict(ctx, outage, round) })
-		return err
-	})
-	if result.cells == nil {
+	err = runSchedule(ctx, &o.Options, hub, report, func(r *run) error { return r.underApps(ctx, leaf.URL(0), outage, result) })
+	if result.observations == nil {
 		return err
 	}
 
@@ -158,13 +171,45 @@ func newHubAndLeaf(bed testbed.Options) (hub, leaf *testbed.Cluster, err error) 
 	return hub, leaf, err
 }
 
-// inflict causes one outage of the stream's leader, and waits until all servers are healthy.
-func (r *run) inflict(ctx context.Context, outage string, round int) error {
+// gatherLeaders makes one server the leader of all streams, so that its outage concerns every application. It returns that server.
+func (r *run) gatherLeaders(ctx context.Context) (*testbed.Server, error) {
 	leader, err := r.leaderOf(ctx, streamName)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	client, err := r.connect(leader.URL())
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	admin := testbed.Admin{Conn: client.JS.Conn()}
+	request := map[string]any{"placement": map[string]string{"preferred": leader.Name}}
 
+	return leader, retry(ctx, func(ctx context.Context) error {
+		var names struct{ Streams []string }
+		err := admin.Request(ctx, "STREAM.NAMES", nil, &names)
+		for _, stream := range names.Streams {
+			present, unknown := admin.Leader(stream)
+			if unknown == nil && present != leader.Name {
+				// The next attempt sees whether the step-down has worked.
+				refusal := admin.Request(ctx, "STREAM.LEADER.STEPDOWN."+stream, request, nil)
+				err = errors.Join(err, fmt.Errorf("%s leads %s in place of %s", present, stream, leader.Name), refusal)
+			}
+			err = errors.Join(err, unknown)
+		}
+		return err
+	})
+}
+
+// failover is how long the other servers took to replace a leader that was killed or silenced.
+type failover struct {
+	testbed.Failover
+	// election is the time until the last stream had announced its new leader. Only a silence lasts until all have.
+	election time.Duration
+}
+
+// inflict causes one outage of the leader, and waits until all servers are healthy. It measures the failover of a kill or a silence.
+func (r *run) inflict(ctx context.Context, outage string, leader *testbed.Server, round int) (took failover, err error) {
 	switch outage {
 	case stepDownOutage:
 		err = r.stepDownAll(ctx, round)
@@ -174,9 +219,37 @@ func (r *run) inflict(ctx context.Context, outage string, round int) error {
 		leader.Signal(syscall.SIGSTOP)
 		testbed.Sleep(ctx, pauseTime)
 	case killOutage:
+		took, err = r.timeFailover(ctx, leader, leader.Kill, 0)
+	case silenceOutage:
+		// To the other servers this looks like a machine that loses power, and boots again later.
+		took, err = r.timeFailover(ctx, leader, func() { leader.Signal(syscall.SIGSTOP) }, silenceTime)
 		leader.Kill()
 	}
-	return errors.Join(err, startAll(ctx, r.cluster))
+	return took, errors.Join(err, startAll(ctx, r.cluster))
+}
+
+// timeFailover causes a fault of the leader and watches from another server, until a message is delivered there and the fault has lasted
+// for the given time.
+func (r *run) timeFailover(ctx context.Context, leader *testbed.Server, fault func(), lasts time.Duration) (failover, error) {
+	client, err := r.connect(r.cluster.URL((slices.Index(r.cluster.Servers, leader) + 1) % clusterSize))
+	if err != nil {
+		return failover{}, err
+	}
+	defer client.Close()
+	nc := client.JS.Conn()
+
+	var elected atomic.Int64
+	if _, err := nc.Subscribe(advisory.SubjectStreamLeaderElected+">", func(*nats.Msg) { elected.Store(r.log.Now()) }); err != nil {
+		return failover{}, err
+	}
+
+	var begin int64
+	took, err := testbed.TimeFailover(ctx, nc, jobStream, jobPrefix+"probe", func() {
+		begin = r.log.Now()
+		fault()
+	})
+	testbed.Sleep(ctx, lasts-time.Duration(r.log.Now()-begin))
+	return failover{Failover: took, election: time.Duration(max(0, elected.Load()-begin))}, err
 }
 
 // stepDownAll asks the leaders of all streams to step down, and then that of one consumer, because nats-server elects those apart.

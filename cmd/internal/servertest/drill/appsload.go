@@ -4,10 +4,11 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -22,11 +23,14 @@ type appsLoad struct {
 	*run
 	leafURL   string
 	instances []*instance
+	result    *column
 
 	// Senders stop first, so that receivers can get the rest.
 	sending            context.Context
 	senders, receivers sync.WaitGroup
 	received           sync.Map // has receipts as keys
+	// newestJob is the highest sequence that a busy worker has reached.
+	newestJob atomic.Uint64
 }
 
 // receipt says that a subscriber has got the message of a publish.
@@ -45,16 +49,27 @@ type instance struct {
 	id string
 	// home is the number of the server to which it connects first.
 	home int
+	// otherServer holds the name of its server if the application does not work through Client.
+	otherServer atomic.Value
+	// settle, if not nil, waits for those effects of an outage that may come after the next success.
+	settle func(context.Context) error
 	// verify, if not nil, checks at the end what the log does not record.
 	verify func() error
+
+	// round is the one for which the meter counts, from 1, and survives says that the instance's server did not fail in that round.
+	round    int
+	survives bool
 }
 
-// underApps causes a fault in each round, while each application is at work on each server. It returns a cell for each application,
-// or nil if they could not begin.
-func (r *run) underApps(ctx context.Context, leafURL string, fault func(round int) error) (map[string]cell, error) {
+// recoveryPatience is how long a round waits for the instances. Fetch needs 10 s to notice that its own server has failed.
+const recoveryPatience = 15 * time.Second
+
+// underApps causes an outage in each round, while the applications of a column are at work on each server, and fills in that column. The
+// column gets no observations if the applications could not begin.
+func (r *run) underApps(ctx context.Context, leafURL, outage string, result *column) (err error) {
 	ctx, stopAll := context.WithCancel(ctx)
 	sending, stopSending := context.WithCancel(ctx)
-	l := &appsLoad{run: r, leafURL: leafURL, sending: sending}
+	l := &appsLoad{run: r, leafURL: leafURL, result: result, sending: sending}
 	defer func() {
 		stopSending()
 		stopAll()
@@ -63,30 +78,23 @@ func (r *run) underApps(ctx context.Context, leafURL string, fault func(round in
 	}()
 
 	if err := l.start(ctx); err != nil {
-		return nil, err
+		return err
 	}
-	for round := range r.options.Rounds {
-		if err := fault(round); err != nil {
-			return l.cells(), fmt.Errorf("round %d: %w", round+1, err)
-		}
-		// A client that still waits for its timeout would miss the next fault. A longer stall shows in the table.
-		_ = l.awaitProgress(ctx, requestMax)
-		testbed.Sleep(ctx, calmTime)
-	}
-	if err := l.awaitProgress(ctx, readyMax); err != nil {
-		l.violated(err)
+	if result.version, err = activeVersion(ctx, r.cluster.Servers[0]); err != nil {
+		return err
 	}
 
-	// From here on subscribers wait for lack of messages, which is no stall. But operations that are under way may still fail.
-	working := l.cells()
+	err = l.runRounds(ctx, outage)
+	for _, in := range l.instances {
+		in.endRound()
+	}
+	if err != nil {
+		return err
+	}
+
+	// From here on subscribers wait for lack of messages, which is no stall.
 	stopSending()
 	l.senders.Wait()
-	cells := l.cells()
-	for app, c := range cells {
-		c.stall = working[app].stall
-		cells[app] = c
-	}
-
 	_ = retry(ctx, l.checkReceived) // The judge says which messages are missing.
 	for _, in := range l.instances {
 		if in.verify == nil {
@@ -96,60 +104,140 @@ func (r *run) underApps(ctx context.Context, leafURL string, fault func(round in
 			l.violated(err)
 		}
 	}
-	return cells, nil
+	return nil
 }
 
-// start starts all instances, and begins to measure when each works.
+// start starts all instances, and waits until each works.
 func (l *appsLoad) start(ctx context.Context) error {
+	if err := l.startJobs(ctx); err != nil {
+		return fmt.Errorf("fill the stream %s: %w", jobStream, err)
+	}
+
 	l.subscribers = map[string][]string{}
-	for _, a := range applications {
+	for _, a := range l.result.apps {
 		for home := range clusterSize {
 			client, err := l.connectAt(ctx, home)
 			if err != nil {
 				return err
 			}
 
-			in := &instance{Client: client, load: l, app: a.name, id: fmt.Sprint(strings.ReplaceAll(a.name, " ", "-"), home+1), home: home}
-			in.reset()
+			id := fmt.Sprint(strings.NewReplacer(" ", "-", ".", "-").Replace(a.name), home+1)
+			in := &instance{Client: client, load: l, app: a.name, id: id, home: home}
 			l.instances = append(l.instances, in)
 			if err := retry(ctx, func(context.Context) error { return a.start(in, ctx) }); err != nil {
 				return fmt.Errorf("start %s: %w", in.id, err)
 			}
 		}
 	}
-
-	err := l.awaitProgress(ctx, readyMax)
-	for _, in := range l.instances {
-		in.reset()
-	}
-	return err
+	return errors.Join(l.awaitRecovery(ctx, readyMax)...)
 }
 
-// connectAt returns a client that knows all servers, begins with the one of a number, and is closed when ctx ends.
-func (l *appsLoad) connectAt(ctx context.Context, server int) (*record.Client, error) {
-	urls := strings.Split(l.cluster.URLs(), ",")
-	urls = slices.Concat(urls[server:], urls[:server])
+// urlsAt returns the servers that a client knows: the one of a number, and the next. Clients that knew all servers would gather on one of
+// them after a few outages, and then no instance of an application would survive the outage of that server.
+func (l *appsLoad) urlsAt(server int) string {
+	return l.cluster.URL(server) + "," + l.cluster.URL((server+1)%clusterSize)
+}
 
+// connectAt returns a client that begins with the server of a number, and is closed when ctx ends.
+func (l *appsLoad) connectAt(ctx context.Context, server int) (*record.Client, error) {
 	quiet := nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}) // The default would print into the table.
-	client, err := l.log.Connect(strings.Join(urls, ","), nats.DontRandomize(), quiet)
+	client, err := l.log.Connect(l.urlsAt(server), nats.DontRandomize(), nats.IgnoreDiscoveredServers(), quiet)
 	context.AfterFunc(ctx, client.Close)
 	return client, err
 }
 
-// awaitProgress waits for the next success of every instance.
-func (l *appsLoad) awaitProgress(ctx context.Context, patience time.Duration) error {
-	begin := time.Now()
-	for _, in := range l.instances {
-		for !in.succeededAfter(begin) {
-			if time.Since(begin) > patience {
-				return fmt.Errorf("%s has stood still for %v on healthy servers; its errors: %v", in.id, patience, in.addTo(cell{}).errors)
-			}
-			if !testbed.Sleep(ctx, pollEvery) {
-				return ctx.Err()
-			}
+// runRounds causes the outages, and waits until the instances have recovered from the last one.
+func (l *appsLoad) runRounds(ctx context.Context, outage string) error {
+	for round := 1; round <= l.options.Rounds; round++ {
+		if err := l.runRound(ctx, outage, round); err != nil {
+			return fmt.Errorf("round %d: %w", round, err)
+		}
+	}
+
+	for _, err := range l.awaitRecovery(ctx, readyMax) {
+		if err != nil {
+			l.violated(err)
 		}
 	}
 	return nil
+}
+
+func (l *appsLoad) runRound(ctx context.Context, outage string, round int) (err error) {
+	var leader *testbed.Server
+	if outage != stepDownOutage {
+		if leader, err = l.gatherLeaders(ctx); err != nil {
+			return err
+		}
+	}
+
+	patience := recoveryPatience
+	if round == 1 {
+		patience = readyMax
+	}
+	for i, err := range l.awaitRecovery(ctx, patience) {
+		in := l.instances[i]
+		// What an instance notices before it has recovered is still the effect of its last round, in which its own server may have failed.
+		if err != nil {
+			l.result.unrecovered = append(l.result.unrecovered, in.id)
+			continue
+		}
+		in.endRound()
+		in.round = round
+		in.survives = leader == nil || in.server() != leader.Name
+	}
+
+	took, err := l.inflict(ctx, outage, leader, round-1)
+	if took != (failover{}) {
+		l.result.failovers = append(l.result.failovers, took)
+	}
+	testbed.Sleep(ctx, calmTime)
+	return err
+}
+
+// awaitRecovery waits until the past outages can have no more effect on the instances. It returns an error or nil for each.
+func (l *appsLoad) awaitRecovery(ctx context.Context, patience time.Duration) []error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+
+	errs := make([]error, len(l.instances))
+	var waiting sync.WaitGroup
+	for i, in := range l.instances {
+		waiting.Go(func() {
+			if err := in.awaitRecovery(ctx); err != nil {
+				errs[i] = fmt.Errorf("%s has not recovered within %v on healthy servers: %w", in.id, patience, err)
+			}
+		})
+	}
+	waiting.Wait()
+	return errs
+}
+
+func (in *instance) awaitRecovery(ctx context.Context) error {
+	for begin := time.Now(); !in.succeededAfter(begin); {
+		if !testbed.Sleep(ctx, pollEvery) {
+			return fmt.Errorf("it stands still; its errors: %v", in.errorsSoFar())
+		}
+	}
+	if in.settle == nil {
+		return nil
+	}
+	return in.settle(ctx)
+}
+
+// server returns the name of the server to which the application is connected.
+func (in *instance) server() string {
+	if name, ok := in.otherServer.Load().(string); ok {
+		return name
+	}
+	return in.JS.Conn().ConnectedServerName()
+}
+
+// endRound moves the meter's figures into the column. Those from before the first round are dropped.
+func (in *instance) endRound() {
+	seen := observation{cell: in.take(), app: in.app, round: in.round, survives: in.survives}
+	if in.round > 0 {
+		in.load.result.observations = append(in.load.result.observations, seen)
+	}
 }
 
 // checkReceived fails unless all subscribers have all acknowledged messages. The senders must have stopped.
@@ -165,14 +253,6 @@ func (l *appsLoad) checkReceived(context.Context) error {
 		}
 	}
 	return nil
-}
-
-func (l *appsLoad) cells() map[string]cell {
-	cells := map[string]cell{}
-	for _, in := range l.instances {
-		cells[in.app] = in.addTo(cells[in.app])
-	}
-	return cells
 }
 
 // violated reports a broken promise, from any goroutine.
@@ -204,8 +284,7 @@ func (in *instance) expectAll(stream string) {
 	in.load.subscribers[stream] = append(in.load.subscribers[stream], in.id)
 }
 
-// receive counts the message of a publish, whose delivery the caller has recorded.
-func (in *instance) receive(publish uint64) {
+// noteReceipt notes that the instance has the message of a publish, whose delivery the caller has recorded.
+func (in *instance) noteReceipt(publish uint64) {
 	in.load.received.Store(receipt{in.id, publish}, true)
-	in.arrived()
 }

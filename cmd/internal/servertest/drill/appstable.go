@@ -7,125 +7,110 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"text/tabwriter"
 	"time"
+
+	"weir/model/rules"
 )
-
-// cell is what all instances of one application have noticed on one kind of server.
-type cell struct {
-	tried, failed int
-	errors        map[string]int
-	// stall is the longest time for which an instance has waited without any success.
-	stall time.Duration
-}
-
-func (c cell) String() string {
-	return fmt.Sprintf("%d/%d %.2fs", c.failed, c.tried, c.stall.Seconds())
-}
 
 // column is the result of one kind of server in one outage.
 type column struct {
-	name  string
-	cells map[string]cell // by application
-	wrong []string        // as in Report
+	name string
+	apps []application
+	// version is the active cluster version, or 0 if the servers report none.
+	version      rules.Version
+	observations []observation
+	// failovers has an entry for each round of a kill or a silence.
+	failovers []failover
+	// unrecovered names an instance for each round that began before the instance had recovered.
+	unrecovered []string
+	wrong       []string // as in Report
 }
 
-// meter observes one instance of an application. It is safe for concurrent use.
-type meter struct {
-	mu           sync.Mutex
-	seen         cell
-	waitingSince time.Time // zero if nothing was begun after lastSuccess
-	lastSuccess  time.Time
+// observation is what one instance has noticed in one round.
+type observation struct {
+	cell
+	app      string
+	round    int // from 1
+	survives bool
 }
 
-// begin notes that the application waits for something. Only a success ends that wait.
-func (m *meter) begin() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.waitingSince.IsZero() {
-		m.waitingSince = time.Now()
-	}
+// clients selects observations by the fate of their server.
+type clients struct {
+	name     string
+	survives bool
 }
 
-// end counts an operation.
-func (m *meter) end(err error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+var (
+	ofSurvivors = clients{name: "clients of surviving servers", survives: true}
+	ofFailed    = clients{name: "clients of the failed server", survives: false}
+)
 
-	m.seen.tried++
-	if err != nil {
-		m.seen.failed++
-		m.seen.errors[err.Error()]++
-		return
-	}
-	m.seen.stall = m.longestStall()
-	m.waitingSince, m.lastSuccess = time.Time{}, time.Now()
-}
-
-// arrived counts a message of a subscriber, which at once waits for the next.
-func (m *meter) arrived() {
-	m.end(nil)
-	m.begin()
-}
-
-// longestStall includes a wait that has not ended. The caller holds the lock.
-func (m *meter) longestStall() time.Duration {
-	if m.waitingSince.IsZero() {
-		return m.seen.stall
-	}
-	return max(m.seen.stall, time.Since(m.waitingSince))
-}
-
-func (m *meter) succeededAfter(t time.Time) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.lastSuccess.After(t)
-}
-
-// reset forgets all operations so far. It must precede the first.
-func (m *meter) reset() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.seen = cell{errors: map[string]int{}}
-}
-
-// addTo returns the sum of a cell and the meter's figures.
-func (m *meter) addTo(c cell) cell {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-
-	sum := cell{c.tried + m.seen.tried, c.failed + m.seen.failed, maps.Clone(m.seen.errors), max(c.stall, m.longestStall())}
-	for text, n := range c.errors {
-		sum.errors[text] += n
+// sum returns what some clients of an application have noticed in all rounds.
+func (c *column) sum(app string, whose ...clients) (sum cell) {
+	for _, o := range c.observations {
+		selected := slices.ContainsFunc(whose, func(w clients) bool { return w.survives == o.survives })
+		if o.app == app && selected {
+			sum.add(o.cell)
+		}
 	}
 	return sum
 }
 
-// formatColumns returns the table of an outage, followed by the errors of the first column and the violations of the others.
-func formatColumns(outage string, columns []column) string {
-	rows := outage + ": failed/tried, longest stall"
-	for _, c := range columns {
-		rows += "\t" + c.name
-	}
-	for _, a := range applications {
-		rows += "\n  " + a.name
-		for _, c := range columns {
-			rows += "\t" + c.cells[a.name].String()
-		}
+func (c cell) String() string {
+	if len(c.stalls) == 0 {
+		return "-"
 	}
 
+	text := fmt.Sprintf("%d/%d %.2fs %.2fs", c.failed, c.tried, percentile(c.stalls, 50).Seconds(), c.longestStall().Seconds())
+	if c.duplicates > 0 {
+		text += fmt.Sprintf(", %d twice", c.duplicates)
+	}
+	if c.late > 0 {
+		text += fmt.Sprintf(", %d late", c.late)
+	}
+	return text
+}
+
+// formatColumns returns the tables of an outage, followed by remarks about the first column and the violations of the others.
+func formatColumns(outage string, columns []column) string {
 	var b strings.Builder
 	table := tabwriter.NewWriter(&b, 0, 0, 3, ' ', 0)
-	_, _ = fmt.Fprintln(table, rows)
-	_ = table.Flush() // a Builder does not fail
+	row := func(title string, text func(*column) string) {
+		for i := range columns {
+			title += "\t" + text(&columns[i])
+		}
+		_, _ = fmt.Fprintln(table, title)
+	}
+	heading := func(title string) { row(title, func(c *column) string { return c.name }) }
+	times := func(title string, of func(failover) time.Duration) {
+		row(title, func(c *column) string { return formatFailovers(c.failovers, of) })
+	}
 
-	for _, a := range applications {
-		counts := columns[0].cells[a.name].errors
-		for _, text := range slices.Sorted(maps.Keys(counts)) {
-			fmt.Fprintf(&b, "%s, %s, %d times: %s\n", columns[0].name, a.name, counts[text], text)
+	own := &columns[0]
+	groups := []clients{ofSurvivors, ofFailed}
+	if outage == stepDownOutage {
+		groups = groups[:1] // No server fails.
+	}
+
+	fmt.Fprintf(&b, "%s: failed/tried, median stall, longest stall, duplicates, messages that came only after ack_wait\n", outage)
+	for _, whose := range groups {
+		heading(whose.name)
+		for _, a := range own.apps {
+			row("  "+a.name, func(c *column) string { return c.sum(a.name, whose).String() })
 		}
 	}
+	if len(own.failovers) > 0 {
+		heading("from the " + outage + ", median (range)")
+		if outage == silenceOutage {
+			times("  to the last election", func(f failover) time.Duration { return f.election })
+		}
+		times("  to the next PubAck", func(f failover) time.Duration { return f.PubAck })
+		times("  to the next delivery", func(f failover) time.Duration { return f.Delivery })
+	}
+	_ = table.Flush() // a Builder does not fail
+
+	b.WriteString(own.remarks())
 	for _, c := range columns[1:] {
 		for _, wrong := range c.wrong {
 			headline, _, _ := strings.Cut(wrong, "\n")
@@ -135,8 +120,42 @@ func formatColumns(outage string, columns []column) string {
 	return b.String()
 }
 
-// consumeResumes is the time within which Consume has to go on after a step-down.
-const consumeResumes = time.Second
+func formatFailovers(failovers []failover, of func(failover) time.Duration) string {
+	if len(failovers) == 0 {
+		return "-"
+	}
+
+	var times []time.Duration
+	for _, f := range failovers {
+		times = append(times, of(f).Round(time.Millisecond))
+	}
+	return fmt.Sprintf("%v (%v to %v)", percentile(times, 50), slices.Min(times), slices.Max(times))
+}
+
+// remarks returns the errors that the applications have seen, and what limits the meaning of the column.
+func (c *column) remarks() string {
+	var b strings.Builder
+	for _, whose := range []clients{ofSurvivors, ofFailed} {
+		for _, a := range c.apps {
+			counts := c.sum(a.name, whose).errors
+			for _, text := range slices.Sorted(maps.Keys(counts)) {
+				fmt.Fprintf(&b, "%s, %s, %s, %d times: %s\n", c.name, a.name, whose.name, counts[text], text)
+			}
+		}
+	}
+	if len(c.unrecovered) > 0 {
+		fmt.Fprintf(&b, "%s: these clients had not recovered when a round began: %s\n", c.name, strings.Join(c.unrecovered, ", "))
+	}
+	if !c.protectsSurvivors() {
+		fmt.Fprintf(&b, "%s: failures, duplicates and stalls of %s are tolerated before cluster version %d\n", c.name, ofSurvivors.name, rules.Repeats)
+	}
+	return b.String()
+}
+
+func (c *column) protectsSurvivors() bool { return c.version.Has(rules.Repeats) }
+
+// resumesWithin is the time within which a client has to go on once its stream can have a leader again.
+const resumesWithin = time.Second
 
 // checkApps reports the promises that a server has broken in an outage.
 func (r *Report) checkApps(outage string, own column, previous []column) {
@@ -145,26 +164,58 @@ func (r *Report) checkApps(outage string, own column, previous []column) {
 	}
 
 	keepsConnections := outage == stepDownOutage || outage == pauseOutage
-	for _, a := range applications {
-		c, where := own.cells[a.name], outage+", "+a.name
+	for _, a := range own.apps {
+		c, where := own.sum(a.name, ofSurvivors, ofFailed), outage+", "+a.name
 		if keepsConnections && a.stores && c.failed > 0 {
 			r.Wrong = append(r.Wrong, fmt.Sprintf("%s: %d of %d failed", where, c.failed, c.tried))
 		}
-		if outage == stepDownOutage && a.name == consumeApp && c.stall > consumeResumes {
-			r.Late = append(r.Late, fmt.Sprintf("%s: no message for %v", where, c.stall.Round(time.Millisecond)))
+
+		switch {
+		case own.protectsSurvivors() && !a.core:
+			r.checkSurvivors(outage, &own, a.name)
+		case outage == stepDownOutage && a.name == consumeApp && c.longestStall() > resumesWithin:
+			r.Late = append(r.Late, fmt.Sprintf("%s: no message for %v", where, c.longestStall().Round(time.Millisecond)))
 		}
 
 		for _, p := range previous {
-			if before := p.cells[a.name]; c.clearlyWorse(before) {
+			if before := p.sum(a.name, ofSurvivors, ofFailed); c.clearlyWorse(before) {
 				r.Late = append(r.Late, fmt.Sprintf("%s: %v, but %v on %s", where, c, before, p.name))
 			}
 		}
 	}
 }
 
+// checkSurvivors reports each round in which an instance of an application has noticed the outage of another server than its own.
+func (r *Report) checkSurvivors(outage string, own *column, app string) {
+	for _, o := range own.observations {
+		if o.app != app || !o.survives {
+			continue
+		}
+
+		who := fmt.Sprintf("%s, %s, round %d: a client of a surviving server", outage, app, o.round)
+		if o.failed > 0 || o.duplicates > 0 {
+			r.Wrong = append(r.Wrong, fmt.Sprintf("%s saw %d failed operations and %d duplicates", who, o.failed, o.duplicates))
+		}
+		if stall, limit := o.longestStall(), own.stallLimit(outage, o.round); stall > limit {
+			r.Late = append(r.Late, fmt.Sprintf("%s stalled for %v, more than %v", who, stall.Round(time.Millisecond), limit.Round(time.Millisecond)))
+		}
+	}
+}
+
+// stallLimit is how long a client of a surviving server may stall in a round.
+func (c *column) stallLimit(outage string, round int) time.Duration {
+	switch {
+	case outage == pauseOutage:
+		return pauseTime + resumesWithin // The leader may be back before an election has succeeded.
+	case outage == silenceOutage && round <= len(c.failovers):
+		return c.failovers[round-1].election + resumesWithin
+	}
+	return resumesWithin
+}
+
 // clearlyWorse allows for chance, which decides whether a request is under way when its server ends, and so costs a timeout.
 func (c cell) clearlyWorse(before cell) bool {
 	failsMore := c.failed > 2*before.failed+c.tried/10
-	stallsLonger := c.stall > 2*before.stall+requestMax+time.Second
+	stallsLonger := c.longestStall() > 2*before.longestStall()+requestMax+time.Second
 	return failsMore || stallsLonger
 }

@@ -4,38 +4,70 @@ package drill
 
 import (
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"weir/cmd/internal/servertest/testbed"
+	"weir/model/rules"
 )
+
+func expectTaken(t *testing.T, m *meter, want string) {
+	t.Helper()
+	if got := m.take().String(); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
 
 func TestOnlyASuccessEndsAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m meter
-		m.reset()
-		expect := func(want string) {
-			t.Helper()
-			if got := m.addTo(cell{}).String(); got != want {
-				t.Errorf("got %s, want %s", got, want)
-			}
-		}
-
 		for _, err := range []error{io.EOF, io.EOF, nil} {
 			m.begin()
 			time.Sleep(time.Second)
 			m.end(err)
 		}
 		time.Sleep(time.Minute)
-		expect("2/3 3.00s")
+		expectTaken(t, &m, "2/3 3.00s 3.00s")
+		expectTaken(t, &m, "0/0 0.00s 0.00s")
 
 		m.arrived()
 		time.Sleep(time.Minute)
-		expect("2/4 60.00s")
+		expectTaken(t, &m, "0/1 60.00s 60.00s")
 	})
 }
 
+func TestARedeliveryIsADuplicateOrLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m meter
+		m.delivered(1, 1)
+		m.delivered(3, 1)
+		expectTaken(t, &m, "0/2 0.00s 0.00s")
+		if missing := m.firstMissing(); missing != 2 {
+			t.Errorf("the first missing message is %d, want 2", missing)
+		}
+
+		m.delivered(1, 2)
+		m.delivered(2, 2)
+		m.delivered(3, 1)
+		expectTaken(t, &m, "0/3 0.00s 0.00s, 2 twice, 1 late")
+	})
+}
+
+func stalled(stall time.Duration) cell { return cell{stalls: []time.Duration{stall}} }
+
+// columnOf returns a column with one observation, from a round whose election took two seconds.
+func columnOf(app string, survives bool, c cell) column {
+	return column{
+		apps:         applications,
+		observations: []observation{{cell: c, app: app, round: 1, survives: survives}},
+		failovers:    []failover{{election: 2 * time.Second}},
+	}
+}
+
 func TestPromisesToApplications(t *testing.T) {
-	before := cell{tried: 100, failed: 1, stall: time.Second}
+	before := cell{tried: 100, failed: 1, stalls: []time.Duration{time.Second}}
 	for _, c := range []struct {
 		outage, app string
 		now         cell
@@ -43,15 +75,16 @@ func TestPromisesToApplications(t *testing.T) {
 	}{
 		{pauseOutage, "async publish", before, 1, 0},
 		{stepDownOutage, "KV put", before, 1, 0},
-		{killOutage, "publish", cell{tried: 100, failed: 3, stall: requestMax}, 0, 0},
+		{killOutage, "publish", cell{tried: 100, failed: 3, stalls: []time.Duration{requestMax}}, 0, 0},
 		{killOutage, "publish", cell{tried: 100, failed: 20}, 0, 1},
-		{stepDownOutage, consumeApp, cell{stall: pauseTime}, 0, 1},
-		{pauseOutage, consumeApp, cell{stall: pauseTime}, 0, 0},
-		{restartOutage, consumeApp, cell{stall: 30 * time.Second}, 0, 1},
+		{stepDownOutage, consumeApp, stalled(pauseTime), 0, 1},
+		{pauseOutage, consumeApp, stalled(pauseTime), 0, 0},
+		{restartOutage, consumeApp, stalled(30 * time.Second), 0, 1},
 	} {
 		var r Report
-		previous := column{cells: map[string]cell{c.app: before}, wrong: []string{"lost message"}}
-		r.checkApps(c.outage, column{cells: map[string]cell{c.app: c.now}}, []column{previous})
+		previous := columnOf(c.app, true, before)
+		previous.wrong = []string{"lost message"}
+		r.checkApps(c.outage, columnOf(c.app, true, c.now), []column{previous})
 		if len(r.Wrong) != c.wrong || len(r.Late) != c.late {
 			t.Errorf("%s, %s, %v: want %d wrong and %d late, got\n%v", c.outage, c.app, c.now, c.wrong, c.late, &r)
 		}
@@ -60,5 +93,66 @@ func TestPromisesToApplications(t *testing.T) {
 	var r Report
 	if r.checkApps(killOutage, column{wrong: []string{"lost message"}}, nil); r.OK() {
 		t.Error("a lost message passes")
+	}
+}
+
+func TestPromisesToClientsOfSurvivingServers(t *testing.T) {
+	const little = time.Millisecond
+	for _, c := range []struct {
+		outage, app string
+		seen        cell
+		wrong, late int
+	}{
+		{outage: killOutage, app: "publish", seen: cell{failed: 1}, wrong: 1},
+		{outage: killOutage, app: "request", seen: cell{failed: 1}},
+		{outage: killOutage, app: "busy Fetch", seen: cell{duplicates: 1}, wrong: 1},
+		{outage: killOutage, app: "busy Fetch", seen: cell{late: 100}},
+		{outage: killOutage, app: "KV get", seen: stalled(time.Second)},
+		{outage: killOutage, app: "KV get", seen: stalled(time.Second + little), late: 1},
+		{outage: silenceOutage, app: consumeApp, seen: stalled(3 * time.Second)},
+		{outage: silenceOutage, app: consumeApp, seen: stalled(3*time.Second + little), late: 1},
+		{outage: pauseOutage, app: consumeApp, seen: stalled(pauseTime + time.Second + little), late: 1},
+	} {
+		check := func(version rules.Version, survives bool) *Report {
+			own := columnOf(c.app, survives, c.seen)
+			own.version = version
+			r := &Report{}
+			r.checkApps(c.outage, own, nil)
+			return r
+		}
+
+		if r := check(9, true); len(r.Wrong) != c.wrong || len(r.Late) != c.late {
+			t.Errorf("%+v: got\n%v", c, r)
+		}
+		if r := check(9, false); !r.OK() {
+			t.Errorf("%+v on the failed server: got\n%v", c, r)
+		}
+		if r := check(8, true); !r.OK() {
+			t.Errorf("%+v at cluster version 8: got\n%v", c, r)
+		}
+	}
+}
+
+func TestTableSeparatesTheClientsOfSurvivingServers(t *testing.T) {
+	own := column{name: "weir", apps: []application{{name: "worker"}}, version: 9}
+	for _, stall := range []time.Duration{3 * time.Second, time.Second, 2 * time.Second} {
+		own.observations = append(own.observations, observation{cell: stalled(stall), app: "worker", survives: true})
+		own.failovers = append(own.failovers, failover{Failover: testbed.Failover{PubAck: stall, Delivery: 2 * stall}})
+	}
+	lost := cell{tried: 5, failed: 1, errors: map[string]int{"timeout": 1}, duplicates: 2, stalls: []time.Duration{9 * time.Second}}
+	own.observations = append(own.observations, observation{cell: lost, app: "worker"})
+
+	got := formatColumns(killOutage, []column{own})
+	const want = `clients of surviving servers    weir
+  worker                        0/0 2.00s 3.00s
+clients of the failed server    weir
+  worker                        1/5 9.00s 9.00s, 2 twice
+from the kill, median (range)   weir
+  to the next PubAck            2s (1s to 3s)
+  to the next delivery          4s (2s to 6s)
+weir, worker, clients of the failed server, 1 times: timeout
+`
+	if !strings.HasSuffix(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

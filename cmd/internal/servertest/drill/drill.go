@@ -11,7 +11,8 @@
 //
 // CatchUp has servers miss a part of a large stream, and measures what they fetch.
 //
-// Apps compares kinds of servers: apps.go has its outages, applications.go its clients, appsload.go runs those, and appstable.go counts.
+// Apps compares kinds of servers. apps.go has its outages, and applications.go, appsworkers.go and appsnatsjs.go have its clients.
+// appsload.go runs those, appsmeter.go counts what they notice, and appstable.go prints and judges the counts.
 package drill
 
 import (
@@ -83,13 +84,7 @@ type Report struct {
 func (r *Report) OK() bool { return len(r.Wrong) == 0 && len(r.Late) == 0 }
 
 // Percentile returns the given percentile of the rounds' durations.
-func (r *Report) Percentile(percent int) time.Duration {
-	if len(r.Times) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(r.Times))
-	return sorted[(len(sorted)*percent+99)/100-1]
-}
+func (r *Report) Percentile(percent int) time.Duration { return percentile(r.Times, percent) }
 
 // String is the report in one paragraph.
 func (r *Report) String() string {

@@ -309,18 +309,22 @@ func checkVersion(ctx context.Context, s *testbed.Server, is release, want rules
 	if !is.reports {
 		return nil
 	}
+	active, err := activeVersion(ctx, s)
+	if err == nil && active != want {
+		return fmt.Errorf("%s is at cluster version %d, want %d", s.Name, active, want)
+	}
+	return err
+}
+
+// activeVersion returns the cluster version that a server reports, or 0 if it reports none.
+func activeVersion(ctx context.Context, s *testbed.Server) (rules.Version, error) {
 	var varz struct {
 		Weir struct {
 			Active rules.Version `json:"cluster_version"`
 		}
 	}
-	if err := s.Get(ctx, "/varz", &varz); err != nil {
-		return err
-	}
-	if varz.Weir.Active != want {
-		return fmt.Errorf("%s is at cluster version %d, want %d", s.Name, varz.Weir.Active, want)
-	}
-	return nil
+	err := s.Get(ctx, "/varz", &varz)
+	return varz.Weir.Active, err
 }
 
 // storeOf returns the data directory of a server.
