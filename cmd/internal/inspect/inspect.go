@@ -89,7 +89,7 @@ func Run(o Options) (err error) {
 	l.segments(&found)
 	l.groups(&found)
 	if l.findings > 0 {
-		return fmt.Errorf("%w: see the lines marked DAMAGE, and `weir help troubleshooting`; `weir salvage` saves what is intact", ErrDamaged)
+		return fmt.Errorf("%w: see the lines marked DAMAGE, and `weir help corruption`; `weir salvage` saves what is intact", ErrDamaged)
 	}
 	if l.Group != 0 && !l.groupFound {
 		return fmt.Errorf("there is no group %x in %s; leave out --group to see all", l.Group, dir.Path)

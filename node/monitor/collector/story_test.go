@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/node/broker/subs"
 	"weir/node/monitor"
 	"weir/spec/ident"
@@ -20,6 +21,7 @@ import (
 //	stream NAME REPLICAS       is created
 //	lead STREAM SERVER         the server leads the stream; "-": none does
 //	away SERVER                the server can not be reached any more
+//	rescue                     the catalog goes on with this server alone
 //	pass SECONDS
 //	wrong STREAM WHAT          its input is why: damaged, unreadable, mending, unsaved, contradicted
 //	members STREAM             prints what clients are told about the members of the group
@@ -62,6 +64,8 @@ func run(v *Collector, w *world, d *datadriven.TestData) string {
 		g.Leads = w.servers[word(1)] == 1
 	case "away":
 		w.away[w.servers[word(0)]] = w.step.Mono
+	case "rescue":
+		w.apply((&meta.View{Online: []ident.Server{1}}).Rescue())
 	case "pass":
 		w.advance(number(0) * seconds)
 	case "wrong":

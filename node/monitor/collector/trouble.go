@@ -85,19 +85,24 @@ func (v *Collector) leaderless(g *Group) string {
 	}
 	holders := v.holders(g)
 	var away []string
-	removed := true
+	removed, givenUp := true, true
 	for _, server := range holders {
 		if !v.env.Contact(server).Online {
 			away = append(away, v.nameOfLost(server))
 			known := v.env.Catalog().Server(server)
 			removed = removed && known != nil && known.Removed
+			givenUp = givenUp && v.env.Catalog().Lost(server)
 		}
 	}
 	if len(away) <= (len(holders)-1)/2 {
 		return leaderUnknown
 	}
-	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s); start them again with their data directories, "+
-		"or if those are lost, %s", leaderUnknown, len(away), len(holders), strings.Join(away, ", "), remedy(g.Entry, len(away) < len(holders), removed))
+	first := "start them again with their data directories, or if those are lost,"
+	if givenUp {
+		first = "a rescue has removed them permanently, so"
+	}
+	return fmt.Sprintf("%s, %d of the %d servers that hold its data are unreachable (%s); %s %s",
+		leaderUnknown, len(away), len(holders), strings.Join(away, ", "), first, remedy(g.Entry, len(away) < len(holders), removed))
 }
 
 // remedy says what to do about a stream whose majority is lost for good. It advises deletion only if nothing is left to rescue.
