@@ -383,6 +383,27 @@ func TestReadsAreAnsweredOnceByTheNextLeader(t *testing.T) {
 	})
 }
 
+func TestOnlyTheCreationOfANamedOrderedConsumerIsRepeated(t *testing.T) {
+	const ordered = `{"stream_name":"S","config":{"deliver_subject":"in.push","ack_policy":"none","mem_storage":true,"num_replicas":1,` +
+		`"idle_heartbeat":5000000000,"filter_subject":"S"}}`
+	forEachLoss(t, func(t *testing.T, f *failover, fail func()) {
+		f.lose(peerwire.Response) // created, but unanswered
+		f.pub("$JS.API.CONSUMER.CREATE.S.created.S", "in.1", ordered)
+		f.lose(peerwire.Response, peerwire.Request)
+		f.pub("$JS.API.CONSUMER.CREATE.S.lost.S", "in.2", ordered)
+		f.pub("$JS.API.CONSUMER.CREATE.S", "in.3", ordered)
+		f.pub("$JS.API.CONSUMER.CREATE.S.D", "in.4", `{"stream_name":"S","config":{"durable_name":"D"}}`)
+		f.expectReceived()
+		fail()
+
+		got := strings.Join(f.received(), "\n")
+		if strings.Count(got, "consumer_create_response") != 2 || strings.Contains(got, `"error"`) {
+			t.Errorf("want two responses, and no error, in:\n%s", got)
+		}
+		f.expect(f.origin, "$JS.API.CONSUMER.NAMES.S", "", `["W","created","lost"]`)
+	})
+}
+
 func TestPublishesAreStoredOnceAndInOrder(t *testing.T) {
 	forEachLoss(t, func(t *testing.T, f *failover, fail func()) {
 		withID := func(reply string) {

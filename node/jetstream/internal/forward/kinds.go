@@ -20,7 +20,7 @@ const (
 	kindPublish
 	// kindAck is repeated unless its leader has applied it. The next leader checks that it still fits; see Path.Repeated.
 	kindAck
-	// kindRead is repeated as it is.
+	// kindRead is repeated as it is. The creation of an ordered consumer counts as a read.
 	kindRead
 	// kindPull is repeated with what its client is still owed.
 	kindPull
@@ -29,9 +29,10 @@ const (
 )
 
 var (
-	ackPrefix  = []byte("$JS.ACK.")
-	pullPrefix = []byte("$JS.API.CONSUMER.MSG.NEXT.")
-	nextAck    = []byte("+NXT")
+	ackPrefix    = []byte("$JS.ACK.")
+	createPrefix = []byte("$JS.API.CONSUMER.CREATE.")
+	pullPrefix   = []byte("$JS.API.CONSUMER.MSG.NEXT.")
+	nextAck      = []byte("+NXT")
 )
 
 // readPrefixes begin the subjects of the requests that change nothing and have one response, apart from direct gets.
@@ -57,7 +58,7 @@ func kindOf(group ident.Group, m *Message) kind {
 		return kindPull
 	case bytes.HasPrefix(m.Subject, ackPrefix):
 		return kindAck
-	case len(m.Reply) > 0 && isRead(m):
+	case len(m.Reply) > 0 && (isRead(m) || createsOrderedConsumer(m)):
 		return kindRead
 	}
 	return kindOther
@@ -93,4 +94,24 @@ func isRead(m *Message) bool {
 		}
 	}
 	return false
+}
+
+// orderedCreationBytesMax bounds the requests that createsOrderedConsumer decodes. Those of client libraries take a few hundred bytes.
+const orderedCreationBytesMax = 8 << 10
+
+// createsOrderedConsumer reports whether a request creates an ordered consumer under a name that the client has chosen, which is how
+// clients get objects and watch keys. A repeat finds the consumer if the first attempt has created it. If the consumer has been deleted
+// meanwhile, the new one expires by itself.
+func createsOrderedConsumer(m *Message) bool {
+	names, creates := bytes.CutPrefix(m.Subject, createPrefix)
+	namesConsumer := creates && bytes.IndexByte(names, '.') >= 0
+	if !namesConsumer || len(m.Payload) > orderedCreationBytesMax {
+		return false
+	}
+
+	var request jsapi.ConsumerCreateRequest
+	if jsapi.Decode(m.Payload, &request, false) != nil {
+		return false
+	}
+	return request.Action != jsapi.ActionUpdate && request.Config.Ordered()
 }
