@@ -60,7 +60,8 @@ func (in *instance) startNatsJS(ctx context.Context, modules, stream string, per
 		return err
 	}
 
-	cmd := nodeCommand(ctx, modules, natsJSWorker, in.load.urlsAt(in.home), stream, in.id, fmt.Sprint(perMessage.Milliseconds()))
+	cmd := nodeCommand(ctx, modules, natsJSWorker,
+		in.load.urlsAt(in.home), stream, in.id, fmt.Sprint(perMessage.Milliseconds()), fmt.Sprint(jobCatchUp.Milliseconds()))
 	cmd.Stderr = os.Stderr
 	// The worker ends when this pipe closes, so it does not outlive a drill that is killed.
 	if _, err := cmd.StdinPipe(); err != nil {

@@ -1,11 +1,12 @@
-// A worker of nats.js for `weir drill apps`. Its arguments are URLS STREAM CONSUMER MILLISECONDS_PER_MESSAGE. It prints a line of JSON for
-// each message, error and change of server, and ends when its input is closed.
+// A worker of nats.js for `weir drill apps`. Its arguments are URLS STREAM CONSUMER, and then jobTime and jobCatchUp of appsworkers.go in
+// milliseconds. It prints a line of JSON for each message, error and change of server, and ends when its input is closed.
 "use strict";
 const { setTimeout: sleep } = require("node:timers/promises");
 const { connect } = require("@nats-io/transport-node");
 const { jetstream } = require("@nats-io/jetstream");
 
-const [urls, stream, name, milliseconds] = process.argv.slice(1);
+const [urls, stream, name] = process.argv.slice(1);
+const [jobTime, jobCatchUp] = process.argv.slice(4).map(Number);
 const report = (event) => console.log(JSON.stringify(event));
 process.stdin.on("end", () => process.exit()).resume();
 
@@ -31,9 +32,12 @@ async function work() {
   const messages = await consumer.consume();
   reportErrors(messages);
 
+  let due = 0;
   for await (const m of messages) {
     report({ sequence: m.seq, deliveries: m.info.deliveryCount });
-    if (milliseconds > 0) await sleep(Number(milliseconds));
+    const now = performance.now();
+    due = Math.max(due, now - jobCatchUp) + jobTime;
+    if (due > now) await sleep(due - now);
     m.ack();
   }
 }

@@ -19,15 +19,18 @@ import (
 const (
 	jobStream = "JOBS"
 	jobPrefix = "jobs."
-	// jobTime is how long a busy worker needs for a message.
-	jobTime = 2 * time.Millisecond
-	// jobBacklog keeps the workers busy for 10 s, in case the server of the client that refills the backlog fails.
+	// jobTime is how long a busy worker needs for a message on average. After a few reconnects its library buffers as many messages as
+	// max_ack_pending allows, which is 3 s of work. On a slow machine these would wait beyond ack_wait and come twice, so a worker that
+	// has fallen behind by up to jobCatchUp does not sleep.
+	jobTime    = 3 * time.Millisecond
+	jobCatchUp = time.Second
+	// jobBacklog keeps the workers busy for 15 s, in case the server of the client that refills the backlog fails.
 	jobBacklog = 5000
 	jobBurst   = 100
 
 	fetchBatch = 10
 	// workerAckWait is shorter than the default of 30 s, because each round has to wait for its redeliveries. It is still well above the
-	// time of an election plus the second for which a message waits in the buffer of a busy Consume.
+	// time of an election plus the time for which a message waits in the buffer of a busy worker.
 	workerAckWait = 8 * time.Second
 )
 
@@ -171,9 +174,13 @@ func calmWorker(p pull) func(*instance, context.Context) error {
 // busyWorker returns the start of an application that spends jobTime on each message.
 func busyWorker(p pull) func(*instance, context.Context) error {
 	return func(in *instance, ctx context.Context) error {
+		begin := time.Now()
+		var due time.Duration
 		return in.startWorker(ctx, jobStream, p, func(m jetstream.Msg, sequence uint64) error {
 			in.load.noteJob(sequence)
-			time.Sleep(jobTime)
+			now := time.Since(begin)
+			due = max(due, now-jobCatchUp) + jobTime
+			time.Sleep(due - now)
 			return m.Ack()
 		})
 	}
