@@ -68,9 +68,9 @@ func ports(t *testing.T, n int) int {
 	return 0
 }
 
-func startCluster(t *testing.T, nodes int) *playground {
+// launchCluster runs `weir cluster` on the ports from base on, and does not wait for its servers.
+func launchCluster(t *testing.T, nodes, base int) *playground {
 	t.Helper()
-	base := ports(t, 3*nodes)
 	p := &playground{t: t, dir: t.TempDir(), log: &buffer{awaits: map[string]chan struct{}{}}, pids: map[string]int{}, ended: make(chan error, 1)}
 	p.cmd = exec.Command(os.Args[0], "cluster", "--nodes", strconv.Itoa(nodes), "--dir", p.dir, "--port", strconv.Itoa(base),
 		"--cluster-port", strconv.Itoa(base+nodes), "--http-port", strconv.Itoa(base+2*nodes))
@@ -89,6 +89,12 @@ func startCluster(t *testing.T, nodes int) *playground {
 			t.Log(p.log)
 		}
 	})
+	return p
+}
+
+func startCluster(t *testing.T, nodes int) *playground {
+	t.Helper()
+	p := launchCluster(t, nodes, ports(t, 3*nodes))
 	p.await("Ctrl-C ends all")
 	for _, m := range regexp.MustCompile(`(?m)^  (n\d)  pid (\d+)  clients (\S+)`).FindAllStringSubmatch(p.log.String(), -1) {
 		p.pids[m[1]], _ = strconv.Atoi(m[2])
@@ -235,6 +241,20 @@ func TestClusterNeedsPorts(t *testing.T) {
 		"--cluster-port", strconv.Itoa(base+1), "--http-port", strconv.Itoa(base+2))
 	if code != 1 || !strings.Contains(out, "address already in use") {
 		t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
+func TestClusterSaysThatAServerHasFailedToStart(t *testing.T) {
+	const nodes = 2
+	base := ports(t, 3*nodes)
+	taken, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", base))
+	noError(t, err)
+	defer taken.Close()
+
+	p := launchCluster(t, nodes, base)
+	p.await("The cluster is incomplete: n1 has failed to start")
+	if strings.Contains(p.log.String(), "NATS_URL") {
+		t.Error("the output still suggests the address of the failed server")
 	}
 }
 

@@ -155,6 +155,9 @@ func wait(cluster *testbed.Cluster, instructions string, interrupt <-chan os.Sig
 			}
 			if state.ExitCode() > 0 {
 				failures = errors.Join(failures, fmt.Errorf("%s: %v", s.Name, state))
+				// The guide would name addresses that may belong to another program.
+				instructions = fmt.Sprintf("\nThe cluster is incomplete: %s has failed to start, and its lines above say why.\n"+
+					"Remove the cause and start that server again, or end all servers with Ctrl-C.\n", s.Name)
 			}
 		}
 	}
