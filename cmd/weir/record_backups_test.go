@@ -5,13 +5,16 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"weir/cmd/internal/servertest/testbed"
@@ -61,7 +64,7 @@ func TestRecordBackups(t *testing.T) {
 	for range 3 {
 		h.run(150)
 		h.publishMQTT(server, sessions, 3)
-		queues := recordedRequest{Subject: "MQTT.SESSION.LIST", Response: string(h.request("$JS.API.MQTT.SESSION.LIST", "", nil).Data)}
+		queues := h.observeSessions()
 		result.Seen = append(result.Seen, append(h.observe(), queues))
 		backup("--server", c.URL(0), "--to", plain)
 		backup("--server", c.URL(0), "--to", encrypted, "--key", key)
@@ -74,6 +77,19 @@ func TestRecordBackups(t *testing.T) {
 	if err := errors.Join(json.NewEncoder(zipped).Encode(result), zipped.Close(), os.WriteFile(recording, data.Bytes(), 0o644)); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// observeSessions lists the MQTT sessions once no client is connected. A clean session is listed while it lasts, but is in no backup.
+func (h *randomHistory) observeSessions() recordedRequest {
+	seen := recordedRequest{Subject: "MQTT.SESSION.LIST"}
+	awaitCondition(h.t, func(context.Context) error {
+		seen.Response = string(h.request("$JS.API."+seen.Subject, "", nil).Data)
+		if strings.Contains(seen.Response, `"connected":true`) {
+			return fmt.Errorf("a client is still connected: %s", seen.Response)
+		}
+		return nil
+	})
+	return seen
 }
 
 func readObjects(dir string) (map[string][]byte, error) {
