@@ -15,6 +15,7 @@ import (
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -78,7 +79,7 @@ func TestUnknownLayoutIsRefusedAndUnlocked(t *testing.T) {
 	must(t, s.Close())
 	f, err := fs.Open("data/format")
 	must(t, err)
-	_, err = f.WriteAt([]byte("weir data 9\n"), 0)
+	_, err = f.WriteAt(fmt.Appendf(nil, "weir data %d\n", rules.Latest+1), 0)
 	must(t, err)
 	for range 2 {
 		if _, _, err := Open(fs, "data", Options{}); !errors.Is(err, ErrVersion) {
