@@ -32,9 +32,23 @@ func (c *cluster) runDistant(ticks int) {
 	}
 }
 
+// moveApart begins new sessions, in which no ping has had a quick answer.
+func (c *cluster) moveApart() {
+	for i, r := range c.rigs {
+		for j, other := range c.rigs {
+			if i != j {
+				hello := other.node.Engine().Hello()
+				r.node.Step(event.Input{Kind: event.PeerDown, Peer: hello.ID})
+				r.node.Step(event.Input{Kind: event.PeerUp, Peer: hello.ID, Hello: &hello})
+			}
+		}
+	}
+	c.runDistant(40)
+}
+
 func TestDistantServersElectALeaderInOneTerm(t *testing.T) {
 	c := newCluster(t, 3)
-	c.runDistant(10)
+	c.moveApart()
 	leaderAndTerm := func() (leader int, term uint64) {
 		t.Helper()
 		for i, r := range c.rigs {

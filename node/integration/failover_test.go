@@ -183,11 +183,6 @@ func (f *failover) breakRoute() {
 	f.finish()
 }
 
-func (f *failover) stepDown() {
-	f.expect(f.leader, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
-	f.finish()
-}
-
 // forEachLoss runs a test for each way in which a leader can lose frames, through a server with a replica and through one without.
 func forEachLoss(t *testing.T, test func(t *testing.T, f *failover, fail func())) {
 	for _, loss := range []struct {

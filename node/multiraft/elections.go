@@ -27,7 +27,7 @@ func (t *ticker) campaignTicks(g *Group) uint64 {
 	var roundTripNanos int64
 	for _, m := range g.Replica.Members() {
 		if p := t.peers.Get(m.Server); p != nil && !p.Silent {
-			roundTripNanos = max(roundTripNanos, p.RTTNanos)
+			roundTripNanos = max(roundTripNanos, p.ShortestRTTNanos)
 		}
 	}
 	ticks := 1 + campaignRoundTrips*roundTripNanos/t.config.TickNanos

@@ -33,8 +33,9 @@ type Peer struct {
 	// HeardNanos is the monotonic time of its last frame. Silent is set after an election timeout without one.
 	HeardNanos int64
 	Silent     bool
-	// RTTNanos is the round-trip time of the last ping.
-	RTTNanos int64
+	// RTTNanos is the round-trip time of the last ping. ShortestRTTNanos is the shortest of the session, or 0 before the first pong. It
+	// shows the distance to the server, whatever the load.
+	RTTNanos, ShortestRTTNanos int64
 	// Interest is owned by package broker, Catalog by package placement.
 	Interest Interest
 	Catalog  Catalog

@@ -145,6 +145,9 @@ func (t *Table) pace(p *Peer) {
 // Pong handles the answer to a ping.
 func (t *Table) Pong(p *Peer, f *peerwire.Frame, mono int64) {
 	p.RTTNanos = max(mono-int64(f.Token), 0)
+	if p.ShortestRTTNanos == 0 || p.RTTNanos < p.ShortestRTTNanos {
+		p.ShortestRTTNanos = max(p.RTTNanos, 1)
+	}
 	p.sender.window.pong(int64(f.Token), int64(f.Clock), mono)
 	if p.Queued() > 0 {
 		t.Frames(p.ID) // so that Flush uses the room

@@ -268,3 +268,13 @@ func TestFramesOfAllSizesSurviveTheReuseOfBuffers(t *testing.T) {
 	}
 	r.expect(t, want...)
 }
+
+func TestSlowPongLeavesTheShortestRoundTripAlone(t *testing.T) {
+	r := newRoute(rules.Latest)
+	for _, pong := range []struct{ took, shortest int64 }{{500, 500}, {200, 200}, {9000, 200}} {
+		r.sender.Pong(r.peer, &peerwire.Frame{Token: uint64(r.mono - pong.took)}, r.mono)
+		if r.peer.RTTNanos != pong.took || r.peer.ShortestRTTNanos != pong.shortest {
+			t.Errorf("the last round trip is %d and the shortest %d, want %+v", r.peer.RTTNanos, r.peer.ShortestRTTNanos, pong)
+		}
+	}
+}
