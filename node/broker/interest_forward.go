@@ -152,7 +152,7 @@ func (x *exchange) charge(to ident.Server, f *peerwire.Frame, m *subs.Message) {
 		return
 	}
 
-	egress := subs.Egress{Server: to, Groups: len(f.Queues), Home: slices.ContainsFunc(f.Queues, isHome)}
+	egress := subs.Egress{Server: to, Groups: len(f.Queues), Home: slices.ContainsFunc(f.Queues, standsForStreams)}
 	if from := x.clients[m.From]; from != nil && m.DestinedFor(egress) {
 		x.step.Backpressure.Charge(x.step.Mono, p, from.session, int(peerwire.MsgCost(f)))
 	}
@@ -195,3 +195,8 @@ func (x *exchange) deliver(from *peers.Peer, f *peerwire.Frame) {
 
 // isHome reports whether a message is for JetStream here, as if it had arisen here.
 func isHome(queue []byte) bool { return string(queue) == subs.HomeGroup }
+
+// standsForStreams reports whether a queue group is that of the streams of this cluster, or of a spoke cluster.
+func standsForStreams(queue []byte) bool {
+	return isHome(queue) || bytes.HasPrefix(queue, []byte(subs.SpokeGroupPrefix))
+}

@@ -2,12 +2,15 @@ package subs
 
 import (
 	"slices"
+	"strings"
 
 	"weir/spec/ident"
 )
 
 // A full route or leaf connection may pause the sender of a message only if the message's destination is behind it. Otherwise one
-// subscriber on a thin link, which merely listens to a stream or a service, would set their pace.
+// subscriber on a thin link, which merely listens to a stream or a service, would set their pace. But the interest of a leaf connection does
+// not show whether a stream or a listener is behind it. In that doubt the sender is paused, because an upload that is not paused closes
+// the connection for all its clients.
 
 // Egress is one copy of a message that leaves this server.
 type Egress struct {
@@ -25,7 +28,8 @@ const feedMatches = 64
 
 // DestinedFor reports whether a copy of the message that is being routed goes to its destination. That is the stream which captures it.
 // Without one, a message that expects no reply is meant for all of its subscribers. Nothing shows which of them answers a request, so that
-// has a known destination only if it goes nowhere else, apart from subscriptions that observe everything, or if it goes to a hub.
+// has a known destination only if it goes nowhere else, apart from subscriptions that observe everything. A leaf connection counts as the
+// destination of a request whenever a stream may be behind it.
 func (m *Message) DestinedFor(e Egress) bool {
 	r, request := m.matches, len(m.Reply) > 0
 	switch {
@@ -36,13 +40,42 @@ func (m *Message) DestinedFor(e Egress) bool {
 	case !request:
 		return !m.captured()
 	}
-	return len(r.Plain)+len(r.Groups)+len(r.Remotes) <= feedMatches && !m.captured() && (m.goesToHub(e) || !m.goesBeside(e))
+
+	if len(r.Plain)+len(r.Groups)+len(r.Remotes) > feedMatches || m.captured() {
+		return false
+	}
+	mayBeUpload := m.goesToHub(e) || m.crossesLink(e) && !m.hasAnnouncedResponder()
+	return mayBeUpload || !m.goesBeside(e)
 }
 
-// goesToHub reports whether e leads to a hub that may have a stream for the message. Its interest does not show that, and an upload that is
-// not paused ends the link for all clients.
+// goesToHub reports whether e leads to a hub that may have a stream for the message.
 func (m *Message) goesToHub(e Egress) bool {
 	return e.Leaf != 0 && slices.ContainsFunc(m.matches.Plain, func(s *Sub) bool { return s.Upstream && s.Conn == e.Leaf && !s.observes() })
+}
+
+// crossesLink reports whether e leads over a leaf connection, of this server or of another one, to a subscription that might answer.
+func (m *Message) crossesLink(e Egress) bool {
+	mayAnswer := func(s *Sub) bool {
+		if s.observes() || s.Origin == string(m.Origin) {
+			return false
+		}
+		if s.remote != nil {
+			return s.remote.peer == e.Server && s.Origin != "" && s.Origin != importedOrigin
+		}
+		return s.Link && s.Conn == e.Leaf
+	}
+	hasMember := func(g Group) bool { return slices.ContainsFunc(g.Links, mayAnswer) }
+
+	r := m.matches
+	plain := slices.ContainsFunc(r.Plain, mayAnswer) || slices.ContainsFunc(r.Remotes, mayAnswer)
+	return plain || e.Groups > 0 && slices.ContainsFunc(r.Groups, hasMember)
+}
+
+// hasAnnouncedResponder reports whether the message is for a service import, or for a stream of a spoke cluster.
+func (m *Message) hasAnnouncedResponder() bool {
+	isImport := func(s *Sub) bool { return s.Through != nil }
+	isOfSpoke := func(g Group) bool { return strings.HasPrefix(g.Name, SpokeGroupPrefix) }
+	return slices.ContainsFunc(m.matches.Plain, isImport) || slices.ContainsFunc(m.matches.Groups, isOfSpoke)
 }
 
 // captured reports whether the message is for a stream or the API of this cluster.
