@@ -22,7 +22,12 @@ func (a *Account) Send(to, hdr, payload []byte) {
 // allocate unless the message has to wait; see subs.Table.Send.
 func (a *Account) Publish(to []byte, m subs.Message) int {
 	box := a.sending.Get(m)
-	taken := a.routes.Send(to, box)
+	var taken int
+	if m.AnswersLink == 0 {
+		taken = a.routes.Send(to, box)
+	} else {
+		taken = a.routes.SendAnswer(to, box)
+	}
 	a.sending.Put(box)
 	return taken
 }

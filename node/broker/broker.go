@@ -105,6 +105,8 @@ type Broker struct {
 	behind  []ident.Conn   // clients with a backlog, each once, in the order of their turns
 	swept   []*Account     // accounts whose tables hold subscriptions that have ended
 
+	closedLinks closedLinks
+
 	backlogged []*Account // accounts in whose tables messages wait, in the order of their turns
 	watched    []*Account // accounts whose watches have changes to report
 	steps      uint64

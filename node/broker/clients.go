@@ -140,6 +140,9 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
+	if c.session.Linked() {
+		b.closedLinks.add(id)
+	}
 	if c.account != nil {
 		delete(c.account.conns, id)
 	}

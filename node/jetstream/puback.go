@@ -31,6 +31,9 @@ func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result 
 		in.sendPubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
 		return
 	}
+	if from := origin.Publisher; from.Via == nil && from.Conn != 0 {
+		reply = in.forwarder.AckSubject(from.Conn, reply)
+	}
 	in.sendPubAck(g, reply, jsapi.PubAck{
 		Seq: result.Seq, Duplicate: result.Duplicate, Batch: result.BatchID, Count: result.Count, Val: result.Total,
 	})

@@ -43,6 +43,9 @@ func (w *World) NewUplink(server int, hub *World, shape network.Shape) *Uplink {
 // Connected reports whether the server of the edge has a connection, which may be dead without its knowledge.
 func (u *Uplink) Connected() bool { return u.link.nodeOpen }
 
+// Reset breaks the present connection at the edge. The hub learns of that over its line.
+func (u *Uplink) Reset() { u.edge.breakLeafLinks() }
+
 func (u *Uplink) redialAfter(d time.Duration) { u.edge.w.lines.After(d, u.redial) }
 
 // redial tries the next server of the hub if there is no connection.

@@ -97,6 +97,8 @@ type Broker interface {
 	Describer(client ident.Conn) func() *advisory.ClientInfo
 	// Sender returns the means to slow a client down, or nil if the client is not connected here.
 	Sender(client ident.Conn) backpressure.Sender
+	// LeafLink reports whether a connection is or was a leaf connection of this server, and whether it is one that has closed.
+	LeafLink(conn ident.Conn) (isLink, closed bool)
 	// Pass sends a client's message to another server, and stalls the client if that server lags. It returns false if the frame
 	// had to be dropped.
 	Pass(to ident.Server, f *peerwire.Frame, publisher ident.Conn) bool

@@ -99,6 +99,9 @@ type LeafStatus struct {
 	Compression     wire.CompressionMode
 }
 
+// Linked reports whether the session is a leaf connection that has completed its handshake. That stays so when it is closed.
+func (s *Session) Linked() bool { return s.leaf != nil && s.leaf.linked }
+
 // LeafStatus describes the session, which must be a leaf connection.
 func (s *Session) LeafStatus() LeafStatus {
 	return LeafStatus{Spoke: s.leaf.link.Up, Isolated: s.leaf.link.Isolated, Compression: s.leaf.mode}

@@ -32,6 +32,8 @@ type Message struct {
 	Relayed bool
 	// Stream is the group of the stream whose consumer sends the message, 0 for others. That stream does not capture it.
 	Stream ident.Group
+	// AnswersLink is the leaf connection on which the publish came that this message answers, or 0. It is never passed to another server.
+	AnswersLink ident.Conn
 	// Own marks a request that the server makes on its own behalf, like a client.
 	Own bool
 	// Imported says that the message comes from another account, by the import of a service.

@@ -128,3 +128,6 @@ func (c *Clients) Pass(_ ident.Server, f *peerwire.Frame, _ ident.Conn) bool {
 
 // Sender implements bridge.Broker.
 func (c *Clients) Sender(ident.Conn) backpressure.Sender { return nil }
+
+// LeafLink implements bridge.Broker.
+func (c *Clients) LeafLink(ident.Conn) (isLink, closed bool) { return false, false }

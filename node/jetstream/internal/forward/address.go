@@ -28,6 +28,8 @@ type address struct {
 	oldest uint64
 	// after is Message.after, for a repeated ack.
 	after uint64
+	// link is the leaf connection on which a publish came, or 0; see links.go.
+	link ident.Conn
 	// reply is the client's own reply subject. It may be empty.
 	reply []byte
 }
@@ -40,7 +42,7 @@ func (a *address) append(dst []byte) []byte {
 	dst = fields.AppendBool(dst, a.repeated)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(a.server))
 	dst = binary.LittleEndian.AppendUint64(dst, a.boot)
-	for _, n := range [...]uint64{uint64(a.group), a.number, a.oldest, a.after} {
+	for _, n := range [...]uint64{uint64(a.group), a.number, a.oldest, a.after, uint64(a.link)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	return append(dst, a.reply...)
@@ -61,6 +63,7 @@ func (a *address) parse(reply []byte) bool {
 	a.number = r.Uvarint()
 	a.oldest = r.Uvarint()
 	a.after = r.Uvarint()
+	a.link = ident.Conn(r.Uvarint())
 	a.reply = r.Rest()
 	return !r.Failed() && !isAddress(a.reply)
 }

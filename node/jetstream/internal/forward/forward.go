@@ -86,11 +86,12 @@ type Forwarder struct {
 	answering int
 
 	// Scratch space, so that forwarding a message allocates nothing.
-	frame    peerwire.Frame
-	account  []byte
-	subjects []byte
-	outgoing buffers.Boxes[Message]
-	incoming buffers.Boxes[bridge.Message]
+	frame      peerwire.Frame
+	ackSubject []byte
+	account    []byte
+	subjects   []byte
+	outgoing   buffers.Boxes[Message]
+	incoming   buffers.Boxes[bridge.Message]
 }
 
 // New returns a Forwarder with nothing queued.

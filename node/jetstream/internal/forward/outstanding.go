@@ -111,6 +111,7 @@ func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Mes
 	}
 	if k == kindPublish {
 		at.oldest = o.oldestCommand()
+		at.link = r.env.LeafLink(m.From)
 	}
 
 	r.kept.addressed = *m

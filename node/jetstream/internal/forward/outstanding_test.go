@@ -34,6 +34,7 @@ func (*keeper) HasInterest(*Message) bool                           { return tru
 func (*keeper) Execute(ident.Group, *Message)                       { panic("another server leads") }
 func (*keeper) SendBarrier(ident.Server, ident.Group)               { panic("the leader stays") }
 func (*keeper) Refuse(ident.Group, *Message, refusal)               { panic("there is room in the queue") }
+func (k *keeper) LeafLink(ident.Conn) ident.Conn                    { return 0 }
 func (k *keeper) NotKept(*Message)                                  { k.notKept++ }
 
 func (k *keeper) SendConfirm(_ ident.Server, _ ident.Group, done func(uint64, bool)) {

@@ -89,7 +89,7 @@ func (fw *Forwarder) Execute(id ident.Group, m *Message) {
 func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 	fw.account = append(fw.account[:0], m.Account...)
 	fw.frame = peerwire.Frame{
-		Kind: peerwire.Publish, Group: id, Account: fw.account, Subject: m.Subject, Reply: m.Reply, Header: m.Header,
+		Kind: peerwire.Publish, Group: id, Account: fw.account, Subject: m.Subject, Reply: fw.replyFor(to, id, m), Header: m.Header,
 		MsgSubject: m.MsgSubject, Payload: m.Payload, Client: m.Client, Token: uint64(m.Until), Conn: 1,
 	}
 	if fw.speaks(to, rules.ForwardNamesConn) {

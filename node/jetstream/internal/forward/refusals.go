@@ -108,6 +108,9 @@ func (fw *Forwarder) expectRepeat(id ident.Group, m *Message) bool {
 	if len(m.Reply) == 0 || bytes.HasPrefix(m.Subject, objectPrefix) {
 		return false
 	}
+	if fw.Stranded(id, m) {
+		return false // the repeat would come on another link, where it is not recognized
+	}
 	return fw.repeats.expect(fw.Step.Mono, publisher{m.From, id}, m.Reply, m.Payload)
 }
 

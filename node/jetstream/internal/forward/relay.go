@@ -98,6 +98,8 @@ type relayEnv interface {
 	SendProbe(server ident.Server, group ident.Group, p probe, done func(yield bool))
 	// Charge slows down the sender of a message that has entered a queue.
 	Charge(q backpressure.Queue, m *Message)
+	// Stranded reports whether a message is a publish that must be refused, because the leaf connection on which it came has closed.
+	Stranded(group ident.Group, m *Message) bool
 	// Refuse tells the client that its message could not be delivered.
 	Refuse(group ident.Group, m *Message, why refusal)
 
@@ -108,6 +110,8 @@ type relayEnv interface {
 type failoverEnv interface {
 	// Keeps reports whether the messages that are passed to a server can be repeated, and where their group's log stands.
 	Keeps(to ident.Server, group ident.Group) (logPosition, bool)
+	// LeafLink returns a connection if the answers to its publishes must return over it (links.go), and otherwise 0.
+	LeafLink(conn ident.Conn) ident.Conn
 	// LeaderTerm is the term of the group's latest known leader.
 	LeaderTerm(group ident.Group) uint64
 	// SendInquiry calls done with the report of a server, which may be this one, or with nil if it does not lead.
@@ -420,6 +424,8 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 	for len(l.held) > 0 && !l.draining && !l.inquiring {
 		if f := l.awaitedBy(r.env.Now(), &l.held[0]); f != nil {
 			r.enqueue(f.parked, &f.parked.held, l.held[0])
+		} else if r.env.Stranded(group, &l.held[0]) {
+			r.env.Refuse(group, &l.held[0], tooLate)
 		} else if !r.deliver(group, &l.held[0]) {
 			break
 		}

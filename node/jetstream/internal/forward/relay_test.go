@@ -50,6 +50,7 @@ func (calm) ReturnsDropped(ident.Server) bool                                  {
 func (calm) Down(ident.Group) bool                                             { return false }
 func (calm) Alive(ident.Server) bool                                           { return true }
 func (calm) Congested(ident.Server) bool                                       { return false }
+func (calm) Stranded(ident.Group, *Message) bool                               { return false }
 func (calm) Backlogged(ident.Server) bool                                      { return true }
 func (calm) Charge(backpressure.Queue, *Message)                               {}
 func (calm) SendProbe(_ ident.Server, _ ident.Group, _ probe, done func(bool)) { done(false) }

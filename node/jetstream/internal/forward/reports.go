@@ -149,7 +149,7 @@ func (fw *Forwarder) Acknowledge(id ident.Group, m *Message, result *outcomes.Re
 		fw.refusePublish(g.Account, id, m.Reply, result.Err)
 		return
 	}
-	fw.Handler.SendPubAck(g, m.Reply, jsapi.PubAck{Seq: result.Seq, Duplicate: result.Duplicate, Val: result.Total})
+	fw.Handler.SendPubAck(g, fw.AckSubject(m.From, m.Reply), jsapi.PubAck{Seq: result.Seq, Duplicate: result.Duplicate, Val: result.Total})
 }
 
 // Captures implements relayEnv.

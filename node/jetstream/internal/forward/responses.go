@@ -65,6 +65,8 @@ func (fw *Forwarder) respond(a bridge.Account, to []byte, m *bridge.Message) int
 	switch {
 	case at.server == fw.Server:
 		return fw.passToClient(a, &at, 0, m)
+	case fw.Peers.Get(at.server) == nil && at.link != 0:
+		return 0 // only a later link of the leaf node could be reached
 	case fw.Peers.Get(at.server) == nil:
 		// The client may have moved to another server. If it has not, it is out of reach too, so its server misses nothing.
 		return a.Publish(at.reply, *m)
@@ -107,12 +109,16 @@ func (fw *Forwarder) HandleResponse(f *peerwire.Frame) {
 // passToClient publishes a response on the server that its return address names, unless it is late. It returns the number of receivers.
 func (fw *Forwarder) passToClient(a bridge.Account, at *address, applied uint64, m *bridge.Message) int {
 	// An earlier process has no count to keep, but its client may be connected again.
-	if at.boot == fw.Boot && !fw.Relay.Responded(at, applied, m, fw.onlyLosesLeader(at, m)) {
+	kept := at.boot == fw.Boot && at.kind != kindOther
+	if kept && !fw.Relay.Responded(at, applied, m, fw.onlyLosesLeader(at, m)) {
 		fw.armRelay()
 		return 0
 	}
 	if len(at.reply) == 0 {
 		return 0
+	}
+	if at.link != 0 {
+		return fw.answerLink(a, at, m)
 	}
 	return a.Publish(at.reply, *m)
 }
@@ -176,5 +182,5 @@ func (fw *Forwarder) isWithdrawn(at *address) bool {
 
 // keptBy parses the return address of a forwarded message, and reports whether the server that has sent the frame keeps that message.
 func keptBy(p *peers.Peer, f *peerwire.Frame, at *address) bool {
-	return at.parse(f.Reply) && at.server == p.ID && at.group == f.Group
+	return at.parse(f.Reply) && at.server == p.ID && at.group == f.Group && at.kind != kindOther
 }

@@ -105,10 +105,11 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 		m.From = ident.Conn(f.Index)
 	}
 	var at address
-	kept := at.parse(f.Reply) && at.server == fw.Server && at.boot == fw.Boot && at.group == f.Group
-	if kept {
+	own := at.parse(f.Reply) && at.server == fw.Server && at.boot == fw.Boot && at.group == f.Group
+	if own {
 		m.Reply = at.reply
 	}
+	kept := own && at.kind != kindOther
 
 	switch {
 	case f.ReturnedKind == 0: // a server of an earlier version has refused it

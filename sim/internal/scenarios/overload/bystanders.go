@@ -73,7 +73,6 @@ func (r *run) slowStream() {
 			r.Fail("link-stopped", "beside a slow stream, a publish over the same leaf link has got %s within %v", answer, promptly)
 		}
 	})
-	r.relinks = r.Uplinks[0].Connections - 1
 }
 
 func (r *run) createOn(server int, name string) {

@@ -2,7 +2,8 @@
 // a stream, or a leaf link. The sizes are those of production.
 //
 // The server slows the publisher down before much more than the threshold of that queue waits, and lets it go on as the queue drains.
-// Every message arrives, once and in order. Nobody is slowed down for a line that it does not need (bystanders.go).
+// Every message arrives, once and in order. Nobody is slowed down for a line that it does not need (bystanders.go). A leaf link that
+// moves to another server of the hub changes the order of no acknowledged message (movedlink.go).
 package overload
 
 import (
@@ -48,6 +49,7 @@ func draw(d *scenario.Draw) {
 	for _, variant := range []string{"observer", "service", "queue_group"} {
 		d.Values[variant] = keyed.Pick[int64](d.Rand, 0, 0, 1)
 	}
+	d.Values["moved_link"] = keyed.Pick[int64](d.Rand, linkStays, linkStays, linkIsReset, linkIsHalfOpen)
 }
 
 // run is the scenario under way.
@@ -63,8 +65,6 @@ type run struct {
 	// positions holds, by number, the place at which each message has arrived, or 0.
 	positions []uint64
 	arrived   int
-	// relinks counts the new leaf connections that may overtake what waits of the one before.
-	relinks int
 }
 
 func start(e *scenario.Env) scenario.Running {
@@ -75,8 +75,11 @@ func start(e *scenario.Env) scenario.Running {
 		thin:    network.Shape{BytesPerSecond: e.Values["bytes_per_second"], Delay: time.Millisecond},
 		payload: make([]byte, min(max(e.Values["message_bytes"], 1<<10), 512<<10)),
 	}
+	if how := e.Values["moved_link"]; how != linkStays {
+		r.moveLink(how)
+	}
 	bottlenecks[uint64(e.Values["bottleneck"])%uint64(len(bottlenecks))](r)
-	r.judgeOrder()
+	r.judgeOrder(r.positions)
 	return r.Report()
 }
 
@@ -161,16 +164,14 @@ func (r *run) awaitArrival() {
 	}
 }
 
-func (r *run) judgeOrder() {
-	last, breaks := uint64(0), 0
-	for number, position := range r.positions {
+// judgeOrder checks positions like those of run.
+func (r *run) judgeOrder(positions []uint64) {
+	var last uint64
+	for number, position := range positions {
 		if position == 0 {
 			continue
 		}
-		if position < last {
-			breaks++
-		}
-		if position == last || breaks > r.relinks {
+		if position <= last {
 			r.Fail("overload-order", "message %d has arrived in place %d, and an earlier one in place %d", number, position, last)
 		}
 		last = position
