@@ -51,6 +51,16 @@ func (e *Engine) peerUp(in *event.Input) {
 // AdmitsBoth reports whether two servers would take part in the cluster at the same time. One that does not learns from its session why.
 func (e *Engine) AdmitsBoth(a, b *peerwire.Hello) bool { return e.gate.AdmitsBoth(a, b) }
 
+// HasRemoved reports whether the local copy of the catalog says that a server has left the cluster, or that another has taken its name.
+func (e *Engine) HasRemoved(id ident.Server) bool {
+	catalog := e.groups.Catalog()
+	if catalog == nil {
+		return false
+	}
+	server := catalog.Server(id)
+	return server != nil && server.Removed
+}
+
 // peerDown ends the session with a server, if there is one.
 func (e *Engine) peerDown(id ident.Server) {
 	e.forgetPeer(id)

@@ -85,6 +85,9 @@ func (s meshServer) AdmitsBoth(a, b *peerwire.Hello) bool {
 	return s.host.node.Engine().AdmitsBoth(a, b)
 }
 
+// HasRemoved implements cluster.Server.
+func (s meshServer) HasRemoved(id ident.Server) bool { return s.host.node.Engine().HasRemoved(id) }
+
 // Expect implements cluster.Server.
 func (s meshServer) Expect(servers int) { s.host.node.Engine().ExpectAtMost(servers) }
 

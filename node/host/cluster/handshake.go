@@ -89,7 +89,7 @@ func (m *Mesh) dialHandshake(conn *tcp.PeerConn, r *route) (*session, error) {
 		return nil, m.reject(conn, wrong)
 	}
 	m.server.Lock()
-	r.id = s.hello.ID
+	r.leadsTo(s.hello.ID)
 	m.server.Unlock()
 	if m.decides(s) {
 		return s, m.decide(s, answer.Session)

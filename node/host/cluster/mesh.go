@@ -97,6 +97,8 @@ type Server interface {
 	Hello() peerwire.Hello
 	// AdmitsBoth reports whether two other servers would take part in the cluster at the same time. The lock is held.
 	AdmitsBoth(a, b *peerwire.Hello) bool
+	// HasRemoved reports whether the catalog has removed or replaced a server. The lock is held.
+	HasRemoved(id ident.Server) bool
 	// Expect reports that the routes name no more servers than this, including this one. The lock is held.
 	Expect(servers int)
 	// NextID allocates a connection ID. The lock is held.

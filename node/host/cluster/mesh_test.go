@@ -30,6 +30,7 @@ type linked struct {
 	self   Identity
 	hello  peerwire.Hello
 	lastID ident.Conn
+	gone   ident.Server // the one that its catalog has removed
 	t      *testing.T
 	events chan string // "up NAME", "down ID", "from ID: TOKENS"
 	lines  lines
@@ -118,6 +119,7 @@ func (s *linked) AdmitsBoth(_, _ *peerwire.Hello) bool { return true }
 
 func (s *linked) Hello() peerwire.Hello              { return s.hello }
 func (s *linked) NextID() ident.Conn                 { s.lastID++; return s.lastID }
+func (s *linked) HasRemoved(id ident.Server) bool    { return id != 0 && id == s.gone }
 func (s *linked) Expect(int)                         {}
 func (s *linked) Borrower(ident.Server) tcp.Borrower { return nil }
 func (s *linked) Stopping() bool                     { return false }

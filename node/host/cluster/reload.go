@@ -43,8 +43,14 @@ func (m *Mesh) Reload(next *Options) (closeRemoved func()) {
 // replaceRoutes stops and starts the dialing of configured routes. The engine lock is held.
 func (m *Mesh) replaceRoutes(was, next []Route) {
 	for _, r := range was {
-		if dialed := m.routes[r.Address]; dialed != nil && !slices.Contains(next, r) {
-			m.drop(dialed)
+		dialed := m.routes[r.Address]
+		if dialed == nil || slices.Contains(next, r) {
+			continue
+		}
+		m.drop(dialed)
+		onlyLoginChanges := slices.ContainsFunc(next, func(other Route) bool { return other.Address == r.Address })
+		if dialed.id != 0 && !onlyLoginChanges {
+			m.disown(dialed.id)
 		}
 	}
 	for _, r := range next {

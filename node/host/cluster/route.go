@@ -4,12 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
-	"unicode"
 
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -20,11 +16,24 @@ import (
 type route struct {
 	Route
 	configured bool
-	// id is the server last seen at the address, or 0. removed stops the dial loop. The engine lock guards both.
-	id      ident.Server
-	removed bool
+
+	// The engine lock guards these fields.
+	id       ident.Server // the server last seen at the address, or 0
+	name     string       // of that server, once a discovered route has had a session with it
+	disowned bool         // see Mesh.disown
+	removed  bool         // stops the dial loop
+
 	// own are the resolved addresses at which the latest attempts met this server. They belong to the dial loop.
 	own []string
+}
+
+// leadsTo records which server is at the address now. The engine lock is held.
+func (r *route) leadsTo(id ident.Server) {
+	if r.id != id {
+		r.id = id
+		r.name = ""
+		r.disowned = false
+	}
 }
 
 // addRoute begins to dial an address. The engine lock is held.
@@ -35,81 +44,6 @@ func (m *Mesh) addRoute(r *route) {
 	m.routes[r.Address] = r
 	m.running.Add(1)
 	go m.dialLoop(r)
-}
-
-// learn starts dialing a discovered server, whose id may be 0. The engine lock is held.
-func (m *Mesh) learn(id ident.Server, address string) {
-	own := &m.self
-	if !dialable(address) || id == own.Server || address == m.address || m.routes[address] != nil {
-		return
-	}
-	if len(m.routes)-len(m.options.Load().Routes) >= LearnedMax {
-		m.logError(fmt.Sprintf("More than %d addresses of servers were discovered; further ones are not dialed", LearnedMax))
-		return
-	}
-	m.addRoute(&route{Route: Route{Address: address}, id: id})
-}
-
-// dialable reports whether a discovered address is well-formed and safe to log.
-func dialable(address string) bool {
-	host, port, err := net.SplitHostPort(address)
-	number, wrong := strconv.ParseUint(port, 10, 16)
-	return err == nil && wrong == nil && number > 0 && host != "" && len(address) <= addressBytesMax && !strings.ContainsFunc(address, unicode.IsControl)
-}
-
-// gossip introduces the server of a new session and all other connected servers to each other. The engine lock is held.
-func (m *Mesh) gossip(s *session) {
-	m.learn(s.hello.ID, s.hello.Address)
-	for _, address := range s.hello.Addresses {
-		m.learn(0, address)
-	}
-	for _, other := range m.sessions {
-		if other != s {
-			m.introduce(other, s)
-			m.introduce(s, other)
-		}
-	}
-}
-
-// introduce sends the address of one server to another. The engine lock is held.
-func (m *Mesh) introduce(to, of *session) {
-	if of.hello.Address == "" {
-		return
-	}
-	to.conn.Queue(peerwire.Append(nil, &peerwire.Frame{
-		Kind: peerwire.Known, Server: of.hello.ID, Address: []byte(of.hello.Address),
-	}))
-	m.touched = append(m.touched, to.conn)
-}
-
-// consumeGossip handles the Known frames and removes them in place. The engine lock is held.
-func (m *Mesh) consumeGossip(frames []byte) []byte {
-	found := false
-	for rest := frames; len(rest) > 0 && !found; {
-		frame, more, err := peerwire.Split(rest)
-		if err != nil {
-			break // the engine ends the session
-		}
-		found, rest = peerwire.KindOf(frame) == peerwire.Known, more
-	}
-	if !found {
-		return frames
-	}
-	kept := frames[:0]
-	for len(frames) > 0 {
-		frame, more, err := peerwire.Split(frames)
-		if err != nil {
-			return append(kept, frames...)
-		}
-		var f peerwire.Frame
-		if peerwire.KindOf(frame) != peerwire.Known {
-			kept = append(kept, frame...)
-		} else if err := peerwire.Parse(frame, &f); err == nil {
-			m.learn(f.Server, string(f.Address))
-		}
-		frames = more
-	}
-	return kept
 }
 
 // dialLoop dials a route whenever there is no session with its server.
@@ -141,8 +75,7 @@ func (m *Mesh) dialLoop(r *route) {
 			m.logDialError(r, failures, err)
 		}
 		wait = min(max(2*wait, RedialMin), RedialMax)
-		if !r.configured && m.options.Load().Retries > 0 && failures >= m.options.Load().Retries {
-			m.forget(r)
+		if !r.configured && m.givesUp(r, failures) {
 			return
 		}
 	}
@@ -172,16 +105,6 @@ func jitter(d time.Duration) time.Duration {
 	return d/2 + rand.N(d)
 }
 
-// forget drops a discovered route until it is announced again.
-func (m *Mesh) forget(r *route) {
-	m.server.Lock()
-	if m.routes[r.Address] == r {
-		delete(m.routes, r.Address)
-	}
-	m.server.Unlock()
-	m.log.Info("Route " + r.Address + ", discovered through another server, is no longer retried")
-}
-
 // logDialError logs the first failed attempt as an error and later ones at debug level.
 func (m *Mesh) logDialError(r *route, attempt int, err error) {
 	if m.context.Err() != nil {
@@ -207,6 +130,9 @@ func (m *Mesh) awaitDisconnected(r *route) bool {
 		covered := r.id != 0 && (m.sessions[r.id] != nil || !r.configured && m.hasConfiguredRoute(r))
 		if r.id == m.self.Server {
 			covered = len(m.sessions) > 0 // until then, other servers may appear behind the same name
+		}
+		if !r.configured && m.sessions[r.id] == nil && m.server.HasRemoved(r.id) {
+			m.forget(r, "its server has left the cluster")
 		}
 		changed, removed := m.changed, r.removed
 		m.server.Unlock()
