@@ -2,9 +2,12 @@ package embedded
 
 import (
 	"cmp"
+	"context"
 	"net"
 	"slices"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"weir/node/config"
@@ -37,11 +40,7 @@ func clusterConfig(c *config.Config) engine.Cluster {
 		return engine.Cluster{Tags: c.ServerTags}
 	}
 	made := engine.Cluster{Name: clusterName(c), Expected: 1, SeedWait: seedWait, Tags: c.ServerTags, User: k.User, Password: k.Password}
-	for _, r := range k.Routes {
-		if !leadsHere(r.Address, k) {
-			made.Expected++
-		}
-	}
+	made.Expected += routesToOthers(k)
 	urls := configuredURLs(c)
 	made.ClientURLs, made.WebURLs = urls.ClientURLs, urls.WebURLs
 	return made
@@ -69,23 +68,52 @@ func changedURLs(was, next *config.Config) *event.Advertised {
 	return configuredURLs(next)
 }
 
+// lookupWait bounds how long a start or a reload waits for the name server, which may be silent.
+const lookupWait = 2 * time.Second
+
+// lookupIP resolves a name. Tests replace it.
+var lookupIP = net.DefaultResolver.LookupIP
+
+// routesToOthers counts the routes that are not known to lead to this server. It looks up all their names at once.
+func routesToOthers(k *config.Cluster) int {
+	ctx, cancel := context.WithTimeout(context.Background(), lookupWait)
+	defer cancel()
+
+	var others atomic.Int64
+	var lookups sync.WaitGroup
+	for _, r := range k.Routes {
+		lookups.Go(func() {
+			if !leadsHere(ctx, r.Address, k) {
+				others.Add(1)
+			}
+		})
+	}
+	lookups.Wait()
+	return int(others.Load())
+}
+
 // leadsHere reports whether a route leads to this very server and no other: configurations commonly list all servers. In doubt it does
 // not, since dialing the route reveals the truth, while a server that expects too few founds a catalog of its own.
-func leadsHere(address string, k *config.Cluster) bool {
+func leadsHere(ctx context.Context, address string, k *config.Cluster) bool {
 	name, port, err := net.SplitHostPort(address)
 	if err != nil || port != strconv.Itoa(k.Port) {
 		return false
 	}
-	ips, err := net.LookupIP(name)
+	ips, err := lookupIP(ctx, "ip", name)
 	if err != nil || slices.ContainsFunc(ips, func(ip net.IP) bool { return !isLocal(ip) }) {
 		return false
 	}
-	bound, err := net.ResolveIPAddr("ip", cmp.Or(k.Host, config.DefaultHost))
-	if err != nil || bound.IP.IsUnspecified() {
-		return err == nil
+	own, err := lookupIP(ctx, "ip", cmp.Or(k.Host, config.DefaultHost))
+	if err != nil || len(own) == 0 {
+		return false
+	}
+	// A listener takes the first IPv4 address of a name, if there is one.
+	bound := own[max(0, slices.IndexFunc(own, func(ip net.IP) bool { return ip.To4() != nil }))]
+	if bound.IsUnspecified() {
+		return true
 	}
 	// Other servers may listen on the other addresses of this machine.
-	return slices.ContainsFunc(ips, bound.IP.Equal) && cluster.SharedAddresses(ips) == nil
+	return slices.ContainsFunc(ips, bound.Equal) && cluster.SharedAddresses(ips) == nil
 }
 
 // isLocal reports whether an address is known to belong to this machine.

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -14,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"weir/node/config"
@@ -45,6 +47,27 @@ func TestServersOnOneMachineAreExpected(t *testing.T) {
 	if got := clusterConfig(&c).Expected; got != 3 {
 		t.Errorf("%d servers are expected", got)
 	}
+}
+
+// The name server answers nobody. A lookup that began only after another had given up would have no time left.
+func TestRoutesAreLookedUpTogetherAndNotForEver(t *testing.T) {
+	resolve := lookupIP
+	defer func() { lookupIP = resolve }()
+	lookupIP = func(ctx context.Context, _, name string) ([]net.IP, error) {
+		if ctx.Err() != nil {
+			t.Errorf("%s is looked up after another name has timed out", name)
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+
+	synctest.Test(t, func(t *testing.T) {
+		k := config.Cluster{Port: 6222, Routes: []config.Route{{Address: "n1:6222"}, {Address: "n2:6222"}, {Address: "n3:6222"}}}
+		began := time.Now()
+		if others := routesToOthers(&k); others != 3 || time.Since(began) != lookupWait {
+			t.Errorf("%d routes count after %v, want 3 after %v", others, time.Since(began), lookupWait)
+		}
+	})
 }
 
 func TestAdvertisedAddressesGetTheListeningPort(t *testing.T) {
