@@ -84,6 +84,7 @@ func (m *Machine) remove(s *Stream) {
 	m.order = slices.Delete(m.order, at, at+1)
 	delete(m.byName, key{s.Account, s.Name})
 	delete(m.byGroup, s.Group)
+	m.unpin(s.Group)
 	m.untrack(s)
 	m.changeClaims(s, (*claims).drop)
 }

@@ -52,6 +52,7 @@ type Machine struct {
 	registrations uint64
 	formed        bool
 	mover         mover
+	pins          map[ident.Group]string // see pins.go
 
 	// The remaining fields are derived from the streams.
 	quotas  quotas
@@ -77,6 +78,7 @@ func New() *Machine {
 		byName:    make(map[key]*Stream),
 		byGroup:   make(map[ident.Group]*Stream),
 		dirty:     make(map[uint64]struct{}),
+		pins:      make(map[ident.Group]string),
 		quotas:    quotas{usages: make(map[string]*usage)},
 		claims:    make(map[string]*claims),
 		copiers:   make(copiers),

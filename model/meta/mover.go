@@ -49,10 +49,10 @@ type redistribution struct {
 	Action   string `json:"action"`
 	MaxMoves int    `json:"max_moves,omitempty"`
 
-	Server    ident.Server `json:"server,omitempty"`    // setDrain; moveReplica: the server to leave
+	Server    ident.Server `json:"server,omitempty"`    // setDrain, pinLeader; moveReplica: the server to leave
 	Drain     Drain        `json:"drain,omitempty"`     // setDrain
 	Rebalance uint64       `json:"rebalance,omitempty"` // finishRebalance
-	Group     ident.Group  `json:"group,omitempty"`     // moveReplica
+	Group     ident.Group  `json:"group,omitempty"`     // moveReplica, pinLeader
 	View      *MoverView   `json:"view,omitempty"`      // moveReplica
 }
 
@@ -63,6 +63,7 @@ const (
 	cancelRebalance = "cancel"
 	finishRebalance = "finish"
 	moveReplica     = "move"
+	pinLeader       = "pin"
 )
 
 func (r *redistribution) command() command.Command {
@@ -76,7 +77,10 @@ func (m *Machine) redistribute(c command.RedistributeArgs, out *effect.List) (re
 	switch r.Action {
 	case setDrain:
 		refused = m.setDrain(r.Server, r.Drain)
+	case pinLeader:
+		m.pinLeader(r.Group, r.Server)
 	case startRebalance:
+		m.unpinAll()
 		m.startRebalance()
 	case cancelRebalance:
 		m.cancelRebalance(out)

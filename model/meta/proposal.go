@@ -171,6 +171,12 @@ func CheckForwarded(c *command.Command) (err error) {
 		if err == nil && (!p.Ban || p.Rescue) {
 			err = errors.New("servers forward only bans")
 		}
+	case command.RedistributeArgs:
+		var r redistribution
+		err = json.Unmarshal(a.Proposal, &r)
+		if err == nil && r.Action != pinLeader {
+			err = errors.New("servers forward only pins")
+		}
 	default:
 		if c.Kind != command.FormCatalog {
 			err = errors.New("servers do not forward this kind")

@@ -16,13 +16,14 @@ import (
 	"weir/spec/ident"
 )
 
-// A checkpoint consists of the head, the servers, the mover once it was used, and one section per stream, whose ID is the stream's group.
-// Numbers without a size are uvarints; strings and lists are prefixed with their length.
+// A checkpoint consists of the head, the servers, the mover once it was used, the pins if there are any, and one section per stream, whose
+// ID is the stream's group. Numbers without a size are uvarints; strings and lists are prefixed with their length.
 //
 //	head:    version (1) | applied (8, LE) | last time (8, LE) | next group (8, LE) | next replica | registrations |
 //	         formed (1, not there before it is)
 //	servers: version (1) | count | servers in JSON, ascending by id
 //	mover:   version (1), which is 5 | JSON
+//	pins:    version (1), which is 7 | count | group and name of a server, ascending by group
 //	stream:  version (1) | created (8, LE) | config version | placement | converged | moving (1) |
 //	         birth | replicas | former | first config JSON (empty: the same) | account | config JSON
 //
@@ -33,11 +34,13 @@ const (
 	headSection         uint64 = 0
 	serversSection      uint64 = 1
 	moverSection        uint64 = 2
+	pinsSection         uint64 = 3
 	sectionVersion             = 2
 	versionUndo                = 3
 	versionRules               = 4
 	versionMover               = 5
 	versionInitialRules        = 6
+	versionPins                = 7
 	versionStandalone          = 1
 )
 
@@ -56,6 +59,9 @@ func (m *Machine) AllSections() []uint64 {
 	ids := []uint64{headSection, serversSection}
 	if m.mover != (mover{}) {
 		ids = append(ids, moverSection)
+	}
+	if len(m.pins) > 0 {
+		ids = append(ids, pinsSection)
 	}
 	for _, s := range m.order {
 		ids = append(ids, uint64(s.Group))
@@ -96,6 +102,9 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	}
 	if id == moverSection && m.mover != (mover{}) {
 		return jsapi.AppendJSON(append(dst, versionMover), &m.mover), true
+	}
+	if id == pinsSection && len(m.pins) > 0 {
+		return m.appendPins(dst), true
 	}
 	s := m.byGroup[ident.Group(id)]
 	if s == nil {
@@ -167,6 +176,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 		return m.restoreServers(data)
 	case moverSection:
 		return m.restoreMover(data)
+	case pinsSection:
+		return m.restorePins(data)
 	}
 	s, err := parseStream(data)
 	if err != nil {
@@ -188,6 +199,9 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 func knownVersion(id uint64, version byte) bool {
 	if id == moverSection {
 		return version == versionMover
+	}
+	if id == pinsSection {
+		return version == versionPins
 	}
 	switch version {
 	case versionUndo, versionInitialRules:
@@ -320,6 +334,7 @@ func (m *Machine) Digest() uint64 {
 	if m.mover != (mover{}) {
 		head, _ = m.AppendSection(head, moverSection)
 	}
+	head, _ = m.AppendSection(head, pinsSection)
 	hash := fnv.New64a()
 	hash.Write(binary.LittleEndian.AppendUint64(head, m.sum))
 	return hash.Sum64()

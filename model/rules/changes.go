@@ -303,4 +303,10 @@ const (
 	// Repeats: the command Forwarded and the frame Response exist, and a forwarded message can have a return address. The server of the
 	// client repeats it at the next leader. Before, a message was lost with the leader that had it.
 	Repeats Change = 9
+
+	// PinnedLeaders: the catalog records the server that a step-down has named. The leadership moved on after a minute.
+	PinnedLeaders Change = 9
+
+	// AdoptedOutside: adopted data lies next to the directory of nats-server. It lay inside, where it failed that server's health check.
+	AdoptedOutside Change = 9
 )

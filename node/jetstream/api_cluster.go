@@ -1,11 +1,13 @@
 package jetstream
 
 import (
+	"fmt"
 	"slices"
 
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/rules"
+	"weir/node/event"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/rescue"
 	"weir/spec/ident"
@@ -95,7 +97,34 @@ func (b *apiBackend) StepDown(id ident.Group, to string, done func(*jsapi.Error)
 			done(jsapi.CodeRaftGeneral.With("no other replica took the leadership over in time"))
 			return
 		}
-		done(nil)
+		b.pinLeader(id, preferred, func() { done(nil) })
+	})
+}
+
+// pinNanos is how long the answer to a step-down waits for the catalog. With stepDownNanos it is less than clients wait.
+const pinNanos = int64(1500e6)
+
+// pinLeader has the catalog record the server that a step-down has named, or that it has named none. The step-down has succeeded in any
+// case, so done is also called if the catalog cannot be changed.
+func (b *apiBackend) pinLeader(group ident.Group, server ident.Server, done func()) {
+	entry := b.groups.Catalog().ByGroup(group)
+	if entry == nil || !b.groups.Version().Has(rules.PinnedLeaders) {
+		done()
+		return
+	}
+
+	b.groups.PinLeader(group, server) // also if there seems to be nothing to change, since the local catalog may be behind
+	recorded := func() bool {
+		catalog := b.groups.Catalog()
+		now := catalog.ByGroup(group)
+		return now == nil || catalog.PinnedLeader(now) == server
+	}
+	b.awaits.Add(b.step.Mono+pinNanos, recorded, func(met bool) {
+		if !met {
+			b.step.Log(event.Warn, fmt.Sprintf("The leader of stream '%s > %s' has stepped down, but the catalog has not recorded the choice of "+
+				"its successor. The leadership may move again; repeat the step-down if it does", entry.Account, entry.Name))
+		}
+		done()
 	})
 }
 

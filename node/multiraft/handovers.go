@@ -18,7 +18,7 @@ import (
 const (
 	// sweepTicks is the interval at which quiescent groups are reviewed, while there is a reason that concerns them all.
 	sweepTicks = 8
-	// migrateMax bounds the transfers of a sweep that only follows links to hubs.
+	// migrateMax bounds the transfers of a round that only follows links to hubs, or pins.
 	migrateMax = 64
 
 	// Leading costs more than following, and after an outage the other servers keep what they took over. Every balanceTicks one stream that
@@ -26,6 +26,10 @@ const (
 	balanceTicks = 64
 	balanceAfter = time.Minute
 	balanceGap   = 2
+
+	// pinnedLagEntries is how far a pinned server may be behind when a leadership returns to it. A distant one never has the last entry of a
+	// busy stream.
+	pinnedLagEntries = 256
 )
 
 // Uplinks describes the leaf connections that the servers of the cluster have to hubs.
@@ -116,7 +120,7 @@ func (h *handovers) sweep() {
 	}
 }
 
-// balance offers streams to their preferred servers until one has moved.
+// balance returns streams to the servers that they are pinned to, and offers the others to their preferred servers until one has moved.
 func (h *handovers) balance() {
 	led := map[ident.Server]int{}
 	for _, entry := range h.groups.catalog.All() {
@@ -125,13 +129,20 @@ func (h *handovers) balance() {
 		}
 	}
 
+	returned, balanced := 0, false
 	for _, g := range h.groups.All() {
 		if !g.settled() || !g.Leads() || g.handover.tenure.Held(h.now()) < balanceAfter {
 			continue
 		}
+		if pinned := h.groups.catalog.PinnedLeader(g.Entry); pinned != 0 {
+			if pinned != h.config.Server && returned < migrateMax && h.review(g, 0, pinned) {
+				returned++
+			}
+			continue
+		}
 		preferred := g.Entry.Replicas[0].Server
-		if led[h.config.Server]-led[preferred] >= balanceGap && h.review(g, 0, preferred) {
-			return
+		if !balanced && led[h.config.Server]-led[preferred] >= balanceGap {
+			balanced = h.review(g, 0, preferred)
 		}
 	}
 }
@@ -144,7 +155,7 @@ func (g *Group) settled() bool {
 func (g *Group) canHandOver() bool { return g.Replica != nil && g.Replica.IsLeader() && g.replicated() }
 
 // review starts a transfer if this server leads the group and another member is better, and reports whether it did. known are handicaps of
-// the leader that only the caller knows, and preferred is the server that would even out the load; both may be 0.
+// the leader that only the caller knows, and preferred is the server that balance would like; both may be 0.
 func (h *handovers) review(g *Group, known succession.Handicaps, preferred ident.Server) bool {
 	if !g.canHandOver() || g.Replica.Transferring() {
 		return false
@@ -154,7 +165,7 @@ func (h *handovers) review(g *Group, known succession.Handicaps, preferred ident
 	others, migrates := h.candidates(g), h.migrationDue(g)
 	for i := range others {
 		m := &others[i]
-		m.Preferred = m.Server == preferred && m.Match == g.Replica.LastIndex()
+		m.Preferred = m.Server == preferred && h.keepsUp(g, m)
 		if !migrates && self.Handicaps == 0 {
 			m.Hubs = min(m.Hubs, self.Hubs)
 		}
@@ -169,6 +180,14 @@ func (h *handovers) review(g *Group, known succession.Handicaps, preferred ident
 		g.Replica.HurryTransfer()
 	}
 	return true
+}
+
+// keepsUp reports whether a member of a stream is close enough to this leader to be worth a transfer that nothing forces.
+func (h *handovers) keepsUp(g *Group, m *succession.Member) bool {
+	if h.groups.catalog.PinnedLeader(g.Entry) == m.Server {
+		return m.Match+pinnedLagEntries >= g.Replica.LastIndex()
+	}
+	return m.Match == g.Replica.LastIndex()
 }
 
 // successor returns the Raft id of the best other member, even if it is worse than this leader, or 0. Unless on is 0, only that server counts.

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/meta"
 	"weir/model/rules"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -182,6 +183,12 @@ func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun boo
 	}
 	assert.True(successor != g.Replica.ID(), "a leader steps down for another", uint64(g.ID))
 	return true, gs.transferLeadership(g, successor)
+}
+
+// PinLeader asks the catalog to pin the leadership of a stream to a server, or to remove the pin if the server is 0. The request may be
+// lost. It needs rules.PinnedLeaders.
+func (gs *Groups) PinLeader(group ident.Group, server ident.Server) {
+	gs.proposeToCatalog(new(meta.PinLeader(group, server)))
 }
 
 // transferLeadership starts a leadership transfer and reports whether it could.

@@ -59,6 +59,9 @@ func tooNewCommand(c *command.Command) string {
 	if c.Kind == command.MQTT {
 		return tooNewOperation(c.Payload)
 	}
+	if args, ok := c.Args.(command.RedistributeArgs); ok && bytes.Contains(args.Proposal, []byte(`"action":"pin"`)) {
+		return "a pinned leader"
+	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}

@@ -45,7 +45,7 @@ type Member struct {
 	Handicaps Handicaps
 	// Hubs is the number of hubs that its server is linked to, if the stream follows these links.
 	Hubs int
-	// Preferred is set for the one member that the catalog prefers, if its leadership would even out the load.
+	// Preferred is set for the one member that the catalog prefers, if its leadership would even out the load or an operator has chosen it.
 	Preferred bool
 
 	// Match is how far its log has got. It is no part of the rank.
