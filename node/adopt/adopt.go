@@ -10,6 +10,7 @@
 //	  weir-data/              Weir's data directory
 //
 // Weir's files cannot lie in the root: nats-server deletes all plain files there when it starts, and an account may be named like one.
+// Afterwards the caller moves the data directory out of the root if it can; see OutsideDir.
 package adopt
 
 import (
@@ -28,6 +29,9 @@ import (
 
 // DataDir is the data directory after an adoption.
 const DataDir = "weir-data"
+
+// OutsideDir is the name of the data directory once it has been moved next to the root, where nats-server does not see it.
+const OutsideDir = "weir-adopted"
 
 const (
 	partialDir = DataDir + ".partial"
@@ -154,7 +158,10 @@ func Run(source *Source, o *Options) (err error) {
 	if err != nil {
 		return fmt.Errorf("lock the directory, which must be writable and not in use: %w", err)
 	}
-	defer func() { err = errors.Join(err, lock.Close()) }()
+	defer func() {
+		_ = o.Disk.Remove(lockFile) // nats-server would take it for an account
+		err = errors.Join(err, lock.Close())
+	}()
 
 	if err := discardPartial(o.Disk); err != nil {
 		return err

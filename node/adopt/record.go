@@ -123,10 +123,10 @@ func (c *Changes) add(certain bool, format string, args ...any) {
 	}
 }
 
-// Compare returns what has happened to the old files since the adoption. It reads only streams whose files were touched, and notes the
-// result on disk, unless that is nil, so that the next call need not.
-func Compare(root fs.FS, disk vfs.FS, keys ...string) (all Changes, _ error) {
-	text, err := fs.ReadFile(root, path.Join(DataDir, RecordFile))
+// Compare returns what has happened to the old files since the adoption. data reads the data directory, and disk, which may be nil, writes
+// to it. Compare reads only streams whose files were touched, and notes the result on disk, so that the next call need not.
+func Compare(root, data fs.FS, disk vfs.FS, keys ...string) (all Changes, _ error) {
+	text, err := fs.ReadFile(data, RecordFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return all, nil
 	}
@@ -171,7 +171,7 @@ func Compare(root fs.FS, disk vfs.FS, keys ...string) (all Changes, _ error) {
 	}
 
 	if learned && disk != nil {
-		err = r.write(disk, DataDir)
+		err = r.write(disk, ".")
 		return all, err
 	}
 	return all, nil

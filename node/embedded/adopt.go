@@ -27,8 +27,10 @@ import (
 func (s *settings) useStoreDir(base string) {
 	s.rootDir = dataDirIn(base)
 	s.dataDir = s.rootDir
-	if adopt.Adopted(os.DirFS(s.rootDir)) {
-		s.dataDir = filepath.Join(s.rootDir, adopt.DataDir)
+	if _, err := os.Stat(s.outsideDir()); err == nil {
+		s.dataDir = s.outsideDir()
+	} else if adopt.Adopted(os.DirFS(s.rootDir)) {
+		s.dataDir = s.insideDir()
 	}
 }
 
@@ -39,7 +41,7 @@ func (s *settings) planAdoption(dryRun bool) (*adopt.Source, error) {
 		return nil, nil
 	}
 	if s.dataDir != s.rootDir {
-		if err := s.checkNotEmptied(); err != nil {
+		if err := cmp.Or(s.checkOneDataDir(), s.checkNotEmptied()); err != nil {
 			return nil, err
 		}
 		return nil, s.compareWithAdopted(dryRun)
@@ -149,11 +151,11 @@ func (s *settings) rehearseAdoption(source *adopt.Source) []error {
 func (s *settings) compareWithAdopted(dryRun bool) (err error) {
 	var disk vfs.FS
 	if !dryRun {
-		if disk, err = osfs.Existing(s.rootDir); err != nil {
+		if disk, err = osfs.Existing(s.dataDir); err != nil {
 			return err
 		}
 	}
-	changes, err := adopt.Compare(os.DirFS(s.rootDir), disk, s.JetStream.Key, s.JetStream.PreviousKey)
+	changes, err := adopt.Compare(os.DirFS(s.rootDir), os.DirFS(s.dataDir), disk, s.JetStream.Key, s.JetStream.PreviousKey)
 	if err != nil { // Weir's own data does not depend on it
 		s.notice(fmt.Sprintf("Comparing the files of nats-server in %s with what was adopted: %v", s.rootDir, err))
 	}
@@ -192,11 +194,15 @@ func (p *process) adopt(ctx context.Context, source *adopt.Source, options *host
 		_ = probe.Close() // it has accepted nobody
 	}
 
+	root, err := osfs.Existing(p.rootDir)
+	if err != nil {
+		return err
+	}
 	dir := filepath.Join(p.rootDir, source.Dir)
 	p.log.Info(fmt.Sprintf("Adopting %d streams of nats-server in %s", len(source.Streams), dir))
 	begin := time.Now()
 	told := begin
-	o := &adopt.Options{Root: os.DirFS(p.rootDir), Disk: options.Disk, Node: options.Node, Damaged: p.JetStream.AdoptDamaged, Now: begin.UnixNano()}
+	o := &adopt.Options{Root: os.DirFS(p.rootDir), Disk: root, Node: options.Node, Damaged: p.JetStream.AdoptDamaged, Now: begin.UnixNano()}
 	_, _ = rand.Read(o.Node.Storage.Seed[:]) // never fails
 	o.Node.Storage.FilesOpenMax = tcp.DescriptorReserve()
 	oldFiles := "and needed only to go back"
@@ -218,6 +224,9 @@ func (p *process) adopt(ctx context.Context, source *adopt.Source, options *host
 
 	if err := adopt.Run(source, o); err != nil {
 		return fmt.Errorf("adopt %s: %w", dir, cmp.Or(ctx.Err(), err))
+	}
+	if err := p.moveToTarget(); err != nil {
+		return fmt.Errorf("move the adopted data to %s: %w", p.dataDir, err)
 	}
 	p.log.Info(fmt.Sprintf("Adopted in %v. Weir's data is in %s; the files of nats-server are unchanged, %s",
 		time.Since(begin).Round(time.Millisecond), p.dataDir, oldFiles))

@@ -94,6 +94,17 @@ func withOneMessage(t *testing.T, text string, options ...nats.Option) *testServ
 	return s
 }
 
+// expectOnlyAccounts checks what the health check of nats-server demands: that nothing of the adoption is among its accounts.
+func (s *testServer) expectOnlyAccounts() {
+	s.t.Helper()
+	for name := range s.oldFiles() {
+		account, _, _ := strings.Cut(filepath.ToSlash(name), "/streams/")
+		if left := must(filepath.Glob(filepath.Join(filepath.Dir(account), "weir*"))); len(left) > 0 {
+			s.t.Fatalf("nats-server takes %v for accounts", left)
+		}
+	}
+}
+
 func TestAdoptionThereAndBack(t *testing.T) {
 	gate.Only(t, "starts many servers")
 
@@ -130,6 +141,7 @@ func TestAdoptionThereAndBack(t *testing.T) {
 
 			s = s.handOver(false, text)
 			must(s.jetStream(login...).Consumer(t.Context(), "S", "C"))
+			s.expectOnlyAccounts()
 			s = s.handOver(true, text)
 			s.expectNext(4, login...)
 			if warnings := fmt.Sprint(s.weir.warnings); strings.Contains(warnings, "files of nats-server") {
@@ -158,13 +170,47 @@ func TestWritesAfterAnAdoptionAreNamed(t *testing.T) {
 }
 
 func TestEitherHistoryCanBeChosen(t *testing.T) {
-	for remove, want := range map[string]uint64{adopt.DataDir: 3, adopt.DataDir + "/" + adopt.RecordFile: 2, "$G": 2} {
+	for remove, want := range map[string]uint64{adopt.OutsideDir: 3, adopt.OutsideDir + "/" + adopt.RecordFile: 2, "jetstream/$G": 2} {
 		s := withOneMessage(t, plainStore).handOver(true, adopting(plainStore)).handOver(false, plainStore)
 		s.expectNext(2)
 		s.stop()
-		must(0, os.RemoveAll(filepath.Join(s.dir, "jetstream", remove)))
+		must(0, os.RemoveAll(filepath.Join(s.dir, remove)))
 		s.handOver(true, adopting(plainStore)).expectNext(want)
 	}
+}
+
+func TestDataThatAnEarlierReleaseHasAdoptedStaysInTheRoot(t *testing.T) {
+	s := withOneMessage(t, plainStore).handOver(true, adopting(plainStore))
+	s.expectNext(2)
+	s.stop()
+	inside := filepath.Join(s.dir, "jetstream", adopt.DataDir)
+	must(0, os.Rename(filepath.Join(s.dir, adopt.OutsideDir), inside))
+
+	s.handOver(true, adopting(plainStore)).expectNext(3)
+	must(os.Stat(inside))
+}
+
+func TestServerOfTheOldVersionAdoptsWhereItsReleaseLooks(t *testing.T) {
+	held := plainStore + "hold_version: 8"
+	s := withOneMessage(t, plainStore).handOver(true, adopting(held))
+	must(os.Stat(filepath.Join(s.dir, "jetstream", adopt.DataDir, adopt.RecordFile)))
+}
+
+func TestTwoAdoptionsOfOneDirectoryAreRefused(t *testing.T) {
+	s := withOneMessage(t, plainStore).handOver(true, adopting(plainStore))
+	s.stop()
+	must(0, os.CopyFS(filepath.Join(s.dir, "jetstream", adopt.DataDir), os.DirFS(filepath.Join(s.dir, adopt.OutsideDir))))
+	s.expectRefusal(plainStore, "both", adopt.OutsideDir, adopt.DataDir)
+}
+
+func TestAdoptedDataStaysInARootThatLiesElsewhere(t *testing.T) {
+	s := withOneMessage(t, plainStore)
+	root, elsewhere := filepath.Join(s.dir, "jetstream"), filepath.Join(t.TempDir(), "volume")
+	must(0, os.Rename(root, elsewhere))
+	must(0, os.Symlink(elsewhere, root))
+
+	s.handOver(true, adopting(plainStore)).handOver(true, plainStore).expectNext(2)
+	must(os.Stat(filepath.Join(elsewhere, adopt.DataDir, adopt.RecordFile)))
 }
 
 func TestAdoptionOfAServerWithoutStreams(t *testing.T) {

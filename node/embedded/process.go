@@ -18,7 +18,6 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/disk/osfs"
-	"weir/node/adopt"
 	"weir/node/config"
 	"weir/node/engine"
 	"weir/node/event"
@@ -70,7 +69,11 @@ func (p *process) start(ctx context.Context) (err error) {
 		return err
 	}
 	if foreign != nil {
-		p.dataDir = filepath.Join(p.rootDir, adopt.DataDir)
+		var stays error
+		if p.dataDir, stays = p.adoptionTarget(foreign); stays != nil {
+			p.notice(fmt.Sprintf("The adopted data will be in %s, because %v. Move it elsewhere before you go back to nats-server, "+
+				"whose /healthz would fail", p.dataDir, stays))
+		}
 	}
 	if p.JetStream.Enabled {
 		if p.self.server, err = serverID(p.dataDir, p.self.server); err != nil {

@@ -51,9 +51,15 @@ func Open(path string) (*Dir, error) {
 
 func find(path string) (string, error) {
 	inner := filepath.Join(path, "jetstream")
+	candidates := []string{
+		filepath.Join(path, adopt.OutsideDir), filepath.Join(path, adopt.DataDir), filepath.Join(inner, adopt.DataDir), path, inner,
+	}
+	if filepath.Base(path) == "jetstream" {
+		candidates = append(candidates, filepath.Join(path, "..", adopt.OutsideDir))
+	}
 	// A stream that was set aside with a damaged log has nothing but "groups".
 	for _, sign := range []string{"format", "groups", "wal"} {
-		for _, candidate := range []string{filepath.Join(path, adopt.DataDir), filepath.Join(inner, adopt.DataDir), path, inner} {
+		for _, candidate := range candidates {
 			if _, err := os.Stat(filepath.Join(candidate, sign)); err == nil {
 				return candidate, nil
 			}
