@@ -18,8 +18,8 @@ func Contents() []Section {
 		}},
 		{Name: "Use", Topics: []string{"streams", "consumers", "mirrors", "failover", "mqtt", "embedding"}},
 		{Name: "Deploy", Topics: []string{
-			"install", "running", "production", "clusters", "kubernetes", "configuration", "accounts", "security", "leafnodes", "sizing",
-			"migrating", "import",
+			"install", "running", "production", "clusters", "zones", "kubernetes", "configuration", "accounts", "security", "leafnodes",
+			"sizing", "migrating", "import",
 		}},
 		{Name: "Operate", Topics: []string{"monitoring", "console", "tracing", "backup", "upgrading", "maintenance", "troubleshooting"}},
 		{Name: "Recover", Topics: []string{"replace-server", "lost-majority", "corruption", "volume-snapshots", "restore"}},
