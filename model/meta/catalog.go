@@ -81,10 +81,10 @@ func (m *Machine) insert(s *Stream) {
 func (m *Machine) remove(s *Stream) {
 	at, found := slices.BinarySearchFunc(m.order, s, compareStreams)
 	assert.True(found && m.order[at] == s, "stream is in the catalog", uint64(s.Group))
+	m.unpin(s.Group)
 	m.order = slices.Delete(m.order, at, at+1)
 	delete(m.byName, key{s.Account, s.Name})
 	delete(m.byGroup, s.Group)
-	m.unpin(s.Group)
 	m.untrack(s)
 	m.changeClaims(s, (*claims).drop)
 }
