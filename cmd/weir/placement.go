@@ -86,10 +86,11 @@ func rebalanceCommand() *cobra.Command {
 	var cancel bool
 	c := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Even out the number of replicas on the servers of a cluster",
-		Long: "Moves replicas from the servers that have the most to the servers that have the fewest, a few at a time, as far as the placement\n" +
-			"rules of the streams allow. The cluster does the work, so you may interrupt this command, and run it again to wait or to change\n" +
-			"--max-moves. The command needs a user of the system account. See \"weir help maintenance\".",
+		Short: "Spread the replicas of a cluster over its zones and servers",
+		Long: "Moves replicas apart that share a zone, away from servers that are nearly full, and from the servers that have the most to the\n" +
+			"servers that have the fewest. It moves a few at a time, as far as free space and the placement rules of the streams allow.\n" +
+			"The cluster does the work, so you may interrupt this command, and run it again to wait or to change --max-moves.\n" +
+			"The command needs a user of the system account. See \"weir help maintenance\".",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if cancel {
@@ -224,6 +225,9 @@ func printPlacement(out io.Writer, r *jsapi.PlacementReport) error {
 	fmt.Fprintln(w, "SERVER\tREPLICAS\tLEAVING\tSTATE")
 	for _, s := range r.Servers {
 		state := s.Drain
+		if s.NearlyFull {
+			state = strings.TrimSpace(state + " nearly full")
+		}
 		if s.Offline {
 			state = strings.TrimSpace("offline " + state)
 		}
@@ -251,6 +255,9 @@ func printPlacement(out io.Writer, r *jsapi.PlacementReport) error {
 	}
 	for i := range r.Stuck {
 		fmt.Fprintln(w, describeStuck(&r.Stuck[i]))
+	}
+	for _, m := range r.Abandoned {
+		fmt.Fprintf(w, "'%s > %s' did not fit on %s, so that move was given up\n", m.Account, m.Stream, m.Server)
 	}
 	return w.Flush()
 }

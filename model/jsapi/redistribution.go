@@ -36,6 +36,8 @@ type PlacementReport struct {
 	Moves  []StreamMove `json:"moves,omitempty"`
 	// Stuck lists those of the first replicas on draining or evacuated servers that cannot move now.
 	Stuck []StuckReplica `json:"stuck,omitempty"`
+	// Abandoned lists the latest moves that were given up, the newest first. The next request for a drain or a rebalance empties it.
+	Abandoned []AbandonedMove `json:"abandoned,omitempty"`
 }
 
 // ServerPlacement is one server of a PlacementReport. It is empty when Replicas and Leaving are both 0.
@@ -48,6 +50,8 @@ type ServerPlacement struct {
 	// Replicas counts those that are placed on it, and Leaving those that it keeps until their streams have arrived elsewhere.
 	Replicas int `json:"replicas"`
 	Leaving  int `json:"leaving"`
+	// NearlyFull says that its streams take most of a storage limit, or of what its disk can hold.
+	NearlyFull bool `json:"nearly_full,omitempty"`
 }
 
 // RebalanceInfo is the progress of a rebalance.
@@ -93,4 +97,12 @@ type StuckReplica struct {
 	Stream  string `json:"stream"`
 	Server  string `json:"server"`
 	Reason  string `json:"reason"`
+}
+
+// AbandonedMove is a move that was given up, because the stream did not fit on the server.
+type AbandonedMove struct {
+	Account string `json:"account"`
+	Stream  string `json:"stream"`
+	Server  string `json:"server"`
+	Time    Time   `json:"time"`
 }

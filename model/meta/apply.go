@@ -115,6 +115,7 @@ func (m *Machine) converge(c command.ConvergeArgs, out *effect.List) (changed bo
 	m.countMove(old)
 	stream := *old
 	stream.Former, stream.Converged, stream.Moving, stream.Undo = nil, old.Placement, false, nil
+	stream.Arrival = nil
 	m.replace(old, &stream)
 	out.Add(effect.GroupConverged).Group = stream.Group
 	// The servers of the former replicas are eligible again. A view without online servers comes from a proposer that knows no peers, and
@@ -154,16 +155,20 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group i
 	}
 	p.Config, p.Limits.Clustered = old.Config, true
 	keep := without(old.Replicas, p.Server)
-	search := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving))
+	search := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving)).withRoomFor(old)
 	if m.rules.Has(rules.MoveHasTags) {
 		search.tags = p.Tags
 	}
 	servers, failed := search.choose(max(old.Config.Replicas, len(keep)))
 	if failed != nil {
-		return 0, jsapi.CodePeerRemap.Err()
+		refused := *jsapi.CodePeerRemap.Err()
+		if search.why.storage && len(p.View.Rooms) > 0 {
+			refused.Description += ": " + search.why.text()
+		}
+		return 0, &refused
 	}
 	next := *old
-	m.planner.setServers(&next, servers)
+	m.planner.setServers(&next, servers, &p.View)
 	if m.rules.Has(rules.MoveCancellable) {
 		recordMove(&next, old)
 	}
@@ -193,6 +198,7 @@ func (m *Machine) register(c command.RegisterServerArgs, out *effect.List) (chan
 	r := parseRegistration(c.Registration)
 	server, known, named := r.Server, m.planner.servers[r.Server.ID], m.ServerNamed(r.Server.Name)
 	server.Removed, server.Replaced, server.Shelved = false, false, nil
+	server.Misfits = nil
 	returns := known != nil && known.MayReturn()
 	if len(r.View.Online) > 0 && !slices.Contains(r.View.Online, server.ID) {
 		r.View.Online = append(r.View.Online, server.ID) // it sent the request, so it is online
@@ -236,6 +242,7 @@ func (m *Machine) enroll(server *Server, view *View, out *effect.List) {
 	}
 	if known != nil {
 		server.Registered, server.Shelved = known.Registered, known.Shelved
+		server.Misfits = known.Misfits
 	} else {
 		m.registrations++
 		server.Registered = m.registrations
@@ -287,7 +294,7 @@ func (m *Machine) handOver(s *Stream, by *succession, out *effect.List) {
 		}
 		servers = append(servers, r.Server)
 	}
-	m.relocate(s, servers, out)
+	m.relocate(s, servers, by.view, out)
 }
 
 // unregister removes a server from the cluster and moves its replicas to other servers where possible.

@@ -109,6 +109,9 @@ func (m *Machine) track(s *Stream) {
 	if s.Config.Restoring() {
 		m.restoring++
 	}
+	if s.Arrival != nil {
+		m.arriving++
+	}
 	if s.Undo != nil && s.Undo.Reason != "" {
 		m.throttled = append(m.throttled, s)
 	}
@@ -123,6 +126,9 @@ func (m *Machine) track(s *Stream) {
 func (m *Machine) untrack(s *Stream) {
 	if s.Config.Restoring() {
 		m.restoring--
+	}
+	if s.Arrival != nil {
+		m.arriving--
 	}
 	if s.Undo != nil && s.Undo.Reason != "" {
 		m.throttled = slices.DeleteFunc(m.throttled, func(other *Stream) bool { return other.Group == s.Group })

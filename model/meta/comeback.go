@@ -79,6 +79,7 @@ func (m *Machine) reinstate(shelved Shelved, out *effect.List) bool {
 	}
 
 	s.Replicas, s.Former, s.Undo = s.Former[:1], nil, nil
+	s.Arrival = nil
 	s.Placement++
 	m.insert(s)
 	out.Add(effect.GroupCreated).Group = s.Group
@@ -124,6 +125,7 @@ func (m *Machine) Excerpt(s *Stream) *Machine {
 	alone := *s
 	alone.InitialReplicas, alone.Replicas, alone.Former, alone.Undo = nil, nil, nil, nil
 	alone.Placement, alone.Converged, alone.Moving = 0, 0, false
+	alone.Arrival = nil
 
 	excerpt := New()
 	excerpt.version, excerpt.applied, excerpt.lastTime, excerpt.nextGroup = m.version, max(m.applied, 1), m.lastTime, s.Group+1

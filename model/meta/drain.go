@@ -37,5 +37,6 @@ func (m *Machine) setDrain(id ident.Server, to Drain) *jsapi.Error {
 	next := *server
 	next.Drain = to
 	m.putServer(&next)
+	m.forgetMisfits()
 	return nil
 }

@@ -59,6 +59,7 @@ type load struct {
 	replicas, preferred int
 	replicated          int // replicas of streams that ask for several
 	memory, store       tally
+	arriving, leaving   movingBytes // of the streams with an Arrival
 }
 
 func (l *load) reserved(storage jsapi.StorageType) *tally {
@@ -137,11 +138,7 @@ func tallyChange(sign int) func(*tally, int64) {
 func (pl *planner) count(s *Stream, sign int) {
 	change := tallyChange(sign)
 	for i, r := range s.Replicas {
-		l := pl.loads[r.Server]
-		if l == nil {
-			l = new(load)
-			pl.loads[r.Server] = l
-		}
+		l := pl.exactLoad(r.Server)
 		l.replicas += sign
 		if s.Config.Replicas > 1 {
 			l.replicated += sign
@@ -152,4 +149,22 @@ func (pl *planner) count(s *Stream, sign int) {
 		change(l.reserved(s.Config.Storage), reservedBytes(s.Config))
 		assert.True(l.replicas >= l.preferred && l.preferred >= 0, "a server carries what was counted for it", uint64(r.Server))
 	}
+
+	if s.Arrival == nil {
+		return
+	}
+	for _, server := range s.Arrival.Servers {
+		change(&pl.exactLoad(server).arriving[s.Config.Storage], s.Arrival.Bytes)
+	}
+	for _, r := range s.Former {
+		change(&pl.exactLoad(r.Server).leaving[s.Config.Storage], s.Arrival.Bytes)
+	}
+}
+
+// exactLoad returns the load of a server for changing it.
+func (pl *planner) exactLoad(server ident.Server) *load {
+	if pl.loads[server] == nil {
+		pl.loads[server] = new(load)
+	}
+	return pl.loads[server]
 }

@@ -62,6 +62,8 @@ type Machine struct {
 	directMirrors copiers
 	// restoring counts the streams that are being restored.
 	restoring int
+	// arriving counts the streams with an Arrival.
+	arriving int
 	// throttled lists the streams with a move in progress that a drain or a rebalance has begun, in no particular order.
 	throttled []*Stream
 	// claiming holds the changes that claims still lacks, oldest first.

@@ -8,6 +8,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -16,8 +17,13 @@ import (
 // should move (NextMove) and proposes that. Apply checks it again, so a proposal that is repeated, or comes from a deposed leader, does no
 // harm. A new leader needs nothing but the catalog to go on.
 //
-// No move ends on a draining or evacuated server, and each move of a rebalance lowers the sum of the squares of the servers' replica
-// counts. So the moves come to an end.
+// The moves come to an end. None ends on a draining or evacuated server, or lowers the number of zones that a stream is in. A rebalance
+// moves a replica for one of three reasons, of which each can hold only so often:
+//
+//   - The replica shares a zone, and its stream gains one.
+//   - Its server is nearly full. The rebalance then no longer moves replicas to that server for this reason or the next. Comparing free
+//     space would not do, because a stream can take more of a disk than its size says, and would go back and forth.
+//   - The move lowers the sum of the squares of the servers' replica counts.
 
 // The default and the largest value of Machine.MaxMoves.
 const (
@@ -49,11 +55,11 @@ type redistribution struct {
 	Action   string `json:"action"`
 	MaxMoves int    `json:"max_moves,omitempty"`
 
-	Server    ident.Server `json:"server,omitempty"`    // setDrain, pinLeader; moveReplica: the server to leave
+	Server    ident.Server `json:"server,omitempty"`    // setDrain, pinLeader; moveReplica, giveUpMove: the server to leave
 	Drain     Drain        `json:"drain,omitempty"`     // setDrain
 	Rebalance uint64       `json:"rebalance,omitempty"` // finishRebalance
-	Group     ident.Group  `json:"group,omitempty"`     // moveReplica, pinLeader
-	View      *MoverView   `json:"view,omitempty"`      // moveReplica
+	Group     ident.Group  `json:"group,omitempty"`     // moveReplica, giveUpMove, pinLeader
+	View      *MoverView   `json:"view,omitempty"`      // moveReplica, giveUpMove
 }
 
 // The values of redistribution.Action.
@@ -64,6 +70,7 @@ const (
 	finishRebalance = "finish"
 	moveReplica     = "move"
 	pinLeader       = "pin"
+	giveUpMove      = "give_up"
 )
 
 func (r *redistribution) command() command.Command {
@@ -88,6 +95,8 @@ func (m *Machine) redistribute(c command.RedistributeArgs, out *effect.List) (re
 		m.finishRebalance(r.Rebalance)
 	case moveReplica:
 		refused = m.moveReplica(&r, out)
+	case giveUpMove:
+		refused = m.giveUpMove(&r, out)
 	default:
 		assert.Unreachable("a redistribution has a known action")
 	}
@@ -107,7 +116,8 @@ type MoverView struct {
 
 // Move returns the command that moves a stream's replica off a server, if a drain or the rebalance calls for that and the throttle allows it.
 func (v *MoverView) Move(s *Stream, from ident.Server) command.Command {
-	return (&redistribution{Action: moveReplica, Group: s.Group, Server: from, View: v}).command()
+	sized := &MoverView{View: *v.WithSizes(s.Group), MaxHAAssets: v.MaxHAAssets}
+	return (&redistribution{Action: moveReplica, Group: s.Group, Server: from, View: sized}).command()
 }
 
 func (m *Machine) moveReplica(r *redistribution, out *effect.List) *jsapi.Error {
@@ -119,6 +129,9 @@ func (m *Machine) moveReplica(r *redistribution, out *effect.List) *jsapi.Error 
 	if to == 0 {
 		return jsapi.CodePeerRemap.Err()
 	}
+	if m.relieves(old, r.Server, &r.View.View) {
+		m.noteRelieved(r.Server)
+	}
 	var servers []ident.Server
 	for _, kept := range without(old.Replicas, r.Server) {
 		servers = append(servers, kept.Server)
@@ -126,7 +139,7 @@ func (m *Machine) moveReplica(r *redistribution, out *effect.List) *jsapi.Error 
 	servers = append(servers, to)
 	m.planner.preferLeastPreferred(servers) // or a new server would never lead
 	next := *old
-	m.planner.setServers(&next, servers)
+	m.planner.setServers(&next, servers, &r.View.View)
 	recordMove(&next, old)
 	next.Undo.Reason = jsapi.MoveForRebalance
 	if m.planner.servers[r.Server].Drain != NotDraining {
@@ -168,18 +181,41 @@ func (m *Machine) destination(s *Stream, from ident.Server, view *MoverView) (to
 	if !drains {
 		p.Limits.MaxHAAssets = view.MaxHAAssets
 	}
-	search := m.planner.newSearch(p, without(s.Replicas, from), s.Replicas)
+	// A drain and the repair of a zone take any server on which the stream fits. The other moves are only worth it if they leave room.
+	necessary := drains || m.separates(s, from, &view.View)
+	search := m.planner.newSearch(p, without(s.Replicas, from), slices.Clone(s.Replicas)).withRoomFor(s)
+	if !necessary && m.mover.Rebalance.Running() {
+		for _, server := range m.mover.Rebalance.Relieved {
+			search.skip = append(search.skip, Replica{Server: server})
+		}
+	}
+
 	found := search.candidates()
 	switch {
 	case len(found) == 0:
 	case found[0].offline:
 		search.why.offline = true
+	case found[0].misfit:
+		search.why.storage = true
 	case found[0].server.Drain != NotDraining:
 		search.why.draining = true
-	case drains || found[0].load.Replicas+1 < m.planner.load(from).Replicas:
+	case necessary:
+		return found[0].server.ID, ""
+	case found[0].nearlyFull:
+	case m.relieves(s, from, &view.View) || found[0].load.Replicas+1 < m.planner.load(from).Replicas:
 		return found[0].server.ID, ""
 	}
 	return 0, search.why.text()
+}
+
+// separates reports whether the rebalance should move a stream's replica because it shares its zone with another.
+func (m *Machine) separates(s *Stream, from ident.Server, view *View) bool {
+	return m.mover.Rebalance.Running() && m.version.Has(rules.RebalanceRepairsZones) && m.planner.replicasInZoneOf(s, from, view) > 1
+}
+
+// relieves reports whether the rebalance should move a stream's replica because its server is nearly full.
+func (m *Machine) relieves(s *Stream, from ident.Server, view *View) bool {
+	return m.mover.Rebalance.Running() && m.planner.needsRelief(from, s.Config.Storage, view)
 }
 
 // BusiestServer returns the server that a stream should leave first: one that is to be emptied, or else the one with the most replicas.
@@ -232,7 +268,8 @@ func (m *Machine) Redistributing() bool {
 // Scan is the position of a search for moves, which takes several calls of NextMove. The zero value is the start.
 type Scan struct {
 	// next counts through the streams twice. The first round takes replicas only from servers with more than the mean, so that few are
-	// moved twice. The second is for streams that are tied to some of the servers.
+	// moved twice. From a server that is nearly full it takes only the larger streams. The second round is for the rest, such as streams
+	// that are tied to some of the servers.
 	next int
 	// unsettled is set if a move was possible during this scan, or may become so by itself.
 	unsettled bool
@@ -254,7 +291,7 @@ func (m *Machine) NextMove(view *MoverView, scan *Scan) (command.Command, bool) 
 		}
 		s := m.order[scan.next%len(m.order)]
 		scan.unsettled = scan.unsettled || !s.IsConverged() && !m.Stranded(s) || s.Config.Restoring()
-		for _, from := range m.surplus(s, sp, scan.next < len(m.order)) {
+		for _, from := range m.surplus(s, sp, &view.View, scan.next < len(m.order)) {
 			searches++
 			if !m.mayLeave(s, from, &view.View) {
 				continue
@@ -275,11 +312,18 @@ func (m *Machine) NextMove(view *MoverView, scan *Scan) (command.Command, bool) 
 }
 
 // surplus returns the servers that a stream might have to leave, the most urgent first. It is cheaper than a search.
-func (m *Machine) surplus(s *Stream, sp spread, aboveMean bool) (servers []ident.Server) {
+func (m *Machine) surplus(s *Stream, sp spread, view *View, firstRound bool) (servers []ident.Server) {
 	excessive := func(r Replica) bool {
 		replicas := m.planner.load(r.Server).Replicas
-		return m.planner.servers[r.Server].Drain != NotDraining ||
-			m.mover.Rebalance.Running() && replicas > sp.least+1 && (!aboveMean || replicas*sp.servers > sp.total)
+		switch {
+		case m.planner.servers[r.Server].Drain != NotDraining || m.separates(s, r.Server, view):
+			return true
+		case m.relieves(s, r.Server, view):
+			room := view.Rooms[r.Server]
+			meanBytes := (room.Store + room.Memory) / int64(replicas)
+			return !firstRound || view.size(s.Group) >= meanBytes/2
+		}
+		return m.mover.Rebalance.Running() && replicas > sp.least+1 && (!firstRound || replicas*sp.servers > sp.total)
 	}
 	if !slices.ContainsFunc(s.Replicas, excessive) {
 		return nil

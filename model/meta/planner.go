@@ -114,7 +114,7 @@ func (pl *planner) anyOnline(s *Stream, p *proposal) bool {
 
 // move applies a changed placement. Replicas on servers that still qualify stay.
 func (pl *planner) move(s *Stream, p *proposal) *jsapi.Error {
-	search := pl.newSearch(p, nil, s.Former)
+	search := pl.newSearch(p, nil, s.Former).withRoomFor(s)
 	for _, r := range s.Replicas {
 		server := pl.servers[r.Server]
 		if !server.Removed && search.suits(server) {
@@ -126,20 +126,20 @@ func (pl *planner) move(s *Stream, p *proposal) *jsapi.Error {
 	if refused != nil {
 		return refused
 	}
-	s.Moving = pl.setServers(s, servers)
+	s.Moving = pl.setServers(s, servers, &p.View)
 	return nil
 }
 
 // grow adds replicas. Servers that hold a former replica are used only if there are too few others; that replica then rejoins.
 func (pl *planner) grow(s *Stream, p *proposal) *jsapi.Error {
-	servers, refused := pl.newSearch(p, s.Replicas, s.Former).choose(s.Config.Replicas)
+	servers, refused := pl.newSearch(p, s.Replicas, s.Former).sizedFor(s).choose(s.Config.Replicas)
 	if refused != nil && len(s.Former) > 0 {
-		servers, refused = pl.newSearch(p, s.Replicas, nil).choose(s.Config.Replicas)
+		servers, refused = pl.newSearch(p, s.Replicas, nil).sizedFor(s).choose(s.Config.Replicas)
 	}
 	if refused != nil {
 		return refused
 	}
-	pl.setServers(s, servers)
+	pl.setServers(s, servers, &p.View)
 	return nil
 }
 
@@ -165,12 +165,12 @@ func (pl *planner) shrink(s *Stream, p *proposal) {
 			servers = append(servers, r.Server)
 		}
 	}
-	pl.setServers(s, servers)
+	pl.setServers(s, servers, &p.View)
 }
 
 // setServers places the stream on the servers, in this order, and reports whether anything changed. Replicas on other servers become former
 // replicas. A server's existing replica, current or former, keeps its ID, because it still has its Raft log and vote.
-func (pl *planner) setServers(s *Stream, servers []ident.Server) bool {
+func (pl *planner) setServers(s *Stream, servers []ident.Server, view *View) bool {
 	assert.True(len(servers) > 0 && len(servers) <= jsapi.ReplicasMax, "a stream keeps a replica", uint64(s.Group), uint64(len(servers)))
 	replicas := make([]Replica, 0, len(servers))
 	for _, server := range servers {
@@ -189,34 +189,50 @@ func (pl *planner) setServers(s *Stream, servers []ident.Server) bool {
 			former = append(former, r)
 		}
 	}
+	s.Arrival = nextArrival(s, servers, view)
 	s.Replicas, s.Former, s.Undo = replicas, former, nil
 	s.Placement++
 	return true
 }
 
-// repairPlan returns the servers that a stream should be on, or nil if no repair is needed or possible.
-func (pl *planner) repairPlan(s *Stream, view *View) []ident.Server {
-	var keep, gone []Replica
+// liveReplicas counts the replicas of a stream on members. Its last replica can stay on a removed server, and does not count.
+func (pl *planner) liveReplicas(s *Stream) (n int) {
 	for _, r := range s.Replicas {
-		if pl.servers[r.Server].Removed {
-			gone = append(gone, r)
-		} else {
-			keep = append(keep, r)
+		if !pl.servers[r.Server].Removed {
+			n++
 		}
 	}
-	if len(keep) >= s.Config.Replicas {
+	return n
+}
+
+// repairPlan returns the servers that a stream should be on, or nil if no repair is needed or possible.
+func (pl *planner) repairPlan(s *Stream, view *View) []ident.Server {
+	if pl.liveReplicas(s) >= s.Config.Replicas {
 		return nil
 	}
+	search := pl.repairSearch(s, view)
 	servers := make([]ident.Server, 0, s.Config.Replicas)
-	for _, r := range keep {
+	for _, r := range search.keep {
 		servers = append(servers, r.Server)
 	}
-	for _, c := range pl.newSearch(s.proposal(view), keep, slices.Concat(gone, s.Former)).candidates() {
+	for _, c := range search.candidates() {
 		if len(servers) < s.Config.Replicas && !c.offline {
 			servers = append(servers, c.server.ID)
 		}
 	}
 	return servers
+}
+
+// repairSearch prepares the search for the replicas that a stream lacks.
+func (pl *planner) repairSearch(s *Stream, view *View) *search {
+	keep := slices.DeleteFunc(slices.Clone(s.Replicas), func(r Replica) bool { return pl.servers[r.Server].Removed })
+	p := s.proposal(view)
+	search := pl.newSearch(p, keep, slices.Concat(s.Replicas, s.Former))
+	// A stream whose servers are all gone has no data to send, and needs a server on which the operator can start it again.
+	if len(keep) == 0 && !pl.anyOnline(s, p) {
+		return search
+	}
+	return search.withRoomFor(s)
 }
 
 // canSucceed reports whether a successor qualifies for its predecessor's replica by tags, free space and unique tag.

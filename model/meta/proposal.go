@@ -24,6 +24,11 @@ type View struct {
 	Cluster string `json:"cluster,omitempty"`
 	// UniqueTag is the prefix of a tag that must differ between the servers of a stream, or empty.
 	UniqueTag string `json:"unique_tag,omitempty"`
+	// Rooms are those of the servers that have reported one; see room.go.
+	Rooms map[ident.Server]Room `json:"rooms,omitempty"`
+	// SizeOf, unless nil, returns the size of any stream in bytes. A command carries only Sizes; see WithSizes.
+	SizeOf func(ident.Group) int64 `json:"-"`
+	Sizes  map[ident.Group]int64   `json:"sizes,omitempty"`
 }
 
 // reaches reports whether a server is online.
@@ -87,7 +92,7 @@ func (v *View) Create(account string, config *jsapi.StreamConfig, limits *jsapi.
 }
 
 // Update returns the command that changes a stream to a normalized configuration. v.Leader should be set, so that scaling down keeps the
-// leader.
+// leader, and v should have the size of the stream; see WithSizes.
 func (v *View) Update(account string, config *jsapi.StreamConfig, limits *jsapi.Limits) command.Command {
 	p := proposal{Config: config, Limits: *limits, View: *v}
 	return command.UpdateStreamArgs{Account: account, Name: config.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
@@ -100,7 +105,7 @@ func (v *View) MoveReplica(s *Stream, server ident.Server) command.Command {
 
 // MoveReplicaTo is MoveReplica to a server that matches the tags, besides those of the stream's placement. Tags need rules.MoveHasTags.
 func (v *View) MoveReplicaTo(s *Stream, server ident.Server, tags []string) command.Command {
-	p := proposal{View: *v, Server: server, Tags: tags}
+	p := proposal{View: *v.WithSizes(s.Group), Server: server, Tags: tags}
 	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &p)}.Command()
 }
 
@@ -139,7 +144,7 @@ func Delete(s *Stream) command.Command {
 // Converged returns the command with which a group's leader reports that the membership matches a placement version. The view is used to
 // place replicas that are still missing.
 func (v *View) Converged(group ident.Group, placement uint64) command.Command {
-	return command.ConvergeArgs{Group: group, Placement: placement, View: jsapi.AppendJSON(nil, v)}.Command()
+	return command.ConvergeArgs{Group: group, Placement: placement, View: jsapi.AppendJSON(nil, v.WithSizes(group))}.Command()
 }
 
 // Converged is View.Converged for a server that knows no peers. It places nothing.

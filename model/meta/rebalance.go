@@ -1,12 +1,16 @@
 package meta
 
 import (
+	"slices"
+
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/ident"
 )
 
-// Rebalance is an operator's request to even out the number of replicas on the servers. Values are immutable.
+// Rebalance is an operator's request to spread replicas over zones, to relieve servers that are nearly full, and to even out the
+// number of replicas on the servers. Values are immutable.
 type Rebalance struct {
 	// ID is the index of the entry that started it.
 	ID uint64 `json:"id"`
@@ -17,6 +21,8 @@ type Rebalance struct {
 	Ended   int64 `json:"ended,omitempty"`
 	// Moved counts the replicas that have arrived.
 	Moved int `json:"moved,omitempty"`
+	// Relieved are the servers from which it has moved replicas because they were nearly full.
+	Relieved []ident.Server `json:"relieved,omitempty"`
 }
 
 // Running reports whether the rebalance goes on. r may be nil.
@@ -46,6 +52,7 @@ func (m *Machine) putRebalance(r Rebalance) {
 }
 
 func (m *Machine) startRebalance() {
+	m.forgetMisfits()
 	if !m.mover.Rebalance.Running() {
 		m.putRebalance(Rebalance{ID: m.applied, State: jsapi.RebalanceRunning, Started: m.lastTime})
 	}
@@ -66,7 +73,7 @@ func (m *Machine) cancelRebalance(out *effect.List) {
 	m.endRebalance(jsapi.RebalanceCancelled)
 	for _, s := range m.order { // a relocation keeps the order
 		if s.Undo != nil && s.Undo.Reason == jsapi.MoveForRebalance && m.checkUndo(s) == nil {
-			m.relocate(s, s.Undo.Servers, out)
+			m.relocate(s, s.Undo.Servers, new(View), out)
 		}
 	}
 }
@@ -85,4 +92,18 @@ func (m *Machine) countMove(s *Stream) {
 		next.Moved++
 		m.putRebalance(next)
 	}
+}
+
+// noteRelieved records that the rebalance takes a replica from a server that is nearly full.
+func (m *Machine) noteRelieved(server ident.Server) {
+	if next := *m.mover.Rebalance; !slices.Contains(next.Relieved, server) {
+		next.Relieved = append(slices.Clip(next.Relieved), server)
+		m.putRebalance(next)
+	}
+}
+
+// Relieving reports whether the running rebalance has taken replicas from a server that still reports being nearly full.
+func (m *Machine) Relieving(view *View) bool {
+	nearlyFull := func(server ident.Server) bool { return m.planner.reportsNearlyFull(server, view) }
+	return m.mover.Rebalance.Running() && slices.ContainsFunc(m.mover.Rebalance.Relieved, nearlyFull)
 }

@@ -9,14 +9,14 @@ import (
 // is somewhere to move it.
 func (m *Machine) repair(s *Stream, view *View, out *effect.List) {
 	if servers := m.planner.repairPlan(s, view); len(servers) > 0 {
-		m.relocate(s, servers, out)
+		m.relocate(s, servers, view, out)
 	}
 }
 
 // relocate places a stream on the servers without changing its configuration.
-func (m *Machine) relocate(s *Stream, servers []ident.Server, out *effect.List) {
+func (m *Machine) relocate(s *Stream, servers []ident.Server, view *View, out *effect.List) {
 	next := *s
-	if !m.planner.setServers(&next, servers) {
+	if !m.planner.setServers(&next, servers, view) {
 		return
 	}
 	m.replace(s, &next)
@@ -33,12 +33,7 @@ func (m *Machine) Repairable(view *View, from int) (repairable bool, next int) {
 	searches := 0
 	for i := from; i < len(m.order) && len(m.planner.roster) > 0; i++ {
 		s := m.order[i]
-		live := 0 // a stream's last replica stays on a removed server, and does not count
-		for _, r := range s.Replicas {
-			if !m.planner.servers[r.Server].Removed {
-				live++
-			}
-		}
+		live := m.planner.liveReplicas(s)
 		if live >= s.Config.Replicas {
 			continue
 		}
@@ -51,4 +46,23 @@ func (m *Machine) Repairable(view *View, from int) (repairable bool, next int) {
 		}
 	}
 	return false, 0
+}
+
+// Shortage returns how many replicas a stream has on the members of the cluster. If it asks for more, why says what keeps them from being
+// placed, or is "" if nothing does. A stream of a standalone server lacks none.
+func (m *Machine) Shortage(s *Stream, view *View) (placed int, why string) {
+	if len(s.Replicas) == 0 {
+		return s.Config.Replicas, ""
+	}
+	placed = m.planner.liveReplicas(s)
+	if placed >= s.Config.Replicas {
+		return placed, ""
+	}
+	search := m.planner.repairSearch(s, view)
+	found := search.candidates()
+	if len(found) > 0 && !found[0].offline {
+		return placed, ""
+	}
+	search.why.offline = len(found) > 0
+	return placed, search.why.text()
 }

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 
 	"weir/model/jsapi"
@@ -12,7 +13,7 @@ const listedMax = 50
 
 // Report describes where the replicas are, and the progress of drains and of the latest rebalance. It scans all streams once.
 func (m *Machine) Report(view *View) *jsapi.PlacementReport {
-	report := &jsapi.PlacementReport{MaxMoves: m.MaxMoves(), Rebalance: m.reportRebalance(view)}
+	report := &jsapi.PlacementReport{MaxMoves: m.MaxMoves(), Rebalance: m.reportRebalance(view), Abandoned: m.reportMisfits()}
 	leaving, searches := map[ident.Server]int{}, 0
 	for _, s := range m.order {
 		for _, r := range s.Former {
@@ -39,10 +40,23 @@ func (m *Machine) Report(view *View) *jsapi.PlacementReport {
 	for _, server := range m.planner.roster {
 		report.Servers = append(report.Servers, jsapi.ServerPlacement{
 			Name: server.Name, Peer: server.ID.Short(), Offline: !view.reaches(server.ID), Drain: string(server.Drain),
-			Replicas: m.planner.load(server.ID).Replicas, Leaving: leaving[server.ID],
+			Replicas: m.planner.load(server.ID).Replicas, Leaving: leaving[server.ID], NearlyFull: m.planner.reportsNearlyFull(server.ID, view),
 		})
 	}
 	return report
+}
+
+// reportMisfits lists the latest moves that were given up.
+func (m *Machine) reportMisfits() (moves []jsapi.AbandonedMove) {
+	for _, server := range m.planner.roster {
+		for _, misfit := range server.Misfits {
+			if s := m.byGroup[misfit.Group]; s != nil {
+				moves = append(moves, jsapi.AbandonedMove{Account: s.Account, Stream: s.Name, Server: server.Name, Time: jsapi.Time(misfit.Time)})
+			}
+		}
+	}
+	slices.SortStableFunc(moves, func(a, b jsapi.AbandonedMove) int { return cmp.Compare(b.Time, a.Time) })
+	return moves[:min(len(moves), listedMax)]
 }
 
 // obstacle says why a stream cannot leave a server that is to be emptied, or returns "".

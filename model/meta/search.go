@@ -27,6 +27,12 @@ type search struct {
 	only      ident.Server // if not 0, the only server considered
 	tags      []string     // wanted besides those of the stream's placement
 	why       refusal
+
+	// group and bytes describe a stream that exists already. needsRoom rejects the servers on which it does not fit, which are otherwise
+	// the last choice.
+	group     ident.Group
+	bytes     int64
+	needsRoom bool
 }
 
 // candidate is a server that qualifies for a replica.
@@ -35,6 +41,9 @@ type candidate struct {
 	offline bool
 	load    Load
 	order   int64 // reserved bytes of the storage
+
+	// With the new replica it would be full or nearly full. misfit says that the stream has not fitted there before.
+	full, nearlyFull, misfit bool
 }
 
 // refusal collects the reasons why servers did not qualify.
@@ -80,6 +89,19 @@ func (pl *planner) newSearch(p *proposal, keep, skip []Replica) *search {
 	return s
 }
 
+// sizedFor makes the search consider the size of a stream.
+func (s *search) sizedFor(stream *Stream) *search {
+	s.group = stream.Group
+	s.bytes = s.view.size(stream.Group)
+	return s
+}
+
+// withRoomFor is like sizedFor, but accepts only servers on which the stream fits.
+func (s *search) withRoomFor(stream *Stream) *search {
+	s.needsRoom = true
+	return s.sizedFor(stream)
+}
+
 // isOnline reports whether the proposer reached the server.
 func (s *search) isOnline(server ident.Server) bool {
 	if s.online == nil {
@@ -90,8 +112,8 @@ func (s *search) isOnline(server ident.Server) bool {
 }
 
 // choose returns the servers for a replica count: first the kept ones in their order, then new ones. It prefers online servers, then those
-// that were not evacuated, then those with the fewest replicas, then those with the fewest reserved bytes. It fails if too few qualify, or
-// if too few are online for a quorum.
+// with room, then those that were not evacuated, then those that are not nearly full, then those with the fewest replicas, then those with
+// the fewest reserved bytes. It fails if too few qualify, or if too few are online for a quorum.
 func (s *search) choose(replicas int) ([]ident.Server, *jsapi.Error) {
 	wanted := replicas - len(s.keep)
 	assert.True(wanted >= 0, "a search does not take replicas away", uint64(replicas))
@@ -138,15 +160,25 @@ func (s *search) candidates() []candidate {
 		if s.atMaxHAAssets(server.ID) {
 			continue
 		}
+		before := s.planner.expectedSpace(server.ID, s.config.Storage, s.view)
+		after := before.plusStream(s.config, s.bytes)
+		if s.needsRoom && after.full() {
+			s.why.storage = true
+			continue
+		}
 		l := s.planner.load(server.ID)
 		reserved := l.Store
 		if s.config.Storage == jsapi.MemoryStorage {
 			reserved = l.Memory
 		}
-		found = append(found, candidate{server: server, offline: !s.isOnline(server.ID), load: l, order: reserved})
+		found = append(found, candidate{
+			server: server, offline: !s.isOnline(server.ID), load: l, order: reserved,
+			full: after.full(), nearlyFull: after.nearlyFull(), misfit: server.failedToHold(s.group, s.bytes, before.free()),
+		})
 	}
 	slices.SortFunc(found, func(a, b candidate) int {
-		return cmp.Or(rank(a.offline, b.offline), rank(a.server.Drain == Evacuated, b.server.Drain == Evacuated),
+		return cmp.Or(rank(a.offline, b.offline), rank(a.full, b.full), rank(a.misfit, b.misfit),
+			rank(a.server.Drain == Evacuated, b.server.Drain == Evacuated), rank(a.nearlyFull, b.nearlyFull),
 			cmp.Compare(a.load.Replicas, b.load.Replicas), cmp.Compare(a.order, b.order),
 			cmp.Compare(a.load.Preferred, b.load.Preferred), cmp.Compare(a.server.ID, b.server.ID))
 	})
@@ -219,42 +251,23 @@ func (s *Server) HasTag(tag string) bool {
 	return slices.ContainsFunc(s.Tags, func(t string) bool { return strings.ToLower(strings.TrimSpace(t)) == tag })
 }
 
-// distinctTags enforces unique_tag. It drops the candidates that lack such a tag, or share it with a kept replica or a better candidate.
-// The rule does not apply if the placement itself names such a tag.
+// distinctTags enforces unique_tag. It drops the candidates that have no zone, or share it with a kept replica or a better candidate.
 func (s *search) distinctTags(found []candidate) []candidate {
-	prefix := s.view.UniqueTag
+	prefix := s.view.zonePrefix(s.config)
 	if prefix == "" || !s.clustered {
 		return found
 	}
-	if p := s.config.Placement; p != nil {
-		for _, tag := range p.Tags {
-			if strings.HasPrefix(strings.TrimPrefix(tag, "!"), prefix) {
-				return found
-			}
-		}
-	}
-	used := make(map[string]struct{})
+	used := make(map[string]bool)
 	for _, r := range s.keep {
-		if tag, ok := tagOf(s.planner.servers[r.Server], prefix); ok {
-			used[tag] = struct{}{}
-		}
+		used[s.planner.servers[r.Server].zone(prefix)] = true
 	}
 	return slices.DeleteFunc(found, func(c candidate) bool {
-		tag, ok := tagOf(c.server, prefix)
-		if _, twice := used[tag]; !ok || twice {
+		zone := c.server.zone(prefix)
+		if zone == "" || used[zone] {
 			s.why.unique = true
 			return true
 		}
-		used[tag] = struct{}{}
+		used[zone] = true
 		return false
 	})
-}
-
-func tagOf(server *Server, prefix string) (string, bool) {
-	for _, tag := range server.Tags {
-		if strings.HasPrefix(tag, prefix) {
-			return tag, true
-		}
-	}
-	return "", false
 }

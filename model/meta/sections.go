@@ -29,7 +29,8 @@ import (
 //
 // A replica is its ID and its server. Version 1 had no servers or replicas. A stream whose move can be cancelled has version 3,
 // which is followed by its Undo in JSON. From rules.VersionInState on the head has version 4, which is followed by the version of
-// the rules (1). The section of a stream with InitialRules has a prefix: version 6 (1) | InitialRules (1).
+// the rules (1). The section of a stream with InitialRules has a prefix: version 6 (1) | InitialRules (1). That of a stream with
+// an Arrival has another prefix before that: version 8 (1) | Arrival in JSON.
 const (
 	headSection         uint64 = 0
 	serversSection      uint64 = 1
@@ -41,6 +42,7 @@ const (
 	versionMover               = 5
 	versionInitialRules        = 6
 	versionPins                = 7
+	versionArrival             = 8
 	versionStandalone          = 1
 )
 
@@ -114,6 +116,9 @@ func (m *Machine) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 }
 
 func appendStream(dst []byte, s *Stream) []byte {
+	if s.Arrival != nil {
+		dst = fields.AppendBytes(append(dst, versionArrival), jsapi.AppendJSON(nil, s.Arrival))
+	}
 	if s.InitialRules != 0 {
 		dst = append(dst, versionInitialRules, byte(s.InitialRules))
 	}
@@ -204,7 +209,7 @@ func knownVersion(id uint64, version byte) bool {
 		return version == versionPins
 	}
 	switch version {
-	case versionUndo, versionInitialRules:
+	case versionUndo, versionInitialRules, versionArrival:
 		return id > serversSection
 	case versionRules:
 		return id == headSection
@@ -256,6 +261,23 @@ func (m *Machine) restoreMover(data []byte) error {
 	return nil
 }
 
+// cutArrival returns the Arrival of a stream's section, and the rest, which begins with its own version.
+func cutArrival(data []byte) (arrival *Arrival, rest []byte, err error) {
+	if data[0] != versionArrival {
+		return nil, data, nil
+	}
+	r := fields.NewReader(data[1:])
+	arrival = new(Arrival)
+	if json.Unmarshal(r.Bytes(), arrival) != nil || len(arrival.Servers) == 0 || arrival.Bytes < 0 {
+		return nil, nil, fmt.Errorf("%w: invalid arrival of replicas", ErrSection)
+	}
+	rest = r.Rest()
+	if len(rest) == 0 || !slices.Contains([]byte{sectionVersion, versionUndo, versionInitialRules}, rest[0]) {
+		return nil, nil, fmt.Errorf("%w: no stream follows the arrival of its replicas", ErrSection)
+	}
+	return arrival, rest, nil
+}
+
 // cutInitialRules returns the InitialRules of a stream's section, and the rest, which begins with its own version.
 func cutInitialRules(data []byte) (initial rules.Version, rest []byte, err error) {
 	if data[0] != versionInitialRules {
@@ -272,12 +294,16 @@ func cutInitialRules(data []byte) (initial rules.Version, rest []byte, err error
 }
 
 func parseStream(data []byte) (*Stream, error) {
+	arrival, data, err := cutArrival(data)
+	if err != nil {
+		return nil, err
+	}
 	initial, data, err := cutInitialRules(data)
 	if err != nil {
 		return nil, err
 	}
 	r := fields.NewReader(data[1:]) // skip the version
-	s := &Stream{InitialRules: initial}
+	s := &Stream{InitialRules: initial, Arrival: arrival}
 	if data[0] == versionUndo && (json.Unmarshal(r.Bytes(), &s.Undo) != nil || s.Undo == nil || len(s.Undo.Servers) == 0) {
 		return nil, fmt.Errorf("%w: invalid origin of a move", ErrSection)
 	}

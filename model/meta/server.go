@@ -37,6 +37,8 @@ type Server struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// Shelved are streams that only its disk has.
 	Shelved []Shelved `json:"shelved,omitempty"`
+	// Misfits are the streams that did not fit on it, the oldest first. The catalog assigns them.
+	Misfits []Misfit `json:"misfits,omitempty"`
 }
 
 // Same reports whether two entries are equal, ignoring the fields that the catalog assigns.

@@ -48,6 +48,8 @@ type Stream struct {
 	Moving bool
 	// Undo is set while the latest change of Replicas is a move that can be cancelled.
 	Undo *Undo
+	// Arrival is set from the placement of new replicas until it has converged, under rules.PlacementByRoom.
+	Arrival *Arrival
 }
 
 // IsConverged reports whether the group has reached its desired membership.

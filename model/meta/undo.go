@@ -53,7 +53,7 @@ func (m *Machine) cancelMove(old *Stream, out *effect.List) *jsapi.Error {
 	config.Placement = old.Undo.Placement
 	next.Config, next.JSON = &config, config.AppendJSON(nil)
 	next.Version = m.nextVersion(old)
-	m.planner.setServers(&next, old.Undo.Servers)
+	m.planner.setServers(&next, old.Undo.Servers, new(View))
 	m.replace(old, &next)
 	out.Add(effect.GroupUpdated).Group = next.Group
 	out.Add(effect.GroupPlaced).Group = next.Group

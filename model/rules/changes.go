@@ -309,4 +309,11 @@ const (
 
 	// AdoptedOutside: adopted data lies next to the directory of nats-server. It lay inside, where it failed that server's health check.
 	AdoptedOutside Change = 9
+
+	// PlacementByRoom: commands of the catalog carry the room of the servers and the sizes of streams, the catalog records the replicas that
+	// are on their way, and a move that does not fit can be given up. Before, only max_bytes and the number of replicas counted.
+	PlacementByRoom Change = 9
+
+	// RebalanceRepairsZones: a rebalance moves replicas apart that share a zone. Before, it only evened out their numbers.
+	RebalanceRepairsZones Change = 9
 )

@@ -129,6 +129,8 @@ type Cluster struct {
 	// Unreached, if not nil, returns the configured routes that do not lead to a session at the moment. No catalog is created while a founder
 	// has any.
 	Unreached func() []string
+	// FreeBytes, if not nil, returns the free space on the volume of the data directory, or -1 if it is not known. It must not block.
+	FreeBytes func() int64
 	// SeedWait is how long a server without a catalog, whose routes name no other, waits to be dialed before it creates one.
 	SeedWait time.Duration
 	// ClientURLs are where clients reach this server, as others are to advertise it.
@@ -253,7 +255,7 @@ func (c *Config) groups() multiraft.Config {
 		Enabled: c.JetStream.Enabled, Server: c.Server, Name: c.ServerName, Boot: c.Boot, Format: c.Format, HoldVersion: c.HoldVersion,
 		Cluster: c.Cluster.Name, Expected: c.Cluster.Expected, Unreached: c.Cluster.Unreached, UniqueTag: c.JetStream.UniqueTag,
 		SeedWait: c.Cluster.SeedWait, TickNanos: cmp.Or(c.Cluster.TickNanos, TickNanosDefault), ElectionTicks: cmp.Or(c.Cluster.ElectionTicks, ElectionTicksDefault),
-		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes,
+		ReadLease: c.JetStream.ReadLease, DigestEvery: c.Cluster.DigestEvery, LogTailBytes: c.Cluster.LogTailBytes, FreeBytes: c.Cluster.FreeBytes,
 		CacheBytes:      cmp.Or(c.JetStream.CacheBytes, budget.Budget(c.MemoryBytes).Fit(budget.Cache, CacheBytesDefault)),
 		Replayer:        c.Replayer,
 		ReadsMax:        c.JetStream.Reads,

@@ -27,6 +27,8 @@ func (h *Host) openCluster() (err error) {
 	}
 	e.Cluster.Address = h.mesh.Advertised()
 	e.Cluster.Unreached = h.mesh.Unreached
+	h.free.bytes.Store(-1)
+	e.Cluster.FreeBytes = h.free.bytes.Load
 	if len(e.Cluster.ClientURLs) == 0 && !o.NoAdvertise && !h.options.DontListen {
 		e.Cluster.ClientURLs = clientURLs(h.options.Listen, e.Port)
 	}

@@ -136,6 +136,7 @@ type Host struct {
 	joining   joining
 	directory directoryCheck
 	progress  storeProgress
+	free      freeSpace
 
 	log    worker       // write-ahead log
 	store  pool         // everything else on the disk
@@ -210,6 +211,9 @@ func New(options Options) (*Host, error) {
 	h.log.wake()
 	if options.SyncInterval > 0 && h.node.Storage() != nil {
 		go h.syncLazily()
+	}
+	if disk, ok := options.Disk.(*osfs.FS); ok && options.Cluster != nil && h.node.Storage() != nil {
+		go h.free.watch(disk, h.quit)
 	}
 	h.mesh.Start()
 	return h, nil

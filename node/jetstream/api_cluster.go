@@ -40,6 +40,8 @@ func (b *apiBackend) Servers() []ident.Server {
 	return ids
 }
 
+func (b *apiBackend) AddSpace(view *meta.View) { b.groups.AddSpace(view) }
+
 func (b *apiBackend) Stalled(server ident.Server) (log, store bool) {
 	disk := b.groups.DiskOf(server)
 	return disk.LogStalled, disk.StoreStalled

@@ -347,6 +347,7 @@ func (gs *Groups) applyPlacement(g *Group, entry *meta.Stream) {
 		g.placedAt = gs.step.Wall
 	}
 	g.Entry = entry
+	gs.usage.queueReport(g) // the servers that the stream leaves will no longer see its size themselves
 	mine, here := entry.On(gs.config.Server)
 	switch {
 	case g.Replica != nil && !here && gs.volumes.Undecided(g.onVolume()):

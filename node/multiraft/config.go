@@ -39,6 +39,8 @@ type Config struct {
 	SeedWait time.Duration
 	// UniqueTag is the prefix of the server tag in which the servers of a stream have to differ, "" for no such rule.
 	UniqueTag string
+	// FreeBytes, if not nil, returns the free space of the disk as it was last measured, or -1.
+	FreeBytes func() int64
 	// TickNanos is the time between two ticks of Raft, ElectionTicks how many without a leader make a follower campaign.
 	TickNanos     int64
 	ElectionTicks int

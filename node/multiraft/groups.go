@@ -80,6 +80,8 @@ type Groups struct {
 	recovery  recovery
 	readiness readiness
 	clock     clusterClock
+	// announcedSpace is what the other servers know of this one's room, or nil; see serverspace.go.
+	announcedSpace *peerwire.Space
 
 	checkpointer checkpointer
 	space        spaceKeeper

@@ -33,7 +33,7 @@ func (gs *Groups) mayBeUnused() bool {
 	return gs.config.Expected > 1 && gs.placement.NeverClustered() && len(gs.catalog.All())+gs.Unclaimed() == 0
 }
 
-// View returns the servers that this one reaches, and its rules of placement.
+// View returns the servers that this one reaches, their room, and its rules of placement.
 func (gs *Groups) View() meta.View { return gs.placement.View() }
 
 // Obsolete reports whether this server has started on a data directory that its cluster has removed and needs no more. It can then join
@@ -54,6 +54,7 @@ func (gs *Groups) FillHello(h *peerwire.Hello) {
 	gs.placement.FillHello(h)
 	gs.readiness.fillHello(h)
 	h.Troubles = gs.handovers.announced
+	h.Space = gs.announcedSpace
 	h.Leaving = gs.status.leaving
 	h.Versions = gs.upgrade.Versions()
 }
@@ -98,6 +99,8 @@ func (e placementEnv) MaxHAAssets() int {
 	}
 	return 0
 }
+
+func (e placementEnv) AddSpace(view *meta.View) { e.gs.AddSpace(view) }
 
 func (e placementEnv) RaiseExpected() bool { return e.gs.upgrade.Expected() }
 

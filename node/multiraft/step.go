@@ -148,6 +148,7 @@ func (gs *Groups) tick() {
 	gs.awaitCurrentCatalog()
 	gs.snapshots.Tick()
 	gs.usage.broadcast(gs.ticker.ticks)
+	gs.announceSpace()
 	if gs.ticker.ticks%readinessTicks == 0 {
 		gs.announceReadiness()
 		gs.sampleDisk()

@@ -72,6 +72,22 @@ func (r *catalogRun) drawView() {
 			r.view.Online = append(r.view.Online, s.ID)
 		}
 	}
+
+	r.view.Rooms, r.view.Sizes = nil, nil
+	if r.IntN(4) == 0 {
+		return // as before rules.PlacementByRoom
+	}
+	r.view.Rooms, r.view.Sizes = map[ident.Server]meta.Room{}, map[ident.Group]int64{}
+	for _, s := range r.oracle.Servers {
+		if r.IntN(8) > 0 {
+			r.view.Rooms[s.ID] = meta.Room{
+				Store: pick[int64](r, 0, 0, 240, 341, 400), Memory: pick[int64](r, 0, 0, 0, 170, 200), Disk: pick[int64](r, -1, -1, 0, 100, 1000),
+			}
+		}
+	}
+	for _, s := range r.oracle.Streams {
+		r.view.Sizes[s.Group] = pick[int64](r, 0, 30, 100, 300)
+	}
 }
 
 // change sets one field of a configuration to a new random value.
@@ -85,6 +101,7 @@ func (r *catalogRun) change(c *jsapi.StreamConfig) {
 		c.Mirror, c.Subjects = &jsapi.StreamSource{Name: pick(r, "S", "T", "U")}, nil
 	case 3, 4:
 		c.MaxBytes = pick[int64](r, -1, 100, 200, 300, math.MaxInt64)
+		c.Compression = pick(r, jsapi.NoCompression, jsapi.NoCompression, jsapi.S2Compression)
 	case 5, 6:
 		c.Placement = &jsapi.Placement{Cluster: pick(r, "", "", "", "west"), Tags: pick(r, nil, []string{"SSD"}, []string{"!ssd"}, []string{"az:1"})}
 	default:
@@ -136,7 +153,7 @@ func (r *catalogRun) manage() {
 	}
 	s := pick(r, r.oracle.Streams...)
 	replica := pick(r, slices.Concat(s.Replicas, s.Replicas, s.Former, []meta.Replica{{ID: 999, Server: r.drawServer()}})...)
-	switch r.IntN(10) {
+	switch r.IntN(12) {
 	case 0:
 		r.apply(meta.Delete(s), r.oracle.Delete(s))
 	case 1:
@@ -149,6 +166,11 @@ func (r *catalogRun) manage() {
 		r.forward(r.view.MoveReplicaTo(s, replica.Server, tags), r.oracle.MoveReplica(s, replica.Server, tags, &r.view))
 	case 5, 6:
 		r.apply(meta.CancelMove(s), r.oracle.CancelMove(s))
+	case 7, 8:
+		if s.Arrival != nil {
+			replica.Server = pick(r, s.Arrival.Servers...)
+		}
+		r.apply(r.view.GiveUp(s, replica.Server), r.oracle.GiveUp(s, replica.Server, &r.view))
 	default:
 		placement := s.Placement - pick[uint64](r, 0, 0, 0, 1)
 		r.oracle.Converge(s, placement, &r.view)
@@ -253,7 +275,8 @@ func describeStreams(streams []*meta.Stream) (lines []string) {
 	for _, s := range streams {
 		c := s.Config
 		lines = append(lines, fmt.Sprintln(s.Account, s.Name, s.Group, s.Version, s.Replicas, s.Former, s.Placement, s.Converged, s.Moving,
-			s.Undo != nil, s.Undo != nil && s.Undo.Reason == jsapi.MoveForRebalance, c.Subjects, c.Replicas, c.MaxBytes, c.Placement))
+			s.Undo != nil, s.Undo != nil && s.Undo.Reason == jsapi.MoveForRebalance, c.Subjects, c.Replicas, c.MaxBytes, c.Placement,
+			s.Arrival))
 	}
 	return lines
 }
@@ -268,7 +291,12 @@ func (r *catalogRun) compareState() {
 	r.equal("cluster", []any{len(m.Servers()), m.Registrations(), m.Formed()}, []any{len(o.Members()), len(o.Servers), r.formed})
 	for _, s := range o.Servers {
 		holds := slices.ContainsFunc(o.Streams, func(of *meta.Stream) bool { _, on := of.On(s.ID); return on })
-		r.equal("server", []any{*m.Server(s.ID), m.Load(s.ID), m.Holds(s.ID), slices.Contains(m.Removed(), s.ID)},
+		server := *m.Server(s.ID)
+		server.Misfits = slices.Clone(server.Misfits)
+		for i := range server.Misfits {
+			server.Misfits[i].Time = 0
+		}
+		r.equal("server", []any{server, m.Load(s.ID), m.Holds(s.ID), slices.Contains(m.Removed(), s.ID)},
 			[]any{*s, o.Load(s.ID), holds, s.Removed})
 	}
 	progress := func(of *meta.Rebalance) any {

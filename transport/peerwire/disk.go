@@ -20,6 +20,17 @@ type Disk struct {
 // Stalled reports whether the log or the store has stalled.
 func (d Disk) Stalled() bool { return d.LogStalled || d.StoreStalled }
 
+// Space is what a server says of its room for replicas, in bytes.
+type Space struct {
+	// Store and Memory are the sizes of its replicas of file streams and of memory streams.
+	Store  int64 `json:"store,omitempty"`
+	Memory int64 `json:"memory,omitempty"`
+	// Disk is how many more bytes of streams its disk can take, or -1 if it cannot tell.
+	Disk int64 `json:"disk,omitempty"`
+	// TooLarge lists the new replicas whose snapshots did not fit on its disk.
+	TooLarge []ident.Group `json:"too_large,omitempty"`
+}
+
 // Troubles are a server's further reasons to leave leaderships to others. The zero value stands for none, and is all that can be known of a
 // release without the field.
 type Troubles struct {

@@ -72,6 +72,8 @@ type Hello struct {
 	Disk Disk `json:"disk,omitzero"`
 	// Troubles are sent whatever version is in force, since earlier releases ignore them.
 	Troubles Troubles `json:"troubles,omitzero"`
+	// Space is sent whatever version is in force too. It is nil without JetStream, and until the server has measured it.
+	Space *Space `json:"space,omitempty"`
 	// Leaving says that it is about to stop and wants no leaderships.
 	Leaving bool `json:"leaving,omitempty"`
 	// Removed is set to the receiver's id if the receiver was removed from the catalog.
@@ -120,6 +122,9 @@ func (h *Hello) Check() error {
 	}
 	if n := max(len(h.Impaired), len(h.Troubles.Damaged), len(h.Troubles.NoSnapshot)); n > listMax {
 		return fmt.Errorf("%w: list of %d groups", ErrMalformed, n)
+	}
+	if h.Space != nil && len(h.Space.TooLarge) > listMax {
+		return fmt.Errorf("%w: list of %d groups", ErrMalformed, len(h.Space.TooLarge))
 	}
 	if h.ID == 0 || h.Name == "" {
 		return fmt.Errorf("%w: introduction without id or name", ErrMalformed)

@@ -65,7 +65,31 @@ func tooNewCommand(c *command.Command) string {
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}
+	if bytes.Contains(proposalOf(c), []byte(`"rooms":{`)) {
+		return "the room of the servers"
+	}
 	return ""
+}
+
+// proposalOf returns the JSON in which a command of the catalog carries its proposer's view, or nil.
+func proposalOf(c *command.Command) []byte {
+	switch args := c.Args.(type) {
+	case command.CreateStreamArgs:
+		return args.Proposal
+	case command.UpdateStreamArgs:
+		return args.Proposal
+	case command.PlaceStreamArgs:
+		return args.Proposal
+	case command.RemoveServerArgs:
+		return args.Proposal
+	case command.RedistributeArgs:
+		return args.Proposal
+	case command.RegisterServerArgs:
+		return args.Registration
+	case command.ConvergeArgs:
+		return args.View
+	}
+	return nil
 }
 
 func tooNewOperation(ops []byte) string {

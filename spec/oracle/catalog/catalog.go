@@ -18,10 +18,10 @@ import (
 type Catalog struct {
 	// Streams are in order of creation. Their JSON fields, creation times and initial replicas are not set.
 	Streams []*meta.Stream
-	// Servers are in order of registration, and include the removed ones.
+	// Servers are in order of registration, and include the removed ones. The times of their misfits are not set.
 	Servers []*meta.Server
 
-	// Rebalance is the latest one, or nil. Only its state and its count of moves are set.
+	// Rebalance is the latest one, or nil. Only its state, its count of moves and the relieved servers are set.
 	Rebalance *meta.Rebalance
 
 	groups, replicas uint64 // IDs assigned so far

@@ -16,6 +16,7 @@ func (c *Catalog) SetDrain(id ident.Server, to meta.Drain, maxMoves int) jsapi.C
 	}
 	if to != meta.Evacuated || server.Drain != meta.Draining {
 		server.Drain = to
+		c.forgetMisfits()
 	}
 	c.throttle(maxMoves)
 	return 0
@@ -37,6 +38,7 @@ func (c *Catalog) MaxMoves() int {
 
 // StartRebalance starts a rebalance unless one is running.
 func (c *Catalog) StartRebalance(maxMoves int) {
+	c.forgetMisfits()
 	if c.throttle(maxMoves); !c.Rebalance.Running() {
 		c.Rebalance = &meta.Rebalance{State: jsapi.RebalanceRunning}
 	}
@@ -50,7 +52,7 @@ func (c *Catalog) CancelRebalance() {
 	c.Rebalance.State = jsapi.RebalanceCancelled
 	for _, s := range c.moving(jsapi.MoveForRebalance) {
 		if c.canUndo(s) {
-			c.place(s, s.Undo.Servers)
+			c.place(s, s.Undo.Servers, &meta.View{})
 		}
 	}
 }
@@ -90,13 +92,24 @@ func (c *Catalog) Destination(s *meta.Stream, from ident.Server, view *meta.View
 	if drains && len(on) >= 3 {
 		needed = without(on, from)
 	}
-	added := c.fill(s.Config, without(on, from), on, view)
+	if !drains && !c.Rebalance.Running() {
+		return 0
+	}
+	separates := hasZones(s.Config, view) && c.sharesZone(from, without(on, from), view)
+	barred := append(c.tooSmall(s, view), on...)
+	if !drains && !separates {
+		barred = append(barred, c.Rebalance.Relieved...)
+	}
+	added := c.fill(s, without(on, from), barred, view)
 	if len(added) == 0 || len(online(view, needed...)) < len(needed) {
 		return 0
 	}
+
 	to := added[0]
-	evens := c.Rebalance.Running() && c.Load(from).Replicas-c.Load(to).Replicas >= 2
-	if len(online(view, to)) == 0 || c.Server(to).Drain != meta.NotDraining || !drains && !evens {
+	_, fillsUp, _ := c.prospect(s, to, view)
+	evens := c.Load(from).Replicas-c.Load(to).Replicas >= 2
+	wanted := drains || separates || !fillsUp && (evens || c.needsRelief(from, s.Config.Storage, view))
+	if !wanted || !c.isTrusted(s, to, view) || c.Server(to).Drain != meta.NotDraining {
 		return 0
 	}
 	return to
@@ -108,7 +121,10 @@ func (c *Catalog) Move(s *meta.Stream, from ident.Server, view *meta.View) jsapi
 	if to == 0 {
 		return jsapi.CodePeerRemap
 	}
-	c.place(s, c.leaderFirst(append(without(on, from), to)))
+	if c.Rebalance.Running() && c.needsRelief(from, s.Config.Storage, view) {
+		c.Rebalance.Relieved = append(c.Rebalance.Relieved, from)
+	}
+	c.place(s, c.leaderFirst(append(without(on, from), to)), view)
 	s.Undo = &meta.Undo{Servers: on, Placement: s.Config.Placement, Reason: jsapi.MoveForDrain}
 	if c.Server(from).Drain == meta.NotDraining {
 		s.Undo.Reason = jsapi.MoveForRebalance

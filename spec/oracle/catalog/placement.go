@@ -37,18 +37,26 @@ func (c *Catalog) qualifies(id ident.Server, config *jsapi.StreamConfig, beside 
 	if slices.Contains(beside, id) || !c.allowed(id, config, view) || !c.hasCapacity(id, config.Storage, config.MaxBytes) {
 		return false
 	}
-	zone := func(tags []string) string {
-		return cmp.Or(filter(tags, func(tag string) bool { return strings.HasPrefix(strings.TrimPrefix(tag, "!"), view.UniqueTag) })...)
-	}
-	if view.UniqueTag == "" || config.Placement != nil && zone(config.Placement.Tags) != "" {
-		return true
-	}
-	own := zone(c.Server(id).Tags)
-	return own != "" && !slices.ContainsFunc(beside, func(o ident.Server) bool { return zone(c.Server(o).Tags) == own })
+	return !hasZones(config, view) || zone(c.Server(id).Tags, view) != "" && !c.sharesZone(id, beside, view)
+}
+
+// zone returns the first of the tags that names a zone, or "".
+func zone(tags []string, view *meta.View) string {
+	return cmp.Or(filter(tags, func(tag string) bool { return strings.HasPrefix(strings.TrimPrefix(tag, "!"), view.UniqueTag) })...)
+}
+
+// hasZones reports whether the replicas of a stream belong in different zones.
+func hasZones(config *jsapi.StreamConfig, view *meta.View) bool {
+	return view.UniqueTag != "" && (config.Placement == nil || zone(config.Placement.Tags, view) == "")
+}
+
+func (c *Catalog) sharesZone(id ident.Server, others []ident.Server, view *meta.View) bool {
+	return slices.ContainsFunc(others, func(o ident.Server) bool { return zone(c.Server(o).Tags, view) == zone(c.Server(id).Tags, view) })
 }
 
 // fill adds the best server to keep, again and again, until the stream has enough or none qualifies. It never adds one of barred.
-func (c *Catalog) fill(config *jsapi.StreamConfig, keep, barred []ident.Server, view *meta.View) (added []ident.Server) {
+func (c *Catalog) fill(s *meta.Stream, keep, barred []ident.Server, view *meta.View) (added []ident.Server) {
+	config := s.Config
 	for len(keep)+len(added) < config.Replicas {
 		var open []ident.Server
 		for _, server := range c.Servers {
@@ -62,15 +70,20 @@ func (c *Catalog) fill(config *jsapi.StreamConfig, keep, barred []ident.Server, 
 		added = append(added, ranked(open, func(id ident.Server) []int64 {
 			reserved, _ := c.usage(id, config.Storage)
 			evacuated := int64(len(c.Server(id).Drain))
-			return []int64{-int64(len(online(view, id))), evacuated, int64(c.Load(id).Replicas), reserved, int64(c.Load(id).Preferred), int64(id)}
+			full, nearlyFull, misfit := c.prospect(s, id, view)
+			return []int64{
+				-int64(len(online(view, id))), last(full), last(misfit), evacuated, last(nearlyFull),
+				int64(c.Load(id).Replicas), reserved, int64(c.Load(id).Preferred), int64(id),
+			}
 		})[0])
 	}
 	return added
 }
 
 // choose returns keep followed by new servers, or nil unless they are enough and a majority of them is kept or online.
-func (c *Catalog) choose(config *jsapi.StreamConfig, keep, barred []ident.Server, view *meta.View) []ident.Server {
-	added := c.fill(config, keep, barred, view)
+func (c *Catalog) choose(s *meta.Stream, keep, barred []ident.Server, view *meta.View) []ident.Server {
+	config := s.Config
+	added := c.fill(s, keep, barred, view)
 	if len(keep)+len(added) < config.Replicas || 2*(len(keep)+len(online(view, added...))) <= config.Replicas {
 		return nil
 	}
@@ -82,11 +95,20 @@ func ranked[V any](values []V, key func(V) []int64) []V {
 	return slices.SortedStableFunc(slices.Values(values), func(a, b V) int { return slices.Compare(key(a), key(b)) })
 }
 
+// last is a key that ranks the values for which it is true behind the others.
+func last(is bool) int64 {
+	if is {
+		return 1
+	}
+	return 0
+}
+
 // place puts a stream on the servers. A server that still has a replica keeps it.
-func (c *Catalog) place(s *meta.Stream, servers []ident.Server) {
+func (c *Catalog) place(s *meta.Stream, servers []ident.Server, view *meta.View) {
 	if slices.Equal(servers, serversOf(s.Replicas)) {
 		return
 	}
+	noteArrival(s, servers, view)
 	existing := slices.Concat(s.Former, s.Replicas)
 	s.Replicas = nil
 	for _, id := range servers {
@@ -106,11 +128,11 @@ func (c *Catalog) newReplicaID() uint64 {
 }
 
 func (c *Catalog) placeNew(s *meta.Stream, view *meta.View) bool {
-	servers := c.choose(s.Config, nil, nil, view)
+	servers := c.choose(s, nil, nil, view)
 	if servers == nil {
 		return false
 	}
-	c.place(s, c.leaderFirst(servers))
+	c.place(s, c.leaderFirst(servers), &meta.View{})
 	s.Converged = s.Placement
 	return true
 }
@@ -138,18 +160,19 @@ func (c *Catalog) replan(s, old *meta.Stream, view *meta.View) jsapi.Code {
 	case moved && s.Placement != s.Converged:
 		return jsapi.CodeStreamReconfigureInProgress
 	case moved:
-		to = c.choose(s.Config, filter(on, func(id ident.Server) bool { return c.allowed(id, s.Config, view) }), holders, view)
+		keep := filter(on, func(id ident.Server) bool { return c.allowed(id, s.Config, view) })
+		to = c.choose(s, keep, append(holders, c.tooSmall(s, view)...), view)
 	case scaled && s.Config.Replicas <= len(on):
 		to = without(on, serversOf(c.byImportance(s, view)[s.Config.Replicas:])...)
 	case scaled:
-		if to = c.choose(s.Config, on, holders, view); to == nil {
-			to = c.choose(s.Config, on, nil, view)
+		if to = c.choose(s, on, holders, view); to == nil {
+			to = c.choose(s, on, nil, view)
 		}
 	}
 	if to == nil {
 		return jsapi.CodeClusterNoPeers
 	}
-	if c.place(s, to); moved && !slices.Equal(on, to) {
+	if c.place(s, to, view); moved && !slices.Equal(on, to) {
 		s.Moving, s.Undo = true, &meta.Undo{Servers: on, Placement: old.Config.Placement}
 	}
 	return 0
@@ -177,6 +200,7 @@ func (c *Catalog) Converge(s *meta.Stream, placement uint64, view *meta.View) {
 	if slices.Contains(c.moving(jsapi.MoveForRebalance), s) && c.Rebalance.Running() {
 		c.Rebalance.Moved++
 	}
+	s.Arrival = nil
 	if s.Converged, s.Former, s.Moving, s.Undo = placement, nil, false, nil; len(view.Online) > 0 {
 		c.repair(s, view)
 	}
@@ -193,11 +217,11 @@ func (c *Catalog) MoveReplica(s *meta.Stream, from ident.Server, tags []string, 
 			holders = append(holders, server.ID)
 		}
 	}
-	to := c.choose(s.Config, without(on, from), holders, view)
+	to := c.choose(s, without(on, from), append(holders, c.tooSmall(s, view)...), view)
 	if to == nil || !slices.Contains(on, from) {
 		return jsapi.CodePeerRemap
 	}
-	if c.place(s, to); s.Placement == s.Converged+1 {
+	if c.place(s, to, view); s.Placement == s.Converged+1 {
 		s.Undo = &meta.Undo{Servers: on, Placement: s.Config.Placement}
 	}
 	return 0
@@ -213,7 +237,7 @@ func (c *Catalog) CancelMove(s *meta.Stream) jsapi.Code {
 	}
 	s.Config = s.Config.Clone()
 	s.Config.Placement, s.Version = s.Undo.Placement, c.nextVersion(s)
-	c.place(s, s.Undo.Servers)
+	c.place(s, s.Undo.Servers, &meta.View{})
 	return 0
 }
 
@@ -239,13 +263,19 @@ func (c *Catalog) Repairable(view *meta.View) bool {
 }
 
 func (c *Catalog) substitutes(s *meta.Stream, view *meta.View) []ident.Server {
-	return online(view, c.fill(s.Config, filter(serversOf(s.Replicas), c.isMember), serversOf(s.Former), view)...)
+	keep, barred := filter(serversOf(s.Replicas), c.isMember), serversOf(s.Former)
+	if len(keep)+len(online(view, serversOf(s.Replicas, s.Former)...)) == 0 {
+		empty := *s // no server is left that could send its data
+		empty.Group = 0
+		return online(view, c.fill(&empty, keep, barred, view)...)
+	}
+	return online(view, c.fill(s, keep, append(barred, c.tooSmall(s, view)...), view)...)
 }
 
 // repair replaces the replicas that are missing or on removed servers, but never leaves a stream without any.
 func (c *Catalog) repair(s *meta.Stream, view *meta.View) {
 	if to := slices.Concat(filter(serversOf(s.Replicas), c.isMember), c.substitutes(s, view)); len(to) > 0 {
-		c.place(s, to)
+		c.place(s, to, view)
 	}
 }
 

@@ -21,6 +21,7 @@ func (c *Catalog) Members() []*meta.Server {
 // Register adds or updates a server. A new server succeeds an offline one of the same name.
 func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 	server.Removed, server.Replaced = false, false // only the catalog sets these
+	server.Misfits = nil
 	known := c.Server(server.ID)
 	namesake := find(c.Members(), func(s *meta.Server) bool { return s.Name == server.Name && s.ID != server.ID })
 	if known != nil && !known.Removed && namesake != nil { // two members exchange their names
@@ -34,6 +35,7 @@ func (c *Catalog) Register(server meta.Server, view meta.View) jsapi.Code {
 	case known != nil:
 		server.Registered = known.Registered
 		server.Drain = known.Drain
+		server.Misfits = known.Misfits
 		*known = server
 	default:
 		c.Servers = append(c.Servers, &server)
@@ -62,7 +64,7 @@ func (c *Catalog) succeed(from, to ident.Server, view *meta.View) {
 		on := serversOf(s.Replicas)
 		if i := slices.Index(on, from); i >= 0 && c.qualifies(to, s.Config, without(on, from), view) {
 			on[i] = to
-			c.place(s, on)
+			c.place(s, on, view)
 		}
 	}
 }

@@ -277,10 +277,12 @@ func (c *call) view(entry *meta.Stream) *meta.View {
 		return new(meta.View)
 	}
 	v := &meta.View{Online: c.backend.Servers(), Cluster: c.api.config.Cluster, UniqueTag: c.api.config.UniqueTag}
-	if entry != nil {
-		v.Leader = c.backend.Leader(entry.Group)
+	c.backend.AddSpace(v)
+	if entry == nil {
+		return v
 	}
-	return v
+	v.Leader = c.backend.Leader(entry.Group)
+	return v.WithSizes(entry.Group)
 }
 
 // creationView is the view for a new stream. Servers whose disks have stalled count as offline, as long as they are a minority, so that they

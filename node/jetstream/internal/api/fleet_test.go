@@ -155,6 +155,8 @@ func (n *node) CanPropose(group ident.Group) bool { return n.Leads(group) }
 
 func (n *node) Leader(group ident.Group) ident.Server { return ident.Server(n.leads(group)) }
 
+func (n *node) AddSpace(*meta.View) {}
+
 func (n *node) Stalled(ident.Server) (log, store bool) { return false, false }
 
 func (n *node) Servers() []ident.Server {

@@ -110,7 +110,7 @@ func (c *call) metaRescue(body []byte) {
 		}
 		group = entry.Group
 	}
-	c.backend.Rescue(group, c.view(nil), request.QuorumNeeded, func(r *jsapi.RescueResponse) {
+	c.backend.Rescue(group, c.view(nil).WithSizesForRepair(c.backend.Catalog(), 0), request.QuorumNeeded, func(r *jsapi.RescueResponse) {
 		if r.Error != nil {
 			c.refuse(r.Error)
 			return
@@ -159,7 +159,7 @@ func (c *call) serverRemove(body []byte) {
 	if !ok {
 		return
 	}
-	remove := c.view(nil).Remove(server)
+	remove := c.view(nil).WithSizesForRepair(c.backend.Catalog(), server).Remove(server)
 	c.propose(meta.Group, &remove, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(r.Err)

@@ -181,6 +181,7 @@ func (c *Controller) reportConverged(group ident.Group) {
 func (c *Controller) Forget(group ident.Group) {
 	delete(c.reported, group)
 	delete(c.rolls, group)
+	delete(c.givingUp, group)
 }
 
 // AllDamaged reports whether the replicas that the catalog wants for a stream, other than that on the given server, have all announced damage,

@@ -46,6 +46,8 @@ type Env interface {
 	Damaged(server ident.Server, group ident.Group) bool
 	// MaxHAAssets returns the configured max_ha_assets, or 0.
 	MaxHAAssets() int
+	// AddSpace adds the room of the servers and the sizes of the streams to a view.
+	AddSpace(view *meta.View)
 	// RaiseExpected reports whether the cluster version is about to rise.
 	RaiseExpected() bool
 	// Wake wakes a quiescent group so that its membership is reconciled.
@@ -105,7 +107,11 @@ type Controller struct {
 	rolls       map[ident.Group]rollCall          // of the groups that are to lose a voter
 	spare       []replica.Member
 	missingFrom int // where the next search for streams that lack replicas begins
+	misfitFrom  int // the same for moves that do not fit
 	scan        meta.Scan
+	moved       int                   // the last value of meta.Rebalance.Moved that was seen
+	movedAt     int64                 // the monotonic time at which it changed
+	givingUp    map[ident.Group]int64 // the monotonic time until which giving up a stream's move is not proposed again
 }
 
 // New returns the Controller of a server that has no replica of the catalog yet.
@@ -113,7 +119,7 @@ func New(ctx *step.Context, env Env, config Config, others *peers.Table) *Contro
 	return &Controller{
 		step: ctx, env: env, config: config, peers: others,
 		registering: map[ident.Server]int64{}, reading: map[ident.Group]bool{}, reported: map[ident.Group]convergenceReport{},
-		rolls: map[ident.Group]rollCall{},
+		rolls: map[ident.Group]rollCall{}, givingUp: map[ident.Group]int64{},
 	}
 }
 
@@ -124,6 +130,7 @@ func (c *Controller) Tick() {
 		return
 	}
 	c.placeMissing()
+	c.giveUpMisfits()
 	c.redistribute()
 	if c.ticks%announceTicks == 0 {
 		c.announced = nil
@@ -140,6 +147,7 @@ func (c *Controller) View() meta.View {
 			v.Online = append(v.Online, p.ID)
 		}
 	}
+	c.env.AddSpace(&v)
 	return v
 }
 

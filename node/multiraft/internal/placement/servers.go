@@ -52,7 +52,7 @@ func (c *Controller) Register(h *peerwire.Hello) {
 	}
 	c.registering[s.ID] = c.step.Mono + retryNanos
 	view := c.View()
-	register := view.Register(&s)
+	register := view.WithSizesForRepair(c.env.Catalog(), 0).Register(&s)
 	c.env.Propose(&register)
 }
 

@@ -172,6 +172,8 @@ func (s *fakeServer) Leads(group ident.Group) bool {
 
 func (s *fakeServer) CanChange(group ident.Group) bool { return s.Leads(group) }
 
+func (s *fakeServer) AddSpace(*meta.View) {}
+
 func (s *fakeServer) RaiseExpected() bool { return false }
 
 func (s *fakeServer) Wake(ident.Group) {}
