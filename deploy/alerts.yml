@@ -164,6 +164,20 @@ groups:
         expr: weir_problems{kind="mqtt_drops"} > 0
         labels: { severity: critical }
         annotations: { summary: "Messages for an MQTT session are being dropped; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemReplicasMissing
+        expr: weir_problems{kind="replicas_missing"} > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations: { summary: "Streams have fewer replicas than they ask for; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemZoneShared
+        expr: weir_problems{kind="zone_shared"} > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "Streams would lose their majority with a single zone; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemMoveAbandoned
+        expr: weir_problems{kind="move_abandoned"} > 0
+        labels: { severity: warning }
+        annotations: { summary: "The move of a stream was given up because it did not fit; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemStopping
         expr: weir_problems{kind="stopping"} > 0
         for: 10m

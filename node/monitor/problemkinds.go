@@ -28,6 +28,8 @@ const (
 const (
 	ProblemServerDown          ProblemKind = "server_down"
 	ProblemNoQuorum            ProblemKind = "no_quorum"
+	ProblemReplicasMissing     ProblemKind = "replicas_missing"
+	ProblemZoneShared          ProblemKind = "zone_shared"
 	ProblemServerFull          ProblemKind = "server_full"
 	ProblemMemoryShort         ProblemKind = "memory_short"
 	ProblemAccountFull         ProblemKind = "account_full"
@@ -53,6 +55,7 @@ const (
 	ProblemCreateRefused       ProblemKind = "create_refused"
 	ProblemLimit               ProblemKind = "limit"
 	ProblemMoveStuck           ProblemKind = "move_stuck"
+	ProblemMoveAbandoned       ProblemKind = "move_abandoned"
 	ProblemSetAside            ProblemKind = "set_aside"
 )
 
@@ -62,10 +65,10 @@ var (
 		ProblemServerDown, ProblemExcluded, ProblemRemoved, ProblemSplit, ProblemDiskFailed, ProblemDiskFull, ProblemDiskStalled,
 		ProblemCheckpointFailed, ProblemCertificateExpired, ProblemJWTExpired, ProblemLeafDown, ProblemLost, ProblemDamaged,
 		ProblemUnknownAccount, ProblemNoLeader, ProblemNoQuorum, ProblemServerFull, ProblemAccountFull, ProblemStreamFull,
-		ProblemConnectionsFull, ProblemLoginUndecided, ProblemMirrorStopped, ProblemConsumerLoss, ProblemMQTTDrops,
+		ProblemConnectionsFull, ProblemLoginUndecided, ProblemMirrorStopped, ProblemConsumerLoss, ProblemMQTTDrops, ProblemReplicasMissing,
 	}
 	otherKinds = []ProblemKind{
-		ProblemMemoryShort,
+		ProblemMemoryShort, ProblemZoneShared, ProblemMoveAbandoned,
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
 		ProblemUnacknowledged, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,

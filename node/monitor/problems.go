@@ -25,6 +25,8 @@ type Problem struct {
 	Item     string `json:"item,omitempty"`
 	// About is the object in words.
 	About string `json:"about"`
+	// Streams, if not 0, is the number of streams that have this problem, of which Stream is one. Only the console sets it.
+	Streams int `json:"streams,omitempty"`
 
 	// Since is when the problem began, or else when it was first seen.
 	Since jsapi.Time `json:"since,omitempty"`

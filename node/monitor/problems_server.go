@@ -125,10 +125,25 @@ func (s *Snapshot) placementProblems() (all []Problem) {
 			Kind: ProblemMoveStuck, Server: stuck.Server,
 			What: fmt.Sprintf("the server cannot be drained, because the stream %s > %s cannot move away: %s",
 				stuck.Account, stuck.Stream, stuck.Reason),
-			Remedy: "Add a server, or change the stream's placement or replicas. See weir help maintenance. " +
+			Remedy: "Add a server or make room on one, or change the stream's placement or replicas. See weir help maintenance. " +
 				"To cancel the drain, run: weir drain " + ShellWord(stuck.Server) + " --undo",
+			Command: "weir placement",
+		})
+	}
+	for _, move := range r.Abandoned {
+		if time.Duration(s.NowNanos-int64(move.Time)) > abandonedMoveLasts {
+			continue
+		}
+		all = append(all, Problem{
+			Kind: ProblemMoveAbandoned, Server: move.Server, Account: move.Account, Stream: move.Stream, Since: move.Time,
+			What: "the move of the stream to " + move.Server + " was given up, because that server ran out of room",
+			Remedy: "No message was lost. If the stream has not found another server, enlarge the disk or the storage limit of " + move.Server +
+				", or add a server. Then repeat the drain, the rebalance or the move. See weir help maintenance.",
 			Command: "weir placement",
 		})
 	}
 	return all
 }
+
+// abandonedMoveLasts is how long a move that was given up is listed as a problem.
+const abandonedMoveLasts = time.Hour

@@ -21,6 +21,8 @@ type diagnosis struct {
 	found  []monitor.Problem
 	// away has the members of the cluster that this server does not hear.
 	away map[ident.Server]*absence
+	// view has the rules of placement and the room of the servers.
+	view meta.View
 }
 
 // absence is what the streams lack while a server is away.
@@ -39,6 +41,9 @@ func (v *survey) problems(now event.Time) []monitor.Problem {
 	}
 
 	d.checkMemory()
+	if c := v.env.Cluster(); c != nil {
+		d.view = c.View()
+	}
 
 	servers := slices.Clone(v.env.Catalog().Servers())
 	for _, s := range servers {
@@ -81,6 +86,7 @@ func (d *diagnosis) checkStream(g *Group) {
 	if d.clustered() {
 		d.countAbsences(g.Entry)
 		d.checkAvailability(g)
+		d.checkRedundancy(g.Entry)
 	}
 	d.checkImport(g.Entry)
 	if !g.runs() {

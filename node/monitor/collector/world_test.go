@@ -35,6 +35,8 @@ type world struct {
 	// accounts are the system account, then that of the clients.
 	accounts []Account
 	inbox    []string
+	// uniqueTag is configured after the streams have been placed.
+	uniqueTag string
 }
 
 func newWorld(t *testing.T) *world {
@@ -139,7 +141,9 @@ func (w *world) FillStreamInfo(ident.Group, *jsapi.StreamInfo)             {}
 func (w *world) FillConsumerInfo(ident.Group, uint64, *jsapi.ConsumerInfo) {}
 func (w *world) APIStats(string) jsapi.APIStats                            { return jsapi.APIStats{} }
 
-func (w *world) Cluster() *Cluster { return &Cluster{Known: monitor.Cluster{Name: "C"}} }
+func (w *world) Cluster() *Cluster {
+	return &Cluster{Known: monitor.Cluster{Name: "C"}, View: func() meta.View { return meta.View{UniqueTag: w.uniqueTag} }}
+}
 
 func (w *world) Leader(group ident.Group) (server ident.Server, since int64) {
 	return w.leaders[group], 0

@@ -56,6 +56,29 @@ func TestEveryStreamAndProblemIsShownOnce(t *testing.T) {
 	}
 }
 
+func TestACauseOfManyStreamsIsShownOnceWithTheirCount(t *testing.T) {
+	const streams = 10 * problemsMax
+	c := newCluster("n1", "n2")
+	for i := range streams {
+		name := fmt.Sprintf("S%03d", i)
+		leader := c.servers[c.names[i%2]]
+		leader.problems = append(leader.problems, monitor.Problem{Kind: monitor.ProblemNoQuorum, Account: "A", Stream: name})
+		for _, server := range c.names {
+			s := c.servers[server]
+			s.problems = append(s.problems, monitor.Problem{Kind: monitor.ProblemReplicasMissing, Account: "A", Stream: name})
+		}
+	}
+	counted := func(p monitor.Problem) string { return fmt.Sprint(p.Kind, " ", p.Streams) }
+
+	s := getState(t, c.console("n1"), "")
+	expect(t, "problems", each(s.Problems, counted), []string{"no_quorum 200", "replicas_missing 200"})
+	expect(t, "further problems", s.MoreProblems, 0)
+
+	s = getState(t, c.console("n1"), "?view=stream&account=A&stream=S007")
+	own := each(s.Concerning, func(i int) string { return counted(s.Problems[i]) + " " + s.Problems[i].Stream })
+	expect(t, "problems of a stream", own, []string{"no_quorum 0 S007", "replicas_missing 0 S007"})
+}
+
 func TestTheReportOfTheLastReleaseIsUnderstood(t *testing.T) {
 	c := newCluster("new", "old")
 	c.add("S", "old")

@@ -118,11 +118,7 @@ func (all *state) addAbsent(members []monitor.ServerVersions) {
 }
 
 func (all *state) addProblems(reports []*Report, s *selection) {
-	var lists [][]monitor.Problem
-	for _, r := range reports {
-		lists = append(lists, r.Problems)
-	}
-	all.Problems = monitor.MergeProblems(lists...)
+	all.Problems = mergeProblems(reports, s)
 	for _, r := range reports {
 		if r.ProblemsTotal > len(r.Problems) {
 			all.MoreProblems = max(all.MoreProblems, r.ProblemsTotal-len(all.Problems), 1)

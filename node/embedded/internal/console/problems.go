@@ -10,6 +10,80 @@ import (
 // problemsMax bounds the problems in a Report: once those of the page, and once all others.
 const problemsMax = 20
 
+// sharedKinds are the problems of a stream whose cause lies with servers or accounts, and so strikes many streams at once.
+var sharedKinds = []monitor.ProblemKind{
+	monitor.ProblemNoLeader, monitor.ProblemNoQuorum, monitor.ProblemLost, monitor.ProblemReplicasMissing, monitor.ProblemZoneShared,
+	monitor.ProblemCatchingUp, monitor.ProblemDiskFull, monitor.ProblemCheckpointFailed, monitor.ProblemUnknownAccount,
+	monitor.ProblemMoveAbandoned,
+}
+
+// cause identifies the problems that are shown as one.
+type cause struct {
+	kind                  monitor.ProblemKind
+	server, account, item string
+	// concerning keeps the streams of the page apart, so that a stream's page shows that stream's own problem.
+	concerning bool
+}
+
+// causeOf returns the cause of a problem, or false if the problem stands for itself.
+func (s *selection) causeOf(p *monitor.Problem) (cause, bool) {
+	if p.Stream == "" || !slices.Contains(sharedKinds, p.Kind) {
+		return cause{}, false
+	}
+	c := cause{kind: p.Kind, server: p.Server, item: p.Item, concerning: s.concerns(p)}
+	if p.Kind == monitor.ProblemUnknownAccount {
+		c.account = p.Account
+	}
+	return c, true
+}
+
+// groupProblems keeps the first problem of each cause, and gives it the number of streams and the earliest time of all.
+func groupProblems(all []monitor.Problem, s *selection) (grouped []monitor.Problem) {
+	index := map[cause]int{}
+	for _, p := range all {
+		c, shared := s.causeOf(&p)
+		if i, seen := index[c]; seen {
+			first := &grouped[i]
+			first.Streams = max(first.Streams, 1) + max(p.Streams, 1)
+			first.Since = min(first.Since, p.Since)
+			continue
+		}
+		if shared {
+			index[c] = len(grouped)
+		}
+		grouped = append(grouped, p)
+	}
+	return grouped
+}
+
+// mergeProblems joins the problems of all servers, and has each cause once.
+func mergeProblems(reports []*Report, s *selection) []monitor.Problem {
+	var lists [][]monitor.Problem
+	streams := map[cause]int{}
+	for _, r := range reports {
+		list := groupProblems(r.Problems, s) // earlier releases do not group them
+		lists = append(lists, list)
+		for i := range list {
+			c, shared := s.causeOf(&list[i])
+			switch n := max(list[i].Streams, 1); {
+			case !shared:
+			case c.kind == monitor.ProblemNoQuorum:
+				streams[c] += n // only a stream's leader lists it
+			default:
+				streams[c] = max(streams[c], n) // each server that lists it knows all its streams
+			}
+		}
+	}
+
+	all := groupProblems(monitor.MergeProblems(lists...), s)
+	for i := range all {
+		if c, _ := s.causeOf(&all[i]); streams[c] > 1 {
+			all[i].Streams = streams[c]
+		}
+	}
+	return all
+}
+
 // selectProblems returns the first problems of a server, and the first that concern the page.
 func selectProblems(all []monitor.Problem, s *selection) []monitor.Problem {
 	var concerning, others []monitor.Problem

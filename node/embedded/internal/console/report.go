@@ -90,9 +90,10 @@ func document(value any) json.RawMessage {
 // report returns this server's part of a page.
 func (c *Console) report(s *selection) *Report {
 	v := c.inventory.get(c.env.Now, c.takeInventory)
+	problems := groupProblems(v.problems, s)
 	r := &Report{
 		Server: v.server, Cluster: v.cluster, Members: v.members, placement: v.placement,
-		Problems: selectProblems(v.problems, s), ProblemsTotal: len(v.problems), PageRows: s.rows,
+		Problems: selectProblems(problems, s), ProblemsTotal: len(problems), PageRows: s.rows,
 	}
 
 	switch s.View {

@@ -16,9 +16,12 @@ export function routeOf({kind, server, account, stream, consumer, session}) {
   return server ? serverRoute(server) : {view: ''};
 }
 
+/** @type {(problem: Problem) => string} */
+const about = p => p.streams ? `${count(p.streams, 'stream')}, such as ${p.about}` : p.about;
+
 /** @param {Problem} p */
 const problem = p => html('article', `notice ${p.urgent ? 'wrong' : 'warn'}`,
-  html('div', 'heading', link(routeOf(p), p.about),
+  html('div', 'heading', link(routeOf(p), about(p)),
     html('small', {title: p.since ?? ''}, [p.urgent && 'urgent', p.since && `for ${timeFromNow(p.since)}`].filter(Boolean).join(' · '))),
   html('p', 'sentence', p.what),
   html('p', 'sentence soft', p.remedy),
@@ -33,7 +36,7 @@ export function problemList(problems) {
   const kindOf = p => p.kind ?? p.what;
   return html('div', 'problems', ...[...new Set(problems.map(kindOf))].flatMap(kind => {
     const [first, ...folded] = problems.filter(p => kindOf(p) === kind);
-    const summary = html('summary', '', `${folded.length} more of this kind: ${folded.map(p => p.about).join(', ')}`);
+    const summary = html('summary', '', `${folded.length} more of this kind: ${folded.map(about).join(', ')}`);
     return [problem(first), folded.length > 0 && html('details', '', summary, html('div', 'problems', ...folded.map(problem)))];
   }));
 }

@@ -12,7 +12,7 @@
 /**
  * @typedef {{
  *   kind?: string, urgent?: boolean, server?: string, account?: string, stream?: string, consumer?: string, session?: string,
- *   about: string, since?: string, what: string, remedy: string, command?: string
+ *   about: string, streams?: number, since?: string, what: string, remedy: string, command?: string
  * }} Problem
  */
 
