@@ -288,7 +288,7 @@ func (w *World) reset(client int) {
 func (m *machine) applyDiskFaults() {
 	m.Disk.Heal()
 	if !m.filled {
-		m.Disk.SetCapacity(0)
+		m.Disk.SetCapacity(m.diskBytes)
 	}
 	for _, i := range m.active {
 		f := &m.w.faults[i]

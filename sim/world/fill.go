@@ -26,6 +26,21 @@ func (w *World) EmptyDisks() {
 	}
 }
 
+// LimitDisk leaves so many bytes free on the disk of a server. Its new size outlasts restarts.
+func (w *World) LimitDisk(server int, free int64) {
+	m := w.machines[server]
+	m.diskBytes = max(m.Disk.Used()+free, 1)
+	m.Disk.SetCapacity(m.diskBytes)
+}
+
+// freeBytes implements engine.Cluster.FreeBytes. It is no call to the disk, so faults do not strike it.
+func (m *machine) freeBytes() int64 {
+	if m.Disk.Capacity() == 0 {
+		return -1
+	}
+	return max(m.Disk.Capacity()-m.Disk.Used(), 0)
+}
+
 // CatalogLacksRoom reports whether a server waits for a snapshot of the catalog that did not fit on its disk.
 func (w *World) CatalogLacksRoom() bool {
 	for _, m := range w.machines {

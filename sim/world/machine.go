@@ -46,6 +46,8 @@ type machine struct {
 	absent  bool // it has not joined yet, or is gone
 	admits  bool // clients have been let in
 	filled  bool // see FillDisks
+	// diskBytes is the size of the disk, or 0 for one without a limit; see LimitDisk.
+	diskBytes int64
 
 	installed string // the binary of the next start
 
@@ -341,7 +343,7 @@ func (m *machine) clustered(c *node.Config) {
 		Name: "SIM", Address: fmt.Sprintf("10.0.0.%d:6222", m.Index+1), Expected: max(m.w.plan.Nodes, m.Index+1),
 		ClientURLs: []string{fmt.Sprintf("10.0.0.%d:4222", m.Index+1)},
 		TickNanos:  p.TickMillis * 1_000_000, ElectionTicks: p.ElectionTicks, LogTailBytes: p.LogTailBytes,
-		DigestEvery: p.DigestEvery,
+		DigestEvery: p.DigestEvery, FreeBytes: m.freeBytes,
 	}
 	if m.Index < len(p.Routes) {
 		c.Engine.Cluster.Expected = 1 + len(p.Routes[m.Index])

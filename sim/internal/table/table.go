@@ -10,6 +10,7 @@ import (
 	"weir/sim/internal/scenarios/disks"
 	"weir/sim/internal/scenarios/failover"
 	"weir/sim/internal/scenarios/features"
+	"weir/sim/internal/scenarios/fleet"
 	"weir/sim/internal/scenarios/graph"
 	"weir/sim/internal/scenarios/handovers"
 	"weir/sim/internal/scenarios/lastvalue"
@@ -91,4 +92,5 @@ var Rows = []*scenario.Row{
 	&overload.Row,
 	&disks.RotRow,
 	&failover.Row,
+	&fleet.Row,
 }

@@ -22,7 +22,7 @@ import (
 
 // Row is the scenario's entry in the table.
 var Row = scenario.Row{
-	Name: "causes", PerMille: 25, Alone: true, Start: start,
+	Name: "causes", PerMille: 20, Alone: true, Start: start,
 	UnderFaults: scenario.UnderFaults{Span: 18 * time.Second, Progress: []string{"problem-hidden", "problem-fails-probe", "cause-harmless"}},
 	Draw: func(d *scenario.Draw) {
 		d.Script = d.Burst(2, 2)

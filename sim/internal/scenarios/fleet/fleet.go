@@ -1,0 +1,219 @@
+// Package fleet is the scenario of a cluster that grows from three servers in one zone to as many as nine in three distant zones, with
+// unequal limits and disks. An operator rebalances it, drains a server, moves a stream to a disk that fills up, and gives up a zone.
+//
+// No server is sent more than it can hold, every move ends, and a stream that has lost redundancy is listed as a problem.
+package fleet
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/node/engine"
+	"weir/node/monitor"
+	"weir/sim/internal/keyed"
+	"weir/sim/internal/network"
+	"weir/sim/internal/scenario"
+	"weir/sim/internal/sites"
+	"weir/sim/world"
+)
+
+// Row is the scenario's entry in the table.
+var Row = scenario.Row{
+	Name: "fleet", PerMille: 18, Nodes: 3, Alone: true, Draw: draw, Start: start,
+	UnderFaults: scenario.UnderFaults{Span: 4 * time.Second, Progress: []string{sites.NoProgress, misplaced, problemMissing, problemStale}},
+}
+
+// The classes of findings, apart from lost messages.
+const (
+	misplaced      = "misplaced"
+	problemMissing = "problem-missing"
+	problemStale   = "problem-stale"
+)
+
+// The founders are in zone a. The other servers are in the zones b and c by turns, and the first of each zone is roomy.
+const (
+	founders   = 3
+	smallDisk  = 5
+	smallLimit = 6
+)
+
+// The stream LARGE nearly fills a founder. It fits on neither of the small servers, whose logs take some of their space too.
+const (
+	messageBytes  = 64 << 10
+	largeMessages = 28
+	founderBytes  = 2 << 20
+	smallBytes    = 3 << 19
+	roomyBytes    = 8 << 20
+)
+
+// reportTime is what a server gets to tell the others how full it is.
+const reportTime = time.Second
+
+var replicated = []string{"R1", "R2", "R3"}
+
+func draw(d *scenario.Draw) {
+	d.Values["servers"] = int64(d.Rand.Between(7, 9))
+	d.Values["round_trip_ms"] = int64(d.Rand.LogBetween(10, 160))
+	d.Values["max_moves"] = keyed.Pick[int64](d.Rand, 2, 4, 16)
+}
+
+// run is one cluster and what its clients were promised.
+type run struct {
+	*sites.Pair
+	site    *sites.Site
+	servers int
+	// zoned makes servers start with unique_tag.
+	zoned bool
+
+	app, operator *sites.Client
+	streams       []string
+	// acked has the highest acknowledged sequence of each stream.
+	acked map[string]uint64
+}
+
+func start(e *scenario.Env) scenario.Running {
+	r := &run{servers: min(max(int(e.Values["servers"]), smallLimit+1), 9), acked: map[string]uint64{}}
+	r.Pair = sites.StartLone(e.World, world.SiteConfig{Name: "n", Servers: founders, Spares: r.servers - founders, Configure: r.configure}).For(e)
+	r.site = r.Hub
+	r.connect()
+
+	r.fillOneFounder()
+	r.grow(time.Duration(e.Values["round_trip_ms"]) * time.Millisecond)
+	r.rebalance(int(e.Values["max_moves"]))
+	r.drain()
+	r.moveToAFillingDisk()
+	r.expectMessages()
+	r.loseZone()
+	return r.Report()
+}
+
+func (r *run) configure(server int, c *engine.Config) {
+	c.Cluster.Tags = []string{"az:" + zoneOf(server), c.ServerName}
+	if r.zoned {
+		c.JetStream.UniqueTag = "az:"
+	}
+	switch {
+	case server < founders:
+		c.JetStream.Limits.ServerMaxStore = founderBytes
+	case server == smallLimit:
+		c.JetStream.Limits.ServerMaxStore = smallBytes
+	default:
+		c.JetStream.Limits.ServerMaxStore = roomyBytes
+	}
+}
+
+func zoneOf(server int) string {
+	switch {
+	case server < founders:
+		return "a"
+	case server%2 == 1:
+		return "b"
+	}
+	return "c"
+}
+
+func (r *run) connect() {
+	r.app = r.site.Connect(0)
+	r.operator = r.site.ConnectAs(0, world.SystemUser)
+}
+
+// fillOneFounder expects new streams to avoid a server that is nearly full.
+func (r *run) fillOneFounder() {
+	for _, name := range replicated {
+		r.create(name, 3)
+		r.publish(name, 2, 1<<10)
+	}
+	r.create("LARGE", 1)
+	r.publish("LARGE", largeMessages, messageBytes)
+	r.Sleep(reportTime)
+
+	full := r.holders("LARGE")
+	for i := range founders {
+		name := fmt.Sprint("NEW", i)
+		r.create(name, 1)
+		r.publish(name, 1, 1<<10)
+		if slices.Equal(r.holders(name), full) {
+			r.Fail(misplaced, "%s is created on the nearly full server of LARGE", name)
+		}
+	}
+}
+
+// grow restarts the founders with unique_tag, and adds the other zones.
+func (r *run) grow(roundTrip time.Duration) {
+	r.zoned = true
+	for server := range r.servers {
+		r.site.SwitchOff(server)
+		for other := range r.servers {
+			if zoneOf(server) != zoneOf(other) {
+				r.site.Route(server, other).Reshape(network.Shape{Delay: roundTrip / 2})
+			}
+		}
+	}
+	for server := range r.servers {
+		r.site.SwitchOn(server, true)
+	}
+	r.connect()
+	r.await("the new servers join", func(report *jsapi.PlacementReport) bool { return len(report.Servers) == r.servers })
+	r.site.LimitDisk(smallDisk, smallBytes)
+	r.Sleep(reportTime)
+	r.expectProblem(monitor.ProblemZoneShared, replicated...)
+}
+
+func (r *run) rebalance(maxMoves int) {
+	r.UnderFaults(func() {
+		r.operator.API("$JS.API.META.REBALANCE.START", fmt.Sprintf(`{"max_moves":%d}`, maxMoves), nil)
+		for _, name := range replicated {
+			r.publish(name, 1, 1<<10)
+		}
+		r.await("the rebalance ends", func(report *jsapi.PlacementReport) bool {
+			return report.Rebalance != nil && report.Rebalance.State == jsapi.RebalanceFinished
+		})
+	})
+	r.expectGoodPlacement("the rebalance")
+}
+
+// drain empties the server of LARGE, for which only one other server may have room.
+func (r *run) drain() {
+	server := r.name(r.holders("LARGE")[0])
+	request := fmt.Sprintf(`{"peer":%q}`, server)
+	r.UnderFaults(func() {
+		r.operator.API("$JS.API.SERVER.DRAIN", request, nil)
+		r.await("the drain ends", func(report *jsapi.PlacementReport) bool {
+			return slices.ContainsFunc(report.Servers, func(s jsapi.ServerPlacement) bool { return s.Name == server && s.Replicas+s.Leaving == 0 })
+		})
+	})
+	r.expectGoodPlacement("the drain")
+	r.operator.API("$JS.API.SERVER.UNDRAIN", request, nil)
+}
+
+// moveToAFillingDisk expects a move to be given up when another writer takes the space that it needs.
+func (r *run) moveToAFillingDisk() {
+	from := r.holders("LARGE")
+	r.site.LimitDisk(smallDisk, roomyBytes)
+	r.Sleep(reportTime)
+	// The stream takes long enough on this route for the disk to fill first.
+	line := r.site.Route(from[0], smallDisk)
+	line.Reshape(network.Shape{BytesPerSecond: 1 << 20})
+	r.operator.API("$JS.API.ACCOUNT.STREAM.MOVE.$G.LARGE", fmt.Sprintf(`{"tags":[%q]}`, r.name(smallDisk)), nil)
+	r.site.LimitDisk(smallDisk, messageBytes)
+
+	r.await("the move is given up", func(report *jsapi.PlacementReport) bool { return report.Moving == 0 && len(report.Abandoned) > 0 })
+	if on := r.holders("LARGE"); !slices.Equal(on, from) {
+		r.Fail(misplaced, "LARGE was on %v, and is on %v after its move was given up", from, on)
+	}
+	r.expectProblem(monitor.ProblemMoveAbandoned, "LARGE")
+	r.site.LimitDisk(smallDisk, roomyBytes)
+}
+
+// loseZone removes all servers of zone c, so that the replicated streams cannot get a third replica.
+func (r *run) loseZone() {
+	for server := range r.servers {
+		if zoneOf(server) == "c" {
+			r.site.SwitchOff(server)
+			r.operator.API("$JS.API.SERVER.REMOVE", fmt.Sprintf(`{"peer":%q}`, r.name(server)), nil)
+		}
+	}
+	r.expectProblem(monitor.ProblemReplicasMissing, replicated...)
+}
