@@ -153,6 +153,8 @@ type State struct {
 
 	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64
+	// restarts counts the calls of Restart. It is not replicated.
+	restarts uint64
 	// remainders are the outcomes of the expected removals, in order. They are not replicated.
 	remainders Remainders
 	claim      claim

@@ -55,9 +55,20 @@ func (s *State) Credit() uint64 { return s.creditLimit - min(s.delivered.Consume
 // CreditMax returns the most credit that the consumer can have, which is 0 for many configurations.
 func (s *State) CreditMax() uint64 { return s.policy.creditMax }
 
+// SettledWait returns how many nanoseconds a settled message waits for its redelivery, and false if it waits for ever.
+func (s *State) SettledWait() (nanos int64, ends bool) {
+	nanos = s.policy.wait(1)
+	return nanos, nanos > 0
+}
+
+// Restarts counts the calls of Restart, each of which voids the unrecorded deliveries. Replicas may differ.
+func (s *State) Restarts() uint64 { return s.restarts }
+
 // Sent records deliveries that the leader has made on credit, and replaces that credit. It emits Delivered and a Result, but no Handoff.
-// Deliveries beyond the credit are not recorded, and new credit is cut to CreditMax and to Ahead.CreditRoom.
+// Deliveries beyond the credit are not recorded, and new credit is cut to CreditMax and to Ahead.CreditRoom. Delivered says what was
+// recorded, because only the leader can tell whether that is what it has sent.
 func (s *State) Sent(b *Batch, sent Sent) {
+	before := s.delivered.Consumer
 	s.record(b, sent)
 
 	s.creditLimit = 0
@@ -68,6 +79,9 @@ func (s *State) Sent(b *Batch, sent Sent) {
 
 	e := b.Emit(effect.Delivered)
 	e.Consumer, e.Token = s.id, sent.Token
+	e.Deliveries = s.delivered.Consumer - before
+	e.ConsumerSeq = s.delivered.Consumer
+	e.Seq = s.cursor - 1
 	s.result(b, true)
 	s.check()
 }
@@ -132,8 +146,8 @@ func (a Ahead) Delivered() Position {
 	return a.Last
 }
 
-// next returns the sequence from which all selected messages are undelivered.
-func (a Ahead) next() uint64 {
+// Next returns the sequence from which all selected messages are undelivered.
+func (a Ahead) Next() uint64 {
 	if a.Unrecorded() == 0 {
 		return a.cursor
 	}
@@ -145,7 +159,7 @@ func (a Ahead) NumPending() uint64 {
 	if a.Unrecorded() == 0 {
 		return a.numPending
 	}
-	return a.log.Count(a.policy.filters, a.next()) // no subtraction, since some of them may have been removed
+	return a.log.Count(a.policy.filters, a.Next()) // no subtraction, since some of them may have been removed
 }
 
 // NumAckPending is State.NumAckPending with the unrecorded deliveries.
@@ -172,7 +186,7 @@ func (a Ahead) CreditRoom() uint64 {
 
 // Outstanding is State.Outstanding with the unrecorded deliveries.
 func (a Ahead) Outstanding(seq, deliveries uint64) bool {
-	return deliveries == 1 && seq >= a.cursor && seq < a.next() || a.State.Outstanding(seq, deliveries)
+	return deliveries == 1 && seq >= a.cursor && seq < a.Next() || a.State.Outstanding(seq, deliveries)
 }
 
 // OnlyNew reports whether a Deliver would simply hand out the next new messages.
@@ -189,7 +203,7 @@ func (a Ahead) Spare() uint64 {
 // Deliver adds the Handoffs of up to count deliveries on credit to out, and returns the last delivery. It does not change the state.
 func (a Ahead) Deliver(token, count uint64, out *effect.List) (last Position) {
 	last = a.Delivered()
-	from, pending := a.next(), a.NumPending()
+	from, pending := a.Next(), a.NumPending()
 
 	for range min(count, a.Spare(), pending) {
 		seq, found := a.log.Next(a.policy.filters, from, SpanMax)

@@ -51,6 +51,7 @@ func (s *State) Restart(b *Batch, first uint64) {
 	s.cursor, s.skip, s.unsent, s.numPending = first, skipList{}, 0, 0
 	s.delivered.Stream = first - 1
 	s.delivered.Consumer += s.Credit() // what was sent on it is gone, and its record must not take the new messages for it
+	s.restarts++
 	s.outcomes.firstNew = first
 	if c := s.config; b.Rules.Has(rules.RestartBreaksCopyConsumers) && (c.Direct || c.AckPolicy == jsapi.AckFlowControl) {
 		// A copy in another account or domain takes the gap for a lost delivery. It connects again, and so learns the new identity.

@@ -35,7 +35,8 @@ const (
 	Forget Kind = 3
 	// Handoff assigns one message to a consumer's request: Consumer, Token, Seq, ConsumerSeq, Deliveries, Pending, Time.
 	Handoff Kind = 4
-	// Delivered ends the Handoffs of a Deliver command: Consumer, Token, Count, Stop.
+	// Delivered ends the Handoffs of a Deliver command: Consumer, Token, Count, Stop. It also ends a Sent command: Consumer, Token,
+	// Deliveries (how many it has recorded), ConsumerSeq (the latest), Seq (up to which no new message is left to deliver).
 	Delivered Kind = 5
 	// Wake reports that a consumer may have become able to deliver: Consumer. There is at most one per consumer and entry.
 	Wake Kind = 6

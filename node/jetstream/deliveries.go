@@ -1,6 +1,8 @@
 package jetstream
 
 import (
+	"time"
+
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
@@ -198,6 +200,10 @@ func (d *deliveries) AllowsCredit(id ident.Group) bool {
 	// Without a sync there is no wait to save, and an account that has had its share is paced by the log.
 	waitsForSync := g != nil && g.Durable() && !g.Replica.Proposals.Async()
 	return waitsForSync && g.Stream.Version().Has(rules.DeliveryOnCredit) && d.ThrottleDelay(id) == 0
+}
+
+func (d *deliveries) Keeps(id ident.Group, messages stream.Upcoming, span time.Duration) bool {
+	return d.groups.Get(id).Stream.Keeps(messages, d.step.Wall, span)
 }
 
 func (d *deliveries) ConfirmLeader(id ident.Group, consumer, token uint64) {

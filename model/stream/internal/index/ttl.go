@@ -62,6 +62,12 @@ func (x *Index) TTLDeadline() int64 {
 	return next.at
 }
 
+// TTLDeadlineAround is TTLDeadline for the page of a message. It also returns the last sequence of that page.
+func (x *Index) TTLDeadlineAround(seq uint64) (at int64, last uint64) {
+	p, index := x.pages.locate(seq)
+	return p.due, seq + uint64(pageRows-1-index)
+}
+
 // ExpireTTLs finds up to limit messages whose TTL has expired. For one page at a time, in the order of each page's first expiry, it
 // replaces the content of expired and calls remove. remove must remove these messages, and may change the index in other ways.
 // If it returns false, it may have left some, and the search ends.

@@ -90,7 +90,7 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	}
 	p := c.proposed(e.Token)
 	if p == nil {
-		c.sentApplied(e.Token)
+		c.sentApplied(e)
 		return
 	}
 	c.credit.pace.committed(c.now - p.proposedAt)

@@ -352,7 +352,7 @@ func (c *activeConsumer) retire() {
 			return
 		}
 		c.pull.dropUninterested(c.pull.waiting.len())
-		if c.pull.waiting.len() > 0 || c.credit.newest != 0 {
+		if c.pull.waiting.len() > 0 || len(c.credit.unapplied) > 0 {
 			c.active = c.now // there is interest: the threshold counts from when it ends
 			return
 		}

@@ -1,10 +1,15 @@
 package delivery
 
 import (
+	"slices"
 	"time"
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/deadline"
+	"weir/model/effect"
+	"weir/model/stream"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -13,7 +18,7 @@ import (
 // the log meanwhile, and no command that changes which message is next.
 //
 // A crash delays the messages that unused credit covers. The leader therefore asks only for what the workers have just shown that they take
-// within a few commits, and only for messages that are stored. It returns the rest when they slow down.
+// within a few commits, and only for messages that are stored and will outlast that delay. It returns the rest when they slow down.
 
 const (
 	// paceCommits is the length of the period in which deliveries are counted, in commits. A renewal can wait for one and then takes one.
@@ -23,6 +28,8 @@ const (
 	pacePeriodMax = 300 * time.Millisecond
 	// Credit is returned if it would last for more than lastsPeriodsMax periods.
 	lastsPeriodsMax = 4
+	// expectedOutage is the time allowed from a crash until the settlement, with which the ack wait begins.
+	expectedOutage = 30 * time.Second
 )
 
 // credit is what a leader knows about the credit of a consumer beyond the applied state.
@@ -30,8 +37,9 @@ type credit struct {
 	// last is the last delivery on credit, and limit the consumer sequence that the newest Sent asks for.
 	last  consumer.Position
 	limit uint64
-	// newest is the token of that Sent until it is applied, and then 0. Without one the applied state is exact.
-	newest uint64
+	// unapplied are the Sents in the log, oldest first. Without any the applied state is exact. Each uses up credit, follows a Deliver in
+	// flight or gives the credit up, which bounds them.
+	unapplied []proposedSent
 	// returning is the token of a Sent that gives the credit up, until it is applied.
 	returning uint64
 	// inherited says that the state has credit of an earlier leader, whose settlement is not proposed yet.
@@ -40,6 +48,16 @@ type credit struct {
 	suspended int
 
 	pace pace
+}
+
+// proposedSent is a Sent that is not applied yet.
+type proposedSent struct {
+	token uint64
+	// made is the number of deliveries that it has to record, and last the last of them.
+	made uint64
+	last consumer.Position
+	// restarts is State.Restarts at the time of these deliveries.
+	restarts uint64
 }
 
 // pace measures how many messages a consumer delivers during a few commits.
@@ -89,7 +107,7 @@ func (p *pace) recent(now int64) uint64 {
 
 // asked returns how many deliveries the credit allows once all of its renewals are applied.
 func (c *activeConsumer) asked(state consumer.Ahead) uint64 {
-	if c.credit.newest == 0 {
+	if len(c.credit.unapplied) == 0 {
 		return state.Credit()
 	}
 	return c.credit.limit - min(state.Delivered().Consumer, c.credit.limit)
@@ -101,7 +119,17 @@ func (c *activeConsumer) mayUseCredit(state consumer.Ahead) bool {
 	changing := k.inherited || k.returning != 0 || k.suspended > 0 || c.stopping
 	// A worker that refuses a message and fetches again expects that message.
 	redeliveryNext := c.unblocked.due > 0 || len(c.out.recalled) > 0
-	return state.CreditMax() > 0 && state.OnlyNew() && !changing && !redeliveryNext && c.env.AllowsCredit(c.key.group)
+	return state.CreditMax() > 0 && state.OnlyNew() && !changing && !redeliveryNext && c.env.AllowsCredit(c.key.group) &&
+		c.outlastSettlement(state)
+}
+
+// outlastSettlement reports whether the messages that new credit can cover would still exist for their redelivery after a crash.
+func (c *activeConsumer) outlastSettlement(state consumer.Ahead) bool {
+	wait, ends := state.SettledWait()
+	// The credit begins behind the proposals under way, and behind the one that is about to be made.
+	count := uint64(c.promised()) + DeliverBatchMax + state.CreditMax()
+	covered := stream.Upcoming{Consumer: c.key.id, From: state.Next(), Count: count}
+	return ends && c.env.Keeps(c.key.group, covered, time.Duration(deadline.After(wait, int64(expectedOutage))))
 }
 
 // awaitsConfirmation reports whether the proposals under way are on credit. They are never mixed with Delivers.
@@ -126,7 +154,7 @@ func (c *activeConsumer) proposeStored(state consumer.Ahead, count int) {
 	}
 
 	// What is in the log already commits no later than another Deliver would, and that would hold up the credit once more.
-	coming := c.credit.newest != 0 || len(c.proposals) > 0
+	coming := len(c.credit.unapplied) > 0 || len(c.proposals) > 0
 	covered := min(c.asked(state), state.CreditRoom()) >= promised+wanted
 	// Only a proposal keeps a request from ending.
 	canWait := !c.pull.waiting.all()[0].endsBefore(c.now + int64(pacePeriodMax))
@@ -140,7 +168,7 @@ func (c *activeConsumer) proposeStored(state consumer.Ahead, count int) {
 	promised = uint64(c.promised())
 	more := min(c.credit.pace.recent(c.now), backlog-min(promised, backlog), state.CreditMax())
 	if more > 0 && promised+more > c.asked(state) {
-		c.proposeSent(state.Delivered(), promised+more, false)
+		c.proposeSent(proposedSent{last: state.Delivered()}, promised+more, false)
 	}
 }
 
@@ -177,8 +205,9 @@ func (c *activeConsumer) deliverOnCredit(state consumer.Ahead, p *proposal) bool
 	wanted := min(c.credit.pace.recent(c.now), backlog, state.CreditMax())
 	// The record can wait for company until half of what the workers need is used up.
 	lazily := 2*(state.Spare()-made) >= wanted && backlog > 0
+	record := proposedSent{made: made, last: last, restarts: state.Restarts()}
 	// The credit never shrinks here: deliveries go by the applied state, so no Sent in the log may allow less.
-	if !c.proposeSent(last, max(wanted, c.asked(state)-made), lazily) {
+	if !c.proposeSent(record, max(wanted, c.asked(state)-made), lazily) {
 		return false
 	}
 
@@ -189,12 +218,12 @@ func (c *activeConsumer) deliverOnCredit(state consumer.Ahead, p *proposal) bool
 	return true
 }
 
-// proposeSent proposes to record the deliveries up to last, and to allow that many more. It reports whether that was accepted.
-func (c *activeConsumer) proposeSent(last consumer.Position, credit uint64, lazily bool) bool {
+// proposeSent proposes to record the deliveries up to s.last, and to allow that many more. It reports whether that was accepted.
+func (c *activeConsumer) proposeSent(s proposedSent, credit uint64, lazily bool) bool {
 	c.lastToken++
-	token := c.lastToken
-	c.command = command.Command{Kind: command.Sent, Consumer: c.key.id, Token: token, StreamSeq: last.Stream, ConsumerSeq: last.Consumer,
-		Count: credit}
+	s.token = c.lastToken
+	c.command = command.Command{Kind: command.Sent, Consumer: c.key.id, Token: s.token, StreamSeq: s.last.Stream,
+		ConsumerSeq: s.last.Consumer, Count: credit}
 	propose := c.env.Propose
 	if lazily {
 		propose = c.env.ProposeLazily
@@ -204,30 +233,54 @@ func (c *activeConsumer) proposeSent(last consumer.Position, credit uint64, lazi
 	}
 
 	k := &c.credit
-	k.newest, k.limit = token, 0
+	k.unapplied = append(k.unapplied, s)
+	k.limit = 0
 	if !k.inherited {
-		k.last, k.limit = last, last.Consumer+credit
+		k.last, k.limit = s.last, s.last.Consumer+credit
 	}
 	if k.pace.timed == 0 {
-		k.pace.timed, k.pace.timedAt = token, c.now
+		k.pace.timed, k.pace.timedAt = s.token, c.now
 	}
 	return true
 }
 
-// sentApplied notes that the Sent with the token is applied.
-func (c *activeConsumer) sentApplied(token uint64) {
+// newest returns the Sent that was proposed last. It must not be applied yet.
+func (k *credit) newest() *proposedSent { return &k.unapplied[len(k.unapplied)-1] }
+
+// sentApplied handles the Delivered effect of a Sent, and ignores that of a Deliver which was given up.
+func (c *activeConsumer) sentApplied(e *effect.Effect) {
+	defer c.catchUp()
 	k := &c.credit
-	if token == k.pace.timed {
+	if len(k.unapplied) == 0 || k.unapplied[0].token != e.Token {
+		return
+	}
+
+	c.checkRecord(&k.unapplied[0], e)
+	k.unapplied = slices.Delete(k.unapplied, 0, 1)
+	if len(k.unapplied) == 0 {
+		k.last = consumer.Position{}
+	}
+	if e.Token == k.pace.timed {
 		k.pace.timed = 0
 		k.pace.committed(c.now - k.pace.timedAt)
 	}
-	if token == k.returning {
+	if e.Token == k.returning {
 		k.returning = 0
 	}
-	if token == k.newest {
-		k.newest, k.last = 0, consumer.Position{}
+}
+
+// checkRecord asserts that a Sent has recorded exactly the deliveries that were made. Otherwise workers would get a consumer sequence or a
+// first delivery twice. Messages that were removed meanwhile make no difference, because their consumer sequences stay used.
+func (c *activeConsumer) checkRecord(s *proposedSent, e *effect.Effect) {
+	// A mirror starts over without asking its consumers, and counts their credit as used. A deleted consumer no longer tells of that.
+	state := c.state()
+	if s.made == 0 || state == nil || state.Restarts() != s.restarts {
+		return
 	}
-	c.catchUp()
+
+	assert.True(e.Deliveries == s.made, "deliveries recorded == deliveries on credit", e.Deliveries, s.made)
+	assert.True(e.ConsumerSeq == s.last.Consumer, "consumer sequence recorded == consumer sequence sent", e.ConsumerSeq, s.last.Consumer)
+	assert.True(e.Seq >= s.last.Stream, "stream sequence passed >= stream sequence sent", e.Seq, s.last.Stream)
 }
 
 // settle proposes to count the credit of an earlier leader as used, and reports whether that is done with. It has to precede this leader's
@@ -239,11 +292,11 @@ func (c *activeConsumer) settle() bool {
 	}
 
 	all := consumer.Position{Stream: consumer.Settlement.StreamSeq, Consumer: consumer.Settlement.ConsumerSeq}
-	if !c.proposeSent(all, 0, false) {
+	if !c.proposeSent(proposedSent{last: all}, 0, false) {
 		c.backOff()
 		return false
 	}
-	k.inherited, k.returning = false, k.newest
+	k.inherited, k.returning = false, k.newest().token
 	return true
 }
 
@@ -260,15 +313,15 @@ func (c *activeConsumer) returnCredit() {
 	if c.unusedCredit() == 0 {
 		return
 	}
-	if state, _ := c.ahead(); c.proposeSent(state.Delivered(), 0, false) {
-		c.credit.returning = c.credit.newest
+	if state, _ := c.ahead(); c.proposeSent(proposedSent{last: state.Delivered()}, 0, false) {
+		c.credit.returning = c.credit.newest().token
 	}
 }
 
 // creditCheckAt returns when checkCredit is due, or 0 if that has no time yet.
 func (c *activeConsumer) creditCheckAt() int64 {
 	// Workers that wait for the log are not slow.
-	waitsForLog := len(c.proposals) > 0 || c.credit.newest != 0 && c.pull.waiting.len() > 0
+	waitsForLog := len(c.proposals) > 0 || len(c.credit.unapplied) > 0 && c.pull.waiting.len() > 0
 	if waitsForLog || c.unusedCredit() == 0 {
 		return 0
 	}

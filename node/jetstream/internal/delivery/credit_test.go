@@ -2,11 +2,15 @@ package delivery
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/spec/assert"
 )
 
 // creditWorld has a consumer without max_ack_pending, and a backlog. Each commit takes the given time.
@@ -69,5 +73,81 @@ func TestCreditShrinksWithThePaceOfTheWorkers(t *testing.T) {
 	}
 	if credit, most := w.states[0].Credit(), uint64(lastsPeriodsMax*paceCommits); credit > most {
 		t.Errorf("a worker that takes one message in each commit has a credit of %d, want at most %d", credit, most)
+	}
+}
+
+// sendOnCredit returns a world in which ten messages have left on credit, and whose open entry holds their record.
+func sendOnCredit(t *testing.T) creditWorld {
+	t.Helper()
+	w := newCreditWorld(time.Millisecond)
+	w.fetch(100)
+	w.fetch(100)
+
+	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in", []byte("10")})
+	w.dispatcher.Flush(w.now)
+	if len(w.sent) != 210 || len(w.entry) != 1 || w.entry[0].Kind != command.Sent {
+		t.Fatalf("%d messages have left, and the entry is %+v", len(w.sent), w.entry)
+	}
+	return w
+}
+
+func TestRecordMatchesWhateverLeavesTheStream(t *testing.T) {
+	purge := func(w creditWorld, first uint64) {
+		for i := range first - 1 {
+			w.stream.messages[i].removed = true
+		}
+		w.states[0].Purged(w.batch(), first)
+	}
+	cases := []struct {
+		name   string
+		before func(w creditWorld)
+		// next is the message that the next fetch gets.
+		next uint64
+	}{
+		{name: "nothing", before: func(creditWorld) {}, next: 211},
+		{name: "the first is deleted", before: func(w creditWorld) { w.remove(201) }, next: 211},
+		{name: "the last is deleted", before: func(w creditWorld) { w.remove(210) }, next: 211},
+		{name: "some are purged", before: func(w creditWorld) { purge(w, 205) }, next: 211},
+		{name: "more than all are purged", before: func(w creditWorld) { purge(w, 300) }, next: 300},
+		{name: "the mirror starts over", before: func(w creditWorld) {
+			w.stream.messages = nil
+			w.states[0].Restart(w.batch(), 1)
+			w.publish(fakeMessage{subject: "a"})
+		}, next: 1},
+	}
+	for _, c := range cases {
+		t.Run(c.name, func(t *testing.T) {
+			w := sendOnCredit(t)
+			c.before(w)
+			w.commit()
+
+			w.fetch(1)
+			got, _ := jsapi.ParseAckReply(w.sent[210].reply)
+			if got.StreamSeq != c.next || got.Delivered != 1 || got.ConsumerSeq <= 210 {
+				t.Errorf("the next delivery is %+v, want the first of message %d", got, c.next)
+			}
+		})
+	}
+}
+
+// The leader must keep each of these commands from getting between deliveries on credit and their record.
+func TestRecordThatDiffersFromWhatWasSentIsFatal(t *testing.T) {
+	for _, between := range []command.Command{
+		{Kind: command.Deliver, Consumer: 1, Count: 1},
+		{Kind: command.Deliver, Consumer: 1, Count: 10},
+		{Kind: command.Reset, Consumer: 1},
+		{Kind: command.Sent, Consumer: 1, StreamSeq: 200, ConsumerSeq: 200, Count: 5},
+	} {
+		t.Run(fmt.Sprint(between.Kind, between.Count), func(t *testing.T) {
+			w := sendOnCredit(t)
+			w.entry = slices.Insert(w.entry, 0, between)
+
+			defer func() {
+				if failure, _ := recover().(assert.Failure); !strings.Contains(failure.Message, "deliveries recorded") {
+					t.Errorf("the record has ended with %q", failure.Message)
+				}
+			}()
+			w.commit()
+		})
 	}
 }

@@ -20,12 +20,14 @@ package delivery
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
 	"weir/spec/assert"
@@ -98,6 +100,8 @@ type Env interface {
 	ProposeLazily(group ident.Group, c *command.Command) bool
 	// AllowsCredit reports whether the consumers of a stream may deliver on credit now.
 	AllowsCredit(group ident.Group) bool
+	// Keeps reports whether a stream that allows credit is expected to keep messages for a span of time.
+	Keeps(group ident.Group, messages stream.Upcoming, span time.Duration) bool
 	// ConfirmLeader checks that no other server has been elected to lead the stream. LeaderConfirmed follows, possibly at once.
 	ConfirmLeader(group ident.Group, id, token uint64)
 	// Feeds reports whether a push consumer feeds another stream, in which case its deliver subject needs no subscriber.

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/disk/msgstore"
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
 	"weir/spec/ident"
@@ -168,6 +170,8 @@ func (w *fakeWorld) ProposeLazily(group ident.Group, c *command.Command) bool {
 }
 
 func (w *fakeWorld) AllowsCredit(ident.Group) bool { return w.credit }
+
+func (w *fakeWorld) Keeps(ident.Group, stream.Upcoming, time.Duration) bool { return true }
 
 func (w *fakeWorld) ConfirmLeader(_ ident.Group, id, token uint64) {
 	w.confirmations = append(w.confirmations, confirmation{id, token})

@@ -13,6 +13,8 @@ type consumer struct {
 	name, ackPolicy           string
 	maxAckPending, maxDeliver int
 	workers                   int
+	// patient says that its ack wait outlasts the jobs, so that no job comes again.
+	patient bool
 
 	// batches is how many jobs its workers ask for at a time, together.
 	batches int
@@ -31,13 +33,20 @@ type consumer struct {
 func (c *consumer) creation(description string) (subject, body string) {
 	const format = `{"stream_name":%q,"config":{"durable_name":%q,"description":%q,"filter_subject":"%[1]s.%[2]s",` +
 		`"ack_policy":%[4]q,"ack_wait":%d,"max_ack_pending":%d,"max_deliver":%d}}`
-	body = fmt.Sprintf(format, stream, c.name, description, c.ackPolicy, ackWait, c.maxAckPending, c.maxDeliver)
+	wait := ackWait
+	if c.patient {
+		wait = 2 * lifetime
+	}
+	body = fmt.Sprintf(format, stream, c.name, description, c.ackPolicy, wait, c.maxAckPending, c.maxDeliver)
 	return "CONSUMER.DURABLE.CREATE." + stream + "." + c.name, body
 }
 
 // fill stores the jobs. Nothing fails yet.
 func (c *consumer) fill(done func()) {
 	job := scenario.Request{Subject: stream + "." + c.name, Body: []byte("job")}
+	if c.expiry() == byTTL {
+		job.Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-TTL: %d\r\n\r\n", lifetime/second)
+	}
 	c.admin.WhenReady(func() {
 		for range jobs - 1 {
 			c.admin.Publish(job)
@@ -137,7 +146,7 @@ func (c *consumer) acknowledge(client scenario.Client, job uint64, m *scenario.A
 // judge checks what the case has cost the consumer, once that is drained.
 func (c *consumer) judge() {
 	unseen := jobs - len(c.counts)
-	comesAgain := c.ackPolicy == "explicit" && c.maxDeliver == 0
+	comesAgain := c.ackPolicy == "explicit" && c.maxDeliver == 0 && !c.patient
 	if comesAgain && unseen > 0 {
 		c.Wrong("consumer-lost", "%s: it is drained, and %d of %d jobs never came", c.name, unseen, jobs)
 	}

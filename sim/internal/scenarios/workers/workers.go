@@ -2,7 +2,8 @@
 // Meanwhile the leader steps down, stops, loses its power or is cut off, or the consumers are paused and updated.
 //
 // No consumer sequence and no first delivery comes twice, no job follows its confirmed ack, max_ack_pending holds, and a leader without a
-// majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit.
+// majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit. No
+// job that would expire during that delay is among them.
 package workers
 
 import (
@@ -30,6 +31,8 @@ const (
 	second      = int64(time.Second)
 	// ackWait outlasts a healthy commit on any disk of the scenario, so that only lost deliveries come again.
 	ackWait = 3 * second
+	// lifetime is when jobs expire, in the runs in which they do. The slowest workers need a third of that time.
+	lifetime = 60 * second
 	// cutOffMillis is how long a leader is cut off.
 	cutOffMillis = 2500
 )
@@ -43,6 +46,13 @@ const (
 	partitions
 )
 
+// How jobs expire.
+const (
+	never = iota
+	byAge
+	byTTL
+)
+
 func draw(d *scenario.Draw) {
 	p, r := d.Plan, d.Rand
 	d.Values["case"] = keyed.Pick[int64](r, updates, stops, crashes, crashes)
@@ -53,6 +63,7 @@ func draw(d *scenario.Draw) {
 	d.Values["work_queue"] = int64(r.Below(2))
 	p.Disk.SyncMinMicros = int64(r.LogBetween(2000, 15_000))
 	p.Disk.SyncMeanMicros = p.Disk.SyncMinMicros / 2
+	d.Values["expiry"] = keyed.Pick[int64](r, never, byAge, byTTL)
 }
 
 // run is the state of the scenario.
@@ -85,7 +96,16 @@ func start(e *scenario.Env) scenario.Running {
 		r.consumers = append(r.consumers, &consumer{name: "cumulative", ackPolicy: "all", maxAckPending: 1000, workers: 1})
 	}
 
-	config := fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"retention":%q,"num_replicas":%d}`, stream, retention, r.Plan.SafeReplicas())
+	maxAge := int64(0)
+	if r.expiry() == byAge {
+		maxAge = lifetime
+	}
+	if r.expiry() != never {
+		r.consumers = append(r.consumers, &consumer{name: "patient", ackPolicy: "explicit", maxAckPending: 1000, patient: true, workers: 1})
+	}
+
+	const format = `{"name":%q,"subjects":["%[1]s.*"],"retention":%q,"num_replicas":%d,"max_age":%d,"allow_msg_ttl":%t}`
+	config := fmt.Sprintf(format, stream, retention, r.Plan.SafeReplicas(), maxAge, r.expiry() == byTTL)
 	steps := []func(func()){r.requestStep("STREAM.CREATE."+stream, config)}
 	for _, c := range r.consumers {
 		c.run, c.counts, c.numbers, c.answered, c.confirmedAt = r, map[uint64]uint64{}, map[uint64]bool{}, map[uint64]bool{}, map[uint64]int64{}
@@ -99,6 +119,14 @@ func start(e *scenario.Env) scenario.Running {
 		r.AfterFaults(func() { r.awaitDrained(0) })
 	})
 	return scenario.Running{Done: func() bool { return r.done }}
+}
+
+// expiry returns how the jobs expire. Random faults could keep the workers from their jobs until then.
+func (r *run) expiry() int64 {
+	if r.HasFaults() {
+		return never
+	}
+	return r.Values["expiry"]
 }
 
 // answer holds the fields of the API's responses that the scenario reads.
