@@ -195,6 +195,12 @@ func (d *deliveries) ProposeLazily(id ident.Group, c *command.Command) bool {
 	return true
 }
 
+func (d *deliveries) NewestBatch(id ident.Group) uint64 {
+	return d.groups.Get(id).Replica.Proposals.Newest()
+}
+
+func (d *deliveries) SyncingBatch(id ident.Group) uint64 { return d.groups.Get(id).Replica.Syncing() }
+
 func (d *deliveries) AllowsCredit(id ident.Group) bool {
 	g := d.groups.Get(id)
 	// Without a sync there is no wait to save, and an account that has had its share is paced by the log.

@@ -43,6 +43,17 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	return reading || proposed
 }
 
+// Syncing returns the token of the batch that the disk of a sole voter is syncing, if no other batch is closed, and otherwise 0. A small
+// command is then durable no sooner than one that is proposed in the step in which that batch is applied.
+func (r *Replica) Syncing() uint64 {
+	p := &r.Proposals
+	alone := len(p.closed) == 1 && p.proposed == 1
+	if !r.members.soleVoter || !alone || !p.commitDelay.Begun(r.writer.newest()) {
+		return 0
+	}
+	return p.closed[0].token
+}
+
 // FlushReads is the part of Flush that starts a round for pending reads. It reports whether there were any.
 func (r *Replica) FlushReads(now event.Time, sink Sink) bool {
 	if r.broken != nil || !r.Reads.needRound() {

@@ -53,6 +53,8 @@ type credit struct {
 // proposedSent is a Sent that is not applied yet.
 type proposedSent struct {
 	token uint64
+	// batch is its Env.NewestBatch.
+	batch uint64
 	// made is the number of deliveries that it has to record, and last the last of them.
 	made uint64
 	last consumer.Position
@@ -155,10 +157,13 @@ func (c *activeConsumer) proposeStored(state consumer.Ahead, count int) {
 
 	// What is in the log already commits no later than another Deliver would, and that would hold up the credit once more.
 	coming := len(c.credit.unapplied) > 0 || len(c.proposals) > 0
-	covered := min(c.asked(state), state.CreditRoom()) >= promised+wanted
+	covered := coming && min(c.asked(state), state.CreditRoom()) >= promised+wanted
+	// A Deliver behind a Sent that is being synced would keep the new credit from being used. Waiting costs nothing, even if that credit
+	// turns out too small: a Deliver for the rest then joins the very entry that it would join now.
+	renewing := c.asked(state) > promised && c.syncsSent()
 	// Only a proposal keeps a request from ending.
 	canWait := !c.pull.waiting.all()[0].endsBefore(c.now + int64(pacePeriodMax))
-	if coming && covered && canWait {
+	if canWait && (covered || renewing) {
 		return
 	}
 
@@ -170,6 +175,12 @@ func (c *activeConsumer) proposeStored(state consumer.Ahead, count int) {
 	if more > 0 && promised+more > c.asked(state) {
 		c.proposeSent(proposedSent{last: state.Delivered()}, promised+more, false)
 	}
+}
+
+// syncsSent reports whether a Sent is in the batch for which new commands have to wait.
+func (c *activeConsumer) syncsSent() bool {
+	unapplied := c.credit.unapplied
+	return len(unapplied) > 0 && unapplied[0].batch == c.env.SyncingBatch(c.key.group)
 }
 
 // LeaderConfirmed is the answer to Env.ConfirmLeader. It makes the deliveries of that proposal.
@@ -233,6 +244,7 @@ func (c *activeConsumer) proposeSent(s proposedSent, credit uint64, lazily bool)
 	}
 
 	k := &c.credit
+	s.batch = c.env.NewestBatch(c.key.group)
 	k.unapplied = append(k.unapplied, s)
 	k.limit = 0
 	if !k.inherited {

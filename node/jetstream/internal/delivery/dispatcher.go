@@ -98,6 +98,10 @@ type Env interface {
 	Propose(group ident.Group, c *command.Command) bool
 	// ProposeLazily is Propose for a Sent that may wait a moment to share its sync. The order of commands is kept.
 	ProposeLazily(group ident.Group, c *command.Command) bool
+	// NewestBatch identifies the batch that holds the command which was just accepted. It is never 0.
+	NewestBatch(group ident.Group) uint64
+	// SyncingBatch returns the batch for whose commit a new command would have to wait before its own sync begins, or 0.
+	SyncingBatch(group ident.Group) uint64
 	// AllowsCredit reports whether the consumers of a stream may deliver on credit now.
 	AllowsCredit(group ident.Group) bool
 	// Keeps reports whether a stream that allows credit is expected to keep messages for a span of time.

@@ -169,6 +169,10 @@ func (w *fakeWorld) ProposeLazily(group ident.Group, c *command.Command) bool {
 	return w.Propose(group, c)
 }
 
+func (w *fakeWorld) NewestBatch(ident.Group) uint64 { return w.index + 1 }
+
+func (w *fakeWorld) SyncingBatch(ident.Group) uint64 { return 0 }
+
 func (w *fakeWorld) AllowsCredit(ident.Group) bool { return w.credit }
 
 func (w *fakeWorld) Keeps(ident.Group, stream.Upcoming, time.Duration) bool { return true }

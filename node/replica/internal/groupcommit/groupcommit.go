@@ -99,6 +99,9 @@ func NewDelay(disk *Disk) Delay { return Delay{disk: disk} }
 // Deadline returns when a batch that was held back must be proposed even if nothing else happens, or 0.
 func (p *Delay) Deadline() int64 { return p.deadline }
 
+// Begun reports whether the disk has started an append. The ticket 0 stands for no append.
+func (p *Delay) Begun(ticket event.Ticket) bool { return ticket != 0 && ticket <= p.disk.begun }
+
 // Proposed records that the leader has proposed the given number of commands, counted as in Backlog.
 func (p *Delay) Proposed(commands int, now int64) {
 	p.proposedAt, p.deadline, p.overlap, p.mergingAt = now, 0, 0, 0
