@@ -316,4 +316,11 @@ const (
 
 	// RebalanceRepairsZones: a rebalance moves replicas apart that share a zone. Before, it only evened out their numbers.
 	RebalanceRepairsZones Change = 9
+
+	// LimitsCountGrowth: under the discard policy "new", a message counts against max_msgs and max_bytes with its size less what it removes,
+	// and delete markers may exceed these limits. Before, only a single message that replaced one of at least its size was let in.
+	LimitsCountGrowth Change = 9
+
+	// MetadataNeedsChunks: an object store refuses the metadata of an object whose chunks it does not all hold. It stored any metadata.
+	MetadataNeedsChunks Change = 9
 )

@@ -51,6 +51,7 @@ func (w *writer) deadLetter(c *command.Command) {
 	}
 	p := admit.Message{Subject: []byte(state.Config().DeadLetterSubject()), Payload: c.Payload, Now: w.entry.Time}
 	p.SetHeader(failure.DeadLetterHeader(c.Header))
+	p.Rules = w.entry.Rules // only now, because existing logs have had this header parsed without them
 	// If the stream would reject or drop the copy, it has to keep the original instead.
 	stored := w.interest.Wanted(p.Subject, w.index.Last()+1) && w.checker.Sourced(&p) == nil
 	w.consumers.GiveUp(c.Consumer, failure, stored) // first, so that the copy can take the room of the original

@@ -43,6 +43,8 @@ type Estimator struct {
 	implied cost.Work
 	// ticksBehind is the number of Ticks in a row that had a Span and left expired messages.
 	ticksBehind int
+	// rollupSeq is the sequence for the last message whose Growth has counted on a rollup.
+	rollupSeq uint64
 }
 
 // overflows adds the work that a command implies without naming it, and reports whether the command has to start an entry.

@@ -73,7 +73,7 @@ func (in *ingest) commit(g *multiraft.Group, sender uint64, c *command.Command, 
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		size += g.Stream.Estimator().StoredSize(subject, hdr, payload)
 	}
-	if refused := in.groups.CheckStorageLimits(g, size); refused != nil { // so far each message was checked alone
+	if refused := in.checkBatchStorage(g, c, size); refused != nil { // so far each message was checked alone
 		in.sendPubAckError(g, reply, refused)
 		return
 	}
@@ -97,6 +97,23 @@ func (in *ingest) commit(g *multiraft.Group, sender uint64, c *command.Command, 
 		g.Replica.Proposals.AdmitLater(unapplied, func(members command.Members) replica.Verdict { return in.admitBatch(g, members) })
 	}
 	in.groups.PaceScan(g, estimate.Scanned)
+}
+
+// checkBatchStorage is checkStorage for a complete atomic batch.
+func (in *ingest) checkBatchStorage(g *multiraft.Group, c *command.Command, size uint64) *jsapi.Error {
+	if in.groups.HasStorageFor(g, size) {
+		return nil
+	}
+
+	total := stream.Growth{Marker: true}
+	ahead, r := g.Replica.Proposals.StoringCount(), c.Members()
+	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
+		growth := g.Stream.Estimator().Growth(subject, hdr, payload, ahead)
+		total.Bytes += growth.Bytes
+		total.Marker = total.Marker && (growth.Marker || growth.Bytes == 0)
+		ahead++
+	}
+	return in.groups.CheckGrowth(g, total)
 }
 
 // admitBatch decides about an atomic batch whose turn has come.
@@ -170,8 +187,9 @@ func (in *ingest) recountFast(g *multiraft.Group) {
 	in.countFast(g, open)
 }
 
-// forget drops the batches of a stream that ends.
+// forget drops what is kept for a stream that ends.
 func (in *ingest) forget(g *multiraft.Group) {
+	delete(in.uploadRefusals, g.ID)
 	in.atomic.Drop(g.ID)
 	in.countFast(g, 0)
 }

@@ -103,7 +103,7 @@ func (c *copies) CanPropose(id ident.Group) bool {
 
 func (c *copies) CanStore(id ident.Group) bool {
 	g := c.group(id)
-	return c.groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && c.groups.CheckStorageLimits(g, 1) == nil
+	return c.groups.CheckPublishable(g) == nil && !g.Replica.Proposals.Full() && c.groups.CheckGrowth(g, stream.Growth{Bytes: 1}) == nil
 }
 
 func (c *copies) Propose(id ident.Group, cmd *command.Command, done func(*effect.Effect)) {

@@ -52,7 +52,7 @@ func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsa
 	if len(reply) == 0 || g.Entry.Config.NoAck {
 		return
 	}
-	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, refused)
+	in.scratch = jsapi.AppendPubAckError(in.scratch[:0], g.Entry.Name, in.uploadError(g, refused))
 	g.Account.Send(reply, nil, in.scratch)
 }
 

@@ -34,12 +34,14 @@ type ingest struct {
 	fast      map[ident.Group]int
 	fastOf    map[*multiraft.Account]int
 	fastTotal int
+
+	uploadRefusals map[ident.Group]uploadRefusal
 }
 
 func newIngest(s *shared, forwarder *forward.Forwarder) *ingest {
 	return &ingest{
 		shared: s, forwarder: forwarder, limits: s.config.Batches, atomic: batch.NewStage(s.config.Batches),
-		fast: map[ident.Group]int{}, fastOf: map[*multiraft.Account]int{},
+		fast: map[ident.Group]int{}, fastOf: map[*multiraft.Account]int{}, uploadRefusals: map[ident.Group]uploadRefusal{},
 	}
 }
 
@@ -121,7 +123,7 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 		return true
 	}
 	size := g.Stream.Estimator().StoredSize(m.Subject, m.Header, m.Payload)
-	if refused := in.groups.CheckStorageLimits(g, size); refused != nil {
+	if refused := in.checkStorage(g, m, size); refused != nil {
 		in.refuseUnlessStored(g, m, refused)
 		return true
 	}
@@ -140,6 +142,15 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 		in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 	}
 	return true
+}
+
+// checkStorage returns an error if a message with that stored size exceeds the storage limit of its account or of this server.
+func (in *ingest) checkStorage(g *multiraft.Group, m *bridge.Message, size uint64) *jsapi.Error {
+	if in.groups.HasStorageFor(g, size) {
+		return nil // so that only a message at a limit pays for the estimate
+	}
+	growth := g.Stream.Estimator().Growth(m.Subject, m.Header, m.Payload, g.Replica.Proposals.StoringCount())
+	return in.groups.CheckGrowth(g, growth)
 }
 
 // slowDown charges the publisher for a message that has joined a long backlog. Other servers are paced by the answers to their probes.

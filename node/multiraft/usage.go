@@ -6,6 +6,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/internal/peers"
 	"weir/node/internal/step"
@@ -84,23 +85,43 @@ func bytesAfter(config *jsapi.StreamConfig, stored, proposed uint64) uint64 {
 	return min(stored+proposed, max(stored, uint64(config.MaxBytes)))
 }
 
-// check returns an error if storing size more bytes would exceed a limit, and logs that now and then.
-func (u *usage) check(g *Group, size uint64) *jsapi.Error {
-	s, limits := &g.usage, g.Account.limits
+// storageLimits returns the limits of the stream's account or tier, or nil if there are none. ok is false if the account has no such tier.
+func (g *Group) storageLimits() (limits *jsapi.Limits, ok bool) {
+	limits = g.Account.limits
+	if limits == nil || g.Account.tiers == nil {
+		return limits, true
+	}
+	limits = g.Account.tiers[g.usage.tier]
+	return limits, limits.Tier != 0
+}
+
+// check returns an error if the stream cannot grow by that much within the limits.
+func (u *usage) check(g *Group, growth stream.Growth) *jsapi.Error {
+	limits, ok := g.storageLimits()
+	if !ok {
+		return jsapi.CodeNoLimits.Err()
+	}
 	if limits == nil {
 		return nil
 	}
-	if tiers := g.Account.tiers; tiers != nil {
-		if limits = tiers[s.tier]; limits.Tier == 0 { // the account has no such tier
-			return jsapi.CodeNoLimits.Err()
+
+	if growth.Marker {
+		raised := *limits
+		for _, limit := range [...]*int64{&raised.Account.MaxStore, &raised.Account.MaxMemory, &raised.ServerMaxStore, &raised.ServerMaxMemory} {
+			*limit = growth.ByteLimit(*limit)
 		}
+		limits = &raised
 	}
-	err := u.book.Check(&g.Account.used[s.tier], &s.counted, size, limits)
-	if err != nil && (u.warnedAt == 0 || time.Duration(u.step.Mono-u.warnedAt) > limitInterval) {
+	return u.book.Check(&g.Account.used[g.usage.tier], &g.usage.counted, growth.Bytes, limits)
+}
+
+// warn logs now and then that storage is used up.
+func (u *usage) warn(g *Group, err *jsapi.Error) {
+	due := u.warnedAt == 0 || time.Duration(u.step.Mono-u.warnedAt) > limitInterval
+	if due && !jsapi.CodeNoLimits.Is(err) {
 		u.warnedAt = u.step.Mono
-		u.step.Log(event.Warn, fmt.Sprintf("Message for %s refused, %s storage is used up: %s", g.describe(), s.counted.Storage, err.Description))
+		u.step.Log(event.Warn, fmt.Sprintf("Message for %s refused, %s storage is used up: %s", g.describe(), g.usage.counted.Storage, err.Description))
 	}
-	return err
 }
 
 // queueReport queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, and to show
@@ -195,14 +216,38 @@ func (g *Group) Bytes() uint64 {
 	return g.usage.reported.Bytes
 }
 
+// HasStorageFor reports whether size more bytes are within the storage limits. Unlike the checks below, it does not count as a refusal.
+func (gs *Groups) HasStorageFor(g *Group, size uint64) bool {
+	return gs.usage.check(g, stream.Growth{Bytes: size}) == nil
+}
+
+// CheckGrowth is CheckStorageLimits for messages that displace others. Those that need no room pass even if a limit is exceeded already.
+func (gs *Groups) CheckGrowth(g *Group, growth stream.Growth) *jsapi.Error {
+	if _, hasTier := g.storageLimits(); hasTier && growth.Bytes == 0 {
+		return nil
+	}
+
+	// Such a stream never outgrows max_bytes, however many messages are proposed.
+	config := g.Stream.Config()
+	if limit := uint64(config.MaxBytes); config.Discard == jsapi.DiscardOld && config.MaxBytes > 0 && growth.Bytes <= limit {
+		growth.Bytes = min(growth.Bytes, limit-min(g.usage.counted.Bytes, limit))
+	}
+	return gs.checkStorage(g, growth)
+}
+
 // CheckStorageLimits returns an error if storing size more bytes would exceed a storage limit. If it is this server's limit, another
 // server with room gets to lead the stream.
 func (gs *Groups) CheckStorageLimits(g *Group, size uint64) *jsapi.Error {
-	err := gs.usage.check(g, size)
+	return gs.checkStorage(g, stream.Growth{Bytes: size})
+}
+
+func (gs *Groups) checkStorage(g *Group, growth stream.Growth) *jsapi.Error {
+	err := gs.usage.check(g, growth)
 	if err == nil {
 		return nil
 	}
 
+	gs.usage.warn(g, err)
 	known := gs.handovers.refuses(g)
 	gs.noteNoStorage(g, err)
 	if !known && gs.handovers.refuses(g) {

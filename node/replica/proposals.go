@@ -240,6 +240,20 @@ func (p *Proposals) Overloaded() bool {
 // Storing returns the total Size of the messages that this leader has accepted and not yet applied.
 func (p *Proposals) Storing() uint64 { return p.storing }
 
+// StoringCount returns an upper bound of the number of messages that Storing sums up.
+func (p *Proposals) StoringCount() (count int) {
+	add := func(b *Batch) {
+		if b != nil && b.storing > 0 {
+			count += b.Len() + b.members
+		}
+	}
+	for _, b := range p.closed {
+		add(b)
+	}
+	add(p.open)
+	return count
+}
+
 // ProposedMessages returns how many messages from Publish are proposed and not yet applied.
 func (p *Proposals) ProposedMessages() int {
 	n := 0

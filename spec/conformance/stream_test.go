@@ -13,6 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/spec/oracle"
 )
 
@@ -52,7 +53,12 @@ func newStreamRun(t *rapid.T) *streamRun {
 	return r
 }
 
-func (r *streamRun) start() { r.oracle = oracle.New(createStream(r.t, r.config)) }
+func (r *streamRun) start() {
+	r.oracle = oracle.New(createStream(r.t, r.config))
+	if !differs("a message counts against the limits of a full stream with its size less what it removes") {
+		r.oracle.Version = rules.Latest
+	}
+}
 
 func (r *streamRun) close() { mustCall(r.t, "STREAM.DELETE."+r.name, nil, nil) }
 

@@ -2,10 +2,12 @@ package oracle
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 )
 
 // Draft is a batch message that has not been stored yet.
@@ -138,21 +140,35 @@ func (s *Stream) checkMemberLimits(m Message, fields map[string]string, before [
 	if s.Config.Discard != jsapi.DiscardNew {
 		return nil
 	}
-	all := append(append(append([]Message(nil), s.Messages...), before...), m)
-	bytes, same := uint64(0), 0
-	for _, each := range all {
-		bytes += s.size(each)
+	var taken need
+	for i, earlier := range before {
+		n := s.memberNeed(earlier, before[:i])
+		taken.msgs += n.msgs
+		taken.bytes += n.bytes
+	}
+	if err := s.checkRoom(taken, s.memberNeed(m, before)); err != nil {
+		return err
+	}
+
+	same := 1
+	for _, each := range slices.Concat(s.Messages, before) {
 		if each.Subject == m.Subject {
 			same++
 		}
 	}
-	switch {
-	case s.Config.MaxMsgs > 0 && len(all) > int(s.Config.MaxMsgs):
-		return jsapi.CodeStreamStoreFailed.With("maximum messages exceeded")
-	case s.Config.MaxBytes > 0 && bytes > uint64(s.Config.MaxBytes):
-		return jsapi.CodeStreamStoreFailed.With("maximum bytes exceeded")
-	case s.Config.DiscardNewPerSubject && same > int(s.Config.MaxMsgsPerSubject) && fields["Nats-Rollup"] == "":
+	if s.Config.DiscardNewPerSubject && same > int(s.Config.MaxMsgsPerSubject) && fields["Nats-Rollup"] == "" {
 		return jsapi.CodeStreamStoreFailed.With("maximum messages per subject exceeded")
 	}
 	return nil
+}
+
+// memberNeed returns the room that a batch message needs. What it removes counts only if no earlier one has written or rolled up its subject.
+func (s *Stream) memberNeed(m Message, before []Message) need {
+	touched := slices.ContainsFunc(before, func(earlier Message) bool {
+		return earlier.Subject == m.Subject || strings.EqualFold(parseFields(earlier.Header)["Nats-Rollup"], "all")
+	})
+	if touched || !s.Version.Has(rules.LimitsCountGrowth) {
+		return need{msgs: 1, bytes: int64(s.size(m))}
+	}
+	return s.needOf(m, parseFields(m.Header))
 }

@@ -177,7 +177,7 @@ func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if _, valid := lifeOf(fields["Nats-TTL"]); !valid {
 		return jsapi.CodeMessageTTLInvalid.Err()
 	}
-	return s.checkLimits(m, fields)
+	return cmp.Or(s.checkLimits(m, fields), s.checkChunks(m))
 }
 
 // checkLimits refuses what a stream that discards new messages has no room for.
@@ -196,6 +196,9 @@ func (s *Stream) checkLimits(m Message, fields map[string]string) *jsapi.Error {
 	replaces := s.Config.MaxMsgsPerSubject > 0 && len(same) >= int(s.Config.MaxMsgsPerSubject)
 	if replaces && s.Config.DiscardNewPerSubject && fields["Nats-Rollup"] == "" {
 		return jsapi.CodeStreamStoreFailed.With("maximum messages per subject exceeded")
+	}
+	if s.Version.Has(rules.LimitsCountGrowth) {
+		return s.checkRoom(need{}, s.needOf(m, fields))
 	}
 	if s.Config.MaxMsgs > 0 && len(s.Messages) >= int(s.Config.MaxMsgs) && !replaces {
 		return jsapi.CodeStreamStoreFailed.With("maximum messages exceeded")

@@ -27,7 +27,7 @@ type difference struct {
 }
 
 // differences are all differences that are known. Whatever else random sequences find is a fault.
-var differences = slices.Concat(stateDifferences, orderDifferences, rareDifferences, restoreDifferences)
+var differences = slices.Concat(stateDifferences, orderDifferences, rareDifferences, restoreDifferences, limitDifferences)
 
 // stateDifferences concern what streams and consumers keep and report.
 var stateDifferences = []difference{

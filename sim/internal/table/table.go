@@ -71,6 +71,7 @@ var Rows = []*scenario.Row{
 	&features.ManyStreamsRow,
 	&features.FanoutRow,
 	&features.OperatorRow,
+	&features.FullStoreRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,

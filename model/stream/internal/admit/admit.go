@@ -1,5 +1,5 @@
 // Package admit decides whether a stream accepts a message: sizes, expected sequences, duplicates, limits with the discard policy
-// "new", and the rules of TTLs, rollups, counters and schedules.
+// "new", and the rules of TTLs, rollups, counters, schedules and object stores.
 //
 // Checks store nothing, and storing a message that passed them cannot fail. A client sees the first error only, so they run in the
 // same order as in nats-server. That order differs between single messages and batches.
@@ -44,11 +44,12 @@ type Checker struct {
 	index    *index.Index
 	window   *dedup.Window
 	searches query.Cache
+	objects  objectSubjects
 }
 
 // NewChecker returns a checker for the named stream. Configure must be called before any check.
 func NewChecker(name string, x *index.Index, window *dedup.Window) *Checker {
-	return &Checker{name: name, index: x, window: window}
+	return &Checker{name: name, index: x, window: window, objects: objectSubjectsOf(name)}
 }
 
 // Configure sets the stream's configuration.
@@ -108,6 +109,9 @@ func (c *Checker) Admit(p *Message) *jsapi.Error {
 	}
 	if reason := c.discardsNew(p); reason != "" && !p.Unwanted {
 		return jsapi.CodeStreamStoreFailed.With(reason)
+	}
+	if c.lacksChunks(p) {
+		return jsapi.CodeStreamStoreFailed.With(jsapi.ChunksMissing)
 	}
 	return c.increment(p, nil)
 }
@@ -244,9 +248,6 @@ func (c *Checker) expectedLast(p *Message) uint64 {
 func (c *Checker) HasRoom(p *Message) bool { return c.discardsNew(p) == "" }
 
 // discardsNew returns why a stream with the discard policy "new" has no room for a message, or "" if it has.
-//
-// A message whose subject is at its limit replaces the subject's oldest message. It then does not count against max_msgs, nor against
-// max_bytes if the replaced message is at least as large.
 func (c *Checker) discardsNew(p *Message) string {
 	config := c.config
 	// Buckets have this policy, and most of them none of these limits.
@@ -264,10 +265,15 @@ func (c *Checker) discardsNew(p *Message) string {
 	if replaced > 0 && config.DiscardNewPerSubject && len(p.Fields.Rollup) == 0 {
 		return reasonMaxPerSubject
 	}
+	size := c.index.Accounted(len(p.Subject), p.Size())
+	if p.Rules.Has(rules.LimitsCountGrowth) {
+		return c.exceededLimit(Growth{}, c.Growth(p, size, 0))
+	}
+
+	// A message that replaces another does not count against max_msgs, nor against max_bytes if the other is at least as large.
 	if config.MaxMsgs > 0 && c.index.Len() >= uint64(config.MaxMsgs) && replaced == 0 {
 		return reasonMaxMsgs
 	}
-	size := c.index.Accounted(len(p.Subject), p.Size())
 	if config.MaxBytes <= 0 || c.index.Bytes()+size <= uint64(config.MaxBytes) {
 		return ""
 	}

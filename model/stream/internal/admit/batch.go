@@ -6,6 +6,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/dedup"
 	"weir/model/stream/internal/index"
@@ -14,7 +15,10 @@ import (
 // Batch accumulates the admitted messages of an atomic batch, so that later ones are checked as if these were stored. The zero value
 // is an empty batch.
 type Batch struct {
-	count, bytes uint64
+	count uint64
+	// growth sums up the room that the messages need. cleared is set if the first one rolls up the whole stream.
+	growth  Growth
+	cleared bool
 	// subjects maps a subject to its position in perSubject and schedules.
 	subjects map[string]int
 	// perSubject counts the messages of each subject. schedules is set where the last of them is a schedule.
@@ -43,10 +47,12 @@ func (b *Batch) schedule(subject []byte) (is, written bool) {
 	return ok && b.schedules[i], ok
 }
 
-// add records a message and its accounted size.
-func (b *Batch) add(p *Message, bytes uint64) {
+// add records a message and the room that it needs.
+func (b *Batch) add(p *Message, growth Growth) {
 	b.count++
-	b.bytes += bytes
+	b.growth.Msgs += growth.Msgs
+	b.growth.Bytes += growth.Bytes
+	b.cleared = b.cleared || header.EqualFold(p.Fields.Rollup, header.RollupAll)
 	if b.single {
 		return
 	}
@@ -214,23 +220,27 @@ func (c *Checker) checkMemberRollup(p *Message, before *Batch) *jsapi.Error {
 	return nil
 }
 
-// checkMemberLimits adds the message to the batch, and rejects it if a stream with the discard policy "new" has no room. Unlike a single
-// message, it gets no credit for replacing the oldest message of its subject.
+// checkMemberLimits adds the message to the batch, and rejects it if a stream with the discard policy "new" has no room.
 func (c *Checker) checkMemberLimits(p *Message, before *Batch) *jsapi.Error {
+	config := c.config
 	written := before.written(p.Subject)
-	before.add(p, c.index.Accounted(len(p.Subject), p.Size()))
+	growth := Growth{Msgs: 1, Bytes: c.index.Accounted(len(p.Subject), p.Size())}
+	// The index does not show what the batch has displaced so far, so only the first message on a subject can count on displacing any.
+	untouched := written == 0 && !before.cleared
+	if config.Discard == jsapi.DiscardNew && untouched && p.Rules.Has(rules.LimitsCountGrowth) {
+		growth = c.Growth(p, growth.Bytes, 0)
+	}
+
+	earlier := before.growth
+	before.add(p, growth)
 	if err := c.CheckSeq(c.index.Last() + before.count); err != nil {
 		return err
 	}
-	config := c.config
 	if config.Discard != jsapi.DiscardNew {
 		return nil
 	}
-	if config.MaxMsgs > 0 && c.index.Len()+before.count > uint64(config.MaxMsgs) {
-		return jsapi.CodeStreamStoreFailed.With(reasonMaxMsgs)
-	}
-	if config.MaxBytes > 0 && c.index.Bytes()+before.bytes > uint64(config.MaxBytes) {
-		return jsapi.CodeStreamStoreFailed.With(reasonMaxBytes)
+	if reason := c.exceededLimit(earlier, growth); reason != "" {
+		return jsapi.CodeStreamStoreFailed.With(reason)
 	}
 	if config.DiscardNewPerSubject && config.MaxMsgsPerSubject > 0 && len(p.Fields.Rollup) == 0 {
 		stored := uint64(0)

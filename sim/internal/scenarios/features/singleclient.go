@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
@@ -357,7 +358,7 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 			return true
 		}
 
-		ack, refused := s.store(subject, header, string(payload))
+		ack, refused := s.store(subject, header, string(payload), jsapi.Code(a.code()))
 		code := 0
 		if refused != nil {
 			code = int(refused.ErrCode)
@@ -371,20 +372,45 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 	})
 }
 
-// store publishes to the model, within what the account may store.
-func (s *SingleClient) store(subject, header, payload string) (oracle.PubAck, *jsapi.Error) {
-	before := s.model.Last
+// store publishes to the model, within what the account may store. Where a correct server has two answers, it follows the given one.
+func (s *SingleClient) store(subject, header, payload string, answer jsapi.Code) (oracle.PubAck, *jsapi.Error) {
+	// Until the upgrade is finalized, a stream refuses a message that fits only with what it replaces. The shadow knows when that is.
+	defer func(version rules.Version) { s.model.Version = version }(s.model.Version)
+	s.model.Version = rules.Latest
+	if answer == jsapi.CodeStreamStoreFailed && scenario.MixedVersions(s.plan) {
+		s.model.Version = rules.Previous
+	}
+
 	if s.exceedsAccount(s.model.Size(subject, header, payload)) {
-		if s.stored(header) { // the stream is not asked, so its own limits do not apply
+		overQuota := answer == jsapi.CodeAccountResourcesExceeded
+		if s.stored(header) && (answer == 0 || overQuota) { // the stream need not be asked, so its own limits need not apply
 			return oracle.PubAck{Seq: s.lastSeq, Duplicate: true}, nil
 		}
-		return oracle.PubAck{Seq: 0}, jsapi.CodeAccountResourcesExceeded.Err()
+
+		// A leader only estimates what a message displaces. It has to be right if the stream does not grow, and nothing else is under way.
+		growth, kept := s.growth(subject, header, payload)
+		mustRefuse := growth > 0 && s.exceedsAccount(growth)
+		mayRefuse := growth > 0 || !kept || s.strayBytes > 0
+		if mustRefuse || mayRefuse && overQuota {
+			return oracle.PubAck{}, jsapi.CodeAccountResourcesExceeded.Err()
+		}
 	}
+
+	before := s.model.Last
 	ack, refused := s.model.Publish(modelTime, subject, header, payload)
 	if s.model.Last > before {
 		s.lastID, s.lastSeq = header, ack.Seq
 	}
 	return ack, refused
+}
+
+// growth returns by how many bytes a publish would make the stream grow, and whether the stream would then hold the message.
+func (s *SingleClient) growth(subject, header, payload string) (bytes uint64, kept bool) {
+	trial := *s.model
+	trial.Messages = slices.Clone(trial.Messages)
+	trial.Consumers = nil
+	_, refused := trial.Publish(modelTime, subject, header, payload)
+	return max(trial.Bytes(), s.model.Bytes()) - s.model.Bytes(), refused == nil && trial.Get(s.model.Last+1) != nil
 }
 
 // exceedsAccount reports whether the account may not store that many further bytes in the stream.

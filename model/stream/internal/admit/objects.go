@@ -1,0 +1,64 @@
+package admit
+
+import (
+	"encoding/json"
+	"strings"
+
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/model/stream/internal/index"
+)
+
+// A client uploads an object as chunks, and sends the object's metadata behind them without waiting for their PubAcks. The metadata replaces
+// that of the previous version. If it were stored after a chunk has been refused, the previous version would be lost and the new one unreadable.
+//
+// So an object store accepts metadata only if it holds the chunks that the metadata counts. Nobody has to remember which chunk was refused,
+// on which server, or under which leader.
+
+// objectSubjects are the prefixes of the subjects of an object store. They are empty for other streams.
+type objectSubjects struct{ metadata, chunks string }
+
+func objectSubjectsOf(stream string) objectSubjects {
+	bucket, isStore := strings.CutPrefix(stream, jsapi.ObjectStorePrefix)
+	if !isStore {
+		return objectSubjects{}
+	}
+	return objectSubjects{metadata: "$O." + bucket + ".M.", chunks: "$O." + bucket + ".C."}
+}
+
+// objectMetadata is the part of an object's metadata that the checks read.
+type objectMetadata struct {
+	// Upload is the last token of the subject of the chunks.
+	Upload  string `json:"nuid"`
+	Chunks  uint64 `json:"chunks"`
+	Deleted bool   `json:"deleted"`
+}
+
+// objectMetadata decodes a message. It returns the zero value if the message is not the well-formed metadata of an object.
+func (c *Checker) objectMetadata(p *Message) objectMetadata {
+	prefix := c.objects.metadata
+	if prefix == "" || len(p.Subject) < len(prefix) || string(p.Subject[:len(prefix)]) != prefix {
+		return objectMetadata{}
+	}
+	var m objectMetadata
+	if json.Unmarshal(p.Payload, &m) != nil {
+		return objectMetadata{}
+	}
+	return m
+}
+
+// lacksChunks reports whether a message is the metadata of an object of which the stream does not hold all chunks.
+func (c *Checker) lacksChunks(p *Message) bool {
+	// Otherwise the chunks may have been consumed, or stored under another subject.
+	keepsChunks := c.config.Retention == jsapi.LimitsRetention && c.config.SubjectTransform == nil
+	if !keepsChunks || !p.Rules.Has(rules.MetadataNeedsChunks) {
+		return false
+	}
+
+	m := c.objectMetadata(p)
+	if m.Chunks == 0 || m.Upload == "" || m.Deleted {
+		return false
+	}
+	id := c.index.Subjects.Find([]byte(c.objects.chunks + m.Upload))
+	return id == index.NoSubject || c.index.Subjects.Seqs(id).Len() < m.Chunks
+}

@@ -1,0 +1,45 @@
+package admit
+
+import (
+	"testing"
+
+	"weir/model/rules"
+	"weir/model/stream/internal/index"
+)
+
+// objectStore returns the checker of the object store b. It holds two chunks of the upload u, and short metadata of the object o.
+func objectStore(t *testing.T, options string) *Checker {
+	t.Helper()
+	c := newChecker(t, `"allow_rollup_hdrs":true`+options)
+	c.objects = objectSubjectsOf("OBJ_b")
+	for _, subject := range []string{"$O.b.C.u", "$O.b.C.u", "$O.b.M.o"} {
+		c.index.Add(c.index.Last()+1, []byte(subject), index.Attrs{})
+	}
+	return c
+}
+
+func TestMetadataNeedsItsChunks(t *testing.T) {
+	const incomplete, full = `{"nuid":"u","chunks":3}`, `,"discard":"new","max_bytes":1`
+	for _, c := range []struct {
+		name, options, metadata string
+		version                 rules.Version
+		refused                 bool
+	}{
+		{name: "complete", metadata: `{"nuid":"u","chunks":2}`, version: rules.Latest},
+		{name: "one missing", metadata: incomplete, version: rules.Latest, refused: true},
+		{name: "all missing", metadata: `{"nuid":"v","chunks":1}`, version: rules.Latest, refused: true},
+		{name: "empty, or a link", metadata: `{"nuid":"v","chunks":0}`, version: rules.Latest},
+		{name: "deleted", metadata: `{"nuid":"v","chunks":1,"deleted":true}`, version: rules.Latest},
+		{name: "malformed", metadata: `{"nuid":"v","chunks":-1}`, version: rules.Latest},
+		{name: "work queue", options: `,"retention":"workqueue"`, metadata: incomplete, version: rules.Latest},
+		{name: "transform", options: `,"subject_transform":{"src":"x","dest":"y"}`, metadata: incomplete, version: rules.Latest},
+		{name: "previous version", metadata: incomplete, version: rules.V8},
+		{name: "longer in a full store", options: full, metadata: `{"nuid":"u","chunks":2}`, version: rules.Latest, refused: true},
+		{name: "longer, but deleted", options: full, metadata: `{"nuid":"u","deleted":true}`, version: rules.Latest},
+	} {
+		err := objectStore(t, c.options).Admit(message(c.version, "$O.b.M.o", "Nats-Rollup: sub", c.metadata))
+		if (err != nil) != c.refused {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package sidebyside
+
+// limitDifferences concern streams that are full.
+var limitDifferences = []difference{
+	{
+		what: "a message counts against a limit with its size less what it removes",
+		why: "The reference server ignores what a rollup removes, and what a smaller replaced message frees. It so refuses even the write that " +
+			"deletes an object from a full store.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"max_msgs":1,"discard":"new","allow_rollup_hdrs":true}
+			pub s.a x
+			pub s.a [Nats-Rollup: sub] x`,
+		reference: "maximum messages exceeded", weir: `"seq":2`,
+		explains: func(s *sequence, want, got []delivery) bool {
+			displaces := s.lastStepHas("Nats-Rollup") || s.someStepHas(`"max_msgs_per_subject"`)
+			return displaces && onlyReferenceIsFull(want, got)
+		},
+	},
+	{
+		what: "a key of a full bucket can be deleted",
+		why:  "The reference server refuses a delete marker that has no room, so that clients cannot remove the keys that fill the bucket.",
+		script: `api STREAM.CREATE.S {"name":"S","subjects":["s.>"],"max_bytes":50,"discard":"new","max_msgs_per_subject":5}
+			pub s.a x
+			pub s.a [KV-Operation: DEL]`,
+		reference: "maximum bytes exceeded", weir: `"seq":2`, // the row above explains this too
+	},
+	{
+		what: "the metadata of an object is refused if chunks of the object are missing",
+		why: "Clients send the metadata before they have the acks of the chunks. If a chunk is refused, the reference server lets the metadata " +
+			"replace that of the previous version, which is then lost.",
+		script: `api STREAM.CREATE.OBJ_O {"name":"OBJ_O","subjects":["$O.O.C.>","$O.O.M.>"],"discard":"new","allow_rollup_hdrs":true}
+			pub $O.O.C.1 piece
+			pub $O.O.M.bmFtZQ== [Nats-Rollup: sub] {"name":"name","bucket":"O","nuid":"1","size":10,"chunks":2}`,
+		reference: `"seq":2`, weir: "chunks of the object are missing",
+	},
+}
+
+// onlyReferenceIsFull reports whether the reference server names a limit of the stream that Weir does not.
+func onlyReferenceIsFull(want, got []delivery) bool {
+	for _, limit := range []string{"maximum messages exceeded", "maximum bytes exceeded"} {
+		if shows(want, limit) && !shows(got, limit) {
+			return true
+		}
+	}
+	return false
+}
