@@ -27,7 +27,8 @@ type Store interface {
 	Put(ctx context.Context, name string, data []byte) error
 	// Get returns an object, or ErrNotFound.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List visits, in ascending order and until visit returns false, the names below dir that are greater than after.
+	// List visits, in ascending order and until visit returns false, the names below dir that are greater than after. Stopping
+	// early need not save any request.
 	List(ctx context.Context, dir, after string, visit func(name string) bool) error
 	// Size returns the length of an object, or ErrNotFound.
 	Size(ctx context.Context, name string) (int64, error)

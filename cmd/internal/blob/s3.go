@@ -191,37 +191,67 @@ func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 	return data.Bytes(), err
 }
 
-// listNames is how many names one attempt lists, so that the timeout does not bound the length of a list.
-const listNames = 10_000
-
+// List reads the listing to its end before it visits a name, because some services do not sort their listings, although S3 does. Any
+// page may then hold the smallest name.
 func (b *bucket) List(ctx context.Context, dir, after string, visit func(string) bool) error {
-	options := minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true, FetchOwner: new(false)}
-	if after != "" {
-		options.StartAfter = b.prefix + after
+	prefix := b.prefix + dir + "/"
+	var marker string
+	if strings.HasPrefix(b.prefix+after, prefix) {
+		// A service that does not sort may take the name of an object for a position in its own order, and leave out the greater names
+		// before that position. So the marker is a little smaller than after, and names no object.
+		marker = b.prefix + after[:len(after)-1]
 	}
 
-	for more := true; more; {
-		more = false
-		err := b.request(ctx, "list", dir, func(ctx context.Context) error {
-			count := 0
-			for object := range b.client.ListObjectsIter(ctx, b.name, options) {
-				if object.Err != nil || !visit(strings.TrimPrefix(object.Key, b.prefix)) {
-					return object.Err
-				}
-				options.StartAfter = object.Key
-				count++
-				if count == listNames {
-					more = true
-					return nil
-				}
-			}
-			return ctx.Err() // the library ends a cancelled list as if it were complete
+	var names []string
+	for token, more := "", true; more; {
+		var page minio.ListBucketV2Result
+		err := b.request(ctx, "list", dir, func(ctx context.Context) (err error) {
+			page, err = b.listPage(ctx, prefix, marker, token)
+			return err
 		})
 		if err != nil {
 			return err
 		}
+
+		for _, object := range page.Contents {
+			if name := strings.TrimPrefix(object.Key, b.prefix); name > after {
+				names = append(names, name)
+			}
+		}
+		token = page.NextContinuationToken
+		more = page.IsTruncated
+	}
+
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if !visit(name) {
+			break
+		}
 	}
 	return nil
+}
+
+// listPage makes one attempt to read the page that a continuation token names, or the first page.
+func (b *bucket) listPage(ctx context.Context, prefix, marker, token string) (minio.ListBucketV2Result, error) {
+	var page minio.ListBucketV2Result
+	if err := ctx.Err(); err != nil {
+		return page, err
+	}
+
+	// The library's only call that takes a token takes no context, so a request that hangs is left behind.
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		page, err = b.client.ListObjectsV2(b.name, prefix, marker, token, "", 0)
+		done <- err
+	}()
+
+	select {
+	case err := <-done:
+		return page, err
+	case <-ctx.Done():
+		return minio.ListBucketV2Result{}, ctx.Err()
+	}
 }
 
 const (

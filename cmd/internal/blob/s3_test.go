@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,14 +103,14 @@ func TestEachAttemptTimesOut(t *testing.T) {
 }
 
 func page(name string, more bool) http.HandlerFunc {
-	return text(fmt.Sprintf("<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>next</NextContinuationToken>"+
-		"<Contents><Key>p/%s</Key></Contents></ListBucketResult>", more, name))
+	return text(fmt.Sprintf("<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>after-%s</NextContinuationToken>"+
+		"<Contents><Key>p/%[2]s</Key></Contents></ListBucketResult>", more, name))
 }
 
 func TestListResumesAfterAFailedPage(t *testing.T) {
 	b := scripted(t, page("d/1", true), page("d/2", true), refusal(500, "InternalError"), func(w http.ResponseWriter, r *http.Request) {
-		if after := r.FormValue("start-after"); after != "p/d/2" {
-			t.Errorf("it resumes after %q", after)
+		if token := r.FormValue("continuation-token"); token != "after-d/2" {
+			t.Errorf("it resumes with the token %q", token)
 		}
 		page("d/3", false)(w, r)
 	})
@@ -124,13 +125,76 @@ func TestListResumesAfterAFailedPage(t *testing.T) {
 	}
 }
 
+// unsorted lists keys in the given order, two on a page. If start-after is one of the keys, the listing begins behind that key.
+// Otherwise start-after is ignored.
+func unsorted(keys ...string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		behind := cmp.Or(r.FormValue("continuation-token"), r.FormValue("start-after"))
+		rest := keys[slices.Index(keys, behind)+1:]
+
+		fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated>", len(rest) > 2)
+		if len(rest) > 2 {
+			rest = rest[:2]
+			fmt.Fprintf(w, "<NextContinuationToken>%s</NextContinuationToken>", rest[1])
+		}
+		for _, key := range rest {
+			fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", key)
+		}
+		fmt.Fprint(w, "</ListBucketResult>")
+	}
+}
+
+func TestListSortsWhatTheServiceDoesNot(t *testing.T) {
+	// The first page is in order, so that nothing gives the service away before the second.
+	list := unsorted("p/d/4.x", "p/d/6.x", "p/d/3.x", "p/d/2.x", "p/d/5.x", "p/d/1.x")
+	for name, c := range map[string]struct {
+		after string
+		limit int
+		want  string
+	}{
+		"all names":            {limit: 9, want: "d/1.x d/2.x d/3.x d/4.x d/5.x d/6.x"},
+		"the first name":       {limit: 1, want: "d/1.x"},
+		"after an object":      {after: "d/3.x", limit: 9, want: "d/4.x d/5.x d/6.x"},
+		"after an absent name": {after: "d/3.y", limit: 2, want: "d/4.x d/5.x"},
+		"after the last name":  {after: "d/6.x", limit: 1, want: ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// The second page fails once.
+			b := scripted(t, list, refusal(500, "InternalError"), list, list)
+
+			var names []string
+			err := b.List(t.Context(), "d", c.after, func(name string) bool {
+				names = append(names, name)
+				return len(names) < c.limit
+			})
+			if got := strings.Join(names, " "); err != nil || got != c.want {
+				t.Errorf("got %q and %v, want %q", got, err, c.want)
+			}
+		})
+	}
+}
+
+func TestListLetsTheServiceSkipEarlierNames(t *testing.T) {
+	b := scripted(t, func(w http.ResponseWriter, r *http.Request) {
+		if marker := r.FormValue("start-after"); marker != "p/d/3." {
+			t.Errorf("the listing starts after %q", marker)
+		}
+		page("d/4.x", false)(w, r)
+	})
+	if err := b.List(t.Context(), "d", "d/3.x", func(string) bool { return true }); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestCancelledListIsNotComplete(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	err := scripted(t, page("d/1", true)).List(ctx, "d", "", func(string) bool {
+	hang := func(http.ResponseWriter, *http.Request) {
 		cancel()
-		return true
-	})
+		<-t.Context().Done()
+	}
+
+	err := scripted(t, page("d/1", true), hang).List(ctx, "d", "", func(string) bool { return true })
 	if !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}

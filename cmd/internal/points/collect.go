@@ -14,9 +14,6 @@ import (
 // every stream.
 const expiryShare = 30
 
-// pageNames is how many manifests are listed, and how many objects deleted, at a time.
-const pageNames = 1000
-
 // Retention says which points have to stay.
 type Retention struct {
 	// A restore has to reach every moment within Keep before Now.
@@ -51,8 +48,12 @@ func (r *Repository) Collect(ctx context.Context, k Retention) error {
 		return nil
 	}
 	expired, oldest, err := r.expired(ctx, k)
-	if err != nil || oldest == 0 || len(expired) == 0 && !k.Urgent {
+	if err != nil || oldest == 0 {
 		return err
+	}
+	if len(expired) == 0 && !k.Urgent {
+		r.retained.Store(oldest)
+		return nil
 	}
 
 	// If the store refuses this, the points stay whole and listed.
@@ -74,38 +75,45 @@ func (r *Repository) expired(ctx context.Context, k Retention) (names []string, 
 		limit = start
 	}
 
-	var passed []string
-	var reached time.Time
-	for above := max(k.first, 1) - 1; ; {
-		numbers, err := r.manifests(ctx, above, pageNames)
-		if err != nil || len(numbers) == 0 {
-			return names, oldest, err
-		}
-
-		for _, number := range numbers {
-			if number > k.newest {
-				return names, oldest, nil
-			}
-			p, err := r.Manifest(ctx, number)
-			switch {
-			case errors.Is(err, ErrDamaged), errors.Is(err, blob.ErrNotFound), number < k.oldest:
-			case err != nil:
-				return nil, 0, err
-			case p.Time.After(k.clock), p.Time.Before(reached): // it is misdated, and goes when a later point is old enough
-			case p.Time.After(limit) && oldest == 0 && len(passed) == 0:
-				return nil, number, nil
-			case p.Time.After(limit):
-				return names, oldest, nil
-			default:
-				names, oldest, reached = passed, number, p.Time
-			}
-
-			if len(names) > 0 {
-				limit = start
-			}
-			passed, above = append(passed, manifestName(number)), number
+	// Most runs have nothing to delete. The oldest point alone tells that, whereas a listing takes a request for each thousand points.
+	if retained := r.retained.Load(); !k.Urgent && retained >= max(k.first, k.oldest, 1) {
+		p, err := r.Manifest(ctx, retained)
+		if err == nil && p.Time.After(limit) && !p.Time.After(k.clock) {
+			return nil, retained, nil
 		}
 	}
+
+	numbers, err := r.manifests(ctx, max(k.first, 1)-1, allNames)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	var passed []string
+	var reached time.Time
+	for _, number := range numbers {
+		if number > k.newest {
+			break
+		}
+		p, err := r.Manifest(ctx, number)
+		switch {
+		case errors.Is(err, ErrDamaged), errors.Is(err, blob.ErrNotFound), number < k.oldest:
+		case err != nil:
+			return nil, 0, err
+		case p.Time.After(k.clock), p.Time.Before(reached): // it is misdated, and goes when a later point is old enough
+		case p.Time.After(limit) && oldest == 0 && len(passed) == 0:
+			return nil, number, nil
+		case p.Time.After(limit):
+			return names, oldest, nil
+		default:
+			names, oldest, reached = passed, number, p.Time
+		}
+
+		if len(names) > 0 {
+			limit = start
+		}
+		passed = append(passed, manifestName(number))
+	}
+	return names, oldest, nil
 }
 
 // sweep deletes the objects below dir that were written for the points first to last, unless last or a later point needs them.
@@ -115,23 +123,18 @@ func (r *Repository) sweep(ctx context.Context, dir string, first, last uint64) 
 		return err
 	}
 
-	for after := dirOf(first); ; {
-		var garbage []string
-		err := r.store.List(ctx, dir, after, func(name string) bool {
-			number, ok := numberOf(name)
-			if ok && number >= first && number <= last && !needed[name] {
-				garbage = append(garbage, name)
-			}
-			return number <= last && len(garbage) < pageNames
-		})
-		if err == nil {
-			err = r.store.Delete(ctx, garbage...)
+	var garbage []string
+	err = r.store.List(ctx, dir, dirOf(first), func(name string) bool {
+		number, ok := numberOf(name)
+		if ok && number >= first && number <= last && !needed[name] {
+			garbage = append(garbage, name)
 		}
-		if err != nil || len(garbage) < pageNames {
-			return err
-		}
-		after = garbage[len(garbage)-1]
+		return number <= last
+	})
+	if err != nil {
+		return err
 	}
+	return r.store.Delete(ctx, garbage...)
 }
 
 // needed returns the objects up to a point that it or a later one needs, or nil if there is no such point.

@@ -2,6 +2,7 @@ package points
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -168,6 +169,38 @@ func TestRemovedMessageLeavesAnIdleBackup(t *testing.T) {
 	segments := must(r.index(t.Context(), p.Stream("S"))).Segments
 	if stored := must(filepath.Glob(dir + "/data/*/*.segment")); len(stored) != 1 || segments[0].Messages != 2 {
 		t.Fatalf("%v hold %+v", stored, segments)
+	}
+}
+
+// listCounter counts the listings of a store.
+type listCounter struct {
+	blob.Store
+	lists int
+}
+
+func (c *listCounter) List(ctx context.Context, dir, after string, visit func(string) bool) error {
+	c.lists++
+	return c.Store.List(ctx, dir, after, visit)
+}
+
+func TestCollectListsNothingUntilAPointIsOverdue(t *testing.T) {
+	store := &listCounter{Store: blob.Dir(t.TempDir())}
+	r := must(Create(t.Context(), store, nil))
+	commit(t, r, epoch, nil, 1)
+
+	now := epoch.Add(30 * time.Minute)
+	d := draft(t, r, now, []uint64{1})
+	check(d.Commit(t.Context(), now))
+	store.lists = 0
+	check(r.Collect(t.Context(), d.Retention(now, time.Hour)))
+	if store.lists > 0 {
+		t.Errorf("%d listings, although no point is overdue", store.lists)
+	}
+
+	commit(t, r, epoch.Add(time.Hour), []uint64{1})
+	commit(t, r, epoch.Add(100*time.Minute), []uint64{1})
+	if numbers := must(r.Numbers(t.Context())); !slices.Equal(numbers, []uint64{2, 3, 4}) {
+		t.Errorf("the points are %v, want 2 to 4", numbers)
 	}
 }
 

@@ -87,6 +87,8 @@ type Repository struct {
 	newest *Point
 	// oldest is the point before which Collect has deleted all manifests.
 	oldest atomic.Uint64
+	// retained is the oldest point of its origin, as of the last Collect that had nothing to delete.
+	retained atomic.Uint64
 	// unmarked is set if the marker is lost.
 	unmarked bool
 	cache    patchCache
