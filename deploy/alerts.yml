@@ -2,8 +2,9 @@
 groups:
   - name: weir
     rules:
+      # In Kubernetes, one job usually scrapes all pods, so helm-values.yaml gives the servers a label.
       - alert: WeirDown
-        expr: up{job="weir"} == 0
+        expr: up{job="weir"} == 0 or up{weir="server"} == 0
         for: 1m
         labels: { severity: critical }
         annotations: { summary: "{{ $labels.instance }} does not answer Prometheus" }

@@ -4,7 +4,9 @@
 #     helm install weir nats/nats -f deploy/helm-values.yaml --set container.image.repository=REGISTRY/weir
 #
 # Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
-# Leave config.gateway disabled.
+# Leave config.gateway disabled. docs/kubernetes.md explains these values.
+#
+# The chart expands the text under the keys $tplYaml and $tplYamlSpread as a Helm template.
 
 container:
   image:
@@ -44,15 +46,31 @@ config:
       maxSize: 7Gi
       pvc:
         size: 10Gi
+  # Draining and removing a server need a user of the system account. Clients without credentials stay in the global account.
+  # If your values say who may log in, or include a file that might, this user could conflict with them and is left out.
+  patch:
+    - $tplYamlSpread: |
+        {{- $yours := omit .Values.config "cluster" "patch" | toJson }}
+        {{- if not (regexMatch `"(accounts|authorization|operators?|system_account)":|\$include":` $yours) }}
+        - op: add
+          path: /accounts
+          value:
+            $SYS:
+              users:
+                - { user: admin, password: << $ROUTE_PASSWORD >> }
+        {{- end }}
 
 podTemplate:
-  # An acknowledgement needs a majority, so spread the servers over the nodes. With too few nodes, two servers still share one.
+  # This spreads the servers evenly wherever the anti-affinity below is switched off.
   topologySpreadConstraints:
     kubernetes.io/hostname:
       maxSkew: 1
       whenUnsatisfiable: DoNotSchedule
   merge:
     metadata:
+      # The alert WeirDown selects the pods by this label, whichever job of Prometheus scrapes them.
+      labels:
+        weir: server
       # Weir serves /metrics itself; the exporter sidecar is optional. The port is config.monitor.port.
       annotations:
         prometheus.io/scrape: "true"
@@ -64,3 +82,22 @@ podTemplate:
       securityContext:
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+      # An acknowledgement needs a majority, so no two servers may share a node. If the servers of a running release already share one,
+      # the rule is left out, because the upgrade would stop at a pod that no node can take.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            $tplYaml: |
+              {{- $labels := include "nats.selectorLabels" $ | fromYaml }}
+              {{- $nodes := list }}
+              {{- range (lookup "v1" "Pod" (include "nats.namespace" $) "").items }}
+              {{-   $isServer := regexMatch (printf "^%s-[0-9]+$" $.Values.statefulSet.name) .metadata.name }}
+              {{-   if and $isServer .spec.nodeName }}{{ $nodes = append $nodes .spec.nodeName }}{{ end }}
+              {{- end }}
+              {{- if lt (len (uniq $nodes)) (len $nodes) }}
+              []
+              {{- else }}
+              - topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{ toJson $labels }}
+              {{- end }}

@@ -78,6 +78,19 @@ const backupCase = `
         exp_samples: [{ labels: '{job="often"}', value: 1 }]
 `
 
+// downCase has three targets that do not answer: a server of the job in the manual, a pod with the Helm values, and some other pod.
+const downCase = `
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="weir",instance="n1"}', values: 0x5 }
+      - { series: 'up{job="kubernetes-pods",weir="server",instance="pod"}', values: 0x5 }
+      - { series: 'up{job="kubernetes-pods",instance="other"}', values: 0x5 }
+    promql_expr_test:
+      - eval_time: 5m
+        expr: count by (instance) (ALERTS{alertname="WeirDown",alertstate="firing"})
+        exp_samples: [{ labels: '{instance="n1"}', value: 1 }, { labels: '{instance="pod"}', value: 1 }]
+`
+
 func TestAlertsFireAndEndWithTheirProblems(t *testing.T) {
 	soak.Only(t, soak.Machine)
 	rules, err := filepath.Abs(alertsFile)
@@ -85,7 +98,7 @@ func TestAlertsFireAndEndWithTheirProblems(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	tests := fmt.Appendf(nil, "rule_files: [%q]\ntests:%s", rules, backupCase)
+	tests := fmt.Appendf(nil, "rule_files: [%q]\ntests:%s", rules, backupCase+downCase)
 	for _, kind := range ProblemKinds() {
 		severity, minutes := "warning", 15
 		if kind.Urgent() {
