@@ -32,6 +32,8 @@
 #   make installcheck [ARGS="deb image"]                 as root: try packages, archive, image, a clone and the module as users do
 #   make guest [PARTS="cuts errors"] [ARGS="-cuts 8"]    under a real kernel in qemu: power cuts, write errors, systemd, Docker; and arm64.
 #                                                        docs/power-failure-tests.md names the Debian packages that it needs
+#   make kubernetes CONTEXT=kind-weir IMAGE=weir:test    install the NATS Helm chart in a test cluster, and restart, drain and scale it under load;
+#                                                        docs/kubernetes.md says what it needs, and explains CHART and VALUES
 #   make manual                                          run the manual's commands, with those of the nats tool
 #   make mqtt                                            try mosquitto_pub, mosquitto_sub (from PATH) and MQTT.js (from npm) against Weir
 #   make s3 [MINIO=minio] [MEGABYTES=1000]               back up a cluster under load to MinIO on loopback, destroy its disks, restore
@@ -61,7 +63,7 @@ NATS_SERVER ?= bin/tools/nats-server
 SITE ?=
 
 .PHONY: run cluster build release quick test gate soak check race sim plants torture upgrade apps move follow crash oracle sidebyside coverage isolation bench fuzz
-.PHONY: stage install uninstall installcheck guest manual mqtt s3
+.PHONY: stage install uninstall installcheck guest kubernetes manual mqtt s3
 
 # Without information for debuggers Go compiles faster. With the flags of .ci/steps, all targets use the same entries of its cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -gcflags=all=-dwarf=false -ldflags=-w
@@ -122,6 +124,11 @@ guest: bin/guest/root.img
 
 bin/guest/root.img: cmd/internal/servertest/guest/scripts/build cmd/internal/servertest/guest/scripts/init
 	$< $(@D)
+
+# WEIR may name a binary that is already built.
+kubernetes: $(if $(WEIR),,build) $(NATS)
+	@CONTEXT="$(CONTEXT)" IMAGE="$(IMAGE)" CHART="$(CHART)" VALUES="$(VALUES)" \
+		exec cmd/internal/servertest/kubernetes "$(or $(WEIR),bin/weir)" "$(NATS)"
 
 manual: $(NATS)
 	PATH="$(abspath $(dir $(NATS))):$$PATH" WEIR_SOAK=1 $(GO) test -count=1 -run Manual ./cmd/weir

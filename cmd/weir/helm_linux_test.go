@@ -19,11 +19,8 @@ import (
 	"weir/cmd/internal/servertest/testbed"
 )
 
-// kubelet runs the hook and the probes of the Helm values on the processes of a test.
+// kubelet runs the probes of the Helm values on the processes of a test, for the cases that `make kubernetes` does not set up.
 type kubelet struct {
-	Lifecycle struct {
-		PreStop struct{ Exec struct{ Command []string } } `yaml:"preStop"`
-	}
 	Startup   httpProbe `yaml:"startupProbe"`
 	Readiness httpProbe `yaml:"readinessProbe"`
 	Liveness  httpProbe `yaml:"livenessProbe"`
@@ -62,73 +59,15 @@ func (k *kubelet) awaitReady(t *testing.T, monitorURL string) {
 	noError(t, errors.Join(k.Readiness.try(monitorURL), k.Liveness.try(monitorURL)))
 }
 
-func (k *kubelet) preStop(t *testing.T, pid int) {
-	t.Helper()
-	pidFile := filepath.Join(t.TempDir(), "nats.pid")
-	noError(t, os.WriteFile(pidFile, fmt.Append(nil, pid), 0o600))
-
-	var args []string
-	for _, arg := range k.Lifecycle.PreStop.Exec.Command {
-		args = append(args, strings.ReplaceAll(arg, "/var/run/nats/nats.pid", pidFile))
-	}
-	if len(args) == 0 || args[0] != "weir" {
-		t.Fatalf("the hook is %q", args)
-	}
-	if out, code := command(t, args[1:]...); code != 0 {
-		t.Fatalf("the hook exits with %d: %s", code, out)
-	}
-}
-
-const enteringLameDuck = "Entering lame duck mode"
-
-func TestHelmValuesFitAnyMonitoringPort(t *testing.T) {
-	k, ca := newKubelet(t), newAuthority(t, t.TempDir())
+func TestHelmValuesFitAMonitoringPortWithTLS(t *testing.T) {
+	ca := newAuthority(t, t.TempDir())
 	ca.server("pod")
 
-	secure := []string{"-m", "0", "-ms", "-1", "--tls", "--tlscert", ca.file("pod", "pem"), "--tlskey", ca.file("pod", "key")}
-	for _, c := range []struct {
-		scheme string
-		flags  []string
-	}{{"http", nil}, {"https", secure}} {
-		t.Run(c.scheme, func(t *testing.T) {
-			s := startServer(t, t.TempDir(), c.flags...)
-			if !strings.HasPrefix(s.http, c.scheme+"://") {
-				t.Fatalf("monitoring is at %s", s.http)
-			}
-			k.awaitReady(t, s.http)
-
-			k.preStop(t, s.cmd.Process.Pid)
-			if err := <-s.ended; err != nil || !strings.Contains(s.log.String(), enteringLameDuck) {
-				t.Errorf("the server ends with %v:\n%s", err, s.log)
-			}
-		})
+	s := startServer(t, t.TempDir(), "-m", "0", "-ms", "-1", "--tls", "--tlscert", ca.file("pod", "pem"), "--tlskey", ca.file("pod", "key"))
+	if !strings.HasPrefix(s.http, "https://") {
+		t.Fatalf("monitoring is at %s", s.http)
 	}
-}
-
-func TestHelmValuesLetAllPodsGoAndReturn(t *testing.T) {
-	ctx, c, js := startTestbed(t, 3)
-	k := newKubelet(t)
-	publish(t, js, "before")
-	js.Conn().Close()
-
-	for _, s := range c.Servers {
-		k.preStop(t, s.Pid())
-		s.Signal(syscall.SIGTERM)
-	}
-	for _, s := range c.Servers {
-		noError(t, s.Stop())
-		if !s.State().Success() || !strings.Contains(s.LogTail(), enteringLameDuck) {
-			t.Errorf("%s ends with %v", s.Name, s.State())
-		}
-	}
-
-	noError(t, c.Servers[0].Start())
-	awaitUnhealthy(ctx, t, c.Servers[0], k.Startup.Get.Path, "no_leader")
-
-	noError(t, c.StartAll())
-	for _, s := range c.Servers {
-		k.awaitReady(t, "http://"+s.Monitor)
-	}
+	newKubelet(t).awaitReady(t, s.http)
 }
 
 // moveToVolume puts the data of a stopped server on a file system of 64 MiB.

@@ -30,7 +30,6 @@ import (
 const examplesDir = "../../docs/examples"
 
 func TestScripts(t *testing.T) {
-	t.Setenv("SERVER_NAME", "nats-0") // for the Helm chart's configuration
 	for name, archive := range readScripts(t) {
 		for _, kind := range []string{"weir", "reference"} {
 			if kind == "reference" && strings.HasPrefix(name, "weir-") {
