@@ -307,15 +307,8 @@ func driveBurstsOverStreams(t *trial) (sample, error) {
 	names := make([]string, max(t.Streams/2, 1))
 	for i := range names {
 		names[i] = "S" + strconv.Itoa(i)
-		err := t.patiently(func() error {
-			if _, err := js.CreateStream(t.attempt(), jetstream.StreamConfig{Name: names[i], Replicas: t.Replicas}); err != nil {
-				return err
-			}
-			_, err := js.Publish(t.attempt(), names[i], applicationPayload) // the first message may have to create files
-			return err
-		})
-		if err != nil {
-			return nil, fmt.Errorf("make stream %s: %w", names[i], err)
+		if err := t.makeUsedStream(js, names[i]); err != nil {
+			return nil, err
 		}
 	}
 	return t.bursts(func(w *window, n int) error { return w.publish(names[n%len(names)]) })

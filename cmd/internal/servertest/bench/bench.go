@@ -82,6 +82,8 @@ type Row struct {
 	// WeirSyncs are the syncs of Weir's log per operation, and WeirLock the microseconds under the lock of its engine, over all servers.
 	WeirSyncs *float64 `json:"weir_syncs,omitempty"`
 	WeirLock  *float64 `json:"weir_lock_us,omitempty"`
+	// WeirBusiestLock is the share of WeirLock of the busiest server. One second divided by it bounds the rate on any number of processors.
+	WeirBusiestLock *float64 `json:"weir_busiest_lock_us,omitempty"`
 	// The spreads belong to the medians of the same name. They are nil after a single round.
 	WeirSpread        *Spread `json:"weir_spread,omitempty"`
 	PeerDefaultSpread *Spread `json:"peer_default_spread,omitempty"`
@@ -258,6 +260,7 @@ type figure struct {
 	value   float64
 	cpu     float64 // microseconds per operation, 0 when unknown
 	lock    float64 // the same under the lock of Weir's engine
+	busiest float64 // the share of lock of the busiest server
 	syncs   float64 // of Weir's log per operation, if counted is set
 	counted bool
 }
@@ -265,10 +268,11 @@ type figure struct {
 // quantity picks a number from a figure, and reports whether it was measured.
 type quantity func(figure) (float64, bool)
 
-func valueOf(f figure) (float64, bool) { return f.value, true }
-func cpuOf(f figure) (float64, bool)   { return f.cpu, f.cpu > 0 }
-func lockOf(f figure) (float64, bool)  { return f.lock, f.lock > 0 }
-func syncsOf(f figure) (float64, bool) { return f.syncs, f.counted }
+func valueOf(f figure) (float64, bool)   { return f.value, true }
+func cpuOf(f figure) (float64, bool)     { return f.cpu, f.cpu > 0 }
+func lockOf(f figure) (float64, bool)    { return f.lock, f.lock > 0 }
+func busiestOf(f figure) (float64, bool) { return f.busiest, f.busiest > 0 }
+func syncsOf(f figure) (float64, bool)   { return f.syncs, f.counted }
 
 // sample is the result of one measurement, usually a single figure.
 type sample []figure
@@ -292,6 +296,7 @@ func rowsOf(w work, samples [columnCount][]sample) []Row {
 		row.WeirCPU = median(samples[weirColumn], i, cpuOf)
 		row.WeirSyncs = median(samples[weirColumn], i, syncsOf)
 		row.WeirLock = median(samples[weirColumn], i, lockOf)
+		row.WeirBusiestLock = median(samples[weirColumn], i, busiestOf)
 		row.PeerDefault = median(samples[defaultColumn], i, valueOf)
 		row.PeerCPU = median(samples[defaultColumn], i, cpuOf)
 		row.PeerAlways = median(samples[alwaysColumn], i, valueOf)

@@ -47,6 +47,14 @@ func TestNoSyncsDiffersFromSyncsNotCounted(t *testing.T) {
 	}
 }
 
+func TestBusiestServerIsThatOfTheMeasurement(t *testing.T) {
+	before := counters{lockSeconds: [...]float64{10, 1, 1}}
+	after := counters{lockSeconds: [...]float64{11, 4, 3}}
+	if sum, busiest := after.lockSince(&before); sum != 6 || busiest != 3 {
+		t.Errorf("the engines ran for %v seconds and the busiest for %v, want 6 and 3", sum, busiest)
+	}
+}
+
 func TestSeriesValue(t *testing.T) {
 	const metrics = "# HELP a 1\na{b=\"c d\"} 2.5e+06\nb{} 7\n"
 	if a, c := seriesValue(metrics, "a{"), seriesValue(metrics, "c{"); a != 2.5e6 || c != 0 {

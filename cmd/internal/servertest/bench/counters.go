@@ -8,9 +8,20 @@ import (
 	"strings"
 )
 
-// counters are sums over the servers of a trial, from the metrics of Weir.
+// counters come from the metrics of Weir.
 type counters struct {
-	logSyncs, lockSeconds float64
+	logSyncs    float64                     // of all servers of a trial
+	lockSeconds [ReplicasOfClusters]float64 // of each
+}
+
+// lockSince returns the seconds that the engines have run since earlier counters: all together, and the busiest one.
+func (c *counters) lockSince(before *counters) (sum, busiest float64) {
+	for i := range c.lockSeconds {
+		seconds := c.lockSeconds[i] - before.lockSeconds[i]
+		sum += seconds
+		busiest = max(busiest, seconds)
+	}
+	return sum, busiest
 }
 
 // counters returns zeros for other servers than Weir with its defaults.
@@ -19,13 +30,13 @@ func (t *trial) counters() (sum counters, err error) {
 		return sum, nil
 	}
 
-	for _, n := range t.nodes {
+	for i, n := range t.nodes {
 		text, err := n.Read(t.ctx, "/metrics?jsz=accounts")
 		if err != nil {
 			return sum, fmt.Errorf("read the metrics of %s: %w", n.Name, err)
 		}
 		sum.logSyncs += seriesValue(string(text), "weir_log_sync_seconds_count{")
-		sum.lockSeconds += seriesValue(string(text), `weir_busy_seconds_total{part="engine"`)
+		sum.lockSeconds[i] = seriesValue(string(text), `weir_busy_seconds_total{part="engine"`)
 	}
 	return sum, nil
 }

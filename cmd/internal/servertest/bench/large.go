@@ -4,11 +4,14 @@ package bench
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/disk/osfs"
 )
@@ -51,27 +54,16 @@ func (l largeWork) drive(t *trial) (sample, error) {
 	if err := t.stream(); err != nil {
 		return nil, err
 	}
-	windows := make([]*window, largeClients)
-	for i := range windows {
-		js, err := t.jetStream()
-		if err != nil {
-			return nil, err
-		}
-		windows[i] = &window{js: js, payload: make([]byte, l.bytes), limit: l.inFlight}
+	windows, err := t.windows(largeClients, l.inFlight, make([]byte, l.bytes))
+	if err != nil {
+		return nil, err
 	}
-	published := 0
-	before := t.writtenBytes()
-	s, err := t.timed(l.publishRow(), func(until time.Time) (int, error) {
-		n, err := publishWindows(windows, until)
-		published += n
-		return n, err
-	})
+	s, written, err := t.timedWindows(l.publishRow(), windows, subject)
 	if err != nil {
 		return s, err
 	}
-	after := t.writtenBytes()
 	s = append(s,
-		figure{work: l.writtenRow(), unit: "B/B", value: (after - before) / float64(max(published, 1)*t.Replicas) / float64(l.bytes)},
+		figure{work: l.writtenRow(), unit: "B/B", value: written},
 		figure{work: l.memoryRow(), unit: "B/B", value: t.peakBytes() / float64(largeClients*l.inFlight*l.bytes)})
 	if !t.measuresBare() {
 		return s, nil
@@ -80,8 +72,54 @@ func (l largeWork) drive(t *trial) (sample, error) {
 	return append(s, figure{work: l.bareRow(), unit: "op/s", value: bare / float64(l.bytes)}), err
 }
 
-// publishWindows publishes through all windows at once, until the time is over and everything is acknowledged.
-func publishWindows(windows []*window, until time.Time) (int, error) {
+// drivePublishCompressed publishes like large64K, but log lines, and to a stream with compression.
+func drivePublishCompressed(t *trial) (sample, error) {
+	if err := t.streamWith(jetstream.S2Compression); err != nil {
+		return nil, err
+	}
+
+	chooser := rand.New(rand.NewPCG(7, 8))
+	var lines []byte
+	for n := 0; len(lines) < large64K.bytes; n++ {
+		lines = append(lines, logLine(chooser, n)...)
+	}
+	windows, err := t.windows(largeClients, large64K.inFlight, lines[:large64K.bytes])
+	if err != nil {
+		return nil, err
+	}
+
+	s, written, err := t.timedWindows(t.work, windows, subject)
+	return append(s, figure{work: "written-per-byte-64k-s2", unit: "B/B", value: written}), err
+}
+
+// windows returns n windows, each on a connection of its own.
+func (t *trial) windows(n, limit int, payload []byte) ([]*window, error) {
+	windows := make([]*window, n)
+	for i := range windows {
+		js, err := t.jetStream()
+		if err != nil {
+			return nil, err
+		}
+		windows[i] = &window{js: js, payload: payload, limit: limit}
+	}
+	return windows, nil
+}
+
+// timedWindows times publishWindows. It also returns the bytes that a server has written for each byte of payload.
+func (t *trial) timedWindows(name string, windows []*window, subjects ...string) (s sample, written float64, err error) {
+	published := 0
+	before := t.writtenBytes()
+	s, err = t.timed(name, func(until time.Time) (int, error) {
+		n, err := publishWindows(windows, subjects, until)
+		published += n
+		return n, err
+	})
+	return s, (t.writtenBytes() - before) / float64(max(published, 1)*t.Replicas) / float64(len(windows[0].payload)), err
+}
+
+// publishWindows publishes through all windows at once, each to one subject after the other, until the time is over and everything is
+// acknowledged.
+func publishWindows(windows []*window, subjects []string, until time.Time) (int, error) {
 	var total atomic.Int64
 	errs := make(chan error, len(windows))
 	var wait sync.WaitGroup
@@ -89,7 +127,7 @@ func publishWindows(windows []*window, until time.Time) (int, error) {
 		wait.Go(func() {
 			before := w.sent
 			for time.Now().Before(until) {
-				if err := w.publish(subject); err != nil {
+				if err := w.publish(subjects[w.sent%len(subjects)]); err != nil {
 					errs <- err
 					return
 				}

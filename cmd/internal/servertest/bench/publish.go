@@ -17,6 +17,7 @@ import (
 const (
 	payloadSize  = 128
 	inFlight     = 500
+	clientWindow = 4000 // what nats.go allows in flight by default
 	clients      = 16
 	manyClients  = 64
 	streamName   = "BENCH"
@@ -54,20 +55,22 @@ func (t *trial) once(name string, do func() (int, error)) (sample, error) {
 
 	after, err := t.counters()
 	ops := float64(max(n, 1))
+	lock, busiest := after.lockSince(&before)
 	return sample{{
 		work: name, unit: "op/s",
 		value:   float64(n) / took.Seconds(),
 		cpu:     cpu.Seconds() * 1e6 / ops,
-		lock:    (after.lockSeconds - before.lockSeconds) * 1e6 / ops,
+		lock:    lock * 1e6 / ops,
+		busiest: busiest * 1e6 / ops,
 		syncs:   (after.logSyncs - before.logSyncs) / ops,
 		counted: after != counters{},
 	}}, err
 }
 
-// window publishes asynchronously and keeps the acknowledgements that are due, at most inFlight of them.
+// window publishes asynchronously and keeps the acknowledgements that are due.
 type window struct {
 	js      jetstream.JetStream
-	futures [inFlight]jetstream.PubAckFuture
+	futures []jetstream.PubAckFuture // a ring
 	sent    int
 	waited  int
 	limit   int    // of messages in flight; 0 means inFlight
@@ -75,7 +78,10 @@ type window struct {
 }
 
 func (w *window) publish(subject string, opts ...jetstream.PublishOpt) error {
-	if w.sent-w.waited == cmp.Or(w.limit, inFlight) {
+	if w.futures == nil {
+		w.futures = make([]jetstream.PubAckFuture, cmp.Or(w.limit, inFlight))
+	}
+	if w.sent-w.waited == len(w.futures) {
 		if err := w.wait(); err != nil {
 			return err
 		}
@@ -88,14 +94,14 @@ func (w *window) publish(subject string, opts ...jetstream.PublishOpt) error {
 	if err != nil {
 		return err
 	}
-	w.futures[w.sent%inFlight] = future
+	w.futures[w.sent%len(w.futures)] = future
 	w.sent++
 	return nil
 }
 
 // wait takes the oldest acknowledgement.
 func (w *window) wait() error {
-	future := w.futures[w.waited%inFlight]
+	future := w.futures[w.waited%len(w.futures)]
 	w.waited++
 	select {
 	case <-future.Ok():
@@ -116,7 +122,12 @@ func (w *window) drain() error {
 	return nil
 }
 
-func drivePublishAsync(t *trial) (sample, error) {
+func drivePublishAsync(t *trial) (sample, error) { return publishWithin(t, inFlight) }
+
+func drivePublishClientWindow(t *trial) (sample, error) { return publishWithin(t, clientWindow) }
+
+// publishWithin lets one client publish with so many messages in flight.
+func publishWithin(t *trial, limit int) (sample, error) {
 	if err := t.stream(); err != nil {
 		return nil, err
 	}
@@ -124,8 +135,8 @@ func drivePublishAsync(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	return t.timed(publishAsync, func(until time.Time) (int, error) {
-		w := &window{js: js}
+	return t.timed(t.work, func(until time.Time) (int, error) {
+		w := &window{js: js, limit: limit}
 		for time.Now().Before(until) {
 			if err := w.publish(subject); err != nil {
 				return 0, err

@@ -55,7 +55,10 @@ func (t *trial) start() error {
 	}
 	for _, n := range t.nodes {
 		err := t.await(n, func(js jetstream.JetStream) error {
-			_, err := js.AccountInfo(t.attempt())
+			// A cluster of the reference server drops the request until it has a leader, which it has long before the client's timeout.
+			ctx, cancel := context.WithTimeout(t.attempt(), time.Second)
+			defer cancel()
+			_, err := js.AccountInfo(ctx)
 			return err
 		})
 		if err != nil {
@@ -125,18 +128,20 @@ func (t *trial) jetStream() (jetstream.JetStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	return jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(2*inFlight))
+	return jetstream.New(nc, jetstream.WithPublishAsyncMaxPending(2*clientWindow))
 }
 
 // stream makes the one stream of a work.
-func (t *trial) stream() error {
+func (t *trial) stream() error { return t.streamWith(jetstream.NoCompression) }
+
+func (t *trial) streamWith(compression jetstream.StoreCompression) error {
 	js, err := t.jetStream()
 	if err != nil {
 		return err
 	}
 	err = t.patiently(func() error {
 		_, err := js.CreateStream(t.attempt(), jetstream.StreamConfig{
-			Name: streamName, Subjects: []string{"bench.>"}, Storage: jetstream.FileStorage, Replicas: t.Replicas,
+			Name: streamName, Subjects: []string{"bench.>"}, Storage: jetstream.FileStorage, Replicas: t.Replicas, Compression: compression,
 		})
 		return err
 	})

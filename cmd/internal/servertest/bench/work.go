@@ -92,10 +92,16 @@ type work struct {
 	worst      bool     // also report the slowest round of Weir
 }
 
+var clientWindowWork = work{
+	name: "publish-async-4000", about: "asynchronous publish, 4,000 in flight as nats.go allows by default, 128 B", drive: drivePublishClientWindow,
+}
+
 var works = []work{
 	{name: publishAsync, about: "asynchronous publish, 500 in flight, 128 B", drive: drivePublishAsync, always: true},
+	clientWindowWork,
 	large4K.work(),
 	large64K.work(),
+	{name: "publish-async-64k-s2", about: "the same with JSON log lines, to a stream with compression; bytes written", drive: drivePublishCompressed},
 	large1M.work(),
 	large16M.work(),
 	{name: publishSync1, about: "synchronous publish, one client; and bare loops of write and fdatasync beside it", drive: drivePublishSync1, always: true},
@@ -131,6 +137,7 @@ var works = []work{
 // clusterWorks are measured on three servers with as many replicas of each stream.
 var clusterWorks = []work{
 	{name: publishAsync, about: "asynchronous publish, 500 in flight, 128 B", drive: drivePublishAsync, always: true},
+	clientWindowWork,
 	large64K.work(),
 	{name: publishSync1, about: "synchronous publish, one client", drive: drivePublishSync1, always: true},
 	{name: publishSync16, about: "synchronous publish, 16 clients", drive: drivePublishSync16, always: true},
@@ -152,9 +159,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, applicationWorks, mqttWorks)
+		return slices.Concat(works, spreadWorks, applicationWorks, mqttWorks)
 	}
-	return slices.Concat(clusterWorks, applicationWorks)
+	return slices.Concat(clusterWorks, spreadWorks, applicationWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.
