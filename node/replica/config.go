@@ -178,6 +178,11 @@ type Load struct {
 	buffers   buffers.Pool
 }
 
+// keepBuffer takes the buffer of a batch for later batches of any replica.
+func (l *Load) keepBuffer(b []byte) {
+	l.buffers.Put(b, l.Budget.Fit(budget.Batches, buffers.PoolBytesMax))
+}
+
 // ProposalBytes returns the size of the commands that are accepted and not yet applied.
 func (l *Load) ProposalBytes() int { return l.bytes }
 

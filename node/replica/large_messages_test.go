@@ -35,11 +35,11 @@ func TestLargeMessagesAreCopiedOnce(t *testing.T) {
 		}
 		r.Proposals.close()
 		for _, b := range r.Proposals.closed {
-			r.config.Load.buffers.Put(b.data)
+			r.config.Load.keepBuffer(b.data)
 		}
 		r.Proposals.closed = nil
 		if got := publish(); got > 1 {
-			t.Errorf("with memory for %d batches messages of %d bytes take %.1f times their size anew", r.config.Load.buffers.Len(), bytes, got)
+			t.Errorf("with the buffers of earlier batches, messages of %d bytes take %.1f times their size anew", bytes, got)
 		}
 	}
 }
@@ -56,9 +56,11 @@ func (s *writes) Persist(w wal.Write) event.Ticket {
 }
 
 // servingAlone returns the only member of a group, and what it appends from now on.
-func servingAlone(t *testing.T) (*Replica, *writes) {
+func servingAlone(t *testing.T) (*Replica, *writes) { return servingAloneUnder(t, &Load{}) }
+
+func servingAloneUnder(t *testing.T, load *Load) (*Replica, *writes) {
 	s := &writes{}
-	r, err := New(Config{Group: 7, ID: 1, Members: []Member{{ID: 1, Server: 1}}, Machine: &idler{}, Boot: 1, Load: &Load{}})
+	r, err := New(Config{Group: 7, ID: 1, Members: []Member{{ID: 1, Server: 1}}, Machine: &idler{}, Boot: 1, Load: load})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,4 +190,39 @@ func TestGrownBuffersAreReused(t *testing.T) {
 	if r.Proposals.Publish(m); cap(r.Proposals.open.data) != grown {
 		t.Errorf("after a batch with room for %d bytes the next has %d", grown, cap(r.Proposals.open.data))
 	}
+}
+
+// Each of many streams has an open batch at the same time, with only a few messages in it.
+func TestManyGroupsAllocateLittleMoreThanTheirEntries(t *testing.T) {
+	const groups, each = 100, 2
+	load := &Load{}
+	replicas, sinks := make([]*Replica, groups), make([]*writes, groups)
+	for i := range groups {
+		replicas[i], sinks[i] = servingAloneUnder(t, load)
+	}
+	m := &Published{Subject: []byte("s.a"), Payload: make([]byte, mediumBytesMin)}
+	round := func() {
+		for i := range groups * each {
+			replicas[i%groups].Proposals.Publish(m)
+		}
+		for i, r := range replicas {
+			r.Flush(event.Time{Wall: 5}, sinks[i])
+			r.Persisted(sinks[i].tickets, sinks[i])
+		}
+	}
+	round()
+	round()
+
+	if got := allocatedBy(round) / (groups * each * mediumBytesMin); got < 1 || got > 1.5 {
+		t.Errorf("entries take %.1f times the size of their messages", got)
+	}
+}
+
+// allocatedBy returns the bytes that work allocates.
+func allocatedBy(work func()) float64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	work()
+	runtime.ReadMemStats(&after)
+	return float64(after.TotalAlloc - before.TotalAlloc)
 }

@@ -11,6 +11,7 @@ import (
 	"weir/model/effect"
 	"weir/model/stream"
 	"weir/node/event"
+	"weir/node/internal/buffers"
 	"weir/node/replica/internal/groupcommit"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -33,8 +34,10 @@ const (
 
 	// overlapBytesMin is the size from which the open batch is proposed even while another append is in flight.
 	overlapBytesMin = 16 << 10
-	// A message of mediumBytesMin or more does not make a sizeable batch grow. It opens a new one with mediumBatchBytes of capacity.
-	mediumBytesMin   = 4 << 10
+	// A message of mediumBytesMin or more does not make a sizeable batch grow. It opens a new one.
+	mediumBytesMin = 4 << 10
+	// The initial capacity of a batch lies between smallBatchBytes and mediumBatchBytes.
+	smallBatchBytes  = 512
 	mediumBatchBytes = BatchBytesMax / 4
 	// singleHeadBytes is the initial capacity of a batch for one large message. The payload deliberately does not fit: append then
 	// allocates the final buffer without zeroing it first.
@@ -81,7 +84,7 @@ type Proposals struct {
 	pausedUntil   int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
 	pauses        int64       // sum of the pauses of the batches that are not yet proposed
 	admissionWork int         // work of admitNext since it last caused a pause
-	lastBytes     int         // size of the last closed batch
+	recentBytes   int         // size of the largest recent batch; see noteSize
 	message       *pb.Message // reused for every proposal
 }
 
@@ -323,6 +326,9 @@ func (p *Proposals) batchFor(bytes int) *Batch {
 			return b
 		}
 		p.close()
+		if costlyGrowth && !single && !b.single {
+			p.noteSize(2 * len(b.data)) // the batch would have become larger
+		}
 	}
 	if n := len(p.spare); n > 0 {
 		p.open, p.spare = p.spare[n-1], p.spare[:n-1]
@@ -344,22 +350,27 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 		return make([]byte, 0, singleHeadBytes)
 	case single:
 		return pool.Get(singleHeadBytes+bytes, singleHeadBytes)
-	case bytes >= mediumBytesMin && p.config.Load.Budget.Short(): // many streams would each leave most of a large buffer unused
-		capacity := min(max(singleHeadBytes+bytes, 2*p.lastBytes), mediumBatchBytes)
-		return pool.Get(capacity, capacity)
-	case bytes >= mediumBytesMin:
-		return pool.Get(mediumBatchBytes, mediumBatchBytes)
 	}
-	// Expect a little more than last time, so that the batch rarely has to grow.
-	capacity := min(max(512, p.lastBytes*5/4), mediumBatchBytes)
+	// Expect a little more than recently, so that the batch rarely has to grow. A fixed size would suit either one busy stream, or many
+	// streams with a few messages in each batch, but not both.
+	expected := max(smallBatchBytes, singleHeadBytes+bytes, p.recentBytes*5/4)
+	capacity := buffers.Capacity(min(expected, mediumBatchBytes))
 	return pool.Get(capacity, capacity)
+}
+
+// noteSize records the size of a closed batch. A large one fades by an eighth with each later one, because a busy stream ends each run of
+// full batches with a short one.
+func (p *Proposals) noteSize(bytes int) {
+	p.recentBytes = max(min(bytes, mediumBatchBytes), p.recentBytes-p.recentBytes/8)
 }
 
 // close closes the open batch, if there is one.
 func (p *Proposals) close() {
 	if p.open != nil {
 		p.countBytes(p.open.nameSenders())
-		p.lastBytes = len(p.open.data)
+		if !p.open.single {
+			p.noteSize(len(p.open.data))
+		}
 		p.closed = append(p.closed, p.open)
 		p.open = nil
 	}
@@ -429,7 +440,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 			break
 		}
 		if b.withheld == nil {
-			p.config.Load.buffers.Put(b.data)
+			p.config.Load.keepBuffer(b.data)
 		}
 		b.data, b.dataBytes = nil, len(b.data)
 		b.proposedAt = p.pace.now

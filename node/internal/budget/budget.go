@@ -23,6 +23,7 @@ const (
 	Appends    Share = 10 // entries that wait for the disk
 	LogTails   Share = 8  // entries kept for followers that lag
 	QuietTails Share = 64 // entries of quiet groups, kept to be appended again
+	Batches    Share = 64 // buffers that are kept for the next batches of commands
 	Snapshots  Share = 48 // pieces of snapshots that have been asked for and are not yet written
 	LogBuffer  Share = 32 // a piece of the log that is being recovered or relocated
 )

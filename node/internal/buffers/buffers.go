@@ -1,51 +1,86 @@
 // Package buffers has small deterministic pools that keep allocations off hot paths.
 package buffers
 
-import "slices"
+import "math/bits"
 
 // Limits of a Pool.
 const (
-	// CountMax is how many buffers it keeps.
-	CountMax = 8
+	// PoolBytesMax is the capacity of all buffers that it keeps, unless its owner allows less.
+	PoolBytesMax = 8 << 20
 	// BytesMax is the capacity of the largest buffer that it keeps.
-	BytesMax = 2 << 20
+	BytesMax = 1 << largestClass
 )
 
-// Pool holds buffers for reuse. The zero value is empty.
-type Pool struct{ kept [][]byte }
+// A buffer of class n has a capacity of at least 1<<n bytes, and of less than twice that.
+const (
+	largestClass = 21
+	// largerClasses is how far above its class a request is served. If small requests took all large buffers, those would be allocated anew.
+	largerClasses = 2
+)
 
-// Len is how many buffers there are.
-func (p *Pool) Len() int { return len(p.kept) }
+// Pool holds buffers for reuse: many small ones or a few large ones, whichever are in demand. The zero value is empty.
+type Pool struct {
+	classes [largestClass + 1]class
+	bytes   int
+}
+
+// class is a stack of buffers. The newest comes out first, because it is the most likely to be in the processor's cache.
+type class struct {
+	kept  [][]byte
+	bytes int
+}
+
+func classOf(bytes int) int { return bits.Len(uint(bytes|1)) - 1 }
+
+// Capacity rounds a size up to a power of two. A buffer of that capacity can serve every request that is rounded to it.
+func Capacity(bytes int) int { return 1 << bits.Len(uint(max(bytes, 1)-1)) }
+
+// Bytes returns the capacity of all buffers in the pool.
+func (p *Pool) Bytes() int { return p.bytes }
 
 // Get returns an empty pooled buffer with a capacity of at least bytes, or else a new one with capacity anew.
 func (p *Pool) Get(bytes, anew int) []byte {
-	for i, b := range slices.Backward(p.kept) {
-		if cap(b) >= bytes {
-			last := len(p.kept) - 1
-			p.kept[i], p.kept[last] = p.kept[last], nil
-			p.kept = p.kept[:last]
-			return b[:0]
+	least := classOf(bytes)
+	for n := least; n <= min(least+largerClasses, largestClass); n++ {
+		c := &p.classes[n]
+		if len(c.kept) > 0 && cap(c.kept[len(c.kept)-1]) >= bytes {
+			return p.pop(c)[:0]
 		}
 	}
 	return make([]byte, 0, anew)
 }
 
-// Put returns a buffer to the pool. A full pool drops its smallest buffer.
-func (p *Pool) Put(b []byte) {
-	if cap(b) > BytesMax {
+// Put returns a buffer to the pool. While the pool has more than limit bytes, the class that has the most drops a buffer.
+func (p *Pool) Put(b []byte, limit int) {
+	if cap(b) == 0 || cap(b) > BytesMax {
 		return
 	}
-	if len(p.kept) < CountMax {
-		p.kept = append(p.kept, b)
-		return
+	c := &p.classes[classOf(cap(b))]
+	c.kept = append(c.kept, b)
+	c.bytes += cap(b)
+	p.bytes += cap(b)
+
+	for p.bytes > limit {
+		p.pop(p.fullest())
 	}
-	least := 0
-	for i := range p.kept {
-		if cap(p.kept[i]) < cap(p.kept[least]) {
-			least = i
+}
+
+func (p *Pool) fullest() *class {
+	fullest := &p.classes[0]
+	for i := range p.classes {
+		if p.classes[i].bytes > fullest.bytes {
+			fullest = &p.classes[i]
 		}
 	}
-	if cap(p.kept[least]) < cap(b) {
-		p.kept[least] = b
-	}
+	return fullest
+}
+
+func (p *Pool) pop(c *class) []byte {
+	last := len(c.kept) - 1
+	b := c.kept[last]
+	c.kept[last] = nil
+	c.kept = c.kept[:last]
+	c.bytes -= cap(b)
+	p.bytes -= cap(b)
+	return b
 }
