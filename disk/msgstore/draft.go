@@ -158,7 +158,8 @@ func (x *Index) Draft(messages []DraftMsg) *Draft {
 	return d
 }
 
-// StartEntry announces that the following messages are stored by the log entry with the given index. Only drafts need it.
+// StartEntry announces that the following messages are stored by the log entry with the given index. Only drafts and precompressed
+// payloads need it.
 func (x *Index) StartEntry(index uint64) {
 	x.drafts.expire(index - 1)
 	x.drafts.entry = index

@@ -79,6 +79,8 @@ type Index struct {
 	rewriting  rewriting
 	misses     streak
 
+	precompressed []*Precompressed // in log order; bounded by the entries that are not yet applied
+
 	forgetting []forgetting // oldest first
 	stagings   int          // calls of StageState since the last TakeState
 }
@@ -172,6 +174,8 @@ func (x *Index) append(m *Msg, shared bool) {
 		b.reserve(messageBytes(m)-len(m.Payload), tailBytesMin)
 		b.data = appendHead(b.data, l, m)
 		b.share(m.Payload)
+	} else if p := x.findPrecompressed(m.Payload); p != nil && compress {
+		b.data = p.appendTo(b.data, l, m)
 	} else {
 		if !x.options.Compress { // else its size is not known yet
 			b.reserve(messageBytes(m), x.blockBytes-b.tail)

@@ -141,6 +141,8 @@ type Op struct {
 	Writes []wal.Write
 	// Drafts are message blocks that a Persist may write in place of the payloads in Writes.
 	Drafts []*msgstore.Draft
+	// Compress are payloads in Writes that a Persist should pass through msgstore.Precompress before it completes.
+	Compress []*msgstore.Precompressed
 	// Background marks a Persist whose publishers do not wait for it. It must not block the reader of their connection.
 	Background bool
 	// Resume acknowledges the failure of an earlier Persist. Without it, every Persist after a failed one fails too, so that the log has no

@@ -2,7 +2,9 @@ package integration
 
 import (
 	"path"
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	"weir/disk/memfs"
@@ -49,4 +51,38 @@ func TestEraseInACompressedBlockGoesOnAfterACrash(t *testing.T) {
 // blockPath returns the file of the first block that a Rewrite copies.
 func blockPath(op *event.Op) string {
 	return path.Join("data", storage.GroupDir(op.Group), "msgs", msgstore.FileName(op.Block.From[0].Block))
+}
+
+// Compressing a payload when it is applied allocates a buffer of the payload's size, whereas the payloads of one append share a buffer.
+func TestLargePayloadsAreCompressedBeforeTheyAreApplied(t *testing.T) {
+	const count, size = 32, 64 << 10
+	allocated := func(ahead bool) int64 {
+		r := newRig(t, nil).withClient()
+		r.mustAPI("STREAM.CREATE.S", `{"name":"S","compression":"s2","allow_direct":true}`)
+		r.burst(1, size, "S")
+		r.submitted = func(ops []event.Op) {
+			for _, op := range ops {
+				for i := range op.Compress {
+					if !ahead {
+						op.Compress[i] = new(msgstore.Precompressed) // the storage compresses this in place of the payload
+					}
+				}
+			}
+		}
+
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		r.burst(count, size, "S")
+		runtime.ReadMemStats(&after)
+
+		r.send(1, "SUB in.> 2\r\n")
+		if got := r.get(1, "S", itoa(count)); !strings.Contains(got, strings.Repeat("x", size)) {
+			t.Errorf("a message comes back as %.200s", got)
+		}
+		return int64(after.TotalAlloc - before.TotalAlloc)
+	}
+
+	if ahead, late := allocated(true), allocated(false); late-ahead < count*size/2 {
+		t.Errorf("publishing allocates %d bytes, and %d if the storage compresses nothing", ahead, late)
+	}
 }

@@ -89,6 +89,7 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 			gs.observer.Effect(g, batch, f)
 		}
 	}
+	g.Index.EndEntry()
 	gs.background.note(r, g.Index)
 	gs.observer.Applied(g, stored, changed)
 	if stored || changed {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"weir/disk/msgstore"
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/model/command"
@@ -45,6 +46,7 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 		}
 		err := s.stalled
 		if err == nil {
+			compressed := s.precompress(ops[:n])
 			if err = s.writeDrafts(ops[:n], &m); err == nil {
 				err = s.appendWithReserve(&m)
 			}
@@ -60,6 +62,7 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			if err == nil {
 				s.noteAppended(int64(m.bytes))
 			}
+			compressed()
 			s.stalled = err
 		}
 		for i := range ops[:n] {
@@ -68,6 +71,22 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 		ops = ops[n:]
 	}
 	return done
+}
+
+// precompress compresses the payloads that appends bring, during their sync if Options.Beside allows it. The result waits for that.
+func (s *Storage) precompress(ops []event.Op) (wait func()) {
+	var payloads []*msgstore.Precompressed
+	for i := range ops {
+		payloads = append(payloads, ops[i].Compress...)
+	}
+	if len(payloads) == 0 || s.options.Beside == nil {
+		msgstore.Precompress(payloads)
+		return func() {}
+	}
+
+	all := payloads // only this variable moves to the heap, so that other appends allocate nothing
+	s.options.Beside.Go(func() { msgstore.Precompress(all) })
+	return s.options.Beside.Wait
 }
 
 // holdsCatalog reports whether operations append entries to the catalog. What they say is durable also in lazy mode, which may forget

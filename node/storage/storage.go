@@ -67,9 +67,9 @@ type Options struct {
 	ReserveBytes, LogReserveBytes int64
 	// FilesOpenMax bounds the files that are kept open for groups other than the one in use; 0: only GroupsOpenMax applies.
 	FilesOpenMax int
-	// Beside, if not nil, reads the checkpoints while Open recovers the log.
+	// Beside, if not nil, reads the checkpoints while Open recovers the log, and compresses payloads while the log is synced.
 	Beside Runner
-	// Memory, if not nil, provides the memory for what Beside reads.
+	// Memory, if not nil, provides the memory for the checkpoints that Beside reads.
 	Memory checkpoint.Allocator
 	// Progress, if not nil, learns that operations on the files of groups get on.
 	Progress Progress

@@ -36,13 +36,14 @@ type Journal struct {
 	electionNanos int64
 	load          replica.Load
 
-	writes     []wal.Write          // of the step
-	writeBytes int                  // of writes
-	prewritten []*msgstore.Draft    // for writes
-	background bool                 // see event.Op.Background
-	writers    []func(event.Ticket) // callbacks of writes
-	ticket     event.Ticket         // of writes
-	lastTicket event.Ticket         // of any storage operation
+	writes     []wal.Write               // of the step
+	writeBytes int                       // of writes
+	prewritten []*msgstore.Draft         // for writes
+	compress   []*msgstore.Precompressed // payloads of writes
+	background bool                      // see event.Op.Background
+	writers    []func(event.Ticket)      // callbacks of writes
+	ticket     event.Ticket              // of writes
+	lastTicket event.Ticket              // of any storage operation
 	dropping   map[ident.Group]event.Ticket
 
 	appends []persisting // under way, oldest first
@@ -165,7 +166,9 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 		if j.full != nil {
 			j.awaitSpace(p)
 		} else {
-			out.Storage = append(out.Storage, event.Op{Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.prewritten, Background: j.background})
+			out.Storage = append(out.Storage, event.Op{
+				Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.prewritten, Compress: j.compress, Background: j.background,
+			})
 			if j.turn || len(j.appends) == 0 {
 				j.load.NoteBegun(p.ticket)
 			}
@@ -173,6 +176,7 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 			j.appendBytes += p.bytes
 		}
 		j.background = false
+		j.compress = nil
 		j.prewritten = nil // an append that is retried keeps its payloads in the log
 	}
 	j.turn = false

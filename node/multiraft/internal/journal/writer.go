@@ -32,6 +32,8 @@ type Writer struct {
 	owner      Owner
 	draftBytes int
 	done       func(event.Ticket) // persisted, bound once to save an allocation per write
+
+	compressing []compressing // oldest first
 }
 
 // NewWriter returns the Writer of a replica. draftBytes is the threshold of planPrewrite.
@@ -51,13 +53,16 @@ func (w *Writer) Persist(write wal.Write) event.Ticket {
 		return w.journal.Persist(write, w.done)
 	}
 	w.journal.AddPrewritten(planPrewrite(w.replica, w.group.Index(), write.Entries, w.draftBytes))
-	return w.journal.Persist(write, w.done)
+	ticket := w.journal.Persist(write, w.done)
+	w.beginCompressing(ticket, write.Entries)
+	return ticket
 }
 
 func (w *Writer) persisted(ticket event.Ticket) {
 	if errors.Is(w.replica.Broken(), replica.ErrRetired) {
 		return // the group was deleted, or its replica replaced, during the sync
 	}
+	w.endCompressing(ticket)
 	w.replica.Persisted(ticket, w.owner)
 	if w.replica.Dirty() {
 		w.owner.Dirty(w.replica)
