@@ -68,6 +68,8 @@ type Config struct {
 	Limits Limits
 	// JetStream configures streams.
 	JetStream JetStream
+	// FramesInParts is set by a host that can send event.PeerOut.Parts. The engine then neither copies nor checksums large entries.
+	FramesInParts bool
 	// Seed feeds the engine's choices (queue group members, names of ephemeral consumers, message ids of advisories).
 	Seed uint64
 	// SecureRandom, if not nil, replaces Seed. A server with untrusted clients needs it: they see some of the numbers, and others protect

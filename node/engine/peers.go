@@ -84,7 +84,7 @@ func (e *Engine) forgetPeer(id ident.Server) {
 func (e *Engine) fromPeer(in *event.Input) {
 	e.gate.FollowCatalog()
 	if p := e.peers.Get(in.Peer); p != nil {
-		e.peers.Receive(p, in.Frames, e.step.Mono)
+		e.peers.ReceiveParsed(p, in.Frames, in.Parsed, e.step.Mono)
 	} else {
 		e.gate.FromStranger(in.Peer, in.Frames)
 	}

@@ -27,7 +27,7 @@ func (e *Engine) wire(now event.Time) {
 	e.accounts.Turns.Measured = c.Rest
 	e.peers = peers.New(peers.Config{
 		Log: e.step.Log, Buffer: func() []byte { return e.broker.Buffer() }, Take: e.handleFrame, Now: func() int64 { return e.step.Mono },
-		Budget: e.step.Budget,
+		Budget: e.step.Budget, InParts: c.FramesInParts,
 	})
 
 	e.broker = broker.New(&e.step, e.peers, e.clients())

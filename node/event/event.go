@@ -8,6 +8,8 @@
 package event
 
 import (
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"weir/node/auth"
 	"weir/spec/ident"
 	"weir/transport/mqttwire"
@@ -70,8 +72,8 @@ const (
 	Answer
 	// Ask publishes Request.
 	Ask
-	// FromPeer carries frames from another server: Peer, Frames. Except for datagram kinds, frames arrive in order and without gaps until
-	// PeerDown. The transport has verified their checksums. Without Frames it says that a large frame is still arriving.
+	// FromPeer carries frames from another server: Peer, Frames, Parsed. Except for datagram kinds, frames arrive in order and without gaps
+	// until PeerDown. The transport has verified their checksums. Without Frames it says that a large frame is still arriving.
 	FromPeer
 	// Packets carries parsed packets of an MQTT connection: Conn, Packets, Judgement. The slices belong to the parser and are valid only
 	// during the step.
@@ -133,6 +135,9 @@ type Input struct {
 	Hello *peerwire.Hello
 	// Frames are whole frames (package peerwire), one after the other. They are valid during the step only.
 	Frames []byte
+	// Parsed is the result of raftwire.ParseFrames for Frames, computed outside the engine. The engine retains the messages, but not the
+	// slice. It parses the messages that are missing here itself.
+	Parsed []*pb.Message
 	// Packets are the packets of a Packets input, in order.
 	Packets []mqttwire.Packet
 	// Malformed is why the MQTT parser refused the bytes. The engine may retain it.
@@ -182,6 +187,8 @@ type PeerOut struct {
 	To ident.Server
 	// Frames are whole frames, one after the other, in the order of their sending. The receiver owns them.
 	Frames []byte
+	// Parts, if not nil, is one frame that takes the place of Frames. Only a host that has set engine.Config.FramesInParts gets any.
+	Parts peerwire.Parts
 	// Close ends the session because the peer sent invalid data.
 	Close bool
 }
@@ -210,7 +217,7 @@ type LogLine struct {
 type Outputs struct {
 	// Conns is the output for connections; at most one element per connection and step.
 	Conns []ConnOut
-	// Peers is the output for other servers; at most one element per server and step.
+	// Peers is the output for other servers, in order.
 	Peers []PeerOut
 	// Storage are operations for the storage of the node, to be carried out in this order.
 	Storage []Op

@@ -158,6 +158,7 @@ func New(options Options) (*Host, error) {
 	if disk, ok := options.Disk.(*osfs.FS); ok && disk != nil {
 		options.Disk = disk.WithVolume(options.Node.Dir)
 	}
+	options.Node.Engine.FramesInParts = true
 	options.Node.Engine.SecureRandom = newSecureRandom()
 	logQueue := logqueue.For(cmp.Or(options.Log, slog.New(slog.DiscardHandler)).Handler())
 	defer logQueue.Flush()

@@ -50,6 +50,10 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 // sendNow sends a Raft message to a member's server.
 func (gs *Groups) sendNow(r *replica.Replica, to replica.Member, m *pb.Message) {
 	frame := peerwire.Frame{Kind: peerwire.Raft, Group: r.Group()}
+	if payload := raftwire.MessageParts(m); payload != nil {
+		gs.peers.SendShared(to.Server, &frame, payload) // the data of an entry is never modified, and never reused
+		return
+	}
 	gs.peers.SendWith(to.Server, &frame, func(dst []byte) []byte { return raftwire.AppendMessage(dst, m) })
 }
 
@@ -72,7 +76,7 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 		gs.ticker.wake(g, gs)
 		return nil
 	}
-	m, err := raftwire.ParseMessage(f.Payload)
+	m, err := gs.messageOf(f)
 	if err != nil {
 		return err
 	}
@@ -101,6 +105,14 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 		gs.ticker.wake(g, gs)
 	}
 	return nil
+}
+
+// messageOf returns the message of the Raft frame that is being received.
+func (gs *Groups) messageOf(f *peerwire.Frame) (*pb.Message, error) {
+	if m := gs.peers.Parsed(); m != nil {
+		return m, nil
+	}
+	return raftwire.ParseMessage(f.Payload)
 }
 
 // acceptSnapshot fetches the snapshot that a leader offers.

@@ -105,6 +105,7 @@ func (r *Replica) Advance(sink Sink) {
 		}
 
 		ready := r.node.Ready()
+		r.Proposals.restoreWithheld(ready.Entries)
 		if ready.HardState != nil {
 			assert.True(ready.HardState.GetCommit() >= r.commit, "the commit index does not go back", ready.HardState.GetCommit(), r.commit)
 			r.term, r.commit = ready.HardState.GetTerm(), ready.HardState.GetCommit()
@@ -163,7 +164,6 @@ func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 
 // persist handles a MsgStorageAppend. Raft requires that its responses are delivered in order, after the write is durable.
 func (r *Replica) persist(m *pb.Message, sink Sink) {
-	r.Proposals.restoreWithheld(m.Entries)
 	r.Proposals.noteEntries(m.Entries)
 	mustSync := r.writer.updateHardState(m) || len(m.Entries) > 0 || m.Snapshot != nil
 	if n := len(m.Entries); n > 0 {

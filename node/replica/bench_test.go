@@ -55,7 +55,9 @@ func BenchmarkReplicate(b *testing.B) {
 	}
 }
 
-func benchmarkReplicate(b *testing.B, n uint64, batch int) {
+// instantGroup returns the leader of a group of n replicas, and a function that completes all writes and delivers all messages. Each message
+// is shown to sent.
+func instantGroup(b testing.TB, n uint64, sent func(*pb.Message)) (leader *instant, work func()) {
 	var members []Member
 	for id := range n {
 		members = append(members, Member{ID: id + 1, Server: ident.Server(id + 1)})
@@ -72,7 +74,7 @@ func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 		sinks = append(sinks, s)
 		r.Start(s, s)
 	}
-	work := func() {
+	work = func() {
 		for busy := true; busy; {
 			busy = false
 			for _, s := range sinks {
@@ -89,14 +91,20 @@ func benchmarkReplicate(b *testing.B, n uint64, batch int) {
 				if err != nil {
 					b.Fatal(err)
 				}
+				sent(m)
 				sinks[e.to-1].self.Receive(ident.Server(m.GetFrom()), m, sinks[e.to-1])
 				busy = true
 			}
 		}
 	}
-	leader := sinks[0]
+	leader = sinks[0]
 	leader.self.Campaign(leader)
 	work()
+	return leader, work
+}
+
+func benchmarkReplicate(b *testing.B, n uint64, batch int) {
+	leader, work := instantGroup(b, n, func(*pb.Message) {})
 	message := Published{Subject: []byte("subject"), Payload: make([]byte, 100), Reply: []byte("_INBOX.reply")}
 	b.ReportAllocs()
 	b.ResetTimer()

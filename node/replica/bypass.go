@@ -101,6 +101,7 @@ func (r *Replica) advanceBypass(sink Sink) {
 
 	if entries := r.bypass.unwritten; len(entries) > 0 {
 		r.bypass.unwritten = nil
+		r.Proposals.restoreWithheld(entries)
 		r.persist(&pb.Message{Entries: entries}, sink)
 	}
 	if len(durable) > 0 {

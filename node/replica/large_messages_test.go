@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"testing"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"weir/disk/wal"
 	"weir/model/command"
 	"weir/node/event"
@@ -95,6 +97,33 @@ func TestLargeMessagesBecomeEntries(t *testing.T) {
 		var c command.Command
 		if err != nil || batch.Time() == 0 || !batch.Next(&c) || !bytes.Equal(c.Payload, payloads[i]) || batch.Next(&c) {
 			t.Errorf("entry %d is not message %d: %v", e.Index, i, err)
+		}
+	}
+}
+
+// So does a leader with followers, unless Raft has to know the size of the entry to limit what is in flight.
+func TestLargeMessagesBecomeReplicatedEntries(t *testing.T) {
+	for size, wantShared := range map[int]bool{uncountedBytes / 2: true, uncountedBytes: false} {
+		payload, arrived := bytes.Repeat([]byte("x"), size), 0
+		leader, work := instantGroup(t, 3, func(m *pb.Message) {
+			if len(m.Entries) > 0 && bytes.HasSuffix(m.Entries[0].Data, payload) {
+				arrived++
+			}
+		})
+		r := leader.self
+		r.Proposals.Publish(&Published{Subject: []byte("s.a"), Payload: payload})
+		batch := r.Proposals.open
+		buffer := batch.data
+		r.Flush(event.Time{Wall: 5}, leader)
+
+		if shared := &batch.entry[0] == &buffer[0]; shared != wantShared {
+			t.Errorf("the entry of a message of %d bytes has the memory of its batch: %t, want %t", size, shared, wantShared)
+		}
+		if pooled := r.config.Load.buffers.Bytes() > 0; pooled == wantShared {
+			t.Errorf("the buffer of a message of %d bytes will be reused: %t", size, pooled)
+		}
+		if work(); arrived != 2 {
+			t.Errorf("%d of 2 followers have got the message of %d bytes", arrived, size)
 		}
 	}
 }

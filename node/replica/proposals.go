@@ -346,7 +346,7 @@ func (p *Proposals) batchFor(bytes int) *Batch {
 func (p *Proposals) buffer(bytes int, single bool) []byte {
 	pool := &p.config.Load.buffers
 	switch {
-	case single && p.members.sole: // the entry keeps the buffer; see withhold
+	case single && p.mayWithhold(singleHeadBytes+bytes): // the entry keeps the buffer; see withhold
 		return make([]byte, 0, singleHeadBytes)
 	case single:
 		return pool.Get(singleHeadBytes+bytes, singleHeadBytes)
@@ -431,15 +431,18 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 		bytes, commands = bytes+len(b.data), commands+b.messages
 		command.SetTime(b.data, p.time)
 		p.message.Entries[0].Data = b.data
-		if b.worthKeeping() && p.members.sole && p.members.pending == 0 { // a joining member would be sent the entry at once
-			p.message.Entries[0].Data = p.withhold(b)
+		withholds := b.worthKeeping() && p.mayWithhold(len(b.data))
+		if withholds {
+			p.message.Entries[0].Data = b.data[:command.HeaderSize]
 		}
 		if err := step(p.message); err != nil {
 			// Raft drops proposals during a leadership transfer. The batches wait for its outcome.
 			assert.True(!p.members.soleVoter, "a single voter accepts every proposal")
 			break
 		}
-		if b.withheld == nil {
+		if withholds {
+			p.withhold(b)
+		} else {
 			p.config.Load.keepBuffer(b.data)
 		}
 		b.data, b.dataBytes = nil, len(b.data)

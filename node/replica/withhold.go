@@ -5,7 +5,6 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"weir/model/command"
 	"weir/spec/assert"
 )
 
@@ -15,15 +14,25 @@ func (b *Batch) worthKeeping() bool {
 	return b.single || cap(b.data) == mediumBatchBytes && len(b.data) >= mediumBatchBytes/8*7
 }
 
-// withhold returns only the header of b, to be proposed in place of its data. This avoids the copy that Raft makes of every
-// proposal. restoreWithheld completes the entry before anything reads it.
-func (p *Proposals) withhold(b *Batch) []byte {
-	p.withheld = append(p.withheld, b)
-	b.withheld = b.data
-	return b.data[:command.HeaderSize]
+// uncountedBytes is the largest entry that is withheld in a group with followers. Raft does not count withheld data among the bytes in
+// flight to a follower, so its limit on the messages in flight has to bound them.
+const uncountedBytes = bytesInFlightMax / messagesInFlightMax
+
+// mayWithhold reports whether an entry of that size may be proposed without its data.
+func (p *Proposals) mayWithhold(bytes int) bool {
+	alone := p.members.sole && p.members.pending == 0 // a joining member would be sent the entry at once
+	return alone || bytes <= uncountedBytes
 }
 
-// restoreWithheld attaches the withheld data to the entries that Raft hands out for appending.
+// withhold keeps the data of b, of which only the header has been proposed. This avoids the copy that Raft makes of every proposal.
+// restoreWithheld completes the entry before anything reads it.
+func (p *Proposals) withhold(b *Batch) {
+	p.withheld = append(p.withheld, b)
+	b.withheld = b.data
+}
+
+// restoreWithheld attaches the withheld data to the entries that Raft hands out for appending. The messages to followers
+// refer to the same entries, so it must be called before those are sent.
 func (p *Proposals) restoreWithheld(entries []*pb.Entry) {
 	restored := 0
 	for _, e := range entries {

@@ -2,6 +2,7 @@ package world
 
 import (
 	"weir/node/event"
+	"weir/node/replica/raftwire"
 	"weir/sim/internal/network"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
@@ -106,7 +107,7 @@ func (p *peers) Frames(node int, peer ident.Server, frames []byte) {
 	p.trace.Add(trace.FromPeer, m.Life(), uint64(p.servers[peer]), nil)
 	p.Watcher.Arrives(node, frames)
 	m.monitor.Receiving(frames)
-	m.step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames})
+	m.step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames, Parsed: raftwire.ParseFrames(nil, frames)})
 }
 
 // meshConfig returns the plan's settings for the network between servers.

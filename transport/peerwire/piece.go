@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 )
 
 // A frame that is larger than FrameBytesMax, or would hold up a slow route, travels in pieces: frames of their own that a Joiner puts
@@ -55,7 +54,8 @@ type Joiner struct {
 	bytes int
 }
 
-// Join takes the next piece of a frame. With the last one it returns the whole frame, for Parse.
+// Join takes the next piece of a frame. With the last one it returns the whole frame, for ParseVerified. That frame has no
+// checksum, because each piece had its own.
 func (j *Joiner) Join(piece *Frame) (whole []byte, err error) {
 	data, n := j.begun[piece.Token], len(piece.Payload)
 	if n == 0 || len(data)+n > WholeBytesMax || j.bytes+n > joinedBytes || len(j.begun) > joinedFrames {
@@ -81,6 +81,5 @@ func (j *Joiner) Join(piece *Frame) (whole []byte, err error) {
 		return nil, fmt.Errorf("%w: pieces of a piece", ErrMalformed)
 	}
 	binary.LittleEndian.PutUint32(data, uint32(len(data)-HeadBytes))
-	binary.LittleEndian.PutUint32(data[4:], crc32.Checksum(data[HeadBytes:], castagnoli))
 	return data, nil
 }

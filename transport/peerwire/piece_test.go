@@ -37,7 +37,7 @@ func TestPiecesMakeTheFrame(t *testing.T) {
 			if whole == nil {
 				continue
 			}
-			if err := Parse(whole, &f); err != nil || !same(&f, want) {
+			if err := ParseVerified(whole, &f); err != nil || !same(&f, want) {
 				t.Fatalf("got %+v and %v, want %+v", f, err, want)
 			}
 		}
@@ -67,7 +67,7 @@ func TestFramesAroundTheLargestSize(t *testing.T) {
 				if whole == nil {
 					continue
 				}
-				if err := Parse(whole, &f); err != nil {
+				if err := ParseVerified(whole, &f); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -89,7 +89,7 @@ func TestWrongPiecesAreRefused(t *testing.T) {
 	}
 	cutOff, err := new(Joiner).Join(&Frame{Kind: Piece, Last: true, Payload: []byte{byte(Msg)}})
 	if err == nil {
-		err = Parse(cutOff, new(Frame))
+		err = ParseVerified(cutOff, new(Frame))
 	}
 	if !errors.Is(err, ErrMalformed) {
 		t.Errorf("a frame of one byte: %v", err)

@@ -74,7 +74,7 @@ type PeerConn struct {
 	options PeerOptions
 
 	mu      sync.Mutex
-	queue   [][]byte
+	queue   peerQueue
 	queued  int       // bytes that are not written yet
 	movedAt time.Time // time of the last progress while the queue is long
 	writing bool      // a goroutine is writing, and will drain the queue before it stops
@@ -82,9 +82,9 @@ type PeerConn struct {
 	closed  bool
 	err     error // why it is closed
 
-	taken  [][]byte // owned by the writer
-	joined []byte   // owned by the writer
-	direct direct   // owned by the writer; unused with TLS
+	taken  peerQueue // owned by the writer
+	joined []byte    // owned by the writer
+	direct direct    // owned by the writer; unused with TLS
 
 	raw       syscall.RawConn // of base
 	borrower  Borrower        // may be nil
@@ -204,7 +204,8 @@ func (p *PeerConn) Start(last *peerwire.Greeting) error {
 	}
 	data, err := peerwire.AppendGreeting(nil, last)
 	p.mu.Lock()
-	p.queue, p.queued = append(p.queue, data), p.queued+len(data)
+	p.queue.add(data)
+	p.queued += len(data)
 	p.mu.Unlock()
 	return err
 }
@@ -330,7 +331,7 @@ func (p *PeerConn) Close(reason error) {
 		p.mu.Unlock()
 		return
 	}
-	p.closed, p.err, p.queue = true, reason, nil
+	p.closed, p.err, p.queue = true, reason, peerQueue{}
 	p.mu.Unlock()
 	// The other side may be gone already; there is nothing to do about an error here.
 	_ = p.base.Close()
@@ -339,7 +340,7 @@ func (p *PeerConn) Close(reason error) {
 // Finish ends the connection when everything queued is written, or after the write deadline.
 func (p *PeerConn) Finish(reason error) {
 	p.mu.Lock()
-	idle := !p.writing && len(p.queue) == 0
+	idle := !p.writing && len(p.queue.buffers) == 0
 	if !idle && !p.closing {
 		// If this fails, so does the write, which closes the connection.
 		_ = p.sock.SetWriteDeadline(time.Now().Add(p.options.WriteDeadline))

@@ -84,10 +84,47 @@ func frameOf(r *rand.Rand, n uint64) []byte {
 	return peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Msg, Token: n, Payload: bytes.Repeat([]byte{byte(n)}, size)})
 }
 
+// partsOf returns a frame of frameOf in parts.
+func partsOf(frame []byte) peerwire.Parts {
+	var f peerwire.Frame
+	if err := peerwire.Parse(frame, &f); err != nil {
+		panic(err)
+	}
+	payload, half := f.Payload, len(f.Payload)/2
+	f.Payload = nil
+	return peerwire.InParts(&f, [][]byte{payload[:half], payload[half:]})
+}
+
+func TestPartsCountAsQueuedAndAreNotReleased(t *testing.T) {
+	a, b := peers(t, nil, nil)
+	if err := errors.Join(a.Start(nil), b.Start(nil)); err != nil {
+		t.Fatal(err)
+	}
+	released := make(chan []byte, 8)
+	a.options.Release = func(buffer []byte) { released <- buffer }
+
+	parts := peerwire.InParts(&peerwire.Frame{Kind: peerwire.Raft}, [][]byte{make([]byte, 1000)})
+	ping := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Ping})
+	a.QueueParts(parts)
+	a.Queue(ping)
+	if got, want := a.Traffic().Pending, parts.Len()+len(ping); got != want {
+		t.Errorf("%d bytes count as queued, want %d", got, want)
+	}
+
+	a.Flush()
+	if first := <-released; &first[0] != &ping[0] {
+		t.Errorf("a part of %d bytes has been released", len(first))
+	}
+}
+
 func send(p *PeerConn, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	for n := range uint64(framesSent) {
-		p.Queue(frameOf(r, n))
+		if frame := frameOf(r, n); n%3 == 0 {
+			p.QueueParts(partsOf(frame))
+		} else {
+			p.Queue(frame)
+		}
 		if n%7 == 0 {
 			p.Flush()
 		}

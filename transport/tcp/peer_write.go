@@ -8,33 +8,88 @@ import (
 	"weir/transport/peerwire"
 )
 
+// peerQueue holds bytes that are to be written, in order.
+type peerQueue struct {
+	buffers [][]byte
+	owned   []bool           // for each buffer: it goes to PeerOptions.Release once it is written
+	parts   []peerwire.Parts // the frames among the buffers whose checksums the writer has to set
+}
+
+func (q *peerQueue) add(frames []byte) {
+	q.buffers = append(q.buffers, frames)
+	q.owned = append(q.owned, true)
+}
+
+func (q *peerQueue) addParts(frame peerwire.Parts) {
+	for _, part := range frame {
+		q.buffers = append(q.buffers, part)
+		q.owned = append(q.owned, false)
+	}
+	q.parts = append(q.parts, frame)
+}
+
+// emptied returns an empty queue in the same memory.
+func (q *peerQueue) emptied() peerQueue {
+	clear(q.buffers)
+	clear(q.parts)
+	return peerQueue{buffers: q.buffers[:0], owned: q.owned[:0], parts: q.parts[:0]}
+}
+
 // Queue takes ownership of complete frames and queues them without blocking. It drops datagrams if the queue is half full, and ends the
 // session if it is full.
 func (p *PeerConn) Queue(frames []byte) {
+	if !p.lockQueue() {
+		return
+	}
+	defer p.mu.Unlock()
+	if p.dropsDatagrams() {
+		frames = withoutDatagrams(frames)
+	}
+	if len(frames) > 0 {
+		p.queue.add(frames)
+		p.countQueued(count(frames), len(frames))
+	}
+}
+
+// QueueParts is Queue for a frame in parts. The writer seals the frame and writes the parts as they are. It releases none of them.
+func (p *PeerConn) QueueParts(frame peerwire.Parts) {
+	if !p.lockQueue() {
+		return
+	}
+	defer p.mu.Unlock()
+	if !p.dropsDatagrams() || !peerwire.KindOf(frame[0]).Datagram() {
+		p.queue.addParts(frame)
+		p.countQueued(1, frame.Len())
+	}
+}
+
+// lockQueue reports whether frames may be queued, and then returns with mu held. It ends the session if the queue is full.
+func (p *PeerConn) lockQueue() bool {
 	p.mu.Lock()
 	if p.closed || p.closing {
 		p.mu.Unlock()
-		return
+		return false
 	}
 	if p.queued >= PeerQueueBytesMax && (p.queued >= PeerQueueReadMax || time.Since(p.movedAt) > PeerStandstillMax) {
 		waiting := p.queued
 		p.mu.Unlock()
 		p.Close(fmt.Errorf("%w: %d bytes wait", ErrPeerSlow, waiting))
-		return
+		return false
 	}
-	if p.queued >= PeerQueueBytesMax/2 {
-		frames = withoutDatagrams(frames)
+	return true
+}
+
+// dropsDatagrams reports whether the queue is half full. mu is held.
+func (p *PeerConn) dropsDatagrams() bool { return p.queued >= PeerQueueBytesMax/2 }
+
+// countQueued accounts for frames that have been queued. mu is held.
+func (p *PeerConn) countQueued(frames, bytes int) {
+	if p.queued < PeerQueueBytesMax/2 && p.queued+bytes >= PeerQueueBytesMax/2 {
+		p.movedAt = time.Now()
 	}
-	if len(frames) > 0 {
-		if p.queued < PeerQueueBytesMax/2 && p.queued+len(frames) >= PeerQueueBytesMax/2 {
-			p.movedAt = time.Now()
-		}
-		p.queue = append(p.queue, frames)
-		p.queued += len(frames)
-	}
-	p.mu.Unlock()
-	p.framesOut.Add(int64(count(frames)))
-	p.bytesOut.Add(int64(len(frames)))
+	p.queued += bytes
+	p.framesOut.Add(int64(frames))
+	p.bytesOut.Add(int64(bytes))
 }
 
 // withoutDatagrams removes, in place, the frames that may be lost.
@@ -68,7 +123,7 @@ func count(frames []byte) (n int) {
 // Flush writes as much as possible without blocking and leaves the rest to a new goroutine. It is safe for concurrent use.
 func (p *PeerConn) Flush() {
 	p.mu.Lock()
-	if p.writing || p.closed || len(p.queue) == 0 {
+	if p.writing || p.closed || len(p.queue.buffers) == 0 {
 		p.mu.Unlock()
 		return
 	}
@@ -102,11 +157,13 @@ func (p *PeerConn) Flush() {
 // take returns the queued buffers. If there are none, it returns nil and the caller stops being the writer.
 func (p *PeerConn) take() [][]byte {
 	p.mu.Lock()
-	clear(p.taken)
-	p.taken, p.queue = p.queue, p.taken[:0]
-	if len(p.taken) > 0 && !p.closed {
+	p.taken, p.queue = p.queue, p.taken.emptied()
+	if len(p.taken.buffers) > 0 && !p.closed {
 		p.mu.Unlock()
-		return p.taken
+		for _, frame := range p.taken.parts {
+			frame.Seal()
+		}
+		return p.taken.buffers
 	}
 	p.writing = false
 	closing, reason := p.closing, p.err
@@ -117,7 +174,7 @@ func (p *PeerConn) take() [][]byte {
 	return nil
 }
 
-// advance drops n written bytes from the front of buffers and gives whole buffers back to their owner.
+// advance drops n written bytes from the front of buffers, which are the rest of p.taken, and gives whole buffers back to their owner.
 func (p *PeerConn) advance(buffers [][]byte, n int) [][]byte {
 	p.mu.Lock()
 	if n > 0 && p.queued >= PeerQueueBytesMax/2 {
@@ -127,7 +184,9 @@ func (p *PeerConn) advance(buffers [][]byte, n int) [][]byte {
 	p.mu.Unlock()
 	for len(buffers) > 0 && n >= len(buffers[0]) {
 		n -= len(buffers[0])
-		p.options.Release(buffers[0])
+		if p.taken.owned[len(p.taken.owned)-len(buffers)] {
+			p.options.Release(buffers[0])
+		}
 		buffers = buffers[1:]
 	}
 	if n > 0 {

@@ -11,8 +11,11 @@ import (
 	"syscall"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/node/replica/raftwire"
 	"weir/transport/peerwire"
 )
 
@@ -71,12 +74,16 @@ func (m *Mesh) run(s *session) {
 	defer m.traffic.track(s)()
 
 	in := make([]event.Input, 1)
+	var parsed []*pb.Message
 	s.conn.Lend(m.server.Borrower(s.hello.ID))
 	err := s.conn.Run(func(frames []byte) {
+		defer func() { clear(parsed) }()
 		for more := true; more; more = len(frames) > 0 {
 			stillArriving := len(frames) == 0
 			var first []byte
 			first, frames = peerwire.Cut(frames, framesMax)
+			clear(parsed)
+			parsed = raftwire.ParseFrames(parsed[:0], first) // it copies the entries, which should not happen under the lock
 			m.server.Lock()
 			if m.sessions[s.hello.ID] != s {
 				m.server.Unlock() // the session has been replaced
@@ -86,7 +93,7 @@ func (m *Mesh) run(s *session) {
 				m.server.Unlock()
 				continue
 			}
-			in[0] = event.Input{Kind: event.FromPeer, Peer: s.hello.ID, Frames: first}
+			in[0] = event.Input{Kind: event.FromPeer, Peer: s.hello.ID, Frames: first, Parsed: parsed}
 			m.server.Step(in...)
 		}
 	})
@@ -164,7 +171,11 @@ func (m *Mesh) Send(out []event.PeerOut) {
 	}
 	for i := range out {
 		if s := m.sessions[out[i].To]; s != nil {
-			s.conn.Queue(out[i].Frames)
+			if parts := out[i].Parts; parts != nil {
+				s.conn.QueueParts(parts)
+			} else {
+				s.conn.Queue(out[i].Frames)
+			}
 			m.touched = append(m.touched, s.conn)
 			if out[i].Close {
 				go s.conn.Close(errDismissed)

@@ -25,12 +25,16 @@ func (t *Table) Audit() {
 // audit returns the bytes in the lane.
 func (l *lane) audit(only bool) (bytes int) {
 	begun := l.begun
-	for _, chunk := range l.chunks {
-		for rest := chunk[begun:]; len(rest) > 0; rest = rest[frameBytes(rest):] {
+	for _, c := range l.chunks {
+		if c.parts != nil {
+			assert.True(begun == 0, "a frame in parts has not begun to leave", uint64(l.id))
+			assert.True(only || laneOf(c.head()) == l.id, "a frame waits in its own lane", uint64(l.id))
+		}
+		for rest := c.frames[begun:]; len(rest) > 0; rest = rest[frameBytes(rest):] {
 			assert.True(frameBytes(rest) <= len(rest), "a lane holds whole frames", uint64(l.id))
 			assert.True(only || laneOf(rest) == l.id, "a frame waits in its own lane", uint64(l.id))
 		}
-		bytes, begun = bytes+len(chunk), 0
+		bytes, begun = bytes+c.bytes(), 0
 	}
 	assert.True(l.bytes == bytes, "a lane counts its bytes", uint64(l.bytes), uint64(bytes))
 	return bytes

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -31,8 +32,8 @@ func laneOf(frame []byte) laneID {
 // lane is a queue of frames that keep their order.
 type lane struct {
 	id laneID
-	// chunks hold one large frame or several small ones each. None is empty, and no two share memory.
-	chunks [][]byte
+	// chunks hold one large frame or several small ones each. None is empty, and no two buffers share memory.
+	chunks []chunk
 	bytes  int
 	// begun is the number of bytes at the front that are the rest of a frame whose first pieces have left.
 	begun int
@@ -61,8 +62,9 @@ func (ls *lanes) find(id laneID) *lane {
 	return ls.byID[id]
 }
 
-// push adds a frame to the end of a lane. It takes over the frame's memory if owned is set, and copies it otherwise.
-func (ls *lanes) push(id laneID, frame []byte, owned bool) {
+// push adds one frame to the end of a lane. It takes over the frame's memory if owned is set, which it must be for parts, and copies it
+// otherwise.
+func (ls *lanes) push(id laneID, c chunk, owned bool) {
 	l := ls.find(id)
 	if l == nil {
 		if ls.byID == nil {
@@ -73,18 +75,18 @@ func (ls *lanes) push(id laneID, frame []byte, owned bool) {
 		ls.turns = append(ls.turns, l)
 	}
 
-	switch last := len(l.chunks) - 1; {
+	switch last, frame := len(l.chunks)-1, c.frames; {
 	case owned:
-		l.chunks = append(l.chunks, frame)
-	case last < 0 || max(len(l.chunks[last]), len(frame)) > bufferBytes:
-		l.chunks = append(l.chunks, slices.Clone(frame))
-	case len(l.chunks[last])+len(frame) > bufferBytes: // small frames have filled a chunk, and will fill the next
-		l.chunks = append(l.chunks, append(make([]byte, 0, bufferBytes), frame...))
+		l.chunks = append(l.chunks, c)
+	case last < 0 || l.chunks[last].parts != nil || max(len(l.chunks[last].frames), len(frame)) > bufferBytes:
+		l.chunks = append(l.chunks, chunk{frames: slices.Clone(frame)})
+	case len(l.chunks[last].frames)+len(frame) > bufferBytes: // small frames have filled a chunk, and will fill the next
+		l.chunks = append(l.chunks, chunk{frames: append(make([]byte, 0, bufferBytes), frame...)})
 	default:
-		l.chunks[last] = append(l.chunks[last], frame...)
+		l.chunks[last].frames = append(l.chunks[last].frames, frame...)
 	}
-	l.bytes += len(frame)
-	ls.bytes += len(frame)
+	l.bytes += c.bytes()
+	ls.bytes += c.bytes()
 }
 
 // discard drops the frames of a group's lane that have not begun to leave.
@@ -94,9 +96,9 @@ func (ls *lanes) discard(id laneID) {
 		return
 	}
 
-	var kept [][]byte
+	var kept []chunk
 	if l.begun > 0 {
-		kept = append(kept, l.chunks[0][:l.begun])
+		kept = append(kept, chunk{frames: l.chunks[0].frames[:l.begun]})
 	}
 	ls.bytes -= l.bytes - l.begun
 	l.chunks, l.bytes = kept, l.begun
@@ -128,7 +130,7 @@ func (ls *lanes) next(out *output, limit int) (sent int) {
 // take moves about limit bytes to out, as whole frames or as pieces, and returns by how much that has grown.
 func (l *lane) take(out *output, limit int) (sent int) {
 	for sent < limit && l.bytes > 0 {
-		room, chunk := limit-sent, l.chunks[0]
+		room, first := limit-sent, l.chunks[0]
 		if l.begun > 0 {
 			n := min(l.begun, room)
 			l.begun -= n
@@ -138,16 +140,20 @@ func (l *lane) take(out *output, limit int) (sent int) {
 			continue
 		}
 
-		switch size := frameBytes(chunk); {
-		case bufferBytes/2 <= len(chunk) && len(chunk) <= room:
-			out.adopt(l.pop(len(chunk)))
-			sent += len(chunk)
+		leavesAsItIs := first.parts != nil || first.bytes() >= bufferBytes/2
+		switch size := frameBytes(first.head()); {
+		case leavesAsItIs && first.bytes() <= room:
+			out.adopt(l.popChunk())
+			sent += first.bytes()
 		case size <= room:
 			out.frames = append(out.open(), l.pop(size)...)
 			sent += size
 		case size <= limit:
 			return sent // it fits the next turn
 		default:
+			if first.parts != nil {
+				l.chunks[0] = chunk{frames: bytes.Join(first.parts, nil)} // it needs no checksum, because each piece gets one
+			}
 			l.pop(peerwire.HeadBytes)
 			l.begun = size - peerwire.HeadBytes
 		}
@@ -155,14 +161,22 @@ func (l *lane) take(out *output, limit int) (sent int) {
 	return sent
 }
 
-// pop removes and returns n bytes of the first chunk.
+// pop removes and returns n bytes of the first chunk, which is a buffer.
 func (l *lane) pop(n int) []byte {
-	chunk := l.chunks[0]
-	l.chunks[0] = chunk[n:]
-	l.bytes -= n
-	if n == len(chunk) {
-		l.chunks[0] = nil
-		l.chunks = l.chunks[1:]
+	frames := l.chunks[0].frames
+	if n == len(frames) {
+		return l.popChunk().frames
 	}
-	return chunk[:n]
+	l.chunks[0].frames = frames[n:]
+	l.bytes -= n
+	return frames[:n]
+}
+
+// popChunk removes and returns the first chunk.
+func (l *lane) popChunk() chunk {
+	first := l.chunks[0]
+	l.chunks[0] = chunk{}
+	l.chunks = l.chunks[1:]
+	l.bytes -= first.bytes()
+	return first
 }

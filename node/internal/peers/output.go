@@ -1,11 +1,34 @@
 package peers
 
+import "weir/transport/peerwire"
+
 // bufferBytes is the size from which a buffer takes no more frames. Growing it further would copy large payloads again and again.
 const bufferBytes = 32 << 10
 
-// output holds the frames of this step for one server: first the buffers in filled, then frames.
+// chunk is either a buffer with frames, or one frame in parts.
+type chunk struct {
+	frames []byte
+	parts  peerwire.Parts
+}
+
+func (c chunk) bytes() int {
+	if c.parts != nil {
+		return c.parts.Len()
+	}
+	return len(c.frames)
+}
+
+// head returns bytes that begin with the size, the kind and the group of the first frame.
+func (c chunk) head() []byte {
+	if c.parts != nil {
+		return c.parts[0]
+	}
+	return c.frames
+}
+
+// output holds the frames of this step for one server: first the chunks in filled, then frames.
 type output struct {
-	filled [][]byte
+	filled []chunk
 	frames []byte
 	buffer func() []byte // Config.Buffer
 }
@@ -13,7 +36,7 @@ type output struct {
 // open returns o.frames, after beginning a new buffer if that one is full.
 func (o *output) open() []byte {
 	if len(o.frames) >= bufferBytes {
-		o.filled, o.frames = append(o.filled, o.frames), nil
+		o.filled, o.frames = append(o.filled, chunk{frames: o.frames}), nil
 	}
 	if o.frames == nil {
 		o.frames = o.buffer()
@@ -22,9 +45,9 @@ func (o *output) open() []byte {
 }
 
 // adopt appends frames by taking over their memory.
-func (o *output) adopt(frames []byte) {
+func (o *output) adopt(c chunk) {
 	if len(o.frames) > 0 {
-		o.filled, o.frames = append(o.filled, o.frames), nil
+		o.filled, o.frames = append(o.filled, chunk{frames: o.frames}), nil
 	}
-	o.filled = append(o.filled, frames)
+	o.filled = append(o.filled, c)
 }

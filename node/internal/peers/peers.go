@@ -7,10 +7,13 @@
 package peers
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"math"
 	"slices"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"weir/model/meta"
 	"weir/model/rules"
@@ -91,6 +94,8 @@ type Config struct {
 	Now func() int64
 	// Budget bounds the windows and the Raft messages that wait.
 	Budget budget.Budget
+	// InParts lets Flush emit the frames of SendShared as event.PeerOut.Parts. Otherwise it copies them.
+	InParts bool
 }
 
 // Table has the record of each server. It is not safe for concurrent use.
@@ -103,6 +108,7 @@ type Table struct {
 	frame    peerwire.Frame
 	newest   rules.Version // see Speak
 	draining bool          // see Drain
+	parsed   *pb.Message   // of frame; see Parsed
 	// heard holds the monotonic time of the last frame from each disconnected server.
 	heard map[ident.Server]int64
 }
@@ -219,6 +225,21 @@ func (t *Table) SendWith(to ident.Server, f *peerwire.Frame, payload func(dst []
 	*out = peerwire.AppendWith(*out, f, payload)
 }
 
+// SendShared is like Send for a frame that is not urgent, and whose payload is the concatenation of immutable slices. They are not copied,
+// but count against the window and the bounds of the lanes like any other bytes.
+func (t *Table) SendShared(to ident.Server, f *peerwire.Frame, payload [][]byte) {
+	parts := peerwire.InParts(f, payload)
+	if parts == nil {
+		t.SendWith(to, f, func(dst []byte) []byte { return append(dst, bytes.Join(payload, nil)...) })
+		return
+	}
+	if p := t.byID[to]; p != nil {
+		t.Frames(to)
+		p.adopt(chunk{parts: parts})
+		p.open()
+	}
+}
+
 // Flush emits this step's frames.
 func (t *Table) Flush(out *event.Outputs) {
 	for i, p := range t.ready {
@@ -234,9 +255,13 @@ func (t *Table) Flush(out *event.Outputs) {
 		if t.config.Now != nil && !p.untrusted && !p.ended {
 			t.pace(p)
 		}
-		for _, frames := range p.filled {
-			if len(frames) > 0 {
-				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: frames})
+		for _, c := range p.filled {
+			if c.parts != nil && !t.config.InParts {
+				c.parts.Seal()
+				c = chunk{frames: bytes.Join(c.parts, nil)}
+			}
+			if c.bytes() > 0 {
+				out.Peers = append(out.Peers, event.PeerOut{To: p.ID, Frames: c.frames, Parts: c.parts})
 			}
 		}
 		if (len(p.frames) > 0 || p.untrusted) && !p.ended {
@@ -248,7 +273,13 @@ func (t *Table) Flush(out *event.Outputs) {
 }
 
 // Receive passes each frame to Config.Take. A malformed or rejected frame ends the session, because later frames would follow a gap.
-func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
+func (t *Table) Receive(p *Peer, frames []byte, mono int64) { t.ReceiveParsed(p, frames, nil, mono) }
+
+// Parsed returns the message of the Raft frame that Config.Take is handling, or nil if ReceiveParsed was given none for it.
+func (t *Table) Parsed() *pb.Message { return t.parsed }
+
+// ReceiveParsed is Receive with event.Input.Parsed.
+func (t *Table) ReceiveParsed(p *Peer, frames []byte, parsed []*pb.Message, mono int64) {
 	if p.untrusted {
 		return
 	}
@@ -259,10 +290,15 @@ func (t *Table) Receive(p *Peer, frames []byte, mono int64) {
 
 	for len(frames) > 0 && !p.untrusted && !p.ended {
 		whole, rest, err := t.next(p, frames)
+		// The kind is that of the frame as it has arrived, because a message that comes in pieces has not been parsed.
+		if err == nil && len(parsed) > 0 && peerwire.KindOf(frames) == peerwire.Raft {
+			t.parsed, parsed = parsed[0], parsed[1:]
+		}
 		frames = rest
 		if err == nil && whole {
 			err = t.config.Take(p, &t.frame)
 		}
+		t.parsed = nil
 		if err != nil {
 			t.config.Log(event.Error, fmt.Sprintf("Closing the session with server %q: %v", p.Hello.Name, err))
 			p.untrusted = true

@@ -43,17 +43,22 @@ func urgent(kind peerwire.Kind) bool {
 	return kind == peerwire.Beat || kind == peerwire.Ping || kind == peerwire.Pong || kind == peerwire.Taken || kind == peerwire.Join
 }
 
-// submit takes over a buffer with frames of this step, and returns those that leave at once.
-func (s *sender) submit(frames []byte, version rules.Version) []byte {
+// submit takes over frames of this step, and returns those that leave at once.
+func (s *sender) submit(c chunk, version rules.Version) chunk {
 	if s.lanes.bytes == 0 {
-		if len(frames) <= s.window.room() {
-			s.window.sent += len(frames)
-			return frames
+		if c.bytes() <= s.window.room() {
+			s.window.sent += c.bytes()
+			return c
 		}
 		// The version can change during a session, but a frame must find those before it in its own lane.
 		s.oneLane, s.largest = !version.Has(rules.RouteLanes), 0
 	}
+	if c.parts != nil {
+		s.enqueue(c, true)
+		return chunk{}
+	}
 
+	frames := c.frames
 	leaving, capacity := frames[:0], cap(frames)
 	for len(frames) > 0 {
 		frame := frames[:frameBytes(frames)]
@@ -68,15 +73,15 @@ func (s *sender) submit(frames []byte, version rules.Version) []byte {
 		if keepsBuffer {
 			leaving = append([]byte(nil), leaving...)
 		}
-		s.enqueue(frame, keepsBuffer)
+		s.enqueue(chunk{frames: frame}, keepsBuffer)
 	}
-	return leaving
+	return chunk{frames: leaving}
 }
 
 // enqueue puts a frame into its lane; see lanes.push.
-func (s *sender) enqueue(frame []byte, owned bool) {
-	if peerwire.KindOf(frame) == peerwire.Piece {
-		if frame = s.rejoin(frame); frame == nil {
+func (s *sender) enqueue(frame chunk, owned bool) {
+	if peerwire.KindOf(frame.head()) == peerwire.Piece {
+		if frame.frames = s.rejoin(frame.frames); frame.frames == nil {
 			return
 		}
 		owned = true
@@ -84,15 +89,15 @@ func (s *sender) enqueue(frame []byte, owned bool) {
 
 	id := messageLane
 	if !s.oneLane {
-		id = laneOf(frame)
+		id = laneOf(frame.head())
 	}
 	l := s.lanes.find(id)
 	crowded := s.lanes.bytes > s.window.budget.Fit(budget.RouteQueue, RaftQueueBytesMax) && l != nil && l.bytes > smallestWindow
-	if crowded && peerwire.KindOf(frame) == peerwire.Raft {
+	if crowded && peerwire.KindOf(frame.head()) == peerwire.Raft {
 		return
 	}
 
-	s.largest = max(s.largest, len(frame))
+	s.largest = max(s.largest, frame.bytes())
 	s.lanes.push(id, frame, owned)
 }
 
@@ -129,7 +134,7 @@ func (t *Table) pace(p *Peer) {
 	for i := range p.filled {
 		p.filled[i] = s.submit(p.filled[i], p.Version())
 	}
-	p.frames = s.submit(p.frames, p.Version())
+	p.frames = s.submit(chunk{frames: p.frames}, p.Version()).frames
 	s.release(&p.output, mono, t.draining)
 	if s.lanes.bytes == 0 {
 		return

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"weir/model/rules"
 	"weir/node/event"
 	"weir/spec/ident"
@@ -241,14 +243,14 @@ func TestMessagesGetEverySecondTurnAmongManyGroups(t *testing.T) {
 func TestLargeFrameWaitsAndLeavesWithoutACopy(t *testing.T) {
 	frame := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Raft, Group: 1, Payload: make([]byte, 64<<10)})
 	var s sender
-	if left := s.submit(frame, rules.Latest); len(left) > 0 {
+	if left := s.submit(chunk{frames: frame}, rules.Latest); left.bytes() > 0 {
 		t.Fatal("the frame has passed a closed window")
 	}
 
 	var out output
 	s.window.size = largestWindow
 	s.release(&out, 1, false)
-	if len(out.filled) != 1 || &out.filled[0][0] != &frame[0] {
+	if len(out.filled) != 1 || &out.filled[0].frames[0] != &frame[0] {
 		t.Error("the frame has left in other memory")
 	}
 }
@@ -276,5 +278,80 @@ func TestSlowPongLeavesTheShortestRoundTripAlone(t *testing.T) {
 		if r.peer.RTTNanos != pong.took || r.peer.ShortestRTTNanos != pong.shortest {
 			t.Errorf("the last round trip is %d and the shortest %d, want %+v", r.peer.RTTNanos, r.peer.ShortestRTTNanos, pong)
 		}
+	}
+}
+
+// sendShared is send for a Raft frame whose payload stays in the memory that it returns.
+func (r *route) sendShared(group ident.Group, size int) []byte {
+	payload := bytes.Repeat([]byte{byte(group)}, size)
+	r.sender.SendShared(2, &peerwire.Frame{Kind: peerwire.Raft, Group: group}, [][]byte{payload[:1], payload[1:]})
+	return payload
+}
+
+func TestSharedFramesKeepTheirPlaceAndTheirBytes(t *testing.T) {
+	r := newRoute(rules.Latest)
+	var payloads [][]byte
+	var want []int
+	for i, size := range []int{2000, 20_000, 300_000, 100, 70_000, 70_000, 9000, 20_000, 2, 300_000, 20_000} {
+		if i%3 == 2 {
+			r.send(peerwire.Raft, 1, size)
+		} else {
+			payloads = append(payloads, r.sendShared(1, size))
+		}
+		want = append(want, size)
+	}
+	r.flush()
+	r.sender.Audit()
+	r.expect(t, slices.Repeat([]ident.Group{1}, len(want))...)
+
+	for i, f := range r.taken {
+		if len(f.Payload) != want[i] {
+			t.Errorf("frame %d has %d bytes, want %d", i, len(f.Payload), want[i])
+		}
+	}
+	if slices.ContainsFunc(payloads, func(p []byte) bool { return slices.Contains(p, 0) }) {
+		t.Error("a shared payload has been used as a buffer")
+	}
+}
+
+func TestSharedFrameCountsWhileItWaitsAndLeavesWithoutACopy(t *testing.T) {
+	const size = 2 * smallestWindow
+	r := newRoute(rules.Latest)
+	r.sender.config.InParts = true
+	window := &r.peer.sender.window
+	window.sent, window.pinged = window.size, window.size
+
+	payload := r.sendShared(1, size)
+	var out event.Outputs
+	if r.sender.Flush(&out); len(out.Peers) > 0 || r.peer.Queued() < size {
+		t.Fatalf("with a full window there are %d outputs, and %d bytes wait", len(out.Peers), r.peer.Queued())
+	}
+
+	window.size = largestWindow
+	r.sender.Frames(2)
+	r.sender.Flush(&out)
+	if len(out.Peers) != 1 || len(out.Peers[0].Parts) != 3 || &out.Peers[0].Parts[2][0] != &payload[1] {
+		t.Fatal("the frame has left in other memory")
+	}
+	if sent := window.sent - smallestWindow; sent != out.Peers[0].Parts.Len() || r.peer.Queued() != 0 {
+		t.Errorf("the window counts %d of %d bytes, and %d still wait", sent, out.Peers[0].Parts.Len(), r.peer.Queued())
+	}
+}
+
+func TestParsedMessagesGoWithWholeRaftFrames(t *testing.T) {
+	r := newRoute(rules.Latest)
+	var got []*pb.Message
+	r.receiver.config.Take = func(*Peer, *peerwire.Frame) error {
+		got = append(got, r.receiver.Parsed())
+		return nil
+	}
+	raft := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Raft})
+	piece := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Piece, Last: true, Payload: raft[peerwire.HeadBytes:]})
+	other := peerwire.Append(nil, &peerwire.Frame{Kind: peerwire.Msg})
+
+	first, second := new(pb.Message), new(pb.Message)
+	r.receiver.ReceiveParsed(r.receiver.Get(1), slices.Concat(other, raft, piece, raft, raft), []*pb.Message{first, second}, r.mono)
+	if want := []*pb.Message{nil, first, nil, second, nil}; !slices.Equal(got, want) {
+		t.Errorf("the frames have the messages %#v, want %#v", got, want)
 	}
 }

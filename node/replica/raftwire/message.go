@@ -46,6 +46,29 @@ func isRemote(t pb.MessageType) bool {
 //
 // Numbers are uvarints; bytes and lists are prefixed with their length. An entry is type (a byte), term, index and data.
 func AppendMessage(dst []byte, m *pb.Message) []byte {
+	dst = appendHead(dst, m)
+	if len(m.Entries) > 1 { // grow once; for a single entry, append does that without zeroing the memory first
+		size := 0
+		for _, e := range m.Entries {
+			size += entryHeadBytesMax + len(e.GetData())
+		}
+		dst = slices.Grow(dst, size)
+	}
+	for _, e := range m.Entries {
+		dst = append(appendEntryHead(dst, e), e.GetData()...)
+	}
+	if s := m.Snapshot; s != nil {
+		dst = binary.AppendUvarint(dst, s.GetMetadata().GetIndex())
+		dst = binary.AppendUvarint(dst, s.GetMetadata().GetTerm())
+		dst = appendIDs(dst, s.GetMetadata().GetConfState().GetVoters())
+		dst = appendIDs(dst, s.GetMetadata().GetConfState().GetLearners())
+		dst = appendBytes(dst, s.GetData())
+	}
+	return dst
+}
+
+// appendHead encodes all that precedes the first entry.
+func appendHead(dst []byte, m *pb.Message) []byte {
 	assert.True(isRemote(m.GetType()), "the message is for another server", uint64(m.GetType()))
 	flags := byte(0)
 	if m.GetReject() {
@@ -59,28 +82,15 @@ func AppendMessage(dst []byte, m *pb.Message) []byte {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	dst = appendBytes(dst, m.GetContext())
-	dst = binary.AppendUvarint(dst, uint64(len(m.Entries)))
-	if len(m.Entries) > 1 { // grow once; for a single entry, append does that without zeroing the memory first
-		size := 0
-		for _, e := range m.Entries {
-			size += entryHeadBytesMax + len(e.GetData())
-		}
-		dst = slices.Grow(dst, size)
-	}
-	for _, e := range m.Entries {
-		dst = append(dst, byte(e.GetType()))
-		dst = binary.AppendUvarint(dst, e.GetTerm())
-		dst = binary.AppendUvarint(dst, e.GetIndex())
-		dst = appendBytes(dst, e.GetData())
-	}
-	if s := m.Snapshot; s != nil {
-		dst = binary.AppendUvarint(dst, s.GetMetadata().GetIndex())
-		dst = binary.AppendUvarint(dst, s.GetMetadata().GetTerm())
-		dst = appendIDs(dst, s.GetMetadata().GetConfState().GetVoters())
-		dst = appendIDs(dst, s.GetMetadata().GetConfState().GetLearners())
-		dst = appendBytes(dst, s.GetData())
-	}
-	return dst
+	return binary.AppendUvarint(dst, uint64(len(m.Entries)))
+}
+
+// appendEntryHead encodes all of an entry that precedes its data.
+func appendEntryHead(dst []byte, e *pb.Entry) []byte {
+	dst = append(dst, byte(e.GetType()))
+	dst = binary.AppendUvarint(dst, e.GetTerm())
+	dst = binary.AppendUvarint(dst, e.GetIndex())
+	return binary.AppendUvarint(dst, uint64(len(e.GetData())))
 }
 
 func appendBytes(dst, data []byte) []byte {
