@@ -41,6 +41,12 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	if r.TrimProbe(m, p.Queued() > peers.WindowBytes) {
 		p.DiscardRaft(r.Group()) // the appends that still wait follow a gap
 	}
+	if m.GetType() == pb.MsgReadIndexResp {
+		// The follower cannot answer its read before it has learned of the commit.
+		if d, ok := gs.commits.take(r, to); ok {
+			gs.sendDelayed(d)
+		}
+	}
 	// Every server answers from its own catalog, so a commit there is announced at once.
 	if r.Group() == CatalogID || !gs.commits.hold(r, to, m) {
 		gs.sendNow(r, to, m)
@@ -58,7 +64,7 @@ func (gs *Groups) sendNow(r *replica.Replica, to replica.Member, m *pb.Message) 
 }
 
 // sendDelayed sends a delayed commit announcement, unless its leadership has ended meanwhile.
-func (gs *Groups) sendDelayed(d *delayedCommit) {
+func (gs *Groups) sendDelayed(d delayedCommit) {
 	if gs.ownerOf(d.replica) != nil && d.replica.IsLeader() && d.replica.Term() == d.m.GetTerm() {
 		gs.sendNow(d.replica, d.to, d.m)
 	}

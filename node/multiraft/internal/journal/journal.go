@@ -8,6 +8,7 @@ package journal
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"weir/disk/msgstore"
 	"weir/disk/wal"
@@ -161,8 +162,10 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 	}
 	j.flushRetries(out)
 	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.step.Mono, j.load.SyncNanos())) {
-		p := persisting{accounts: j.syncs.Begin(), ticket: j.ticket, writers: j.writers, writes: j.writes, bytes: j.writeBytes, began: j.step.Mono}
-		j.writes, j.writers, j.writeBytes = nil, nil, 0
+		p := persisting{
+			accounts: j.syncs.Begin(), ticket: j.ticket, writers: takeAll(&j.writers), writes: takeAll(&j.writes), bytes: j.writeBytes, began: j.step.Mono,
+		}
+		j.writeBytes = 0
 		if j.full != nil {
 			j.awaitSpace(p)
 		} else {
@@ -181,6 +184,14 @@ func (j *Journal) Flush(out *event.Outputs, last bool) {
 	}
 	j.turn = false
 	j.flushProbe(out)
+}
+
+// takeAll returns a copy of a list and empties it. The list keeps its memory, so it need not grow again in each step with many groups.
+func takeAll[T any](list *[]T) []T {
+	all := slices.Clone(*list)
+	clear(*list)
+	*list = (*list)[:0]
+	return all
 }
 
 // Persisted handles the completion of an append.
