@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/model/meta"
 	"weir/node/replica"
 	"weir/spec/ident"
+	"weir/transport/peerwire"
 )
 
 // TestServerWhoseDiskWentBackIsReplacedByItself starts a server on an older image of its disk, as a disk that lies about syncs leaves it
@@ -106,5 +108,63 @@ func TestOnlyReplicaOnAnOldVolumeDoesNotWaitForAFormerHolder(t *testing.T) {
 	c.expect(former, "S", "next", `"seq":2`)
 	if !slices.ContainsFunc(c.rigs[former].disk.Files("data"), func(name string) bool { return strings.Contains(name, "set-aside") }) {
 		t.Error("the last copy of the second message is gone")
+	}
+}
+
+// withReusedGroup returns a cluster whose first two servers have gone back to a time before the stream OLD, and have given its group to a
+// stream NEW with one message. The third server is down, and still has its replica of OLD.
+func withReusedGroup(t *testing.T, replicas int) *cluster {
+	c := newCluster(t, 3)
+	volumes := []*memfs.FS{c.rigs[0].disk.Crash(memfs.KeepAll, 0), c.rigs[1].disk.Crash(memfs.KeepAll, 0)}
+	c.create("OLD", 3)
+	c.expect(0, "OLD", "x", `"seq":1`)
+	c.run(20)
+
+	for i, r := range c.rigs {
+		c.kill(i)
+		delete(r.out, 900)
+		r.config.Seed += 100
+	}
+	for i, volume := range volumes {
+		c.rigs[i].disk = volume
+		c.restart(i)
+	}
+	c.run(100)
+
+	c.create("NEW", replicas)
+	c.expect(0, "NEW", "x", `"seq":1`)
+	return c
+}
+
+// The leader of NEW announces itself once, while the late server still takes the group for that of OLD.
+func TestLateServerKnowsTheLeaderOfAStreamThatReusesAGroup(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		t.Run(fmt.Sprint(replicas, " replicas"), func(t *testing.T) {
+			c := withReusedGroup(t, replicas)
+			c.restart(2)
+			c.run(100)
+
+			c.expect(2, "NEW", "x", `"seq":2`)
+			if got := c.rigs[2].health(); got != healthy {
+				t.Errorf("the late server says %s", got)
+			}
+		})
+	}
+}
+
+func TestReplicaOfAForgottenStreamDoesNotJoinTheOneThatReusesItsGroup(t *testing.T) {
+	c := withReusedGroup(t, 3)
+	late := c.rigs[2]
+	c.drops = func(_, to int, f *peerwire.Frame) bool {
+		return to == 2 && f.Kind == peerwire.Raft && f.Group == meta.Group
+	}
+	c.restart(2)
+	old := late.replica(meta.FirstGroup)
+	last := old.LastIndex()
+
+	c.expect(0, "NEW", "x", `"seq":2`)
+	c.run(5)
+	if old.Leader() != 0 || old.LastIndex() != last || old.Broken() != nil {
+		t.Errorf("the replica of OLD follows %d, its log has gone from %d to %d, and its error is %v", old.Leader(), last, old.LastIndex(), old.Broken())
 	}
 }

@@ -30,6 +30,8 @@ type claim struct {
 	server ident.Server
 	term   uint64
 	since  int64 // unix nanoseconds, as noticed here
+	// announced is set if the server has said so itself. Otherwise the claim comes from the local replica.
+	announced bool
 }
 
 // leadership is the server that led a group last.
@@ -55,8 +57,13 @@ func newLeaderTable(self ident.Server, others *peers.Table) leaderTable {
 	return leaderTable{self: self, peers: others, known: map[ident.Group]*leadership{}}
 }
 
-// note records that a server leads a group in a term, at a time in unix nanoseconds.
+// note records that, by the local replica, a server leads a group in a term, at a time in unix nanoseconds.
 func (t *leaderTable) note(group ident.Group, server ident.Server, term uint64, now int64) {
+	t.record(group, claim{server: server, term: term, since: now})
+}
+
+// record takes a claim, unless one to a higher term stands.
+func (t *leaderTable) record(group ident.Group, c claim) {
 	l := t.known[group]
 	if l == nil {
 		if len(t.known) >= leadersMax {
@@ -67,13 +74,14 @@ func (t *leaderTable) note(group ident.Group, server ident.Server, term uint64, 
 	}
 
 	stands := !l.ended && !l.withdrawn && (l.server == t.self || t.peers.Get(l.server) != nil)
-	if term < l.term && stands {
-		l.outbid = claim{server: server, term: term, since: now}
+	if c.term < l.term && stands {
+		l.outbid = c
 		return
 	}
-	if l.server != server || l.term != term {
-		*l = leadership{claim: claim{server: server, term: term, since: now}}
+	if l.server != c.server || l.term != c.term {
+		*l = leadership{claim: c}
 	}
+	l.announced = l.announced || c.announced
 	l.ended, l.withdrawn = false, false
 	t.changed = append(t.changed, group)
 }
@@ -118,12 +126,29 @@ func (t *leaderTable) withdraw(group ident.Group, server ident.Server) {
 
 	l.withdrawn = true
 	if next := l.outbid; next.server != 0 {
-		t.note(group, next.server, next.term, next.since)
+		t.record(group, next)
 	}
 }
 
 // forget forgets a deleted group.
 func (t *leaderTable) forget(group ident.Group) { delete(t.known, group) }
+
+// keepAnnounced is forget for a group whose id stands for another stream on the other servers, or is yet to. The leader of that stream may
+// have announced itself already, and does not repeat it.
+func (t *leaderTable) keepAnnounced(group ident.Group) {
+	l := t.known[group]
+	if l == nil {
+		return
+	}
+
+	t.forget(group)
+	if l.announced && !l.withdrawn {
+		t.record(group, l.claim)
+	}
+	if l.outbid.announced {
+		t.record(group, l.outbid)
+	}
+}
 
 // knows reports whether a leader of the group has been noted, even if it no longer leads.
 func (t *leaderTable) knows(group ident.Group) bool { return t.known[group] != nil }
@@ -196,7 +221,7 @@ func (t *leaderTable) receive(from ident.Server, payload []byte, now int64) erro
 		if term == resignedTerm {
 			t.withdraw(ident.Group(group), from)
 		} else {
-			t.note(ident.Group(group), from, term, now)
+			t.record(ident.Group(group), claim{server: from, term: term, since: now, announced: true})
 		}
 	}
 	return nil

@@ -73,7 +73,7 @@ func (gs *Groups) sendDelayed(d delayedCommit) {
 // receiveMessage handles a Raft message from another server.
 func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.withReplica(f.Group)
-	if g == nil || gs.volumes.Suspended(g.ID) {
+	if g == nil || gs.volumes.Ignores(g.onVolume(), p.ID) {
 		return nil // a group that this server does not have, or not yet
 	}
 	if gs.snapshots.Holds(g.ID) {
@@ -149,7 +149,7 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 			return err
 		}
 		g := gs.withReplica(b.Group)
-		if g == nil || gs.volumes.Suspended(g.ID) || b.To != g.Replica.ID() {
+		if g == nil || gs.volumes.Ignores(g.onVolume(), p.ID) || b.To != g.Replica.ID() {
 			continue
 		}
 		if gs.snapshots.Holds(g.ID) {

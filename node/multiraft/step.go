@@ -43,7 +43,9 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 			return gs.snapshots.Take(p, f)
 		}
 	case peerwire.Digest:
-		gs.repairs.ReceiveDigest(f.Group, p.ID, f.Index, f.Digest)
+		if g := gs.withReplica(f.Group); g != nil && !gs.volumes.Ignores(g.onVolume(), p.ID) {
+			gs.repairs.ReceiveDigest(f.Group, p.ID, f.Index, f.Digest)
+		}
 	case peerwire.Positions:
 		return gs.volumes.Receive(p, f)
 	case peerwire.Use:

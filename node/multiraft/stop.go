@@ -27,7 +27,12 @@ func (gs *Groups) dropReplica(g *Group) {
 // deleteStream removes a stream whose deletion is committed.
 func (gs *Groups) deleteStream(g *Group) {
 	keep := gs.volumes.Irreplaceable(g.onVolume(), g.kept != nil)
-	gs.leaders.forget(g.ID)
+	// A catalog that has gone on from old volumes gives out the ids of the streams that it has forgotten.
+	if idLivesOn := gs.catalog.ByGroup(g.ID) != nil || !gs.catalog.Deleted(g.ID, gs.config.Server); idLivesOn {
+		gs.leaders.keepAnnounced(g.ID)
+	} else {
+		gs.leaders.forget(g.ID)
+	}
 	gs.observer.StreamDeleting(g)
 	g.serving = false
 	gs.removeStream(g)

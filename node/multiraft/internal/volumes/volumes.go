@@ -126,3 +126,18 @@ func (k *Keeper) SetForked(forked bool) { k.forked = forked }
 
 // Suspended reports whether a stream must not hear from other servers, because its id may stand for another stream there.
 func (k *Keeper) Suspended(group ident.Group) bool { return k.forked && group != meta.Group }
+
+// Ignores reports whether a replica must not hear from a server: it is Suspended, or that server has reported another stream under its id.
+// The report comes before the catalogs have shown that they differ, and Raft would meanwhile take the two logs for one.
+func (k *Keeper) Ignores(g Group, from ident.Server) bool {
+	if k.Suspended(g.ID) {
+		return true
+	}
+	// With a current catalog it is the other server that has the wrong stream. Its report stays after it has adopted the right one.
+	if k.env.CatalogCurrent() || k.reports[from] == nil {
+		return false
+	}
+
+	theirs, reported := k.reports[from].committed[g.ID]
+	return reported && theirs.Created != g.created()
+}
