@@ -109,15 +109,21 @@ func (e repairEnv) Replace(id ident.Group) bool {
 
 func (e repairEnv) NextOnDisk(from ident.Group) (next ident.Group) {
 	for _, g := range e.gs.running {
-		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() && !e.gs.snapshots.Installing(g.ID) {
+		if g.ID >= from && (next == 0 || g.ID < next) && g.Durable() && !g.Health.Stopped() {
 			next = g.ID
 		}
 	}
 	return next
 }
 
+func (e repairEnv) Verifiable(id ident.Group) bool {
+	g := e.gs.byID[id]
+	blocksInFlux := g.Index != nil && (g.replaying() || g.mayHaveTornErasure())
+	return !blocksInFlux && !e.gs.snapshots.Installing(id)
+}
+
 func (e repairEnv) NextBlock(id ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
-	if g := e.gs.byID[id]; g.Index != nil && !g.replaying() && !g.mayHaveTornErasure() {
+	if g := e.gs.byID[id]; g.Index != nil {
 		return g.Index.TakeScrub(after)
 	}
 	return msgstore.Scrub{}, false

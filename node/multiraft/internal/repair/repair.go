@@ -55,9 +55,11 @@ type Env interface {
 	Stop(group ident.Group, why error)
 	// Replace requests a replacement for the stopped replica. It returns false if there can be none.
 	Replace(group ident.Group) bool
-	// NextOnDisk returns the group with the lowest id, from the given one on, whose files can be verified now; 0 without one.
+	// NextOnDisk returns the group with the lowest id, from the given one on, that has a running replica with files; 0 without one.
 	NextOnDisk(from ident.Group) ident.Group
-	// NextBlock returns the scrub arguments for the block after the given one, or false after the last.
+	// Verifiable reports whether the blocks of such a group can be verified now.
+	Verifiable(group ident.Group) bool
+	// NextBlock returns the scrub arguments for the block after the given one of a Verifiable group, or false after the last.
 	NextBlock(group ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool)
 	// Submit hands an operation to the storage and returns its ticket.
 	Submit(op event.Op) event.Ticket

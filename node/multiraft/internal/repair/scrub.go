@@ -24,7 +24,7 @@ const (
 type scrub struct {
 	group  ident.Group      // whose files are next
 	after  msgstore.BlockID // the block of it that was verified last; 0: none
-	damage bool             // damage was found in this pass over the group
+	doubt  bool             // this pass over the group has found damage, or has skipped blocks
 	ticket event.Ticket     // of the verification under way; 0: there is none
 	last   bool             // that verification is the last of its group
 	of     ident.Group      // that group
@@ -33,12 +33,18 @@ type scrub struct {
 	suspect ident.Group
 
 	bytes     int64 // of the blocks in this pass over all groups
-	alerted   bool  // there was a sign of damage during this pass
+	alerted   bool  // there was a sign of damage during this pass, or it has skipped blocks
 	restUntil int64 // monotonic
 }
 
 // alert ends a rest, and has the next pass follow this one at once. Damage seldom comes alone, and a clean pass shows that it is gone.
 func (s *scrub) alert() { s.alerted, s.restUntil = true, 0 }
+
+// skip notes that blocks of the current group have not been verified. The pass then proves nothing about the group, and earns no rest.
+func (s *scrub) skip() {
+	s.doubt = true
+	s.alert()
+}
 
 // endPass returns to the first group.
 func (s *scrub) endPass(now int64) {
@@ -85,9 +91,15 @@ func (r *Repairer) Scrub() {
 		s.group, s.after = next, 0
 	}
 	if s.after == 0 {
-		s.damage = false
+		s.doubt = false
 	}
-	order, more := r.env.NextBlock(next, s.after)
+	var order msgstore.Scrub
+	more := false
+	if r.env.Verifiable(next) {
+		order, more = r.env.NextBlock(next, s.after)
+	} else {
+		s.skip()
+	}
 	s.of, s.block, s.last = next, order.Block, !more
 	if more {
 		s.after = order.Block
@@ -102,15 +114,18 @@ func (r *Repairer) Scrub() {
 func (r *Repairer) Scrubbed(c *event.Completion) {
 	s := &r.scrub
 	s.ticket = 0
-	// A checkpoint may have removed the file of a block that left the index before it was read.
-	if c.Err != nil && (s.last || r.hasBlock(s.of, s.block)) {
-		s.damage = true
+	switch {
+	case c.Err == nil:
+	case !s.last && r.env.Replica(s.of) != nil && !r.env.Verifiable(s.of):
+		s.skip() // the block may have changed under the read
+	case s.last || r.hasBlock(s.of, s.block): // a checkpoint may have removed the file of a block that left the index before it was read
+		s.doubt = true
 		r.Failed(s.of, c.Err)
 	}
 	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.env.Leads(s.of) {
 		r.env.ForceCheckpoint(s.of) // the state is whole in memory, and perhaps nowhere else
 	}
-	if h := r.groups[s.of]; h != nil && s.last && !s.damage {
+	if h := r.groups[s.of]; h != nil && s.last && !s.doubt {
 		h.note(verified, nil) // the unreadable data was deleted, or the disk has recovered
 	}
 	switch s.suspect {

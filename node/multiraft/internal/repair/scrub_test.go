@@ -27,3 +27,30 @@ func TestScrubRestsUntilTheNextPassOrASignOfDamage(t *testing.T) {
 	s.repairer.Suspect(group)
 	expectPasses(10*time.Minute, 4)
 }
+
+func TestSkippedScrubDoesNotCountAsClean(t *testing.T) {
+	const skipped, other = catalog + 1, catalog + 2
+	w := newWorld()
+	s := w.servers[0]
+	s.replicas[skipped] = &fakeReplica{id: 1, leader: 1, blocks: 2}
+	s.replicas[other] = &fakeReplica{id: 1, leader: 1, blocks: 2, blockBytes: 64 << 20} // enough for a rest of two hours
+	health := s.repairer.Watch(skipped)
+	s.repairer.Watch(other)
+	scrubFor := func(d time.Duration) {
+		for end := w.now + int64(d); w.now < end; w.setNow(w.now + ScrubNanos) {
+			s.repairer.Scrub()
+			w.deliver()
+		}
+	}
+
+	health.note(damageFound, nil)
+	s.replicas[skipped].replaying = true
+	if scrubFor(time.Minute); health.State() != Damaged {
+		t.Errorf("the replica is %v, although none of its blocks was read", health.State())
+	}
+
+	s.replicas[skipped].replaying = false
+	if scrubFor(time.Minute); health.State() != Healthy {
+		t.Errorf("the replica is still %v: the scrub rests after a pass that has skipped it", health.State())
+	}
+}

@@ -52,6 +52,7 @@ type fakeReplica struct {
 	blocks     msgstore.BlockID
 	blockBytes int
 	stopped    bool
+	replaying  bool // its blocks cannot be verified
 }
 
 func newWorld() *fakeWorld {
@@ -173,6 +174,8 @@ func (s *fakeServer) NextOnDisk(from ident.Group) (next ident.Group) {
 	}
 	return next
 }
+
+func (s *fakeServer) Verifiable(group ident.Group) bool { return !s.replicas[group].replaying }
 
 func (s *fakeServer) NextBlock(group ident.Group, after msgstore.BlockID) (msgstore.Scrub, bool) {
 	return msgstore.Scrub{Block: after + 1, Size: s.replicas[group].blockBytes}, after < s.replicas[group].blocks
