@@ -86,11 +86,25 @@ func (s *Store) Section(id uint64) ([]byte, error) {
 }
 
 // Verify reads the newest state again. The error wraps ErrCorrupt when it is damaged.
-func (s *Store) Verify() error {
+func (s *Store) Verify() error { return s.verify(s.fs) }
+
+// Scrub is Verify past the cache of the operating system.
+func (s *Store) Scrub() error { return s.verify(deviceFS{s.fs}) }
+
+// deviceFS opens files whose reads go to the device.
+type deviceFS struct{ vfs.FS }
+
+// Open implements vfs.FS.
+func (d deviceFS) Open(name string) (vfs.File, error) {
+	f, err := d.FS.Open(name)
+	return vfs.FromDevice(f), err
+}
+
+func (s *Store) verify(fs vfs.FS) error {
 	if s.generation == 0 {
 		return nil
 	}
-	f, err := readGeneration(s.fs, s.dir, s.group, s.generation, nil)
+	f, err := readGeneration(fs, s.dir, s.group, s.generation, nil)
 	if err == nil && f.last.number < s.last.number {
 		err = fmt.Errorf("checkpoint %d ends at update %d of %d: %w", s.generation, f.last.number, s.last.number, ErrCorrupt)
 	}

@@ -153,3 +153,19 @@ func TestAllocateAndPunchLeaveOtherBytesAlone(t *testing.T) {
 		}
 	})
 }
+
+// lostOnDevice is a file that only the cache still has.
+type lostOnDevice struct{ vfs.File }
+
+func (lostOnDevice) ReadDeviceAt([]byte, int64) (int, error) { return 0, vfs.ErrIO }
+
+func TestReadsFromTheDevicePassThrough(t *testing.T) {
+	base := memfs.New(memfs.Options{})
+	f := must(newFS(base, AES, 0).wrap(lostOnDevice{must(base.Create("f"))}, nil))
+	must(f.WriteAt([]byte("x"), 0))
+
+	must(f.ReadAt(make([]byte, 1), 0))
+	if _, err := vfs.FromDevice(f).ReadAt(make([]byte, 1), 0); !errors.Is(err, vfs.ErrIO) {
+		t.Errorf("got %v, want the error of the device", err)
+	}
+}

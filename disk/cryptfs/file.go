@@ -33,13 +33,21 @@ func (f *file) Size() (int64, error) {
 }
 
 // ReadAt implements vfs.File.
-func (f *file) ReadAt(p []byte, off int64) (n int, err error) {
+func (f *file) ReadAt(p []byte, off int64) (int, error) { return f.readFrom(f.File, p, off) }
+
+// ReadDeviceAt implements vfs.DeviceReader.
+func (f *file) ReadDeviceAt(p []byte, off int64) (int, error) {
+	return f.readFrom(vfs.FromDevice(f.File), p, off)
+}
+
+// readFrom is ReadAt with the cells that stored returns.
+func (f *file) readFrom(stored io.ReaderAt, p []byte, off int64) (n int, err error) {
 	size, err := f.Size()
 	for end := min(off+int64(len(p)), size); off < end && err == nil; {
 		index, last := cellAt(off), cellAt(min(off+chunkBytes, end)-1)
 		cells := f.fs.scratch((last - index + 1) * CellBytes)
 		var got int
-		got, err = f.File.ReadAt(cells, index*CellBytes)
+		got, err = stored.ReadAt(cells, index*CellBytes)
 		for cells = cells[:got]; len(cells) >= CellBytes; cells, index = cells[CellBytes:], index+1 {
 			f.unseal(cells, index)
 			start, stop := cellStart(index), min(cellStart(index+1), end)
