@@ -37,6 +37,9 @@ func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err er
 	if f.promoted(s.ID) != nil {
 		return false, 0, nil // the file may still go back to the log
 	}
+	if whole && f.findings[s.ID].damaged {
+		return false, 0, nil // the cache may hide it
+	}
 	if f.unconfirmed[s.ID] || f.failed != nil && slices.Contains(f.dirty, s.ID) {
 		return false, 0, nil // it is unknown how much reached the device
 	}
@@ -59,6 +62,9 @@ func (f *Files) Suits(s *BlockState, whole bool) (suits bool, read int64, err er
 	}
 	if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) {
 		return false, read, nil
+	}
+	if err == nil && whole {
+		f.noteFinding(s.ID, finding{basis: basis{own: *s}})
 	}
 	return err == nil, read, err
 }

@@ -118,6 +118,15 @@ func (x *Index) SealTail() bool {
 	return b.Sealed
 }
 
+// longTailBytesMin is the size from which a last block costs more to send again than a further block costs to keep.
+const longTailBytesMin = 256 << 10
+
+// SealLongTail is SealTail for the sender of a repair. A block that grows between two passes has to be fetched again in full.
+func (x *Index) SealLongTail() bool {
+	b := x.tail()
+	return b != nil && b.Size >= min(longTailBytesMin, x.options.BlockBytes/2) && x.SealTail()
+}
+
 // sealEarly seals the last block, unless a draft counts on it.
 func (x *Index) sealEarly(b *block) {
 	if len(x.drafts.pending) > 0 {

@@ -18,7 +18,8 @@ import (
 // the others, because a mirror or a log that went back can give a sequence to another message.
 //
 // Unless damage is suspected, the digest covers only the first and the last message that remain. A message carries the time of its log
-// entry, so two histories that agree in it agree up to it. Reading more would make every restart cost as much as the stream is long.
+// entry, so two histories that agree in it agree up to it. Reading more would make every restart cost as much as the stream is long. For the
+// same reason a repair reads each block in full only once (findings.go).
 //
 // A question, in unsigned varints: 1 if every message is to be digested, else 0; then for each block its first sequence, its span, and its
 // live set. An answer: the checksum of the question; then for some of the first blocks a verdict and, unless that is differs, the digest and
@@ -47,21 +48,48 @@ var ErrComparison = errors.New("malformed comparison of message blocks")
 // Comparison finds the blocks that have the same messages as another replica's snapshot. It changes no file. A block that cannot be read
 // counts as different.
 type Comparison struct {
-	files   *Files
+	files *Files
+	// whole says whether every message of the waiting and the asked blocks is digested.
 	whole   bool
 	waiting []BlockState
-	asked   []*block
-	sum     uint32   // of the last question
-	agreed  []*block // with the live messages of the snapshot
+	// unverified are the blocks that follow the waiting ones, and are digested whole. A question has blocks of one kind only.
+	unverified []BlockState
+	bases      map[BlockID]basis // of the blocks whose results are kept as findings
+	asked      []*block
+	sum        uint32   // of the last question
+	agreed     []*block // with the live messages of the snapshot; in any order
 }
 
-// NewComparison begins to compare durable blocks, which must stay until it is Done. whole verifies every message of theirs.
-func NewComparison(files *Files, blocks []BlockState, whole bool) *Comparison {
-	return &Comparison{files: files, whole: whole, waiting: blocks}
+// NewComparison begins to compare durable blocks with those of a snapshot. They must stay until it is Done. verify makes sure that every
+// message of theirs has been verified, by this comparison or by an earlier one.
+func NewComparison(files *Files, blocks, snapshot []BlockState, verify bool) *Comparison {
+	if !verify {
+		return &Comparison{files: files, waiting: blocks}
+	}
+
+	snapshot = withMessages(slices.Clone(snapshot))
+	slices.SortFunc(snapshot, func(a, b BlockState) int { return cmp.Compare(a.First, b.First) })
+	c := &Comparison{files: files, bases: map[BlockID]basis{}}
+	for _, s := range blocks {
+		now := basisOf(&s, snapshot)
+		switch unchanged := files.stillAgreed(now); {
+		case files.findings[s.ID].damaged:
+		case unchanged != nil:
+			unchanged.tainted = unchanged.tainted || files.unerased(s.ID)
+			c.agreed = append(c.agreed, unchanged)
+		case files.Verified(&s):
+			c.bases[s.ID] = now
+			c.waiting = append(c.waiting, s)
+		default:
+			c.bases[s.ID] = now
+			c.unverified = append(c.unverified, s)
+		}
+	}
+	return c
 }
 
 // Done reports whether all blocks have been compared.
-func (c *Comparison) Done() bool { return len(c.waiting) == 0 && len(c.asked) == 0 }
+func (c *Comparison) Done() bool { return len(c.waiting)+len(c.unverified)+len(c.asked) == 0 }
 
 // Agreed returns the blocks that have the snapshot's messages, as far as they have been compared.
 func (c *Comparison) Agreed() []BlockID { return idsOf(c.agreed) }
@@ -100,6 +128,10 @@ func (c *Comparison) Question() []byte {
 func (c *Comparison) openNext() {
 	defer c.files.FreeReadBuffer()
 
+	if len(c.waiting) == 0 {
+		c.waiting, c.unverified = c.unverified, nil
+		c.whole = true
+	}
 	for opened, read := 0, 0; len(c.waiting) > 0 && opened < questionBlocks && read < comparedBytes; opened++ {
 		s := &c.waiting[0]
 		c.waiting = c.waiting[1:]
@@ -155,14 +187,28 @@ func (c *Comparison) TakeAnswer(answer []byte) error {
 		b.tainted = b.tainted || verdict == agreesTainted || c.files.unerased(b.ID)
 		if c.hasDigest(b, theirs) {
 			c.agreed = append(c.agreed, b)
+			c.remember(b)
 		}
 	}
 	return nil
 }
 
+// remember keeps the agreement of a verified block for the next comparison.
+func (c *Comparison) remember(b *block) {
+	basis, verifies := c.bases[b.ID]
+	// The scrub or a reader may have met damage since the comparison began.
+	justVerified := c.whole && !c.files.findings[b.ID].damaged
+	if verifies && (justVerified || c.files.Verified(&basis.own)) {
+		c.files.noteFinding(b.ID, finding{basis: basis, agreed: b})
+	}
+}
+
 func (c *Comparison) hasDigest(b *block, theirs uint64) bool {
 	var own digest
 	err := own.add(c.files, b, digested(&b.live, c.whole))
+	if c.whole && errors.Is(err, ErrCorrupt) {
+		c.files.noteDamaged(b.ID)
+	}
 	return err == nil && b.live.Len() > 0 && own.sum == theirs
 }
 

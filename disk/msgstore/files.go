@@ -60,6 +60,8 @@ type Files struct {
 	spared map[BlockID]bool
 	// unhollowed are the pinned blocks that Hollow was called for.
 	unhollowed map[BlockID]Extent
+	// findings is nil until a block has one; see findings.go.
+	findings map[BlockID]finding
 
 	drafts      []draftFile // not yet covered by a checkpoint
 	renamedFrom string      // directory that drafts were promoted from since the last Sync, or ""
@@ -99,6 +101,7 @@ func (f *Files) Write(writes []BlockWrite) error {
 		w := &writes[i]
 		if w.Offset == 0 {
 			delete(f.spared, w.Block) // the pin was on a file that an earlier process left under this id
+			delete(f.findings, w.Block)
 		}
 		if w.Draft != nil {
 			f.takeDraft(w.Draft)
@@ -401,6 +404,7 @@ func (f *Files) forget(id BlockID) {
 	delete(f.begun, id)
 	delete(f.erasing, id)
 	delete(f.unhollowed, id)
+	delete(f.findings, id)
 	f.dirty = slices.DeleteFunc(f.dirty, func(d BlockID) bool { return d == id })
 	f.open = slices.DeleteFunc(f.open, func(o openFile) bool {
 		if o.id == id {

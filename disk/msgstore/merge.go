@@ -51,6 +51,7 @@ func NewMerge(snapshot []StateSection, own *Comparison) (*Merge, error) {
 		return nil, err
 	}
 	m := &Merge{sections: map[BlockID][]byte{}, kept: slices.Clone(own.agreed), fetched: map[BlockID]bool{}, next: next}
+	slices.SortFunc(m.kept, func(a, b *block) int { return cmp.Compare(a.First, b.First) })
 
 	states = slices.DeleteFunc(states, m.covers)
 	for _, s := range states {

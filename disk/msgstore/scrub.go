@@ -1,9 +1,12 @@
 package msgstore
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
+
+	"weir/disk/vfs"
 )
 
 // Scrub is a request to verify a block. The zero value refers to no block.
@@ -46,15 +49,31 @@ func (x *Index) TakeScrub(after BlockID) (Scrub, bool) {
 	return order, true
 }
 
-// Scrub verifies the messages that were live when the request was made. If any are damaged, the error wraps ErrCorrupt and gives the first
-// one and their number.
+// Scrub verifies the messages that were live when the request was made, as the device has them. If any are damaged, the error wraps
+// ErrCorrupt and gives the first one and their number.
 func (f *Files) Scrub(s *Scrub) error {
 	if err := f.flush(); err != nil {
 		return err
 	}
+	file, err := f.file(s.Block)
+	if err != nil {
+		return missing(s.Block, err)
+	}
+
+	err = f.verifyFile(vfs.FromDevice(file), s)
+	switch {
+	case errors.Is(err, ErrCorrupt):
+		f.noteDamaged(s.Block) // a repair reads through the cache, where the block may still be intact
+	case err == nil && f.findings[s.Block].damaged:
+		delete(f.findings, s.Block)
+	}
+	return err
+}
+
+func (f *Files) verifyFile(file vfs.File, s *Scrub) error {
 	data := make([]byte, s.Size)
-	if err := f.ReadRange(s.Block, 0, data); err != nil {
-		return err
+	if err := readFull(file, data, 0); err != nil {
+		return fmt.Errorf("read %d bytes at offset 0 of block %d: %w", len(data), s.Block, err)
 	}
 	header, err := parseBlockHeader(data, f.group, s.Block)
 	if err != nil {

@@ -22,8 +22,11 @@ type Snapshot struct {
 	Pin PinID
 	// Manifest describes the snapshot that is staged or installed.
 	Manifest snapshot.Manifest
-	// Verify reads local blocks in full before reusing them as parts of the snapshot. Otherwise damaged messages go unnoticed.
+	// Verify reads local blocks in full before reusing them as parts of the snapshot, unless an earlier Stage has. Otherwise damaged messages
+	// go unnoticed.
 	Verify bool
+	// Outdated tells a Stage that the snapshot will not be installed. Its blocks are fetched for a later one, and stay as they have come.
+	Outdated bool
 	// BySequence makes a Stage keep the messages that the replica has, in whichever blocks (rules.CatchUpBySequence). Otherwise it keeps only
 	// the files that equal the sender's.
 	BySequence bool

@@ -49,9 +49,9 @@ const (
 	// Unpin releases a pin and removes the files that only it protected: Group, Snapshot.Pin. It has no completion.
 	Unpin
 	// Stage starts or resumes receiving a snapshot, even after a restart or with another server's manifest: Ticket, Group,
-	// Snapshot.Manifest, Verify, BySequence, Data. The completion has Staged, which lists only part 0 until that has arrived, and then the
-	// blocks with messages that are neither staged nor in this replica. The engine alternates Stage and StagePart until nothing is missing.
-	// Matching parts staged for another manifest are reused. The group may keep running meanwhile.
+	// Snapshot.Manifest, Verify, Outdated, BySequence, Data. The completion has Staged, which lists only part 0 until that has arrived, and
+	// then the blocks with messages that are neither staged nor in this replica. The engine alternates Stage and StagePart until nothing is
+	// missing. Matching parts staged for another manifest are reused. The group may keep running meanwhile.
 	Stage
 	// StagePart appends bytes to a part: Ticket, Group, Snapshot.Part, Offset, Data. The completion has Staged, which lists the part until
 	// it is complete. A complete part is verified and synced. If verification fails, because the source is damaged or an Erase changed it
@@ -69,7 +69,7 @@ const (
 	// failure after the switch: the files must not be used until an Install with the same manifest succeeds (with any manifest, if the
 	// group has no blocks).
 	Install
-	// Scrub verifies the checksums of one message block, or of the checkpoint: Ticket, Group, Snapshot.Scrub. The
+	// Scrub verifies the checksums of one message block, or of the checkpoint, as the device has it: Ticket, Group, Snapshot.Scrub. The
 	// completion fails with an error that wraps ErrCorrupt when something is damaged. It reads one block at most.
 	Scrub
 	// Hold keeps message blocks for an archive, as Pin does for a snapshot: Ticket, Group, Save.Blocks. The completion has

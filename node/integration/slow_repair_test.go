@@ -22,18 +22,21 @@ type slowRepair struct {
 // stageTicks is how long each step of the verification takes: longer than any election timeout.
 const stageTicks = 3 * engine.ElectionTicksDefault
 
-func newSlowRepair(t *testing.T) *slowRepair {
-	s := &slowRepair{cluster: newClusterOf(t, 3, func(config *engine.Config) {
+func newSlowRepair(t *testing.T) *slowRepair { return newSlowRepairOn(t, 3) }
+
+// newSlowRepairOn is newSlowRepair with any number of servers, all of which have a replica.
+func newSlowRepairOn(t *testing.T, servers int) *slowRepair {
+	s := &slowRepair{cluster: newClusterOf(t, servers, func(config *engine.Config) {
 		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 4<<10, 8<<10
 	})}
-	s.create("S", 3)
+	s.create("S", servers)
 	for range 30 {
 		s.expect(0, "S", strings.Repeat("x", 400), `"seq"`)
 	}
 	s.run(300)
 
 	s.leader = slices.IndexFunc(s.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup).IsLeader() })
-	s.damaged, s.other = (s.leader+1)%3, (s.leader+2)%3
+	s.damaged, s.other = (s.leader+1)%servers, (s.leader+2)%servers
 
 	r := s.rigs[s.damaged]
 	damageGroup(t, r, "/msgs/")
@@ -120,6 +123,46 @@ func TestSlowRepairFinishesWhilePublishesGoOn(t *testing.T) {
 	s.publishUntil("the replica is repaired", func() bool { return s.repaired })
 	if now := s.termOfFirstStream(); now != term {
 		t.Errorf("the term has gone from %d to %d", term, now)
+	}
+}
+
+// slowOnlyForOldBlocks lets the blocks from before the damage stand for a large stream. Verifying or fetching them is slow each time, and all
+// other steps take no time.
+func (s *slowRepair) slowOnlyForOldBlocks() {
+	const oldBlocks, sealedMessages = 4, 27
+
+	r := s.rigs[s.damaged]
+	slow := map[event.Ticket]bool{}
+	r.submitted = func(ops []event.Op) {
+		for _, op := range ops {
+			part := op.Snapshot.Part
+			slow[op.Ticket] = op.Kind == event.StagePart && part != event.SectionsPart && part <= oldBlocks
+		}
+	}
+	r.delays = func(c *event.Completion) bool {
+		// A question begins with whether every message is digested, and with its first sequence.
+		question := c.Staged.Question
+		verifiesOldBlock := len(question) > 1 && question[0] == 1 && question[1] <= sealedMessages
+		return slow[c.Ticket] || verifiesOldBlock
+	}
+}
+
+func TestSlowRepairFinishesAlthoughTheMajorityNeedsTheReplica(t *testing.T) {
+	for name, servers := range map[string]int{"two replicas": 2, "one of three is down": 3} {
+		t.Run(name, func(t *testing.T) {
+			s := newSlowRepairOn(t, servers)
+			s.slowOnlyForOldBlocks()
+			if servers == 3 {
+				s.kill(s.other)
+			}
+			leader := s.rigs[s.leader].replica(meta.FirstGroup)
+			term := leader.Term()
+
+			s.publishUntil("the replica is repaired", func() bool { return s.repaired })
+			if leader.Term() != term {
+				t.Errorf("the term has gone from %d to %d", term, leader.Term())
+			}
+		})
 	}
 }
 

@@ -159,10 +159,7 @@ func (e snapEnv) BySequence(from ident.Server) bool {
 
 func (e snapEnv) SealBlocks(id ident.Group) bool {
 	g := e.gs.withReplica(id)
-	if g == nil || g.Index == nil {
-		return false
-	}
-	if cannotSave := g.checkpointer.err != nil || e.gs.journal.Short() != nil || g.Health.Stopped() || g.Health.Doubtful(); cannotSave {
+	if !e.canSeal(g) {
 		return false
 	}
 	if g.replaying() || g.Replica.Behind() {
@@ -177,6 +174,19 @@ func (e snapEnv) SealBlocks(id ident.Group) bool {
 	}
 	return e.Save(id)
 }
+
+func (e snapEnv) SealLongTail(id ident.Group) {
+	if g := e.gs.withReplica(id); e.canSeal(g) && g.Leads() && g.Index.SealLongTail() {
+		e.gs.checkpointer.force(g)
+	}
+}
+
+// canSeal reports whether a group, which may be nil, has blocks, and can be expected to write a checkpoint of them.
+func (e snapEnv) canSeal(g *Group) bool {
+	return g != nil && g.Index != nil && !g.unsavable() && !g.Health.Stopped() && e.gs.journal.Short() == nil
+}
+
+func (e snapEnv) OthersSuffice(id ident.Group) bool { return e.gs.othersSuffice(e.gs.byID[id]) }
 
 func (e snapEnv) Writing(id ident.Group) bool {
 	g := e.gs.byID[id]

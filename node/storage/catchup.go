@@ -40,7 +40,7 @@ func (st *staging) compareOwn(g *groupFiles, answer []byte) (event.Staged, error
 			st.local = append(st.local, states[i].ID)
 		}
 		g.blocks.Pin(st.local)
-		c.own = msgstore.NewComparison(g.blocks, states, st.verify)
+		c.own = msgstore.NewComparison(g.blocks, states, st.states, st.verify)
 	}
 	if next, err := compare(c.own, answer); next.More || err != nil {
 		return next, err
@@ -73,7 +73,7 @@ func (st *staging) compareStaged(answer []byte) (event.Staged, error) {
 				states = append(states, st.states[i])
 			}
 		}
-		c.staged = msgstore.NewComparison(st.blocks, states, st.verify)
+		c.staged = msgstore.NewComparison(st.blocks, states, st.states, st.verify)
 	}
 	if next, err := compare(c.staged, answer); next.More || err != nil {
 		return next, err

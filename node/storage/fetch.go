@@ -47,6 +47,9 @@ func (s *Storage) fetch(op *event.Op, c *event.Completion) {
 		return
 	}
 	c.Message, c.Err = blocks.Read(op.Loc)
+	if c.Err != nil {
+		blocks.Distrust(op.Loc.Block)
+	}
 }
 
 // fetchRun returns how many operations at the start of ops fetch messages that follow each other in one block.
@@ -67,7 +70,11 @@ func (s *shard) fetchAll(ops []event.Op, done []event.Completion) []event.Comple
 	for i := range ops {
 		s.locs = append(s.locs, ops[i].Loc)
 	}
-	s.files(ops[0].Group).blocks.ReadEach(s.locs, func(m msgstore.Msg, err error) {
+	blocks := s.files(ops[0].Group).blocks
+	blocks.ReadEach(s.locs, func(m msgstore.Msg, err error) {
+		if err != nil {
+			blocks.Distrust(ops[0].Loc.Block)
+		}
 		done = append(done, event.Completion{Ticket: ops[0].Ticket, Kind: event.Fetch, Group: ops[0].Group, Message: m, Err: err})
 		ops = ops[1:]
 	})

@@ -53,7 +53,8 @@ func (s *Storage) stage(op *event.Op) (event.Staged, error) {
 	for i := range st.states {
 		staged.Missing = st.appendMissing(staged.Missing, i)
 	}
-	if len(staged.Missing) == 0 && !st.ready() {
+	// Fitting replaces fetched blocks by copies, which the next pass could not use.
+	if len(staged.Missing) == 0 && !st.ready() && !op.Snapshot.Outdated {
 		return st.fit(g, s.shard(op.Group).secrets.Next())
 	}
 
@@ -112,7 +113,8 @@ func (st *staging) look(g *groupFiles) (more bool, err error) {
 			continue
 		}
 
-		suits, read, err := st.blocks.Suits(state, true)
+		verifiedEarlier := st.verify && st.blocks.Verified(state)
+		suits, read, err := st.blocks.Suits(state, !verifiedEarlier)
 		if err != nil {
 			return false, fmt.Errorf("staged block %d: %w", state.ID, err)
 		}

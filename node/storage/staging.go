@@ -88,6 +88,7 @@ func (s *Storage) beginStaging(id ident.Group, g *groupFiles, m snapshot.Manifes
 	}
 	st := &staging{fs: g.fs, number: number, dir: g.dir + "/" + incomingDir(number), manifest: m}
 	st.blocks = msgstore.NewFiles(g.fs, st.dir, id)
+	st.blocks.InheritFindings(g.lastStaged)
 	if err := g.fs.MkdirAll(st.dir); err != nil {
 		return nil, fmt.Errorf("make directory %s: %w", st.dir, err)
 	}
@@ -147,6 +148,7 @@ func (s *Storage) stagingNumber(g *groupFiles) (uint64, error) {
 
 // removeIncoming removes a directory in which a snapshot was received.
 func (s *Storage) removeIncoming(g *groupFiles, number uint64) error {
+	g.lastStaged = nil
 	dir := g.dir + "/" + incomingDir(number)
 	names, err := g.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -235,6 +237,7 @@ func (g *groupFiles) leave() error {
 		return nil
 	}
 	g.staging = nil
+	g.lastStaged = st.blocks
 	// The files are the replica's: what nothing else needs is removed.
 	return errors.Join(st.close(), g.blocks.Unpin(st.local))
 }

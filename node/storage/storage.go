@@ -122,6 +122,8 @@ type groupFiles struct {
 	half        bool         // a snapshot is installed in part
 	counted     int          // files that were open after the group's last use
 	unerased    failedErases // since the last Save
+	// lastStaged are the closed files of the last staging, which know the blocks that it has verified; nil once these are removed.
+	lastStaged *msgstore.Files
 	// toErase holds the messages whose erase has failed, for the next Save to try again.
 	toErase []msgstore.Loc
 	// needed says what of their blocks the checkpoints need that a restart may find, beyond what the newest durable one says.
@@ -306,7 +308,7 @@ func (s *Storage) doSnapshot(op *event.Op, c *event.Completion) {
 func (s *Storage) scrub(op *event.Op) error {
 	g := s.files(op.Group)
 	if op.Snapshot.Scrub.Block == 0 {
-		return g.checkpoints.Verify()
+		return g.checkpoints.Scrub()
 	}
 	return g.blocks.Scrub(&op.Snapshot.Scrub)
 }

@@ -46,6 +46,7 @@ type receiving struct {
 	// repair is set if the snapshot replaces damaged data and was not offered by Raft. held is set while Raft messages are withheld from
 	// the replica, so that a snapshot can catch up with it.
 	repair, held bool
+	passes       passes
 	until        int64
 }
 
@@ -67,7 +68,7 @@ const sealElections = 5
 const (
 	// diskBackoff applies after the local disk failed to store a snapshot, since each attempt transfers everything again.
 	diskBackoff = 4
-	// damageBackoff applies after a repair found the same damage at the sender, since each attempt has both read all their blocks.
+	// damageBackoff applies after a repair found the same damage at the sender, since each attempt fetches the damaged block again.
 	damageBackoff = 10
 	// refusedBackoff applies after a sender refused.
 	refusedBackoff = 1
@@ -93,12 +94,6 @@ func (t *Transfers) Offered(group ident.Group, from ident.Server, offer *pb.Mess
 		r.from = from
 		t.askManifest(r)
 	}
-}
-
-// Repair begins to fetch the data of a group from the server that leads it, if the limit on transfers allows it and nothing of the
-// group is being fetched yet. Only what is damaged here, or missing, comes over the network.
-func (t *Transfers) Repair(group ident.Group, from ident.Server) {
-	t.receive(&receiving{group: group, from: from, repair: true})
 }
 
 // receiveOffers starts waiting fetches until the given number run.
@@ -178,6 +173,7 @@ func (t *Transfers) Forget(group ident.Group) {
 	}
 	delete(t.spared, group)
 	delete(t.shortages, group)
+	delete(t.backoffs, group)
 }
 
 func (t *Transfers) receivingOf(group ident.Group) *receiving {
@@ -264,6 +260,7 @@ func (t *Transfers) stageWith(r *receiving, answer []byte) {
 	r.missing, r.next, r.offset, r.asked, r.comparing = nil, 0, 0, 0, false
 	r.newest = t.order(r, event.Op{Kind: event.Stage, Snapshot: event.Snapshot{
 		Manifest: r.manifest, Verify: r.failures > 0 || r.repair, BySequence: r.bySequence, Data: answer,
+		Outdated: r.outdated(t.env.Replica(r.group)),
 	}})
 }
 
@@ -365,6 +362,9 @@ func (t *Transfers) retry(r *receiving, err error) {
 // endReceiving aborts a fetch, and sends the reason if the sender is at fault.
 func (t *Transfers) endReceiving(r *receiving, why []byte) {
 	t.env.Submit(event.Op{Kind: event.Unstage, Group: r.group, Snapshot: event.Snapshot{Discard: r.tooLarge}})
+	if r.held {
+		t.backOff(r.group)
+	}
 	t.giveUp(r, why)
 }
 
@@ -385,9 +385,7 @@ func (t *Transfers) install(r *receiving) {
 	switch {
 	case r.brings(own):
 	case r.repair && !r.held && follows && own.Broken() == nil:
-		// Under load the replica always outruns the snapshot. Pause it for the next attempt, unless it would miss the votes of an election.
-		r.held = true
-		t.askManifest(r)
+		t.nextPass(r) // only for a replica that has a leader, since one that is held would miss the votes of an election
 		return
 	default:
 		t.endReceiving(r, nil) // the log has caught up, or this replica no longer follows
@@ -407,7 +405,7 @@ func (r *receiving) brings(own Replica) bool {
 		return own.NeedsSnapshot(r.manifest.Index)
 	}
 	leader, known := own.Member(own.Leader())
-	if !known || own.IsLeader() || own.Broken() != nil || r.manifest.Index < own.Commit() {
+	if !known || own.IsLeader() || own.Broken() != nil || r.outdated(own) {
 		return false // committed entries in flight would overtake the snapshot
 	}
 	r.offer = &pb.Message{Type: pb.MsgSnap.Enum(), To: new(own.ID()), From: new(leader.ID), Term: new(own.Term())}
@@ -421,6 +419,7 @@ func (t *Transfers) installed(r *receiving, c *event.Completion) {
 	err := c.Err
 	if err == nil {
 		delete(t.shortages, r.group)
+		delete(t.backoffs, r.group)
 		t.env.Installed(r.group, s)
 		t.remove(r)
 		end := peerwire.Frame{Kind: peerwire.SnapEnd, Group: r.group, Token: r.pin, OK: true}

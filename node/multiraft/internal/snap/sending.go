@@ -178,6 +178,8 @@ func (t *Transfers) manifest(s *sending) {
 	}
 	if s.member != 0 {
 		t.env.Replica(s.group).SnapshotBegun(s.member)
+	} else {
+		t.env.SealLongTail(s.group) // a snapshot that Raft has not offered is for a repair
 	}
 	if s.saving = t.env.Save(s.group); !s.saving {
 		t.pin(s)

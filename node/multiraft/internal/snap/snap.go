@@ -44,6 +44,10 @@ type Env interface {
 	BySequence(from ident.Server) bool
 	// SealBlocks works towards a checkpoint that has all messages of the replica in sealed blocks. It returns whether that is worth waiting for.
 	SealBlocks(group ident.Group) bool
+	// SealLongTail has the next checkpoint seal the last block, if it is too long to be fetched again in each pass of a repair.
+	SealLongTail(group ident.Group)
+	// OthersSuffice reports whether a group can commit entries without the local replica.
+	OthersSuffice(group ident.Group) bool
 	// Writing reports whether the group's files are being written and so cannot be replaced.
 	Writing(group ident.Group) bool
 	// Loader returns an empty in-memory state for a group.
@@ -137,6 +141,7 @@ type Transfers struct {
 	stagings   map[event.Ticket]staging
 	spared     map[ident.Group]pause
 	shortages  map[ident.Group]shortage
+	backoffs   map[ident.Group]backoff
 }
 
 // New returns an idle Transfers. electionNanos is the election timeout of the groups. A snapshot of the catalog goes before others.
@@ -144,7 +149,7 @@ func New(ctx *step.Context, env Env, electionNanos int64, catalog ident.Group) *
 	return &Transfers{
 		step: ctx, env: env, reads: map[event.Ticket]read{}, pins: map[event.Ticket]*sending{}, stagings: map[event.Ticket]staging{},
 		offers: offerQueue{urgent: catalog, latest: map[ident.Group]*receiving{}}, spared: map[ident.Group]pause{}, electionNanos: electionNanos,
-		shortages: map[ident.Group]shortage{},
+		shortages: map[ident.Group]shortage{}, backoffs: map[ident.Group]backoff{},
 	}
 }
 

@@ -28,6 +28,7 @@ type fakeServer struct {
 	*fakeWorld
 	discards  int  // of staged data
 	sealing   bool // a checkpoint with sealed blocks is under way
+	spareable bool // its groups have a majority without it
 	cramped   bool // no snapshot fits into the free space
 	step      *step.Context
 	id        ident.Server
@@ -147,6 +148,10 @@ func (s *fakeServer) Save(group ident.Group) bool {
 func (s *fakeServer) BySequence(ident.Server) bool { return true }
 
 func (s *fakeServer) SealBlocks(ident.Group) bool { return s.sealing }
+
+func (s *fakeServer) SealLongTail(ident.Group) {}
+
+func (s *fakeServer) OthersSuffice(ident.Group) bool { return s.spareable }
 
 func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].wrote }
 
