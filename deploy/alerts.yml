@@ -224,7 +224,7 @@ groups:
         expr: weir_problems{kind="memory_short"} > 0
         for: 1m
         labels: { severity: warning }
-        annotations: { summary: "Streams take most of the memory limit; see {{ $labels.instance }}/problemz" }
+        annotations: { summary: "The server is running out of memory; see {{ $labels.instance }}/problemz" }
       - alert: WeirProblemMoveStuck
         expr: weir_problems{kind="move_stuck"} > 0
         for: 10m

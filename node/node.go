@@ -114,6 +114,7 @@ func New(env Env, config Config) (*Node, error) {
 		}
 		config.Engine.Server = n.storage.Server()
 		config.Engine.Replayer = n.storage.Replay()
+		config.Engine.Now = env.Clock.Now
 		config.Engine.Format = n.storage.Format()
 		config.Engine.Witnessed = n.storage.Positions()
 		config.Engine.BlockSecrets = record.NewSource(config.Storage.Seed.Derive("message blocks"))

@@ -118,6 +118,8 @@ type Machine struct {
 	// loader is set between the first RestoreSection and Restored.
 	loader  *loader
 	loading index.LoadOptions
+	// outline is nil unless the machine stands for another one.
+	outline *outline
 
 	// entry and cmd are the entry and the command being applied. The parts above hold a pointer to entry.
 	entry consumer.Batch
@@ -207,6 +209,7 @@ func (m *Machine) setConfig(config *jsapi.StreamConfig, version uint64) error {
 func (m *Machine) Apply(index uint64, entry []byte, out *effect.List) {
 	assert.True(index == m.applied+1, "applied index follows the one before", index, m.applied)
 	assert.True(m.loader == nil, "no section waits for Restored", index)
+	assert.True(m.outline == nil, "an outline gets no entry", index)
 	for m.consumers.Capturing() { // not every entry can wait
 		m.consumers.Capture().Step()
 	}
@@ -410,6 +413,9 @@ func (m *Machine) Deadline() (earliest int64) {
 // Digest returns a hash of the logical state. It is equal on all replicas that have applied the same index. Its cost is proportional
 // to the number of consumers. Checkpoints store it, so new state must leave it unchanged as long as that state is empty.
 func (m *Machine) Digest() uint64 {
+	if m.outline != nil {
+		return m.outline.digest
+	}
 	h := digest.Mix(m.partialDigest(), uint64(m.created)+m.index.Schedules.Digest().Entries)
 	if m.version.Has(rules.VersionInState) {
 		h = digest.Mix(h, uint64(m.version))

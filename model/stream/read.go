@@ -59,6 +59,9 @@ func (m *Machine) Incarnation() uint64 { return m.incarnation }
 
 // State returns the state for info responses, without the lists of deleted messages and subjects.
 func (m *Machine) State() jsapi.StreamState {
+	if m.outline != nil {
+		return m.outline.state
+	}
 	x := m.index
 	state := jsapi.StreamState{
 		Msgs:        x.Len(),

@@ -155,6 +155,10 @@ func (b *Broker) Step(in *event.Input) {
 		if s := b.Session(in.Conn); s != nil {
 			s.Receiving()
 		}
+	case event.AwaitsMemory:
+		if s := b.Session(in.Conn); s != nil {
+			s.AwaitMemory(in.N > 0)
+		}
 	case event.Flushed:
 		b.flushed(in)
 	case event.LameDuck:

@@ -10,6 +10,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/config"
 	"weir/node/embedded/release"
+	"weir/node/host/sysinfo"
 )
 
 // announce writes the first lines of the log.
@@ -35,6 +36,20 @@ func announce(log *slog.Logger, s *settings, self identity) {
 	if s.file != "" {
 		log.Info("Using configuration file: " + s.file + " (" + s.digest + ")")
 	}
+	announceMemoryLimit(log)
+}
+
+// announceMemoryLimit logs the memory limit and its source.
+func announceMemoryLimit(log *slog.Logger) {
+	bytes, source, err := sysinfo.ExplainMemoryBudget()
+	text := "Memory limit: none"
+	if bytes > 0 {
+		text = fmt.Sprintf("Memory limit: %d MiB (%s)", bytes>>20, source)
+	}
+	if err != nil {
+		text += fmt.Sprintf("; if the cgroup has a lower one, set GOMEMLIMIT, because it cannot be read: %q", err)
+	}
+	log.Info(text)
 }
 
 // announceJetStream logs the JetStream settings.

@@ -109,6 +109,8 @@ type Config struct {
 	MemoryBytes int64
 	// Replayer is needed if the recovered groups have unread entries. Only New uses it.
 	Replayer event.Replayer
+	// Now, if not nil, tells New the time after it has replayed the log.
+	Now func() event.Time
 	// Hidden, if not nil, is log damage that may have destroyed whole groups; see multiraft.Config. A standalone server refuses to start then.
 	Hidden error
 	// Witnessed are the positions that the data directory has recorded; see event.SavePositions.

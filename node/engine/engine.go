@@ -72,6 +72,9 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 	if err := e.groups.Open(e.mqtt.Observer(e.jetstream.Observer()), recovered); err != nil {
 		return nil, err
 	}
+	if config.Now != nil {
+		now = config.Now() // otherwise the replay would count as the time that the disk takes for the first append
+	}
 	e.Finish(now, out)
 	return e, nil
 }
@@ -87,7 +90,7 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 	}
 	switch in.Kind {
 	case event.Woke:
-	case event.Opened, event.Greet, event.Secured, event.Ops, event.Receiving, event.Refused, event.Part:
+	case event.Opened, event.Greet, event.Secured, event.Ops, event.Receiving, event.AwaitsMemory, event.Refused, event.Part:
 		e.broker.Step(in)
 	case event.Packets, event.Malformed:
 		e.mqtt.Receive(in)
@@ -118,6 +121,8 @@ func (e *Engine) Step(now event.Time, in *event.Input, out *event.Outputs) {
 		e.shutdown()
 	case event.TwinMet:
 		e.groups.MetTwin(in.Text)
+	case event.HeapMeasured:
+		e.collector.HeapMeasured(int64(in.N))
 	case event.PeerUp:
 		e.peerUp(in)
 	case event.PeerDown:

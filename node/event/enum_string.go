@@ -51,11 +51,13 @@ func _() {
 	_ = x[Malformed-20]
 	_ = x[Receiving-21]
 	_ = x[TwinMet-22]
+	_ = x[AwaitsMemory-23]
+	_ = x[HeapMeasured-24]
 }
 
-const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDuckLeavePartShutdownPeerUpPeerDownReloadedAnswerAskFromPeerPacketsMalformedReceivingTwinMet"
+const _InputKind_name = "WokeOpenedGreetSecuredOpsRefusedClosedFlushedDoneLameDuckLeavePartShutdownPeerUpPeerDownReloadedAnswerAskFromPeerPacketsMalformedReceivingTwinMetAwaitsMemoryHeapMeasured"
 
-var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113, 120, 129, 138, 145}
+var _InputKind_index = [...]uint8{0, 4, 10, 15, 22, 25, 32, 38, 45, 49, 57, 62, 66, 74, 80, 88, 96, 102, 105, 113, 120, 129, 138, 145, 157, 169}
 
 func (i InputKind) String() string {
 	idx := int(i) - 0

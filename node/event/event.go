@@ -84,6 +84,11 @@ const (
 	Receiving
 	// TwinMet reports that a running server with this one's identity was refused: Text, its name.
 	TwinMet
+	// AwaitsMemory reports that a connection is not read because its next message has to wait for memory: Conn, N, the size of the message.
+	// With an N of 0 the wait is over.
+	AwaitsMemory
+	// HeapMeasured reports the result of a garbage collection: N, the bytes that the process has in use, less those in the host's own queues.
+	HeapMeasured
 )
 
 // Input is one event that enters the engine.

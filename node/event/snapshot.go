@@ -42,6 +42,9 @@ type Snapshot struct {
 	Data []byte
 	// Loader, if not nil, is given the state that an Install brings. The engine does not touch it until the completion.
 	Loader Loader
+	// Reloader, if not nil, is given the group's own checkpoint if an Install fails before its switch. The engine does not touch it until
+	// the completion.
+	Reloader Reloader
 	// Scrub holds the arguments of a Scrub.
 	Scrub msgstore.Scrub
 }
@@ -52,6 +55,12 @@ type Loader interface {
 	LoadState(state *checkpoint.State) error
 	// LoadBlocks is called once the files are installed.
 	LoadBlocks(found *Group)
+}
+
+// Reloader rebuilds the state that the engine has dropped from memory to make room for a snapshot.
+type Reloader interface {
+	// ReloadState is called with the newest checkpoint, or with the error of reading it.
+	ReloadState(state *checkpoint.State, err error)
 }
 
 // Pinned is the outcome of a Pin.

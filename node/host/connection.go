@@ -53,6 +53,7 @@ func (h *Host) newConnection(id ident.Conn, sock *net.TCPConn) (c *connection, e
 		return nil, err
 	}
 	c.SetWritePolicy(h.options.WritePolicy)
+	c.limitMemory()
 	return c, nil
 }
 

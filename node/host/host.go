@@ -91,6 +91,7 @@ type Options struct {
 // Host is a running server. Its methods may be called from any goroutine.
 type Host struct {
 	budget   budget.Budget
+	intake   *tcp.Intake // nil unless memory is short
 	options  Options
 	listener net.Listener // nil with DontListen
 	web      net.Listener // nil without WebSockets
@@ -177,6 +178,7 @@ func New(options Options) (*Host, error) {
 	if options.Callout != nil {
 		h.calloutTags = options.Callout.ID.Tags
 	}
+	h.intake = newIntake(h.budget)
 	h.routers = newRouters(h.buffer)
 	h.renewTracer(options.Trace)
 	h.leafs.Store(cmp.Or(options.LeafNodes, &LeafNodes{}))
@@ -215,6 +217,9 @@ func New(options Options) (*Host, error) {
 	}
 	if disk, ok := options.Disk.(*osfs.FS); ok && options.Cluster != nil && h.node.Storage() != nil {
 		go h.free.watch(disk, h.quit)
+	}
+	if h.budget > 0 {
+		go h.watchHeap()
 	}
 	h.mesh.Start()
 	return h, nil

@@ -23,6 +23,7 @@ func (h *Host) InProcessConn() (net.Conn, error) {
 	var client net.Conn
 	c.Conn, client = tcp.NewPipe(id, c, h.options.WriteDeadline)
 	c.SetWritePolicy(h.options.WritePolicy)
+	c.limitMemory()
 	h.conns[id] = c
 	address := c.Address().String()
 	h.tracer.Load().opened(clientName(id, address, auth.Standard), id)

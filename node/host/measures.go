@@ -13,6 +13,7 @@ func (h *Host) Measure(s *monitor.Snapshot) {
 	s.LogLinesDropped = h.logQueue.Dropped()
 	if s.Memory != nil {
 		s.Memory = append(s.Memory, monitor.MemoryPart{Name: "block_writes", Bytes: int64(h.store.heldBytes())})
+		s.Memory = append(s.Memory, monitor.MemoryPart{Name: "incoming", Bytes: int64(h.incomingBytes())})
 	}
 	s.Queues = append(s.Queues, h.log.measure("Writes of the log"), h.store.measure("Operations of the storage"))
 	h.log.mu.Lock()

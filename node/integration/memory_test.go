@@ -1,14 +1,18 @@
 package integration
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"weir/disk/memfs"
 	"weir/model/meta"
 	"weir/model/rules"
+	"weir/node"
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
@@ -63,6 +67,59 @@ func TestStartUnderALimitWritesBlocksWhileItReplays(t *testing.T) {
 			r.mustAPI("STREAM.MSG.GET."+names[i%streams], fmt.Sprintf(`{"seq":%d}`, 1+i/streams))
 		}
 	}
+}
+
+func TestInterruptedStartLosesNothing(t *testing.T) {
+	const bursts, each = 5, 10
+	r := newRig(t, withSmallLimit).withClient()
+	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
+	for range bursts {
+		r.burst(each, 4000, "S")
+	}
+	r.disk = r.disk.Crash(memfs.LoseAll, 1)
+
+	// Each start gets one step further than the last.
+	for steps := 0; ; steps++ {
+		remaining := steps
+		options := r.storage
+		options.Interrupted = func() error {
+			if remaining--; remaining < 0 {
+				return context.Canceled
+			}
+			return nil
+		}
+		env := node.Env{Clock: (*rigClock)(r), Network: (*rigNetwork)(r), Worker: (*rigWorker)(r), Disk: r.disk}
+		_, err := node.New(env, node.Config{Engine: r.config, Storage: options, Dir: "data"})
+		if err == nil && steps > bursts {
+			break
+		}
+		if !errors.Is(err, context.Canceled) {
+			t.Fatalf("a start that is interrupted after %d steps ends with: %v", steps, err)
+		}
+	}
+
+	r.killAndLimit()
+	r.withClient()
+	for seq := 1; seq <= bursts*each; seq++ {
+		r.mustAPI("STREAM.MSG.GET.S", fmt.Sprintf(`{"seq":%d}`, seq))
+	}
+}
+
+func TestLongReplayIsNotBlamedOnTheDisk(t *testing.T) {
+	r := newRig(t, withSmallLimit).withClient()
+	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
+	r.burst(10, 4000, "S")
+
+	r.storage.Interrupted = func() error {
+		r.now.Mono += int64(time.Minute) // for each piece of the log
+		return nil
+	}
+	r.logged = func(line event.LogLine) {
+		if strings.Contains(line.Text, "The disk") {
+			t.Errorf("the log says: %s", line.Text)
+		}
+	}
+	r.killAndLimit()
 }
 
 func TestStartUnderALimitReplaysTheNewestStreamWithoutALeader(t *testing.T) {

@@ -40,7 +40,7 @@ func (b *apiBackend) Catalog() *meta.Machine { return b.groups.Catalog() }
 
 func (b *apiBackend) Stream(id ident.Group) (api.Stream, bool) {
 	g := b.groups.Get(id)
-	if g == nil || g.Health.Stopped() || g.Stream == nil {
+	if g == nil || g.Health.Stopped() || g.Stream == nil || g.Stream.IsOutline() {
 		return nil, false
 	}
 	return g.Stream, true

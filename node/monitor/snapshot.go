@@ -245,6 +245,8 @@ type Snapshot struct {
 	// MemoryLimit is the memory that the server tries to fit into, or 0. Memory says what holds it, with Want.Memory.
 	MemoryLimit int64
 	Memory      []MemoryPart
+	// MemoryRetained is the measured memory without caches and queues, or 0 without a limit.
+	MemoryRetained int64
 	// LogLinesDropped counts the lines that the server log has lost.
 	LogLinesDropped uint64
 	// Remote holds the interest of other servers, at most SubscriptionsMax in total.

@@ -118,7 +118,7 @@ func (l *link) addImport(m foreignMessage) {
 }
 
 // hasRoomForImports leaves half of the link to its own clients.
-func (l *link) hasRoomForImports() bool { return len(l.ops) < LinkBytesMax/2 }
+func (l *link) hasRoomForImports() bool { return len(l.ops) < l.bytesMax()/2 }
 
 // tryImport passes a message on by one of the two ways, and reports false if it has to wait for those that took the other.
 func (l *link) tryImport(m *foreignMessage, byLog bool) bool {

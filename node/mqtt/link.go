@@ -11,6 +11,7 @@ import (
 	"weir/model/mqtt"
 	"weir/node/broker"
 	"weir/node/broker/subs"
+	"weir/node/internal/budget"
 	"weir/node/internal/limits"
 	"weir/node/mqtt/internal/linkwire"
 	"weir/node/multiraft"
@@ -142,11 +143,14 @@ func (l *link) submit(c *client, op *mqtt.Op, urgent bool) *pendingOp {
 func (l *link) last() uint64 { return l.confirmed + uint64(len(l.pending)) }
 
 // hasRoom reports whether clients may go on.
-func (l *link) hasRoom() bool { return len(l.ops) < LinkBytesMax && !l.core.Routes().Crowded() }
+func (l *link) hasRoom() bool { return len(l.ops) < l.bytesMax() && !l.core.Routes().Crowded() }
+
+// bytesMax returns LinkBytesMax, or less under a memory limit.
+func (l *link) bytesMax() int { return l.service.Step.Budget.Fit(budget.MQTTLink, LinkBytesMax) }
 
 // block makes a client wait until the link is attached and has room.
 func (l *link) block(c *client) {
-	if len(l.ops) >= LinkBytesMax {
+	if len(l.ops) >= l.bytesMax() {
 		l.service.Step.Reached(limits.MQTTPending, l.account.Name())
 	}
 	if !c.blocked {

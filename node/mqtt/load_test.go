@@ -126,13 +126,17 @@ func TestTenThousandSessionsOutliveTheirServer(t *testing.T) {
 
 func TestClientsAreNotReadWhileTooMuchIsUnconfirmed(t *testing.T) {
 	const large = 512 << 10
-	for name, test := range map[string]struct{ clients, packets, bytes int }{
-		"packets of a client": {1, mqtt.PendingPacketsMax + 1, 0},
-		"bytes of a client":   {1, mqtt.PendingBytesMax/large + 1, large},
-		"bytes of an account": {mqtt.LinkBytesMax/mqtt.PendingBytesMax + 1, mqtt.PendingBytesMax / large, large},
+	for name, test := range map[string]struct {
+		clients, packets, bytes int
+		memoryLimit             int64
+	}{
+		"packets of a client": {clients: 1, packets: mqtt.PendingPacketsMax + 1},
+		"bytes of a client":   {clients: 1, packets: mqtt.PendingBytesMax/large + 1, bytes: large},
+		"bytes of an account": {clients: mqtt.LinkBytesMax/mqtt.PendingBytesMax + 1, packets: mqtt.PendingBytesMax / large, bytes: large},
+		"memory limit":        {clients: 6, packets: 1, bytes: large, memoryLimit: 32 << 20},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 1, unchanged)
+			c := newCluster(t, 1, func(config *engine.Config) { config.MemoryBytes = test.memoryLimit })
 			s := c.servers[0]
 			var devices []*device
 			for i := range test.clients {

@@ -60,6 +60,7 @@ type Group struct {
 	atStop    event.StateDigest // what the replay of the log has yet to reach, or zero
 	replayErr error             // set if it has reached something else
 
+	unloaded  *unloaded    // set while Stream is an outline, and an Install is under way
 	kept      *event.Group // recovered state, retained while the account has no JetStream
 	stoppedID uint64       // Raft id of the stopped replica, valid while Health.Stopped
 

@@ -126,6 +126,10 @@ func (e snapEnv) Congested(server ident.Server) bool {
 func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.gs.peers.Send(to, f) }
 
 func (e snapEnv) Submit(op event.Op) event.Ticket {
+	if op.Kind == event.Install {
+		return e.gs.submitInstall(op)
+	}
+
 	// A damaged block is mended from the replica's files, so these need the messages that are only in memory so far.
 	if g := e.gs.withReplica(op.Group); g != nil && op.Snapshot.Verify {
 		g.checkpointer.blocks.writeDue = true

@@ -79,7 +79,10 @@ func (gs *Groups) HandleCompletion(c *event.Completion) {
 		gs.checkpointer.rewritten(c)
 	case event.Scrub:
 		gs.repairs.Scrubbed(c)
-	case event.Pin, event.ReadPart, event.Stage, event.StagePart, event.Install:
+	case event.Pin, event.ReadPart, event.Stage, event.StagePart:
+		gs.snapshots.Done(c)
+	case event.Install:
+		gs.endUnloading(c)
 		gs.snapshots.Done(c)
 	case event.SaveDigests:
 		if c.Err != nil {

@@ -71,6 +71,17 @@ func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
 	return nil
 }
 
+// releasedBytesMin is the size from which an applied entry is worth the time that release takes.
+const releasedBytesMin = 16 << 10
+
+// release follows the delivery of an entry's effects. They point into the entry, so each idle group would keep its last one in memory.
+func (a *applier) release(e *pb.Entry) {
+	if len(e.GetData()) >= releasedBytesMin {
+		clear(a.effects.Effects)
+		a.effects.Forwarded = nil
+	}
+}
+
 // Fault is the error of a replica whose state machine panicked. A command may be half applied, so the state cannot be trusted. The
 // log is intact.
 type Fault struct {
@@ -168,6 +179,7 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 	case batch != nil:
 		batch.abandon() // a snapshot has no results
 	}
+	r.applier.release(e)
 	if batch != nil {
 		r.Proposals.recycle(batch)
 	}

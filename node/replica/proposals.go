@@ -455,6 +455,7 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 			p.pausedUntil, bytes = now.Mono+b.pause, ProposedBytesMax
 		}
 	}
+	p.message.Entries[0].Data = nil // each idle group would keep its last batch in memory
 	if p.proposed == before {
 		return false
 	}

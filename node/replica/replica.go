@@ -113,6 +113,7 @@ func New(config Config) (*Replica, error) {
 	r.config.ElectionTicks = cmp.Or(config.ElectionTicks, ElectionTicksDefault)
 	r.config.Log = wal.Group{} // its entries would keep whole segments in memory
 	r.connectParts()
+	r.config.Machine = nil // it would stay in memory after a snapshot has replaced it
 	r.writer = newLogWriter(&config, hard)
 	r.applier.raftIndex = logStart.Index
 	r.log = raftlog.New(logStart, &config.Load.logBytes)

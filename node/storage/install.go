@@ -88,6 +88,16 @@ func loadState(order *event.Snapshot, sections iter.Seq2[checkpoint.Section, err
 	return state, nil
 }
 
+// reloadAfter gives the group's own checkpoint to the Reloader of an Install that has failed and left the old files in force.
+func (s *Storage) reloadAfter(op *event.Op, failure error) {
+	if op.Snapshot.Reloader == nil || failure == nil || errors.Is(failure, event.ErrHalfInstalled) {
+		return
+	}
+	// The group's own store remembers which of its writes have failed, and loading would disturb that.
+	state, err := s.shard(op.Group).newCheckpoints(op.Group).Load()
+	op.Snapshot.Reloader.ReloadState(&state, err)
+}
+
 // ready reports whether nothing is missing.
 func (st *staging) ready() bool {
 	if !st.whole || st.looked < len(st.states) || !st.swept {

@@ -27,6 +27,14 @@ const ReapMax = 10_000
 // damaged, not new.
 func (s *Storage) Hidden() error { return s.hidden }
 
+// interrupted returns the error of Options.Interrupted.
+func (s *Storage) interrupted() error {
+	if s.options.Interrupted == nil {
+		return nil
+	}
+	return s.options.Interrupted()
+}
+
 // recoverGroups combines each group's log with its checkpoint.
 func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 	if found.Incomplete {
@@ -35,6 +43,9 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 	groups := make([]event.Group, 0, len(found.Groups)+len(found.Damaged))
 	drafts := map[string]bool{}
 	for i := range found.Groups {
+		if err := s.interrupted(); err != nil {
+			return nil, err
+		}
 		groups = append(groups, s.recoverGroup(found.Groups[i], nil, drafts))
 	}
 	for i := range found.Damaged {

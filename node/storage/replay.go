@@ -15,6 +15,9 @@ func (s *Storage) Replay() Replay { return Replay{s} }
 
 // Read implements event.Replayer.
 func (r Replay) Read(g *event.Group, index uint64) ([]wal.Entry, error) {
+	if err := r.s.interrupted(); err != nil {
+		return nil, err
+	}
 	entries, _, err := r.s.readUnread(g, index)
 	r.s.oldEntries.Stamp(&wal.Group{ID: g.ID, Entries: entries})
 	return entries, err

@@ -71,6 +71,8 @@ type Options struct {
 	Beside Runner
 	// Memory, if not nil, provides the memory for the checkpoints that Beside reads.
 	Memory checkpoint.Allocator
+	// Interrupted, if not nil, is asked between the steps of Open and of the Replay. An error ends the start, and is wrapped by its error.
+	Interrupted func() error
 	// Progress, if not nil, learns that operations on the files of groups get on.
 	Progress Progress
 	// Gate must be set if the operations of different shards run at the same time.
@@ -299,6 +301,7 @@ func (s *Storage) doSnapshot(op *event.Op, c *event.Completion) {
 		if c.Installed, c.Err = s.install(op); c.Err == nil && op.Snapshot.Loader != nil {
 			op.Snapshot.Loader.LoadBlocks(c.Installed)
 		}
+		s.reloadAfter(op, c.Err)
 	default:
 		c.Err = s.scrub(op)
 	}

@@ -76,6 +76,18 @@ func (p *Parser) Release() {
 	}
 }
 
+// Partial returns the size of the packet that is incomplete and how many of its bytes have arrived. It returns zeros if there is no such
+// packet, if its size is not known yet, or if it is the first one.
+func (p *Parser) Partial() (size, arrived int) {
+	if p.missing == 0 || !p.started {
+		return 0, 0
+	}
+	return len(p.carry) + p.missing, len(p.carry)
+}
+
+// Trim frees all memory but the bytes of the incomplete packet. The caller must have handled the earlier packets.
+func (p *Parser) Trim() { p.carry, p.spare = append([]byte(nil), p.carry...), nil }
+
 // Feed parses the next bytes of the stream and appends the packets that are complete. It returns the longer slice and the number of bytes
 // consumed.
 //

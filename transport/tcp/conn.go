@@ -76,7 +76,8 @@ type Conn struct {
 	leaf  atomic.Bool
 
 	progress progressReader // owned by the reader
-	released bool           // its parser has given a buffer to parserBuffers; owned by the reader
+	claim    claim
+	released bool // its parser has given a buffer to parserBuffers; owned by the reader
 
 	mqtt         atomic.Bool
 	payloadBytes atomic.Int64 // see LimitPackets
@@ -190,6 +191,7 @@ func (c *Conn) ServeThen(ended func()) {
 	}
 
 	loop := readLoop{wait: c.waitStalled, ended: func() {
+		c.claim.end()
 		if c.piped {
 			// A pipe has no buffer: a client that is still writing would never read the last output. This ends with the connection.
 			_, _ = io.Copy(io.Discard, c.base)
@@ -231,6 +233,10 @@ func (c *Conn) natsReader(reader io.Reader) func() bool {
 	buffer := make([]byte, ReadBufferMin)
 	ops := make([]wire.Op, 0, 64)
 	decompressing := false
+	trim := func() {
+		c.parser.Trim()
+		clear(ops[:cap(ops)]) // they point into the parser's memory
+	}
 	return func() bool {
 		if begun := c.begun; len(begun) > 0 {
 			c.begun = nil
@@ -240,6 +246,7 @@ func (c *Conn) natsReader(reader io.Reader) func() bool {
 			decompressing, reader, buffer = true, c.startDecompressing(reader), make([]byte, ReadBufferMax)
 		}
 
+		c.awaitMemory(c.parser, trim)
 		into := buffer
 		if space := c.parser.PayloadSpace(); len(space) > len(buffer) {
 			into = space
@@ -314,6 +321,7 @@ func (c *Conn) parse(data []byte, ops *[]wire.Op) bool {
 		*ops = out
 		if len(out) > 0 {
 			c.progress.incomplete = false
+			c.claim.noteComplete()
 			c.handler.Ops(c.id, out)
 		}
 		if err != nil {

@@ -53,8 +53,10 @@ const idleBufferBytes = 2 << 10
 func (c *Conn) mqttReader(reader io.Reader) func() bool {
 	parser := mqttwire.NewParser(mqttwire.Limits{})
 	small := make([]byte, idleBufferBytes)
-	filled := false // the last read filled its buffer, so more is likely to wait
+	filled := false     // the last read filled its buffer, so more is likely to wait
+	trim := parser.Trim // allocates, so not for each read
 	return func() bool {
+		c.awaitMemory(parser, trim)
 		buffer := small
 		if filled {
 			large := largeBuffers.Get().(*[ReadBufferMax]byte)
@@ -113,6 +115,7 @@ func (c *Conn) parsePackets(parser *mqttwire.Parser, data []byte) bool {
 func (c *Conn) feed(handler MQTTHandler, parser *mqttwire.Parser, data []byte, batch []mqttwire.Packet) (int, *mqttwire.Failure) {
 	packets, used, failure := parser.Feed(data, batch)
 	if len(packets) > 0 {
+		c.claim.noteComplete()
 		handler.Packets(c.id, packets)
 		clear(packets)
 	}

@@ -142,6 +142,17 @@ func (p *Parser) Release() (buffer []byte) {
 	return buffer
 }
 
+// Partial returns the size of the message that is incomplete and how many of its bytes have arrived, or zeros without one.
+func (p *Parser) Partial() (size, arrived int) {
+	if p.phase != phasePayload {
+		return 0, 0
+	}
+	return len(p.carry) + p.missingBytes, len(p.carry)
+}
+
+// Trim frees all memory but the bytes of the incomplete operation. The caller must have finished the earlier operations.
+func (p *Parser) Trim() { p.carry, p.given = append([]byte(nil), p.carry...), nil }
+
 // Reuse offers the next Feed a buffer that any parser has released.
 func (p *Parser) Reuse(buffer []byte) { p.given = buffer[:0] }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+	"time"
 
 	"weir/cmd/internal/serve/logfile"
 	"weir/node/config"
@@ -160,15 +161,19 @@ func serve(args []string) int {
 	sysinfo.LimitGC()
 	var server *embedded.Server
 	var err error
-	interrupted := c.interruptible(func(ctx context.Context) {
+	outcome := c.interruptible(abandonAfter, func(ctx context.Context) {
 		server, err = embedded.Start(ctx, embedded.Options{Flags: args, Logger: c.log})
 	})
 	switch {
+	case outcome == abandoned:
+		// The data directory survives a kill at any moment, so the exit loses nothing.
+		c.log.Info("Exiting in the middle of the start; the next start recovers the streams again")
+		return 0
 	case errors.Is(err, context.Canceled):
 		return 0
 	case err != nil:
 		return c.ended(err)
-	case interrupted:
+	case outcome == interrupted:
 		return c.ended(server.Shutdown())
 	}
 	// Free the recovery buffers now; on an idle server the next collection may be far off.
@@ -190,9 +195,28 @@ func (c *command) ended(err error) int {
 	return exitCode(err)
 }
 
-// interruptible runs start with a context that SIGINT and SIGTERM cancel, and reports whether one of them came. Other signals are left for
-// later. A second SIGINT ends the process, since a start may hang in reading a file.
-func (c *command) interruptible(start func(context.Context)) (interrupted bool) {
+// abandonAfter is how long a stop signal waits for a start to wind up.
+const abandonAfter = 3 * time.Second
+
+// startOutcome is how a start has ended.
+type startOutcome uint8
+
+const (
+	// finished: the start has returned, and no stop signal has come.
+	finished startOutcome = iota
+	// interrupted: the start has returned after a stop signal.
+	interrupted
+	// abandoned: the start is still running.
+	abandoned
+)
+
+// String names the outcome.
+func (o startOutcome) String() string { return [...]string{"finished", "interrupted", "abandoned"}[o] }
+
+// interruptible runs start with a context that a stop signal cancels. That includes the signal for the lame duck mode, since there are no
+// clients to send away yet. Other signals are left for later. A start that is decoding a large file, or hangs in reading one, is not waited
+// for longer than patience.
+func (c *command) interruptible(patience time.Duration, start func(context.Context)) (outcome startOutcome) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	done := make(chan struct{})
@@ -201,6 +225,7 @@ func (c *command) interruptible(start func(context.Context)) (interrupted bool) 
 		start(ctx)
 	}()
 	var postponed []os.Signal
+	var overdue <-chan time.Time
 	for {
 		select {
 		case <-done:
@@ -210,12 +235,16 @@ func (c *command) interruptible(start func(context.Context)) (interrupted bool) 
 				default: // signalsMax others have just arrived
 				}
 			}
-			return interrupted
+			return outcome
+		case <-overdue:
+			return abandoned
 		case s := <-c.caught:
-			if s == syscall.SIGINT || s == syscall.SIGTERM {
+			if s == syscall.SIGINT || s == syscall.SIGTERM || s == signalLameDuck {
 				c.log.Info(fmt.Sprintf("Trapped %q signal", s))
-				signal.Reset(syscall.SIGINT)
-				interrupted = true
+				signal.Reset(syscall.SIGINT) // a second one ends the process at once
+				if outcome == finished {
+					outcome, overdue = interrupted, time.After(patience)
+				}
 				cancel()
 			} else if !slices.Contains(postponed, s) {
 				postponed = append(postponed, s)

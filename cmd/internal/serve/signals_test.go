@@ -6,6 +6,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 )
 
 func TestSignalNeedsAWordAndAProcess(t *testing.T) {
@@ -22,10 +23,20 @@ func TestSignalsOutlastTheStart(t *testing.T) {
 	c.caught <- syscall.SIGHUP
 	c.caught <- syscall.SIGHUP
 	c.caught <- syscall.SIGTERM
-	if !c.interruptible(func(ctx context.Context) { <-ctx.Done() }) {
+	if c.interruptible(time.Hour, func(ctx context.Context) { <-ctx.Done() }) != interrupted {
 		t.Error("the start is not interrupted")
 	}
 	if len(c.caught) != 1 || <-c.caught != syscall.SIGHUP {
 		t.Error("the request for a reload is lost")
+	}
+}
+
+func TestEveryStopSignalEndsAStartThatHangs(t *testing.T) {
+	for _, stop := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, signalLameDuck} {
+		c := &command{log: slog.New(slog.DiscardHandler), caught: make(chan os.Signal, signalsMax)}
+		c.caught <- stop
+		if outcome := c.interruptible(time.Millisecond, func(context.Context) { <-t.Context().Done() }); outcome != abandoned {
+			t.Errorf("after %q the start is %v", stop, outcome)
+		}
 	}
 }

@@ -20,10 +20,11 @@ const (
 // leafQueueShare is the divisor of the pending limit that gives the threshold of a leaf connection's output.
 const leafQueueShare = 16
 
-// reading holds the two reasons for not reading a connection.
+// reading holds the reasons for not reading a connection.
 type reading struct {
-	backlogged bool // the last order of Read was to pause
-	charged    int  // the sum of Throttle
+	backlogged   bool // the last order of Read was to pause
+	charged      int  // the sum of Throttle
+	awaitsMemory bool // the host does not read it
 }
 
 // Read pauses or resumes reading from the connection. A connection that is Throttled stays paused.
@@ -56,6 +57,19 @@ func (s *Session) Throttle(bytes int) {
 		s.step.Reached(limits.Backpressure, s.identity.Account)
 	}
 	s.orderReading()
+}
+
+// AwaitMemory records that the host has stopped reading the connection until there is memory for its next message, or that it reads again.
+// The other side is not taken for dead meanwhile.
+func (s *Session) AwaitMemory(waits bool) {
+	s.reading.awaitsMemory = waits
+	s.timers.excuseSilence(s.step.Mono)
+	if s.leaf != nil {
+		s.leaf.silence.heardAt = s.step.Mono
+	}
+	if waits {
+		s.step.Reached(limits.LargeMessages, s.identity.Account)
+	}
 }
 
 func (s *Session) orderReading() {

@@ -144,7 +144,9 @@ func (l *leaf) pongMayBeQueued(pingIntervalNanos int64) bool {
 }
 
 // heardSince reports whether bytes have arrived since a monotonic time, or may have while the link is not read.
-func (l *leaf) heardSince(at int64) bool { return l.silence.heardAt > at || l.silence.paused }
+func (l *leaf) heardSince(at int64) bool {
+	return l.silence.heardAt > at || l.silence.paused || l.session.reading.awaitsMemory
+}
 
 // Receiving records that a part of a message has arrived.
 func (s *Session) Receiving() {

@@ -82,7 +82,7 @@ func (s *Session) Tick() {
 		return
 	}
 	now := s.step.Mono
-	if s.Throttled() {
+	if s.Throttled() || s.reading.awaitsMemory {
 		s.timers.excuseSilence(now)
 	}
 	if s.timers.authAt != 0 && now >= s.timers.authAt {

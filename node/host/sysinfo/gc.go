@@ -1,6 +1,7 @@
 package sysinfo
 
 import (
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -32,6 +33,15 @@ func LimitGC() {
 		limitDerived.Store(true)
 		debug.SetMemoryLimit(bytes)
 	}
+}
+
+// LiveBytes returns the heap that the last garbage collection has found in use plus the stacks of all goroutines, and how many collections
+// there have been.
+func LiveBytes() (bytes int, collections uint64) {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
+	metrics.Read(samples)
+	live := samples[0].Value.Uint64() + samples[1].Value.Uint64()
+	return int(min(live, math.MaxInt)), samples[2].Value.Uint64()
 }
 
 func retuneGC(current int) {

@@ -42,22 +42,6 @@ func MemoryLimit() int64 {
 	return total / machineShares * machineShare
 }
 
-// runtimeFifths is the part of a cgroup's limit that Go may use. The program's own pages and the kernel's buffers count against it too.
-const runtimeFifths = 4
-
-// MemoryBudget returns the memory that the server should fit into: the lesser of GOMEMLIMIT and four fifths of the limit of its cgroup, or 0
-// without either.
-func MemoryBudget() int64 {
-	bytes := debug.SetMemoryLimit(-1)
-	if limit, err := memlimit.FromCgroup(); err == nil && limit > 0 && limit < math.MaxInt64 {
-		bytes = min(bytes, int64(limit)/5*runtimeFifths)
-	}
-	if bytes == math.MaxInt64 {
-		return 0
-	}
-	return bytes
-}
-
 // DiskLimit returns the default limit for file streams: three quarters of the sum of the free space where dir is, or will be, and the size
 // of dir. Without the latter the limit would shrink with each start, and a server with half a disk of messages would accept no more after a
 // restart.

@@ -17,6 +17,7 @@ const (
 	Reads      Share = 32 // messages that are being read from the disk
 	Unwritten  Share = 48 // blocks that gather messages for one write
 	Writing    Share = 24 // blocks that wait for the disk
+	Incoming   Share = 16 // large messages that are being received, or for which their senders are paused
 	Publishes  Share = 32 // commands that leaders have accepted and not yet applied
 	Forwarded  Share = 48 // publishes on their way to other leaders
 	Kept       Share = 48 // those publishes, kept until they are answered; forwarded requests may take as much again
@@ -33,6 +34,7 @@ const (
 	Block       Share = 32   // a stream's newest block, whose table stays in memory
 	RouteQueue  Share = 16   // Raft messages that wait for a route
 	RouteWindow Share = 48   // bytes in flight on a route
+	MQTTLink    Share = 16   // operations of an account's MQTT clients that the leader has not confirmed
 	Deliveries  Share = 256  // output for a client, from which consumers wait
 	SpareBuffer Share = 4096 // an output buffer that is kept for reuse
 )

@@ -24,6 +24,7 @@ const (
 	TraceEvents
 	PeerInterest
 	Backpressure
+	LargeMessages
 	PeerWindow
 	PeerFrame
 	LeafSize
@@ -69,6 +70,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	TraceEvents:         {"trace_events", "the report of a traced message is incomplete"},
 	PeerInterest:        {"peer_interest", "another server has too many subscriptions, and some get no messages from this one"},
 	Backpressure:        {"backpressure", "a connection is not read for a while because it sends faster than a stream, a route or a leaf connection takes"},
+	LargeMessages:       {"large_messages", "a connection is not read for a while because other large messages take their share of the memory limit"},
 	PeerWindow:          {"peer_window", "messages to another server are dropped because it does not keep up"},
 	PeerFrame:           {"peer_frame", "a message is too large to be sent to another server"},
 	LeafSize:            {"leaf_size", "a message or subscription is too large for a leaf connection"},
@@ -109,7 +111,8 @@ func (l Limit) Effect() string { return descriptions[l].effect }
 // Harmless reports whether the limit only slows clients down or shortens a report, so that reaching it is no problem.
 func (l Limit) Harmless() bool {
 	switch l {
-	case AccountBacklog, Backpressure, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, KeptRequests, MQTTPending, MQTTSlowRoute:
+	case AccountBacklog, Backpressure, LargeMessages, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, KeptRequests,
+		MQTTPending, MQTTSlowRoute:
 		return true
 	default:
 		return false

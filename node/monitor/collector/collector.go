@@ -18,6 +18,7 @@ type Collector struct {
 	step      *step.Context
 	closed    closedClients
 	refusals  [refusalCount]limits.Episode
+	heap      heapState
 	responses uint64 // numbers the answers on $SYS
 	// commits is how long entries took that this server proposed.
 	commits monitor.Histogram
@@ -86,6 +87,7 @@ func (v *survey) snapshot(now event.Time) monitor.Snapshot {
 	}
 	if want.Memory {
 		s.MemoryLimit, s.Memory = int64(v.step.Budget), v.memory()
+		s.MemoryRetained = v.heap.retained
 	}
 	if want.Remote {
 		s.Remote = remoteInterest(accounts)

@@ -11,9 +11,7 @@ import (
 )
 
 const (
-	// residentPercent is the part of the memory limit from which the state of streams is a problem. Under load, caches and queues need the rest.
-	residentPercent = 60
-	// ownersNamed is how many streams that problem names. It leaves out those below 1/negligibleOwner of the largest.
+	// ownersNamed is how many streams the problem memory_short names. It leaves out those below 1/negligibleOwner of the largest.
 	ownersNamed     = 3
 	negligibleOwner = 20
 )
@@ -91,17 +89,8 @@ func (v *survey) memory() []monitor.MemoryPart {
 	}...)
 }
 
-// checkMemory reports a server whose streams leave too little of its memory limit.
-func (d *diagnosis) checkMemory() {
-	limit := int64(d.step.Budget)
-	if limit <= 0 {
-		return
-	}
-	all, sum := d.residents()
-	if sum.bytes() <= limit/100*residentPercent {
-		return
-	}
-
+// largestStreams names the streams that are estimated to need the most memory.
+func largestStreams(all []resident) string {
 	slices.SortStableFunc(all, func(a, b resident) int { return cmp.Compare(b.bytes(), a.bytes()) })
 	var largest []string
 	for _, r := range all[:min(len(all), ownersNamed)] {
@@ -109,11 +98,5 @@ func (d *diagnosis) checkMemory() {
 			largest = append(largest, r.String())
 		}
 	}
-	d.add(monitor.Problem{
-		Kind: monitor.ProblemMemoryShort, Server: d.env.Self().Server.Name,
-		What: fmt.Sprintf("memory is running out: streams need about %d of the server's %d MiB; the largest: %s",
-			sum.bytes()>>20, limit>>20, strings.Join(largest, ", ")),
-		Remedy:  "Raise the container's memory limit or GOMEMLIMIT and restart, move streams to other servers, or remove messages and consumers.",
-		Command: "nats stream report",
-	})
+	return strings.Join(largest, ", ")
 }

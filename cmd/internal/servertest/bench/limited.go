@@ -35,7 +35,8 @@ const (
 )
 
 var limitedWork = work{
-	name: limited, about: "the most anonymous memory under GOMEMLIMIT=100MiB: 1 GB into 100 streams, slow consumers, a backup and kills",
+	name:  limited,
+	about: "the most anonymous memory under GOMEMLIMIT=100MiB: 1 GB into 100 streams with kills, large publishers, 300,000 long keys, a catch-up",
 	drive: driveLimited, env: []string{"GOMEMLIMIT=100MiB"}, once: true, unsynced: true,
 }
 
@@ -45,26 +46,66 @@ type limitedLoad struct {
 	names []string // of the streams, and their subjects
 	total int64    // messages to be acknowledged
 	acked atomic.Int64
+	// peak is the most anonymous memory that a server has had in the present phase. Only Linux tells; elsewhere it stays 0.
+	peak atomic.Uint64
 }
 
-// driveLimited publishes through all servers. Meanwhile it backs up a stream, and then kills and restarts one server after the other. In the
-// end it backs up all streams.
+// driveLimited runs the phases on the same servers, and gives the peak of each.
 func driveLimited(t *trial) (sample, error) {
+	l := &limitedLoad{trial: t, total: int64(t.Stored) * 1000 / limitedPayloadBytes}
+	ctx, cancel := context.WithCancel(t.ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer cancel()
+	watching.Go(func() {
+		for testbed.Sleep(ctx, 10*pollEach) {
+			for _, n := range t.nodes {
+				l.peak.Store(max(l.peak.Load(), readProc(n.Pid(), procfs.Proc.NewStatus).RssAnon))
+			}
+		}
+	})
+
+	figures, err := l.loadStreams()
+	if err != nil {
+		return nil, err
+	}
+	figures = l.endPhase(figures, limitedPeak)
+
+	if err := l.publishLargeAtOnce(); err != nil {
+		return nil, err
+	}
+	figures = l.endPhase(figures, limitedLargePeak)
+
+	warning, err := l.fillBucket()
+	if err != nil {
+		return nil, err
+	}
+	figures = l.endPhase(figures, limitedKeysPeak)
+
+	if err := l.catchUpOnBucket(); err != nil {
+		return nil, err
+	}
+	// Figures that only some servers have must come last.
+	return append(l.endPhase(figures, limitedCatchUpPeak), warning...), nil
+}
+
+// endPhase appends the peak of the present phase to the figures, and begins the next phase.
+func (l *limitedLoad) endPhase(figures sample, row string) sample {
+	if peak := l.peak.Swap(0); peak > 0 {
+		return append(figures, megabytes(row, float64(peak)))
+	}
+	return figures
+}
+
+// loadStreams publishes through all servers. Meanwhile it backs up a stream, and then kills and restarts one server after the other. In the
+// end it backs up all streams.
+func (l *limitedLoad) loadStreams() (sample, error) {
+	t := l.trial
 	ctx, cancel := context.WithCancel(t.ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer cancel()
 
-	var peak atomic.Uint64
-	background.Go(func() {
-		for testbed.Sleep(ctx, 10*pollEach) {
-			for _, n := range t.nodes {
-				peak.Store(max(peak.Load(), readProc(n.Pid(), procfs.Proc.NewStatus).RssAnon))
-			}
-		}
-	})
-
-	l := &limitedLoad{trial: t, total: int64(t.Stored) * 1000 / limitedPayloadBytes}
 	if err := l.create(max(t.Streams/20, 1)); err != nil {
 		return nil, err
 	}
@@ -97,11 +138,7 @@ func driveLimited(t *trial) (sample, error) {
 		}
 	}
 
-	figures := sample{{work: limitedPublish, unit: "MB/s", value: speed}}
-	if peak.Load() > 0 { // only Linux tells
-		figures = append(figures, megabytes(limitedPeak, float64(peak.Load())))
-	}
-	return figures, nil
+	return sample{{work: limitedPublish, unit: "MB/s", value: speed}}, nil
 }
 
 // create makes the streams and their consumers.

@@ -44,6 +44,7 @@ func (m member) Snapshot(want monitor.Want) monitor.Snapshot {
 	s.Busy = monitor.BusyTimes{EngineNanos: 15e8, LogNanos: 2e9, StoreNanos: 3e9}
 	if want.Memory {
 		s.MemoryLimit, s.Memory = 900, []monitor.MemoryPart{{Name: "cache", Bytes: 70}}
+		s.MemoryRetained = 400
 	}
 	s.Syncs.Add(3e6)
 	s.Syncs.Add(60e9)
@@ -108,6 +109,7 @@ func TestMetricsIncludeServerInternals(t *testing.T) {
 		`weir_busy_seconds_total{part="log",server_id="NID"} 2`,
 		`weir_busy_seconds_total{part="store",server_id="NID"} 3`,
 		`weir_memory_limit_bytes{server_id="NID"} 900`,
+		`weir_memory_retained_bytes{server_id="NID"} 400`,
 		`weir_memory_bytes{part="cache",server_id="NID"} 70`,
 		`weir_queue_pending{queue="Writes",server_id="NID"} 3`,
 		`weir_log_sync_seconds_bucket{server_id="NID",le="0.0025"} 0`,

@@ -8,19 +8,20 @@ import (
 
 // What only this server knows.
 var (
-	queuePending = newFamily("weir_queue_pending", "Entries that wait in a queue of the server", "server_id", "queue")
-	queueActive  = newFamily("weir_queue_in_progress", "Entries of the queue that are being worked on", "server_id", "queue")
-	busy         = newFamily("weir_busy_seconds_total", "Time that the engine, the log or the store has worked", "server_id", "part")
-	limitReached = newFamily("weir_limit_reached_total", "Times that a limit has refused, dropped or held back something", "server_id", "limit")
-	linesDropped = newFamily("weir_log_lines_dropped_total", "Lines that the server log has lost because it was blocked or failed", "server_id")
-	memoryPart   = newFamily("weir_memory_bytes", "Memory that a part of the server holds", "server_id", "part")
-	memoryLimit  = newFamily("weir_memory_limit_bytes", "Memory that the server tries to fit into, or 0 without a limit", "server_id")
-	mqttClients  = newFamily("weir_mqtt_connections", "MQTT clients that are connected", "server_id")
-	recovering   = newFamily("weir_streams_recovering", "Streams that are not served yet after a start", "server_id")
-	writable     = newFamily("weir_storage_writable", "0 while the storage takes no changes, because it is full or has failed", "server_id")
-	stalled      = newFamily("weir_disk_stalled_seconds", "How long the disk has not responded, or 0 if it has not stalled", "server_id")
-	syncs        = newFamily("weir_log_sync_seconds", "Time to write entries to the log and to sync it", "server_id")
-	commits      = newFamily("weir_commit_seconds", "Time from the proposal of an entry until a majority has synced it and it is applied",
+	queuePending   = newFamily("weir_queue_pending", "Entries that wait in a queue of the server", "server_id", "queue")
+	queueActive    = newFamily("weir_queue_in_progress", "Entries of the queue that are being worked on", "server_id", "queue")
+	busy           = newFamily("weir_busy_seconds_total", "Time that the engine, the log or the store has worked", "server_id", "part")
+	limitReached   = newFamily("weir_limit_reached_total", "Times that a limit has refused, dropped or held back something", "server_id", "limit")
+	linesDropped   = newFamily("weir_log_lines_dropped_total", "Lines that the server log has lost because it was blocked or failed", "server_id")
+	memoryPart     = newFamily("weir_memory_bytes", "Memory that a part of the server holds", "server_id", "part")
+	memoryLimit    = newFamily("weir_memory_limit_bytes", "Memory that the server tries to fit into, or 0 without a limit", "server_id")
+	memoryRetained = newFamily("weir_memory_retained_bytes", "Measured memory without caches and queues, or 0 without a limit", "server_id")
+	mqttClients    = newFamily("weir_mqtt_connections", "MQTT clients that are connected", "server_id")
+	recovering     = newFamily("weir_streams_recovering", "Streams that are not served yet after a start", "server_id")
+	writable       = newFamily("weir_storage_writable", "0 while the storage takes no changes, because it is full or has failed", "server_id")
+	stalled        = newFamily("weir_disk_stalled_seconds", "How long the disk has not responded, or 0 if it has not stalled", "server_id")
+	syncs          = newFamily("weir_log_sync_seconds", "Time to write entries to the log and to sync it", "server_id")
+	commits        = newFamily("weir_commit_seconds", "Time from the proposal of an entry until a majority has synced it and it is applied",
 		"server_id")
 )
 
@@ -46,6 +47,7 @@ func collectOwn(id string, s *monitor.Snapshot, out chan<- prometheus.Metric) {
 	busy.seconds(out, s.Busy.LogNanos, id, "log")
 	busy.seconds(out, s.Busy.StoreNanos, id, "store")
 	memoryLimit.emit(out, number(s.MemoryLimit), id)
+	memoryRetained.emit(out, number(s.MemoryRetained), id)
 	for _, part := range s.Memory {
 		memoryPart.emit(out, number(part.Bytes), id, part.Name)
 	}

@@ -38,6 +38,8 @@ type outstanding struct {
 	unkept map[ident.Conn]uint64
 
 	publishBytes, requestBytes int
+	// releasedBytes is the sum of all that has been taken off publishBytes.
+	releasedBytes uint64
 	// ticked is newest at the last Tick. confirming is the server that has been asked to confirm commands, or 0.
 	ticked     uint64
 	confirming ident.Server
@@ -83,6 +85,31 @@ func (r *Relay) keptBytesMax() int { return r.budget.Fit(budget.Kept, KeptBytesM
 // keepsEnough reports whether the publishes for a group have to wait until earlier ones are answered.
 func (r *Relay) keepsEnough(l *queue) bool {
 	return l.sent.publishBytes >= keptReserveBytes && r.kept.publishBytes >= r.keptBytesMax()
+}
+
+// keptPublishes are the unanswered publishes of one group. They are a congested backpressure.Queue while all groups together keep too much.
+type keptPublishes struct {
+	relay *Relay
+	sent  *outstanding
+}
+
+func (k keptPublishes) Congestion() (excess int, drained uint64) {
+	if k.relay.kept.publishBytes < k.relay.keptBytesMax() {
+		return 0, k.sent.releasedBytes
+	}
+	return k.sent.publishBytes, k.sent.releasedBytes
+}
+
+// chargeForReserve follows a publish that has been passed on. The reserve of a group takes one message of any size, so large messages for
+// many groups would fill a server with a memory limit. Their senders are paused until the answer comes.
+func (r *Relay) chargeForReserve(group ident.Group, l *queue, m *Message) {
+	if m.bytes() <= keptReserveBytes || !r.keepsEnough(l) {
+		return
+	}
+	r.env.Charge(keptPublishes{relay: r, sent: &l.sent}, m)
+	if len(m.Reply) == 0 {
+		r.confirm(group, l) // no answer will come
+	}
 }
 
 // passAndKeep passes a message to another server, and keeps a copy if it could be repeated. It returns false if the route takes no more.
@@ -213,6 +240,7 @@ func (r *Relay) countCommand(o *outstanding, c *keptCommand, sign int) {
 		r.kept.requestBytes += bytes
 	} else {
 		o.publishBytes += bytes
+		o.releasedBytes += uint64(max(-bytes, 0))
 		r.kept.publishBytes += bytes
 	}
 }

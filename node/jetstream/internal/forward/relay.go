@@ -327,6 +327,9 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 	if r.budget.Short() {
 		windows := 1 + r.probes/probesPerWindow
 		l.window.ceiling = uint64(max(r.budget.Fit(budget.Forwarded, math.MaxInt)/windows, ceilingBytesMin))
+		if !m.Request {
+			r.chargeForReserve(group, l, m)
+		}
 	}
 	if !m.Request && l.window.add(m.bytes()) {
 		r.probes++

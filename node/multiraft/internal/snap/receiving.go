@@ -391,7 +391,7 @@ func (t *Transfers) install(r *receiving) {
 		t.endReceiving(r, nil) // the log has caught up, or this replica no longer follows
 		return
 	}
-	if t.env.Writing(r.group) {
+	if t.env.Writing(r.group) || !t.env.MakeRoom(r.group, r.manifest.Bytes) {
 		t.stage(r) // check again afterwards: the write may remove blocks that were to be reused
 		return
 	}

@@ -50,6 +50,9 @@ type Env interface {
 	OthersSuffice(group ident.Group) bool
 	// Writing reports whether the group's files are being written and so cannot be replaced.
 	Writing(group ident.Group) bool
+	// MakeRoom prepares the memory for a snapshot whose state has that many bytes. If it returns true, the Install must follow at once.
+	// Otherwise it has to be asked again.
+	MakeRoom(group ident.Group, stateBytes uint64) (ready bool)
 	// Loader returns an empty in-memory state for a group.
 	Loader(group ident.Group) event.Loader
 	// Installed switches the replica to an installed snapshot.

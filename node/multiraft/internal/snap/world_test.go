@@ -155,6 +155,8 @@ func (s *fakeServer) OthersSuffice(ident.Group) bool { return s.spareable }
 
 func (s *fakeServer) Writing(group ident.Group) bool { return s.replicas[group].wrote }
 
+func (s *fakeServer) MakeRoom(ident.Group, uint64) bool { return true }
+
 func (s *fakeServer) Loader(ident.Group) event.Loader { return nil }
 
 func (s *fakeServer) Installed(group ident.Group, installed *Snapshot) {
