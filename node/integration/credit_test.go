@@ -201,6 +201,7 @@ func TestCreditCoversOnlyJobsThatOutlastASettlement(t *testing.T) {
 		credit bool
 	}{
 		{name: "long max_age", stream: `,"max_age":` + minutes5, credit: true},
+		{name: "max_age of a minute", stream: `,"max_age":60000000000`, credit: true},
 		{name: "max_age below ack_wait", stream: `,"max_age":` + minutes5, consumer: `,"ack_wait":` + hour},
 		{name: "max_age below backoff", stream: `,"max_age":` + minutes5, consumer: `,"ack_wait":1000000000,"backoff":[` + hour + `]`},
 		{name: "longer steps of backoff", stream: `,"max_age":` + minutes5, consumer: `,"backoff":[1000000000,` + hour + `]`, credit: true},

@@ -28,8 +28,9 @@ const (
 	pacePeriodMax = 300 * time.Millisecond
 	// Credit is returned if it would last for more than lastsPeriodsMax periods.
 	lastsPeriodsMax = 4
-	// expectedOutage is the time allowed from a crash until the settlement, with which the ack wait begins.
-	expectedOutage = 30 * time.Second
+	// expectedOutage is the time allowed from a crash until the settlement, with which the ack wait begins. It is short enough to leave
+	// credit to a stream with a max_age of one minute and the default ack wait.
+	expectedOutage = 20 * time.Second
 )
 
 // credit is what a leader knows about the credit of a consumer beyond the applied state.
