@@ -40,6 +40,9 @@ const (
 	RequiredAPILevel = "Nats-Required-Api-Level"
 	// RequestInfo is client information added by service imports; it is removed at ingest.
 	RequestInfo = "Nats-Request-Info"
+	// ChunksSent is how many chunks of an upload the client's server has seen. That server adds it to the object's metadata, and the stream
+	// removes it.
+	ChunksSent = "Weir-Chunks-Sent"
 	// LimitedClient marks a request of a client that may not publish to every subject. Sessions add it where that matters.
 	LimitedClient = "Weir-Limited-Client"
 	// MQTTResponse has the subject of a response topic, which MQTT clients are shown instead of the reply subject.

@@ -321,6 +321,7 @@ const (
 	// and delete markers may exceed these limits. Before, only a single message that replaced one of at least its size was let in.
 	LimitsCountGrowth Change = 9
 
-	// MetadataNeedsChunks: an object store refuses the metadata of an object whose chunks it does not all hold. It stored any metadata.
+	// MetadataNeedsChunks: an object store refuses the metadata of an upload that has lost chunks, and no stream stores the header field
+	// Weir-Chunks-Sent of a single publish. Before, any metadata was stored.
 	MetadataNeedsChunks Change = 9
 )

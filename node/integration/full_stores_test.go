@@ -136,6 +136,54 @@ func TestRefusedChunkLeavesTheObjectAlone(t *testing.T) {
 	}
 }
 
+// TestRefusalOfTheOnlyChunkRefusesTheMetadata leaves the store without any sign of the upload, also for the leader that gets the metadata.
+func TestRefusalOfTheOnlyChunkRefusesTheMetadata(t *testing.T) {
+	c := newClusterOf(t, 3, func(*engine.Config) {})
+	c.storeClient(0).create("OBJ_b", objectStoreOptions+`,"num_replicas":3,"max_msg_size":3500`)
+	c.run(20)
+	leader := int(c.leaderOf("OBJ_b")[1] - '1')
+	s := c.storeClient((leader + 1) % 3)
+	s.expect(chunksText("first", 4000)+metadataText("first", 1), 2, `"err_code":10054`)
+
+	s.succeed(chunksText("old", 1000) + metadataText("old", 1))
+	s.expect(chunksText("bad", 4000), 1, `"err_code":10054`)
+	c.kill(leader)
+	c.run(60)
+	s.expect(metadataText("bad", 1), 1, jsapi.ChunksMissing)
+	s.expectOldObjectThenReplace()
+}
+
+func TestServerWithoutJetStreamCountsChunksToo(t *testing.T) {
+	c := newClusterOf(t, 2, func(config *engine.Config) { config.JetStream.Enabled = config.ServerName == "n1" })
+	c.storeClient(0).create("OBJ_b", objectStoreOptions+`,"max_msg_size":3500`)
+	c.run(20)
+	s := c.storeClient(1)
+	s.succeed(chunksText("old", 1000) + metadataText("old", 1))
+	s.expect(chunksText("bad", 4000)+metadataText("bad", 1), 2, `"err_code":10054`)
+	s.expectOldObjectThenReplace()
+}
+
+func TestObjectThatHasLostChunksCanBeUpdatedRenamedAndCopied(t *testing.T) {
+	s, _ := singleStoreClient(t, func(*jsapi.Limits) {})
+	s.create("OBJ_b", objectStoreOptions)
+	named := func(name, upload string) string {
+		return publishText("$O.b.M."+name, "Nats-Rollup: sub", fmt.Sprintf(`{"nuid":%q,"chunks":2}`, upload))
+	}
+
+	s.succeed(chunksText("old", 10, 10) + named("o", "old"))
+	s.expect(publishText("$JS.API.DIRECT.GET.OBJ_b.$O.b.M.o", "", ""), 1, "Nats-Rollup: sub")
+	s.expect(publishText("$JS.API.DIRECT.GET.OBJ_b.$O.b.M.o", "", ""), 0, "Weir-Chunks-Sent")
+	for _, purge := range []string{`{"filter":"$O.b.C.old","keep":1}`, `{"filter":"$O.b.C.old"}`} {
+		s.succeed(publishText("$JS.API.STREAM.PURGE.OBJ_b", "", purge))
+		s.succeed(named("o", "old") + named("renamed", "old"))
+	}
+
+	// A program that copies a store finds what max_age has left of the oldest objects, and may not keep the order of the messages.
+	s.succeed(named("expired", "a"))
+	s.succeed(chunksText("b", 10) + named("expiring", "b"))
+	s.succeed(named("early", "c") + chunksText("c", 10, 10))
+}
+
 func TestChunkThatAFullDiskRefusesLeavesTheObjectAlone(t *testing.T) {
 	s, r := singleStoreClient(t, func(*jsapi.Limits) {})
 	r.storage = storage.Options{ReserveBytes: 128 << 10, LogReserveBytes: 256 << 10}

@@ -35,6 +35,7 @@ type ingest struct {
 	fastOf    map[*multiraft.Account]int
 	fastTotal int
 
+	chunks         chunkCounts
 	uploadRefusals map[ident.Group]uploadRefusal
 }
 
@@ -86,6 +87,7 @@ const StoredBytesMax = command.BatchSizeMax - 2*replica.BatchBytesMax
 
 // publish proposes a message to its stream or forwards it to the leader. It returns false if the stream has no leader and no quorum.
 func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
+	m = in.followUpload(g.ID, m)
 	if len(m.Subject)+len(m.Header)+len(m.Payload) > StoredBytesMax {
 		in.sendPubAckError(g, m.Reply, jsapi.CodeStreamMessageExceedsMaximum.Err())
 		return true

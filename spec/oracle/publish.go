@@ -22,6 +22,9 @@ type PubAck struct {
 func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *jsapi.Error) {
 	header, subject = asStored(header), s.rename(subject)
 	fields := parseFields(header)
+	if fields["Weir-Chunks-Sent"] != "" && s.Version.Has(rules.MetadataNeedsChunks) {
+		header = withoutField(header, "Weir-Chunks-Sent")
+	}
 	m := Message{Seq: s.Last + 1, Time: now, Subject: subject, Header: header, Payload: payload}
 	if err := s.checkForm(m, fields); err != nil {
 		return PubAck{}, err
@@ -177,7 +180,7 @@ func (s *Stream) checkStore(m Message, fields map[string]string) *jsapi.Error {
 	if _, valid := lifeOf(fields["Nats-TTL"]); !valid {
 		return jsapi.CodeMessageTTLInvalid.Err()
 	}
-	return cmp.Or(s.checkLimits(m, fields), s.checkChunks(m))
+	return cmp.Or(s.checkLimits(m, fields), s.checkChunks(m, fields))
 }
 
 // checkLimits refuses what a stream that discards new messages has no room for.
@@ -226,9 +229,13 @@ func parseFields(header string) map[string]string {
 
 // asStored returns what a stream keeps of a header block: no status, and not the field that a service import adds.
 func asStored(header string) string {
-	header = withoutStatus(header)
+	return withoutField(withoutStatus(header), "Nats-Request-Info")
+}
+
+// withoutField removes all fields of a name. A block that has no others becomes empty.
+func withoutField(header, name string) string {
 	lines := strings.Split(header, "\r\n")
-	kept := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return strings.HasPrefix(line, "Nats-Request-Info:") })
+	kept := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return strings.HasPrefix(line, name+":") })
 	if len(kept) == len(lines) {
 		return header
 	}

@@ -2,6 +2,7 @@ package oracle
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 
 	"weir/model/jsapi"
@@ -85,14 +86,27 @@ func (s *Stream) objectOf(m Message) (o object) {
 	return o
 }
 
-// checkChunks refuses the metadata of an object that cannot be read.
-func (s *Stream) checkChunks(m Message) *jsapi.Error {
+// checkChunks refuses the metadata of an upload that has lost chunks.
+func (s *Stream) checkChunks(m Message, fields map[string]string) *jsapi.Error {
 	o := s.objectOf(m)
 	plain := s.Config.Retention == jsapi.LimitsRetention && s.Config.SubjectTransform == nil
 	if !s.Version.Has(rules.MetadataNeedsChunks) || !plain || o.NUID == "" || o.Deleted {
 		return nil
 	}
-	if s.PerSubject("")["$O."+strings.TrimPrefix(s.Config.Name, "OBJ_")+".C."+o.NUID] < o.Chunks {
+
+	var held uint64
+	exists, replaced := false, false // the object, by chunks that follow its latest metadata
+	for _, old := range s.Messages {
+		switch old.Subject {
+		case m.Subject:
+			exists, replaced = true, false
+		case "$O." + strings.TrimPrefix(s.Config.Name, "OBJ_") + ".C." + o.NUID:
+			held++
+			replaced = exists
+		}
+	}
+	sent, _ := strconv.ParseUint(fields["Weir-Chunks-Sent"], 10, 64)
+	if held < o.Chunks && (replaced || held < sent) {
 		return jsapi.CodeStreamStoreFailed.With(jsapi.ChunksMissing)
 	}
 	return nil

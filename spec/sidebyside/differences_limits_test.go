@@ -24,13 +24,14 @@ var limitDifferences = []difference{
 		reference: "maximum bytes exceeded", weir: `"seq":2`, // the row above explains this too
 	},
 	{
-		what: "the metadata of an object is refused if chunks of the object are missing",
+		what: "the metadata of an upload is refused if chunks of the upload are missing",
 		why: "Clients send the metadata before they have the acks of the chunks. If a chunk is refused, the reference server lets the metadata " +
 			"replace that of the previous version, which is then lost.",
 		script: `api STREAM.CREATE.OBJ_O {"name":"OBJ_O","subjects":["$O.O.C.>","$O.O.M.>"],"discard":"new","allow_rollup_hdrs":true}
+			pub $O.O.M.bmFtZQ== [Nats-Rollup: sub] {"name":"name","bucket":"O","nuid":"0","size":0,"chunks":0}
 			pub $O.O.C.1 piece
 			pub $O.O.M.bmFtZQ== [Nats-Rollup: sub] {"name":"name","bucket":"O","nuid":"1","size":10,"chunks":2}`,
-		reference: `"seq":2`, weir: "chunks of the object are missing",
+		reference: `"seq":3`, weir: "chunks of the object are missing",
 	},
 }
 

@@ -166,6 +166,9 @@ func (c *Checker) checkForm(p *Message) *jsapi.Error {
 	if p.Fields.requestInfo {
 		p.Header = header.Delete(p.Header, header.RequestInfo)
 	}
+	if len(p.Fields.chunksSent) > 0 {
+		p.Header = header.Delete(p.Header, header.ChunksSent)
+	}
 	if c.ExceedsMaxSize(p.Header, p.Payload) {
 		return jsapi.CodeStreamMessageExceedsMaximum.Err()
 	}
@@ -267,6 +270,9 @@ func (c *Checker) discardsNew(p *Message) string {
 	}
 	size := c.index.Accounted(len(p.Subject), p.Size())
 	if p.Rules.Has(rules.LimitsCountGrowth) {
+		if c.exceededLimit(Growth{}, Growth{Msgs: 1, Bytes: size}) == "" {
+			return "" // so that only a message at a limit pays for the search of what it displaces
+		}
 		return c.exceededLimit(Growth{}, c.Growth(p, size, 0))
 	}
 

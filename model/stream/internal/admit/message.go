@@ -51,7 +51,7 @@ type Fields struct {
 
 	expectedStream, expectedLastMsgID                   []byte
 	expectedLastSeq, expectedSubjectSeq, expectedFilter []byte
-	ttl, incr, batchID                                  []byte
+	ttl, incr, batchID, chunksSent                      []byte
 	// requestInfo and scheduleZone are set if the field is present, even without a value.
 	requestInfo, scheduleZone bool
 	// tombstone is set for a delete marker and for a key-value purge. Any occurrence of their fields counts, not only the first; existing
@@ -64,6 +64,9 @@ func parseFields(hdr []byte, v rules.Version) (f Fields) {
 	for name, value := range header.Fields(hdr) {
 		if len(name) < len("Nats-") || string(name[:len("Nats-")]) != "Nats-" {
 			f.tombstone = f.tombstone || string(name) == header.KVOperation && string(value) == header.KVPurge
+			if f.chunksSent == nil && string(name) == header.ChunksSent && v.Has(rules.MetadataNeedsChunks) {
+				f.chunksSent = value
+			}
 			continue
 		}
 		if field := f.slot(name); field != nil {

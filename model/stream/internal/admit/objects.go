@@ -2,6 +2,7 @@ package admit
 
 import (
 	"encoding/json"
+	"strconv"
 	"strings"
 
 	"weir/model/jsapi"
@@ -12,8 +13,10 @@ import (
 // A client uploads an object as chunks, and sends the object's metadata behind them without waiting for their PubAcks. The metadata replaces
 // that of the previous version. If it were stored after a chunk has been refused, the previous version would be lost and the new one unreadable.
 //
-// So an object store accepts metadata only if it holds the chunks that the metadata counts. Nobody has to remember which chunk was refused,
-// on which server, or under which leader.
+// So the client's server notes in the metadata how many chunks it has seen, and the object store must hold that many. Nobody has to remember
+// which chunk was refused, on which server, or under which leader.
+//
+// Other metadata may name chunks that are missing. A client renames, updates or copies an object whose chunks have expired like any other.
 
 // objectSubjects are the prefixes of the subjects of an object store. They are empty for other streams.
 type objectSubjects struct{ metadata, chunks string }
@@ -47,7 +50,7 @@ func (c *Checker) objectMetadata(p *Message) objectMetadata {
 	return m
 }
 
-// lacksChunks reports whether a message is the metadata of an object of which the stream does not hold all chunks.
+// lacksChunks reports whether a message is the metadata of an upload that has lost chunks.
 func (c *Checker) lacksChunks(p *Message) bool {
 	// Otherwise the chunks may have been consumed, or stored under another subject.
 	keepsChunks := c.config.Retention == jsapi.LimitsRetention && c.config.SubjectTransform == nil
@@ -59,6 +62,19 @@ func (c *Checker) lacksChunks(p *Message) bool {
 	if m.Chunks == 0 || m.Upload == "" || m.Deleted {
 		return false
 	}
-	id := c.index.Subjects.Find([]byte(c.objects.chunks + m.Upload))
-	return id == index.NoSubject || c.index.Subjects.Seqs(id).Len() < m.Chunks
+
+	var held, lastChunk uint64
+	if id := c.index.Subjects.Find([]byte(c.objects.chunks + m.Upload)); id != index.NoSubject {
+		chunks := c.index.Subjects.Seqs(id)
+		held = chunks.Len()
+		lastChunk, _ = chunks.Last()
+	}
+
+	// Chunks that are newer than the current version belong to an upload that replaces it. They must be complete even if no server has seen
+	// them all, as when the client's connection or a leaf link has moved.
+	if current := c.index.Subjects.Last(p.Subject); current != 0 && lastChunk > current {
+		return held < m.Chunks
+	}
+	sent, _ := strconv.ParseUint(string(p.Fields.chunksSent), 10, 64) // 0 without the field
+	return held < min(sent, m.Chunks)
 }

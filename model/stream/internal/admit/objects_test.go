@@ -22,24 +22,45 @@ func TestMetadataNeedsItsChunks(t *testing.T) {
 	const incomplete, full = `{"nuid":"u","chunks":3}`, `,"discard":"new","max_bytes":1`
 	for _, c := range []struct {
 		name, options, metadata string
-		version                 rules.Version
-		refused                 bool
+		// sent is the count of the client's server, if there is one.
+		sent    string
+		version rules.Version
+		refused bool
 	}{
-		{name: "complete", metadata: `{"nuid":"u","chunks":2}`, version: rules.Latest},
-		{name: "one missing", metadata: incomplete, version: rules.Latest, refused: true},
-		{name: "all missing", metadata: `{"nuid":"v","chunks":1}`, version: rules.Latest, refused: true},
-		{name: "empty, or a link", metadata: `{"nuid":"v","chunks":0}`, version: rules.Latest},
-		{name: "deleted", metadata: `{"nuid":"v","chunks":1,"deleted":true}`, version: rules.Latest},
-		{name: "malformed", metadata: `{"nuid":"v","chunks":-1}`, version: rules.Latest},
-		{name: "work queue", options: `,"retention":"workqueue"`, metadata: incomplete, version: rules.Latest},
-		{name: "transform", options: `,"subject_transform":{"src":"x","dest":"y"}`, metadata: incomplete, version: rules.Latest},
-		{name: "previous version", metadata: incomplete, version: rules.V8},
+		{name: "complete", metadata: `{"nuid":"u","chunks":2}`, sent: "2", version: rules.Latest},
+		{name: "one was sent twice", metadata: `{"nuid":"u","chunks":2}`, sent: "3", version: rules.Latest},
+		{name: "one refused", metadata: incomplete, sent: "3", version: rules.Latest, refused: true},
+		{name: "all refused", metadata: `{"nuid":"v","chunks":1}`, sent: "1", version: rules.Latest, refused: true},
+		{name: "update after one has expired", metadata: incomplete, version: rules.Latest},
+		{name: "update after all have expired", metadata: `{"nuid":"v","chunks":1}`, version: rules.Latest},
+		{name: "empty, or a link", metadata: `{"nuid":"v","chunks":0}`, sent: "1", version: rules.Latest},
+		{name: "deleted", metadata: `{"nuid":"v","chunks":1,"deleted":true}`, sent: "1", version: rules.Latest},
+		{name: "malformed", metadata: `{"nuid":"v","chunks":-1}`, sent: "1", version: rules.Latest},
+		{name: "work queue", options: `,"retention":"workqueue"`, metadata: incomplete, sent: "3", version: rules.Latest},
+		{name: "transform", options: `,"subject_transform":{"src":"x","dest":"y"}`, metadata: incomplete, sent: "3", version: rules.Latest},
+		{name: "previous version", metadata: incomplete, sent: "3", version: rules.V8},
 		{name: "longer in a full store", options: full, metadata: `{"nuid":"u","chunks":2}`, version: rules.Latest, refused: true},
 		{name: "longer, but deleted", options: full, metadata: `{"nuid":"u","deleted":true}`, version: rules.Latest},
 	} {
-		err := objectStore(t, c.options).Admit(message(c.version, "$O.b.M.o", "Nats-Rollup: sub", c.metadata))
+		fields := "Nats-Rollup: sub"
+		if c.sent != "" {
+			fields += "\r\nWeir-Chunks-Sent: " + c.sent
+		}
+		err := objectStore(t, c.options).Admit(message(c.version, "$O.b.M.o", fields, c.metadata))
 		if (err != nil) != c.refused {
 			t.Errorf("%s: %v", c.name, err)
 		}
+	}
+}
+
+func TestUncountedUploadMustBeCompleteToReplaceAnObject(t *testing.T) {
+	c := objectStore(t, "")
+	c.index.Add(c.index.Last()+1, []byte("$O.b.C.v"), index.Attrs{})
+	const incomplete = `{"nuid":"v","chunks":2}`
+	if c.Admit(message(rules.Latest, "$O.b.M.o", "Nats-Rollup: sub", incomplete)) == nil {
+		t.Error("an upload with one of two chunks has replaced the object")
+	}
+	if err := c.Admit(message(rules.Latest, "$O.b.M.other", "Nats-Rollup: sub", incomplete)); err != nil {
+		t.Errorf("under a new name: %v", err)
 	}
 }
