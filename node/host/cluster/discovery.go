@@ -72,7 +72,8 @@ func (m *Mesh) disown(id ident.Server) {
 		if s := m.sessions[id]; s == nil {
 			m.forget(r, "the route to its server has been removed")
 		} else {
-			r.disowned = !s.hello.JetStream // otherwise the catalog says when it is gone
+			// The catalog says when a server is gone, but it lists only servers with JetStream, and only those have a copy of it.
+			r.disowned = !s.hello.JetStream || !m.server.Hello().JetStream
 		}
 	}
 }

@@ -71,12 +71,16 @@ func TestServerThatWasMerelyDownIsFoundAgain(t *testing.T) {
 }
 
 func TestAddressIsForgottenWithTheRouteToItsServer(t *testing.T) {
-	for name, stopsFirst := range map[string]bool{"the server has stopped": true, "the server stops later": false} {
+	for name, c := range map[string]struct{ stopsFirst, jetStream bool }{
+		"the server has stopped":             {stopsFirst: true},
+		"the server stops later":             {},
+		"only that server has had a catalog": {jetStream: true},
+	} {
 		t.Run(name, func(t *testing.T) {
-			b := link(t, who{name: "b", id: 2, boot: 2}, Options{Listen: "0.0.0.0:0"})
+			b := link(t, who{name: "b", id: 2, boot: 2, jetStream: c.jetStream}, Options{Listen: "0.0.0.0:0"})
 			a := link(t, who{name: "a", id: 1, boot: 1}, Options{Routes: []Route{{Address: "localhost" + b.hello.Address}}})
 			a.expect("up b")
-			if stopsFirst {
+			if c.stopsFirst {
 				b.mesh.Stop()
 				a.expect("down 2")
 			}
