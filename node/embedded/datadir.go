@@ -10,6 +10,7 @@ import (
 
 	"weir/disk/osfs"
 	"weir/disk/vfs"
+	"weir/node/adopt"
 	"weir/node/storage"
 )
 
@@ -23,8 +24,10 @@ func temporaryBase() string { return filepath.Join(os.TempDir(), "nats") }
 // temporary directory ends with each stop.
 func defaultStoreDir() string {
 	// An operator may have made the temporary directory last. The data in it stays in use.
-	if entries, _ := os.ReadDir(dataDirIn("")); len(entries) > 0 {
-		return ""
+	for _, dir := range []string{dataDirIn(""), filepath.Join(temporaryBase(), adopt.OutsideDir)} {
+		if entries, _ := os.ReadDir(dir); len(entries) > 0 {
+			return ""
+		}
 	}
 	return os.Getenv("WEIR_DEFAULT_STORE_DIR")
 }
@@ -112,8 +115,13 @@ func claimBase(base string) (release func(), err error) {
 	if err == nil {
 		release = func() { _ = claim.Close() } // the lock ends with the process anyway
 	}
-	// A server that names this directory makes no claim.
-	probe, err := disk.Lock(dataDirName + "/" + storage.LockFile)
+
+	// A server that names this directory makes no claim, but holds the lock of the storage.
+	const storageLock = dataDirName + "/" + storage.LockFile
+	if _, err := os.Stat(filepath.Join(base, storageLock)); err != nil {
+		return release, nil // locking would create the file, which nats-server would take for an account
+	}
+	probe, err := disk.Lock(storageLock)
 	if errors.Is(err, vfs.ErrLocked) {
 		release()
 		return nil, err

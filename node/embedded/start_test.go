@@ -159,6 +159,30 @@ func TestDefaultStoreDirectoryLeavesNoDataBehind(t *testing.T) {
 	expect(temporaryBase(), "-js")
 }
 
+// The operator has deleted the files of nats-server, so nothing is left in the directory "jetstream".
+func TestDefaultStoreDirDoesNotHideAdoptedData(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	t.Setenv("WEIR_DEFAULT_STORE_DIR", t.TempDir())
+	adopted := filepath.Join(temporaryBase(), "weir-adopted")
+	must(0, os.MkdirAll(filepath.Join(adopted, "wal"), 0o700))
+
+	if s := must(readOptions(&Options{Flags: []string{"-js"}})); s.dataDir != adopted {
+		t.Errorf("the data is in %s, want %s", s.dataDir, adopted)
+	}
+}
+
+// The directory may be that of nats-server, whose health check fails over any entry that is no account.
+func TestClaimLeavesNothingInTheTemporaryDataDirectory(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	must(0, os.MkdirAll(dataDirIn(""), 0o700))
+
+	release := must(claimBase(temporaryBase()))
+	release()
+	if entries := must(os.ReadDir(dataDirIn(""))); len(entries) > 0 {
+		t.Errorf("the directory has %v", entries)
+	}
+}
+
 // TestOnlyTheDataDirectoryHasToBeWritable is the case of a container with a volume at the usual path. A directory in the place of the lock
 // file stands for permissions, which do not bind root.
 func TestOnlyTheDataDirectoryHasToBeWritable(t *testing.T) {
