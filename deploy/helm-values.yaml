@@ -6,7 +6,7 @@
 # Install a new release. Weir neither joins a cluster of nats-server nor reads its volumes: "weir import" copies the streams.
 # Leave config.gateway disabled. docs/kubernetes.md explains these values.
 #
-# The chart expands the text under the keys $tplYaml and $tplYamlSpread as a Helm template.
+# The chart expands the text under the key $tplYaml as a Helm template.
 
 container:
   image:
@@ -16,6 +16,10 @@ container:
     ROUTE_PASSWORD:
       valueFrom:
         secretKeyRef: { name: weir-routes, key: password }
+    # Draining and removing a server need a user of the system account. Unless your values define users, this is the password of "admin".
+    WEIR_SYSTEM_PASSWORD:
+      valueFrom:
+        secretKeyRef: { name: weir-routes, key: password, optional: true }
   merge:
     # The chart adds the port and scheme of config.monitor, which must stay enabled.
     # A rollout waits until the replicas of a pod have caught up. A full volume or a damaged stream keeps no client away.
@@ -46,19 +50,6 @@ config:
       maxSize: 7Gi
       pvc:
         size: 10Gi
-  # Draining and removing a server need a user of the system account. Clients without credentials stay in the global account.
-  # If your values say who may log in, or include a file that might, this user could conflict with them and is left out.
-  patch:
-    - $tplYamlSpread: |
-        {{- $yours := omit .Values.config "cluster" "patch" | toJson }}
-        {{- if not (regexMatch `"(accounts|authorization|operators?|system_account)":|\$include":` $yours) }}
-        - op: add
-          path: /accounts
-          value:
-            $SYS:
-              users:
-                - { user: admin, password: << $ROUTE_PASSWORD >> }
-        {{- end }}
 
 podTemplate:
   # This spreads the servers evenly wherever the anti-affinity below is switched off.

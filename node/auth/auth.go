@@ -103,6 +103,9 @@ type Config struct {
 	NoAuthUser string
 	// Open lets clients without credentials into the global account although there are users.
 	Open bool
+	// SystemLogin, if not nil, is a user with a plain password that does not secure the server: a client with any other credentials is
+	// treated as without it. It applies only to the port for NATS clients, and only if that asks for no credentials.
+	SystemLogin *User
 	// DefaultPermissions apply to clients of the global account without their own; nil means everything.
 	DefaultPermissions *Permissions
 	// MapCertificates finds users by their certificates alone.
@@ -141,6 +144,8 @@ type Authenticator struct {
 	policies [connTypes]policy
 	trust    *trust // nil unless in operator mode
 	nkeys    bool   // there are users with keys
+	// systemLogin is Config.SystemLogin if that applies, and otherwise nil.
+	systemLogin *account
 	// mapping lists the connection types by which a certificate can name one of users.
 	mapping []ConnType
 	// callout is asked about clients; nil: the configuration decides.
@@ -216,6 +221,9 @@ func New(config Config) (*Authenticator, error) {
 	}
 	if !standard.required || config.Open {
 		standard.anonymous = &account{identity: Identity{Account: GlobalAccount, Permissions: config.DefaultPermissions}}
+	}
+	if u := config.SystemLogin; u != nil && !a.Secured(Standard) {
+		a.systemLogin = &account{secret: secret{sum: sha256.Sum256([]byte(u.Password))}, identity: Identity{User: u.Name, Account: u.Account}}
 	}
 	if err := a.setAnonymous(standard, config.NoAuthUser); err != nil {
 		return nil, err
@@ -386,6 +394,10 @@ func (a *Authenticator) decide(result *AuthResult) (Identity, bool) {
 // known authenticates against the configuration, without callout.
 func (a *Authenticator) known(result *AuthResult) (Identity, bool) {
 	c, p := &result.connect, &result.proof
+	if login := a.systemLogin; login != nil && p.ConnType == Standard && c.User == login.identity.User && result.proves(login, c.Password) {
+		return login.identity, true
+	}
+
 	d := &a.policies[p.ConnType]
 	bare := c.User == "" && c.Password == "" && c.Token == "" && c.Nkey == ""
 	if !d.required || (bare && d.anonymous != nil && !d.maps) { // a mapped certificate is a credential too

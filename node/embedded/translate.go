@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"net"
+	"os"
 	"runtime"
 	"strconv"
 	"time"
@@ -176,6 +177,17 @@ func onlySystem(c *config.Config) bool {
 		len(c.Accounts) == 1 && c.Accounts[0].Name == c.SystemAccount && len(c.Accounts[0].Users) > 0
 }
 
+// systemLogin returns the user of the system account that the environment defines, or nil. A user in the configuration would make the
+// server refuse the made-up credentials that it has ignored so far. An option would keep an earlier release from starting with the same
+// file, as pods do during a rollout.
+func systemLogin(c *config.Config) *auth.User {
+	password := os.Getenv("WEIR_SYSTEM_PASSWORD")
+	if password == "" || c.SystemAccount == "" {
+		return nil
+	}
+	return &auth.User{Name: "admin", Password: password, Account: c.SystemAccount}
+}
+
 // authConfig collects all users of all accounts.
 func authConfig(s *settings) auth.Config {
 	c := &s.Config
@@ -184,6 +196,7 @@ func authConfig(s *settings) auth.Config {
 	}
 	a := auth.Config{
 		Token: c.Authorization.Token, NoAuthUser: c.NoAuthUser, Open: onlySystem(c), MapCertificates: c.TLS != nil && c.TLS.VerifyAndMap,
+		SystemLogin: systemLogin(c),
 	}
 	if c.Authorization.User != "" || c.Authorization.Password != "" {
 		a.Users = append(a.Users, auth.User{

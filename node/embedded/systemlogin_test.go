@@ -1,0 +1,58 @@
+package embedded
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"weir/node/auth"
+	"weir/transport/wire"
+)
+
+func TestSystemPasswordTurnsNoClientAway(t *testing.T) {
+	const refused = ""
+	admin := wire.Connect{User: "admin", Password: "secret"}
+	for name, c := range map[string]struct {
+		variable, config string
+		way              auth.ConnType
+		connect          wire.Connect
+		account          string
+	}{
+		"the operator":           {variable: "secret", connect: admin, account: "$SYS"},
+		"no credentials":         {variable: "secret", account: "$G"},
+		"a made-up user":         {variable: "secret", connect: wire.Connect{User: "sensor", Password: "secret"}, account: "$G"},
+		"a made-up token":        {variable: "secret", connect: wire.Connect{Token: "secret"}, account: "$G"},
+		"another password":       {variable: "secret", connect: wire.Connect{User: "admin", Password: "admin"}, account: "$G"},
+		"an MQTT device":         {variable: "secret", way: auth.MQTT, connect: admin, account: "$G"},
+		"a leaf node":            {variable: "secret", way: auth.LeafNode, connect: admin, account: "$G"},
+		"an empty variable":      {connect: wire.Connect{User: "admin"}, account: "$G"},
+		"no system account":      {variable: "secret", config: "no_system_account: true", connect: admin, account: "$G"},
+		"another system account": {variable: "secret", config: "accounts { OPS {} }, system_account: OPS", connect: admin, account: "OPS"},
+		"configured users":       {variable: "secret", config: "authorization { user: u, password: p }", connect: admin, account: refused},
+		"a configured token":     {variable: "secret", config: "authorization { token: t }", connect: admin, account: refused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("WEIR_SYSTEM_PASSWORD", c.variable)
+			users := must(auth.New(authConfig(must(readOptions(&Options{Config: c.config})))))
+
+			identity, ok := users.Authenticate(&c.connect, &auth.Proof{ConnType: c.way})
+			if identity.Account != c.account || ok != (c.account != refused) {
+				t.Errorf("admitted: %v, to the account %q; want %q", ok, identity.Account, c.account)
+			}
+		})
+	}
+}
+
+func TestSystemPasswordOpensTheSystemAccount(t *testing.T) {
+	t.Setenv("WEIR_SYSTEM_PASSWORD", "secret")
+	s := start(t, Options{DontListen: true})
+
+	for password, want := range map[string]error{"secret": nil, "wrong": nats.ErrNoResponders} {
+		nc := must(inProcess(s, nats.UserInfo("admin", password)))
+		if _, err := nc.Request("$SYS.REQ.SERVER.PING.VARZ", nil, patience); !errors.Is(err, want) {
+			t.Errorf("with the password %q, a request for the system account ends with %v", password, err)
+		}
+		nc.Close()
+	}
+}
