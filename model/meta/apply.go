@@ -155,17 +155,13 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group i
 	}
 	p.Config, p.Limits.Clustered = old.Config, true
 	keep := without(old.Replicas, p.Server)
-	search := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving)).withRoomFor(old)
+	search := m.planner.newSearch(p, keep, append(slices.Clone(old.Former), leaving)).sizedFor(old)
 	if m.rules.Has(rules.MoveHasTags) {
 		search.tags = p.Tags
 	}
 	servers, failed := search.choose(max(old.Config.Replicas, len(keep)))
 	if failed != nil {
-		refused := *jsapi.CodePeerRemap.Err()
-		if search.why.storage && len(p.View.Rooms) > 0 {
-			refused.Description += ": " + search.why.text()
-		}
-		return 0, &refused
+		return 0, jsapi.CodePeerRemap.Err()
 	}
 	next := *old
 	m.planner.setServers(&next, servers, &p.View)

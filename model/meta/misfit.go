@@ -63,8 +63,7 @@ func (m *Machine) NextMisfit(view *View, from int) (s *Stream, server ident.Serv
 			return nil, 0, i
 		}
 		for _, server := range s.Arrival.Servers {
-			full := m.planner.reportedSpace(server, s.Config.Storage, view).full()
-			if !full && !slices.Contains(view.Rooms[server].TooLarge, s.Group) {
+			if !m.overflows(s, server, view) {
 				continue
 			}
 			searches++
@@ -74,6 +73,19 @@ func (m *Machine) NextMisfit(view *View, from int) (s *Stream, server ident.Serv
 		}
 	}
 	return nil, 0, 0
+}
+
+// overflows reports whether a server has run out of room for its new replica of a stream.
+func (m *Machine) overflows(s *Stream, server ident.Server, view *View) bool {
+	if slices.Contains(view.Rooms[server].TooLarge, s.Group) {
+		return true
+	}
+	sp := m.planner.reportedSpace(server, s.Config.Storage, view)
+	// A storage limit does not keep a replica from catching up, so it is no reason to undo what a client has asked for.
+	if requested := s.Undo != nil && s.Undo.Reason == ""; requested {
+		return sp.disk.free <= 0
+	}
+	return sp.full()
 }
 
 // Arriving reports whether any stream has an Arrival.
@@ -86,16 +98,28 @@ func (m *Machine) mayOverflow(server ident.Server, view *View) bool {
 
 // retreat returns where a stream goes if its new replica on a server is given up, or nil if that replica has to stay.
 func (m *Machine) retreat(s *Stream, server ident.Server, view *View) []ident.Server {
+	canUndo := m.checkUndo(s) == nil
+	// The group may have dropped an offline server already, and would then wait for it to come back.
+	originOffline := slices.ContainsFunc(s.Former, func(r Replica) bool { return !view.reaches(r.Server) })
 	switch {
 	case !s.arrivesOn(server):
 		return nil
-	case m.checkUndo(s) == nil:
+	case canUndo && !originOffline:
 		return s.Undo.Servers
 	case len(s.Replicas) == 1:
-		return nil // its former server has left the cluster, and whether the stream is lost depends on Former staying as it is
+		// The new replica may be the only copy that is left. If it is not complete, Stranded depends on Former staying as it is.
+		return nil
 	}
 
-	// The replica makes up for a lost one, or scales the stream up. There is nothing to return to, but another server may have room.
+	servers := m.substitute(s, server, view)
+	if servers == nil && canUndo {
+		return s.Undo.Servers
+	}
+	return servers
+}
+
+// substitute returns the servers of a stream if another server with room takes over its new replica, or nil if there is no such server.
+func (m *Machine) substitute(s *Stream, server ident.Server, view *View) []ident.Server {
 	keep := without(s.Replicas, server)
 	found := m.planner.newSearch(s.proposal(view), keep, slices.Concat(s.Replicas, s.Former)).withRoomFor(s).candidates()
 	if len(found) == 0 || found[0].offline || found[0].misfit {
@@ -118,7 +142,7 @@ func (m *Machine) giveUpMove(r *redistribution, out *effect.List) *jsapi.Error {
 		return jsapi.CodePeerRemap.Err()
 	}
 	m.recordMisfit(s, r.Server, view)
-	if s.Moving && m.checkUndo(s) == nil {
+	if returns := s.Undo != nil && slices.Equal(servers, s.Undo.Servers); returns && s.Moving {
 		return m.cancelMove(s, out) // the configured placement has to go back too
 	}
 	m.relocate(s, servers, view, out)
@@ -131,6 +155,10 @@ func (m *Machine) recordMisfit(s *Stream, id ident.Server, view *View) {
 
 	server := *m.planner.servers[id]
 	others := slices.DeleteFunc(slices.Clone(server.Misfits), func(old Misfit) bool { return old.Group == s.Group })
+	if len(others) < len(server.Misfits) {
+		// The stream needs far more space than its size says. By that size, the server would be tried again for ever.
+		free = unlimitedBytes
+	}
 	if len(others) == misfitsMax {
 		others = others[1:]
 	}

@@ -114,7 +114,7 @@ func (pl *planner) anyOnline(s *Stream, p *proposal) bool {
 
 // move applies a changed placement. Replicas on servers that still qualify stay.
 func (pl *planner) move(s *Stream, p *proposal) *jsapi.Error {
-	search := pl.newSearch(p, nil, s.Former).withRoomFor(s)
+	search := pl.newSearch(p, nil, s.Former).sizedFor(s)
 	for _, r := range s.Replicas {
 		server := pl.servers[r.Server]
 		if !server.Removed && search.suits(server) {
@@ -228,11 +228,15 @@ func (pl *planner) repairSearch(s *Stream, view *View) *search {
 	keep := slices.DeleteFunc(slices.Clone(s.Replicas), func(r Replica) bool { return pl.servers[r.Server].Removed })
 	p := s.proposal(view)
 	search := pl.newSearch(p, keep, slices.Concat(s.Replicas, s.Former))
-	// A stream whose servers are all gone has no data to send, and needs a server on which the operator can start it again.
-	if len(keep) == 0 && !pl.anyOnline(s, p) {
-		return search
+	switch {
+	case len(keep) > 0:
+		return search.withRoomFor(s)
+	case pl.anyOnline(s, p):
+		// The only copy may be on a removed server, which the operator is about to turn off. A full server is better than that.
+		return search.sizedFor(s)
 	}
-	return search.withRoomFor(s)
+	// A stream whose servers are all gone has no data to send, and needs a server on which the operator can start it again.
+	return search
 }
 
 // canSucceed reports whether a successor qualifies for its predecessor's replica by tags, free space and unique tag.

@@ -157,13 +157,10 @@ func TestMovesAtOneTimeDoNotShareFreeSpace(t *testing.T) {
 	}
 }
 
-func TestAMoveWithoutRoomDoesNotBeginAndSaysWhy(t *testing.T) {
+func TestADrainWithoutRoomWaitsAndSaysWhy(t *testing.T) {
 	f := newFleet(t, 2)
 	f.store("S", 600, 11)
 	f.store("OTHER", 600, 12)
-	if err := f.apply(f.view.MoveReplica(f.stream("S"), 11)).Err; err == nil || !strings.Contains(err.Description, "insufficient storage") {
-		t.Errorf("the move is answered with %v", err)
-	}
 	f.apply(SetDrain(11, Draining, 0))
 	moves := f.move()
 	if stuck := f.m.Report(&f.view).Stuck; moves > 0 || len(stuck) != 1 || !strings.Contains(stuck[0].Reason, "insufficient storage") {
@@ -177,7 +174,94 @@ func TestTheDiskIsNoObstacleToACompressedStream(t *testing.T) {
 	f.disks[12] = 300
 	f.store("S", 600, 11)
 	f.must(f.change(jsapi.StreamConfig{Name: "S", Compression: jsapi.S2Compression}))
+	f.apply(SetDrain(11, Draining, 0))
+	f.move()
+	f.wantOn("S", 12)
+}
+
+func TestARequestedMoveIsGivenUpOnlyForAFullDisk(t *testing.T) {
+	for name, request := range map[string]func(f *fleet) *jsapi.Error{ // order-free: independent cases
+		"peer-remove": func(f *fleet) *jsapi.Error { return f.apply(f.view.MoveReplica(f.stream("S"), 11)).Err },
+		"placement": func(f *fleet) *jsapi.Error {
+			return f.change(jsapi.StreamConfig{Name: "S", Placement: &jsapi.Placement{Tags: []string{"az:12"}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			// The stream exceeds the limit of 12, and would fit on its disk only if the file system compresses it.
+			f := newFleet(t, 2)
+			f.disks[12] = 700
+			f.store("S", 600, 11)
+			f.store("OTHER", 600, 12)
+			f.must(request(f))
+
+			f.view.Rooms[12] = Room{Store: 1200, Disk: 50}
+			f.giveUp()
+			f.wantOn("S", 12)
+
+			f.view.Rooms[12] = Room{Store: 1200, Disk: 0}
+			f.giveUp()
+			f.wantOn("S", 11)
+		})
+	}
+}
+
+func TestTheOnlyCopyLeavesARemovedServerEvenWithoutRoom(t *testing.T) {
+	f := newFleet(t, 2)
+	f.store("S", 600, 11)
+	f.store("OTHER", 600, 12)
+	f.must(f.apply(f.view.WithSizesForRepair(f.m, 11).Remove(11)).Err)
+	f.wantOn("S", 12)
+}
+
+func TestTheOnlyReplicaDoesNotReturnToAnOfflineServer(t *testing.T) {
+	f := newFleet(t, 2)
+	f.store("S", 300, 11)
 	f.must(f.apply(f.view.MoveReplica(f.stream("S"), 11)).Err)
+	f.view.Online = []ident.Server{12}
+	f.view.Rooms[12] = Room{Disk: 0}
+	f.giveUp()
+	f.wantOn("S", 12)
+
+	f.must(f.apply(f.view.Remove(11)).Err)
+	f.register(21, "n11")
+	if !f.m.Stranded(f.stream("S")) {
+		t.Error("the stream waits for a server that has been replaced")
+	}
+}
+
+func TestAReplicaOfAnOfflineServerReturnsThereOnlyAsTheLastChoice(t *testing.T) {
+	f := newFleet(t, 5)
+	f.store("S", 300, 11, 12, 13)
+	f.view.Online = []ident.Server{12, 13, 14, 15}
+	f.must(f.apply(f.view.MoveReplica(f.stream("S"), 11)).Err)
+	f.view.Rooms[14] = Room{Disk: 0}
+
+	before := f.m.Clone()
+	f.giveUp()
+	f.wantOn("S", 12, 13, 15)
+
+	f.m = before
+	f.view.Rooms[15] = Room{Disk: 0}
+	f.giveUp()
+	f.wantOn("S", 11, 12, 13)
+}
+
+func TestADrainEndsItsAttemptsIfAStreamIsMuchLargerThanItsSize(t *testing.T) {
+	f := newFleet(t, 2)
+	f.disks[12] = 500
+	f.store("S", 10, 11)
+	f.apply(SetDrain(11, Draining, 0))
+	attempts := 0
+	for range 5 {
+		attempts += lead(f.m, &MoverView{View: f.view}, new(Scan), 1)
+		f.view.Rooms[12] = Room{Disk: 0}
+		f.giveUp()
+		convergeAll(f.m)
+		f.report()
+	}
+	if attempts != 2 {
+		t.Errorf("the disk was filled %d times", attempts)
+	}
 }
 
 func TestAMoveThatDoesNotFitIsGivenUpAndNotRepeated(t *testing.T) {

@@ -96,7 +96,8 @@ func (s *search) sizedFor(stream *Stream) *search {
 	return s
 }
 
-// withRoomFor is like sizedFor, but accepts only servers on which the stream fits.
+// withRoomFor is like sizedFor, but accepts only servers on which the stream fits. It is for the placements that the catalog makes of its own
+// accord, and can try again. A request must not be refused for this reason: sizes and rooms are estimates, and may be out of date.
 func (s *search) withRoomFor(stream *Stream) *search {
 	s.needsRoom = true
 	return s.sizedFor(stream)

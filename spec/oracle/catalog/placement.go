@@ -161,7 +161,7 @@ func (c *Catalog) replan(s, old *meta.Stream, view *meta.View) jsapi.Code {
 		return jsapi.CodeStreamReconfigureInProgress
 	case moved:
 		keep := filter(on, func(id ident.Server) bool { return c.allowed(id, s.Config, view) })
-		to = c.choose(s, keep, append(holders, c.tooSmall(s, view)...), view)
+		to = c.choose(s, keep, holders, view)
 	case scaled && s.Config.Replicas <= len(on):
 		to = without(on, serversOf(c.byImportance(s, view)[s.Config.Replicas:])...)
 	case scaled:
@@ -217,7 +217,7 @@ func (c *Catalog) MoveReplica(s *meta.Stream, from ident.Server, tags []string, 
 			holders = append(holders, server.ID)
 		}
 	}
-	to := c.choose(s, without(on, from), append(holders, c.tooSmall(s, view)...), view)
+	to := c.choose(s, without(on, from), holders, view)
 	if to == nil || !slices.Contains(on, from) {
 		return jsapi.CodePeerRemap
 	}
@@ -269,7 +269,10 @@ func (c *Catalog) substitutes(s *meta.Stream, view *meta.View) []ident.Server {
 		empty.Group = 0
 		return online(view, c.fill(&empty, keep, barred, view)...)
 	}
-	return online(view, c.fill(s, keep, append(barred, c.tooSmall(s, view)...), view)...)
+	if len(keep) > 0 {
+		barred = append(barred, c.tooSmall(s, view)...)
+	}
+	return online(view, c.fill(s, keep, barred, view)...)
 }
 
 // repair replaces the replicas that are missing or on removed servers, but never leaves a stream without any.

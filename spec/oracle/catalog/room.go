@@ -105,19 +105,23 @@ func noteArrival(s *meta.Stream, servers []ident.Server, view *meta.View) {
 	}
 }
 
-// GiveUp takes back a stream's new replica on a server. A move is undone, and any other new replica goes to a server with room.
+// GiveUp takes back a stream's new replica on a server. A move from servers that are online is undone. Any other new replica goes to a
+// server with room; without one, the move of a replicated stream is undone all the same.
 func (c *Catalog) GiveUp(s *meta.Stream, id ident.Server, view *meta.View) jsapi.Code {
 	if !arrivesOn(s, id) {
 		return jsapi.CodePeerRemap
 	}
 	var to []ident.Server
-	if c.canUndo(s) {
-		to = s.Undo.Servers
-	} else if keep := without(serversOf(s.Replicas), id); len(keep) > 0 {
+	undoes := c.canUndo(s) && len(online(view, serversOf(s.Former)...)) == len(s.Former)
+	if keep := without(serversOf(s.Replicas), id); !undoes && len(keep) > 0 {
 		added := c.fill(s, keep, slices.Concat(serversOf(s.Replicas, s.Former), c.tooSmall(s, view)), view)
 		if len(added) > 0 && c.isTrusted(s, added[0], view) {
 			to = append(keep, added[0])
 		}
+		undoes = to == nil && c.canUndo(s)
+	}
+	if undoes {
+		to = s.Undo.Servers
 	}
 	if to == nil {
 		return jsapi.CodePeerRemap
@@ -125,9 +129,12 @@ func (c *Catalog) GiveUp(s *meta.Stream, id ident.Server, view *meta.View) jsapi
 
 	free, _ := c.level(id, s.Config.Storage, view, change{})
 	server := c.Server(id)
+	if slices.ContainsFunc(server.Misfits, func(m meta.Misfit) bool { return m.Group == s.Group }) {
+		free = plenty
+	}
 	server.Misfits = filter(server.Misfits, func(m meta.Misfit) bool { return m.Group != s.Group })
 	server.Misfits = append(server.Misfits, meta.Misfit{Group: s.Group, Free: max(free, s.Arrival.Bytes)})
-	if s.Moving && c.canUndo(s) {
+	if s.Moving && undoes {
 		return c.CancelMove(s)
 	}
 	c.place(s, to, view)
