@@ -34,8 +34,12 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	case peerwire.Propose:
 		return gs.receiveCatalogProposal(f)
 	case peerwire.Join:
+		wasUnready := p.Hello.Unready
 		if err := gs.placement.Introduced(p, f); err != nil {
 			return err
+		}
+		if wasUnready && !p.Hello.Unready {
+			gs.usage.queueAllReports() // until its catalog was current, it has ignored the sizes of streams that it did not know
 		}
 		gs.upgrade.Review(p)
 	case peerwire.SnapGet, peerwire.SnapPart, peerwire.SnapEnd:

@@ -124,18 +124,31 @@ func (u *usage) warn(g *Group, err *jsapi.Error) {
 	}
 }
 
-// queueReport queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, and to show
-// the account's usage.
+// queueReport queues a stream's size for broadcast. Servers without a replica need it to enforce the account's limit, to show
+// the account's usage, and to propose placements.
 func (u *usage) queueReport(g *Group) {
 	if g.usage.queued || !u.config.clustered() || g.Account == nil || g.Account.limits == nil {
 		return
 	}
-	everywhere := g.Entry == nil || len(g.Entry.Replicas) > len(u.peers.All())
-	if !g.hasStorageLimit() && everywhere {
+	if !g.hasStorageLimit() && u.isEverywhere(g) {
 		return
 	}
 	g.usage.queued, g.usage.repeated = true, false
 	u.queue = append(u.queue, g)
+}
+
+// isEverywhere reports whether all connected servers have a replica of a stream. Counting them would not do, since one that has a replica
+// may be down.
+func (u *usage) isEverywhere(g *Group) bool {
+	if g.Entry == nil {
+		return true
+	}
+	for _, p := range u.peers.All() {
+		if _, member := g.Entry.Member(p.ID); !member {
+			return false
+		}
+	}
+	return true
 }
 
 func (u *usage) queueAllReports() {
