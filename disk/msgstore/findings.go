@@ -8,7 +8,7 @@ import (
 
 // A repair takes several passes, since the stream goes on while the blocks are read. The replica stands still during the last pass, so
 // that pass must not read everything again. Files therefore remembers what is known of each block, until the block is removed or written
-// anew. An install replaces the Files, and so ends the findings of its repair.
+// anew. An install replaces the Files, and so ends all findings but the damage in the blocks that it keeps.
 
 // finding is what is known of the file of a block.
 type finding struct {
@@ -61,6 +61,16 @@ func (f *Files) Distrust(id BlockID) {
 func (f *Files) InheritFindings(earlier *Files) {
 	if earlier != nil && earlier.dir == f.dir {
 		f.findings = earlier.findings
+	}
+}
+
+// InheritDamage takes over which of the given blocks the earlier Files knew to be damaged. A repair reads through the cache, and might not
+// find that out again.
+func (f *Files) InheritDamage(earlier *Files, blocks []BlockID) {
+	for _, id := range blocks {
+		if earlier.findings[id].damaged {
+			f.noteDamaged(id)
+		}
 	}
 }
 

@@ -35,10 +35,14 @@ func (f *Files) Rewrite(r *Rewrite) (Rewritten, error) {
 
 func (f *Files) readAndWalk(c *catalog, visit func(*stored)) error {
 	data := make([]byte, c.Size)
-	if err := f.ReadRange(c.ID, 0, data); err != nil {
-		return err
+	err := f.ReadRange(c.ID, 0, data)
+	if err == nil {
+		err = f.walk(c, data, visit)
 	}
-	return f.walk(c, data, visit)
+	if err != nil {
+		f.Distrust(c.ID)
+	}
+	return err
 }
 
 // measure finds the usage of cold blocks. It leaves out those that it cannot read: reporting damage is the business of Scrub.

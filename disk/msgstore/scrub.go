@@ -60,7 +60,11 @@ func (f *Files) Scrub(s *Scrub) error {
 		return missing(s.Block, err)
 	}
 
-	err = f.verifyFile(vfs.FromDevice(file), s)
+	// After a failed sync the device may lack messages that the log still has. That is no damage, and Confirm writes them from the cache.
+	if !f.unconfirmed[s.Block] {
+		file = vfs.FromDevice(file)
+	}
+	err = f.verifyFile(file, s)
 	switch {
 	case errors.Is(err, ErrCorrupt):
 		f.noteDamaged(s.Block) // a repair reads through the cache, where the block may still be intact

@@ -51,6 +51,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 		return nil, fmt.Errorf("install a snapshot of group %d: %w", op.Group, err)
 	}
 	unerased := slices.DeleteFunc(g.blocks.Unerased(), func(id msgstore.BlockID) bool { return slices.Contains(st.local, id) })
+	earlier, kept := g.blocks, st.local
 	// Drop the old state's pending writes; they would go into the new blocks.
 	g.half, g.blocks, st.local = true, g.blocks.Reopen(), nil
 	if err != nil {
@@ -63,6 +64,7 @@ func (s *Storage) install(op *event.Op) (*event.Group, error) {
 		return nil, fmt.Errorf("%w: group %d: %w", event.ErrHalfInstalled, op.Group, err)
 	}
 	g.half = false
+	g.blocks.InheritDamage(earlier, kept)
 	// The leftovers are useless. If this fails, a later start or Save removes them.
 	_ = s.unstage(g)
 	_ = s.removeIncoming(g, st.number)

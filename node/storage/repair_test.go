@@ -164,6 +164,80 @@ func TestRepairVerifiesABlockAgainAfterAFailedRead(t *testing.T) {
 	follower.catchUp(leader, true) // which reads every message
 }
 
+func TestRepairVerifiesABlockAgainAfterAFailedRewrite(t *testing.T) {
+	leader, follower := newLived(t, 1, false), newLived(t, 2, false)
+	live(nil, 150, leader, follower)
+	follower.compact()
+	for seq := uint64(2); follower.blockFile(seq) == follower.blockFile(1); seq++ {
+		leader.remove(seq, false)
+		follower.remove(seq, false)
+	}
+	follower.outdatedPass(leader)
+	follower.op(event.Unstage, event.Snapshot{})
+
+	must(t, follower.fs.Damage(follower.blockFile(1), memfs.RotBit, 100))
+	order, _ := follower.index.TakeSmallRewrite()
+	done := follower.s.Do([]event.Op{{Kind: event.Rewrite, Ticket: 1, Group: theGroup, Block: order}}, nil)[0]
+	if !errors.Is(done.Err, wal.ErrCorrupt) {
+		t.Fatalf("the rewrite gives %v, want ErrCorrupt", done.Err)
+	}
+	follower.index.RewriteFailed()
+	follower.catchUp(leader, true) // which reads every message
+}
+
+// Raft may offer a snapshot before the repair gets its turn. That transfer verifies nothing, and keeps the damaged block.
+func TestDamageThatTheCacheHidesIsStillKnownAfterACatchUp(t *testing.T) {
+	leader, follower := newLived(t, 1, false), newLived(t, 2, false)
+	cache := follower.behindCache()
+	live(nil, 150, leader, follower)
+	leader.index.SealTail()
+	follower.index.SealTail()
+	must(t, errors.Join(leader.save(), follower.save()))
+
+	order, _ := follower.index.TakeScrub(0)
+	cache.rotten = msgstore.FileName(order.Block)
+	if err := follower.op(event.Scrub, event.Snapshot{Scrub: order}).Err; !errors.Is(err, wal.ErrCorrupt) {
+		t.Fatalf("the scrub gives %v, want ErrCorrupt", err)
+	}
+
+	p := leader.pin()
+	_, err := follower.bring(leader.copyOf, p, false, nil)
+	must(t, errors.Join(err, follower.install(p).Err))
+	fetched, err := follower.bring(leader.copyOf, p, true, nil)
+	must(t, err)
+	if fetched <= p.Manifest.Bytes {
+		t.Error("the repair keeps the damaged block")
+	}
+}
+
+func TestScrubDoesNotTakeAFailedSyncForDamage(t *testing.T) {
+	l := newLived(t, 1, false)
+	cache := l.behindCache()
+	l.publish(0)
+	scrub := func() error {
+		order, _ := l.index.TakeScrub(0)
+		return l.op(event.Scrub, event.Snapshot{Scrub: order}).Err
+	}
+
+	// The first checkpoint fails to sync the block, and the second fails to write it again.
+	for _, call := range []memfs.OpKind{memfs.OpSync, memfs.OpWrite} {
+		l.fs.Inject(memfs.Fault{On: call, Under: l.blockFile(1), Times: 1, Err: vfs.ErrIO})
+		if err := l.save(); !errors.Is(err, vfs.ErrIO) {
+			t.Fatalf("a checkpoint whose %v fails gives %v", call, err)
+		}
+		l.index.StateFailed(nil)
+	}
+	cache.rotten = l.blockFile(1)
+	if err := scrub(); err != nil {
+		t.Errorf("before the block is written again, the scrub gives %v", err)
+	}
+
+	must(t, l.save())
+	if err := scrub(); !errors.Is(err, wal.ErrCorrupt) {
+		t.Errorf("once the block is durable, the scrub gives %v, want ErrCorrupt", err)
+	}
+}
+
 // Both replicas remove, erase, seal and compact between the passes.
 func TestRepairInManyPassesInstallsTheLastSnapshot(t *testing.T) {
 	for round := range uint64(12) {

@@ -213,6 +213,9 @@ func (t *Transfers) part(r *receiving, f *peerwire.Frame) error {
 			return err
 		}
 		r.manifest, r.pin = m, f.Token
+		if t.askAgainIfOutdated(r) {
+			return nil
+		}
 		r.bySequence = m.Blocks > 0 && t.env.BySequence(r.from)
 		t.stage(r)
 		return nil

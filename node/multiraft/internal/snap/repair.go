@@ -28,6 +28,8 @@ type passes struct {
 	began    int64         // monotonic time at which the current pass began
 	previous time.Duration // how long the pass before it took; 0: there was none
 	stagnant int           // how many were hardly shorter than the one before
+	// askedAgain is set once the last pass has asked for a second manifest.
+	askedAgain bool
 }
 
 // backoff is the pause of a repair. Unlike a suspension, it does not delay a snapshot that Raft offers.
@@ -61,6 +63,17 @@ func (t *Transfers) nextPass(r *receiving) {
 	endless := r.passes.stagnant >= stagnantPasses
 	r.held = short || endless || t.env.OthersSuffice(r.group)
 	t.askManifest(r)
+}
+
+// askAgainIfOutdated asks for another manifest if that of the last pass is too old to be installed, and reports whether it has. A leader that
+// is writing a checkpoint answers with that one, which may have begun before the hold. Its next checkpoint cannot have.
+func (t *Transfers) askAgainIfOutdated(r *receiving) bool {
+	if !r.held || r.passes.askedAgain || !r.outdated(t.env.Replica(r.group)) {
+		return false
+	}
+	r.passes.askedAgain = true
+	t.askManifest(r)
+	return true
 }
 
 // backOff pauses a repair whose hold has ended without an install.

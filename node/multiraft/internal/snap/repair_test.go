@@ -42,6 +42,20 @@ func TestRepairHoldsANeededReplicaOnlyWhenThePassesGetNoShorter(t *testing.T) {
 	}
 }
 
+func TestLastPassOutlastsACheckpointThatBeganBeforeTheHold(t *testing.T) {
+	w, s := outrunningWorld()
+	s.transfers.Repair(7, 1)
+	w.deliverUntil(func() bool { return s.transfers.Holds(7) })
+
+	leader := w.servers[0].replicas[7]
+	leader.saving = 100
+	leader.index = 102
+	w.deliver()
+	if s.replicas[7].index != leader.index {
+		t.Errorf("the hold has ended without an install:\n%s", w.show())
+	}
+}
+
 func TestRepairBacksOffAfterEachHoldThatWasInVain(t *testing.T) {
 	w, s := outrunningWorld()
 	var attempts []int

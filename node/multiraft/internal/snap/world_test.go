@@ -1,6 +1,7 @@
 package snap
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -59,7 +60,8 @@ type fakeReplica struct {
 	parts, staged  map[uint64]uint64
 	rotten         map[uint64]bool // parts that cannot be read
 	broken         error
-	unsaved, wrote bool // a checkpoint is needed; files are being written
+	unsaved, wrote bool   // a checkpoint is needed; files are being written
+	saving         uint64 // the index of a checkpoint under way, which the next Pin gets; 0: none
 }
 
 const catalog = ident.Group(99)
@@ -257,7 +259,9 @@ func (s *fakeServer) carryOut(op *event.Op) {
 	case event.Pin:
 		if c.Err = s.failure("pin"); c.Err == nil {
 			s.pins++
-			c.Pinned = event.Pinned{Pin: event.PinID(op.Ticket), Manifest: snapshot.Manifest{Index: r.index, Term: 1, Bytes: r.parts[0], Sections: 1}}
+			index := cmp.Or(r.saving, r.index)
+			r.saving = 0
+			c.Pinned = event.Pinned{Pin: event.PinID(op.Ticket), Manifest: snapshot.Manifest{Index: index, Term: 1, Bytes: r.parts[0], Sections: 1}}
 		}
 	case event.ReadPart:
 		c.Data = make([]byte, min(r.parts[part]-op.Snapshot.Offset, uint64(op.Snapshot.Max)))
