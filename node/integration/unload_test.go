@@ -18,8 +18,8 @@ import (
 // laggingKeys make a state that a server under smallLimit drops before it loads a snapshot.
 const laggingKeys = 1000
 
-// lagBehind returns a cluster with many long keys in the stream S, and a follower that is down and will need a snapshot.
-func lagBehind(t *testing.T, limit int64) (c *cluster, leader, follower int) {
+// withLongKeys returns a cluster with many long keys in the stream S.
+func withLongKeys(t *testing.T, limit int64) (c *cluster, leader, follower int) {
 	c = newClusterOf(t, 3, func(config *engine.Config) { config.MemoryBytes, config.Cluster.LogTailBytes = limit, 8<<10 })
 	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","subjects":["key.*"],"num_replicas":3}`, "did_create")
 	leader = int(c.leaderOf("S")[1] - '1')
@@ -31,7 +31,12 @@ func lagBehind(t *testing.T, limit int64) (c *cluster, leader, follower int) {
 		r.pub(id, "key.last", "_INBOX.q.1", "v")
 	})
 	c.run(5)
+	return c, leader, follower
+}
 
+// lagBehind is withLongKeys with a follower that is down and will need a snapshot.
+func lagBehind(t *testing.T, limit int64) (c *cluster, leader, follower int) {
+	c, leader, follower = withLongKeys(t, limit)
 	c.kill(follower)
 	for range 5 {
 		c.expect(leader, "key.last", strings.Repeat("x", 20<<10), `"seq"`)
@@ -137,4 +142,35 @@ func TestReplicaThatCanLoadNeitherStateIsReplaced(t *testing.T) {
 		t.Errorf("the log says:\n%s", &log)
 	}
 	c.expectCaughtUp(leader, follower)
+}
+
+// The state in memory is the only sound one that the follower has, and the majority needs the follower.
+func TestFollowerWithACorruptCheckpointSurvivesAFailedRepair(t *testing.T) {
+	c, leader, follower := withLongKeys(t, smallLimit)
+	c.run(300) // the idle stream gets a checkpoint
+	c.kill((leader + 2) % 3)
+
+	r := c.rigs[follower]
+	var log strings.Builder
+	r.logged = func(line event.LogLine) { log.WriteString(line.Text + "\n") }
+	installs := 0
+	r.onSubmit(event.Install, func() {
+		if !r.firstStream().IsOutline() {
+			t.Error("the follower keeps its state during the installation")
+		}
+		if installs++; installs == 1 {
+			damageGroup(t, r, "/sections")
+		}
+	})
+
+	damageGroup(t, r, "groups/10/checkpoint")
+	for ticks := 0; !strings.Contains(log.String(), "has been repaired"); ticks++ {
+		if c.run(1); ticks == 2000 || strings.Contains(log.String(), "is stopped") {
+			t.Fatalf("after %d installations the log says:\n%s", installs, &log)
+		}
+	}
+	if installs < 2 {
+		t.Error("no installation has failed")
+	}
+	c.expect(leader, "key.last", "v", `"seq"`)
 }

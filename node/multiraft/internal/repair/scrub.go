@@ -122,8 +122,8 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 		s.doubt = true
 		r.Failed(s.of, c.Err)
 	}
-	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.env.Leads(s.of) {
-		r.env.ForceCheckpoint(s.of) // the state is whole in memory, and perhaps nowhere else
+	if s.last && errors.Is(c.Err, wal.ErrCorrupt) && r.needsOwnCheckpoint(s.of) {
+		r.env.ForceCheckpoint(s.of) // the state is whole in memory
 	}
 	if h := r.groups[s.of]; h != nil && s.last && !s.doubt {
 		h.note(verified, nil) // the unreadable data was deleted, or the disk has recovered
@@ -135,6 +135,16 @@ func (r *Repairer) Scrubbed(c *event.Completion) {
 	default:
 		s.suspect = 0
 	}
+}
+
+// needsOwnCheckpoint reports whether a corrupt checkpoint has to be replaced before a repair can bring the leader's.
+func (r *Repairer) needsOwnCheckpoint(group ident.Group) bool {
+	if r.env.Leads(group) {
+		return true // perhaps no other replica has the state
+	}
+
+	// Under a memory limit the follower of a stream drops its state for the repair, and falls back on its checkpoint if that fails.
+	return r.step.Budget > 0 && group != catalog && r.env.Replica(group) != nil
 }
 
 // hasBlock reports whether the replica of a group still uses a block.
