@@ -96,6 +96,9 @@ func TestInterruptedStartLosesNothing(t *testing.T) {
 		if !errors.Is(err, context.Canceled) {
 			t.Fatalf("a start that is interrupted after %d steps ends with: %v", steps, err)
 		}
+		if open := r.disk.OpenFiles(); open > 0 {
+			t.Fatalf("a start that is interrupted after %d steps leaves %d files open", steps, open)
+		}
 	}
 
 	r.killAndLimit()

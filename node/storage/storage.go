@@ -438,7 +438,7 @@ func (g *groupFiles) blockSectionAfter(u *checkpoint.Update, id msgstore.BlockID
 
 // Close makes the log durable and releases everything.
 func (s *Storage) Close() error {
-	err := errors.Join(s.log.Close(), s.uploads.close())
+	err := errors.Join(s.log.EndRecovery(), s.log.Close(), s.uploads.close()) // a start may have ended in the middle of its replay
 	for i := range s.shards {
 		err = errors.Join(err, s.shards[i].close())
 	}
