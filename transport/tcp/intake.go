@@ -65,6 +65,9 @@ type claim struct {
 	complete bool // the message has arrived
 	madeAt   time.Time
 	granted  chan struct{} // holds one value, so that granting never blocks
+
+	// untrimmed is set while the parser may have memory of a message that has been handled. Only the reader uses it.
+	untrimmed bool
 }
 
 // UseIntake makes the connection claim the memory for large messages. report is called with the size of a message that has to wait, and
@@ -92,7 +95,9 @@ func (c *Conn) awaitMemory(parser partialParser, trim func()) {
 
 	size, arrived := parser.Partial()
 	if size <= largeBytes || arrived < earnestBytes {
-		if parser.HeldBytes() > 2*largeBytes { // a parser has two buffers
+		// A parser has two buffers. Trimming copies what is incomplete, which for a large CONNECT must not happen with each read.
+		if own.untrimmed && parser.HeldBytes() > 2*largeBytes {
+			own.untrimmed = false
 			trim()
 		}
 		return
@@ -132,8 +137,9 @@ func (c *claim) begin(bytes int, madeAt time.Time) {
 	in.grant()
 }
 
-// noteComplete records that the message of the claim, if there is one, has arrived.
+// noteComplete records that a message has arrived, which is that of the claim if there is one.
 func (c *claim) noteComplete() {
+	c.untrimmed = true
 	if c.bytes == 0 || c.complete {
 		return
 	}

@@ -1,8 +1,10 @@
 package tcp
 
 import (
+	"bytes"
 	"fmt"
 	"net"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -49,7 +51,9 @@ type publisher struct {
 
 func (p *publisher) Ops(ident.Conn, []wire.Op) {
 	p.conn.Pause()
-	close(p.got)
+	if !p.arrived() { // a second message can arrive while the other connections are being closed
+		close(p.got)
+	}
 }
 
 func (p *publisher) Packets(id ident.Conn, packets []mqttwire.Packet) {
@@ -198,6 +202,43 @@ func TestWaitingConnectionKeepsNoLargeBuffer(t *testing.T) {
 
 		p.conn.Resume()
 		<-p.waits
+		if held := p.conn.parser.HeldBytes(); held > 2*ReadBufferMax {
+			t.Errorf("the parser holds %d bytes", held)
+		}
+	})
+}
+
+// A CONNECT claims nothing, and the client has not logged in yet. Each of its bytes must not cost a copy of all earlier ones.
+func TestLargeConnectIsNotCopiedForEachRead(t *testing.T) {
+	const singleBytes = 1000
+	field := bytes.Repeat([]byte("x"), 60_000)
+	connect := &mqttwire.Connect{Username: field, Password: field, Will: &mqttwire.Will{Topic: []byte("t"), Payload: field}}
+	speaks := protocol{use: mqttProtocol.use, stream: mqttwire.Append(nil, mqttwire.V5, &mqttwire.Packet{Type: mqttwire.CONNECT, Connect: connect})}
+
+	synctest.Test(t, func(t *testing.T) {
+		p := publish(t, NewIntake(intakeBytes), speaks, singleBytes)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for b := range slices.Chunk(speaks.stream[len(speaks.stream)-singleBytes:], 1) {
+			if _, err := p.client.Write(b); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 10*uint64(len(speaks.stream)) {
+			t.Errorf("the last %d bytes have allocated %d", singleBytes, allocated)
+		}
+	})
+}
+
+func TestSmallMessageKeepsNoBufferOfALargeOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		speaks := protocol{use: natsProtocol.use, stream: slices.Concat(natsProtocol.stream, []byte("PUB s 10\r\nhalf"))}
+		p := publish(t, NewIntake(intakeBytes), speaks, 0)
+
+		p.conn.Resume()
+		synctest.Wait()
 		if held := p.conn.parser.HeldBytes(); held > 2*ReadBufferMax {
 			t.Errorf("the parser holds %d bytes", held)
 		}
