@@ -13,6 +13,17 @@ import (
 	"weir/spec/ident"
 )
 
+// A replica acknowledges an entry only when the entry would survive a power failure, which takes an fsync. A server may run thousands of
+// Raft groups, and cannot afford one fsync for each of them. So all groups share one log, and Append makes the writes of many groups
+// durable with one write and one sync.
+//
+// The log is a sequence of files, called segments, which hold frames with checksums; wal.go describes the layout. A crash can leave any
+// part of an unsynced append on the disk. That is harmless, because nobody has been told that the append is durable, and recovery cuts it
+// off (recover.go and scan.go).
+//
+// The log stays usable after a write that has lost nothing, as on a full disk. Any other failure, and above all a failed sync of appended
+// data, poisons the log: every later call returns the same error.
+
 // Log is an open write-ahead log. It is used by one caller at a time.
 type Log struct {
 	fs   vfs.FS
@@ -34,14 +45,14 @@ type Log struct {
 	synced     int64 // everything before was synced
 	filled     int64 // end of the blocks that were written before: writes below it change no file system metadata
 	fresh      bool  // the header is in buf and not yet written
-	torn       int64 // end of the frames that an append may have left after off on a full disk; 0: none
+	torn       int64 // end of the frames that a failed append may have left after off, or 0
 	header     segmentHeader
 	incomplete bool          // damage may hide groups; kept in every header
 	recent     recent        // what the newest appends of the segment wrote
 	listed     []listedGroup // reused
 	frames     []extent      // of the writes of the append in progress
-	stamp      uint64
-	created    uint64 // how many groups the log has ever had
+	stamp      uint64        // counts append frames, so that each lists a group only once
+	created    uint64        // how many groups the log has ever had
 
 	// buf holds the bytes of the segment from bufAt on up to off, for the next write. bufAt is a multiple of the page
 	// size, and buf starts with at most a page of bytes that are written already, except while a header waits in it.
@@ -79,42 +90,50 @@ func (l *Log) Append(writes []Write) error {
 	if l.err != nil || len(writes) == 0 {
 		return l.err
 	}
+
+	// Check all writes before anything changes, and compute an upper bound of the size of the append.
 	bound := int64(appendBound(len(l.recent.list)))
 	for i := range writes {
-		if err := l.check(&writes[i]); err != nil {
+		w := &writes[i]
+		if err := l.check(w); err != nil {
 			return err
 		}
-		bound += int64(writeBound(&writes[i]))
-		if w := &writes[i]; w.Compact > 0 && l.groups[w.Group] != nil {
-			bound += int64(len(l.groups[w.Group].meta)) // see restate
+		bound += int64(writeBound(w))
+		if w.Compact > 0 && l.groups[w.Group] != nil {
+			bound += int64(len(l.groups[w.Group].meta)) // a write that compacts repeats the group's metadata; see restate
 		}
 	}
 	if bound > AppendBytesMax {
 		return fmt.Errorf("append of %d bytes: %w", bound, ErrTooLarge)
 	}
+
 	if err := l.zeroTornTail(); err != nil {
 		return l.failed(err)
 	}
+	// An append never spans two segments. A segment that is still unwritten takes an append of any size, and grows if it must.
 	if !l.fresh && !l.fits(bound) {
 		if err := l.rotate(); err != nil {
 			return l.failed(err)
 		}
 	}
-	binding := !l.opts.Lazy || slices.ContainsFunc(writes, l.needsSync)
+
+	// needsSync compares the writes with the state of their groups, so it must run before commit updates that state.
+	mustSync := !l.opts.Lazy || slices.ContainsFunc(writes, l.needsSync)
 	at := l.encode(writes)
 	if err := l.write(true); err != nil {
 		l.unstage(writes)
 		return l.failed(fmt.Errorf("append to segment %d at %d: %w", l.id, at, err))
 	}
 	l.commit(writes, at)
-	if !binding {
+
+	if !mustSync {
 		return nil
 	}
 	return l.Sync()
 }
 
 // needsSync reports whether a write must be synced even in lazy mode. That mode may lose messages, but losing the term, vote, membership or
-// replica id could elect two leaders in one term.
+// replica id could elect two leaders in one term (Raft thesis, section 3.8).
 func (l *Log) needsSync(w Write) bool {
 	if w.Reset || w.Drop || w.Meta != nil {
 		return true
@@ -125,15 +144,20 @@ func (l *Log) needsSync(w Write) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Type != 0 }) // a change of members, or a reference to another file
+
+	// An entry of another type than 0 is a change of members, or a reference to another file.
+	return slices.ContainsFunc(w.Entries, func(e Entry) bool { return e.Type != 0 })
 }
 
 // check validates a write against the state of its group.
 func (l *Log) check(w *Write) error {
 	assert.True(!w.Reset || w.HasHardState && w.Meta != nil, "a reset brings hard state and meta", uint64(w.Group))
 	assert.True(!w.Drop || len(w.Entries) == 0 && !w.HasHardState && w.Meta == nil, "a drop brings nothing else", uint64(w.Group))
+
+	// A group that has lost records takes only a write that does not build on them.
 	g := l.groups[w.Group]
-	if g != nil && g.damaged && !w.Reset && !w.Drop {
+	discardsGroup := w.Reset || w.Drop
+	if g != nil && g.damaged && !discardsGroup {
 		return fmt.Errorf("group %d: %w", w.Group, ErrDamaged)
 	}
 	return nil
@@ -147,8 +171,11 @@ func (l *Log) failed(err error) error {
 	return err
 }
 
-// encode appends the frames to buf and returns the offset of the append frame.
+// encode adds the frames of an append to buf: one append frame, and then one frame for each write. It returns the offset of the append
+// frame. The groups are left staged, for commit or unstage.
 func (l *Log) encode(writes []Write) int64 {
+	// The append frame says how far the segment was synced, and which groups wrote shortly before. With that, recovery can tell corrupt
+	// data from a torn end, and knows which groups have lost a record.
 	at := l.off
 	info := l.info(at)
 	l.buf = slices.Grow(l.buf, framesBytes(writes)) // else large data is copied several times while the buffer grows
@@ -156,23 +183,26 @@ func (l *Log) encode(writes []Write) int64 {
 	assert.True(l.bufAt+int64(start) == at, "buffer ends at the end of the log", uint64(l.bufAt), uint64(start), uint64(at))
 	l.buf = info.append(record.Begin(l.buf))
 	l.buf = l.key.Finish(l.buf, start, frameAppend, at)
-	fresh := uint64(0)
+
+	newGroups := uint64(0)
 	l.frames = l.frames[:0]
 	for i := range writes {
 		w := &writes[i]
 		g := l.groups[w.Group]
 		if g == nil {
-			g = &group{id: w.Group, records: (l.created + fresh) * numbersPerGroup, fresh: true}
-			fresh++
+			// Each group numbers its records in a range of its own, so they differ from those of an earlier group with the same id.
+			g = &group{id: w.Group, records: (l.created + newGroups) * numbersPerGroup, fresh: true}
+			newGroups++
 			l.groups[w.Group] = g
 		}
 		assert.True(!g.staged, "a group writes once in an append", uint64(w.Group))
 		g.staged = true
+
 		start := len(l.buf)
 		restated := g.restate(*w)
-		l.buf = appendGroup(record.Begin(l.buf), &restated, recordNumber{g.records + 1, g.fresh})
+		l.buf = appendGroup(record.Begin(l.buf), &restated, recordNumber{n: g.records + 1, first: g.fresh})
 		l.buf = l.key.Finish(l.buf, start, frameGroup, l.bufAt+int64(start))
-		l.frames = append(l.frames, extent{l.id, l.bufAt + int64(start), l.bufAt + int64(len(l.buf))})
+		l.frames = append(l.frames, extent{segment: l.id, from: l.bufAt + int64(start), to: l.bufAt + int64(len(l.buf))})
 	}
 	return at
 }
@@ -192,35 +222,41 @@ func framesBytes(writes []Write) int {
 
 // write writes buf, padded to whole pages. If ahead is set, it also preallocates; see fillAhead. Afterwards buf holds only the last page.
 func (l *Log) write(ahead bool) error {
-	n := len(l.buf)
+	// To change a part of a page, the system would first have to read that page.
+	unpadded := len(l.buf)
 	for len(l.buf)%pageBytes != 0 {
 		l.buf = append(l.buf, zeroPage[:pageBytes-len(l.buf)%pageBytes]...)
 	}
+	paddedEnd := l.bufAt + int64(len(l.buf))
+
 	_, err := l.f.WriteAt(l.buf, l.bufAt)
 	if err == nil && ahead {
-		err = l.fillAhead(l.bufAt + int64(len(l.buf)))
+		err = l.fillAhead(paddedEnd)
 	}
+	l.buf = l.buf[:unpadded]
 	if err != nil {
-		l.torn = max(l.torn, l.bufAt+int64(len(l.buf)))
-	}
-	l.buf = l.buf[:n]
-	if err != nil {
+		// Any part of the frames may have reached the file. The next Append erases them first; see zeroTornTail.
+		l.torn = max(l.torn, paddedEnd)
 		l.buf = l.buf[:l.off-l.bufAt]
 		return err
 	}
-	l.stats.Bytes += uint64(l.bufAt + int64(n) - l.off)
-	l.NoteLoad(l.bufAt + int64(n) - l.off)
-	l.current().size = max(l.current().size, wholePages(l.bufAt+int64(n)))
-	l.off = l.bufAt + int64(n)
+
+	end := l.bufAt + int64(unpadded)
+	l.stats.Bytes += uint64(end - l.off)
+	l.NoteLoad(end - l.off)
+	l.current().size = max(l.current().size, wholePages(end))
+	l.off = end
 	l.fresh = false
-	last := l.off / pageBytes * pageBytes
-	kept := l.buf[last-l.bufAt:]
+
+	// The next append continues in the last page, and writes that whole page again.
+	lastPageAt := l.off / pageBytes * pageBytes
+	lastPage := l.buf[lastPageAt-l.bufAt:]
 	if cap(l.buf) > keptBufBytes {
-		l.buf = append(make([]byte, 0, pageBytes), kept...)
+		l.buf = append(make([]byte, 0, pageBytes), lastPage...)
 	} else {
-		l.buf = append(l.buf[:0], kept...)
+		l.buf = append(l.buf[:0], lastPage...)
 	}
-	l.bufAt = last
+	l.bufAt = lastPageAt
 	return nil
 }
 
@@ -243,6 +279,7 @@ func (l *Log) fillAhead(end int64) error {
 	if n <= 0 || int64(len(l.buf)) > aheadBytesMax { // another append of this size would grow the file in any case
 		return nil
 	}
+
 	_, err := l.f.WriteAt(zeros[:n], end)
 	if errors.Is(err, vfs.ErrNoSpace) {
 		l.filled = max(end, l.limit()) // not again for every append
@@ -255,22 +292,26 @@ func (l *Log) fillAhead(end int64) error {
 	return err
 }
 
-// zeroTornTail overwrites the remains of a partial append with zeros and syncs, so that its frames cannot follow a later append. The segment stays
-// in use; otherwise each attempt on a full disk would cost a segment.
+// zeroTornTail overwrites the remains of a partial append with zeros and syncs, so that recovery cannot take them for the continuation of
+// a later, shorter append. The segment stays in use; otherwise each attempt on a full disk would cost a segment.
 func (l *Log) zeroTornTail() error {
 	if l.torn == 0 {
 		return nil
 	}
+
 	size, err := l.f.Size()
 	if err == nil && min(size, l.torn) > l.off {
 		err = zero(l.f, l.off, min(size, l.torn))
 	}
 	if err == nil {
-		if err = l.f.Sync(); err != nil && l.synced < l.off && !l.fresh {
-			// Even if it only lacked space, the sync may have dropped lazy appends, and another one would not say so.
+		err = l.f.Sync()
+		hasUnsyncedAppends := l.synced < l.off && !l.fresh
+		if err != nil && hasUnsyncedAppends {
+			// Even if it only lacked space, the failed sync may have dropped lazy appends, and a second sync would not say so.
 			l.err = fmt.Errorf("sync segment %d: %w", l.id, err)
 		}
 	}
+
 	if errors.Is(err, vfs.ErrReadForWrite) {
 		err = errors.Join(vfs.ErrNoSpace, err) // the log has not recovered from that yet, so the owner keeps retrying
 	}
@@ -295,7 +336,7 @@ func zero(f vfs.File, lo, hi int64) error {
 
 var zeroPage [pageBytes]byte
 
-// commit makes the written append part of the state.
+// commit updates the log's record of its groups for an append that has been written. It has nothing to do with a commit in Raft.
 func (l *Log) commit(writes []Write, at int64) {
 	l.stats.Appends++
 	l.current().appended += l.off - at
@@ -309,6 +350,7 @@ func (l *Log) commit(writes []Write, at int64) {
 		g.records++
 		l.recent.add(recentWrite{at, w.Group, g.records})
 		g.staged = false
+
 		if w.Drop {
 			g.unpin(&l.live)
 			delete(l.groups, w.Group)
@@ -335,15 +377,20 @@ func (l *Log) Sync() error {
 	if l.err != nil {
 		return l.err
 	}
+
 	if l.synced < l.off && !l.fresh {
 		if err := l.f.Sync(); err != nil {
+			// The kernel may have given up on the unwritten pages, so a second sync could succeed without making them durable.
 			l.err = fmt.Errorf("sync segment %d: %w", l.id, err)
 			return l.err
 		}
 		l.stats.Syncs++
 		l.synced = l.off
 	}
-	if l.mark.last.segment != l.id && l.mark.f != nil { // a new segment: its file is not mistaken for an unused one
+
+	// The mark must name a new segment at once. If the header of that segment were damaged, recovery would otherwise take its file for an
+	// unused one.
+	if l.mark.last.segment != l.id && l.mark.f != nil {
 		if err := l.SaveMark(); err != nil {
 			return err
 		}
@@ -351,8 +398,8 @@ func (l *Log) Sync() error {
 	return l.releaseSegments()
 }
 
-// releaseSegments releases the oldest segments that are no longer needed. PrepareNext reuses or removes their files; those with records of damaged
-// groups are set aside. The log must be synced, so that the compaction marks that free a segment are durable.
+// releaseSegments releases the oldest segments that are no longer needed. PrepareNext reuses or removes their files; those with records of
+// damaged groups are renamed and kept. The log must be synced, so that the compaction marks that free a segment are durable.
 func (l *Log) releaseSegments() error {
 	for len(l.live.segments) > segmentsKept && l.live.segments[0].refs == 0 {
 		oldest := l.live.segments[0]
@@ -379,7 +426,10 @@ func (l *Log) MayHold(id ident.Group) bool { return l.incomplete || l.groups[id]
 // Stats returns the counters.
 func (l *Log) Stats() Stats {
 	s := l.stats
-	s.Groups, s.Segments, s.Segment, s.Offset = len(l.groups), len(l.live.segments), l.id, l.off
+	s.Groups = len(l.groups)
+	s.Segments = len(l.live.segments)
+	s.Segment = l.id
+	s.Offset = l.off
 	return s
 }
 

@@ -15,6 +15,21 @@ import (
 	"weir/spec/ident"
 )
 
+// After a restart, each Raft group must get back every entry, term and vote that it has synced (Raft thesis, section 3.8). If the disk has
+// lost some of them, the group must be told. A replica that silently continued with a shorter log could help to elect a leader that lacks
+// an acknowledged entry.
+//
+// Recovery has three phases:
+//
+//  1. findChain picks the files that belong to the log. Each segment's header names the segment before it, so they form a chain. The
+//     directory also holds files that wait to be used or removed.
+//  2. readChain reads those segments, oldest first, and replays their records for each group. scan.go reads one segment, and decides
+//     whether a bad frame is the torn end of the log, which is harmless, or damage to data that was synced.
+//  3. conclude reports each group as intact or damaged. Damage to one group does not keep the others from recovering.
+//
+// "The mark" is the file that records how far the log was synced (mark.go). It is unrelated to the compaction mark of a group, which is the
+// index up to which the group no longer needs its entries.
+
 // Scan is a read-only Open, for inspection and tests. visit, if not nil, is called for every valid group record in order; its slices are
 // valid only during the call.
 func Scan(fs vfs.FS, dir string, visit func(place record.Place, w Write)) (Recovered, error) {
@@ -32,12 +47,12 @@ type recovery struct {
 
 	ids    []uint64         // segment files, ascending
 	sizes  map[uint64]int64 // of those files
-	mark   mark
-	marked bool           // the mark file exists
-	chain  []*segmentFile // live segments, ascending
+	mark   mark             // its number is 0 if there is no valid one
+	marked bool             // the mark file exists
+	chain  []*segmentFile   // live segments, ascending
 	groups map[ident.Group]*found
 	gone   map[ident.Group]uint64 // dropped groups, with the number of their newest record
-	live   refs
+	live   refs                   // which of the segments the groups need
 	// pending is the position of damage that has not been attributed to groups yet.
 	pending *record.Place
 	// lastDamage is the position of the newest damage. Good records may lie between pending and it.
@@ -82,9 +97,10 @@ func (r *recovery) note(format string, args ...any) {
 	r.out.Notes = append(r.out.Notes, fmt.Sprintf(format, args...))
 }
 
-// run reads everything.
+// run reads the whole log, and leaves the result in r.out.
 func (r *recovery) run() error {
-	r.groups, r.gone = map[ident.Group]*found{}, map[ident.Group]uint64{}
+	r.groups = map[ident.Group]*found{}
+	r.gone = map[ident.Group]uint64{}
 	if err := r.list(); err != nil {
 		return err
 	}
@@ -95,20 +111,26 @@ func (r *recovery) run() error {
 		r.noteLost()
 		return nil
 	}
-	for again := true; again && len(r.chain) > 0; {
-		var err error
-		if again, err = r.readChain(); err != nil {
+
+	// A crash may have torn the beginning of the newest segment. readChain then removes that segment from the chain, which is read again.
+	for len(r.chain) > 0 {
+		again, err := r.readChain()
+		if err != nil {
 			return err
+		}
+		if !again {
+			break
 		}
 	}
 	if len(r.chain) == 0 {
 		r.noteLost()
 	}
+
 	r.conclude()
 	return nil
 }
 
-// noteLost notes that nothing is left of the log, if it ever held something.
+// noteLost handles a log without segments. Such a log is new, unless the mark shows that it once held something.
 func (r *recovery) noteLost() {
 	if r.mark.number > 0 {
 		r.note("the log was synced to segment %d at %d, but no segment is there", r.mark.segment, r.mark.offset)
@@ -131,6 +153,7 @@ func (r *recovery) list() error {
 		}
 	}
 	slices.Sort(r.ids)
+
 	if !r.marked {
 		return nil
 	}
@@ -163,10 +186,15 @@ func (r *recovery) findChain() error {
 		}
 	}
 	r.findSecrets(files)
-	oldest, top := uint64(0), newest
+
+	oldest := uint64(0)
 	if newest != nil {
 		oldest = newest.header.oldest
 	}
+
+	// A file after the newest good header is usually the next segment, prepared in advance. But it may be a segment whose header is
+	// damaged, and ignoring that one would silently cut off the end of the log.
+	top := newest
 	for i := len(r.ids) - 1; i >= 0 && (newest == nil || r.ids[i] > newest.id); i-- {
 		synced, err := r.holdsSynced(files[r.ids[i]])
 		if err != nil {
@@ -177,6 +205,7 @@ func (r *recovery) findChain() error {
 			break
 		}
 	}
+
 	for top != nil {
 		r.chain = append(r.chain, top)
 		top = r.before(top, oldest, files)
@@ -185,7 +214,7 @@ func (r *recovery) findChain() error {
 	return nil
 }
 
-// before returns the live segment before one, or nil.
+// before returns the live segment that precedes file, or nil. Segments with an id below oldest are no longer part of the log.
 func (r *recovery) before(file *segmentFile, oldest uint64, files map[uint64]*segmentFile) *segmentFile {
 	below := file.id
 	if file.sound {
@@ -195,8 +224,11 @@ func (r *recovery) before(file *segmentFile, oldest uint64, files map[uint64]*se
 		if prev := files[file.header.prev]; prev != nil {
 			return prev
 		}
-		below = file.header.prev // released, unless the groups tell otherwise
+		// The predecessor is missing. It may have been released; if it was lost, the records of its groups will show a gap.
+		below = file.header.prev
 	}
+
+	// No header leads to an existing file, so the file with the next lower id is the best candidate.
 	i, _ := slices.BinarySearch(r.ids, below)
 	if i == 0 || r.ids[i-1] < oldest {
 		return nil
@@ -211,6 +243,7 @@ func (r *recovery) readHeader(id uint64) (*segmentFile, error) {
 		return nil, fmt.Errorf("open segment %d: %w", id, err)
 	}
 	r.sizes[id], _ = f.Size() // only a hint: for the size of the buffer, and for which file is reused first
+
 	page := make([]byte, record.PreambleBytes+record.Size(segmentHeaderBytes))
 	n, err := f.ReadAt(page, 0)
 	if readRefused(err) {
@@ -225,6 +258,7 @@ func (r *recovery) readHeader(id uint64) (*segmentFile, error) {
 	if err := f.Close(); err != nil {
 		return nil, fmt.Errorf("close segment %d: %w", id, err)
 	}
+
 	file := &segmentFile{id: id}
 	file.secret, _ = record.ParsePreamble(page[:n])
 	file.key = keyOf(id, file.secret)
@@ -253,7 +287,11 @@ func leftBehind(data []byte, secret record.Secret) bool {
 	if len(bytes.Trim(data, "\x00")) == 0 {
 		return true
 	}
-	for _, start := range [...]int{record.PreambleBytes + record.HeaderBytes, 16} { // where headers of the two versions have their payload
+
+	// A header's checksum depends on the id of its segment. So read the id from where either version of the format stores it, and see
+	// whether the header is valid for that id.
+	payloadOffsets := [...]int{record.PreambleBytes + record.HeaderBytes, 16}
+	for _, start := range payloadOffsets {
 		at := start + 2 // after the version
 		if len(data) < at+8 {
 			return false
@@ -266,19 +304,21 @@ func leftBehind(data []byte, secret record.Secret) bool {
 	return false
 }
 
-// findSecrets recovers the secrets of segments whose first sector is damaged or torn from the next segment or the mark.
+// findSecrets recovers the secrets of segments whose first sector is damaged or torn. No frame of a segment can be verified without its
+// secret, so the header of the next segment and the mark repeat it.
 func (r *recovery) findSecrets(files map[uint64]*segmentFile) {
-	tell := func(id uint64, secret record.Secret) {
+	restore := func(id uint64, secret record.Secret) {
 		if file := files[id]; file != nil && !file.sound {
-			file.secret, file.key = secret, keyOf(id, secret)
+			file.secret = secret
+			file.key = keyOf(id, secret)
 		}
 	}
 	if r.mark.number > 0 {
-		tell(r.mark.segment, r.mark.secret)
+		restore(r.mark.segment, r.mark.secret)
 	}
 	for _, id := range r.ids {
 		if file := files[id]; file.sound {
-			tell(file.header.prev, file.header.prevSecret)
+			restore(file.header.prev, file.header.prevSecret)
 		}
 	}
 }
@@ -298,44 +338,61 @@ func (r *recovery) holdsSynced(file *segmentFile) (bool, error) {
 	return s.durable > 0 || file.spoiled, s.err
 }
 
-// readChain reads the live segments in order. If the header of the last one is torn, it drops that segment from the chain and returns
-// again, and the caller must start over.
+// readChain reads the live segments in order. If the header of the last one is torn, it drops that segment from the chain and sets again,
+// and the caller must start over.
 func (r *recovery) readChain() (again bool, err error) {
-	r.groups, r.gone = map[ident.Group]*found{}, map[ident.Group]uint64{}
-	r.pending, r.live.segments, r.out.Segments, r.created = nil, nil, nil, 0
+	r.groups = map[ident.Group]*found{}
+	r.gone = map[ident.Group]uint64{}
+	r.pending = nil
+	r.out.Segments = nil
+	r.created = 0
+	r.live.segments = nil
 	for _, file := range r.chain {
 		r.live.segments = append(r.live.segments, segmentRef{id: file.id, key: file.key})
 	}
+
 	for i, file := range r.chain {
 		s, err := r.load(file)
 		if err != nil {
 			return false, err
 		}
-		s.first, s.last = i == 0, i == len(r.chain)-1
-		if !s.last {
-			if next := r.chain[i+1]; next.sound && next.header.prev == file.id {
+		s.first = i == 0
+		s.last = i == len(r.chain)-1
+
+		// Find out how much of the segment is known to have been synced. A bad frame before that offset is damage.
+		switch {
+		case !s.last:
+			// A segment is synced before the next one begins, whose header says where it ends.
+			next := r.chain[i+1]
+			if next.sound && next.header.prev == file.id {
 				s.limit = min(next.header.prevEnd, s.info.FileBytes)
 				s.durable = next.header.prevEnd
 			} else {
+				// That header is lost, so every frame that can still be found counts as synced.
 				s.look(0)
 				s.durable = max(s.durable, s.tailEnd)
 			}
-		} else if r.mark.segment == file.id {
+		case r.mark.segment == file.id:
 			s.durable = r.mark.offset
-		} else if r.mark.number == 0 && file.spoiled {
+		case r.mark.number == 0 && file.spoiled:
+			// A crash leaves the first sector as it was or as it was written. Anything else is damage, even without a mark to prove it.
 			s.durable = framesAt(file.key) + 1
 		}
+
 		torn := s.run()
 		if s.err != nil {
 			return false, s.err
 		}
 		if torn {
-			r.chain, r.live.segments = r.chain[:i], nil
+			r.chain = r.chain[:i]
+			r.live.segments = nil
 			return true, nil
 		}
 		r.out.Segments = append(r.out.Segments, s.info)
 		r.live.segments[i].appended = s.info.End - s.tableEnd
 		r.tail = s
+
+		// The next segment is read into the same buffer, so the entries must not point into it any longer.
 		for _, f := range r.groups { // order-free: each on its own
 			if f.owned < len(f.entries) {
 				f.own()
@@ -348,28 +405,35 @@ func (r *recovery) readChain() (again bool, err error) {
 // conclude classifies each group as intact or damaged.
 func (r *recovery) conclude() {
 	if n := len(r.chain); n > 0 && r.mark.segment > r.chain[n-1].id {
+		// The end of the log is gone, and any group may have written to it.
 		r.note("segment %d was synced to %d and is missing", r.mark.segment, r.mark.offset)
 		r.suspectAll(record.Place{Segment: r.mark.segment})
 		r.hide()
 	}
 	if r.pending != nil {
+		// No append frame or table follows the damage, so nothing says whose records it has destroyed.
 		r.suspectAll(r.lastDamage)
 		r.hide()
 	}
+
 	r.reader = &recordReader{fs: r.fs, dir: r.dir, chain: r.chain}
-	keep := uint64(0)
+	keepBelow := uint64(0) // segments with a lower id may hold records of a damaged group
 	for _, id := range slices.Sorted(maps.Keys(r.groups)) {
 		f := r.groups[id]
 		if err := f.verdict(); err != nil {
 			r.out.Damaged = append(r.out.Damaged, Damage{id, fmt.Errorf("group %d: %w", id, err)})
 			if !f.damaged {
-				r.news, f.told = true, math.MaxUint64
+				// No table records this damage yet. Open starts a segment with a table that does, so that later starts report it too.
+				r.news = true
+				f.told = math.MaxUint64
 			}
-			keep = max(keep, f.told)
-			f.damaged, f.entries = true, nil
+			keepBelow = max(keepBelow, f.told)
+			f.damaged = true
+			f.entries = nil
 			f.unpin(&r.live)
 			continue
 		}
+
 		g := Group{ID: id, HardState: f.hardState, HasHardState: f.hasHardState, Compact: f.compact, Entries: f.entries}
 		if f.unread.Last > 0 {
 			f.unread.reader = r.reader
@@ -380,8 +444,10 @@ func (r *recovery) conclude() {
 		}
 		r.out.Groups = append(r.out.Groups, g)
 	}
+
+	// What is left of a damaged group may be the last copy of its data, so these files are kept and not reused.
 	for i := range r.live.segments {
-		r.live.segments[i].keep = r.live.segments[i].id < keep
+		r.live.segments[i].keep = r.live.segments[i].id < keepBelow
 	}
 }
 
@@ -412,11 +478,11 @@ func (f *found) firstIndex() uint64 {
 	return f.unread.First
 }
 
-// suspectAll marks the groups that have no good record after the last place at which records may be lost, which settles the pending damage.
+// suspectAll attributes the pending damage to every group that it may concern. last is the last place at which records may be lost.
 func (r *recovery) suspectAll(last record.Place) {
 	for _, f := range r.groups { // order-free: sets flags
 		if !before(f.at, last) {
-			continue
+			continue // the group has a later record, whose number has shown whether any is missing
 		}
 		f.suspect = true
 		if r.pending != nil && before(f.at, *r.pending) {
@@ -428,14 +494,19 @@ func (r *recovery) suspectAll(last record.Place) {
 }
 
 // hide records that the damage may have destroyed all records of some group.
-func (r *recovery) hide() { r.news, r.out.Incomplete = true, true }
+func (r *recovery) hide() {
+	r.news = true
+	r.out.Incomplete = true
+}
 
+// blame records where the damage is that concerns the group, unless a place is recorded already.
 func (f *found) blame(damage record.Place) {
 	if f.why == nil {
 		f.why = fmt.Errorf("segment %d at %d: %w", damage.Segment, damage.Offset, ErrCorrupt)
 	}
 }
 
+// before reports whether a comes before b in the log.
 func before(a, b record.Place) bool {
 	return cmp.Or(cmp.Compare(a.Segment, b.Segment), cmp.Compare(a.Offset, b.Offset)) < 0
 }

@@ -6,6 +6,17 @@ import (
 	"weir/spec/ident"
 )
 
+// A frame with a wrong checksum has two possible causes, which need opposite treatment. A crash may have torn an append that was not yet
+// synced. Nobody was told that this append is durable, so the log simply ends there. Or the disk has damaged data that was synced, and
+// ending the log there would silently drop acknowledged entries.
+//
+// So a scan collects evidence of how far its segment was synced: from the mark, from the header of the next segment, and from the append
+// frames after the bad frame. A bad frame before that offset is damage, and the scan continues after it. Each group numbers its records, so
+// a gap in the numbers shows which group has lost one.
+//
+// A segment begins with a table, which repeats the state of every group at that point. The section "Crash and damage" in wal.go has the
+// exact rules.
+
 // scan reads one segment.
 type scan struct {
 	r    *recovery
@@ -20,10 +31,10 @@ type scan struct {
 	limit       int64 // where the segment ends at the latest
 	durable     int64 // everything before was synced
 	unreadable  int64 // end of the last unreadable sector, or 0
-	looked      bool
-	tailEnd     int64 // after the last good header that look found
+	looked      bool  // look has searched the segment
+	tailEnd     int64 // end of the last frame with a good header that look found
 	sound       bool  // header and table are good
-	tableEnd    int64 // after them
+	tableEnd    int64 // end of header and table
 	appendAt    int64 // offset of the newest good append frame, or 0
 	recent      recent
 	info        SegmentInfo
@@ -42,10 +53,12 @@ func (s *scan) look(from int64) {
 		s.search(from)
 	}
 	if s.unreadable > from {
+		// An unreadable sector may have held the evidence, so everything up to its end counts as synced.
 		s.durable = max(s.durable, s.unreadable)
 	}
 }
 
+// search visits every frame that can be found from an offset on. It raises durable to what the append frames say, and sets tailEnd.
 func (s *scan) search(from int64) {
 	for off := from; off < s.limit; {
 		at, ok := s.find(off)
@@ -58,6 +71,7 @@ func (s *scan) search(from int64) {
 				s.durable = max(s.durable, info.synced)
 			}
 		}
+
 		off = at + record.Align
 		if frame.End > 0 {
 			s.tailEnd = max(s.tailEnd, frame.End)
@@ -77,11 +91,13 @@ func (s *scan) run() (torn bool) {
 		s.tableEnd = s.off
 		s.reconcile(table)
 	case s.last && s.durable == 0 && !s.evidence():
+		// Nothing says that any of the newest segment was synced, so the crash came while the segment was being started.
 		return true
 	default:
 		s.damage(0)
 		s.tableLost()
 	}
+
 	for s.off < s.limit {
 		frame, err := s.next()
 		if err == nil && s.take(frame) {
@@ -89,6 +105,8 @@ func (s *scan) run() (torn bool) {
 			s.info.End = s.off
 			continue
 		}
+
+		// There is no good frame here. Unless this offset is known to have been synced, it is the end of the log.
 		if s.off >= s.durable && !s.evidence() {
 			break
 		}
@@ -97,6 +115,7 @@ func (s *scan) run() (torn bool) {
 			break
 		}
 	}
+
 	if s.off >= s.limit && s.off < s.durable {
 		s.damage(s.off) // the file is shorter than what was synced of it
 	}
@@ -108,7 +127,8 @@ func (s *scan) run() (torn bool) {
 
 // evidence reports whether later data proves that the current offset was synced.
 func (s *scan) evidence() bool {
-	if s.file.key.Old() && s.r.mark.segment == s.file.id && s.r.mark.offset == s.off {
+	atMark := s.r.mark.segment == s.file.id && s.r.mark.offset == s.off
+	if s.file.key.Old() && atMark {
 		// The log was closed cleanly here. Later frames come from an earlier use of the file or from client payloads, which versionOld
 		// cannot distinguish from its own.
 		return false
@@ -151,6 +171,7 @@ func (s *scan) readTable() ([]group, bool) {
 	if !s.file.sound {
 		return nil, false
 	}
+
 	var table []group
 	start := s.off
 	frame, err := s.next()
@@ -164,6 +185,7 @@ func (s *scan) readTable() ([]group, bool) {
 			table, err = decodeTable(table, frame.Payload)
 		}
 	}
+
 	if err != nil || uint64(len(table)) != s.file.header.groups {
 		s.off = start
 		return nil, false
@@ -205,27 +227,34 @@ func (s *scan) take(frame record.Frame) bool {
 	return false
 }
 
-// explain attributes pending damage to groups, using the append frame at the current offset.
+// explain attributes pending damage to groups, using the append frame at the current offset. That frame lists the newest record of each
+// group that wrote between info.since and the frame itself.
 func (s *scan) explain(info *appendInfo) {
 	r := s.r
-	if info.since == s.off && r.pending.Segment == s.file.id && !s.first {
-		r.pending = nil // the first append: only the header was damaged, and it repeats what older segments say
+	firstAppend := info.since == s.off
+	if firstAppend && r.pending.Segment == s.file.id && !s.first {
+		r.pending = nil // only the header or the table was damaged, and they repeat what older segments say
 		return
 	}
-	start := record.Place{Segment: s.file.id, Offset: info.since}
+
+	// Damage before the range that the list covers may have destroyed a record of any group.
+	listedFrom := record.Place{Segment: s.file.id, Offset: info.since}
 	damage := *r.pending
-	if before(r.lastDamage, start) {
+	if before(r.lastDamage, listedFrom) {
 		r.suspectAll(r.lastDamage)
-	} else if before(damage, start) {
-		r.suspectAll(start)
+	} else if before(damage, listedFrom) {
+		r.suspectAll(listedFrom)
 	}
 	r.pending = nil
+
+	// Within that range, a group has lost a record if the list names one that the scan has not read.
 	for _, listed := range info.groups {
 		f := r.groups[listed.id]
 		if f != nil && f.records >= listed.number {
 			continue
 		}
-		if ended, ok := r.gone[listed.id]; ok && f == nil && ended >= listed.number {
+		droppedAt, dropped := r.gone[listed.id]
+		if f == nil && dropped && droppedAt >= listed.number {
 			continue
 		}
 		if f == nil {
@@ -233,10 +262,13 @@ func (s *scan) explain(info *appendInfo) {
 			r.groups[listed.id] = f
 			r.created++
 		}
-		f.records, f.suspect = listed.number, false
+		f.records = listed.number
+		f.suspect = false // the loss is certain now
 		f.lose(damage, &r.live)
 	}
+
 	if info.created != r.created {
+		// The scan has counted a different number of groups than the log had, so the damage may hide a whole group.
 		r.created = info.created
 		r.hide()
 	}
@@ -246,16 +278,19 @@ func (s *scan) explain(info *appendInfo) {
 func (f *found) lose(damage record.Place, live *refs) {
 	f.gap = true
 	f.blame(damage)
-	f.entries, f.owned, f.unread = nil, 0, Unread{}
+	f.entries = nil
+	f.owned = 0
+	f.unread = Unread{}
 	f.unpin(live)
 }
 
-// record applies a group record.
+// record replays one record of a group, and notices if an earlier record of that group is missing.
 func (r *recovery) record(w *Write, number recordNumber, frame extent) {
 	at := record.Place{Segment: frame.segment, Offset: frame.from}
 	if r.visit != nil {
 		r.visit(at, *w)
 	}
+
 	f := r.groups[w.Group]
 	if f == nil || number.first {
 		r.created++
@@ -263,12 +298,17 @@ func (r *recovery) record(w *Write, number recordNumber, frame extent) {
 	if f == nil {
 		f = &found{group: group{id: w.Group}}
 		r.groups[w.Group] = f
-		// The numbers wrap after 1<<24 groups, so a much smaller one is later as well.
-		if ended := r.gone[w.Group]; number.first && (number.n > ended || int64(number.n-ended) > 0) {
+		// A new group begins above the numbers of any dropped group with the same id. The numbers wrap after 1<<24 groups, so a much
+		// smaller one is later as well.
+		droppedAt := r.gone[w.Group]
+		later := number.n > droppedAt || int64(number.n-droppedAt) > 0
+		if number.first && later {
 			f.records = number.n - 1
 		}
 	}
-	// A group that restarts its numbering without a Drop is damaged too: its earlier data must not vanish silently.
+
+	// The records of a group are numbered consecutively. A group that restarts its numbering without a Drop is damaged too: its earlier
+	// data must not vanish silently.
 	if number.n != f.records+1 {
 		damage := at
 		if r.pending != nil {
@@ -276,7 +316,10 @@ func (r *recovery) record(w *Write, number recordNumber, frame extent) {
 		}
 		f.lose(damage, &r.live)
 	}
-	f.records, f.at, f.suspect = number.n, at, false
+	f.records = number.n
+	f.at = at
+	f.suspect = false
+
 	if w.Drop {
 		f.unpin(&r.live)
 		delete(r.groups, w.Group)
@@ -284,36 +327,51 @@ func (r *recovery) record(w *Write, number recordNumber, frame extent) {
 		return
 	}
 	if w.Reset {
-		f.gap, f.why, f.told = false, nil, 0
-		f.entries, f.owned, f.unread = nil, 0, Unread{}
+		// This record is the whole state of the group, so whatever was lost before it no longer matters.
+		f.gap = false
+		f.why = nil
+		f.told = 0
+		f.entries = nil
+		f.owned = 0
+		f.unread = Unread{}
 	}
+
+	// After a gap the scan still collects entries, because a later compaction may make the lost ones unnecessary.
 	if f.gap && len(w.Entries) > 0 {
 		f.last = max(f.last, w.Entries[0].Index-1)
 	}
 	if f.gap && w.restates() && !number.first {
-		f.gap, f.compact = false, w.Compact // the verdict still asks for all entries above the mark
+		// This record repeats the term, the vote and the metadata. verdict still demands all entries above the compaction mark.
+		f.gap = false
+		f.compact = w.Compact
 		if w.next > 0 {
 			f.last = w.next - 1
 		}
 	}
-	if !f.apply(w, frame, &r.live) {
+
+	applied := f.apply(w, frame, &r.live)
+	if !applied {
+		// The entries do not follow those that the group has, so the ones in between are lost.
 		f.lose(at, &r.live)
 		f.last = w.Entries[0].Index - 1
 		ok := f.apply(w, frame, &r.live)
 		assert.True(ok, "entries follow a gap", w.Entries[0].Index)
 	}
+
 	if r.opts.BufferBytes == 0 {
 		f.keep(w.Entries)
 		return
 	}
+	// The entries may not fit into memory, so only their place is noted, and the owner of the log reads them later.
 	f.unread.add(w.Entries, len(r.out.Segments), frame.from)
 	f.unread.compact(f.compact)
 }
 
-// keep appends entries, which may overwrite a suffix, and drops what is compacted.
+// keep appends entries, and drops what is compacted. The entries may overwrite a suffix, as when a follower replaces entries that conflict
+// with the log of a new leader (Raft thesis, section 3.5).
 func (f *found) keep(entries []Entry) {
 	if len(entries) > 0 {
-		n := 0
+		n := 0 // how many of the old entries stay
 		if len(f.entries) > 0 && entries[0].Index > f.entries[0].Index {
 			n = int(entries[0].Index - f.entries[0].Index)
 		}
@@ -323,6 +381,7 @@ func (f *found) keep(entries []Entry) {
 		f.entries = append(f.entries[:n], entries...)
 		f.owned = min(f.owned, n)
 	}
+
 	if len(f.entries) > 0 && f.entries[0].Index <= f.compact {
 		n := min(f.compact-f.entries[0].Index+1, uint64(len(f.entries)))
 		f.entries = f.entries[n:]
@@ -358,6 +417,8 @@ func (s *scan) reconcile(table []group) {
 			f = &found{group: group{id: t.id}}
 			r.groups[t.id] = f
 		}
+
+		// The table counts the records that the group had written. Before the oldest live segment, they were released on purpose.
 		if f.records != t.records && !s.first {
 			damage := record.Place{Segment: r.live.segments[0].id}
 			if r.pending != nil {
@@ -365,9 +426,17 @@ func (s *scan) reconcile(table []group) {
 			}
 			f.lose(damage, &r.live)
 		}
-		f.records, f.compact, f.last, f.damaged = t.records, t.compact, t.last, t.damaged
-		f.hardState, f.hasHardState, f.meta = t.hardState, t.hasHardState, t.meta
-		f.gap, f.suspect = false, false
+
+		// The table replaces all that a lost record can have said, except for its entries, which verdict checks at the end.
+		f.records = t.records
+		f.compact = t.compact
+		f.last = t.last
+		f.damaged = t.damaged
+		f.hardState = t.hardState
+		f.hasHardState = t.hasHardState
+		f.meta = t.meta
+		f.gap = false
+		f.suspect = false
 		if t.damaged && f.told == 0 {
 			f.told = s.file.id
 		}
@@ -375,6 +444,8 @@ func (s *scan) reconcile(table []group) {
 		f.keep(nil)
 		f.unread.compact(f.compact)
 	}
+
+	// A group that the table does not list was dropped before this segment began.
 	for id, f := range r.groups { // order-free: removes entries
 		if !listed[id] {
 			f.unpin(&r.live)
@@ -382,7 +453,10 @@ func (s *scan) reconcile(table []group) {
 			r.gone[id] = f.records
 		}
 	}
-	r.pending, r.news, r.created = nil, false, s.file.header.created
+
+	r.pending = nil
+	r.news = false
+	r.created = s.file.header.created
 	r.out.Incomplete = s.file.header.incomplete
 }
 
@@ -395,7 +469,9 @@ func (s *scan) tableLost() {
 		r.hide()
 		r.note("the table of segment %d is damaged, and the segment before it is missing", s.file.id)
 	}
-	if s.first && (!s.file.sound || s.file.header.prev != 0) {
+
+	beginsLog := s.file.sound && s.file.header.prev == 0
+	if s.first && !beginsLog {
 		r.hide()
 		r.note("the table of segment %d is damaged: groups that wrote nothing since are unknown", s.file.id)
 	}
