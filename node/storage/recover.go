@@ -20,6 +20,16 @@ import (
 	"weir/spec/ident"
 )
 
+// A group's state is spread over several files: its entries are in the write-ahead log that all groups share, and its checkpoint and its
+// blocks of messages are in a directory of its own. At a start, this file puts the pieces of each group together and checks that they fit.
+// The replica then continues from the checkpoint and applies the entries after it (Raft thesis, chapter 5).
+//
+// Corrupt or missing data is never treated as deleted. A replica that started empty would have forgotten its votes and the entries that it
+// has acknowledged. So a damaged group is returned with its Damage, and the engine decides how to repair it. The other groups start
+// normally.
+//
+// The second half of the file removes the directories of deleted groups. They are first moved into a quarantine directory, by one rename.
+
 // ReapMax bounds the files that one start removes from the quarantine of ended groups.
 const ReapMax = 10_000
 
@@ -40,8 +50,9 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 	if found.Incomplete {
 		s.hidden = fmt.Errorf("damage in the log may hide groups: %w", wal.ErrCorrupt)
 	}
+
 	groups := make([]event.Group, 0, len(found.Groups)+len(found.Damaged))
-	drafts := map[string]bool{}
+	drafts := map[string]bool{} // names of the files with large payloads to which log entries still refer
 	for i := range found.Groups {
 		if err := s.interrupted(); err != nil {
 			return nil, err
@@ -56,9 +67,13 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 		return nil, err
 	}
 	groups = append(groups, orphans...)
+
+	// Two kinds of error fail the whole start, because they do not prove that the group's data is lost.
 	for i := range groups {
-		switch err := groups[i].Damage; {
+		err := groups[i].Damage
+		switch {
 		case s.options.Patient && errors.Is(err, vfs.ErrIO):
+			// A read error may pass, and the caller will try again.
 			return nil, fmt.Errorf("group %d: %w", groups[i].ID, err)
 		case errors.Is(err, errInaccessible):
 			// A cluster would replace the replica, although it is probably intact and may be needed for a majority.
@@ -66,6 +81,7 @@ func (s *Storage) recoverGroups(found *wal.Recovered) ([]event.Group, error) {
 				"open files (ulimit -n) and the free space, then start again", GroupDir(groups[i].ID), err)
 		}
 	}
+
 	slices.SortFunc(groups, func(a, b event.Group) int {
 		if a.ID < b.ID {
 			return -1
@@ -85,6 +101,7 @@ func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list groups: %w", err)
 	}
+
 	var orphans []event.Group
 	for _, name := range names {
 		id, err := strconv.ParseUint(name, 16, 64)
@@ -98,7 +115,8 @@ func (s *Storage) orphans(known []event.Group) ([]event.Group, error) {
 	return orphans, nil
 }
 
-// recoverGroup reads the checkpoint of a group. Damage ends up in the result, the group's data stays as it is.
+// recoverGroup reads the checkpoint of a group and finds its blocks. damage is what the log has reported for the group, or nil. Damage ends
+// up in the result, and the group's data stays as it is. Each stage runs only if the earlier stages have succeeded.
 func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bool) event.Group {
 	g := event.Group{ID: log.ID, Log: log, NextBlock: 1, Damage: damage}
 	files := s.files(log.ID)
@@ -109,20 +127,30 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 		err = fmt.Errorf("the newest readable checkpoint is at index %d, the log begins after index %d: %w",
 			state.Index, log.Compact, checkpoint.ErrCorrupt)
 	}
-	if err == nil && (state.Index > log.Compact || installNumber(state.Meta) != 0) {
-		// Nothing proves that this checkpoint is durable, and drafts, blocks and entries are about to be given up for it. One at the
-		// compaction mark may not be durable either, but then the one before it covers the same entries, and the store sees to it before a Save.
+
+	// The earlier process may have been killed before it synced this checkpoint, and drafts, blocks and entries are about to be given up
+	// for it. A checkpoint at the log's compaction mark may not be durable either. But then the checkpoint before it covers the same
+	// entries, and the store syncs it before the next Save.
+	aheadOfCompaction := state.Index > log.Compact
+	fromSnapshot := installNumber(state.Meta) != 0
+	if err == nil && (aheadOfCompaction || fromSnapshot) {
 		err = files.checkpoints.Sync()
 	}
 	if err == nil {
-		err = s.resumeInstall(log.ID, files, &state)
+		err = s.resumeInstall(log.ID, files, &state) // a crash may have interrupted the installation of a snapshot
 	}
+
 	var blockDamage error
 	if err == nil {
 		g.Checkpoint = state
 		err = loadBlocks(files.blocks.Load, &g)
-		if errors.Is(err, msgstore.ErrCorrupt) && loadBlocks(files.blocks.LoadForRepair, &g) == nil {
-			blockDamage, err = err, nil
+		if errors.Is(err, msgstore.ErrCorrupt) {
+			// If only the messages in some blocks are damaged, the replica can run and fetch those messages from other replicas.
+			repairErr := loadBlocks(files.blocks.LoadForRepair, &g)
+			if repairErr == nil {
+				blockDamage = err
+				err = nil
+			}
 		}
 	}
 	if err == nil {
@@ -134,14 +162,18 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 	if err == nil {
 		g.Unremoved, err = hasUnremoved(files.blocks, &g)
 	}
+
 	if err != nil && !isDamage(err) {
 		err = fmt.Errorf("%w: %w", errInaccessible, err)
 	}
+	// Only one cause is reported. Damage to the log comes first, and damage that can be repaired in place comes last.
 	if err != nil && g.Damage == nil {
-		g.Damage, g.Incomplete = err, noCheckpoint || msgstore.IsMissing(err)
+		g.Damage = err
+		g.Incomplete = noCheckpoint || msgstore.IsMissing(err)
 	}
 	if blockDamage != nil && g.Damage == nil {
-		g.Damage, g.Repairable = blockDamage, true
+		g.Damage = blockDamage
+		g.Repairable = true
 	}
 	return g
 }
@@ -180,7 +212,8 @@ func hasUnremoved(files *msgstore.Files, g *event.Group) (bool, error) {
 
 // drop moves the files of a group that has ended into the quarantine. They are deleted now with op.Reap, otherwise by a later start.
 func (s *Storage) drop(op *event.Op) error {
-	id, reap := op.Group, op.Reap
+	id := op.Group
+	deleteNow := op.Reap
 	g, err := s.shard(id).release(id)
 	if err != nil {
 		return err
@@ -191,10 +224,16 @@ func (s *Storage) drop(op *event.Op) error {
 	if _, err := s.fs.List(g.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	dir, err := s.quarantine(id, g.dir)
-	if !reap || err != nil && !errors.Is(err, vfs.ErrNoSpace) { // on a full disk the files are deleted where they are
+	if !deleteNow {
 		return err
 	}
+	// A full disk may have no room for the move. The files are then deleted where they are.
+	if err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+		return err
+	}
+
 	unerased := msgstore.NewFiles(g.fs, dir+"/"+blocksDir, id).Shred(g.blocks.Unerased())
 	if _, err := reapTree(g.fs, dir, math.MaxInt); err != nil {
 		return errors.Join(unerased, fmt.Errorf("delete %s: %w", dir, err))
