@@ -12,11 +12,25 @@ import (
 	"weir/spec/assert"
 )
 
-// Dirty reports whether Flush has work: commands to propose, or reads that need a round.
+// The Raft library does no I/O. It collects the entries to write, the messages to send and the entries to apply in a raft.Ready, and
+// Advance carries that work out. Waiting for the disk would stop every other group of the server, so the library runs with
+// AsyncStorageWrites: a write comes as a message, together with the responses that must wait until the write is durable.
+//
+// An entry passes through this file in four steps:
+//
+//  1. Flush proposes a batch of commands, which Raft appends to the leader's log in memory.
+//  2. Advance sends the entry to the followers, and persist passes it to the journal. So the leader writes at the same time as its
+//     followers (Raft thesis, section 10.2.1). Each follower runs persist too.
+//  3. Persisted learns that the write is durable, and only now delivers the replica's acknowledgement of the entry. A follower sends it to
+//     the leader. The leader passes its own acknowledgement to Raft, so its copy too counts only when it is on disk.
+//  4. Once a majority has acknowledged the entry, Raft commits it (section 3.5), and Advance applies it. See apply.go.
+
+// Dirty reports whether Flush has work: commands to propose, or reads that need a ReadIndex round (see reads.go).
 func (r *Replica) Dirty() bool { return r.Proposals.unproposed() || r.Reads.needRound() }
 
-// Flush starts a round for pending reads, and proposes pending commands unless group commit holds them back. It reports whether it
-// did either. Commands wait on a replica that is about to lead, and are dropped if another replica may be the leader.
+// Flush starts a round for pending reads, and proposes pending commands unless group commit holds them back so that more commands share
+// a sync. It reports whether it did either. Commands wait on a replica that is about to lead, and are dropped if another replica may be
+// the leader.
 func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	if r.broken != nil || !r.Dirty() {
 		return false
@@ -25,30 +39,40 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 		r.Proposals.pausedUntil = 0
 	}
 	reading := r.FlushReads(now, sink)
+
+	// Only a leader can propose. A sole voter keeps its commands, because no other replica can win the next election.
 	if !r.leader && !r.members.soleVoter {
 		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 	}
-	// A leader that leaves because of its disk does not wait for that disk: the successor commits what it proposes now.
-	slowDisk := r.transfer.hurried || r.writer.stalled(r.config.ElectionTicks)
-	leaving := r.Transferring() && slowDisk && r.Proposals.unproposed()
-	if !r.serving || !leaving && (r.writer.saturated() || !r.Proposals.due(r.writer.newest(), now.Mono)) {
+	if !r.serving {
 		return reading
 	}
+
+	// A leader that hands over because of its disk does not wait for that disk: the successor commits what it proposes now.
+	slowDisk := r.transfer.hurried || r.writer.stalled(r.config.ElectionTicks)
+	hurry := r.Transferring() && slowDisk && r.Proposals.unproposed()
+	if !hurry {
+		// Commands that wait here are joined by later ones, and share their entry and their sync (section 10.2.2).
+		if r.writer.saturated() || !r.Proposals.due(r.writer.newest(), now.Mono) {
+			return reading
+		}
+	}
+
 	r.Wake(sink)
 	now.Wall = max(now.Wall, r.applier.machine.LastTime()+1) // an earlier leader's clock may have been ahead
 	r.Proposals.announce()
 	r.beginBypass()
-	proposed := r.Proposals.submit(now, leaving, r.propose)
+	proposed := r.Proposals.submit(now, hurry, r.propose)
 	r.Advance(sink)
 	return reading || proposed
 }
 
 // Syncing returns the token of the batch that the disk of a sole voter is syncing, if no other batch is closed, and otherwise 0. A small
-// command is then durable no sooner than one that is proposed in the step in which that batch is applied.
+// command that is added now has to wait for that sync. So the caller loses nothing by keeping the command until that batch is applied.
 func (r *Replica) Syncing() uint64 {
 	p := &r.Proposals
-	alone := len(p.closed) == 1 && p.proposed == 1
-	if !r.members.soleVoter || !alone || !p.commitDelay.Begun(r.writer.newest()) {
+	onlyBatch := len(p.closed) == 1 && p.proposed == 1
+	if !r.members.soleVoter || !onlyBatch || !p.commitDelay.Begun(r.writer.newest()) {
 		return 0
 	}
 	return p.closed[0].token
@@ -72,16 +96,19 @@ func (r *Replica) GatherUntil() int64 {
 	if until := r.Proposals.pausedUntil; until != 0 {
 		return until
 	}
-	if open := r.Proposals.open; open == nil || open.messages == 0 || !r.serving || r.writer.saturated() {
+
+	open := r.Proposals.open
+	if open == nil || open.messages == 0 {
 		return 0
 	}
-	if r.Proposals.WaitsForRoom() {
-		return 0
+	if !r.serving || r.writer.saturated() || r.Proposals.WaitsForRoom() {
+		return 0 // the messages wait for an event, and not for a time
 	}
 	return r.Proposals.commitDelay.Deadline()
 }
 
-// startReadRound asks Raft for a read index. now may lie in the past, which only shortens the resulting lease.
+// startReadRound asks Raft for a read index: the leader's commit index, once a majority has confirmed that it is still the leader (section
+// 6.4). The answer arrives in a later Ready. now may lie in the past, which only shortens the resulting lease.
 func (r *Replica) startReadRound(now event.Time, sink Sink) {
 	context := r.Reads.nextRound(now)
 	r.node.ReadIndex(context)
@@ -94,10 +121,14 @@ func (r *Replica) Advance(sink Sink) {
 		return // called from the sink: the outer call must finish its Ready first, and then continues
 	}
 	r.advancing = true
+
+	// Committed entries that an earlier call has postponed come first.
 	if len(r.applier.queue) > 0 {
 		r.apply(sink)
 		r.campaignIfSoleVoter()
 	}
+
+	// Handling one Ready can produce the next, because the replica passes its own responses back to Raft.
 	for r.broken == nil && r.hasReady() {
 		if r.bypass.active {
 			r.advanceBypass(sink)
@@ -108,7 +139,8 @@ func (r *Replica) Advance(sink Sink) {
 		r.Proposals.restoreWithheld(ready.Entries)
 		if ready.HardState != nil {
 			assert.True(ready.HardState.GetCommit() >= r.commit, "the commit index does not go back", ready.HardState.GetCommit(), r.commit)
-			r.term, r.commit = ready.HardState.GetTerm(), ready.HardState.GetCommit()
+			r.term = ready.HardState.GetTerm()
+			r.commit = ready.HardState.GetCommit()
 		}
 		if ready.SoftState != nil {
 			r.changeRole(ready.SoftState, sink)
@@ -116,68 +148,93 @@ func (r *Replica) Advance(sink Sink) {
 		for i := range ready.ReadStates {
 			r.Reads.confirm(&ready.ReadStates[i])
 		}
+
 		for _, m := range ready.Messages {
 			switch m.GetTo() {
 			case raft.LocalAppendThread:
 				r.persist(m, sink)
 			case raft.LocalApplyThread:
+				// Raft hands out only entries that are both committed and durable on this replica.
 				r.applier.enqueue(committed{m.Entries, m.Responses})
 				r.apply(sink)
 			default:
-				if m.GetType() != pb.MsgVote || !r.writer.deferElection(m) {
+				// Votes and acknowledgements of entries never come this way, but as the responses of a write. So the messages here need
+				// not wait for the disk, with one exception: a request for a vote must describe a log that is durable.
+				deferred := m.GetType() == pb.MsgVote && r.writer.deferElection(m)
+				if !deferred {
 					r.send(m, sink)
 				}
 			}
 		}
+
 		r.Reads.answerReady()
 		r.campaignIfSoleVoter()
 	}
+
 	r.advancing = false
 	r.continueTransfer(sink)
 }
 
 // changeRole handles a change of this replica's role or of the known leader.
 func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
-	was, known := r.leader, r.leaderID
-	r.leader, r.leaderID = state.RaftState == raft.StateLeader, state.Lead
-	if !was && r.leader {
-		r.members.settledBy = r.last + 1 // the empty entry that starts the term
+	wasLeader := r.leader
+	oldLeaderID := r.leaderID
+	r.leader = state.RaftState == raft.StateLeader
+	r.leaderID = state.Lead
+
+	if !wasLeader && r.leader {
+		// The new leader does not serve yet. It may hold entries of earlier terms without knowing whether they are committed, and it
+		// must not commit them by counting their copies (section 3.6.2). So Raft appends an empty entry of the new term, whose commit
+		// covers all earlier entries. applyNext sets serving when it reaches that entry.
+		r.members.settledBy = r.last + 1 // the index of the empty entry
 		r.ledTerm = r.term
 		r.leaderCommit = 0
 		r.Proposals.pace = pace{}
 	}
-	if was && !r.leader {
+
+	if wasLeader && !r.leader {
 		if r.transfer.grace > 0 {
+			// This replica has just told a successor to campaign, which Raft does only when the successor has the whole log.
 			r.Proposals.handOver()
 		}
-		r.serving, r.transfer = false, leaderTransfer{}
+		r.serving = false
+		r.transfer = leaderTransfer{}
 		r.Proposals.stepDown(r.ledTerm, func(b *Batch) { sink.ProposalDropped(r, b) })
 		r.Reads.stepDown()
 	}
-	if r.leaderID != known {
+
+	// The new leader knows nothing of the read rounds that were requested from the old one.
+	if r.leaderID != oldLeaderID {
 		r.Reads.retry()
 	}
-	if was != r.leader || r.leaderID != known {
+	if wasLeader != r.leader || r.leaderID != oldLeaderID {
 		sink.Role(r)
 	}
 }
 
-// persist handles a MsgStorageAppend. Raft requires that its responses are delivered in order, after the write is durable.
+// persist handles a MsgStorageAppend, by which Raft asks to write entries, a snapshot or the hard state. The responses in m, such as a vote
+// or the acknowledgement of entries, are promises that a crash must not undo (section 3.8). So they are delivered in order, and only after
+// the write is durable.
 func (r *Replica) persist(m *pb.Message, sink Sink) {
 	r.Proposals.noteEntries(m.Entries)
-	mustSync := r.writer.updateHardState(m) || len(m.Entries) > 0 || m.Snapshot != nil
+	termOrVoteChanged := r.writer.updateHardState(m)
+	mustSync := termOrVoteChanged || len(m.Entries) > 0 || m.Snapshot != nil
 	if n := len(m.Entries); n > 0 {
 		r.last = m.Entries[n-1].GetIndex()
 		r.members.noteAppended(m.Entries)
 	}
+
 	if !mustSync || r.config.Volatile {
-		// A new commit index needs no write of its own, but its responses must not overtake earlier ones.
-		if !r.writer.deferResponses(m.Responses) {
+		// A new commit index needs no write of its own, because a restarted replica learns it again from a leader. But the responses
+		// may vouch for an earlier write that is still pending, so they must not overtake that write.
+		deferred := r.writer.deferResponses(m.Responses)
+		if !deferred {
 			r.log.Append(m.Entries)
 			r.respond(m.Responses, sink)
 		}
 		return
 	}
+
 	var w wal.Write
 	if m.Snapshot != nil {
 		w = r.restartLog(m, sink)
@@ -188,33 +245,40 @@ func (r *Replica) persist(m *pb.Message, sink Sink) {
 	for i, e := range m.Entries {
 		w.Entries[i] = raftlog.ToWAL(e)
 	}
+
+	// The responses stay with the pending write until Persisted delivers them.
 	r.writer.submit(w, pendingAppend{entries: m.Entries, snapshot: m.Snapshot, responses: m.Responses})
-	r.releaseWrites(sink)
+	r.releaseWrites(sink) // does nothing without Config.Async
 }
 
-// Persisted reports that all writes up to and including the one with the given ticket are durable.
+// Persisted reports that all writes up to and including the one with the given ticket are durable. It delivers the responses that have
+// waited for them.
 func (r *Replica) Persisted(ticket event.Ticket, sink Sink) {
 	r.Proposals.commitDelay.Synced()
+
 	done := 0
 	for ; done < len(r.writer.pending) && r.writer.pending[done].ticket <= ticket; done++ {
-		f := &r.writer.pending[done]
-		if f.snapshot != nil {
-			r.log.Reset(markOf(f.snapshot))
+		// The responses tell Raft to forget its own copy of the entries and to read them from r.log, so r.log must have them first.
+		write := &r.writer.pending[done]
+		if write.snapshot != nil {
+			r.log.Reset(markOf(write.snapshot))
 		}
-		r.log.Append(f.entries)
-		if f.commitsMembers {
+		r.log.Append(write.entries)
+		if write.commitsMembers {
 			r.members.unsynced--
 		}
-		r.respond(f.responses, sink)
+		r.respond(write.responses, sink)
 	}
+
 	r.writer.stalledTicks = 0
 	r.writer.released.noteDurable(r.writer.pending[:done])
 	r.writer.pending = slices.Delete(r.writer.pending, 0, done)
 	r.releaseWrites(sink)
-	r.Advance(sink)
+	r.Advance(sink) // a leader's own acknowledgement may have completed a majority
 }
 
-// respond delivers messages that had to wait until entries were durable or applied.
+// respond delivers messages that had to wait until entries were durable or applied. Those that are addressed to this replica, such as
+// a candidate's vote for itself or a leader's acknowledgement of its own entries, go straight back into Raft.
 func (r *Replica) respond(responses []*pb.Message, sink Sink) {
 	for _, m := range responses {
 		if m.GetTo() == r.config.ID {

@@ -10,6 +10,13 @@ import (
 	"weir/spec/assert"
 )
 
+// All replicas must reach the same state, so each applies the committed entries to its state machine in the order of the log, and applies
+// nothing else (Raft thesis, section 3.5). The machine does no I/O. It returns effects, such as "store this message" or the result of a
+// command, which the Sink carries out. A PubAck is sent for such a result, so no client is acknowledged before its entry is committed.
+//
+// Only the replica that proposed an entry knows who waits for the results. So applyNext looks for the Batch from which the entry was made,
+// and passes it to the Sink together with the effects.
+
 // applier owns the state machine and the committed entries that it has yet to apply. Entries stay in the queue only if
 // Config.Postpones asks for that.
 type applier struct {
@@ -42,10 +49,11 @@ func (a *applier) enqueue(run committed) {
 // dequeue removes the oldest run, all of whose entries are applied.
 func (a *applier) dequeue() {
 	run := shift(&a.queue)
-	a.next, a.raftIndex = 0, run.entries[len(run.entries)-1].GetIndex()
+	a.next = 0
+	a.raftIndex = run.entries[len(run.entries)-1].GetIndex()
 }
 
-// commands returns what the state machine gets of an entry: nothing of a membership change.
+// commands returns the encoded commands of an entry. A membership change has none, and reaches the state machine as an empty entry.
 func commands(e *pb.Entry) []byte {
 	if e.GetType() == pb.EntryNormal {
 		return e.GetData()
@@ -65,6 +73,7 @@ func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
 			}
 		}
 	}()
+
 	a.effects.Reset()
 	a.term = e.GetTerm()
 	a.machine.Apply(e.GetIndex(), data, &a.effects)
@@ -74,7 +83,8 @@ func (a *applier) execute(e *pb.Entry, panicked func(*Fault)) (fault *Fault) {
 // releasedBytesMin is the size from which an applied entry is worth the time that release takes.
 const releasedBytesMin = 16 << 10
 
-// release follows the delivery of an entry's effects. They point into the entry, so each idle group would keep its last one in memory.
+// release clears the effects of an entry after they have been delivered. They point into the entry, so each idle group would otherwise keep
+// its last entry in memory.
 func (a *applier) release(e *pb.Entry) {
 	if len(e.GetData()) >= releasedBytesMin {
 		clear(a.effects.Effects)
@@ -117,21 +127,25 @@ func (r *Replica) apply(sink Sink) {
 			if r.postpones(e) {
 				return
 			}
-			if r.applyNext(e, sink); r.broken != nil {
+			r.applyNext(e, sink)
+			if r.broken != nil {
 				return
 			}
 		}
+
 		a.dequeue()
 		r.compactLog()
 		r.respond(run.responses, sink)
 	}
 }
 
-// postpones reports whether e must wait for a later step.
+// postpones reports whether e must wait for a later step. The owner asks for that so that one group cannot hold up the whole server.
 func (r *Replica) postpones(e *pb.Entry) (waits bool) {
-	if r.config.Postpones == nil || !r.started || r.applier.urgent || e.GetIndex() <= r.applier.index() {
+	mayPostpone := r.config.Postpones != nil && r.started && !r.applier.urgent
+	if !mayPostpone || e.GetIndex() <= r.applier.index() {
 		return false
 	}
+
 	r.Guard(func() { waits = r.config.Postpones(commands(e)) })
 	return waits || r.broken != nil
 }
@@ -154,7 +168,8 @@ func (r *Replica) Guard(work func()) {
 func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 	applied := r.applier.index()
 	assert.True(e.GetIndex() <= applied+1, "entries are applied one after the other", e.GetIndex(), applied)
-	// The machine is ahead if it came from a snapshot whose entries the log has too.
+
+	// The machine is ahead if it came from a snapshot whose entries the log has too. Such an entry must not be executed a second time.
 	inSnapshot := e.GetIndex() <= applied
 	if !inSnapshot {
 		if fault := r.applier.execute(e, r.config.Panicked); fault != nil {
@@ -163,16 +178,23 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 		}
 		r.Checkpoints.noteApplied(e)
 	}
+
+	// A new leader has every committed entry in its log (section 3.6.1), ahead of the entries of its own term. So once it has applied one
+	// of its own, its state machine includes everything that any earlier leader has acknowledged, and it may serve clients (section 6.4).
 	ownTerm := r.leader && e.GetTerm() == r.term
 	r.serving = r.serving || ownTerm
+
+	// This replica may have proposed the entry in a term that has ended, or in the term that it leads now. Otherwise there is no batch.
 	batch := r.Proposals.resolveLate(e, func(b *Batch) { sink.ProposalDropped(r, b) })
 	if batch == nil && ownTerm {
 		batch = r.Proposals.resolve(e)
 	}
+
 	r.members.noteApplied(e.GetIndex())
 	if e.GetType() != pb.EntryNormal {
 		r.applyChange(e, sink)
 	}
+
 	switch {
 	case !inSnapshot:
 		sink.Applied(r, batch, &r.applier.effects)
@@ -183,5 +205,7 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 	if batch != nil {
 		r.Proposals.recycle(batch)
 	}
+
+	// Reads may have been waiting for this entry.
 	r.Reads.answerReady()
 }

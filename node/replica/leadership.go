@@ -6,17 +6,28 @@ import (
 	"weir/spec/assert"
 )
 
+// A group needs a new leader when the old one fails, and when the old one is asked to hand over, for example before a shutdown.
+//
+// The Raft library has no clock, so the owner calls Tick. On each tick a leader sends heartbeats, and a follower that has heard none for
+// its election timeout starts an election (Raft thesis, section 3.4). It begins with a pre-vote, so that a replica which was merely cut off
+// does not depose a healthy leader (section 9.6). A leader that has not heard from a majority for an election timeout steps down (section
+// 6.2). If the owner knows that the leader's server is gone, it saves the wait with ForgetLeader and Campaign.
+//
+// The second half of this file is the planned case, the transfer of leadership (section 3.10).
+
 // Tick advances the replica's clock by one heartbeat interval. It does nothing while the replica is quiesced or leads alone.
 func (r *Replica) Tick(sink Sink) {
 	if r.members.soleVoter && !r.leader && r.node.BasicStatus().RaftState == raft.StateFollower {
-		r.Campaign(sink)
+		r.Campaign(sink) // there is no other leader to wait for
 		return
 	}
 	if r.broken != nil || r.quiesced || r.members.sole {
 		return
 	}
+
 	r.tickRaft()
-	if r.Reads.tick() {
+	needsRound := r.Reads.tick()
+	if needsRound {
 		// The current time is unknown here, so the lease must not be used: after a long pause it would still look valid.
 		r.startReadRound(r.Reads.roundStart, sink)
 	}
@@ -24,6 +35,7 @@ func (r *Replica) Tick(sink Sink) {
 	r.renewTransfer()
 	r.transfer.tick(r.node, r.config.ElectionTicks)
 	r.Advance(sink)
+
 	r.writer.tick()
 	if r.leader {
 		r.retrySnapshots()
@@ -32,27 +44,32 @@ func (r *Replica) Tick(sink Sink) {
 	}
 }
 
-// Stalled reports whether writes have been pending for StalledElections, and none has completed. The owner should then Transfer the
-// leadership: a leader applies only what it has synced itself, and its heartbeats keep the others from electing one that can.
+// Stalled reports whether writes have been pending for StalledElections election timeouts, and none has completed. The owner should then
+// Transfer the leadership. A leader applies only what it has synced itself, so it can answer no client, and yet its heartbeats keep the
+// other replicas from electing a leader with a working disk.
 func (r *Replica) Stalled() bool { return r.writer.stalled(r.config.ElectionTicks) }
 
 // futileTermsMax is the number of terms without a commit after which a leaderless replica backs off.
 const futileTermsMax = 3
 
-// backsOff reports whether this tick is withheld from Raft. Votes are synced before they count, so if a sync outlasts the timeout, each
-// election is overtaken by the next. After futile terms the timeout is therefore twice as long, and does not run during a sync.
+// backsOff reports whether this tick is withheld from Raft. Votes are synced before they count, so if a sync outlasts the election timeout,
+// each election is overtaken by the next. After several such terms, the timeout is therefore twice as long, and does not run during a sync.
 func (r *Replica) backsOff() bool {
-	futile := r.leaderID == 0 && r.term > r.Applied().Term+futileTermsMax
-	r.skippedTick = futile && (!r.skippedTick || len(r.writer.pending) > 0)
+	electionsFail := r.leaderID == 0 && r.term > r.Applied().Term+futileTermsMax
+	syncing := len(r.writer.pending) > 0
+	r.skippedTick = electionsFail && (!r.skippedTick || syncing)
 	return r.skippedTick
 }
 
+// tickRaft passes a tick to the library, unless the replica backs off.
 func (r *Replica) tickRaft() {
 	r.Reads.lease.tick(r.config.ElectionTicks)
 	if r.backsOff() {
 		return
 	}
+
 	if r.electionTimeout != nil {
+		// The library draws its timeouts from a random source that a simulation cannot seed, so Config.Pin overrides them.
 		role := Follower
 		switch {
 		case r.leader:
@@ -67,9 +84,14 @@ func (r *Replica) tickRaft() {
 
 // Campaign starts an election without waiting for the election timeout. It does nothing if that could violate a leader's lease.
 func (r *Replica) Campaign(sink Sink) {
-	if r.broken != nil || r.leader || r.Reads.mayHavePromised() || r.Reads.grantsLeases() && r.leaderID != 0 {
+	if r.broken != nil || r.leader {
 		return
 	}
+	leaderMayHoldLease := r.Reads.grantsLeases() && r.leaderID != 0
+	if leaderMayHoldLease || r.Reads.mayHavePromised() {
+		return
+	}
+
 	r.Wake(sink)
 	if r.members.soleVoter {
 		r.campaignIfSoleVoter()
@@ -78,7 +100,8 @@ func (r *Replica) Campaign(sink Sink) {
 	}
 
 	if r.Rescue.Active() {
-		r.skipForgottenTerms() // it may need no other vote
+		// Receive skips these terms when another voter grants a pre-vote, but a rescued replica may need no other vote.
+		r.skipForgottenTerms()
 	}
 	if err := r.node.Campaign(); err == nil {
 		r.Advance(sink)
@@ -87,15 +110,20 @@ func (r *Replica) Campaign(sink Sink) {
 
 // campaignIfSoleVoter starts an election if this follower is the only voter: at startup, or after the leader has removed itself.
 func (r *Replica) campaignIfSoleVoter() {
-	if !r.started || !r.members.soleVoter || r.leader || r.broken != nil || r.node.HasReady() {
+	shouldLead := r.started && r.members.soleVoter && r.broken == nil
+	if !shouldLead || r.leader {
 		return
+	}
+	if r.node.HasReady() {
+		return // Advance calls this function again after that Ready
 	}
 	if r.node.BasicStatus().RaftState != raft.StateFollower {
-		return
+		return // its election is under way
 	}
 	if !r.electable(r.Last()) {
-		return
+		return // the owner knows that this log is outdated; see electable.go
 	}
+
 	r.skipForgottenTerms()
 	if err := r.node.Campaign(); err != nil {
 		assert.Unreachable("a single voter cannot campaign: " + err.Error())
@@ -103,7 +131,7 @@ func (r *Replica) campaignIfSoleVoter() {
 }
 
 // ForgetLeader tells a follower that its leader is down, so that it grants votes without waiting for the election timeout. It does
-// nothing if leases are enabled.
+// nothing if leases are enabled, because a leader that only seems to be down may still answer reads by its lease.
 func (r *Replica) ForgetLeader(sink Sink) {
 	if r.broken != nil || r.leader || r.leaderID == 0 || r.config.LeaseNanos > 0 {
 		return
@@ -114,19 +142,20 @@ func (r *Replica) ForgetLeader(sink Sink) {
 	}
 }
 
-// leaderTransfer is a leadership transfer in progress. Raft drops proposals during a transfer, so the leader first proposes the
-// commands that it has accepted. The successor then commits them.
+// leaderTransfer is a leadership transfer in progress. The leader brings its successor up to date, and then sends it a MsgTimeoutNow, which
+// makes the successor campaign at once (section 3.10). Raft drops proposals during a transfer, so the leader first proposes the commands
+// that it has accepted. The successor then commits them.
 type leaderTransfer struct {
 	successor uint64 // 0 if there is no transfer
 	started   bool   // Raft has been told
 	hurried   bool   // see HurryTransfer
-	ticks     int
+	ticks     int    // since Transfer was called
 	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. Raft's own timeout began earlier, and
 	// commands that were accepted in between would be dropped.
 	grace int
 
 	attempts uint64 // how often Raft has been told
-	match    uint64 // of the successor, when the last attempt began
+	match    uint64 // Progress.Match of the successor, when the last attempt began
 }
 
 // transferAttemptsMax bounds the election timeouts that a successor gets to catch up. Publishes wait meanwhile, and must not expire.
@@ -137,11 +166,16 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 	if t.successor == 0 {
 		return
 	}
+
 	t.ticks++
-	if t.grace--; t.grace > 0 {
+	t.grace--
+	if t.grace > 0 {
 		return
 	}
-	if t.started && node.BasicStatus().LeadTransferee == raft.None || !t.started && t.ticks > electionTicks {
+
+	aborted := t.started && node.BasicStatus().LeadTransferee == raft.None
+	neverStarted := !t.started && t.ticks > electionTicks
+	if aborted || neverStarted {
 		*t = leaderTransfer{}
 	}
 }
@@ -153,11 +187,15 @@ func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
 // leader and the target is another voter.
 func (r *Replica) Transfer(to uint64, sink Sink) bool {
 	m, ok := r.Member(to)
-	if !r.IsLeader() || !ok || m.Learner || to == r.config.ID {
+	otherVoter := ok && !m.Learner && to != r.config.ID
+	if !r.IsLeader() || !otherVoter {
 		return false
 	}
+
 	r.Wake(sink)
-	r.Reads.lease.revoke(r.term) // even if the transfer fails, its MsgTimeoutNow may still arrive
+	// Followers vote for a successor without waiting for their election timeout, so they no longer back the lease. That holds for the rest
+	// of the term, because a MsgTimeoutNow may still arrive after the transfer has failed.
+	r.Reads.lease.revoke(r.term)
 	r.transfer = leaderTransfer{successor: to}
 	r.continueTransfer(sink)
 	return true
@@ -166,15 +204,23 @@ func (r *Replica) Transfer(to uint64, sink Sink) bool {
 // HurryTransfer keeps the transfer in progress from waiting for this replica's disk before it proposes the remaining commands.
 func (r *Replica) HurryTransfer() { r.transfer.hurried = r.Transferring() }
 
-// continueTransfer passes a requested transfer to Raft once all commands are proposed. A leader whose disk stalled before it
-// could serve cannot propose any, and does not wait.
+// continueTransfer passes a requested transfer to Raft once all commands are proposed.
 func (r *Replica) continueTransfer(sink Sink) {
-	if !r.Transferring() || r.transfer.started || r.Proposals.unproposed() && (r.serving || !r.writer.stalled(r.config.ElectionTicks)) {
+	if !r.Transferring() || r.transfer.started {
 		return
 	}
 
-	// Only this leader has the requests for its deliveries. If the successor committed them, their messages would wait out the ack wait.
-	patient := !r.transfer.hurried && !r.writer.stalled(r.config.ElectionTicks) && r.transfer.ticks < r.config.ElectionTicks/2
+	// A leader whose disk stalled before it could serve cannot propose its commands, so it does not wait for that.
+	stalled := r.writer.stalled(r.config.ElectionTicks)
+	canPropose := r.serving || !stalled
+	if r.Proposals.unproposed() && canPropose {
+		return
+	}
+
+	// Only this leader has the pull requests for the deliveries that it has proposed. If the successor committed those deliveries, nobody
+	// would send their messages before the ack wait has passed. So the leader waits a while until they are applied, unless its disk
+	// is slow.
+	patient := !r.transfer.hurried && !stalled && r.transfer.ticks < r.config.ElectionTicks/2
 	if r.broken != nil || patient && r.Proposals.delivering() {
 		return
 	}
@@ -184,6 +230,7 @@ func (r *Replica) continueTransfer(sink Sink) {
 	r.Advance(sink)
 }
 
+// attemptTransfer tells Raft to transfer the leadership, and notes how far the successor's log has got.
 func (r *Replica) attemptTransfer() {
 	t := &r.transfer
 	progress, _ := r.Progress(t.successor)
@@ -193,19 +240,22 @@ func (r *Replica) attemptTransfer() {
 }
 
 // renewTransfer repeats a transfer that Raft has aborted, if the successor at its pace catches up within the remaining attempts. Raft
-// allows one election timeout, and the backlog of a busy leader takes longer to cross a thin route.
+// allows one election timeout, and the backlog of a busy leader takes longer to cross a low-bandwidth link.
 func (r *Replica) renewTransfer() {
 	t := &r.transfer
-	if aborted := t.started && r.node.BasicStatus().LeadTransferee == raft.None; !aborted {
+	aborted := t.started && r.node.BasicStatus().LeadTransferee == raft.None
+	if !aborted {
 		return
 	}
 
 	progress, _ := r.Progress(t.successor)
-	if catchingUp := t.match < progress.Match && progress.Match < r.last; !catchingUp {
+	catchingUp := t.match < progress.Match && progress.Match < r.last
+	if !catchingUp {
 		return
 	}
 
-	gained, missing := progress.Match-t.match, r.last-progress.Match
+	gained := progress.Match - t.match
+	missing := r.last - progress.Match
 	if missing <= gained*(transferAttemptsMax-t.attempts) {
 		r.attemptTransfer()
 	}

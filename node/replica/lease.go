@@ -6,9 +6,17 @@ import (
 	"weir/node/event"
 )
 
-// A lease lets a leader answer reads without a round. A quorum that answers a round promises to elect no other leader for an
-// election timeout, counted from the start of the round (Raft thesis, section 6.4.1). Leases are optional, because unlike everything
-// else they rely on clocks. They assume that:
+// A ReadIndex round costs each read a round trip to a majority (see reads.go). A lease lets a leader answer reads without a round.
+//
+// A follower that has heard from its leader grants no vote for an election timeout. So a majority that answers a round has promised to
+// elect no other leader for that long, counted from the start of the round (Raft thesis, section 6.4.1). The lease is somewhat shorter.
+// Three things could break the promise, and each has a guard:
+//
+//   - a follower restarts and forgets its promise, so it takes no part in elections for its first election timeout (mayHavePromised);
+//   - a follower is told that its leader is down, so Campaign and ForgetLeader do nothing while that leader may hold a lease;
+//   - the leader itself asks for an election, so Transfer revokes the lease first.
+//
+// Leases are optional, because unlike ReadIndex rounds they rely on clocks. They assume that:
 //
 //   - the rates of the servers' monotonic clocks differ by less than a tenth, and the clocks keep running during a suspend;
 //   - all servers of the cluster have leases enabled, so that all keep the promise.
@@ -19,19 +27,30 @@ import (
 type lease struct {
 	until       int64  // monotonic time at which the lease expires
 	revokedTerm uint64 // term in which no lease may be used
-	uptimeTicks int    // stops counting after an election timeout
+	uptimeTicks int    // ticks since the replica started; stops counting after an election timeout
 }
 
 // revoke gives up the lease for the rest of the term.
-func (l *lease) revoke(term uint64) { l.revokedTerm, l.until = term, 0 }
+func (l *lease) revoke(term uint64) {
+	l.revokedTerm = term
+	l.until = 0
+}
 
 func (l *lease) tick(electionTicks int) { l.uptimeTicks = min(l.uptimeTicks, electionTicks) + 1 }
 
 // Leased reports whether the replica may answer reads without a round.
 func (q *Reads) Leased(now event.Time) bool {
+	if q.config.LeaseNanos <= 0 {
+		return false
+	}
+
 	s := q.status
-	return q.config.LeaseNanos > 0 && s.broken == nil && s.leader && s.serving && q.lease.revokedTerm != s.term &&
-		now.Mono < q.lease.until && (q.config.Leases == nil || q.config.Leases())
+	serving := s.broken == nil && s.leader && s.serving
+	valid := q.lease.revokedTerm != s.term && now.Mono < q.lease.until
+	if !serving || !valid {
+		return false
+	}
+	return q.config.Leases == nil || q.config.Leases()
 }
 
 // answerByLease confirms all pending reads if the lease allows it, and reports whether it did.
@@ -39,11 +58,14 @@ func (q *Reads) answerByLease(now event.Time) bool {
 	if !q.Leased(now) || slices.ContainsFunc(q.queue, func(rd read) bool { return rd.needsQuorum }) {
 		return false
 	}
+
+	// No other leader can exist while the lease lasts, so this leader's commit index covers every acknowledged write.
 	q.confirmAll(q.status.commit)
 	return true
 }
 
-// extendLease records that a quorum has answered a round. Only the start of the newest round is known.
+// extendLease records that a majority has answered a round. The lease counts from the start of the round, because the answers may have been
+// delayed for any time. Only the start of the newest round is known, so the answers to older rounds extend nothing.
 func (q *Reads) extendLease(round uint64) {
 	if q.config.LeaseNanos > 0 && q.status.leader && round == q.round {
 		q.lease.until = q.roundStart.Mono + q.config.LeaseNanos

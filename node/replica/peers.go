@@ -11,6 +11,14 @@ import (
 	"weir/spec/ident"
 )
 
+// Replicas talk to each other only by Raft messages, which come in through Receive and go out through send. The Raft library copes with
+// messages that are lost, duplicated or delayed. But it assumes that no replica ever loses what it has synced, and it may panic or commit
+// the wrong entry if one does. Real disks are restored from old copies, and a log in lazy mode loses its end in a power failure. So this
+// file checks each message for signs of such a loss before the library sees it.
+//
+// The usual path is short: Receive calls step, which passes the message to the library and calls Advance. The library does the rest, such
+// as matching a follower's log with the leader's (Raft thesis, section 3.5) and deciding on a vote (sections 3.4 and 3.6.1).
+
 // Progress is a leader's view of a member.
 type Progress struct {
 	// Match is the index up to which the member's log is known to be the leader's, Next that of the next entry to send.
@@ -41,12 +49,15 @@ func (r *Replica) Progress(id uint64) (Progress, bool) {
 	if r.IsLeader() {
 		r.node.WithProgress(func(other uint64, _ raft.ProgressType, p tracker.Progress) {
 			if other == id {
-				found, ok = progressOf(&p), true
+				found = progressOf(&p)
+				ok = true
 			}
 		})
 	}
 	if ok && r.bypass.active {
-		found.Match, found.Next = r.log.Last(), r.log.Last()+1
+		// The library has not seen the entries that bypassed it.
+		found.Match = r.log.Last()
+		found.Next = r.log.Last() + 1
 	}
 	return found, ok
 }
@@ -72,20 +83,24 @@ func (r *Replica) Unreachable(id uint64) {
 // Receive handles a message from the given server and takes ownership of it. It returns true, and does nothing, for a MsgSnap whose
 // snapshot must be fetched first; the caller then passes the message to Install.
 func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch bool) {
-	if r.broken != nil || m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID || r.Rescue.drops(server, m) {
+	misaddressed := m.GetTo() != r.config.ID || m.GetFrom() == r.config.ID
+	if r.broken != nil || misaddressed || r.Rescue.drops(server, m) {
 		return false
 	}
+
 	switch m.GetType() {
 	case pb.MsgApp:
 		if m.GetTerm() >= r.term {
 			r.leaderCommit = m.GetCommit() // Raft lowers it to the end of this log
 		}
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
+		// An election must neither cut a leader's lease short (lease.go), nor choose a log that is known to be outdated (electable.go).
 		if r.Reads.mayHavePromised() || r.obstructs(m) {
 			return false
 		}
 	case pb.MsgPreVoteResp:
-		// Not before another voter lacks a leader too: a replica that was only cut off would depose one.
+		// A replica whose disk went back in time must skip the terms that it may have forgotten. It waits for a granted pre-vote, which
+		// shows that another voter lacks a leader too (section 9.6). Otherwise its higher term could depose a healthy leader.
 		if !m.GetReject() && r.skipForgottenTerms() {
 			r.Advance(sink)
 			r.Campaign(sink)
@@ -93,10 +108,15 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 		}
 	case pb.MsgSnap:
 		mark, _, err := snapshotOf(m)
-		if err != nil || r.NeedsSnapshot(mark.Index) {
-			return err == nil && m.GetTerm() >= r.term
+		if err != nil {
+			return false
+		}
+		if r.NeedsSnapshot(mark.Index) {
+			// The message only describes the snapshot. Its data is worth fetching unless the offer comes from a former leader.
+			return m.GetTerm() >= r.term
 		}
 	}
+
 	r.step(server, m, sink)
 	return false
 }
@@ -106,11 +126,15 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	r.endBypass()
 	r.bypass.rounds.inbound(m)
 	r.members.noteSender(m.GetFrom(), server)
+
+	// The commit index in a heartbeat never exceeds what this replica has acknowledged, so the log must reach that far.
 	if m.GetType() == pb.MsgHeartbeat && r.failIfTruncated(m.GetTerm(), m.GetCommit(), 0, sink) {
 		return
 	}
 	if m.GetType() == pb.MsgReadIndex && r.leader && !r.serving {
-		return // a single voter would answer at once with a commit index that may be stale; the sender retries
+		// If this new leader is the only voter, the library would answer at once, with a commit index that may be stale (section 6.4).
+		// The sender retries.
+		return
 	}
 	if r.quiesced && r.endsQuiescence(m) {
 		r.Wake(sink)
@@ -118,9 +142,13 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 	if r.rejectsAcknowledged(m) || r.contradictsCommitted(m, sink) {
 		return
 	}
-	if m.GetType() == pb.MsgVoteResp && !m.GetReject() && !r.leader && r.writer.deferElection(m) {
+
+	// A candidate must not win before its own term and vote are durable. respond passes a deferred vote to Raft after the sync.
+	grantsVote := m.GetType() == pb.MsgVoteResp && !m.GetReject()
+	if grantsVote && !r.leader && r.writer.deferElection(m) {
 		return
 	}
+
 	if err := r.node.Step(m); err != nil {
 		return // a response from a removed member
 	}
@@ -132,16 +160,23 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 // not continue under its id.
 var ErrForgotten = errors.New("the log lacks entries that were acknowledged")
 
-// failIfTruncated calls forgot, and returns true, if the replica's log lacks an entry that it acknowledged to the leader of term. ackedTerm is
-// the term of that entry, or 0. A log that was restored from a copy may have another entry there, which a heartbeat would commit unseen.
+// failIfTruncated calls forgot, and returns true, if the replica's log lacks an entry that it acknowledged to the leader of term. acked is
+// the index of that entry, and ackedTerm its term, or 0 if that is unknown.
 func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64, sink Sink) bool {
 	if term < r.term {
-		return false
+		return false // a later leader may have overwritten what was acknowledged to this one
 	}
-	if own, err := r.log.Term(acked); err == nil && ackedTerm != 0 && own != ackedTerm && !r.writer.resetting() {
-		r.forgot(term, fmt.Errorf("%w: its entry %d is of term %d, the leader has heard of one of term %d", ErrForgotten, acked, own, ackedTerm), sink)
+
+	// A log that was restored from a copy may have another entry at that index, which a heartbeat would commit without comparing it. While
+	// a snapshot is about to replace the log, a difference means nothing.
+	own, err := r.log.Term(acked)
+	differs := err == nil && ackedTerm != 0 && own != ackedTerm
+	if differs && !r.writer.resetting() {
+		reason := fmt.Errorf("%w: its entry %d is of term %d, the leader has heard of one of term %d", ErrForgotten, acked, own, ackedTerm)
+		r.forgot(term, reason, sink)
 		return true
 	}
+
 	if acked <= r.last || acked <= r.log.Last() {
 		return false
 	}
@@ -155,6 +190,7 @@ func (r *Replica) contradictsCommitted(m *pb.Message, sink Sink) bool {
 	if m.GetTerm() < r.term {
 		return false
 	}
+
 	l := divergenceLog{Terms: r.log, Applied: r.applier.raftIndex, AppliedTerm: r.applier.term, Last: r.last}
 	if !r.leader {
 		if r.writer.resetting() {
@@ -166,6 +202,7 @@ func (r *Replica) contradictsCommitted(m *pb.Message, sink Sink) bool {
 		}
 		return err != nil
 	}
+
 	answer, foreign := l.Foreign(m)
 	if answer != nil {
 		r.send(answer, sink)
@@ -176,20 +213,24 @@ func (r *Replica) contradictsCommitted(m *pb.Message, sink Sink) bool {
 // rejectsAcknowledged reports whether a follower rejects an append after an entry that it has acknowledged. Either the response is
 // old, or the follower has lost entries and will find out from the next heartbeat. Raft would retry at once, forever.
 func (r *Replica) rejectsAcknowledged(m *pb.Message) bool {
-	if !r.leader || m.GetType() != pb.MsgAppResp || !m.GetReject() || m.GetTerm() != r.term {
+	rejectsAppend := m.GetType() == pb.MsgAppResp && m.GetReject()
+	if !r.leader || !rejectsAppend || m.GetTerm() != r.term {
 		return false
 	}
 	p, ok := r.Progress(m.GetFrom())
 	return ok && m.GetIndex() <= p.Match
 }
 
-// send passes a message to the sink, or drops it if the receiver's server is unknown.
+// send passes a message to the sink, or drops it if the receiver's server is unknown. It also drops this replica's request for a pre-vote
+// if its log is known to be outdated.
 func (r *Replica) send(m *pb.Message, sink Sink) {
 	to, known := r.members.locate(m.GetTo())
 	if !known || r.obstructs(m) {
 		return
 	}
+
 	if m.GetType() == pb.MsgTimeoutNow {
+		// The successor campaigns as soon as this message arrives, so the transfer may succeed even after Raft has given up on it.
 		r.transfer.grace = r.config.ElectionTicks
 	}
 	r.bypass.rounds.outbound(m)

@@ -17,6 +17,15 @@ import (
 	"weir/spec/ident"
 )
 
+// Every log entry must be sent to each follower and synced on each replica. So a leader collects commands, such as publishes and acks, in a
+// batch, and proposes the whole batch as one entry (Raft thesis, section 10.2.2).
+//
+// Raft does not tell a proposer what became of its entry, but clients wait for their results. So each batch has a token, a number that is
+// written into its entry, and stays in a queue until an entry with that token is applied or can no longer be committed.
+//
+// A publish passes through Publish, batchFor, due, submit and resolve. After a change of leader, stepDown and resolveLate decide what
+// becomes of it. Most of the other functions bound the memory and the work that pending commands may take.
+
 // Size limits of proposals.
 const (
 	// BatchBytesMax is the default of Config.BatchBytes.
@@ -56,9 +65,10 @@ const lateElections = 10
 
 // Proposals queues the commands that a replica has accepted until their outcome is known.
 //
-// A batch is first open, then closed, then proposed, and is resolved when its entry is applied. If the replica loses leadership,
-// batches that were not proposed are dropped at once. Proposed ones become late: the next leader may commit or overwrite them, and
-// the entries that this replica applies afterwards show which.
+// A batch is open while it takes commands, and closed afterwards. It is then proposed, and is resolved when its entry is applied. If the
+// replica loses leadership, batches that were not proposed are dropped at once, which tells their clients that they will never be applied.
+// Proposed batches become late: the next leader may commit or overwrite their entries, and the entries that this replica applies afterwards
+// show which. A batch whose outcome the replica cannot learn is abandoned.
 type Proposals struct {
 	config      *Config
 	members     *membership
@@ -74,13 +84,13 @@ type Proposals struct {
 	lateTicks int      // ticks since the last batch became late
 	spare     []*Batch
 
-	setback setback // the latest
+	setback setback // the latest SetClockBack
 
-	token         uint64 // of the newest batch
-	time          int64  // timestamp of the newest proposed batch
-	bytes         int    // memory of open, closed and late batches
-	resolvedBytes uint64 // all that bytes has fallen by
-	storing       uint64
+	token         uint64      // of the newest batch
+	time          int64       // timestamp of the newest proposed batch
+	bytes         int         // memory of open, closed and late batches
+	resolvedBytes uint64      // sum of all decreases of bytes, which shows how fast the backlog drains
+	storing       uint64      // see Storing
 	pausedUntil   int64       // monotonic time before which nothing is proposed, or 0; see MarkSlow
 	pauses        int64       // sum of the pauses of the batches that are not yet proposed
 	admissionWork int         // work of admitNext since it last caused a pause
@@ -113,15 +123,20 @@ func (p *Proposals) Publish(m *Published) {
 	work := p.makeRoom(stream.Proposal{Kind: command.Publish, Bytes: m.Size})
 	b := p.batchFor(len(m.Subject) + len(m.Header) + len(m.Payload))
 	b.work += work
+
+	// The command goes into the log. The reply subject for the PubAck stays in the memory of this replica.
 	before := b.bytes()
 	b.data = command.AppendPublish(b.data, m.Subject, m.Header, m.Payload)
 	b.addOrigin(m.Reply, nil)
 	b.origins[b.Len()-1].Publisher = m.Publisher
 	if m.Sender.Number != 0 {
+		// The server that forwarded the message can then ask the next leader whether the message was stored, and need not guess.
 		b.noteSender(&m.Sender)
 	}
-	if m.Publisher.Via != nil || m.Sender.Number != 0 {
-		p.pace.sharedAt = p.pace.now
+
+	forwarded := m.Publisher.Via != nil || m.Sender.Number != 0
+	if forwarded {
+		p.pace.sharedAt = p.pace.now // the clients of other servers share the backlog; see congestion.go
 	}
 	b.published++
 	b.audience.addMessage(m.Client, m.Reply)
@@ -157,7 +172,8 @@ func (p *Proposals) ProposeFrom(from ident.Conn, c *command.Command, done func(r
 }
 
 // Pulled notes that a client has just asked a consumer for messages. If the open batch delivers them, the client takes part in group
-// commit like a publisher: workers would otherwise settle into two halves, each of which waits for the sync of the other too.
+// commit like a publisher. Otherwise the workers of a consumer would split into two sets that take turns, and each worker would wait for
+// the sync of the other set as well as for its own.
 func (p *Proposals) Pulled(from ident.Conn, consumer uint64) {
 	if b := p.open; b != nil && b.delivers && b.audience.consumers.has(consumer) {
 		b.messages++
@@ -166,11 +182,13 @@ func (p *Proposals) Pulled(from ident.Conn, consumer uint64) {
 	p.commitDelay.Published(from)
 }
 
+// add encodes a command into the open batch, or into a new one, and returns that batch.
 func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effect)) *Batch {
 	if c.HasLargeConfig() {
 		p.EndEntry()
 	}
 	p.closeBefore(c.Kind, c.Subject, c.Header)
+
 	count := c.Count
 	if c.Kind == command.PublishBatch {
 		members := c.Members()
@@ -178,9 +196,11 @@ func (p *Proposals) add(c *command.Command, reply []byte, done func(*effect.Effe
 	}
 	work := p.makeRoom(stream.Proposal{Kind: c.Kind, Consumer: c.Consumer, Count: count, Bytes: uint64(len(c.Header) + len(c.Payload))})
 	b := p.batchFor(len(c.Payload) + len(c.Atomic.Members))
-	if b.work += work; c.Kind == command.PublishBatch {
+	b.work += work
+	if c.Kind == command.PublishBatch {
 		b.members += int(count)
 	}
+
 	before := b.bytes()
 	b.data = command.Append(b.data, c)
 	b.addOrigin(reply, done)
@@ -279,13 +299,19 @@ func (p *Proposals) countMessages(b *Batch, size uint64) {
 	p.storing += size
 }
 
-// announce lets the owner add to the open batch, if that has messages that are about to wait for a sync.
+// announce calls Config.Closing if the open batch has messages that are about to wait for a sync. The owner can then add commands that
+// share this sync, such as the delivery of those messages to a waiting pull request.
 func (p *Proposals) announce() {
 	b := p.open
-	if b == nil || b.published == 0 || b.single || p.config.Volatile || p.Async() || p.config.Closing == nil {
+	if b == nil || b.published == 0 || p.config.Closing == nil {
 		return
 	}
-	p.config.Closing(b.data, b.published)
+
+	waitsForSync := !p.config.Volatile && !p.Async()
+	takesCommands := !b.single
+	if waitsForSync && takesCommands {
+		p.config.Closing(b.data, b.published)
+	}
 }
 
 // empty reports whether there is no open or closed batch.
@@ -319,25 +345,35 @@ func (p *Proposals) batchFor(bytes int) *Batch {
 		p.attach = false
 		return p.open
 	}
+
+	// A large command gets an entry of its own, so that a reference to its payload keeps no other data in memory.
 	single := bytes >= cmp.Or(p.config.ApartBytes, ApartBytesDefault)
 	if b := p.open; b != nil {
-		costlyGrowth := len(b.data)+bytes+commandBytes > cap(b.data) && bytes >= mediumBytesMin && len(b.data) >= overlapBytesMin
-		if !single && !b.single && len(b.data) < p.config.batchBytes() && b.Len() < BatchCommandsMax && !costlyGrowth {
+		mayShare := !single && !b.single
+		// A buffer that grows is copied. If both the batch and the command are sizeable, a new batch is cheaper.
+		mustGrow := len(b.data)+bytes+commandBytes > cap(b.data)
+		costlyGrowth := mustGrow && bytes >= mediumBytesMin && len(b.data) >= overlapBytesMin
+		fits := mayShare && len(b.data) < p.config.batchBytes() && b.Len() < BatchCommandsMax
+		if fits && !costlyGrowth {
 			return b
 		}
+
 		p.close()
-		if costlyGrowth && !single && !b.single {
+		if mayShare && costlyGrowth {
 			p.noteSize(2 * len(b.data)) // the batch would have become larger
 		}
 	}
+
 	if n := len(p.spare); n > 0 {
-		p.open, p.spare = p.spare[n-1], p.spare[:n-1]
+		p.open = p.spare[n-1]
+		p.spare = p.spare[:n-1]
 	} else {
 		p.open = &Batch{}
 	}
 	p.token++
-	p.open.token, p.open.single = p.token, single
-	p.open.data = command.AppendHeader(p.buffer(bytes, single), 0, p.token)
+	p.open.token = p.token
+	p.open.single = single
+	p.open.data = command.AppendHeader(p.buffer(bytes, single), 0, p.token) // submit fills in the timestamp
 	p.countBytes(len(p.open.data))
 	return p.open
 }
@@ -358,8 +394,8 @@ func (p *Proposals) buffer(bytes int, single bool) []byte {
 	return pool.Get(capacity, capacity)
 }
 
-// noteSize records the size of a closed batch. A large one fades by an eighth with each later one, because a busy stream ends each run of
-// full batches with a short one.
+// noteSize records the size of a closed batch. A small batch lowers recentBytes by at most an eighth, because a busy stream ends each run
+// of full batches with a short one.
 func (p *Proposals) noteSize(bytes int) {
 	p.recentBytes = max(min(bytes, mediumBatchBytes), p.recentBytes-p.recentBytes/8)
 }
@@ -378,7 +414,8 @@ func (p *Proposals) close() {
 
 // closeBefore closes the open batch if the next command must start an entry.
 func (p *Proposals) closeBefore(kind command.Kind, subject, header []byte) {
-	if p.open != nil && !p.attach && p.config.Estimator != nil && p.config.Estimator().StartsEntry(kind, subject, header) {
+	mayClose := p.open != nil && !p.attach
+	if mayClose && p.config.Estimator != nil && p.config.Estimator().StartsEntry(kind, subject, header) {
 		p.close()
 	}
 }
@@ -388,6 +425,8 @@ func (p *Proposals) makeRoom(c stream.Proposal) (work cost.Work) {
 	if p.config.Estimator != nil {
 		work = p.config.Estimator().EstimateWork(c, p.storing)
 	}
+
+	// An entry is applied in one step, during which the server does nothing else. So an entry holds about a millisecond of work.
 	if p.open != nil && work > 0 && p.open.work+work > cost.Slice {
 		p.EndEntry()
 	}
@@ -399,14 +438,22 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 	if !p.unproposed() || p.pausedUntil != 0 || p.WaitsForRoom() {
 		return false
 	}
+
 	backlog := groupcommit.Backlog{
 		Large:       p.proposed < len(p.closed) || len(p.open.data) >= overlapBytesMin,
-		Uncommitted: p.proposed > 0, Appending: appending, Volatile: p.config.Volatile,
+		Uncommitted: p.proposed > 0,
+		Appending:   appending,
+		Volatile:    p.config.Volatile,
 	}
 	if b := p.open; b != nil {
-		backlog.Messages, backlog.Commands, backlog.Publishers = b.messages > 0, b.messages, len(b.publishers)
-		backlog.Volatile = backlog.Volatile || p.Async() && b.stores == b.Len() // there is no sync to share
+		backlog.Messages = b.messages > 0
+		backlog.Commands = b.messages
+		backlog.Publishers = len(b.publishers)
+		if p.Async() && b.stores == b.Len() {
+			backlog.Volatile = true // these messages are acknowledged before their sync, so they gain nothing by sharing one
+		}
 	}
+
 	if p.members.soleVoter {
 		return p.commitDelay.MaySync(backlog, mono)
 	}
@@ -414,7 +461,7 @@ func (p *Proposals) due(appending event.Ticket, mono int64) bool {
 }
 
 // submit timestamps the batches that are not yet proposed and passes them to Raft's step function. It reports whether Raft accepted any.
-// With hurry none waits for earlier ones to be applied.
+// An atomic batch may have to wait until earlier batches are applied (see AdmitLater), unless hurry is set.
 func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) error) bool {
 	p.advanceTime(now.Wall)
 	p.close()
@@ -422,14 +469,25 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 		// Raft copies the entry and its data, so one message serves all proposals.
 		p.message = &pb.Message{Type: pb.MsgProp.Enum(), From: new(p.config.ID), Entries: []*pb.Entry{{}}}
 	}
-	before, commands := p.proposed, 0
+
+	before := p.proposed
+	commands := 0
 	for bytes := 0; p.proposed < len(p.closed) && bytes < ProposedBytesMax; p.proposed++ {
+		// Commands keep their order, so a batch that has to wait holds up all later ones.
 		b := p.closed[p.proposed]
-		if !p.hasRoom(b, bytes) || b.admit != nil && !p.admitNext(b, hurry) {
+		if !p.hasRoom(b, bytes) {
 			break
 		}
-		bytes, commands = bytes+len(b.data), commands+b.messages
+		if b.admit != nil && !p.admitNext(b, hurry) {
+			break
+		}
+		bytes += len(b.data)
+		commands += b.messages
+
+		// The time is part of the entry. Replicas that read their own clocks would compute different states from the same log.
 		command.SetTime(b.data, p.time)
+
+		// To save Raft's copy of a large batch, only its header is proposed. Advance puts the data into the entry; see withhold.go.
 		p.message.Entries[0].Data = b.data
 		withholds := b.worthKeeping() && p.mayWithhold(len(b.data))
 		if withholds {
@@ -440,22 +498,27 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 			assert.True(!p.members.soleVoter, "a single voter accepts every proposal")
 			break
 		}
+
 		if withholds {
 			p.withhold(b)
 		} else {
 			p.config.Load.keepBuffer(b.data)
 		}
-		b.data, b.dataBytes = nil, len(b.data)
+		b.dataBytes = len(b.data)
+		b.data = nil
 		b.proposedAt = p.pace.now
+
 		if b.token == p.setback.token {
-			p.time -= int64(p.setback.by)
+			p.time -= int64(p.setback.by) // this batch sets the clock back, so later batches carry the new time
 		}
 		if b.pause > 0 {
 			p.pauses -= b.pause
-			p.pausedUntil, bytes = now.Mono+b.pause, ProposedBytesMax
+			p.pausedUntil = now.Mono + b.pause
+			bytes = ProposedBytesMax // ends the loop, after it has counted this batch as proposed
 		}
 	}
 	p.message.Entries[0].Data = nil // each idle group would keep its last batch in memory
+
 	if p.proposed == before {
 		return false
 	}
@@ -465,12 +528,15 @@ func (p *Proposals) submit(now event.Time, hurry bool, step func(*pb.Message) er
 
 // resolve removes and returns the batch of e, an applied entry of this leader's current term. It returns nil if e has no batch.
 func (p *Proposals) resolve(e *pb.Entry) *Batch {
+	// A leader never overwrites its own log, so its entries are applied in the order of their proposal. Only the oldest batch can match.
 	if p.proposed == 0 || !p.closed[0].matches(e) {
 		return nil
 	}
 	b := shift(&p.closed)
 	p.proposed--
+
 	if p.members.soleVoter {
+		// These publishers are about to get their PubAcks and are likely to publish again, so the next sync may wait for them.
 		var open groupcommit.Publishers
 		if p.open != nil {
 			open = p.open.publishers
@@ -483,12 +549,14 @@ func (p *Proposals) resolve(e *pb.Entry) *Batch {
 	return b
 }
 
-// resolveLate removes and returns the late batch of the applied entry e, or nil. It undoes late batches of terms before that of e:
-// terms never decrease along a log, so these can no longer be committed.
+// resolveLate removes and returns the late batch of the applied entry e, or nil. It also drops the late batches that e rules out.
 func (p *Proposals) resolveLate(e *pb.Entry, dropped func(*Batch)) *Batch {
+	// Terms never decrease along a log. So a batch of an earlier term that has not been applied before e will never be applied, and its
+	// commands can be sent to the new leader without the risk of a duplicate.
 	for len(p.late) > 0 && p.late[0].endedTerm < e.GetTerm() {
 		p.drop(shift(&p.late), dropped)
 	}
+
 	if len(p.late) == 0 || p.late[0].endedTerm != e.GetTerm() || !p.late[0].matches(e) {
 		return nil
 	}
@@ -497,17 +565,25 @@ func (p *Proposals) resolveLate(e *pb.Entry, dropped func(*Batch)) *Batch {
 	return b
 }
 
-// stepDown makes the batches proposed in term late, and undoes those that were not proposed.
+// stepDown makes the batches proposed in term late, and drops those that were not proposed.
 func (p *Proposals) stepDown(term uint64, dropped func(*Batch)) {
-	p.pausedUntil, p.pauses = 0, 0
+	p.pausedUntil = 0
+	p.pauses = 0
 	p.close()
+
+	// The queue is emptied first, because the callbacks of dropped batches may add commands.
 	closed, proposed := p.closed, p.proposed
-	p.closed, p.proposed, p.storing = nil, 0, 0
+	p.closed = nil
+	p.proposed = 0
+	p.storing = 0
+
+	// Other replicas may have the entries of these batches, so the next leader may still commit them.
 	for _, b := range closed[:proposed] {
 		b.endedTerm = term
 		p.late = append(p.late, b)
 		p.lateTicks = 0
 	}
+	// These batches have never been in any log.
 	for _, b := range closed[proposed:] {
 		p.drop(b, dropped)
 	}
@@ -527,7 +603,8 @@ func (p *Proposals) tick() {
 	if len(p.late) == 0 {
 		return
 	}
-	if p.lateTicks++; p.lateTicks > lateElections*p.config.ElectionTicks {
+	p.lateTicks++
+	if p.lateTicks > lateElections*p.config.ElectionTicks {
 		p.abandonLate()
 	}
 }
@@ -547,7 +624,10 @@ func (p *Proposals) abandonLate() []*Batch {
 func (p *Proposals) abandonAll() []*Batch {
 	p.close()
 	p.late = append(p.late, p.closed...)
-	p.closed, p.proposed, p.storing = nil, 0, 0
+	p.closed = nil
+	p.proposed = 0
+	p.storing = 0
+
 	abandoned := p.abandonLate()
 	assert.True(p.bytes == 0, "a stopped replica has no pending commands", uint64(p.bytes))
 	return abandoned
@@ -557,8 +637,13 @@ func (p *Proposals) abandonAll() []*Batch {
 func (p *Proposals) recycle(b *Batch) {
 	if len(p.spare) < spareBatchesMax {
 		clear(b.origins)
-		nobody := audience{clients: b.audience.clients[:0], consumers: b.audience.consumers[:0]}
-		*b = Batch{origins: b.origins[:0], replies: b.replies[:0], senders: b.senders[:0], publishers: b.publishers[:0], audience: nobody}
+		*b = Batch{
+			origins:    b.origins[:0],
+			replies:    b.replies[:0],
+			senders:    b.senders[:0],
+			publishers: b.publishers[:0],
+			audience:   audience{clients: b.audience.clients[:0], consumers: b.audience.consumers[:0]},
+		}
 		p.spare = append(p.spare, b)
 	}
 }

@@ -9,13 +9,26 @@ import (
 	"weir/node/event"
 )
 
+// A replica cannot simply answer a read from its state machine. A follower may lag, and a leader may have been replaced without knowing it,
+// while its successor has acknowledged newer writes. Writing each read to the log would be safe, but would cost a sync. So reads use
+// ReadIndex (Raft thesis, section 6.4):
+//
+//  1. The leader waits until it has committed an entry of its own term. Its commit index then covers every acknowledged write.
+//  2. After the read has started, the leader notes its commit index, which is called the read index.
+//  3. The leader sends heartbeats. If a majority answers them in the leader's term, then no later leader had been elected when the read
+//     started, because that election would have moved a member of every majority to a later term.
+//  4. The read is answered once the state machine has applied the read index.
+//
+// Steps 2 and 3 are called a round, and the Raft library carries them out. One round serves all reads that started before it. A follower
+// asks its leader for a round, and does step 4 itself. A sole voter needs no round, because no other replica can be elected.
+//
+// Clients also expect a read to see the commands that they have sent before it, even if those are not acknowledged yet. So a read may wait
+// for batches of this replica too; readscope.go says for which.
+
 // ReadsMax bounds the pending reads of one group.
 const ReadsMax = 1 << 17
 
 // Reads queues linearizable reads until the state machine is recent enough for them.
-//
-// With several voters a read needs a ReadIndex round: the leader notes its commit index, and a quorum confirms that it was still the
-// leader after the read started (Raft thesis, section 6.4). One round serves all reads that started before it.
 type Reads struct {
 	config    *Config
 	status    *status
@@ -26,18 +39,22 @@ type Reads struct {
 
 	queue      []read // oldest first
 	unassigned int    // unconfirmed reads without a round
-	repeat     bool   // a round may have been lost
+	repeat     bool   // a round may have been lost, so another one must start
 	round      uint64 // number of the newest round; never reused, because responses can be very late
 	roundStart event.Time
 	lease      lease
-	examined   progress // as of the last search for reads that are ready; zero if one may have become so in another way
+	// examined is the progress at which answerReady last searched the queue. It does not search again until there is more progress. So
+	// whatever makes a read ready in another way sets examined to zero.
+	examined progress
 }
 
 // progress is what confirmed reads wait for.
 type progress struct {
-	resolved, applied uint64
+	resolved uint64 // token up to which no batch is open or closed
+	applied  uint64 // index of the last applied entry
 }
 
+// read is a pending read.
 type read struct {
 	after       uint64 // token of the last batch that must be applied first
 	round       uint64 // first round that started after the read, or 0
@@ -79,9 +96,11 @@ func (q *Reads) Pending() bool { return len(q.queue) > 0 }
 // Full reports whether ReadsMax reads are pending, so that the next one fails.
 func (q *Reads) Full() bool { return len(q.queue) >= ReadsMax }
 
+// add queues a read, or answers it at once if it has nothing to wait for or cannot succeed.
 func (q *Reads) add(rd read) {
 	if q.observe != nil {
-		answered, done := q.observe(), rd.done
+		answered := q.observe()
+		done := rd.done
 		rd.done = func(ok bool) {
 			if ok {
 				answered()
@@ -89,16 +108,21 @@ func (q *Reads) add(rd read) {
 			done(ok)
 		}
 	}
-	// While an entry is being applied, the queue can hold an earlier read of the same client that is ready too.
+
+	// While an entry is being applied, the queue can hold an earlier read of the same client that is ready too. It must be answered first.
 	inOrder := len(q.queue) == 0 || q.examined == q.progress()
+	// A sole voter that serves has applied every acknowledged write, because no other replica can acknowledge any.
+	upToDate := q.members.soleVoter && q.status.serving
+	// A stopped replica takes no part in rounds, so it cannot find out what the other voters have committed.
+	cannotConfirm := !q.members.soleVoter && q.status.broken != nil
 	switch {
-	case q.members.soleVoter && q.status.serving && inOrder && rd.after == 0:
+	case upToDate && inOrder && rd.after == 0:
 		rd.done(true)
-	case q.Full() || !q.members.soleVoter && q.status.broken != nil:
+	case q.Full() || cannotConfirm:
 		rd.done(false)
 	default:
 		if len(q.queue) == 0 && rd.after != 0 {
-			q.examined = q.progress()
+			q.examined = q.progress() // the only read waits for a batch, so a search would find nothing yet
 		}
 		q.queue = append(q.queue, rd)
 		q.unassigned++
@@ -120,10 +144,15 @@ func (q *Reads) SkipProposals() {
 
 // needRound reports whether reads are waiting for a round, and there is a leader to run it.
 func (q *Reads) needRound() bool {
-	return (q.unassigned > 0 || q.repeat) && !q.members.soleVoter && (q.status.leader || q.status.leaderID != 0)
+	wanted := q.unassigned > 0 || q.repeat
+	if !wanted || q.members.soleVoter {
+		return false
+	}
+	return q.status.leader || q.status.leaderID != 0
 }
 
-// nextRound assigns a new round to the reads that have none, and returns its context for Raft.
+// nextRound assigns a new round to the reads that have none, and returns its context: the number of the round, which Raft returns with
+// the result.
 func (q *Reads) nextRound(now event.Time) []byte {
 	q.round++
 	q.roundStart = now
@@ -132,7 +161,8 @@ func (q *Reads) nextRound(now event.Time) []byte {
 			rd.round = q.round
 		}
 	}
-	q.unassigned, q.repeat = 0, false
+	q.unassigned = 0
+	q.repeat = false
 	return binary.LittleEndian.AppendUint64(nil, q.round)
 }
 
@@ -142,10 +172,13 @@ func (q *Reads) confirm(state *raft.ReadState) {
 		return
 	}
 	round := binary.LittleEndian.Uint64(state.RequestCtx)
+
 	for i := range q.queue {
+		// A round proves nothing for a read that started after the round did. Another leader may have acknowledged a write in between.
 		rd := &q.queue[i]
 		if !rd.confirmed && rd.round != 0 && rd.round <= round {
-			rd.confirmed, rd.index = true, state.Index
+			rd.confirmed = true
+			rd.index = state.Index
 		}
 	}
 	q.examined = progress{}
@@ -156,15 +189,18 @@ func (q *Reads) confirm(state *raft.ReadState) {
 func (q *Reads) confirmAll(index uint64) {
 	for i := range q.queue {
 		if rd := &q.queue[i]; !rd.confirmed {
-			rd.confirmed, rd.index = true, index
+			rd.confirmed = true
+			rd.index = index
 		}
 	}
-	q.unassigned, q.repeat = 0, false
+	q.unassigned = 0
+	q.repeat = false
 	q.examined = progress{}
 	q.answerReady()
 }
 
-// retry requests another round if one is outstanding. Reads keep their first round, as a round may outlast the retry interval.
+// retry requests another round if one is outstanding. A read keeps the number of its first round, and accepts the result of that round or
+// of any later one. Otherwise no read would succeed while rounds take longer than the interval between retries.
 func (q *Reads) retry() {
 	q.repeat = q.repeat || slices.ContainsFunc(q.queue, func(rd read) bool { return !rd.confirmed && rd.round != 0 })
 }
@@ -183,11 +219,13 @@ func (q *Reads) tick() bool {
 	if len(q.queue) == 0 {
 		return false
 	}
+
 	if !q.status.leader {
-		expired := 0
+		expired := 0 // length of the prefix of the queue that has waited too long
 		for i := range q.queue {
 			q.queue[i].ticks++
-			if expired == i && q.queue[i].ticks > 2*q.config.ElectionTicks {
+			tooOld := q.queue[i].ticks > 2*q.config.ElectionTicks
+			if expired == i && tooOld {
 				expired++
 			}
 		}
@@ -201,10 +239,19 @@ func (q *Reads) progress() progress { return progress{q.proposals.resolvedToken(
 
 // answerReady answers the reads that have nothing left to wait for.
 func (q *Reads) answerReady() {
-	sole := q.members.soleVoter
-	if len(q.queue) == 0 || q.status.leader && !q.status.serving || !q.status.leader && sole {
-		return // a new leader does not know the commit index until it has applied an entry of its term
+	if len(q.queue) == 0 {
+		return
 	}
+
+	// A new leader does not know the commit index until it has applied an entry of its term. The same holds for a sole voter that has yet
+	// to elect itself, as after a restart.
+	soleVoter := q.members.soleVoter
+	newLeader := q.status.leader && !q.status.serving
+	aboutToLead := !q.status.leader && soleVoter
+	if newLeader || aboutToLead {
+		return
+	}
+
 	now := q.progress()
 	if now == q.examined {
 		return
@@ -214,8 +261,10 @@ func (q *Reads) answerReady() {
 	var due []read
 	waiting := q.queue[:0]
 	for _, rd := range q.queue {
-		current := sole || rd.confirmed && rd.index <= now.applied
-		if current && rd.after <= now.resolved {
+		readIndexApplied := rd.confirmed && rd.index <= now.applied
+		seesAcknowledged := soleVoter || readIndexApplied
+		seesProposed := rd.after <= now.resolved
+		if seesAcknowledged && seesProposed {
 			due = append(due, rd)
 		} else {
 			waiting = append(waiting, rd)
@@ -254,8 +303,11 @@ func (q *Reads) stepDown() {
 		q.failAll() // there is no other leader to ask
 		return
 	}
+
+	// The replica no longer decides the outcome of its batches. The reads stop waiting for them, and still see every acknowledged write.
 	for i := range q.queue {
-		q.queue[i].after, q.queue[i].ticks = 0, 0
+		q.queue[i].after = 0
+		q.queue[i].ticks = 0
 	}
 	q.examined = progress{}
 }

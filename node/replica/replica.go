@@ -1,6 +1,19 @@
-// Package replica implements one member of a Raft group on top of go.etcd.io/raft/v3. Read this file first, then advance.go.
+// Package replica implements one member of a Raft group on top of go.etcd.io/raft/v3.
 //
-// It guarantees that:
+// The Raft library decides what to write, send and apply, but does none of it. This package does that work, in an order that keeps the
+// group safe if a server crashes at any moment. The following files are its core, in reading order. Their section numbers refer to the Raft
+// thesis, Diego Ongaro's "Consensus: Bridging Theory and Practice".
+//
+//	replica.go     the parts of a replica, and how it restarts
+//	proposals.go   how commands become log entries
+//	advance.go     the loop that writes, sends and applies what the library has ready
+//	writer.go      what must wait for the disk
+//	peers.go       messages from and to other replicas
+//	apply.go       how committed entries reach the state machine
+//	leadership.go  ticks, elections and transfers of leadership
+//	reads.go       why a read is not stale; lease.go has an optional shortcut
+//
+// The package guarantees that:
 //
 //   - the effects of a command are delivered once, after the command is committed and applied;
 //   - a read sees everything that any replica acknowledged, and everything that was proposed here, before the read started;
@@ -8,9 +21,14 @@
 //   - votes and acknowledgements of appends are sent only after they are durable;
 //   - a candidate asks for votes only with a durable log, and leads only once its term is durable.
 //
+// This is why an acknowledged publish survives the crash of its leader. The PubAck is an effect, so the entry of the publish was committed,
+// which means that it is durable on a majority. The next leader needs the votes of a majority too, so one of its voters has the entry. That
+// voter refuses every candidate whose log is less up to date than its own (section 3.6.1), so the next leader has the entry as well.
+// Config.Volatile, Config.Async and the lazy mode of the write-ahead log give up durability on purpose.
+//
 // The package does no I/O. Writes go to a Journal, which calls Persisted. Messages leave through a Sink and arrive through Receive; they
-// may be lost, duplicated, reordered or delayed. A group of one member needs no ticks and sends no messages, and its entries
-// bypass the library (bypass.go).
+// may be lost, duplicated, reordered or delayed. The code that provides the Journal and the Sink, package multiraft, is called the owner.
+// A group of one member needs no ticks and sends no messages, and its entries bypass the library (bypass.go).
 //
 // Replica drives Raft and connects these parts. Each owns its state, and none refers back to the Replica:
 //
@@ -71,13 +89,13 @@ type Replica struct {
 	staleLog        bool // the recovered log does not lead up to the checkpoint
 	started         bool // Start has applied the entries that were known to be committed
 	advancing       bool // Advance is on the stack
-	quiesced        bool
+	quiesced        bool // the group is idle, and needs no ticks or heartbeats; see quiesce.go
 
 	trimmed   map[uint64]trimmedProbe // by member
 	returning []returning
 }
 
-// status is the Raft state of a replica as of the last Ready. Only Replica changes it.
+// status is the Raft state of a replica as of the last raft.Ready that Advance has handled. Only Replica changes it.
 type status struct {
 	term, commit uint64
 	last         uint64 // index of the newest entry, durable or not
@@ -88,45 +106,59 @@ type status struct {
 	broken       error // why the replica has stopped
 }
 
-// New creates a replica from its recovered state. The caller must call Start next.
+// New creates a replica from what was recovered from the disk: a checkpoint of the state machine, the log, and the hard state, which is
+// the term, the vote and a commit index (section 3.8). The caller must call Start next.
 func New(config Config) (*Replica, error) {
 	assert.True(raftwire.ValidID(config.ID), "the replica id is valid", config.ID)
 	assert.True(!config.Volatile || len(config.Members) == 1, "a volatile group has one member", uint64(len(config.Members)))
 	applied := config.Machine.Applied()
 	assert.True(applied == config.Snapshot.Index, "the machine starts at its checkpoint", applied, config.Snapshot.Index)
+
 	hard := config.Log.HardState
-	// The commit index is written lazily, but everything in a checkpoint was committed.
+	// A new commit index reaches the disk only with the next write, so it may lag. But everything in a checkpoint was committed.
 	hard.Commit = max(hard.Commit, applied)
-	logStart, lastTerm := config.Snapshot, uint64(0)
+
+	// Raft's log begins after the checkpoint, or after the committed entries that Start reads from the disk and applies without Raft.
+	logStart := config.Snapshot
+	lastTerm := uint64(0)
 	if replay := config.Replay; replay != nil {
-		logStart, lastTerm = checkpoint.Mark{Index: replay.Index, Term: replay.Term}, replay.Term
+		logStart = checkpoint.Mark{Index: replay.Index, Term: replay.Term}
+		lastTerm = replay.Term
 	}
 	if n := len(config.Log.Entries); n > 0 {
 		lastTerm = config.Log.Entries[n-1].Term
 	}
 	if lastTerm > hard.Term {
-		// A term that was used and then forgotten could be used twice.
+		// The replica has forgotten a term in which it took part, so it could vote or lead in that term a second time.
 		return nil, fmt.Errorf("the log has an entry of term %d, its newest term is %d: %w", lastTerm, hard.Term, wal.ErrCorrupt)
 	}
 
-	r := &Replica{config: config, staleLog: config.Replay == nil && raftlog.Stale(&config.Log, config.Snapshot)}
+	// A crash between installing a snapshot and resetting the log leaves a log that does not lead up to the checkpoint.
+	staleLog := config.Replay == nil && raftlog.Stale(&config.Log, config.Snapshot)
+	r := &Replica{config: config, staleLog: staleLog}
 	r.config.ElectionTicks = cmp.Or(config.ElectionTicks, ElectionTicksDefault)
 	r.config.Log = wal.Group{} // its entries would keep whole segments in memory
 	r.connectParts()
 	r.config.Machine = nil // it would stay in memory after a snapshot has replaced it
 	r.writer = newLogWriter(&config, hard)
 	r.applier.raftIndex = logStart.Index
+
 	r.log = raftlog.New(logStart, &config.Load.logBytes)
 	if !r.staleLog {
-		r.members.noteAppended(r.log.Recover(config.Log.Entries))
+		entries := r.log.Recover(config.Log.Entries)
+		r.members.noteAppended(entries)
 	}
-	r.term, r.commit, r.last = hard.Term, hard.Commit, r.log.Last()
+	r.term = hard.Term
+	r.commit = hard.Commit
+	r.last = r.log.Last()
 	r.recoveredIndex = r.last
 	r.members.set(config.Members, applied) // the last change may be as recent as the checkpoint
 	r.Checkpoints.membersDirty = len(config.Members) > 1 && (applied == 0 || r.staleLog)
 	if hard.Commit > r.last {
+		// A commit index is never written ahead of its entries, so the disk has lost entries that were committed.
 		return nil, fmt.Errorf("the log of group %d ends at %d, committed is %d: %w", config.Group, r.last, hard.Commit, wal.ErrCorrupt)
 	}
+
 	config.Load.replicas++
 	r.Rescue = Rescue{log: r.log, members: &r.members}
 	return r, r.startRaft(&storage{Log: r.log, replica: r, hard: r.writer.hard}, r.applier.raftIndex)
@@ -135,7 +167,10 @@ func New(config Config) (*Replica, error) {
 // connectParts initializes the parts, and gives each one access to the state that it reads.
 func (r *Replica) connectParts() {
 	c := &r.config
-	first := c.Boot << 24 // numbers of earlier runs may still be in the log or in the network
+	// Batch tokens of earlier processes may still be in the log, and their read rounds in the network. So each process counts from a
+	// different number.
+	first := c.Boot << 24
+
 	r.members = membership{self: c.ID}
 	r.applier = applier{machine: c.Machine, term: c.Snapshot.Term}
 	r.Proposals = Proposals{
@@ -147,18 +182,21 @@ func (r *Replica) connectParts() {
 	r.Checkpoints = Checkpoints{config: c, members: &r.members, applier: &r.applier, saved: snapshot{mark: c.Snapshot, members: c.Members}}
 }
 
-// Start applies the entries that are known to be committed. A single voter then campaigns at once; others wait for their timeout.
+// Start applies the entries that are known to be committed. Later entries wait until a leader commits or overwrites them. A sole voter then
+// campaigns at once; other replicas wait for their election timeout.
 func (r *Replica) Start(journal Journal, sink Sink) {
 	r.writer.journal = journal
 	if r.staleLog {
 		// Restart the log at the checkpoint, as an append must not leave a gap.
 		r.writer.submit(r.writer.reset(r.applier.index()), pendingAppend{})
 	}
+
 	if r.config.Replay != nil {
 		r.replay(sink)
 	}
-	r.Advance(sink)
+	r.Advance(sink) // Raft hands out the entries up to the recovered commit index
 	r.started = true
+
 	r.campaignIfSoleVoter()
 	r.Advance(sink)
 }
@@ -172,7 +210,8 @@ func (r *Replica) ID() uint64 { return r.config.ID }
 // Machine returns the state machine. The caller must not modify it.
 func (r *Replica) Machine() Machine { return r.applier.machine }
 
-// Serving reports whether the replica is the leader and has applied an entry of its own term.
+// Serving reports whether the replica is the leader and has applied an entry of its own term. Only then does its state machine include
+// everything that earlier leaders have committed.
 func (r *Replica) Serving() bool { return r.serving && r.broken == nil }
 
 // IsLeader reports whether the replica believes that it is the leader.
@@ -209,9 +248,10 @@ func (r *Replica) Broken() error { return r.broken }
 func (r *Replica) Recovered() bool { return r.applier.index() <= r.recoveredIndex }
 
 // RecoveredErasure reports whether an entry that was recovered at startup, and has yet to be applied, erases a message. The commit index
-// is written lazily, so the earlier process may have applied it.
+// on disk may lag, so the earlier process may have applied that entry.
 func (r *Replica) RecoveredErasure() bool {
-	first, last := max(r.applier.index()+1, r.log.First()), min(r.recoveredIndex, r.log.Last())
+	first := max(r.applier.index()+1, r.log.First())
+	last := min(r.recoveredIndex, r.log.Last())
 	if first > last {
 		return false
 	}
@@ -231,7 +271,7 @@ func (r *Replica) HasWaiters() bool {
 	return !r.Proposals.empty() || len(r.Proposals.late) > 0 || len(r.Reads.queue) > 0
 }
 
-// Fail stops the replica permanently. Pending commands end with an unknown outcome, and pending reads fail. A single voter still
+// Fail stops the replica permanently. Pending commands end with an unknown outcome, and pending reads fail. A sole voter still
 // answers new reads, because no other replica can know more.
 func (r *Replica) Fail(err error) {
 	if r.broken == nil {
@@ -246,11 +286,13 @@ var ErrRetired = errors.New("the group has ended")
 
 // Retire stops the replica of a deleted group and releases its memory. It returns the pending batches, whose outcome is unknown.
 func (r *Replica) Retire() []*Batch {
-	r.leader, r.serving = false, false
+	r.leader = false
+	r.serving = false
 	if !errors.Is(r.broken, ErrRetired) {
 		r.config.Load.replicas--
 	}
 	r.broken = ErrRetired
+
 	abandoned := r.Proposals.abandonAll()
 	r.Reads.failAll()
 	r.Checkpoints.dropTail()

@@ -10,6 +10,13 @@ import (
 	"weir/spec/ident"
 )
 
+// A write takes much longer than a step of the engine, so a replica goes on while its writes are on their way to the disk. But what it has
+// promised to others, a vote or a copy of an entry, must survive a crash (Raft thesis, section 3.8). So logWriter keeps a queue of the
+// pending writes, each with the messages that must not be delivered before that write is durable.
+//
+// With Config.Async, a group of one member tells Raft early that some writes are durable. Such writes are called released; see async.go.
+// Without that option no write is released, and Raft waits for every pending write.
+
 // InFlightMax is the number of pending appends at which a leader stops proposing. Batches therefore grow with the latency of the disk.
 const InFlightMax = 2
 
@@ -17,7 +24,7 @@ const InFlightMax = 2
 type logWriter struct {
 	journal   Journal
 	group     ident.Group
-	hard      wal.HardState // goes out with the next write
+	hard      wal.HardState // the newest term, vote and commit index; every write includes them
 	meta      []byte        // see Config.Meta
 	metaDirty bool          // meta has not been written
 	pending   []pendingAppend
@@ -56,7 +63,8 @@ func (l *logWriter) updateHardState(m *pb.Message) bool {
 func (l *logWriter) write() wal.Write {
 	w := wal.Write{Group: l.group, HasHardState: true, HardState: l.hard}
 	if l.metaDirty {
-		w.Meta, l.metaDirty = l.meta, false
+		w.Meta = l.meta
+		l.metaDirty = false
 	}
 	return w
 }
@@ -64,7 +72,9 @@ func (l *logWriter) write() wal.Write {
 // reset returns a write that discards the log and restarts it after index. The caller must persist it.
 func (l *logWriter) reset(index uint64) wal.Write {
 	w := l.write()
-	w.Reset, w.Compact, w.Meta = true, index, l.meta
+	w.Reset = true
+	w.Compact = index
+	w.Meta = l.meta
 	if w.Meta == nil {
 		w.Meta = []byte{} // a reset requires it
 	}
@@ -80,18 +90,22 @@ func (l *logWriter) submit(w wal.Write, p pendingAppend) {
 // deferResponses attaches responses to the newest write that Raft waits for. It returns false if there is none.
 func (l *logWriter) deferResponses(responses []*pb.Message) bool {
 	n := len(l.pending)
-	if n > l.released.writes {
+	raftWaits := n > l.released.writes
+	if raftWaits {
 		l.pending[n-1].responses = append(l.pending[n-1].responses, responses...)
 	}
-	return n > l.released.writes
+	return raftWaits
 }
 
 // deferElection makes a candidate's request for a vote, or a vote that it has received, wait for the pending writes. It returns false if
 // there are none.
 //
-// Raft lets the votes of the others elect a candidate that has synced neither its entries nor its term. After a power loss it could lead
-// the same term again with a shorter log, and the entries of the first time could replace committed ones of the second. A request precedes
-// the write of its term, so it waits only for earlier writes, and the candidate still syncs at the same time as the voters.
+// The library lets the votes of the others elect a candidate that has synced neither its entries nor its term. After a power loss, that
+// replica could lead the same term a second time, with a shorter log. Two different entries could then have the same index and term, and
+// an entry from the first leadership could replace one that was committed in the second.
+//
+// The library hands out a request for a vote before the write of the request's term. So the request waits only for earlier writes, and the
+// candidate still syncs its term at the same time as the voters.
 func (l *logWriter) deferElection(m *pb.Message) bool { return l.deferResponses([]*pb.Message{m}) }
 
 // StalledElections is the number of election timeouts without a completed write after which a disk counts as stalled.
@@ -107,6 +121,7 @@ func (l *logWriter) stalled(electionTicks int) bool {
 	return l.stalledTicks > StalledElections*electionTicks
 }
 
+// saturated reports whether Raft waits for so many writes that a leader stops proposing.
 func (l *logWriter) saturated() bool { return len(l.pending)-l.released.writes >= InFlightMax }
 
 // newest returns the ticket of the newest write that Raft waits for, or 0.
@@ -122,8 +137,8 @@ func (l *logWriter) resetting() bool {
 	return slices.ContainsFunc(l.pending, func(p pendingAppend) bool { return p.snapshot != nil })
 }
 
-// CommitWrite returns a write that records the commit of everything applied so far; the commit index is otherwise written lazily.
-// The caller puts it in the same append as any write that must not survive a restart without that commit.
+// CommitWrite returns a write that records the commit of everything applied so far. Otherwise the commit index reaches the disk only with
+// the group's next write. The caller puts it in the same append as any write that must not survive a restart without that commit.
 func (r *Replica) CommitWrite() wal.Write {
 	r.writer.hard.Commit = max(r.writer.hard.Commit, r.applier.index())
 	return r.writer.write()
@@ -131,11 +146,17 @@ func (r *Replica) CommitWrite() wal.Write {
 
 // Holds reports whether the log has the given entry, durable or not. Compacted entries count as present.
 func (r *Replica) Holds(index, term uint64) bool {
+	// A write overwrites the log from its first entry on, so the newest write that begins at or before the index decides.
 	for _, p := range slices.Backward(r.writer.pending) {
 		if n := len(p.entries); n > 0 && p.entries[0].GetIndex() <= index {
-			return index <= p.entries[n-1].GetIndex() && p.entries[index-p.entries[0].GetIndex()].GetTerm() == term
+			first, last := p.entries[0].GetIndex(), p.entries[n-1].GetIndex()
+			return index <= last && p.entries[index-first].GetTerm() == term
 		}
 	}
+
 	found, err := r.log.Term(index)
-	return err == nil && found == term || index < r.log.First()
+	if err == nil && found == term {
+		return true
+	}
+	return index < r.log.First()
 }
