@@ -18,6 +18,14 @@ import (
 	"weir/model/stream/internal/retention"
 )
 
+// All replicas must agree on whether a publish is stored, and under which sequence. The leader cannot decide that when it proposes the
+// message, because the answer depends on the entries before it, which may not be committed yet. So every publish goes into the log as it
+// came, and this file decides when the entry is applied. The decision uses only the replicated state and the entry, including the entry's
+// timestamp, so each replica reaches the same one.
+//
+// Nothing here writes to a disk or sends a reply. A stored message yields an effect.Store, which carries its bytes to the message store,
+// and an effect.Result, from which the PubAck is made.
+
 // writer is the path of every message into the stream: it transforms the subject, has the message checked, appends it to the index,
 // notifies the consumers, and enforces limits and rollups.
 type writer struct {
@@ -47,25 +55,33 @@ func (w *writer) prepare(p *admit.Message, subject, hdr, payload []byte) {
 	if w.transforms.published != nil {
 		subject, _ = w.transform(subject, w.transforms.published)
 	}
-	p.Subject, p.Payload, p.Now = subject, payload, w.entry.Time
+	p.Subject = subject
+	p.Payload = payload
+	p.Now = w.entry.Time
 	p.Rules = w.entry.Rules
 	if len(hdr) > 0 {
 		p.SetHeader(hdr)
 	}
 }
 
-// publish applies a Publish command.
+// publish applies a Publish command. Its result is an error, the sequence of an earlier message with the same ID, or a new sequence.
 func (w *writer) publish(c *command.Command) {
 	var p admit.Message
 	w.prepare(&p, c.Subject, header.StripStatus(c.Header), c.Payload)
-	switch original, err := w.checker.Screen(&p); {
+
+	original, err := w.checker.Screen(&p)
+	switch {
 	case err != nil:
 		w.entry.Reject(err)
 		return
 	case original != 0:
+		// A client that got no answer has repeated its publish (compare section 6.3 of the Raft thesis). The duplicate window is
+		// replicated state, so the repeat is recognized even if another leader has stored the original.
 		w.acknowledgeDuplicate(original)
 		return
 	}
+
+	// With interest retention, a message that no consumer selects is not kept. Admit must know that, because such a message needs no room.
 	p.Unwanted = !w.interest.Wanted(p.Subject, w.index.Last()+1)
 	if err := w.checker.Admit(&p); err != nil {
 		w.entry.Reject(err)
@@ -74,17 +90,20 @@ func (w *writer) publish(c *command.Command) {
 	w.store(&p)
 }
 
+// acknowledgeDuplicate answers a repeated publish with the sequence of the original message.
 func (w *writer) acknowledgeDuplicate(seq uint64) {
 	e := w.entry.Result()
-	e.Seq, e.Duplicate = seq, true
+	e.Seq = seq
+	e.Duplicate = true
 }
 
 // publishAtomic stores all messages of an atomic batch, or none. All are checked before the first is stored.
 func (w *writer) publishAtomic(c *command.Command) {
-	before := w.index.Subjects.Visits()
+	visitsBefore := w.index.Subjects.Visits()
 	if err := w.stage(c); err != nil {
 		w.entry.Reject(err)
 	} else {
+		// Storing a message that has passed the checks cannot fail, so from here on the whole batch is stored.
 		w.entry.Out.Grow(w.likelyEffects())
 		w.remover.Gather()
 		w.consumers.BeginBatch()
@@ -93,13 +112,21 @@ func (w *writer) publishAtomic(c *command.Command) {
 		}
 		w.consumers.EndBatch()
 		w.remover.EndGathering()
+
+		// The batch has one result, with the sequence of its last message.
 		e := w.entry.Result()
-		e.Seq, e.Count, e.BatchID = w.index.Last(), uint64(len(w.staged)), string(c.Atomic.ID)
+		e.Seq = w.index.Last()
+		e.Count = uint64(len(w.staged))
+		e.BatchID = string(c.Atomic.ID)
 	}
-	// Several large batches may be committed together, and must not be applied in one step.
-	if after := w.index.Subjects.Visits() + uint64(cost.Of(len(w.staged), cost.Command)/cost.Visit); after > before+w.index.Few() {
-		w.entry.Implied += int(after - before)
+
+	// Several large batches may be committed together, and must not be applied in one step. So a large batch reports its work, which is
+	// measured in visits of the subject index.
+	visitsAfter := w.index.Subjects.Visits() + uint64(cost.Of(len(w.staged), cost.Command)/cost.Visit)
+	if visitsAfter > visitsBefore+w.index.Few() {
+		w.entry.Implied += int(visitsAfter - visitsBefore)
 	}
+
 	clear(w.staged) // do not keep the entry alive
 	w.staged = w.staged[:0]
 }
@@ -127,18 +154,21 @@ func (w *writer) stage(c *command.Command) *jsapi.Error {
 	if !w.config.AllowAtomic {
 		return jsapi.CodeAtomicPublishDisabled.Err()
 	}
+
 	r := c.Members()
 	count := r.Len()
-	before := admit.NewBatch(count)
+	// Nothing is stored yet, so the checks of each message learn from this what the earlier messages of the batch will change.
+	earlier := admit.NewBatch(count)
 	w.staged = slices.Grow(w.staged, count) // growing step by step would cost more than the checks
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {
 		w.staged = append(w.staged, admit.Message{Silent: true})
 		p := &w.staged[len(w.staged)-1]
 		w.prepare(p, subject, header.StripStatus(hdr), payload)
-		if err := w.checker.Atomic(p, &before); err != nil {
+		if err := w.checker.Atomic(p, &earlier); err != nil {
 			return err
 		}
 	}
+
 	if !r.Done() || len(w.staged) == 0 {
 		return jsapi.CodeAtomicPublishIncompleteBatch.Err()
 	}
@@ -163,7 +193,8 @@ func (w *writer) publishFast(c *command.Command, batches *fastbatch.Table) {
 func (w *writer) StoreFast(c *command.Command) (seq uint64, duplicate bool, err *jsapi.Error) {
 	p := admit.Message{Silent: true}
 	w.prepare(&p, c.Subject, header.StripStatus(c.Header), c.Payload)
-	if original, err := w.checker.Fast(&p); err != nil || original != 0 {
+	original, err := w.checker.Fast(&p)
+	if err != nil || original != 0 {
 		return original, original != 0, err
 	}
 	w.storeIfWanted(&p)
@@ -220,11 +251,15 @@ func (w *writer) store(p *admit.Message) { w.storeAt(p, w.index.Last()+1, w.entr
 func (w *writer) storeAt(p *admit.Message, seq uint64, time int64) {
 	time = w.stamp(time)
 	if p.Unwanted {
+		// The message uses up its sequence and is acknowledged, as if it had been stored and removed at once.
 		w.index.Skip(seq, time)
 		w.acknowledge(p, seq)
 	} else {
-		w.remover.EnforceLimits(w.append(p, seq, time), w.config)
+		subjectID := w.append(p, seq, time)
+		w.remover.EnforceLimits(subjectID, w.config)
 	}
+
+	// A rollup replaces the earlier messages of the whole stream, or those of its own subject.
 	switch {
 	case len(p.Fields.Rollup) == 0:
 	case header.EqualFold(p.Fields.Rollup, header.RollupAll):
@@ -245,18 +280,26 @@ func (w *writer) append(p *admit.Message, seq uint64, time int64) uint32 {
 
 // insert adds a message to the index, emits it for storage, and returns the ID of its subject.
 func (w *writer) insert(p *admit.Message, seq uint64, time int64) uint32 {
+	// A republished message names the previous sequence of its subject, which has to be looked up before this message is added.
 	previous := uint64(0)
 	if w.transforms.republish != nil {
 		previous = w.index.Subjects.Last(p.Subject)
 	}
+
 	ttl := w.checker.TTL(p, w.entry.Rules) // may change the header, and so the size
 	subjectID, isNew := w.index.Add(seq, p.Subject, index.Attrs{Time: time, Size: p.Size(), TTL: ttl})
 	if isNew {
 		w.consumers.Views.Observe(p.Subject)
 	}
+
+	// The index has only the message's metadata. Its bytes leave the state machine in this effect.
 	e := w.entry.Emit(effect.Store)
-	e.Seq, e.Time = seq, time
-	e.Subject, e.Header, e.Payload = p.Subject, p.Header, p.Payload
+	e.Seq = seq
+	e.Time = time
+	e.Subject = p.Subject
+	e.Header = p.Header
+	e.Payload = p.Payload
+
 	if w.transforms.republish != nil {
 		w.republish(p, seq, previous, time)
 	}
@@ -267,7 +310,7 @@ func (w *writer) insert(p *admit.Message, seq uint64, time int64) uint32 {
 	return subjectID
 }
 
-// acknowledge answers the publisher and records the message's ID.
+// acknowledge emits the result for the publisher, and records the message's ID so that a repeat of the publish is recognized.
 func (w *writer) acknowledge(p *admit.Message, seq uint64) {
 	if !p.Silent {
 		e := w.entry.Result()
@@ -277,6 +320,8 @@ func (w *writer) acknowledge(p *admit.Message, seq uint64) {
 			e.Total = value.Total
 		}
 	}
+
+	// LastID is for the header Nats-Expected-Last-Msg-Id. Comparing first avoids building a string if the ID has not changed.
 	if w.window.LastID != string(p.Fields.MsgID) {
 		w.window.LastID = string(p.Fields.MsgID)
 	}
