@@ -6,9 +6,20 @@ import (
 	"weir/spec/assert"
 )
 
+// A consumer promises that a message is delivered until it is acknowledged, but at most max_deliver times, and that at most max_ack_pending
+// messages are unacknowledged. These promises must hold across a change of leader, so a delivery is a command in the stream's log.
+//
+// The leader's Deliver command says only how many messages are wanted. This file chooses the messages when the command is applied, and
+// records each as pending, with its delivery count and the deadline for its ack. Every replica does the same, but only the leader sends the
+// messages, when it gets the Handoff effects. If the leader dies before it has sent one, the deadline passes under the next leader, and the
+// message is delivered again like any other that was not acknowledged.
+//
+// The word "pending" has two meanings here, as in the JetStream API. State.pending holds the messages that are delivered and await an ack
+// (num_ack_pending). State.numPending counts the messages that have never been delivered (num_pending).
+
 // Request holds the arguments of Deliver.
 type Request struct {
-	// Token is copied to the effects.
+	// Token is copied to the effects, so that the leader can match them with its proposal.
 	Token uint64
 	// Count is the maximum number of messages. It is capped at DeliverMax.
 	Count uint64
@@ -24,14 +35,15 @@ type delivery struct {
 	batch *Batch
 	// n and bytes are the number and total size of the messages delivered so far.
 	n, bytes uint64
-	// held counts the messages that were held because their subjects were busy.
+	// held counts the messages that were held back because their subjects were busy: with order_per_subject, a message waits while an
+	// earlier one of its subject is unacknowledged (order.go).
 	held uint64
 	// budget is how many messages may still be examined.
 	budget int
 }
 
-// Deliver delivers messages to one request: redeliveries first, in the order of becoming due, then new messages. It emits a Handoff for
-// each, then Delivered and a Result.
+// Deliver applies a Deliver command. It delivers redeliveries first, in the order in which they became due, and then new messages. It
+// emits a Handoff for each message, then Delivered and a Result.
 //
 // StopCount with fewer messages than requested means that the work limit was reached; another Deliver may find more.
 func (s *State) Deliver(b *Batch, req Request) {
@@ -43,36 +55,49 @@ func (s *State) Deliver(b *Batch, req Request) {
 	}
 	assert.True(s.delivered.Consumer == before+d.n+d.held, "each delivery has its own consumer sequence",
 		s.delivered.Consumer, before, d.n)
+
+	// Delivered is emitted even if nothing was found, because it tells the leader that its proposal has ended.
 	e := b.Out.Add(effect.Delivered)
-	e.Cmd, e.Consumer, e.Token, e.Count, e.Stop = b.Cmd, s.id, req.Token, d.n, stop
+	e.Cmd = b.Cmd
+	e.Consumer = s.id
+	e.Token = req.Token
+	e.Count = d.n
+	e.Stop = stop
 	s.result(b, true)
 	s.check()
 }
 
+// deliverAll delivers messages until a limit is reached or none is left, and returns the reason for stopping.
 func (s *State) deliverAll(d *delivery) effect.Stop {
 	if s.paused {
 		return effect.StopPaused
 	}
+
+	// All streams of a server wait while a command is applied, so the work of one Deliver is bounded, whatever it asks for.
 	count := min(d.req.Count, DeliverMax)
 	for d.n < count && d.held < HoldMax {
 		if e := s.pending.nextQueued(); e != nil {
-			if !s.redeliver(d, e) {
+			fits := s.redeliver(d, e)
+			if !fits {
 				return effect.StopBytes
 			}
 			continue
 		}
+
 		if s.numPending == 0 {
 			return effect.StopEmpty
 		}
-		// This comes after the redeliveries, which add nothing to the pending set.
+		// max_ack_pending stops only new messages. A redelivery adds nothing to the pending set, and may be the only way to get an ack.
 		if s.policy.full(s.inFlight()) {
 			return effect.StopPending
 		}
+
 		seq, found := s.nextNew(d)
 		if !found {
-			return effect.StopCount
+			return effect.StopCount // the search has used up its budget, and the next Deliver continues from the cursor
 		}
-		if !s.deliverNew(d, seq) {
+		fits := s.deliverNew(d, seq)
+		if !fits {
 			return effect.StopBytes
 		}
 	}
@@ -86,9 +111,12 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 	if !s.emitHandoff(d, h) {
 		return false
 	}
+
+	// The ack wait begins anew. It counts from the time of the entry, so that all replicas compute the same deadline.
 	to := *e
 	to.deliveries++
-	to.phase, to.last = waiting, d.batch.Time
+	to.phase = waiting
+	to.last = d.batch.Time
 	to.deadline = s.policy.deadline(d.batch.Time, uint64(to.deliveries))
 	s.pending.update(e, to)
 	return true
@@ -96,12 +124,14 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 
 // nextNew finds the next undelivered message, moving the cursor past those that do not match. It returns false if the budget runs out.
 func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
+	// The messages that the deliver policy last_per_subject has selected lie before the cursor, so they come first.
 	if seq, ok := s.skip.first(); ok {
 		return seq, true
 	}
 	if d.budget <= 0 {
 		return 0, false
 	}
+
 	seq, found = s.log.Next(s.policy.filters, s.cursor, d.budget)
 	assert.True(seq >= s.cursor, "search goes on from the cursor", seq, s.cursor)
 	d.budget -= int(min(seq-s.cursor, uint64(d.budget))) + 1
@@ -126,21 +156,28 @@ func (s *State) deliverNew(d *delivery, seq uint64) bool {
 // takeNew moves the consumer past a new message, which has got the latest consumer sequence. It is held if its subject is busy.
 func (s *State) takeNew(b *Batch, seq uint64, busy bool) {
 	s.numPending--
-	if !s.skip.remove(seq) {
+	fromSkipList := s.skip.remove(seq)
+	if !fromSkipList {
 		assert.True(seq == s.cursor, "new messages come from the cursor", seq, s.cursor)
 		s.cursor = seq + 1
 	}
 	assert.True(seq > s.delivered.Stream, "new messages ascend", seq, s.delivered.Stream)
 	s.delivered.Stream = seq
+
 	// With the ack policy "none" a message counts as acknowledged as soon as it is delivered.
 	if s.policy.ack == jsapi.AckNone {
-		s.floor.Consumer, s.floor.Stream = s.delivered.Consumer, seq
+		s.floor.Consumer = s.delivered.Consumer
+		s.floor.Stream = seq
 		s.keepUnsent(b, seq)
 		return
 	}
+
 	e := entry{seq: seq, cseq: s.delivered.Consumer, last: b.Time, deadline: s.policy.deadline(b.Time, 1), deliveries: 1}
 	if busy {
-		e.phase, e.deadline, e.deliveries = held, never, 0
+		// No client has the message yet, so it has no delivery to count and no ack to wait for.
+		e.phase = held
+		e.deadline = never
+		e.deliveries = 0
 	}
 	if s.pending.live == 0 {
 		s.outcomes.FailingSince = 0 // the messages that failed have ended
@@ -160,6 +197,8 @@ type handoff struct {
 func (s *State) emitHandoff(d *delivery, h handoff) bool {
 	stored, exists := s.log.Time(h.seq)
 	assert.True(exists, "a message that is handed out exists", h.seq)
+
+	// Clients count the subject for the ack as part of a message's size, so its length is computed here, before the leader builds it.
 	if d.req.MaxBytes > 0 {
 		meta, _ := s.log.Meta(h.seq)
 		reply := jsapi.AckReply{Delivered: h.deliveries, StreamSeq: h.seq, ConsumerSeq: s.delivered.Consumer + 1,
@@ -170,11 +209,18 @@ func (s *State) emitHandoff(d *delivery, h handoff) bool {
 		}
 		d.bytes += size
 	}
+
 	s.delivered.Consumer++
 	d.n++
 	e := d.batch.Out.Add(effect.Handoff)
-	e.Cmd, e.Consumer, e.Token, e.Seq, e.ConsumerSeq = d.batch.Cmd, s.id, d.req.Token, h.seq, s.delivered.Consumer
-	e.Deliveries, e.Pending, e.Time = h.deliveries, h.pending, stored
+	e.Cmd = d.batch.Cmd
+	e.Consumer = s.id
+	e.Token = d.req.Token
+	e.Seq = h.seq
+	e.ConsumerSeq = s.delivered.Consumer
+	e.Deliveries = h.deliveries
+	e.Pending = h.pending
+	e.Time = stored
 	return true
 }
 
@@ -207,7 +253,10 @@ func (s *State) Upcoming() uint64 {
 		return e.seq
 	}
 	seq, _, ok := s.NextNew()
-	if !ok || s.pending.chains != nil && s.pending.chains.busy(seq) {
+	if !ok {
+		return 0
+	}
+	if s.pending.chains != nil && s.pending.chains.busy(seq) {
 		return 0
 	}
 	return seq
