@@ -11,23 +11,30 @@ import (
 	"weir/spec/ident"
 )
 
-// One procedure serves for a crash, a silent leader, a broken route and a step-down. It begins whenever the leader may have lost what it was
-// sent: its session ends, it returns a message, or a later term is announced.
+// When a leader is lost, this server has copies of the messages that the leader has not answered (outstanding.go). It cannot simply send
+// them to the next leader. A publish may be in an entry that has survived, and would then be stored twice (Raft thesis, section 6.3). So
+// the server first finds out what became of each publish.
+//
+// One procedure serves for a crash, a silent leader, a broken route and a step-down. It begins whenever the leader may have lost what it
+// was sent: when the session with it ends, when it returns a message, or when a later term is announced.
 //
 //  1. The relay holds back all messages for the group, and drains the server that had the earlier ones (relay.go). Whatever that server can
-//     still answer arrives now. A silent one is given barrierNanos.
-//  2. If anything is still outstanding, the relay asks the present leader for a report. That leader has applied all entries of earlier terms
-//     that will ever be committed, so it knows which publishes are stored. It also withdraws the pull requests, in case it has them.
-//  3. The relay answers the stored publishes itself, and queues the rest again, ahead of what it has held back. From now on it drops late
-//     responses to the first attempts.
+//     still answer arrives now. A silent server is given barrierNanos.
+//  2. If anything is still outstanding, the relay asks the present leader for a report. A leader serves only after it has applied an entry
+//     of its own term, and so every entry of an earlier term that will ever be committed (section 3.6.2). It therefore knows which
+//     publishes are stored. It also withdraws this server's pull requests, in case it has them, so that none is served twice.
+//  3. The relay answers the stored publishes itself. It queues the other messages again, ahead of those that it has held back. A pull
+//     request is queued with the messages, bytes and time that it has left. From now on, late responses to the first attempts are dropped.
 //
-// Without a report, pull requests end with a status, and the other messages stay unanswered: error 10008 would say that they are not stored.
+// If no report comes, pull requests end with a status. The other messages stay unanswered, unless they are known not to be stored: an error
+// (10008) would tell the client that its message is not stored, and nobody knows that.
 
 // inquiry asks the leader of a group for a report.
 type inquiry struct {
 	// oldest and newest bound the numbers of the outstanding messages.
 	oldest, newest uint64
-	// sameLeader says that the server which is asked has been sent them. It first has to apply what it has accepted.
+	// sameLeader says that the server which is asked is the one that was sent these messages. It may have proposed some of them in its
+	// present term, so it has to apply those before it reports.
 	sameLeader bool
 }
 
@@ -72,15 +79,17 @@ func (r *Relay) inquire(group ident.Group, l *queue) {
 	if leader == l.asked {
 		return
 	}
-	l.round++
+	l.round++ // a report of the server that was asked before no longer counts
 	l.asked = leader
 	if leader == 0 {
 		return
 	}
 
-	// A leader answers a barrier while it hands over, and still delivers afterwards. Those deliveries must not be taken for late ones.
+	// A leader that is handing over answers a barrier, and can still deliver messages afterwards. Step 3 would drop those deliveries as
+	// late responses. So if the barrier was sent before the new leader was known, the old leader is drained once more.
 	drainedTooEarly := leader != o.leader && leader != l.drainedFor
-	if drainedTooEarly && o.requests.hasPulls() && r.env.Alive(o.leader) && l.former(o.leader) == nil {
+	deliveriesMayFollow := drainedTooEarly && o.requests.hasPulls() && r.env.Alive(o.leader) && l.former(o.leader) == nil
+	if deliveriesMayFollow {
 		l.inquiring = false
 		l.asked = 0
 		l.last = o.leader
@@ -93,6 +102,7 @@ func (r *Relay) inquire(group ident.Group, l *queue) {
 	r.env.SendInquiry(leader, group, q, func(answer *report) {
 		switch {
 		case r.queues[group] != l || l.round != round:
+			// The group has been deleted, or this inquiry has been replaced or given up.
 		case answer == nil:
 			l.asked = 0 // it does not lead after all, so the next Tick or announcement asks again
 		default:
@@ -101,9 +111,10 @@ func (r *Relay) inquire(group ident.Group, l *queue) {
 	})
 }
 
-// repeat is step 3.
+// repeat is step 3: it answers each outstanding message from the report, or queues it again.
 func (r *Relay) repeat(group ident.Group, l *queue, answer *report) {
 	o := &l.sent
+	// The old leader may only have been paused. Its responses are dropped from now on, so that no client is answered twice.
 	o.superseded = o.newest
 	o.endedPulls = o.newest
 	o.applied = answer.Applied
@@ -116,9 +127,12 @@ func (r *Relay) repeat(group ident.Group, l *queue, answer *report) {
 		c := &taken.all()[i]
 		if !c.done {
 			m := taken.message(c)
-			r.repeatCommand(group, l, c, &m, answer, c.number <= unkept[c.from])
+			followed := c.number <= unkept[c.from]
+			r.repeatCommand(group, l, c, &m, answer, followed)
 		}
 	}
+
+	// Reads and pull requests need no result from the report. Their wait for a leader begins anew.
 	for _, k := range r.takeRequests(o) {
 		if m, owed := r.remainderOf(k, answer.Term == o.term); owed {
 			m.Until = r.nextDeadline(r.env.Now())
@@ -128,11 +142,12 @@ func (r *Relay) repeat(group ident.Group, l *queue, answer *report) {
 	r.endInquiry(group, l)
 }
 
-// repeatCommand answers a publish or an ack by a report, or queues it again. followed says that its connection has sent a later publish
-// of which nothing is known.
+// repeatCommand decides from a report what becomes of an outstanding publish or ack. followed says that its connection has sent a later
+// publish without a copy, of which nothing is known.
 func (r *Relay) repeatCommand(group ident.Group, l *queue, c *keptCommand, m *Message, answer *report, followed bool) {
 	m.cameBack = true
 	if c.isAck {
+		// A report says nothing about acks. The leader checks itself whether a repeated ack still fits its consumer; see Path.Repeated.
 		m.repeated = true
 		m.after = c.after
 		r.keep(group, l, &l.returned, m)
@@ -140,22 +155,30 @@ func (r *Relay) repeatCommand(group ident.Group, l *queue, c *keptCommand, m *Me
 	}
 
 	result, applied := answer.Find(c.number)
-	// A leader of a later term than the one that reports could still store it.
+	// A missing result proves that the publish is not stored only if the report covers all entries that could hold it. The reporting
+	// replica may have no results for older entries, for example after a snapshot. And a leader of a later term could still store it.
 	reportCovers := c.after >= answer.CompleteAfter && c.term <= answer.Term
+	// If the stream no longer captures the subject, the old leader may have routed the publish to the stream that does.
+	mayBeStored := !applied && !c.dropped && (!reportCovers || !r.env.Captures(group, m))
+
 	switch {
 	case applied:
+		// The entry has survived its leader. The client gets the answer that the old leader would have sent.
 		r.env.Acknowledge(group, m, &result)
-	case !c.dropped && (!reportCovers || !r.env.Captures(group, m)):
-		// It may be stored: in an entry that the leader has not seen, or in a stream that has taken over its subject.
+	case mayBeStored:
+		// A repeat could store the publish twice, and an error could be untrue. The client gets no answer, and times out.
 	case answer.Passed(c.number) || followed:
-		// Its leader has refused it, or may have, and the answer was lost. Now it would be stored behind a later one.
+		// The publish is not stored, but a later one is or may be. The old leader may have refused it with an answer that was lost. A
+		// repeat would now be stored out of order.
 		r.env.Refuse(group, m, tooLate)
 	default:
+		// The publish is not stored, and no old entry can store it later. So it is safe to send it again.
 		r.keep(group, l, &l.returned, m)
 	}
 }
 
-// remainderOf returns what is left of a request, if anything. It ends a pull request that has expired.
+// remainderOf returns the request to send to the next leader. owed is false if the client no longer waits for anything. A pull request
+// that has expired meanwhile gets the status that its leader would have sent.
 func (r *Relay) remainderOf(k *keptRequest, sameTerm bool) (m Message, owed bool) {
 	if r.abandoned(k) {
 		return Message{}, false
@@ -188,7 +211,7 @@ func (r *Relay) takeRequests(o *outstanding) (taken []*keptRequest) {
 	return taken
 }
 
-// endInquiry lets the messages of a group go on.
+// endInquiry lets the messages of a group go on. Those that are repeated take their original places among those that were held back.
 func (r *Relay) endInquiry(group ident.Group, l *queue) {
 	l.inquiring = false
 	l.asked = 0
@@ -214,6 +237,7 @@ func (r *Relay) pursueInquiry(now int64, group ident.Group, l *queue) {
 	case now-l.began >= patience:
 		r.abandonInquiry(group, l)
 	case r.env.Down(group):
+		// Too few servers are online for an election. The pulling clients are told at once, and the rest waits for the time that is left.
 		r.endPulls(l, jsapi.StatusLeadershipChange)
 	}
 }
@@ -251,6 +275,8 @@ func (r *Relay) endPulls(l *queue, status string) {
 		return
 	}
 
+	// The leader may be alive behind a broken route, and still have these requests. Its deliveries for them are dropped from now on, and it
+	// is told to withdraw them once it can be reached.
 	o.endedPulls = o.newest
 	l.unwithdrawn = true
 	for _, k := range ended {
@@ -296,14 +322,14 @@ func (r *Relay) tickOutstanding(now int64) {
 	for _, group := range slices.Sorted(maps.Keys(r.kept.unsettled)) {
 		l := r.queues[group]
 		switch {
-		case l == nil: // an earlier response has removed the group
+		case l == nil: // answering the clients of an earlier group has removed this one
 		case l.inquiring:
 			r.pursueInquiry(now, group, l)
 		case l.sent.commands.empty():
 			r.takeCommands(&l.sent) // frees their buffers
 			delete(r.kept.unsettled, group)
 		default:
-			// Most publishes are answered within a tick, and need no confirmation.
+			// Most publishes are answered within a tick. A confirmation is needed only for a command that was here at the last Tick.
 			if l.sent.oldestCommand() <= l.sent.ticked {
 				r.confirm(group, l)
 			}
@@ -320,23 +346,26 @@ func (r *Relay) confirm(group ident.Group, l *queue) {
 		return
 	}
 
-	leader, through := l.last, o.newest
+	leader := l.last
+	through := o.newest
 	o.confirming = leader
 	r.env.SendConfirm(leader, group, func(applied uint64, confirmed bool) {
 		if o.confirming == leader {
 			o.confirming = 0
 		}
 		switch {
-		case r.queues[group] != l:
+		case r.queues[group] != l: // the group has been deleted
 		case confirmed:
 			o.applied = applied
 			r.releaseThrough(group, l, through)
 		case l.last == leader:
+			// The server has not led all the time, or the session with it has ended. It may have lost commands, so step 1 begins.
 			r.drain(group, l)
 		}
 	})
 }
 
+// releaseThrough releases the commands up to a number, which the leader has confirmed.
 func (r *Relay) releaseThrough(group ident.Group, l *queue, number uint64) {
 	o := &l.sent
 	for i := range o.commands.all() {
@@ -356,8 +385,9 @@ func (r *Relay) commandsReleased(group ident.Group, l *queue) {
 	}
 }
 
-// Responded takes note of a response to a message that was kept here, and reports whether its client is to get it. applied is an index that
-// its sender has applied. lost says that it ends a pull request, or refuses a publish, only because that server stops leading.
+// Responded takes note of a response to a message that was kept here, and reports whether the client is to get the response. applied is
+// an index of the log that the responding server has applied. lost says that the response ends a pull request, or refuses a publish, only
+// because that server has lost the leadership. The client is spared such a response, since the next leader can go on with the message.
 func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost bool) (deliver bool) {
 	if at.kind == kindLocalPull {
 		return r.respondedLocally(at, m, lost)
@@ -368,8 +398,10 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 	}
 
 	o := &l.sent
-	if at.number <= o.superseded || at.kind == kindPull && at.number <= o.endedPulls {
-		return false
+	alreadyHandled := at.number <= o.superseded
+	alreadyEnded := at.kind == kindPull && at.number <= o.endedPulls
+	if alreadyHandled || alreadyEnded {
+		return false // this server has repeated the message or answered it, and the client must not get a second answer
 	}
 	o.applied = applied
 
@@ -384,18 +416,22 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 		// The request stays outstanding, and the report of the next leader takes it there.
 		r.drain(at.group, l)
 		return false
-	case k.count(m):
-		o.requestBytes -= r.releaseRequest(&o.requests, at.number)
+	default:
+		finished := k.count(m)
+		if finished {
+			o.requestBytes -= r.releaseRequest(&o.requests, at.number)
+		}
 	}
 	return true
 }
 
+// commandAnswered is Responded for a publish or an ack.
 func (r *Relay) commandAnswered(at *address, l *queue, lost bool) (deliver bool) {
 	c := l.sent.commands.find(at.number)
 	switch {
 	case c == nil:
 	case lost:
-		// It stays outstanding, so that it is repeated in its place among those whose fate is still open.
+		// The publish is not stored, but earlier ones may still be undecided. It stays outstanding, so that step 3 repeats it in order.
 		c.dropped = true
 		r.drain(at.group, l)
 		return false
@@ -406,17 +442,23 @@ func (r *Relay) commandAnswered(at *address, l *queue, lost bool) (deliver bool)
 	return true
 }
 
+// respondedLocally is Responded for a pull request that has waited on this server as the leader; see KeepLocal.
 func (r *Relay) respondedLocally(at *address, m *bridge.Message, lost bool) (deliver bool) {
 	k := r.kept.local.byNumber[at.number]
 	switch {
 	case k == nil:
 	case lost:
-		if rest, owed := r.remainderOf(r.takeRequest(&r.kept.local, at.number), false); owed {
+		// This server has seen all that the request has got, so it needs no report before it sends the rest to the next leader.
+		taken := r.takeRequest(&r.kept.local, at.number)
+		if rest, owed := r.remainderOf(taken, false); owed {
 			r.Send(r.env.Now(), at.group, &rest)
 		}
 		return false
-	case k.count(m):
-		r.releaseRequest(&r.kept.local, at.number)
+	default:
+		finished := k.count(m)
+		if finished {
+			r.releaseRequest(&r.kept.local, at.number)
+		}
 	}
 	return true
 }
@@ -428,6 +470,7 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 		return // the report of the next leader decides, or has decided
 	}
 
+	// The message itself is back, so the copy is released. Otherwise step 3 would queue the message a second time.
 	o := &l.sent
 	c := o.commands.find(at.number)
 	if c != nil {

@@ -1,9 +1,14 @@
-// Package forward carries JetStream traffic between the server of a client and the leader of a group: publishes and requests one way,
-// responses the other, and queries of one server to another.
+// Package forward carries JetStream traffic between the server of a client and the leader of a group.
 //
-// A Forwarder encodes and validates the frames. Its Relay keeps forwarded messages in order across changes of leadership (relay.go), and
-// takes those that a leader has not answered to the next one (outstanding.go). Its Queries are retried when a leader moves or a server is
-// lost.
+// A client connects to any server, and does not know which server leads a stream. So its server acts as a proxy (Raft thesis, section
+// 6.2): it forwards publishes and requests to the leader, and passes the responses back. The hard part is a change of leader. The
+// messages of a client must stay in order, and no publish may be stored twice.
+//
+//	forward.go      the Forwarder, which sends a client's message on its way, and receives such messages on the leader
+//	relay.go        the Relay, which queues messages while there is no leader, and keeps them in order
+//	outstanding.go  the copies of the messages that the leader has not answered yet
+//	failover.go     how these copies reach the next leader
+//	queries.go      questions of one server to another, which are retried when a leader moves or a server is lost
 package forward
 
 import (
@@ -123,12 +128,17 @@ type Path struct {
 	After    uint64
 }
 
-// Local reports whether a message for the group can be proposed here without overtaking earlier ones.
+// Local reports whether a message for the group can be proposed here. Being the leader is not enough: messages from before the election
+// may still wait in the relay, and a new message must not overtake them.
 func (fw *Forwarder) Local(g *multiraft.Group) bool {
-	return !fw.Clustered || fw.Groups.CanPropose(g) && !fw.Relay.Busy(g.ID)
+	if !fw.Clustered {
+		return true
+	}
+	return fw.Groups.CanPropose(g) && !fw.Relay.Busy(g.ID)
 }
 
-// Publish forwards a message to the leader of a stream. It returns false for no-responders, if the stream has neither a leader nor a quorum.
+// Publish forwards a message to the leader of a stream, or queues it during an election. If the stream has neither a leader nor a quorum,
+// the message is refused. Publish returns false if the publisher should then get a no-responders status.
 func (fw *Forwarder) Publish(g *multiraft.Group, m *bridge.Message) bool {
 	if !fw.Down(g.ID) {
 		fw.publish(g.Account, g.ID, m)
@@ -138,8 +148,12 @@ func (fw *Forwarder) Publish(g *multiraft.Group, m *bridge.Message) bool {
 		return false
 	}
 
-	fw.Relay.RefusePublishes(g.ID) // the earlier ones come first
-	if fw.expectRepeat(g.ID, &Message{From: m.From, Subject: m.To, Reply: m.Reply, Payload: m.Payload}) {
+	// The queued publishes are older than this one, so they are refused first.
+	fw.Relay.RefusePublishes(g.ID)
+
+	// Client libraries repeat a publish after a no-responders status. That is safe only if the repeat will be recognized (repeats.go).
+	mayRepeat := fw.expectRepeat(g.ID, &Message{From: m.From, Subject: m.To, Reply: m.Reply, Payload: m.Payload})
+	if mayRepeat {
 		return false
 	}
 	fw.refusePublish(g.Account, g.ID, m.Reply, jsapi.NotStored())
@@ -147,7 +161,8 @@ func (fw *Forwarder) Publish(g *multiraft.Group, m *bridge.Message) bool {
 }
 
 func (fw *Forwarder) publish(a *multiraft.Account, stream ident.Group, m *bridge.Message) {
-	if !fw.RefuseOvertaken(a, stream, m) {
+	refused := fw.RefuseOvertaken(a, stream, m)
+	if !refused {
 		fw.send(stream, a, m, Message{})
 	}
 }
@@ -169,6 +184,8 @@ func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge
 	if path.Taken == g.ID || fw.Local(g) {
 		return false
 	}
+
+	// Only this server can describe the client for the audit event. The description is left out if nobody subscribes to these events.
 	out := Message{Request: true}
 	if path.Client != nil && a.HasInterest(auditSubject) {
 		out.Client = jsapi.AppendJSON(nil, path.Client())
@@ -180,6 +197,7 @@ func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge
 // Pull prepares a pull request that this server is about to serve, and returns the reply subject to serve it with. It returns "" if the
 // stream is between two terms. The request then waits for the next leader, which on a single server is the same one.
 func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
+	// A request is kept by the server of its client, which takes it to the next leader. Here that concerns only this server's own clients.
 	ofOtherServer := r.From == 0 || isAddress(r.Reply)
 	if g.Leads() && ofOtherServer {
 		return r.Reply
@@ -208,10 +226,19 @@ func (fw *Forwarder) Forget(id ident.Group) {
 
 // send forwards a client's message to the group's leader, or queues it until there is one.
 func (fw *Forwarder) send(group ident.Group, a *multiraft.Account, m *bridge.Message, out Message) {
-	out.Account, out.Subject, out.Reply, out.Header, out.Payload, out.From = a.Name(), m.Subject, m.Reply, m.Header, m.Payload, m.From
+	out.Account = a.Name()
+	out.Subject = m.Subject
+	out.Reply = m.Reply
+	out.Header = m.Header
+	out.Payload = m.Payload
+	out.From = m.From
+	// A consumer's delivery is routed by one subject and stored under another. The leader needs both.
 	if !out.Request && !bytes.Equal(m.To, m.Subject) {
-		out.Subject, out.MsgSubject = m.To, m.Subject
+		out.Subject = m.To
+		out.MsgSubject = m.Subject
 	}
+
+	// The relay passes the message through an interface, which would move it to the heap. A reused box avoids that allocation.
 	box := fw.outgoing.Get(out)
 	fw.Relay.Send(fw.Step.Mono, group, box)
 	fw.outgoing.Put(box)
@@ -225,44 +252,63 @@ func (fw *Forwarder) armRelay() {
 	}
 }
 
-// HandleForwarded handles a forwarded message, or returns it if this server is not the leader.
+// HandleForwarded is the leader's end of forwarding. It executes a message that another server has sent, or returns the message to that
+// server. A message is never queued here, because only the server of its client knows the order of that client's messages.
 func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
-	g, a := fw.Groups.Get(f.Group), fw.Accounts.Account(string(f.Account))
+	g := fw.Groups.Get(f.Group)
+	a := fw.Accounts.Account(string(f.Account))
 	m := fw.incoming.Get(bridge.Message{
 		To: f.Subject, Subject: shownSubject(f.Subject, f.MsgSubject), Reply: f.Reply, Header: f.Header, Payload: f.Payload,
 	})
 	defer fw.incoming.Put(m)
 	if f.Conn != 0 {
-		m.Remote = bits.RotateLeft64(uint64(p.ID), 32) ^ f.Conn // clients that share a number only wait for each other
-	}
-	var term uint64
-	if g != nil && a != nil && fw.JetStream && fw.Groups.CanPropose(g) {
-		term = g.Replica.Term()
-	}
-	if sentIn := f.Index; sentIn != 0 && sentIn < term {
-		term = 0 // later messages may have gone to a leader in between
+		// This number identifies the client. A collision is harmless: two clients that share a number only wait for each other.
+		m.Remote = bits.RotateLeft64(uint64(p.ID), 32) ^ f.Conn
 	}
 
+	// term is the Raft term in which this server can accept the message, or 0 if the message has to go back.
+	var term uint64
+	leads := g != nil && a != nil && fw.JetStream && fw.Groups.CanPropose(g)
+	if leads {
+		term = g.Replica.Term()
+	}
+	// The message was meant for an earlier term. Its sender may have passed later messages to a leader in between, or have been told by
+	// that leader that the message is not stored.
+	sentInTerm := f.Index
+	if sentInTerm != 0 && sentInTerm < term {
+		term = 0
+	}
+
+	// This leader may fail to commit a publish. If the sender has kept a copy, the log names the sender and its number for the publish, so
+	// that the next leader can say whether the publish is stored. Otherwise only this server can return the publish (returns.go).
 	var from Source
 	var at address
 	if keptBy(p, f, &at) {
 		from.Sender = command.Sender{Server: at.server, Boot: at.boot, Number: at.number, Oldest: at.oldest}
 		if len(at.reply) == 0 {
-			m.Reply = nil // the address has only named the message
+			m.Reply = nil // the client wants no answer, and the return address has only carried the number
 		}
 	} else if p.Version().Has(rules.DroppedPublishesReturn) {
 		from.Publisher = replica.Publisher{Via: p, Conn: ident.Conn(f.Conn), Token: f.Token}
 	}
 
-	switch {
-	case !fw.Relay.Accepts(p.ID, f.Group, term):
+	accepted := fw.Relay.Accepts(p.ID, f.Group, term)
+	if !accepted {
 		fw.returnForwarded(p, f)
+		return
+	}
+
+	taken := false
+	switch {
 	case f.Kind == peerwire.Request:
 		fw.noteOrigin(p.ID, f)
-		if !fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client), Repeated: at.repeated, After: at.after}) {
-			sendNoResponders(a, string(m.Reply))
-		}
-	case g == fw.Groups.CatalogGroup() || g.Account != a || !fw.Handler.Store(g, m, from):
+		taken = fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client), Repeated: at.repeated, After: at.after})
+	case g == fw.Groups.CatalogGroup() || g.Account != a:
+		// A message can be stored only in a stream, and only in one of its own account.
+	default:
+		taken = fw.Handler.Store(g, m, from)
+	}
+	if !taken {
 		sendNoResponders(a, string(m.Reply))
 	}
 }

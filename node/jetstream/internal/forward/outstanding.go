@@ -11,17 +11,22 @@ import (
 )
 
 // A leader that dies takes with it the pull requests that waited there, and whatever it had not answered yet. The clients are still
-// connected to their own servers, and would notice only when they time out. So from rules.Repeats on, a server keeps what it forwards until
-// it is answered:
+// connected to their own servers, and would notice only when they time out. So a server keeps a copy of each message that it forwards,
+// until the message is answered. Such a message is called outstanding. (A cluster does this once its version includes rules.Repeats.)
 //
-//	outstanding.go  keeps copies, and numbers them
-//	address.go      gives each a return address in place of its reply subject
-//	responses.go    brings the answers back, which end the keeping
-//	failover.go     takes what is left to the next leader
+//	outstanding.go  keeps the copies, and numbers them
+//	address.go      gives each message a return address in place of its reply subject, so that this server sees every answer
+//	responses.go    brings the answers back, which release the copies
+//	failover.go     takes the remaining copies to the next leader
+//
+// There are two kinds of copies. Commands are publishes and acks, which change the stream, and so must not be carried out twice. Requests
+// are reads and pull requests. The copy of a pull request counts the messages that its client has got, so that only the rest is repeated.
+//
+// The numbers play the part of the serial numbers in section 6.3 of the Raft thesis, with this server as the client.
 
 // outstanding is what this server keeps of the messages that it has passed to the leader of one group.
 type outstanding struct {
-	// leader is the server that has been sent all of them, and term the one in which it was known to lead when it was sent the first.
+	// leader is the server that has been sent all these messages. term is the term in which it was known to lead when it got the first.
 	leader   ident.Server
 	term     uint64
 	commands commands
@@ -34,7 +39,8 @@ type outstanding struct {
 	// superseded is the number up to which messages have been repeated or answered from here, so that late responses must be dropped.
 	// endedPulls is the same for pull requests alone, and is not lower.
 	superseded, endedPulls uint64
-	// unkept has, for connections that have passed a publish of kindOther, the value of newest at that time.
+	// unkept has the connections that have passed a publish without a copy, each with the value of newest at that time. That publish may
+	// be stored, so the connection's publishes up to that number cannot be repeated in order.
 	unkept map[ident.Conn]uint64
 
 	publishBytes, requestBytes int
@@ -87,7 +93,8 @@ func (r *Relay) keepsEnough(l *queue) bool {
 	return l.sent.publishBytes >= keptReserveBytes && r.kept.publishBytes >= r.keptBytesMax()
 }
 
-// keptPublishes are the unanswered publishes of one group. They are a congested backpressure.Queue while all groups together keep too much.
+// keptPublishes are the unanswered publishes of one group, as a backpressure.Queue. That queue is congested while all groups together
+// keep too much.
 type keptPublishes struct {
 	relay *Relay
 	sent  *outstanding
@@ -116,11 +123,13 @@ func (r *Relay) chargeForReserve(group ident.Group, l *queue, m *Message) {
 func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Message) bool {
 	o := &l.sent
 	position, keeps := r.env.Keeps(to, group)
-	k := kindOther
+	k := kindOther // which stands for a message without a copy
 	if keeps {
 		k = kindOf(group, m)
 	}
-	// A repeat has had room before, and an ack needs its address to be recognized as one.
+
+	// A request for which there is no room goes without a copy. A repeated request is exempt: it has had room before, and only its return
+	// address tells the leader that it is a repeat. A publish has waited for room already (waitsForWindow).
 	needsRoom := k != kindOther && m.Request && !m.repeated
 	if needsRoom && !r.hasRoomForRequest(o.requestBytes, m) {
 		k = kindOther
@@ -129,18 +138,22 @@ func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Mes
 		return r.passUnkept(to, group, l, m)
 	}
 
-	// The message cannot be in an entry that is applied already. A repeated ack stands for its first attempt.
+	// The message cannot be in an entry that is applied already. So c.after and c.term bound the part of the log in which it can appear,
+	// and a later report has to cover that part.
 	c := keptCommand{number: o.newest + 1, term: position.term, after: max(position.applied, o.applied), isAck: m.Request}
 	at := address{kind: k, repeated: m.repeated, group: group, number: c.number, reply: m.Reply}
 	if k == kindAck && m.repeated {
+		// The first attempt may be in the log too, so a repeated ack keeps the bound of that attempt.
 		c.after = m.after
 		at.after = m.after
 	}
 	if k == kindPublish {
+		// The replicas may forget the results of lower numbers, because this server will never ask for them.
 		at.oldest = o.oldestCommand()
 		at.link = r.env.LeafLink(m.From)
 	}
 
+	// The leader gets the return address as the reply subject. The copy keeps the client's own.
 	r.kept.addressed = *m
 	r.kept.addressed.Reply = r.encode(&at)
 	passed := r.env.Pass(to, group, &r.kept.addressed)
@@ -161,6 +174,7 @@ func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Mes
 		o.requestBytes += r.keepRequest(&o.requests, c.number, k == kindPull, m)
 		o.requestBytes -= r.sweepIfGrown(&o.requests)
 	}
+	// A +NXT is an ack and a pull request in one message. The two are finished at different times, so the ack gets a copy of its own.
 	if k == kindPull && acksAndPulls(m) {
 		r.keepCommand(group, o, c, &Message{Account: m.Account, Subject: m.Subject, From: m.From, Until: m.Until})
 	}
@@ -177,7 +191,9 @@ func (r *Relay) passUnkept(to ident.Server, group ident.Group, l *queue, m *Mess
 	}
 
 	l.notePassed(r.env.Now(), m.From)
-	if o := &l.sent; !o.commands.empty() {
+	// If an outstanding publish of this connection were repeated, it could be stored behind this one; see repeatCommand.
+	o := &l.sent
+	if !o.commands.empty() {
 		if o.unkept == nil {
 			o.unkept = map[ident.Conn]uint64{}
 		}
@@ -186,7 +202,7 @@ func (r *Relay) passUnkept(to ident.Server, group ident.Group, l *queue, m *Mess
 	return true
 }
 
-// oldestCommand returns the lowest number of a command that is kept or may yet be.
+// oldestCommand returns the number of the oldest command that is kept. If there is none, it returns the next number to be given out.
 func (o *outstanding) oldestCommand() uint64 {
 	if o.commands.empty() {
 		return o.newest + 1
@@ -202,12 +218,14 @@ func (r *Relay) encode(at *address) []byte {
 	return r.kept.address
 }
 
-// hasRoomForRequest reports whether a request may be kept beside that many bytes of its group. If not, it reports the limit.
+// hasRoomForRequest reports whether a request may be kept, if its group keeps groupBytes of requests already. If not, it reports that the
+// limit was reached.
 func (r *Relay) hasRoomForRequest(groupBytes int, m *Message) bool {
 	if groupBytes < keptReserveBytes || r.kept.requestBytes < r.keptBytesMax() {
 		return true
 	}
 
+	// Some of the room may be taken by requests that nobody waits for any more.
 	r.sweepAll()
 	if r.kept.requestBytes < r.keptBytesMax() {
 		return true
@@ -216,9 +234,10 @@ func (r *Relay) hasRoomForRequest(groupBytes int, m *Message) bool {
 	return false
 }
 
+// keepCommand adds a copy of a publish or an ack to o.
 func (r *Relay) keepCommand(group ident.Group, o *outstanding, c keptCommand, m *Message) {
 	if o.commands.empty() {
-		r.kept.unsettled[group] = true
+		r.kept.unsettled[group] = true // a command without a reply subject is released only by a confirmation, which Tick asks for
 	}
 
 	c.account = m.Account
@@ -251,8 +270,9 @@ func (r *Relay) keepRequest(q *requests, number uint64, isPull bool, m *Message)
 	expiresAt := m.Until
 	if isPull {
 		var refusal string
-		if owed, refusal = r.kept.pulls.Parse(pullBody(m)); refusal != "" {
-			return 0 // any leader refuses it
+		owed, refusal = r.kept.pulls.Parse(pullBody(m))
+		if refusal != "" {
+			return 0 // every leader would refuse the request, so it needs no copy
 		}
 		expiresAt = expiryOf(r.env.Now(), &owed)
 	}
@@ -305,7 +325,8 @@ func (r *Relay) releaseRequest(q *requests, number uint64) (cost int) {
 // sweepCountMin is the number of requests below which a sweep is not worth its cost.
 const sweepCountMin = 16
 
-// sweepIfGrown sweeps requests whenever their number has doubled.
+// sweepIfGrown sweeps requests whenever their number has doubled, which keeps the work for each request constant. It returns the memory
+// that it has freed.
 func (r *Relay) sweepIfGrown(q *requests) (cost int) {
 	if len(q.byNumber) <= max(q.sweepAbove, sweepCountMin) {
 		return 0
@@ -330,7 +351,8 @@ func (r *Relay) sweepAll() {
 	}
 }
 
-// sweep releases the requests that nobody waits for, and returns their cost. A leader drops such a request without a response.
+// sweep releases the requests that nobody waits for, and returns their cost. A leader drops such a request without a response, so nothing
+// else would release its copy.
 func (r *Relay) sweep(q *requests) (cost int) {
 	for _, number := range q.numbers() {
 		if r.abandoned(q.byNumber[number]) {
@@ -341,6 +363,7 @@ func (r *Relay) sweep(q *requests) (cost int) {
 	return cost
 }
 
+// abandoned reports whether the client of a request has stopped waiting: the request has long expired, or its inbox has no subscriber.
 func (r *Relay) abandoned(k *keptRequest) bool {
 	return k.overdue(r.env.Now()) || !r.env.HasInterest(&k.Message)
 }
@@ -349,8 +372,9 @@ func (r *Relay) abandoned(k *keptRequest) bool {
 // reply subject to serve it with, which is valid until the next call of the Relay.
 func (r *Relay) KeepLocal(group ident.Group, m *Message) []byte {
 	r.sweepIfGrown(&r.kept.local)
-	if len(r.kept.local.byNumber) > sweepCountMin && !r.hasRoomForRequest(keptReserveBytes, m) {
-		return m.Reply
+	hasRoom := len(r.kept.local.byNumber) <= sweepCountMin || r.hasRoomForRequest(keptReserveBytes, m)
+	if !hasRoom {
+		return m.Reply // the request is served all the same, but a change of leader ends it with a status
 	}
 
 	r.kept.newestLocal++

@@ -10,17 +10,24 @@ import (
 	"weir/spec/ident"
 )
 
-// Only the server that received a message from the client queues it; the target accepts or returns it immediately. To
-// preserve order, nothing is sent to a new leader until the previous one is drained: it has answered a barrier, and so has accepted or
-// returned everything sent to it.
+// The messages of a client must reach a stream in the order in which the client sent them, even if the leader changes meanwhile. Suppose
+// that message 1 is on its way to the old leader when a new leader is announced. If message 2 went to the new leader at once, it would be
+// stored before message 1, which the old leader has yet to return.
 //
-// If that takes too long, or it has accepted publishes that it may still drop, the queue goes on without it (former.go). It returns
-// the others even if it leads again by then, since each names the term in which it was sent.
+// So only the server of the client queues a message. The server that receives the message either accepts it or returns it immediately.
+// Before the relay turns to a new leader, it drains the previous one. To drain a server is to send it a barrier, a query that travels
+// behind the messages, and to wait for the answer. By then that server has accepted or returned everything that it was sent.
 //
-// A message is resent if it was returned. One that was lost with a server may have been stored, so it is resent only if a copy was kept, and
-// the next leader has said what became of it (failover.go).
+// The previous leader may stay silent, or may have accepted publishes that it can still drop. The queue then goes on without it, and only
+// the connections concerned wait (former.go). If that server leads again by the time it reads the old messages, it still returns them,
+// because each names the term in which it was sent.
 //
-// Publishes leave at the pace of the route and of the leader (window.go), and those that wait slow their connections down.
+// A message that was returned is not stored, so it is simply sent again. A message that was lost with a server may have been stored. It is
+// sent again only if a copy was kept, and the next leader has said what became of it (failover.go).
+//
+// Publishes leave at the pace of the route and of the leader (window.go). Those that have to wait slow their connections down.
+//
+// In this file, to pass a message is to send it to another server. To deliver it is to hand it to the leader, which may be this server.
 
 // Limits on the queued messages of all groups and of one. Backpressure keeps a queue far below them, unless it is stuck.
 const (
@@ -47,7 +54,8 @@ type Message struct {
 	From ident.Conn
 	// Until is the monotonic deadline; 0 starts a new timeout. No two are equal, so it also orders the messages of a server.
 	Until int64
-	// cameBack says that a leader has returned it. Later ones of its connection may still come back, or have been refused already.
+	// cameBack says that the message is queued for a second time. Later messages of its connection may still come back too, or may have
+	// been refused already.
 	cameBack bool
 	// repeated and after are Repeated and After of Path.
 	repeated bool
@@ -65,7 +73,8 @@ func (m *Message) awaitsPubAck() bool { return !m.Request && len(m.Reply) > 0 }
 
 func (m *Message) isRepeatedPull() bool { return m.repeated && isPull(m) }
 
-// repeatable reports whether a repeat of the publish would be recognized, and its place among those of its connection known.
+// repeatable reports whether the client may be invited to repeat the publish. The repeat must be recognizable by its connection, and its
+// place among the publishes of that connection must be known; see repeats.go.
 func (m *Message) repeatable() bool { return m.From != 0 && !m.cameBack }
 
 // relayEnv is the part of the server that a relay uses.
@@ -135,14 +144,14 @@ type Relay struct {
 	queues map[ident.Group]*queue
 	// busy are the groups whose messages have to wait behind others.
 	busy map[ident.Group]bool
-	// waiting counts the queued messages. bytes is their cost, and accounts divides that.
+	// waiting counts the queued messages. bytes is the memory that they take, and accounts has the share of each account.
 	waiting, bytes int
 	accounts       map[string]int
 	// newest is the highest Message.Until so far.
 	newest int64
 	// senders are the servers that pass messages to this one.
 	senders map[ident.Group][]sender
-	// The windows that are in use share the budget. probes counts those of all that are unanswered.
+	// budget is the memory limit, of which the flow control windows share a part. probes counts the unanswered probes of all windows.
 	budget budget.Budget
 	probes int
 	// boot is Config.Boot.
@@ -153,8 +162,8 @@ type Relay struct {
 // newRelay makes the relay of a server.
 func newRelay(w relayEnv) *Relay {
 	return &Relay{
-		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]int{}, senders: map[ident.Group][]sender{},
-		kept: keeping{unsettled: map[ident.Group]bool{}},
+		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]int{},
+		senders: map[ident.Group][]sender{}, kept: keeping{unsettled: map[ident.Group]bool{}},
 	}
 }
 
@@ -171,7 +180,9 @@ func (r *Relay) NeedsTicks() bool { return r.waiting > 0 || len(r.kept.unsettled
 func (r *Relay) Sending() bool {
 	hasParked := func(f *former) bool { return len(f.parked.held) > 0 }
 	for group := range r.busy { // order-free: any one decides
-		if l := r.queues[group]; l.paced || l.draining || l.asked != 0 || slices.ContainsFunc(l.formers, hasParked) {
+		l := r.queues[group]
+		awaitsAnswer := l.paced || l.draining || l.asked != 0
+		if awaitsAnswer || slices.ContainsFunc(l.formers, hasParked) {
 			return true
 		}
 	}
@@ -186,8 +197,11 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	if m.Until == 0 {
 		m.Until = r.nextDeadline(now)
 	}
-	first := !r.Busy(group) || r.queues[group].letsPass(now, m)
-	if first && r.deliver(group, m) {
+
+	// This is the usual case: no message has to go before this one, and the leader is known.
+	isNext := !r.Busy(group) || r.queues[group].letsPass(now, m)
+	delivered := isNext && r.deliver(group, m)
+	if delivered {
 		return
 	}
 
@@ -203,7 +217,8 @@ func (r *Relay) Hold(now int64, group ident.Group, m *Message) {
 	r.keep(group, l, &l.held, m)
 }
 
-// nextDeadline returns the Until of a message that has just come from its client.
+// nextDeadline returns the Until of a message that has just come from its client. Each deadline is later than the one before, so sorting
+// messages by Until restores the order in which they came.
 func (r *Relay) nextDeadline(now int64) int64 {
 	r.newest = max(r.newest+1, now+RelayWaitNanos)
 	return r.newest
@@ -211,6 +226,7 @@ func (r *Relay) nextDeadline(now int64) int64 {
 
 // Returned requeues a message that a server did not accept, or has dropped. A publish that has been overtaken is refused.
 func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Message) {
+	// The deadline has travelled with the message. If this relay cannot have issued it, the message gets a new one.
 	if m.Until <= 0 || m.Until > r.newest {
 		m.Until = r.nextDeadline(now)
 	}
@@ -220,16 +236,20 @@ func (r *Relay) Returned(now int64, from ident.Server, group ident.Group, m *Mes
 	f := l.former(from)
 	switch {
 	case l.last == from:
+		// That server returns all later messages too (see Accepts). They are collected until it has answered the barrier.
 		l.backoff = from
 		r.keep(group, l, &l.returned, m)
 		r.drain(group, l)
 	case f != nil && f.waitUntil[m.From] != 0:
+		// The queue has gone on without that server, but no later publish of this connection has left yet. More returns may follow.
 		f.waitUntil[m.From] = max(f.waitUntil[m.From], now+returnNanos)
 		r.keep(group, f.parked, &f.parked.held, m)
 	case m.Request:
+		// Only publishes are refused for having lost their place.
 		r.keep(group, l, &l.held, m)
 		r.forward(group, l)
 	default:
+		// A later publish of the connection may have gone ahead, and this one must not be stored behind it.
 		r.env.Refuse(group, m, tooLate)
 	}
 }
@@ -244,19 +264,24 @@ func (r *Relay) Drained(server ident.Server, group ident.Group) {
 	if l.draining && l.last == server {
 		r.resume(group, l)
 	} else if f := l.former(server); f != nil {
+		// The queue has gone on without this server. The connections that have still been waiting for it can go on too.
 		l.formers = slices.DeleteFunc(l.formers, func(other *former) bool { return other == f })
 		r.unpark(l, f, math.MaxInt64)
 		r.forward(group, l)
 	}
 }
 
-// resume ends the wait for the last server, and forwards what it has returned before the messages that were held back.
+// resume ends the wait for the server that was being drained. The messages that it has returned are older than those that were held back
+// meanwhile, so they are forwarded first.
 func (r *Relay) resume(group ident.Group, l *queue) {
-	l.draining, l.last = false, 0
+	l.draining = false
+	l.last = 0
 	clear(l.passedAt)
 	l.window.restart()
 	l.requeue(l.returned)
 	l.returned = nil
+
+	// What the server has neither answered nor returned may or may not be stored. Nothing is forwarded until the leader has said which.
 	if !l.sent.empty() {
 		r.beginInquiry(group, l)
 	}
@@ -270,12 +295,16 @@ func (r *Relay) LeaderChanged(group ident.Group) {
 		return
 	}
 
-	l.backoff, l.leaderless = 0, false
+	l.backoff = 0
+	l.leaderless = false
 	r.withdrawEndedPulls(group, l)
-	// A server that is elected again has dropped what it had, like any other former leader.
+
+	// A server that is elected again has dropped what it had in its earlier term, like any other former leader.
 	reelected := !l.sent.empty() && l.sent.term != r.env.LeaderTerm(group)
 	if l.last != r.env.Leader(group) || reelected {
-		r.drain(group, l) // also if this server leads and takes no messages yet: once it does, they would bypass the relay
+		// The drain also begins if this server is the new leader and takes no messages yet. Once it does, new messages would bypass a
+		// relay that is not busy.
+		r.drain(group, l)
 	}
 	if l.inquiring {
 		r.inquire(group, l)
@@ -292,17 +321,25 @@ func (r *Relay) queue(group ident.Group) *queue {
 	return l
 }
 
-// deliver hands a message to the leader, if there is one that can have it now.
+// deliver hands a message to the leader, and reports whether it could. If not, the caller has to queue the message.
 func (r *Relay) deliver(group ident.Group, m *Message) bool {
 	to := r.env.Leader(group)
 	if to == 0 {
 		return false
 	}
+
 	l := r.queue(group)
+	// Earlier messages may still come back from the previous leader, and this message would overtake them.
 	undrained := l.last != 0 && l.last != to
-	if undrained || l.backoff == to || l.former(to) != nil {
+	if undrained {
 		return false
 	}
+	// A server that has just returned a message would probably return this one too. And the late returns of a former leader could not be
+	// told from returns of new messages.
+	if l.backoff == to || l.former(to) != nil {
+		return false
+	}
+
 	if to == r.env.Self() {
 		l.overtake(m)
 		r.env.Execute(group, m)
@@ -311,19 +348,27 @@ func (r *Relay) deliver(group ident.Group, m *Message) bool {
 	return r.pass(to, group, l, m)
 }
 
-// pass sends a message to another server, unless it has to wait for the window.
+// pass sends a message to the leader on another server. It returns false if flow control makes the message wait.
 func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) bool {
 	if !m.Request && r.keepsEnough(l) {
-		r.confirm(group, l) // publishes without a reply subject would otherwise hold their room until the next Tick
+		// There is no room for more copies. Those of publishes without a reply subject would otherwise stay until the next Tick.
+		r.confirm(group, l)
 	}
-	if r.waitsForWindow(l, m) || !r.passAndKeep(to, group, l, m) {
+	if r.waitsForWindow(l, m) {
 		return false
 	}
-	l.last, l.leaderless = to, false
+
+	passed := r.passAndKeep(to, group, l, m)
+	if !passed {
+		return false
+	}
+	l.last = to
+	l.leaderless = false
 	if !m.Request {
 		l.overtake(m)
 	}
 
+	// Under a low memory limit the windows of all groups share one allowance. The unanswered probes show about how many are in use.
 	if r.budget.Short() {
 		windows := 1 + r.probes/probesPerWindow
 		l.window.ceiling = uint64(max(r.budget.Fit(budget.Forwarded, math.MaxInt)/windows, ceilingBytesMin))
@@ -331,9 +376,13 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 			r.chargeForReserve(group, l, m)
 		}
 	}
-	if !m.Request && l.window.add(m.bytes()) {
+
+	// Only publishes count against the window. The leader answers a probe when it has room for those before it, which opens the window.
+	probeDue := !m.Request && l.window.add(m.bytes())
+	if probeDue {
 		r.probes++
-		position, sentAt := l.window.sent, r.env.Now()
+		position := l.window.sent
+		sentAt := r.env.Now()
 		receivedAt := m.Until - RelayWaitNanos
 		p := probe{waitedNanos: sentAt - receivedAt, queuedParts: queuedParts(uint64(l.bytes), l.window.size())}
 		r.env.SendProbe(to, group, p, func(yield bool) {
@@ -347,19 +396,21 @@ func (r *Relay) pass(to ident.Server, group ident.Group, l *queue, m *Message) b
 	return true
 }
 
-// waitsForWindow reports whether m must wait for an answer to earlier messages. On a congested route each stream gets one probe at a time, or the
-// windows of many would overflow it.
+// waitsForWindow reports whether m must wait for an answer to earlier messages. Only publishes do.
 func (r *Relay) waitsForWindow(l *queue, m *Message) bool {
 	if m.Request {
 		return false
 	}
+
+	// On a congested route each stream gets one probe at a time, because the windows of many streams together would overflow the route.
 	windowClosed := l.window.probing() && (l.window.full() || r.env.Congested(l.last))
 	return windowClosed || r.keepsEnough(l)
 }
 
-// keep appends a copy of a message to a list of l, if the limits allow it.
+// keep queues a copy of a message in one of the lists of l. If the limits do not allow that, it refuses the message.
 func (r *Relay) keep(group ident.Group, l *queue, list *[]Message, m *Message) {
 	fits := r.bytes+m.cost() <= RelayWaitingBytesMax && l.bytes+m.cost() <= queueBytesMax
+	// An account within its reserve is exempt, so that a stuck stream of one account cannot make the messages of all others fail.
 	if !fits && r.accounts[m.Account]+m.cost() > reserveBytes {
 		r.env.Refuse(group, m, queueFull)
 		return
@@ -402,11 +453,14 @@ func addCount[K comparable](counts map[K]int, key K, delta int) {
 	}
 }
 
-// drain sends the last server a barrier, once.
+// drain sends a barrier to the server that has been sent the group's messages, unless there is none or it has been sent one already. The
+// group's messages are held back until resume.
 func (r *Relay) drain(group ident.Group, l *queue) {
 	if l.last != 0 && !l.draining {
-		l.draining, l.paced = true, false
-		l.barrierAt, l.loaded = r.env.Now(), l.window.probing()
+		l.draining = true
+		l.paced = false
+		l.barrierAt = r.env.Now()
+		l.loaded = l.window.probing()
 		l.drainedFor = r.env.Leader(group)
 		r.busy[group] = true
 		r.env.SendBarrier(l.last, group)
@@ -419,19 +473,25 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		return
 	}
 	to := r.env.Leader(group)
-	if l.last != 0 && to != 0 && l.last != to {
+	leaderChanged := l.last != 0 && to != 0 && l.last != to
+	if leaderChanged {
 		r.drain(group, l)
 		return
 	}
-	l.forwarding = true // executing a message may produce more
+
+	// Executing or refusing a message can call the relay again, and so queue more messages or begin a drain. The flag keeps such a call
+	// from forwarding the first message a second time.
+	l.forwarding = true
 	for len(l.held) > 0 && !l.draining && !l.inquiring {
 		if f := l.awaitedBy(r.env.Now(), &l.held[0]); f != nil {
+			// A former leader may still return earlier publishes of this connection. The other connections need not wait for that.
 			r.enqueue(f.parked, &f.parked.held, l.held[0])
 		} else if r.env.Stranded(group, &l.held[0]) {
 			r.env.Refuse(group, &l.held[0], tooLate)
 		} else if !r.deliver(group, &l.held[0]) {
 			break
 		}
+
 		r.count(l, &l.held[0], -1)
 		l.deliveredBytes += uint64(l.held[0].cost())
 		l.held[0] = Message{}
@@ -441,6 +501,8 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 	if l.draining || l.inquiring {
 		return
 	}
+
+	// A leader that is merely slow is waited for without a limit, so messages that wait only for flow control do not expire (expiry.go).
 	l.paced = len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0])
 	if len(l.held) == 0 {
 		l.held, l.arena = nil, nil
