@@ -7,23 +7,34 @@ import (
 	"weir/spec/ident"
 )
 
+// A Deliver names neither its messages nor their recipients. When it has been committed, the state machine emits one Handoff effect for
+// each message that it has chosen, and then a Delivered effect that says why it stopped. This file matches these effects with the requests
+// that are waiting by then, which need not be those that were waiting when the Deliver was proposed.
+//
+// A Handoff is a recorded delivery. If no request can take its message, the message is released, so that the delivery does not count.
+
 // Apply handles a consumer effect of a stream led here and ignores other effects. The owner passes an entry's effects in order, after
-// applying the whole entry. It must omit the Handoff and Delivered effects of entries proposed by another Dispatcher, which may already have
-// reached clients.
+// applying the whole entry. It must omit the Handoff and Delivered effects of entries proposed by another Dispatcher, because their
+// messages may already have reached clients.
 func (d *Dispatcher) Apply(now int64, group ident.Group, e *effect.Effect) {
 	d.now = now
 	switch e.Kind {
 	case effect.Handoff:
-		if c := d.find(group, e.Consumer); c != nil && c.queue(e) && c.out.len() == 1 {
+		c := d.find(group, e.Consumer)
+		queued := c != nil && c.queue(e)
+		// If the outbox has older items, it is waiting for a read or a congested client, and goes on by itself afterwards.
+		if queued && c.out.len() == 1 {
 			c.out.drain()
 		}
 	case effect.Delivered:
 		d.deliverEnded(group, e)
 	case effect.Wake:
+		// The consumer has something to deliver again, for example a new message. This is what ends the wait of a pull request.
 		if c := d.find(group, e.Consumer); c != nil {
 			c.mark()
 		}
 	case effect.ConsumerCreated:
+		// The whole entry has been applied, so a later command of it may have deleted the consumer already.
 		state := d.env.Consumer(group, e.Consumer)
 		if d.groups[group] != nil && state != nil && d.find(group, e.Consumer) == nil {
 			d.open(group, state)
@@ -54,12 +65,15 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 		}
 		c.rate.handed(e.Seq, e.Time)
 	}
+
 	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
-	it.proposedAt, it.handedAt = c.now, c.now
+	it.proposedAt = c.now
+	it.handedAt = c.now
 
 	p := c.proposed(e.Token)
 	if p != nil {
 		if p.recalled {
+			// Earlier deliveries were taken back while this one was being committed, and it must not overtake them (recall.go).
 			c.out.recall(it)
 			return false
 		}
@@ -72,6 +86,7 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 			it.request = c.pull.assign(p)
 		}
 		if it.request == nil {
+			// The requests have ended or their clients have gone, or the proposal had been given up.
 			c.out.release(&it)
 			return false
 		}
@@ -82,7 +97,7 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 	return true
 }
 
-// deliverEnded handles the end of a Deliver, which says why there are no more messages, or of a Sent.
+// deliverEnded handles a Delivered effect, which ends a Deliver or a Sent (see credit.go).
 func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	c := d.find(group, e.Consumer)
 	if c == nil {
@@ -96,24 +111,33 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	c.credit.pace.committed(c.now - p.proposedAt)
 	c.credit.pace.add(c.now, e.Count)
 
-	r, missing := p.exclusive, p.count
+	r := p.exclusive
+	missing := p.count
 	if p.recalled {
-		r = nil // it has got none of the bytes that were counted
+		r = nil // its messages were taken back, so the request has not used the bytes that the state machine has counted
 	}
 	c.withdraw(e.Token)
 	if e.Count == 0 {
-		c.unblocked = unblocked{}
+		c.unblocked = unblocked{} // the estimate was wrong, and must not lead to one empty Deliver after another
 	}
 	if c.push != nil {
 		c.push.stopped(e)
 	}
-	if r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost && !c.pull.mismeasured() && !c.pull.askAgain(r, missing) {
+
+	// A request ends if the next message exceeds what is left of its max_bytes. But the leader may have given the Deliver too low a limit
+	// (headers.go, scope.go), and then it tries again.
+	stoppedAtLimit := r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost
+	nextTooLarge := stoppedAtLimit && !c.pull.mismeasured() && !c.pull.askAgain(r, missing)
+	if nextTooLarge {
 		c.pull.remove(r)
-		if e.Count == 0 && !c.pull.pin.served && r.terms.pin == c.pull.pin.id {
-			c.pull.pin = pin{} // it was pinned for this message
+		// A client that was pinned for this very message, and cannot take it, must not keep the other clients waiting.
+		pinnedInVain := e.Count == 0 && !c.pull.pin.served && r.terms.pin == c.pull.pin.id
+		if pinnedInVain {
+			c.pull.pin = pin{}
 		}
 		c.pull.end(r, statusSizeExceeded)
 	}
+
 	c.out.retryHeld()
 	c.catchUp()
 }

@@ -10,6 +10,16 @@ import (
 	"weir/spec/ident"
 )
 
+// A message must not reach a client before its delivery is in the log. Otherwise the next leader would not know of the delivery, and could
+// exceed max_deliver or max_ack_pending. So the leader does not answer a pull request from what it has in memory. It proposes a Deliver
+// command, which says only how many messages are wanted, and the state machine chooses them when it applies the command. (For a busy worker
+// the log holds a number of deliveries in advance; see credit.go.)
+//
+// This file decides when to propose a Deliver, which is called pumping the consumer. Whatever may make a delivery possible, such as a new
+// request, a stored message or an ack, marks the consumer, and Dispatcher.Flush pumps the marked consumers at the end of the step. The
+// applied state does not show the Delivers that are still being committed, so the consumer keeps a list of them. Without that list it would
+// ask for the same messages again.
+
 // activeConsumer is the leader's delivery state for one consumer.
 type activeConsumer struct {
 	*shared
@@ -31,7 +41,7 @@ type activeConsumer struct {
 	proposals []proposal
 	// active is when a client last showed interest, or until when it may be busy with a message.
 	active int64
-	// armed is the deadline in the heap that counts, 0 for none; ticked is when tick was last called.
+	// armed is the time of the consumer's current timer, or 0 if it has none. ticked is when tick was last called.
 	armed, ticked int64
 	// retryAt is when proposals may be made again after one was refused; 0 when they may be made.
 	retryAt int64
@@ -39,7 +49,7 @@ type activeConsumer struct {
 	overdue bool
 	// unblocked is what the acks that no Deliver has followed yet will allow; see Dispatcher.ExpectAck.
 	unblocked unblocked
-	// marked says that the consumer is in the list of those that may propose.
+	// marked says that the consumer is in shared.ready, and closed that it is no longer served.
 	marked, closed bool
 	// closedWith is the status that ended its requests.
 	closedWith status
@@ -51,6 +61,7 @@ func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer 
 	c.pull = puller{shared: s, consumer: c}
 	c.rate = newRateLimiter(c, state)
 	c.out = outbox{shared: s, consumer: c}
+	// This leader has asked for no credit yet, so any credit in the state belongs to an earlier leader.
 	c.credit.inherited = state.Credit() > 0
 	return c
 }
@@ -58,7 +69,7 @@ func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer 
 // state returns the applied state of the consumer, or nil if it was deleted.
 func (c *activeConsumer) state() *consumer.State { return c.env.Consumer(c.key.group, c.key.id) }
 
-// ahead returns that state with the deliveries on credit that it does not show yet.
+// ahead returns the applied state, advanced by the deliveries that were made on credit and are not applied yet.
 func (c *activeConsumer) ahead() (state consumer.Ahead, exists bool) {
 	state = consumer.Ahead{State: c.state(), Last: c.credit.last}
 	return state, state.State != nil
@@ -86,7 +97,7 @@ func (c *activeConsumer) configure(state *consumer.State) {
 	c.rearm()
 }
 
-// mark notes that a consumer may have something to propose.
+// mark notes that the consumer may have something to propose, so that the next Flush pumps it.
 func (c *activeConsumer) mark() {
 	if !c.marked {
 		c.marked = true
@@ -99,7 +110,8 @@ type proposal struct {
 	token uint64
 	// count is how many more messages it may bring.
 	count int
-	// exclusive is the only request that the proposal serves, or nil if it is shared. An exclusive proposal is the only one in flight.
+	// exclusive is the only request that the proposal serves, or nil if all waiting requests share its messages. An exclusive proposal is
+	// the only one in flight.
 	exclusive  *request
 	proposedAt int64
 	// recalled says that its deliveries are to be taken back as soon as they are applied.
@@ -135,7 +147,11 @@ func (c *activeConsumer) promised() int {
 // saturated reports whether enough Delivers are under way.
 func (c *activeConsumer) saturated() bool {
 	n := len(c.proposals)
-	return n == InFlightMax || n >= 2 && c.promised() >= DeliverBatchMax
+	if n == InFlightMax {
+		return true
+	}
+	// Two are allowed whatever their size, so that the next Deliver can be proposed while the first is being committed.
+	return n >= 2 && c.promised() >= DeliverBatchMax
 }
 
 // exclusive returns the request that has a proposal of its own under way, or nil.
@@ -146,19 +162,39 @@ func (c *activeConsumer) exclusive() *request {
 	return c.proposals[0].exclusive
 }
 
-// pump proposes a Deliver if a client is waiting and messages are available, or that many are expected to precede it in the log.
+// pump proposes a Deliver if a client is waiting and messages are available. expected is 0, except when Dispatcher.Closing calls: it is
+// then the number of messages that are not applied yet, but will precede the Deliver in the same entry.
 func (c *activeConsumer) pump(expected int) {
 	if c.withoutAcks() {
 		c.out.confirmSent()
 	}
+
 	switch {
 	case c.saturated() || c.exclusive() != nil:
+		return // the end of a proposal pumps again
+	case c.rate.waitUntil > c.now && !c.rate.inGap:
+		// The rate limit holds the consumer back. A gap of the replay policy "original" is measured again instead, because another
+		// message may be next by now.
 		return
-	case c.rate.waitUntil > c.now && !c.rate.inGap: // a gap is measured again, as another message may be next by now
-		return
-	case c.overdue || c.retryAt != 0 || c.out.len() > OutgoingMax || !c.out.retryReleases() || !c.settle():
+	case c.overdue:
+		return // expired requests can end only while no proposal is in flight, so the proposals have to run out first
+	case c.retryAt != 0:
+		return // the consumer is backing off, and its timer pumps again
+	case c.out.len() > OutgoingMax:
+		return // the disk or the client is behind, and more deliveries would only wait while their ack wait runs
+	}
+
+	// Two kinds of command have to precede a new Deliver in the log: the releases of messages that reached nobody, and the settlement of
+	// an earlier leader's credit.
+	released := c.out.retryReleases()
+	if !released {
 		return
 	}
+	settled := c.settle()
+	if !settled {
+		return
+	}
+
 	state, exists := c.ahead()
 	if !exists {
 		return
@@ -174,11 +210,13 @@ func (c *activeConsumer) pump(expected int) {
 // allowed returns how many of the wanted messages may be proposed now.
 func (c *activeConsumer) allowed(state consumer.Ahead, wanted int) int {
 	if len(c.out.recalled) > 0 {
+		// These messages were taken back because they could not be sent in time. They are delivered again only when they can leave at once.
 		wanted = min(wanted, c.out.readRecalled())
 		if wanted <= 0 {
 			return 0
 		}
 	}
+
 	if state.NumAckPending() >= consumer.AckPendingMax && state.AtMaxAckPending() {
 		// Deliver does not enforce this bound, and would continue with new messages after the redeliveries.
 		wanted = min(wanted, state.NumQueued()-c.promised())
@@ -193,25 +231,27 @@ func (c *activeConsumer) allowed(state consumer.Ahead, wanted int) int {
 // pumped again.
 func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) bool {
 	if c.awaitsConfirmation() {
-		return false
+		return false // deliveries on credit are computed from the applied state, which a Deliver in the log would make outdated
 	}
 
 	count = min(count, DeliverBatchMax)
 	token := c.addProposal(proposal{count: count, exclusive: exclusive})
 	c.command = command.Command{Kind: command.Deliver, Consumer: c.key.id, Token: token, Count: uint64(count),
 		MaxBytes: uint64(maxBytes), Span: consumer.SpanMax}
-	if !c.env.Propose(c.key.group, &c.command) {
+	accepted := c.env.Propose(c.key.group, &c.command)
+	if !accepted {
 		c.retryLater(token)
 		return false
 	}
 	return true
 }
 
-// addProposal notes a proposal that is made now, and returns its token.
+// addProposal notes a proposal that is made now, and returns its token. The effects of the Deliver carry that token back.
 func (c *activeConsumer) addProposal(p proposal) uint64 {
 	assert.True(p.exclusive == nil || len(c.proposals) == 0, "a request with its own Deliver is served alone")
 	c.lastToken++
-	p.token, p.proposedAt = c.lastToken, c.now
+	p.token = c.lastToken
+	p.proposedAt = c.now
 	c.unblocked.use(p.count)
 	c.proposals = append(c.proposals, p)
 	return p.token
@@ -240,7 +280,7 @@ func (d *Dispatcher) Dropped(now int64, group ident.Group, id, token uint64) {
 	c.catchUp()
 }
 
-// catchUp runs the work that was deferred until no proposal is in flight.
+// catchUp follows the end of a proposal. If that was the last one in flight, the requests that have expired meanwhile end now.
 func (c *activeConsumer) catchUp() {
 	if c.overdue && len(c.proposals) == 0 {
 		c.overdue = false
@@ -268,11 +308,14 @@ func (c *activeConsumer) tick() {
 	c.out.recallIfDue()
 	c.checkCredit()
 	c.pull.expirePin()
+
+	// A Deliver in flight counts on the waiting requests. If they ended now, its messages would be recorded with nobody to take them.
 	if len(c.proposals) > 0 {
 		c.overdue = c.overdue || slices.ContainsFunc(c.pull.waiting.all(), func(r *request) bool { return r.expired(c.now) })
 	} else {
 		c.pull.expire()
 	}
+
 	if c.push != nil {
 		c.push.heartbeat()
 	} else {
@@ -285,26 +328,27 @@ func (c *activeConsumer) tick() {
 // deadline is the earliest time at which tick has something to do; 0 when there is none.
 func (c *activeConsumer) deadline() int64 {
 	next := c.retryAt
-	at := func(t int64) {
+	consider := func(t int64) {
 		if t != 0 && (next == 0 || t < next) {
 			next = t
 		}
 	}
-	at(c.rate.waitUntil)
-	at(c.out.heldUntil)
-	at(c.out.recallAt())
-	at(c.creditCheckAt())
-	at(c.pull.pin.until)
+
+	consider(c.rate.waitUntil)
+	consider(c.out.heldUntil)
+	consider(c.out.recallAt())
+	consider(c.creditCheckAt())
+	consider(c.pull.pin.until)
 	for _, r := range c.pull.waiting.all() {
-		if !c.overdue {
-			at(r.expiresAt)
+		if !c.overdue { // otherwise catchUp ends the expired requests, and a timer in the past would fire again and again
+			consider(r.expiresAt)
 		}
-		at(r.heartbeatAt)
+		consider(r.heartbeatAt)
 	}
 	if c.push != nil {
-		at(c.push.heartbeatAt)
+		consider(c.push.heartbeatAt)
 	}
-	at(c.idleAt())
+	consider(c.idleAt())
 	return next
 }
 
@@ -322,12 +366,14 @@ func (c *activeConsumer) threshold() int64 {
 func (c *activeConsumer) idleAt() int64 {
 	threshold := c.threshold()
 	switch {
-	case threshold <= 0 || c.push != nil && c.push.active:
+	case threshold <= 0:
 		return 0
+	case c.push != nil && c.push.active:
+		return 0 // Dispatcher.Interest reports when the last subscriber leaves
 	case c.push != nil:
 		return after(c.push.idleSince, threshold)
 	case c.pull.waiting.len() > 0:
-		return after(c.now, threshold)
+		return after(c.now, threshold) // nothing reports that the client of a request has gone, so retire has to look
 	}
 	return after(c.active, threshold)
 }
@@ -339,6 +385,7 @@ func (c *activeConsumer) retire() {
 	if threshold <= 0 {
 		return
 	}
+
 	if c.push != nil {
 		if c.push.active || c.now < after(c.push.idleSince, threshold) {
 			return
@@ -362,6 +409,8 @@ func (c *activeConsumer) retire() {
 		}
 		c.active = c.now
 	}
+
+	// The idle time has been restarted above. So if this proposal is refused or lost, it is made again after another threshold.
 	c.command = command.DeleteConsumerArgs{Name: c.name, ID: c.key.id}.Command()
 	c.env.Propose(c.key.group, &c.command)
 }

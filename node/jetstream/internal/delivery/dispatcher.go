@@ -1,16 +1,30 @@
-// Package delivery holds a stream leader's soft state about the clients of its consumers: waiting pull requests, bound push subscriptions,
-// flow control, heartbeats and inactivity (ADR-13, ADR-15). The state may be lost at any time.
+// Package delivery connects the consumers of a stream with their clients, on the server that leads the stream.
 //
-// It guarantees that a request never gets more messages or bytes than it asked for; that a Deliver, or credit for it, is applied before its
-// messages are sent; that a consumer's messages are sent in handoff order, even if some must be read from disk; that a message that reached no
-// subscriber, or waits long to be sent, is released; and that waiting requests are ended with the statuses of the reference server.
+// Which messages a consumer has delivered is replicated state (model/consumer). Who is waiting for messages is not: pull requests, push
+// subscriptions, flow control, heartbeats and inactivity (ADR-13, ADR-15) exist only in the leader's memory, and may be lost at any time.
+// This package holds them. It makes no durable decision. It proposes Deliver, Sent, Release, Progress and DeleteConsumer commands, and
+// carries out their effects. A pull request takes this path:
 //
-// It makes no durable decisions: it proposes Deliver, Sent, Release, Progress and DeleteConsumer commands and executes the resulting Handoff effects. It
-// reads no clock: callers pass monotonic nanoseconds. Transport and permissions are outside its scope.
+//  1. Pull queues the request (pull.go). It waits there until a message is available, or until it expires.
+//  2. Flush pumps the consumer: if requests wait and messages are available, it proposes a Deliver (consumer.go).
+//  3. The Deliver is committed and applied. The state machine chooses the messages, and emits a Handoff effect for each.
+//  4. Apply assigns each Handoff to a waiting request (apply.go), and the outbox sends the message (outbox.go).
 //
-// A Dispatcher is driven by its owner: requests by Pull, effects by Apply, interest by Interest, ends of reads by Fetched, time
-// by Tick. Each may send at once. Deliveries are proposed by Flush and Closing only, so that whatever comes together in one step is
-// proposed together; the owner calls it at the end of a step.
+// When this server loses the leadership, StreamLost ends the waiting requests with a status. The server of the client intercepts that
+// status, and takes the rest of the request to the next leader, where it arrives through Resume (see package forward).
+//
+// The package guarantees the following:
+//
+//   - A request never gets more messages or bytes than it asked for.
+//   - A Deliver, or credit for it (credit.go), is applied before its messages are sent.
+//   - A consumer's messages are sent in the order of their Handoffs, even if some must be read from disk.
+//   - A message that reached no subscriber, or waits long to be sent, is released, so that the delivery does not count.
+//   - Waiting requests are ended with the same statuses as in nats-server.
+//
+// The owner of a Dispatcher drives it: requests arrive by Pull, effects by Apply, interest by Interest, completed reads by Fetched, and
+// time by Tick. Each of these calls may send at once. But only Flush, at the end of a step, and Closing propose deliveries, so that
+// everything that arrives in one step is proposed together. The package reads no clock; callers pass monotonic nanoseconds. Transport and
+// permissions are outside its scope.
 //
 // The Dispatcher only routes these events. Each consumer is served by an activeConsumer, which proposes deliveries and keeps the
 // deadlines. It has a puller (waiting requests, priority groups) or a pusher (interest, flow control), a rateLimiter (rate limit,
@@ -63,9 +77,10 @@ const (
 	WaitingDefaultMax = 512
 	// WaitingMax bounds the waiting requests of a consumer whatever its configuration says.
 	WaitingMax = 1 << 16
-	// sweepMax is how many waiting requests are examined per new request. A consumer with more than WaitingDefaultMax of them pauses
-	// restNanos per request between full scans, so that a long queue does not keep the server busy.
-	sweepMax       = 128
+	// sweepMax is how many waiting requests one call of dropUninterested examines.
+	sweepMax = 128
+	// A consumer with more than WaitingDefaultMax waiting requests pauses scanPauseNanos for each of them between two full scans, so that a
+	// long queue does not keep the server busy.
 	scanPauseNanos = 1000
 )
 
@@ -192,6 +207,8 @@ func New(env Env, random *step.Random, config Config) *Dispatcher {
 	}
 }
 
+// find returns the consumer, or nil if it is not served here. The effects of one Deliver all ask for the same consumer, so the last result
+// is remembered.
 func (d *Dispatcher) find(group ident.Group, id uint64) *activeConsumer {
 	k := key{group, id}
 	if d.last != nil && d.last.key == k {
@@ -204,7 +221,8 @@ func (d *Dispatcher) find(group ident.Group, id uint64) *activeConsumer {
 	return c
 }
 
-// StreamLed starts to serve the consumers of a stream: this node leads it and has applied everything before its term.
+// StreamLed starts to serve the consumers of a stream. This server must lead the stream, and must have applied all entries of earlier
+// terms. The consumers' states then show everything that earlier leaders have recorded. No request is waiting yet.
 func (d *Dispatcher) StreamLed(now int64, group ident.Group) {
 	d.now = now
 	if d.groups[group] != nil {
@@ -219,7 +237,7 @@ func (d *Dispatcher) StreamLed(now int64, group ident.Group) {
 // Serves reports whether the consumers of a stream are served here.
 func (d *Dispatcher) Serves(group ident.Group) bool { return d.groups[group] != nil }
 
-// StreamLost stops serving a stream after a leader change and notifies the waiting requests.
+// StreamLost stops serving a stream that this server no longer leads. The waiting requests end with the status "Leadership Change".
 func (d *Dispatcher) StreamLost(now int64, group ident.Group) {
 	d.closeStream(now, group, statusLeadershipChange)
 }
@@ -243,7 +261,8 @@ func (d *Dispatcher) closeStream(now int64, group ident.Group, why status) {
 
 // Shutdown notifies all waiting requests of the server's shutdown, and returns all credit. The consumers are still served afterwards.
 func (d *Dispatcher) Shutdown(now int64) {
-	d.now, d.stopping = now, true
+	d.now = now
+	d.stopping = true
 	for _, group := range slices.Sorted(maps.Keys(d.groups)) {
 		for _, c := range d.groups[group].consumers {
 			c.returnCredit()
@@ -275,6 +294,8 @@ func (d *Dispatcher) open(group ident.Group, state *consumer.State) {
 	d.consumers[k] = c
 	g.consumers = append(g.consumers, c)
 	c.configure(state)
+
+	// An earlier leader may have made deliveries on credit that it could not record any more. They are counted before any new delivery.
 	c.settle()
 }
 
@@ -286,7 +307,12 @@ func (d *Dispatcher) close(c *activeConsumer, why status) {
 		c.forgetFlow()
 		d.env.Watch(c.key.group, c.key.id, "", "")
 	}
-	c.closed, c.closedWith = true, why
+
+	// Postponed requests and the list of ready consumers may still refer to c. Flush checks this flag.
+	c.closed = true
+	c.closedWith = why
+
+	// Reads that are under way cannot be cancelled. Without their tickets, Fetched ignores them.
 	delete(d.tickets, c.pull.measured.ticket)
 	for _, it := range c.out.items[c.out.head:] {
 		if it.phase == itemReading {
@@ -297,6 +323,7 @@ func (d *Dispatcher) close(c *activeConsumer, why status) {
 	for len(c.out.recalled) > 0 {
 		c.out.popRecalled()
 	}
+
 	delete(d.consumers, c.key)
 	if d.last == c {
 		d.last = nil
@@ -306,15 +333,20 @@ func (d *Dispatcher) close(c *activeConsumer, why status) {
 // Flush makes the proposals that are due. The owner calls it at the end of each step, before it hands out the entries.
 func (d *Dispatcher) Flush(now int64) {
 	d.now = now
+
+	// Answering a postponed request can postpone further ones. Those wait for the next Flush, so that this loop ends.
 	due := len(d.postponed)
 	for _, p := range d.postponed[:due] {
-		if c := p.consumer; c.closed {
+		c := p.consumer
+		if c.closed {
 			d.sendText(c.key.group, []byte(p.reply), statuses[c.closedWith].text)
 		} else {
 			d.Pull(now, PullRequest{Group: c.key.group, Consumer: c.key.id, Reply: p.reply, Body: []byte(p.body)})
 		}
 	}
 	d.postponed = append(d.postponed[:0], d.postponed[due:]...)
+
+	// Pumping can mark consumers again, so the list may grow during the loop.
 	for i := 0; i < len(d.ready); i++ {
 		c := d.ready[i]
 		d.ready[i] = nil
@@ -324,6 +356,7 @@ func (d *Dispatcher) Flush(now int64) {
 		}
 	}
 	d.ready = d.ready[:0]
+
 	d.timers.compact(d.consumers)
 }
 
@@ -338,6 +371,8 @@ func (d *Dispatcher) Tick(now int64) {
 		if !due {
 			return
 		}
+		// A timer stays in the heap when its consumer is closed or gets an earlier deadline. Only the one that the consumer has armed
+		// counts.
 		if c := d.consumers[t.key]; c != nil && c.armed == t.at {
 			c.armed = 0
 			c.tick()

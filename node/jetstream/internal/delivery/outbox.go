@@ -9,15 +9,23 @@ import (
 	"weir/spec/ident"
 )
 
+// The state machine holds no payloads, so a Handoff names only a sequence. The message's bytes may be in the cache, or may have to be read
+// from disk, and reads can complete in any order. Yet a consumer's messages must leave in the order of their Handoffs, and the status that
+// ends a request must follow the request's messages.
+//
+// So each consumer has an outbox: one queue of messages and statuses, of which only the first is ever sent. Much can happen while a message
+// waits there. It can be removed from the stream or acknowledged, and its client can go away. The outbox checks for each of these when the
+// message's turn comes.
+
 // itemPhase is the read state of an outgoing message's bytes.
 type itemPhase uint8
 
 const (
-	// itemNew: they have not been asked for.
+	// itemNew: the bytes have not been asked for.
 	itemNew itemPhase = iota
-	// itemReading: they are being read.
+	// itemReading: the bytes are being read.
 	itemReading
-	// itemRead: they are in stored.
+	// itemRead: the bytes are in item.stored.
 	itemRead
 	// itemDeleted: the message is gone.
 	itemDeleted
@@ -33,7 +41,8 @@ type item struct {
 	// ticket identifies the read, and stored holds its result.
 	ticket uint64
 	stored msgstore.Msg
-	// The handoff: which message, in which delivery, how many are left, when it was stored.
+	// These are from the Handoff, and make up the subject for the ack: the message's sequences in the stream and in the consumer, its
+	// delivery count, the number of undelivered messages behind it, and the time at which it was stored.
 	streamSeq, consumerSeq, deliveries, pending uint64
 	timeNanos                                   int64
 	// proposedAt and handedAt are when its Deliver was proposed and applied.
@@ -49,8 +58,8 @@ type outbox struct {
 	items   []item
 	head    int
 	reading int
-	// recalled are the messages whose deliveries were taken back, by stream sequence; see recall.go. While there are any, beforeRecall is the
-	// consumer sequence of the last delivery that stands.
+	// recalled are the messages whose deliveries were taken back, by stream sequence; see recall.go. While there are any, beforeRecall is
+	// the consumer sequence of the last delivery that stands.
 	recalled     []item
 	beforeRecall uint64
 	// releases are Release commands that were refused. Nothing new is proposed while there are any, which bounds them.
@@ -72,10 +81,12 @@ type outbox struct {
 func (o *outbox) len() int { return len(o.items) - o.head }
 
 func (o *outbox) push(it item) {
+	// The room of the items that have been sent is reused before the queue grows.
 	if o.head > 0 && len(o.items) == cap(o.items) {
 		n := copy(o.items, o.items[o.head:])
 		clear(o.items[n:])
-		o.items, o.head = o.items[:n], 0
+		o.items = o.items[:n]
+		o.head = 0
 	}
 	o.items = append(o.items, it)
 }
@@ -90,7 +101,8 @@ func (o *outbox) pop() {
 
 func (o *outbox) reset() {
 	clear(o.items)
-	o.items, o.head = o.items[:0], 0
+	o.items = o.items[:0]
+	o.head = 0
 }
 
 // firstMessage returns the first message that is not sent yet, or nil.
@@ -107,14 +119,22 @@ func (o *outbox) firstMessage() *item {
 func (o *outbox) dismiss(why status) {
 	for i := o.head; i < len(o.items); i++ {
 		it := &o.items[i]
-		if r := it.request; r != nil && !r.lost && (!r.ended || it.status != statusNone) {
+		r := it.request
+		if r == nil || r.lost {
+			continue
+		}
+
+		// A request can have several items, but gets one status. If it has ended already, its queued status is replaced by this one.
+		needsStatus := !r.ended || it.status != statusNone
+		if needsStatus {
 			r.ended = true
 			o.consumer.pull.sendStatus(r, why)
 		}
 	}
 }
 
-// drain sends what is at the head of the queue until something has to be read first, or a client does not keep up.
+// drain sends from the head of the queue until a message has to be read first, or a client does not keep up. It sets a timer for the
+// messages that remain, because their ack wait is running (recall.go).
 func (o *outbox) drain() {
 	o.sendReady()
 	o.consumer.arm(o.recallAt())
@@ -130,15 +150,20 @@ func (o *outbox) sendReady() {
 			o.pop()
 			continue
 		}
-		if o.hold(it) {
-			return
+
+		congested := o.hold(it)
+		if congested {
+			return // hold has set a timer, which drains again
 		}
+		// A message that is being read keeps its phase, so that Fetched finds it. It is checked when the read has ended.
 		if it.phase != itemReading && o.overtaken(it) {
 			it.phase = itemDeleted
 		}
+
 		switch it.phase {
 		case itemNew:
-			if !o.fetch(it) {
+			finished := o.fetch(it)
+			if !finished {
 				o.readAhead()
 				return
 			}
@@ -152,15 +177,17 @@ func (o *outbox) sendReady() {
 		default:
 			assert.Unreachable("phase of an outgoing message", uint64(it.phase))
 		}
-		if !o.consumer.closed {
+		if !o.consumer.closed { // closing a consumer empties its queue
 			o.pop()
 		}
 	}
+
+	// The consumer may have been waiting for its outbox before it proposes more.
 	o.consumer.mark()
 }
 
-// overtaken reports whether a redelivery is no longer due: the message was acknowledged while its bytes were read or the
-// consumer was held. What was confirmed must not come again.
+// overtaken reports whether a redelivery is no longer due, as when the ack for an earlier delivery was applied while the redelivery waited
+// in the outbox. A client whose ack has been confirmed must not get the message again.
 func (o *outbox) overtaken(it *item) bool {
 	if it.deliveries <= 1 {
 		return false // A message that was never delivered cannot have been acknowledged.
@@ -172,8 +199,8 @@ func (o *outbox) overtaken(it *item) bool {
 // fetch gets the bytes of the message at the head and sends it, and reports false when they have to be read first.
 func (o *outbox) fetch(it *item) bool {
 	o.lastTicket++
-	stored, there := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
-	switch there {
+	stored, presence := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
+	switch presence {
 	case Cached:
 		o.deliver(it, stored)
 	case Deleted:
@@ -182,13 +209,15 @@ func (o *outbox) fetch(it *item) bool {
 		o.startRead(it)
 		return false
 	default:
-		assert.Unreachable("presence of a message", uint64(there))
+		assert.Unreachable("presence of a message", uint64(presence))
 	}
 	return true
 }
 
+// startRead notes that the last call of Env.Fetch has begun to read the message. Dispatcher.Fetched finds it again by the ticket.
 func (o *outbox) startRead(it *item) {
-	it.phase, it.ticket = itemReading, o.lastTicket
+	it.phase = itemReading
+	it.ticket = o.lastTicket
 	o.tickets[it.ticket] = o.consumer
 	o.reading++
 }
@@ -207,15 +236,15 @@ func (o *outbox) readAhead() {
 // prefetch starts to read a message, unless it is in memory.
 func (o *outbox) prefetch(it *item) {
 	o.lastTicket++
-	_, there := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
-	switch there {
+	_, presence := o.env.Fetch(o.consumer.key.group, it.streamSeq, o.lastTicket)
+	switch presence {
 	case Cached: // Fetch it again when its turn comes: the bytes are valid only until the next call.
 	case Deleted:
 		it.phase = itemDeleted
 	case Loading:
 		o.startRead(it)
 	default:
-		assert.Unreachable("presence of a message", uint64(there))
+		assert.Unreachable("presence of a message", uint64(presence))
 	}
 }
 
@@ -227,21 +256,25 @@ func (d *Dispatcher) Fetched(now int64, ticket uint64, m *msgstore.Msg) {
 	d.now = now
 	c := d.tickets[ticket]
 	if c == nil {
-		return
+		return // the consumer has been closed, or no longer needs the message
 	}
 	delete(d.tickets, ticket)
+
 	var stored msgstore.Msg
 	if m != nil {
 		stored = *m
 	}
 	if c.pull.measured.ticket == ticket {
+		// This read was not for the outbox. It measures the next message of a headers_only consumer (headers.go).
 		c.pull.finishMeasurement(stored)
 		c.mark()
 		return
 	}
+
 	c.out.reading--
 	if it := c.out.awaiting(ticket); it != nil {
-		it.phase, it.stored = itemRead, stored
+		it.phase = itemRead
+		it.stored = stored
 		if m == nil {
 			it.phase = itemDeleted
 		}
@@ -261,7 +294,8 @@ func (o *outbox) awaiting(ticket uint64) *item {
 	return nil
 }
 
-// deliver sends one message. If its request has lost interest, the message goes to another request.
+// deliver sends one message. If the inbox of its request has no subscriber any more, the message goes to another request, or else is
+// released.
 func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 	o.reply = jsapi.AppendAckReply(o.reply[:0], &jsapi.AckReply{
 		Stream: o.consumer.stream, Consumer: o.consumer.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
@@ -269,35 +303,53 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 	})
 	if o.consumer.config.HeadersOnly {
 		o.header = appendHeadersOnly(o.header[:0], stored.Header, len(stored.Payload))
-		stored.Header, stored.Payload = o.header, nil
+		stored.Header = o.header
+		stored.Payload = nil
 	}
 	o.message = bridge.Message{Subject: stored.Subject, Reply: o.reply, Header: stored.Header, Payload: stored.Payload}
 	size := len(stored.Subject) + len(o.reply) + len(stored.Header) + len(stored.Payload)
-	// Without acks a message cannot be released, and exceeding max_bytes is better than losing it.
-	if r := it.request; o.consumer.config.HeadersOnly && r != nil && r.bounded && size > r.bytesLeft && o.consumer.config.AckPolicy != jsapi.AckNone {
+
+	// With headers_only, the state machine cannot enforce max_bytes exactly (headers.go). A message that is too large is released. Without
+	// acks that is impossible, and exceeding max_bytes is better than losing the message.
+	recipient := it.request
+	oversized := o.consumer.config.HeadersOnly && recipient != nil && recipient.bounded && size > recipient.bytesLeft
+	if oversized && o.consumer.config.AckPolicy != jsapi.AckNone {
 		o.release(it)
-		o.consumer.pull.refuseOversized(r)
+		o.consumer.pull.refuseOversized(recipient)
 		return
 	}
+
 	o.restartAckWait(it)
 	o.sentStream = it.streamSeq
 	o.unchecked += size
+
+	// A push consumer has no requests, and sends to its deliver subject.
 	if it.request == nil {
-		switch push := o.consumer.push; {
-		case o.send(o.consumer.key.group, push.subject) > 0:
+		push := o.consumer.push
+		receivers := o.send(o.consumer.key.group, push.subject)
+		switch {
+		case receivers > 0:
 			push.sent(size)
 		case !o.env.HasInterest(o.consumer.key.group, push.subject):
-			o.release(it) // not if a subscriber refuses it, for example for lack of permission: it would come again without end
+			// The message is released only if nobody subscribes. If a subscriber refuses it, for example for lack of permission, a
+			// released message would come again without end.
+			o.release(it)
 		}
 		return
 	}
+
+	// A pinned client learns its pin from a header of its messages.
 	if it.request.terms.pin != "" && o.consumer.config.PriorityPolicy == jsapi.PriorityPinnedClient {
 		o.pinned = appendPin(o.pinned[:0], o.message.Header, it.request.terms.pin)
-		o.message.Header, o.consumer.pull.pin.served = o.pinned, true
+		o.message.Header = o.pinned
+		o.consumer.pull.pin.served = true
 	}
+
+	// The delivery is recorded already, and the record names no client. So any waiting request can have the message instead.
 	for it.request != nil {
 		r := it.request
-		if !r.lost && o.send(o.consumer.key.group, r.inbox) > 0 {
+		received := !r.lost && o.send(o.consumer.key.group, r.inbox) > 0
+		if received {
 			o.consumer.pull.sent(r, size)
 			return
 		}
@@ -307,7 +359,8 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 	o.release(it)
 }
 
-// send sends s.message. Pull requests triggered by the send are postponed, because they use the same buffers.
+// send sends s.message, and returns the number of its receivers. Pull requests that the send triggers are postponed, because they use the
+// same buffers.
 func (s *shared) send(group ident.Group, to []byte) int {
 	s.sending++
 	taken := s.env.Send(group, to, &s.message)
@@ -315,11 +368,14 @@ func (s *shared) send(group ident.Group, to []byte) int {
 	return taken
 }
 
-// release releases a message that reached no subscriber, so that it is redelivered with the same delivery count.
+// release proposes to take back a delivery that has reached no client. The message is then delivered again with the same delivery count,
+// and without waiting for the ack wait.
 func (o *outbox) release(it *item) {
 	if o.consumer.config.AckPolicy == jsapi.AckNone {
-		return
+		return // the message counts as acknowledged since its delivery was applied
 	}
+
+	// Releases are proposed in order, so this one waits if an earlier one was refused.
 	o.command = command.Command{Kind: command.Release, Consumer: o.consumer.key.id, StreamSeq: it.streamSeq,
 		ConsumerSeq: it.consumerSeq, Deliveries: it.deliveries}
 	if len(o.releases) == 0 && o.env.Propose(o.consumer.key.group, &o.command) {
@@ -344,10 +400,13 @@ func (o *outbox) retryReleases() bool {
 	return true
 }
 
-// number maps a consumer sequence of the replicated state to the one that clients see. Clients of a consumer without acks treat a gap as
-// message loss and recreate the consumer, so messages removed before they could be sent are not counted. That happens to keys overwritten
-// while a watcher reads the bucket from disk. With acks the sequence is unchanged, because the state looks up deliveries by it. A new
-// leader starts from the state's numbering: clients see one gap, as they do when the old leader's unsent messages are lost.
+// number maps a consumer sequence of the replicated state to the one that clients see.
+//
+// Clients of a consumer without acks treat a gap in these sequences as message loss, and recreate the consumer. So messages that were
+// removed before they could be sent are not counted. That happens to keys that are overwritten while a watcher reads the bucket from disk.
+// With acks the sequence is unchanged, because the state looks up deliveries by it.
+//
+// A new leader starts from the state's numbering. Clients then see one gap, as they do when the old leader's unsent messages are lost.
 func (o *outbox) number(consumerSeq uint64) uint64 { return consumerSeq - min(o.skipped, consumerSeq) }
 
 // miss passes over a message that was removed before it could be sent, and gives its request the turn back.

@@ -9,6 +9,17 @@ import (
 	"weir/spec/ident"
 )
 
+// A pull request asks for a number of messages, and may have to wait for them. Several clients can wait on one consumer, and each should
+// get its share. So the requests stand in a queue, and take turns: the first request gets one message, and goes to the back if it wants
+// more.
+//
+// One Deliver serves all waiting requests, and its messages are assigned to them only when it has been applied. The exception is a request
+// with max_bytes, which this file calls bounded. The state machine has to measure the messages against that request's limit, so the request
+// gets a Deliver of its own.
+//
+// A request ends when it has all its messages, when it expires, when its inbox has no subscriber, or when the consumer is no longer served
+// here. A request with no_wait also ends when nothing is left to deliver.
+
 // PullRequest is a message that asks for messages of a consumer.
 type PullRequest struct {
 	// Group and Consumer identify the consumer.
@@ -20,7 +31,7 @@ type PullRequest struct {
 	Body []byte
 }
 
-// Pull takes a pull request.
+// Pull queues a pull request, or refuses it with a status. The next Flush proposes its deliveries.
 func (d *Dispatcher) Pull(now int64, r PullRequest) { d.take(now, r, false) }
 
 // Resume takes the rest of a pull request that has waited at an earlier leader. Its first heartbeat is due at once, because the client may
@@ -33,15 +44,19 @@ func (d *Dispatcher) take(now int64, r PullRequest, resumed bool) {
 	if c == nil || r.Reply == "" {
 		return
 	}
+
+	// Sending a message can route a pull request to this server within the same call. Handling that request now would change the queues and
+	// buffers that the send is using.
 	if d.sending > 0 {
 		d.postponed = append(d.postponed, postponed{c, r.Reply, string(r.Body)})
 		return
 	}
+
 	if refusal := c.pull.admit(r.Reply, r.Body, resumed); refusal != "" {
 		d.sendText(r.Group, []byte(r.Reply), refusal)
 		return
 	}
-	c.out.retryHeld()
+	c.out.retryHeld() // the new request may take over messages that wait for a congested client
 }
 
 // postponed is a pull request that arrived reentrantly, while a message was being sent.
@@ -57,7 +72,7 @@ type puller struct {
 
 	// waiting are the requests that may still be assigned messages.
 	waiting queue
-	// impatient says that a request may be among them that ends once nothing is left and no proposal is under way.
+	// impatient says that a no_wait request may be waiting, which has to end once nothing is left and no proposal is under way.
 	impatient bool
 	// swept is the position in waiting at which dropUninterested continues.
 	swept int
@@ -85,15 +100,20 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	if refusal != "" {
 		return refusal
 	}
+
 	p.consumer.active = p.now
 	if parsed.NoWait {
 		if s := p.refuseNoWait(&parsed); s != statusNone {
 			return statuses[s].text
 		}
 	}
+
 	r := p.claim(reply)
 	r.terms = termsOf(&parsed)
-	r.left, r.bytesLeft, r.bounded, r.noWait = parsed.Batch, parsed.MaxBytes, parsed.MaxBytes > 0, parsed.NoWait
+	r.left = parsed.Batch
+	r.bytesLeft = parsed.MaxBytes
+	r.bounded = parsed.MaxBytes > 0
+	r.noWait = parsed.NoWait
 	if parsed.Expires < 0 {
 		p.end(r, statusRequestTimeout)
 		return ""
@@ -105,6 +125,7 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 		}
 		return statuses[statusMaxWaiting].text
 	}
+
 	if parsed.Expires > 0 {
 		r.expiresAt = after(p.now, int64(parsed.Expires))
 	}
@@ -115,6 +136,7 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 			r.heartbeatAt = after(p.now, heartbeatNanosMin)
 		}
 	}
+
 	p.impatient = p.impatient || r.impatient()
 	p.waiting.push(r)
 	p.consumer.arm(r.expiresAt)
@@ -129,13 +151,17 @@ func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
 	if !exists {
 		return statusConsumerDeleted
 	}
+
 	pending := state.NumPending() + uint64(max(state.NumQueued(), len(p.consumer.out.recalled)))
 	if pending == 0 {
 		if r.Expires == 0 {
 			return statusNoMessages
 		}
-		return statusNone
+		return statusNone // with an expiry, the request waits for its first message
 	}
+
+	// The request is refused if the requests ahead of it want more than there is. Those whose clients have gone must not count, but looking
+	// for them is worthwhile only if it could change the answer.
 	if pending >= p.waiting.wanted {
 		return statusNone
 	}
@@ -156,7 +182,9 @@ func (p *puller) full() bool {
 	if p.waiting.len() < most {
 		return false
 	}
-	if len(p.consumer.proposals) == 0 && most <= WaitingDefaultMax { // many requests expire by the timer alone
+
+	// No request expires while a proposal is in flight. A long queue is left to the timer, because each new request would scan all of it.
+	if len(p.consumer.proposals) == 0 && most <= WaitingDefaultMax {
 		p.expire()
 	}
 	p.dropUninterested(p.waiting.len())
@@ -172,12 +200,15 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		}
 		return
 	}
+
 	available := p.consumer.available(state)
 	if expected > 0 {
 		available = uint64(p.consumer.promised() + expected) // the proposals under way are for earlier entries
 	}
 	if available == 0 {
-		if nothingLeft(state) && len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0 {
+		// The requests go on waiting. When the consumer has messages again, its Wake effect leads back here.
+		nothingComing := len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0
+		if nothingLeft(state) && nothingComing {
 			p.endNoWait()
 		}
 		return
@@ -186,18 +217,23 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		p.pumpGroup(state, available)
 		return
 	}
+
 	promised := p.consumer.promised()
 	if uint64(promised) >= available {
-		return
+		return // the Delivers in flight will take all that there is
 	}
+	// A delivery to a client that has gone would have to be released again, so such requests are dropped first.
 	p.dropUninterested(int(min(available, DeliverBatchMax)))
 	if p.waiting.len() == 0 {
 		return
 	}
-	if head := p.waiting.all()[0]; head.bounded {
+
+	head := p.waiting.all()[0]
+	if head.bounded {
 		if head.unsent > 0 || len(p.consumer.proposals) > 0 {
 			return // Its turn, and how many bytes are left, is known once these are sent, which pumps again.
 		}
+		// Requests take turns message by message. Only a request that waits alone can have all its messages from one Deliver.
 		count := 1
 		if p.waiting.len() == 1 {
 			count = head.left
@@ -208,10 +244,13 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		}
 		return
 	}
+
 	count := min(p.sharedCount(promised), cmp.Or(expected, DeliverBatchMax))
-	switch count = p.consumer.allowed(state, count); {
+	count = p.consumer.allowed(state, count)
+	switch {
 	case count <= 0:
 	case expected > 0:
+		// The messages are not stored yet, and credit covers only stored messages.
 		p.consumer.propose(nil, count, 0)
 	default:
 		p.consumer.proposeStored(state, count)
@@ -245,12 +284,12 @@ func (p *puller) sharedCount(promised int) int {
 	return total - promised
 }
 
-// assign deals the next message of a proposal out to a request, nil when there is none to take it.
+// assign returns the request that gets the next message of a proposal, or nil if no request can take it.
 func (p *puller) assign(from *proposal) *request {
 	r := from.exclusive
 	switch {
 	case r != nil && (r.ended || r.lost || r.left == 0):
-		return nil
+		return nil // the messages were chosen for this request alone, and it takes no more
 	case r != nil:
 		p.remove(r)
 	case p.grouped():
@@ -289,7 +328,7 @@ func (p *puller) giveTurnBack(r *request) (joined bool) {
 	r.left++ // also if the request has ended: its status has yet to be sent, and says how many messages are missing
 	switch {
 	case r.ended || r.lost:
-	case r.left == 1:
+	case r.left == 1: // it had left the queue, because it wanted nothing more
 		p.waiting.push(r)
 		return true
 	default:
@@ -332,7 +371,12 @@ func (p *puller) remove(r *request) {
 // end terminates a dequeued request. The status is sent after its outstanding messages.
 func (p *puller) end(r *request, s status) {
 	r.ended = true
-	if queued := p.consumer.out.len(); queued == 0 || queued >= queuedMax && r.unsent == 0 {
+
+	// A client stops reading at the status, so the status must not overtake the request's messages in the outbox. A request that has none
+	// there may skip a long outbox, which bounds the statuses that wait.
+	queued := p.consumer.out.len()
+	skipsOutbox := queued >= queuedMax && r.unsent == 0
+	if queued == 0 || skipsOutbox {
 		p.sendStatus(r, s)
 		p.recycle(r)
 		return
@@ -375,19 +419,27 @@ func (p *puller) dropUninterested(n int) {
 		p.swept = from + sweepMax
 		all = all[from:min(from+sweepMax, len(all))]
 	}
-	lost := false
+
+	anyLost := false
 	for _, r := range all {
 		if !p.env.HasInterest(p.consumer.key.group, r.inbox) {
-			r.lost, lost = true, true
-		} else if n--; n <= 0 {
+			r.lost = true
+			anyLost = true
+			continue
+		}
+		n--
+		if n <= 0 {
 			break
 		}
 	}
-	if !lost {
+	if !anyLost {
 		return
 	}
+
 	p.waiting.filter(func(r *request) bool {
-		if r.lost && r.unsent == 0 && p.consumer.exclusive() != r {
+		// The memory of a request can be reused only if neither the outbox nor a proposal refers to it.
+		reusable := r.lost && r.unsent == 0 && p.consumer.exclusive() != r
+		if reusable {
 			p.recycle(r)
 			return false
 		}
@@ -407,11 +459,12 @@ func (p *puller) dismiss(s status) {
 // heartbeat sends due heartbeats to idle requests. A no_wait request that is still blocked by max_ack_pending is ended instead: it has
 // waited long enough for an ack.
 func (p *puller) heartbeat() {
-	if len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0 && slices.ContainsFunc(p.waiting.all(), func(r *request) bool {
-		return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt
-	}) {
+	nothingComing := len(p.consumer.proposals)+len(p.consumer.out.recalled) == 0
+	waitedEnough := func(r *request) bool { return r.impatient() && r.heartbeatAt != 0 && p.now >= r.heartbeatAt }
+	if nothingComing && slices.ContainsFunc(p.waiting.all(), waitedEnough) {
 		p.endNoWait()
 	}
+
 	for _, r := range p.waiting.all() {
 		if r.heartbeatAt == 0 || p.now < r.heartbeatAt {
 			continue
@@ -437,7 +490,7 @@ func (p *puller) abandon(r *request) {
 // was not measured for them.
 func (p *puller) substitute() *request {
 	if p.grouped() {
-		return nil // it was meant for this one
+		return nil // the priority policy has chosen the abandoned request, and the others may not qualify
 	}
 	return p.take(p.nextUnbounded())
 }
@@ -457,10 +510,12 @@ func (p *puller) sent(r *request, size int) {
 			r.left = 0
 		}
 	}
+
 	if r.left > 0 || r.unsent > 0 || r.ended {
 		return
 	}
 	r.ended = true
+	// A client sees for itself that it has all its messages. With max_bytes, it is also told how many bytes it has not used.
 	if r.bounded && r.bytesLeft > 0 {
 		p.sendStatus(r, statusBatchCompleted)
 	}
