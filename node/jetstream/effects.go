@@ -15,10 +15,16 @@ import (
 	"weir/node/replica"
 )
 
-// observer carries out the consequences of applied entries and of changes of leadership: it passes each to
-// the parts that it concerns, and publishes advisories and republished messages.
+// A state machine sends nothing itself. Applying a command yields effects, such as "this publish got sequence 7" or "deliver this
+// message". Every replica computes the same effects, and computes them again when it replays its log after a restart. But a client must get
+// each answer and each delivery only once.
 //
-// Every replica computes the same effects. Only the server that proposed an entry makes them visible.
+// So only the process that has proposed an entry sends its answers and deliveries. That process alone has the entry's replica.Batch, with
+// the reply subjects. Everywhere else the batch is nil. If that process dies first, the servers that have forwarded the publishes answer
+// them (internal/forward/failover.go).
+
+// observer implements multiraft.Observer. It passes the effects of applied entries, and changes of leadership (lifecycle.go), to the parts
+// of JetStream that they concern. It also publishes advisories and republished messages.
 type observer struct {
 	*shared
 	api        *api.API
@@ -29,11 +35,13 @@ type observer struct {
 	backups    *backups
 	forwarder  *forward.Forwarder
 
-	// terminated counts the messages that the present entry has terminated, and held are their advisories that have to wait.
+	// terminated counts the messages that the present entry has terminated. held are those of their advisories that have to wait for a
+	// later step; see terminations.go.
 	terminated int
 	held       []termination
 }
 
+// Effect carries out one effect of an applied entry. batch is nil unless this process has proposed the entry.
 func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Effect) {
 	if f.Err != nil && g.Stream != nil && batch != nil {
 		o.groups.NoteRejected(g, f.Err)
@@ -41,6 +49,7 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 
 	switch f.Kind {
 	case effect.Result:
+		// The entry is committed, so its result is true even if this server has lost the leadership since it proposed the entry.
 		if batch != nil {
 			o.ingest.reportResult(g, batch, f)
 		}
@@ -57,19 +66,24 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 	case effect.Republish:
 		o.republish(g, batch, f)
 	default:
-		o.consumerEffect(g, batch != nil && !batch.Late(), f)
+		// The pull requests of a leader end with its leadership. None of them is left for the deliveries of a late batch.
+		ours := batch != nil && !batch.Late()
+		o.consumerEffect(g, ours, f)
 	}
 }
 
-// consumerEffect passes a consumer effect to delivery and publishes its advisory. Deliveries are passed on only if this process proposed them
-// (ours); otherwise no request is waiting here.
+// consumerEffect passes the effect of a consumer to the dispatcher, and publishes its advisory. ours says that this process has proposed
+// the entry, and has been the leader ever since.
 func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
+		// Another leader may have sent these messages already. If it has not, a consumer with acks delivers them again after the ack wait.
 		if !ours {
 			return
 		}
 		o.dispatcher.Apply(o.step.Mono, g.ID, f)
+
+		// Delivered follows the last Handoff of a command, so the limit is checked once for all of them.
 		if f.Kind != effect.Delivered {
 			return
 		}
@@ -78,28 +92,34 @@ func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effec
 		}
 	default:
 		if !g.Serving() {
-			return
+			return // only the leader serves consumers, and a new leader begins from the applied state
 		}
 		if g.Stream.Config().Restoring() {
-			// An overdue last delivery ends before the restore does, and applications keep this advisory as its dead letter.
+			// Consumers are not served during a restore. But a restored message can time out for the last time meanwhile, and
+			// applications keep this advisory as its dead letter.
 			if ours && f.Kind == effect.MaxDeliveries {
 				o.advise(g, f)
 			}
 			return
 		}
 		if f.Kind == effect.ConsumerCreated && g.Stream.Locals().ByName(f.Name) != nil {
-			return // only the record of a consumer that is served already
+			return // the entry only records an ordered consumer that is served already (locals_record.go)
 		}
+
 		if ours {
 			o.advise(g, f)
 		}
-		if f.Kind == effect.Wake || f.Kind == effect.ConsumerUpdated || f.Kind == effect.ConsumerDeleted {
-			o.copies.mirrors.Stored(g.ID) // the consumer may feed a mirror or source
+		// A mirror or source may copy this stream through the consumer, and be waiting for it.
+		mayConcernCopies := f.Kind == effect.Wake || f.Kind == effect.ConsumerUpdated || f.Kind == effect.ConsumerDeleted
+		if mayConcernCopies {
+			o.copies.mirrors.Stored(g.ID)
 		}
 		o.dispatcher.Apply(o.step.Mono, g.ID, f)
 	}
 }
 
+// Applied follows the last effect of an entry. stored says that the entry has added messages, and changed that it has removed messages or
+// changed the configuration.
 func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	if stored {
 		o.copies.mirrors.Stored(g.ID)
@@ -111,8 +131,12 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 		o.locals.wake(g)
 	}
 	o.ingest.recountFast(g)
+
+	// The advisories for terminated messages are counted for each entry. Every replica clears the flag of the state machine, but only the
+	// leader reports that advisories were left out.
 	o.terminated = 0
-	if g.Stream != nil && g.Stream.TakeUnadvised() && g.Serving() {
+	advisoriesOmitted := g.Stream != nil && g.Stream.TakeUnadvised()
+	if advisoriesOmitted && g.Serving() {
 		g.Reached(o.step, limits.TerminatedAdvisories)
 	}
 	if o.held != nil {
@@ -120,22 +144,31 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	}
 }
 
-// ProposalDropped sends the messages of a batch on to the next leader, or else tells their publishers that they are not stored. Later ones
-// may have been stored then, so the answer must not be a no-responders status, after which clients repeat a message unasked.
+// ProposalDropped handles a batch that will never be applied, usually because this server has lost the leadership. Its messages are
+// certainly not stored, so they can go to the next leader without being stored twice. Where that is impossible, their publishers get an
+// error. The answer must not be a no-responders status: client libraries would repeat the message unasked, and later messages of the same
+// client may have been stored by then.
 func (o *observer) ProposalDropped(g *multiraft.Group, dropped *replica.Batch) {
-	_, _, short := o.groups.LogErrors()
+	_, _, diskNearlyFull := o.groups.LogErrors()
 	for i, publish := range dropped.Dropped() {
-		switch reply := dropped.Reply(i); {
-		case batch.IsFast(reply): // fast batch publishers detect gaps themselves
-		case short != nil:
+		reply := dropped.Reply(i)
+		if batch.IsFast(reply) {
+			continue // the publisher of a fast batch detects the gap itself
+		}
+		if diskNearlyFull != nil {
 			o.ingest.sendPubAckError(g, reply, jsapi.CodeInsufficientResources.Err())
-		case publish != nil && o.forwarder.ReturnDropped(g, dropped.Origin(i).Publisher, publish, reply):
-		default:
-			o.ingest.sendPubAckError(g, reply, jsapi.NotStored()) // a server that has kept the message repeats it instead
+			continue
+		}
+
+		returned := publish != nil && o.forwarder.ReturnDropped(g, dropped.Origin(i).Publisher, publish, reply)
+		if !returned {
+			// If the client's server has kept a copy of the message, that server intercepts this error and repeats the message.
+			o.ingest.sendPubAckError(g, reply, jsapi.NotStored())
 		}
 	}
 }
 
+// Closing lets waiting consumers add their deliveries to the end of a batch of publishes, so that both share one sync.
 func (o *observer) Closing(g *multiraft.Group, batch []byte, messages int) {
 	o.dispatcher.Closing(o.step.Mono, g.ID, batch, messages)
 }

@@ -13,25 +13,42 @@ import (
 	"weir/node/replica"
 )
 
-// reportResult passes the result of a command to its callback, or sends it as a PubAck.
+// A PubAck promises that a message survives the crash of its leader. So the PubAck is made from the result of applying the message's entry.
+// An entry is applied only after it is committed, that is, after a majority of the replicas has synced it (Raft thesis, section 3.5). Every
+// later leader has such an entry too, because it needs the vote of at least one of these replicas (section 3.6.1). Memory streams, and
+// streams that are configured to acknowledge before the sync, take the same path with a weaker promise; see docs/guarantees.md.
+//
+// An error needs no such wait if the message has never entered the log.
+
+// reportResult passes the result of an applied command to its callback, or sends it as a PubAck. batch is what this server remembers of
+// the entry that it has proposed.
 func (in *ingest) reportResult(g *multiraft.Group, batch *replica.Batch, result *effect.Effect) {
-	if g.Stream != nil && result.Err != nil && jsapi.CodeInsufficientResources.Is(result.Err) { // a stream has no other reason for it
+	// A stream's state machine returns this error for one reason only: its duplicate window has no room for another message ID.
+	windowFull := g.Stream != nil && result.Err != nil && jsapi.CodeInsufficientResources.Is(result.Err)
+	if windowFull {
 		g.Reached(in.step, limits.DuplicateIDs)
 	}
+
 	origin := batch.Origin(result.Cmd)
 	if origin.Done != nil {
 		origin.Done(result)
 		return
 	}
+
 	reply := batch.Reply(result.Cmd)
 	if len(reply) == 0 || g.Stream == nil || g.Stream.Config().NoAck {
 		return
 	}
 	if result.Err != nil {
+		// If the leader has refused an atomic batch before proposing its entry, the publisher gets the leader's reason.
 		in.sendPubAckError(g, reply, cmp.Or(batch.Refused(), result.Err))
 		return
 	}
-	if from := origin.Publisher; from.Via == nil && from.Conn != 0 {
+
+	// If the publish came on a leaf connection of this server, its PubAck may return only over that same connection.
+	from := origin.Publisher
+	connectedHere := from.Via == nil && from.Conn != 0
+	if connectedHere {
 		reply = in.forwarder.AckSubject(from.Conn, reply)
 	}
 	in.sendPubAck(g, reply, jsapi.PubAck{
@@ -47,7 +64,7 @@ func (in *ingest) sendPubAck(g *multiraft.Group, reply []byte, ack jsapi.PubAck)
 	g.Account.Send(reply, nil, in.scratch)
 }
 
-// sendPubAckError answers a publish that is refused before it reaches the log.
+// sendPubAckError tells a publisher why its message is not stored, unless the publisher expects no answer.
 func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsapi.Error) {
 	if len(reply) == 0 || g.Entry.Config.NoAck {
 		return
@@ -56,13 +73,19 @@ func (in *ingest) sendPubAckError(g *multiraft.Group, reply []byte, refused *jsa
 	g.Account.Send(reply, nil, in.scratch)
 }
 
-// refuseUnlessStored answers a publish that exceeds a storage limit. The retry of a stored message is acknowledged as a duplicate. That is
-// not left to the log, where the message would be stored if its ID had left the duplicate window by then.
+// refuseUnlessStored answers a publish that exceeds a storage limit. If the publish is the retry of a stored message, an error would be
+// wrong, so it is acknowledged as a duplicate. The applied state shows only committed messages, so that answer is safe without an entry.
+// Proposing the retry instead would store it beyond the limit if its ID had left the duplicate window by then.
 func (in *ingest) refuseUnlessStored(g *multiraft.Group, m *bridge.Message, refused *jsapi.Error) {
 	original := g.Stream.Original(header.Get(m.Header, header.MsgID), in.groups.Time(g))
-	if original == 0 || batch.IsFast(batch.OriginalReply(m.Reply, m.Header)) || header.Has(m.Header, header.BatchID) {
+	// A message of a fast or an atomic batch has no PubAck of its own.
+	singleRetry := original != 0 && !batch.IsFast(batch.OriginalReply(m.Reply, m.Header)) && !header.Has(m.Header, header.BatchID)
+	if !singleRetry {
 		in.sendPubAckError(g, m.Reply, refused)
-	} else if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
+		return
+	}
+
+	if len(m.Reply) > 0 && !g.Entry.Config.NoAck {
 		in.sendPubAck(g, m.Reply, jsapi.PubAck{Seq: original, Duplicate: true})
 	}
 }

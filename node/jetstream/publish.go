@@ -17,6 +17,12 @@ import (
 	"weir/spec/ident"
 )
 
+// A client may publish on any server, but only the leader of a stream can add to the stream's log. This file is where a publish enters
+// JetStream. If this server leads the stream, the message is proposed. Otherwise it is forwarded to the leader (Raft thesis, section 6.2).
+//
+// Nothing in this file tells a publisher that its message is stored, because a proposed entry can still be lost with its leader. The reply
+// subject waits beside the proposal, and puback.go answers it once the entry has been committed and applied.
+
 // ingest is the publisher's side of all streams of a server. It proposes captured messages, alone or in batches, and sends their PubAcks
 // once they are applied.
 //
@@ -46,15 +52,22 @@ func newIngest(s *shared, forwarder *forward.Forwarder) *ingest {
 	}
 }
 
-// Captured implements bridge.Streams.
+// Captured implements bridge.Streams. The broker calls it for each message on one of a stream's subjects. It returns false if the
+// publisher should get a no-responders status.
 func (in *ingest) Captured(stream ident.Group, m *bridge.Message) bool {
+	// A message that another stream has produced has no client that could be slowed down, so that stream is charged for it.
 	if m.Stream != 0 {
 		in.accounts.ChargeGenerated(in.groups.Get(m.Stream))
 	}
+
 	g := in.groups.Get(stream)
-	if g == nil || in.config.Uncaptured != nil && in.config.Uncaptured(m.To) {
+	if g == nil {
 		return false
 	}
+	if in.config.Uncaptured != nil && in.config.Uncaptured(m.To) {
+		return false
+	}
+
 	m = undisguised(g, m)
 	if m.Trace != nil {
 		return in.capturedTraced(g, m)
@@ -65,13 +78,19 @@ func (in *ingest) Captured(stream ident.Group, m *bridge.Message) bool {
 // Untaken implements bridge.Streams.
 func (in *ingest) Untaken(m *bridge.Message) { in.forwarder.Untaken(m) }
 
-// undisguised returns the message to store. A delivery shows its stored subject, which a transform, an archive or a leaf node can make
-// anything. Permissions and exports were checked for the subject that it is sent to, so it must not pass for a publish to another
-// subject of this stream. Only for a leaf node of the stream's own account was the shown subject checked too.
+// undisguised returns the message to store.
+//
+// A message can be routed by one subject (m.To) and show another (m.Subject). A consumer's delivery, for example, goes to an inbox and
+// shows the subject under which it was stored. A transform, an archive or a leaf node can make the shown subject anything, and permissions
+// and exports were checked only for m.To. So such a message must not pass for a publish to another subject of this stream, and is stored
+// under m.To instead. Only for a leaf node of the stream's own account was the shown subject checked too.
 func undisguised(g *multiraft.Group, m *bridge.Message) *bridge.Message {
-	if m.Stream == 0 && !m.Imported && !m.Exported || bytes.Equal(m.Subject, m.To) || !captures(g.Entry.Config, m.Subject) {
+	subjectChecked := m.Stream == 0 && !m.Imported && !m.Exported
+	disguised := !subjectChecked && !bytes.Equal(m.Subject, m.To) && captures(g.Entry.Config, m.Subject)
+	if !disguised {
 		return m
 	}
+
 	own := *m
 	own.Subject = m.To
 	return &own
@@ -92,9 +111,18 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 		in.sendPubAckError(g, m.Reply, jsapi.CodeStreamMessageExceedsMaximum.Err())
 		return true
 	}
+
+	// An offline stream has no replica on another server to forward to. Its messages go to store as well, which refuses them.
 	if in.forwarder.Local(g) || g.Offline() {
-		return in.forwarder.RefuseOvertaken(g.Account, g.ID, m) || in.store(g, m, forward.Source{Publisher: in.forwarder.Publisher(m)})
+		// Client libraries repeat a publish that got a no-responders status. Such a repeat must not be stored behind later messages.
+		refused := in.forwarder.RefuseOvertaken(g.Account, g.ID, m)
+		if refused {
+			return true
+		}
+		return in.store(g, m, forward.Source{Publisher: in.forwarder.Publisher(m)})
 	}
+
+	// A stream that has lost its only replica elects no leader, so the message must not wait for one.
 	if lost := in.groups.CheckLost(g); lost != nil {
 		in.sendPubAckError(g, m.Reply, lost)
 		return true
@@ -102,7 +130,8 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 	return in.forwarder.Publish(g, m)
 }
 
-// confirmedSender returns the connection that will learn when a message is stored, or 0. Only then may the reads of others pass the message.
+// confirmedSender returns the connection that will get a PubAck for a message, or 0 if none will. The reads of other clients may overtake
+// a proposed message only if its publisher will learn from a PubAck when the message is stored.
 func confirmedSender(g *multiraft.Group, m *bridge.Message) uint64 {
 	if g.Stream.Config().NoAck {
 		return 0
@@ -110,11 +139,15 @@ func confirmedSender(g *multiraft.Group, m *bridge.Message) uint64 {
 	return m.Sender()
 }
 
-// store proposes a message to its stream, which this server leads.
+// store proposes a message to its stream, which this server leads, or refuses the message with an error. from says how the message
+// reaches the next leader if this one fails to commit it. store returns false if the publisher should get a no-responders status.
 func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Source) bool {
 	if g.Replica == nil && !g.Health.Stopped() {
 		return false
 	}
+
+	// These refusals depend on the condition of this server, such as its disk and its backlog. The state machine cannot make them, because
+	// every replica must compute the same result from the log.
 	if refused := in.groups.CheckPublishable(g); refused != nil {
 		in.sendPubAckError(g, m.Reply, refused)
 		return true
@@ -129,17 +162,24 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 		in.refuseUnlessStored(g, m, refused)
 		return true
 	}
+
+	// Backpressure is applied last, so that the backlog includes this message.
 	defer in.slowDown(g, m)
 	if in.publishInBatch(g, m, size) {
 		return true
 	}
+
+	// If the entry is dropped, the message is read back from it and sent to the next leader. The entry holds only m.Subject, so that is
+	// impossible for a message that was routed by another subject.
 	if from.Publisher.Conn != 0 && !bytes.Equal(m.To, m.Subject) {
-		from.Publisher = replica.Publisher{} // the log lacks the subject by which it would be routed again
+		from.Publisher = replica.Publisher{}
 	}
 	in.groups.Publish(g, &replica.Published{
 		Subject: m.Subject, Header: m.Header, Payload: m.Payload, Reply: m.Reply, Size: size, From: m.From, Client: confirmedSender(g, m),
 		Publisher: from.Publisher, Sender: from.Sender,
 	})
+
+	// Applying some headers takes a scan of many subjects. The stream then pauses afterwards, to leave time for the other accounts.
 	if in.accounts.Shared() {
 		in.groups.PaceScan(g, g.Stream.Estimator().ScanLength(m.Subject, m.Header))
 	}
@@ -149,32 +189,42 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 // checkStorage returns an error if a message with that stored size exceeds the storage limit of its account or of this server.
 func (in *ingest) checkStorage(g *multiraft.Group, m *bridge.Message, size uint64) *jsapi.Error {
 	if in.groups.HasStorageFor(g, size) {
-		return nil // so that only a message at a limit pays for the estimate
+		return nil
 	}
+
+	// The message may still fit if it displaces older ones. Estimating that costs time, which only a message at a limit has to spend.
 	growth := g.Stream.Estimator().Growth(m.Subject, m.Header, m.Payload, g.Replica.Proposals.StoringCount())
 	return in.groups.CheckGrowth(g, growth)
 }
 
-// slowDown charges the publisher for a message that has joined a long backlog. Other servers are paced by the answers to their probes.
+// slowDown applies backpressure to the publisher of a message that has joined a long backlog of proposals. It reaches only the clients
+// of this server. A server that forwards messages is slowed down by its flow control window (internal/forward/window.go).
 func (in *ingest) slowDown(g *multiraft.Group, m *bridge.Message) {
-	if backlog := &g.Replica.Proposals; backpressure.Congested(backlog) {
+	backlog := &g.Replica.Proposals
+	if backpressure.Congested(backlog) {
 		in.step.Backpressure.Charge(in.step.Mono, backlog, in.broker.Sender(m.From), len(m.Subject)+len(m.Header)+len(m.Payload))
 	}
 }
 
-// storeForwarded stores a relayed message. If it was routed by an outdated configuration, it goes to the subject's current owner. That can
-// still be this stream, if it has not applied the update yet; it is then stored directly, because routing it again would queue it behind
-// itself in the relay.
+// storeForwarded is store for a message that another server has forwarded, or that has waited in this server's relay. The stream's
+// subjects may have changed since the message was routed.
 func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message, from forward.Source) bool {
 	if captures(g.Entry.Config, m.To) {
 		return in.store(g, m, from)
 	}
-	m.Stream = g.ID // leaves this stream out
+
+	// The catalog no longer gives the subject to this stream, so the message is routed again, to the subject's current owner.
+	m.Stream = g.ID // routing leaves this stream out
 	rerouted := *m
 	rerouted.Reply = forward.ClientReply(m.Reply) // the server that keeps the message knows it as one for this stream
 	taken := g.Account.RouteHome(&rerouted) > 0
+
+	// This stream still captures the subject if it has not applied the update yet. The message is then stored directly, because routing
+	// it here again would queue it behind itself in the relay.
 	if g.Stream != nil && captures(g.Stream.Config(), m.To) {
-		return in.store(g, m, forward.Source{Sender: from.Sender}) || taken // if it went back, the other stream would get it twice
+		// The Publisher is left out. If a dropped message went back to its relay, the other stream would get it twice.
+		takenHere := in.store(g, m, forward.Source{Sender: from.Sender})
+		return takenHere || taken
 	}
 	return taken
 }
