@@ -1,8 +1,12 @@
-// Package journal manages the write-ahead log that all groups of a server share. It combines the writes of one step into one append and
-// reports when they are durable.
+// Package journal manages the write-ahead log that all groups of a server share.
 //
-// Appends complete in submission order. A full disk is transient: appends are buffered in order and retried. Any other failure is
-// permanent, and this server never acknowledges the affected writes.
+// A replica must sync its entries, its term and its vote before it tells anybody about them (Raft thesis, section 3.8). With a log file for
+// each group, a thousand busy groups would need a thousand syncs. So the journal combines the writes of all groups in one step into one
+// append, and tells each writer when that append is durable. It does no I/O itself: Flush emits the append as an event.Persist, and
+// Persisted receives its completion.
+//
+// Appends complete in the order in which they were submitted. A full disk is transient: appends are buffered in order and retried. Any
+// other failure is permanent, and this server never acknowledges the affected writes.
 package journal
 
 import (
@@ -37,42 +41,44 @@ type Journal struct {
 	electionNanos int64
 	load          replica.Load
 
-	writes     []wal.Write               // of the step
-	writeBytes int                       // of writes
-	prewritten []*msgstore.Draft         // for writes
-	compress   []*msgstore.Precompressed // payloads of writes
+	// The next append, which the current step is collecting.
+	writes     []wal.Write
+	writeBytes int                       // size of the entries in writes
+	prewritten []*msgstore.Draft         // blocks that are written ahead of these entries; see prewrite.go
+	compress   []*msgstore.Precompressed // payloads of these entries that are compressed during the append
 	background bool                      // see event.Op.Background
-	writers    []func(event.Ticket)      // callbacks of writes
-	ticket     event.Ticket              // of writes
-	lastTicket event.Ticket              // of any storage operation
-	dropping   map[ident.Group]event.Ticket
+	writers    []func(event.Ticket)      // called when the append is durable
+	ticket     event.Ticket              // identifies the append
 
-	appends []persisting // under way, oldest first
+	lastTicket event.Ticket                 // the newest ticket of any storage operation
+	dropping   map[ident.Group]event.Ticket // for each group that is being dropped, the append that drops it
+
+	appends []persisting // submitted and not completed, oldest first
 	syncs   SyncSharing
-	endedAt int64        // monotonic time at which the last append completed
-	turn    bool         // an append completed in this step, so the disk starts all that the step submits
-	stalled []persisting // those that wait for space on the disk, oldest first
-	// stalledBytes is the size of the appends that are waiting for space.
-	stalledBytes int
-	retries      []persisting // those of them that are tried again in this step
-	failure      error        // why the log can not be written any more
-	full         error        // why the log can not be written at the moment
-	fullNanos    int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
+	endedAt int64 // monotonic time at which the last append completed
+	turn    bool  // an append completed in this step, so the disk is free to start what the step submits
 
-	retriedAtStop bool // see retryBeforeStop
+	// What follows from a full disk or a failed append; see full.go.
+	stalled       []persisting // the appends that wait for space on the disk, oldest first
+	stalledBytes  int          // size of their entries
+	retries       []persisting // those that are submitted again in this step
+	failure       error        // why the log cannot be written any more
+	full          error        // why the log cannot be written at the moment
+	fullNanos     int64        // how long to wait before the next attempt to append to a full disk; 0: there is space
+	retriedAtStop bool         // see retryBeforeStop
 
-	appendBytes int // of appends
+	appendBytes int // size of the entries in appends
 	space       space
 }
 
-// persisting is an append under way.
+// persisting is an append that is not durable yet. It keeps its writes, because they are submitted again if the disk is full.
 type persisting struct {
 	ticket   event.Ticket
 	writers  []func(event.Ticket)
 	writes   []wal.Write
-	accounts []*SyncAccount // that have writes in it
+	accounts []*SyncAccount // the accounts that have writes in it
 	bytes    int
-	began    int64 // monotone time at which it was handed out
+	began    int64 // monotonic time at which it was first submitted or buffered
 	stalled  bool  // Journal.stalledBytes counts it
 }
 
@@ -89,7 +95,7 @@ const StepBytesMax = 32 << 20
 // AppendFull reports whether this step's append has reached StepBytesMax.
 func (j *Journal) AppendFull() bool { return j.writeBytes >= StepBytesMax }
 
-// backlogBytes is the size of the appends under way from which followers take no more entries.
+// backlogBytes is the total size of the unfinished appends at which followers take no more entries.
 const backlogBytes = 4 * StepBytesMax
 
 // Backlogged reports whether the disk is so far behind that followers must leave further entries with their leaders.
@@ -103,7 +109,7 @@ func (j *Journal) AppendBytes() int { return j.appendBytes }
 // Load returns the log's load statistics, which all replicas share.
 func (j *Journal) Load() *replica.Load { return &j.load }
 
-// Ticket returns the ticket of the next storage operation.
+// Ticket returns a new ticket: the number by which the completion of a storage operation names that operation. Tickets only increase.
 func (j *Journal) Ticket() event.Ticket {
 	j.lastTicket++
 	return j.lastTicket
@@ -137,7 +143,7 @@ func (j *Journal) Append(w wal.Write) {
 	j.writes = append(j.writes, w)
 }
 
-// Gathering reports whether writes wait for the next append, so that another one costs no sync.
+// Gathering reports whether the next append has writes already, so that a further write costs no additional sync.
 func (j *Journal) Gathering() bool { return len(j.writes) > 0 }
 
 // Drop drops a group from the log.
@@ -148,40 +154,59 @@ func (j *Journal) Drop(group ident.Group) {
 
 // Dropping reports whether the drop of a group is not yet durable.
 func (j *Journal) Dropping(group ident.Group) bool {
-	_, ending := j.dropping[group]
-	return ending
+	_, pending := j.dropping[group]
+	return pending
 }
 
 // Deadline returns the monotonic time until which the append waits for another account, or 0.
 func (j *Journal) Deadline() int64 { return j.syncs.Deadline() }
 
-// Flush emits this step's append unless it should wait for another account's writes. Nothing waits if last is set, as the server stops.
-func (j *Journal) Flush(out *event.Outputs, last bool) {
-	if last {
+// Flush emits this step's append, unless that should wait for another account's writes. Nothing waits if the server is stopping.
+func (j *Journal) Flush(out *event.Outputs, stopping bool) {
+	// Appends that have found the disk full are older than this step's, so they go first.
+	if stopping {
 		j.retryBeforeStop()
 	}
 	j.flushRetries(out)
-	if len(j.writes) > 0 && (last || !j.syncs.Waits(j.step.Mono, j.load.SyncNanos())) {
+
+	due := len(j.writes) > 0
+	if due && !stopping {
+		// An account that writes little may be about to write again. A short wait saves it from waiting for two syncs; see syncs.go.
+		due = !j.syncs.Waits(j.step.Mono, j.load.SyncNanos())
+	}
+	if due {
 		p := persisting{
-			accounts: j.syncs.Begin(), ticket: j.ticket, writers: takeAll(&j.writers), writes: takeAll(&j.writes), bytes: j.writeBytes, began: j.step.Mono,
+			accounts: j.syncs.Begin(),
+			ticket:   j.ticket,
+			writers:  takeAll(&j.writers),
+			writes:   takeAll(&j.writes),
+			bytes:    j.writeBytes,
+			began:    j.step.Mono,
 		}
 		j.writeBytes = 0
+
 		if j.full != nil {
+			// The append must not overtake those that wait for space, or the log would have a gap.
 			j.awaitSpace(p)
 		} else {
 			out.Storage = append(out.Storage, event.Op{
-				Kind: event.Persist, Ticket: p.ticket, Writes: p.writes, Drafts: j.prewritten, Compress: j.compress, Background: j.background,
+				Kind: event.Persist, Ticket: p.ticket, Writes: p.writes,
+				Drafts: j.prewritten, Compress: j.compress, Background: j.background,
 			})
-			if j.turn || len(j.appends) == 0 {
+			// The replicas time their batches by whether the disk has started an append, because later commands cannot share its sync.
+			startsAtOnce := j.turn || len(j.appends) == 0
+			if startsAtOnce {
 				j.load.NoteBegun(p.ticket)
 			}
 			j.appends = append(j.appends, p)
 			j.appendBytes += p.bytes
 		}
+
 		j.background = false
 		j.compress = nil
-		j.prewritten = nil // an append that is retried keeps its payloads in the log
+		j.prewritten = nil // an append that is retried has no drafts, and keeps its payloads in the log
 	}
+
 	j.turn = false
 	j.flushProbe(out)
 }
@@ -194,9 +219,10 @@ func takeAll[T any](list *[]T) []T {
 	return all
 }
 
-// Persisted handles the completion of an append.
+// Persisted handles the completion of an append. If the append has succeeded, it calls the writers back.
 func (j *Journal) Persisted(c *event.Completion) {
 	assert.True(len(j.appends) > 0 && j.appends[0].ticket == c.Ticket, "appends end in order", uint64(c.Ticket))
+
 	p := j.appends[0]
 	n := copy(j.appends, j.appends[1:])
 	j.appends[n] = persisting{}
@@ -204,10 +230,13 @@ func (j *Journal) Persisted(c *event.Completion) {
 	j.appendBytes -= p.bytes
 	j.syncs.End(p.accounts, j.step.Mono)
 	p.accounts = nil
+
 	if c.Err != nil {
+		// The writers are not called back, so no replica takes these writes for durable. Only an append to a full disk is tried again.
 		j.failed(p, c.Err)
 		return
 	}
+
 	if p.stalled {
 		j.stalledBytes -= p.bytes
 	}
@@ -217,6 +246,8 @@ func (j *Journal) Persisted(c *event.Completion) {
 	j.noteDuration(p.began)
 	j.turn = true
 	j.load.NoteSync(p.began, j.step.Mono, j.lastTicket)
+
+	// This comes last, because the replicas now commit and apply entries, and may add writes to the next append.
 	for _, done := range p.writers {
 		done(c.Ticket)
 	}
@@ -224,9 +255,10 @@ func (j *Journal) Persisted(c *event.Completion) {
 
 // noteDuration tells the operator if the disk had stalled before an append completed.
 func (j *Journal) noteDuration(began int64) {
-	took := j.step.Mono - max(began, j.endedAt)
+	took := j.step.Mono - max(began, j.endedAt) // without the time that it has waited behind the previous append
 	j.endedAt = j.step.Mono
 	if took > replica.StalledElections*j.electionNanos {
-		j.step.Log(event.Warn, fmt.Sprintf("The disk took %d ms for one append to the log; streams that other servers can lead move there", took/1e6))
+		j.step.Log(event.Warn, fmt.Sprintf(
+			"The disk took %d ms for one append to the log; streams that other servers can lead move there", took/1e6))
 	}
 }

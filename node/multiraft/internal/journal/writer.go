@@ -9,6 +9,12 @@ import (
 	"weir/node/replica"
 )
 
+// A replica knows only its own log, while an append holds the writes of many groups. A Writer stands between the two. It adds the writes of
+// one replica to the shared append, and calls Replica.Persisted when that append is durable.
+//
+// That call is what the replica's promises wait for. Only then does a follower acknowledge entries or grant a vote (Raft thesis, section
+// 3.8), and only then does a leader count its own copy of an entry towards the majority (section 10.2.1).
+
 // Owner is the holder of the replicas that write to the journal.
 type Owner interface {
 	replica.Sink
@@ -31,12 +37,12 @@ type Writer struct {
 	group      Group
 	owner      Owner
 	draftBytes int
-	done       func(event.Ticket) // persisted, bound once to save an allocation per write
+	done       func(event.Ticket) // the method persisted, bound once to save an allocation per write
 
 	compressing []compressing // oldest first
 }
 
-// NewWriter returns the Writer of a replica. draftBytes is the threshold of planPrewrite.
+// NewWriter returns the Writer of a replica. draftBytes is the size of a write from which planPrewrite considers a draft.
 func (j *Journal) NewWriter(r *replica.Replica, group Group, owner Owner, draftBytes int) *Writer {
 	w := &Writer{journal: j, replica: r, group: group, owner: owner, draftBytes: draftBytes}
 	w.done = w.persisted
@@ -46,24 +52,37 @@ func (j *Journal) NewWriter(r *replica.Replica, group Group, owner Owner, draftB
 // Persist implements replica.Journal. All writes of one step share one ticket.
 func (w *Writer) Persist(write wal.Write) event.Ticket {
 	if account, shared := w.group.Account(); shared {
+		// Several accounts compete for the disk, so the journal needs to know how much each of them writes.
 		w.journal.Share(account, &write)
 	}
+
 	if w.replica.Proposals.Async() {
-		w.journal.background = true // and no draft, which must be durable before its entries are applied
+		// A stream with persist_mode async applies and acknowledges messages before they are durable, so no publisher waits for this write.
+		// It gets no draft, because a draft must be durable before its entries are applied.
+		w.journal.background = true
 		return w.journal.Persist(write, w.done)
 	}
-	w.journal.AddPrewritten(planPrewrite(w.replica, w.group.Index(), write.Entries, w.draftBytes))
+
+	// Large payloads would be written twice, to the log and later to a message block. A draft is a block that is written ahead of the
+	// entries, which then only refer to it. Most writes get none.
+	draft := planPrewrite(w.replica, w.group.Index(), write.Entries, w.draftBytes)
+	w.journal.AddPrewritten(draft)
+
 	ticket := w.journal.Persist(write, w.done)
 	w.beginCompressing(ticket, write.Entries)
 	return ticket
 }
 
+// persisted is called when the append with that ticket is durable.
 func (w *Writer) persisted(ticket event.Ticket) {
 	if errors.Is(w.replica.Broken(), replica.ErrRetired) {
 		return // the group was deleted, or its replica replaced, during the sync
 	}
+
 	w.endCompressing(ticket)
 	w.replica.Persisted(ticket, w.owner)
+
+	// The replica may have kept commands back while the disk was busy. They can be proposed at the end of this step.
 	if w.replica.Dirty() {
 		w.owner.Dirty(w.replica)
 	}
