@@ -11,24 +11,40 @@ import (
 	"weir/node/replica"
 )
 
+// A state machine must compute the same state on every replica, so it does no I/O. For each committed entry it returns effects instead,
+// such as "store this message" and "answer this publisher". This file carries them out.
+//
+// An entry gets here only after it is committed, that is, after a majority has synced it (Raft thesis, section 3.5). Every later leader has
+// such an entry (section 3.6.1). PubAcks result from effects, which is why an acknowledged message survives the crash of its leader.
+// Only what the user has asked for commits without a sync: sync_interval, persist_mode async, and memory storage on a single server.
+//
+// The second half of the file decides when a committed entry must wait for a later step, so that one busy group cannot hold up the server.
+
 // Applied implements replica.Sink. It executes the effects of one applied entry in order, so that a message is stored before it is
 // acknowledged.
+//
+// Every replica executes the effects. batch has the callers that wait for results, and is nil unless this replica has proposed the entry.
 func (gs *Groups) Applied(r *replica.Replica, batch *replica.Batch, effects *effect.List) {
 	g := gs.byID[r.Group()]
 	gs.accounts.WorkFor(g.Account)
 	gs.checkpointer.noteApplied(g, r.Checkpoints.LastEntryBytes())
+
+	proposedHere := batch != nil
 	if effects.ClockStep != 0 {
-		gs.clockStepped(g, time.Duration(effects.ClockStep), batch != nil)
+		gs.clockStepped(g, time.Duration(effects.ClockStep), proposedHere)
 	}
-	gs.noteTime(g, batch != nil)
+	gs.noteTime(g, proposedHere)
 	if gs.config.Observe != nil {
 		gs.config.Observe(g.ID, r.Machine().Applied(), r.Machine().Digest, effects.Effects)
 	}
+
 	if g.ID == CatalogID {
 		gs.applyToCatalog(g, r, batch, effects)
 	} else {
 		gs.applyToStream(g, r, batch, effects)
 	}
+
+	// After a restart, the replay must arrive at the state that the group had when the server was stopped.
 	gs.verifyReplay(g, r)
 }
 
@@ -40,11 +56,14 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 	}
 	gs.followCatalog()
 	gs.background.note(r, nil)
+
 	for i := range effects.Effects {
-		if f := &effects.Effects[i]; batch != nil && f.Kind == effect.Result {
+		f := &effects.Effects[i]
+		if batch != nil && f.Kind == effect.Result {
 			gs.observer.Effect(g, batch, f)
 		}
 	}
+
 	gs.repairs.Applied(g.ID, r.Machine().Applied())
 	if r.Serving() {
 		gs.serve(g)
@@ -53,19 +72,32 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
+	// Every replica remembers the results of forwarded publishes. If it becomes the leader, it can tell the forwarding server which of them
+	// are stored, so that none is stored twice (compare Raft thesis, section 6.3).
 	g.outcomeTable().Applied(r.Machine().Applied(), effects)
+
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g)
-	var stored, changed, updated, partOfMore bool
+
+	var (
+		stored       bool // messages were added
+		changed      bool // messages were removed, or the configuration is new
+		updated      bool // the configuration is new
+		copyPayloads bool // the index must not refer to the memory of the entry
+	)
 	for i := range effects.Effects {
 		f := &effects.Effects[i]
 		switch f.Kind {
 		case effect.Store:
 			if !stored {
-				partOfMore = r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
+				// A payload that is not copied keeps its whole entry in memory, and after a restart the buffer that many entries share.
+				copyPayloads = r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
 			}
 			stored = true
-			g.Index.AppendShared(msgstore.Msg{Seq: f.Seq, Time: f.Time, Subject: f.Subject, Header: f.Header, Payload: f.Payload}, partOfMore)
+
+			// This only changes memory. The message is durable through its entry, so its block can be written later.
+			msg := msgstore.Msg{Seq: f.Seq, Time: f.Time, Subject: f.Subject, Header: f.Header, Payload: f.Payload}
+			g.Index.AppendShared(msg, copyPayloads)
 			gs.checkpointer.noteIndexChanged(g)
 		case effect.Forget:
 			changed = true
@@ -82,14 +114,17 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 			gs.checkpointer.renewIfSparse(g)
 			gs.observer.Effect(g, batch, f)
 		case effect.StreamUpdated:
-			changed, updated = true, true
-			gs.capture(g)
+			changed = true
+			updated = true
+			gs.capture(g) // the subjects may have changed
 			gs.observer.Effect(g, batch, f)
 		default:
+			// Results and deliveries concern clients. The observer turns them into PubAcks and into messages for consumers.
 			gs.observer.Effect(g, batch, f)
 		}
 	}
 	g.Index.EndEntry()
+
 	gs.background.note(r, g.Index)
 	gs.observer.Applied(g, stored, changed)
 	if stored || changed {
@@ -101,10 +136,12 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 	if batch != nil {
 		gs.proposer.noteBatchApplied(g)
 	}
+
 	if g.Leads() {
 		if updated && g.serving {
-			gs.proposer.expireOverdue(g)
+			gs.proposer.expireOverdue(g) // the new configuration may have made messages too old
 		}
+		// After an election, the first entry to get here is the empty one that begins the term. With it, the leader starts to serve.
 		gs.serve(g)
 		gs.proposer.armDeadline(g, gs.observer)
 		gs.volumes.Applied(g.onVolume())
@@ -125,7 +162,8 @@ func mostlyPayloads(effects *effect.List, entryBytes int) bool {
 
 // configureIndex tells the message index of a stream how to store messages from now on.
 func (gs *Groups) configureIndex(g *Group) {
-	version := max(gs.Version(), g.Stream.Version()) // at a start, the stream knows of a raise before the server does
+	// During a restart, the stream may know of a new cluster version before the server has learned of it from the catalog.
+	version := max(gs.Version(), g.Stream.Version())
 	config := g.Stream.Config()
 	g.Index.Allow(version.Has(rules.BlocksSummarized), version.Has(rules.BlocksPacked))
 	g.Index.AllowSparseTail(version.Has(rules.SparseLastBlock))
@@ -133,11 +171,11 @@ func (gs *Groups) configureIndex(g *Group) {
 	g.Index.SetBlockBytes(blockBytesFor(config))
 }
 
-// resumeIndex takes over a message index that comes from a checkpoint or a snapshot, with the erasing and compacting that it has left to do.
+// resumeIndex takes over a message index that comes from a checkpoint or a snapshot, and resumes its unfinished erasing and compacting.
 func (gs *Groups) resumeIndex(g *Group) {
 	gs.configureIndex(g)
 	if g.Index.Erasing() || g.Index.Wasteful() {
-		gs.checkpointer.force(g) // a rewrite follows
+		gs.checkpointer.force(g) // a checkpoint is followed by the rewrite of such blocks
 	}
 }
 
@@ -165,27 +203,40 @@ func (gs *Groups) mustCatchUp(g *Group) bool { return gs.status.stopping || gs.s
 // mustPostpone reports whether an entry waits for background work, or because its account has done enough in this step.
 func (gs *Groups) mustPostpone(g *Group, entry []byte) bool {
 	if g.ID == CatalogID && !gs.status.catalogCurrent {
-		return false // clients may rely on these streams already
+		// The catalog is catching up after a start. Clients may already rely on the streams that these entries create.
+		return false
 	}
-	return (gs.overBudget(g) || gs.background.prepares(g.Replica, entry)) && !gs.mustCatchUp(g)
+
+	// Each of the two calls also queues the group for applyPostponed if it returns true.
+	shouldWait := gs.overBudget(g) || gs.background.prepares(g.Replica, entry)
+	return shouldWait && !gs.mustCatchUp(g)
 }
 
 // overBudget reports whether the group's account has used up what this step applies for it. The group then waits for its turn.
 func (gs *Groups) overBudget(g *Group) bool {
-	if g.Account == nil || g.Replica.IsLeader() && !g.Replica.Serving() {
+	if g.Account == nil {
+		return false
+	}
+	if g.Replica.IsLeader() && !g.Replica.Serving() {
 		return false // every client of the stream waits for a new leader to catch up
 	}
-	// A memory stream has no sync that would slow its publishers down, so its entries would pile up under the lower limit.
-	if gs.accounts.Shared() && !g.Replica.Volatile() && !gs.accounts.Turns.Alone(g.Account.Name(), gs.step.Mono) {
+
+	// While other accounts are active, a lower limit applies. A memory stream is exempt: it has no sync that would slow its publishers
+	// down, so its entries would pile up.
+	yieldsToOthers := gs.accounts.Shared() && !g.Replica.Volatile() && !gs.accounts.Turns.Alone(g.Account.Name(), gs.step.Mono)
+	if yieldsToOthers {
 		return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, fairshare.ApplyShared)
 	}
+
 	if g.Index.InDraft() {
-		return false // the end of the step would write the payloads a second time, which costs more than the rest of this one append
+		// The payloads of this append were written to a block ahead of their entries. If the step ended half way through them, they would
+		// be written a second time, which costs more than applying the rest.
+		return false
 	}
 	return gs.applyBudget.Exhausted(&g.Account.applied, g.ID, fairshare.ApplyAlone)
 }
 
-// applyPostponed does one slice of background work, and continues applying the entries that earlier steps deferred.
+// applyPostponed does about a millisecond of background work, and continues applying the entries that earlier steps deferred.
 func (gs *Groups) applyPostponed() {
 	behind := gs.applyBudget.Take()
 	if g := gs.withReplica(gs.background.next()); g != nil {
@@ -194,8 +245,9 @@ func (gs *Groups) applyPostponed() {
 		if g.Index != nil {
 			gs.checkpointer.noteIndexChanged(g)
 		}
-		behind = append(behind, g.ID)
+		behind = append(behind, g.ID) // its next entry may have been waiting for this work
 	}
+
 	for _, id := range behind {
 		if g := gs.withReplica(id); g != nil {
 			gs.accounts.WorkFor(g.Account)

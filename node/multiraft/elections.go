@@ -9,13 +9,21 @@ import (
 	"weir/spec/ident"
 )
 
-// Normally a replica campaigns after an election timeout. Two cases skip the wait: a new group, and a closed connection to the leader's
-// server, which the kernel reports as soon as the process dies.
+// In Raft, a follower campaigns when it has not heard from a leader for an election timeout (Raft thesis, section 3.4). The group serves
+// nobody during that time. This file skips the wait in two cases in which it would reveal nothing new: a new group has no leader yet, and
+// when the leader's process dies, the kernel closes its connections at once.
+//
+// An early campaign is an ordinary Raft election, so it is just as safe. A voter refuses a candidate whose log is behind its own (section
+// 3.6.1). And the campaign begins with a pre-vote (section 9.6), so a replica that has only lost its own connection does not depose a
+// leader from which a majority still hears.
+//
+// Raft avoids split votes by random timeouts. Without the timeout all replicas would campaign at the same moment, so here they follow an
+// order that each can work out by itself. If that yields no leader, the election timeout still does.
 
 const (
 	// firstElectionTicks is how long the preferred leader of a new group campaigns again and again.
 	firstElectionTicks = 20
-	// successionTurns is how often the members take turns campaigning after their leader has disconnected.
+	// successionTurns is how often the turn to campaign passes on after the leader's server has disconnected.
 	successionTurns = 8
 	// campaignRoundTrips is the time that a campaign is given before the next one cuts it short. The pre-vote takes one round trip, the
 	// vote another, and the news of the winner half of one. The rest is for the syncs.
@@ -30,16 +38,19 @@ func (t *ticker) campaignTicks(g *Group) uint64 {
 			roundTripNanos = max(roundTripNanos, p.ShortestRTTNanos)
 		}
 	}
+
 	ticks := 1 + campaignRoundTrips*roundTripNanos/t.config.TickNanos
 	return uint64(min(ticks, int64(t.config.ElectionTicks)))
 }
 
 // campaignIfPreferred starts the first election of a new group if this server is its preferred leader.
 func (t *ticker) campaignIfPreferred(g *Group, sink replica.Sink) {
-	if !t.config.clustered() || g.Replica == nil || len(g.Entry.Replicas) < 2 || t.preferredLeader(g.Entry.Replicas) != t.config.Server {
+	replicatedHere := t.config.clustered() && g.Replica != nil && len(g.Entry.Replicas) >= 2
+	if !replicatedHere || t.preferredLeader(g.Entry.Replicas) != t.config.Server {
 		return
 	}
-	g.ticker.createdTick = max(t.ticks, 1)
+
+	g.ticker.createdTick = max(t.ticks, 1) // 0 would mean that this server does not campaign
 	g.ticker.nextCampaign = 0
 	t.campaignIfDue(g, sink)
 }
@@ -63,14 +74,18 @@ func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
 	if g.Replica == nil {
 		return
 	}
+
 	s := &g.ticker
 	if s.turnsLeft > 0 {
-		t.campaignInTurn(g, sink)
+		t.campaignInTurn(g, sink) // a failover is under way
 	}
+
 	if s.createdTick == 0 {
 		return
 	}
-	if t.ticks-s.createdTick > firstElectionTicks || g.Replica.Leader() != 0 || g.Replica.Applied().Index > 0 {
+	triedLongEnough := t.ticks-s.createdTick > firstElectionTicks
+	hasHadLeader := g.Replica.Leader() != 0 || g.Replica.Applied().Index > 0
+	if triedLongEnough || hasHadLeader {
 		s.createdTick = 0
 		return
 	}
@@ -80,16 +95,21 @@ func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
 	}
 }
 
-// replaceLeader starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns at
-// once. It loses if its log is behind or the others have not noticed the disconnect yet, so the turn passes on.
+// replaceLeader starts an election if the group's leader was on the disconnected server. The remaining voter with the lowest id campaigns
+// at once. It loses if its log is behind, or if the others have not noticed the disconnect yet. The turn then passes to the next voter.
 func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 	r := g.Replica
 	leader, ok := r.Member(r.Leader())
 	if !ok || leader.Server != gone {
 		return
 	}
+
+	// A follower refuses to vote while it believes that it has a leader, so every follower forgets the leader, whoever campaigns. With read
+	// leases, ForgetLeader does nothing: the old leader may be alive, and answer reads until its lease ends (Raft thesis, section 6.4.1).
+	// The group then waits for the election timeout.
 	t.wake(g, sink)
 	r.ForgetLeader(sink)
+
 	g.ticker.turnsLeft = 1 + successionTurns
 	g.ticker.nextCampaign = 0
 	t.campaignInTurn(g, sink)
@@ -97,22 +117,28 @@ func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 
 // campaignInTurn campaigns if it is the local replica's turn.
 func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
-	r, s := g.Replica, &g.ticker
+	r := g.Replica
+	s := &g.ticker
 	if r.Leader() != 0 {
 		s.turnsLeft = 0
 		return
 	}
 	if t.ticks < s.nextCampaign {
-		return
+		return // a new campaign would cut short the one that may be under way
 	}
 
 	turn := 1 + successionTurns - s.turnsLeft
 	s.turnsLeft--
 	s.nextCampaign = t.ticks + t.campaignTicks(g)
+
+	// A learner cannot be elected. Nor can a replica whose disk has stalled, because a candidate must sync its new term before it leads.
 	candidates := slices.DeleteFunc(slices.Clone(r.Members()), func(m replica.Member) bool {
 		return m.Learner || !t.online(m.Server) || t.diskOf(m.Server).LogStalled
 	})
-	if len(candidates) > 0 && candidates[turn%len(candidates)].ID == r.ID() && !t.status.leaving {
+	myTurn := len(candidates) > 0 && candidates[turn%len(candidates)].ID == r.ID()
+
+	// A server that is shutting down would only have to hand the leadership on again.
+	if myTurn && !t.status.leaving {
 		r.Campaign(sink)
 	}
 }
@@ -128,6 +154,7 @@ func (t *ticker) contactLeader(g *Group, sink replica.Sink) {
 	}
 }
 
+// online reports whether a server is this one or is connected. Unlike reachable, it also counts a server that has stopped responding.
 func (t *ticker) online(server ident.Server) bool {
 	return server == t.config.Server || t.peers.Get(server) != nil
 }

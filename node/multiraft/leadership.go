@@ -10,6 +10,14 @@ import (
 	"weir/transport/peerwire"
 )
 
+// A client may be connected to any server, but only the leader of a group can take its commands. So every server must know the leader of
+// every group, even if it has no replica of that group and sees none of its Raft messages (Raft thesis, section 6.2). A leader therefore
+// announces itself to all servers. An outdated announcement cannot lose an acknowledged write: a deposed leader commits no new entry.
+//
+// Winning the election is not enough to serve clients. The winner has all committed entries, but does not know which of its entries those
+// are until it has committed one of its own term (sections 3.6.2 and 6.4). So a leader serves its group, and announces itself, only once it
+// has applied the empty entry that begins its term.
+
 // Leader returns the server that leads a group, or 0 if no reachable leader is known. It returns this server only while it serves the
 // group.
 func (gs *Groups) Leader(id ident.Group) ident.Server {
@@ -20,12 +28,15 @@ func (gs *Groups) Leader(id ident.Group) ident.Server {
 	return gs.leaders.leader(id, roleIn(g))
 }
 
-// AnnouncedLeader is Leader for a server without a catalog. tracked reports whether announcements for the group are recorded.
+// AnnouncedLeader is Leader for a server without a catalog. tracked reports whether announcements for the group are recorded, which they
+// are unless the table of leaders is full.
 func (gs *Groups) AnnouncedLeader(id ident.Group) (leader ident.Server, tracked bool) {
-	return gs.leaders.leader(id, roleIn(gs.byID[id])), gs.leaders.knows(id) || len(gs.leaders.known) < leadersMax
+	leader = gs.leaders.leader(id, roleIn(gs.byID[id]))
+	tracked = gs.leaders.knows(id) || len(gs.leaders.known) < leadersMax
+	return leader, tracked
 }
 
-// HasResigned reports whether a server was the latest known leader of a group, and has taken that back.
+// HasResigned reports whether a server was the latest known leader of a group, and has withdrawn its announcement.
 func (gs *Groups) HasResigned(id ident.Group, server ident.Server) bool {
 	l := gs.leaders.known[id]
 	return l != nil && l.server == server && l.withdrawn
@@ -67,13 +78,14 @@ func (gs *Groups) EachNewLeader(do func(group ident.Group)) {
 	})
 }
 
-// CanPropose reports whether this server leads the group and currently accepts commands for it.
+// CanPropose reports whether this server leads the group and currently accepts commands for it. It accepts none while it transfers the
+// leadership, so that its successor can catch up (Raft thesis, section 3.10).
 func (gs *Groups) CanPropose(g *Group) bool {
 	return g.Leads() && !g.Replica.Transferring() && gs.Bootstrapped(g)
 }
 
 // LeasesEnd returns the monotonic time by which all current read leases will have expired, or 0 if leases are off. A lease is shorter than
-// an election timeout by more than the tolerated clock drift.
+// an election timeout by more than the tolerated clock drift (Raft thesis, section 6.4.1).
 func (gs *Groups) LeasesEnd() int64 {
 	if gs.config.leaseNanos() == 0 {
 		return 0
@@ -81,14 +93,21 @@ func (gs *Groups) LeasesEnd() int64 {
 	return gs.step.Mono + gs.config.electionNanos()
 }
 
-// serve starts serving a group that this server leads. It is idempotent.
+// serve starts serving a group whose local replica leads it and has applied an entry of its own term. It is called after each applied
+// entry, and does nothing if the group is served already.
 func (gs *Groups) serve(g *Group) {
 	if g.serving {
 		return
 	}
 	g.serving = true
-	gs.raiseStream(g) // ahead of all other commands
+
+	// These two corrections go ahead of all other commands of the term: the stream may follow the rules of an older cluster version, and an
+	// earlier leader may have left it a time in the future.
+	gs.raiseStream(g)
 	gs.setBackIfAhead(g)
+
+	// Once the other servers have the announcement, they send the requests that the last leader has left unanswered, and those that have
+	// waited during the election.
 	if g.Account != nil && g.Entry != nil {
 		g.Account.Lead(g.ID, g.Entry.Name)
 	}
@@ -99,6 +118,8 @@ func (gs *Groups) serve(g *Group) {
 	if g.ID == CatalogID {
 		return
 	}
+
+	// Make up for the time without a leader: the catalog may have a newer configuration for the stream, and messages may have expired.
 	gs.proposeConfig(g)
 	gs.proposer.expireOverdue(g)
 	gs.usage.queueReport(g)
@@ -106,17 +127,21 @@ func (gs *Groups) serve(g *Group) {
 		gs.forgetMemoryConsumers(g)
 	}
 	g.servedBefore = true
+
+	// This starts the consumers and releases the waiting requests of this server's own clients, so it comes after the commands above.
 	gs.observer.StreamServed(g)
 }
 
 // forgetMemoryConsumers deletes consumers with memory storage after a standalone server restarts. Clients expect that and recreate them.
-// On a stream with interest retention that would remove the messages that they are owed, which nobody has asked for. There they stay, and
-// only forget which messages they have delivered, like a consumer that is created again.
+//
+// On a stream with interest retention, deleting a consumer would also remove the messages that wait for it, which nobody has asked for.
+// There the consumer stays, and only forgets which messages it has delivered, like a consumer that is created again.
 func (gs *Groups) forgetMemoryConsumers(g *Group) {
 	interest := g.Stream.Config().Retention == jsapi.InterestRetention || g.Entry.Config.Retention == jsapi.InterestRetention
 	for _, c := range g.Stream.Consumers() {
 		switch {
 		case !c.Config().MemoryStorage:
+			// The consumer continues where it was.
 		case !interest:
 			gs.Propose(g, new(command.DeleteConsumerArgs{Name: c.Name(), ID: c.ID()}.Command()), nil)
 		case c.NumAckPending() > 0 || c.Credit() > 0:
@@ -125,22 +150,27 @@ func (gs *Groups) forgetMemoryConsumers(g *Group) {
 	}
 }
 
-// resign stops serving a group after this server has lost its leadership.
+// resign stops serving a group after this server has lost its leadership. The entries that it has proposed may still be committed by the
+// next leader. The pull requests that wait here are not in the log, so they end here. The server of each client has kept a copy, which it
+// takes to the next leader (node/jetstream/internal/forward).
 func (gs *Groups) resign(g *Group) {
 	if !g.serving {
 		return
 	}
-	stalled := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
+	lostQuorum := g.Replica != nil && g.Replica.Leader() == 0 && !gs.ticker.hasQuorum(g)
 	g.serving = false
+
+	// What this term has proposed may never be applied. If this server leads again, it must be free to propose the same once more.
 	g.proposedVersion = 0
 	g.raising = 0
 	gs.proposer.noteResigned(g)
+
 	gs.leaders.resigned(g.ID)
 	gs.announceResignation(g)
 	if g.ID != CatalogID {
 		gs.usage.update(g)
 	}
-	gs.observer.LeadershipLost(g, stalled)
+	gs.observer.LeadershipLost(g, lostQuorum)
 }
 
 // announce tells all servers that this one begins to lead a group.
@@ -151,7 +181,8 @@ func (gs *Groups) announce(g *Group) {
 	}
 }
 
-// announceResignation tells all servers that this one leads a group no more, so that they believe a successor with a lower term.
+// announceResignation tells all servers that this one no longer leads a group. They normally believe the announcement with the highest
+// term, but the next leader may have a lower one if the group is rescued, or continues from older disks.
 func (gs *Groups) announceResignation(g *Group) {
 	payload := appendAnnouncement(nil, g.ID, resignedTerm)
 	for _, p := range gs.peers.All() {
@@ -176,7 +207,7 @@ func (gs *Groups) announceAll(to ident.Server) {
 
 // StepDown transfers the leadership of a group, to the preferred server if possible (0: any). The first result reports whether there is a
 // successor, the second whether the transfer has started.
-func (gs *Groups) StepDown(g *Group, preferred ident.Server) (someone, begun bool) {
+func (gs *Groups) StepDown(g *Group, preferred ident.Server) (hasSuccessor, started bool) {
 	successor := gs.handovers.successor(g, preferred)
 	if successor == 0 {
 		return false, false
@@ -191,9 +222,11 @@ func (gs *Groups) PinLeader(group ident.Group, server ident.Server) {
 	gs.proposeToCatalog(new(meta.PinLeader(group, server)))
 }
 
-// transferLeadership starts a leadership transfer and reports whether it could.
+// transferLeadership starts a leadership transfer and reports whether it could. The leader brings the successor's log up to date and then
+// tells it to campaign at once, so nobody waits for an election timeout (Raft thesis, section 3.10).
 func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
 	if gs.CanPropose(g) {
+		// This is the last chance to put into the log what only this leader knows, such as the positions of ordered consumers.
 		gs.observer.Transferring(g)
 	}
 	if !g.Replica.Transfer(to, gs) {

@@ -15,6 +15,13 @@ import (
 	"weir/spec/ident"
 )
 
+// Each log entry costs a round of messages between the replicas, and a share of a sync. An entry for each publish would waste both. So a
+// command is not given to Raft when it arrives. It joins the open batch of its group, and the group is marked as dirty, which here means
+// that it has something for Raft. At the end of the step, flush offers each dirty group the chance to turn its batch into an entry (Raft
+// thesis, section 10.2.2). Reads are collected in the same way, so that one round of heartbeats confirms all of them (section 6.4).
+//
+// To propose a command is not to acknowledge it. The caller learns the result when the entry has been committed and applied (apply.go).
+
 // proposer collects the commands and reads of a step and hands them to Raft at its end. It also proposes the Ticks that a state machine's
 // deadlines ask for (deadlines.go).
 type proposer struct {
@@ -31,10 +38,10 @@ type proposer struct {
 
 // proposerState is the proposer's state for one group. Times are monotonic.
 type proposerState struct {
-	dirty         bool  // in proposer.dirty
-	onlyReads     bool  // it is there only for ReadCommitted
-	lazy          bool  // a timer is set for lazy proposals
-	lazyUntil     int64 // time at which those in the open batch have waited long enough
+	dirty         bool  // the group is in proposer.dirty
+	onlyReads     bool  // it is there only for ReadCommitted, so flush leaves its commands waiting
+	lazy          bool  // a timer is set for the commands of ProposeLazily
+	lazyUntil     int64 // time at which the lazy commands in the open batch have waited long enough
 	delayedUntil  int64 // time of the timer that ends a group commit delay; 0: none
 	deadlineAt    int64 // time of the timer for the state machine's deadline; 0: none
 	ticksInFlight int   // about the number of Ticks that are proposed and not yet applied
@@ -46,7 +53,11 @@ func (p *proposer) CheckWritable(g *Group) *jsapi.Error {
 	if err := p.CheckManageable(g); err != nil {
 		return err
 	}
-	if p.journal.Short() != nil && g.ID != CatalogID && !p.journal.HasRoom(journal.Consume, 0) {
+
+	// On a nearly full disk, deliveries and acks go on for a while, because they can free space. But they leave the last of the log's
+	// reserve to the catalog and to requests such as a purge.
+	reserveUsedUp := p.journal.Short() != nil && g.ID != CatalogID && !p.journal.HasRoom(journal.Consume, 0)
+	if reserveUsedUp {
 		return jsapi.CodeInsufficientResources.Err()
 	}
 	return nil
@@ -58,6 +69,7 @@ func (p *proposer) CheckManageable(g *Group) *jsapi.Error {
 	case g.Health.Stopped():
 		return jsapi.CodeStreamOffline.Err()
 	case p.journal.Failure() != nil || p.journal.Full() != nil:
+		// The log takes no append, so a command could not become durable here.
 		return jsapi.CodeInsufficientResources.Err()
 	case g.Replica.Proposals.Overloaded():
 		g.Reached(p.step, limits.PendingWrites)
@@ -73,16 +85,18 @@ func (p *proposer) CheckPublishable(g *Group) *jsapi.Error {
 	if err := p.CheckWritable(g); err != nil {
 		return err
 	}
-	if p.journal.Short() != nil || g.awaitsCheckpoint() {
+
+	nearlyFull := p.journal.Short() != nil
+	if nearlyFull || g.awaitsCheckpoint() {
 		return jsapi.CodeInsufficientResources.Err()
 	}
 	return nil
 }
 
-// Publish proposes a message to a stream.
+// Publish proposes a message to a stream. The message gets its sequence number, or is rejected, only when its entry is applied.
 func (p *proposer) Publish(g *Group, m *replica.Published) {
 	g.Replica.Proposals.Publish(m)
-	p.usage.update(g)
+	p.usage.update(g) // a proposed message already counts against the storage limits
 	p.markDirty(g)
 }
 
@@ -99,7 +113,8 @@ func (p *proposer) ProposeInBackground(g *Group, c *command.Command, done func(*
 	p.markDirty(g)
 }
 
-// divideAck precedes c, if it acknowledges too many messages for one step, with acknowledgements of its earlier parts.
+// divideAck keeps one acknowledgement from making a step too long. If c acknowledges too many messages at once, divideAck first proposes
+// commands that acknowledge the earlier messages in parts.
 func divideAck(g *Group, c *command.Command) {
 	if c.Kind == command.Ack || c.Kind == command.Term || c.Kind == command.AckCopied {
 		g.Stream.Estimator().DivideAck(g.Replica.Term(), c, &g.Replica.Proposals)
@@ -109,28 +124,37 @@ func divideAck(g *Group, c *command.Command) {
 // lazyDelay is how long a lazy proposal may wait for other commands to share its entry.
 const lazyDelay = 2 * time.Millisecond
 
-// ProposeLazily proposes a client's command, such as an ack, that may wait to share a sync. With done it takes part in group commit like a
-// message. Without, it joins the next regular proposal, or goes alone after lazyDelay, so that a run of acks does not keep the disk busy.
+// ProposeLazily proposes a client's command, such as an ack, that may wait to share a sync. done is optional.
+//
+// Without done, nobody waits for the result. The command then joins the next regular proposal, or is proposed alone after lazyDelay, so
+// that a run of acks does not keep the disk busy.
 func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
 	divideAck(g, c)
 	if done != nil {
+		// The client waits for the result, so the command is delayed only as a publish would be.
 		g.Replica.Proposals.ProposeFrom(from, c, done)
 		p.markDirty(g)
 		return
 	}
+
 	if !g.Replica.Dirty() {
+		// The delay counts from the first command that waits, so that later ones cannot prolong it.
 		g.proposer.lazyUntil = p.step.Mono + int64(lazyDelay)
 	}
 	g.Replica.Proposals.Propose(c, nil)
-	if s := &g.proposer; (!s.dirty || s.onlyReads) && !s.lazy {
+
+	s := &g.proposer
+	flushDue := s.dirty && !s.onlyReads
+	if !flushDue && !s.lazy {
 		s.lazy = true
 		p.step.Timers.Set(p.step.Mono+int64(lazyDelay), step.TimerLazy, uint64(g.ID))
 	}
 }
 
-// endLazyDelay proposes the lazy commands that nothing has taken along.
+// endLazyDelay handles the timer of ProposeLazily. It has the lazy commands proposed that no other proposal has included meanwhile.
 func (p *proposer) endLazyDelay(g *Group) {
-	if until := g.proposer.lazyUntil; until > p.step.Mono { // the timer was set for earlier commands, which have left
+	if until := g.proposer.lazyUntil; until > p.step.Mono {
+		// The timer was set for earlier commands, which have been proposed since. Those that wait now get their full delay.
 		p.step.Timers.Set(until, step.TimerLazy, uint64(g.ID))
 		return
 	}
@@ -148,7 +172,9 @@ func (p *proposer) ProposeFor(g *Group, client uint64, c *command.Command, reply
 // ProposeCopy is Propose for mirrors, sources, schedules and dead letters. A message in c counts against the storage limits at once.
 func (p *proposer) ProposeCopy(g *Group, c *command.Command, done func(*effect.Effect)) {
 	p.Propose(g, c, done)
-	if len(c.Subject) > 0 || c.Kind == command.DeadLetter {
+
+	storesMessage := len(c.Subject) > 0 || c.Kind == command.DeadLetter
+	if storesMessage {
 		g.Replica.Proposals.Reserve(g.Stream.Estimator().StoredSize(c.Subject, c.Header, c.Payload))
 		p.usage.update(g)
 		p.PaceScan(g, g.Stream.Estimator().ScanLength(c.Subject, c.Header))
@@ -165,21 +191,28 @@ func (p *proposer) PaceScan(g *Group, subjects int) {
 	}
 }
 
-// ReadBarrier calls then once every write acknowledged before the call is applied here. ok is false if that cannot be established.
+// ReadBarrier waits until every write that was acknowledged before the call is applied here. It then runs the callback, which can read the
+// local state without getting a stale answer. ok is false if that cannot be established.
+//
+// The local state alone does not suffice, even on a leader: another leader may have been elected, and may have acknowledged writes, without
+// this server knowing. replica.Reads rules that out by asking a majority (Raft thesis, section 6.4), or by a lease (section 6.4.1).
 func (p *proposer) ReadBarrier(g *Group, then func(ok bool)) {
 	g.Replica.Reads.Read(then)
-	p.markIfDirty(g) // the read waits for the open batch
+	p.markIfDirty(g) // flush starts the round of heartbeats, and proposes the open batch, for which the read waits
 }
 
-// ClientReadBarrier is ReadBarrier for clients. On a full disk, a sole replica answers from its applied state: the blocked entries are
-// unacknowledged and may stay blocked for long.
+// ClientReadBarrier is ReadBarrier for clients. Of the commands that are proposed but not yet applied, it waits only for those in scope.
 func (p *proposer) ClientReadBarrier(g *Group, scope replica.Scope, then func(ok bool)) {
-	if p.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1 {
+	aloneOnFullDisk := p.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1
+	if aloneOnFullDisk {
+		// The entries that wait for disk space may wait for long. They are not acknowledged, and there is no other replica that could
+		// know more, so the applied state is current.
 		then(true)
 		return
 	}
+
 	if g.Replica.Reads.Full() {
-		g.Reached(p.step, limits.PendingReads)
+		g.Reached(p.step, limits.PendingReads) // this only reports the limit; ReadIn fails the read
 	}
 	g.Replica.Reads.ReadIn(scope, then)
 	if g.Replica.Reads.Pending() {
@@ -206,7 +239,7 @@ func (p *proposer) ConfirmLeadership(g *Group, done func(ok bool)) {
 	p.markIfDirty(g)
 }
 
-// ReadCommitted is a read barrier that waits for no proposal, and so leaves the lazy ones waiting for company.
+// ReadCommitted is a read barrier that waits for no proposed command. So it does not cut short the delay of ProposeLazily.
 func (p *proposer) ReadCommitted(g *Group, then func(ok bool)) {
 	g.Replica.Reads.ReadCommitted(then)
 	if g.Replica.Reads.Pending() && !g.proposer.dirty {
@@ -215,7 +248,7 @@ func (p *proposer) ReadCommitted(g *Group, then func(ok bool)) {
 	}
 }
 
-// markDirty has the group flushed at the end of the step.
+// markDirty queues the group for the next flush.
 func (p *proposer) markDirty(g *Group) {
 	g.proposer.onlyReads = false
 	if !g.proposer.dirty {
@@ -236,40 +269,55 @@ func (p *proposer) flush(sink replica.Sink) (proposed bool) {
 	// Swap the lists: flushing a group can mark groups dirty again.
 	dirty := p.dirty
 	p.dirty = p.dirtySpare[:0]
-	served := dirty[:0] // those that have taken the log's room come last the next time
+	tookRoom := dirty[:0] // reuses the part of the list that the loop has passed
+
 	for _, g := range dirty {
 		g.proposer.dirty = false
 		if !p.groups.has(g) || g.Replica == nil {
-			continue
+			continue // the group or its replica was removed after it was marked
 		}
 		if delay := p.throttleDelay(g); delay > 0 {
 			p.delayUntil(g, p.step.Mono+int64(delay))
 			continue
 		}
+
+		// The leader's time goes into the entry, so that all replicas apply the entry with the same time.
 		p.accounts.WorkFor(g.Account)
 		now := event.Time{Mono: p.step.Mono, Wall: g.now(p.step)}
 		if g.proposer.onlyReads {
-			proposed = g.Replica.FlushReads(now, sink) || proposed
+			startedReads := g.Replica.FlushReads(now, sink)
+			proposed = proposed || startedReads
 			continue
 		}
 
-		flushed := !p.journal.AppendFull() && g.Replica.Flush(now, sink)
+		flushed := false
+		if !p.journal.AppendFull() {
+			flushed = g.Replica.Flush(now, sink)
+		}
 		proposed = proposed || flushed
-		waits := g.Replica.Proposals.WaitsForRoom()
-		if waits && p.journal.Short() != nil && p.journal.Full() == nil {
-			g.Replica.DropWaiting(sink) // they would hold up a purge
+
+		// Batches are proposed in order. On a nearly full disk, a batch that waits for room in the log would hold up the very purge that
+		// could make room.
+		waitsForRoom := g.Replica.Proposals.WaitsForRoom()
+		blocksPurges := waitsForRoom && p.journal.Short() != nil && p.journal.Full() == nil
+		if blocksPurges {
+			g.Replica.DropWaiting(sink)
 		}
 		if !g.Replica.Dirty() {
 			continue
 		}
+
+		// The replica has kept commands back, for example to gather a larger batch while the disk is busy. The next flush tries again.
 		p.delayUntil(g, g.Replica.GatherUntil())
-		if flushed && waits {
-			served = append(served, g)
+		if flushed && waitsForRoom {
+			tookRoom = append(tookRoom, g)
 		} else {
 			p.markDirty(g)
 		}
 	}
-	for _, g := range served {
+
+	// The groups that have just used up the room in the log come last the next time, so that the others get their share.
+	for _, g := range tookRoom {
 		p.markDirty(g)
 	}
 	clear(dirty)
@@ -288,7 +336,13 @@ func (p *proposer) throttleDelay(g *Group) time.Duration {
 
 // delayUntil sets the timer that ends a delay of the group's proposals, since no other input may arrive before then. at is 0 for no delay.
 func (p *proposer) delayUntil(g *Group, at int64) {
-	if s := &g.proposer; at != 0 && (s.delayedUntil == 0 || at < s.delayedUntil) {
+	if at == 0 {
+		return
+	}
+
+	s := &g.proposer
+	timerSuffices := s.delayedUntil != 0 && s.delayedUntil <= at
+	if !timerSuffices {
 		s.delayedUntil = at
 		p.step.Timers.Set(at, step.TimerGather, uint64(g.ID))
 	}

@@ -15,40 +15,62 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Groups is the replica.Sink of all replicas. Their Raft messages and changes of role are handled here, applied entries in apply.go.
+// A replica knows the other members of its group, but has no network. This file carries the Raft messages of all groups over the
+// connections between servers, and reacts when a replica gains or loses the leadership. For that, Groups is the replica.Sink of every
+// replica. The part of that interface which receives applied entries is in apply.go.
+//
+// Raft stays safe when messages are lost, and repeats those that it still needs (Raft thesis, sections 3.4 and 3.5). So wherever a message
+// cannot be sent or handled at the moment, this file drops it.
 
-// Send implements replica.Sink. The heartbeats of one step are coalesced per server.
+// Send implements replica.Sink. It sends a Raft message to the server of another member.
 func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 	if b, ok := replica.BeatOf(r, m); ok {
+		// Two servers may share thousands of groups, so all heartbeats and heartbeat responses of a step travel to a server together.
 		if p := gs.peers.Get(to.Server); p == nil || !p.Version().Has(rules.BeatNamesCompacted) {
-			b.Compacted = 0
+			b.Compacted = 0 // an older server does not know this field
 		}
 		beats := gs.peers.Beats(to.Server)
 		*beats = raftwire.AppendBeat(*beats, &b)
 		return
 	}
+
 	p := gs.peers.Get(to.Server)
 	if p == nil {
+		// The server is not connected. A leader must stop sending entries ahead of the responses, and must not wait for the end of a
+		// snapshot that never left.
 		r.Unreachable(to.ID)
 		if m.GetType() == pb.MsgSnap {
 			r.SnapshotDone(to.ID, false)
 		}
 		return
 	}
+
 	if m.GetType() == pb.MsgSnap {
+		// The follower needs entries that the leader no longer has (Raft thesis, chapter 5). The message only offers a snapshot. The
+		// follower then fetches its contents.
 		gs.snapshots.Offer(r.Group(), to.Server, to.ID)
 	}
-	if r.TrimProbe(m, p.Queued() > peers.WindowBytes) {
-		p.DiscardRaft(r.Group()) // the appends that still wait follow a gap
+
+	// A probe is an append with which the leader looks for the last entry that both logs share (Raft thesis, section 3.5).
+	crowded := p.Queued() > peers.WindowBytes
+	isProbe := r.TrimProbe(m, crowded)
+	if isProbe {
+		// The appends that are still queued for this follower come after a gap in its log, so it would reject them.
+		p.DiscardRaft(r.Group())
 	}
+
 	if m.GetType() == pb.MsgReadIndexResp {
-		// The follower cannot answer its read before it has learned of the commit.
+		// The follower cannot answer its read before it has applied the entries up to the read index. So the message that tells it of
+		// their commit must not be delayed any longer.
 		if d, ok := gs.commits.take(r, to); ok {
 			gs.sendDelayed(d)
 		}
 	}
-	// Every server answers from its own catalog, so a commit there is announced at once.
-	if r.Group() == CatalogID || !gs.commits.hold(r, to, m) {
+
+	// A message that only announces a commit can wait for the next entry, which announces the commit too (commitdelay.go). The catalog is
+	// the exception, because every server answers clients from its own replica of it.
+	delayed := r.Group() != CatalogID && gs.commits.hold(r, to, m)
+	if !delayed {
 		gs.sendNow(r, to, m)
 	}
 }
@@ -57,7 +79,8 @@ func (gs *Groups) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 func (gs *Groups) sendNow(r *replica.Replica, to replica.Member, m *pb.Message) {
 	frame := peerwire.Frame{Kind: peerwire.Raft, Group: r.Group()}
 	if payload := raftwire.MessageParts(m); payload != nil {
-		gs.peers.SendShared(to.Server, &frame, payload) // the data of an entry is never modified, and never reused
+		// The data of an entry is never modified, and its memory is never reused, so the frame needs no copy of it.
+		gs.peers.SendShared(to.Server, &frame, payload)
 		return
 	}
 	gs.peers.SendWith(to.Server, &frame, func(dst []byte) []byte { return raftwire.AppendMessage(dst, m) })
@@ -65,23 +88,27 @@ func (gs *Groups) sendNow(r *replica.Replica, to replica.Member, m *pb.Message) 
 
 // sendDelayed sends a delayed commit announcement, unless its leadership has ended meanwhile.
 func (gs *Groups) sendDelayed(d delayedCommit) {
-	if gs.ownerOf(d.replica) != nil && d.replica.IsLeader() && d.replica.Term() == d.m.GetTerm() {
+	stillLeads := gs.ownerOf(d.replica) != nil && d.replica.IsLeader() && d.replica.Term() == d.m.GetTerm()
+	if stillLeads {
 		gs.sendNow(d.replica, d.to, d.m)
 	}
 }
 
-// receiveMessage handles a Raft message from another server.
+// receiveMessage passes a Raft message from another server to the local replica of its group. It returns an error only for a malformed
+// message.
 func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.withReplica(f.Group)
 	if g == nil || gs.volumes.Ignores(g.onVolume(), p.ID) {
-		return nil // a group that this server does not have, or not yet
+		return nil // this server has no replica of the group yet, or the sender may mean another stream by the same id
 	}
 	if gs.snapshots.Holds(g.ID) {
-		// The group goes on without the replica. The other servers must hear of that, and only ticks tell them.
+		// A snapshot is about to replace the replica's state, so the group goes on without the replica. The other servers must learn that
+		// they cannot count on it, and only ticks tell them.
 		g.readiness.confirmed = false
 		gs.ticker.wake(g, gs)
 		return nil
 	}
+
 	m, err := gs.messageOf(f)
 	if err != nil {
 		return err
@@ -89,16 +116,22 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	if m.GetTo() != g.Replica.ID() {
 		return nil // addressed to a former replica
 	}
-	if m.GetType() == pb.MsgApp && len(m.Entries) > 0 && !gs.space.canFollow(g, m.Entries) {
-		return nil // the disk is full; Raft resends
+
+	// A follower whose disk is too full or too slow drops entries instead of piling them up in memory. The leader sends them again.
+	hasEntries := m.GetType() == pb.MsgApp && len(m.Entries) > 0
+	if hasEntries && !gs.space.canFollow(g, m.Entries) {
+		return nil
 	}
 	if gs.outrunsDisk(g, m) {
 		g.readiness.confirmed = false // Raft cannot tell how much it has missed
 		return nil
 	}
+
+	// On a leader, this may be the response that completes a majority. The entry is then committed and applied within this call.
 	needsSnapshot := g.Replica.Receive(p.ID, m, gs)
 	if needsSnapshot {
 		if err := gs.volumes.CheckSnapshot(g.onVolume(), m.GetTerm()); err != nil {
+			// The snapshot would replace committed entries that its sender lacks. Stop the replica instead of overwriting them.
 			g.Replica.Fail(err)
 			gs.fenceIfLogLost(g)
 			return nil
@@ -106,6 +139,8 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 		g.readiness.confirmed = false
 		gs.acceptSnapshot(g, p, m)
 	}
+
+	// The message may have unblocked commands or reads, and may have ended the replica's quiescence.
 	gs.proposer.markIfDirty(g)
 	if !g.Replica.Quiesced() {
 		gs.ticker.wake(g, gs)
@@ -124,21 +159,25 @@ func (gs *Groups) messageOf(f *peerwire.Frame) (*pb.Message, error) {
 // acceptSnapshot fetches the snapshot that a leader offers.
 func (gs *Groups) acceptSnapshot(g *Group, from *peers.Peer, offer *pb.Message) {
 	r := g.Replica
-	if r.Applied().Index > 0 || gs.snapshots.Receiving(g.ID) {
+	knownToLog := r.Applied().Index > 0 || gs.snapshots.Receiving(g.ID)
+	if knownToLog {
 		gs.snapshots.Offered(g.ID, from.ID, offer)
 		return
 	}
 
-	// The log may not know a new replica yet, and a start would take the installed files for the remains of a lost one.
+	// A new replica may have written nothing to the log yet. After a crash, the server would then find the files of the snapshot without a
+	// log, and take them for the remains of a replica whose log is lost. So the replica writes to the log first.
 	gs.journal.Persist(r.CommitWrite(), func(event.Ticket) {
+		// The connection, the term or the replica may have changed during the sync.
 		stillOffered := gs.peers.Get(from.ID) == from && offer.GetTerm() >= r.Term()
-		if stillOffered && r.NeedsSnapshot(offer.GetSnapshot().GetMetadata().GetIndex()) && !gs.volumes.Suspended(g.ID) {
+		index := offer.GetSnapshot().GetMetadata().GetIndex()
+		if stillOffered && r.NeedsSnapshot(index) && !gs.volumes.Suspended(g.ID) {
 			gs.snapshots.Offered(g.ID, from.ID, offer)
 		}
 	})
 }
 
-// receiveHeartbeats handles a frame of coalesced heartbeats.
+// receiveHeartbeats handles a frame with the heartbeats and heartbeat responses of many groups.
 func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 	payload = slices.Clone(payload) // Raft retains heartbeat contexts
 	var b raftwire.Beat
@@ -148,14 +187,17 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 		if err != nil {
 			return err
 		}
+
 		g := gs.withReplica(b.Group)
 		if g == nil || gs.volumes.Ignores(g.onVolume(), p.ID) || b.To != g.Replica.ID() {
-			continue
+			continue // for the same reasons as in receiveMessage
 		}
 		if gs.snapshots.Holds(g.ID) {
 			gs.withholdBeat(g, p.ID, &b)
 			continue
 		}
+
+		// A heartbeat says which entries the follower has acknowledged, so it can reveal that the follower's disk has lost some.
 		g.Replica.ReceiveBeat(p.ID, &b, gs)
 		gs.fenceIfLogLost(g)
 		if !g.Replica.Quiesced() {
@@ -165,19 +207,25 @@ func (gs *Groups) receiveHeartbeats(p *peers.Peer, payload []byte) error {
 	return nil
 }
 
-// withholdBeat handles a heartbeat for a replica that is held. The hold of a repair ends when the replica loses its leader, which it is
-// kept from as long as the group can do without it.
+// withholdBeat handles a heartbeat for a replica that gets no Raft messages, because a snapshot is about to replace its state.
+//
+// If the snapshot is for a repair, the replica takes part in its group again as soon as it loses its leader. So the heartbeat may postpone
+// the replica's election timeout only while the group can do without the replica.
 func (gs *Groups) withholdBeat(g *Group, from ident.Server, b *raftwire.Beat) {
 	switch {
 	case gs.snapshots.Installing(g.ID):
+		// The replica's files are being replaced, so it cannot take part before that has ended.
 	case gs.othersSuffice(g):
 		g.Replica.KeepLeader(from, b, gs)
 	case !b.Quiesce:
-		gs.ticker.wake(g, gs) // a quiescent replica never times out
+		// The group needs the replica. Let its election timeout run, which it does not while the replica is quiescent.
+		gs.ticker.wake(g, gs)
 	}
 }
 
-// fenceIfLogLost fences a stream's replica whose log lacks entries that it acknowledged, or holds entries that a majority has lost.
+// fenceIfLogLost stops a stream's replica for good, and has it replaced, if its log lacks entries that it acknowledged, or holds entries
+// that a majority has lost. Raft is safe only if replicas keep what they have synced (Raft thesis, section 3.8). For the catalog, see
+// rejoinCatalog.
 func (gs *Groups) fenceIfLogLost(g *Group) {
 	err := g.Replica.Broken()
 	lost := errors.Is(err, replica.ErrForgotten) || errors.Is(err, replica.ErrLogDiverged)
@@ -191,29 +239,37 @@ func (gs *Groups) leasesAgreed() bool {
 	return !slices.ContainsFunc(gs.peers.All(), func(p *peers.Peer) bool { return p.Hello.JetStream && !p.Hello.ReadLease })
 }
 
-// Role implements replica.Sink.
+// Role implements replica.Sink. It is called when a replica has gained or lost the leadership, or its known leader has changed.
 func (gs *Groups) Role(r *replica.Replica) {
 	g := gs.ownerOf(r)
 	if g == nil {
 		return
 	}
 	gs.volumes.RoleChanged(g.onVolume())
-	if !r.IsLeader() && g.serving {
-		// The appends of the past term would hold up this replica's votes and responses.
+
+	deposed := !r.IsLeader() && g.serving
+	if deposed {
+		// The queued appends of the past term would hold up this replica's votes and responses.
 		for _, p := range gs.peers.All() {
 			p.DiscardRaft(g.ID)
 		}
 	}
 	if r.IsLeader() {
+		// A new leader does not serve clients yet. That begins when it has applied an entry of its own term; see serve.
 		gs.handovers.elected(g)
 	} else {
 		gs.resign(g)
 	}
-	if !r.IsLeader() && len(r.Members()) == 1 && gs.config.clustered() {
-		gs.ticker.keepAwake(g) // a sole member is not ticked while it leads
+
+	aloneWithoutLeader := !r.IsLeader() && len(r.Members()) == 1
+	if aloneWithoutLeader && gs.config.clustered() {
+		// A sole member is not ticked while it leads. Now it needs a tick to campaign again.
+		gs.ticker.keepAwake(g)
 	}
-	if m, ok := r.Member(r.Leader()); ok && m.Server != gs.config.Server {
-		gs.leaders.note(g.ID, m.Server, r.Term(), gs.step.Wall)
+
+	// A follower learns of its leader from Raft, possibly before that leader has announced itself.
+	if leader, ok := r.Member(r.Leader()); ok && leader.Server != gs.config.Server {
+		gs.leaders.note(g.ID, leader.Server, r.Term(), gs.step.Wall)
 	}
 	if gs.config.Roles != nil {
 		gs.config.Roles(r)

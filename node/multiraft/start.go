@@ -16,6 +16,16 @@ import (
 	"weir/node/replica"
 )
 
+// After a restart, a replica must not have forgotten anything that it has told the others: its term, its vote, and the entries that it has
+// acknowledged (Raft thesis, section 3.8). All three are in the log. The log does not go back to the first entry, though, so the state
+// machine is loaded from its last checkpoint, and only the entries after that are applied again (chapter 5).
+//
+// This file starts a replica, both for a new stream and after a restart. The catalog says which replicas this server should have, and a
+// parameter named found is what package storage has recovered of one from the disk, or nil. The two can disagree, because the local catalog
+// may be out of date, and a disk may be damaged. A replica whose log or checkpoint cannot be trusted is not started, and so never votes.
+//
+// The usual path is openStream, startLocalReplica, startStream, startReplica. The catalog's own replica starts with startReplica too.
+
 // errNoStorage is the reason for not serving a stream whose account has no JetStream.
 var errNoStorage = errors.New("its account has no JetStream in the configuration")
 
@@ -23,14 +33,18 @@ var errNoStorage = errors.New("its account has no JetStream in the configuration
 func (gs *Groups) openStream(entry *meta.Stream) {
 	g := &Group{ID: entry.Group, Entry: entry, Account: gs.accounts.Account(entry.Account), Health: gs.repairs.Watch(entry.Group)}
 	if gs.config.clustered() {
+		// The stream may have been deleted while this server was down, so it is not served before the catalog is current; see Group.Leads.
 		g.status = &gs.status
 	}
 	gs.addStream(g)
 	gs.leaders.groupAppeared(g.ID)
+
 	if gs.placedHere(entry) {
 		gs.startLocalReplica(g)
 		return
 	}
+
+	// A server without a replica still takes the publishes of its own clients, and forwards them to the leader.
 	gs.capture(g)
 	gs.usage.update(g)
 }
@@ -49,9 +63,14 @@ func (gs *Groups) StartStreamsOf(a *Account) {
 	}
 	for _, entry := range gs.catalog.AllOf(a.Name()) {
 		g := gs.byID[entry.Group]
-		if g == nil || g.Replica != nil || g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage) {
+		if g == nil || g.Replica != nil {
 			continue
 		}
+		stoppedForOtherReason := g.Health.Stopped() && !errors.Is(g.Health.Cause(), errNoStorage)
+		if stoppedForOtherReason {
+			continue
+		}
+
 		g.Account = a
 		gs.repairs.Watch(g.ID)
 		if gs.placedHere(entry) {
@@ -62,13 +81,16 @@ func (gs *Groups) StartStreamsOf(a *Account) {
 	}
 }
 
-// startLocalReplica starts this server's replica of a stream from its recovered state, or else stops the stream here.
+// startLocalReplica starts this server's replica of a stream from its recovered state. If that fails, it marks the stream as stopped on
+// this server.
 func (gs *Groups) startLocalReplica(g *Group) {
 	found := gs.recovered(g.ID)
 	if g.kept != nil {
+		// An earlier attempt has failed, because the account had no JetStream.
 		found = g.kept
 		g.kept = nil
 	}
+
 	if logIsAhead(g.Entry, gs.config.Server, found) {
 		// The local catalog is stale; this runs again once it learns of the replica that owns the log. Starting the older replica would
 		// drop the log, and with it votes and acknowledgements.
@@ -76,11 +98,16 @@ func (gs *Groups) startLocalReplica(g *Group) {
 		return
 	}
 	delete(gs.recovery.unclaimed, g.ID)
-	if gs.setAsideIfOther(g.Entry, found) {
+
+	// The data on the disk may be that of another stream, which once had the same group id. It is then quarantined.
+	quarantined := gs.setAsideIfOther(g.Entry, found)
+	if quarantined {
 		found = nil
 	}
 	if gs.volatile(g.Entry) && found != nil {
-		gs.dropLog(g.ID) // of its time in a cluster, in which the old messages would otherwise come back
+		// This memory stream has a log from a time when the server was in a cluster. If the log stayed, its old messages would come back
+		// when the server joins a cluster again.
+		gs.dropLog(g.ID)
 		found = nil
 	}
 
@@ -88,7 +115,7 @@ func (gs *Groups) startLocalReplica(g *Group) {
 	switch {
 	case err == nil:
 	case errors.Is(err, errNoStorage):
-		g.kept = found
+		g.kept = found // for StartStreamsOf, if a reload gives JetStream to the account
 		gs.reportUnstarted(g, err)
 	case found != nil && found.Incomplete && !gs.status.catalogCurrent:
 		gs.holdIncomplete(g, found, err)
@@ -97,14 +124,14 @@ func (gs *Groups) startLocalReplica(g *Group) {
 	}
 }
 
-// incompleteGroup is a stream of holdIncomplete, with what the start has found of it.
+// incompleteGroup is a stream that holdIncomplete has stopped, with what was recovered of it.
 type incompleteGroup struct {
 	group *Group
 	found *event.Group
 }
 
-// holdIncomplete stops a stream that lacks its log or its files, without an alarm. Both are removed at the same time, so only a current
-// catalog can tell damage from a removal that a crash has interrupted.
+// holdIncomplete stops a stream that lacks its log or its files, but does not report damage yet. A crash during the removal of a stream
+// leaves the same traces, and only a current catalog can tell whether the stream was being removed.
 func (gs *Groups) holdIncomplete(g *Group, found *event.Group, err error) {
 	gs.noteStopped(g)
 	gs.repairs.Unavailable(g.ID, err)
@@ -114,20 +141,25 @@ func (gs *Groups) holdIncomplete(g *Group, found *event.Group, err error) {
 	}
 }
 
-// resolveIncomplete reports the streams of holdIncomplete that a current catalog still places here, and finishes the removal of the others.
+// resolveIncomplete is called once the catalog is current. Of the streams that holdIncomplete has stopped, it reports those that the
+// catalog still places here, and finishes the removal of the others.
 func (gs *Groups) resolveIncomplete() {
 	for _, held := range gs.recovery.incomplete {
-		switch g := held.group; {
+		g := held.group
+		switch {
 		case !gs.has(g):
+			// The stream has been deleted meanwhile.
 		case logIsBehind(g.Entry, gs.config.Server, held.found):
-			// The stream has left this server and come back. What is stopped is not its new replica.
+			// The stream has left this server and come back. The incomplete data is that of the old replica, so the new one can start.
 			g.stoppedID = 0
 			gs.applyPlacement(g, g.Entry)
 		case gs.placedHere(g.Entry):
+			// Nothing was being removed, so the data is damaged.
 			cause := g.Health.Cause()
 			gs.repairs.Watch(g.ID)
 			gs.reportUnstarted(g, cause)
 		default:
+			// The stream has moved to other servers.
 			gs.applyPlacement(g, g.Entry)
 		}
 	}
@@ -137,14 +169,16 @@ func (gs *Groups) resolveIncomplete() {
 // reportUnstarted stops a stream whose replica could not start, and logs why.
 func (gs *Groups) reportUnstarted(g *Group, err error) {
 	if gs.config.clustered() && !errors.Is(err, errNoStorage) {
-		// In a cluster the replica can be replaced from the others, who get this server's publishes meanwhile.
+		// In a cluster, a new replica can be built from the other replicas. Meanwhile this server forwards its clients' publishes.
 		gs.repairs.Fence(g.ID, err)
 		gs.capture(g)
 		return
 	}
+
 	gs.noteStopped(g)
 	gs.repairs.Unavailable(g.ID, err)
-	gs.step.Log(event.Error, fmt.Sprintf("Stream '%s > %s' is not available, its data is left untouched: %v", g.Entry.Account, g.Entry.Name, err))
+	gs.step.Log(event.Error, fmt.Sprintf("Stream '%s > %s' is not available, its data is left untouched: %v",
+		g.Entry.Account, g.Entry.Name, err))
 }
 
 // noteStopped remembers which replica of a stream is stopped here, so that its replacement can be told from it.
@@ -160,7 +194,8 @@ func (gs *Groups) noteStopped(g *Group) {
 
 // startStream creates the state machine and the message index of a stream, and starts its replica.
 func (gs *Groups) startStream(g *Group, found *event.Group) error {
-	// A stopped replica can only be replaced, which takes a majority without it, and an intact one among them.
+	// A replica in which only stored messages are damaged starts all the same, if it can get those messages from other replicas. A stopped
+	// replica could only be replaced, and that takes a majority without it, in which some replica is intact.
 	repairable := found != nil && found.Repairable && gs.config.clustered() && len(g.Entry.Replicas) > 1
 	switch {
 	case g.Account == nil || g.Account.limits == nil:
@@ -168,6 +203,8 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	case found != nil && found.Damage != nil && !repairable:
 		return found.Damage
 	}
+
+	// The machine begins with the stream's first configuration, so that the replay checks each message against the limits of its time.
 	initial, err := initialStateOf(g.Entry, gs.config.Server, found)
 	if err != nil {
 		return err
@@ -183,18 +220,22 @@ func (gs *Groups) startStream(g *Group, found *event.Group) error {
 	if found != nil {
 		g.Index.Restore(found.NextBlock, found.Blocks)
 	}
+
 	start := replicaStart{machine: g.Stream, found: found, metadata: initial.metadata, id: initial.replica, members: initial.members}
 	if err := gs.startReplica(g, &start); err != nil {
 		return err
 	}
+
+	// Resume the work on the stream's files that the last process has left unfinished.
 	gs.resumeIndex(g)
 	gs.checkpointer.resumeErasures(g, found)
 	if found != nil && found.Unremoved {
-		gs.checkpointer.force(g)
+		gs.checkpointer.force(g) // saving a checkpoint removes the files of blocks that are no longer used
 	}
 	if found != nil && found.Damage != nil {
-		gs.repairs.Failed(g.ID, found.Damage)
+		gs.repairs.Failed(g.ID, found.Damage) // starts the repair
 	}
+
 	gs.raiseStream(g)
 	gs.capture(g)
 	gs.usage.update(g)
@@ -216,28 +257,33 @@ func (gs *Groups) newIndex(entry *meta.Stream) *msgstore.Index {
 	})
 }
 
-// volatile reports whether a stream lives in memory only. In a cluster its log and its messages are kept on the disk: a
-// replica that forgot what it acknowledged must not vote. A stream that began with other members keeps its log on a single server
-// too, because only the log makes this replica its voter.
+// volatile reports whether a stream lives in memory only.
 func (gs *Groups) volatile(entry *meta.Stream) bool {
+	// In a cluster, even a memory stream keeps its log and its messages on the disk, because a replica that has forgotten what it
+	// acknowledged must not vote (Raft thesis, section 3.8).
 	if entry.Config.Storage != jsapi.MemoryStorage || gs.config.clustered() || gs.recovery.setAside {
 		return false
 	}
 
+	// A stream that began with other members keeps its log on a single server too. Only the membership changes in that log make this
+	// replica the group's voter.
 	first := initialMembers(entry, gs.config.Server)
 	mine, placed := entry.On(gs.config.Server)
 	return len(first) == 1 && (!placed || first[0].ID == mine.ID)
 }
 
-// capture subscribes the stream to its subjects on this server, even if it has no replica here. A stream that is being restored, or whose
-// account is not configured, captures nothing.
+// capture subscribes the stream to its subjects on this server, even if it has no replica here. That is how a publish reaches a stream. A
+// stream that is being restored, or whose account is not configured, captures nothing.
 func (gs *Groups) capture(g *Group) {
 	if g.Account == nil {
 		return
 	}
+
+	// The subjects are those of the local state machine, but must not go back to an older configuration. A new replica starts with the
+	// first configuration of the stream, and one that could not be opened stays with it. The catalog's configuration is used then.
 	config, version := g.Entry.Config, g.Entry.Version
-	// A new replica starts with the first configuration, and one that could not be opened stays with it.
-	if g.Stream != nil && !g.Health.Stopped() && g.Stream.ConfigVersion() >= g.capturedVersion {
+	machineUpToDate := g.Stream != nil && !g.Health.Stopped() && g.Stream.ConfigVersion() >= g.capturedVersion
+	if machineUpToDate {
 		config, version = g.Stream.Config(), g.Stream.ConfigVersion()
 	}
 	g.capturedVersion = version
@@ -245,9 +291,13 @@ func (gs *Groups) capture(g *Group) {
 		gs.observer.Release(g)
 		return
 	}
+
+	// Subscribing to many subjects is normally spread over several steps. After a restart it cannot be, because clients already rely on
+	// these subjects.
 	g.Account.Capture(g.ID, config.Subjects)
-	if !gs.status.catalogCurrent || replaysAlone(g.Replica) && g.Stream.Applied() > 0 {
-		g.Account.FinishCapture(g.ID) // clients already rely on these subjects
+	restarting := !gs.status.catalogCurrent || (replaysAlone(g.Replica) && g.Stream.Applied() > 0)
+	if restarting {
+		g.Account.FinishCapture(g.ID)
 	}
 	g.Account.AdvertiseReplies(g.ID, config.Name)
 }
@@ -269,13 +319,18 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	slices.SortFunc(s.members, func(a, b replica.Member) int { return cmp.Compare(a.ID, b.ID) })
 	config := gs.replicaConfig(g, s)
 	if s.mark.Index > 0 {
+		// The replica takes over the machine of its predecessor, as if that state had come in a snapshot.
 		config.Log = wal.Group{HardState: wal.HardState{Term: s.term, Commit: s.mark.Index}}
 		config.Snapshot = s.mark
 	}
+
 	if s.found != nil {
+		// The log has the term, the vote and the entries, and already has the metadata that a new replica would write.
 		config.Log = s.found.Log
 		g.space.replayTo = s.found.Log.HardState.Commit
 		config.Meta = nil
+
+		// The checkpoint has the state up to some entry. To Raft it is the snapshot after which the log continues.
 		if g.Stream != nil {
 			g.Stream.TrustSummaries()
 		}
@@ -284,17 +339,20 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 			return err
 		}
 		if members != nil && !gs.recovery.setAside {
-			config.Members = members
+			config.Members = members // they have changed since the group was created
 		}
 		config.Snapshot = mark
 		if err := g.verifyIndex(); err != nil {
 			return err
 		}
 	}
+
+	// Prepare the replay: which state it must reach (replay.go), and which entries it reads from the disk as it goes (unread.go).
 	gs.expectDigest(g, &config, s.found)
 	if err := gs.planReplay(g, &config, s.found); err != nil {
 		return err
 	}
+
 	r, err := replica.New(config)
 	if err != nil {
 		return err
@@ -304,27 +362,35 @@ func (gs *Groups) startReplica(g *Group, s *replicaStart) error {
 	gs.restartTime(g)
 	gs.replicaStarted(g)
 	gs.leaders.groupAppeared(g.ID)
-	if g.ID == CatalogID && s.mark.Index == 0 && !gs.recovery.detached {
-		// These are the streams of the checkpoint; the others come as the log is applied.
+
+	opensStreams := g.ID == CatalogID && s.mark.Index == 0 && !gs.recovery.detached
+	if opensStreams {
+		// These are the streams in the catalog's checkpoint. Newer streams are opened when the entries that create them are applied.
 		for _, entry := range gs.catalog.All() {
 			gs.openStream(entry)
 		}
 	}
-	r.Start(gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, gs, gs.config.DraftBytes), gs)
+
+	// Start applies the entries that are known to be committed. Later entries stay in the log, and a leader either commits or overwrites
+	// them (Raft thesis, section 3.5). An acknowledged entry may be among them, because the commit index is not synced on every change.
+	writer := gs.journal.NewWriter(r, journalGroup{g, gs.accounts}, gs, gs.config.DraftBytes)
+	r.Start(writer, gs)
 	if config.Replay != nil && r.Broken() == nil {
 		gs.endReplay(g)
 	}
 	if g.ID == CatalogID && g.replayErr != nil {
 		return fmt.Errorf("the catalog of streams is not usable: %w", g.replayErr)
 	}
+
 	if s.found != nil {
 		gs.repairs.Recovered(g.ID)
 	}
+	// In a cluster the replica needs ticks, to find its leader or to campaign.
 	gs.ticker.wake(g, gs)
 	return nil
 }
 
-// replicaConfig returns the configuration of a replica without a log.
+// replicaConfig returns the configuration of a new replica. The caller adds the log and the checkpoint, if there are any.
 func (gs *Groups) replicaConfig(g *Group, s *replicaStart) replica.Config {
 	config := replica.Config{
 		Group: g.ID, ID: s.id, Members: s.members, Machine: s.machine, Meta: s.metadata, Boot: gs.config.Boot, Load: gs.journal.Load(),
@@ -352,8 +418,11 @@ func (g *Group) verifyIndex() error {
 	if g.Index == nil {
 		return nil
 	}
-	if counted, found := g.Stream.State().Msgs, g.Index.Live(); counted != found {
-		return fmt.Errorf("the checkpoint counts %d messages, its blocks hold %d: %w", counted, found, checkpoint.ErrCorrupt)
+
+	counted := g.Stream.State().Msgs
+	stored := g.Index.Live()
+	if counted != stored {
+		return fmt.Errorf("the checkpoint counts %d messages, its blocks hold %d: %w", counted, stored, checkpoint.ErrCorrupt)
 	}
 	return nil
 }

@@ -11,15 +11,21 @@ import (
 	"weir/transport/peerwire"
 )
 
-// The engine passes in the inputs of a step (the Handle methods, ServerUp, ServerDown), and ends it with Resume, ProposeAll, Fence, Flush
-// and EndStep, in this order.
+// A server may run thousands of Raft groups. If each had its own goroutine, timer and log file, each would need syncs of its own, and no
+// run could be repeated. So the engine drives all groups together, one step at a time, through the methods in this file.
+//
+// The engine first passes in the inputs of the step: frames from other servers, completed storage operations, timers, and servers that have
+// connected or disconnected. It then ends the step with Resume, ProposeAll, Fence, Flush and EndStep, in this order. ProposeAll turns the
+// commands of the step into log entries, and Flush emits the entries of all groups as one append.
 
 // HandleFrame handles a frame about groups from another server.
 func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 	switch f.Kind {
 	case peerwire.Raft:
 		if !gs.upgrade.CanStore(p) {
-			return nil // Raft sends it again
+			// The data directory does not yet have the format that the sender's entries may need. Raft tolerates the loss of any
+			// message, and sends again what is still needed.
+			return nil
 		}
 		return gs.receiveMessage(p, f)
 	case peerwire.Beat:
@@ -30,6 +36,7 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		gs.peers.Pong(p, f, gs.step.Mono)
 		gs.clock.Heard(p.ID, int64(f.Token), gs.step.Mono, int64(f.Clock))
 	case peerwire.Lead:
+		// A server announces which groups it leads; see leadership.go.
 		return gs.leaders.receive(p.ID, f.Payload, gs.step.Wall)
 	case peerwire.Propose:
 		return gs.receiveCatalogProposal(f)
@@ -64,6 +71,7 @@ func (gs *Groups) HandleFrame(p *peers.Peer, f *peerwire.Frame) error {
 func (gs *Groups) HandleCompletion(c *event.Completion) {
 	switch c.Kind {
 	case event.Persist:
+		// An append has ended. Unless it has failed, the journal tells each replica that its writes are durable.
 		gs.journal.Persisted(c)
 		gs.saveIfUnreadable(c.Unreclaimed)
 	case event.Probe:
@@ -112,11 +120,11 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 		if g != nil {
 			gs.proposer.deadlinePassed(g, t.At, gs.observer)
 		}
-	case step.TimerGather:
+	case step.TimerGather: // a batch has waited long enough
 		if g != nil {
 			gs.proposer.endDelay(g, t.At)
 		}
-	case step.TimerLazy:
+	case step.TimerLazy: // see ProposeLazily
 		if g != nil {
 			gs.proposer.endLazyDelay(g)
 		}
@@ -133,39 +141,47 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 		gs.armScrub()
 	case step.TimerTick:
 		gs.tick()
-	case step.TimerCommits:
+	case step.TimerCommits: // no entry has come that could carry a new commit index to the followers
 		gs.commits.release(gs.sendDelayed)
 	default:
 		assert.Unreachable("kind of timer", uint64(t.Kind))
 	}
 }
 
-// tick does the periodic work of a clustered server.
+// tick does the periodic work of a clustered server. Raft has no clock, and counts its heartbeat interval and its election timeout in these
+// ticks (Raft thesis, section 3.4).
 func (gs *Groups) tick() {
 	gs.ticker.tickPeers(gs)
 	gs.clock.logChange(gs.step)
 	gs.volumes.Tick()
+
+	// Only groups that are awake are ticked. An idle group becomes quiescent: it sends no heartbeats, and its followers expect none.
 	gs.ticker.tickGroups(gs, func(g *Group) {
 		gs.confirmCurrent(g)
 		gs.reportIfLost(g)
 		gs.volumes.ContinueAlone(g.onVolume())
 	})
+
 	gs.placement.Tick()
 	gs.rejoinCatalog()
 	gs.repairs.Tick()
 	gs.handovers.tick(gs.ticker.ticks, gs.ticker.awake)
 	gs.awaitCurrentCatalog()
 	gs.snapshots.Tick()
+
+	// Tell the other servers about the state of this one.
 	gs.usage.broadcast(gs.ticker.ticks)
 	gs.announceSpace()
 	if gs.ticker.ticks%readinessTicks == 0 {
 		gs.announceReadiness()
 		gs.sampleDisk()
 	}
+
 	gs.ticker.arm()
 }
 
-// ServerUp handles a new session with another server.
+// ServerUp handles a new connection to another server. That server may have restarted, or missed frames while it was disconnected, so it is
+// told again what it needs to know, such as which groups this server leads.
 func (gs *Groups) ServerUp(id ident.Server) {
 	gs.upgrade.ServerUp(gs.peers.Get(id))
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
@@ -177,17 +193,27 @@ func (gs *Groups) ServerUp(id ident.Server) {
 	gs.placement.ServerUp()
 }
 
-// ServerDown handles the end of a session. The groups led by that server start an election.
+// ServerDown handles the end of the connection to another server. The groups that it led start an election; see elections.go.
 func (gs *Groups) ServerDown(id ident.Server) {
 	gs.clock.Forget(id)
 	gs.volumes.ServerDown(id)
 	gs.leaders.serverDown(id)
 	gs.snapshots.Lost(id)
+
 	for _, g := range gs.running {
 		gs.ticker.replaceLeader(g, id, gs)
-		// A leader without a majority must step down, or it would assume that returning followers still have what they once acknowledged.
-		// And the catalog stops waiting for a server that was removed.
-		if g.Leads() && (!gs.ticker.hasQuorum(g) || g == gs.catalogGroup && !gs.placement.Converged(CatalogID)) {
+		if !g.Leads() {
+			continue
+		}
+
+		// A quiescent leader gets no ticks, and would not notice that the server is gone. In two cases it has to.
+		switch {
+		case !gs.ticker.hasQuorum(g):
+			// A leader without a majority must step down (Raft thesis, section 6.2). Otherwise it would assume that returning followers
+			// still have what they once acknowledged.
+			gs.ticker.wake(g, gs)
+		case g == gs.catalogGroup && !gs.placement.Converged(CatalogID):
+			// The members of the catalog are changing. If the server was removed, the change need not wait for it any longer.
 			gs.ticker.wake(g, gs)
 		}
 	}
@@ -214,7 +240,7 @@ func (gs *Groups) Resume() {
 	gs.checkDisk()
 }
 
-// ProposeAll proposes the commands collected in this step and reports whether there were any.
+// ProposeAll hands the commands and reads that this step has collected to Raft, and reports whether there were any.
 func (gs *Groups) ProposeAll() bool {
 	gs.volumes.InformWitnessesIfDue()
 	proposed := gs.proposer.flush(gs)
@@ -224,13 +250,15 @@ func (gs *Groups) ProposeAll() bool {
 	return proposed
 }
 
-// Fence stops the replicas whose state machines have panicked, before their state can be read or saved. It reports whether there were any.
+// Fence stops the replicas whose state cannot be trusted, for example because the state machine has panicked, before that state can be read
+// or saved. It reports whether there were any.
 func (gs *Groups) Fence() bool { return gs.repairs.FenceCondemned() }
 
 // Submit queues a storage operation to follow the step's checkpoints.
 func (gs *Groups) Submit(op event.Op) { gs.submitted = append(gs.submitted, op) }
 
-// submitWithTicket is Submit for an operation that has no ticket yet. It returns 0 for one that does not complete.
+// submitWithTicket is Submit for an operation that has no ticket yet. The ticket is the number by which a completion names its operation.
+// The result is 0 for a kind of operation that yields no completion.
 func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
 	if op.Kind.Completes() {
 		op.Ticket = gs.journal.Ticket()
@@ -241,10 +269,13 @@ func (gs *Groups) submitWithTicket(op event.Op) event.Ticket {
 
 // Flush emits the step's storage operations and reports whether another step is needed immediately.
 func (gs *Groups) Flush(out *event.Outputs) (again bool) {
+	// The append to the log. A new format of the data directory goes ahead of it, because the entries may already need that format.
 	gs.upgrade.Flush(out)
 	gs.recordNewStreams()
 	gs.journal.Flush(out, gs.status.stopping)
 	gs.volumes.Flush(out)
+
+	// The files of the groups. A PubAck does not depend on these writes, because an entry stays in the log until a checkpoint covers it.
 	gs.checkpointer.flushBlocks(out)
 	out.Storage, again = gs.fetches.Flush(out.Storage)
 	gs.flushReadAhead(out)
@@ -252,6 +283,8 @@ func (gs *Groups) Flush(out *event.Outputs) (again bool) {
 	gs.checkpointer.flushRewrites(out)
 	moveOps(out, &gs.space.hollows)
 	moveOps(out, &gs.submitted)
+
+	// The files of a deleted group are removed after all else that the step does with them.
 	moveOps(out, &gs.drops)
 	return again
 }
@@ -269,6 +302,7 @@ func (gs *Groups) EndStep() { gs.applyBudget.EndStep() }
 // Deadline returns the monotonic time by which another step is needed, apart from timers, or 0.
 func (gs *Groups) Deadline() int64 {
 	if gs.leaders.hasChanges() || gs.applyBudget.Behind() {
+		// A new leader has yet to be reported, or committed entries have yet to be applied. Neither should wait for the next input.
 		return gs.step.Mono
 	}
 	return step.Earliest(gs.snapshots.Deadline(), gs.journal.Deadline(), gs.background.deadline(gs.step.Mono), gs.upgrade.Deadline(),
