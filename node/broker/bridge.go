@@ -82,7 +82,7 @@ func (a *Account) Watch(w *subs.Watch) bool {
 }
 
 // TellInterest calls JetStream.InterestChanged for the watched subjects that have gained or lost interest since the last call. It reports
-// whether there are more than it infoChanged at once.
+// whether there are more than it reports at once.
 func (b *Broker) TellInterest() (more bool) {
 	b.changed = b.changed[:0]
 	b.watched = slices.DeleteFunc(b.watched, func(a *Account) bool {
