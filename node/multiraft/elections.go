@@ -83,7 +83,7 @@ func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
 	if s.createdTick == 0 {
 		return
 	}
-	triedLongEnough := t.ticks-s.createdTick > firstElectionTicks
+	triedLongEnough := t.ticks > s.createdTick+firstElectionTicks
 	hasHadLeader := g.Replica.Leader() != 0 || g.Replica.Applied().Index > 0
 	if triedLongEnough || hasHadLeader {
 		s.createdTick = 0
