@@ -118,7 +118,7 @@ func (p *process) start(ctx context.Context) (err error) {
 		}
 	}
 	begin := time.Now()
-	options.Node.Storage.Interrupted = ctx.Err
+	options.Node.Storage.Interrupted = ctx
 	if p.host, err = host.New(options); err != nil {
 		return errors.Join(err, p.closeHTTP())
 	}

@@ -82,12 +82,12 @@ func TestInterruptedStartLosesNothing(t *testing.T) {
 	for steps := 0; ; steps++ {
 		remaining := steps
 		options := r.storage
-		options.Interrupted = func() error {
+		options.Interrupted = interruption(func() error {
 			if remaining--; remaining < 0 {
 				return context.Canceled
 			}
 			return nil
-		}
+		})
 		env := node.Env{Clock: (*rigClock)(r), Network: (*rigNetwork)(r), Worker: (*rigWorker)(r), Disk: r.disk}
 		_, err := node.New(env, node.Config{Engine: r.config, Storage: options, Dir: "data"})
 		if err == nil && steps > bursts {
@@ -113,10 +113,10 @@ func TestLongReplayIsNotBlamedOnTheDisk(t *testing.T) {
 	r.mustAPI("STREAM.CREATE.S", `{"name":"S"}`)
 	r.burst(10, 4000, "S")
 
-	r.storage.Interrupted = func() error {
+	r.storage.Interrupted = interruption(func() error {
 		r.now.Mono += int64(time.Minute) // for each piece of the log
 		return nil
-	}
+	})
 	r.logged = func(line event.LogLine) {
 		if strings.Contains(line.Text, "The disk") {
 			t.Errorf("the log says: %s", line.Text)
@@ -276,3 +276,8 @@ func TestShortMemoryIsAProblemThatNamesTheLargestStreams(t *testing.T) {
 	r.mustAPI("STREAM.PURGE.MEMORY", "")
 	c.expectProblems()
 }
+
+// interruption makes a function a storage.Interruption.
+type interruption func() error
+
+func (i interruption) Err() error { return i() }

@@ -37,12 +37,18 @@ const ReapMax = 10_000
 // damaged, not new.
 func (s *Storage) Hidden() error { return s.hidden }
 
+// Interruption says whether a start is to end early. A context.Context is one.
+type Interruption interface {
+	// Err returns nil while the start may go on.
+	Err() error
+}
+
 // interrupted returns the error of Options.Interrupted.
 func (s *Storage) interrupted() error {
 	if s.options.Interrupted == nil {
 		return nil
 	}
-	return s.options.Interrupted()
+	return s.options.Interrupted.Err()
 }
 
 // recoverGroups combines each group's log with its checkpoint.

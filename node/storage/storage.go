@@ -72,7 +72,7 @@ type Options struct {
 	// Memory, if not nil, provides the memory for the checkpoints that Beside reads.
 	Memory checkpoint.Allocator
 	// Interrupted, if not nil, is asked between the steps of Open and of the Replay. An error ends the start, and is wrapped by its error.
-	Interrupted func() error
+	Interrupted Interruption
 	// Progress, if not nil, learns that operations on the files of groups get on.
 	Progress Progress
 	// Gate must be set if the operations of different shards run at the same time.
