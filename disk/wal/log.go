@@ -21,15 +21,18 @@ import (
 // part of an unsynced append on the disk. That is harmless, because nobody has been told that the append is durable, and recovery cuts it
 // off (recover.go and scan.go).
 //
-// The log stays usable after a write that has lost nothing, as on a full disk. Any other failure, and above all a failed sync of appended
-// data, poisons the log: every later call returns the same error.
+// In lazy mode, which the option sync_interval selects, most appends return without a sync, and the owner calls Sync periodically.
+//
+// The log stays usable after a failed write that has harmed no earlier data, as on a full disk. Any other failure, and above all a failed
+// sync of appended data, poisons the log: every later call returns the same error.
 
 // Log is an open write-ahead log. It is used by one caller at a time.
 type Log struct {
 	fs   vfs.FS
 	dir  string
 	opts Options
-	// secrets gives every use of a file a secret of its own.
+	// secrets yields a new secret for each segment. The checksums of a segment depend on its secret, so the frames that remain in a reused
+	// file are not valid in the new segment.
 	secrets *record.Source
 	err     error // the failure that poisoned the log; every later call returns it
 
@@ -313,7 +316,7 @@ func (l *Log) zeroTornTail() error {
 	}
 
 	if errors.Is(err, vfs.ErrReadForWrite) {
-		err = errors.Join(vfs.ErrNoSpace, err) // the log has not recovered from that yet, so the owner keeps retrying
+		err = errors.Join(vfs.ErrNoSpace, err) // nothing is lost, so the owner should retry as it does on a full disk
 	}
 	if err != nil {
 		return fmt.Errorf("zero the end of segment %d at %d: %w", l.id, l.off, err)
@@ -388,8 +391,8 @@ func (l *Log) Sync() error {
 		l.synced = l.off
 	}
 
-	// The mark must name a new segment at once. If the header of that segment were damaged, recovery would otherwise take its file for an
-	// unused one.
+	// The mark is the file that records how far the log was synced (mark.go). It must name a new segment at once. If the header of that
+	// segment were damaged, recovery would otherwise take its file for an unused one.
 	if l.mark.last.segment != l.id && l.mark.f != nil {
 		if err := l.SaveMark(); err != nil {
 			return err
@@ -399,7 +402,8 @@ func (l *Log) Sync() error {
 }
 
 // releaseSegments releases the oldest segments that are no longer needed. PrepareNext reuses or removes their files; those with records of
-// damaged groups are renamed and kept. The log must be synced, so that the compaction marks that free a segment are durable.
+// damaged groups are renamed and kept. The log must be synced, because the records in which the groups gave up their entries in such a
+// segment must be durable first.
 func (l *Log) releaseSegments() error {
 	for len(l.live.segments) > segmentsKept && l.live.segments[0].refs == 0 {
 		oldest := l.live.segments[0]

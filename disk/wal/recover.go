@@ -28,7 +28,8 @@ import (
 //  3. conclude reports each group as intact or damaged. Damage to one group does not keep the others from recovering.
 //
 // "The mark" is the file that records how far the log was synced (mark.go). It is unrelated to the compaction mark of a group, which is the
-// index up to which the group no longer needs its entries.
+// index up to which the group no longer needs its entries. A "table" follows the header of each segment. It repeats the state of every
+// group, and says which groups are known to be damaged (wal.go).
 
 // Scan is a read-only Open, for inspection and tests. visit, if not nil, is called for every valid group record in order; its slices are
 // valid only during the call.
@@ -53,7 +54,7 @@ type recovery struct {
 	groups map[ident.Group]*found
 	gone   map[ident.Group]uint64 // dropped groups, with the number of their newest record
 	live   refs                   // which of the segments the groups need
-	// pending is the position of damage that has not been attributed to groups yet.
+	// pending is the position of a damaged frame, as long as recovery does not know which groups have lost records there.
 	pending *record.Place
 	// lastDamage is the position of the newest damage. Good records may lie between pending and it.
 	lastDamage record.Place

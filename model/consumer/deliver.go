@@ -25,7 +25,8 @@ type Request struct {
 	Count uint64
 	// MaxBytes bounds the total size, counted as clients do: subject, ack reply, header and payload. 0 means no bound.
 	MaxBytes uint64
-	// Span is how many sequences may be passed in search of matches, between ScanMax and SpanMax.
+	// Span is how many stream sequences Deliver may examine in its search for messages that match the consumer's filters. It is raised to
+	// at least ScanMax, and capped at SpanMax.
 	Span uint64
 }
 
@@ -122,7 +123,8 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 	return true
 }
 
-// nextNew finds the next undelivered message, moving the cursor past those that do not match. It returns false if the budget runs out.
+// nextNew finds the next undelivered message. The search begins at the stream sequence s.cursor, and moves that cursor past the messages
+// that do not match the consumer's filters. It returns false if the budget runs out.
 func (s *State) nextNew(d *delivery) (seq uint64, found bool) {
 	// The messages that the deliver policy last_per_subject has selected lie before the cursor, so they come first.
 	if seq, ok := s.skip.first(); ok {
@@ -180,7 +182,7 @@ func (s *State) takeNew(b *Batch, seq uint64, busy bool) {
 		e.deliveries = 0
 	}
 	if s.pending.live == 0 {
-		s.outcomes.FailingSince = 0 // the messages that failed have ended
+		s.outcomes.FailingSince = 0 // no message that timed out or got a NAK is pending any more
 	}
 	s.pending.add(e)
 	if s.pending.chains != nil {

@@ -157,7 +157,8 @@ func (w *writer) stage(c *command.Command) *jsapi.Error {
 
 	r := c.Members()
 	count := r.Len()
-	// Nothing is stored yet, so the checks of each message learn from this what the earlier messages of the batch will change.
+	// Each message must be checked as if the earlier messages of the batch were stored. They are not stored yet, so the variable earlier
+	// collects what they will change.
 	earlier := admit.NewBatch(count)
 	w.staged = slices.Grow(w.staged, count) // growing step by step would cost more than the checks
 	for subject, hdr, payload, ok := r.Next(); ok; subject, hdr, payload, ok = r.Next() {

@@ -7,7 +7,8 @@
 //
 // A step has two phases. Step handles each input that has arrived, and only collects the commands and replies that result. Finish then
 // proposes the commands and emits the outputs, so that all inputs of the step share one append to the log. No reply refers to anything that
-// is not durable, and no step does work in proportion to the stored data.
+// is not durable, unless the user has chosen a setting that gives up durability (docs/guarantees.md). No step does work in proportion to
+// the stored data.
 //
 // The engine only creates these subsystems (wire.go) and dispatches inputs, frames and timers to them. ARCHITECTURE.md follows a publish
 // and a delivery through them.
@@ -82,7 +83,7 @@ func New(config Config, recovered []event.Group, now event.Time, out *event.Outp
 		return nil, err
 	}
 	if config.Now != nil {
-		now = config.Now() // otherwise the replay would count as the time that the disk takes for the first append
+		now = config.Now() // otherwise the time spent on the replay would be measured as part of the first append
 	}
 	e.Finish(now, out)
 	return e, nil
@@ -156,7 +157,7 @@ func (e *Engine) setTime(now event.Time) {
 	e.groups.FollowClock()
 }
 
-// handleCompletion dispatches the end of a storage operation.
+// handleCompletion passes the completion of a storage operation to the subsystem that has submitted the operation.
 func (e *Engine) handleCompletion(c *event.Completion) {
 	e.groups.DiskEnded(c.Queue(), c.Kind)
 	switch c.Kind {

@@ -27,7 +27,8 @@ type worker struct {
 	host *Host
 	// idle, when not nil, is called while there is nothing to do, as long as it returns true.
 	idle func() bool
-	// chore runs between two batches after each call of order. For the log, it is the periodic sync of Options.SyncInterval.
+	// chore is work that the method order requests, and that runs in the next gap between two batches. For the log, it is the periodic sync
+	// of Options.SyncInterval.
 	chore func()
 	// readsFirst makes a batch consist of the queued reads and a few other operations (see turn), instead of the whole queue. A read then
 	// never waits for a long backlog of writes, and reads cannot starve writes.

@@ -20,8 +20,8 @@ import (
 // each answer and each delivery only once.
 //
 // So only the process that has proposed an entry sends its answers and deliveries. That process alone has the entry's replica.Batch, with
-// the reply subjects. Everywhere else the batch is nil. If that process dies first, the servers that have forwarded the publishes answer
-// them (internal/forward/failover.go).
+// the reply subjects. Everywhere else the batch is nil. If that process dies before it has answered a forwarded publish, the client's own
+// server asks the next leader for the result, and sends the PubAck itself (internal/forward/failover.go).
 
 // observer implements multiraft.Observer. It passes the effects of applied entries, and changes of leadership (lifecycle.go), to the parts
 // of JetStream that they concern. It also publishes advisories and republished messages.
@@ -66,7 +66,8 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 	case effect.Republish:
 		o.republish(g, batch, f)
 	default:
-		// The pull requests of a leader end with its leadership. None of them is left for the deliveries of a late batch.
+		// A batch is late if this server has lost the leadership since it proposed the batch. The pull requests that waited here ended at
+		// that moment, so no request is left to take the batch's deliveries.
 		ours := batch != nil && !batch.Late()
 		o.consumerEffect(g, ours, f)
 	}
@@ -77,7 +78,8 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
-		// Another leader may have sent these messages already. If it has not, a consumer with acks delivers them again after the ack wait.
+		// The leader that proposed the entry may have sent these messages already. If it has not, a consumer with acks delivers them again
+		// after the ack wait.
 		if !ours {
 			return
 		}

@@ -15,8 +15,9 @@ import (
 
 // A PubAck promises that a message survives the crash of its leader. So the PubAck is made from the result of applying the message's entry.
 // An entry is applied only after it is committed, that is, after a majority of the replicas has synced it (Raft thesis, section 3.5). Every
-// later leader has such an entry too, because it needs the vote of at least one of these replicas (section 3.6.1). Memory streams, and
-// streams that are configured to acknowledge before the sync, take the same path with a weaker promise; see docs/guarantees.md.
+// later leader has such an entry too, because it needs the vote of at least one of these replicas (section 3.6.1). Memory streams on a
+// single server, and streams that are configured to acknowledge before the sync, take the same path with a weaker promise; see
+// docs/guarantees.md.
 //
 // An error needs no such wait if the message has never entered the log.
 

@@ -23,8 +23,9 @@ import (
 // Nothing in this file tells a publisher that its message is stored, because a proposed entry can still be lost with its leader. The reply
 // subject waits beside the proposal, and puback.go answers it once the entry has been committed and applied.
 
-// ingest is the publisher's side of all streams of a server. It proposes captured messages, alone or in batches, and sends their PubAcks
-// once they are applied.
+// ingest is the publisher's side of all streams of a server. It proposes the messages that a stream captures, which are those published to
+// the stream's subjects, and sends their PubAcks once they are applied. A publisher may send its messages one by one, or as an atomic or a
+// fast batch (internal/batch). Those two are features of the JetStream API, and unrelated to a replica.Batch.
 //
 // It rejects only what the server has no capacity for. Everything that depends on the contents of the stream is decided by the state
 // machine, in log order.
@@ -83,7 +84,8 @@ func (in *ingest) Untaken(m *bridge.Message) { in.forwarder.Untaken(m) }
 // A message can be routed by one subject (m.To) and show another (m.Subject). A consumer's delivery, for example, goes to an inbox and
 // shows the subject under which it was stored. A transform, an archive or a leaf node can make the shown subject anything, and permissions
 // and exports were checked only for m.To. So such a message must not pass for a publish to another subject of this stream, and is stored
-// under m.To instead. Only for a leaf node of the stream's own account was the shown subject checked too.
+// under m.To instead. The exception is a message from a leaf node of the stream's own account. Its shown subject has been checked too, so
+// the message keeps that subject.
 func undisguised(g *multiraft.Group, m *bridge.Message) *bridge.Message {
 	subjectChecked := m.Stream == 0 && !m.Imported && !m.Exported
 	disguised := !subjectChecked && !bytes.Equal(m.Subject, m.To) && captures(g.Entry.Config, m.Subject)
@@ -114,7 +116,8 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 
 	// An offline stream has no replica on another server to forward to. Its messages go to store as well, which refuses them.
 	if in.forwarder.Local(g) || g.Offline() {
-		// Client libraries repeat a publish that got a no-responders status. Such a repeat must not be stored behind later messages.
+		// Client libraries repeat a publish that got a no-responders status. If later messages of the same client have gone to the stream
+		// meanwhile, the repeat would be stored out of order, so it is refused.
 		refused := in.forwarder.RefuseOvertaken(g.Account, g.ID, m)
 		if refused {
 			return true
@@ -130,8 +133,9 @@ func (in *ingest) publish(g *multiraft.Group, m *bridge.Message) bool {
 	return in.forwarder.Publish(g, m)
 }
 
-// confirmedSender returns the connection that will get a PubAck for a message, or 0 if none will. The reads of other clients may overtake
-// a proposed message only if its publisher will learn from a PubAck when the message is stored.
+// confirmedSender returns the connection that will get a PubAck for a message, or 0 if none will. The result decides which reads wait until
+// the message is applied. With a PubAck, only the reads of that connection wait. Without one, the publisher cannot tell when the message is
+// stored, so all reads wait (replica/readscope.go).
 func confirmedSender(g *multiraft.Group, m *bridge.Message) uint64 {
 	if g.Stream.Config().NoAck {
 		return 0
@@ -169,8 +173,8 @@ func (in *ingest) store(g *multiraft.Group, m *bridge.Message, from forward.Sour
 		return true
 	}
 
-	// If the entry is dropped, the message is read back from it and sent to the next leader. The entry holds only m.Subject, so that is
-	// impossible for a message that was routed by another subject.
+	// If a change of leader keeps the entry from being committed, the message is read back from the entry and sent to the next leader. That
+	// needs m.To, but the entry holds only m.Subject. So a message in which the two differ cannot be sent again in this way.
 	if from.Publisher.Conn != 0 && !bytes.Equal(m.To, m.Subject) {
 		from.Publisher = replica.Publisher{}
 	}
@@ -206,8 +210,8 @@ func (in *ingest) slowDown(g *multiraft.Group, m *bridge.Message) {
 	}
 }
 
-// storeForwarded is store for a message that another server has forwarded, or that has waited in this server's relay. The stream's
-// subjects may have changed since the message was routed.
+// storeForwarded is store for a message that another server has forwarded, or that has waited for a leader in this server's relay
+// (internal/forward/relay.go). The stream's subjects may have changed since the message was routed.
 func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message, from forward.Source) bool {
 	if captures(g.Entry.Config, m.To) {
 		return in.store(g, m, from)
@@ -216,7 +220,7 @@ func (in *ingest) storeForwarded(g *multiraft.Group, m *bridge.Message, from for
 	// The catalog no longer gives the subject to this stream, so the message is routed again, to the subject's current owner.
 	m.Stream = g.ID // routing leaves this stream out
 	rerouted := *m
-	rerouted.Reply = forward.ClientReply(m.Reply) // the server that keeps the message knows it as one for this stream
+	rerouted.Reply = forward.ClientReply(m.Reply) // the forwarder's return address is valid only for this stream
 	taken := g.Account.RouteHome(&rerouted) > 0
 
 	// This stream still captures the subject if it has not applied the update yet. The message is then stored directly, because routing

@@ -90,7 +90,8 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 		switch f.Kind {
 		case effect.Store:
 			if !stored {
-				// A payload that is not copied keeps its whole entry in memory, and after a restart the buffer that many entries share.
+				// g.Index is the in-memory part of the message store. If it refers to a payload instead of copying it, the whole entry
+				// stays in memory. For an entry that was recovered at a restart, so does a large buffer that many entries share.
 				copyPayloads = r.Recovered() || !mostlyPayloads(effects, r.Checkpoints.LastEntryBytes())
 			}
 			stored = true

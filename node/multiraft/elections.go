@@ -10,8 +10,9 @@ import (
 )
 
 // In Raft, a follower campaigns when it has not heard from a leader for an election timeout (Raft thesis, section 3.4). The group serves
-// nobody during that time. This file skips the wait in two cases in which it would reveal nothing new: a new group has no leader yet, and
-// when the leader's process dies, the kernel closes its connections at once.
+// nobody during that time. This file skips the wait in two cases in which a replica need not wait to find out that there is no leader. The
+// first is a new group, which has never had one. The second is a closed connection to the leader's server: when a process dies, the kernel
+// closes its connections at once.
 //
 // An early campaign is an ordinary Raft election, so it is just as safe. A voter refuses a candidate whose log is behind its own (section
 // 3.6.1). And the campaign begins with a pre-vote (section 9.6), so a replica that has only lost its own connection does not depose a
@@ -143,8 +144,9 @@ func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
 	}
 }
 
-// contactLeader contacts the last announced leader if the replica has not heard from one: at the announcement, and then once per election
-// timeout. A restarted replica thus learns which entries it is believed to have before it campaigns. g may be nil.
+// contactLeader asks the last announced leader (leadership.go) for a heartbeat, if the replica knows no leader. It is called at the
+// announcement, and then once per election timeout. The heartbeat says which entries the replica has acknowledged, so a restarted replica
+// finds out before it campaigns whether its disk has lost some. g may be nil.
 func (t *ticker) contactLeader(g *Group, sink replica.Sink) {
 	if g == nil || g.Replica == nil || t.placement.Removed() {
 		return

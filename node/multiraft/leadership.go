@@ -101,8 +101,8 @@ func (gs *Groups) serve(g *Group) {
 	}
 	g.serving = true
 
-	// These two corrections go ahead of all other commands of the term: the stream may follow the rules of an older cluster version, and an
-	// earlier leader may have left it a time in the future.
+	// Two corrections go ahead of all other commands of the term. If the cluster has been upgraded, the stream must switch to the rules of
+	// the new version. And if the clock of an earlier leader was ahead, the stream's time must be set back.
 	gs.raiseStream(g)
 	gs.setBackIfAhead(g)
 
@@ -182,7 +182,7 @@ func (gs *Groups) announce(g *Group) {
 }
 
 // announceResignation tells all servers that this one no longer leads a group. They normally believe the announcement with the highest
-// term, but the next leader may have a lower one if the group is rescued, or continues from older disks.
+// term, but the next leader may have a lower one after a rescue from a lost majority, or after the disks were restored from old copies.
 func (gs *Groups) announceResignation(g *Group) {
 	payload := appendAnnouncement(nil, g.ID, resignedTerm)
 	for _, p := range gs.peers.All() {

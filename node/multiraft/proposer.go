@@ -22,8 +22,9 @@ import (
 //
 // To propose a command is not to acknowledge it. The caller learns the result when the entry has been committed and applied (apply.go).
 
-// proposer collects the commands and reads of a step and hands them to Raft at its end. It also proposes the Ticks that a state machine's
-// deadlines ask for (deadlines.go).
+// proposer collects the commands and reads of a step and hands them to Raft at its end. It also proposes a Tick command when a deadline of
+// a state machine has passed, such as the end of an ack wait (deadlines.go). These commands are unrelated to the ticks that drive Raft's
+// timeouts.
 type proposer struct {
 	step     *step.Context
 	status   *status
@@ -54,8 +55,8 @@ func (p *proposer) CheckWritable(g *Group) *jsapi.Error {
 		return err
 	}
 
-	// On a nearly full disk, deliveries and acks go on for a while, because they can free space. But they leave the last of the log's
-	// reserve to the catalog and to requests such as a purge.
+	// On a nearly full disk, deliveries and acks go on for a while, because they can free space. They use disk space that the log has
+	// reserved for this case. But they must leave the last part of that reserve to the catalog, and to requests such as a purge.
 	reserveUsedUp := p.journal.Short() != nil && g.ID != CatalogID && !p.journal.HasRoom(journal.Consume, 0)
 	if reserveUsedUp {
 		return jsapi.CodeInsufficientResources.Err()
@@ -201,7 +202,9 @@ func (p *proposer) ReadBarrier(g *Group, then func(ok bool)) {
 	p.markIfDirty(g) // flush starts the round of heartbeats, and proposes the open batch, for which the read waits
 }
 
-// ClientReadBarrier is ReadBarrier for clients. Of the commands that are proposed but not yet applied, it waits only for those in scope.
+// ClientReadBarrier is ReadBarrier for the requests of clients, such as a get or a stream info. ReadBarrier also waits for all commands
+// that are proposed here and not yet applied. ClientReadBarrier waits only for those that this client expects to see, which scope
+// describes.
 func (p *proposer) ClientReadBarrier(g *Group, scope replica.Scope, then func(ok bool)) {
 	aloneOnFullDisk := p.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1
 	if aloneOnFullDisk {

@@ -99,11 +99,13 @@ func (gs *Groups) sendDelayed(d delayedCommit) {
 func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 	g := gs.withReplica(f.Group)
 	if g == nil || gs.volumes.Ignores(g.onVolume(), p.ID) {
-		return nil // this server has no replica of the group yet, or the sender may mean another stream by the same id
+		// This server has no replica of the group yet. Or a server was restored from an old copy of its disk, and the sender may now use
+		// this group id for another stream.
+		return nil
 	}
 	if gs.snapshots.Holds(g.ID) {
 		// A snapshot is about to replace the replica's state, so the group goes on without the replica. The other servers must learn that
-		// they cannot count on it, and only ticks tell them.
+		// they cannot count on this replica. That announcement is made on a tick, so the group has to be awake.
 		g.readiness.confirmed = false
 		gs.ticker.wake(g, gs)
 		return nil
@@ -123,7 +125,7 @@ func (gs *Groups) receiveMessage(p *peers.Peer, f *peerwire.Frame) error {
 		return nil
 	}
 	if gs.outrunsDisk(g, m) {
-		g.readiness.confirmed = false // Raft cannot tell how much it has missed
+		g.readiness.confirmed = false // without this message, the replica cannot tell how far behind it is
 		return nil
 	}
 

@@ -24,6 +24,8 @@ import (
 // parameter named found is what package storage has recovered of one from the disk, or nil. The two can disagree, because the local catalog
 // may be out of date, and a disk may be damaged. A replica whose log or checkpoint cannot be trusted is not started, and so never votes.
 //
+// The local catalog is called current once it has caught up with the catalog's leader for the first time since the start.
+//
 // The usual path is openStream, startLocalReplica, startStream, startReplica. The catalog's own replica starts with startReplica too.
 
 // errNoStorage is the reason for not serving a stream whose account has no JetStream.
@@ -194,8 +196,8 @@ func (gs *Groups) noteStopped(g *Group) {
 
 // startStream creates the state machine and the message index of a stream, and starts its replica.
 func (gs *Groups) startStream(g *Group, found *event.Group) error {
-	// A replica in which only stored messages are damaged starts all the same, if it can get those messages from other replicas. A stopped
-	// replica could only be replaced, and that takes a majority without it, in which some replica is intact.
+	// A replica in which only stored messages are damaged starts all the same, if it can get those messages from other replicas. If it were
+	// stopped, it would have to be replaced. That is possible only if the other replicas form a majority, and one of them is intact.
 	repairable := found != nil && found.Repairable && gs.config.clustered() && len(g.Entry.Replicas) > 1
 	switch {
 	case g.Account == nil || g.Account.limits == nil:
@@ -279,8 +281,9 @@ func (gs *Groups) capture(g *Group) {
 		return
 	}
 
-	// The subjects are those of the local state machine, but must not go back to an older configuration. A new replica starts with the
-	// first configuration of the stream, and one that could not be opened stays with it. The catalog's configuration is used then.
+	// The subjects normally come from the configuration in the local state machine. But that configuration can be outdated: a new replica
+	// starts with the stream's first configuration, and a replica that could not be opened never gets beyond it. The subscription must not
+	// go back to older subjects, so in those cases the subjects come from the catalog.
 	config, version := g.Entry.Config, g.Entry.Version
 	machineUpToDate := g.Stream != nil && !g.Health.Stopped() && g.Stream.ConfigVersion() >= g.capturedVersion
 	if machineUpToDate {

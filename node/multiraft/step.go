@@ -209,8 +209,8 @@ func (gs *Groups) ServerDown(id ident.Server) {
 		// A quiescent leader gets no ticks, and would not notice that the server is gone. In two cases it has to.
 		switch {
 		case !gs.ticker.hasQuorum(g):
-			// A leader without a majority must step down (Raft thesis, section 6.2). Otherwise it would assume that returning followers
-			// still have what they once acknowledged.
+			// A leader without a majority must step down (Raft thesis, section 6.2). If it stayed the leader, it would keep its record of
+			// what each follower has acknowledged, although a follower may come back with a shorter log.
 			gs.ticker.wake(g, gs)
 		case g == gs.catalogGroup && !gs.placement.Converged(CatalogID):
 			// The members of the catalog are changing. If the server was removed, the change need not wait for it any longer.

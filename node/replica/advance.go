@@ -67,8 +67,9 @@ func (r *Replica) Flush(now event.Time, sink Sink) bool {
 	return reading || proposed
 }
 
-// Syncing returns the token of the batch that the disk of a sole voter is syncing, if no other batch is closed, and otherwise 0. A small
-// command that is added now has to wait for that sync. So the caller loses nothing by keeping the command until that batch is applied.
+// Syncing returns the token of the batch that is being synced. It returns 0 unless this replica is a sole voter and has no other closed
+// batch. A small command that is added now could not be synced before that sync ends. So the caller loses no time if it holds the command
+// back until that batch is applied.
 func (r *Replica) Syncing() uint64 {
 	p := &r.Proposals
 	onlyBatch := len(p.closed) == 1 && p.proposed == 1
@@ -108,7 +109,8 @@ func (r *Replica) GatherUntil() int64 {
 }
 
 // startReadRound asks Raft for a read index: the leader's commit index, once a majority has confirmed that it is still the leader (section
-// 6.4). The answer arrives in a later Ready. now may lie in the past, which only shortens the resulting lease.
+// 6.4). The answer arrives in a later Ready. If leases are enabled, the round also yields a lease (lease.go), which counts from now. The
+// caller may pass an earlier time, because that only shortens the lease.
 func (r *Replica) startReadRound(now event.Time, sink Sink) {
 	context := r.Reads.nextRound(now)
 	r.node.ReadIndex(context)

@@ -169,7 +169,8 @@ func (r *Replica) applyNext(e *pb.Entry, sink Sink) {
 	applied := r.applier.index()
 	assert.True(e.GetIndex() <= applied+1, "entries are applied one after the other", e.GetIndex(), applied)
 
-	// The machine is ahead if it came from a snapshot whose entries the log has too. Such an entry must not be executed a second time.
+	// If the state machine was loaded from a snapshot, Raft may still hand out entries that the snapshot covers. Such an entry must not be
+	// executed a second time.
 	inSnapshot := e.GetIndex() <= applied
 	if !inSnapshot {
 		if fault := r.applier.execute(e, r.config.Panicked); fault != nil {

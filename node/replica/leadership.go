@@ -15,7 +15,8 @@ import (
 //
 // The second half of this file is the planned case, the transfer of leadership (section 3.10).
 
-// Tick advances the replica's clock by one heartbeat interval. It does nothing while the replica is quiesced or leads alone.
+// Tick advances the replica's clock by one heartbeat interval. It does nothing while the group is idle (quiesce.go), or while this replica
+// leads a group that has no other member.
 func (r *Replica) Tick(sink Sink) {
 	if r.members.soleVoter && !r.leader && r.node.BasicStatus().RaftState == raft.StateFollower {
 		r.Campaign(sink) // there is no other leader to wait for
@@ -100,7 +101,9 @@ func (r *Replica) Campaign(sink Sink) {
 	}
 
 	if r.Rescue.Active() {
-		// Receive skips these terms when another voter grants a pre-vote, but a rescued replica may need no other vote.
+		// A replica whose disk was restored from an old copy must skip the terms that it may have forgotten. Receive does that when another
+		// voter grants a pre-vote. But in a rescue the group goes on without its lost majority, so there may be no other voter to grant
+		// one.
 		r.skipForgottenTerms()
 	}
 	if err := r.node.Campaign(); err == nil {
@@ -150,8 +153,9 @@ type leaderTransfer struct {
 	started   bool   // Raft has been told
 	hurried   bool   // see HurryTransfer
 	ticks     int    // since Transfer was called
-	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. Raft's own timeout began earlier, and
-	// commands that were accepted in between would be dropped.
+	// grace is the number of ticks for which the last MsgTimeoutNow may still depose this leader. The transfer lasts until then, even if
+	// Raft, whose timeout began earlier, has given up on it. Otherwise the leader would accept commands again, and drop them when it is
+	// deposed.
 	grace int
 
 	attempts uint64 // how often Raft has been told

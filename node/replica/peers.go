@@ -91,7 +91,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 	switch m.GetType() {
 	case pb.MsgApp:
 		if m.GetTerm() >= r.term {
-			r.leaderCommit = m.GetCommit() // Raft lowers it to the end of this log
+			r.leaderCommit = m.GetCommit() // kept for Lag, because Raft's own commit index stops at the end of this log
 		}
 	case pb.MsgVote, pb.MsgPreVote, pb.MsgTimeoutNow:
 		// An election must neither cut a leader's lease short (lease.go), nor choose a log that is known to be outdated (electable.go).
@@ -99,8 +99,9 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 			return false
 		}
 	case pb.MsgPreVoteResp:
-		// A replica whose disk went back in time must skip the terms that it may have forgotten. It waits for a granted pre-vote, which
-		// shows that another voter lacks a leader too (section 9.6). Otherwise its higher term could depose a healthy leader.
+		// A replica whose disk was restored from an old copy may have forgotten terms that had a leader. It must not campaign in those
+		// terms, so it skips them. But it first waits for a granted pre-vote, which shows that another voter lacks a leader too (section
+		// 9.6). Otherwise its higher term could depose a healthy leader.
 		if !m.GetReject() && r.skipForgottenTerms() {
 			r.Advance(sink)
 			r.Campaign(sink)
@@ -160,8 +161,9 @@ func (r *Replica) step(server ident.Server, m *pb.Message, sink Sink) {
 // not continue under its id.
 var ErrForgotten = errors.New("the log lacks entries that were acknowledged")
 
-// failIfTruncated calls forgot, and returns true, if the replica's log lacks an entry that it acknowledged to the leader of term. acked is
-// the index of that entry, and ackedTerm its term, or 0 if that is unknown.
+// failIfTruncated reports whether the replica's log lacks an entry that the replica acknowledged to the leader of term. acked is the index
+// of that entry, and ackedTerm its term, or 0 if that is unknown. If the entry is missing, the method forgot stops the replica, unless the
+// group cannot do without it.
 func (r *Replica) failIfTruncated(term, acked, ackedTerm uint64, sink Sink) bool {
 	if term < r.term {
 		return false // a later leader may have overwritten what was acknowledged to this one

@@ -43,7 +43,7 @@ const (
 
 	// overlapBytesMin is the size from which the open batch is proposed even while another append is in flight.
 	overlapBytesMin = 16 << 10
-	// A message of mediumBytesMin or more does not make a sizeable batch grow. It opens a new one.
+	// A message of mediumBytesMin or more opens a new batch if the open batch holds at least overlapBytesMin and has no room left for it.
 	mediumBytesMin = 4 << 10
 	// The initial capacity of a batch lies between smallBatchBytes and mediumBatchBytes.
 	smallBatchBytes  = 512
@@ -60,7 +60,8 @@ const (
 // pausesNanosMax bounds how long the backlog of a group is held back by MarkSlow.
 const pausesNanosMax = int64(1e9)
 
-// lateElections is the number of election timeouts after which late batches are abandoned.
+// lateElections is the number of election timeouts for which a former leader waits to learn whether its proposed batches were committed.
+// Such batches are called late; see Proposals.
 const lateElections = 10
 
 // Proposals queues the commands that a replica has accepted until their outcome is known.
@@ -79,7 +80,7 @@ type Proposals struct {
 	attach    bool     // see AttachNext
 	closed    []*Batch // oldest first
 	proposed  int      // length of the prefix of closed that Raft has accepted
-	withheld  []*Batch // proposed batches whose entries lack their data, oldest first
+	withheld  []*Batch // large batches of which Raft has got only the header, oldest first; see withhold.go
 	late      []*Batch // oldest first
 	lateTicks int      // ticks since the last batch became late
 	spare     []*Batch
@@ -107,11 +108,12 @@ type Published struct {
 	Size uint64
 	// From is the publishing client, or 0 if it is not a client of this server.
 	From ident.Conn
-	// Client identifies its connection, also on another server, or is 0.
+	// Client identifies the publisher's connection, even if that is on another server. It is 0 if all reads must wait for the message.
 	Client uint64
-	// Publisher gets the message back if it is dropped.
+	// Publisher says where the message is returned to if its batch is dropped, so that the message can go to the next leader.
 	Publisher Publisher
-	// Sender is written into the log with the message, unless its Number is 0.
+	// Sender names the server that has forwarded the message, and that server's number for it. It is written into the log with the message,
+	// unless its Number is 0.
 	Sender command.Sender
 }
 
@@ -246,7 +248,8 @@ func (p *Proposals) Pause(until int64) {
 
 // Full reports whether the backlog of the group or of the server is so large that messages must be refused.
 func (p *Proposals) Full() bool {
-	// Among several accounts a group takes no more of the server's backlog than it leaves free, so that others still get a share.
+	// While several accounts share the server, a group's backlog may be only as large as the room that remains under LoadBytesMax. One
+	// group thus takes at most half of that limit, and the others still get a share.
 	crowding := p.bytes >= LoadBytesMax-p.config.Load.bytes && p.config.Shares != nil && p.config.Shares()
 	if crowding || p.pauses > pausesNanosMax {
 		return true
@@ -328,7 +331,8 @@ func (p *Proposals) delivering() bool {
 // Newest returns the token of the newest batch, for Decided.
 func (p *Proposals) Newest() uint64 { return p.token }
 
-// resolvedToken returns the highest token up to which no batch is open or closed.
+// resolvedToken returns the token before that of the oldest open or closed batch, or the newest token if there is no such batch. Reads no
+// longer wait for the batches up to this token.
 func (p *Proposals) resolvedToken() uint64 {
 	switch {
 	case len(p.closed) > 0:

@@ -24,6 +24,9 @@ import (
 //
 // Clients also expect a read to see the commands that they have sent before it, even if those are not acknowledged yet. So a read may wait
 // for batches of this replica too; readscope.go says for which.
+//
+// A client's read, such as a get, arrives here through ClientReadBarrier in package multiraft. Reads only decides when the state machine is
+// recent enough. The callback then reads the state and answers the client. The usual path is ReadIn, nextRound, confirm, answerReady.
 
 // ReadsMax bounds the pending reads of one group.
 const ReadsMax = 1 << 17
@@ -43,8 +46,9 @@ type Reads struct {
 	round      uint64 // number of the newest round; never reused, because responses can be very late
 	roundStart event.Time
 	lease      lease
-	// examined is the progress at which answerReady last searched the queue. It does not search again until there is more progress. So
-	// whatever makes a read ready in another way sets examined to zero.
+	// examined saves answerReady from searching the queue in vain. It is the progress at the last search, and answerReady searches again
+	// only if the progress differs. A read can also become ready without progress, for example when a round confirms it. The code that
+	// causes this must set examined to zero.
 	examined progress
 }
 
@@ -80,8 +84,8 @@ func (q *Reads) ReadQuorum(done func(ok bool)) {
 	q.add(read{done: done, after: q.proposals.lastIn(Scope{}), needsQuorum: true})
 }
 
-// ReadCommitted is like Read, but waits for no command that was proposed here. If the replica leads both before and after, it shows that
-// no other leader was elected before the call.
+// ReadCommitted is like Read, but waits for no command that was proposed here. If this replica is the leader both at the call and when
+// done(true) runs, then no other leader had been elected at the time of the call.
 func (q *Reads) ReadCommitted(done func(ok bool)) {
 	if q.members.soleVoter {
 		done(q.status.serving)

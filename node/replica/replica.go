@@ -16,7 +16,7 @@
 // The package guarantees that:
 //
 //   - the effects of a command are delivered once, after the command is committed and applied;
-//   - a read sees everything that any replica acknowledged, and everything that was proposed here, before the read started;
+//   - a read sees everything that any replica acknowledged before the read started (reads.go says which proposals it sees too);
 //   - a leader neither proposes nor answers reads before it has applied an entry of its own term;
 //   - votes and acknowledgements of appends are sent only after they are durable;
 //   - a candidate asks for votes only with a durable log, and leads only once its term is durable.
@@ -24,7 +24,8 @@
 // This is why an acknowledged publish survives the crash of its leader. The PubAck is an effect, so the entry of the publish was committed,
 // which means that it is durable on a majority. The next leader needs the votes of a majority too, so one of its voters has the entry. That
 // voter refuses every candidate whose log is less up to date than its own (section 3.6.1), so the next leader has the entry as well.
-// Config.Volatile, Config.Async and the lazy mode of the write-ahead log give up durability on purpose.
+// Three settings give up durability on purpose: Config.Volatile (memory storage on a single server), Config.Async (persist_mode async) and
+// the lazy mode of the write-ahead log (sync_interval).
 //
 // The package does no I/O. Writes go to a Journal, which calls Persisted. Messages leave through a Sink and arrive through Receive; they
 // may be lost, duplicated, reordered or delayed. The code that provides the Journal and the Sink, package multiraft, is called the owner.
@@ -167,8 +168,8 @@ func New(config Config) (*Replica, error) {
 // connectParts initializes the parts, and gives each one access to the state that it reads.
 func (r *Replica) connectParts() {
 	c := &r.config
-	// Batch tokens of earlier processes may still be in the log, and their read rounds in the network. So each process counts from a
-	// different number.
+	// A replica numbers its batches (proposals.go) and its rounds of reads (reads.go). After a restart, the log and delayed messages may
+	// still hold numbers of the earlier process, which must not match new ones. So each process counts from a different number.
 	first := c.Boot << 24
 
 	r.members = membership{self: c.ID}
@@ -182,8 +183,8 @@ func (r *Replica) connectParts() {
 	r.Checkpoints = Checkpoints{config: c, members: &r.members, applier: &r.applier, saved: snapshot{mark: c.Snapshot, members: c.Members}}
 }
 
-// Start applies the entries that are known to be committed. Later entries wait until a leader commits or overwrites them. A sole voter then
-// campaigns at once; other replicas wait for their election timeout.
+// Start applies the entries that are known to be committed. Later entries wait until a leader commits or overwrites them. A sole voter, the
+// only member of its group that may vote, then campaigns at once; other replicas wait for their election timeout.
 func (r *Replica) Start(journal Journal, sink Sink) {
 	r.writer.journal = journal
 	if r.staleLog {

@@ -104,8 +104,8 @@ func (l *logWriter) deferResponses(responses []*pb.Message) bool {
 // replica could lead the same term a second time, with a shorter log. Two different entries could then have the same index and term, and
 // an entry from the first leadership could replace one that was committed in the second.
 //
-// The library hands out a request for a vote before the write of the request's term. So the request waits only for earlier writes, and the
-// candidate still syncs its term at the same time as the voters.
+// This does not make an election wait for two syncs in a row. The library hands out the request for a vote before it asks to write the new
+// term, so the request waits only for older writes. The candidate then syncs its term while the voters sync their votes.
 func (l *logWriter) deferElection(m *pb.Message) bool { return l.deferResponses([]*pb.Message{m}) }
 
 // StalledElections is the number of election timeouts without a completed write after which a disk counts as stalled.
@@ -138,7 +138,8 @@ func (l *logWriter) resetting() bool {
 }
 
 // CommitWrite returns a write that records the commit of everything applied so far. Otherwise the commit index reaches the disk only with
-// the group's next write. The caller puts it in the same append as any write that must not survive a restart without that commit.
+// the group's next write. A caller uses it before a change that follows from applied entries, such as dropping the log of a deleted stream.
+// If that change survives a crash, the restarted replica then also knows that those entries are committed.
 func (r *Replica) CommitWrite() wal.Write {
 	r.writer.hard.Commit = max(r.writer.hard.Commit, r.applier.index())
 	return r.writer.write()

@@ -33,8 +33,8 @@ import (
 // ReapMax bounds the files that one start removes from the quarantine of ended groups.
 const ReapMax = 10_000
 
-// Hidden returns log damage that may have destroyed groups without files, or nil. If it is set, a group that Open did not return is
-// damaged, not new.
+// Hidden returns an error if damage to the log may have destroyed all records of some group, and otherwise nil. Such a group leaves no
+// trace unless it has files of its own. So after this error, a group that Open did not return must be treated as damaged, not as new.
 func (s *Storage) Hidden() error { return s.hidden }
 
 // Interruption says whether a start is to end early. A context.Context is one.
@@ -134,9 +134,12 @@ func (s *Storage) recoverGroup(log wal.Group, damage error, drafts map[string]bo
 			state.Index, log.Compact, checkpoint.ErrCorrupt)
 	}
 
-	// The earlier process may have been killed before it synced this checkpoint, and drafts, blocks and entries are about to be given up
-	// for it. A checkpoint at the log's compaction mark may not be durable either. But then the checkpoint before it covers the same
-	// entries, and the store syncs it before the next Save.
+	// The earlier process may have been killed before it synced this checkpoint. This process is about to delete files and entries that the
+	// checkpoint makes unnecessary, so it syncs the checkpoint first.
+	//
+	// That can wait if the checkpoint is at the very index up to which the log is compacted. The log is compacted only up to a durable
+	// checkpoint, so either this checkpoint is durable, or the one before it covers the same entries. The store makes up for the sync
+	// before the next Save.
 	aheadOfCompaction := state.Index > log.Compact
 	fromSnapshot := installNumber(state.Meta) != 0
 	if err == nil && (aheadOfCompaction || fromSnapshot) {

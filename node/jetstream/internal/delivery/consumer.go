@@ -12,8 +12,9 @@ import (
 
 // A message must not reach a client before its delivery is in the log. Otherwise the next leader would not know of the delivery, and could
 // exceed max_deliver or max_ack_pending. So the leader does not answer a pull request from what it has in memory. It proposes a Deliver
-// command, which says only how many messages are wanted, and the state machine chooses them when it applies the command. (For a busy worker
-// the log holds a number of deliveries in advance; see credit.go.)
+// command, which says only how many messages are wanted, and the state machine chooses them when it applies the command. The exception is a
+// busy worker, a client that keeps fetching at a high rate. For it the log holds credit: a number of deliveries that the leader may make
+// first and record afterwards (credit.go).
 //
 // This file decides when to propose a Deliver, which is called pumping the consumer. Whatever may make a delivery possible, such as a new
 // request, a stored message or an ack, marks the consumer, and Dispatcher.Flush pumps the marked consumers at the end of the step. The
@@ -47,7 +48,8 @@ type activeConsumer struct {
 	retryAt int64
 	// overdue says that requests may have expired while a proposal was under way.
 	overdue bool
-	// unblocked is what the acks that no Deliver has followed yet will allow; see Dispatcher.ExpectAck.
+	// unblocked estimates how many more messages can be delivered once the proposed acks are applied. Each new Deliver is deducted from it;
+	// see Dispatcher.ExpectAck.
 	unblocked unblocked
 	// marked says that the consumer is in shared.ready, and closed that it is no longer served.
 	marked, closed bool
@@ -116,7 +118,7 @@ type proposal struct {
 	proposedAt int64
 	// recalled says that its deliveries are to be taken back as soon as they are applied.
 	recalled bool
-	// onCredit says that it is not in the log, and waits only for the confirmation of the leader.
+	// onCredit says that the proposal is not in the log, and waits only until a majority confirms that this server still leads.
 	onCredit bool
 }
 
@@ -378,8 +380,8 @@ func (c *activeConsumer) idleAt() int64 {
 	return after(c.active, threshold)
 }
 
-// retire proposes to delete a consumer that has been idle for its inactive threshold. For a pull consumer that counts from the last
-// deadline of its pending messages, until which a client may be processing one or waiting for its retry.
+// retire proposes to delete a consumer that has been idle for its inactive threshold. A pull consumer is not idle before the last deadline
+// of its unacknowledged messages, because until then a client may be processing such a message or waiting for its redelivery.
 func (c *activeConsumer) retire() {
 	threshold := c.threshold()
 	if threshold <= 0 {
@@ -439,7 +441,7 @@ func (d *Dispatcher) Active(now int64, group ident.Group, id uint64) {
 	d.now = now
 	if c := d.find(group, id); c != nil {
 		c.active = now
-		c.arm(c.idleAt()) // the timer may be waiting for a deadline that this ends
+		c.arm(c.idleAt()) // the timer may be set for the end of an ack wait, which an ack makes obsolete
 	}
 }
 

@@ -1,9 +1,12 @@
 // Package delivery connects the consumers of a stream with their clients, on the server that leads the stream.
 //
 // Which messages a consumer has delivered is replicated state (model/consumer). Who is waiting for messages is not: pull requests, push
-// subscriptions, flow control, heartbeats and inactivity (ADR-13, ADR-15) exist only in the leader's memory, and may be lost at any time.
-// This package holds them. It makes no durable decision. It proposes Deliver, Sent, Release, Progress and DeleteConsumer commands, and
-// carries out their effects. A pull request takes this path:
+// subscriptions, flow control, heartbeats and inactivity (see the NATS design documents ADR-13 and ADR-15) exist only in the leader's
+// memory, and may be lost at any time. This package holds them. It makes no durable decision. It proposes commands, and carries out their
+// effects. Deliver asks for messages, Release undoes a delivery that no client has received, and Progress restarts an ack wait. Sent
+// records deliveries that were made on credit (credit.go), and DeleteConsumer removes an idle consumer.
+//
+// A pull request takes this path:
 //
 //  1. Pull queues the request (pull.go). It waits there until a message is available, or until it expires.
 //  2. Flush pumps the consumer: if requests wait and messages are available, it proposes a Deliver (consumer.go).
@@ -11,7 +14,8 @@
 //  4. Apply assigns each Handoff to a waiting request (apply.go), and the outbox sends the message (outbox.go).
 //
 // When this server loses the leadership, StreamLost ends the waiting requests with a status. The server of the client intercepts that
-// status, and takes the rest of the request to the next leader, where it arrives through Resume (see package forward).
+// status, and takes the rest of the request to the next leader, where it arrives through Resume (see package forward). If this server dies
+// instead, it sends no status. The server of the client then notices the closed connection or the new leader, and does the same.
 //
 // The package guarantees the following:
 //
@@ -51,8 +55,9 @@ import (
 const (
 	// DeliverBatchMax bounds the messages of one Deliver.
 	DeliverBatchMax = 512
-	// InFlightMax bounds the Delivers of one consumer that are proposed and not yet applied. Requests that arrive one by one each
-	// get their own, and share a sync. Beyond two, they may not ask for more than DeliverBatchMax messages together.
+	// InFlightMax bounds the Delivers of one consumer that are proposed and not yet applied. Pull requests that arrive one by one each get
+	// a Deliver of their own, and these Delivers can share a sync. While two or more are in flight, another is proposed only if together
+	// they ask for fewer than DeliverBatchMax messages.
 	InFlightMax = 64
 	// OutgoingMax bounds the messages of one consumer that wait to be sent: beyond it nothing more is proposed.
 	OutgoingMax = 256
@@ -62,7 +67,8 @@ const (
 	heartbeatNanosMin = 1_000_000
 	// pullIdleNanosMin is the shortest inactive threshold in effect for a pull consumer.
 	pullIdleNanosMin = 100_000_000
-	// pullGraceNanos is added to that threshold; a shorter one is doubled. nats-server adds between 0.1 and 1 s.
+	// pullGraceNanos is added to the inactive threshold of a pull consumer. A threshold below pullGraceNanos is doubled instead.
+	// nats-server adds between 0.1 and 1 s.
 	pullGraceNanos = 500_000_000
 	// FetchesMax bounds the reads under way for one consumer.
 	FetchesMax = 16

@@ -231,7 +231,9 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 	head := p.waiting.all()[0]
 	if head.bounded {
 		if head.unsent > 0 || len(p.consumer.proposals) > 0 {
-			return // Its turn, and how many bytes are left, is known once these are sent, which pumps again.
+			// Earlier messages are still under way. Only when they are sent is it known whose turn it is, and how many bytes this request
+			// has left. The consumer is pumped again then.
+			return
 		}
 		// Requests take turns message by message. Only a request that waits alone can have all its messages from one Deliver.
 		count := 1
@@ -337,7 +339,7 @@ func (p *puller) giveTurnBack(r *request) (joined bool) {
 	return false
 }
 
-// reopen queues an ended request again, whose status has not been sent.
+// reopen puts an ended request back into the queue. The status that ends the request must not have been sent yet.
 func (p *puller) reopen(r *request) {
 	if !r.lost && r.left > 0 {
 		r.ended = false

@@ -16,7 +16,8 @@ import (
 // the server first finds out what became of each publish.
 //
 // One procedure serves for a crash, a silent leader, a broken route and a step-down. It begins whenever the leader may have lost what it
-// was sent: when the session with it ends, when it returns a message, or when a later term is announced.
+// was sent: when the connection to its server ends (this file calls that connection a session), when it returns a message, or when a leader
+// of a later term announces itself.
 //
 //  1. The relay holds back all messages for the group, and drains the server that had the earlier ones (relay.go). Whatever that server can
 //     still answer arrives now. A silent server is given barrierNanos.
@@ -26,8 +27,12 @@ import (
 //  3. The relay answers the stored publishes itself. It queues the other messages again, ahead of those that it has held back. A pull
 //     request is queued with the messages, bytes and time that it has left. From now on, late responses to the first attempts are dropped.
 //
-// If no report comes, pull requests end with a status. The other messages stay unanswered, unless they are known not to be stored: an error
-// (10008) would tell the client that its message is not stored, and nobody knows that.
+// If no report comes in time, pull requests end with the status "Leadership Change", and the publishes that are known not to be stored get
+// an error. The other messages get no answer, and their clients time out. The error (JetStream's code 10008) would tell a client that its
+// message is not stored, and nobody knows that.
+//
+// All of this needs the client's own server to survive. A client that was connected to the dead leader has to reconnect, and to repeat its
+// requests itself.
 
 // inquiry asks the leader of a group for a report.
 type inquiry struct {
@@ -237,7 +242,8 @@ func (r *Relay) pursueInquiry(now int64, group ident.Group, l *queue) {
 	case now-l.began >= patience:
 		r.abandonInquiry(group, l)
 	case r.env.Down(group):
-		// Too few servers are online for an election. The pulling clients are told at once, and the rest waits for the time that is left.
+		// Too few servers are online for an election. The pull requests end at once. The other messages go on waiting for a report until
+		// the inquiry times out.
 		r.endPulls(l, jsapi.StatusLeadershipChange)
 	}
 }
@@ -413,7 +419,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 	switch {
 	case k == nil:
 	case lost:
-		// The request stays outstanding, and the report of the next leader takes it there.
+		// The request stays outstanding, and step 3 repeats it once the next leader has reported.
 		r.drain(at.group, l)
 		return false
 	default:

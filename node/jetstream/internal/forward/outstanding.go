@@ -33,7 +33,8 @@ type outstanding struct {
 	requests requests
 	// newest is the highest number so far.
 	newest uint64
-	// applied is an index that the group's leaders have said to be applied. It can fall, as a log can after a rescue.
+	// applied is the applied index that a leader of the group has last reported. It can decrease, because a rescue from a lost majority can
+	// shorten the log.
 	applied uint64
 
 	// superseded is the number up to which messages have been repeated or answered from here, so that late responses must be dropped.
@@ -107,8 +108,9 @@ func (k keptPublishes) Congestion() (excess int, drained uint64) {
 	return k.sent.publishBytes, k.sent.releasedBytes
 }
 
-// chargeForReserve follows a publish that has been passed on. The reserve of a group takes one message of any size, so large messages for
-// many groups would fill a server with a memory limit. Their senders are paused until the answer comes.
+// chargeForReserve is called after a publish has been passed on. A group that keeps less than keptReserveBytes may keep one more message of
+// any size, so large messages for many groups could exceed the server's memory limit. The sender of such a message is therefore paused
+// until the answer comes.
 func (r *Relay) chargeForReserve(group ident.Group, l *queue, m *Message) {
 	if m.bytes() <= keptReserveBytes || !r.keepsEnough(l) {
 		return

@@ -10,6 +10,9 @@ import (
 	"weir/spec/ident"
 )
 
+// The relay is the part of a server that forwards the messages of its clients to the leaders of their streams, and queues the messages
+// while they cannot be forwarded.
+//
 // The messages of a client must reach a stream in the order in which the client sent them, even if the leader changes meanwhile. Suppose
 // that message 1 is on its way to the old leader when a new leader is announced. If message 2 went to the new leader at once, it would be
 // stored before message 1, which the old leader has yet to return.
@@ -18,14 +21,16 @@ import (
 // Before the relay turns to a new leader, it drains the previous one. To drain a server is to send it a barrier, a query that travels
 // behind the messages, and to wait for the answer. By then that server has accepted or returned everything that it was sent.
 //
-// The previous leader may stay silent, or may have accepted publishes that it can still drop. The queue then goes on without it, and only
-// the connections concerned wait (former.go). If that server leads again by the time it reads the old messages, it still returns them,
-// because each names the term in which it was sent.
+// The previous leader may stay silent, or may have accepted publishes that it can still drop. The relay then turns to the new leader all
+// the same, and holds back only the client connections whose publishes the previous leader may still return (former.go). The previous
+// leader may have been elected again by the time it reads those old messages. It still returns them, because each message names the term in
+// which it was sent.
 //
 // A message that was returned is not stored, so it is simply sent again. A message that was lost with a server may have been stored. It is
 // sent again only if a copy was kept, and the next leader has said what became of it (failover.go).
 //
-// Publishes leave at the pace of the route and of the leader (window.go). Those that have to wait slow their connections down.
+// Flow control (window.go) lets publishes leave only as fast as the leader and the route, the connection to the leader's server, can take
+// them. The clients whose publishes have to wait are slowed down.
 //
 // In this file, to pass a message is to send it to another server. To deliver it is to hand it to the leader, which may be this server.
 
@@ -73,8 +78,9 @@ func (m *Message) awaitsPubAck() bool { return !m.Request && len(m.Reply) > 0 }
 
 func (m *Message) isRepeatedPull() bool { return m.repeated && isPull(m) }
 
-// repeatable reports whether the client may be invited to repeat the publish. The repeat must be recognizable by its connection, and its
-// place among the publishes of that connection must be known; see repeats.go.
+// repeatable reports whether the publish may be refused with a no-responders status, which makes client libraries repeat it. The repeat
+// must not be stored out of order. So this server must know the publish's connection, and its place among the publishes of that connection;
+// see repeats.go.
 func (m *Message) repeatable() bool { return m.From != 0 && !m.cameBack }
 
 // relayEnv is the part of the server that a relay uses.
@@ -102,8 +108,9 @@ type relayEnv interface {
 	Pass(to ident.Server, group ident.Group, m *Message) bool
 	// SendBarrier calls Relay.Drained once the server will return nothing more, or is gone. It may call Relay.Overdue first.
 	SendBarrier(server ident.Server, group ident.Group)
-	// SendProbe calls done once the server has room for the publishes that were passed to it, or is gone. yield says that those of another
-	// server wait longer.
+	// SendProbe sends a probe, the query of flow control, which is unrelated to the probes of Raft. It calls done once the server has room
+	// for the publishes that were passed to it, or is gone. yield says that the publishes of a third server wait longer for that leader, so
+	// this server should send less.
 	SendProbe(server ident.Server, group ident.Group, p probe, done func(yield bool))
 	// Charge slows down the sender of a message that has entered a queue.
 	Charge(q backpressure.Queue, m *Message)

@@ -122,7 +122,8 @@ func (j *Journal) Persist(w wal.Write, done func(event.Ticket)) event.Ticket {
 	return j.ticket
 }
 
-// AddPrewritten attaches a draft, which may be nil, to the append of the step. The caller adds the write with its entries next.
+// AddPrewritten attaches a draft, which may be nil, to the append of the step. A draft is a block of large messages that is written ahead
+// of their entries, so that the log need not hold the payloads too (prewrite.go). The caller adds the write with its entries next.
 func (j *Journal) AddPrewritten(d *msgstore.Draft) {
 	if d != nil {
 		j.prewritten = append(j.prewritten, d)
@@ -171,7 +172,8 @@ func (j *Journal) Flush(out *event.Outputs, stopping bool) {
 
 	due := len(j.writes) > 0
 	if due && !stopping {
-		// An account that writes little may be about to write again. A short wait saves it from waiting for two syncs; see syncs.go.
+		// Another account, which writes little, may be about to write again. If this append started now, that write would wait for this
+		// sync and then for its own. So the append may wait briefly to include the write; see syncs.go.
 		due = !j.syncs.Waits(j.step.Mono, j.load.SyncNanos())
 	}
 	if due {
