@@ -49,7 +49,9 @@ func (s *Stream) needOf(m Message, fields map[string]string) need {
 		return need{}
 	}
 	deletesObject := s.objectOf(m).Deleted && rollup != "" && n.bytes <= 256
-	n.marker = deletesKey || deletesObject
+	replaces := history > 0 && len(same) >= history
+	renewsLock := replaces && fields["Nats-Expected-Last-Subject-Sequence"] != "" && len(m.Header)+len(m.Payload) <= 256
+	n.marker = deletesKey || deletesObject || renewsLock
 	return n
 }
 

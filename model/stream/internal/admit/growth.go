@@ -13,10 +13,12 @@ import (
 //
 // That is not enough for a delete marker, which can be larger than the value that it deletes, or can go into the key's history beside that
 // value. Markers may therefore exceed a limit. They cannot do so for ever, because only a key that exists can be deleted in this way.
+//
+// The same goes for the renewal of a lock. It names the previous revision in its header, and so grows whenever that number gains a digit.
 
 const (
 	// MarkerBytesMax is the largest header of a message that counts as the delete marker of a key. It is also how much the metadata of an
-	// object may grow when the object is deleted.
+	// object may grow when the object is deleted, and the size of the largest message that counts as the renewal of a lock.
 	MarkerBytesMax = 256
 	// LookaheadMax bounds the stored messages of which Growth takes the smallest.
 	LookaheadMax = 256
@@ -30,7 +32,7 @@ const (
 // Growth is what a message adds to a stream, less what it displaces. It is zero for a message that needs no room.
 type Growth struct {
 	Msgs, Bytes uint64
-	// Marker is set if the message deletes a key or an object that exists, and so may use the overdraft of a limit.
+	// Marker is set if the message deletes a key or an object that exists, or renews a lock, and so may use the overdraft of a limit.
 	Marker bool
 	// RollsUp is set if the figures count on a rollup of several messages, or of the whole stream.
 	RollsUp bool
@@ -68,8 +70,17 @@ func (c *Checker) Growth(p *Message, size uint64, ahead int) Growth {
 	growth := Growth{Msgs: 1 - min(msgs, 1), Bytes: size - min(bytes, size)}
 	growth.RollsUp = msgs > 1 || header.EqualFold(p.Fields.Rollup, header.RollupAll)
 	mayDeleteObject := stored != nil && rollsUp && growth.Bytes <= MarkerBytesMax
-	growth.Marker = deletesKey || mayDeleteObject && c.objectMetadata(p).Deleted
+	deletesObject := mayDeleteObject && c.objectMetadata(p).Deleted
+	growth.Marker = deletesKey || deletesObject || c.renewsLock(p, stored)
 	return growth
+}
+
+// renewsLock reports whether a message is a small compare-and-set that replaces a value of its key. stored may be nil.
+func (c *Checker) renewsLock(p *Message, stored *index.Messages) bool {
+	history := c.config.MaxMsgsPerSubject
+	replaces := stored != nil && history > 0 && stored.Len() >= uint64(history)
+	small := len(p.Header)+len(p.Payload) <= MarkerBytesMax
+	return replaces && small && len(header.Get(p.Header, header.ExpectedLastSubjectSeq)) > 0
 }
 
 // isKeyMarker reports whether a message is the delete or the purge of a key-value bucket.

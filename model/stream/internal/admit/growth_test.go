@@ -36,6 +36,7 @@ const (
 // more than its payload. The previous version refuses every one of these messages.
 func TestFullStreamAdmitsWhatNeedsNoRoom(t *testing.T) {
 	const history = `"max_msgs_per_subject":5,`
+	const lock, renewalFields = `"max_msgs_per_subject":1,"max_bytes":63`, "Nats-Expected-Last-Subject-Sequence: 2"
 	padding := "\r\nPad: " + strings.Repeat("x", MarkerBytesMax)
 	for _, c := range []struct {
 		name, limits             string
@@ -50,6 +51,9 @@ func TestFullStreamAdmitsWhatNeedsNoRoom(t *testing.T) {
 		{name: "rollup of all", limits: `"max_bytes":1`, stored: []int{10}, subject: "new", fields: "Nats-Rollup: all", admitted: true},
 		{name: "larger value that fits", limits: `"max_msgs_per_subject":1,"max_bytes":63`, stored: []int{0}, subject: "k", payload: "x", admitted: true},
 		{name: "larger value", limits: `"max_msgs_per_subject":1,"max_bytes":63`, stored: []int{0}, subject: "k", payload: "xx"},
+		{name: "renewal", limits: lock, stored: []int{1}, subject: "k", fields: renewalFields, payload: "x", admitted: true},
+		{name: "renewal with a large value", limits: lock, stored: []int{1}, subject: "k", fields: renewalFields, payload: padding},
+		{name: "renewal that adds to a history", limits: history + `"max_bytes":63`, stored: []int{1}, subject: "k", fields: renewalFields},
 		{name: "delete at max_msgs", limits: history + `"max_msgs":2`, stored: []int{0}, subject: "k", fields: deleteFields, admitted: true},
 		{name: "delete at max_bytes", limits: history + `"max_bytes":62`, stored: []int{0}, subject: "k", fields: deleteFields, admitted: true},
 		{name: "delete of no key", limits: history + `"max_bytes":62`, stored: []int{0}, subject: "new", fields: deleteFields},
