@@ -108,7 +108,7 @@ func (s *Stream) checkChunks(m Message, fields map[string]string) *jsapi.Error {
 		}
 	}
 	sent, _ := strconv.ParseUint(fields["Weir-Chunks-Sent"], 10, 64)
-	if held < o.Chunks && (replaced || held < sent) {
+	if held < o.Chunks && (replaced || sent > 0 && held != sent) {
 		return jsapi.CodeStreamStoreFailed.With(jsapi.ChunksMissing)
 	}
 	return nil

@@ -76,5 +76,10 @@ func (c *Checker) lacksChunks(p *Message) bool {
 		return held < m.Chunks
 	}
 	sent, _ := strconv.ParseUint(string(p.Fields.chunksSent), 10, 64) // 0 without the field
-	return held < min(sent, m.Chunks)
+	if sent == 0 || held >= m.Chunks {
+		return false
+	}
+	// A copy of an object whose first chunks have expired brings exactly the chunks that were counted. If the store holds more, the upload has
+	// moved between servers, and has lost the others on the way.
+	return held != sent
 }

@@ -31,6 +31,8 @@ func TestMetadataNeedsItsChunks(t *testing.T) {
 		{name: "one was sent twice", metadata: `{"nuid":"u","chunks":2}`, sent: "3", version: rules.Latest},
 		{name: "one refused", metadata: incomplete, sent: "3", version: rules.Latest, refused: true},
 		{name: "all refused", metadata: `{"nuid":"v","chunks":1}`, sent: "1", version: rules.Latest, refused: true},
+		{name: "one lost when the link moved", metadata: incomplete, sent: "1", version: rules.Latest, refused: true},
+		{name: "copy after one has expired", metadata: incomplete, sent: "2", version: rules.Latest},
 		{name: "update after one has expired", metadata: incomplete, version: rules.Latest},
 		{name: "update after all have expired", metadata: `{"nuid":"v","chunks":1}`, version: rules.Latest},
 		{name: "empty, or a link", metadata: `{"nuid":"v","chunks":0}`, sent: "1", version: rules.Latest},
