@@ -223,7 +223,9 @@ func describeStuck(s *jsapi.StuckReplica) string {
 func printPlacement(out io.Writer, r *jsapi.PlacementReport) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "SERVER\tREPLICAS\tLEAVING\tSTATE")
-	for _, s := range r.Servers {
+	servers := slices.Clone(r.Servers)
+	slices.SortFunc(servers, func(a, b jsapi.ServerPlacement) int { return strings.Compare(a.Name, b.Name) })
+	for _, s := range servers {
 		state := s.Drain
 		if s.NearlyFull {
 			state = strings.TrimSpace(state + " nearly full")
