@@ -170,7 +170,7 @@ func TestStartsAndStopsLeaveNothing(t *testing.T) {
 		must(0, s.Shutdown())
 		if i%10 == 9 {
 			if n := descriptors(); n != descriptorsBefore {
-				t.Fatalf("%d descriptors are open, %d were before", n, descriptorsBefore)
+				t.Fatalf("after %d starts, %d descriptors are open, and %d were before: %v", i+1, n, descriptorsBefore, openFiles())
 			}
 			runtime.GC()
 		}
@@ -188,6 +188,16 @@ func TestStartsAndStopsLeaveNothing(t *testing.T) {
 		}
 		runtime.Gosched()
 	}
+}
+
+// openFiles names what the descriptors of the process lead to, where the system tells.
+func openFiles() (names []string) {
+	for _, descriptor := range must(os.ReadDir("/dev/fd")) {
+		if name, err := os.Readlink("/dev/fd/" + descriptor.Name()); err == nil {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func TestInProcessClientsAuthenticateWithoutTLS(t *testing.T) {
