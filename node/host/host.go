@@ -417,7 +417,12 @@ func (h *Host) stepLocked(inlineBytes int, in ...event.Input) {
 		h.mu.Unlock()
 		return
 	}
-	h.advance(in...).flush()
+	responses := h.advance(in...)
+	if len(responses) > 0 && inlineBytes > 0 && in[0].Kind == event.Ops {
+		h.log.inline.noteAnswered(readerOf(&in[0]), uptime())
+	}
+	responses.flush()
+
 	if inlineBytes > 0 {
 		h.log.offer(readerOf(&in[0]), inlineBytes)
 	} else {

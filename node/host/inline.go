@@ -9,8 +9,9 @@ import (
 
 // A small append runs inline: on the goroutine of the reader whose input caused it, between two reads. A lone publisher thus waits for no
 // thread switch. Messages that need no disk pay for it: the connection is not read meanwhile, and often no other one, because the runtime
-// does not replace the thread that has left the network poller. So appends run inline only while syncs are fast. Any sync may hang all the
-// same. A timer watches the append, and its goroutine becomes the connection's reader if that takes too long.
+// does not replace the thread that has left the network poller. So appends run inline only while syncs are fast, and no other client is
+// asking for answers that need no disk. Any sync may hang all the same. A timer watches the append, and its goroutine becomes the
+// connection's reader if that takes too long.
 
 // InlineBytesMax is the largest append that a reader executes itself if the log is idle. A single synchronous publisher saves two thread
 // switches, and a busy one returns to its socket before much input has piled up.
@@ -39,6 +40,10 @@ const inlineSyncMax = 500 * time.Microsecond
 // inlineTimeout is how long an append may keep a connection from being read.
 const inlineTimeout = 10 * time.Millisecond
 
+// inlineQuiet is how long no other client must have been answered from memory before an append runs inline. A client that asks in a loop is
+// back much sooner.
+const inlineQuiet = 5 * time.Millisecond
+
 // readerID identifies a reader: by its connection or, for a route, by the other server. It is never 0.
 type readerID uint64
 
@@ -59,6 +64,23 @@ type inlining struct {
 	syncPeak  time.Duration // the longest recent sync; see noteSync
 	timer     *time.Timer
 	armed     bool
+
+	// The latest reader whose input was answered in its own step, and the uptime of that step. They need no lock, because a mismatch of the
+	// two only misjudges one append.
+	answered   atomic.Uint64
+	answeredAt atomic.Int64
+}
+
+// noteAnswered records that the input of a reader has been answered without the disk.
+func (in *inlining) noteAnswered(reader readerID, now time.Duration) {
+	in.answered.Store(uint64(reader))
+	in.answeredAt.Store(int64(now))
+}
+
+// delaysOthers reports whether an inline append of this reader would probably hold up the next request of another client.
+func (in *inlining) delaysOthers(reader readerID, now time.Duration) bool {
+	other := readerID(in.answered.Load())
+	return other != 0 && other != reader && now-time.Duration(in.answeredAt.Load()) < inlineQuiet
 }
 
 // noteSync records the duration of a sync. A slow one fades by an eighth with each later one, so that a slow disk does not pass for a fast
@@ -72,7 +94,8 @@ func (w *worker) offer(reader readerID, bytes int) {
 	w.mu.Lock()
 	in := &w.inline
 	fastDisk := in.syncPeak <= inlineSyncMax
-	offered := fastDisk && w.canBegin() && w.bytes <= bytes && !w.queue[len(w.queue)-1].Background
+	fits := w.canBegin() && w.bytes <= bytes && !w.queue[len(w.queue)-1].Background
+	offered := fastDisk && fits && !in.delaysOthers(reader, uptime())
 	if offered {
 		in.offeredTo.Store(uint64(reader))
 		w.watchInline(inlineTimeout)

@@ -82,3 +82,22 @@ func TestSlowDiskHoldsNoReaderOfARoute(t *testing.T) {
 	leader, follower := newStallablePair(t, onNetworkVolume)
 	follower.expectSyncOnWorker(leader.nc)
 }
+
+func TestNoInlineAppendWhileAnotherClientAsks(t *testing.T) {
+	const writer, getter readerID = 1, 2
+	var in inlining
+	if in.delaysOthers(writer, 0) {
+		t.Error("a lone writer delays others")
+	}
+
+	in.noteAnswered(getter, time.Second)
+	if !in.delaysOthers(writer, time.Second+time.Millisecond) {
+		t.Error("the writer does not delay a client that has just been answered")
+	}
+	if in.delaysOthers(getter, time.Second+time.Millisecond) {
+		t.Error("a client that both reads and writes delays others")
+	}
+	if in.delaysOthers(writer, time.Second+inlineQuiet) {
+		t.Error("the writer delays a client that has stopped asking")
+	}
+}
