@@ -383,9 +383,6 @@ func (c *Config) checkLeafNodes(add func(string, ...any)) {
 	}
 }
 
-// address returns the options that a reload can not change.
-func (l *LeafNodes) address() []any { return []any{l.Host, l.Port, l.Advertise, l.NoAdvertise} }
-
 // credentials returns the options that decide which leaf nodes are accepted.
 func (l *LeafNodes) credentials() []any {
 	return []any{l.User, l.Password, l.Nkey, l.Account, l.Users, l.TLS != nil && l.TLS.VerifyAndMap}

@@ -131,25 +131,23 @@ func (c *Config) noticeMQTT(add func(string, ...any)) {
 	}
 }
 
-// restOfMQTT is the mqtt block without its reloadable options.
-func restOfMQTT(c *Config) MQTT {
-	m := c.MQTT
-	if m.TLS != nil {
-		m.TLS = &TLS{VerifyAndMap: m.TLS.VerifyAndMap}
-	}
-	m.MaxQueued = 0
-	m.MaxAckPending = 0
-	m.AckWait = 0
-	m.Replicas = 0
-	m.InactiveThreshold = 0
-	return m
-}
-
 // mqttReload compares the mqtt block.
 func mqttReload(was, next *Config) []option {
 	a, b := &was.MQTT, &next.MQTT
 	return []option{
-		{name: "MQTT", was: restOfMQTT(was), next: restOfMQTT(next), secret: true},
+		{name: "MQTT port", was: a.Port, next: b.Port},
+		{name: "MQTT host", was: a.Host, next: b.Host},
+		{name: "MQTT tls", was: a.TLS != nil, next: b.TLS != nil},
+		{name: "MQTT tls verify_and_map", was: a.TLS.mapsUsers(), next: b.TLS.mapsUsers()},
+		{name: "MQTT authorization user", was: a.User, next: b.User, secret: true},
+		{name: "MQTT authorization password", was: a.Password, next: b.Password, secret: true},
+		{name: "MQTT authorization token", was: a.Token, next: b.Token, secret: true},
+		{name: "MQTT authorization timeout", was: a.AuthTimeout, next: b.AuthTimeout},
+		{name: "MQTT no_auth_user", was: a.NoAuthUser, next: b.NoAuthUser, secret: true},
+		{name: "MQTT js_api_timeout", was: a.APITimeout, next: b.APITimeout},
+		{name: "MQTT js_domain", was: a.Domain, next: b.Domain},
+		{name: "MQTT reject_qos2_publish", was: a.RejectQoS2Publish, next: b.RejectQoS2Publish},
+		{name: "MQTT downgrade_qos2_subscribe", was: a.DowngradeQoS2Subscribe, next: b.DowngradeQoS2Subscribe},
 		{name: "MQTT TLS", was: a.TLS, next: b.TLS, line: reloaded("MQTT tls")},
 		{name: "MQTT MaxQueued", was: a.MaxQueued, next: b.MaxQueued, line: reloaded("MQTT max_queued = %v", b.MaxQueued)},
 		{name: "MQTT MaxAckPending", was: a.MaxAckPending, next: b.MaxAckPending, line: reloaded("MQTT max_ack_pending = %v", b.MaxAckPending)},

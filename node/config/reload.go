@@ -17,7 +17,7 @@ type Difference struct {
 
 // option is one option before and after.
 type option struct {
-	// name is the option's name in the reload errors of nats-server.
+	// name is the option's name in the reload errors of nats-server. Where these name only a block, the option follows it.
 	name      string
 	was, next any
 	// line is the log line for a change; "" if the option cannot be reloaded.
@@ -31,7 +31,7 @@ type option struct {
 func Compare(was, next *Config) (Difference, error) {
 	var d Difference
 	options := slices.Concat(logReload(was, next), limitReload(was, next), userReload(was, next), storageReload(was, next), tlsReload(was, next),
-		mqttReload(was, next), fixed(was, next))
+		mqttReload(was, next), fixed(was, next), fixedOfJetStream(was, next), fixedOfWeb(was, next))
 	for _, o := range options {
 		switch {
 		case reflect.DeepEqual(o.was, o.next):
@@ -46,8 +46,7 @@ func Compare(was, next *Config) (Difference, error) {
 	for _, o := range userReload(was, next) {
 		d.Users = d.Users || !reflect.DeepEqual(o.was, o.next)
 	}
-	mapped := func(c *Config) bool { return c.TLS != nil && c.TLS.VerifyAndMap }
-	d.Users = d.Users || mapped(was) != mapped(next)
+	d.Users = d.Users || was.TLS.mapsUsers() != next.TLS.mapsUsers()
 	return d, nil
 }
 
@@ -186,15 +185,16 @@ func fixed(was, next *Config) []option {
 		{name: "the type of the resolver", was: was.Trust.resolverType(), next: next.Trust.resolverType(), secret: true},
 		{name: "jetstream storage directory", was: was.JetStream.StoreDir, next: next.JetStream.StoreDir, secret: true},
 		{name: "JetStream", was: was.JetStream.Enabled, next: next.JetStream.Enabled},
-		{name: "JetStream", was: restOfJetStream(was), next: restOfJetStream(next), secret: true},
 		{name: "cluster host", was: was.Cluster.Host, next: next.Cluster.Host},
 		{name: "cluster port", was: was.Cluster.Port, next: next.Cluster.Port},
 		{name: "Routes", was: was.Cluster.Routes, next: next.Cluster.Routes, line: reloaded("cluster routes")},
 		peerTLS,
 		{name: "Websocket TLS", was: was.WebSocket.TLS, next: next.WebSocket.TLS, line: reloaded("websocket tls"), secret: true},
-		{name: "LeafNode address", was: was.LeafNodes.address(), next: next.LeafNodes.address()},
+		{name: "LeafNode port", was: was.LeafNodes.Port, next: next.LeafNodes.Port},
+		{name: "LeafNode host", was: was.LeafNodes.Host, next: next.LeafNodes.Host},
+		{name: "LeafNode advertise", was: was.LeafNodes.Advertise, next: next.LeafNodes.Advertise},
+		{name: "LeafNode no_advertise", was: was.LeafNodes.NoAdvertise, next: next.LeafNodes.NoAdvertise},
 		{name: "LeafNodes", was: was.LeafNodes, next: next.LeafNodes, line: reloaded("leafnodes")},
-		{name: "Websocket", was: restOfWeb(was), next: restOfWeb(next), secret: true},
 		{name: "cluster name", was: was.Cluster.Name, next: next.Cluster.Name},
 		{name: "Cluster", was: restOfCluster(was), next: restOfCluster(next), line: reloaded("cluster")},
 	}
@@ -203,23 +203,54 @@ func fixed(was, next *Config) []option {
 // resolverType tells apart the resolvers that need different subscriptions and background work, which begin only at startup.
 func (t *Trust) resolverType() [3]bool { return [...]bool{t.Dir != "", t.URL != "", t.Cache} }
 
-// restOfJetStream is the jetstream block without its reloadable options.
-func restOfJetStream(c *Config) JetStream {
-	j := c.JetStream
-	j.MaxMemoryBytes, j.MaxFileBytes, j.Limits = 0, 0, JetStreamLimits{}
-	j.RequestQueueLimit, j.InfoQueueLimit = 0, 0
-	j.PreviousKey, j.Adopt, j.AdoptDamaged = "", false, false // only used at startup
-	return j
+// fixedOfJetStream compares the options of JetStream that cannot be reloaded. prev_key, adopt and adopt_damaged may differ, because they
+// are used only at startup.
+func fixedOfJetStream(was, next *Config) []option {
+	a, b := &was.JetStream, &next.JetStream
+	return []option{
+		{name: "JetStream sync_always", was: a.SyncAlways, next: b.SyncAlways},
+		{name: "JetStream sync_interval", was: time.Duration(a.SyncIntervalNanos), next: time.Duration(b.SyncIntervalNanos)},
+		{name: "JetStream strict", was: a.Strict, next: b.Strict},
+		{name: "JetStream domain", was: a.Domain, next: b.Domain},
+		{name: "JetStream default_js_domain", was: a.DefaultDomains, next: b.DefaultDomains},
+		{name: "JetStream feature flag js_ack_fc_v2", was: a.ScopedReplies, next: b.ScopedReplies},
+		{name: "JetStream read_lease", was: a.ReadLease, next: b.ReadLease},
+		{name: "JetStream unique_tag", was: a.UniqueTag, next: b.UniqueTag},
+		{name: "JetStream key", was: a.Key, next: b.Key, secret: true},
+		{name: "JetStream cipher", was: a.Cipher, next: b.Cipher},
+	}
 }
 
-// restOfWeb is the websocket block without its reloadable options.
-func restOfWeb(c *Config) WebSocket {
-	w := c.WebSocket
-	if w.TLS != nil {
-		w.TLS = &TLS{VerifyAndMap: w.TLS.VerifyAndMap}
+// fixedOfWeb compares the options of the websocket block that cannot be reloaded.
+func fixedOfWeb(was, next *Config) []option {
+	a, b := &was.WebSocket, &next.WebSocket
+	return []option{
+		{name: "Websocket port", was: a.Port, next: b.Port},
+		{name: "Websocket host", was: a.Host, next: b.Host},
+		{name: "Websocket advertise", was: a.Advertise, next: b.Advertise},
+		{name: "Websocket no_tls", was: a.NoTLS, next: b.NoTLS},
+		{name: "Websocket tls", was: a.TLS != nil, next: b.TLS != nil},
+		{name: "Websocket tls verify_and_map", was: a.TLS.mapsUsers(), next: b.TLS.mapsUsers()},
+		{name: "Websocket same_origin", was: a.SameOrigin, next: b.SameOrigin},
+		{name: "Websocket allowed_origins", was: a.AllowedOrigins, next: b.AllowedOrigins},
+		{name: "Websocket compression", was: a.Compression, next: b.Compression},
+		{name: "Websocket handshake_timeout", was: time.Duration(a.HandshakeTimeoutNanos), next: time.Duration(b.HandshakeTimeoutNanos)},
+		{name: "Websocket ping_interval", was: time.Duration(a.PingIntervalNanos), next: time.Duration(b.PingIntervalNanos)},
+		{name: "Websocket authorization user", was: a.User, next: b.User, secret: true},
+		{name: "Websocket authorization password", was: a.Password, next: b.Password, secret: true},
+		{name: "Websocket authorization token", was: a.Token, next: b.Token, secret: true},
+		{name: "Websocket authorization timeout", was: time.Duration(a.AuthTimeoutNanos), next: time.Duration(b.AuthTimeoutNanos)},
+		{name: "Websocket no_auth_user", was: a.NoAuthUser, next: b.NoAuthUser, secret: true},
+		{name: "Websocket jwt_cookie", was: a.JWTCookie, next: b.JWTCookie},
+		{name: "Websocket user_cookie", was: a.UserCookie, next: b.UserCookie},
+		{name: "Websocket pass_cookie", was: a.PasswordCookie, next: b.PasswordCookie},
+		{name: "Websocket token_cookie", was: a.TokenCookie, next: b.TokenCookie},
+		{name: "Websocket headers", was: a.Headers, next: b.Headers, secret: true},
 	}
-	return w
 }
+
+// mapsUsers reports whether clients are known by their certificates. t may be nil.
+func (t *TLS) mapsUsers() bool { return t != nil && t.VerifyAndMap }
 
 // restOfCluster is the cluster block without the options that are compared by themselves.
 func restOfCluster(c *Config) Cluster {

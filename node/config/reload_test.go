@@ -2,6 +2,8 @@ package config
 
 import (
 	"os"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -87,7 +89,10 @@ func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 		{"", "jetstream: enabled", "config reload not supported for JetStream: old=false, new=true"},
 		{"jetstream { store_dir: a }", "jetstream { store_dir: b }", "config reload not supported for jetstream storage directory"},
 		{"jetstream { max_mem: 5 }", "jetstream { max_mem: 4 }", "Reloaded: JetStream max_mem_store = 4"},
-		{"jetstream { domain: a }", "jetstream { domain: b }", "config reload not supported for JetStream"},
+		{"jetstream { domain: a }", "jetstream { domain: b }", "config reload not supported for JetStream domain: old=a, new=b"},
+		{"jetstream {}", `jetstream { unique_tag: "az:" }`, "config reload not supported for JetStream unique_tag: old=, new=az:"},
+		{"jetstream {}", "jetstream { key: secret }", "config reload not supported for JetStream key"},
+		{"leafnodes { port: 7 }", "leafnodes { port: 7, advertise: h }", "config reload not supported for LeafNode advertise: old=, new=h"},
 	} {
 		d, err := Compare(read(t, c.was), read(t, c.next))
 		got := strings.Join(d.Lines, "\n")
@@ -103,5 +108,52 @@ func TestReloadTakesWhatCanBeChanged(t *testing.T) {
 		if strings.Contains(got, "secret") {
 			t.Errorf("a secret is told: %s", got)
 		}
+	}
+}
+
+// TestReloadNamesEachFixedOption changes each field of the blocks whose options are compared one by one. A reload must not overlook it,
+// and an error must tell it from the other fields.
+func TestReloadNamesEachFixedOption(t *testing.T) {
+	usedAtStartup := []string{"PreviousKey", "Adopt", "AdoptDamaged"}
+	named := map[string]string{}
+	for _, block := range []string{"JetStream", "WebSocket", "MQTT"} {
+		fields, _ := reflect.TypeFor[Config]().FieldByName(block)
+		for _, f := range reflect.VisibleFields(fields.Type) {
+			var was, next Config
+			changeValue(reflect.ValueOf(&next).Elem().FieldByName(block).FieldByName(f.Name))
+			d, err := Compare(&was, &next)
+			if err == nil {
+				if len(d.Lines) == 0 && !slices.Contains(usedAtStartup, f.Name) {
+					t.Errorf("a reload overlooks %s.%s", block, f.Name)
+				}
+				continue
+			}
+
+			message, _, _ := strings.Cut(err.Error(), ":")
+			if other, taken := named[message]; taken {
+				t.Errorf("%s and %s.%s both give %q", other, block, f.Name, message)
+			}
+			named[message] = block + "." + f.Name
+		}
+	}
+}
+
+// changeValue replaces a zero value with another.
+func changeValue(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.String:
+		v.SetString("x")
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
+	case reflect.Map:
+		v.Set(reflect.MakeMap(v.Type()))
+	case reflect.Struct:
+		changeValue(v.Field(0))
+	default:
+		v.Set(reflect.ValueOf(1).Convert(v.Type()))
 	}
 }
