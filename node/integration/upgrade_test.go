@@ -177,6 +177,36 @@ func TestRestoredDirectoryStoresNothingNewBeforeItsFormatIsRaised(t *testing.T) 
 	c.expectVersion(rules.Latest)
 }
 
+// A publish from a raised server puts a command of the new version into the log, so the stream has to be raised ahead of it.
+func TestLeaderThatHasNotHeardOfTheRaiseRaisesItsStreamForAForwardedPublish(t *testing.T) {
+	c := heldCluster(t)
+	origin := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.Group).Serving() })
+	leader := (origin + 1) % len(c.rigs)
+	if name := c.rigs[leader].config.ServerName; c.leaderOf("S") != name {
+		c.expect(origin, "$JS.API.STREAM.LEADER.STEPDOWN.S", `{"placement":{"preferred":"`+name+`"}}`, `"success":true`)
+		c.run(2)
+	}
+
+	c.drops = func(_, to int, f *peerwire.Frame) bool { return to == leader && f.Kind == peerwire.Raft && f.Group == meta.Group }
+	for _, r := range c.rigs {
+		r.setHold(0)
+	}
+	c.run(2)
+	atOrigin, atLeader := c.rigs[origin].node.Engine().Version(), c.rigs[leader].node.Engine().Version()
+	if atOrigin != rules.Latest || atLeader != rules.Base {
+		t.Fatalf("the client's server is at version %d, and the leader at %d", atOrigin, atLeader)
+	}
+
+	c.expect(origin, "S", "hello", `"seq":1`)
+	if got := c.rigs[leader].replica(meta.FirstGroup).Machine().Version(); !got.Has(rules.Repeats) {
+		t.Errorf("the stream has stored the publish at version %d", got)
+	}
+
+	c.drops = nil
+	c.run(20)
+	c.expectVersion(rules.Latest)
+}
+
 func TestRaisedServerSaysNothingToAnOldOne(t *testing.T) {
 	c := newCluster(t, 2)
 	r := c.rigs[0]
