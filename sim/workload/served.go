@@ -13,6 +13,9 @@ import (
 // unavailable marks an API error with code 503.
 var unavailable = []byte(`"error":{"code":503`)
 
+// notAvailable marks the error "JetStream system temporarily unavailable".
+var notAvailable = []byte(`"err_code":10008`)
+
 // full marks the error of a stream at its limits, which is definite although its code is 503.
 var full = []byte(`"err_code":10077`)
 
@@ -36,8 +39,9 @@ func (l *Workload) served(k *call, m *message) {
 	if l.plan.DisksMayStall() && l.world.Invariants.DeposedSince(k.at) {
 		return // a sync outlasted an election, and the leader that was overtaken refuses what it could not commit
 	}
-	if m.status != response.NoResponders && l.world.Invariants.OvertakenSince(k.at) {
-		return // a snapshot does not tell a former leader what has become of its proposals
+	outcomeUnknown := strings.HasPrefix(k.subject, "$JS.API.") && bytes.Contains(m.payload, notAvailable)
+	if outcomeUnknown && l.world.Invariants.OvertakenSince(k.at) {
+		return // a snapshot does not tell a former leader what has become of its proposals; a publish then gets no answer at all
 	}
 	l.wrong("unserved", "%s was answered with status %d, %q", k.subject, m.status, m.payload)
 }

@@ -23,9 +23,10 @@ type elections struct {
 	next int64 // time of the next check
 	well HealthHistory
 	led  map[ident.Group]int64 // when a group was last seen with a leader or without a healthy majority, or for the first time
-	// deposedAt is when a leader last lost its role without handing it over, and repeatedAt when an election last followed one that
-	// nobody won; or 0.
-	deposedAt, repeatedAt int64
+	// repeatedAt is when an election of a group last followed one that nobody won.
+	repeatedAt map[ident.Group]int64
+	// deposedAt is when any group last repeated an election, or had a leader lose its role without handing it over; or 0.
+	deposedAt int64
 	// overtakenAt is the latest time at which a replica has led that has installed a snapshot since, or 0.
 	overtakenAt int64
 
@@ -34,16 +35,19 @@ type elections struct {
 }
 
 func newElections(machines int) elections {
-	return elections{well: NewHealthHistory(machines), led: map[ident.Group]int64{}, handovers: map[ident.Group]handovers{}}
+	return elections{
+		well: NewHealthHistory(machines), led: map[ident.Group]int64{}, repeatedAt: map[ident.Group]int64{},
+		handovers: map[ident.Group]handovers{},
+	}
 }
 
 // DeposedSince reports whether a leader has lost its role against its will, or found no successor, at or after a time.
-func (ch *Checker) DeposedSince(at int64) bool {
-	return ch.elections.deposedAt >= max(at, 1) || ch.ElectionRepeatedSince(at)
-}
+func (ch *Checker) DeposedSince(at int64) bool { return ch.elections.deposedAt >= max(at, 1) }
 
-// ElectionRepeatedSince reports whether, at or after a time, an election has followed one that nobody won.
-func (ch *Checker) ElectionRepeatedSince(at int64) bool { return ch.elections.repeatedAt >= max(at, 1) }
+// ElectionRepeatedSince reports whether, at or after a time, an election of a group has followed one that nobody won.
+func (ch *Checker) ElectionRepeatedSince(group ident.Group, at int64) bool {
+	return ch.elections.repeatedAt[group] >= max(at, 1)
+}
 
 // OvertakenSince reports whether a replica has led at or after a time, and has then installed a snapshot.
 func (ch *Checker) OvertakenSince(at int64) bool { return ch.elections.overtakenAt >= max(at, 1) }
@@ -100,9 +104,10 @@ func (ch *Checker) hasLeader(group ident.Group, all []hosted) {
 	}
 }
 
-// awaitsSnapshot reports whether a leader can commit nothing until a voter has installed a snapshot. No election timeout bounds that.
+// awaitsSnapshot reports whether a leader lacks a majority that it will have once its voters have installed their snapshots. No election
+// timeout bounds that wait.
 func awaitsSnapshot(r *replica.Replica) bool {
-	voters, replicating, installing := 0, 0, false
+	voters, replicating, installing := 0, 0, 0
 	for _, m := range r.Members() {
 		p, known := r.Progress(m.ID)
 		if !known || m.Learner {
@@ -110,12 +115,16 @@ func awaitsSnapshot(r *replica.Replica) bool {
 		}
 
 		voters++
-		installing = installing || p.State == replica.Installing
-		if p.State == replica.Replicating {
+		switch p.State {
+		case replica.Replicating:
 			replicating++
+		case replica.Installing:
+			installing++
 		}
 	}
-	return installing && replicating <= voters/2
+
+	majority := voters/2 + 1
+	return replicating < majority && replicating+installing >= majority
 }
 
 // majorityWell returns since when some set of servers has been healthy that is a majority under every membership that the replicas know.

@@ -159,9 +159,10 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	newest, led := ch.raft.newest[group]
 	electsAgain := led && term > s.term && term > newest.term+1
 	if electsAgain {
-		ch.elections.repeatedAt = ch.world.Now()
+		ch.elections.repeatedAt[group] = ch.world.Now()
 	}
-	if s.leader && !leads && !s.leaving {
+	deposed := s.leader && !leads && !s.leaving
+	if deposed || electsAgain {
 		ch.elections.deposedAt = ch.world.Now()
 	}
 	if leads && (!s.leader || s.term != term) {

@@ -58,7 +58,7 @@ func (p *publisher) publish(ended func()) {
 		ack, ok := resultOf(a)
 		// Two followers can draw the same timeout and split the vote. The next election may end after a publish has stopped waiting,
 		// and those behind it are refused with it.
-		splitVote := p.Values["case"] == pauses && p.World.Invariants.ElectionRepeatedSince(p.World.Now()-patience)
+		splitVote := p.Values["case"] == pauses && p.World.Invariants.ElectionRepeatedSince(groupOf(p.Plan), p.World.Now()-patience)
 		if splitVote && a != nil && bytes.Contains(a.Payload, []byte("the message was not stored")) {
 			return
 		}

@@ -17,6 +17,7 @@ import (
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/world"
+	"weir/spec/ident"
 )
 
 // Row is the scenario.
@@ -51,13 +52,16 @@ func draw(d *scenario.Draw) {
 	for _, at := range []int{r.Between(4000, 4500), r.Between(9500, 10_000)} {
 		switch d.Values["case"] {
 		case pauses:
-			lasts, group := keyed.Pick(r, 3000, r.Between(500, 3000)), uint64(meta.FirstGroup)+uint64(len(p.Streams))
+			lasts, group := keyed.Pick(r, 3000, r.Between(500, 3000)), uint64(groupOf(p))
 			p.Faults = append(p.Faults, plan.Fault{Kind: plan.FaultSuspend, Leads: group, AtMillis: int64(at), DurMillis: int64(lasts)})
 		case stops:
 			p.Faults = append(p.Faults, plan.Fault{Kind: plan.FaultStop, Nodes: 1, AtMillis: int64(at), DurMillis: 500})
 		}
 	}
 }
+
+// groupOf returns the Raft group of the scenario's stream, which is created after the streams of the plan.
+func groupOf(p *plan.Plan) ident.Group { return meta.FirstGroup + ident.Group(len(p.Streams)) }
 
 // run is the state of the scenario.
 type run struct {
