@@ -205,7 +205,7 @@ func (m *machine) env() node.Env {
 		tag = fmt.Sprintf("%d: ", m.Index)
 	}
 	return node.Env{
-		Clock: (*clock)(m), Network: (*nic)(m), Worker: (*submitter)(m), Disk: m.Disk,
+		Clock: (*clock)(m), Network: (*nic)(m), Worker: (*submitter)(m), Disk: m.Disk, Claims: m.claims,
 		Log: func(line event.LogLine) {
 			m.w.trace.Add(trace.Log, uint64(line.Level), 0, []byte(tag+line.Text))
 			m.monitor.Logged(line.Text)

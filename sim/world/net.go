@@ -187,7 +187,7 @@ func (m *machine) open(e *sched.Event) {
 	l.parser = wire.NewParser(wire.Limits{
 		ControlLineBytes: wire.DefaultControlLineBytes, PayloadBytes: wire.DefaultPayloadBytes,
 	})
-	m.step(event.Input{Kind: event.Opened, Conn: l.ID, Text: clientAddress})
+	m.step(event.Input{Kind: event.Opened, Conn: l.ID, Text: clientAddress, Nonce: m.nonce(l)})
 }
 
 // feed passes bytes to the node through the production parser.

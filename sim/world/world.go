@@ -111,7 +111,8 @@ type World struct {
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
 
-	configure []func(server int, c *node.Config) // see Configure
+	configure  []func(server int, c *node.Config)     // see Configure
+	takeClaims func(server int, request event.Claims) // see OnClaims
 
 	// Invariants checks the servers from the inside.
 	Invariants *invariant.Checker

@@ -3,6 +3,7 @@ package table
 
 import (
 	"weir/sim/internal/scenario"
+	"weir/sim/internal/scenarios/accountjwt"
 	"weir/sim/internal/scenarios/aimed"
 	"weir/sim/internal/scenarios/causes"
 	"weir/sim/internal/scenarios/clocksteps"
@@ -72,6 +73,7 @@ var Rows = []*scenario.Row{
 	&features.FanoutRow,
 	&features.OperatorRow,
 	&features.FullStoreRow,
+	&accountjwt.Row,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
