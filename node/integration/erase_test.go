@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
@@ -98,6 +99,38 @@ func TestErasureCheckpointsNoEmptyReplica(t *testing.T) {
 	}
 	if replicas != 2 {
 		t.Errorf("%d servers have a replica, want 2", replicas)
+	}
+}
+
+// TestErasureReachesReplicaThatOnlyLearnsOfDeletion erases a message and deletes its stream while a server with the message is down.
+func TestErasureReachesReplicaThatOnlyLearnsOfDeletion(t *testing.T) {
+	const secret, absent = "to-be-erased", 2
+	c := newCluster(t, 3)
+	holders := func() []string {
+		disk := c.rigs[absent].disk
+		return slices.DeleteFunc(disk.Files("data"), func(name string) bool {
+			data, err := vfs.ReadFile(disk, name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return !bytes.Contains(data, []byte(secret))
+		})
+	}
+
+	c.create("S", 3)
+	c.expect(0, "S", secret, `"seq"`)
+	c.kill(absent)
+	if len(holders()) == 0 {
+		t.Fatal("the server has not stored the message")
+	}
+
+	c.run(100)
+	c.expect(0, "$JS.API.STREAM.MSG.DELETE.S", `{"seq":1}`, `"success":true`)
+	c.expect(0, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	c.restart(absent)
+	c.run(int(int64(time.Minute) / engine.TickNanosDefault))
+	if files := holders(); len(files) > 0 {
+		t.Errorf("%v still have the erased message", files)
 	}
 }
 

@@ -77,6 +77,10 @@ func (gs *Groups) dropLog(id ident.Group) {
 		// its votes.
 		gs.journal.Append(gs.catalogGroup.Replica.CommitWrite())
 	}
+	if id != CatalogID && gs.config.clustered() {
+		// The other replicas may have erased a message that is in the log here. No entry will tell this server any more.
+		gs.checkpointer.noteEntriesSkipped()
+	}
 	gs.journal.Drop(id)
 	gs.drops = append(gs.drops, event.Op{Kind: event.Drop, Ticket: gs.journal.Ticket(), Group: id})
 }
