@@ -195,6 +195,9 @@ func (r *run) phases() []verdict.Finding {
 	}
 	r.load.Judge()
 	found = append(found, verdict.Judge(r.plan, &r.load.Observations)...)
+	if len(found) == 0 {
+		found = r.erasuresEnd() // before an epilogue deletes the streams, and with them the evidence
+	}
 	for _, row := range table.Of(r.plan) {
 		if row.Epilogue && len(found) == 0 {
 			found = r.epilogue(row)

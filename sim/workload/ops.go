@@ -134,7 +134,7 @@ func (c *client) publish(op *plan.Op, attempt int) {
 		header += "KV-Operation: PURGE\r\nNats-Rollup: sub\r\n"
 	}
 	i := c.begin(r)
-	ask := request{subject: r.Subject, body: fmt.Appendf(nil, "#%d:%s", l.ids, filler[:min(op.N, len(filler))])}
+	ask := request{subject: r.Subject, body: payloadOf(l.ids, min(op.N, len(filler)))}
 	if header != "" {
 		ask.header = []byte("NATS/1.0\r\n" + header + "\r\n")
 	}
@@ -305,6 +305,7 @@ func (c *client) deleteMsg(op *plan.Op) {
 			c.end(i, history.Unknown)
 		case answer.Error == nil:
 			c.end(i, history.OK)
+			c.load.world.Invariants.ErasureConfirmed(name, seq)
 		case answer.Error.Definite():
 			c.end(i, history.Rejected).Code = answer.Error.ErrCode
 		default:

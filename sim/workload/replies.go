@@ -3,12 +3,24 @@ package workload
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"strconv"
 	"time"
 
 	"weir/linearizability/history"
+	"weir/sim/internal/canary"
 	"weir/sim/internal/response"
 )
+
+// payloadOf returns the payload of the publish with an ID. Its padding begins with a canary if there is room for one.
+func payloadOf(id uint64, paddingBytes int) []byte {
+	payload := fmt.Appendf(nil, "#%d:", id)
+	if paddingBytes >= canary.Bytes {
+		payload = append(payload, canary.New(canary.Workload, uint32(id))...)
+		paddingBytes -= canary.Bytes
+	}
+	return append(payload, filler[:paddingBytes]...)
+}
 
 // valueOf is the ID that a publish wrote into its payload; 0 when the bytes are no value of the workload, or not whole.
 func valueOf(payload []byte) uint64 {
@@ -16,11 +28,12 @@ func valueOf(payload []byte) uint64 {
 	if !found || len(digits) < 2 || digits[0] != '#' {
 		return 0
 	}
-	if len(padding) > len(filler) || string(padding) != filler[:len(padding)] {
-		return 0
-	}
 	id, err := strconv.ParseUint(string(digits[1:]), 10, 64)
 	if err != nil {
+		return 0
+	}
+	padding = bytes.TrimPrefix(padding, []byte(canary.New(canary.Workload, uint32(id))))
+	if len(padding) > len(filler) || string(padding) != filler[:len(padding)] {
 		return 0
 	}
 	return id

@@ -62,11 +62,16 @@ func (l *Workload) start(row *scenario.Row) {
 	}
 }
 
-// StartEpilogue dismisses all clients and starts a row, whose Done it returns.
-func (l *Workload) StartEpilogue(row *scenario.Row) (done func() bool) {
+// Dismiss disconnects all clients for good.
+func (l *Workload) Dismiss() {
 	for _, c := range l.clients {
 		c.dismiss()
 	}
+}
+
+// StartEpilogue dismisses all clients and starts a row, whose Done it returns.
+func (l *Workload) StartEpilogue(row *scenario.Row) (done func() bool) {
+	l.Dismiss()
 	if done = row.Start(l.env(row)).Done; done == nil {
 		return func() bool { return true }
 	}

@@ -24,6 +24,7 @@ func TestRepliesAreRead(t *testing.T) {
 func TestValuesThatWereChangedAreNotValues(t *testing.T) {
 	for payload, want := range map[string]uint64{
 		"#12:": 12, "#12:" + filler[:3]: 12, "#12:" + filler: 12, "#12:" + filler[1:]: 0, "12:abc": 0, "#:": 0, "#x:": 0, "": 0, "#12": 0,
+		string(payloadOf(12, 40)): 12, "#13" + string(payloadOf(12, 40)[3:]): 0,
 	} {
 		if got := valueOf([]byte(payload)); got != want {
 			t.Errorf("value of %q is %d, want %d", payload, got, want)

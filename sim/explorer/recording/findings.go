@@ -54,6 +54,7 @@ var meanings = map[string]string{
 	"dropped-unasked":             "A server deleted a replica without a current catalog telling it to.",
 	"end-forgotten":               "A server deleted a replica before the decision was durable; a restart would create it again without its votes.",
 	"entry-astray":                "A log entry of a deleted stream reached another stream.",
+	"erased-survives":             "A message was erased, and a minute later a file of a server still holds it.",
 	"expectation-broken":          "A conditional publish was accepted although its condition did not hold.",
 	"failover-unanswered":         "A client got no answer after an election, although its own server and a majority stayed up.",
 	"fired-for-the-past":          "A schedule fired, and its next time is already in the past.",

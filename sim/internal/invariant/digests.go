@@ -40,6 +40,7 @@ type applied struct {
 // Applied checks an entry that a replica has just applied. digest computes the digest of the resulting state.
 func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64, effects []effect.Effect) {
 	ch, at := m.checker, applied{group, index}
+	m.noteMessages(at, effects)
 	if ch.hidden(at.group) || m.appliedEarly(at) {
 		return
 	}

@@ -112,6 +112,7 @@ type Checker struct {
 	versions     versions
 	rescued      []ident.Group // see Rescuing
 	founding     founding
+	erasures     erasures
 	queues       []string // see WasQueue
 
 	violation *Violation
@@ -127,7 +128,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 		ledgers: newLedgers(), raft: newRaftState(n),
 		digests: digests{seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}, twins: map[ident.Group]twin{}},
 		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
-		versions: versions{raisedAt: map[ident.Group]uint64{}},
+		versions: versions{raisedAt: map[ident.Group]uint64{}}, erasures: newErasures(),
 	}
 }
 

@@ -128,6 +128,7 @@ func (m *Monitor) Submitted(op *event.Op) {
 	}
 	for i := range op.Writes {
 		write := &op.Writes[i]
+		m.noteWritten(write)
 		if m.checker.hidden(write.Group) {
 			m.checkHiddenWrite(write)
 			continue

@@ -74,6 +74,7 @@ var Rows = []*scenario.Row{
 	&features.OperatorRow,
 	&features.FullStoreRow,
 	&accountjwt.Row,
+	&features.ErasuresRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,

@@ -18,6 +18,7 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/storage"
+	"weir/sim/internal/canary"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
@@ -35,7 +36,6 @@ const (
 	// holder is the server with the stuck replica, and partner the other one of a stream with two.
 	holder, witness, partner = 0, 1, 2
 	tenant                   = "tenant"
-	secret                   = "to-be-erased"
 
 	// In each of two rounds, two streams write roundMessages each. The disk has space for the stuck stream, a snapshot of it, and the log.
 	diskBytes     = 3 << 20
@@ -209,23 +209,17 @@ func (r *run) round() {
 	})
 }
 
-// erase has a message erased shortly before the holder loses power, and looks for it when the promised time has passed.
+// erase has a message erased shortly before the holder loses power. The search at the end of the run looks for it.
 func (r *run) erase() {
-	request := scenario.Request{Subject: "NEIGHBOUR." + secret, Header: []byte("NATS/1.0\r\nNats-Msg-Id: " + secret + "\r\n\r\n"), Body: []byte(secret)}
+	request := scenario.Request{
+		Subject: "NEIGHBOUR." + canary.New(canary.Stuck, 1),
+		Header:  fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %s\r\n\r\n", canary.New(canary.Stuck, 2)),
+		Body:    []byte(canary.New(canary.Stuck, 3)),
+	}
 	succeed(r.other, request, func(ack response.Result) {
 		request := scenario.Request{Subject: "$JS.API.STREAM.MSG.DELETE.NEIGHBOUR", Body: fmt.Appendf(nil, `{"seq":%d}`, ack.Seq)}
-		succeed(r.other, request, func(response.Result) { r.At(r.World.Now()+60*second, r.judgeErasure) })
+		succeed(r.other, request, func(response.Result) { r.unfinished-- })
 	})
-}
-
-func (r *run) judgeErasure() {
-	r.unfinished--
-	disk := r.World.Disk(holder).Crash(memfs.KeepAll, 0)
-	for _, name := range disk.Files(world.Dir) {
-		if data, _ := vfs.ReadFile(disk, name); bytes.Contains(data, []byte(secret)) {
-			r.Wrong("erased-survives", "%s still has a message that was erased a minute ago", name)
-		}
-	}
 }
 
 // heal restarts the holder with a sound disk and configuration, so that the stuck stream has only what the log has kept.

@@ -1,0 +1,164 @@
+package invariant
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/disk/wal"
+	"weir/model/effect"
+	"weir/node/storage"
+	"weir/sim/internal/canary"
+	"weir/spec/ident"
+)
+
+// An erased message must leave every file of every server, but no client can see whether it has. So clients put canaries into their
+// messages. This file records which canaries were erased, and which files may still hold them. search.go searches the disks.
+
+// erasures is what the checker knows of erased messages.
+type erasures struct {
+	stored map[messageKey][]markedPart
+	erased map[string]erasure // by canary
+	// ordered has the messages whose erasure some server has applied, with or without canaries.
+	ordered map[namedMessage]bool
+	// written has the entries with a canary that were submitted to any log, whether or not they were committed.
+	written []writtenEntry
+	// droppedIn is the incarnation in which a server last removed its replica of a stream.
+	droppedIn map[ledgerKey]uint32
+}
+
+type messageKey struct {
+	group ident.Group
+	seq   uint64
+}
+
+type namedMessage struct {
+	stream string
+	seq    uint64
+}
+
+// markedPart is a canary, with the name of the part of its message.
+type markedPart struct{ canary, part string }
+
+// erasure describes the erased message that had a canary.
+type erasure struct {
+	messageKey
+	part  string
+	index uint64 // of the entry that erased it
+	at    int64
+}
+
+type writtenEntry struct {
+	log   ledgerKey
+	index uint64
+	data  []byte
+}
+
+func newErasures() erasures {
+	return erasures{
+		stored: map[messageKey][]markedPart{}, erased: map[string]erasure{},
+		ordered: map[namedMessage]bool{}, droppedIn: map[ledgerKey]uint32{},
+	}
+}
+
+// noteWritten records the entries that the server hands to its log, and the replicas that it removes.
+func (m *Monitor) noteWritten(write *wal.Write) {
+	e, log := &m.checker.erasures, ledgerKey{m.Index, m.Wipes, write.Group}
+	if write.Drop {
+		e.droppedIn[log] = m.Gen
+	}
+	for i := range write.Entries {
+		if entry := &write.Entries[i]; canary.AnyIn(entry.Data) {
+			e.written = append(e.written, writtenEntry{log, entry.Index, entry.Data})
+		}
+	}
+}
+
+// noteMessages records the canaries that an applied entry has stored or erased.
+func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
+	for i := range effects {
+		switch f := &effects[i]; {
+		case f.Kind == effect.Store:
+			m.checker.erasures.noteStored(at.group, f)
+		case f.Kind == effect.Forget && f.Erase:
+			m.noteErased(at, f.Seq)
+		}
+	}
+}
+
+func (e *erasures) noteStored(group ident.Group, f *effect.Effect) {
+	var parts []markedPart
+	add := func(part string, data []byte) {
+		for c := range canary.In(data) {
+			parts = append(parts, markedPart{string(c), part})
+		}
+	}
+	add("subject", f.Subject)
+	add("header", f.Header)
+	add("payload", f.Payload)
+
+	// A stream that has lost its unsynced end gives the same sequence to another message.
+	key := messageKey{group, f.Seq}
+	if parts == nil {
+		delete(e.stored, key)
+		return
+	}
+	e.stored[key] = parts
+}
+
+func (m *Monitor) noteErased(at applied, seq uint64) {
+	e, key := &m.checker.erasures, messageKey{at.group, seq}
+	if s := m.stream(at.group); s != nil {
+		e.ordered[namedMessage{s.Config().Name, seq}] = true
+	}
+	for _, p := range e.stored[key] {
+		if _, known := e.erased[p.canary]; !known {
+			e.erased[p.canary] = erasure{messageKey: key, part: p.part, index: at.index, at: m.checker.world.Now()}
+		}
+	}
+}
+
+// ErasureConfirmed checks that a deletion which was confirmed to a client, and which did not set no_erase, was applied as an erasure.
+// Otherwise the search would not look for the message.
+func (ch *Checker) ErasureConfirmed(stream string, seq uint64) {
+	if !ch.erasures.ordered[namedMessage{stream, seq}] {
+		ch.Violate("erasure-ignored", "the erasure of message %d of %s was confirmed, but no server has been told to erase it", seq, stream)
+	}
+}
+
+// String describes the erased bytes for a finding.
+func (e erasure) String() string {
+	return fmt.Sprintf("the %s of message %d of group %d, which was erased at %d ms", e.part, e.seq, e.group, e.at/1_000_000)
+}
+
+// isQuarantined reports whether a file is kept for the operator, so that the server erases nothing in it.
+func isQuarantined(file string) bool {
+	in := func(dir string) bool { return strings.HasPrefix(file, Dir+"/"+dir) }
+	return in("set-aside/") || in("removed-") || in("dropped/") || strings.HasSuffix(file, ".seg.kept")
+}
+
+// mayHold reports whether a file of the server may still have an erased canary.
+func (m *Monitor) mayHold(file, found string) bool {
+	all := &m.checker.erasures
+	e := all.erased[found]
+	shared := !strings.HasPrefix(file, Dir+"/groups/")
+
+	// A server that has removed a replica has no checkpoint left that could remind its next process to rewrite the log.
+	gen, dropped := all.droppedIn[ledgerKey{m.Index, m.Wipes, e.group}]
+	if dropped && gen != m.Gen && strings.HasPrefix(file, Dir+"/wal/") {
+		return true
+	}
+
+	// An erasure concerns neither the copy in a mirror or source, nor a repeated publish that arrives afterwards and is rejected.
+	return slices.ContainsFunc(all.written, func(w writtenEntry) bool {
+		otherStream := w.log.group != e.group
+		if !otherStream && w.index <= e.index || !bytes.Contains(w.data, []byte(found)) {
+			return false
+		}
+		if shared {
+			return w.log.machine == m.Index
+		}
+		return otherStream && strings.HasPrefix(file, Dir+"/"+storage.GroupDir(w.log.group)+"/")
+	})
+}

@@ -1,0 +1,78 @@
+package invariant
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+
+	"weir/disk/memfs"
+	"weir/disk/msgstore"
+	"weir/disk/vfs"
+	"weir/sim/internal/canary"
+	"weir/spec/ident"
+)
+
+// Unerased searches the files of all running servers, and describes a copy of an erased message that a server has yet to remove. It
+// returns "" if there is none.
+func (ch *Checker) Unerased() string {
+	if len(ch.erasures.erased) == 0 || ch.waived {
+		return ""
+	}
+	for _, m := range ch.machines {
+		if m.Node == nil || m.Node.Storage() == nil {
+			continue // it is down, or has no JetStream
+		}
+
+		// A disk that has corrupted, lost or misdirected a write may have a message where the server cannot know of it.
+		if m.Rotten || m.Deceitful {
+			continue
+		}
+		if text := m.unerased(); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+func (m *Monitor) unerased() string {
+	// Reads of the disk itself would count as operations of the server, and could meet its faults.
+	image := m.Disk.CrashUnder([]string{Dir + "/"}, memfs.KeepAll, 0)
+	files, err := m.Decrypted(image)
+	if err != nil {
+		return fmt.Sprintf("the disk of node %d cannot be decrypted: %v", m.Index, err)
+	}
+
+	// The log sorts last and is cleaned last, so a search that comes too early ends soon.
+	for _, name := range slices.Backward(slices.DeleteFunc(image.Files(Dir), isQuarantined)) {
+		data, err := vfs.ReadFile(files, name)
+		if err != nil {
+			return fmt.Sprintf("%s on node %d cannot be searched: %v", name, m.Index, err)
+		}
+		for _, content := range contentsOf(name, data) {
+			for found := range canary.In(content) {
+				e, erased := m.checker.erasures.erased[string(found)]
+				if erased && !m.mayHold(name, string(found)) {
+					return fmt.Sprintf("%s on node %d has %v", name, m.Index, e)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+// contentsOf returns the bytes of a file. For a block it adds the decompressed parts of all messages, removed ones included.
+func contentsOf(name string, data []byte) [][]byte {
+	contents := [][]byte{data}
+
+	// A block is in groups/GROUP/msgs, or in another directory of its group while a snapshot is being received.
+	block, isBlock := msgstore.ParseFileName(path.Base(name))
+	group, err := strconv.ParseUint(path.Base(path.Dir(path.Dir(name))), 16, 64)
+	if !isBlock || err != nil {
+		return contents
+	}
+	for _, message := range msgstore.Salvage(data, ident.Group(group), block, nil).Messages {
+		contents = append(contents, message.Subject, message.Header, message.Payload)
+	}
+	return contents
+}
