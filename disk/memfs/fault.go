@@ -123,6 +123,9 @@ func (f *FS) Ops() uint64 { return f.ops }
 // OnOp sets a function that is called before each call takes effect, or none with nil. It may call Crash.
 func (f *FS) OnOp(before func(Op)) { f.before = before }
 
+// OnFailure sets a function that is called when a rule makes a call return an error, or none with nil.
+func (f *FS) OnFailure(failed func(Op)) { f.failed = failed }
+
 // Record starts or stops keeping every call for Trace.
 func (f *FS) Record(on bool) { f.record = on }
 
@@ -169,6 +172,9 @@ func (f *FS) enter(op Op) error {
 			return errAstray
 		case rule.Lie || rule.Lose || rule.Astray:
 			continue
+		}
+		if f.failed != nil {
+			f.failed(op)
 		}
 		return fmt.Errorf("%s %s: %w", op.Kind, op.Name, rule.Err)
 	}

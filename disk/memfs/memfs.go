@@ -49,6 +49,7 @@ type FS struct {
 	stop   uint64 // operations with a higher number fail with ErrStopped; 0 is no limit
 	faults []Fault
 	before func(Op)
+	failed func(Op)
 	trace  []Op
 	record bool
 }

@@ -4,6 +4,8 @@ package trace
 type Tally struct {
 	// Faults counts the faults that struck, by the kinds that plans use and by Kill. A fault of servers counts once for each server.
 	Faults map[string]int
+	// Triggered counts those of the faults that an event on a server has triggered, by the name of that trigger.
+	Triggered map[string]int
 	// Elections counts how often a replica became the leader of its Raft group.
 	Elections int
 }
@@ -18,6 +20,15 @@ func (t *Trace) CountFault(kind string) {
 		tally.Faults = map[string]int{}
 	}
 	tally.Faults[kind]++
+}
+
+// CountTrigger notes in the tally of the run that a fault has followed a trigger. CountFault counts the fault itself.
+func (t *Trace) CountTrigger(name string) {
+	tally := t.tallyOfRun()
+	if tally.Triggered == nil {
+		tally.Triggered = map[string]int{}
+	}
+	tally.Triggered[name]++
 }
 
 // CountElection adds an election to the tally of the run.

@@ -8,6 +8,7 @@ import (
 	"weir/disk/memfs"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/sim/internal/plan"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
 )
@@ -146,6 +147,7 @@ func (m *machine) diskEnd(at int) {
 		done = m.execute(k.batch, k.done[:0])
 		m.account(k.batch, done)
 		m.monitor.Stored(k.batch, done)
+		m.triggerOnCompletions(done)
 		k.spare, k.done = k.batch[:0], done
 	}
 	k.batch, k.idling, k.slow = nil, false, false
@@ -195,6 +197,9 @@ func (m *machine) account(batch []event.Op, done []event.Completion) {
 			next++
 		}
 		if next < len(done) && done[next].Err == nil {
+			if m.monitor.Votes(&batch[i]) {
+				m.trigger(plan.AfterVote)
+			}
 			m.monitor.Synced(&batch[i])
 		}
 	}
@@ -264,8 +269,9 @@ func (m *machine) executeUntil(at int, c cut) {
 	m.syncsLeft = 0
 }
 
-// watchDisk hooks the disk to run checks, to track the last append, and to stop the disk at a cut.
+// watchDisk hooks the disk to run checks, to trigger faults, to track the last append, and to stop the disk at a cut.
 func (m *machine) watchDisk() {
+	m.Disk.OnFailure(m.triggerOnFailure)
 	m.Disk.OnOp(func(op memfs.Op) {
 		if op.Kind&(memfs.OpRemove|memfs.OpRename) != 0 && strings.Contains(op.Name, "/wal/") {
 			m.segmentFreed = true

@@ -36,6 +36,10 @@ func (w *World) targets(f *plan.Fault) []*machine {
 // beginFault executes a fault of the plan.
 func (w *World) beginFault(i int) {
 	f := &w.faults[i]
+	if plan.Triggered(f) {
+		w.awaitTrigger(i)
+		return
+	}
 	w.traceFault(trace.Fault, i)
 	if !w.injected(i) {
 		w.trace.Note(f.Kind + " " + f.Disk)
@@ -93,7 +97,7 @@ func (m *machine) beginFault(i int) bool {
 	down := max(f.DurMillis, 1) * 1_000_000
 	switch f.Kind {
 	case plan.FaultCrash:
-		if f.On != "" && f.On != plan.Beyond {
+		if f.On == "save" || f.On == "append" {
 			m.armed = append(m.armed, i)
 		} else {
 			m.crash(f)

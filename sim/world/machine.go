@@ -169,6 +169,7 @@ func (m *machine) boot(again uint64) {
 		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
 		m.monitor.Started()
 		w.joined(m)
+		m.trigger(plan.AfterStart)
 	case m.patient() && errors.Is(err, vfs.ErrIO):
 		m.unread++
 		m.restartAfter(node.PatienceNanos, 0)

@@ -8,6 +8,7 @@ import (
 
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/sim/internal/plan"
 	"weir/spec/ident"
 )
 
@@ -101,6 +102,9 @@ func (m *machine) checkBlocksDurable(name string) {
 func (m *machine) submitted(op *event.Op) {
 	for i := range op.Writes {
 		m.checkCompaction(&op.Writes[i])
+	}
+	if m.monitor.Overwrites(op) {
+		m.trigger(plan.AfterOverwrittenTail)
 	}
 	m.monitor.Submitted(op)
 }

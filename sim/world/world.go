@@ -51,6 +51,7 @@ const (
 	evFlushed
 	evSuspend
 	evYield
+	evTriggered
 )
 
 // Clients is the other end of the connections.
@@ -108,6 +109,7 @@ type World struct {
 
 	faults      []plan.Fault // by number: those of the plan, then those of Inject
 	suspensions []int        // faults that wait for a busy leader, by number
+	awaiting    []int        // faults that wait for their trigger, by number
 
 	damagedCatalogs map[int][]catalogDamage // damaged catalogs, by fault number
 
@@ -194,9 +196,10 @@ func (w *World) Rotten() bool { return len(w.machines) == 1 && w.machines[0].Rot
 // Crashes returns how many server processes have crashed so far, or were stopped while their disk was failing.
 func (w *World) Crashes() int { return w.crashes }
 
-// Heal cancels the plan's crashes that wait for disk work and ends random network faults.
+// Heal cancels the plan's faults that wait for disk work or for a trigger, and ends random network faults.
 func (w *World) Heal() {
 	w.healed = true
+	w.awaiting = nil
 	for _, m := range w.machines {
 		m.armed = slices.DeleteFunc(m.armed, func(fault int) bool { return !w.injected(fault) })
 	}
@@ -312,6 +315,8 @@ func (w *World) handle(e *sched.Event) {
 			m.crash(&w.faults[e.N])
 			m.crashAimed = false
 		}
+	case evTriggered:
+		m.strikeTriggered(int(e.N))
 	case evSuspend:
 		if e.Gen == m.Gen {
 			m.suspend(int(e.N))

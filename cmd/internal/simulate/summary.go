@@ -56,6 +56,7 @@ type summary struct {
 	operations, unanswered int
 	deliveries             int
 	elections              int
+	triggered              int
 	faults                 map[string]int // by the names of faultGroups
 	scenarios              map[string]bool
 	// linearizable counts the histories of runs that passed. Porcupine has searched porcupine of them as well.
@@ -74,6 +75,9 @@ func summarize(r *sim.Result) *summary {
 	s.elections = r.Trace.Tally.Elections
 	for kind, count := range r.Trace.Tally.Faults {
 		s.faults[cmp.Or(faultGroups[kind], kind)] += count
+	}
+	for _, count := range r.Trace.Tally.Triggered {
+		s.triggered += count
 	}
 	for _, name := range plan.ScenariosOf(r.Plan) {
 		s.scenarios[name] = true
@@ -101,6 +105,7 @@ func (s *summary) add(other *summary) {
 	s.unanswered += other.unanswered
 	s.deliveries += other.deliveries
 	s.elections += other.elections
+	s.triggered += other.triggered
 	s.linearizable += other.linearizable
 	s.porcupine += other.porcupine
 	maps.Copy(s.scenarios, other.scenarios)
@@ -119,7 +124,11 @@ func (s *summary) print(w io.Writer) {
 	}
 
 	fmt.Fprintf(w, "Simulated %s of virtual time in %s:\n", s.virtual.Round(time.Second), counted(s.runs, "run"))
-	row("injected faults", "%d", injected)
+	if s.triggered == 0 {
+		row("injected faults", "%d", injected)
+	} else {
+		row("injected faults", "%d, of which %d followed a trigger", injected, s.triggered)
+	}
 	for _, line := range s.faultLines() {
 		fmt.Fprintln(w, line)
 	}

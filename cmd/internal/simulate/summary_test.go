@@ -62,6 +62,20 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 	}
 }
 
+func TestSummaryCountsTheFaultsThatFollowedATrigger(t *testing.T) {
+	s := summaryOf(t, smallPlan(
+		plan.Fault{AtMillis: 3_000, DurMillis: 100, Kind: plan.FaultCrash, Disk: "lose-all", On: "start", Nodes: 0b111},
+		plan.Fault{AtMillis: 3_000, DurMillis: 100, Kind: plan.FaultStop, On: "failed-sync", Nodes: 0b111}, // no sync fails
+		plan.Fault{AtMillis: 4_000, DurMillis: 100, Kind: plan.FaultCrash, Disk: "keep-all", Nodes: 0b010},
+	))
+
+	var out strings.Builder
+	s.print(&out)
+	if want := "2, of which 1 followed a trigger\n    kill -9 1, power failure 1\n"; !strings.Contains(out.String(), want) {
+		t.Errorf("the summary lacks %q:\n%s", want, &out)
+	}
+}
+
 func TestSummaryCreditsPorcupineOnlyWithHistoriesThatItSearched(t *testing.T) {
 	unasked := smallPlan()
 	unasked.Porcupine = false

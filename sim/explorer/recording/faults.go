@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"weir/disk/memfs"
-	"weir/sim/plan"
+	"weir/sim/internal/plan"
 	"weir/spec/ident"
 )
 
@@ -35,6 +35,9 @@ func (r *Recorder) fault(p *plan.Plan, i uint64) string {
 		what = "kill"
 	case f.Kind == plan.FaultPartition:
 		what = shapes[f.On]
+	}
+	if plan.Triggered(f) {
+		return what + ", triggered by " + f.On // the plan does not say which server that was
 	}
 	if f.Kind == plan.FaultReset || f.Kind == plan.FaultRollout || f.Kind == plan.FaultSuspend && f.Leads == 0 {
 		return what

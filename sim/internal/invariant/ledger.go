@@ -117,6 +117,38 @@ func sumOf(e *wal.Entry) uint64 {
 	return uint64(crc32.ChecksumIEEE(e.Data))<<32 | uint64(len(e.Data))<<8 | uint64(e.Type)
 }
 
+// Overwrites reports whether a log operation replaces an entry by one of another term. It must be called before Submitted.
+func (m *Monitor) Overwrites(op *event.Op) bool {
+	for i := range op.Writes {
+		write := &op.Writes[i]
+		l := m.checker.ledgers.logs[ledgerKey{m.Index, m.Wipes, write.Group}]
+		if l == nil || write.Reset || len(write.Entries) == 0 {
+			continue
+		}
+		// Raft writes from the first entry that conflicts.
+		first := &write.Entries[0]
+		if old := l.at(first.Index); old != nil && old.term != first.Term {
+			return true
+		}
+	}
+	return false
+}
+
+// Votes reports whether a log operation has a vote that is not durable yet. It must be called before Synced.
+func (m *Monitor) Votes(op *event.Op) bool {
+	for i := range op.Writes {
+		write := &op.Writes[i]
+		if !write.HasHardState || write.HardState.Vote == 0 {
+			continue
+		}
+		l := m.checker.ledgers.logs[ledgerKey{m.Index, m.Wipes, write.Group}]
+		if l != nil && (l.hard.Term != write.HardState.Term || l.hard.Vote != write.HardState.Vote) {
+			return true
+		}
+	}
+	return false
+}
+
 // Submitted records a log operation that the server has handed to its disk.
 func (m *Monitor) Submitted(op *event.Op) {
 	m.checkSubmittedVersion(op)

@@ -317,8 +317,12 @@ const (
 	// FaultCrash kills the process and restarts it after DurMillis; Disk names the strategy for unsynced data. If On is "save" or "append",
 	// the crash is delayed to hit the next checkpoint or append. A nonzero Again crashes the process once more at that disk call of its
 	// recovery.
+	//
+	// On may also name a trigger: "failed-sync", "failed-operation", "overwritten-tail", "vote", "snapshot", "checkpoint", "rewrite",
+	// "drop" or "start". The fault then waits for that event on any of its targets, and strikes only that server, N microseconds later.
+	// It does not strike if the server would still be down at HealMillis.
 	FaultCrash = "crash"
-	// FaultStop shuts the server down gracefully and restarts it after DurMillis.
+	// FaultStop shuts the server down gracefully and restarts it after DurMillis. It can wait for a trigger, as FaultCrash does.
 	FaultStop = "stop"
 	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read") fail for DurMillis, the next N of them
 	// when N is not 0; a node that no longer serves because of it is restarted at the end. On, when it is "groups", spares

@@ -75,6 +75,7 @@ var Rows = []*scenario.Row{
 	&features.FullStoreRow,
 	&accountjwt.Row,
 	&features.ErasuresRow,
+	&aimed.ChainsRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
