@@ -329,6 +329,22 @@ func TestRepeatedNakLeavesTheNextDeliveryAlone(t *testing.T) {
 	}
 }
 
+func TestRepeatedNakKeepsItsDelayAfterTheAckWaitHasEnded(t *testing.T) {
+	f := newFailover(t, 3, `,"backoff":[200000000]`)
+	f.store("a")
+	f.pull(`{"batch":1}`)
+	f.expectReceived("a")
+
+	f.run(8) // the message becomes due, but nobody asks for it
+	f.lose(peerwire.Request)
+	f.pub(f.ackSubjects[0], "in.nak", `-NAK {"delay":3600000000000}`)
+	f.killLeader()
+	f.expectReceived("")
+
+	f.pull(`{"batch":1,"no_wait":true}`)
+	f.expectReceived("404 No Messages")
+}
+
 func TestRepeatedAckDoesNotCrossARestartOfItsConsumer(t *testing.T) {
 	for name, restart := range map[string]func(f *failover){
 		"reset": func(f *failover) { f.expect(f.bystander(), "$JS.API.CONSUMER.RESET.S.W", `{"seq":1}`, `"reset_seq":1`) },

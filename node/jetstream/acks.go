@@ -60,7 +60,7 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 		confirmAck(account, m.Reply)
 		return true
 	}
-	if path.Repeated && !stillConcerns(consumer, &c) {
+	if path.Repeated && !r.stillConcerns(g, consumer, &c) {
 		confirmAck(account, m.Reply) // as the first attempt would have been
 		return true
 	}
@@ -99,13 +99,17 @@ func (r *requests) predatesConsumer(g *multiraft.Group, id uint64, ack *jsapi.Ac
 
 // stillConcerns reports whether a repeated ack is to be applied. Its first attempt may have been, and the message may have been delivered
 // again since.
-func stillConcerns(state *consumer.State, c *command.Command) bool {
+func (r *requests) stillConcerns(g *multiraft.Group, state *consumer.State, c *command.Command) bool {
 	// A delivery on credit is recorded by a command that the new leader has proposed ahead of this one.
 	unrecorded := c.StreamSeq > state.Delivered().Stream
 	switch {
 	case c.Kind == command.Ack || unrecorded:
 		return true // the work is done, whichever delivery is out now
 	case c.Kind == command.Term:
+		return state.Outstanding(c.StreamSeq, c.Deliveries)
+	case c.Kind == command.Nak && c.Delay > 0 && !r.dispatcher.Delivering(g.ID, c.Consumer):
+		// The ack wait may have ended during the election. The delay still has to hold the message back, as that of any late NAK does.
+		// But a delivery that is being committed may have this message, and the NAK would then refuse that new delivery.
 		return state.Outstanding(c.StreamSeq, c.Deliveries)
 	}
 	return state.AwaitsAck(c.StreamSeq, c.Deliveries)

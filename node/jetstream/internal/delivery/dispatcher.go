@@ -277,6 +277,12 @@ func (d *Dispatcher) Shutdown(now int64) {
 	}
 }
 
+// Delivering reports whether deliveries of a consumer have been proposed that its applied state does not show yet.
+func (d *Dispatcher) Delivering(group ident.Group, id uint64) bool {
+	c := d.find(group, id)
+	return c != nil && len(c.proposals) > 0
+}
+
 // Activity returns the number of waiting requests of a consumer, and whether the deliver subject of a push consumer has interest. It first
 // drops requests whose inbox has no subscriber.
 func (d *Dispatcher) Activity(group ident.Group, id uint64) (waiting int, bound bool) {
