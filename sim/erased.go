@@ -12,12 +12,12 @@ const (
 // more, so the promised time has begun for each of them. No time passes in a run whose disks are clean already.
 func (r *run) erasuresEnd() []verdict.Finding {
 	for limit := r.world.Now() + erasedWithin; !r.stopped(); {
-		left := r.world.Invariants.Unerased()
-		if left == "" {
+		survivor := r.world.Invariants.Unerased()
+		if survivor == "" {
 			return nil
 		}
 		if r.world.Now() >= limit {
-			return []verdict.Finding{{Class: "erased-survives", Detail: left, At: r.world.Now()}}
+			return []verdict.Finding{{Class: "erased-survives", Detail: survivor, At: r.world.Now()}}
 		}
 		r.load.Dismiss()
 		r.world.RunUntil(r.world.Now()+erasedEvery, r.stopped)

@@ -31,7 +31,8 @@ func (m *machine) trigger(name string) {
 		w.awaiting = slices.Delete(w.awaiting, at, at+1)
 		w.trace.Add(trace.Log, 0, 0, []byte(m.Name+" triggers a fault: "+name))
 
-		// The event is not bound to this process. What a failed sync has left in the cache misleads the next process too.
+		// The fault strikes even if the server restarts during the delay, because what a failed sync has left in the page cache
+		// misleads the next process too.
 		m.push(sched.Event{At: w.now + max(f.N, 0)*1000, Kind: evTriggered, N: uint64(fault)})
 		return
 	}

@@ -4,7 +4,7 @@ import "slices"
 
 // record is what the servers have had in force, and what the users have seen. Times are virtual nanoseconds.
 type record struct {
-	// loads are those of each server, in order.
+	// loads has, for each server, the accounts that it has loaded, in the order of time.
 	loads       [][]load
 	connections []*connection
 	messages    []*message
@@ -34,7 +34,7 @@ type arrival struct {
 	at int64
 }
 
-// condition is a property of a load at a time in seconds. Time can only end it.
+// condition is a property of a load at a time in seconds. For a given load it may turn false as time passes, but never true again.
 type condition func(l *load, now int64) bool
 
 // holds reports whether a condition held on a server at some moment, and at all moments, of a span of time.
@@ -152,7 +152,7 @@ func (r *record) judgeServed(s span, wrong reporter) {
 	}
 }
 
-// judgeLimit counts the connections of an account on a server when one of them begins, and at each load during that one.
+// judgeLimit counts the connections of an account on a server when the span s begins, and at each load during s.
 func (r *record) judgeLimit(s span, all []span, wrong reporter) {
 	for _, l := range r.loads[s.server] {
 		at := max(l.at, s.from)

@@ -13,12 +13,12 @@ import (
 // ChainsRow lets one fault trigger the next: a server loses power, is killed or is restarted soon after one of plan.Triggers. The seed's
 // own faults rarely fail a sync or overwrite the tail of a log, so the row also brings about these two events.
 //
-// Its last restart could hide that an earlier fault has left a server stuck. So half of the seeds that could have the row do without it.
+// A restart at the end of a run could hide that an earlier fault has left a server stuck. So only half of the seeds draw the row.
 var ChainsRow = scenario.Row{
 	Name: "chained-faults", PerMille: 500, Excludes: append([]scenario.Condition{manyStreams}, excluded...), Draw: drawChains,
 }
 
-// manyStreams holds if a run has so many groups that the longer time of faults would make it too costly.
+// manyStreams holds if a run has the scenario many-streams. ChainsRow prolongs the faults, which costs too much with that many groups.
 func manyStreams(p *plan.Plan) bool { return p.Scenario("many-streams") != nil }
 
 // clusterTriggers never happen on a single server, or only when a group starts.
@@ -31,7 +31,7 @@ func drawChains(d *scenario.Draw) {
 		triggers = slices.DeleteFunc(slices.Clone(triggers), func(name string) bool { return slices.Contains(clusterTriggers, name) })
 	}
 
-	// These take whatever occasion the seed offers, and some find none.
+	// These faults wait for a trigger that the seed happens to cause, and never strike if it causes none.
 	for range r.Between(1, 3) {
 		p.Faults = append(p.Faults, followUp(d, keyed.Pick(r, triggers...), int64(r.Below(int(p.HealMillis/2)+1))))
 	}
@@ -51,9 +51,9 @@ func afterFaults(p *plan.Plan) int64 {
 	return max(p.HealMillis, settledMillis) + p.ElectionMillis() + reconnectMillis
 }
 
-// request adds four clients, each of which carries out an operation within so many milliseconds from its time on. The other clients may
-// still be waiting for an answer that a fault has lost.
-func request(d *scenario.Draw, op plan.Op, within int64) {
+// addClients adds four clients, each of which carries out op at a random time between op.AtMillis and op.AtMillis+within. The
+// clients are new, because the plan's other clients may still be waiting for an answer that a fault has lost.
+func addClients(d *scenario.Draw, op plan.Op, within int64) {
 	p, from := d.Plan, op.AtMillis
 	for range 4 {
 		op.Client = p.Clients
@@ -113,7 +113,7 @@ func failSync(d *scenario.Draw, at int64) {
 		cause.Nodes = 1 << r.Below(max(p.Nodes, 1))
 	}
 	add(p, cause, cause.DurMillis)
-	request(d, write, cause.DurMillis/2)
+	addClients(d, write, cause.DurMillis/2)
 
 	// What a failed sync has left in the cache outlives the process, so only a power failure shows whether the server has relied on it.
 	cut := followUp(d, plan.AfterFailedSync, at)
@@ -140,7 +140,7 @@ func overwriteTail(d *scenario.Draw, at int64) {
 	cause := plan.Fault{AtMillis: at, DurMillis: 2 * p.ElectionMillis(), Kind: plan.FaultPartition, On: plan.ShapeOut, Leads: group}
 	cause.Hold = r.Chance(500)
 	add(p, cause, cause.DurMillis)
-	request(d, write, p.ElectionMillis()/8)
+	addClients(d, write, p.ElectionMillis()/8)
 
 	addFollowUp(p, followUp(d, plan.AfterOverwrittenTail, at), cause.DurMillis+p.ElectionMillis()/2)
 }
