@@ -3,11 +3,14 @@ package world
 import (
 	"fmt"
 	"math"
+	"path"
 	"slices"
 	"strings"
 
+	"weir/disk/msgstore"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/node/storage"
 	"weir/sim/internal/plan"
 	"weir/spec/ident"
 )
@@ -90,12 +93,30 @@ func (m *machine) checkBlocksDurable(name string) {
 	if !found {
 		return
 	}
-	inherited := func(name string) bool { return slices.Contains(m.inherited, name) }
-	unsynced := slices.DeleteFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), inherited)
+	exempt := func(name string) bool { return slices.Contains(m.inherited, name) || m.savesWithout(group, name) }
+	unsynced := slices.DeleteFunc(m.Disk.UnsyncedUnder(group+"/msgs/"), exempt)
 	if len(unsynced) == 0 || m.Disk.Deceived(group) {
 		return
 	}
 	m.w.Invariants.Violate("checkpoint-before-blocks", "node %d syncs %s of %s, and %v are not durable", m.Index, file, group, unsynced)
+}
+
+// savesWithout reports whether a checkpoint of the group in dir is being saved, and none of those refers to the block in the named file.
+// A full disk can interrupt the overwriting of such a block, which then stays unsynced until it is removed.
+func (m *machine) savesWithout(dir, name string) bool {
+	id, isBlock := msgstore.ParseFileName(path.Base(name))
+	saves := false
+	for i := range m.executing {
+		op := &m.executing[i]
+		if op.Kind != event.Save || !strings.HasSuffix(dir, "/"+storage.GroupDir(op.Group)) {
+			continue
+		}
+		if slices.Contains(op.Save.Blocks, id) {
+			return false
+		}
+		saves = true
+	}
+	return isBlock && saves
 }
 
 // submitted checks a log operation that the server hands to the disk.
