@@ -134,6 +134,27 @@ func TestErasureReachesReplicaThatOnlyLearnsOfDeletion(t *testing.T) {
 	}
 }
 
+func TestOrdinaryDeletionOfAStreamRewritesNoLog(t *testing.T) {
+	const minute = int(int64(time.Minute) / engine.TickNanosDefault)
+	c := newCluster(t, 3)
+	segments := func() (names [][]string) {
+		for _, r := range c.rigs {
+			names = append(names, r.disk.Files("data/wal"))
+		}
+		return names
+	}
+	c.create("S", 3)
+	c.expect(0, "S", "hello", `"seq"`)
+	c.run(minute)
+
+	before := segments()
+	c.expect(0, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	c.run(minute)
+	if after := segments(); !slices.EqualFunc(before, after, slices.Equal) {
+		t.Errorf("the logs had the files %v, and have %v", before, after)
+	}
+}
+
 // TestTornErasureIsNoDamage cuts the power while a replica overwrites a message. After the start no leader tells it of the commit.
 func TestTornErasureIsNoDamage(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) {

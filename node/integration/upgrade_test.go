@@ -187,7 +187,9 @@ func TestLeaderThatHasNotHeardOfTheRaiseRaisesItsStreamForAForwardedPublish(t *t
 		c.run(2)
 	}
 
-	c.drops = func(_, to int, f *peerwire.Frame) bool { return to == leader && f.Kind == peerwire.Raft && f.Group == meta.Group }
+	c.drops = func(_, to int, f *peerwire.Frame) bool {
+		return to == leader && f.Kind == peerwire.Raft && f.Group == meta.Group
+	}
 	for _, r := range c.rigs {
 		r.setHold(0)
 	}

@@ -42,9 +42,19 @@ func (gs *Groups) deleteStream(g *Group) {
 	if g.Replica == nil && !g.Health.Stopped() {
 		return // it has no files here
 	}
+	// Rewriting the log is expensive, so an ordinary deletion does without it.
+	if gs.config.clustered() && g.mayHaveMissedEntries() {
+		gs.checkpointer.noteEntriesSkipped()
+	}
 	waiting := gs.retireReplica(g)
 	gs.deleteData(g, keep)
 	gs.observer.StreamDeleted(g, waiting)
+}
+
+// mayHaveMissedEntries reports whether the local replica is stopped, is without a leader, or has not applied all committed entries.
+func (g *Group) mayHaveMissedEntries() bool {
+	r := g.Replica
+	return r == nil || g.Health.Stopped() || r.Leader() == 0 || r.Behind()
 }
 
 // retireReplica stops a group's replica, if it has one, and returns its batches in flight.
@@ -65,21 +75,26 @@ func (gs *Groups) deleteData(g *Group, keep bool) {
 		gs.setAside(g.Entry)
 		return
 	}
-	gs.dropLog(g.ID)
+	gs.submitDrop(g.ID)
 	gs.drops[len(gs.drops)-1].Reap = true
 }
 
 // dropLog drops a group from the log and moves its files to the quarantine.
 func (gs *Groups) dropLog(id ident.Group) {
+	if id != CatalogID && gs.config.clustered() {
+		// The other replicas may have erased a message that is in the log here. No entry will tell this server any more.
+		gs.checkpointer.noteEntriesSkipped()
+	}
+	gs.submitDrop(id)
+}
+
+// submitDrop ends a group in the log, and queues the operation that takes its files away.
+func (gs *Groups) submitDrop(id ident.Group) {
 	assert.True(id != CatalogID || gs.placement.Damaged(), "the catalog never ends, unless others have it")
 	if id != CatalogID && gs.hasCatalog() {
 		// Persist the catalog's commit index first. Otherwise a restart could recreate the group from a stale catalog, empty and without
 		// its votes.
 		gs.journal.Append(gs.catalogGroup.Replica.CommitWrite())
-	}
-	if id != CatalogID && gs.config.clustered() {
-		// The other replicas may have erased a message that is in the log here. No entry will tell this server any more.
-		gs.checkpointer.noteEntriesSkipped()
 	}
 	gs.journal.Drop(id)
 	gs.drops = append(gs.drops, event.Op{Kind: event.Drop, Ticket: gs.journal.Ticket(), Group: id})

@@ -34,7 +34,9 @@ func (gs *Groups) raiseStream(g *Group) { gs.raiseStreamTo(g, gs.Version()) }
 
 // RaiseStreamFor prepares a stream that is led here for the commands of a change, which another server has shown to be in force. The
 // catalog of this server may be behind, and not tell of the raise yet.
-func (gs *Groups) RaiseStreamFor(g *Group, change rules.Change) { gs.raiseStreamTo(g, rules.Version(change)) }
+func (gs *Groups) RaiseStreamFor(g *Group, change rules.Change) {
+	gs.raiseStreamTo(g, rules.Version(change))
+}
 
 func (gs *Groups) raiseStreamTo(g *Group, to rules.Version) {
 	if g.Stream == nil || max(g.Stream.Version(), g.raising) >= to || g.Health.Stopped() || gs.config.clustered() && !g.Leads() {

@@ -24,7 +24,7 @@ type erasures struct {
 	ordered map[namedMessage]bool
 	// written has the entries with a canary that were submitted to any log, whether or not they were committed.
 	written []writtenEntry
-	// droppedIn is the incarnation in which a server last removed its replica of a stream.
+	// droppedIn is the incarnation in which a server first removed its replica of a stream.
 	droppedIn map[ledgerKey]uint32
 }
 
@@ -47,6 +47,8 @@ type erasure struct {
 	part  string
 	index uint64 // of the entry that erased it
 	at    int64
+	// appliedBy is the set of machines that have applied that entry.
+	appliedBy uint64
 }
 
 type writtenEntry struct {
@@ -65,7 +67,8 @@ func newErasures() erasures {
 // noteWritten records the entries that the server hands to its log, and the replicas that it removes.
 func (m *Monitor) noteWritten(write *wal.Write) {
 	e, log := &m.checker.erasures, ledgerKey{m.Index, m.Wipes, write.Group}
-	if write.Drop {
+	// A start can repeat a removal that a crash has interrupted.
+	if _, earlier := e.droppedIn[log]; write.Drop && !earlier {
 		e.droppedIn[log] = m.Gen
 	}
 	for i := range write.Entries {
@@ -113,9 +116,14 @@ func (m *Monitor) noteErased(at applied, seq uint64) {
 		e.ordered[namedMessage{s.Config().Name, seq}] = true
 	}
 	for _, p := range e.stored[key] {
-		if _, known := e.erased[p.canary]; !known {
-			e.erased[p.canary] = erasure{messageKey: key, part: p.part, index: at.index, at: m.checker.world.Now()}
+		first, known := e.erased[p.canary]
+		if !known {
+			first = erasure{messageKey: key, part: p.part, index: at.index, at: m.checker.world.Now()}
 		}
+		if first.messageKey == key {
+			first.appliedBy |= 1 << m.Index
+		}
+		e.erased[p.canary] = first
 	}
 }
 
@@ -144,10 +152,15 @@ func (m *Monitor) mayHold(file, found string) bool {
 	e := all.erased[found]
 	shared := !strings.HasPrefix(file, Dir+"/groups/")
 
-	// A server that has removed a replica has no checkpoint left that could remind its next process to rewrite the log.
 	gen, dropped := all.droppedIn[ledgerKey{m.Index, m.Wipes, e.group}]
-	if dropped && gen != m.Gen && strings.HasPrefix(file, Dir+"/wal/") {
-		return true
+	if dropped && strings.HasPrefix(file, Dir+"/wal/") {
+		// A server that has removed a replica has no checkpoint left that could remind its next process to rewrite the log.
+		restarted := gen != m.Gen
+		// The deletion of a stream can overtake its last entries, and a follower cannot tell that it has missed them.
+		overtaken := e.appliedBy>>m.Index&1 == 0 && m.knowsOfDeletion(e.group)
+		if restarted || overtaken {
+			return true
+		}
 	}
 
 	// An erasure concerns neither the copy in a mirror or source, nor a repeated publish that arrives afterwards and is rejected.
@@ -161,4 +174,10 @@ func (m *Monitor) mayHold(file, found string) bool {
 		}
 		return otherStream && strings.HasPrefix(file, Dir+"/"+storage.GroupDir(w.log.group)+"/")
 	})
+}
+
+// knowsOfDeletion reports whether the catalog of a running server no longer has a stream.
+func (m *Monitor) knowsOfDeletion(group ident.Group) bool {
+	catalog := m.Catalog()
+	return catalog != nil && catalog.ByGroup(group) == nil
 }
