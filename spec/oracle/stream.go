@@ -78,6 +78,22 @@ func New(config *jsapi.StreamConfig) *Stream {
 	return s
 }
 
+// NewestIDs returns the last n message IDs that were stored, or all if there are fewer, without repetitions. Each has the sequence
+// of its message, or 0 if the ID has left the duplicate window.
+func (s *Stream) NewestIDs(n int) (ids []string, seqs []uint64) {
+	for _, seen := range slices.Backward(s.seen[max(len(s.seen)-n, 0):]) {
+		if slices.Contains(ids, seen.id) {
+			continue
+		}
+		if s.Clock-seen.time >= int64(s.Config.DuplicateWindow) {
+			seen.seq = 0
+		}
+		ids = append(ids, seen.id)
+		seqs = append(seqs, seen.seq)
+	}
+	return ids, seqs
+}
+
 // Bytes returns the total size that counts against max_bytes.
 func (s *Stream) Bytes() uint64 {
 	sum := uint64(0)

@@ -183,6 +183,26 @@ func (s *Shadow) compare(m *stream.Machine) string {
 		if got != want {
 			return differ("consumer "+c.Name+" has", got, want)
 		}
+		for _, p := range c.Pending {
+			if has.Outstanding(p.Seq, p.Deliveries) != (p.Failed == "") {
+				return fmt.Sprintf("consumer %s differs in the pending message that the oracle has as %+v", c.Name, p)
+			}
+		}
+	}
+	return s.compareWindow(m)
+}
+
+// earlierIDs is how many message IDs are compared beyond one for each command of the entry. Each costs a hash.
+const earlierIDs = 12
+
+// compareWindow says how the duplicate window differs. An ID that is forgotten too early would otherwise show only if a client happened to
+// repeat it in time.
+func (s *Shadow) compareWindow(m *stream.Machine) string {
+	ids, seqs := s.stream.NewestIDs(int(s.expected.ordinal) + earlierIDs)
+	for i, id := range ids {
+		if seq := m.Original([]byte(id), s.stream.Clock); seq != seqs[i] {
+			return differ(fmt.Sprintf("the message ID %q belongs to sequence", id), seq, seqs[i])
+		}
 	}
 	return ""
 }
