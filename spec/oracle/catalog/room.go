@@ -71,10 +71,16 @@ func (c *Catalog) prospect(s *meta.Stream, id ident.Server, view *meta.View) (fu
 	return free <= 0, nearlyFull, misfit
 }
 
+// HasRoom reports whether a stream fits on a server, beside the streams of the catalog that are on their way to it.
+func (c *Catalog) HasRoom(s *meta.Stream, id ident.Server, view *meta.View) bool {
+	full, _, _ := c.prospect(s, id, view)
+	return !full
+}
+
 // tooSmall returns the servers on which a stream does not fit.
 func (c *Catalog) tooSmall(s *meta.Stream, view *meta.View) (servers []ident.Server) {
 	for _, server := range c.Servers {
-		if full, _, _ := c.prospect(s, server.ID, view); full {
+		if !c.HasRoom(s, server.ID, view) {
 			servers = append(servers, server.ID)
 		}
 	}

@@ -1,5 +1,6 @@
 // Package fleet is the scenario of a cluster that grows from three servers in one zone to as many as nine in three distant zones, with
-// unequal limits and disks. An operator rebalances it, drains a server, moves a stream to a disk that fills up, and gives up a zone.
+// unequal limits and disks. An operator rebalances it, drains servers with and without room elsewhere, moves a stream to a disk that fills
+// up, and gives up a zone.
 //
 // No server is sent more than it can hold, every move ends, and a stream that has lost redundancy is listed as a problem.
 package fleet
@@ -7,6 +8,7 @@ package fleet
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/model/jsapi"
@@ -83,6 +85,7 @@ func start(e *scenario.Env) scenario.Running {
 	r.grow(time.Duration(e.Values["round_trip_ms"]) * time.Millisecond)
 	r.rebalance(int(e.Values["max_moves"]))
 	r.drain()
+	r.drainWithoutRoom()
 	r.moveToAFillingDisk()
 	r.expectMessages()
 	r.loseZone()
@@ -180,19 +183,48 @@ func (r *run) drain() {
 	request := fmt.Sprintf(`{"peer":%q}`, server)
 	r.UnderFaults(func() {
 		r.operator.API("$JS.API.SERVER.DRAIN", request, nil)
-		r.await("the drain ends", func(report *jsapi.PlacementReport) bool {
-			return slices.ContainsFunc(report.Servers, func(s jsapi.ServerPlacement) bool { return s.Name == server && s.Replicas+s.Leaving == 0 })
-		})
+		r.await("the drain ends", func(report *jsapi.PlacementReport) bool { return isEmpty(report, server) })
 	})
 	r.expectGoodPlacement("the drain")
 	r.operator.API("$JS.API.SERVER.UNDRAIN", request, nil)
 }
 
+// isEmpty reports whether a server has no replicas, not even those that are leaving it.
+func isEmpty(report *jsapi.PlacementReport, server string) bool {
+	return slices.ContainsFunc(report.Servers, func(s jsapi.ServerPlacement) bool { return s.Name == server && s.Replicas+s.Leaving == 0 })
+}
+
+// drainWithoutRoom expects a drain to wait while every other server has some room, but too little for LARGE.
+func (r *run) drainWithoutRoom() {
+	holder := r.holders("LARGE")[0]
+	limitOthers := func(free int64) {
+		for server := range r.servers {
+			if server != holder {
+				r.site.LimitDisk(server, free)
+			}
+		}
+		r.Sleep(reportTime)
+	}
+	waits := func(s jsapi.StuckReplica) bool {
+		return s.Stream == "LARGE" && strings.Contains(s.Reason, "insufficient storage")
+	}
+
+	limitOthers(smallBytes)
+	request := fmt.Sprintf(`{"peer":%q}`, r.name(holder))
+	r.operator.API("$JS.API.SERVER.DRAIN", request, nil)
+	r.await("the drain waits for room", func(report *jsapi.PlacementReport) bool {
+		// A former server of LARGE may only now free the space that the stream took, and then has room after all. The invariants check
+		// that no move begins without room.
+		return report.Moving == 0 && (slices.ContainsFunc(report.Stuck, waits) || isEmpty(report, r.name(holder)))
+	})
+
+	r.operator.API("$JS.API.SERVER.UNDRAIN", request, nil)
+	limitOthers(roomyBytes)
+}
+
 // moveToAFillingDisk expects a move to be given up when another writer takes the space that it needs.
 func (r *run) moveToAFillingDisk() {
 	from := r.holders("LARGE")
-	r.site.LimitDisk(smallDisk, roomyBytes)
-	r.Sleep(reportTime)
 	// The stream takes long enough on this route for the disk to fill first.
 	line := r.site.Route(from[0], smallDisk)
 	line.Reshape(network.Shape{BytesPerSecond: 1 << 20})
