@@ -76,6 +76,7 @@ var Rows = []*scenario.Row{
 	&accountjwt.Row,
 	&features.ErasuresRow,
 	&aimed.ChainsRow,
+	&features.BurstsRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,

@@ -47,6 +47,9 @@ type randomConfig struct {
 	client scenario.Client
 	spec   *plan.RandomConfig
 	config map[string]any
+	// subjects are those that it publishes to. inbox begins the reply subjects of its pull requests, and no other client uses it.
+	subjects []string
+	inbox    string
 	// seq is the newest sequence that the client was told, heard the time of the newest message that it got, in server time.
 	seq   uint64
 	heard int64
@@ -60,7 +63,11 @@ type randomConfig struct {
 
 // StartRandomConfig creates the stream and sends drawn requests at the times of the plan.
 func StartRandomConfig(client scenario.Client, spec *plan.RandomConfig) {
-	m := &randomConfig{client: client, spec: spec, consumers: map[string]map[string]any{}}
+	m := &randomConfig{client: client, spec: spec, inbox: "_M.m", consumers: map[string]map[string]any{}}
+	for _, tokens := range []string{"a", "b", "a.b", "c.b", "c"} {
+		m.subjects = append(m.subjects, spec.Name+"."+tokens)
+	}
+
 	client.At(spec.AtMillis*1_000_000, func() {
 		m.configure(keyed.Key(spec.Config).Rand("medley"))
 		m.api("STREAM.CREATE."+spec.Name, m.config, func(json.RawMessage) { m.step(0) })
@@ -113,17 +120,11 @@ func (m *randomConfig) perform(r *keyed.Rand) {
 	case what < 84:
 		m.putConsumer(r)
 	case what < 85 && len(m.consumers) > 0:
-		m.api("CONSUMER.RESET."+name+"."+m.consumer(r), map[string]any{"seq": max(int(m.seq)-r.Below(8), 0)}, nil)
+		m.reset(r)
 	case what < 86 && len(m.consumers) > 0:
-		c := m.consumer(r)
-		delete(m.consumers, c)
-		m.api("CONSUMER.DELETE."+name+"."+c, nil, nil)
+		m.deleteConsumer(r)
 	case what < 88 && len(m.consumers) > 0:
-		pause := map[string]any{}
-		if r.Chance(800) {
-			pause["pause_until"] = serverTime(world.Epoch + m.client.Now() + int64(r.LogBetween(20, 2000))*1_000_000)
-		}
-		m.api("CONSUMER.PAUSE."+name+"."+m.consumer(r), pause, nil)
+		m.pause(r)
 	case what < 91:
 		m.update(r)
 	case what < 94:
@@ -138,6 +139,25 @@ func (m *randomConfig) perform(r *keyed.Rand) {
 	default:
 		m.api("STREAM.MSG.DELETE."+name, map[string]any{"seq": max(int(m.seq)-r.Below(8), 1)}, nil)
 	}
+}
+
+func (m *randomConfig) reset(r *keyed.Rand) {
+	m.api("CONSUMER.RESET."+m.spec.Name+"."+m.consumer(r), map[string]any{"seq": max(int(m.seq)-r.Below(8), 0)}, nil)
+}
+
+func (m *randomConfig) deleteConsumer(r *keyed.Rand) {
+	c := m.consumer(r)
+	delete(m.consumers, c)
+	m.api("CONSUMER.DELETE."+m.spec.Name+"."+c, nil, nil)
+}
+
+// pause pauses a consumer, or resumes it.
+func (m *randomConfig) pause(r *keyed.Rand) {
+	pause := map[string]any{}
+	if r.Chance(800) {
+		pause["pause_until"] = serverTime(world.Epoch + m.client.Now() + int64(r.LogBetween(20, 2000))*1_000_000)
+	}
+	m.api("CONSUMER.PAUSE."+m.spec.Name+"."+m.consumer(r), pause, nil)
 }
 
 // favourites is the number of values that the client prefers in each of its choices.
@@ -160,9 +180,7 @@ func (m *randomConfig) consumer(r *keyed.Rand) string {
 	return keyed.Pick(r, slices.Sorted(maps.Keys(m.consumers))...)
 }
 
-func (m *randomConfig) subject(r *keyed.Rand) string {
-	return m.spec.Name + "." + keyed.Pick(r, "a", "b", "a.b", "c.b", "c")
-}
+func (m *randomConfig) subject(r *keyed.Rand) string { return keyed.Pick(r, m.subjects...) }
 
 // header draws the header of a message.
 func (m *randomConfig) header(r *keyed.Rand) string {
@@ -215,7 +233,7 @@ func (m *randomConfig) batch(r *keyed.Rand, count int) {
 // pull asks a consumer for messages.
 func (m *randomConfig) pull(r *keyed.Rand) {
 	m.client.Pull(scenario.Pull{
-		Consumer: m.spec.Name + "." + m.consumer(r), Inbox: "_M.m", Batch: r.LogBetween(1, 8),
+		Consumer: m.spec.Name + "." + m.consumer(r), Inbox: m.inbox, Batch: r.LogBetween(1, 8),
 		ExpiresNanos: millis(keyed.Pick(r, 0, r.LogBetween(5, 2000))), MaxBytes: keyed.Pick(r, 0, 0, r.Between(50, 500)),
 		Each: func(a *scenario.Answer) {
 			if d, ok := response.ParseDelivery(a.Reply); ok {
