@@ -37,6 +37,7 @@ var meanings = map[string]string{
 	"applied-before-commit":       "A server has acted on an entry that no majority has yet. The next leader may not know it.",
 	"applied-differently":         "Two servers have applied different entries at the same place.",
 	"assertion":                   "An assertion in the server has failed.",
+	"bad-move":                    "A drain or rebalance moved a replica to a server that was offline, being emptied, or too full.",
 	"batch-torn":                  "An atomic batch was stored in part, or out of order.",
 	"catalog-removed":             "A server removed or replaced a corrupt catalog instead of keeping it for repair.",
 	"checkpoint-before-blocks":    "A checkpoint became durable before the message blocks that it refers to.",
