@@ -239,8 +239,11 @@ func (r *reader) create(name string, wants selection, last uint64, config object
 		} else if !s.keepsAll || wants.newest {
 			least = min(least, 1)
 		}
-		s.expect(info.Pending >= least, "reader-stale", "consumer %s finds %d messages from sequence %d on, but %d had been acknowledged",
-			name, info.Pending, from, acked)
+		// If the first answer is lost with a route, the server repeats the request, and the consumer may have begun to deliver by then.
+		// Client libraries add these two numbers too.
+		found := info.Pending + info.Delivered.Consumer
+		s.expect(found >= least, "reader-stale", "consumer %s finds %d messages from sequence %d on, but %d had been acknowledged",
+			name, found, from, acked)
 		created()
 	})
 }

@@ -39,9 +39,10 @@ type reply struct {
 		Consumers uint64    `json:"consumer_count"`
 		LastTime  time.Time `json:"last_ts"`
 	} `json:"state"`
-	DeliverSubject string `json:"deliver_subject"`
-	AckPending     uint64 `json:"num_ack_pending"`
-	Pending        uint64 `json:"num_pending"`
+	DeliverSubject string           `json:"deliver_subject"`
+	AckPending     uint64           `json:"num_ack_pending"`
+	Pending        uint64           `json:"num_pending"`
+	Delivered      response.SeqPair `json:"delivered"`
 	Message        struct {
 		Subject string `json:"subject"`
 		Seq     uint64 `json:"seq"`
