@@ -90,9 +90,12 @@ func (f *FS) crash(prefixes []string, strategy Strategy, key uint64, lasting boo
 		survived := survive(c, survival{strategy, Hash(key, name), f.opts.SectorBytes, uint64(max(f.opts.AtomicBytes, 1))})
 		c.shared = c.shared || lasting
 		after := &content{data: survived, synced: survived, truth: slices.Clone(c.truth), shared: true}
+		after.bad, after.badOnDevice = maps.Clone(c.bad), maps.Clone(c.badOnDevice)
 		if strategy == KeepAll {
 			after.synced, after.writes, after.claimed = c.synced, slices.Clone(c.writes), c.claimed
 			after.syncFailed = c.syncFailed
+		} else {
+			after.exposeDamage()
 		}
 		return after
 	})
@@ -131,7 +134,6 @@ func (f *FS) rebuild(root *node, prefixes []string, entries func(*node) map[stri
 				stack = append(stack, step{name, child, n})
 			} else {
 				n = &node{file: survivor(name, child.file)}
-				n.file.bad = maps.Clone(child.file.bad)
 				n.file.hole = child.file.hole.survives(n.file.data)
 				f.used += n.file.stored()
 			}

@@ -12,11 +12,12 @@ func _() {
 	_ = x[RotZeros-1]
 	_ = x[RotNoise-2]
 	_ = x[RotUnreadable-3]
+	_ = x[RotBehindCache-4]
 }
 
-const _Rot_name = "RotBitRotZerosRotNoiseRotUnreadable"
+const _Rot_name = "RotBitRotZerosRotNoiseRotUnreadableRotBehindCache"
 
-var _Rot_index = [...]uint8{0, 6, 14, 22, 35}
+var _Rot_index = [...]uint8{0, 6, 14, 22, 35, 49}
 
 func (i Rot) String() string {
 	idx := int(i) - 0

@@ -196,6 +196,9 @@ const (
 	RotNoise
 	// RotUnreadable makes reads of one sector fail with vfs.ErrIO until it is written again.
 	RotUnreadable
+	// RotBehindCache makes one sector unreadable on the device until it is written again. ReadAt still finds the sector in the page cache,
+	// until ExposeDamage or a power loss turns the damage into RotUnreadable.
+	RotBehindCache
 )
 
 // Damage spoils a file at rest, both what readers see and what survives crashes, at the byte off (for RotBit, the bit
@@ -230,6 +233,11 @@ func (f *FS) Damage(name string, kind Rot, off int64) error {
 				c.bad = map[int64]bool{}
 			}
 			c.bad[off/sector] = true
+		case RotBehindCache:
+			if c.badOnDevice == nil {
+				c.badOnDevice = map[int64]bool{}
+			}
+			c.badOnDevice[off/sector] = true
 		}
 	}
 	return nil

@@ -17,6 +17,8 @@ type content struct {
 	bad    map[int64]bool
 	hole   hole
 
+	badOnDevice map[int64]bool // sectors that only the page cache has intact
+
 	handles int // that are open
 
 	syncFailed bool // at some time, so data may have changes that are neither in synced nor in writes
@@ -171,8 +173,9 @@ func (h *handle) put(p []byte, off int64) {
 	hi := min((off+int64(len(p))+sector-1)/sector*sector, int64(len(h.c.data)))
 	h.c.writes = append(h.c.writes, write{off: lo, bytes: h.c.data[lo:hi]})
 	h.c.borrowed = true
-	for s := off / sector; s*sector < off+int64(len(p)) && len(h.c.bad) > 0; s++ {
+	for s := off / sector; s*sector < off+int64(len(p)) && len(h.c.bad)+len(h.c.badOnDevice) > 0; s++ {
 		delete(h.c.bad, s)
+		delete(h.c.badOnDevice, s)
 	}
 }
 

@@ -318,7 +318,7 @@ func (e *enumerator) damage(clean *memfs.FS, l *ledger, key uint64) {
 	}
 }
 
-// spoil corrupts a file. A kind beyond the last memfs.Rot truncates it.
+// spoil corrupts a file. A kind beyond memfs.RotUnreadable truncates it.
 func spoil(fs *memfs.FS, name string, kind memfs.Rot, off int64) error {
 	if kind <= memfs.RotUnreadable {
 		return fs.Damage(name, kind, off)

@@ -27,12 +27,17 @@ const (
 	rotSpacing = 14
 	// mendTime lets the scrub come to every block.
 	mendTime = 60 * second
+	// behindCachePerMille is the share of the runs in which only a read that bypasses the page cache meets the damage.
+	behindCachePerMille = 350
 )
 
 func drawRot(d *scenario.Draw) {
 	d.Values["replicas"] = int64(d.Rand.Between(2, servers))
 	d.Values["first"] = int64(d.Rand.Between(1, rotSpacing))
 	d.Values["rot"] = int64(keyed.Pick(d.Rand, memfs.RotBit, memfs.RotZeros, memfs.RotNoise, memfs.RotUnreadable))
+	if d.Rand.Chance(behindCachePerMille) {
+		d.Values["rot"] = int64(memfs.RotBehindCache)
+	}
 
 	d.Plan.Node.CacheBytes = 1
 	d.Plan.Node.CheckpointBytes = 2 << 10
@@ -65,6 +70,7 @@ func (r *rotRun) publishFrom(seq int) {
 // find returns the block file in which a server has a message intact, and the offset of its payload; or "".
 func (r *rotRun) find(server, seq int) (file string, offset int64) {
 	disk := r.World.Disk(server).Crash(memfs.KeepAll, 0) // a copy, whose reads are no part of the run
+	disk.ExposeDamage()
 	for _, name := range disk.Files(world.Dir) {
 		if !strings.Contains(name, "/msgs/") {
 			continue
