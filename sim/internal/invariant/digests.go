@@ -24,8 +24,8 @@ type digests struct {
 	consumers map[applied]uint64
 	// restored holds checksums of the states that a copy was restored from.
 	restored map[uint64]bool
-	twins    map[ident.Group]twin
-	scratch  []byte // holds the sections during restore
+	twins    map[ident.Group]*twin
+	scratch  []byte // holds a section during sumOfSections
 	// spoiled is the set of machines on which a fault has ever corrupted the state of a stream.
 	spoiled uint64
 	// everSpoiled is set once a fault has corrupted any state in memory, be it the catalog.
@@ -70,7 +70,9 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 			at.group, at.index, now, m.Gen, m.Index, before)
 	}
 	ch.digests.seen[at] = now
-	if at.index%twinEvery == 0 || updated {
+	m.checkExpiry(at, m.stream(group))
+	// Many groups never get to twinEvery.
+	if at.index%twinEvery == 0 || at.index == digestEvery || updated {
 		ch.checkRestore(m, at)
 	}
 }

@@ -126,7 +126,9 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 	return &Checker{
 		world: world, plan: p, trace: tr, servers: map[ident.Server]int{}, disks: map[ident.Server]uint64{},
 		ledgers: newLedgers(), raft: newRaftState(n),
-		digests: digests{seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}, twins: map[ident.Group]twin{}},
+		digests: digests{
+			seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}, twins: map[ident.Group]*twin{},
+		},
 		shadows: map[ident.Group]*followed{}, incarnations: newIncarnations(), decisions: newDecisions(n), elections: newElections(n),
 		versions: versions{raisedAt: map[ident.Group]uint64{}}, erasures: newErasures(),
 	}

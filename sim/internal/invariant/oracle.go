@@ -57,13 +57,19 @@ func (ch *Checker) follow(m *Monitor, at applied, effects []effect.Effect) {
 }
 
 // stream returns the state of a stream on the machine.
-func (m *Monitor) stream(group ident.Group) (found *stream.Machine) {
+func (m *Monitor) stream(group ident.Group) *stream.Machine {
+	s, _ := m.stateMachine(group).(*stream.Machine)
+	return s
+}
+
+// stateMachine returns the state of a stream or of the catalog on the machine, or nil.
+func (m *Monitor) stateMachine(group ident.Group) (found replica.Machine) {
 	if m.Node == nil {
 		return nil
 	}
 	m.Node.Engine().EachReplica(func(id ident.Group, r *replica.Replica) {
 		if id == group {
-			found, _ = r.Machine().(*stream.Machine)
+			found = r.Machine()
 		}
 	})
 	return found
