@@ -47,6 +47,8 @@ type device struct {
 	random  *keyed.Rand
 	// durable asks for a session that never ends, and known is set once a server has confirmed it.
 	durable, known bool
+	// mayResume is set if it has asked to resume a session that may have expired.
+	mayResume bool
 	// once keeps it from connecting again by itself.
 	once bool
 
@@ -163,7 +165,8 @@ func (d *device) handle(p *mqttwire.Packet) {
 		d.drop()
 	case p.Type == mqttwire.CONNACK:
 		d.fleet.expect(p.SessionPresent || !d.known, "mqtt-session-lost", "%s is told that its durable session is not there", d.id)
-		d.fleet.expect(!p.SessionPresent || d.durable, "mqtt-session-kept", "%s asked for a clean start, and is told of a session", d.id)
+		resumes := d.durable || d.mayResume
+		d.fleet.expect(!p.SessionPresent || resumes, "mqtt-session-kept", "%s asked for a clean start, and is told of a session", d.id)
 		d.open = true
 		d.known = d.durable
 		d.role.connected()

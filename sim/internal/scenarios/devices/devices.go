@@ -6,6 +6,8 @@
 //   - A will is published once, and a connection that has lost its session is acknowledged nothing (owners.go).
 //   - Retained messages are linearizable, by Porcupine (retained.go).
 //   - A subscriber does not go back to an older value, whatever the QoS and retain flag of the newer one (gauge.go).
+//
+// Two further clients send random packets, and leave the checks to the invariants (random.go).
 package devices
 
 import (
@@ -40,6 +42,7 @@ type Fleet struct {
 	rivals      *rivals
 	registers   *registers
 	gauge       *gauge
+	random      []*randomDevice
 	// messages are all that were published, wills included, by their payload.
 	messages map[string]*message
 	sent     []*message
@@ -84,6 +87,7 @@ func (f *Fleet) begin() {
 	f.testator = newTestator(f)
 	f.rivals = newRivals(f)
 	f.gauge = newGauge(f)
+	f.random = []*randomDevice{newRandomDevice(f, "random-a"), newRandomDevice(f, "random-b")}
 	f.run(f.plan.MQTT.Steps)
 }
 
@@ -116,12 +120,18 @@ func (f *Fleet) step(r *keyed.Rand) {
 	f.rivals.publish()
 	f.registers.step(r)
 	f.gauge.step(r)
+	for _, d := range f.random {
+		d.step(r)
+	}
 }
 
 // conclude waits until everything has arrived, and judges the run.
 func (f *Fleet) conclude() {
 	f.testator.retire()
 	f.rivals.retire()
+	for _, d := range f.random {
+		d.retire()
+	}
 	f.registers.readAll()
 	f.when(func() bool { return f.publishers[0].idle() && f.publishers[1].idle() && f.registers.idle() }, func() {
 		complete := func() bool { return f.subscribers[0].complete() && f.subscribers[1].complete() }
