@@ -38,7 +38,14 @@ const (
 	burstLog      = "log"      // long bursts, most of them with message IDs
 	burstCounters = "counters" // increments
 	burstObjects  = "objects"  // an object store
+	burstMirror   = "mirror"   // of an origin that is deleted and created again
+	burstSource   = "source"   // of such an origin
 )
+
+// burstKinds has each kind in proportion to its share of the runs.
+var burstKinds = []string{
+	burstQueue, burstQueue, burstQueue, burstLog, burstLog, burstCounters, burstObjects, burstObjects, burstMirror, burstMirror, burstSource,
+}
 
 // burstAction is a kind of request.
 type burstAction struct {
@@ -61,6 +68,10 @@ type bursts struct {
 	fields []burstField
 	// ids and uploads count the message IDs and the uploads of objects. unanswered counts the publishes that are under way.
 	ids, uploads, unanswered int
+	// checksChunks is set if all servers refuse the metadata of an upload that has lost a chunk.
+	checksChunks bool
+	// recreating is set from the deletion of the origin until it exists again.
+	recreating bool
 }
 
 func startBursts(e *scenario.Env) scenario.Running {
@@ -71,7 +82,8 @@ func startBursts(e *scenario.Env) scenario.Running {
 	r := keyed.Key(e.Values["config"]).Rand("bursts")
 	b := &bursts{
 		randomConfig: randomConfig{client: e.Connect(""), spec: spec, inbox: "_BURSTS.m", consumers: map[string]object{}},
-		kind:         keyed.Pick(r, burstQueue, burstQueue, burstQueue, burstLog, burstLog, burstCounters, burstObjects, burstObjects),
+		kind:         keyed.Pick(r, burstKinds...),
+		checksChunks: !scenario.MixedVersions(e.Plan),
 		stepMillis:   max(int(e.EveryMillis), burstStepMillisMin),
 	}
 	b.drawStream(r)
@@ -79,10 +91,11 @@ func startBursts(e *scenario.Env) scenario.Running {
 	b.drawActions(r)
 
 	progress := script{client: b.client}
-	ensure(b.client, "STREAM.CREATE."+spec.Name, "%s", encodeObject(b.config))(func() {
+	create := ensure(b.client, "STREAM.CREATE."+spec.Name, "%s", encodeObject(b.config))
+	scenario.InTurn([]func(func()){b.createOrigin, create}, func() {
 		e.EachStep(b.burst, func() { progress.finished = true })
 	})
-	return scenario.Running{Done: progress.Done}
+	return scenario.Running{Done: func() bool { return progress.Done() && (!b.recreating || b.client.Rotten()) }}
 }
 
 // drawActions decides which requests the client makes, and how often.
@@ -102,6 +115,9 @@ func (b *bursts) drawActions(r *keyed.Rand) {
 		{perform: b.deleteMessage, weight: optional(8), repeats: 2},
 		{perform: b.purge, weight: optional(2), repeats: 1},
 		{perform: b.changeLimits, weight: optional(2), repeats: 1},
+	}
+	if b.copies() {
+		b.actions = append(b.actions, burstAction{perform: b.recreateOrigin, weight: 2, repeats: 1, ready: func() bool { return !b.recreating }})
 	}
 
 	if b.kind != burstQueue && r.Chance(700) {
@@ -159,8 +175,8 @@ func (b *bursts) recentSeq(r *keyed.Rand) int {
 	return max(int(b.seq)+b.unanswered+1-r.LogBetween(1, 12), 1)
 }
 
-// send publishes a message. fields are lines of its header.
-func (b *bursts) send(subject, fields string, body []byte) {
+// send publishes a message. fields are lines of its header. answered may be nil.
+func (b *bursts) send(subject, fields string, body []byte, answered func(*scenario.Answer)) {
 	request := scenario.Request{Subject: subject, Body: body}
 	if fields != "" {
 		request.Header = []byte("NATS/1.0\r\n" + fields + "\r\n")
@@ -169,6 +185,9 @@ func (b *bursts) send(subject, fields string, body []byte) {
 	b.client.Once(request, func(a *scenario.Answer) {
 		b.unanswered--
 		b.told(a)
+		if answered != nil {
+			answered(a)
+		}
 	})
 }
 
@@ -177,10 +196,10 @@ func (b *bursts) write(r *keyed.Rand) {
 	if b.kind == burstCounters {
 		// The total can outgrow max_msg_size, and the room that its predecessor leaves.
 		increment := keyed.Pick(r, "+1", "-1", "+999", "-1000", fmt.Sprintf("+1%0*d", r.LogBetween(1, 120), 0))
-		b.send(b.subject(r), "Nats-Incr: "+increment+"\r\n"+b.drawHeader(r), nil)
+		b.send(b.subject(r), "Nats-Incr: "+increment+"\r\n"+b.drawHeader(r), nil, nil)
 		return
 	}
-	b.send(b.subject(r), b.drawHeader(r), make([]byte, r.LogBetween(1, 200)-1))
+	b.send(b.subject(r), b.drawHeader(r), make([]byte, r.LogBetween(1, 200)-1), nil)
 }
 
 // writeObject uploads an object, gives an earlier upload a name, or deletes an object. Like nats.go, it sends the metadata right behind the
@@ -189,6 +208,7 @@ func (b *bursts) writeObject(r *keyed.Rand) {
 	chunks := r.Between(1, 4)
 	upload := max(b.uploads-r.Below(3), 1)
 	metadata := object{"chunks": chunks}
+	var outcome uploadOutcome
 
 	switch what := r.Below(10); {
 	case what < 7:
@@ -199,16 +219,33 @@ func (b *bursts) writeObject(r *keyed.Rand) {
 			if i == chunks-1 {
 				size = r.Between(1, size)
 			}
-			b.send(fmt.Sprint(burstChunks, upload), "", make([]byte, size))
+			b.send(fmt.Sprint(burstChunks, upload), "", make([]byte, size), func(a *scenario.Answer) {
+				outcome.chunkRefused = outcome.chunkRefused || surelyRefused(a)
+				b.judgeUpload(upload, outcome)
+			})
 		}
 	case what < 9:
 		metadata = object{"deleted": true}
 	}
 
 	metadata["nuid"] = fmt.Sprint(upload)
-	b.send(b.subject(r), "Nats-Rollup: sub\r\n", encodeObject(metadata))
+	b.send(b.subject(r), "Nats-Rollup: sub\r\n", encodeObject(metadata), func(a *scenario.Answer) {
+		_, outcome.metadataStored = succeeded(a)
+		b.judgeUpload(upload, outcome)
+	})
 	if r.Chance(500) {
 		b.api("STREAM.PURGE."+b.spec.Name, object{"filter": fmt.Sprint(burstChunks, upload-r.Below(3))}, nil)
+	}
+}
+
+// uploadOutcome is what the answers to an upload have said so far.
+type uploadOutcome struct{ chunkRefused, metadataStored bool }
+
+// judgeUpload checks that a refused upload has not replaced its object. The oracle cannot tell, because it reads the number of chunks that
+// were sent from the log, where the server has put it.
+func (b *bursts) judgeUpload(upload int, outcome uploadOutcome) {
+	if b.checksChunks && outcome.chunkRefused && outcome.metadataStored && !b.client.Rotten() {
+		b.client.Wrong("object", "upload %d to %s has replaced the object although a chunk was refused", upload, b.spec.Name)
 	}
 }
 

@@ -39,6 +39,9 @@ func (b *bursts) drawStream(r *keyed.Rand) {
 	if b.kind == burstQueue {
 		b.config["retention"] = keyed.Pick(r, "limits", "limits", "interest", "workqueue")
 	}
+	if b.copies() {
+		b.drawCopy(r)
+	}
 	b.drawLimits(r)
 }
 
@@ -68,6 +71,9 @@ func (b *bursts) drawLimits(r *keyed.Rand) {
 	case r.Chance(400): // tight limits would keep long queues from forming
 		c["max_msgs"], c["max_bytes"], c["max_msgs_per_subject"] = -1, -1, -1
 		c["discard_new_per_subject"] = false
+	}
+	if b.copies() {
+		b.adaptLimitsToCopy(r)
 	}
 }
 
