@@ -37,6 +37,7 @@ const (
 // The founders are in zone a. The other servers are in the zones b and c by turns, and the first of each zone is roomy.
 const (
 	founders   = 3
+	roomyInC   = 4
 	smallDisk  = 5
 	smallLimit = 6
 )
@@ -50,6 +51,9 @@ const (
 	roomyBytes    = 8 << 20
 )
 
+// rivalsTag confines the streams of competeForRoom to the servers roomyInC and smallLimit.
+const rivalsTag = "rivals"
+
 // reportTime is what a server gets to tell the others how full it is.
 const reportTime = time.Second
 
@@ -59,6 +63,8 @@ func draw(d *scenario.Draw) {
 	d.Values["servers"] = int64(d.Rand.Between(7, 9))
 	d.Values["round_trip_ms"] = int64(d.Rand.LogBetween(10, 160))
 	d.Values["max_moves"] = keyed.Pick[int64](d.Rand, 2, 4, 16)
+	d.Values["rivals"] = int64(d.Rand.Between(2, 4))
+	d.Values["rivals_in_memory"] = int64(d.Rand.Below(2))
 }
 
 // run is one cluster and what its clients were promised.
@@ -83,6 +89,7 @@ func start(e *scenario.Env) scenario.Running {
 
 	r.fillOneFounder()
 	r.grow(time.Duration(e.Values["round_trip_ms"]) * time.Millisecond)
+	r.competeForRoom(max(int(e.Values["rivals"]), 2), e.Values["rivals_in_memory"] != 0)
 	r.rebalance(int(e.Values["max_moves"]))
 	r.drain()
 	r.drainWithoutRoom()
@@ -94,6 +101,9 @@ func start(e *scenario.Env) scenario.Running {
 
 func (r *run) configure(server int, c *engine.Config) {
 	c.Cluster.Tags = []string{"az:" + zoneOf(server), c.ServerName}
+	if server == roomyInC || server == smallLimit {
+		c.Cluster.Tags = append(c.Cluster.Tags, rivalsTag)
+	}
 	if r.zoned {
 		c.JetStream.UniqueTag = "az:"
 	}
@@ -102,6 +112,7 @@ func (r *run) configure(server int, c *engine.Config) {
 		c.JetStream.Limits.ServerMaxStore = founderBytes
 	case server == smallLimit:
 		c.JetStream.Limits.ServerMaxStore = smallBytes
+		c.JetStream.Limits.ServerMaxMemory = smallBytes
 	default:
 		c.JetStream.Limits.ServerMaxStore = roomyBytes
 	}
@@ -162,6 +173,42 @@ func (r *run) grow(roundTrip time.Duration) {
 	r.site.LimitDisk(smallDisk, smallBytes)
 	r.Sleep(reportTime)
 	r.expectProblem(monitor.ProblemZoneShared, replicated...)
+}
+
+// competeForRoom drains a server with several streams. The only server that they can go to has room for all but one of them.
+func (r *run) competeForRoom(rivals int, inMemory bool) {
+	storage := "file"
+	if inMemory {
+		storage = "memory"
+	}
+	from := r.name(roomyInC)
+	var streams []string
+	for i := range rivals {
+		stream := fmt.Sprint("RIVAL", i)
+		streams = append(streams, stream)
+		config := func(tag string) string {
+			return fmt.Sprintf(`{"name":%q,"storage":%q,"placement":{"tags":[%q]}}`, stream, storage, tag)
+		}
+		r.app.API("$JS.API.STREAM.CREATE."+stream, config(from), nil)
+		r.app.API("$JS.API.STREAM.UPDATE."+stream, config(rivalsTag), nil)
+		r.publish(stream, smallBytes/messageBytes/rivals+1, messageBytes)
+	}
+	r.Sleep(reportTime)
+
+	request := fmt.Sprintf(`{"peer":%q}`, from)
+	r.operator.API("$JS.API.SERVER.DRAIN", request, nil)
+	r.await("the drain has used up the room", func(report *jsapi.PlacementReport) bool {
+		if isEmpty(report, from) {
+			r.Fail(misplaced, "a drain has moved %d streams to %s, which has room for one less", rivals, r.name(smallLimit))
+		}
+		return report.Moving == 0 && len(report.Stuck) > 0
+	})
+
+	r.operator.API("$JS.API.SERVER.UNDRAIN", request, nil)
+	for _, stream := range streams {
+		r.app.API("$JS.API.STREAM.DELETE."+stream, "", nil)
+	}
+	r.Sleep(reportTime)
 }
 
 func (r *run) rebalance(maxMoves int) {
