@@ -140,6 +140,22 @@ func TestErasingADraftedMessageKeepsTheLogIntact(t *testing.T) {
 	}
 }
 
+func TestDeletingAStreamRemovesTheDraftsOfAnEarlierProcess(t *testing.T) {
+	r := newDraftRig(t)
+	r.publishDrafted("aba")
+	r.disk = r.disk.Crash(memfs.LoseAll, 0)
+	r.restart()
+	if len(r.disk.Files("data/drafts")) == 0 {
+		t.Fatal("the draft is gone while the log refers to it")
+	}
+
+	r.open(1, `"headers":true`)
+	r.pub(1, "$JS.API.STREAM.DELETE.S", "in.x", "")
+	if left := r.disk.Files("data/drafts"); len(left) > 0 {
+		t.Errorf("%v outlive their stream", left)
+	}
+}
+
 func TestDraftsAreRecoveredFromACopyWithoutEmptyDirectories(t *testing.T) {
 	r := newDraftRig(t)
 	r.publishDrafted("ab")

@@ -56,7 +56,7 @@ func (s *Storage) appendLog(ops []event.Op, done []event.Completion) []event.Com
 			if err == nil && !s.options.Log.Lazy {
 				err = s.CheckDirectory() // after the sync, so that all that is acknowledged was in the directory
 			}
-			if err == nil && s.hasDraftsDir {
+			if err == nil {
 				s.dropDrafts(ops[:n])
 			}
 			if err == nil {
