@@ -221,10 +221,10 @@ func (w *world) leader() *host {
 	return found
 }
 
-// settled reports whether every member has everything.
+// settled reports whether every member has everything, and the leader knows that a restart would not undo the membership.
 func (w *world) settled() bool {
 	l := w.leader()
-	if l == nil || !l.replica.Idle() {
+	if l == nil || !l.replica.Idle() || !l.replica.MembersSettled() {
 		return false
 	}
 	for _, m := range l.replica.Members() {

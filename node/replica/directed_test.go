@@ -329,6 +329,33 @@ func TestTailIsBounded(t *testing.T) {
 	}
 }
 
+// Raft refuses the empty entry that follows a change while leadership is moving. If the transfer fails, no new leader appends one.
+func TestMembersSettleAfterAFailedTransfer(t *testing.T) {
+	w := directed(t)
+	a := w.host(1)
+	w.elect(1, 3)
+	w.work(1, 2, 3)
+	w.only(1, 2)
+	if err := a.replica.ChangeMembers(Change{Kind: AddLearner, Member: Member{ID: 4, Server: 4}}, a); err != nil {
+		t.Fatal(err)
+	}
+	if !a.replica.Transfer(3, a) {
+		t.Fatal("the transfer does not begin")
+	}
+	w.work(1, 2)
+	if r := a.replica; len(r.Members()) != 4 || !r.Transferring() || r.MembersSettled() {
+		t.Fatalf("during the transfer: members %v, transferring %v, settled %v", r.Members(), r.Transferring(), r.MembersSettled())
+	}
+
+	for range 2 * a.replica.config.ElectionTicks {
+		a.tick()
+		w.work(1, 2)
+	}
+	if r := a.replica; !r.Serving() || r.Transferring() || !r.MembersSettled() {
+		t.Errorf("after the transfer: serving %v, transferring %v, settled %v", r.Serving(), r.Transferring(), r.MembersSettled())
+	}
+}
+
 // A sole member does not tick, so no timeout would end a transfer to the member that was just removed.
 func TestTransferEndsWhenTheSuccessorIsRemoved(t *testing.T) {
 	w := directed(t)

@@ -35,6 +35,7 @@ func (r *Replica) Tick(sink Sink) {
 	r.Proposals.tick()
 	r.renewTransfer()
 	r.transfer.tick(r.node, r.config.ElectionTicks)
+	r.retrySettling()
 	r.Advance(sink)
 
 	r.writer.tick()

@@ -155,12 +155,22 @@ func (r *Replica) applyChange(e *pb.Entry, sink Sink) {
 	// carries it to the followers.
 	if r.leader {
 		r.members.settledBy = r.last + 1
-		// Raft refuses if leadership is moving, or was lost while this entry was postponed. The next leader's first entry does as well.
+		// Raft refuses if leadership is moving, or was lost while this entry was postponed. Then the next leader's first entry carries the
+		// commit index, or that of retrySettling if this replica stays the leader.
 		_ = r.node.Propose(nil)
 	}
 	r.writer.submit(r.writer.write(), pendingAppend{commitsMembers: true})
 	r.members.unsynced++
 	sink.Members(r)
+}
+
+// retrySettling proposes the empty entry of applyChange again, if Raft has refused it during a leadership transfer that then failed.
+// Otherwise the membership of an idle group would not be settled until its next write.
+func (r *Replica) retrySettling() {
+	refused := r.leader && r.members.settledBy > r.last
+	if refused && !r.Transferring() {
+		_ = r.node.Propose(nil) // the next tick tries again
+	}
 }
 
 // adviseCandidate tells a candidate that this replica's removal is committed, if that leaves the candidate as the only voter.
