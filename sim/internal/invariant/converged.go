@@ -134,7 +134,8 @@ func (ch *Checker) unconvergedCatalog(of map[ident.Group][]hosted) string {
 			return fmt.Sprintf("no server has group %d of stream %s", group, s.Name)
 		}
 		if !s.IsConverged() && ch.plan.Gone == 0 {
-			return fmt.Sprintf("the placement of stream %s is not settled", s.Name)
+			return fmt.Sprintf("the placement of stream %s > %s is not settled: the catalog wants %v instead of %v, and group %d has %v",
+				s.Account, s.Name, s.Replicas, s.Former, group, of[group][0].replica.Members())
 		}
 	}
 	return ""
