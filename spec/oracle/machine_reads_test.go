@@ -10,6 +10,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/spec/oracle"
@@ -96,6 +97,7 @@ func (r *machineRun) archive() {
 	m := r.machine
 	restored := stream.New(stream.Options{
 		Account: "A", Name: "S", Config: m.Config().ForRestore("test"), ConfigVersion: 1, Created: 1, Incarnation: 8,
+		Version: rules.Latest, // earlier rules restored some states wrongly, and have to go on doing so
 	})
 	attempts := oneOf(r.t, "attempts", 1, 2) // the commands of a restore are idempotent
 	apply := func(c command.Command) {
@@ -142,5 +144,10 @@ func (r *machineRun) archive() {
 		}
 		r.compare("restored consumer "+s.Name(), fmt.Sprint(o.NumAckPending(), o.NumRedelivered(), o.Delivered().Consumer, o.NumPending()),
 			fmt.Sprint(s.NumAckPending(), s.NumRedelivered(), s.Delivered().Consumer, s.NumPending()))
+		for _, msg := range backup.Messages {
+			if o.Owes(msg.Seq) != s.Owes(msg.Seq) {
+				r.fail("restored consumer %s owes message %d: %v, want %v", s.Name(), msg.Seq, o.Owes(msg.Seq), s.Owes(msg.Seq))
+			}
+		}
 	}
 }
