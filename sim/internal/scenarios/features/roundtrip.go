@@ -192,6 +192,7 @@ func (p consumerProgress) continues(before consumerProgress) bool {
 type consumerOptions struct {
 	Filter         string            `json:"filter_subject"`
 	Filters        []string          `json:"filter_subjects"`
+	StartSeq       uint64            `json:"opt_start_seq"`
 	AckPolicy      string            `json:"ack_policy"`
 	DeliverSubject string            `json:"deliver_subject"`
 	MaxDeliver     int               `json:"max_deliver"`

@@ -116,11 +116,17 @@ func (t *trip) compareConsumer(c *consumerInfo, after *view, still bool, message
 		return fmt.Sprintf("consumer %s has the configuration %s, want %s", c.Name, restored.Config, c.Config)
 	}
 
+	// A reset can move a consumer beyond the end of its stream. A restore moves it back to the end, or to its configured start.
+	end := max(t.before.archive.LastSeq+1, o.StartSeq) - 1
+	want := c.consumerProgress
+	want.Delivered.Stream = min(want.Delivered.Stream, end)
+	want.AckFloor.Stream = min(want.AckFloor.Stream, end)
+
 	// A copy resets the consumer that it names whenever it connects.
-	wentBack := restored.AckFloor.Stream < c.AckFloor.Stream && o.AckPolicy != "flow_control"
+	wentBack := restored.AckFloor.Stream < want.AckFloor.Stream && o.AckPolicy != "flow_control"
 	rests := still && !c.mayAdvance() && !c.mayWaitForUnselected(messages)
-	if wentBack || rests && !restored.continues(c.consumerProgress) {
-		return fmt.Sprintf("consumer %s is at %+v, want %+v", c.Name, restored.consumerProgress, c.consumerProgress)
+	if wentBack || rests && !restored.continues(want) {
+		return fmt.Sprintf("consumer %s is at %+v, want %+v", c.Name, restored.consumerProgress, want)
 	}
 	return ""
 }
