@@ -252,6 +252,8 @@ type trip struct {
 	name          string
 	withConsumers bool
 	before        *view
+	// mqttDeadline is when the first timer of the stream's MQTT sessions was due as the backup began, or 0.
+	mqttDeadline int64
 }
 
 // look describes the stream and takes a backup of it.
@@ -286,7 +288,19 @@ func (t *trip) interest() (consumers int, releasing bool) {
 	return len(m.Consumers()), m.Deadline() == atOnce
 }
 
+// noteMQTTDeadline sets mqttDeadline, if the stream has MQTT sessions. The API does not show their timers.
+func (t *trip) noteMQTTDeadline() {
+	leader, term := t.world.Invariants.StreamLeader(t.name)
+	if term == 0 {
+		return
+	}
+	if sessions := t.world.Invariants.Replica(leader, t.name).Machine().(*stream.Machine).MQTT(); sessions != nil {
+		t.mqttDeadline = sessions.Deadline()
+	}
+}
+
 func (t *trip) backUp(done func()) {
+	t.noteMQTTDeadline()
 	withoutPerMille := uint64(200)
 	if t.retentions[t.name] == "interest" { // it has to keep messages that nobody is owed
 		withoutPerMille = 500

@@ -20,6 +20,11 @@ func (v *view) expires() bool {
 	})
 }
 
+// mqttMayHaveExpired reports whether an MQTT session or message may have expired since the backup began.
+func (t *trip) mqttMayHaveExpired() bool {
+	return t.mqttDeadline != 0 && t.clocks.MayHavePassed(t.mqttDeadline-world.Epoch, t.client.Now())
+}
+
 // compare returns how the restored stream differs from the original, or "".
 func (t *trip) compare(after *view) string {
 	before := t.before
@@ -40,7 +45,8 @@ func (t *trip) compare(after *view) string {
 	releases := (t.withConsumers || slices.Equal(want, got)) && before.Config.Retention != "limits" &&
 		slices.ContainsFunc(before.consumers, func(c consumerInfo) bool { return c.mayEnd() || c.options().DeliverSubject != "" })
 	unchanged := before.State == after.State && slices.Equal(want, got)
-	if !unchanged && !before.expires() && !releases && !overtaken {
+	expires := before.expires() || t.mqttMayHaveExpired()
+	if !unchanged && !expires && !releases && !overtaken {
 		return fmt.Sprintf("it has %+v and %d messages in its archive, want %+v and %d", after.State, len(got), before.State, len(want))
 	}
 	for _, m := range want {
@@ -82,7 +88,7 @@ func (t *trip) mayHaveLeft(m archived, after *view) bool {
 
 	releases := func(c consumerInfo) bool { return (c.mayEnd() || c.mayAdvance()) && c.selects(m) }
 	released := t.withConsumers && c.Retention != "limits" && slices.ContainsFunc(t.before.consumers, releases)
-	return tooOld || hasTimer || displaced || released
+	return tooOld || hasTimer || t.mqttMayHaveExpired() || displaced || released
 }
 
 // hasCopied reports whether a source is known to have come to its position by copying a message. That of a work queue or interest stream may
