@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/rules"
@@ -95,9 +96,14 @@ func (r *machineRun) reset() {
 func (r *machineRun) archive() {
 	r.flush()
 	m := r.machine
+	backup := r.backUp()
+	version := oneOf(r.t, "rules of the restore", rules.Latest, rules.Base)
+	if slices.ContainsFunc(m.Consumers(), func(s *consumer.State) bool { return len(s.Capture().Progress().Exhausted) > 0 }) {
+		version = rules.Latest // the base rules forget some exhausted messages, and have to go on doing so
+	}
 	restored := stream.New(stream.Options{
 		Account: "A", Name: "S", Config: m.Config().ForRestore("test"), ConfigVersion: 1, Created: 1, Incarnation: 8,
-		Version: rules.Latest, // earlier rules restored some states wrongly, and have to go on doing so
+		Version: version,
 	})
 	attempts := oneOf(r.t, "attempts", 1, 2) // the commands of a restore are idempotent
 	apply := func(c command.Command) {
@@ -121,7 +127,6 @@ func (r *machineRun) archive() {
 	if r.oracle.First > 0 {
 		add(command.Command{Origin: command.Origin{Seq: r.oracle.First - 1}})
 	}
-	backup := r.backUp()
 	for _, msg := range backup.Messages {
 		add(command.Command{
 			Origin: command.Origin{Seq: msg.Seq, Time: msg.Time}, Subject: msg.Subject, Header: msg.Header,
