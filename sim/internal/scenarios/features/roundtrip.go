@@ -299,8 +299,17 @@ func (t *trip) noteMQTTDeadline() {
 	}
 }
 
+// shortMQTTTimersMax is how long after the end of the other clients the short timers of MQTT sessions have run out.
+const shortMQTTTimersMax = 4 * time.Second
+
 func (t *trip) backUp(done func()) {
+	// A timer that runs out during the round trip would excuse any missing message, so the short ones are awaited.
 	t.noteMQTTDeadline()
+	if t.mqttDeadline != 0 && time.Duration(t.client.Now()-t.startedAt) < shortMQTTTimersMax {
+		t.retry(func() { t.backUp(done) })
+		return
+	}
+
 	withoutPerMille := uint64(200)
 	if t.retentions[t.name] == "interest" { // it has to keep messages that nobody is owed
 		withoutPerMille = 500
