@@ -5,13 +5,18 @@ import (
 	"weir/node/monitor"
 )
 
-// Left reports whether a stopping server has transferred its leaderships and answered all requests.
+// Left reports whether a stopping server has transferred its leaderships, and has answered all requests or passed them to their leaders.
+// Its clients can then move to other servers.
 func (e *Engine) Left(event.Time) bool {
-	return e.groups.LeadershipsTransferred() && e.jetstream.Left() && e.Answered()
+	return e.groups.LeadershipsTransferred() && e.jetstream.Left() && e.holdsNoRequest()
 }
 
-// Answered reports whether no caller is waiting for a command or a read.
-func (e *Engine) Answered() bool {
+// Answered reports whether no caller is waiting for a command or a read, either here or at a leader on another server. With busy clients
+// that happens only after they have been disconnected.
+func (e *Engine) Answered() bool { return e.holdsNoRequest() && !e.jetstream.AwaitsAnswers() }
+
+// holdsNoRequest reports whether this server has no command or read left to execute or to forward.
+func (e *Engine) holdsNoRequest() bool {
 	return !e.jetstream.Relaying() && !e.broker.Busy() && !e.mqtt.Busy() && e.groups.Drained()
 }
 

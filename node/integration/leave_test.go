@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/meta"
 	"weir/node/event"
 	"weir/spec/ident"
 )
@@ -64,5 +65,74 @@ func TestLeavingServerWaitsForAnswersAndNotForTime(t *testing.T) {
 	c.settle()
 	if !leaving.node.Engine().Left(leaving.now) {
 		t.Error("it has not left although the others have answered")
+	}
+}
+
+// TestLeavingServerWaitsForTheElectionThatItsClientsNeed has a client publish to a stream whose election takes a while, as it does on slow
+// disks. The server of the client must not leave with the message in its queue.
+func TestLeavingServerWaitsForTheElectionThatItsClientsNeed(t *testing.T) {
+	f := newFailover(t, 3, "")
+	leaving := f.rigs[f.origin]
+	f.mute = meta.FirstGroup
+	f.kill(f.leader)
+	f.pub("S", "in.ack", "x")
+
+	leaving.node.Step(event.Input{Kind: event.Leave})
+	f.run(2)
+	if leaving.node.Engine().Left(leaving.now) {
+		t.Error("it has left during the election, with a publish in its queue")
+	}
+
+	f.mute = 0
+	f.run(30)
+	f.expectReceived(`{"stream":"S","seq":1}`)
+	if !leaving.node.Engine().Left(leaving.now) {
+		t.Error("it has not left although the publish is acknowledged")
+	}
+}
+
+func TestLeavingServerDoesNotWaitForAStreamWithoutQuorum(t *testing.T) {
+	f := newFailover(t, 3, "")
+	leaving := f.rigs[f.origin]
+	f.kill(f.bystander())
+	f.kill(f.leader)
+	f.run(20)
+	f.pub("$JS.API.STREAM.MSG.GET.S", "in.get", `{"seq":1}`)
+
+	leaving.node.Step(event.Input{Kind: event.Leave})
+	f.run(2)
+	if engine := leaving.node.Engine(); !engine.Left(leaving.now) || !engine.Answered() {
+		t.Errorf("left: %v, answered: %v; want both, because no leader can come", engine.Left(leaving.now), engine.Answered())
+	}
+}
+
+// TestStoppingServerWaitsForTheAnswersThatPassThroughIt stops a server while a request of its client is with the leader. The answer returns
+// through that server, and would be lost with it. A pull request has no answer that is due, so it holds nothing up.
+func TestStoppingServerWaitsForTheAnswersThatPassThroughIt(t *testing.T) {
+	for _, request := range []struct {
+		name, subject, body string
+		waits               bool
+	}{
+		{"publish", "S", "x", true},
+		{"read", "$JS.API.STREAM.MSG.GET.S", `{"seq":1}`, true},
+		{"pull", "$JS.API.CONSUMER.MSG.NEXT.S.W", `{"batch":1,"expires":30000000000}`, false},
+	} {
+		t.Run(request.name, func(t *testing.T) {
+			f := newFailover(t, 3, "")
+			stopping := f.rigs[f.origin]
+			stopping.pub(failoverClient, request.subject, "in.reply", request.body)
+			stopping.node.Step(event.Input{Kind: event.Shutdown})
+			if waits := !stopping.node.Engine().Answered(); waits != request.waits {
+				t.Errorf("waits for the leader: %v, want %v", waits, request.waits)
+			}
+
+			f.settle()
+			if !stopping.node.Engine().Answered() {
+				t.Error("it still waits although the leader has done its part")
+			}
+			if answered := len(f.received()) == 1; request.waits && !answered {
+				t.Error("the client has no answer")
+			}
+		})
 	}
 }

@@ -29,6 +29,28 @@ func (fw *Forwarder) Left() bool {
 	return fw.answering == 0
 }
 
+// AwaitsAnswers reports whether a leader has yet to answer or confirm a publish, an ack or a read that this server has passed to it. Those
+// answers return through this server (address.go), even if their clients have moved to another one. A pull request does not count,
+// because it may wait for long.
+func (r *Relay) AwaitsAnswers() bool {
+	for _, l := range r.queues { // order-free: any one decides
+		if !l.leaderless && (!l.sent.commands.empty() || r.awaitsRead(&l.sent.requests)) {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsRead reports whether q has a read whose answer is still expected. A leader drops a read that nobody waits for without an answer.
+func (r *Relay) awaitsRead(q *requests) bool {
+	for _, k := range q.byNumber { // order-free: any one decides
+		if !k.isPull && r.env.Now() < k.expiresAt && r.env.HasInterest(&k.Message) {
+			return true
+		}
+	}
+	return false
+}
+
 // flushAfterAnswers follows the answers that a former leader still owes with a barrier, if the server is stopping by then.
 func (fw *Forwarder) flushAfterAnswers(r *replica.Replica) {
 	answered := func() bool { return r.Broken() != nil || r.Serving() || !r.HasWaiters() }

@@ -183,13 +183,15 @@ func (r *Relay) Bytes() int { return r.bytes + r.kept.publishBytes + r.kept.requ
 // NeedsTicks reports whether Tick has anything to do.
 func (r *Relay) NeedsTicks() bool { return r.waiting > 0 || len(r.kept.unsettled) > 0 }
 
-// Sending reports whether messages wait that will leave without an election, so that a server which stops should let them.
+// Sending reports whether messages wait that are expected to leave soon, so that a server which stops should let them.
 func (r *Relay) Sending() bool {
 	hasParked := func(f *former) bool { return len(f.parked.held) > 0 }
 	for group := range r.busy { // order-free: any one decides
 		l := r.queues[group]
 		awaitsAnswer := l.paced || l.draining || l.asked != 0
-		if awaitsAnswer || slices.ContainsFunc(l.formers, hasParked) {
+		// The stopping server causes elections itself, by handing over its leaderships.
+		awaitsLeader := len(l.held) > 0 && !l.leaderless
+		if awaitsAnswer || awaitsLeader || slices.ContainsFunc(l.formers, hasParked) {
 			return true
 		}
 	}

@@ -352,7 +352,7 @@ func TestOutageDoesNotCountAsCongestion(t *testing.T) {
 		now := 1 + int64(i)*RelayWaitNanos
 		e.relay.Tick(now)
 		e.relay.Send(now, group, &Message{Request: true})
-		if got := backpressure.Congested(e.relay.queues[group]); got != want || e.relay.Sending() {
+		if got := backpressure.Congested(e.relay.queues[group]); got != want || e.relay.Sending() != want {
 			t.Errorf("after %d expiries: congested %v, sending %v", i, got, e.relay.Sending())
 		}
 	}
