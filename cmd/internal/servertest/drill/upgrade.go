@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -41,6 +42,17 @@ type release struct {
 // upgrade is the releases of one call of Upgrade.
 type upgrade struct {
 	previous, held, next release
+	// outdated has the names of the cluster's servers that run the previous release. Clients read it while servers are replaced.
+	outdated sync.Map
+}
+
+// waitsForAnswersSince is the cluster version of the first release whose servers wait for all answers to their clients before they exit.
+const waitsForAnswersSince = 9
+
+// exitsEarly implements traffic.exitsEarly for the cluster.
+func (u *upgrade) exitsEarly(server string) bool {
+	_, runsPrevious := u.outdated.Load(server)
+	return runsPrevious && u.previous.newest < waitsForAnswersSince
 }
 
 // Upgrade does what the manual tells operators, first to a single server and then to three under load: it tries the next release with the
@@ -152,6 +164,9 @@ func (u *upgrade) single(ctx context.Context, r *run) error {
 
 // cluster replaces the servers of a cluster one at a time.
 func (u *upgrade) cluster(ctx context.Context, r *run) error {
+	for _, s := range r.cluster.Servers {
+		u.outdated.Store(s.Name, true)
+	}
 	data := &samples{run: r}
 	usual, err := u.roll(ctx, r, data, "restart without an upgrade", u.previous)
 	if err != nil {
@@ -178,7 +193,7 @@ func (u *upgrade) cluster(ctx context.Context, r *run) error {
 // roll restarts each server as another release while clients work, and returns the longest time that a publish took.
 func (u *upgrade) roll(ctx context.Context, r *run, data *samples, name string, to release) (slowest time.Duration, err error) {
 	earlier := len(r.log.Ops())
-	err = r.underLoad(ctx, traffic{clients: r.options.Clients}, func() error {
+	err = r.underLoad(ctx, traffic{clients: r.options.Clients, exitsEarly: u.exitsEarly}, func() error {
 		for i := range r.cluster.Servers {
 			if err := u.replaceMember(ctx, r, data, i, to); err != nil {
 				return err
@@ -203,7 +218,18 @@ func (u *upgrade) roll(ctx context.Context, r *run, data *samples, name string, 
 func (u *upgrade) replaceMember(ctx context.Context, r *run, data *samples, i int, to release) error {
 	c := r.cluster
 	s, others := c.Servers[i], slices.Concat(c.Servers[:i], c.Servers[i+1:])
-	if err := r.withCoreTraffic(ctx, others, func() error { return replace(ctx, s, syscall.SIGTERM, to) }); err != nil {
+	err := r.withCoreTraffic(ctx, others, func() error {
+		if err := s.End(syscall.SIGTERM); err != nil {
+			return err
+		}
+		if to == u.previous {
+			u.outdated.Store(s.Name, true)
+		} else {
+			u.outdated.Delete(s.Name)
+		}
+		return start(ctx, s, to)
+	})
+	if err != nil {
 		return err
 	}
 
