@@ -280,8 +280,9 @@ func (m *machine) watchDisk() {
 			m.checkBlocksDurable(op.Name)
 		}
 		switch {
-		case op.Kind == memfs.OpWrite && strings.Contains(op.Name, "/wal/") && !strings.HasSuffix(op.Name, "/mark") &&
-			!m.workers[logWorker].idling:
+		case op.Kind == memfs.OpWrite && strings.HasSuffix(op.Name, "/wal/mark"):
+			m.logMarked = true
+		case op.Kind == memfs.OpWrite && strings.Contains(op.Name, "/wal/") && !m.workers[logWorker].idling:
 			m.noteLogWrite(op)
 		case op.Kind&(memfs.OpSync|memfs.OpSyncDir|memfs.OpRename) != 0 && m.syncsLeft > 0:
 			if m.syncsLeft--; m.syncsLeft == 0 {
@@ -297,6 +298,7 @@ func (m *machine) noteLogWrite(op memfs.Op) {
 	extends := m.w.now == m.lastLogWriteAt && op.Name == last.Name && op.Off == last.Off+int64(last.Len)
 	if !extends {
 		m.lastLogWrite, m.lastLogWriteAt = op, m.w.now
+		m.logMarked = false
 	}
 }
 

@@ -71,6 +71,8 @@ type machine struct {
 	// lastLogWrite is the last append to a segment of the log, made at lastLogWriteAt.
 	lastLogWrite   memfs.Op
 	lastLogWriteAt int64
+	// logMarked says that the server has written the log's mark since that append.
+	logMarked bool
 	damage         damage
 	syncsLeft      uint64 // of a cut; 0: none
 	crashAimed     bool   // the current crash was aimed at the current batch

@@ -40,6 +40,9 @@ func (m *machine) rot(f *plan.Fault) {
 	if newest {
 		off = m.lastLogWrite.Off + int64(n/7%uint64(max(m.lastLogWrite.Len, 1)))
 	}
+	if m.w.mesh == nil && m.looksTorn(names[at], kind, off) {
+		kind = memfs.RotBit // which stays in front of the last append
+	}
 	if m.w.mesh != nil && f.Disk == "log" {
 		image := m.Disk.Crash(memfs.KeepAll, 0)
 		if err := image.Damage(names[at], kind, off); err != nil || !m.monitor.MayForget(image) {
@@ -48,6 +51,15 @@ func (m *machine) rot(f *plan.Fault) {
 		m.monitor.Forgot = true
 	}
 	_ = m.w.Rot(m.Index, names[at], kind, off) // a fault that misses its file is left out
+}
+
+// looksTorn reports whether damage would overwrite the sector in which the last append to the log begins, before the mark covers that
+// append. Nothing on the disk would then say that the sector had been synced.
+func (m *machine) looksTorn(file string, kind memfs.Rot, offset int64) bool {
+	sector := int64(m.w.plan.Disk.SectorBytes)
+	overwritesSector := kind == memfs.RotZeros || kind == memfs.RotNoise
+	reachesLastAppend := file == m.lastLogWrite.Name && offset/sector == m.lastLogWrite.Off/sector
+	return overwritesSector && reachesLastAppend && !m.logMarked
 }
 
 // Rot damages a file of a server at an offset.
