@@ -72,12 +72,12 @@ type machine struct {
 	lastLogWrite   memfs.Op
 	lastLogWriteAt int64
 	// logMarked says that the server has written the log's mark since that append.
-	logMarked bool
-	damage         damage
-	syncsLeft      uint64 // of a cut; 0: none
-	crashAimed     bool   // the current crash was aimed at the current batch
-	armed          []int  // crashes that wait for the disk, by number
-	active         []int  // active disk faults, by number
+	logMarked  bool
+	damage     damage
+	syncsLeft  uint64 // of a cut; 0: none
+	crashAimed bool   // the current crash was aimed at the current batch
+	armed      []int  // crashes that wait for the disk, by number
+	active     []int  // active disk faults, by number
 
 	// refused is the error of a start that failed although no fault was active.
 	refused error
