@@ -13,7 +13,9 @@ func (e *Engine) Left(event.Time) bool {
 
 // Answered reports whether no caller is waiting for a command or a read, either here or at a leader on another server. With busy clients
 // that happens only after they have been disconnected.
-func (e *Engine) Answered() bool { return e.holdsNoRequest() && !e.jetstream.AwaitsAnswers() }
+func (e *Engine) Answered() bool {
+	return e.holdsNoRequest() && !e.jetstream.AwaitsAnswers() && e.jetstream.Left()
+}
 
 // holdsNoRequest reports whether this server has no command or read left to execute or to forward.
 func (e *Engine) holdsNoRequest() bool {

@@ -8,6 +8,7 @@ import (
 	"weir/model/meta"
 	"weir/node/event"
 	"weir/spec/ident"
+	"weir/transport/peerwire"
 )
 
 // TestLeavingLeaderSwallowsNoPublish tells a stream's leader to leave while the other servers keep forwarding publishes to it, and ends it
@@ -134,5 +135,66 @@ func TestStoppingServerWaitsForTheAnswersThatPassThroughIt(t *testing.T) {
 				t.Error("the client has no answer")
 			}
 		})
+	}
+}
+
+// TestStoppingServerFlushesItsLastAnswer lets an answer pass through a stopping server. The client is usually on another server by then,
+// and what is still on a route when the process exits can be lost.
+func TestStoppingServerFlushesItsLastAnswer(t *testing.T) {
+	f := newFailover(t, 3, "")
+	stopping := f.rigs[f.origin]
+	stopping.node.Step(event.Input{Kind: event.Leave})
+	f.run(5)
+	stopping.node.Step(event.Input{Kind: event.Shutdown})
+	f.settle()
+	if !stopping.node.Engine().Answered() {
+		t.Fatal("it waits although nothing is under way")
+	}
+
+	bystander := f.bystander()
+	f.drops = func(from, _ int, _ *peerwire.Frame) bool { return from == bystander }
+	f.pub("$JS.API.STREAM.MSG.GET.S", "in.get", `{"seq":1}`)
+	if got := f.received(); len(got) != 1 {
+		t.Fatalf("the client got %q", got)
+	}
+	if stopping.node.Engine().Answered() {
+		t.Error("it would exit before every server has confirmed what it was sent")
+	}
+}
+
+// TestStoppingServerReleasesAHeldReply deletes a stream through a server whose catalog lags, so that the server holds the reply back.
+func TestStoppingServerReleasesAHeldReply(t *testing.T) {
+	f := newFailover(t, 3, "")
+	for i, r := range f.rigs {
+		if !r.replica(meta.Group).Serving() && i != f.origin {
+			f.origin = i
+			f.connectClient()
+			break
+		}
+	}
+	f.drops = func(_, to int, frame *peerwire.Frame) bool {
+		return to == f.origin && (frame.Kind == peerwire.Raft || frame.Kind == peerwire.Beat)
+	}
+	f.pub("$JS.API.STREAM.DELETE.S", "in.delete", "")
+	f.expectReceived()
+
+	f.rigs[f.origin].node.Step(event.Input{Kind: event.Shutdown})
+	if got := f.received(); len(got) != 1 || !strings.Contains(got[0], `"success":true`) {
+		t.Errorf("the client got %q", got)
+	}
+}
+
+func TestLastServerDoesNotWaitForTheCatalog(t *testing.T) {
+	f := newFailover(t, 3, "")
+	f.kill(f.bystander())
+	f.kill(f.leader)
+	f.run(20)
+	f.pub("$JS.API.STREAM.DELETE.S", "in.delete", "")
+	f.expectReceived()
+
+	last := f.rigs[f.origin].node
+	last.Step(event.Input{Kind: event.Shutdown})
+	if !last.Engine().Answered() {
+		t.Error("it waits for a leader that nobody can elect")
 	}
 }

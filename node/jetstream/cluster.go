@@ -79,7 +79,7 @@ func (s *Service) Leave() { s.forwarder.Leave() }
 func (s *Service) Left() bool { return s.forwarder.Left() }
 
 // Relaying reports whether messages of clients are still on their way out to leaders.
-func (s *Service) Relaying() bool { return s.forwarder.Relay.Sending() }
+func (s *Service) Relaying() bool { return s.forwarder.Sending() }
 
 // AwaitsAnswers reports whether leaders on other servers still owe answers that reach their clients through this server.
 func (s *Service) AwaitsAnswers() bool { return s.forwarder.Relay.AwaitsAnswers() }

@@ -65,8 +65,11 @@ func (s *Service) Deadline() int64 {
 // HandleCompletion handles the end of a storage operation for a backup or a restore.
 func (s *Service) HandleCompletion(c *event.Completion) { s.backups.complete(c) }
 
-// Shutdown ends the waiting pull requests with a status that says so.
-func (s *Service) Shutdown() { s.deliveries.dispatcher.Shutdown(s.step.Mono) }
+// Shutdown ends the waiting pull requests with a status that says so, and sends the answers that were held back.
+func (s *Service) Shutdown() {
+	s.deliveries.dispatcher.Shutdown(s.step.Mono)
+	s.forwarder.Shutdown()
+}
 
 // ServesConsumers reports whether this server serves the clients of a stream's consumers.
 func (s *Service) ServesConsumers(stream ident.Group) bool {

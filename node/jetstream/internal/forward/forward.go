@@ -89,6 +89,8 @@ type Forwarder struct {
 	unflushed map[ident.Server]int
 	// answering counts the resigned groups whose last answers are still to be sent and flushed.
 	answering int
+	// stopping is set by Shutdown.
+	stopping bool
 
 	// Scratch space, so that forwarding a message allocates nothing.
 	frame      peerwire.Frame

@@ -1,6 +1,9 @@
 package forward
 
 import (
+	"slices"
+
+	"weir/node/internal/peers"
 	"weir/node/replica"
 	"weir/spec/ident"
 )
@@ -19,6 +22,19 @@ func (fw *Forwarder) Leave() {
 	}
 }
 
+// Shutdown tells the Forwarder that the server's clients have gone to other servers. From now on a barrier follows each answer that is sent
+// after them.
+func (fw *Forwarder) Shutdown() {
+	fw.stopping = true
+	fw.flushAllIfLeaving()
+}
+
+// Sending is Relay.Sending, but false if no server is connected that could lead a stream or vote for this one.
+func (fw *Forwarder) Sending() bool {
+	hasJetStream := func(p *peers.Peer) bool { return p.Hello.JetStream }
+	return slices.ContainsFunc(fw.Peers.All(), hasJetStream) && fw.Relay.Sending()
+}
+
 // Left reports whether every server that is being heard has stopped forwarding messages for the groups that are no longer led here.
 func (fw *Forwarder) Left() bool {
 	for server := range fw.unflushed { // order-free: any one decides
@@ -33,8 +49,13 @@ func (fw *Forwarder) Left() bool {
 // answers return through this server (address.go), even if their clients have moved to another one. A pull request does not count,
 // because it may wait for long.
 func (r *Relay) AwaitsAnswers() bool {
+	// The server's own publishes, such as republished messages, do not count either. They may go on for as long as it runs.
+	awaitedByClient := func(c keptCommand) bool { return !c.done && c.from != 0 }
 	for _, l := range r.queues { // order-free: any one decides
-		if !l.leaderless && (!l.sent.commands.empty() || r.awaitsRead(&l.sent.requests)) {
+		if l.leaderless {
+			continue
+		}
+		if slices.ContainsFunc(l.sent.commands.all(), awaitedByClient) || r.awaitsRead(&l.sent.requests) {
 			return true
 		}
 	}
@@ -63,6 +84,13 @@ func (fw *Forwarder) flushAfterAnswers(r *replica.Replica) {
 		fw.answering--
 		fw.flushAllIfLeaving()
 	})
+}
+
+// flushIfStopping is called after an answer has been sent to a client, which after Shutdown is on another server.
+func (fw *Forwarder) flushIfStopping() {
+	if fw.stopping {
+		fw.flushAllIfLeaving()
+	}
 }
 
 func (fw *Forwarder) flushAllIfLeaving() {

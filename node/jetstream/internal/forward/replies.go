@@ -63,11 +63,18 @@ func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
 		fw.Peers.Send(from, f)
 		return
 	}
-	current := func(index uint64) bool { return fw.Groups.Catalog() == nil || fw.Groups.Catalog().Applied() >= index }
+	// The clients of a stopping server have left, so its catalog no longer matters to them.
+	current := func(index uint64) bool {
+		return fw.stopping || fw.Groups.Catalog() == nil || fw.Groups.Catalog().Applied() >= index
+	}
 	if current(f.Index) || fw.Awaits.Len() >= heldRepliesMax {
 		a.Send(f.Subject, f.Header, f.Payload)
+		fw.flushIfStopping()
 		return
 	}
 	index, to, hdr, body := f.Index, bytes.Clone(f.Subject), bytes.Clone(f.Header), bytes.Clone(f.Payload)
-	fw.Awaits.Add(fw.Step.Mono+heldNanos, func() bool { return current(index) }, func(bool) { a.Send(to, hdr, body) })
+	fw.Awaits.Add(fw.Step.Mono+heldNanos, func() bool { return current(index) }, func(bool) {
+		a.Send(to, hdr, body)
+		fw.flushIfStopping()
+	})
 }

@@ -104,6 +104,7 @@ func (fw *Forwarder) HandleResponse(f *peerwire.Frame) {
 		m.Stream = at.group
 	}
 	fw.passToClient(a, &at, f.Index, &m)
+	fw.flushIfStopping()
 }
 
 // passToClient publishes a response on the server that its return address names, unless it is late. It returns the number of receivers.
