@@ -105,6 +105,9 @@ func TestManualNamesCommandsFlagsAndTargetsThatExist(t *testing.T) {
 var runnable = regexp.MustCompile(`^(nats (--js-domain \w+ )?(stream|consumer|pub|kv|object|trace) |nats backup .*backups/[a-z]+( --force)?$|` +
 	`weir (-v$|-t -c |health|import --from |can-stop http://\S+$|sim .*--(replay|seed) \d+ --html ))`)
 
+// needsCluster matches those of them that a single server refuses.
+var needsCluster = regexp.MustCompile(`^nats (stream|consumer) cluster `)
+
 // TestManualCommandsRun runs the commands of each page in their order, against a new server. Those of the nats tool need it in the PATH,
 // which `make manual` sees to.
 func TestManualCommandsRun(t *testing.T) {
@@ -127,7 +130,8 @@ func TestManualCommandsRun(t *testing.T) {
 				var lines []string
 				for _, c := range pages[topic] {
 					complete := !c.inline || program == "weir" || strings.Contains(c.line, "backups/")
-					if complete && strings.HasPrefix(c.line, program) && runnable.MatchString(c.line) && !seen[c.line] {
+					fitsOneServer := runnable.MatchString(c.line) && !needsCluster.MatchString(c.line)
+					if complete && strings.HasPrefix(c.line, program) && fitsOneServer && !seen[c.line] {
 						lines = append(lines, c.line)
 						seen[c.line] = program == "weir" // those of nats build on each other
 					}

@@ -73,6 +73,7 @@ func TestProductionClusterCanBeOperated(t *testing.T) {
 	c.request("$JS.API.SERVER.REMOVE", `{"peer": "n4"}`) // what nats server cluster peer-remove sends
 	c.servers[n4].end(syscall.SIGTERM)
 	c.awaitMembers("n1", "n2", "n3")
+	c.mustRun("can-stop", c.servers[n3].http, "--wait", patience.String()) // the catalog's majority counts n4 for a moment longer
 	c.checkOrders()
 
 	t.Log("replacing a dead server")
