@@ -180,6 +180,13 @@ func (m *Monitor) mayHold(file, found string) bool {
 		}
 	}
 
+	// A replica that has left its Raft group gets no more entries, and its server keeps it until the whole move has ended.
+	missedErasure := e.appliedBy>>m.Index&1 == 0
+	ofReplica := strings.HasPrefix(file, Dir+"/wal/") || strings.HasPrefix(file, Dir+"/"+storage.GroupDir(e.group)+"/")
+	if missedErasure && ofReplica && m.awaitsEndOfMove(e.group) {
+		return true
+	}
+
 	// A server logs a failed erasure, and tries again at each checkpoint. Its next process knows nothing of the failure.
 	gen, failed := all.failedIn[ledgerKey{m.Index, m.Wipes, e.group}]
 	if failed && gen != m.Gen && strings.HasPrefix(file, Dir+"/"+storage.GroupDir(e.group)+"/msgs/") {
@@ -197,6 +204,16 @@ func (m *Monitor) mayHold(file, found string) bool {
 		}
 		return otherStream && strings.HasPrefix(file, Dir+"/"+storage.GroupDir(w.log.group)+"/")
 	})
+}
+
+// awaitsEndOfMove reports whether a stream is moving away from a running server, as far as the catalog of that server says.
+func (m *Monitor) awaitsEndOfMove(group ident.Group) bool {
+	catalog := m.Catalog()
+	if catalog == nil || catalog.ByGroup(group) == nil {
+		return false
+	}
+	_, leaving := catalog.ByGroup(group).FormerOn(m.ID)
+	return leaving
 }
 
 // knowsOfDeletion reports whether the catalog of a running server no longer has a stream.
