@@ -10,9 +10,8 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"syscall"
 	"time"
-
-	"weir/cmd/internal/servertest/testbed"
 )
 
 //go:embed appsnatsjs.js
@@ -42,7 +41,8 @@ func checkNatsJS(ctx context.Context, modules string) error {
 
 func nodeCommand(ctx context.Context, modules, script string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "node", append([]string{"--eval", script}, args...)...)
-	cmd.SysProcAttr = testbed.OwnProcessGroup()
+	// testbed.OwnProcessGroup would kill the worker when the thread that has started it ends, and a thread ends with each stopped server.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if modules != "" {
 		cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
 	}
