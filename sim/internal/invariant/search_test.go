@@ -62,7 +62,7 @@ func TestOnlyOtherCopiesOfAnErasedMessageMayStay(t *testing.T) {
 		{name: "a block of the origin of a mirror", written: entry(0, mirror, 1), file: "groups/10/msgs/1.blk"},
 	} {
 		ch := &Checker{erasures: newErasures()}
-		ch.erasures.erased[secret] = erasure{messageKey: messageKey{origin, 1}, index: erasedAt}
+		ch.erasures.erased[secret] = erasure{messageKey: messageKey{origin, 1}, index: erasedAt, appliedBy: 1}
 		ch.erasures.written = []writtenEntry{c.written}
 		if got := ch.Add(&Machine{}).mayHold(Dir+"/"+c.file, secret); got != c.mayHold {
 			t.Errorf("%s: mayHold is %v, want %v", c.name, got, c.mayHold)
