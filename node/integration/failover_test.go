@@ -292,6 +292,30 @@ func TestPullEndsIfNoLeaderCanBeElected(t *testing.T) {
 	f.expectReceived()
 }
 
+// Without the status, a client that does not pull again when it reconnects would wait until its request expires.
+func TestPullWhoseCopyIsLostEndsAtTheNextStepDown(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		t.Run(fmt.Sprint("its first server restarts: ", restarts), func(t *testing.T) {
+			f := newFailover(t, 3, "")
+			f.pull(`{"batch":2}`)
+			first := f.origin
+			f.origin = f.bystander()
+			f.kill(first)
+			f.connectClient()
+			if restarts {
+				f.restart(first)
+			}
+			f.run(20)
+			f.store("a")
+			f.expectReceived("a")
+
+			f.expect(f.origin, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+			f.finish()
+			f.expectReceived("409 Leadership Change")
+		})
+	}
+}
+
 func TestAcksSurviveTheirLeader(t *testing.T) {
 	forEachLoss(t, func(t *testing.T, f *failover, fail func()) {
 		f.store("a", "b", "c", "d", "e")

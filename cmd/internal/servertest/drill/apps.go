@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,6 +48,8 @@ const (
 // AppsOutages are the outages that Apps knows.
 var AppsOutages = []string{stepDownOutage, restartOutage, pauseOutage, killOutage, silenceOutage}
 
+func keepsConnections(outage string) bool { return outage == stepDownOutage || outage == pauseOutage }
+
 const (
 	// pauseTime is long enough for an election, and shorter than the timeout of nats.go.
 	pauseTime = 3 * time.Second
@@ -57,7 +60,7 @@ const (
 )
 
 // Apps runs ordinary applications through outages on several kinds of servers, and prints side by side what they have noticed. Each
-// outage gets new clusters. These run at the same time, so that a busy machine slows all alike. The report is about o.Binary alone.
+// outage gets new clusters, of which as many run at the same time as the machine has processors for. The report is about o.Binary alone.
 func Apps(ctx context.Context, o AppsOptions) (*Report, error) {
 	if o.Rounds < 1 || len(o.Outages) == 0 {
 		return nil, errors.New("the drill needs at least one round and one outage")
@@ -88,6 +91,9 @@ func Apps(ctx context.Context, o AppsOptions) (*Report, error) {
 	})
 }
 
+// processorsPerColumn is what a cluster and its applications need. With fewer, the stalls measure the wait for a processor.
+const processorsPerColumn = 2
+
 // compare runs one outage on all kinds of servers, and returns their columns: o.Binary, o.Previous, o.Reference.
 func (o *AppsOptions) compare(ctx context.Context, dir, outage string, apps []application) ([]column, error) {
 	binaries := append([]string{o.Binary}, o.Previous...)
@@ -105,8 +111,14 @@ func (o *AppsOptions) compare(ctx context.Context, dir, outage string, apps []ap
 	defer abort(nil)
 	columns := make([]column, len(binaries))
 	var running sync.WaitGroup
+	slots := make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/processorsPerColumn))
 	for i, binary := range binaries {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
+			break
+		}
 		running.Go(func() {
+			defer func() { <-slots }()
 			name := filepath.Base(binary)
 			bed := testbed.Options{
 				Dir: filepath.Join(dir, fmt.Sprint(i+1, "-", name)), Addresses: addresses[i*servers:][:servers],

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/servertest/record"
 	"weir/cmd/internal/servertest/testbed"
@@ -59,6 +60,9 @@ type instance struct {
 	// round is the one for which the meter counts, from 1, and survives says that the instance's server did not fail in that round.
 	round    int
 	survives bool
+	// lostServer is when an outage of the instance's own server last ended, and oldPulls is that of observation for the present round.
+	lostServer time.Time
+	oldPulls   bool
 }
 
 // recoveryPatience is how long a round waits for the instances. Fetch needs 10 s to notice that its own server has failed.
@@ -184,9 +188,16 @@ func (l *appsLoad) runRound(ctx context.Context, outage string, round int) (err 
 		in.endRound()
 		in.round = round
 		in.survives = leader == nil || in.server() != leader.Name
+		in.oldPulls = time.Since(in.lostServer) < jetstream.DefaultExpires
 	}
 
+	displaced := l.clientsOf(leader)
 	took, err := l.inflict(ctx, outage, leader, round-1)
+	if !keepsConnections(outage) {
+		for _, in := range displaced {
+			in.lostServer = time.Now()
+		}
+	}
 	if took != (failover{}) {
 		l.result.failovers = append(l.result.failovers, took)
 	}
@@ -194,7 +205,17 @@ func (l *appsLoad) runRound(ctx context.Context, outage string, round int) (err 
 	return err
 }
 
-// awaitRecovery waits until the past outages can have no more effect on the instances. It returns an error or nil for each.
+// clientsOf returns the instances that are connected to a server, which may be nil.
+func (l *appsLoad) clientsOf(server *testbed.Server) (connected []*instance) {
+	for _, in := range l.instances {
+		if server != nil && in.server() == server.Name {
+			connected = append(connected, in)
+		}
+	}
+	return connected
+}
+
+// awaitRecovery waits until the instances work again, and have got their redeliveries. It returns an error or nil for each.
 func (l *appsLoad) awaitRecovery(ctx context.Context, patience time.Duration) []error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -234,7 +255,7 @@ func (in *instance) server() string {
 
 // endRound moves the meter's figures into the column. Those from before the first round are dropped.
 func (in *instance) endRound() {
-	seen := observation{cell: in.take(), app: in.app, round: in.round, survives: in.survives}
+	seen := observation{cell: in.take(), app: in.app, round: in.round, survives: in.survives, oldPulls: in.oldPulls}
 	if in.round > 0 {
 		in.load.result.observations = append(in.load.result.observations, seen)
 	}

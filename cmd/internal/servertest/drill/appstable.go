@@ -10,6 +10,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"weir/model/rules"
 )
 
@@ -33,6 +35,17 @@ type observation struct {
 	app      string
 	round    int // from 1
 	survives bool
+	// oldPulls says that the instance has lost its own server so recently that a pull request from before may still wait at the leader.
+	oldPulls bool
+}
+
+// unexcused counts the failed operations that a client of a surviving server must not see. The copy of an old pull request was lost with
+// the server that forwarded it. No server can continue that request, so its leader has to end it with the status "Leadership Change".
+func (o *observation) unexcused() int {
+	if o.oldPulls {
+		return o.failed - o.errors[jetstream.ErrConsumerLeadershipChanged.Error()]
+	}
+	return o.failed
 }
 
 // clients selects observations by the fate of their server.
@@ -163,10 +176,9 @@ func (r *Report) checkApps(outage string, own column, previous []column) {
 		r.Wrong = append(r.Wrong, outage+": "+wrong)
 	}
 
-	keepsConnections := outage == stepDownOutage || outage == pauseOutage
 	for _, a := range own.apps {
 		c, where := own.sum(a.name, ofSurvivors, ofFailed), outage+", "+a.name
-		if keepsConnections && a.stores && c.failed > 0 {
+		if keepsConnections(outage) && a.stores && c.failed > 0 {
 			r.Wrong = append(r.Wrong, fmt.Sprintf("%s: %d of %d failed", where, c.failed, c.tried))
 		}
 
@@ -193,8 +205,8 @@ func (r *Report) checkSurvivors(outage string, own *column, app string) {
 		}
 
 		who := fmt.Sprintf("%s, %s, round %d: a client of a surviving server", outage, app, o.round)
-		if o.failed > 0 || o.duplicates > 0 {
-			r.Wrong = append(r.Wrong, fmt.Sprintf("%s saw %d failed operations and %d duplicates", who, o.failed, o.duplicates))
+		if failed := o.unexcused(); failed > 0 || o.duplicates > 0 {
+			r.Wrong = append(r.Wrong, fmt.Sprintf("%s saw %d failed operations and %d duplicates", who, failed, o.duplicates))
 		}
 		if stall, limit := o.longestStall(), own.stallLimit(outage, o.round); stall > limit {
 			r.Late = append(r.Late, fmt.Sprintf("%s stalled for %v, more than %v", who, stall.Round(time.Millisecond), limit.Round(time.Millisecond)))

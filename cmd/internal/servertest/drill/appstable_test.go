@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"weir/cmd/internal/servertest/testbed"
 	"weir/model/rules"
 )
@@ -129,6 +131,29 @@ func TestPromisesToClientsOfSurvivingServers(t *testing.T) {
 		}
 		if r := check(8, true); !r.OK() {
 			t.Errorf("%+v at cluster version 8: got\n%v", c, r)
+		}
+	}
+}
+
+func TestOnlyTheEndOfAnOldPullIsExcused(t *testing.T) {
+	leadershipChange := jetstream.ErrConsumerLeadershipChanged.Error()
+	for _, c := range []struct {
+		oldPulls bool
+		seen     cell
+		wrong    int
+	}{
+		{oldPulls: true, seen: cell{failed: 2, errors: map[string]int{leadershipChange: 2}}},
+		{oldPulls: false, seen: cell{failed: 2, errors: map[string]int{leadershipChange: 2}}, wrong: 1},
+		{oldPulls: true, seen: cell{failed: 2, errors: map[string]int{leadershipChange: 1, "timeout": 1}}, wrong: 1},
+		{oldPulls: true, seen: cell{failed: 1, errors: map[string]int{leadershipChange: 1}, duplicates: 1}, wrong: 1},
+	} {
+		own := columnOf(consumeApp, true, c.seen)
+		own.version = 9
+		own.observations[0].oldPulls = c.oldPulls
+
+		var r Report
+		if r.checkApps(restartOutage, own, nil); len(r.Wrong) != c.wrong {
+			t.Errorf("%+v: got\n%v", c, &r)
 		}
 	}
 }
