@@ -24,8 +24,8 @@ func appsDrillCommand() *cobra.Command {
 			"The exit code is 1 if this binary loses or corrupts data, fails a publish at a step-down or a pause, stalls Consume for more\n" +
 			"than a second at a step-down, or does clearly worse than an earlier release. From cluster version 9 on, it is also 1 if a\n" +
 			"JetStream or MQTT client of a surviving server sees a failed operation, a duplicate, or a stall of more than a second. That\n" +
-			"second begins after the election in a silence, and after the pause in a pause. A worker whose own server has failed in the\n" +
-			"last 30 s may see the error \"leadership change\", which ends the pull requests that it had sent through that server.",
+			"second begins after the election in a silence, and after the pause in a pause. A worker whose own server was restarted in the\n" +
+			"previous round may see the error \"leadership change\", which ends the pull requests that it had sent through that server.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)

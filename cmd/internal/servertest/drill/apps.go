@@ -48,8 +48,6 @@ const (
 // AppsOutages are the outages that Apps knows.
 var AppsOutages = []string{stepDownOutage, restartOutage, pauseOutage, killOutage, silenceOutage}
 
-func keepsConnections(outage string) bool { return outage == stepDownOutage || outage == pauseOutage }
-
 const (
 	// pauseTime is long enough for an election, and shorter than the timeout of nats.go.
 	pauseTime = 3 * time.Second

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/servertest/record"
 	"weir/cmd/internal/servertest/testbed"
@@ -60,9 +59,7 @@ type instance struct {
 	// round is the one for which the meter counts, from 1, and survives says that the instance's server did not fail in that round.
 	round    int
 	survives bool
-	// lostServer is when an outage of the instance's own server last ended, and oldPulls is that of observation for the present round.
-	lostServer time.Time
-	oldPulls   bool
+	oldPulls bool // as in observation
 }
 
 // recoveryPatience is how long a round waits for the instances. Fetch needs 10 s to notice that its own server has failed.
@@ -186,33 +183,19 @@ func (l *appsLoad) runRound(ctx context.Context, outage string, round int) (err 
 			continue
 		}
 		in.endRound()
+		// A leader that is killed takes the pull requests of its clients with it. Only one that shuts down passes them to its successor.
+		lostServer := in.round > 0 && !in.survives
+		in.oldPulls = lostServer && outage == restartOutage
 		in.round = round
 		in.survives = leader == nil || in.server() != leader.Name
-		in.oldPulls = time.Since(in.lostServer) < jetstream.DefaultExpires
 	}
 
-	displaced := l.clientsOf(leader)
 	took, err := l.inflict(ctx, outage, leader, round-1)
-	if !keepsConnections(outage) {
-		for _, in := range displaced {
-			in.lostServer = time.Now()
-		}
-	}
 	if took != (failover{}) {
 		l.result.failovers = append(l.result.failovers, took)
 	}
 	testbed.Sleep(ctx, calmTime)
 	return err
-}
-
-// clientsOf returns the instances that are connected to a server, which may be nil.
-func (l *appsLoad) clientsOf(server *testbed.Server) (connected []*instance) {
-	for _, in := range l.instances {
-		if server != nil && in.server() == server.Name {
-			connected = append(connected, in)
-		}
-	}
-	return connected
 }
 
 // awaitRecovery waits until the instances work again, and have got their redeliveries. It returns an error or nil for each.

@@ -35,7 +35,7 @@ type observation struct {
 	app      string
 	round    int // from 1
 	survives bool
-	// oldPulls says that the instance has lost its own server so recently that a pull request from before may still wait at the leader.
+	// oldPulls says that the instance's own server shut down in the previous round, so that a pull request from before may still be open.
 	oldPulls bool
 }
 
@@ -176,9 +176,10 @@ func (r *Report) checkApps(outage string, own column, previous []column) {
 		r.Wrong = append(r.Wrong, outage+": "+wrong)
 	}
 
+	keepsConnections := outage == stepDownOutage || outage == pauseOutage
 	for _, a := range own.apps {
 		c, where := own.sum(a.name, ofSurvivors, ofFailed), outage+", "+a.name
-		if keepsConnections(outage) && a.stores && c.failed > 0 {
+		if keepsConnections && a.stores && c.failed > 0 {
 			r.Wrong = append(r.Wrong, fmt.Sprintf("%s: %d of %d failed", where, c.failed, c.tried))
 		}
 

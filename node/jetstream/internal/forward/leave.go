@@ -22,8 +22,8 @@ func (fw *Forwarder) Leave() {
 	}
 }
 
-// Shutdown tells the Forwarder that the server's clients have gone to other servers. From now on a barrier follows each answer that is sent
-// after them.
+// Shutdown tells the Forwarder that the server's clients have gone to other servers. From now on a barrier follows each answer that this
+// server passes on to them from a leader.
 func (fw *Forwarder) Shutdown() {
 	fw.stopping = true
 	fw.flushAllIfLeaving()
