@@ -120,10 +120,6 @@ func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
 	r := g.Replica
 	s := &g.ticker
-	if r.Leader() != 0 {
-		s.turnsLeft = 0
-		return
-	}
 	if t.ticks < s.nextCampaign {
 		return // a new campaign would cut short the one that may be under way
 	}
@@ -131,6 +127,12 @@ func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
 	turn := 1 + successionTurns - s.turnsLeft
 	s.turnsLeft--
 	s.nextCampaign = t.ticks + t.campaignTicks(g)
+
+	// The turns go on although there is a leader. A campaign that overlapped with the winner's can still depose it, and the deposed winner
+	// may then be the only replica whose log is long enough to be elected.
+	if r.Leader() != 0 {
+		return
+	}
 
 	// A learner cannot be elected. Nor can a replica whose disk has stalled, because a candidate must sync its new term before it leads.
 	candidates := slices.DeleteFunc(slices.Clone(r.Members()), func(m replica.Member) bool {

@@ -39,7 +39,7 @@ type ticker struct {
 type tickerState struct {
 	awake        bool   // in ticker.awake
 	createdTick  uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
-	turnsLeft    int    // to campaign, since the leader's server has disconnected; 0 once the group has a leader
+	turnsLeft    int    // to campaign, since the leader's server has disconnected
 	nextCampaign uint64 // the tick at which the present one of these early campaigns has had its time
 }
 

@@ -98,6 +98,12 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 		if r.Reads.mayHavePromised() || r.obstructs(m) {
 			return false
 		}
+		// A follower refuses to vote while it believes that it has a leader (section 4.2.3). If that leader campaigns itself, it has been
+		// deposed, and waiting for the election timeout would protect nobody.
+		leaderCampaigns := m.GetType() == pb.MsgPreVote && m.GetFrom() == r.leaderID && m.GetTerm() > r.term
+		if leaderCampaigns {
+			r.ForgetLeader(sink)
+		}
 	case pb.MsgPreVoteResp:
 		// A replica whose disk was restored from an old copy may have forgotten terms that had a leader. It must not campaign in those
 		// terms, so it skips them. But it first waits for a granted pre-vote, which shows that another voter lacks a leader too (section
