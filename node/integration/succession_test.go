@@ -10,6 +10,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/spec/ident"
+	"weir/transport/peerwire"
 )
 
 // succession is a cluster whose stream has just lost its leader. A test decides in which order things happen to the survivors.
@@ -102,5 +103,28 @@ func TestKilledLeaderIsReplacedBeforeTheElectionTimeout(t *testing.T) {
 		for seed := range uint64(60) {
 			newSuccession(t, servers).expectLeader(randomEvents(seed, servers-1))
 		}
+	}
+}
+
+// A route that breaks for a moment gives the followers turns to campaign. If the group sleeps before they are used up, they must not
+// disturb a later transfer.
+func TestTurnsToCampaignEndWhenTheGroupSleeps(t *testing.T) {
+	f := newFailover(t, 3, "")
+	f.run(60)
+	f.breakRoute()
+	f.run(60)
+
+	// The votes for the successor are lost, so that its election lasts for several turns.
+	successor := f.bystander()
+	termOf := func(server int) uint64 { return f.rigs[server].replica(meta.FirstGroup).Term() }
+	before := termOf(successor)
+	f.drops = func(_, to int, frame *peerwire.Frame) bool {
+		return to == successor && frame.Kind == peerwire.Raft && termOf(successor) > before
+	}
+	f.pub("$JS.API.STREAM.LEADER.STEPDOWN.S", "in.reply", `{"placement":{"preferred":"n`+itoa(successor+1)+`"}}`)
+	f.run(5)
+
+	if got := termOf(f.origin); got != before+1 {
+		t.Errorf("the follower is in term %d, and the successor campaigns in term %d", got, before+1)
 	}
 }

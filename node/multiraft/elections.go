@@ -110,6 +110,9 @@ func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 	// The group then waits for the election timeout.
 	t.wake(g, sink)
 	r.ForgetLeader(sink)
+	if r.Leader() != 0 {
+		return
+	}
 
 	g.ticker.turnsLeft = 1 + successionTurns
 	g.ticker.nextCampaign = 0

@@ -39,7 +39,7 @@ type ticker struct {
 type tickerState struct {
 	awake        bool   // in ticker.awake
 	createdTick  uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
-	turnsLeft    int    // to campaign, since the leader's server has disconnected
+	turnsLeft    int    // turns to campaign that remain after the leader's server has disconnected
 	nextCampaign uint64 // the tick at which the present one of these early campaigns has had its time
 }
 
@@ -132,7 +132,9 @@ func (t *ticker) tickGroup(g *Group, sink replica.Sink) {
 		return
 	}
 	t.placement.Reconcile(g.ID)
-	if !t.tryQuiesce(g, sink) {
+	if t.tryQuiesce(g, sink) {
+		g.ticker.turnsLeft = 0 // they would disturb whichever election comes next, perhaps hours later
+	} else {
 		t.keepAwake(g)
 	}
 }

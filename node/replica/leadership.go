@@ -134,8 +134,8 @@ func (r *Replica) campaignIfSoleVoter() {
 	}
 }
 
-// ForgetLeader tells a follower that its leader is down, so that it grants votes without waiting for the election timeout. It does
-// nothing if leases are enabled, because a leader that only seems to be down may still answer reads by its lease.
+// ForgetLeader tells a follower that its leader is down or deposed, so that it grants votes without waiting for the election timeout. It
+// does nothing if leases are enabled, because a leader that only seems to be down may still answer reads by its lease.
 func (r *Replica) ForgetLeader(sink Sink) {
 	if r.broken != nil || r.leader || r.leaderID == 0 || r.config.LeaseNanos > 0 {
 		return

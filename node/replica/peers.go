@@ -99,7 +99,7 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 			return false
 		}
 		// A follower refuses to vote while it believes that it has a leader (section 4.2.3). If that leader campaigns itself, it has been
-		// deposed, and waiting for the election timeout would protect nobody.
+		// deposed, and waiting for the election timeout would protect nobody. With read leases, the follower waits all the same.
 		leaderCampaigns := m.GetType() == pb.MsgPreVote && m.GetFrom() == r.leaderID && m.GetTerm() > r.term
 		if leaderCampaigns {
 			r.ForgetLeader(sink)
