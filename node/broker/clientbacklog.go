@@ -28,6 +28,12 @@ func (b *Broker) handle(c *client, ops []wire.Op, result *auth.AuthResult) int {
 	c.session.Login().SetAuthResult(result)
 	n := c.handle(ops)
 	b.reportConnected(c)
+
+	// A client that has been sent away may subscribe before it notices. Nothing can be written to its connection any more.
+	if c.parted && len(c.session.Subs()) > 0 {
+		b.keepInboxes(c)
+		b.mail.interestChanged()
+	}
 	return n
 }
 

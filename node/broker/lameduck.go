@@ -41,12 +41,17 @@ func (b *Broker) part(conn ident.Conn) {
 			c.session.Close(wire.ServerShutdown, "")
 			continue
 		}
-		for _, sub := range c.session.Subs() {
-			b.mail.keep(c.session.Table(), sub.Pattern, b.step.Mono)
-		}
-		c.session.Part()
+		b.keepInboxes(c)
 	}
 	b.mail.interestChanged()
+}
+
+// keepInboxes ends the subscriptions of a client that is sent to another server. The mailbox takes over those that are inboxes.
+func (b *Broker) keepInboxes(c *client) {
+	for _, sub := range c.session.Subs() {
+		b.mail.keep(c.session.Table(), sub.Pattern, b.step.Mono)
+	}
+	c.session.Part()
 }
 
 // Parted reports whether all disconnected clients have reconnected elsewhere.

@@ -44,6 +44,25 @@ func TestAnswersFollowAClientToItsNextServer(t *testing.T) {
 	a.expect(t, "")
 }
 
+// TestAnswersFollowAClientThatSubscribesWhileItIsSentAway has a client open a new inbox before it has noticed, as Fetch does.
+func TestAnswersFollowAClientThatSubscribesWhileItIsSentAway(t *testing.T) {
+	w := newNetwork(t, 2)
+	w.linkAll()
+	service := w.open(1, "a")
+	w.send(service, "SUB service 1\r\n")
+	a := w.open(0, "a")
+	w.step(0, event.Input{Kind: event.Part})
+	w.send(a, "SUB _INBOX.a 1\r\nPUB service _INBOX.a 0\r\n\r\n")
+	w.send(service, "PUB _INBOX.a 1\r\n1\r\n")
+	w.step(0, event.Input{Kind: event.Closed, Conn: a.id, Reason: wire.ServerShutdown})
+	w.send(service, "PUB _INBOX.a 1\r\n2\r\n")
+
+	again := w.open(1, "a")
+	w.send(again, "SUB _INBOX.a 1\r\n")
+	again.expect(t, "MSG _INBOX.a 1 1\r\n1\r\nMSG _INBOX.a 1 1\r\n2\r\n")
+	a.expect(t, "")
+}
+
 // TestLameDuckPartsFromOneClientAtATime checks that answers follow that client, for a while, and that the others are served as before.
 func TestLameDuckPartsFromOneClientAtATime(t *testing.T) {
 	w := newNetwork(t, 2)
