@@ -126,6 +126,10 @@ func (o *observer) StreamDeleting(g *multiraft.Group) {
 // StreamDeleted sends the waiting publishers a no-responders status, but only after every replica is gone: until then another
 // server could still commit and serve their messages.
 func (o *observer) StreamDeleted(g *multiraft.Group, waiting []*replica.Batch) {
+	if g.Entry.Config.NoAck {
+		return // the status could overtake the answer of the real responder
+	}
+
 	var replies []string
 	for _, b := range waiting {
 		for i := range b.Len() {
