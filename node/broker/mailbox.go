@@ -21,6 +21,9 @@ const (
 	MailboxBytesMax    = 64 << 20
 )
 
+// mailboxInboxesMax bounds the inboxes of a mailbox. The limits of a connection do not, because a departing client can go on subscribing.
+const mailboxInboxesMax = 1 << 20
+
 // mailbox holds replies for clients that are moving to another server during a shutdown.
 //
 // A stopping server half-closes its connections and still executes the requests that were already sent. Their replies have no subscriber
@@ -64,6 +67,10 @@ type heldMessage struct {
 func (m *mailbox) keep(table *subs.Table, pattern string, now int64) {
 	key := inboxKey{table, pattern}
 	if !strings.HasPrefix(pattern, inboxPrefix) || m.kept[key] {
+		return
+	}
+	if len(m.inboxes) >= mailboxInboxesMax {
+		m.step.Reached(limits.ShutdownReplies)
 		return
 	}
 	if m.kept == nil {

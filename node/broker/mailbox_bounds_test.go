@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"weir/node/broker/subs"
+	"weir/node/internal/limits"
 	"weir/node/internal/step"
 )
 
@@ -25,5 +26,17 @@ func TestHeldBytesAroundTheirBound(t *testing.T) {
 	m.interestChanged()
 	if m.forward(); sent != 2 || m.bytes != 0 {
 		t.Errorf("%d of 2 messages were sent, and %d bytes are left", sent, m.bytes)
+	}
+}
+
+func TestInboxesAroundTheirBound(t *testing.T) {
+	m := mailbox{step: &step.Context{}, inboxes: make([]*inbox, mailboxInboxesMax-1)}
+	table := subs.NewTable(nil)
+	m.keep(table, "_INBOX.last", 0)
+	m.keep(table, "_INBOX.last", 0)
+	m.keep(table, "_INBOX.beyond", 0)
+
+	if reported := m.step.Limits.Total(limits.ShutdownReplies); table.Len() != 1 || reported != 1 {
+		t.Errorf("%d inboxes were kept, and the limit was reported %d times; want 1 and 1", table.Len(), reported)
 	}
 }
