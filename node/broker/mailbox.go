@@ -9,7 +9,6 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/internal/limits"
 	"weir/node/internal/step"
-	"weir/spec/ident"
 )
 
 // inboxPrefix is the default prefix of clients' reply subjects. Other subscriptions miss messages during a reconnect, as usual in NATS.
@@ -27,8 +26,8 @@ const mailboxInboxesMax = 1 << 20
 // mailbox holds replies for clients that are moving to another server during a shutdown.
 //
 // A stopping server half-closes its connections and still executes the requests that were already sent. Their replies have no subscriber
-// until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server shows
-// interest. A reply may arrive twice, which clients ignore. Consumer deliveries are forwarded only if they had no other receiver.
+// until the client reconnects elsewhere, so this server keeps the inbox subscriptions and forwards the replies once another server has the
+// same subscription. A reply may arrive twice, which clients ignore. A consumer delivery is forwarded only if it came before that.
 type mailbox struct {
 	step    *step.Context
 	inboxes []*inbox
@@ -50,7 +49,7 @@ type inbox struct {
 	mailbox *mailbox
 	table   *subs.Table
 	sub     *subs.Sub
-	// arrived says that another server has interest in the pattern.
+	// arrived says that another server has a subscription to the same pattern.
 	arrived bool
 	since   int64 // monotonic time at which its client left
 }
@@ -115,7 +114,7 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 		return false
 	}
 	l := heldMessage{i, i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
-	if elsewhere(i.table, to) {
+	if i.elsewhere(to) {
 		return len(msg.Reply) == 0 && m.send(&l)
 	}
 	if len(m.held) >= MailboxMessagesMax || m.bytes+l.bytes() > MailboxBytesMax {
@@ -146,9 +145,10 @@ func copied(m *subs.Message) subs.Message {
 	}
 }
 
-// elsewhere reports whether another server has interest in a subject. One with many subscriptions is no inbox, and too costly to forward.
-func elsewhere(t *subs.Table, to []byte) bool {
-	return t.Narrow(to) && t.Match(to).KeepsUp(func(*subs.Sub) bool { return false }, func(ident.Server) bool { return true })
+// elsewhere reports whether a message to a subject of the inbox would reach the client at another server. A client subscribes to the same
+// pattern again, so a wider one, such as ">", belongs to someone else. A subject with many subscriptions is too costly to forward.
+func (i *inbox) elsewhere(to []byte) bool {
+	return i.table.Narrow(to) && i.table.Match(to).SubscribedElsewhere(i.sub.Pattern)
 }
 
 // interestChanged reports that another server's subscriptions have changed.
@@ -163,7 +163,7 @@ func (m *mailbox) forward() bool {
 	left := m.held[:0]
 	m.bytes = 0
 	for _, l := range m.held {
-		if elsewhere(l.table, l.to) {
+		if l.inbox.elsewhere(l.to) {
 			m.send(&l)
 			continue
 		}
@@ -173,7 +173,7 @@ func (m *mailbox) forward() bool {
 	clear(m.held[len(left):])
 	m.held = left
 	for _, i := range m.inboxes {
-		i.arrived = i.arrived || elsewhere(i.table, []byte(example(i.sub.Pattern)))
+		i.arrived = i.arrived || i.elsewhere([]byte(example(i.sub.Pattern)))
 	}
 	return true
 }

@@ -76,6 +76,13 @@ func (r *Result) KeepsUp(here func(*Sub) bool, there func(ident.Server) bool) bo
 	return false
 }
 
+// SubscribedElsewhere reports whether another server has a subscription with exactly this pattern, in a queue group or outside of one.
+func (r *Result) SubscribedElsewhere(pattern string) bool {
+	same := func(s *Sub) bool { return s.remote != nil && s.Pattern == pattern }
+	inGroup := func(g Group) bool { return slices.ContainsFunc(g.Remotes, same) || slices.ContainsFunc(g.Links, same) }
+	return slices.ContainsFunc(r.Remotes, same) || slices.ContainsFunc(r.Groups, inGroup)
+}
+
 // set sorts matching subscriptions into plain ones, groups and other servers, reusing the memory of the earlier result.
 func (r *Result) set(matched []*Sub) {
 	clear(r.Plain)
