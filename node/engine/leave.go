@@ -25,6 +25,7 @@ func (e *Engine) holdsNoRequest() bool {
 // shutdown ends waiting pull requests and starts the final checkpoints.
 func (e *Engine) shutdown() {
 	e.collector.AnnounceEnd("SHUTDOWN")
+	e.groups.BeginShutdown() // the barriers of jetstream.Shutdown must arrive behind this news
 	e.jetstream.Shutdown()
 	e.mqtt.Shutdown()
 	e.groups.Shutdown()

@@ -12,7 +12,8 @@ import (
 func (e *Engine) Hello() peerwire.Hello {
 	c := &e.config.Cluster
 	h := peerwire.Hello{
-		Version: peerwire.Version, Release: e.config.Release, ID: e.config.Server, Name: e.config.ServerName, Cluster: c.Name, Address: c.Address,
+		Version: peerwire.Version, Release: e.config.Release, ID: e.config.Server, Boot: e.config.Boot,
+		Name: e.config.ServerName, Cluster: c.Name, Address: c.Address,
 		ClientURLs: c.ClientURLs, WebURLs: c.WebURLs, LeafURLs: c.LeafURLs,
 		Tags: c.Tags, JetStream: e.config.JetStream.Enabled, Domain: e.config.JetStream.Domain,
 		ReadLease: e.config.JetStream.ReadLease,

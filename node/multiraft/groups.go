@@ -225,9 +225,14 @@ func (gs *Groups) Recovering() int {
 // server may have thousands of small streams.
 const ReplayBytesMin = 64 << 10
 
+// BeginShutdown tells the other servers that this one has sent its clients away. Shutdown must follow in the same step.
+func (gs *Groups) BeginShutdown() {
+	gs.status.stopping = true
+	gs.placement.Introduce()
+}
+
 // Shutdown checkpoints the groups with a long log, so that the next start has little to replay, and records what that must lead to.
 func (gs *Groups) Shutdown() {
-	gs.status.stopping = true
 	for _, g := range gs.running {
 		if g.Durable() && g.Replica.Checkpoints.UnsavedBytes() >= ReplayBytesMin {
 			gs.checkpointer.schedule(g)

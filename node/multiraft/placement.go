@@ -56,6 +56,7 @@ func (gs *Groups) FillHello(h *peerwire.Hello) {
 	h.Troubles = gs.handovers.announced
 	h.Space = gs.announcedSpace
 	h.Leaving = gs.status.leaving
+	h.Stopping = gs.status.stopping
 	h.Versions = gs.upgrade.Versions()
 }
 

@@ -30,6 +30,8 @@ type Hello struct {
 	Cluster string       `json:"cluster"`
 	// Server is the id of the process that clients see.
 	Server string `json:"server,omitempty"`
+	// Boot distinguishes this run of its process from all others. It is 0 if its release does not know the field.
+	Boot uint64 `json:"boot,string,omitempty"`
 	// Address is where other servers reach it, "host:port"; Addresses are those of the others that it knows.
 	Address   string   `json:"address,omitempty"`
 	Addresses []string `json:"addresses,omitempty"`
@@ -76,6 +78,8 @@ type Hello struct {
 	Space *Space `json:"space,omitempty"`
 	// Leaving says that it is about to stop and wants no leaderships.
 	Leaving bool `json:"leaving,omitempty"`
+	// Stopping says that it has sent its clients away, and exits once their outstanding requests are answered.
+	Stopping bool `json:"stopping,omitempty"`
 	// Removed is set to the receiver's id if the receiver was removed from the catalog.
 	Removed ident.Server `json:"removed,string,omitempty"`
 	// RemovedAsOf, if set with Removed, is the sender's index in the catalog. A receiver that has come as far knows better.

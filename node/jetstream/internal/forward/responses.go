@@ -62,12 +62,14 @@ func (fw *Forwarder) respond(a bridge.Account, to []byte, m *bridge.Message) int
 		m.Subject = at.reply
 	}
 
-	switch {
-	case at.server == fw.Server:
+	if at.server == fw.Server {
 		return fw.passToClient(a, &at, 0, m)
-	case fw.Peers.Get(at.server) == nil && at.link != 0:
+	}
+
+	switch gone := keeperGone(fw.Peers.Get(at.server), &at); {
+	case gone && at.link != 0:
 		return 0 // only a later link of the leaf node could be reached
-	case fw.Peers.Get(at.server) == nil:
+	case gone:
 		// The client may have moved to another server. If it has not, it is out of reach too, so its server misses nothing.
 		return a.Publish(at.reply, *m)
 	case isDelivery(m) && !a.HasInterest(at.reply):
@@ -89,6 +91,20 @@ func (fw *Forwarder) respond(a bridge.Account, to []byte, m *bridge.Message) int
 		return 0
 	}
 	return 1
+}
+
+// keeperGone reports whether the process that a return address names can no longer be relied on to pass a response on. p is the session
+// with its server, or nil.
+func keeperGone(p *peers.Peer, at *address) bool {
+	if p == nil {
+		return true
+	}
+
+	// A later process may not have a route to the client's new server yet.
+	restarted := p.Hello.Boot != 0 && p.Hello.Boot != at.boot
+	// A stopping server waits for all responses but those to pull requests, so it may exit while a delivery is on its way.
+	mayExit := p.Hello.Stopping && at.kind == kindPull
+	return restarted || mayExit
 }
 
 // HandleResponse passes the response to a message that this server has kept on to its client.
