@@ -62,10 +62,18 @@ type heldMessage struct {
 	message subs.Message
 }
 
+// isInbox reports whether a pattern is the inbox of one client. A pattern such as "_INBOX.>" also matches those of all other clients,
+// which would get their messages a second time.
+func isInbox(pattern string) bool {
+	rest, hasPrefix := strings.CutPrefix(pattern, inboxPrefix)
+	owner, _, _ := strings.Cut(rest, ".")
+	return hasPrefix && !subject.HasWildcard(owner)
+}
+
 // keep takes over a departing client's subscription if it is an inbox.
 func (m *mailbox) keep(table *subs.Table, pattern string, now int64) {
 	key := inboxKey{table, pattern}
-	if !strings.HasPrefix(pattern, inboxPrefix) || m.kept[key] {
+	if !isInbox(pattern) || m.kept[key] {
 		return
 	}
 	if len(m.inboxes) >= mailboxInboxesMax {
@@ -107,12 +115,7 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 	if m.forwarding {
 		return false
 	}
-	to := msg.Subject
-	if !subject.HasWildcard(i.sub.Pattern) {
-		to = []byte(i.sub.Pattern) // a delivery shows the stored subject, not the inbox
-	} else if !subject.Matches(string(to), i.sub.Pattern) {
-		return false
-	}
+	to := msg.To // a delivery shows the stored subject, not the inbox
 	l := heldMessage{i, i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
 	if i.elsewhere(to) {
 		return len(msg.Reply) == 0 && m.send(&l)

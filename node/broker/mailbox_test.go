@@ -46,10 +46,28 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 }
 
 func TestOnlyInboxesAreKept(t *testing.T) {
+	for _, pattern := range []string{"orders.>", "_INBOX.>", "_INBOX.*", "_INBOX.*.*"} {
+		m := mailbox{step: &step.Context{}}
+		table := subs.NewTable(nil)
+		if m.keep(table, pattern, 0); table.Len() != 0 || !m.allArrived() {
+			t.Errorf("a subscription to %s was kept", pattern)
+		}
+	}
+}
+
+// A delivery shows the subject of the stored message. The older API of nats.go gives each pull request its own subject below one inbox.
+func TestDeliveryFollowsAClientWhoseInboxHasAWildcard(t *testing.T) {
 	m := mailbox{step: &step.Context{}}
+	var sent forwarded
 	table := subs.NewTable(nil)
-	if m.keep(table, "orders.>", 0); table.Len() != 0 || !m.allArrived() {
-		t.Error("an ordinary subscription was kept")
+	table.Join(&sent)
+	m.keep(table, "_INBOX.a.*", 0)
+	table.Route([]byte("_INBOX.a.1"), &subs.Message{Subject: []byte("orders.new"), Reply: []byte("$JS.ACK.S.W.1.1.1.1.0")})
+
+	table.SetInterest(2, &subs.Interest{Pattern: "_INBOX.a.*", Count: 1})
+	m.interestChanged()
+	if m.forward(); sent != 1 {
+		t.Errorf("the delivery is sent %d times", sent)
 	}
 }
 
