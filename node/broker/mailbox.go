@@ -62,18 +62,16 @@ type heldMessage struct {
 	message subs.Message
 }
 
-// isInbox reports whether a pattern is the inbox of one client. A pattern such as "_INBOX.>" also matches those of all other clients,
-// which would get their messages a second time.
-func isInbox(pattern string) bool {
-	rest, hasPrefix := strings.CutPrefix(pattern, inboxPrefix)
-	owner, _, _ := strings.Cut(rest, ".")
-	return hasPrefix && !subject.HasWildcard(owner)
+// matchesOtherClients reports whether an inbox is one such as "_INBOX.>", which has a wildcard where clients put their own token.
+func matchesOtherClients(pattern string) bool {
+	token, _, _ := strings.Cut(strings.TrimPrefix(pattern, inboxPrefix), ".")
+	return subject.HasWildcard(token)
 }
 
 // keep takes over a departing client's subscription if it is an inbox.
 func (m *mailbox) keep(table *subs.Table, pattern string, now int64) {
 	key := inboxKey{table, pattern}
-	if !isInbox(pattern) || m.kept[key] {
+	if !strings.HasPrefix(pattern, inboxPrefix) || m.kept[key] {
 		return
 	}
 	if len(m.inboxes) >= mailboxInboxesMax {
@@ -115,7 +113,11 @@ func (i *inbox) Deliver(_ *subs.Sub, msg *subs.Message) bool {
 	if m.forwarding {
 		return false
 	}
-	to := msg.To // a delivery shows the stored subject, not the inbox
+	to := msg.To
+	showsStoredSubject := !bytes.Equal(to, msg.Subject)
+	if showsStoredSubject && matchesOtherClients(i.sub.Pattern) {
+		return false // this is a delivery, and the worker that it is for would get it twice
+	}
 	l := heldMessage{i, i.table, to, subs.Message{Subject: msg.Subject, Reply: msg.Reply, Header: msg.Header, Payload: msg.Payload}}
 	if i.elsewhere(to) {
 		return len(msg.Reply) == 0 && m.send(&l)

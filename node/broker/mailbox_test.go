@@ -46,28 +46,40 @@ func TestRepliesFollowTheClientUpToTheBound(t *testing.T) {
 }
 
 func TestOnlyInboxesAreKept(t *testing.T) {
-	for _, pattern := range []string{"orders.>", "_INBOX.>", "_INBOX.*", "_INBOX.*.*"} {
-		m := mailbox{step: &step.Context{}}
-		table := subs.NewTable(nil)
-		if m.keep(table, pattern, 0); table.Len() != 0 || !m.allArrived() {
-			t.Errorf("a subscription to %s was kept", pattern)
-		}
+	m := mailbox{step: &step.Context{}}
+	table := subs.NewTable(nil)
+	if m.keep(table, "orders.>", 0); table.Len() != 0 || !m.allArrived() {
+		t.Error("an ordinary subscription was kept")
 	}
 }
 
 // A delivery shows the subject of the stored message. The older API of nats.go gives each pull request its own subject below one inbox.
-func TestDeliveryFollowsAClientWhoseInboxHasAWildcard(t *testing.T) {
-	m := mailbox{step: &step.Context{}}
-	var sent forwarded
-	table := subs.NewTable(nil)
-	table.Join(&sent)
-	m.keep(table, "_INBOX.a.*", 0)
-	table.Route([]byte("_INBOX.a.1"), &subs.Message{Subject: []byte("orders.new"), Reply: []byte("$JS.ACK.S.W.1.1.1.1.0")})
+func TestWhatFollowsAClientWhoseInboxHasAWildcard(t *testing.T) {
+	to := []byte("_INBOX.a.1")
+	reply := subs.Message{Subject: to}
+	delivery := subs.Message{Subject: []byte("orders.new"), Reply: []byte("$JS.ACK.S.W.1.1.1.1.0")}
+	for _, c := range []struct {
+		pattern string
+		message subs.Message
+		want    forwarded
+	}{
+		{"_INBOX.a.*", delivery, 1},
+		{"_INBOX.>", reply, 1},
+		{"_INBOX.>", delivery, 0},
+		{"_INBOX.*.*", delivery, 0},
+	} {
+		m := mailbox{step: &step.Context{}}
+		var sent forwarded
+		table := subs.NewTable(nil)
+		table.Join(&sent)
+		m.keep(table, c.pattern, 0)
+		table.Route(to, &c.message)
 
-	table.SetInterest(2, &subs.Interest{Pattern: "_INBOX.a.*", Count: 1})
-	m.interestChanged()
-	if m.forward(); sent != 1 {
-		t.Errorf("the delivery is sent %d times", sent)
+		table.SetInterest(2, &subs.Interest{Pattern: c.pattern, Count: 1})
+		m.interestChanged()
+		if m.forward(); sent != c.want {
+			t.Errorf("%s: a message on %s is sent %d times, want %d", c.pattern, c.message.Subject, sent, c.want)
+		}
 	}
 }
 
