@@ -188,6 +188,9 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 // Transferring reports whether a leadership transfer is in progress. Commands that are added now are dropped if it succeeds.
 func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
 
+// Successor returns the id of the replica to which the leadership is being transferred, or 0.
+func (r *Replica) Successor() uint64 { return r.transfer.successor }
+
 // Transfer starts a leadership transfer, which takes at most five election timeouts. It returns false unless this replica is the
 // leader and the target is another voter.
 func (r *Replica) Transfer(to uint64, sink Sink) bool {

@@ -159,6 +159,7 @@ func (r *round) pass(d time.Duration) { r.await(d, func() bool { return false })
 
 // step is one tick.
 func (r *round) step() {
+	r.noteLostSuccessor()
 	r.ofStream.look()
 	r.ofCatalog.look()
 	r.noteStrandedLeaders()

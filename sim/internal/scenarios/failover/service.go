@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"time"
 
 	"weir/sim/internal/invariant"
@@ -33,6 +34,8 @@ type service struct {
 	// leader is the server that led at the last look, or -1.
 	leader  int
 	servers []access
+	// successorLost says that the leader is in a transfer of its leadership, and has lacked a route to the successor during it.
+	successorLost bool
 }
 
 // access is what one server has of a service.
@@ -98,7 +101,7 @@ func (s *service) reachesMajority(server int) bool {
 func (s *service) look() {
 	r, now := s.round, s.round.Now()
 	leader := r.Hub.Invariants.Leader(s.group)
-	leads := leader >= 0 && leader == s.leader && s.reachesMajority(leader)
+	leads := leader >= 0 && leader == s.leader && s.reachesMajority(leader) && !s.successorLost
 	s.leader = leader
 
 	for server := range s.servers {
@@ -123,6 +126,24 @@ func (s *service) look() {
 			a.excusedUntil = now + answerBound
 		}
 	}
+}
+
+// noteLostSuccessor finds a transfer to a replica that the leader cannot reach. The leader takes no messages until it gives the transfer
+// up, after an election timeout (Raft thesis, section 3.10), so that time counts as an election.
+func (r *round) noteLostSuccessor() {
+	s := r.ofStream
+	var successor uint64
+	if s.leader >= 0 {
+		if leader := r.Hub.Invariants.Replica(s.leader, r.stream); leader != nil {
+			successor = leader.Successor()
+		}
+	}
+
+	isReachedSuccessor := func(server int) bool {
+		replica := r.Hub.Invariants.Replica(server, r.stream)
+		return replica != nil && replica.ID() == successor && r.reaches(s.leader, server)
+	}
+	s.successorLost = successor != 0 && (s.successorLost || !slices.ContainsFunc(s.members, isReachedSuccessor))
 }
 
 // noteStrandedLeaders finds the servers that take themselves for the stream's leader, and can commit nothing.
