@@ -150,14 +150,31 @@ func (r *round) noteLostSuccessor() {
 func (r *round) noteStrandedLeaders() {
 	s := r.ofStream
 	for _, server := range s.members {
-		replaced := s.leader >= 0 && s.leader != server
-		if s.steady(server) || s.reachesMajority(server) && !replaced {
+		if s.steady(server) {
 			continue
 		}
-		if replica := r.Hub.Invariants.Replica(server, r.stream); replica != nil && replica.IsLeader() {
+		replica := r.Hub.Invariants.Replica(server, r.stream)
+		if replica == nil || !replica.IsLeader() {
+			continue
+		}
+
+		replaced := s.leader >= 0 && s.leader != server
+		// A follower that campaigned while the routes were down deposes the leader once they are back, even if that follower loses.
+		overtaken := !replica.Transferring() && r.newestTerm() > replica.Term()
+		if replaced || overtaken || !s.reachesMajority(server) {
 			r.strandedUntil[server] = r.Now() + tick
 		}
 	}
+}
+
+// newestTerm returns the highest term among the replicas of the stream.
+func (r *round) newestTerm() (term uint64) {
+	for _, server := range r.ofStream.members {
+		if replica := r.Hub.Invariants.Replica(server, r.stream); replica != nil {
+			term = max(term, replica.Term())
+		}
+	}
+	return term
 }
 
 // steady reports whether a server has been served by one leader for so long that all earlier requests must have been answered.
