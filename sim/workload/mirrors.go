@@ -82,7 +82,11 @@ func (l *Workload) createMirror(i int) {
 		panic("workload: a mirror's configuration cannot be encoded: " + err.Error())
 	}
 	l.ask(request{subject: "$JS.API.STREAM.CREATE." + m.Name, body: body}, func(answer *message) {
-		if refused(answer) && !l.world.Rotten() {
+		switch {
+		case !refused(answer):
+		case l.world.Rotten():
+			l.mirrorsRefused[i] = true // the damage may never let it be created
+		default:
 			l.later(func() { l.createMirror(i) })
 		}
 	})
@@ -120,7 +124,7 @@ func (l *Workload) readMirror(i int, done *bool) {
 		}
 		final := &MirrorFinal{Last: info.State.Last}
 		switch {
-		case info.Error != nil && l.mirrorDamaged(i):
+		case info.Error != nil && (l.mirrorsRefused[i] || l.mirrorDamaged(i)):
 			next()
 		case info.Error != nil:
 			again()

@@ -183,6 +183,9 @@ type Workload struct {
 	tokens    uint64
 	poisons   []features.Poison // by consumer
 
+	// mirrorsRefused says, by mirror, that its creation was refused after a fault had damaged data, and was not tried again.
+	mirrorsRefused []bool
+
 	// newest is, per stream, the newest sequence that any client has seen, and per subject likewise.
 	newest        []uint64
 	newestSubject map[string]uint64
@@ -208,6 +211,7 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	}
 	l.Finals, l.Bytes = make([]*Final, len(p.Streams)), make([]uint64, len(p.Streams))
 	l.Mirrors = make([]*MirrorFinal, len(p.Mirrors))
+	l.mirrorsRefused = make([]bool, len(p.Mirrors))
 	for i := range p.Streams {
 		l.replicas = append(l.replicas, max(p.Streams[i].Replicas, 1))
 	}

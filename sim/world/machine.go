@@ -151,8 +151,9 @@ func (m *machine) boot(again uint64) {
 	if again > 0 {
 		m.Disk.StopAfter(m.Disk.Ops() + again)
 	}
-	m.monitor.Starting()
-	n, err := node.New(m.env(), m.configured())
+	config := m.configured()
+	m.monitor.Starting(config.Engine.JetStream.BlockBytes)
+	n, err := node.New(m.env(), config)
 	m.Disk.StopAfter(0)
 	if err != nil && again == 0 && m.Disk.Deceived(Dir+"/wal") {
 		m.crashDisk(memfs.KeepAll) // a failed start ends a process too, so its lost writes count as damage or are undone

@@ -101,6 +101,9 @@ func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
 		switch f := &effects[i]; {
 		case f.Kind == effect.Store:
 			m.checker.erasures.noteStored(at.group, f)
+			if key := (messageKey{at.group, f.Seq}); m.checker.erasures.stored[key] != nil {
+				m.layout.noteStored(key)
+			}
 		case f.Kind == effect.Forget && f.Erase:
 			m.noteErased(at, f.Seq)
 		}
@@ -189,7 +192,12 @@ func (m *Monitor) mayHold(file, found string) bool {
 
 	// A server logs a failed erasure, and tries again at each checkpoint. Its next process knows nothing of the failure.
 	gen, failed := all.failedIn[ledgerKey{m.Index, m.Wipes, e.group}]
-	if failed && gen != m.Gen && strings.HasPrefix(file, Dir+"/"+storage.GroupDir(e.group)+"/msgs/") {
+	inBlock := strings.HasPrefix(file, Dir+"/"+storage.GroupDir(e.group)+"/msgs/")
+	if failed && gen != m.Gen && inBlock {
+		return true
+	}
+
+	if inBlock && m.layout.moved[e.messageKey] {
 		return true
 	}
 

@@ -177,6 +177,7 @@ type Monitor struct {
 	}
 
 	fetchedBytes int // see FetchedBytes
+	layout       layout
 
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
 	lockedLife uint64
@@ -187,9 +188,10 @@ type Monitor struct {
 	Forgot bool
 }
 
-// Starting is called before the server recovers its disk.
-func (m *Monitor) Starting() {
+// Starting is called before the server recovers its disk. blockBytes is the size of a block in its configuration.
+func (m *Monitor) Starting(blockBytes int) {
 	m.Spoiled = 0
+	m.layout.blockBytes = blockBytes
 	m.checker.decisions.restart(m.Index, m.checker.raft.commits[CatalogGroup])
 }
 
