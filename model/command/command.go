@@ -142,6 +142,8 @@ const (
 	Forwarded Kind = 67
 	// Expedite ends the ack wait of a message that a settlement of credit has made pending: Consumer, StreamSeq.
 	Expedite Kind = 69
+	// SetOutlets names the processes that pass the deliveries of a consumer on to clients: Consumer, Token, Payload (see consumer.Outlet).
+	SetOutlets Kind = 72
 )
 
 // Command is one command. The kinds that occur per message use flat fields, so that they do not allocate; the comment of each kind
@@ -302,6 +304,8 @@ func appendBody(b []byte, c *Command) []byte {
 		return appendOptional(appendUvarints(b, c.Consumer, c.Token, c.Count, c.MaxBytes), c.Span)
 	case Sent:
 		return appendUvarints(b, c.Consumer, c.Token, c.StreamSeq, c.ConsumerSeq, c.Count)
+	case SetOutlets:
+		return append(appendUvarints(b, c.Consumer, c.Token), c.Payload...)
 	case Expedite:
 		return appendUvarints(b, c.Consumer, c.StreamSeq)
 	case Ack, Release:

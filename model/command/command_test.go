@@ -13,7 +13,7 @@ import (
 func drawCommand(t *rapid.T) Command {
 	kinds := []Kind{Publish, PutConsumer, DeleteConsumer, Deliver, Sent, Ack, Nak, Progress, Term, Release, Reset, AckCopied, Tick, TickToFailure, Purge,
 		DeleteMsg, Follow, FollowSource, Copy, PutStream, CreateStream, UpdateStream, DeleteStream, RegisterServer, RemoveServer, Converge, PlaceStream,
-		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute, Forwarded, Expedite}
+		FormCatalog, PublishBatch, PublishFast, EndRestore, RestoreConsumer, SeekConsumer, Redistribute, Forwarded, SetOutlets, Expedite}
 	text := rapid.SliceOfN(rapid.Byte(), 1, 400)
 	number := rapid.Uint64()
 	c := Command{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
@@ -29,6 +29,8 @@ func drawCommand(t *rapid.T) Command {
 	case Deliver:
 		c.Consumer, c.Token = number.Draw(t, "consumer"), number.Draw(t, "token")
 		c.Count, c.MaxBytes = number.Draw(t, "count"), number.Draw(t, "max bytes")
+	case SetOutlets:
+		c.Consumer, c.Token, c.Payload = number.Draw(t, "consumer"), number.Draw(t, "token"), text.Draw(t, "outlets")
 	case Expedite:
 		c.Consumer, c.StreamSeq = number.Draw(t, "consumer"), number.Draw(t, "stream seq")
 	case Ack, Release:

@@ -88,6 +88,8 @@ func (c *Command) readBody(f *fields.Reader) {
 		c.Consumer, c.Token, c.Count, c.MaxBytes, c.Span = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint(), readOptional(f)
 	case Sent:
 		c.Consumer, c.Token, c.StreamSeq, c.ConsumerSeq, c.Count = f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint(), f.Uvarint()
+	case SetOutlets:
+		c.Consumer, c.Token, c.Payload = f.Uvarint(), f.Uvarint(), f.Rest()
 	case Expedite:
 		c.Consumer, c.StreamSeq = f.Uvarint(), f.Uvarint()
 	case Ack, Release:

@@ -210,6 +210,7 @@ func (s *State) Release(b *Batch, d Delivery) {
 	before := s.urgency()
 	to := *e
 	to.deliveries--
+	to.redeliveredAs = 0
 	s.pending.update(e, to)
 	s.requeue(b, e, atFront)
 	s.wake(b, before)

@@ -11,8 +11,10 @@ import (
 )
 
 // codecVersion is the first byte of an encoded state. Version 2 added the unsent and exhausted messages, and version 3 the paused flag.
-// Version 4 adds the credit. Only a state that has some is written in it, so that earlier releases can read all others.
+// Version 4 adds the credit, and version 5 the outlets. Only a state that needs one of these is written in it, so that earlier releases can
+// read all others.
 const (
+	codecVersionOutlets  = 5
 	codecVersionCredit   = 4
 	codecVersion         = 3
 	codecVersionRetained = 2
@@ -31,7 +33,7 @@ var ErrMalformed = errors.New("malformed consumer state")
 // AppendState appends the canonical form of the state: equal states give equal bytes. It costs O(pending).
 //
 //	version, id, created, name, configuration (JSON), cursor, delivered, ack floor, count of messages to deliver,
-//	skip list (count, then distances), pending (count, then entries), paused (0 or 1), credit, first unsent message,
+//	skip list (count, then distances), pending (count, then entries), paused (0 or 1), credit, outlets, first unsent message,
 //	exhausted messages (a seqset)
 //
 // A position is its two sequences and its time. A pending entry is the deltas of its sequences and time, its delivery count, its phase and,
@@ -43,6 +45,9 @@ func (s *State) AppendState(dst []byte) []byte {
 	version := byte(codecVersion)
 	if s.Credit() > 0 {
 		version = codecVersionCredit
+	}
+	if len(s.outlets.all) > 0 {
+		version = codecVersionOutlets
 	}
 	dst = append(dst, version)
 	dst = binary.AppendUvarint(dst, s.id)
@@ -64,8 +69,11 @@ func (s *State) AppendState(dst []byte) []byte {
 		before = seq
 	}
 	dst = fields.AppendBool(s.pending.append(dst), s.paused)
-	if version == codecVersionCredit {
+	if version >= codecVersionCredit {
 		dst = binary.AppendUvarint(dst, s.Credit())
+	}
+	if version == codecVersionOutlets {
+		dst = s.outlets.append(dst)
 	}
 	dst = binary.AppendUvarint(dst, s.unsent)
 	return s.exhausted.seqs.AppendBinary(dst)
@@ -132,7 +140,7 @@ func appendPosition(dst []byte, p Position) []byte {
 func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	r := fields.NewReader(data)
 	version := r.Byte()
-	if version < codecVersionFirst || version > codecVersionCredit {
+	if version < codecVersionFirst || version > codecVersionOutlets {
 		return nil, fmt.Errorf("%w: version of %d bytes", ErrMalformed, len(data))
 	}
 	s := &State{log: log, options: options}
@@ -144,8 +152,11 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 	if version > codecVersionRetained {
 		s.paused = r.Bool()
 	}
-	if version == codecVersionCredit {
+	if version >= codecVersionCredit {
 		s.creditLimit = s.delivered.Consumer + r.Uvarint()
+	}
+	if version == codecVersionOutlets {
+		s.outlets.read(&r)
 	}
 	if version >= codecVersionRetained {
 		s.unsent = r.Uvarint()
@@ -164,7 +175,7 @@ func RestoreState(data []byte, log Log, options Options) (*State, error) {
 		return nil, fmt.Errorf("%w: ack floor %d/%d is beyond delivered %d/%d", ErrMalformed,
 			s.floor.Consumer, s.floor.Stream, s.delivered.Consumer, s.delivered.Stream)
 	}
-	if version == codecVersionCredit && (s.Credit() == 0 || s.Credit() > s.policy.creditMax) {
+	if version == codecVersionCredit && s.Credit() == 0 || s.Credit() > s.policy.creditMax {
 		return nil, fmt.Errorf("%w: a credit of %d, where at most %d is allowed", ErrMalformed, s.Credit(), s.policy.creditMax)
 	}
 	s.outcomes.firstNew = log.SeqAtTime(s.created)

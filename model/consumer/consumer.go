@@ -150,6 +150,8 @@ type State struct {
 	paused bool
 	// creditLimit is the highest consumer sequence that the leader may use ahead of the log. Only its excess over delivered matters.
 	creditLimit uint64
+	// outlets are the processes through which the deliveries leave.
+	outlets outlets
 
 	// woken is the index of the last entry that emitted Wake. It is not replicated.
 	woken uint64

@@ -11,8 +11,8 @@ import (
 //
 // The leader's Deliver command says only how many messages are wanted. This file chooses the messages when the command is applied, and
 // records each as pending, with its delivery count and the deadline for its ack. Every replica does the same, but only the leader sends the
-// messages, when it gets the Handoff effects. If the leader dies before it has sent one, the deadline passes under the next leader, and the
-// message is delivered again like any other that was not acknowledged.
+// messages, when it gets the Handoff effects. If the leader dies before it has sent one, the next leader releases the delivery if it can
+// find that out (outlets.go). Otherwise the deadline passes, and the message is delivered again like any other that was not acknowledged.
 //
 // The word "pending" has two meanings here, as in the JetStream API. State.pending holds the messages that are delivered and await an ack
 // (num_ack_pending). State.numPending counts the messages that have never been delivered (num_pending).
@@ -116,6 +116,7 @@ func (s *State) redeliver(d *delivery, e *entry) bool {
 	// The ack wait begins anew. It counts from the time of the entry, so that all replicas compute the same deadline.
 	to := *e
 	to.deliveries++
+	to.redeliveredAs = s.delivered.Consumer
 	to.phase = waiting
 	to.settled = false
 	to.last = d.batch.Time

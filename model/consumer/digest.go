@@ -20,7 +20,7 @@ func (s *State) Digest() uint64 {
 	if s.paused {
 		h = mix(h)
 	}
-	return h
+	return s.outlets.digest(h)
 }
 
 // mix spreads the bits of v over the result: a bijection, the finaliser of MurmurHash3.

@@ -35,6 +35,8 @@ func (p phase) failed() bool { return p == exceeded || p == terminated }
 type entry struct {
 	// seq is the sequence of the message, cseq that of its first delivery.
 	seq, cseq uint64
+	// redeliveredAs is the consumer sequence of the latest redelivery, or 0 if that is unknown or was released. It is not replicated.
+	redeliveredAs uint64
 	// last is the time of the last delivery, in-progress acknowledgement or late NAK with a delay, in Unix nanoseconds.
 	last int64
 	// deadline is when the phase times out, or never. For a queued entry it is when that became due, or atFront.

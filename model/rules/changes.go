@@ -332,6 +332,10 @@ const (
 	// wait. Before, they always waited for the whole ack wait.
 	ReservedMessages Change = 10
 
+	// ConsumerOutlets: the command SetOutlets names the servers that pass the deliveries of a pull consumer on, and a new leader asks them
+	// which deliveries no client has got. Before, those came again only after the ack wait.
+	ConsumerOutlets Change = 10
+
 	// RepeatedAcksMarked: a Nak, Progress or Term says whether it is repeated after a failover, and then leaves a later delivery alone.
 	// Before, only the leader checked that, and did not see the deliveries that it had proposed and not yet applied.
 	RepeatedAcksMarked Change = 10

@@ -258,7 +258,8 @@ func (m *Machine) applyCommand() {
 	case command.PublishFast:
 		m.writer.publishFast(c, m.fast)
 	case command.PutConsumer, command.DeleteConsumer, command.Deliver, command.Sent, command.Ack, command.Nak, command.Progress,
-		command.Term, command.Release, command.Expedite, command.Reset, command.AckCopied, command.RestoreConsumer, command.SeekConsumer:
+		command.Term, command.Release, command.Expedite, command.SetOutlets, command.Reset, command.AckCopied, command.RestoreConsumer,
+		command.SeekConsumer:
 		m.consumers.Apply(c)
 	case command.Tick, command.TickToFailure:
 		m.entry.ToFailure = c.Kind == command.TickToFailure

@@ -16,6 +16,7 @@ import (
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/api"
 	"weir/node/jetstream/internal/delivery"
+	"weir/node/jetstream/internal/forward"
 	"weir/node/jetstream/internal/mirror"
 	"weir/node/multiraft"
 	"weir/spec/ident"
@@ -28,6 +29,7 @@ type deliveries struct {
 	mirrors    *mirror.Copier
 	dispatcher *delivery.Dispatcher
 	locals     *locals
+	forwarder  *forward.Forwarder
 
 	pulls      []pull                 // the pull requests of this step
 	unreadable []unreadable           // failed reads that consumers are waiting for
@@ -37,7 +39,7 @@ type deliveries struct {
 
 func newDeliveries(s *shared, mirrors *mirror.Copier) *deliveries {
 	d := &deliveries{shared: s, mirrors: mirrors, watches: map[consumerKey]uint64{}, resetting: map[consumerKey]int{}}
-	d.dispatcher = delivery.New(d, &s.step.Random, delivery.Config{Boot: s.config.Boot})
+	d.dispatcher = delivery.New(d, &s.step.Random, delivery.Config{Server: s.config.Server, Boot: s.config.Boot})
 	d.locals = &locals{shared: s, deliveries: d, streams: map[ident.Group]*localStream{}}
 	return d
 }
@@ -162,7 +164,7 @@ func (d *deliveries) Propose(id ident.Group, c *command.Command) bool {
 	}
 
 	var done func(*effect.Effect)
-	if c.Kind == command.Deliver || c.Kind == command.Sent { // a server that stops also waits for this
+	if c.Kind == command.Deliver || c.Kind == command.Sent || c.Kind == command.SetOutlets { // a server that stops also waits for this
 		consumer, token := c.Consumer, c.Token
 		done = func(result *effect.Effect) {
 			if result == nil {

@@ -78,8 +78,8 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effect) {
 	switch f.Kind {
 	case effect.Handoff, effect.Delivered:
-		// The leader that proposed the entry may have sent these messages already. If it has not, a consumer with acks delivers them again
-		// after the ack wait.
+		// The leader that proposed the entry may have sent these messages already. If it has not, a consumer with acks delivers them again,
+		// at the latest after the ack wait.
 		if !ours {
 			return
 		}

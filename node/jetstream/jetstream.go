@@ -128,6 +128,7 @@ func New(config Config, deps Deps) *Service {
 	s.forwarder = forward.New(forwarding, forward.Deps{
 		Step: s.step, Accounts: s.accounts, Groups: s.groups, Peers: s.peers, Awaits: &s.awaits, Broker: s.broker, Handler: forwarded{s},
 	})
+	s.deliveries.forwarder = s.forwarder
 	dispatcher := s.deliveries.dispatcher
 	s.api = s.newAPI()
 	s.deliveries.locals.advisories = s.api.Advisories

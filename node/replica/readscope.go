@@ -62,7 +62,8 @@ func (a *audience) addMessage(client uint64, reply []byte) {
 func (a *audience) addCommand(c *command.Command) {
 	switch c.Kind {
 	case command.Tick, command.TickToFailure:
-	case command.Deliver, command.Sent, command.Release, command.Expedite, command.Ack, command.Nak, command.Progress, command.Term:
+	case command.Deliver, command.Sent, command.Release, command.Expedite, command.SetOutlets, command.Ack, command.Nak, command.Progress,
+		command.Term:
 		a.consumers.add(c.Consumer)
 	default:
 		a.everyone = true

@@ -67,6 +67,8 @@ func (s *Set) Apply(c *command.Command) {
 		state.Release(s.entry, delivery)
 	case command.Expedite:
 		state.Expedite(s.entry, c.StreamSeq)
+	case command.SetOutlets:
+		state.SetOutlets(s.entry, c.Token, c.Payload)
 	case command.Reset:
 		s.reset(c, m)
 	case command.AckCopied:

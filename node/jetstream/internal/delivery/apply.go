@@ -94,10 +94,14 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 	return true
 }
 
-// deliverEnded handles a Delivered effect, which ends a Deliver or a Sent (see credit.go).
+// deliverEnded handles a Delivered effect, which ends a Deliver, a Sent (see credit.go) or a SetOutlets.
 func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	c := d.find(group, e.Consumer)
 	if c == nil {
+		return
+	}
+	if c.outlets.ended(e.Token, true) {
+		c.out.retryHeld()
 		return
 	}
 	p := c.proposed(e.Token)

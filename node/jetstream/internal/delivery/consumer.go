@@ -39,6 +39,8 @@ type activeConsumer struct {
 
 	credit   credit
 	reserved reservations
+	outlets  outlets
+	inquiry  inquiry
 	// proposals are those in flight, InFlightMax at most. Requests do not expire while there are any, because they may
 	// bring messages for them.
 	proposals []proposal
@@ -67,6 +69,7 @@ func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer 
 	c.out = outbox{shared: s, consumer: c}
 	// This leader has asked for no credit yet, so any credit in the state belongs to an earlier leader.
 	c.credit.inherited = state.Credit() > 0
+	c.adoptOutlets(state)
 	return c
 }
 
@@ -204,6 +207,10 @@ func (c *activeConsumer) pump(expected int) {
 	if !exists {
 		return
 	}
+	inquired := c.releaseUnreceived(state.State)
+	if !inquired {
+		return
+	}
 	c.out.pruneRecalled(state)
 	if c.push != nil {
 		c.push.pump(state, expected)
@@ -237,6 +244,12 @@ func (c *activeConsumer) allowed(state consumer.Ahead, wanted int) int {
 func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) bool {
 	if c.awaitsConfirmation() {
 		return false // deliveries on credit are computed from the applied state, which a Deliver in the log would make outdated
+	}
+
+	named := c.nameOutlets()
+	if !named {
+		c.backOff()
+		return false
 	}
 
 	count = min(count, DeliverBatchMax)
@@ -275,11 +288,15 @@ func (c *activeConsumer) backOff() {
 	c.arm(c.retryAt)
 }
 
-// Dropped reports that a Deliver will never be applied or that its outcome is unknown.
+// Dropped reports that a Deliver, Sent or SetOutlets will never be applied or that its outcome is unknown.
 func (d *Dispatcher) Dropped(now int64, group ident.Group, id, token uint64) {
 	d.now = now
 	c := d.find(group, id)
-	if c == nil || c.proposed(token) == nil {
+	if c != nil && c.inquiry.open {
+		c.inquiry = inquiry{} // the command was the settlement, for which the inquiry would wait in vain
+		c.mark()
+	}
+	if c == nil || c.outlets.ended(token, false) || c.proposed(token) == nil {
 		return
 	}
 	c.retryLater(token)

@@ -138,6 +138,7 @@ func (c *activeConsumer) proposeStored(state consumer.Ahead, count int) {
 	wanted := min(uint64(count), backlog-promised)
 	exact := len(c.proposals) == 0 || c.awaitsConfirmation()
 	if spare := state.Spare(); exact && spare > promised {
+		c.nameOutlets() // if that is refused, the messages wait in the outbox
 		token := c.addProposal(proposal{count: int(min(wanted, spare-promised)), onCredit: true})
 		c.env.ConfirmLeader(c.key.group, c.key.id, token)
 		return

@@ -4,8 +4,8 @@
 // subscriptions, flow control, heartbeats and inactivity (see the NATS design documents ADR-13 and ADR-15) exist only in the leader's
 // memory, and may be lost at any time. This package holds them. It makes no durable decision. It proposes commands, and carries out their
 // effects. Deliver asks for messages, Release undoes a delivery that no client has received, and Progress restarts an ack wait. Sent
-// records deliveries that were made on credit (credit.go), Expedite ends an ack wait that a crash has caused (reserved.go), and
-// DeleteConsumer removes an idle consumer.
+// records deliveries that were made on credit (credit.go), Expedite ends an ack wait that a crash has caused (reserved.go), SetOutlets
+// names the servers that pass deliveries on (outlets.go), and DeleteConsumer removes an idle consumer.
 //
 // A pull request takes this path:
 //
@@ -107,6 +107,7 @@ const (
 
 // Env is the part of the server that a Dispatcher uses.
 type Env interface {
+	OutletEnv
 	// Consumer returns the applied state of a consumer, for reading; nil when there is none.
 	Consumer(group ident.Group, id uint64) *consumer.State
 	// Consumers returns the states of all consumers of a stream, in an order that depends on the stream alone.
@@ -156,8 +157,9 @@ type Env interface {
 
 // Config is the fixed part of a Dispatcher.
 type Config struct {
-	// Boot distinguishes this run of the process from all earlier ones of the same data.
-	Boot uint64
+	// Server is the identity of this server, and Boot distinguishes this run of its process from all earlier ones.
+	Server ident.Server
+	Boot   uint64
 }
 
 // key names a consumer in one map.
@@ -182,6 +184,7 @@ type shared struct {
 	env    Env
 	random *step.Random
 	now    int64 // of the current call
+	self   consumer.Outlet
 
 	timers  timers
 	ready   []*activeConsumer          // consumers that may have something to propose, each once
@@ -210,7 +213,7 @@ func New(env Env, random *step.Random, config Config) *Dispatcher {
 		groups: make(map[ident.Group]*ledStream), consumers: make(map[key]*activeConsumer),
 		shared: shared{
 			env: env, random: random, tickets: make(map[uint64]*activeConsumer), flows: make(map[string]*activeConsumer),
-			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax,
+			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax, self: consumer.Outlet{Server: config.Server, Boot: config.Boot},
 		},
 	}
 }
@@ -240,6 +243,7 @@ func (d *Dispatcher) StreamLed(now int64, group ident.Group) {
 	for _, state := range d.env.Consumers(group) {
 		d.open(group, state)
 	}
+	d.askOutlets(group)
 }
 
 // Serves reports whether the consumers of a stream are served here.
@@ -263,6 +267,9 @@ func (d *Dispatcher) closeStream(now int64, group ident.Group, why status) {
 	}
 	delete(d.groups, group)
 	for _, c := range g.consumers {
+		if c.outlets.sentSelf > 0 {
+			d.env.NoteSent(group, c.name, c.outlets.sentSelf)
+		}
 		d.close(c, why)
 	}
 }

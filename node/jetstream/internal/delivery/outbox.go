@@ -71,7 +71,8 @@ type outbox struct {
 	// handed is the consumer sequence of the last handoff. skipped counts the handoffs of a consumer without acks whose message
 	// was removed before it could be sent; see number.
 	handed, skipped uint64
-	// heldUntil is when a congested client is checked again, 0 if none is; unchecked counts the bytes sent since the last check.
+	// heldUntil is when a congested client or an unnamed outlet is checked again, or 0; unchecked counts the bytes sent since the last
+	// check of the client.
 	heldUntil int64
 	unchecked int
 	// heldSince is when the client was first found congested, 0 if the last check has passed.
@@ -155,6 +156,11 @@ func (o *outbox) sendReady() {
 		congested := o.hold(it)
 		if congested {
 			return // hold has set a timer, which drains again
+		}
+		if !o.mayLeave(it) {
+			o.heldUntil = after(o.now, RetryNanos)
+			o.consumer.arm(o.heldUntil)
+			return
 		}
 		// A message that is being read keeps its phase, so that Fetched finds it. It is checked when the read has ended.
 		if it.phase != itemReading && o.overtaken(it) {
@@ -356,6 +362,10 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 		}
 		o.consumer.pull.abandon(r)
 		it.request = o.consumer.pull.substitute()
+		if it.request != nil && !o.mayLeave(it) {
+			o.consumer.pull.unassign(it.request)
+			break
+		}
 	}
 	o.release(it)
 }

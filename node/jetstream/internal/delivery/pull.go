@@ -112,6 +112,8 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	}
 
 	r := p.claim(reply)
+	r.outlet = p.env.OutletOf(r.inbox)
+	p.consumer.outlets.requested(p.now, r.outlet)
 	r.terms = termsOf(&parsed)
 	r.left = parsed.Batch
 	r.bytesLeft = parsed.MaxBytes

@@ -3,6 +3,7 @@ package delivery
 import (
 	"slices"
 
+	"weir/model/consumer"
 	"weir/spec/assert"
 )
 
@@ -10,6 +11,8 @@ import (
 type request struct {
 	// inbox is where messages and statuses go.
 	inbox []byte
+	// outlet is the process that passes them on to the client.
+	outlet consumer.Outlet
 	// left is how many more messages may be assigned to the request; unsent of those that were are not sent yet.
 	left, unsent int
 	// bytesLeft is how many more bytes may be sent when bounded.

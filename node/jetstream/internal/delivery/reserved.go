@@ -10,7 +10,8 @@ import (
 )
 
 // The messages that an earlier leader's credit covered are reserved (see consumer.State.Expedite). A worker may hold such a message, or it
-// may never have been sent. It comes again after its ack wait, unless the stream is about to remove it: then the leader ends that wait.
+// may never have been sent. If the outlets cannot tell which (unreceived.go), it comes again after its ack wait. The leader ends that wait
+// if the stream is about to remove the message.
 //
 // The leader looks ahead for as long as the workers need to fetch the reserved messages, but no longer than it has been watching these. So a
 // message that has little time left spends half of that time waiting for an ack, and leaves the other half for its redelivery. Publishes

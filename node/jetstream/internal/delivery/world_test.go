@@ -115,6 +115,8 @@ type fakeWorld struct {
 	credit        bool // the stream allows credit
 	replicated    bool // the leader is not confirmed at once
 	confirmations []confirmation
+
+	cluster *fakeCluster // nil for a standalone server
 }
 
 type confirmation struct{ id, token uint64 }
@@ -195,6 +197,20 @@ func (w *fakeWorld) confirm() {
 	for _, c := range due {
 		w.dispatcher.LeaderConfirmed(w.now, testGroup, c.id, c.token, true)
 	}
+}
+
+func (w *fakeWorld) NamesOutlets(ident.Group) bool { return w.cluster != nil }
+
+func (w *fakeWorld) OutletOf(inbox []byte) consumer.Outlet { return w.cluster.outletOf(string(inbox)) }
+
+func (w *fakeWorld) Bypasses(consumer.Outlet) bool { return w.cluster.bypassed }
+
+func (w *fakeWorld) NoteSent(_ ident.Group, _ string, consumerSeq uint64) {
+	w.cluster.sentByLeader = consumerSeq
+}
+
+func (w *fakeWorld) AskOutlet(_ ident.Group, o consumer.Outlet, questions []Question) {
+	w.cluster.asked[o] = questions
 }
 
 func (w *fakeWorld) ReplyScope(ident.Group) string { return "" }
@@ -310,6 +326,8 @@ func (w *fakeWorld) apply(b *consumer.Batch, c *command.Command) {
 		s.Deliver(b, consumer.Request{Token: c.Token, Count: c.Count, MaxBytes: c.MaxBytes})
 	case command.Sent:
 		s.Sent(b, consumer.Sent{Token: c.Token, StreamSeq: c.StreamSeq, ConsumerSeq: c.ConsumerSeq, Credit: c.Count})
+	case command.SetOutlets:
+		s.SetOutlets(b, c.Token, c.Payload)
 	case command.Release:
 		s.Release(b, d)
 	case command.Progress:

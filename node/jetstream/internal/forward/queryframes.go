@@ -39,6 +39,8 @@ func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
 		fw.handleProbe(from, f.Payload, answer)
 	case topic == inquiryQuery:
 		fw.handleInquiry(from, f.Payload, answer)
+	case topic == passedQuery:
+		fw.handlePassed(from, f.Payload, answer)
 	case topic == confirmQuery:
 		fw.handleConfirm(from, ident.Group(group), answer)
 	case !fw.JetStream:

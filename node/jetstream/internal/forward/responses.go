@@ -143,6 +143,9 @@ func (fw *Forwarder) passToClient(a bridge.Account, at *address, applied uint64,
 	if len(at.reply) == 0 {
 		return 0
 	}
+	if kept && at.kind == kindPull && isDelivery(m) {
+		fw.passed.note(at.group, at.number, m.Reply)
+	}
 	if at.link != 0 {
 		return fw.answerLink(a, at, m)
 	}

@@ -3,7 +3,8 @@
 //
 // There are clients on every server, behind a leaf node, and in an account that imports the stream. None of them ever repeats a request.
 // While its server and a majority stay up, a client must notice nothing but the election: each publish, pull request, ack and read is
-// answered once, without an error, and within answerBound of the election. service.go has the exceptions.
+// answered once, without an error, and within answerBound of the election. service.go has the exceptions. And if all workers of a consumer are
+// on one such server, none of its messages may come late (teams.go).
 //
 // Under any fault, no request is answered twice, no pull request gets more than it has asked for, publishes are stored at most once and in
 // order, and no ack affects a later delivery or a consumer that was reset.
@@ -29,7 +30,7 @@ var Row = scenario.Row{
 	Name: "failover", PerMille: 20, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     rounds * randomFaultsTime,
-		Progress: []string{sites.NoProgress, unanswered, failed, publishLost, ackLost, pullMiscounted},
+		Progress: []string{sites.NoProgress, unanswered, failed, publishLost, ackLost, pullMiscounted, deliveryLate},
 	},
 }
 
@@ -39,6 +40,7 @@ const (
 	failed         = "failover-error"
 	publishLost    = "failover-publish-lost"
 	ackLost        = "failover-ack-lost"
+	deliveryLate   = "failover-delivery-late"
 	pullMiscounted = "failover-pull-miscounted"
 )
 
@@ -77,7 +79,7 @@ func start(e *scenario.Env) scenario.Running {
 
 	for number, step := range e.Steps {
 		if !pair.Failed() {
-			newRound(pair, number, int(e.Values["replicas"]), keyed.Key(step).Rand(e.Name)).run()
+			newRound(pair, e.Trace, number, int(e.Values["replicas"]), keyed.Key(step).Rand(e.Name)).run()
 		}
 	}
 	return pair.Report()

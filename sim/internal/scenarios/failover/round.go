@@ -7,6 +7,7 @@ import (
 
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/sites"
+	"weir/sim/trace"
 	"weir/sim/world"
 )
 
@@ -21,6 +22,7 @@ const (
 type round struct {
 	*sites.Pair
 	rand     *keyed.Rand
+	trace    *trace.Trace
 	stream   string
 	replicas int
 	// began precedes all deliveries.
@@ -36,6 +38,7 @@ type round struct {
 	// clients has one client for each server, in their order, and then the others.
 	clients   []*client
 	consumers []*consumer
+	teams     []*team
 	// actors are called at each tick while loaded is set.
 	actors []func()
 	loaded bool
@@ -53,9 +56,9 @@ type round struct {
 	newestStored *publish
 }
 
-func newRound(pair *sites.Pair, number, replicas int, rand *keyed.Rand) *round {
+func newRound(pair *sites.Pair, tr *trace.Trace, number, replicas int, rand *keyed.Rand) *round {
 	return &round{
-		Pair: pair, rand: rand, stream: fmt.Sprint("S", number), replicas: replicas,
+		Pair: pair, rand: rand, trace: tr, stream: fmt.Sprint("S", number), replicas: replicas,
 		isolatedUntil: make([]time.Duration, pair.Hub.Machines()),
 		strandedUntil: make([]time.Duration, pair.Hub.Machines()),
 	}
@@ -104,6 +107,7 @@ func (r *round) setUp() {
 	r.clients = append(r.clients, r.connectAsPartner(r.rand.Below(r.Hub.Machines())), r.connectToLeaf())
 
 	r.addConsumers(admin)
+	r.addTeams(admin)
 	r.storeRestartedJobs(admin)
 	for _, c := range r.clients {
 		r.actors = append(r.actors, (&publisher{client: c}).act, (&reader{client: c}).act)
@@ -162,6 +166,9 @@ func (r *round) step() {
 	r.noteLostSuccessor()
 	r.ofStream.look()
 	r.ofCatalog.look()
+	for _, t := range r.teams {
+		t.look()
+	}
 	r.noteStrandedLeaders()
 	r.requests = slices.DeleteFunc(r.requests, (*request).checkDeadline)
 	r.pulls = slices.DeleteFunc(r.pulls, (*pull).checkDeadlines)

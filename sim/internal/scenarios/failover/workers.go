@@ -225,6 +225,9 @@ func (r *round) sweepConsumers(inspector *client) {
 	r.awaitAnswers()
 
 	r.Sleep(ackWait + answerBound)
+	for _, t := range r.teams {
+		t.fetchOverdue(inspector)
+	}
 	for _, c := range r.consumers {
 		inspector.sweep(c, func(previous *delivery) {
 			if previous.answer == nak && !previous.client.ackExcused(previous.answeredAt) {

@@ -1,0 +1,259 @@
+package forward
+
+import (
+	"bytes"
+	"encoding/binary"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/fields"
+	"weir/model/rules"
+	"weir/node/jetstream/internal/api"
+	"weir/spec/ident"
+)
+
+// A server that keeps a pull request sees every delivery for it, and so is an outlet of the consumer (see consumer.Outlet). It remembers the
+// last consumer sequence that it has passed on. A new leader asks for that, and the server answers once it has finished the failover of its
+// pull requests. From then on it drops the deliveries of earlier leaders, so the answer stays true.
+
+const (
+	// passedQuery asks an outlet how far it has got. Its body is the group, the leader's term, the outlet's boot, and the names of
+	// consumers. The answer has a uvarint for each consumer, or is empty if the process cannot tell.
+	passedQuery = "passed"
+	// passedNanos is how long a leader waits for the answer. It outlasts the wait of the outlet for a silent former leader.
+	passedNanos = barrierNanos + 300e6
+	// passedNamesMax bounds the consumers of one query, and so the size of its frame.
+	passedNamesMax = 1024
+	// passedConsumersMax bounds the consumers whose sequences a server remembers one by one.
+	passedConsumersMax = 1 << 15
+)
+
+// passedOn has the last consumer sequence that this process has passed on for each consumer. The zero value is empty.
+type passedOn struct {
+	// recent and older are two generations. Nothing tells this server that a consumer was deleted, so older is forgotten when recent is full.
+	recent, older map[consumerName]*lastPassed
+	// forgotten has, for each group, the highest sequence among its forgotten consumers. An answer that is too high only delays messages.
+	forgotten map[ident.Group]uint64
+
+	// latest is the entry of the latest delivery, and latestPrefix its ack subject up to the consumer's name and the dot behind that.
+	latest       *lastPassed
+	latestGroup  ident.Group
+	latestPrefix []byte
+}
+
+type consumerName struct {
+	group ident.Group
+	name  string
+}
+
+// lastPassed is a consumer sequence, and the highest number among the pull requests that have been served up to it.
+type lastPassed struct{ seq, request uint64 }
+
+// note records a delivery with this ack subject, for the pull request with this number.
+func (p *passedOn) note(group ident.Group, request uint64, ackSubject []byte) {
+	if p.latest == nil || group != p.latestGroup || !bytes.HasPrefix(ackSubject, p.latestPrefix) {
+		prefix, name := cutAckSubject(ackSubject)
+		p.latest = p.entry(group, name)
+		p.latestGroup = group
+		p.latestPrefix = append(p.latestPrefix[:0], prefix...)
+	}
+
+	// A lower sequence for a later request follows a reset of the consumer. For an earlier request it may be a former leader's straggler.
+	last := p.latest
+	seq := consumerSeqOf(ackSubject[len(p.latestPrefix):])
+	if seq > last.seq || request > last.request {
+		last.seq = seq
+	}
+	last.request = max(last.request, request)
+}
+
+// ackNumbers is how many numbers follow the consumer's name in an ack subject. The consumer sequence is the third.
+const ackNumbers = 5
+
+// cutAckSubject returns an ack subject without its numbers, and the name of the consumer.
+func cutAckSubject(subject []byte) (prefix, name []byte) {
+	end := len(subject)
+	for range ackNumbers {
+		end = max(bytes.LastIndexByte(subject[:end], '.'), 0)
+	}
+	return subject[:end+1], subject[bytes.LastIndexByte(subject[:end], '.')+1 : end]
+}
+
+// consumerSeqOf returns the consumer sequence among the numbers of an ack subject. It runs for each delivery, and takes a fraction of the
+// time of jsapi.ParseAckReply.
+func consumerSeqOf(numbers []byte) (seq uint64) {
+	dots := 0
+	for _, c := range numbers {
+		switch {
+		case c == '.' && dots == 2:
+			return seq
+		case c == '.':
+			dots++
+		case dots == 2:
+			seq = 10*seq + uint64(c-'0')
+		}
+	}
+	return seq
+}
+
+// entry returns the entry of a consumer in the recent generation, and adds it if necessary.
+func (p *passedOn) entry(group ident.Group, name []byte) *lastPassed {
+	if last := p.recent[consumerName{group, string(name)}]; last != nil {
+		return last
+	}
+
+	key := consumerName{group, string(name)}
+	last := p.older[key]
+	if last == nil {
+		last = &lastPassed{}
+	}
+	delete(p.older, key)
+	if p.recent == nil || len(p.recent) >= passedConsumersMax/2 {
+		p.beginGeneration()
+	}
+	p.recent[key] = last
+	return last
+}
+
+func (p *passedOn) beginGeneration() {
+	if p.forgotten == nil {
+		p.forgotten = map[ident.Group]uint64{}
+	}
+	for key, last := range p.older { // order-free: a maximum
+		p.forgotten[key.group] = max(p.forgotten[key.group], last.seq)
+	}
+	p.older = p.recent
+	p.recent = map[consumerName]*lastPassed{}
+	p.latest = nil
+}
+
+// through returns a sequence above which no delivery of a consumer has been passed on.
+func (p *passedOn) through(key consumerName) uint64 {
+	for _, generation := range [...]map[consumerName]*lastPassed{p.recent, p.older} {
+		if last := generation[key]; last != nil {
+			return last.seq
+		}
+	}
+	return p.forgotten[key.group]
+}
+
+// OutletOf returns the process that is to pass on what this server sends to the reply subject of a pull request.
+func (fw *Forwarder) OutletOf(reply []byte) consumer.Outlet {
+	var at address
+	if at.parse(reply) && at.kind == kindPull && at.server != fw.Server {
+		return consumer.Outlet{Server: at.server, Boot: at.boot}
+	}
+	return consumer.Outlet{Server: fw.Server, Boot: fw.Boot}
+}
+
+// Bypasses reports whether this server now publishes the deliveries for the pull requests of another server itself; see respond.
+func (fw *Forwarder) Bypasses(o consumer.Outlet) bool {
+	return keeperGone(fw.Peers.Get(o.Server), &address{kind: kindPull, boot: o.Boot})
+}
+
+// NoteSent records the last delivery of a consumer for which this server, as the leader, was the outlet itself. It must be called before
+// the server passes a pull request to the next leader.
+func (fw *Forwarder) NoteSent(id ident.Group, name string, consumerSeq uint64) {
+	last := fw.passed.entry(id, []byte(name))
+	last.seq = consumerSeq
+	if l := fw.Relay.queues[id]; l != nil {
+		last.request = l.sent.newest
+	}
+}
+
+// AskOutlet asks a process how far it has passed on the deliveries of some consumers, whose stream this server has just begun to lead in
+// term. It calls done once for each consumer, possibly at once, with its index in names. known is false if the process has not told.
+func (fw *Forwarder) AskOutlet(id ident.Group, term uint64, o consumer.Outlet, names []string, done func(i int, passed uint64, known bool)) {
+	first := 0
+	for part := range slices.Chunk(names, passedNamesMax) {
+		offset := first
+		first += len(part)
+
+		body := binary.AppendUvarint(nil, uint64(id))
+		body = binary.AppendUvarint(body, term)
+		body = binary.AppendUvarint(body, o.Boot)
+		for _, name := range part {
+			body = fields.AppendText(body, name)
+		}
+		fw.queryOutlet(o.Server, body, func(answer []byte) {
+			r := fields.NewReader(answer)
+			for i := range part {
+				passed := r.Uvarint()
+				done(offset+i, passed, !r.Failed())
+			}
+		})
+	}
+}
+
+// queryOutlet calls done with the answer to a passedQuery, or with nil.
+func (fw *Forwarder) queryOutlet(server ident.Server, body []byte, done func(answer []byte)) {
+	if server == fw.Server {
+		fw.handlePassed(server, body, done)
+		return
+	}
+	if !fw.Alive(server) || !fw.speaks(server, rules.ConsumerOutlets) {
+		done(nil)
+		return
+	}
+
+	var answer []byte
+	ended := false
+	fw.Query(&api.Query{Topic: passedQuery, Server: server, Body: body, WaitNanos: passedNanos}, func(got []byte) {
+		answer = got
+		ended = true
+	})
+	// Workers are waiting, so a server that falls silent is not waited for. That is usually the former leader.
+	over := func() bool { return ended || !fw.Alive(server) }
+	fw.Awaits.Add(fw.Step.Mono+passedNanos, over, func(bool) { done(answer) })
+}
+
+func (fw *Forwarder) handlePassed(leader ident.Server, body []byte, answer func([]byte)) {
+	r := fields.NewReader(body)
+	id, term, boot := ident.Group(r.Uvarint()), r.Uvarint(), r.Uvarint()
+	var names []string
+	for r.Len() > 0 && !r.Failed() {
+		names = append(names, string(r.Bytes()))
+	}
+	if r.Failed() || boot != fw.Boot {
+		answer([]byte{})
+		return
+	}
+
+	followsLeader := func() bool {
+		g := fw.Groups.Get(id)
+		if g == nil {
+			return false
+		}
+		stillServes := g.Serving() && leader != fw.Server
+		knowsLeader := fw.Groups.LeaderTerm(id) >= term && fw.Leader(id) == leader
+		// Without a route to the new leader, pull requests would go to the leader that the local replica follows.
+		mayTurnBack := g.Replica != nil && g.Replica.Term() < term
+		return knowsLeader && !stillServes && !mayTurnBack && !fw.Relay.pullsElsewhere(id, leader)
+	}
+	fw.Awaits.Add(fw.Step.Mono+passedNanos, followsLeader, func(follows bool) {
+		if !follows {
+			answer([]byte{})
+			return
+		}
+
+		fw.Relay.endPullsElsewhere(id, leader)
+		var passed []byte
+		for _, name := range names {
+			passed = binary.AppendUvarint(passed, fw.passed.through(consumerName{id, name}))
+		}
+		answer(passed)
+	})
+}
+
+// pullsElsewhere reports whether pull requests for a group are outstanding at another server than leader.
+func (r *Relay) pullsElsewhere(group ident.Group, leader ident.Server) bool {
+	l := r.queues[group]
+	return l != nil && l.sent.leader != leader && l.sent.requests.hasPulls()
+}
+
+// endPullsElsewhere drops all further deliveries of other servers than leader. Such a server may still have a request whose copy was swept.
+func (r *Relay) endPullsElsewhere(group ident.Group, leader ident.Server) {
+	if l := r.queues[group]; l != nil && l.sent.leader != leader {
+		l.sent.endedPulls = l.sent.newest
+	}
+}
