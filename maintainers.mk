@@ -5,6 +5,8 @@
 #   make check                                           vet, staticcheck and the architecture test alone
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
+#   make mutants [SEED=] [MUTANTS=240]                   count how many of a new sample of random one-line bugs the simulator catches,
+#                                                        and list the survivors; takes about half an hour of processor time
 #   make crash [WORKLOADS=1000]                          crash the storage at every disk call of generated workloads;
 #                                                        reports every 20 workloads, takes about 100 minutes of processor time
 #   make oracle [SEQUENCES=100000]                       compare streams and the catalog with their specifications
@@ -41,7 +43,7 @@ WORKLOADS ?= 1000
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: check race plants crash oracle sidebyside isolation natsdata fuzz coverage
+.PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz coverage
 .PHONY: torture upgrade apps move follow s3 guest kubernetes
 .PHONY: stage installcheck manual mqtt
 
@@ -56,6 +58,9 @@ race:
 plants: build
 	bin/weir sim --plant all --seeds $(SEEDS)
 	$(GO) test -vet=off -overlay bin/_planted/overlay.json -run 'Plant|Stories/plant' ./disk/... ./model/... ./node/... ./spec/oracle
+
+mutants:
+	$(GO) run ./cmd/internal/mutants $(if $(SEED),-seed $(SEED)) $(if $(MUTANTS),-mutants $(MUTANTS)) $(ARGS)
 
 crash:
 	CRASH_WORKLOADS=$(WORKLOADS) CRASH_FROM=0 $(GO) test ./sim/crash -run Crashes -timeout 2h -v
