@@ -63,7 +63,7 @@ func (a *Account) Congested(subject []byte) bool {
 		c := b.clients[sub.Conn]
 		return c == nil || !c.session.Behind()
 	}
-	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.HasRoom)
+	return !found.Empty() && !found.KeepsUp(keepsUp, b.peers.HasRoom, b.peers.Silent)
 }
 
 // Listen routes messages that match pattern to JetStream.Heard. The token must be unique.

@@ -70,6 +70,7 @@ func (x *exchange) join(name string, routes *subs.Table) {
 	x.named[name] = a
 	routes.Join(a)
 	routes.Cluster.Self, routes.Cluster.RouteKeepsUp = x.self, x.peers.KeepsUp
+	routes.Cluster.RouteSilent = x.peers.Silent
 	routes.Leafs.SetMinority(x.inMinority())
 	x.adopt(a)
 }

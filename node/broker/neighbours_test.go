@@ -184,7 +184,7 @@ func TestServersKnowOfClientsElsewhereThatFallBehind(t *testing.T) {
 	w.send(b, "SUB x 1\r\nSUB y 2\r\n")
 	keepsUp := func(to string) bool {
 		e := w.servers[2]
-		return e.broker.named["A"].routes.Match([]byte(to)).KeepsUp(func(*subs.Sub) bool { return true }, e.peers.KeepsUp)
+		return e.broker.named["A"].routes.Match([]byte(to)).KeepsUp(func(*subs.Sub) bool { return true }, e.peers.KeepsUp, e.peers.Silent)
 	}
 	b.slow = true
 	const size = 1 << 20

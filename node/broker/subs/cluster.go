@@ -57,6 +57,8 @@ type ClusterInterest struct {
 	// sets both after Table.Join.
 	Self         ident.Server
 	RouteKeepsUp func(ident.Server) bool
+	// RouteSilent, unless nil, reports whether nothing has arrived from another server for an election timeout. The owner sets it too.
+	RouteSilent func(ident.Server) bool
 
 	mesh  Mesh            // nil before Table.Join
 	peers []*peerInterest // in the order of their first interest
@@ -64,6 +66,7 @@ type ClusterInterest struct {
 	local []announced
 	at    map[originKey]int
 	shown Interest // what is being announced
+	heard []*Sub   // the result of router.heardAmong
 }
 
 // interestKey tells interests of one server apart.
@@ -137,6 +140,11 @@ func (c *ClusterInterest) peer(id ident.Server) *peerInterest {
 // keepsUp reports whether the clients behind an interest, and the route to them, have room for more messages.
 func (c *ClusterInterest) keepsUp(r *remote) bool {
 	return !r.behind && (c.RouteKeepsUp == nil || c.RouteKeepsUp(r.peer))
+}
+
+// onSilentServer reports whether a subscription is the interest of a server that has fallen silent.
+func (c *ClusterInterest) onSilentServer(s *Sub) bool {
+	return s.remote != nil && c.RouteSilent != nil && c.RouteSilent(s.remote.peer)
 }
 
 // takePeer removes and returns the interest of a server, or nil.

@@ -193,7 +193,7 @@ func (c *cluster) checkBehind(t *rapid.T, from int, to string) {
 			}
 		}
 	}
-	if got := c.servers[from].table.Match([]byte(to)).KeepsUp(here, func(ident.Server) bool { return true }); got != keepsUp {
+	if got := c.servers[from].table.Match([]byte(to)).KeepsUp(here, func(ident.Server) bool { return true }, silentAre()); got != keepsUp {
 		t.Fatalf("server %d: somebody keeps up with %q is %v", from, to, got)
 	}
 }

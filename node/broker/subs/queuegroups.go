@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // HomeGroup is the queue group in which Home subscriptions are announced to servers without JetStream, so that exactly one server gets each
@@ -19,6 +20,7 @@ const HubGroup = " hub"
 
 // routeToQueue delivers m to one member of a group and reports whether that was done here. Otherwise it may select another server,
 // which forward then sends to. All clients of the cluster are equally likely; members behind links come after them.
+// Members on a silent server come last, because that server has probably failed, and its route closes only after some seconds.
 func (r *router) routeToQueue(result *Result, g *Group, m *Message) bool {
 	switch {
 	case g.Name == HubGroup:
@@ -47,11 +49,42 @@ func (r *router) routeToMember(g *Group, m *Message) bool {
 	case r.routeToGroup(g.Members, m):
 		return true
 	case len(g.Remotes) > 0 && !m.Near:
-		r.selected = append(r.selected, r.choose(g.Remotes))
+		return r.routeElsewhere(g, m)
 	default:
 		return r.routeToLinks(g, m, false)
 	}
 	return false
+}
+
+// routeElsewhere is routeToMember for a message that no client of this server has taken, while other servers have members.
+func (r *router) routeElsewhere(g *Group, m *Message) bool {
+	if heard := r.heardAmong(g.Remotes); len(heard) > 0 {
+		r.selected = append(r.selected, r.choose(heard))
+		return false
+	}
+
+	before := len(r.selected)
+	if r.hasHeardLink(g, m, false) && r.routeToLinks(g, m, false) {
+		return true
+	}
+	if len(r.selected) == before {
+		// A silent server may only be slow, and then its members get the message after all.
+		r.selected = append(r.selected, r.choose(g.Remotes))
+	}
+	return false
+}
+
+// heardAmong returns the interests of the servers that are not silent. The result is valid until the next call.
+func (r *router) heardAmong(remotes []*Sub) []*Sub {
+	c := r.cluster
+	clear(c.heard)
+	c.heard = c.heard[:0]
+	for _, s := range remotes {
+		if !c.onSilentServer(s) {
+			c.heard = append(c.heard, s)
+		}
+	}
+	return c.heard
 }
 
 // drawRemote draws one of the group's clients in the cluster. It returns the interest of its server, or nil for this one.
@@ -68,13 +101,14 @@ func (r *router) drawRemote(g *Group, m *Message) *Sub {
 		return uint64(s.weight())
 	}
 	r.work += uint64(len(g.Remotes))
+	heard := r.heardAmong(g.Remotes)
 	total := uint64(len(g.Members))
-	for _, s := range g.Remotes {
+	for _, s := range heard {
 		total += weight(s)
 	}
 
 	drawn := r.random.Uint64() % max(total, 1)
-	for _, s := range g.Remotes {
+	for _, s := range heard {
 		members := weight(s)
 		if drawn < members {
 			return s
@@ -105,8 +139,13 @@ func (r *router) passOn(g *Group, in *Outgoing) bool {
 		return false
 	}
 
+	candidates := r.heardAmong(g.Remotes)
+	if len(candidates) == 0 {
+		candidates = g.Remotes
+	}
+
 	// The differences wrap around.
-	next := slices.MinFunc(g.Remotes, func(a, b *Sub) int { return cmp.Compare(a.remote.peer-c.Self, b.remote.peer-c.Self) }).remote
+	next := slices.MinFunc(candidates, func(a, b *Sub) int { return cmp.Compare(a.remote.peer-c.Self, b.remote.peer-c.Self) }).remote
 	r.work += uint64(len(g.Remotes))
 	return c.mesh.Forward(next.peer, &Outgoing{To: in.To, Queues: [][]byte{next.queue}, Hops: in.Hops + 1, Publisher: in.Publisher, Message: in.Message})
 }
@@ -143,8 +182,9 @@ func (r *router) relayHome(remotes []*Sub, m *Message) bool {
 // another server, which has chosen a spoke of this one.
 func (r *router) routeToLinks(g *Group, m *Message, forwarded bool) bool {
 	links := g.Links
+	avoidsSilent := g.ofClients() && r.hasHeardLink(g, m, forwarded)
 	weight := func(s *Sub) uint64 {
-		if s.gone() || s.Origin == string(m.Origin) || s.remote != nil && (forwarded || m.Near) || s.Upstream && forwarded {
+		if !mayCross(s, m, forwarded) || avoidsSilent && r.cluster.onSilentServer(s) {
 			return 0
 		}
 		return uint64(s.weight())
@@ -178,6 +218,31 @@ func (r *router) routeToLinks(g *Group, m *Message, forwarded bool) bool {
 		}
 	}
 	return false
+}
+
+// mayCross reports whether a message may go to the members behind a link. forwarded is as in routeToLinks.
+func mayCross(link *Sub, m *Message, forwarded bool) bool {
+	returns := link.Origin == string(m.Origin)
+	staysHere := forwarded || m.Near
+	barred := link.remote != nil && staysHere || link.Upstream && forwarded
+	return !link.gone() && !returns && !barred
+}
+
+// hasHeardLink reports whether a message can reach members behind a link without passing a silent server.
+func (r *router) hasHeardLink(g *Group, m *Message, forwarded bool) bool {
+	return slices.ContainsFunc(g.Links, func(s *Sub) bool { return mayCross(s, m, forwarded) && !r.cluster.onSilentServer(s) })
+}
+
+// ofClients reports whether the group is one of applications. The groups of servers carry messages whose order matters, so they do not
+// go round a silent server.
+func (g *Group) ofClients() bool {
+	return g.Name != HomeGroup && g.Name != HubGroup && !strings.HasPrefix(g.Name, SpokeGroupPrefix)
+}
+
+// avoidsSilent reports whether the group has members that get the share of those on silent servers.
+func (g *Group) avoidsSilent(silent func(ident.Server) bool) bool {
+	heard := func(s *Sub) bool { return s.remote == nil || !silent(s.remote.peer) }
+	return g.ofClients() && (len(g.Members) > 0 || slices.ContainsFunc(g.Remotes, heard) || slices.ContainsFunc(g.Links, heard))
 }
 
 // choose picks a remote interest of a queue group, weighted by members. Those marked First exclude the others.

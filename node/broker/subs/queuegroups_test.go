@@ -1,8 +1,10 @@
 package subs
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -174,4 +176,97 @@ func TestSuccessorOutweighsASilentPrimary(t *testing.T) {
 	expect("without the primary", "[0 100]")
 	spoke.servers[1].table.Leafs.SetMinority(true)
 	expect("with the successor in a minority", "[100 0]")
+}
+
+func silentAre(servers ...ident.Server) func(ident.Server) bool {
+	return func(server ident.Server) bool { return slices.Contains(servers, server) }
+}
+
+func TestMembersOnSilentServersComeLast(t *testing.T) {
+	second, both := silentAre(id(1)), silentAre(id(1), id(2))
+	for _, c := range []struct {
+		name           string
+		clients, links [3]uint32 // members on each server
+		queue          string
+		silent         func(ident.Server) bool
+		want           string
+	}{
+		{name: "the others share its work", clients: [3]uint32{2, 5, 3}, silent: second, want: "[40 0 60]"},
+		{name: "only a remote member is left", clients: [3]uint32{0, 4, 1}, silent: second, want: "[0 0 100]"},
+		{name: "only a local member is left", clients: [3]uint32{1, 4, 4}, silent: both, want: "[100 0 0]"},
+		{name: "all members are silent", clients: [3]uint32{0, 4, 1}, silent: both, want: "[0 80 20]"},
+		{name: "a local link is left", clients: [3]uint32{0, 1, 0}, links: [3]uint32{1, 0, 0}, silent: second, want: "[100 0 0]"},
+		{name: "a remote link is left", clients: [3]uint32{0, 1, 0}, links: [3]uint32{0, 3, 1}, silent: second, want: "[0 0 100]"},
+		{name: "a link is silent too", clients: [3]uint32{0, 1, 0}, links: [3]uint32{0, 0, 1}, silent: both, want: "[0 100 0]"},
+		{name: "the other links share its work", links: [3]uint32{2, 5, 3}, silent: second, want: "[40 0 60]"},
+		{name: "all links are silent", links: [3]uint32{0, 4, 1}, silent: both, want: "[0 80 20]"},
+		{name: "a spoke keeps its primary", links: [3]uint32{0, 4, 1}, queue: SpokeGroupPrefix + "x", silent: second, want: "[0 100 0]"},
+	} {
+		cluster, queue := meshedCluster(3, 1), cmp.Or(c.queue, "q")
+		for i, s := range cluster.servers {
+			for range c.clients[i] {
+				s.subscribe("a", queue, false)
+			}
+			if c.links[i] > 0 {
+				s.table.Subscribe(&Sub{Conn: 9, Receiver: s, Pattern: "a", Queue: queue, Link: true, Members: c.links[i], Origin: fmt.Sprint("spoke", i)})
+			}
+		}
+
+		cluster.servers[0].table.Cluster.RouteSilent = c.silent
+		for _, m := range []Message{{From: 7}, {}} {
+			if got := cluster.shares(m); got != c.want {
+				t.Errorf("%s, from connection %d: shares of %s%%, want %s", c.name, m.From, got, c.want)
+			}
+		}
+	}
+}
+
+func TestRefusedMessageGoesRoundASilentServer(t *testing.T) {
+	c := meshedCluster(4, 1)
+	for _, s := range c.servers[:2] {
+		s.table.Subscribe(&Sub{Conn: 1, Receiver: forbidden{}, Pattern: "a", Queue: "q"})
+		s.table.Cluster.RouteSilent = silentAre(id(2))
+	}
+	c.servers[2].subscribe("a", "q", false)
+	c.servers[3].subscribe("a", "q", false)
+	if got, want := c.shares(Message{From: 7}), "[0 0 0 100]"; got != want {
+		t.Errorf("shares of %s%%, want %s", got, want)
+	}
+}
+
+// TestSilentMemberSetsNoPace: a consumer that went on for the sake of a member that gets nothing would flood the other members.
+func TestSilentMemberSetsNoPace(t *testing.T) {
+	c := meshedCluster(2, 1)
+	keepsUp := func(silent ...ident.Server) bool {
+		behind, hasRoom := func(*Sub) bool { return false }, func(ident.Server) bool { return true }
+		return c.servers[0].table.Match([]byte("a")).KeepsUp(behind, hasRoom, silentAre(silent...))
+	}
+
+	c.servers[1].subscribe("a", "q", false)
+	if !keepsUp(id(1)) {
+		t.Error("the only member does not count while its server is silent")
+	}
+	c.servers[0].subscribe("a", "q", false)
+	if silent, heard := keepsUp(id(1)), keepsUp(); silent || !heard {
+		t.Errorf("beside a member that is behind, a silent member keeps up: %v, and one that is heard: %v", silent, heard)
+	}
+}
+
+// discardingMesh drops what it is given.
+type discardingMesh struct{}
+
+func (discardingMesh) Announce(*Interest)                   {}
+func (discardingMesh) Forward(ident.Server, *Outgoing) bool { return true }
+
+func TestAvoidingASilentServerAllocatesNothing(t *testing.T) {
+	c := meshedCluster(3, 1)
+	c.servers[1].subscribe("a", "q", false)
+	c.servers[2].subscribe("a", "q", false)
+	table := c.servers[0].table
+	table.Cluster.mesh, table.Cluster.RouteSilent = discardingMesh{}, silentAre(id(1))
+
+	to, m := []byte("a"), &Message{From: 7}
+	if n := testing.AllocsPerRun(100, func() { table.Route(to, m) }); n != 0 {
+		t.Errorf("%v allocations for each message", n)
+	}
 }

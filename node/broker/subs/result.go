@@ -57,8 +57,8 @@ const reserveMin = 2048
 func (r *Result) Empty() bool { return len(r.Plain)+len(r.Groups)+len(r.Peers) == 0 }
 
 // KeepsUp reports whether any receiver can take more: a local subscription for which here is true, or a remote one that is not behind and
-// for which there is true.
-func (r *Result) KeepsUp(here func(*Sub) bool, there func(ident.Server) bool) bool {
+// for which there is true. A member of a queue group does not count while it gets no messages because its server is silent.
+func (r *Result) KeepsUp(here func(*Sub) bool, there, silent func(ident.Server) bool) bool {
 	remote := func(s *Sub) bool { return !s.remote.behind && there(s.remote.peer) }
 	either := func(s *Sub) bool { return s.remote == nil && here(s) || s.remote != nil && remote(s) }
 	if slices.ContainsFunc(r.Plain, here) || slices.ContainsFunc(r.Remotes, remote) {
@@ -69,7 +69,11 @@ func (r *Result) KeepsUp(here func(*Sub) bool, there func(ident.Server) bool) bo
 		if g.Name == HubGroup && r.upstream {
 			continue // the detour is not taken
 		}
-		if slices.ContainsFunc(g.Members, here) || slices.ContainsFunc(g.Links, either) || slices.ContainsFunc(g.Remotes, remote) {
+		takesMore := func(s *Sub) bool {
+			avoided := s.remote != nil && silent(s.remote.peer) && g.avoidsSilent(silent)
+			return !avoided && either(s)
+		}
+		if slices.ContainsFunc(g.Members, here) || slices.ContainsFunc(g.Links, takesMore) || slices.ContainsFunc(g.Remotes, takesMore) {
 			return true
 		}
 	}

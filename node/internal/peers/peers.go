@@ -161,6 +161,12 @@ func (t *Table) Heard(id ident.Server) (mono int64, ever bool) {
 	return mono, ever
 }
 
+// Silent reports whether there is a session with a server, and the server has fallen silent in it.
+func (t *Table) Silent(id ident.Server) bool {
+	p := t.byID[id]
+	return p != nil && p.Silent
+}
+
 // FallsSilent marks the peer Silent after patienceNanos without a frame, and reports whether that has just happened.
 func (p *Peer) FallsSilent(mono, patienceNanos int64) bool {
 	if p.Silent || mono-p.HeardNanos <= patienceNanos {
