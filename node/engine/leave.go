@@ -17,9 +17,9 @@ func (e *Engine) Answered() bool {
 	return e.holdsNoRequest() && !e.jetstream.AwaitsAnswers() && e.jetstream.Left()
 }
 
-// holdsNoRequest reports whether this server has no command or read left to execute or to forward.
+// holdsNoRequest reports whether this server has no command, read or API request left to execute or to forward.
 func (e *Engine) holdsNoRequest() bool {
-	return !e.jetstream.Relaying() && !e.broker.Busy() && !e.mqtt.Busy() && e.groups.Drained()
+	return !e.jetstream.Relaying() && !e.jetstream.ServesRequests() && !e.broker.Busy() && !e.mqtt.Busy() && e.groups.Drained()
 }
 
 // shutdown ends waiting pull requests and starts the final checkpoints.

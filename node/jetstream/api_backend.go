@@ -190,14 +190,6 @@ func (b *apiBackend) Mirror(id ident.Group) *jsapi.StreamSourceInfo { return b.m
 
 func (b *apiBackend) Sources(id ident.Group) []*jsapi.StreamSourceInfo { return b.mirrors.Sources(id) }
 
-func (b *apiBackend) Later(account string, bytes int, then func()) bool {
-	queued := b.accounts.Defer(account, bytes, then)
-	if !queued {
-		b.step.Reached(limits.RequestQueue, account)
-	}
-	return queued
-}
-
 func (b *apiBackend) Turn(account string) bool {
 	ready := b.accounts.Turns.Ready(account, b.step.Mono)
 	if ready {

@@ -22,7 +22,7 @@ import (
 func startBackend() (*multirafttest.Server, *apiBackend) {
 	s := multirafttest.New(jsapi.StreamConfig{})
 	service := serve(s, Config{})
-	return s, &apiBackend{shared: service.shared, deliveries: service.deliveries}
+	return s, &apiBackend{shared: service.shared, deliveries: service.deliveries, forwarder: service.forwarder}
 }
 
 func TestBarrierWaitsForEarlierProposals(t *testing.T) {

@@ -62,7 +62,7 @@ func (b *apiBackend) AwaitLeaseExpiry(done func()) {
 		done()
 		return
 	}
-	b.awaits.Add(over, func() bool { return false }, func(bool) { done() })
+	b.await(over, func() bool { return false }, func(bool) { done() })
 }
 
 // stepDownNanos is the timeout of a leadership transfer.
@@ -91,7 +91,7 @@ func (b *apiBackend) StepDown(id ident.Group, to string, done func(*jsapi.Error)
 		done(jsapi.CodeRaftGeneral.With("the leadership can not be moved now"))
 		return
 	}
-	b.awaits.Add(b.step.Mono+stepDownNanos, func() bool {
+	b.await(b.step.Mono+stepDownNanos, func() bool {
 		leader := b.groups.Leader(g.ID)
 		return leader != 0 && leader != b.config.Server
 	}, func(moved bool) {
@@ -121,7 +121,7 @@ func (b *apiBackend) pinLeader(group ident.Group, server ident.Server, done func
 		now := catalog.ByGroup(group)
 		return now == nil || catalog.PinnedLeader(now) == server
 	}
-	b.awaits.Add(b.step.Mono+pinNanos, recorded, func(met bool) {
+	b.await(b.step.Mono+pinNanos, recorded, func(met bool) {
 		if !met {
 			b.step.Log(event.Warn, fmt.Sprintf("The leader of stream '%s > %s' has stepped down, but the catalog has not recorded the choice of "+
 				"its successor. The leadership may move again; repeat the step-down if it does", entry.Account, entry.Name))
@@ -166,8 +166,6 @@ const (
 	// waitCaptureNanos is how long AwaitRouted waits for a capture in slices. It is half of what the server that asks allows.
 	waitCaptureNanos = int64(500e6)
 )
-
-func (b *apiBackend) Query(q *api.Query, done func([]byte)) { b.forwarder.Query(q, done) }
 
 func (b *apiBackend) Require(change rules.Change, what string) *jsapi.Error {
 	return b.groups.Require(change, what)

@@ -97,6 +97,8 @@ type shared struct {
 	monitor   Monitor
 	callbacks *bridge.Callbacks
 	awaits    step.Awaits
+	// apiWaits counts what API requests are waiting for; see api_waits.go.
+	apiWaits int
 }
 
 func (s *shared) clustered() bool { return s.config.Cluster != "" }

@@ -86,6 +86,9 @@ func (fw *Forwarder) flushAfterAnswers(r *replica.Replica) {
 	})
 }
 
+// RequestResumed tells the Forwarder that an API request has gone on after a wait, and so may have been answered.
+func (fw *Forwarder) RequestResumed() { fw.flushIfStopping() }
+
 // flushIfStopping is called after an answer has been sent to a client, which after Shutdown is on another server.
 func (fw *Forwarder) flushIfStopping() {
 	if fw.stopping {

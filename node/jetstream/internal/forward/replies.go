@@ -34,14 +34,21 @@ func (fw *Forwarder) noteOrigin(from ident.Server, f *peerwire.Frame) {
 func (fw *Forwarder) Reply(a *multiraft.Account, subject string, hdr, body []byte) {
 	key := origin{a.Name(), subject}
 	from, ok := fw.origins[key]
-	if !ok || fw.Peers.Get(from) == nil {
+	delete(fw.origins, key)
+	if !ok || !fw.passesReplies(from) {
 		a.Send([]byte(subject), hdr, body)
 		return
 	}
-	delete(fw.origins, key)
 	fw.Peers.Send(from, &peerwire.Frame{
 		Kind: peerwire.Reply, Account: []byte(a.Name()), Subject: []byte(subject), Header: hdr, Payload: body, Index: fw.Groups.Catalog().Applied(),
 	})
+}
+
+// passesReplies reports whether a server can be relied on to pass a response on. A stopping server does not wait for the responses to the
+// changes that it has forwarded, so it may exit while one is on its way.
+func (fw *Forwarder) passesReplies(server ident.Server) bool {
+	p := fw.Peers.Get(server)
+	return p != nil && !p.Hello.Stopping
 }
 
 // heldRepliesMax bounds the responses waiting for the local catalog, each of which is checked in every step. heldNanos bounds the wait.
@@ -58,7 +65,7 @@ func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
 		return
 	}
 	key := origin{a.Name(), string(f.Subject)}
-	if from, ok := fw.origins[key]; ok && fw.Peers.Get(from) != nil {
+	if from, ok := fw.origins[key]; ok && fw.passesReplies(from) {
 		delete(fw.origins, key) // the request was forwarded twice; send the response back the same way
 		fw.Peers.Send(from, f)
 		return
