@@ -25,7 +25,8 @@ func appsDrillCommand() *cobra.Command {
 			"than a second at a step-down, or does clearly worse than an earlier release. From cluster version 9 on, it is also 1 if a\n" +
 			"JetStream or MQTT client of a surviving server sees a failed operation, a duplicate, or a stall of more than a second. That\n" +
 			"second begins after the election in a silence, and after the pause in a pause. A worker whose own server was restarted in the\n" +
-			"previous round may see the error \"leadership change\", which ends the pull requests that it had sent through that server.",
+			"previous round may see the error \"leadership change\", which ends the pull requests that it had sent through that server.\n" +
+			"From version 10 on, it is also 1 if a worker on a surviving server gets a message only after ack_wait in a kill.",
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) (err error) {
 			ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM)
@@ -47,6 +48,7 @@ func appsDrillCommand() *cobra.Command {
 	c.Flags().StringVar(&o.Reference, "peer", "reference", "the other server: reference, none, or the path of a nats-server")
 	c.Flags().StringSliceVar(&o.Outages, "outages", drill.AppsOutages, "the outages to run")
 	c.Flags().IntVar(&o.Rounds, "rounds", 6, "how often each outage happens")
+	c.Flags().IntVar(&o.OtherRounds, "other-rounds", 0, "how often it happens to earlier releases and nats-server (default: --rounds)")
 	c.Flags().DurationVar(&o.SyncDelay, "sync-delay", 0, "time added to every fsync of the servers; needs Linux")
 	c.Flags().StringVar(&o.NodeModules, "node-modules", "", "the directory that holds @nats-io/transport-node and @nats-io/jetstream")
 	c.Flags().StringVar(&o.Dir, "dir", "", "a new directory for data and logs (default: a temporary one)")

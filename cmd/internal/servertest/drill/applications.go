@@ -18,6 +18,7 @@ import (
 	"weir/cmd/internal/servertest/record"
 	"weir/cmd/internal/servertest/testbed"
 	"weir/linearizability/history"
+	"weir/model/rules"
 	"weir/transport/mqttwire"
 )
 
@@ -30,6 +31,8 @@ type application struct {
 	stores bool
 	// core says that it uses core NATS, which loses the messages that are on their way through a failed server, whoever sent them.
 	core bool
+	// protectedFrom is the cluster version from which it goes on through the failure of another server, if that is later than for the rest.
+	protectedFrom rules.Version
 }
 
 // applications are those that need no other program, in the order in which they start.
@@ -40,6 +43,7 @@ var applications = []application{
 	{name: "KV get", start: (*instance).startKeyGet},
 	{name: "object put", start: (*instance).startObjectPut, stores: true},
 	{name: "object get", start: (*instance).startObjectGet},
+	{name: "busy object get", start: (*instance).startBusyObjectGet, protectedFrom: rules.V10},
 	{name: "request", start: (*instance).startRequest, core: true},
 	{name: "leaf subscriber", start: (*instance).startLeafSubscriber, core: true},
 	{name: "MQTT subscriber", start: (*instance).startMQTTSubscriber},
@@ -48,6 +52,7 @@ var applications = []application{
 	{name: "busy Consume", start: busyWorker(consume)},
 	{name: "calm Fetch", start: calmWorker(fetch)},
 	{name: "busy Fetch", start: busyWorker(fetch)},
+	{name: "ordered worker", start: orderedWorker, protectedFrom: rules.V10},
 }
 
 const (
@@ -60,6 +65,8 @@ const (
 	asyncPatience = 15 * time.Second
 	// objectBytes makes two chunks.
 	objectBytes = 130 << 10
+	// largeObjectBytes makes eight chunks, so that a get spends most of its time on them.
+	largeObjectBytes = 1 << 20
 )
 
 func (in *instance) message() record.Message {
@@ -123,17 +130,18 @@ func (in *instance) startKeyGet(ctx context.Context) error {
 type objects struct {
 	store jetstream.ObjectStore
 	owner *instance
+	size  int
 }
 
-func (in *instance) openObjects(ctx context.Context) (objects, error) {
+func (in *instance) openObjects(ctx context.Context, size int) (objects, error) {
 	store, err := in.JS.CreateObjectStore(ctx, jetstream.ObjectStoreConfig{Bucket: bucketName, Replicas: clusterSize})
-	return objects{store, in}, err
+	return objects{store: store, owner: in, size: size}, err
 }
 
 func (o objects) name(n uint64) string { return fmt.Sprint(o.owner.id, "-", n) }
 
 func (o objects) put(ctx context.Context, n uint64) error {
-	_, err := o.store.PutBytes(ctx, o.name(n), record.Payload(n, objectBytes))
+	_, err := o.store.PutBytes(ctx, o.name(n), record.Payload(n, o.size))
 	return err
 }
 
@@ -148,7 +156,7 @@ func (o objects) get(ctx context.Context, n uint64) error {
 	data, err := io.ReadAll(object)
 
 	// If a chunk arrives just after its timeout, nats.go ends the object there, and may report a wrong digest in place of the timeout.
-	want := record.Payload(n, objectBytes)
+	want := record.Payload(n, o.size)
 	cutShort := len(data) < len(want) && bytes.HasPrefix(want, data) && time.Since(begin) >= o.owner.JS.Options().DefaultTimeout
 	switch {
 	case errors.Is(err, jetstream.ErrDigestMismatch) && cutShort:
@@ -162,7 +170,7 @@ func (o objects) get(ctx context.Context, n uint64) error {
 }
 
 func (in *instance) startObjectPut(ctx context.Context) error {
-	o, err := in.openObjects(ctx)
+	o, err := in.openObjects(ctx, objectBytes)
 	if err != nil {
 		return err
 	}
@@ -190,7 +198,7 @@ func (in *instance) startObjectPut(ctx context.Context) error {
 }
 
 func (in *instance) startObjectGet(ctx context.Context) error {
-	o, err := in.openObjects(ctx)
+	o, err := in.openObjects(ctx, objectBytes)
 	if err != nil {
 		return err
 	}
@@ -199,6 +207,26 @@ func (in *instance) startObjectGet(ctx context.Context) error {
 	}
 
 	in.measure(objectPause, func() error { return o.get(ctx, 1) })
+	return nil
+}
+
+// startBusyObjectGet gets a large object without a pause while an outage is imminent, so that each outage meets a get. Doing so all the
+// time would leave no processor for the other applications.
+func (in *instance) startBusyObjectGet(ctx context.Context) error {
+	o, err := in.openObjects(ctx, largeObjectBytes)
+	if err != nil {
+		return err
+	}
+	if err := o.put(ctx, 1); err != nil {
+		return err
+	}
+
+	in.repeat(objectPause, func() {
+		for again := true; again; again = in.load.imminent.Load() {
+			in.begin()
+			in.end(o.get(ctx, 1))
+		}
+	})
 	return nil
 }
 

@@ -35,6 +35,8 @@ type AppsOptions struct {
 	SyncDelay time.Duration
 	// NodeModules is the node_modules directory that holds nats.js. If it is "", Node.js looks in its usual places.
 	NodeModules string
+	// OtherRounds, unless 0, replaces Rounds for Previous and Reference.
+	OtherRounds int
 }
 
 const (
@@ -60,7 +62,7 @@ const (
 // Apps runs ordinary applications through outages on several kinds of servers, and prints side by side what they have noticed. Each
 // outage gets new clusters, of which as many run at the same time as the machine has processors for. The report is about o.Binary alone.
 func Apps(ctx context.Context, o AppsOptions) (*Report, error) {
-	if o.Rounds < 1 || len(o.Outages) == 0 {
+	if o.Rounds < 1 || o.OtherRounds < 0 || len(o.Outages) == 0 {
 		return nil, errors.New("the drill needs at least one round and one outage")
 	}
 	for _, outage := range o.Outages {
@@ -122,7 +124,10 @@ func (o *AppsOptions) compare(ctx context.Context, dir, outage string, apps []ap
 				Dir: filepath.Join(dir, fmt.Sprint(i+1, "-", name)), Addresses: addresses[i*servers:][:servers],
 				Command: []string{binary}, Env: o.Env, Anonymous: true, SyncDelay: o.SyncDelay,
 			}
-			columns[i] = column{name: name, apps: apps}
+			columns[i] = column{name: name, apps: apps, rounds: o.Rounds}
+			if i > 0 && o.OtherRounds > 0 {
+				columns[i].rounds = o.OtherRounds
+			}
 			if err := o.measure(ctx, bed, outage, &columns[i]); err != nil {
 				abort(fmt.Errorf("%s: %w", name, err))
 			}
@@ -219,20 +224,32 @@ type failover struct {
 }
 
 // inflict causes one outage of the leader, and waits until all servers are healthy. It measures the failover of a kill or a silence.
-func (r *run) inflict(ctx context.Context, outage string, leader *testbed.Server, round int) (took failover, err error) {
+// begins is called just before the outage.
+func (r *run) inflict(ctx context.Context, outage string, leader *testbed.Server, round int, begins func()) (took failover, err error) {
+	freeze := func() {
+		begins()
+		leader.Signal(syscall.SIGSTOP)
+	}
+	kill := func() {
+		begins()
+		leader.Kill()
+	}
+
 	switch outage {
 	case stepDownOutage:
+		begins()
 		err = r.stepDownAll(ctx, round)
 	case restartOutage:
+		begins()
 		err = leader.Stop()
 	case pauseOutage:
-		leader.Signal(syscall.SIGSTOP)
+		freeze()
 		testbed.Sleep(ctx, pauseTime)
 	case killOutage:
-		took, err = r.timeFailover(ctx, leader, leader.Kill, 0)
+		took, err = r.timeFailover(ctx, leader, kill, 0)
 	case silenceOutage:
 		// To the other servers this looks like a machine that loses power, and boots again later.
-		took, err = r.timeFailover(ctx, leader, func() { leader.Signal(syscall.SIGSTOP) }, silenceTime)
+		took, err = r.timeFailover(ctx, leader, freeze, silenceTime)
 		leader.Kill()
 	}
 	return took, errors.Join(err, startAll(ctx, r.cluster))

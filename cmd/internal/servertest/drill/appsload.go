@@ -31,6 +31,8 @@ type appsLoad struct {
 	received           sync.Map // has receipts as keys
 	// newestJob is the highest sequence that a busy worker has reached.
 	newestJob atomic.Uint64
+	// imminent is set during the warning before each outage.
+	imminent atomic.Bool
 }
 
 // receipt says that a subscriber has got the message of a publish.
@@ -49,6 +51,8 @@ type instance struct {
 	id string
 	// home is the number of the server to which it connects first.
 	home int
+	// maxAckPending is the option of its consumer, or 0 for the default.
+	maxAckPending int
 	// otherServer holds the name of its server if the application does not work through Client.
 	otherServer atomic.Value
 	// settle, if not nil, waits for those effects of an outage that may come after the next success.
@@ -64,6 +68,9 @@ type instance struct {
 
 // recoveryPatience is how long a round waits for the instances. Fetch needs 10 s to notice that its own server has failed.
 const recoveryPatience = 15 * time.Second
+
+// warningTime precedes each outage. It lets every instance finish its pause and see appsLoad.imminent.
+const warningTime = objectPause + appPause
 
 // underApps causes an outage in each round, while the applications of a column are at work on each server, and fills in that column. The
 // column gets no observations if the applications could not begin.
@@ -149,7 +156,7 @@ func (l *appsLoad) connectAt(ctx context.Context, server int) (*record.Client, e
 
 // runRounds causes the outages, and waits until the instances have recovered from the last one.
 func (l *appsLoad) runRounds(ctx context.Context, outage string) error {
-	for round := 1; round <= l.options.Rounds; round++ {
+	for round := 1; round <= l.result.rounds; round++ {
 		if err := l.runRound(ctx, outage, round); err != nil {
 			return fmt.Errorf("round %d: %w", round, err)
 		}
@@ -190,12 +197,26 @@ func (l *appsLoad) runRound(ctx context.Context, outage string, round int) (err 
 		in.survives = leader == nil || in.server() != leader.Name
 	}
 
-	took, err := l.inflict(ctx, outage, leader, round-1)
+	took, err := l.warnAndInflict(ctx, outage, leader, round)
 	if took != (failover{}) {
 		l.result.failovers = append(l.result.failovers, took)
 	}
 	testbed.Sleep(ctx, calmTime)
 	return err
+}
+
+// warnAndInflict is inflict, after the instances have had time to see that the outage is imminent.
+func (l *appsLoad) warnAndInflict(ctx context.Context, outage string, leader *testbed.Server, round int) (failover, error) {
+	l.imminent.Store(true)
+	defer l.imminent.Store(false) // in case the outage cannot begin
+	testbed.Sleep(ctx, warningTime)
+
+	return l.inflict(ctx, outage, leader, round-1, func() {
+		l.imminent.Store(false)
+		for _, in := range l.instances {
+			in.noteOutage()
+		}
+	})
 }
 
 // awaitRecovery waits until the instances work again, and have got their redeliveries. It returns an error or nil for each.

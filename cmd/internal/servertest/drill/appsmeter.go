@@ -14,7 +14,7 @@ type cell struct {
 	tried, failed int
 	errors        map[string]int
 	// duplicates counts the deliveries of messages that the instance already had. late counts the messages that first reached the instance
-	// as a redelivery, because they had been on their way to it, or reserved for it, when a server failed.
+	// after their ack_wait, because they had been on their way to it, or reserved for it, when a server failed.
 	duplicates, late int
 	// stalls has, for each instance and round, the longest time for which the instance waited without any success.
 	stalls []time.Duration
@@ -56,6 +56,7 @@ type meter struct {
 	stall        time.Duration // the longest of the waits that have ended since the last take
 	waitingSince time.Time     // zero if nothing was begun after lastSuccess
 	lastSuccess  time.Time
+	outage       time.Time       // the begin of the first outage since the last take, or zero
 	messages     map[uint64]bool // all that were ever delivered
 	complete     uint64          // messages is known to have all numbers from 1 to this one
 }
@@ -66,6 +67,15 @@ func (m *meter) begin() {
 	defer m.mu.Unlock()
 	if m.waitingSince.IsZero() {
 		m.waitingSince = time.Now()
+	}
+}
+
+// noteOutage notes that an outage begins. An instance that has not recovered from an earlier one goes on counting from that.
+func (m *meter) noteOutage() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.outage.IsZero() {
+		m.outage = time.Now()
 	}
 }
 
@@ -99,7 +109,7 @@ func (m *meter) delivered(number, deliveries uint64) {
 	switch {
 	case m.messages[number]:
 		m.seen.duplicates++
-	case deliveries > 1:
+	case deliveries > 1 && time.Since(m.outage) > lateAfter:
 		m.seen.late++
 	}
 	if m.messages == nil {
@@ -148,5 +158,6 @@ func (m *meter) take() cell {
 	taken.stalls = []time.Duration{m.longestStall()}
 	m.seen = cell{}
 	m.stall = 0
+	m.outage = time.Time{}
 	return taken
 }

@@ -12,19 +12,29 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
+
+	"weir/model/rules"
 )
 
 //go:embed appsnatsjs.js
 var natsJSWorker string
 
-// natsJSApplications returns the workers that run consume() of nats.js, each in a process of Node.js.
+// readerPatience is how long the ordered reader waits for a message, before it counts an error and starts again where it is. After a gap,
+// nats.js can stand still for 45 s, and would miss the next rounds.
+const readerPatience = workerAckWait
+
+// natsJSApplications returns the applications that run consume() of nats.js, each in a process of Node.js.
 func natsJSApplications(modules string) []application {
 	worker := func(stream string, perMessage time.Duration) func(*instance, context.Context) error {
-		return func(in *instance, ctx context.Context) error { return in.startNatsJS(ctx, modules, stream, perMessage) }
+		return func(in *instance, ctx context.Context) error {
+			return in.startNatsJSWorker(ctx, modules, stream, perMessage)
+		}
 	}
+	reader := func(in *instance, ctx context.Context) error { return in.startNatsJSReader(ctx, modules) }
 	return []application{
 		{name: "calm nats.js", start: worker(streamName, 0)},
 		{name: "busy nats.js", start: worker(jobStream, jobTime)},
+		{name: "ordered nats.js", start: reader, protectedFrom: rules.V10},
 	}
 }
 
@@ -55,13 +65,34 @@ type natsJSEvent struct {
 	Sequence, Deliveries uint64
 }
 
-func (in *instance) startNatsJS(ctx context.Context, modules, stream string, perMessage time.Duration) error {
+func (in *instance) startNatsJSWorker(ctx context.Context, modules, stream string, perMessage time.Duration) error {
 	if _, err := in.createConsumer(ctx, stream); err != nil {
 		return err
 	}
 
-	cmd := nodeCommand(ctx, modules, natsJSWorker,
-		in.load.urlsAt(in.home), stream, in.id, fmt.Sprint(perMessage.Milliseconds()), fmt.Sprint(jobCatchUp.Milliseconds()))
+	arguments := []string{"work", stream, in.id, fmt.Sprint(perMessage.Milliseconds()), fmt.Sprint(jobCatchUp.Milliseconds())}
+	return in.startNatsJS(ctx, modules, arguments, func(sequence uint64) {
+		if stream == jobStream {
+			in.load.noteJob(sequence)
+		}
+	})
+}
+
+// startNatsJSReader reads the stream of the publishing applications through an ordered consumer. Whichever server fails, the reader must
+// get each message once and in order.
+func (in *instance) startNatsJSReader(ctx context.Context, modules string) error {
+	var last uint64
+	return in.startNatsJS(ctx, modules, []string{"read", streamName, fmt.Sprint(readerPatience.Milliseconds())}, func(sequence uint64) {
+		if sequence != last+1 {
+			in.load.violated(fmt.Errorf("%s got sequence %d after %d", in.id, sequence, last))
+		}
+		last = sequence
+	})
+}
+
+// startNatsJS starts appsnatsjs.js with the arguments that follow its URLs, and calls handle with the sequence of each message.
+func (in *instance) startNatsJS(ctx context.Context, modules string, arguments []string, handle func(sequence uint64)) error {
+	cmd := nodeCommand(ctx, modules, natsJSWorker, append([]string{in.load.urlsAt(in.home)}, arguments...)...)
 	cmd.Stderr = os.Stderr
 	// The worker ends when this pipe closes, so it does not outlive a drill that is killed.
 	if _, err := cmd.StdinPipe(); err != nil {
@@ -82,14 +113,14 @@ func (in *instance) startNatsJS(ctx context.Context, modules, stream string, per
 				in.end(fmt.Errorf("read the output of node: %w", err))
 				break
 			}
-			in.countNatsJS(stream, event)
+			in.countNatsJS(event, handle)
 		}
 		_ = cmd.Wait() // An early exit has been counted as a failure.
 	})
 	return nil
 }
 
-func (in *instance) countNatsJS(stream string, event natsJSEvent) {
+func (in *instance) countNatsJS(event natsJSEvent, handle func(sequence uint64)) {
 	switch {
 	case event.Server != "":
 		in.otherServer.Store(event.Server)
@@ -97,8 +128,6 @@ func (in *instance) countNatsJS(stream string, event natsJSEvent) {
 		in.end(errors.New(event.Error))
 	default:
 		in.delivered(event.Sequence, event.Deliveries)
-		if stream == jobStream {
-			in.load.noteJob(event.Sequence)
-		}
+		handle(event.Sequence)
 	}
 }

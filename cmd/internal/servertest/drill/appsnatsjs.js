@@ -1,12 +1,14 @@
-// A worker of nats.js for `weir drill apps`. Its arguments are URLS STREAM CONSUMER, and then jobTime and jobCatchUp of appsworkers.go in
-// milliseconds. It prints a line of JSON for each message, error and change of server, and ends when its input is closed.
+// An application of nats.js for `weir drill apps`. It prints a line of JSON for each message, error and change of server, and ends when its
+// input is closed. Its arguments have one of two forms, with times in milliseconds that appsworkers.go and appsnatsjs.go explain:
+//
+//   URLS work STREAM CONSUMER jobTime jobCatchUp
+//   URLS read STREAM readerPatience
 "use strict";
 const { setTimeout: sleep } = require("node:timers/promises");
 const { connect } = require("@nats-io/transport-node");
 const { jetstream } = require("@nats-io/jetstream");
 
-const [urls, stream, name] = process.argv.slice(1);
-const [jobTime, jobCatchUp] = process.argv.slice(4).map(Number);
+const [urls, role, stream, ...options] = process.argv.slice(1);
 const report = (event) => console.log(JSON.stringify(event));
 process.stdin.on("end", () => process.exit()).resume();
 
@@ -25,10 +27,8 @@ async function reportErrors(messages) {
   }
 }
 
-async function work() {
-  const nc = await connect({ servers: urls.split(","), noRandomize: true, ignoreClusterUpdates: true });
-  reportServers(nc);
-  const consumer = await jetstream(nc).consumers.get(stream, name);
+async function work(js, name, jobTime, jobCatchUp) {
+  const consumer = await js.consumers.get(stream, name);
   const messages = await consumer.consume();
   reportErrors(messages);
 
@@ -42,4 +42,33 @@ async function work() {
   }
 }
 
-work().catch((error) => report({ error: String(error) }));
+async function read(js, patience) {
+  let last = 0;
+  const readUntilStalled = async () => {
+    // Without a name, this is an ordered consumer.
+    const consumer = await js.consumers.get(stream, { opt_start_seq: last + 1 });
+    const messages = await consumer.consume();
+    reportErrors(messages);
+
+    const watchdog = setTimeout(() => messages.stop(new Error(`no message for ${patience} ms`)), patience);
+    for await (const m of messages) {
+      watchdog.refresh();
+      last = m.seq;
+      report({ sequence: m.seq, deliveries: m.info.deliveryCount });
+    }
+  };
+
+  for (;;) {
+    await readUntilStalled().catch((error) => report({ error: String(error) }));
+    await sleep(100);
+  }
+}
+
+async function main() {
+  const nc = await connect({ servers: urls.split(","), noRandomize: true, ignoreClusterUpdates: true });
+  reportServers(nc);
+  if (role === "read") await read(jetstream(nc), Number(options[0]));
+  else await work(jetstream(nc), options[0], Number(options[1]), Number(options[2]));
+}
+
+main().catch((error) => report({ error: String(error) }));

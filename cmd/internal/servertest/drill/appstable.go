@@ -5,6 +5,7 @@ package drill
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -17,8 +18,9 @@ import (
 
 // column is the result of one kind of server in one outage.
 type column struct {
-	name string
-	apps []application
+	name   string
+	apps   []application
+	rounds int
 	// version is the active cluster version, or 0 if the servers report none.
 	version      rules.Version
 	observations []observation
@@ -113,6 +115,9 @@ func formatColumns(outage string, columns []column) string {
 			row("  "+a.name, func(c *column) string { return c.sum(a.name, whose).String() })
 		}
 	}
+	if len(groups) > 1 {
+		row("  duplicates per round", (*column).formatDuplicatesOfFailed)
+	}
 	if len(own.failovers) > 0 {
 		heading("from the " + outage + ", median (range)")
 		if outage == silenceOutage {
@@ -131,6 +136,14 @@ func formatColumns(outage string, columns []column) string {
 		}
 	}
 	return b.String()
+}
+
+func (c *column) formatDuplicatesOfFailed() string {
+	total := 0
+	for _, a := range c.apps {
+		total += c.duplicatesOfFailed(a.name).total()
+	}
+	return fmt.Sprintf("%.1f", float64(total)/float64(c.rounds))
 }
 
 func formatFailovers(failovers []failover, of func(failover) time.Duration) string {
@@ -184,7 +197,7 @@ func (r *Report) checkApps(outage string, own column, previous []column) {
 		}
 
 		switch {
-		case own.protectsSurvivors() && !a.core:
+		case own.protectsSurvivors() && own.version >= a.protectedFrom && !a.core:
 			r.checkSurvivors(outage, &own, a.name)
 		case outage == stepDownOutage && a.name == consumeApp && c.longestStall() > resumesWithin:
 			r.Late = append(r.Late, fmt.Sprintf("%s: no message for %v", where, c.longestStall().Round(time.Millisecond)))
@@ -193,6 +206,9 @@ func (r *Report) checkApps(outage string, own column, previous []column) {
 		for _, p := range previous {
 			if before := p.sum(a.name, ofSurvivors, ofFailed); c.clearlyWorse(before) {
 				r.Late = append(r.Late, fmt.Sprintf("%s: %v, but %v on %s", where, c, before, p.name))
+			}
+			if now, before := own.duplicatesOfFailed(a.name), p.duplicatesOfFailed(a.name); now.clearlyMore(before) {
+				r.Wrong = append(r.Wrong, fmt.Sprintf("%s: %s saw %v, but %v on %s", where, ofFailed.name, now, before, p.name))
 			}
 		}
 	}
@@ -208,6 +224,10 @@ func (r *Report) checkSurvivors(outage string, own *column, app string) {
 		who := fmt.Sprintf("%s, %s, round %d: a client of a surviving server", outage, app, o.round)
 		if failed := o.unexcused(); failed > 0 || o.duplicates > 0 {
 			r.Wrong = append(r.Wrong, fmt.Sprintf("%s saw %d failed operations and %d duplicates", who, failed, o.duplicates))
+		}
+		// Each consumer has one worker, so all its workers were on one surviving server.
+		if outage == killOutage && own.version >= rules.V10 && o.late > 0 {
+			r.Late = append(r.Late, fmt.Sprintf("%s got %d messages only after ack_wait", who, o.late))
 		}
 		if stall, limit := o.longestStall(), own.stallLimit(outage, o.round); stall > limit {
 			r.Late = append(r.Late, fmt.Sprintf("%s stalled for %v, more than %v", who, stall.Round(time.Millisecond), limit.Round(time.Millisecond)))
@@ -228,7 +248,51 @@ func (c *column) stallLimit(outage string, round int) time.Duration {
 
 // clearlyWorse allows for chance, which decides whether a request is under way when its server ends, and so costs a timeout.
 func (c cell) clearlyWorse(before cell) bool {
-	failsMore := c.failed > 2*before.failed+c.tried/10
+	// Each instance has one stall in each round, and the columns may differ in their rounds.
+	failedBefore := before.failed * max(1, len(c.stalls)) / max(1, len(before.stalls))
+	failsMore := c.failed > 2*failedBefore+c.tried/10
 	stallsLonger := c.longestStall() > 2*before.longestStall()+requestMax+time.Second
 	return failsMore || stallsLonger
+}
+
+// duplicates has a count for each time that a client has lost its server.
+type duplicates []int
+
+func (c *column) duplicatesOfFailed(app string) (counts duplicates) {
+	for _, o := range c.observations {
+		if o.app == app && !o.survives {
+			counts = append(counts, o.duplicates)
+		}
+	}
+	return counts
+}
+
+func (d duplicates) total() (sum int) {
+	for _, n := range d {
+		sum += n
+	}
+	return sum
+}
+
+func (d duplicates) String() string {
+	return fmt.Sprintf("%d duplicates in %d lost connections", d.total(), len(d))
+}
+
+// mean returns the mean count, and an upper estimate of that mean's variance. The estimate takes the counts for deviations from 0, so that
+// a few counts which happen to be equal do not pass for a certainty.
+func (d duplicates) mean() (mean, variance float64) {
+	for _, count := range d {
+		share := float64(count) / float64(len(d))
+		mean += share
+		variance += share * share
+	}
+	return mean, variance
+}
+
+// clearlyMore allows for chance, which decides how many acks die with a server. Of two runs of one binary, one nearly always has more
+// duplicates, so the means have to differ by three standard errors.
+func (d duplicates) clearlyMore(before duplicates) bool {
+	mean, variance := d.mean()
+	meanBefore, varianceBefore := before.mean()
+	return len(before) > 0 && mean-meanBefore > 3*math.Sqrt(variance+varianceBefore)
 }

@@ -4,6 +4,7 @@ package drill
 
 import (
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -40,7 +41,7 @@ func TestOnlyASuccessEndsAStall(t *testing.T) {
 	})
 }
 
-func TestARedeliveryIsADuplicateOrLate(t *testing.T) {
+func TestARedeliveryIsADuplicateOrLateOrPrompt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var m meter
 		m.delivered(1, 1)
@@ -50,10 +51,18 @@ func TestARedeliveryIsADuplicateOrLate(t *testing.T) {
 			t.Errorf("the first missing message is %d, want 2", missing)
 		}
 
+		m.noteOutage()
 		m.delivered(1, 2)
 		m.delivered(2, 2)
 		m.delivered(3, 1)
-		expectTaken(t, &m, "0/3 0.00s 0.00s, 2 twice, 1 late")
+		expectTaken(t, &m, "0/3 0.00s 0.00s, 2 twice")
+
+		m.noteOutage()
+		time.Sleep(workerAckWait)
+		m.noteOutage() // of a round that the instance misses
+		m.delivered(4, 2)
+		m.delivered(5, 1)
+		expectTaken(t, &m, "0/2 8.00s 8.00s, 1 late")
 	})
 }
 
@@ -79,6 +88,7 @@ func TestPromisesToApplications(t *testing.T) {
 		{stepDownOutage, "KV put", before, 1, 0},
 		{killOutage, "publish", cell{tried: 100, failed: 3, stalls: []time.Duration{requestMax}}, 0, 0},
 		{killOutage, "publish", cell{tried: 100, failed: 20}, 0, 1},
+		{killOutage, "publish", cell{tried: 100, failed: 17, stalls: make([]time.Duration, 4)}, 0, 0}, // in four times as many rounds
 		{stepDownOutage, consumeApp, stalled(pauseTime), 0, 1},
 		{pauseOutage, consumeApp, stalled(pauseTime), 0, 0},
 		{restartOutage, consumeApp, stalled(30 * time.Second), 0, 1},
@@ -135,6 +145,57 @@ func TestPromisesToClientsOfSurvivingServers(t *testing.T) {
 	}
 }
 
+func TestPromisesFromVersion10(t *testing.T) {
+	for _, c := range []struct {
+		app  string
+		seen cell
+	}{
+		{app: "busy Fetch", seen: cell{late: 1}},
+		{app: "ordered worker", seen: stalled(workerAckWait)},
+		{app: "busy object get", seen: cell{failed: 1}},
+	} {
+		passes := func(version rules.Version, survives bool) bool {
+			own := columnOf(c.app, survives, c.seen)
+			own.version = version
+			var r Report
+			r.checkApps(killOutage, own, nil)
+			return r.OK()
+		}
+		if now, before, ofFailed := passes(10, true), passes(9, true), passes(10, false); now || !before || !ofFailed {
+			t.Errorf("%+v passes: %v, at version 9: %v, on the failed server: %v", c, now, before, ofFailed)
+		}
+	}
+}
+
+func TestClientsOfTheFailedServerSeeNoMoreDuplicates(t *testing.T) {
+	columnWith := func(counts []int) column {
+		c := column{apps: applications}
+		for _, n := range counts {
+			c.observations = append(c.observations, observation{cell: cell{duplicates: n}, app: "busy Consume"})
+		}
+		return c
+	}
+
+	usual := slices.Repeat([]int{0, 5, 90, 25}, 5)
+	for _, c := range []struct {
+		name        string
+		now, before []int
+		passes      bool
+	}{
+		{name: "the same", now: usual, before: usual, passes: true},
+		{name: "one unlucky kill", now: append([]int{500}, usual...), before: usual, passes: true},
+		{name: "more lost connections", now: slices.Repeat(usual, 3), before: usual, passes: true},
+		{name: "nothing to compare with", now: usual, passes: true},
+		{name: "whole buffers come twice", now: slices.Repeat([]int{190}, 20), before: usual},
+		{name: "one each in place of none", now: slices.Repeat([]int{1}, 20), before: make([]int, 20)},
+	} {
+		var r Report
+		if r.checkApps(killOutage, columnWith(c.now), []column{columnWith(c.before)}); r.OK() != c.passes {
+			t.Errorf("%s: got\n%v", c.name, &r)
+		}
+	}
+}
+
 func TestOnlyTheEndOfAnOldPullIsExcused(t *testing.T) {
 	leadershipChange := jetstream.ErrConsumerLeadershipChanged.Error()
 	for _, c := range []struct {
@@ -159,7 +220,7 @@ func TestOnlyTheEndOfAnOldPullIsExcused(t *testing.T) {
 }
 
 func TestTableSeparatesTheClientsOfSurvivingServers(t *testing.T) {
-	own := column{name: "weir", apps: []application{{name: "worker"}}, version: 9}
+	own := column{name: "weir", apps: []application{{name: "worker"}}, version: 9, rounds: 3}
 	for _, stall := range []time.Duration{3 * time.Second, time.Second, 2 * time.Second} {
 		own.observations = append(own.observations, observation{cell: stalled(stall), app: "worker", survives: true})
 		own.failovers = append(own.failovers, failover{Failover: testbed.Failover{PubAck: stall, Delivery: 2 * stall}})
@@ -172,6 +233,7 @@ func TestTableSeparatesTheClientsOfSurvivingServers(t *testing.T) {
   worker                        0/0 2.00s 3.00s
 clients of the failed server    weir
   worker                        1/5 9.00s 9.00s, 2 twice
+  duplicates per round          0.7
 from the kill, median (range)   weir
   to the next PubAck            2s (1s to 3s)
   to the next delivery          4s (2s to 6s)

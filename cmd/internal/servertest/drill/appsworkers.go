@@ -28,10 +28,18 @@ const (
 	jobBacklog = 5000
 	jobBurst   = 100
 
+	// Each job of an ordered worker costs a commit. So its jobs are long, and short only before an outage, which then probably meets a
+	// delivery that is waiting for its commit.
+	longJobTime  = 50 * time.Millisecond
+	shortJobTime = 2 * time.Millisecond
+
 	fetchBatch = 10
 	// workerAckWait is shorter than the default of 30 s, because each round has to wait for its redeliveries. It is still well above the
 	// time of an election plus the time for which a message waits in the buffer of a busy worker.
 	workerAckWait = 8 * time.Second
+	// lateAfter tells a message that has waited for its ack_wait from one that the next leader has sent again at once. It counts from the
+	// outage, which is a little after the first delivery.
+	lateAfter = workerAckWait * 3 / 4
 )
 
 // startJobs creates jobStream with its backlog, and keeps that backlog ahead of the fastest worker.
@@ -78,7 +86,7 @@ func (l *appsLoad) startJobs(ctx context.Context) error {
 // createConsumer gives the instance a durable consumer of its own, so that no worker hides the stall of another.
 func (in *instance) createConsumer(ctx context.Context, stream string) (jetstream.Consumer, error) {
 	in.settle = func(ctx context.Context) error { return in.awaitRedeliveries(ctx, stream) }
-	return in.JS.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: in.id, AckWait: workerAckWait})
+	return in.JS.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: in.id, AckWait: workerAckWait, MaxAckPending: in.maxAckPending})
 }
 
 // awaitRedeliveries waits until the worker has got and acknowledged every message that its consumer now counts as delivered.
@@ -184,6 +192,20 @@ func busyWorker(p pull) func(*instance, context.Context) error {
 			return m.Ack()
 		})
 	}
+}
+
+// orderedWorker starts a worker that gets its next message only after it has acknowledged the last. So a single lost delivery stops it.
+func orderedWorker(in *instance, ctx context.Context) error {
+	in.maxAckPending = 1
+	return in.startWorker(ctx, jobStream, consume, func(m jetstream.Msg, sequence uint64) error {
+		in.load.noteJob(sequence)
+		if in.load.imminent.Load() {
+			time.Sleep(shortJobTime)
+		} else {
+			time.Sleep(longJobTime)
+		}
+		return m.Ack()
+	})
 }
 
 // noteJob tells the client that refills the backlog how far a busy worker has come.
