@@ -138,7 +138,7 @@ const (
 	// Sent records the deliveries that a leader has made on credit, and renews that: Consumer, Token, StreamSeq and ConsumerSeq of the
 	// last one, and Count (the credit from there on).
 	Sent Kind = 66
-	// Forwarded names the servers that have forwarded the publishes before it in its batch: Payload (see Run). It changes no state.
+	// Forwarded names the servers that have forwarded the publishes before it in its batch: Payload (see Run). Replicas note their results.
 	Forwarded Kind = 67
 	// Expedite ends the ack wait of a message that a settlement of credit has made pending: Consumer, StreamSeq.
 	Expedite Kind = 69

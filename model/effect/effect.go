@@ -223,8 +223,6 @@ type List struct {
 	Commands int
 	// ClockStep is the correction of the machine's time in nanoseconds, negative for a step back, or 0.
 	ClockStep int64
-	// Forwarded is the Payload of the entry's command.Forwarded, or empty. It aliases the entry.
-	Forwarded []byte
 }
 
 // Add appends a zeroed effect of the kind and returns it for filling in. The pointer is valid until the next Add.

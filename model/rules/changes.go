@@ -340,6 +340,10 @@ const (
 	// Before, only the leader checked that, and did not see the deliveries that it had proposed and not yet applied.
 	RepeatedAcksMarked Change = 10
 
+	// ResultsSaved: the checkpoint of a stream holds the results of forwarded publishes, and a return address can say that its publish
+	// relies on that. Before, a replica knew only the results of the entries that it had applied since it loaded its checkpoint.
+	ResultsSaved Change = 10
+
 	// RepairExceedsLimit: a missing replica may go to a server whose storage limit it exceeds, as long as it fits on the disk. Such a stream
 	// stayed without the replica.
 	RepairExceedsLimit Change = 10

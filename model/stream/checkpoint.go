@@ -42,6 +42,9 @@ func (m *Machine) Sections(dst []uint64) []uint64 {
 	if m.sources.Len() > 0 {
 		dst = append(dst, section.Sources)
 	}
+	if m.savesResults() {
+		dst = append(dst, section.Results)
+	}
 	if m.sessions != nil {
 		dst = m.sessions.Sections(dst, section.MQTT)
 	}
@@ -68,6 +71,8 @@ func (m *Machine) AppendSection(dst []byte, id uint64) (_ []byte, exists bool) {
 		dst, exists = m.sources.AppendSection(dst, m.version)
 	case section.FastBatches:
 		dst, exists = m.fast.AppendSection(dst)
+	case section.Results:
+		dst, exists = m.results.AppendSection(dst), m.savesResults()
 	case section.MQTT:
 		if m.sessions != nil {
 			dst, exists = m.sessions.AppendSection(dst, section.Chunk(id))
@@ -171,6 +176,8 @@ func (m *Machine) RestoreSection(id uint64, data []byte) error {
 		m.sources.ReadSection(&r)
 	case id == section.FastBatches && m.fast.Len() == 0:
 		m.fast.ReadSection(&r)
+	case id == section.Results && m.results.Empty():
+		m.results.ReadSection(&r)
 	case kind == section.MQTT:
 		m.sessionTable().ReadSection(&r, section.Chunk(id), version >= section.VersionPacked)
 	case kind == section.Dedup:
@@ -257,6 +264,7 @@ func (m *Machine) Restored() error {
 	if m.sessions != nil && !m.sessions.Restored() {
 		return fmt.Errorf("%w: the MQTT sessions contradict each other", ErrMalformed)
 	}
+	m.loaded = m.applied
 	m.loader = nil
 	m.dirty.Reset()
 	got := m.Digest()

@@ -10,7 +10,12 @@ func (m *Machine) deleteMsg(c command.DeleteMsgArgs) {
 	before := m.index.Len()
 	m.remover.Delete(c, m.config)
 
-	erasedLast := !c.NoErase && c.Seq == m.index.Last() && m.index.Len() < before
+	erased := !c.NoErase && m.index.Len() < before
+	if erased && m.results.Erase(c.Seq) {
+		m.markResults()
+	}
+
+	erasedLast := erased && c.Seq == m.index.Last()
 	if erasedLast && m.version.Has(rules.ErasureHidesLastID) {
 		m.window.HideLastID()
 	}

@@ -16,6 +16,7 @@
 //	retention    removal: limits, purges, rollups, expiry, interest
 //	fastbatch    flow control of fast batches
 //	source       positions of a mirror and of sources
+//	outcomes     results of the publishes that other servers have forwarded; these have no digest
 //
 // The stream that holds an account's MQTT sessions also has a table of package model/mqtt.
 //
@@ -43,6 +44,7 @@ import (
 	"weir/model/stream/internal/retention"
 	"weir/model/stream/internal/section"
 	"weir/model/stream/internal/source"
+	"weir/model/stream/outcomes"
 	"weir/model/stream/query"
 	"weir/model/subject"
 	"weir/spec/assert"
@@ -110,6 +112,10 @@ type Machine struct {
 	sessions  *mqtt.Table // nil in all but a few streams
 
 	// The remaining fields are not replicated.
+
+	// results are in checkpoints all the same. loaded is the index of the checkpoint that the machine was restored from, or 0.
+	results outcomes.Table
+	loaded  uint64
 
 	estimator Estimator
 	preparer  Preparer
@@ -297,8 +303,7 @@ func (m *Machine) applyCommand() {
 	case command.MQTTControl:
 		m.controlSessions(c.Args.(command.MQTTControlArgs).Control)
 	case command.Forwarded:
-		m.entry.Out.Forwarded = c.Payload
-		m.entry.Result()
+		m.forwarded(c)
 	case command.SetClockBack:
 		m.setClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:
@@ -326,6 +331,7 @@ func (m *Machine) raiseVersion(to rules.Version) {
 		m.version = to
 		m.index.AdoptRules(to)
 		m.entry.Rules = to
+		m.markResults()
 		if upgradesSessions {
 			m.chargeSessions(m.sessions.Upgrade())
 		}
@@ -385,6 +391,9 @@ func (m *Machine) tick(limit, span uint64, horizon int64) {
 	}
 	m.interest.Sweep()
 	m.fast.Expire(now)
+	if m.results.Expire(now) {
+		m.markResults()
+	}
 
 	m.entry.Time = deadline.Earliest(now, horizon)
 	m.consumers.Tick(m.entry.Time, limit)
@@ -401,7 +410,7 @@ func (m *Machine) Deadline() (earliest int64) {
 	if m.interest.Sweeps() > 0 {
 		return 1
 	}
-	earliest = m.probation.deadline(m.clock)
+	earliest = deadline.Earliest(m.probation.deadline(m.clock), m.results.Deadline())
 	for _, at := range [...]int64{m.expiry.Deadline(m.clock), m.window.Deadline(), m.fast.Deadline(), m.consumers.Deadline()} {
 		earliest = deadline.Earliest(earliest, at)
 	}

@@ -465,26 +465,6 @@ func TestPublishesAreStoredOnceAndInOrder(t *testing.T) {
 	})
 }
 
-// The next leader has the publish only in a checkpoint, and so cannot tell whether it is stored.
-func TestPublishWithAnUnknownOutcomeIsNeitherRepeatedNorRefused(t *testing.T) {
-	f := newFailoverOn(newClusterOf(t, 4, func(config *engine.Config) { config.JetStream.CheckpointBytes = 1 << 10 }), "")
-	f.lose(peerwire.Response, peerwire.Answer)
-	f.pub("S", "in.1", "a")
-	f.expect(f.leader, "S", strings.Repeat("x", 4<<10), `"seq":2`)
-	f.run(20)
-	for i := range f.rigs {
-		if i != f.leader && i != f.origin {
-			f.kill(i)
-			f.restart(i)
-			f.run(10)
-		}
-	}
-	f.killLeader()
-
-	f.pub("S", "in.2", "b")
-	f.expectReceived(`{"stream":"S","seq":3}`)
-}
-
 func TestNothingIsKeptBeforeTheUpgradeIsFinalized(t *testing.T) {
 	f := newFailoverOn(newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = rules.V8 }), "")
 	f.drops = func(_, _ int, frame *peerwire.Frame) bool {

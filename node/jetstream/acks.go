@@ -94,7 +94,7 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 // index that was applied before the ack was first sent.
 func (r *requests) predatesConsumer(g *multiraft.Group, id uint64, ack *jsapi.AckReply, after uint64) bool {
 	// This replica cannot know what the entries in its checkpoint have done.
-	begunBy := max(g.Stream.ConsumerBegunAt(id), g.Outcomes().SeenAfter())
+	begunBy := max(g.Stream.ConsumerBegunAt(id), g.Stream.Loaded())
 	// The timestamp of the message differs if a mirror has started over.
 	return begunBy > after || r.resetting[consumerKey{g.ID, id}] > 0 || r.isForeign(g, ack)
 }

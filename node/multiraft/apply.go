@@ -72,10 +72,6 @@ func (gs *Groups) applyToCatalog(g *Group, r *replica.Replica, batch *replica.Ba
 
 // applyToStream executes the effects of a stream entry.
 func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Batch, effects *effect.List) {
-	// Every replica remembers the results of forwarded publishes. If it becomes the leader, it can tell the forwarding server which of them
-	// are stored, so that none is stored twice (compare Raft thesis, section 6.3).
-	g.outcomeTable().Applied(r.Machine().Applied(), effects)
-
 	g.Index.StartEntry(r.Machine().Applied())
 	gs.configureIndex(g)
 

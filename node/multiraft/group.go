@@ -9,7 +9,6 @@ import (
 	"weir/model/stream"
 	"weir/node/event"
 	"weir/node/internal/limits"
-	"weir/node/internal/outcomes"
 	"weir/node/internal/step"
 	"weir/node/multiraft/internal/clock"
 	"weir/node/multiraft/internal/repair"
@@ -45,7 +44,6 @@ type Group struct {
 	handover     handoverState
 	readiness    readinessState
 	history      volumes.State
-	outcomes     *outcomes.Table // nil until it is needed
 
 	status  *status // for the streams of a cluster, which wait for a current catalog; else nil
 	time    clock.LogTime
@@ -79,20 +77,6 @@ func (g *Group) Leads() bool {
 
 // Serving reports whether this server leads the group and has announced it.
 func (g *Group) Serving() bool { return g.serving }
-
-// Outcomes returns what the local replica, which must exist, knows of the publishes that servers have forwarded.
-func (g *Group) Outcomes() *outcomes.Table {
-	table := g.outcomeTable()
-	table.Reach(g.Replica.Machine().Applied())
-	return table
-}
-
-func (g *Group) outcomeTable() *outcomes.Table {
-	if g.outcomes == nil {
-		g.outcomes = &outcomes.Table{}
-	}
-	return g.outcomes
-}
 
 // Durable reports whether the group's messages are on the disk.
 func (g *Group) Durable() bool { return g.Replica != nil && !g.Replica.Volatile() }

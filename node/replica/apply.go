@@ -88,7 +88,6 @@ const releasedBytesMin = 16 << 10
 func (a *applier) release(e *pb.Entry) {
 	if len(e.GetData()) >= releasedBytesMin {
 		clear(a.effects.Effects)
-		a.effects.Forwarded = nil
 	}
 }
 

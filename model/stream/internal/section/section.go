@@ -25,6 +25,7 @@ const (
 	Sources     uint64 = 10 << 56 // the positions in the stream's sources; at most one
 	Schedules   uint64 = 12 << 56 // due times of the schedules among 1,024 sequences
 	Counters    uint64 = 13 << 56 // counter totals of 64 sequences
+	Results     uint64 = 14 << 56 // the results of forwarded publishes; at most one
 	MQTT        uint64 = 15 << 56 // a part of the MQTT sessions; package mqtt numbers them
 )
 

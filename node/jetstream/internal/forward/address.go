@@ -3,7 +3,6 @@ package forward
 import (
 	"encoding/binary"
 
-	"weir/model/fields"
 	"weir/spec/ident"
 )
 
@@ -19,6 +18,8 @@ type address struct {
 	kind kind
 	// repeated says that an earlier leader may have had the message.
 	repeated bool
+	// saved says that the leader must raise the stream to rules.ResultsSaved before it proposes the publish.
+	saved bool
 	// server and boot identify the process that keeps the message, and group and number the message there.
 	server ident.Server
 	boot   uint64
@@ -34,12 +35,25 @@ type address struct {
 	reply []byte
 }
 
+// The flags of an encoded address.
+const (
+	flagRepeated = 1 << iota
+	flagSaved
+)
+
 // isAddress reports whether a reply subject is a return address.
 func isAddress[T string | []byte](reply T) bool { return len(reply) > 0 && reply[0] == addressMark }
 
 func (a *address) append(dst []byte) []byte {
-	dst = append(dst, addressMark, byte(a.kind))
-	dst = fields.AppendBool(dst, a.repeated)
+	var flags byte
+	if a.repeated {
+		flags |= flagRepeated
+	}
+	if a.saved {
+		flags |= flagSaved
+	}
+
+	dst = append(dst, addressMark, byte(a.kind), flags)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(a.server))
 	dst = binary.LittleEndian.AppendUint64(dst, a.boot)
 	for _, n := range [...]uint64{uint64(a.group), a.number, a.oldest, a.after, uint64(a.link)} {
@@ -48,7 +62,7 @@ func (a *address) append(dst []byte) []byte {
 	return append(dst, a.reply...)
 }
 
-// addressHeadBytes is the size of the fields before the uvarints: the mark, kind, repeated, server and boot.
+// addressHeadBytes is the size of the fields before the uvarints: the mark, kind, flags, server and boot.
 const addressHeadBytes = 3 + 8 + 8
 
 // parse decodes a reply subject into a, and reports whether it is a well-formed return address. a.reply aliases it.
@@ -71,7 +85,8 @@ func (a *address) parse(reply []byte) bool {
 	}
 
 	a.kind = kind(reply[1])
-	a.repeated = reply[2] != 0
+	a.repeated = reply[2]&flagRepeated != 0
+	a.saved = reply[2]&flagSaved != 0
 	a.server = ident.Server(binary.LittleEndian.Uint64(reply[3:]))
 	a.boot = binary.LittleEndian.Uint64(reply[3+8:])
 	a.group = ident.Group(numbers[0])

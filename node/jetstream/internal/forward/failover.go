@@ -6,8 +6,8 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/stream/outcomes"
 	"weir/node/broker/bridge"
-	"weir/node/internal/outcomes"
 	"weir/spec/ident"
 )
 
@@ -48,6 +48,15 @@ type report struct {
 	outcomes.Report
 	// Term is the one in which the server leads.
 	Term uint64
+}
+
+// wouldHave reports whether the replica knows the result of a publish, if it has applied that publish at all. Before rules.ResultsSaved, it
+// has no results for the entries in the checkpoint or snapshot that it has loaded.
+func (r *report) wouldHave(c *keptCommand) bool {
+	if c.saved {
+		return c.number > r.Forgotten
+	}
+	return c.after >= r.CompleteAfter
 }
 
 // failover is the state of steps 2 and 3 for one group.
@@ -160,9 +169,9 @@ func (r *Relay) repeatCommand(group ident.Group, l *queue, c *keptCommand, m *Me
 	}
 
 	result, applied := answer.Find(c.number)
-	// A missing result proves that the publish is not stored only if the report covers all entries that could hold it. The reporting
-	// replica may have no results for older entries, for example after a snapshot. And a leader of a later term could still store it.
-	reportCovers := c.after >= answer.CompleteAfter && c.term <= answer.Term
+	// A missing result proves that the publish is not stored only if the reporting replica would have that result, and if no leader of a
+	// later term can still store the publish.
+	reportCovers := answer.wouldHave(c) && c.term <= answer.Term
 	// If the stream no longer captures the subject, the old leader may have routed the publish to the stream that does.
 	mayBeStored := !applied && !c.dropped && (!reportCovers || !r.env.Captures(group, m))
 

@@ -316,7 +316,9 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 		// A message can be stored only in a stream, and only in one of its own account.
 	default:
 		// The sender keeps copies only once the cluster is raised, but it may have learned of that before this server.
-		if from.Sender.Number != 0 {
+		if at.saved {
+			fw.Groups.RaiseStreamFor(g, rules.ResultsSaved)
+		} else if from.Sender.Number != 0 {
 			fw.Groups.RaiseStreamFor(g, rules.Repeats)
 		}
 		taken = fw.Handler.Store(g, m, from)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"weir/model/jsapi"
+	"weir/model/stream/outcomes"
 	"weir/node/internal/budget"
 	"weir/spec/ident"
 )
@@ -70,6 +71,12 @@ const (
 	// keptReserveBytes is what each group may keep even if a silent leader of another one has used that up.
 	keptReserveBytes = 16 << 10
 )
+
+// keptPublishesMax is the number of publishes without any bytes that reach these bounds.
+const keptPublishesMax = (KeptBytesMax+keptReserveBytes)/keptCommandBytes + 1
+
+// A replica must have room for the result of each publish that a server keeps. Otherwise this does not compile.
+const _ = uint(outcomes.ResultsMax - keptPublishesMax)
 
 // spareRequestsMax bounds the keptRequests that are reused, and spareRequestBytes the buffer of each.
 const (
@@ -159,6 +166,8 @@ func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Mes
 	if k == kindPublish {
 		// The replicas may forget the results of lower numbers, because this server will never ask for them.
 		at.oldest = o.oldestCommand()
+		at.saved = position.saved
+		c.saved = position.saved
 		at.link = r.env.LeafLink(m.From)
 	}
 

@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 
+	"weir/model/stream/outcomes"
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
-	"weir/node/internal/outcomes"
 	"weir/spec/ident"
 )
 

@@ -7,8 +7,8 @@ import (
 	"weir/model/fields"
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/model/stream/outcomes"
 	"weir/node/internal/limits"
-	"weir/node/internal/outcomes"
 	"weir/node/jetstream/internal/api"
 	"weir/node/multiraft"
 	"weir/spec/ident"
@@ -26,16 +26,21 @@ const (
 )
 
 // logPosition is how far the log of a group has got, as far as this server knows.
-type logPosition struct{ term, applied uint64 }
+type logPosition struct {
+	term, applied uint64
+	// saved says that the replicas save the results of publishes (rules.ResultsSaved).
+	saved bool
+}
 
 // Keeps implements relayEnv.
 func (fw *Forwarder) Keeps(to ident.Server, id ident.Group) (logPosition, bool) {
 	// The leader writes the senders of publishes into its log, which every member must be able to read.
-	if !fw.JetStream || !fw.Groups.Version().Has(rules.Repeats) || !fw.speaks(to, rules.Repeats) {
+	version := fw.Groups.Version()
+	if !fw.JetStream || !version.Has(rules.Repeats) || !fw.speaks(to, rules.Repeats) {
 		return logPosition{}, false
 	}
 
-	position := logPosition{term: fw.Groups.NewestTerm(id)}
+	position := logPosition{term: fw.Groups.NewestTerm(id), saved: version.Has(rules.ResultsSaved)}
 	if g := fw.Groups.Get(id); g != nil && g.Stream != nil {
 		position.applied = g.Stream.Applied()
 	}
@@ -84,7 +89,12 @@ func (fw *Forwarder) handleInquiry(from ident.Server, body []byte, answer func([
 			answer([]byte{})
 			return
 		}
-		answer(jsapi.AppendJSON(nil, report{Report: g.Outcomes().Report(from, boot, q.oldest), Term: g.Replica.Term()}))
+		// The catalog stores no publishes, so it has no results.
+		results := outcomes.Report{Applied: g.Replica.Machine().Applied()}
+		if g.Stream != nil {
+			results = g.Stream.Results(from, boot, q.oldest)
+		}
+		answer(jsapi.AppendJSON(nil, report{Report: results, Term: g.Replica.Term()}))
 	}
 
 	// A leader serves only once it has applied an entry of its own term. So what others have accepted is decided already.
