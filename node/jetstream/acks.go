@@ -67,16 +67,20 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 		return true
 	}
 	next := body.Kind == jsapi.AckNext
-	var done func(*effect.Effect)
-	if len(m.Reply) > 0 && !next {
+	confirmed := len(m.Reply) > 0 && !next
+	done := r.forwarder.KeepAck(g, account, m, path)
+	if done == nil && confirmed {
 		done = confirmation(account, bytes.Clone(m.Reply))
 	}
 	urgent := r.dispatcher.ExpectAck(g.ID, &c)
 	switch {
 	case consumer.Failures().Enabled() && r.scheduler.ProposeAck(g.ID, consumer, &c, done):
-	case done != nil || c.Kind == command.Ack && !next && g.Durable() && !urgent:
-		// A confirmed ack shares a sync with those of other clients. One that nothing waits for can share any later sync.
+	case confirmed:
+		// A confirmed ack shares a sync with those of other clients.
 		r.groups.ProposeLazily(g, m.From, &c, done)
+	case c.Kind == command.Ack && !next && g.Durable() && !urgent:
+		// An ack that nothing waits for can share any later sync.
+		r.groups.ProposeUnawaited(g, &c, done)
 	default:
 		r.groups.Propose(g, &c, done)
 	}

@@ -30,7 +30,7 @@ func (s *Service) APIStats(account string) jsapi.APIStats {
 func (s *Service) WaitingForLeaders() int { return s.forwarder.Relay.Waiting() }
 
 // WaitingBytes returns the size of those messages.
-func (s *Service) WaitingBytes() int { return s.forwarder.Relay.Bytes() }
+func (s *Service) WaitingBytes() int { return s.forwarder.Bytes() }
 
 // MirrorDiverged reports whether a mirror that is led here has stopped because its origin was recreated.
 func (s *Service) MirrorDiverged(stream ident.Group) bool { return s.copies.mirrors.Diverged(stream) }

@@ -130,19 +130,25 @@ const lazyDelay = 2 * time.Millisecond
 // Without done, nobody waits for the result. The command then joins the next regular proposal, or is proposed alone after lazyDelay, so
 // that a run of acks does not keep the disk busy.
 func (p *proposer) ProposeLazily(g *Group, from ident.Conn, c *command.Command, done func(*effect.Effect)) {
-	divideAck(g, c)
-	if done != nil {
-		// The client waits for the result, so the command is delayed only as a publish would be.
-		g.Replica.Proposals.ProposeFrom(from, c, done)
-		p.markDirty(g)
+	if done == nil {
+		p.ProposeUnawaited(g, c, nil)
 		return
 	}
 
+	// The client waits for the result, so the command is delayed only as a publish would be.
+	divideAck(g, c)
+	g.Replica.Proposals.ProposeFrom(from, c, done)
+	p.markDirty(g)
+}
+
+// ProposeUnawaited is ProposeLazily for a command whose result no client waits for, even if there is a done.
+func (p *proposer) ProposeUnawaited(g *Group, c *command.Command, done func(*effect.Effect)) {
+	divideAck(g, c)
 	if !g.Replica.Dirty() {
 		// The delay counts from the first command that waits, so that later ones cannot prolong it.
 		g.proposer.lazyUntil = p.step.Mono + int64(lazyDelay)
 	}
-	g.Replica.Proposals.Propose(c, nil)
+	g.Replica.Proposals.Propose(c, done)
 
 	s := &g.proposer
 	flushDue := s.dirty && !s.onlyReads

@@ -9,6 +9,7 @@
 //	outstanding.go  the copies of the messages that the leader has not answered yet
 //	failover.go     how these copies reach the next leader
 //	timeouts.go     when it is too late for that, because the client has given up
+//	localacks.go    the copies of the acks that this server proposes itself
 //	outlets.go      which deliveries this server has passed on, so that the next leader can repeat the others
 //	queries.go      questions of one server to another, which are retried when a leader moves or a server is lost
 package forward
@@ -87,6 +88,7 @@ type Forwarder struct {
 	withdrawn  map[ident.Group][]withdrawal // for the groups that are led here
 	repeats    repeats
 	passed     passedOn
+	acks       localAcks
 	retryArmed bool // the retry timer is set
 	// unflushed counts the resignations and returns that each server has yet to confirm. It is nil until Leave.
 	unflushed map[ident.Server]int

@@ -17,9 +17,17 @@ func TestAcksBehindALastFailureAroundTheirBound(t *testing.T) {
 		state := w.machine.ConsumerByName("C")
 		w.apply(&command.Command{Kind: command.Deliver, Consumer: state.ID(), Count: 1})
 		var confirmed, want []int
+		refused := 0
 		for i := range 1 + n {
 			term := command.Command{Kind: command.Term, Consumer: state.ID(), StreamSeq: 1, ConsumerSeq: 1, Deliveries: 1}
-			if !r.ProposeAck(1, state, &term, func(*effect.Effect) { confirmed = append(confirmed, i) }) {
+			done := func(result *effect.Effect) {
+				if result != nil && result.Err != nil {
+					refused++
+					return
+				}
+				confirmed = append(confirmed, i)
+			}
+			if !r.ProposeAck(1, state, &term, done) {
 				t.Fatalf("ack %d is left to the caller, and would overtake the others", i)
 			}
 			if i <= behindMax {
@@ -28,6 +36,9 @@ func TestAcksBehindALastFailureAroundTheirBound(t *testing.T) {
 		}
 		w.read()
 		w.commit()
+		if len(confirmed)+refused != 1+n {
+			t.Errorf("%d acks behind: only %d have had a result", n, len(confirmed)+refused)
+		}
 		if !slices.Equal(confirmed, want) || w.last("S.dead") != "x" || w.machine.State().Msgs != 2 || len(r.failing) > 0 {
 			t.Errorf("%d acks behind: confirmed %v; %d messages, %d failures left", n, confirmed, w.machine.State().Msgs, len(r.failing))
 		}

@@ -7,6 +7,7 @@ import (
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/spec/ident"
 )
@@ -37,10 +38,19 @@ type heldAck struct {
 }
 
 func (l *lastFailure) hold(ack *command.Command, done func(*effect.Effect)) {
-	if len(l.acks) <= behindMax {
-		held := heldAck{*ack, done}
-		held.command.Reason = bytes.Clone(ack.Reason) // the read may outlast the caller's buffer
-		l.acks = append(l.acks, held)
+	held := heldAck{*ack, done}
+	if len(l.acks) > behindMax {
+		held.end(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeStreamTooManyRequests.Err()})
+		return
+	}
+	held.command.Reason = bytes.Clone(ack.Reason) // the read may outlast the caller's buffer
+	l.acks = append(l.acks, held)
+}
+
+// end tells the receiver of the result that the command is not proposed. With nil, another leader may still take the command.
+func (h *heldAck) end(result *effect.Effect) {
+	if h.done != nil {
+		h.done(result)
 	}
 }
 
@@ -81,6 +91,9 @@ func (s *Scheduler) proposeWithLetter(f failure, last *lastFailure) {
 		last.acks = nil
 		if s.env.Term(f.group) != term || !s.env.CanPropose(f.group) {
 			delete(s.failing, f)
+			for i := range acks {
+				acks[i].end(nil)
+			}
 			return
 		}
 		s.env.Propose(f.group, &acks[0].command, acks[0].done)

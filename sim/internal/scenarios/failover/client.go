@@ -50,9 +50,10 @@ func (c *client) gone() bool {
 // excused reports whether a message to the stream that the client has sent at a time may fail or be lost.
 func (c *client) excused(sentAt time.Duration) bool { return c.ofStream.excuses(c.server, sentAt) }
 
-// ackExcused is excused for an ack.
+// ackExcused reports whether an ack that the client has sent at a time may be lost. A server keeps the acks of its clients through a pause
+// or a partition, even if it was the leader.
 func (c *client) ackExcused(sentAt time.Duration) bool {
-	return c.excused(sentAt) || sentAt <= c.strandedUntil[c.server]
+	return c.excused(sentAt) && (c.gone() || sentAt <= c.ofStream.servers[c.server].acksExcusedUntil)
 }
 
 // subscribe returns a new inbox. Its subscription stays, so that it sees whatever comes too late.
@@ -70,7 +71,6 @@ type request struct {
 	// what describes it in findings.
 	what   string
 	sentAt time.Duration
-	isAck  bool
 	answer *sites.Message
 	// rejected says that the answer is an error.
 	rejected bool
@@ -99,7 +99,7 @@ func (q *request) checkDeadline() (ended bool) {
 		return true
 	case q.answer == nil && !q.service.overdue(c.server, q.sentAt):
 		return false
-	case q.service.excuses(c.server, q.sentAt), q.isAck && c.ackExcused(q.sentAt):
+	case q.service.excuses(c.server, q.sentAt):
 	case q.rejected:
 		c.Fail(failed, "%s has got %q for %s, which it sent at %v", c.name, q.answer, q.what, q.sentAt)
 	default:

@@ -32,8 +32,6 @@ type round struct {
 	ofStream, ofCatalog *service
 	// isolatedUntil has, for each server, the end of the strike that makes it useless to the others.
 	isolatedUntil []time.Duration
-	// strandedUntil has the last time at which each server led the stream without a majority behind it.
-	strandedUntil []time.Duration
 
 	// clients has one client for each server, in their order, and then the others.
 	clients   []*client
@@ -60,7 +58,6 @@ func newRound(pair *sites.Pair, tr *trace.Trace, number, replicas int, rand *key
 	return &round{
 		Pair: pair, rand: rand, trace: tr, stream: fmt.Sprint("S", number), replicas: replicas,
 		isolatedUntil: make([]time.Duration, pair.Hub.Machines()),
-		strandedUntil: make([]time.Duration, pair.Hub.Machines()),
 	}
 }
 
@@ -169,7 +166,6 @@ func (r *round) step() {
 	for _, t := range r.teams {
 		t.look()
 	}
-	r.noteStrandedLeaders()
 	r.requests = slices.DeleteFunc(r.requests, (*request).checkDeadline)
 	r.pulls = slices.DeleteFunc(r.pulls, (*pull).checkDeadlines)
 

@@ -13,8 +13,7 @@ import (
 //   - The client's own server has not stayed up: it was killed, stopped, paused or cut off, or has had no routes to a majority.
 //   - The server has had no leader for almost as long as it holds a request back for one, which is four seconds.
 //
-// A third case excuses only acks. A leader keeps no copy of the acks of its own clients, so it loses those that it could not commit if it is
-// deposed without a handover, even after a short loss of its routes.
+// The first case does not excuse the loss of an ack if the server was only paused or cut off, and has a leader again in time.
 
 const (
 	// answerBound is how long an answer may take once the client's server has a route to a leader.
@@ -47,6 +46,8 @@ type access struct {
 	majorityAt time.Duration
 	// excusedUntil is the time up to which the requests of its clients may fail.
 	excusedUntil time.Duration
+	// acksExcusedUntil is the time up to which their acks may be lost.
+	acksExcusedUntil time.Duration
 }
 
 func (r *round) watchServices() {
@@ -125,6 +126,9 @@ func (s *service) look() {
 		if !stayedUp || longOutage || recovering {
 			a.excusedUntil = now + answerBound
 		}
+		if longOutage || !served && now <= a.acksExcusedUntil {
+			a.acksExcusedUntil = now + answerBound
+		}
 	}
 }
 
@@ -144,37 +148,6 @@ func (r *round) noteLostSuccessor() {
 		return replica != nil && replica.ID() == successor && r.reaches(s.leader, server)
 	}
 	s.successorLost = successor != 0 && (s.successorLost || !slices.ContainsFunc(s.members, isReachedSuccessor))
-}
-
-// noteStrandedLeaders finds the servers that take themselves for the stream's leader, and can commit nothing.
-func (r *round) noteStrandedLeaders() {
-	s := r.ofStream
-	for _, server := range s.members {
-		if s.steady(server) {
-			continue
-		}
-		replica := r.Hub.Invariants.Replica(server, r.stream)
-		if replica == nil || !replica.IsLeader() {
-			continue
-		}
-
-		replaced := s.leader >= 0 && s.leader != server
-		// A follower that campaigned while the routes were down deposes the leader once they are back, even if that follower loses.
-		overtaken := !replica.Transferring() && r.newestTerm() > replica.Term()
-		if replaced || overtaken || !s.reachesMajority(server) {
-			r.strandedUntil[server] = r.Now() + tick
-		}
-	}
-}
-
-// newestTerm returns the highest term among the replicas of the stream.
-func (r *round) newestTerm() (term uint64) {
-	for _, server := range r.ofStream.members {
-		if replica := r.Hub.Invariants.Replica(server, r.stream); replica != nil {
-			term = max(term, replica.Term())
-		}
-	}
-	return term
 }
 
 // steady reports whether a server has been served by one leader for so long that all earlier requests must have been answered.

@@ -207,11 +207,10 @@ func (r *round) sendDueAcks() {
 			c.conn.Publish(d.subject, []byte(a.answer))
 			return true
 		}
-		q := c.ask(r.ofStream, a.answer+" on "+d.subject, d.subject, nil, []byte(a.answer), func(*sites.Message) bool {
+		c.ask(r.ofStream, a.answer+" on "+d.subject, d.subject, nil, []byte(a.answer), func(*sites.Message) bool {
 			d.confirmedAt = r.Now()
 			return true
 		})
-		q.isAck = true
 		return true
 	})
 }
