@@ -21,6 +21,7 @@ func (r *Relay) Audit() {
 		assert.True(l.sent.empty() || l.inquiring || l.last == l.sent.leader, "what is kept is with the last server", id)
 		assert.True(l.sent.commands.empty() || r.kept.unsettled[group], "kept commands get confirmed", id)
 
+		l.sent.auditNumbers(id)
 		want.recount(l, id)
 		want.recountKept(&l.sent, id)
 		for _, f := range l.formers {
@@ -34,6 +35,22 @@ func (r *Relay) Audit() {
 	want.kept.requestBytes += r.kept.local.cost()
 	same = r.kept.publishBytes == want.kept.publishBytes && r.kept.requestBytes == want.kept.requestBytes
 	assert.True(same, "the relay counts what it keeps", uint64(r.kept.publishBytes), uint64(r.kept.requestBytes))
+}
+
+// auditNumbers asserts that the kept messages are in order, and that none of them has been repeated or answered from here.
+func (o *outstanding) auditNumbers(group uint64) {
+	assert.True(o.superseded <= o.endedPulls && o.endedPulls <= o.newest, "superseded <= endedPulls <= newest", o.superseded, o.endedPulls, o.newest)
+	assert.True(o.commands.empty() || !o.commands.all()[0].done, "the oldest kept command is unanswered", group)
+
+	previous := o.superseded
+	for _, c := range o.commands.all() {
+		assert.True(previous < c.number && c.number <= o.newest, "kept commands have ascending numbers", group, previous, c.number)
+		previous = c.number
+	}
+	for _, number := range o.requests.numbers() {
+		ended := number <= o.superseded || o.requests.byNumber[number].isPull && number <= o.endedPulls
+		assert.True(!ended && number <= o.newest, "a kept request can still be answered", group, number)
+	}
 }
 
 // recount adds the messages of another relay's queue to the counts of r, and asserts that the queue's own counts are right.

@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream/outcomes"
 	"weir/node/broker/bridge"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -78,6 +79,7 @@ const reportNanos = int64(10e9)
 
 // beginInquiry begins step 2.
 func (r *Relay) beginInquiry(group ident.Group, l *queue) {
+	assert.True(l.last == 0 && !l.sent.empty(), "an inquiry follows a drain that has left messages outstanding", uint64(group))
 	l.inquiring = true
 	l.began = r.env.Now()
 	l.asked = 0
@@ -88,6 +90,7 @@ func (r *Relay) beginInquiry(group ident.Group, l *queue) {
 
 // inquire asks the leader for a report, unless there is none or it has been asked.
 func (r *Relay) inquire(group ident.Group, l *queue) {
+	assert.True(l.inquiring && !l.draining, "a leader is asked only after the drain", uint64(group))
 	o := &l.sent
 	leader := r.env.Leader(group)
 	if leader == l.asked {
@@ -128,6 +131,9 @@ func (r *Relay) inquire(group ident.Group, l *queue) {
 // repeat is step 3: it answers each outstanding message from the report, or queues it again.
 func (r *Relay) repeat(group ident.Group, l *queue, answer *report) {
 	o := &l.sent
+	assert.True(l.inquiring && l.asked != 0, "a report ends the inquiry that has asked for it", uint64(group))
+	assert.True(o.oldestCommand() > o.superseded, "no command is decided by two reports", uint64(group), o.oldestCommand(), o.superseded)
+
 	// The old leader may only have been paused. Its responses are dropped from now on, so that no client is answered twice.
 	o.superseded = o.newest
 	o.endedPulls = o.newest
@@ -211,6 +217,7 @@ func (r *Relay) takeCommands(o *outstanding) commands {
 	for i := range taken.all() {
 		r.countCommand(o, &taken.all()[i], -1)
 	}
+	assert.True(o.publishBytes == 0, "all publishes are taken off the usage", uint64(o.publishBytes))
 	o.commands = commands{}
 	o.unkept = nil
 	return taken
@@ -228,6 +235,7 @@ func (r *Relay) takeRequests(o *outstanding) (taken []*keptRequest) {
 
 // endInquiry lets the messages of a group go on. Those that are repeated take their original places among those that were held back.
 func (r *Relay) endInquiry(group ident.Group, l *queue) {
+	assert.True(l.inquiring && l.sent.empty(), "an inquiry ends once, and leaves nothing outstanding", uint64(group))
 	l.inquiring = false
 	l.asked = 0
 	l.round++

@@ -8,6 +8,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream/outcomes"
 	"weir/node/internal/budget"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -138,6 +139,7 @@ func (r *Relay) chargeForReserve(group ident.Group, l *queue, m *Message) {
 // passAndKeep passes a message to another server, and keeps a copy if it could be repeated. It returns false if the route takes no more.
 func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Message) bool {
 	o := &l.sent
+	assert.True(o.empty() || o.leader == to, "all outstanding messages are with one leader", uint64(group), uint64(o.leader), uint64(to))
 	position, keeps := r.env.Keeps(to, group)
 	k := kindOther // which stands for a message without a copy
 	if keeps {
@@ -257,6 +259,11 @@ func (r *Relay) keepCommand(group ident.Group, o *outstanding, c *keptCommand, m
 		r.kept.unsettled[group] = true // a command without a reply subject is released only by a confirmation, which Tick asks for
 	}
 
+	// Commands are found by binary search, and a response to a superseded number would be dropped.
+	all := o.commands.all()
+	ascends := len(all) == 0 || all[len(all)-1].number < c.number
+	assert.True(ascends && c.number > o.superseded, "a command has a new number", uint64(group), c.number, o.superseded)
+
 	c.account = m.Account
 	c.from = m.From
 	c.until = m.Until
@@ -267,6 +274,7 @@ func (r *Relay) keepCommand(group ident.Group, o *outstanding, c *keptCommand, m
 // trimCommands frees the commands that are done. Each takes memory until all before it are done too.
 func (r *Relay) trimCommands(o *outstanding) {
 	o.commands.trim(func(c *keptCommand) { r.countCommand(o, c, -1) })
+	assert.True(o.publishBytes == 0 || !o.commands.empty(), "publishes take memory only while they are kept", uint64(o.publishBytes))
 }
 
 // countCommand adds a command to the usage (sign 1) or subtracts it (-1).
@@ -326,6 +334,7 @@ func (r *Relay) spareRequest() *keptRequest {
 // takeRequest removes a request from q and from the server's usage, and returns it.
 func (r *Relay) takeRequest(q *requests, number uint64) *keptRequest {
 	k := q.byNumber[number]
+	assert.True(k != nil, "a request is released once", number)
 	delete(q.byNumber, number)
 	r.kept.requestBytes -= k.cost()
 	return k

@@ -7,6 +7,7 @@ import (
 	"weir/model/stream/outcomes"
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
+	"weir/spec/assert"
 	"weir/spec/ident"
 )
 
@@ -299,6 +300,7 @@ func (r *Relay) Drained(server ident.Server, group ident.Group) {
 // resume ends the wait for the server that was being drained. The messages that it has returned are older than those that were held back
 // meanwhile, so they are forwarded first.
 func (r *Relay) resume(group ident.Group, l *queue) {
+	assert.True(l.draining && !l.inquiring, "only a drain is resumed, and no inquiry runs beside it", uint64(group))
 	l.draining = false
 	l.last = 0
 	clear(l.passedAt)
@@ -364,7 +366,9 @@ func (r *Relay) deliver(group ident.Group, l *queue, m *Message) bool {
 		return false
 	}
 
+	assert.True(!l.draining && !l.inquiring, "no message leaves while earlier ones are undecided", uint64(group))
 	if to == r.env.Self() {
+		assert.True(l.sent.empty(), "no message is executed here while another leader has earlier ones", uint64(group))
 		l.overtake(m)
 		r.env.Execute(group, m)
 		return true
@@ -461,6 +465,7 @@ func (r *Relay) count(l *queue, m *Message, sign int) {
 	addCount(r.accounts, m.Account, bytes)
 
 	l.bytes += bytes
+	assert.True(r.waiting >= 0 && l.bytes >= 0, "a message leaves a queue only once")
 	addCount(l.byConn, m.From, sign)
 	if m.awaitsPubAck() {
 		l.awaited += sign
@@ -482,6 +487,7 @@ func addCount[K comparable](counts map[K]int, key K, delta int) {
 // group's messages are held back until resume.
 func (r *Relay) drain(group ident.Group, l *queue) {
 	if l.last != 0 && !l.draining {
+		assert.True(!l.inquiring, "no server is sent messages during an inquiry", uint64(group), uint64(l.last))
 		l.draining = true
 		l.paced = false
 		l.barrierAt = r.env.Now()
