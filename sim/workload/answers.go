@@ -162,15 +162,6 @@ func (l *Workload) checkSecondAnswer(k *call, m *message) {
 	if k.batch > 0 || outsideJetStream {
 		return
 	}
-
-	// A server forgets with a stream which of its forwarded requests it has answered or repeated, and a fault can delay the first attempt
-	// for that long.
-	catalog := l.world.Invariants.NewestCatalog()
-	deleted := k.needs.group != 0 && catalog != nil && catalog.ByGroup(k.needs.group) == nil
-	if deleted && l.world.Machines() > 1 && l.faultOfAnyServer(k) != "" {
-		l.trace.CountExcuse(excuse.AnsweredAgain)
-		return
-	}
 	l.wrong(classTwice, "%s, which client %d sent at %d ms, got a second answer: %q %.200q",
 		k.subject, k.client.index, k.at/1_000_000, m.header, m.payload)
 }

@@ -31,7 +31,6 @@ const (
 
 // Another checker accepts one anomaly.
 const (
-	AnsweredAgain    Name = "answered-after-deletion"
 	CoreMessageLost  Name = "core-message-lost"
 	FetchDiffers     Name = "fetch-differs"
 	DeliveryRecalled Name = "delivery-recalled"

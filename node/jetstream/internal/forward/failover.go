@@ -426,7 +426,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 	}
 	l := r.queues[at.group]
 	if l == nil {
-		return true // the stream has been deleted, and its leader says so
+		return !r.handledBeforeDeletion(at) // the stream has been deleted, and its leader says so
 	}
 
 	o := &l.sent
@@ -522,9 +522,10 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 // forgetOutstanding drops what is kept for a deleted group. Its leader answers the messages, unless it has been lost.
 func (r *Relay) forgetOutstanding(group ident.Group, l *queue) {
 	delete(r.kept.unsettled, group)
-	r.refuseDropped(group, &l.sent, groupDeleted)
-
 	leaderLost := l.inquiring || l.draining
+	r.noteDeleted(group, &l.sent, leaderLost)
+
+	r.refuseDropped(group, &l.sent, groupDeleted)
 	if leaderLost {
 		r.endPulls(l, jsapi.StatusConsumerDeleted)
 	}

@@ -174,6 +174,8 @@ type Relay struct {
 	// boot is Config.Boot.
 	boot uint64
 	kept keeping
+	// deleted are the latest groups that were deleted after a failover, oldest first.
+	deleted []deletedGroup
 }
 
 // newRelay makes the relay of a server.

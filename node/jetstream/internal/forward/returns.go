@@ -116,6 +116,8 @@ func (fw *Forwarder) HandleReturned(p *peers.Peer, f *peerwire.Frame) error {
 		sendNoResponders(fw.Accounts.Account(m.Account), string(m.Reply))
 	case !m.Request && f.ReturnedKind != uint64(peerwire.Publish):
 		return fmt.Errorf("%w: a frame of kind %d cannot be returned", peerwire.ErrMalformed, f.ReturnedKind)
+	case kept && fw.Relay.handledBeforeDeletion(&at):
+		// Its client has an answer already, or gets the one to the repeat.
 	case fw.JetStream && fw.Groups.Get(f.Group) == nil:
 		fw.Refuse(f.Group, &m, groupDeleted)
 	case kept:
