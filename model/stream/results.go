@@ -1,6 +1,8 @@
 package stream
 
 import (
+	"bytes"
+
 	"weir/model/command"
 	"weir/model/rules"
 	"weir/model/stream/internal/section"
@@ -12,6 +14,14 @@ import (
 // entry is applied.
 func (m *Machine) Results(server ident.Server, boot, oldest uint64) outcomes.Report {
 	return m.results.Report(server, boot, oldest, m.loaded, m.applied)
+}
+
+// SavesSameResults reports whether the checkpoints of two machines would hold the same results. It exists for the simulator, because the
+// digest leaves the results out.
+func (m *Machine) SavesSameResults(other *Machine) bool {
+	own, _ := m.AppendSection(nil, section.Results)
+	others, _ := other.AppendSection(nil, section.Results)
+	return bytes.Equal(own, others)
 }
 
 // Loaded returns the index of the checkpoint or snapshot that this replica has loaded, or 0. It has applied all later entries itself.

@@ -131,9 +131,11 @@ func (l *Workload) excuseOf(k *call, m *message) excuse.Name {
 		return excuse.SyncOutlastsVote // the leader that was overtaken refuses what it could not commit
 	}
 
-	// A snapshot does not tell a former leader what has become of its proposals. The API says so, and a publish gets no answer.
+	// A snapshot does not tell a former leader what has become of its proposals. The API says so, and a publish gets no answer,
+	// unless another server has forwarded that publish and can ask the next leader.
+	forwarded := k.needs.kind == kindPublish && !k.inBatch && !checker.OvertakenOn(k.needs.link.Machine(), k.at)
 	saysUnknown := m != nil && strings.HasPrefix(k.subject, "$JS.API.") && bytes.Contains(m.payload, notAvailable)
-	if (saysUnknown || m == nil) && checker.OvertakenSince(k.at) {
+	if (saysUnknown || m == nil && !forwarded) && checker.OvertakenSince(k.at) {
 		return excuse.OutcomeUnknown
 	}
 	if (m == nil || l.overdue(k)) && l.isHeldBack(k) {

@@ -63,6 +63,7 @@ type call struct {
 	needs   *needs           // nil for a delay or a PING
 	expires int64            // how long it asks the server to wait, in nanoseconds
 	batch   int              // the messages that a pull request or a direct get asks for; 0 if it has one answer
+	inBatch bool             // a message of an atomic batch
 	delay   bool             // a pure delay: only the timeout ends it
 	done    func(m *message) // nil: no answer will come
 	// usedUpBytes is set once the messages for a pull request add up to its max_bytes. The request is then complete without a status.
@@ -252,6 +253,7 @@ func (c *client) request(r request, done func(m *message)) {
 	l := c.load
 	l.tokens++
 	k := &call{client: c, token: l.tokens, subject: r.subject, at: l.world.Now(), done: done}
+	k.inBatch = bytes.Contains(r.header, []byte("Nats-Batch-Id"))
 	l.noteNeeds(k, r.body)
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)

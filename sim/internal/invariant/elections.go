@@ -29,8 +29,10 @@ type elections struct {
 	repeatedAt map[ident.Group]int64
 	// deposedAt is when any group last repeated an election, or had a leader lose its role without handing it over; or 0.
 	deposedAt int64
-	// overtakenAt is the latest time at which a replica has led that has installed a snapshot since, or 0.
+	// overtakenAt is the latest time at which a replica has led that has installed a snapshot since, or 0. overtakenOn is the same for the
+	// replicas of each machine.
 	overtakenAt int64
+	overtakenOn map[int]int64
 
 	stepDowns int // requests that clients have sent
 	handovers map[ident.Group]handovers
@@ -39,7 +41,7 @@ type elections struct {
 func newElections(machines int) elections {
 	return elections{
 		well: NewHealthHistory(machines), led: map[ident.Group]int64{}, repeatedAt: map[ident.Group]int64{},
-		electedAt: map[ident.Group]int64{}, handovers: map[ident.Group]handovers{},
+		electedAt: map[ident.Group]int64{}, handovers: map[ident.Group]handovers{}, overtakenOn: map[int]int64{},
 	}
 }
 
@@ -53,6 +55,11 @@ func (ch *Checker) ElectionRepeatedSince(group ident.Group, at int64) bool {
 
 // OvertakenSince reports whether a replica has led at or after a time, and has then installed a snapshot.
 func (ch *Checker) OvertakenSince(at int64) bool { return ch.elections.overtakenAt >= max(at, 1) }
+
+// OvertakenOn is OvertakenSince for the replicas of one machine.
+func (ch *Checker) OvertakenOn(machine int, at int64) bool {
+	return ch.elections.overtakenOn[machine] >= max(at, 1)
+}
 
 // electionUnit returns the unit of the election bounds in nanoseconds.
 func (ch *Checker) electionUnit() int64 { return ch.plan.ElectionMillis() * 1_000_000 }

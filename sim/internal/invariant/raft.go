@@ -151,6 +151,7 @@ func (ch *Checker) inspectReplica(m *Monitor, r *replica.Replica, s *replicaStat
 	if installed := s.machine != r.Machine(); installed {
 		s.machine = r.Machine()
 		ch.elections.overtakenAt = max(ch.elections.overtakenAt, s.ledUntil)
+		ch.elections.overtakenOn[m.Index] = max(ch.elections.overtakenOn[m.Index], s.ledUntil)
 	}
 	if s.leader && !leads && s.leaving {
 		ch.handedOver(group)

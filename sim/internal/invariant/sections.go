@@ -76,6 +76,9 @@ func (s sections) restore(original replica.Machine) (replica.Machine, error) {
 	if restored.Digest() != original.Digest() {
 		return nil, errors.New("the restored state has another digest")
 	}
+	if s, isStream := original.(*stream.Machine); isStream && !s.SavesSameResults(restored.(*stream.Machine)) {
+		return nil, errors.New("the restored state has other results of forwarded publishes")
+	}
 	return restored, nil
 }
 

@@ -70,7 +70,10 @@ func start(e *scenario.Env) scenario.Running {
 	servers := int(e.Values["servers"])
 	pair := sites.Start(e.World, sites.Config{
 		Key: e.World.Key(), HubServers: servers, EdgeServers: 1, Shape: network.Shape{Delay: 2 * time.Millisecond},
-		Configure: func(_ int, c *engine.Config) { addPartner(c) },
+		Configure: func(_ int, c *engine.Config) {
+			addPartner(c)
+			c.JetStream.CheckpointBytes = checkpointBytes
+		},
 	}).For(e)
 
 	// These delays keep requests and answers under way at the moment of a strike.

@@ -111,7 +111,7 @@ func (r *round) judgeStream(inspector *client) {
 		d, _ := response.ParseDelivery([]byte(m.Reply))
 		p := r.publishOf(m.Payload)
 		if p == nil {
-			if m.Subject != r.subject(restarted) {
+			if m.Subject != r.subject(restarted) && m.Subject != r.subject(filler) {
 				r.Fail("invented", "%s holds %q at %d, which nobody has published", r.stream, m.Payload, d.StreamSeq)
 			}
 			continue

@@ -25,6 +25,8 @@ type round struct {
 	trace    *trace.Trace
 	stream   string
 	replicas int
+	// cold says that the strike meets the first messages after a rolling restart; see cold.go.
+	cold bool
 	// began precedes all deliveries.
 	began time.Duration
 
@@ -74,7 +76,11 @@ func (r *round) run() {
 			r.loaded = false
 		})
 	} else {
-		r.pass(r.millis(150, 500))
+		if r.cold {
+			r.pass(r.millis(0, 10))
+		} else {
+			r.pass(r.millis(150, 500))
+		}
 		r.strikeLeaders()
 		r.pass(r.millis(200, 500))
 		r.loaded = false
@@ -86,7 +92,7 @@ func (r *round) run() {
 
 func (r *round) setUp() {
 	admin := r.Hub.Connect(0)
-	defer admin.Close()
+	defer func() { admin.Close() }()
 	config := fmt.Sprintf(`{"name":%q,"subjects":["jobs.%[1]s.*"],"num_replicas":%d,"allow_direct":true}`, r.stream, r.replicas)
 	admin.API("$JS.API.STREAM.CREATE."+r.stream, config, nil)
 	r.Expect("a leader of the stream", func() bool {
@@ -97,6 +103,13 @@ func (r *round) setUp() {
 		return
 	}
 	r.watchServices()
+
+	r.cold = !r.HasFaults() && r.replicas < r.Hub.Machines() && r.rand.Chance(600)
+	if r.cold {
+		admin.Close()
+		r.restartReplicas()
+		admin = r.Hub.Connect(r.ofStream.members[0])
+	}
 
 	for server := range r.Hub.Machines() {
 		r.clients = append(r.clients, r.connect(server))

@@ -23,7 +23,7 @@ const (
 // strikeLeaders strikes the leader, and in half of the rounds the next one too. It returns once the stream has a leader again.
 func (r *round) strikeLeaders() {
 	// The servers keep an ack for only about a tenth of a second, so a strike at a random time seldom finds one from before a reset.
-	if r.rand.Chance(500) {
+	if !r.cold && r.rand.Chance(500) {
 		since := r.Now()
 		r.await(time.Second, func() bool { return r.restartedAt > since })
 	}
