@@ -20,8 +20,10 @@ const (
 	// passedQuery asks an outlet how far it has got. Its body is the group, the leader's term, the outlet's boot, and the names of
 	// consumers. The answer has a uvarint for each consumer, or is empty if the process cannot tell.
 	passedQuery = "passed"
-	// passedNanos is how long a leader waits for the answer. It outlasts the wait of the outlet for a silent former leader.
-	passedNanos = barrierNanos + 300e6
+	// A leader waits for the answer for passedSlices times passedSliceNanos, which outlasts the outlet's wait for a silent former leader. A
+	// pause of the leader itself uses up only one slice.
+	passedSliceNanos = barrierNanos / 5
+	passedSlices     = 8
 	// passedNamesMax bounds the consumers of one query, and so the size of its frame.
 	passedNamesMax = 1024
 	// passedConsumersMax bounds the consumers whose sequences a server remembers one by one.
@@ -198,13 +200,24 @@ func (fw *Forwarder) queryOutlet(server ident.Server, body []byte, done func(ans
 
 	var answer []byte
 	ended := false
-	fw.Query(&api.Query{Topic: passedQuery, Server: server, Body: body, WaitNanos: passedNanos}, func(got []byte) {
+	fw.Query(&api.Query{Topic: passedQuery, Server: server, Body: body, WaitNanos: reportNanos}, func(got []byte) {
 		answer = got
 		ended = true
 	})
 	// Workers are waiting, so a server that falls silent is not waited for. That is usually the former leader.
 	over := func() bool { return ended || !fw.Alive(server) }
-	fw.Awaits.Add(fw.Step.Mono+passedNanos, over, func(bool) { done(answer) })
+	fw.awaitSlices(passedSlices, over, func() { done(answer) })
+}
+
+// awaitSlices calls done once over returns true, or after count times passedSliceNanos.
+func (fw *Forwarder) awaitSlices(count int, over func() bool, done func()) {
+	fw.Awaits.Add(fw.Step.Mono+passedSliceNanos, over, func(met bool) {
+		if met || count == 1 {
+			done()
+			return
+		}
+		fw.awaitSlices(count-1, over, done)
+	})
 }
 
 func (fw *Forwarder) handlePassed(leader ident.Server, body []byte, answer func([]byte)) {
@@ -230,8 +243,9 @@ func (fw *Forwarder) handlePassed(leader ident.Server, body []byte, answer func(
 		mayTurnBack := g.Replica != nil && g.Replica.Term() < term
 		return knowsLeader && !stillServes && !mayTurnBack && !fw.Relay.pullsElsewhere(id, leader)
 	}
-	fw.Awaits.Add(fw.Step.Mono+passedNanos, followsLeader, func(follows bool) {
-		if !follows {
+	decided := func() bool { return followsLeader() || fw.Groups.LeaderTerm(id) > term }
+	fw.Awaits.Add(fw.Step.Mono+reportNanos, decided, func(bool) {
+		if !followsLeader() {
 			answer([]byte{})
 			return
 		}

@@ -7,6 +7,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/node/internal/peers"
+	"weir/node/internal/step"
 )
 
 func ackSubjectFor(stream, name string, consumerSeq uint64) []byte {
@@ -15,7 +16,7 @@ func ackSubjectFor(stream, name string, consumerSeq uint64) []byte {
 
 func TestPassedOnFollowsEachConsumer(t *testing.T) {
 	var p passedOn
-	for _, step := range []struct {
+	for _, tc := range []struct {
 		what, stream, name string
 		request, seq, want uint64
 	}{
@@ -26,9 +27,9 @@ func TestPassedOnFollowsEachConsumer(t *testing.T) {
 		{what: "a reset", stream: "S", name: "C", request: 7, seq: 1, want: 1},
 		{what: "the long form", stream: "hub.hash.S", name: "C", request: 7, seq: 2, want: 2},
 	} {
-		p.note(1, step.request, ackSubjectFor(step.stream, step.name, step.seq))
-		if got := p.through(consumerName{1, step.name}); got != step.want {
-			t.Errorf("after %s: %d, want %d", step.what, got, step.want)
+		p.note(1, tc.request, ackSubjectFor(tc.stream, tc.name, tc.seq))
+		if got := p.through(consumerName{1, tc.name}); got != tc.want {
+			t.Errorf("after %s: %d, want %d", tc.what, got, tc.want)
 		}
 	}
 	if got := p.through(consumerName{2, "C"}); got != 0 {
@@ -71,5 +72,23 @@ func TestOutletThatCannotTell(t *testing.T) {
 		if next != len(names) {
 			t.Errorf("%s: %d answers for %d consumers", what, next, len(names))
 		}
+	}
+}
+
+func TestPauseOfTheLeaderDoesNotEndItsWait(t *testing.T) {
+	fw := &Forwarder{Deps: Deps{Step: &step.Context{}, Awaits: &step.Awaits{}}}
+	ended := false
+	fw.awaitSlices(passedSlices, func() bool { return false }, func() { ended = true })
+
+	fw.Step.Mono = 100 * passedSliceNanos
+	for slice := range passedSlices {
+		if ended {
+			t.Fatalf("the wait has ended after %d slices", slice)
+		}
+		fw.Awaits.Check(fw.Step.Mono)
+		fw.Step.Mono += passedSliceNanos
+	}
+	if !ended {
+		t.Error("the wait does not end")
 	}
 }
