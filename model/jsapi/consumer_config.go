@@ -59,6 +59,12 @@ func (c *ConsumerConfig) Ordered() bool {
 	return disposable && !shared && !c.Direct && !c.Sourcing && c.PauseUntil == nil
 }
 
+// ClientStartsOver reports whether the client of an Ordered consumer is prepared for its end. Client libraries are, and show it by asking
+// for one replica and for heartbeats.
+func (c *ConsumerConfig) ClientStartsOver() bool {
+	return c.Replicas == 1 && (!c.Push() || c.IdleHeartbeat > 0)
+}
+
 // StartsAtEnd reports whether the consumer skips more messages the later it is created.
 func (c *ConsumerConfig) StartsAtEnd() bool {
 	return c.DeliverPolicy == DeliverNew || c.DeliverPolicy == DeliverLast

@@ -344,6 +344,10 @@ const (
 	// relies on that. Before, a replica knew only the results of the entries that it had applied since it loaded its checkpoint.
 	ResultsSaved Change = 10
 
+	// ReadersResume: the server of a client tells a new leader where an ordered consumer is to continue, with the query "resume". Before, the
+	// client saw a gap unless the consumer's record was exact.
+	ReadersResume Change = 10
+
 	// RepairExceedsLimit: a missing replica may go to a server whose storage limit it exceeds, as long as it fits on the disk. Such a stream
 	// stayed without the replica.
 	RepairExceedsLimit Change = 10

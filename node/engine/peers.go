@@ -109,7 +109,9 @@ func (e *Engine) handleFrame(p *peers.Peer, f *peerwire.Frame) error {
 		return e.broker.Learn(p, f)
 	case peerwire.Msg:
 		e.peers.Passed(p, f)
-		e.broker.Deliver(p, f)
+		if e.jetstream.Admits(p.ID, f) {
+			e.broker.Deliver(p, f)
+		}
 	case peerwire.MQTT:
 		return e.mqtt.HandleFrame(p, f)
 	case peerwire.Taken:

@@ -190,7 +190,7 @@ func TestOrderedConsumerGetsOverAChangeOfLeader(t *testing.T) {
 		{"step-down ahead of the record", 20, 0, stepDown, "4/4"},
 		{"crash of a young watcher's leader", 0, 1, crash, "4/4"},
 		{"crash while idle", 20, 20, crash, "4/4"},
-		{"crash ahead of the record", 20, 0, crash, "3/1000000003 4/1000000004"},
+		{"crash ahead of the record", 20, 0, crash, "4/4"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLockstep(t, 3, "")
@@ -248,7 +248,7 @@ func TestOrderedConsumerWithoutARecordIsToldOfItsEnd(t *testing.T) {
 
 	l.kill((l.leader + 1) % 3)
 	l.kill((l.leader + 2) % 3)
-	l.run(40)
+	l.run(80) // the leader steps down, and then waits in vain for a successor that could continue
 	reader.await("Nats-Last-Consumer: 3")
 }
 

@@ -61,7 +61,13 @@ func (s *Service) LeaderFound(id ident.Group) {
 	if g.Entry != nil {
 		s.copies.originFound(g.Entry)
 	}
-	s.forwarder.Relay.LeaderChanged(id)
+	s.forwarder.LeaderChanged(id)
+}
+
+// Admits reports whether a message that another server has routed here is to reach its subscribers. It is false only for what an ordered
+// consumer sends while it is being moved back to the position of its client.
+func (s *Service) Admits(from ident.Server, f *peerwire.Frame) bool {
+	return s.forwarder.Admits(from, f.Account, f.Subject, f.Reply, f.Header)
 }
 
 // FlushPeer calls done once another server has processed everything that was sent to it, has disconnected, or has timed out.
@@ -95,7 +101,13 @@ func (f forwarded) Dispatch(a *multiraft.Account, m *bridge.Message, path forwar
 	return f.s.requests.dispatch(a, m, path)
 }
 
-func (f forwarded) HandleQuery(q *api.Query, done func([]byte)) { f.s.api.HandleQuery(q, done) }
+func (f forwarded) HandleQuery(q *api.Query, done func([]byte)) {
+	if q.Topic == forward.ResumeQuery {
+		done(f.s.deliveries.locals.answerResume(q))
+		return
+	}
+	f.s.api.HandleQuery(q, done)
+}
 
 func (f forwarded) Unavailable(r *api.Request) api.Outcome { return f.s.api.Unavailable(r) }
 

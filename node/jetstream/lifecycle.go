@@ -37,7 +37,7 @@ func (o *observer) StreamServed(g *multiraft.Group) {
 		o.dispatcher.StreamLed(o.step.Mono, g.ID)
 	}
 	o.copies.mirrors.Configure(g.ID)
-	o.forwarder.Relay.LeaderChanged(g.ID) // last, because pull requests need their consumers
+	o.forwarder.LeaderChanged(g.ID) // last, because pull requests need their consumers
 }
 
 // Transferring lets the next leader continue each ordered consumer exactly where it is, and leaves it no credit to settle.

@@ -91,11 +91,9 @@ func (l *locals) mayStartOver(g *multiraft.Group, config *jsapi.ConsumerConfig) 
 		return true
 	}
 
-	// Client libraries ask for one replica and for heartbeats. Without these, a client is not prepared for the end of its consumer.
-	prepared := config.Replicas == 1 && (!config.Push() || config.IdleHeartbeat > 0)
-	// Until it has a message, such a client would start over at the new end of the stream. On a full disk that is better than a refusal.
+	// Until it has a message, the client would start over at the new end of the stream. On a full disk that is better than a refusal.
 	wouldSkip := config.StartsAtEnd() && !l.diskFull(g)
-	return prepared && !wouldSkip
+	return config.ClientStartsOver() && !wouldSkip
 }
 
 func (l *locals) diskFull(g *multiraft.Group) bool {

@@ -226,6 +226,7 @@ func (s *Set) reset(c *command.Command, m *member) {
 		return
 	}
 	m.begunAt = s.entry.Index
+	m.wasReset = true
 	s.retention.Abandoned(m.view, owed)
 	r := s.entry.Result()
 	r.Consumer, r.Seq = c.Consumer, seq

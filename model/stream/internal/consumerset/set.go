@@ -38,6 +38,8 @@ type member struct {
 	timer      timer
 	// begunAt is the index of the entry that created or last reset the consumer. It is not replicated, and is 0 after a checkpoint is loaded.
 	begunAt uint64
+	// wasReset says that this Set has applied a reset of the consumer. It is not replicated either.
+	wasReset bool
 	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
 	dirtyIn uint64
 	// held is consumer.State.FirstHeld while batch.uncounted is set, and otherwise 0.

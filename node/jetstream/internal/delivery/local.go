@@ -1,6 +1,9 @@
 package delivery
 
-import "weir/spec/ident"
+import (
+	"weir/model/consumer"
+	"weir/spec/ident"
+)
 
 // The owner may apply the commands of a consumer itself, without the log. The Dispatcher serves such a local consumer like any other.
 
@@ -36,6 +39,17 @@ func (d *Dispatcher) ChangeID(now int64, group ident.Group, from, to uint64) {
 	c.armed = 0 // the timer has the old ID
 	c.rearm()
 	c.mark()
+}
+
+// Reopen serves a consumer anew after its position has been changed. state may have another ID. The messages that wait to be sent are
+// dropped, and their requests end as at a change of leader. The owner must not apply the Delivers that were proposed so far.
+func (d *Dispatcher) Reopen(now int64, group ident.Group, id uint64, state *consumer.State) {
+	d.now = now
+	if c := d.find(group, id); c != nil {
+		d.groups[group].remove(c)
+		d.close(c, statusLeadershipChange)
+	}
+	d.open(group, state)
 }
 
 // AnnounceGap sends a heartbeat that is one message ahead. The client of an ordered push consumer then makes a new one at once, and does

@@ -70,9 +70,19 @@ func (d *Dispatcher) Interest(now int64, group ident.Group, id uint64, intereste
 func (p *pusher) setActive(active bool) {
 	p.active, p.idleSince, p.heartbeatAt = active, p.now, 0
 	if active && p.consumer.config.IdleHeartbeat > 0 {
-		p.heartbeatAt = after(p.now, int64(p.consumer.config.IdleHeartbeat))
+		p.heartbeatAt = after(p.now, p.firstHeartbeatNanos())
 	}
 	p.consumer.mark()
+}
+
+// firstHeartbeatNanos returns the time from the arrival of a subscriber, or from an election, to the first heartbeat. Deliveries may have been
+// lost with a server by then. The client of an ordered consumer learns of that only from the next message or heartbeat, so it gets one at once.
+func (p *pusher) firstHeartbeatNanos() int64 {
+	state := p.consumer.state()
+	if p.consumer.config.Ordered() && state != nil && state.Delivered().Consumer > 0 {
+		return heartbeatNanosMin
+	}
+	return int64(p.consumer.config.IdleHeartbeat)
 }
 
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent

@@ -201,6 +201,7 @@ func (r *Relay) repeatCommand(group ident.Group, l *queue, c *keptCommand, m *Me
 // remainderOf returns the request to send to the next leader. owed is false if the client no longer waits for anything. A pull request
 // that has expired meanwhile gets the status that its leader would have sent.
 func (r *Relay) remainderOf(k *keptRequest, sameTerm bool) (m Message, owed bool) {
+	k.interrupt()
 	if r.abandoned(k) {
 		return Message{}, false
 	}
@@ -292,6 +293,7 @@ func (r *Relay) endPulls(l *queue, status string) {
 		if o.requests.byNumber[number].isPull {
 			k := r.takeRequest(&o.requests, number)
 			o.requestBytes -= k.cost()
+			k.interrupt()
 			ended = append(ended, k)
 		}
 	}

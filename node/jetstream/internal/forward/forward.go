@@ -8,6 +8,8 @@
 //	relay.go        the Relay, which queues messages while there is no leader, and keeps them in order
 //	outstanding.go  the copies of the messages that the leader has not answered yet
 //	failover.go     how these copies reach the next leader
+//	readers.go      the last delivery that the client of each ordered consumer has received
+//	resume.go       how the next leader continues there
 //	timeouts.go     when it is too late for that, because the client has given up
 //	localacks.go    the copies of the acks that this server proposes itself
 //	outlets.go      which deliveries this server has passed on, so that the next leader can repeat the others
@@ -89,6 +91,7 @@ type Forwarder struct {
 	repeats    repeats
 	passed     passedOn
 	acks       localAcks
+	readers    readers
 	retryArmed bool // the retry timer is set
 	// unflushed counts the resignations and returns that each server has yet to confirm. It is nil until Leave.
 	unflushed map[ident.Server]int
@@ -112,6 +115,7 @@ type Forwarder struct {
 // New returns a Forwarder with nothing queued.
 func New(config Config, deps Deps) *Forwarder {
 	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}, withdrawn: map[ident.Group][]withdrawal{}}
+	fw.readers = readers{byName: map[ident.Group]map[string]*reader{}, bySubject: map[origin]*reader{}, creations: map[origin]creation{}}
 	fw.Relay = newRelay(fw)
 	fw.Relay.budget = fw.Step.Budget
 	fw.Relay.boot = config.Boot
@@ -191,7 +195,9 @@ var auditSubject = []byte(advisory.SubjectAPIAudit)
 
 // Request hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
 func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path) bool {
-	if path.Taken == g.ID || fw.Local(g) {
+	servedHere := path.Taken == g.ID || fw.Local(g)
+	fw.noteRequest(g, a, m, servedHere)
+	if servedHere {
 		return false
 	}
 
@@ -220,6 +226,7 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 	})
 	defer fw.outgoing.Put(m)
 	if g.Leads() {
+		m.reader = fw.puller(g.ID, m.Subject, m.From)
 		return string(fw.Relay.KeepLocal(g.ID, m))
 	}
 
@@ -232,6 +239,7 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 func (fw *Forwarder) Forget(id ident.Group) {
 	delete(fw.withdrawn, id)
 	delete(fw.passed.forgotten, id)
+	fw.readers.forget(id)
 	fw.Relay.Forget(id)
 }
 

@@ -173,6 +173,10 @@ func (r *Relay) passAndKeep(to ident.Server, group ident.Group, l *queue, m *Mes
 		at.link = r.env.LeafLink(m.From)
 	}
 
+	if k == kindPull {
+		m.reader = r.env.ResumePuller(to, group, m.Subject, m.From)
+	}
+
 	// The leader gets the return address as the reply subject. The copy keeps the client's own.
 	m.Reply = r.encode(&at)
 	passed := r.env.Pass(to, group, m)

@@ -73,6 +73,7 @@ func (fw *Forwarder) Retry() {
 	fw.retryArmed = false
 	fw.Queries.Tick(fw.Step.Mono)
 	fw.Relay.Tick(fw.Step.Mono)
+	fw.retryResumptions()
 	if fw.Queries.Waiting() > 0 || fw.Relay.NeedsTicks() {
 		fw.armRetry()
 	}

@@ -70,6 +70,8 @@ type Message struct {
 	// repeated and after are Repeated and After of Path.
 	repeated bool
 	after    uint64
+	// reader is the ordered consumer of a pull request that is being passed on, or nil.
+	reader *reader
 }
 
 func (m *Message) bytes() int {
@@ -151,6 +153,9 @@ type failoverEnv interface {
 	Captures(group ident.Group, m *Message) bool
 	// HasInterest reports whether anybody listens on the reply subject of a request.
 	HasInterest(m *Message) bool
+	// ResumePuller must precede a pull request of a connection of this server. If the request is for an ordered consumer, it tells the leader
+	// where the client is, unless that leader knows it, and returns the reader.
+	ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader
 	// NotKept reports that there was no room for the copy of a request.
 	NotKept(m *Message)
 }

@@ -44,6 +44,8 @@ type calm struct{ failoverEnv }
 
 func (calm) Keeps(ident.Server, ident.Group) (logPosition, bool) { return logPosition{}, false }
 
+func (calm) ResumePuller(ident.Server, ident.Group, []byte, ident.Conn) *reader { return nil }
+
 func (calm) Now() int64                                                        { return 1 }
 func (calm) Heard(ident.Server) int64                                          { return 1 }
 func (calm) ReturnsDropped(ident.Server) bool                                  { return true }

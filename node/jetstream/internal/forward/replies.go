@@ -33,6 +33,7 @@ func (fw *Forwarder) noteOrigin(from ident.Server, f *peerwire.Frame) {
 // the client can read its own write there.
 func (fw *Forwarder) Reply(a *multiraft.Account, subject string, hdr, body []byte) {
 	key := origin{a.Name(), subject}
+	fw.noteResponse(key, body)
 	from, ok := fw.origins[key]
 	delete(fw.origins, key)
 	if !ok || !fw.passesReplies(from) {

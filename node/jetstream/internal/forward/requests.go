@@ -23,6 +23,8 @@ type keptRequest struct {
 	served bool
 	// expiresAt is the monotonic time at which the client stops waiting, or 0 for never.
 	expiresAt int64
+	// resumeRequests is resumption.requests of its reader at the time when it was passed on.
+	resumeRequests uint64
 }
 
 // keptRequestBytes is the size of a keptRequest and of its place in a map.
@@ -42,6 +44,9 @@ func (k *keptRequest) copyFrom(m *Message) {
 		k.buffer = append(k.buffer, *field...)
 		*field = slices.Clip(k.buffer[start:])
 	}
+	if k.reader != nil {
+		k.resumeRequests = k.reader.requests
+	}
 }
 
 func (k *keptRequest) overdue(now int64) bool {
@@ -52,6 +57,9 @@ func (k *keptRequest) overdue(now int64) bool {
 func (k *keptRequest) count(m *bridge.Message) (last bool) {
 	if !k.isPull {
 		return true
+	}
+	if k.reader != nil {
+		k.reader.pulled(m)
 	}
 	if !isDelivery(m) {
 		code, _ := header.Status(m.Header)

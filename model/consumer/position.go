@@ -1,0 +1,65 @@
+package consumer
+
+import (
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/spec/assert"
+)
+
+// ClientPosition is the last delivery that the client of an ordered consumer has received. Before the first delivery, Consumer and Time are
+// 0, and Stream precedes the consumer's start.
+type ClientPosition struct {
+	Consumer, Stream uint64
+	// Time is when the message was stored, in Unix nanoseconds.
+	Time int64
+}
+
+// Fits reports whether a position can be one in the consumer's stream. It cannot if the stream has used its sequences a second time since,
+// as a mirror that starts over does, or a stream that was rescued from a lost majority.
+func (s *State) Fits(at ClientPosition) bool {
+	if at.Consumer == 0 {
+		return at.Stream <= max(s.log.Last(), s.delivered.Stream) // a consumer may wait for a sequence beyond the end of the stream
+	}
+	stored, exists := s.log.Time(at.Stream)
+	return at.Stream <= s.log.Last() && (!exists || stored == at.Time)
+}
+
+// ContinueAfter moves a consumer without acks to a position that Fits, forwards or backwards. copies are states of the same consumer from
+// any time, which may include s itself. They supply the messages that last_per_subject has selected.
+//
+// It reports false if that selection is lost. The consumer then delivers all messages after the position, and its consumer sequence is
+// higher by gap.
+func (s *State) ContinueAfter(at ClientPosition, gap uint64, copies ...*State) (exact bool) {
+	assert.True(s.policy.ack == jsapi.AckNone, "a consumer that is moved has no pending messages", s.id)
+	to := Progress{Delivered: Position{Consumer: at.Consumer, Stream: at.Stream}}
+	to.Selected, to.Next, exact = s.selectionAfter(at, copies)
+	if !exact {
+		to.Delivered.Consumer += gap
+	}
+
+	last := s.delivered.Last
+	s.Resume(&to, rules.V7)
+	s.delivered.Last = last
+	return exact
+}
+
+// selectionAfter returns Selected and Next of the Progress at a position.
+func (s *State) selectionAfter(at ClientPosition, copies []*State) (selected []uint64, next uint64, known bool) {
+	for _, c := range copies {
+		if c.delivered.Stream <= max(at.Stream, s.log.First()-1) {
+			return c.skip.all(nil), c.cursor, true
+		}
+	}
+
+	selects := s.config.DeliverPolicy == jsapi.DeliverLastPerSubject && !s.log.OnePerSubject()
+	pastSelection := at.Time > s.created
+	if !selects || pastSelection {
+		return nil, 0, true
+	}
+
+	// The same messages are selected again if none has been stored since.
+	if stored, exists := s.log.Time(s.log.Last()); exists && stored < s.created {
+		return s.log.LastSeqs(s.policy.filters), s.log.Last() + 1, true
+	}
+	return nil, 0, false
+}

@@ -1,0 +1,223 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/model/jsapi"
+	"weir/transport/peerwire"
+)
+
+// orderedFailover is a failover whose client reads S through the ordered consumer C.
+type orderedFailover struct {
+	*failover
+	pushed bool
+}
+
+// begin creates the consumer, and lets some ticks pass. fields are added to its configuration.
+func (f orderedFailover) begin(fields string, ticks int) {
+	f.t.Helper()
+	if f.pushed {
+		f.rigs[f.origin].send(failoverClient, "SUB pushed 2\r\n") // a wildcard does not count as the subscriber of a push consumer
+		fields += `,"deliver_subject":"pushed","flow_control":true,"idle_heartbeat":30000000000`
+	}
+	f.pub(createC, "in.created", orderedConsumer(fields))
+	if !f.pushed {
+		f.pub(nextC, "in.read", `{"batch":100}`)
+	}
+	f.run(ticks)
+}
+
+// expectRead checks the deliveries since the last call, as pairs of stream and consumer sequence. It also wants no error status, and no
+// heartbeat that shows a gap.
+func (f orderedFailover) expectRead(want string) {
+	f.t.Helper()
+	before := len(f.ackSubjects)
+	received := f.received()
+
+	var got []string
+	var last jsapi.AckReply
+	for i, subject := range f.ackSubjects {
+		last, _ = jsapi.ParseAckReply(subject)
+		if i >= before {
+			got = append(got, fmt.Sprintf("%d/%d", last.StreamSeq, last.ConsumerSeq))
+		}
+	}
+	for _, text := range received {
+		var sent uint64
+		_, err := fmt.Sscanf(text, "100 Idle Heartbeat Nats-Last-Consumer: %d", &sent)
+		if err == nil && sent > last.ConsumerSeq || strings.HasPrefix(text, "503") || strings.HasPrefix(text, "409") {
+			got = append(got, text)
+		}
+	}
+	if strings.Join(got, " ") != want {
+		f.t.Fatalf("the client has read %q, want %q", got, want)
+	}
+}
+
+// forEachReader runs a test for each loss, with a pull consumer and with a push consumer.
+func forEachReader(t *testing.T, test func(f orderedFailover, fail func())) {
+	for _, pushed := range []bool{false, true} {
+		t.Run(fmt.Sprint("pushed ", pushed), func(t *testing.T) {
+			forEachLoss(t, func(_ *testing.T, f *failover, fail func()) { test(orderedFailover{f, pushed}, fail) })
+		})
+	}
+}
+
+// storeUnseen stores messages whose deliveries never reach the client's server.
+func (f orderedFailover) storeUnseen(bodies ...string) {
+	f.t.Helper()
+	f.lose(peerwire.Response, peerwire.Msg)
+	for _, body := range bodies {
+		f.expect(f.leader, "S", body, `"seq"`)
+	}
+}
+
+func TestOrderedConsumerContinuesAheadOfItsRecord(t *testing.T) {
+	forEachReader(t, func(f orderedFailover, fail func()) {
+		f.begin("", 10)
+		f.store("a", "b")
+		f.expectRead("1/1 2/2")
+
+		fail()
+		f.store("c")
+		f.expectRead("3/3")
+	})
+}
+
+func TestOrderedConsumerGoesBackForLostDeliveries(t *testing.T) {
+	for _, policy := range []string{"all", "new"} { // the second consumer goes through the log
+		t.Run(policy, func(t *testing.T) {
+			forEachReader(t, func(f orderedFailover, fail func()) {
+				f.begin(`,"deliver_policy":"`+policy+`"`, 10)
+				f.store("a")
+				f.expectRead("1/1")
+				f.storeUnseen("b", "c")
+				f.run(8) // the record has them now
+
+				fail()
+				f.expectRead("2/2 3/3")
+				f.store("d")
+				f.expectRead("4/4")
+			})
+		})
+	}
+}
+
+func TestOrderedConsumerWithoutARecordIsCreatedAgain(t *testing.T) {
+	forEachReader(t, func(f orderedFailover, fail func()) {
+		f.store("a", "b", "c")
+		f.begin(`,"deliver_policy":"by_start_sequence","opt_start_seq":2`, 0)
+		f.expectRead("2/1 3/2")
+		f.storeUnseen("d")
+
+		fail()
+		f.expectRead("4/3")
+		f.run(10)
+		f.expect(f.origin, infoC, "", `"delivered":{"consumer_seq":3,"stream_seq":4`)
+	})
+}
+
+func TestDeletedOrderedConsumerIsNotCreatedAgain(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		ticks int
+		admin func(orderedFailover) int
+	}{
+		{"young, through the client's server", 0, func(f orderedFailover) int { return f.origin }},
+		{"old, through another server", 60, func(f orderedFailover) int { return f.leader }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := orderedFailover{newFailover(t, 3, ""), true}
+			f.begin("", c.ticks)
+			f.expect(c.admin(f), deleteC, "", `"success":true`)
+			f.killLeader()
+			f.expect(f.origin, infoC, "", "consumer not found")
+		})
+	}
+}
+
+func TestResetOfAnOrderedConsumerOutlastsAFailover(t *testing.T) {
+	f := orderedFailover{newFailover(t, 3, ""), false}
+	f.store("a", "b")
+	f.pub(createC, "in.created", orderedConsumer(""))
+	f.pub(nextC, "in.read", `{"batch":2}`)
+	f.expectRead("1/1 2/2")
+	f.expect(f.leader, "$JS.API.CONSUMER.RESET.S.C", `{"seq":1}`, `"reset_seq":1`)
+
+	f.killLeader()
+	f.pub(nextC, "in.read", `{"batch":1}`)
+	f.expectRead("1/1")
+}
+
+func TestOrderedConsumerDoesNotGoBackForWhatAnotherClientHasRead(t *testing.T) {
+	f := orderedFailover{newFailover(t, 3, ""), false}
+	f.store("a", "b")
+	f.pub(createC, "in.created", orderedConsumer(""))
+	f.pub(nextC, "in.read", `{"batch":1}`)
+	f.expectRead("1/1")
+	f.expect(f.bystander(), nextC, `{"batch":1}`, "b")
+	f.run(10)
+
+	f.killLeader()
+	f.store("c")
+	f.pub(nextC, "in.read", `{"batch":1}`)
+	f.expectRead("3/3")
+}
+
+// The messages that last_per_subject has selected are known only to the leader that has selected them, until it records the consumer.
+func TestOrderedConsumerShowsAGapOnlyIfItsSelectionIsLost(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		stored bool
+		want   string
+	}{{"the stream is unchanged", false, "3/2"}, {"the stream has changed", true, "2/1000000002 3/1000000003 4/1000000004"}} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newLockstep(t, 3, "")
+			reader, writer := l.caller(l.leader+1), l.caller(l.leader+1)
+			for _, subject := range []string{"s.a", "s.b", "s.b"} {
+				writer.ask(subject, "", `"seq"`)
+			}
+			l.run(1)
+			reader.ask(createC, orderedConsumer(`,"deliver_policy":"last_per_subject","filter_subject":"s.>"`), `"created"`)
+			reader.publish(nextC, reader.inbox, "1")
+			reader.expectDeliveries("1/1")
+			if c.stored {
+				writer.ask("s.b", "", `"seq":4`)
+			}
+
+			l.kill(l.leader)
+			l.run(10)
+			reader.publish(nextC, reader.inbox, "10")
+			reader.expectDeliveries(c.want)
+		})
+	}
+}
+
+// A client that has moved has left its position behind, so it must learn at once that it has missed a message.
+func TestWatcherThatHasMovedIsShownItsGapAtOnce(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		server int // counted from the leader
+		want   string
+	}{{"from a follower", 1, "Nats-Last-Consumer: 2\r\n"}, {"from the leader", 0, ".2.1000000002."}} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newLockstep(t, 3, "")
+			l.fill(1, 1)
+			reader, writer := l.caller(l.leader+c.server), l.caller(l.leader+2)
+			reader.ask(createC, reader.watcher(""), "<1>")
+			l.run(10)
+			writer.ask("s.0", "", `"seq":2`)
+
+			l.kill((l.leader + c.server) % 3)
+			l.run(10)
+			writer.rig.read(writer.id)
+			writer.rig.send(writer.id, "SUB "+reader.inbox+" 2\r\n")
+			l.run(2)
+			if got := writer.received(); !strings.Contains(got, c.want) {
+				t.Errorf("after two ticks the watcher has %q, want %q", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,319 @@
+package forward
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"weir/model/consumer"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/rules"
+	"weir/node/broker/bridge"
+	"weir/node/internal/budget"
+	"weir/node/internal/limits"
+	"weir/node/multiraft"
+	"weir/spec/ident"
+)
+
+// A leader serves an ordered consumer from memory, and records its position late. The next leader therefore does not know which messages
+// the client has, and may not know the consumer at all. But the server of the client has passed on every delivery. So it remembers the last
+// one, and tells the next leader to continue there (resume.go).
+//
+// This file follows the ordered consumers of this server's clients. Whenever it is in doubt, it stops following a consumer. The client then
+// sees a gap in the consumer sequence after a failover, and replaces the consumer.
+
+// reader is an ordered consumer, as the server of its client knows it.
+type reader struct {
+	account string
+	group   ident.Group
+	name    string
+	// created tells the consumer from others of its name, in Unix nanoseconds.
+	created int64
+	// deliverSubject is empty for a pull consumer.
+	deliverSubject string
+	// conn is the connection that has created the consumer, or that pulls from it. pulledAt is the time of its last pull request, or 0.
+	conn     ident.Conn
+	pulledAt int64
+
+	// at is the last delivery that was passed on, if located is set.
+	at      consumer.ClientPosition
+	located bool
+	// ignored says that the consumer is not followed any more.
+	ignored bool
+	acks    jsapi.AckParser
+
+	// config is kept while the next leader may have to create the consumer again. The server creator has created it at createdAt.
+	config    *jsapi.ConsumerConfig
+	creator   ident.Server
+	createdAt int64
+
+	resumption
+	// cost is the memory that is counted for the reader. Before addReader, it is that of config alone.
+	cost int
+}
+
+// readers holds the readers of one server.
+type readers struct {
+	byName map[ident.Group]map[string]*reader
+	// bySubject has those of push consumers, by account and deliver subject.
+	bySubject map[origin]*reader
+	// creations are the requests whose responses may add a reader.
+	creations map[origin]creation
+	// unanswered are the push consumers for which the leader has to be asked again.
+	unanswered []*reader
+	// bytes is the cost of all readers, and sweepAbove the value from which those without a client are looked for.
+	bytes, sweepAbove int
+	// sweepAt is the earliest time at which the limit leads to another sweep.
+	sweepAt int64
+}
+
+type creation struct {
+	group ident.Group
+	conn  ident.Conn
+}
+
+const (
+	// ReadersBytesMax bounds the memory of the readers, unless the memory budget is lower. It is enough for about 40,000 ordered consumers
+	// as client libraries create them.
+	ReadersBytesMax = 64 << 20
+	// readerBytes is the size of a reader and of its places in the maps.
+	readerBytes = 600
+	// readerIdleNanos is how long a pull consumer is followed without a pull request. Client libraries pull twice a minute.
+	readerIdleNanos = int64(600e9)
+)
+
+var (
+	consumerPrefix = []byte("$JS.API.CONSUMER.")
+	deletePrefix   = []byte("$JS.API.CONSUMER.DELETE.")
+	memoryOption   = []byte(`"mem_storage"`)
+)
+
+// follows reports whether the ordered consumers of a stream can be resumed. With other retention, or with async persistence, they are
+// ordinary consumers to the leader.
+func (fw *Forwarder) follows(g *multiraft.Group) bool {
+	if !fw.Clustered || g == nil || g.Entry == nil || !fw.Groups.Version().Has(rules.ReadersResume) {
+		return false
+	}
+	return g.Entry.Config.Retention == jsapi.LimitsRetention && g.Entry.Config.PersistMode != jsapi.AsyncPersist
+}
+
+// consumerOf returns the name of the consumer in the subject of a request, which continues after prefix with the name of the stream.
+func consumerOf(subject, prefix []byte) []byte {
+	_, name, _ := bytes.Cut(subject[len(prefix):], []byte("."))
+	return name
+}
+
+// noteRequest looks at a request of a client of this server. servedHere says that this server is about to answer it as the leader.
+func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, servedHere bool) {
+	if m.From == 0 || !bytes.HasPrefix(m.Subject, consumerPrefix) || !fw.follows(g) {
+		return
+	}
+
+	switch rs := &fw.readers; {
+	case bytes.HasPrefix(m.Subject, pullPrefix):
+		if servedHere && len(m.Reply) > 0 {
+			fw.ResumePuller(fw.Server, g.ID, m.Subject, m.From)
+		}
+	case bytes.HasPrefix(m.Subject, deletePrefix):
+		rs.remove(rs.byName[g.ID][string(consumerOf(m.Subject, deletePrefix))])
+	case bytes.HasPrefix(m.Subject, createPrefix) && len(m.Reply) > 0 && bytes.Contains(m.Payload, memoryOption):
+		if len(rs.creations) >= originsMax {
+			clear(rs.creations) // most of them have never been answered
+		}
+		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{group: g.ID, conn: m.From}
+	}
+}
+
+// noteResponse adds a reader if a response to a client of this server describes an ordered consumer that the client has created.
+func (fw *Forwarder) noteResponse(to origin, body []byte) {
+	rs := &fw.readers
+	request, awaited := rs.creations[to]
+	if !awaited {
+		return
+	}
+	delete(rs.creations, to)
+
+	var info struct {
+		Name      string
+		Created   jsapi.Time
+		Config    *jsapi.ConsumerConfig
+		Delivered jsapi.SequenceInfo
+	}
+	if len(body) > orderedCreationBytesMax || json.Unmarshal(body, &info) != nil || info.Config == nil {
+		return
+	}
+	config := info.Config
+
+	earlier := rs.byName[request.group][info.Name]
+	if earlier != nil && earlier.created == int64(info.Created) && earlier.deliverSubject == config.DeliverSubject {
+		return // the request was a repeat or an update
+	}
+	rs.remove(earlier)
+	if !config.Ordered() || !config.ClientStartsOver() {
+		return
+	}
+
+	r := &reader{
+		account: to.account, group: request.group, name: info.Name, created: int64(info.Created), deliverSubject: config.DeliverSubject,
+		conn: request.conn, config: config, cost: len(body), creator: fw.Groups.Leader(request.group), createdAt: fw.Step.Mono,
+	}
+	// If the consumer has existed before, its deliveries may have gone anywhere.
+	r.at.Stream, r.located = info.Delivered.Stream, info.Delivered.Consumer == 0
+	fw.addReader(r)
+}
+
+// puller returns the reader for a pull request of a client of this server, or nil if the consumer is not followed.
+func (fw *Forwarder) puller(group ident.Group, subject []byte, conn ident.Conn) *reader {
+	if !bytes.HasPrefix(subject, pullPrefix) {
+		return nil
+	}
+	name := consumerOf(subject, pullPrefix)
+	r := fw.readers.byName[group][string(name)]
+	if r == nil {
+		r = fw.joinPuller(group, name, conn)
+	}
+	if r == nil || r.deliverSubject != "" {
+		return nil
+	}
+
+	if r.conn != conn && r.pulledAt != 0 {
+		// Either several clients share the consumer, or its client has reconnected, and may have read through another server meanwhile.
+		r.ignored = fw.connected(r.conn)
+		r.located = false
+	}
+	r.conn, r.pulledAt = conn, fw.Step.Mono
+	if r.ignored {
+		return nil
+	}
+	return r
+}
+
+// joinPuller adds a reader for an ordered consumer that was created through another server, if this server's replica has its record.
+func (fw *Forwarder) joinPuller(group ident.Group, name []byte, conn ident.Conn) *reader {
+	g := fw.Groups.Get(group)
+	if !fw.follows(g) || g.Stream == nil || g.Health.Stopped() {
+		return nil
+	}
+	state := g.Stream.ConsumerByName(string(name))
+	if state == nil || !state.Config().Ordered() || !state.Config().ClientStartsOver() || state.Config().Push() {
+		return nil
+	}
+	return fw.addReader(&reader{account: g.Entry.Account, group: group, name: state.Name(), created: state.Created(), conn: conn})
+}
+
+func (fw *Forwarder) connected(conn ident.Conn) bool { return fw.Broker.Sender(conn) != nil }
+
+// addReader begins to follow a consumer, and returns r. It returns nil if that is not possible.
+func (fw *Forwarder) addReader(r *reader) *reader {
+	rs := &fw.readers
+	if other := rs.bySubject[origin{r.account, r.deliverSubject}]; other != nil {
+		rs.remove(other) // the heartbeats of two consumers on one subject cannot be told apart
+		return nil
+	}
+
+	r.cost += readerBytes + len(r.name) + len(r.deliverSubject)
+	full := func() bool { return rs.bytes+r.cost > fw.Step.Budget.Fit(budget.Kept, ReadersBytesMax) }
+	if rs.bytes > rs.sweepAbove || full() && fw.Step.Mono >= rs.sweepAt {
+		fw.sweepReaders()
+	}
+	if full() {
+		fw.Step.Reached(limits.KeptRequests, r.account)
+		return nil
+	}
+
+	r.term = fw.Groups.LeaderTerm(r.group)
+	rs.bytes += r.cost
+	if rs.byName[r.group] == nil {
+		rs.byName[r.group] = map[string]*reader{}
+	}
+	rs.byName[r.group][r.name] = r
+	if r.deliverSubject != "" {
+		rs.bySubject[origin{r.account, r.deliverSubject}] = r
+	}
+	return r
+}
+
+// sweepReaders removes the readers whose clients have gone. Few clients delete their ordered consumers reliably.
+func (fw *Forwarder) sweepReaders() {
+	rs := &fw.readers
+	for _, ofGroup := range rs.byName { // order-free: each reader is judged by itself
+		for _, r := range ofGroup { // order-free: as above
+			if fw.deserted(r) {
+				rs.remove(r)
+			}
+		}
+	}
+	rs.sweepAbove = max(2*rs.bytes, sweepCountMin*readerBytes)
+	rs.sweepAt = fw.Step.Mono + sweepAllNanos
+}
+
+// deserted reports whether the client of a reader has stopped reading through this server.
+func (fw *Forwarder) deserted(r *reader) bool {
+	switch now := fw.Step.Mono; {
+	case !fw.connected(r.conn):
+		return true
+	case r.deliverSubject == "":
+		return now-max(r.pulledAt, r.createdAt) > readerIdleNanos
+	default:
+		// Some client libraries subscribe only when they have the response to the creation.
+		return now-r.createdAt > unrecordedNanos && !fw.HasInterest(r.subscriber())
+	}
+}
+
+// subscriber returns a stand-in for a request whose responses go to the deliver subject.
+func (r *reader) subscriber() *Message {
+	return &Message{Account: r.account, Reply: []byte(r.deliverSubject)}
+}
+
+// remove stops following a consumer. r may be nil, or may have been removed before.
+func (rs *readers) remove(r *reader) {
+	if r == nil || rs.byName[r.group][r.name] != r {
+		return
+	}
+	r.ignored = true
+	rs.bytes -= r.cost
+	delete(rs.bySubject, origin{r.account, r.deliverSubject})
+	delete(rs.byName[r.group], r.name)
+	if len(rs.byName[r.group]) == 0 {
+		delete(rs.byName, r.group)
+	}
+}
+
+// forget removes the readers of a deleted stream.
+func (rs *readers) forget(group ident.Group) {
+	for _, r := range rs.byName[group] { // order-free: all are removed
+		rs.remove(r)
+	}
+}
+
+// positionOf returns the position of a client that has received a message, or false if the message is no delivery of this consumer.
+func (r *reader) positionOf(reply []byte) (consumer.ClientPosition, bool) {
+	ack, isAck := r.acks.Parse(reply)
+	return consumer.ClientPosition{Consumer: ack.ConsumerSeq, Stream: ack.StreamSeq, Time: ack.TimeNanos}, isAck && ack.Consumer == r.name
+}
+
+// advance moves the reader to a delivery, and reports whether that is the one which its client expects.
+func (r *reader) advance(to consumer.ClientPosition) bool {
+	if r.located && (to.Consumer != r.at.Consumer+1 || to.Stream <= r.at.Stream) {
+		return false
+	}
+	r.at, r.located = to, true
+	return true
+}
+
+var consumerDeleted = statusLine(jsapi.StatusConsumerDeleted)
+
+// pulled takes note of a response to a pull request that is passed on to the client.
+func (r *reader) pulled(m *bridge.Message) {
+	if !isDelivery(m) {
+		if code, _ := header.Status(m.Header); string(code) == "503" || bytes.HasPrefix(m.Header, consumerDeleted) {
+			r.config = nil // no leader may bring the consumer back
+		}
+		return
+	}
+
+	// After a gap, either the client replaces the consumer, or it shares the consumer with other clients.
+	if at, ok := r.positionOf(m.Reply); !ok || !r.advance(at) {
+		r.ignored = true
+	}
+}

@@ -1,0 +1,67 @@
+package forward
+
+import (
+	"fmt"
+	"testing"
+
+	"weir/node/broker/bridge"
+	"weir/node/internal/backpressure"
+	"weir/spec/ident"
+)
+
+// openConns is a broker whose connections are open until closed is set.
+type openConns struct {
+	bridge.Broker
+	closed bool
+}
+
+func (b *openConns) Sender(ident.Conn) backpressure.Sender {
+	if b.closed {
+		return nil
+	}
+	return struct{ backpressure.Sender }{}
+}
+
+func TestReadersAroundTheirBound(t *testing.T) {
+	x := start()
+	conns := &openConns{Broker: x.fw.Broker}
+	x.fw.Broker = conns
+
+	const cost = 1 << 20
+	add := func(i int) bool {
+		return x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: fmt.Sprintf("%03d", i), cost: cost - readerBytes - len("000")}) != nil
+	}
+	for i := range ReadersBytesMax/cost + 1 {
+		if fits := i < ReadersBytesMax/cost; add(i) != fits {
+			t.Fatalf("reader %d is added: %t", i, !fits)
+		}
+	}
+
+	conns.closed = true
+	x.Step.Mono += sweepAllNanos
+	if !add(999) || x.fw.readers.bytes != cost {
+		t.Errorf("the readers take %d bytes after their clients have gone, want %d", x.fw.readers.bytes, cost)
+	}
+}
+
+func TestFollowingDeliveriesAllocatesNothing(t *testing.T) {
+	x := start()
+	pushed := x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: "C", deliverSubject: "inbox", located: true})
+	pulled := &reader{name: "C", located: true}
+
+	const deliveries = 100
+	var messages []bridge.Message
+	for i := 1; i <= deliveries+1; i++ { // AllocsPerRun warms up with one call
+		messages = append(messages, bridge.Message{Reply: fmt.Appendf(nil, "$JS.ACK.S.C.1.%d.%[1]d.1700000000000000000.0", i)})
+	}
+	account, subject, leader := []byte("A"), []byte("inbox"), x.Groups.Leader(x.Stream.ID)
+	allocations := testing.AllocsPerRun(deliveries, func() {
+		x.fw.Admits(leader, account, subject, messages[0].Reply, nil)
+		pulled.pulled(&messages[0])
+		messages = messages[1:]
+	})
+
+	if allocations != 0 || pushed.at.Consumer != deliveries+1 || pulled.at != pushed.at {
+		t.Errorf("%v allocations for each delivery, and the positions %v and %v", allocations, pushed.at, pulled.at)
+	}
+}

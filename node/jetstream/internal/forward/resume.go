@@ -1,0 +1,284 @@
+package forward
+
+import (
+	"encoding/json"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+
+	"weir/model/consumer"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/node/jetstream/internal/api"
+	"weir/spec/ident"
+)
+
+// This file tells a leader where the client of an ordered consumer is (readers.go).
+//
+// A pull consumer delivers nothing unless it is asked. So the position travels just ahead of the first pull request that goes to a new
+// leader, or that is repeated after a broken route. By then failover.go drops the late responses to all earlier requests.
+//
+// A push consumer delivers as soon as the new leader serves. So this server checks the consumer sequence as the client would. At a gap it
+// drops the deliveries until the leader has answered that it continues at the client's position. That answer travels ahead of the new
+// deliveries. A consumer that the leader does not know sends nothing, and so shows no gap. Therefore each new leader is asked about the
+// consumers that may be too young for a record.
+//
+// If the leader cannot continue, the client sees the gap.
+
+// ResumeQuery is the topic of the query. Its body is a ResumeRequest in JSON, and its answer is one byte, a ResumeOutcome.
+const ResumeQuery = "resume"
+
+// ResumeRequest asks a leader to continue an ordered consumer after the last delivery that its client has received.
+type ResumeRequest struct {
+	// Group is the stream. Only its leader of Term may act, because the position may be outdated by the time of a later term.
+	Group ident.Group
+	Term  uint64
+	// Name and Created, in Unix nanoseconds, identify the consumer.
+	Name    string
+	Created int64
+	At      consumer.ClientPosition
+	// Lost is the highest number of later deliveries that may have been on their way to the client.
+	Lost uint64
+	// Config is the configuration with which to create the consumer if the leader does not know it. Without one, it is not created.
+	Config json.RawMessage `json:",omitempty"`
+	// OnlyIfUnknown leaves a consumer that exists where it is.
+	OnlyIfUnknown bool
+}
+
+// ResumeOutcome answers a ResumeRequest. The values are sent between servers.
+type ResumeOutcome uint8
+
+const (
+	// ResumeLater: the server cannot act now, or does not lead in that term.
+	ResumeLater ResumeOutcome = iota
+	// ResumeContinued: the consumer exists, and has been moved if that was asked for.
+	ResumeContinued
+	// ResumeRecreated: the consumer has been created again, and continues at the position.
+	ResumeRecreated
+	// ResumeRefused: the consumer does not continue at the position.
+	ResumeRefused
+)
+
+// resumption is the state of a reader in this procedure.
+type resumption struct {
+	// term is that of the last leader that has created the consumer or has been told the position.
+	term uint64
+	// requests counts the ResumeRequests. Only the answer to the last one counts.
+	requests uint64
+	// lost is the number of messages that the pull requests since the last ResumeRequest were still owed when they lost their leader.
+	lost uint64
+	// dropping says that the deliveries of a push consumer are dropped. giveUpAt is when its client is shown a gap instead.
+	dropping bool
+	giveUpAt int64
+	// due says that the leader of a push consumer has to be asked again.
+	due bool
+}
+
+// unrecordedNanos is how long after its creation a consumer may still lack a record. The leader proposes one within 400 ms, but can
+// run for seconds without a majority. An older consumer is never created again, because it is more likely that somebody has deleted it.
+const unrecordedNanos = int64(5e9)
+
+// interrupt notes that a request has lost its leader, and that late responses to it are dropped.
+func (k *keptRequest) interrupt() {
+	// A request from before the last ResumeRequest is covered by that one.
+	if r := k.reader; r != nil && r.requests == k.resumeRequests {
+		r.lost += min(uint64(k.owed.Batch), math.MaxUint32)
+	}
+}
+
+// ResumePuller implements relayEnv.
+func (fw *Forwarder) ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader {
+	r := fw.puller(group, subject, conn)
+	if r == nil || r.lost == 0 && r.term == fw.Groups.LeaderTerm(group) {
+		return r
+	}
+
+	before, at := r.resumption, r.at
+	r.lost = 0
+	if !r.located {
+		r.term = fw.Groups.LeaderTerm(group)
+		return r
+	}
+	fw.askToResume(leader, r, ResumeRequest{Lost: before.lost}, func(outcome ResumeOutcome) {
+		// The pull request comes back from that server, or is lost with it. It takes the position along at its next attempt.
+		if outcome == ResumeLater && r.at == at {
+			r.term = 0
+			r.lost += before.lost
+		}
+	})
+	return r
+}
+
+// askToResume completes a request from a reader, and sends it. done is called unless the reader has ended or has asked again by then.
+func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeRequest, done func(ResumeOutcome)) {
+	r.term = fw.Groups.LeaderTerm(r.group)
+	r.requests++
+	number := r.requests
+
+	request.Group, request.Term = r.group, r.term
+	request.Name, request.Created, request.At = r.name, r.created, r.at
+	if fw.mayBeUnrecorded(r) {
+		request.Config = r.config.AppendJSON(nil)
+	}
+
+	q := &api.Query{Topic: ResumeQuery, Server: leader, Account: r.account, Body: jsapi.AppendJSON(nil, request), WaitNanos: reportNanos}
+	fw.Query(q, func(answer []byte) {
+		if r.ignored || r.requests != number {
+			return
+		}
+		outcome := ResumeLater
+		if len(answer) == 1 {
+			outcome = ResumeOutcome(answer[0])
+		}
+
+		switch {
+		case outcome == ResumeRecreated:
+			r.creator, r.createdAt = leader, fw.Step.Mono
+		case outcome == ResumeContinued && leader != r.creator:
+			r.config = nil // only a record can have told that server of the consumer
+		}
+		done(outcome)
+	})
+}
+
+// mayBeUnrecorded reports whether the leader that has created a consumer may have failed before it could record the consumer.
+func (fw *Forwarder) mayBeUnrecorded(r *reader) bool {
+	ranUntil := fw.Step.Mono
+	if r.creator != fw.Server && r.creator != 0 {
+		ranUntil = fw.Heard(r.creator)
+	}
+	return r.config != nil && ranUntil-r.createdAt < unrecordedNanos
+}
+
+// Admits reports whether a message that a server has sent to a subject is to reach the subscribers here. It is false only for the deliveries
+// and heartbeats of an ordered push consumer that is being resumed.
+func (fw *Forwarder) Admits(from ident.Server, account, subject, reply, hdr []byte) bool {
+	if len(fw.readers.bySubject) == 0 || len(reply)+len(hdr) == 0 {
+		return true
+	}
+	r := fw.readers.bySubject[origin{string(account), string(subject)}]
+	return r == nil || fw.admitPushed(r, from, reply, hdr)
+}
+
+// admitPushed is Admits for a message to the deliver subject of a reader.
+func (fw *Forwarder) admitPushed(r *reader, from ident.Server, reply, hdr []byte) bool {
+	at, isDelivery := r.positionOf(reply)
+	if !isDelivery {
+		return fw.admitStatus(r, reply, hdr)
+	}
+
+	// A former leader and its successor may give the same number to different messages, so their deliveries must not be mixed.
+	leader := fw.Groups.Leader(r.group)
+	fromOtherLeader := leader != 0 && from != leader
+	switch {
+	case r.dropping:
+		return false
+	case r.located && (fromOtherLeader || at.Consumer > r.at.Consumer+1):
+		return !fw.beginDropping(r)
+	case !r.advance(at):
+		fw.readers.remove(r) // the consumer has been reset
+	}
+	return true
+}
+
+// admitStatus is admitPushed for a message that is no delivery of the consumer.
+func (fw *Forwarder) admitStatus(r *reader, reply, hdr []byte) bool {
+	code, _ := header.Status(hdr)
+	if string(code) != heartbeatCode {
+		fw.readers.remove(r) // the subject is used for something else too
+		return true
+	}
+	isFlowControl := len(reply) > 0
+	if isFlowControl || !r.located {
+		return true
+	}
+	if r.dropping {
+		return false
+	}
+
+	sent, _ := strconv.ParseUint(string(header.Get(hdr, header.LastConsumer)), 10, 64)
+	return sent <= r.at.Consumer || !fw.beginDropping(r)
+}
+
+// beginDropping has a push consumer moved back to its client. It reports false if the consumer has no client here any more.
+func (fw *Forwarder) beginDropping(r *reader) bool {
+	if !fw.connected(r.conn) || !fw.follows(fw.Groups.Get(r.group)) {
+		fw.readers.remove(r)
+		return false
+	}
+	r.dropping = true
+	r.giveUpAt = fw.Step.Mono + RelayWaitNanos
+	fw.resumePushed(r)
+	return true
+}
+
+// resumePushed asks the leader to continue a push consumer. Unless deliveries are being dropped, it asks only for a consumer that is unknown.
+func (fw *Forwarder) resumePushed(r *reader) {
+	rs := &fw.readers
+	r.requests++ // an earlier answer no longer counts
+	settle := func(outcome ResumeOutcome) {
+		switch {
+		case outcome == ResumeContinued, outcome == ResumeRecreated:
+			r.dropping = false
+		case outcome == ResumeLater && fw.Step.Mono < r.giveUpAt:
+			r.due = true
+			rs.unanswered = append(rs.unanswered, r)
+			fw.armRetry()
+		default:
+			fw.showGap(r)
+		}
+	}
+
+	r.due = false
+	leader := fw.Groups.Leader(r.group)
+	if leader == 0 {
+		settle(ResumeLater)
+		return
+	}
+	fw.askToResume(leader, r, ResumeRequest{Lost: math.MaxUint64, OnlyIfUnknown: !r.dropping}, settle)
+}
+
+// showGap sends the client of a push consumer a heartbeat that is one message ahead, so that the client replaces the consumer at once.
+func (fw *Forwarder) showGap(r *reader) {
+	fw.readers.remove(r)
+	hdr := statusLine(jsapi.StatusIdleHeartbeat)
+	hdr = header.AppendUintField(hdr, header.LastConsumer, r.at.Consumer+1)
+	hdr = header.AppendUintField(hdr, header.LastStream, r.at.Stream)
+	fw.SendStatus(r.subscriber(), header.AppendEnd(hdr))
+}
+
+// retryResumptions asks again for the push consumers whose leader could not act.
+func (fw *Forwarder) retryResumptions() {
+	again := fw.readers.unanswered
+	fw.readers.unanswered = nil
+	for _, r := range again {
+		if r.due && !r.ignored {
+			fw.resumePushed(r)
+		}
+	}
+}
+
+// LeaderChanged sends the leader of a group what has waited for it. Call it before sending anything else to the new leader.
+func (fw *Forwarder) LeaderChanged(group ident.Group) {
+	fw.Relay.LeaderChanged(group)
+
+	ofGroup := fw.readers.byName[group]
+	for _, name := range slices.Sorted(maps.Keys(ofGroup)) {
+		r := ofGroup[name]
+		if r == nil || r.deliverSubject == "" || !r.located {
+			continue
+		}
+
+		switch newTerm := r.term != fw.Groups.LeaderTerm(group); {
+		case r.dropping && (newTerm || r.due):
+			fw.resumePushed(r)
+		case !newTerm && !r.due:
+		case !fw.mayBeUnrecorded(r) || fw.deserted(r):
+			r.config = nil
+		default:
+			r.giveUpAt = fw.Step.Mono + RelayWaitNanos
+			fw.resumePushed(r)
+		}
+	}
+}
