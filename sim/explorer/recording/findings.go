@@ -91,6 +91,7 @@ var meanings = map[string]string{
 	"publish-overtaken":           "A message was stored ahead of an earlier message of the same connection.",
 	"pull-overserved":             "A pull request got more than it had asked for.",
 	"read-unconfirmed":            "A read was answered before a majority had confirmed the leader.",
+	"reader-skipped":              "An ordered consumer has left out a stored message, and has shown its client no gap.",
 	"refuses-to-start":            "The server refuses to start from the data on its disk.",
 	"right-replica-stopped":       "The memory of one server was corrupted, and another server, whose state was correct, gave up its replica.",
 	"section-unmarked":            "An incremental checkpoint leaves out a part of the state that has changed.",

@@ -4,7 +4,7 @@
 // There are clients on every server, behind a leaf node, and in an account that imports the stream. None of them ever repeats a request.
 // While its server and a majority stay up, a client must notice nothing but the election: each publish, pull request, ack and read is
 // answered once, without an error, and within answerBound of the election. service.go has the exceptions. And if all workers of a consumer are
-// on one such server, none of its messages may come late (teams.go).
+// on one such server, none of its messages may come late (teams.go). An ordered consumer goes on without a gap (ordered.go).
 //
 // Under any fault, no request is answered twice, no pull request gets more than it has asked for, publishes are stored at most once and in
 // order, and no ack affects a later delivery or a consumer that was reset.
@@ -30,7 +30,7 @@ var Row = scenario.Row{
 	Name: "failover", PerMille: 20, Nodes: 3, Alone: true, Draw: draw, Start: start,
 	UnderFaults: scenario.UnderFaults{
 		Span:     rounds * randomFaultsTime,
-		Progress: []string{sites.NoProgress, unanswered, failed, publishLost, ackLost, pullMiscounted, deliveryLate},
+		Progress: []string{sites.NoProgress, unanswered, failed, publishLost, ackLost, pullMiscounted, deliveryLate, readerGap},
 	},
 }
 
@@ -42,6 +42,7 @@ const (
 	ackLost        = "failover-ack-lost"
 	deliveryLate   = "failover-delivery-late"
 	pullMiscounted = "failover-pull-miscounted"
+	readerGap      = "failover-reader-gap"
 )
 
 const (

@@ -44,6 +44,9 @@ type round struct {
 	loaded bool
 	// restarters go on until their last check, which comes some time after the last election.
 	restarters []*restarter
+	// orderedReaders go on until they have all messages. orderedConsumers counts their consumers.
+	orderedReaders   []*orderedReader
+	orderedConsumers int
 	// restartedAt is when a consumer that was reset or created again last began to deliver to a client of another server than the leader.
 	restartedAt time.Duration
 
@@ -87,6 +90,7 @@ func (r *round) run() {
 	}
 
 	r.awaitAnswers()
+	r.finishOrderedReaders()
 	r.finish()
 }
 
@@ -122,6 +126,7 @@ func (r *round) setUp() {
 	for _, c := range r.clients {
 		r.actors = append(r.actors, (&publisher{client: c}).act, (&reader{client: c}).act)
 		r.restarters = append(r.restarters, newRestarter(c, admin))
+		c.addOrderedReaders()
 		for _, consumer := range r.consumers {
 			if r.rand.Chance(600) {
 				r.actors = append(r.actors, (&worker{client: c, consumer: consumer}).act)
@@ -185,6 +190,9 @@ func (r *round) step() {
 	r.sendDueAcks()
 	for _, restarter := range r.restarters {
 		restarter.act()
+	}
+	for _, reader := range r.orderedReaders {
+		reader.act()
 	}
 	if r.loaded {
 		for _, act := range r.actors {
