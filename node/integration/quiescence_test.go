@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"slices"
 	"testing"
 
 	"weir/model/meta"
@@ -8,6 +9,7 @@ import (
 	"weir/node/engine"
 	"weir/node/replica"
 	"weir/spec/ident"
+	"weir/transport/peerwire"
 )
 
 func TestGroupsQuiesceWithoutAServerAndWakeWhenItReturns(t *testing.T) {
@@ -65,5 +67,57 @@ func TestIdleFollowerKeepsWhatAnAbsentServerLacks(t *testing.T) {
 				t.Errorf("hold version %d: server %d has dropped the entry", hold, i)
 			}
 		}
+	}
+}
+
+// When the absent server has caught up, only heartbeats tell the other follower, which is still quiescent, that it can drop the entries.
+func TestIdleFollowerDropsEntriesAlthoughHeartbeatsAreLost(t *testing.T) {
+	for lossyTicks := 1; lossyTicks <= 8; lossyTicks++ {
+		c := newCluster(t, 3)
+		c.create("S", 3)
+		c.run(100)
+		leader := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup).IsLeader() })
+		follower, absent := (leader+1)%3, (leader+2)%3
+
+		c.down[absent] = true
+		c.run(100)
+		c.expect(leader, "S", "x", `"seq":1`)
+		c.run(100)
+
+		c.down[absent] = false
+		c.drops = func(_, to int, f *peerwire.Frame) bool { return to == follower && f.Kind == peerwire.Beat }
+		for range 100 {
+			if c.run(1); c.rigs[absent].replica(meta.FirstGroup).Commit() == c.rigs[leader].replica(meta.FirstGroup).Commit() {
+				break
+			}
+		}
+		c.run(lossyTicks)
+		c.drops = nil
+		c.run(100)
+
+		for i, r := range c.rigs {
+			if s := r.replica(meta.FirstGroup); s.LogBytes() > 0 || !s.Quiesced() {
+				t.Errorf("after %d ticks of loss, server %d keeps %d bytes (quiescent: %t)", lossyTicks, i, s.LogBytes(), s.Quiesced())
+			}
+		}
+	}
+}
+
+// With thousands of idle streams, each further round of heartbeats would be a burst of work just when a server has failed.
+func TestIdleGroupDoesNotRepeatHeartbeatsForASilentServer(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create("S", 3)
+	c.run(100)
+	leader := slices.IndexFunc(c.rigs, func(r *rig) bool { return r.replica(meta.FirstGroup).IsLeader() })
+
+	c.down[(leader+1)%3] = true
+	awakeTicks := 0
+	for range 100 {
+		if c.run(1); !c.rigs[leader].replica(meta.FirstGroup).Quiesced() {
+			awakeTicks++
+		}
+	}
+	if awakeTicks > 1 { // in which the leader learns that it still has a majority
+		t.Errorf("the group was awake for %d ticks after a follower had fallen silent", awakeTicks)
 	}
 }

@@ -41,6 +41,8 @@ type tickerState struct {
 	createdTick  uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
 	turnsLeft    int    // turns to campaign that remain after the leader's server has disconnected
 	nextCampaign uint64 // the tick at which the present one of these early campaigns has had its time
+	// compacted is the last entry that the leader has dropped from memory. Its heartbeats have named that entry since compactedTick.
+	compacted, compactedTick uint64
 }
 
 // arm sets the timer of the next tick.
@@ -151,7 +153,8 @@ func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
 	if len(g.Replica.Members()) == 1 {
 		return true // no followers, so no heartbeats
 	}
-	if g.idleFor(t.step) < time.Duration(quiesceAfterTicks*t.config.TickNanos) || !t.hasQuorum(g) {
+	announced := t.compactionAnnounced(g)
+	if !announced || g.idleFor(t.step) < time.Duration(quiesceAfterTicks*t.config.TickNanos) || !t.hasQuorum(g) {
 		return false
 	}
 
@@ -172,6 +175,22 @@ func (t *ticker) tryQuiesce(g *Group, sink replica.Sink) bool {
 		g.Replica.QuiesceWithout(t.absent, sink)
 	}
 	return g.Replica.Quiesced()
+}
+
+// compactionAnnounced is called on each tick of a leader. It reports whether the heartbeats have said for long enough which entries the
+// followers can drop from memory.
+//
+// A quiescent follower does not miss a heartbeat that is lost, so it would keep those entries until the group's next write. The leader
+// therefore repeats the news for an election timeout. A server that hears nothing for so long wakes its groups by itself.
+//
+// After a write, the group is awake for longer than that anyway. Only a member that catches up later prolongs the heartbeats. A silent
+// server never does, because the leader keeps the entries that it lacks.
+func (t *ticker) compactionAnnounced(g *Group) bool {
+	state := &g.ticker
+	if compacted := g.Replica.Compacted(); compacted != state.compacted {
+		state.compacted, state.compactedTick = compacted, t.ticks
+	}
+	return t.ticks-state.compactedTick >= uint64(min(t.config.ElectionTicks, quiesceAfterTicks))
 }
 
 // hasQuorum reports whether a majority of the voters of the group can be reached.

@@ -176,7 +176,7 @@ func BeatOf(r *Replica, m *pb.Message) (raftwire.Beat, bool) {
 	}
 	if !response {
 		b.AckedTerm, _ = r.log.Term(max(b.Acked, b.Commit)) // 0 if the entry is compacted
-		b.Compacted = r.log.First() - 1
+		b.Compacted = r.Compacted()
 	}
 	return b, true
 }

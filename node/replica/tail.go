@@ -119,5 +119,8 @@ func (r *Replica) followCompaction(b *raftwire.Beat) {
 	}
 }
 
+// Compacted returns the index of the last entry that the replica has dropped from memory. A leader names it in every heartbeat.
+func (r *Replica) Compacted() uint64 { return r.log.First() - 1 }
+
 // LogBytes returns the size of the durable entries that the replica has in memory.
 func (r *Replica) LogBytes() int { return r.log.Bytes() }

@@ -56,7 +56,7 @@ func (w *World) residue() string {
 		if err != nil && !m.Rotten {
 			return fmt.Sprintf("the log of node %d cannot be read: %v", m.Index, err)
 		}
-		heldBack := m.monitor.HeldBack(w.mesh != nil && w.mesh.LostBeatTo(m.Index))
+		heldBack := m.monitor.HeldBack()
 		if text := cmp.Or(m.leftovers(&found), m.excessSegments(&found), m.excessBlocks(), m.excessOpenFiles(), heldBack); text != "" {
 			return fmt.Sprintf("node %d %s", m.Index, text)
 		}

@@ -41,7 +41,6 @@ const (
 	ErasedOnLeaver   Name = "erased-on-leaving-replica"
 	ErasedElsewhere  Name = "erased-in-other-entry"
 	ReplicaRemains   Name = "remains-of-replica"
-	HeartbeatLost    Name = "last-heartbeat-lost"
 )
 
 // A check is switched off for a stream, a server or the rest of a run.

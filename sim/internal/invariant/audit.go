@@ -1,7 +1,5 @@
 package invariant
 
-import "weir/sim/internal/excuse"
-
 // auditEvery is the number of steps between two audits of a server. A count that has gone wrong stays so, and need not be seen at once.
 const auditEvery = 64
 
@@ -13,22 +11,14 @@ func (m *Monitor) audit() {
 	}
 }
 
-// HeldBack audits a running server whose faults and clients have ended. It describes what still waits there, or returns "". lostBeat says
-// whether the network has dropped a heartbeat to it.
-func (m *Monitor) HeldBack(lostBeat bool) string {
+// HeldBack audits a running server whose faults and clients have ended. It describes what still waits there, or returns "".
+func (m *Monitor) HeldBack() string {
 	m.audit()
 	if what := m.Node.Engine().HeldBack(); what != "" {
 		return "still has " + what
 	}
-
-	if !m.Node.Engine().KeepsNeedlessEntries() {
-		return ""
+	if m.Node.Engine().KeepsNeedlessEntries() {
+		return "still has log entries in memory that every member has"
 	}
-
-	// One heartbeat tells a quiescent follower what it can drop. If that is lost, the entries stay until the group wakes.
-	if lostBeat {
-		m.checker.trace.CountExcuse(excuse.HeartbeatLost)
-		return ""
-	}
-	return "still has log entries in memory that every member has"
+	return ""
 }

@@ -129,8 +129,6 @@ func (m *Mesh) datagram(s *session, from, to int, frame []byte) {
 		// Some datagrams held at a cut are delivered when it heals, however late.
 		if m.key.Chance(200, "held", id[:]...) {
 			m.hold(from, to, heldFrames{parcel{s.id, sender, frame}, true})
-		} else {
-			l.lose(frame)
 		}
 		return
 	}
@@ -139,7 +137,6 @@ func (m *Mesh) datagram(s *session, from, to int, frame []byte) {
 		loss = max(loss, c.LossPerMille)
 	}
 	if m.key.Chance(loss, "loss", id[:]...) {
-		l.lose(frame)
 		l.lossyUntil = max(l.lossyUntil, m.host.Now())
 		return
 	}
@@ -196,19 +193,4 @@ func Poison(b []byte) {
 	for n := copy(b, "\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5\xa5"); n < len(b); {
 		n += copy(b[n:], b[:n])
 	}
-}
-
-// lose notes a datagram that never arrives.
-func (l *link) lose(frame []byte) {
-	l.lostBeat = l.lostBeat || peerwire.KindOf(frame) == peerwire.Beat
-}
-
-// LostBeatTo reports whether a heartbeat to a server was ever lost on its own, while its session went on.
-func (m *Mesh) LostBeatTo(node int) bool {
-	for from := range m.config.Nodes {
-		if m.link(from, node).lostBeat {
-			return true
-		}
-	}
-	return false
 }

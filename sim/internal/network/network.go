@@ -97,8 +97,6 @@ type link struct {
 	drained int64 // arrival of the last ordered frame that a factor delayed; it holds up all later ones
 	loss    []uint64
 	held    []heldFrames // frames held until the link heals
-	// lostBeat is set once it has dropped a heartbeat.
-	lostBeat bool
 	// impairedAt is when a fault last cut it or ended its session. lossyUntil is when it last lost or delayed a datagram.
 	impairedAt, lossyUntil int64
 }
