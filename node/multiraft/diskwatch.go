@@ -26,6 +26,7 @@ const firstWithDiskReports rules.Version = 7
 type diskState struct {
 	*diskwatch.Watch
 	slowerThan map[ident.Server]int // confirmations, for the servers that have any
+	slowSince  int64                // monotonic time since which the disk has been slower than any other, or 0
 	loggedSlow bool
 }
 
@@ -84,9 +85,18 @@ func (gs *Groups) checkDisk() {
 func (gs *Groups) logSlowness(slow bool) {
 	d := &gs.disk
 	switch {
+	case len(d.slowerThan) == 0:
+		d.slowSince = 0
+	case slow && d.slowSince == 0:
+		d.slowSince = gs.step.Mono
+	}
+
+	// The other disks may be just as slow, and seem fast only because they were idle.
+	rechecked := gs.step.Mono-d.slowSince >= int64(diskwatch.RecheckTime)
+	switch {
 	case slow && d.State().Stalled():
 		d.loggedSlow = true
-	case slow && !d.loggedSlow:
+	case slow && rechecked && !d.loggedSlow:
 		d.loggedSlow = true
 		gs.step.Log(event.Warn, fmt.Sprintf("The disk is slower than those of other servers: an append takes about %v; check the volume; "+
 			"leaderships move to faster replicas", d.State().Latency.Round(time.Millisecond)))
@@ -97,6 +107,7 @@ func (gs *Groups) logSlowness(slow bool) {
 }
 
 // sampleDisk appends to an idle log that seems slow. Without that, a server would stay slow in the eyes of the others until it has work again.
+// It does the same for a log that seems much faster than that of another server, but has not been measured lately.
 func (gs *Groups) sampleDisk() {
 	needed := slices.ContainsFunc(gs.peers.All(), func(p *peers.Peer) bool { return p.Hello.JetStream && gs.disk.NeedsSample(p.Hello.Disk) })
 	if needed {

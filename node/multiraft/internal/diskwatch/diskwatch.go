@@ -147,7 +147,7 @@ func (w *Watch) Check() (sampled bool) {
 		w.latency.reset(StoreTimeout)
 		return true
 	}
-	return w.latency.sample(w.waited(&w.queues[event.LogQueue]))
+	return w.latency.sample(w.step.Mono, w.waited(&w.queues[event.LogQueue]))
 }
 
 func (w *Watch) explain(q *queue) string {

@@ -155,3 +155,26 @@ func TestIdleDiskIsSampledUntilItHasRecovered(t *testing.T) {
 		t.Errorf("state %+v after %d samples, want a well disk after 3", s.State(), samples)
 	}
 }
+
+func TestIdleDiskIsMeasuredWhenAnotherSeemsSlower(t *testing.T) {
+	for _, earlier := range [][]time.Duration{nil, times(10_000, ms)} {
+		for _, took := range []time.Duration{ms, 200 * ms} {
+			s := newServer()
+			s.sync(earlier...)
+			if s.pass(time.Hour); s.NeedsSample(peerwire.Disk{}) {
+				t.Fatal("an idle disk is sampled although no disk is slow")
+			}
+
+			slow, appends := peerwire.Disk{Latency: 200 * ms}, 0
+			for end := s.step.Mono + int64(RecheckTime); s.step.Mono < end; s.pass(interval / 2) {
+				if s.NeedsSample(slow) {
+					s.sync(took)
+					appends++
+				}
+			}
+			if seemsFaster := clearlySlower(slow.Latency, s.State()); seemsFaster != (took == ms) || appends > samplesKept+1 {
+				t.Errorf("after %d appends of %v, the disk announces %+v", appends, took, s.State())
+			}
+		}
+	}
+}

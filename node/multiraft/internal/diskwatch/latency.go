@@ -18,6 +18,12 @@ const (
 	// Confirmations is how many samples must find this disk clearly slower than another. If both have become slow at once, the other
 	// server has said so by then.
 	Confirmations = 3
+
+	// An idle disk has few samples or none, and so seems fast. When another server says that its disk is slow, samples older than
+	// sampleLifetime are renewed. That takes up to RecheckTime.
+	sampleLifetime = time.Minute
+	// RecheckTime is how long a disk must have seemed slower than others before the operator is told. By then their servers have measured.
+	RecheckTime = 8 * time.Second
 )
 
 // latency estimates how long appends take, from one sample for each interval in which there were any.
@@ -28,6 +34,7 @@ type latency struct {
 	appended        bool
 
 	samples   [samplesKept]time.Duration // newest first
+	takenAt   [samplesKept]int64         // the monotonic time of each sample, or 0
 	median    time.Duration
 	announced time.Duration // follows median in steps
 }
@@ -40,7 +47,7 @@ func (l *latency) add(took time.Duration) {
 }
 
 // sample ends an interval, and reports whether it says anything. waiting is the age of the append under way.
-func (l *latency) sample(waiting time.Duration) bool {
+func (l *latency) sample(now int64, waiting time.Duration) bool {
 	if !l.appended && waiting < slowLatency {
 		return false
 	}
@@ -51,7 +58,8 @@ func (l *latency) sample(waiting time.Duration) bool {
 	}
 	l.micros, l.squares, l.appended = 0, 0, false
 	copy(l.samples[1:], l.samples[:])
-	l.samples[0] = newest
+	copy(l.takenAt[1:], l.takenAt[:])
+	l.samples[0], l.takenAt[0] = newest, now
 
 	sorted := l.samples
 	slices.Sort(sorted[:])
@@ -73,6 +81,12 @@ func (l *latency) reset(to time.Duration) {
 	}
 }
 
+// outdated reports whether any sample is missing or old.
+func (l *latency) outdated(now int64) bool {
+	oldest := l.takenAt[samplesKept-1]
+	return oldest == 0 || now-oldest > int64(sampleLifetime)
+}
+
 func clearlySlower(own time.Duration, other peerwire.Disk) bool {
 	return own >= slowLatency && own/slowFactor >= other.Latency
 }
@@ -88,12 +102,14 @@ func (w *Watch) Confirm(other peerwire.Disk, count int) int {
 	return max(count-1, 0)
 }
 
-// NeedsSample reports whether the log is idle, although only further appends can show whether this disk is, or is still, slower than another.
+// NeedsSample reports whether the log is idle, although only further appends can show whether this disk is, or is still, slower than another,
+// or whether it is as fast as a slow server takes it to be.
 func (w *Watch) NeedsSample(other peerwire.Disk) bool {
 	log := &w.queues[event.LogQueue]
 	idle := log.pending == 0 && w.step.Mono-log.since >= int64(interval)
 	suspected := clearlySlower(w.latency.samples[0], other) || Lags(w.State(), other)
-	return idle && suspected
+	unproven := clearlySlower(other.Latency, w.State()) && w.latency.outdated(w.step.Mono)
+	return idle && (suspected || unproven)
 }
 
 // Lags reports whether a disk is so much slower than another that its server should not be given that one's leaderships. It takes half the
