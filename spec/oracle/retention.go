@@ -61,13 +61,15 @@ func (c *Consumer) sent(seq uint64) {
 	c.stream.removeUnwanted()
 }
 
-// CheckConsumer reports why a stream with work queue retention can not have the consumer: each message belongs to one.
+// CheckConsumer reports why a stream with work queue retention can not have the consumer: each message belongs to one. The consumers of
+// mirrors and sources do not count.
 func (s *Stream) CheckConsumer(name string, config *jsapi.ConsumerConfig) *jsapi.Error {
-	if s.Config.Retention != jsapi.WorkQueueRetention {
+	if s.Config.Retention != jsapi.WorkQueueRetention || config.Direct || config.Sourcing {
 		return nil
 	}
+	workers := slices.DeleteFunc(slices.Clone(s.Consumers), func(c *Consumer) bool { return c.Config.Direct || c.Config.Sourcing })
 	if s.Consumer(name) == nil {
-		others := len(s.Consumers) > 0
+		others := len(workers) > 0
 		switch {
 		case config.AckPolicy != jsapi.AckExplicit && config.AckPolicy != jsapi.AckFlowControl:
 			return jsapi.CodeConsumerWQRequiresExplicitAck.Err()
@@ -76,8 +78,10 @@ func (s *Stream) CheckConsumer(name string, config *jsapi.ConsumerConfig) *jsapi
 		case others && config.FilterSubject == "" && len(config.FilterSubjects) == 0:
 			return jsapi.CodeConsumerWQMultipleUnfiltered.Err()
 		}
+	} else if slices.Equal(config.Filters(), s.Consumer(name).Config.Filters()) {
+		return nil // any overlap is from before the stream became a work queue
 	}
-	for _, c := range s.Consumers {
+	for _, c := range workers {
 		if c.Name != name && collide(c.Config.Filters(), config.Filters()) {
 			return jsapi.CodeConsumerWQConsumerNotUnique.Err()
 		}

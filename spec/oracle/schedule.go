@@ -175,7 +175,7 @@ func (s *Stream) noteNextDue(fields map[string]string) {
 // Due returns the schedules that fire at a time, in their order.
 func (s *Stream) Due(now int64) (due []Message) {
 	for _, m := range s.Messages {
-		if m.Scheduled && m.Due <= now && s.Config.AllowMsgSchedules && !s.Config.Sealed {
+		if m.Scheduled && m.Due <= now && s.Config.AllowMsgSchedules && !s.Config.Sealed && !s.Config.Restoring() {
 			due = append(due, m)
 		}
 	}

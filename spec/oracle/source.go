@@ -85,7 +85,11 @@ func (c *Consumer) AckCopied(seq uint64) {
 		c.Floor.Consumer, done = max(c.Floor.Consumer, c.Pending[0].First), append(done, c.Pending[0].Seq)
 	}
 	c.Floor.Stream = max(c.Floor.Stream, min(seq, c.Delivered.Stream))
-	for _, next := range c.undelivered() {
+	undelivered := c.undelivered()
+	if limit := c.stream.CopiedLimit; limit > 0 && len(undelivered) >= limit {
+		seq = min(seq, undelivered[limit-1])
+	}
+	for _, next := range undelivered {
 		if next <= seq {
 			c.Delivered, done = Position{c.Delivered.Consumer + 1, next}, append(done, next)
 		}

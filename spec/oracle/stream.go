@@ -40,6 +40,8 @@ type Stream struct {
 	// AgedLimit and TimeoutLimit, unless 0, are how many messages one Tick removes by max_age, and how many deliveries of each consumer it
 	// lets time out. The oldest go first. A server has such limits too, which only its simulation lowers to the sizes of the oracle's streams.
 	AgedLimit, TimeoutLimit int
+	// CopiedLimit, unless 0, is such a limit on the undelivered messages that one AckCopied acknowledges.
+	CopiedLimit int
 	// Clock is the current time, for methods without a time argument.
 	Clock int64
 	// Messages holds the stored messages, ascending by sequence.

@@ -27,7 +27,8 @@ func (ch *Checker) follow(m *Monitor, at applied, effects []effect.Effect) {
 	}
 	e := m.ledger(at.group).at(at.index)
 	if f != nil && at.index <= f.Applied() {
-		f.lost = e == nil || f.sums[at.index-1] != e.sum
+		// A starting server replays entries that its ledger no longer has. They were compared when the server first applied them.
+		f.lost = e != nil && f.sums[at.index-1] != e.sum
 		return
 	}
 	machine := m.stream(at.group)

@@ -26,9 +26,6 @@ func (s *Shadow) putConsumer(c command.PutConsumerArgs) (lost string) {
 	if err != nil {
 		return err.Error()
 	}
-	if config.AckPolicy == jsapi.AckFlowControl {
-		return "a consumer is acknowledged by flow control"
-	}
 	if c.Gradual {
 		return "a consumer is updated gradually"
 	}
@@ -107,11 +104,16 @@ func (s *Shadow) full(c command.PutConsumerArgs, config *jsapi.ConsumerConfig) b
 }
 
 // consumer carries out a command about one consumer, if that is still there.
-func (s *Shadow) consumer(c *command.Command) {
+func (s *Shadow) consumer(c *command.Command) (lost string) {
 	of := s.stream.Consumer(s.names[c.Consumer])
 	if of == nil || c.Repeated && of.IgnoresRepeat(c.StreamSeq, c.Deliveries) {
-		return
+		return ""
 	}
+	answersOneMessage := c.Kind == command.Term || c.Kind == command.Nak || c.Kind == command.Progress
+	if answersOneMessage && of.Config.AckPolicy == jsapi.AckFlowControl {
+		return "a client answers a consumer that is acknowledged by flow control"
+	}
+
 	switch c.Kind {
 	case command.Deliver:
 		handoffs, _ := of.Deliver(s.clock, int(min(c.Count, 1024)), c.MaxBytes)
@@ -123,7 +125,9 @@ func (s *Shadow) consumer(c *command.Command) {
 	case command.Term:
 		of.Term(c.StreamSeq)
 	case command.Ack:
-		of.Ack(c.StreamSeq)
+		of.AckDelivery(c.StreamSeq, c.ConsumerSeq)
+	case command.AckCopied:
+		of.AckCopied(c.StreamSeq)
 	case command.Nak:
 		of.Nak(s.clock, c.StreamSeq, c.ConsumerSeq, c.Delay)
 	case command.Progress:
@@ -136,6 +140,7 @@ func (s *Shadow) consumer(c *command.Command) {
 		_, _ = of.Reset(c.StreamSeq)
 	}
 	of.Exceeded = nil
+	return ""
 }
 
 // streamSummary and consumerSummary hold the numbers that are compared after every entry.

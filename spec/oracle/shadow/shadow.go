@@ -12,6 +12,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/spec/oracle"
 )
@@ -42,11 +43,12 @@ func New(m *stream.Machine) *Shadow {
 	s.stream.Version = m.Version()
 	if state := m.State(); state.Msgs > 0 || m.LastTime() != 0 {
 		s.lost = "it has a past"
-	} else if m.Config().Restoring() {
-		s.lost = "it is restored from an archive"
+	} else if m.Config().Restoring() && !m.Version().Has(rules.RestoreKeepsSchedules) {
+		s.lost = "it is restored by earlier rules"
 	}
 	if s.scale = m.Scale(); s.scale > 0 {
 		s.stream.AgedLimit, s.stream.TimeoutLimit = s.scale.Of(stream.ExpireMax), s.scale.Of(consumer.TickMax)
+		s.stream.CopiedLimit = s.scale.Of(consumer.CopiedMax)
 	}
 	return s
 }
@@ -148,10 +150,10 @@ func (s *Shadow) carryOut(c *command.Command) (lost string) {
 		o.SetClockBack(int64(c.Args.(command.SetClockBackArgs).By))
 	case command.RaiseVersion:
 		o.Version = max(o.Version, c.Args.(command.RaiseVersionArgs).To)
-	case command.RestoreConsumer, command.AckCopied, command.MQTT, command.MQTTControl:
+	case command.RestoreConsumer, command.MQTT, command.MQTTControl:
 		return "the oracle does not know the command"
 	default:
-		s.consumer(c)
+		return s.consumer(c)
 	}
 	return ""
 }
@@ -165,6 +167,9 @@ func (s *Shadow) update(c command.PutStreamArgs) (lost string) {
 	if c.Version <= s.version {
 		return ""
 	}
+	if s.stream.Config.Restoring() {
+		return "its restore has ended"
+	}
 	config, err := jsapi.ParseStreamConfig(c.Config)
 	if err != nil {
 		return err.Error()
@@ -174,7 +179,7 @@ func (s *Shadow) update(c command.PutStreamArgs) (lost string) {
 	return ""
 }
 
-// copy copies a message of another stream, or begins to copy.
+// copy copies a message of another stream or of an archive, or begins to copy.
 func (s *Shadow) copy(c *command.Command) {
 	o := s.stream
 	switch c.Kind {
@@ -186,9 +191,12 @@ func (s *Shadow) copy(c *command.Command) {
 		}
 		_ = follow(c.Incarnation, c.Previous, c.After)
 	case command.Copy:
-		_ = o.Copy(c.Origin.Incarnation, c.Origin.After, oracle.Message{
-			Seq: c.Origin.Seq, Time: c.Origin.Time, Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload),
-		})
+		m := oracle.Message{Seq: c.Origin.Seq, Time: c.Origin.Time, Subject: string(c.Subject), Header: string(c.Header), Payload: string(c.Payload)}
+		if o.Config.Restoring() {
+			_ = o.Restore(c.Origin.After, m)
+		} else {
+			_ = o.Copy(c.Origin.Incarnation, c.Origin.After, m)
+		}
 	case command.FollowSource:
 		c := c.Args.(command.FollowSourceArgs)
 		_ = o.FollowSource(c.Source, c.Incarnation, c.Previous, c.After)
