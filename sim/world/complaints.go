@@ -6,6 +6,7 @@ import (
 
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/sim/internal/excuse"
 )
 
 // A server that warns without a reason either has a bug that clients have not noticed yet, or wastes its operator's time. So every warning
@@ -73,11 +74,14 @@ func (m *machine) checkLogLine(line event.LogLine) {
 
 	caused := (*machine).anyFaultIsRecent
 	has := func(phrase string) bool { return strings.Contains(line.Text, phrase) }
-	if at := slices.IndexFunc(complaints, func(c complaint) bool { return slices.ContainsFunc(c.phrases, has) }); at >= 0 {
+	at := slices.IndexFunc(complaints, func(c complaint) bool { return slices.ContainsFunc(c.phrases, has) })
+	if at >= 0 {
 		caused = complaints[at].caused
 	}
 	if !caused(m) {
 		m.w.Invariants.Violate("warning-without-cause", "no fault explains that node %d logs: %s", m.Index, line.Text)
+	} else if at < 0 {
+		m.w.trace.CountExcuse(excuse.WarningAfterFault)
 	}
 }
 

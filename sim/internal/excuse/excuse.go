@@ -31,16 +31,19 @@ const (
 
 // Another checker accepts one anomaly.
 const (
-	CoreMessageLost  Name = "core-message-lost"
-	FetchDiffers     Name = "fetch-differs"
-	DeliveryRecalled Name = "delivery-recalled"
-	WatchRestarts    Name = "watch-restarts"
-	WatchSkips       Name = "watch-skips"
-	ProgressDropped  Name = "progress-under-faults"
-	ErasedInLog      Name = "erased-in-log"
-	ErasedOnLeaver   Name = "erased-on-leaving-replica"
-	ErasedElsewhere  Name = "erased-in-other-entry"
-	ReplicaRemains   Name = "remains-of-replica"
+	CoreMessageLost   Name = "core-message-lost"
+	FetchDiffers      Name = "fetch-differs"
+	DeliveryRecalled  Name = "delivery-recalled"
+	WatchRestarts     Name = "watch-restarts"
+	WatchSkips        Name = "watch-skips"
+	ProgressDropped   Name = "progress-under-faults"
+	ErasedInLog       Name = "erased-in-log"
+	ErasedOnLeaver    Name = "erased-on-leaving-replica"
+	ErasedElsewhere   Name = "erased-in-other-entry"
+	RefusedAtLimit    Name = "refused-at-account-limit"
+	WarningAfterFault Name = "warning-after-any-fault"
+	UpdateInDoubt     Name = "update-in-doubt"
+	ReplicaRemains    Name = "remains-of-replica"
 )
 
 // A check is switched off for a stream, a server or the rest of a run.
@@ -52,5 +55,6 @@ const (
 	ScenariosAfterCorruption Name = "scenarios-after-corruption"
 	ErasuresOnCorruptDisk    Name = "erasures-on-corrupt-disk"
 	BlockSizesOnCorruptDisk  Name = "block-sizes-on-corrupt-disk"
+	LastValueUnderFaults     Name = "last-value-under-faults"
 	ProblemsAtTheEnd         Name = "problems-at-the-end"
 )

@@ -24,7 +24,7 @@ type Clocks struct {
 	stepped int64
 	// errors are the offsets and steps of the clocks, or nil without Jump.
 	errors []Fault
-	// extremes has an element for the start and for each step. It is nil without Jump, and if servers of the previous release take part.
+	// extremes has an element for the start and for each step. It is nil without Jump.
 	extremes []extreme
 }
 
@@ -82,8 +82,6 @@ func ClocksOf(p *Plan) Clocks {
 		for _, offset := range p.Cluster.ClocksMillis {
 			c.errors = append(c.errors, Fault{N: offset})
 		}
-	}
-	if c.Jump && len(p.Binaries) == 0 {
 		c.extremes = extremesOf(p)
 	}
 

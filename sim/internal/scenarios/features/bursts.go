@@ -68,8 +68,6 @@ type bursts struct {
 	fields []burstField
 	// ids and uploads count the message IDs and the uploads of objects. unanswered counts the publishes that are under way.
 	ids, uploads, unanswered int
-	// checksChunks is set if all servers refuse the metadata of an upload that has lost a chunk.
-	checksChunks bool
 	// recreating is set from the deletion of the origin until it exists again.
 	recreating bool
 }
@@ -83,7 +81,6 @@ func startBursts(e *scenario.Env) scenario.Running {
 	b := &bursts{
 		randomConfig: randomConfig{client: e.Connect(""), spec: spec, inbox: "_BURSTS.m", consumers: map[string]object{}},
 		kind:         keyed.Pick(r, burstKinds...),
-		checksChunks: !scenario.MixedVersions(e.Plan),
 		stepMillis:   max(int(e.EveryMillis), burstStepMillisMin),
 	}
 	b.drawStream(r)
@@ -244,7 +241,7 @@ type uploadOutcome struct{ chunkRefused, metadataStored bool }
 // judgeUpload checks that a refused upload has not replaced its object. The oracle cannot tell, because it reads the number of chunks that
 // were sent from the log, where the server has put it.
 func (b *bursts) judgeUpload(upload int, outcome uploadOutcome) {
-	if b.checksChunks && outcome.chunkRefused && outcome.metadataStored && !b.client.Rotten() {
+	if outcome.chunkRefused && outcome.metadataStored && !b.client.Rotten() {
 		b.client.Wrong("object", "upload %d to %s has replaced the object although a chunk was refused", upload, b.spec.Name)
 	}
 }

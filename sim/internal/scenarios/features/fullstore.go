@@ -13,7 +13,7 @@ import (
 // FullStoreRow is an object store that has no room for some of its uploads.
 var FullStoreRow = scenario.Row{
 	Name: "full-store", PerMille: 30,
-	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout, scenario.MixedVersions},
+	Excludes: []scenario.Condition{scenario.Growth, scenario.Blackout},
 	Draw:     func(d *scenario.Draw) { d.Script = d.Spread(d.Rand.Between(6, 14)) },
 	Start: func(e *scenario.Env) scenario.Running {
 		return scenario.Running{Done: startFullStore(e.Connect(""), &e.Script, e.Plan.SafeReplicas()).Done}

@@ -28,8 +28,8 @@ type retries struct {
 
 // retrySteps returns the steps of the check, on a stream of its own.
 func retrySteps(client scenario.Client, p *plan.Plan) []func(func()) {
-	// The previous release starves the jobs, and a clock that steps can put their timeouts off.
-	if len(p.Binaries) > 0 || plan.ClocksOf(p).Jump {
+	// A clock that steps can put the timeouts of the jobs off.
+	if plan.ClocksOf(p).Jump {
 		return nil
 	}
 

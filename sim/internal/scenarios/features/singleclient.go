@@ -10,6 +10,7 @@ import (
 
 	"weir/model/jsapi"
 	"weir/model/rules"
+	"weir/sim/internal/excuse"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/plan"
 	"weir/sim/internal/response"
@@ -374,12 +375,8 @@ func (s *SingleClient) publish(r *keyed.Rand) {
 
 // store publishes to the model, within what the account may store. Where a correct server has two answers, it follows the given one.
 func (s *SingleClient) store(subject, header, payload string, answer jsapi.Code) (oracle.PubAck, *jsapi.Error) {
-	// Until the upgrade is finalized, a stream refuses a message that fits only with what it replaces. The shadow knows when that is.
 	defer func(version rules.Version) { s.model.Version = version }(s.model.Version)
 	s.model.Version = rules.Latest
-	if answer == jsapi.CodeStreamStoreFailed && scenario.MixedVersions(s.plan) {
-		s.model.Version = rules.Previous
-	}
 
 	if s.exceedsAccount(s.model.Size(subject, header, payload)) {
 		overQuota := answer == jsapi.CodeAccountResourcesExceeded
@@ -392,6 +389,9 @@ func (s *SingleClient) store(subject, header, payload string, answer jsapi.Code)
 		mustRefuse := growth > 0 && s.exceedsAccount(growth)
 		mayRefuse := growth > 0 || !kept || s.strayBytes > 0
 		if mustRefuse || mayRefuse && overQuota {
+			if !mustRefuse {
+				s.client.Excuse(excuse.RefusedAtLimit)
+			}
 			return oracle.PubAck{}, jsapi.CodeAccountResourcesExceeded.Err()
 		}
 	}

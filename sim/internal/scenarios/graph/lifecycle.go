@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"weir/sim/internal/excuse"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
@@ -140,6 +141,7 @@ func (s *stream) doubt(v *streamVersion) {
 	}
 
 	s.unknown = true
+	s.owner.client.Excuse(excuse.UpdateInDoubt)
 	for _, source := range v.origins() {
 		s.addLink(source, v.period)
 	}

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"time"
 
+	"weir/sim/internal/excuse"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
 	"weir/sim/internal/scenario"
@@ -49,6 +50,10 @@ func start(e *scenario.Env) scenario.Running {
 		Key: e.World.Key(), HubServers: keyed.Pick(r.rand, 1, 3, 3), EdgeServers: keyed.Pick(r.rand, 1, 1, 3),
 		Shape: network.Shape{Delay: time.Duration(r.rand.LogBetween(1, 100)) * time.Millisecond},
 	}).For(e)
+
+	if r.HasFaults() {
+		e.Trace.SwitchOff(excuse.LastValueUnderFaults)
+	}
 
 	absent := []*dashboard{r.setUp(r.Hub), r.setUp(r.Edge)}
 	r.Sleep(quietTime)
