@@ -151,7 +151,7 @@ func (c *client) answer(r reaction) {
 func (c *client) watch(op *plan.Op) {
 	l := c.load
 	stream := &l.plan.Streams[op.Stream]
-	w := &Watch{Stream: op.Stream, Filter: stream.Prefix + ".>", Call: l.world.Now()}
+	w := &Watch{Stream: op.Stream, Filter: stream.Prefix + ".>", Call: l.world.Now(), intactAt: l.world.Now()}
 	if op.Key >= 0 {
 		w.Filter = stream.Subject(op.Key)
 	}
@@ -205,7 +205,12 @@ func (c *client) listen(w *Watch) {
 		switch {
 		case w.Ended != 0:
 		case l.world.Now()-w.heard >= silentMax:
-			c.giveUp(w)
+			if c.restartsWatch(w) {
+				c.giveUp(w)
+				return
+			}
+			w.heard = l.world.Now() // a later fault may still end the watch
+			c.listen(w)
 		default:
 			c.listen(w)
 		}
@@ -222,17 +227,16 @@ func (c *client) giveUp(w *Watch) {
 	}
 }
 
-// gap reports whether a delivery or heartbeat shows that a watch has missed a message. That is allowed only in a cluster,
-// where messages between servers can be lost.
+// gap reports whether a delivery or heartbeat shows that a watch has missed a message, and has an excuse to end.
 func (c *client) gap(w *Watch, number uint64, heartbeat bool) bool {
 	if heartbeat {
 		number++
 	}
-	missed := c.load.world.Machines() > 1 && number != w.nextNumber()
-	if missed {
-		c.load.trace.CountExcuse(excuse.WatchRestarts)
+	if number != w.nextNumber() {
+		return c.restartsWatch(w)
 	}
-	return missed
+	w.intactAt = c.load.world.Now()
+	return false
 }
 
 // nextNumber returns the consumer sequence that the watch expects next.

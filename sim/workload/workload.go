@@ -152,7 +152,8 @@ type Watch struct {
 	// Seen are its deliveries in order.
 	Seen []Delivery
 
-	heard int64 // when anything was last received
+	heard    int64 // when anything was last received
+	intactAt int64 // when a delivery or a heartbeat last showed that nothing was missing
 }
 
 // ConsumerState is an answer to CONSUMER.INFO.
