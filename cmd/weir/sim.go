@@ -40,8 +40,8 @@ func simCommand() *cobra.Command {
 		Short: "Simulate servers under seeded faults, and check what their clients saw",
 		Long: "Runs one server or a cluster with virtual time, network and disks. A seed determines the clients' operations and the\n" +
 			"injected faults, so the same seed always gives the same run. Runs are checked for linearizability, lost messages,\n" +
-			"unanswered requests and violations of Raft's rules. A fault that destroys more than a cluster can bear switches some of\n" +
-			"these checks off.\n\n" +
+			"unanswered requests and violations of Raft's rules. Some runs leave out some of these checks, for example after a fault\n" +
+			"that destroys more than a cluster can bear.\n\n" +
 			"The output ends with a summary and the line \"COUNT passed, COUNT failed\". The summary says which checks were switched\n" +
 			"off, and which anomalies were tolerated. Each failing seed is printed with the command that replays it, and the exit code\n" +
 			"is then 1. The default of 500 seeds takes minutes.\n\n" +
