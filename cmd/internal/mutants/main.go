@@ -1,4 +1,4 @@
-// Mutants measures how many random one-line bugs the simulator catches. `make mutants` runs it in the root of the checkout.
+// Command mutants measures how many random one-line bugs the simulator catches. `make mutants` runs it in the root of the checkout.
 //
 // It draws a sample of small changes to the server's source (scope.go, sites.go), builds the simulator once with each change behind a switch
 // (rewrite.go, build.go), and runs ordinary seeds with the switches on (measure.go, groups.go). Progress goes to the standard error, and

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Trial runs one ordinary seed with some mutants switched on, and prints a mutant.Outcome as JSON.
+// Command trial runs one ordinary seed with some mutants switched on, and prints a mutant.Outcome as JSON.
 //
 // The command in the parent directory builds it with the mutants, and starts one process for each run. A mutant can loop for ever or use
 // up the memory, and only the end of the process stops that.
