@@ -10,6 +10,8 @@ import (
 	"weir/sim/internal/sites"
 )
 
+//go:generate go tool stringer -type=readStyle -output=enum_string.go
+
 // readStyle is how a client library uses an ordered consumer.
 type readStyle int
 
