@@ -39,6 +39,8 @@ const (
 	StepConsumer = plan.StepConsumer
 	StepFetch    = plan.StepFetch
 	StepAck      = plan.StepAck
+	// tries to outgrow the account, and is the client's last step
+	StepHoard = plan.StepHoard
 )
 
 // EndsEarly and MarksTwice are planted faults that need TTLs to show.

@@ -45,6 +45,7 @@ func (m *Monitor) Applied(group ident.Group, index uint64, digest func() uint64,
 		return
 	}
 	m.appliedEntry(at)
+	m.checkQuota(at, effects)
 	ch.follow(m, at, effects)
 	ch.countEntry(at)
 	m.checkMove(at, effects)

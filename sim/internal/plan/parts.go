@@ -132,6 +132,7 @@ const (
 	StepConsumer = "consumer" // creates or updates one
 	StepFetch    = "fetch"
 	StepAck      = "ack"
+	StepHoard    = "hoard" // tries to outgrow the account, and is the client's last step
 )
 
 // SingleClientMaxBytes is the highest max_bytes that the client of a SingleClient asks for: an account has to allow that much.

@@ -36,6 +36,8 @@ const (
 	nak      = "-NAK"
 	term     = "+TERM"
 	progress = "+WPI"
+	// The delay of nakLater ends during an election, so that the next leader redelivers the job while the NAK is being repeated.
+	nakLater = `-NAK {"delay":250000000}`
 )
 
 // delivery is one delivery of a job, and the answer of its worker.
@@ -50,6 +52,8 @@ type delivery struct {
 }
 
 func (d *delivery) finishesJob() bool { return d.answer == ack || d.answer == term }
+
+func (d *delivery) refusesJob() bool { return d.answer == nak || d.answer == nakLater }
 
 func (d *delivery) String() string {
 	if d.answer == "" {
@@ -137,6 +141,8 @@ func (w *worker) take(p *pull, m *sites.Message) {
 	switch {
 	case !w.loaded:
 		w.answerLater(d, ack, 0)
+	case w.Now() < w.postponeUntil && !redelivered:
+		w.answerLater(d, nakLater, 0)
 	case w.rand.Chance(30) || redelivered && w.rand.Chance(300):
 		// The worker abandons the job.
 	case w.retained == nil && p.ended() && w.rand.Chance(400):
@@ -164,7 +170,7 @@ func (c *consumer) record(p *pull, m *sites.Message) *delivery {
 			class = "consumer-count"
 		case earlier.finishesJob() && earlier.confirmedAt != 0 && earlier.confirmedAt < p.sentAt:
 			class = "consumer-redelivered"
-		case ackWaitsRun && earlier.count+1 == meta.Count && earlier.answer != nak:
+		case ackWaitsRun && earlier.count+1 == meta.Count && !earlier.refusesJob():
 			class = "ack-misapplied"
 		case earlier.finishesJob() && !earlier.client.ackExcused(earlier.answeredAt):
 			class = ackLost
@@ -229,7 +235,7 @@ func (r *round) sweepConsumers(inspector *client) {
 	}
 	for _, c := range r.consumers {
 		inspector.sweep(c, func(previous *delivery) {
-			if previous.answer == nak && !previous.client.ackExcused(previous.answeredAt) {
+			if previous.refusesJob() && !previous.client.ackExcused(previous.answeredAt) {
 				r.Fail(ackLost, "a job of %s has come back only with the ack wait, after %v", c.name, previous)
 			}
 		})

@@ -61,6 +61,9 @@ func drawSingleClients(d *scenario.Draw) {
 		}
 		p.Solos = append(p.Solos, s)
 	}
+	if r.Chance(hoardsPerMille) {
+		p.Solos = append(p.Solos, drawHoarder(p, r))
+	}
 }
 
 func startSingleClients(e *scenario.Env) scenario.Running {
@@ -283,6 +286,8 @@ func (s *SingleClient) perform(kind string, r *keyed.Rand) {
 		s.purge(r)
 	case plan.StepDelete:
 		s.remove(r)
+	case plan.StepHoard:
+		s.hoard(r)
 	default:
 		s.consume(kind, r)
 	}

@@ -3,7 +3,7 @@
 //
 // No consumer sequence and no first delivery comes twice, no job follows its confirmed ack, max_ack_pending holds, and a leader without a
 // majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit. Such
-// a job comes before it expires.
+// a job comes before it expires. In the end, a worker has to keep up with a short stream (feed.go).
 package workers
 
 import (
@@ -206,7 +206,7 @@ func (r *run) cutOff(since int64) bool {
 // awaitDrained judges the consumers from the i-th on, each once it has nothing left.
 func (r *run) awaitDrained(i int) {
 	if i == len(r.consumers) {
-		r.done = true
+		r.runFeed(func() { r.done = true })
 		return
 	}
 
