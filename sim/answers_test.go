@@ -32,6 +32,9 @@ func TestFaultExcusesOnlyTheRequestsThatNeededItsTarget(t *testing.T) {
 	pause := func(nodes uint64, atMillis int64) plan.Fault {
 		return plan.Fault{AtMillis: atMillis, DurMillis: 3_000, Kind: plan.FaultPause, Nodes: nodes}
 	}
+	duringRequests := func(kind string, n int64) plan.Fault {
+		return plan.Fault{AtMillis: publishFromMillis, DurMillis: publishUntilMillis - publishFromMillis, Kind: kind, Nodes: 0b111, N: n}
+	}
 	unjudged := func(faults ...plan.Fault) int {
 		r := Run(publishingPlan(3, faults...), Options{})
 		if r.Class() != "" {
@@ -46,13 +49,18 @@ func TestFaultExcusesOnlyTheRequestsThatNeededItsTarget(t *testing.T) {
 		fault   plan.Fault
 		excuses bool
 	}{
-		{name: "one follower", fault: pause(0b100, publishFromMillis-500)},
-		{name: "all servers, after the requests", fault: pause(0b111, publishUntilMillis+100)},
-		{name: "both followers", fault: pause(0b110, publishFromMillis-500), excuses: true},
-		{name: "the client's server", fault: pause(0b001, publishFromMillis-500), excuses: true},
+		{name: "disks that are a little slower", fault: duringRequests(plan.FaultSlow, 3)},
+		{name: "disks that are much slower", fault: duringRequests(plan.FaultSlow, 2_000), excuses: true},
+		{name: "a pause of the leader that has just ended", fault: plan.Fault{
+			AtMillis: publishFromMillis - 400, DurMillis: 100, Kind: plan.FaultPause, Nodes: 0b001,
+		}},
+		{name: "a pause of one follower", fault: pause(0b100, publishFromMillis-500)},
+		{name: "a pause of all servers, after the requests", fault: pause(0b111, publishUntilMillis+100)},
+		{name: "a pause of both followers", fault: pause(0b110, publishFromMillis-500), excuses: true},
+		{name: "a pause of the client's server", fault: pause(0b001, publishFromMillis-500), excuses: true},
 	} {
 		if got := unjudged(c.fault); got > calm != c.excuses {
-			t.Errorf("a pause of %s: %d requests have an excuse, and %d without the pause", c.name, got, calm)
+			t.Errorf("%s: %d requests have an excuse, and %d without the fault", c.name, got, calm)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // Every request must get exactly one answer, in time, and not one that says that the server is unavailable. A change of leaders that a
 // client has asked for must be invisible. This checker sees the requests of all workloads and scenarios, and excuses them one by one:
-// needs.go says which faults count. metadata.go checks the contents of answers, for which there is no excuse.
+// faults.go says which faults count. metadata.go checks the contents of answers, for which there is no excuse.
 
 // The classes of the findings about answers.
 const (
@@ -67,7 +67,10 @@ func (l *Workload) checkAnswer(k *call, m *message, end ending) {
 	if cause == "" && class == "" && m == nil {
 		cause = excuse.ClientGaveUp
 	}
-	k.client.disturbed = cause != "" && cause != excuse.PullHeldBack || l.changedLeader(k)
+	k.client.disturbed = cause != "" && cause != excuse.PullHeldBack || l.changedLeader(k) || l.touched(k)
+	if m == nil {
+		l.noteUnanswered(k)
+	}
 	l.trace.CountRequest(cause == "")
 
 	switch {
@@ -86,7 +89,7 @@ func (l *Workload) failure(k *call, m *message, end ending) (class, what string)
 	overdue := l.overdue(k)
 	mayBeServed := k.usedUpBytes || k.batch > 0 && k.needs.addressesConsumer() && k.client.deliveredAt > k.at
 	switch {
-	case m != nil && refusesService(k, m):
+	case m != nil && l.refusesService(k, m):
 		return classUnserved, fmt.Sprintf("was answered with %q %q", m.header, m.payload)
 	case m != nil && overdue:
 		return classLate, fmt.Sprintf("was answered after %d ms", waited/1_000_000)
@@ -100,7 +103,7 @@ func (l *Workload) failure(k *call, m *message, end ending) (class, what string)
 }
 
 // refusesService reports whether an answer says that the server cannot serve the request now.
-func refusesService(k *call, m *message) bool {
+func (l *Workload) refusesService(k *call, m *message) bool {
 	if m.status != 0 {
 		interrupted := bytes.Contains(m.header, []byte("Leadership Change")) || bytes.Contains(m.header, []byte("Server Shutdown"))
 		return m.status >= 500 || interrupted
@@ -108,8 +111,15 @@ func refusesService(k *call, m *message) bool {
 
 	says := func(text []byte) bool { return bytes.Contains(m.payload, text) }
 	noSuccessor := strings.Contains(k.subject, ".LEADER.STEPDOWN") // there may be no other replica that can lead
-	atOwnLimit := says(noResources) && k.client.checksItself       // only scenarios set limits on servers
-	return says(unavailable) && !says(full) && !says(noPeer) && !noSuccessor && !atOwnLimit
+	noReplacement := says(noPeer) && movesReplicas(k.subject)
+	atOwnLimit := says(noResources) && k.client.checksItself && l.world.StorageWasLimited()
+	return says(unavailable) && !says(full) && !noReplacement && !noSuccessor && !atOwnLimit
+}
+
+// movesReplicas reports whether a request asks for another server in the place of one that has a replica.
+func movesReplicas(subject string) bool {
+	prefixes := []string{"$JS.API.STREAM.PEER.", "$JS.API.SERVER.", "$JS.API.ACCOUNT.STREAM.MOVE."}
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(subject, prefix) })
 }
 
 // excuseOf returns why a request that ends now did not have to be served, or "".

@@ -68,6 +68,8 @@ type call struct {
 	done    func(m *message) // nil: no answer will come
 	// usedUpBytes is set once the messages for a pull request add up to its max_bytes. The request is then complete without a status.
 	usedUpBytes bool
+	// write is set for a publish of the plan's clients.
+	write *write
 }
 
 // inbox is the subject that answers of a token are sent to.
@@ -244,6 +246,7 @@ func (c *client) message(op *wire.Op) {
 
 // publishOnly publishes without waiting for an answer.
 func (c *client) publishOnly(m *wire.Msg) {
+	delete(c.load.writes, valueOf(m.Payload))
 	c.out = wire.AppendPub(c.out, m)
 	c.flush()
 }
@@ -255,6 +258,7 @@ func (c *client) request(r request, done func(m *message)) {
 	k := &call{client: c, token: l.tokens, subject: r.subject, at: l.world.Now(), done: done}
 	k.inBatch = bytes.Contains(r.header, []byte("Nats-Batch-Id"))
 	l.noteNeeds(k, r.body)
+	l.noteWrite(k, r.body)
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)
 	c.out = wire.AppendPub(c.out, &wire.Msg{

@@ -96,7 +96,7 @@ func (l *Workload) checkPulled(k *call, p *scenario.Pull, got int, m *message) {
 	// messages that were lost with a route.
 	pending, err := strconv.Atoi(response.Field(m.header, "Nats-Pending-Messages"))
 	usedUp := k.usedUpBytes && pending == 0
-	if err == nil && pending != p.Batch-got && !usedUp && l.faultOf(k) == "" {
+	if err == nil && pending != p.Batch-got && !usedUp && !l.touched(k) {
 		l.wrong(classMetadata, "a pull request to %s for %d messages got %d, and then %q", p.Consumer, p.Batch, got, m.header)
 	}
 }

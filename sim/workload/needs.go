@@ -2,29 +2,18 @@ package workload
 
 import (
 	"cmp"
-	"math/bits"
 	"strings"
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/meta"
-	"weir/sim/internal/excuse"
 	"weir/sim/internal/invariant"
 	"weir/sim/internal/response"
 	"weir/sim/world"
 	"weir/spec/ident"
 )
 
-// A fault excuses a request only if it has touched something that the request needed. While a Raft group keeps its leader, a request to the
-// group needs its own connection and server, the leader, any one majority, and the routes between these. So a fault of a minority is no
-// excuse. An election, and a request that creates or moves replicas, can need any server.
-
-// electionsToRecover is for how many election timeouts after a fault a group may still be changing its leader or its members. It equals
-// the bound of the invariant about elections.
-const electionsToRecover = 8
-
-// recoveryMin is the least time that a group gets for that, because servers repeat some of their work at fixed intervals.
-const recoveryMin = 5 * second
+// This file works out from its subject what a request depends on. faults.go decides whether a fault has touched that.
 
 // target is what the subject of a request addresses.
 type target struct {
@@ -105,6 +94,10 @@ type needs struct {
 	// stream is configured not to answer.
 	group  ident.Group
 	silent bool
+	// catalogLags is set if the client's server had no catalog, or had not caught up with the others'.
+	catalogLags bool
+	// hadStream is set if that stream existed, whether or not the client's server knew it.
+	hadStream bool
 	// lacksServer is set if that stream had a replica on a server that is lost.
 	lacksServer bool
 	// consumerID is the consumer that is addressed. absent is set if the stream's leader had no consumer of that name that takes the request.
@@ -118,6 +111,8 @@ type needs struct {
 	heldBack bool
 
 	ofStream, ofCatalog invariant.Service
+	// wholeAt is a time at which the catalog and the stream had recovered from all faults, or 0.
+	wholeAt int64
 }
 
 // noteNeeds looks up what a request needs that its client sends now.
@@ -126,31 +121,37 @@ func (l *Workload) noteNeeds(k *call, body []byte) {
 	n := &needs{target: targetOf(k.subject), link: c.link, early: !l.ready}
 	k.needs = n
 	k.readOptions(body)
+	l.noteRewind(k)
+	if l.world.Machines() > 1 {
+		n.ofCatalog = checker.ServiceOf(invariant.CatalogGroup)
+		n.wholeAt = l.noteWhole(invariant.CatalogGroup, n.ofCatalog)
+		n.catalogLags = checker.CatalogLags(c.link.Machine())
+	}
 
 	s := k.streamIn(checker.NewestCatalog())
 	if s == nil {
 		return
 	}
+	n.hadStream = true
 	n.silent, n.lacksServer = n.silences(s), l.world.Machines() > 1 && checker.LacksServer(s)
+	var service invariant.Service
+	if l.world.Machines() > 1 {
+		service = checker.ServiceOf(s.Group)
+		n.wholeAt = min(n.wholeAt, l.noteWhole(s.Group, service))
+	}
 	if own := checker.CatalogOf(c.link.Machine()); own != nil {
 		if known := k.streamIn(own); known == nil || known.Group != s.Group || n.silences(known) != n.silent {
 			return
 		}
 	}
 
-	n.group = s.Group
+	n.group, n.ofStream = s.Group, service
 	if n.addressesConsumer() {
 		state, known := checker.Consumer(n.group, n.consumer)
 		n.absent = known && !n.takenBy(state)
 		if state != nil {
 			n.consumerID, n.heldBack = state.ID(), k.heldBackBy(state)
 			n.begunAt, n.undelivered = checker.ConsumerBegunAt(n.group, state.ID()), k.isAheadOf(state)
-		}
-	}
-	if l.world.Machines() > 1 {
-		n.ofStream = checker.ServiceOf(n.group)
-		if n.asksCatalog() {
-			n.ofCatalog = checker.ServiceOf(invariant.CatalogGroup)
 		}
 	}
 }
@@ -204,14 +205,36 @@ func (k *call) isAheadOf(state *consumer.State) bool {
 	return isAck && d.StreamSeq > delivered.Stream && !mayBeOnCredit
 }
 
-// wentBack reports whether the consumer of an ack had gone back behind its message, or was reset while the ack was under way. As in
-// nats-server, such an ack does not count and is not confirmed.
+// noteRewind counts a request that begins a consumer: one that creates or resets it, or restores its stream.
+func (l *Workload) noteRewind(k *call) {
+	n := k.needs
+	creates := n.kind == kindOfStream && strings.Contains(k.subject, ".CREATE.")
+	switch {
+	case creates || n.kind == kindReset:
+		l.rewinds[target{stream: n.stream, consumer: n.consumer}]++
+	case strings.HasPrefix(k.subject, "$JS.API.STREAM.RESTORE."):
+		l.rewinds[target{stream: n.stream}]++
+	}
+}
+
+// mayHaveGoneBack reports whether the consumer of a request has had a reason to deliver its messages anew: clients have begun it more than
+// once, its stream is a mirror that has started over, or a fault has destroyed what was acknowledged.
+func (l *Workload) mayHaveGoneBack(n *needs) bool {
+	begun := l.rewinds[target{stream: n.stream, consumer: n.consumer}] + l.rewinds[target{stream: n.stream}]
+	state, _ := l.world.Invariants.Consumer(n.group, n.consumer)
+	startedOver := state != nil && state.Restarts() > 0
+	return begun > 1 || startedOver || l.world.Rotten() || l.plan.Cluster.LazyMillis > 0 || l.world.Invariants.Waived()
+}
+
+// wentBack reports whether the consumer of an ack had gone back behind its message for a reason, or was reset while the ack was under way. As
+// in nats-server, such an ack does not count and is not confirmed.
 func (l *Workload) wentBack(k *call) bool {
 	n := k.needs
 	if n.kind != kindAck || k.batch > 0 || n.consumerID == 0 {
 		return false
 	}
-	return n.undelivered || l.world.Invariants.ConsumerBegunAt(n.group, n.consumerID) > n.begunAt
+	isBehind := n.undelivered || l.world.Invariants.ConsumerBegunAt(n.group, n.consumerID) > n.begunAt
+	return isBehind && l.mayHaveGoneBack(n)
 }
 
 // hasResponder reports whether somebody had to answer a request during its whole life. The API always has to. But clients also publish where
@@ -239,79 +262,4 @@ func (l *Workload) hasResponder(k *call) bool {
 	}
 	state, known := checker.Consumer(n.group, n.consumer)
 	return !known || n.takenBy(state) && (state.ID() == n.consumerID || n.consumerID == 0)
-}
-
-// faultOf returns a fault that has touched what a request needed, or "". It is called when the request ends.
-func (l *Workload) faultOf(k *call) excuse.Name {
-	n, w := k.needs, l.world
-	if cause := n.link.Disturbance(k.at); cause != "" {
-		return cause
-	}
-
-	if w.Machines() == 1 {
-		cause := w.Disturbance(1, k.at)
-		if cause == "" && w.Rotten() && w.Damaged(func(stream string) bool { return l.concerns(k, stream) }) {
-			return excuse.CorruptData
-		}
-		return cause
-	}
-
-	if n.group == 0 || n.kind == kindOfCluster {
-		return l.faultOfAnyServer(k)
-	}
-	cause := l.faultOfGroup(k, n.group, n.ofStream)
-	if cause == "" && n.asksCatalog() {
-		return l.faultOfGroup(k, invariant.CatalogGroup, n.ofCatalog)
-	}
-	return cause
-}
-
-// concerns reports whether a request may depend on the files of a stream.
-func (l *Workload) concerns(k *call, stream string) bool {
-	s := k.streamIn(l.world.Invariants.NewestCatalog())
-	return s == nil || s.Name == stream || k.needs.kind == kindOfCluster
-}
-
-// settleTime is how long the effects of a fault may last on a group that keeps its leader. Its replicas catch up, and the servers renew the
-// subscriptions of their routes.
-func (l *Workload) settleTime() int64 { return second/4 + l.plan.ElectionMillis()*1_000_000 }
-
-// faultOfAnyServer returns a fault of any server or route, during a request or so recently that groups may still be recovering from it.
-func (l *Workload) faultOfAnyServer(k *call) excuse.Name {
-	w := l.world
-	if s := k.streamIn(w.Invariants.NewestCatalog()); k.needs.lacksServer || s != nil && w.Invariants.LacksServer(s) {
-		return excuse.ServerDown
-	}
-	since := k.at - max(recoveryMin, electionsToRecover*l.plan.ElectionMillis()*1_000_000)
-	return w.Disturbance(w.ServersSince(since), since)
-}
-
-// faultOfGroup returns a fault that has touched what a request needed of a Raft group, whose service was as before when it was sent.
-func (l *Workload) faultOfGroup(k *call, group ident.Group, before invariant.Service) excuse.Name {
-	w, since := l.world, k.at-l.settleTime()
-	if !l.keptLeader(group, before) {
-		return l.faultOfAnyServer(k)
-	}
-
-	// The client's server may still be waiting for the previous leader, which can be any server.
-	ends := uint64(1)<<k.needs.link.Machine() | 1<<before.Leader
-	if before.ElectedAt >= since {
-		ends |= w.ServersSince(since)
-	}
-	if cause := w.Disturbance(ends, since); cause != "" {
-		return cause
-	}
-	for set := before.Current; set != 0; set = (set - 1) & before.Current {
-		if bits.OnesCount64(set) == before.Majority && w.Disturbance(set|ends, since) == "" {
-			return ""
-		}
-	}
-	return cmp.Or(w.Disturbance(before.Current, since), l.faultOfAnyServer(k))
-}
-
-// keptLeader reports whether a group has had the same leader and the same members since its service was as before.
-func (l *Workload) keptLeader(group ident.Group, before invariant.Service) bool {
-	now := l.world.Invariants.ServiceOf(group)
-	sameLeader := before.Leader >= 0 && now.Leader == before.Leader && now.Term == before.Term
-	return sameLeader && !before.Changing && !now.Changing && now.Majority == before.Majority
 }

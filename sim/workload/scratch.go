@@ -41,6 +41,10 @@ func (s *scratch) askThrough(other *client, subject, body string, next func(*res
 				c.finished()
 				return
 			}
+			if a.Error != nil && other != c && other.disturbed {
+				c.finished() // a fault has kept the change from the other client's server
+				return
+			}
 			next(&a)
 		})
 	})
@@ -68,11 +72,7 @@ func (s *scratch) create() {
 		if !s.check(a.Error == nil && a.DidCreate && a.State.Messages == 0 && a.State.Last == 0, "create", a) {
 			return
 		}
-		if s.client.load.faultless {
-			s.move()
-		} else {
-			s.publish()
-		}
+		s.move()
 	})
 }
 
@@ -97,11 +97,9 @@ func (s *scratch) publish() {
 		s.info()
 		return
 	}
-	through := s.client
-	if l := through.load; l.faultless {
-		// A change confirmed to one client must be visible to all.
-		through = l.clients[(through.index+1+s.sent)%l.plan.Clients]
-	}
+	// A change confirmed to one client must be visible to all.
+	l := s.client.load
+	through := l.clients[(s.client.index+1+s.sent)%l.plan.Clients]
 	s.askThrough(through, s.subject, fmt.Sprintf("%d of life %d", s.sent, s.life), func(a *response.Result) {
 		s.sent++
 		if s.check(a.Error == nil && a.Seq == uint64(s.sent), "publish", a) {

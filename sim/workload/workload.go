@@ -17,6 +17,7 @@ import (
 	"weir/sim/internal/scenarios/features"
 	"weir/sim/trace"
 	"weir/sim/world"
+	"weir/spec/ident"
 )
 
 // Bounds in virtual nanoseconds.
@@ -193,7 +194,13 @@ type Workload struct {
 	replicas      []int // per stream, the last requested replica count
 	ready         bool  // streams and consumers exist
 	steady        bool  // faults are over: consumers acknowledge everything
-	faultless     bool  // the run has no faults
+
+	// writes holds the last publish of each value of the plan's clients.
+	writes map[uint64]*write
+	// wholeAt is when each Raft group was last seen to have recovered from all faults.
+	wholeAt map[ident.Group]int64
+	// rewinds counts the requests that can take a consumer back to an earlier message; see noteRewind.
+	rewinds map[target]int
 }
 
 // patience is how long a client of the plan waits for an answer.
@@ -207,9 +214,11 @@ func (l *Workload) patience() int64 {
 // New returns the workload of a plan.
 func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	l := &Workload{
-		plan: p, world: w, trace: tr, calls: map[uint64]*call{}, faultless: p.Faultless(),
+		plan: p, world: w, trace: tr, calls: map[uint64]*call{},
+		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{},
 		newest: make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
 	}
+	w.Invariants.OnStored = l.checkStoredInTime
 	l.Finals, l.Bytes = make([]*Final, len(p.Streams)), make([]uint64, len(p.Streams))
 	l.Mirrors = make([]*MirrorFinal, len(p.Mirrors))
 	l.mirrorsRefused = make([]bool, len(p.Mirrors))

@@ -19,8 +19,14 @@ func (m *machine) configured() node.Config {
 	for _, change := range m.w.configure {
 		change(m.Index, &c)
 	}
+	if limits := &c.Engine.JetStream.Limits; limits.ServerMaxStore > 0 || limits.ServerMaxMemory > 0 {
+		m.w.disturbances.storageLimited = true
+	}
 	return c
 }
+
+// StorageWasLimited reports whether any server has had a max_file_store or a max_memory_store.
+func (w *World) StorageWasLimited() bool { return w.disturbances.storageLimited }
 
 // Authenticator returns one that knows further users beside those of the plan.
 func (w *World) Authenticator(further ...auth.User) *auth.Authenticator {

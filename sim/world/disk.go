@@ -135,6 +135,9 @@ func (m *machine) scheduleCompletion(at int, what uint64) {
 	outlastsElection := cluster.TickMillis > 0 && took > cluster.TickMillis*int64(cluster.ElectionTicks)*1_000_000
 	m.workers[at].slow = m.slow > 1 || delay > 0 || outlastsElection
 	m.workers[at].began = m.w.now
+	if outlastsElection || m.workers[at].slow && took > longDiskCall {
+		m.noteLongDiskCall(took)
+	}
 	m.triggerCrash(at, took)
 	m.pushLife(sched.Event{At: m.w.now + took, Kind: evDisk, Conn: uint64(at)})
 }

@@ -43,6 +43,8 @@ func (d *disturbance) since(at int64) excuse.Name {
 // serverHistory holds the disturbances of a machine.
 type serverHistory struct {
 	process, disk disturbance
+	obstacles     obstacles
+	isolation     isolation
 	// ready is the latest incarnation that was seen to have recovered its streams.
 	ready uint32
 	// diskFailed is set once its disk has failed or was full.
@@ -54,6 +56,8 @@ type serverHistory struct {
 // routeHistory holds the disturbances of the route between two machines.
 type routeHistory struct {
 	broken, lossy disturbance
+	// blocked leaves out the faults that frames get through in good time.
+	blocked disturbance
 	// reconnecting is set from a fault until both ends have a session again.
 	reconnecting bool
 }
@@ -65,6 +69,10 @@ type disturbances struct {
 	routes   []routeHistory // by lower*machines+higher
 	// clockWasWrong is set once the wall clock of any machine has differed from true time.
 	clockWasWrong bool
+	// clockAhead is the most that any wall clock has been ahead of true time.
+	clockAhead int64
+	// storageLimited is set once any server has had a limit on its storage.
+	storageLimited bool
 }
 
 func newDisturbances(machines int) disturbances {
@@ -77,6 +85,9 @@ func (w *World) noteDisturbances() {
 	for i, m := range w.machines {
 		m.noteProcess(&d.servers[i])
 		m.noteDisk(&d.servers[i])
+		m.noteObstacles(&d.servers[i])
+		m.noteAlone(&d.servers[i].isolation)
+		d.clockAhead = max(d.clockAhead, m.wallOffset)
 		d.clockWasWrong = d.clockWasWrong || m.wallOffset != 0
 		for k := range i {
 			w.noteRoute(k, i)
@@ -133,6 +144,15 @@ func (w *World) noteRoute(a, b int) {
 
 	endIsDown := w.machines[a].Node == nil && w.machines[a].Gen > 0 || w.machines[b].Node == nil && w.machines[b].Gen > 0
 	impaired := impairedUntil > 0 && impairedUntil >= w.disturbances.lookedAt
+	if until := w.mesh.BlockedUntil(a, b); until > 0 {
+		h.blocked.note(excuse.RouteFault, until)
+	}
+	if w.mesh.LosesHeavily(a, b) {
+		h.blocked.note(excuse.PacketLoss, w.now)
+	}
+	if endIsDown || h.reconnecting {
+		h.blocked.note(excuse.RouteFault, w.now)
+	}
 	if impaired || endIsDown || h.reconnecting {
 		h.broken.note(excuse.RouteFault, w.now)
 		h.reconnecting = !w.mesh.Connected(a, b)

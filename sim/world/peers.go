@@ -107,6 +107,7 @@ func (p *peers) Frames(node int, peer ident.Server, frames []byte) {
 	p.trace.Add(trace.FromPeer, m.Life(), uint64(p.servers[peer]), nil)
 	p.Watcher.Arrives(node, frames)
 	m.monitor.Receiving(frames)
+	m.noteHeard()
 	m.step(event.Input{Kind: event.FromPeer, Peer: peer, Frames: frames, Parsed: raftwire.ParseFrames(nil, frames)})
 }
 

@@ -86,6 +86,9 @@ func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
 		case f.Kind == effect.Store:
 			m.checker.stamps[stamp{f.Seq, f.Time}] = true
 			m.checker.erasures.noteStored(at.group, f)
+			if m.checker.OnStored != nil {
+				m.checker.OnStored(at.group, f)
+			}
 		case f.Kind == effect.Forget && f.Erase:
 			m.noteErased(at, f.Seq)
 		}

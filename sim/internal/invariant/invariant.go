@@ -12,6 +12,7 @@ import (
 	"weir/disk/memfs"
 	"weir/disk/vfs"
 	"weir/disk/wal"
+	"weir/model/effect"
 	"weir/node"
 	"weir/node/event"
 	"weir/node/storage"
@@ -95,6 +96,9 @@ type Violation struct {
 
 // Checker checks the invariants of one run.
 type Checker struct {
+	// OnStored, unless nil, is called whenever a replica stores a message. It must not keep the effect.
+	OnStored func(ident.Group, *effect.Effect)
+
 	world Env
 	plan  *plan.Plan
 	trace *trace.Trace
@@ -167,6 +171,9 @@ func (ch *Checker) Waive(reason excuse.Name) {
 	ch.waived = true
 	ch.trace.SwitchOff(reason)
 }
+
+// Waived reports whether Waive has been called.
+func (ch *Checker) Waived() bool { return ch.waived }
 
 func (ch *Checker) clustered() bool { return len(ch.machines) > 1 }
 

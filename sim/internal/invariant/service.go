@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"math/bits"
 	"slices"
 
 	"weir/model/consumer"
@@ -21,6 +22,8 @@ type Service struct {
 	Majority int
 	// Changing is set while the members are not those that the catalog wants.
 	Changing bool
+	// Complete is set if Current has all voters.
+	Complete bool
 }
 
 // ServiceOf returns the present service of a group of a cluster.
@@ -47,6 +50,7 @@ func (ch *Checker) ServiceOf(group ident.Group) Service {
 		}
 	}
 	s.Majority = voters/2 + 1
+	s.Complete = bits.OnesCount64(s.Current) == voters
 	if catalog := ch.NewestCatalog(); catalog != nil && catalog.ByGroup(group) != nil {
 		s.Changing = !catalog.ByGroup(group).IsConverged()
 	}
@@ -59,6 +63,11 @@ func (ch *Checker) CatalogOf(node int) *meta.Machine {
 		return m.Catalog()
 	}
 	return nil
+}
+
+// CatalogLags reports whether a machine has no catalog, or has yet to catch up after its start.
+func (ch *Checker) CatalogLags(node int) bool {
+	return ch.CatalogOf(node) == nil || ch.machines[node].Node.Engine().Hello().Unready
 }
 
 // NewestCatalog returns the most advanced catalog of the running servers, or nil.

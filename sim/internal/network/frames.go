@@ -117,6 +117,9 @@ func (m *Mesh) pushOrdered(s *session, from, to int, frames []byte) {
 	e.last = max(e.last+1, e.up+1, m.host.Now()+m.delay(from, to, sum(frames)))
 	if l := m.link(from, to); l.factor() > 1 {
 		l.drained = e.last
+		if m.delaysLong(l) {
+			l.delayedUntil = e.last
+		}
 	}
 	m.push(from, to, e.last, parcel{s.id, s.side(from).hello.ID, frames})
 }

@@ -170,3 +170,34 @@ func (m *Mesh) FaultsUntil(a, b int) (impaired, lossy int64) {
 	}
 	return impaired, lossy
 }
+
+const (
+	// longDelay is the mean delay from which a slowed route can make a request late.
+	longDelay = 25 * millisecond
+	// heavyLossPerMille is the loss from which a Raft group may fail to commit in time although it keeps its leader.
+	heavyLossPerMille = 200
+)
+
+// BlockedUntil is like the first result of FaultsUntil, but leaves out the times in which the route was only a little slower.
+func (m *Mesh) BlockedUntil(a, b int) (until int64) {
+	now := m.host.Now()
+	for _, l := range [...]*link{m.link(a, b), m.link(b, a)} {
+		until = max(until, l.impairedAt, min(l.delayedUntil, now))
+		if l.cuts > 0 || m.delaysLong(l) || l.line.shape != (Shape{}) {
+			return now
+		}
+	}
+	if s := m.sessions[m.current[m.at(a, b)]]; s != nil && (m.thin(s, a, b) || m.thin(s, b, a)) {
+		return now
+	}
+	return until
+}
+
+func (m *Mesh) delaysLong(l *link) bool {
+	return len(l.factors) > 0 && l.factor()*(m.config.LatencyMinNanos+m.config.LatencyMeanNanos) > longDelay
+}
+
+// LosesHeavily reports whether a fault loses a large share of the datagrams between two servers now.
+func (m *Mesh) LosesHeavily(a, b int) bool {
+	return max(m.link(a, b).lossPerMille(), m.link(b, a).lossPerMille()) > heavyLossPerMille
+}

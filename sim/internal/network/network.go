@@ -99,6 +99,8 @@ type link struct {
 	held    []heldFrames // frames held until the link heals
 	// impairedAt is when a fault last cut it or ended its session. lossyUntil is when it last lost or delayed a datagram.
 	impairedAt, lossyUntil int64
+	// delayedUntil is when the last frame arrives that a fault has delayed for long.
+	delayedUntil int64
 }
 
 type heldFrames struct {

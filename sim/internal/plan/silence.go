@@ -39,4 +39,24 @@ func (g *generator) makeSilence() {
 		return false
 	})
 	g.HealMillis = max(g.HealMillis, at+f.DurMillis+10)
+	if r.Chance(500) {
+		g.addLongCut(r.Below(g.Nodes))
+	}
+}
+
+// longCutMillis is above the five seconds for which clients wait for a PubAck, also on a slow clock. It is short enough that a server often
+// still has its copy of a publish when the cut ends.
+const longCutMillis = 6_400
+
+// addLongCut cuts a server off after everything else, just before a client of each server publishes. The client of that server gives up
+// before the cut ends, so the server must not repeat its publish.
+func (g *generator) addLongCut(server int) {
+	at := g.HealMillis + 4*g.ElectionMillis()
+	g.Faults = append(g.Faults, Fault{AtMillis: at, DurMillis: longCutMillis, Nodes: 1 << server, Kind: FaultPartition, On: ShapeBoth})
+	for stream := range g.Streams {
+		for client := stream * g.Nodes; client < min(g.Clients, (stream+1)*g.Nodes); client++ {
+			g.Ops = append(g.Ops, Op{AtMillis: at + 1, Client: client, Kind: OpPub, Stream: stream})
+		}
+	}
+	g.HealMillis = at + longCutMillis + 1_000
 }
