@@ -34,6 +34,7 @@ const (
 	CoreMessageLost   Name = "core-message-lost"
 	FetchDiffers      Name = "fetch-differs"
 	DeliveryRecalled  Name = "delivery-recalled"
+	StatusAfterEnd    Name = "status-after-pull-ended"
 	WatchRestarts     Name = "watch-restarts"
 	WatchSkips        Name = "watch-skips"
 	ProgressDropped   Name = "progress-under-faults"

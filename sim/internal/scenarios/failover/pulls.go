@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"weir/sim/internal/excuse"
 	"weir/sim/internal/response"
 	"weir/sim/internal/sites"
 	"weir/spec/assert"
@@ -77,6 +78,9 @@ func (p *pull) receive(m *sites.Message) {
 	c := p.client
 	p.heardAt = c.Now()
 	switch {
+	case p.ended() && c.conn.Interrupted() && hasStatus(m, "409 Leadership Change"):
+		// The client's server may have restarted, and then cannot know that the next leader has finished the request.
+		c.trace.CountExcuse(excuse.StatusAfterEnd)
 	case p.status != nil:
 		c.Fail("pull-overserved", "%v has got %q after its end, %q", p, m, p.status)
 	case m.Reply != "":
