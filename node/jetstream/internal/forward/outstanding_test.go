@@ -71,6 +71,19 @@ func TestPublishesWaitForRoomToBeKept(t *testing.T) {
 	}
 }
 
+// The replicas have room for keptPublishesMax results, however small the publishes are.
+func TestServerKeepsNoMorePublishesThanReplicasKeepResults(t *testing.T) {
+	k := newKeeper()
+	var m Message
+	for k.relay.Waiting() == 0 && k.passed <= keptPublishesMax {
+		m = Message{}
+		k.relay.Send(1, group, &m)
+	}
+	if k.passed > keptPublishesMax {
+		t.Errorf("%d publishes are kept", k.passed)
+	}
+}
+
 func TestRequestsBeyondTheBoundArePassedWithoutACopy(t *testing.T) {
 	k := newKeeper()
 	m := Message{Request: true, Subject: []byte("$JS.API.STREAM.INFO.S"), Reply: []byte("r"), Payload: make([]byte, 1<<20)}
