@@ -113,7 +113,15 @@ func (l *Workload) refusesService(k *call, m *message) bool {
 	noSuccessor := strings.Contains(k.subject, ".LEADER.STEPDOWN") // there may be no other replica that can lead
 	noReplacement := says(noPeer) && movesReplicas(k.subject)
 	atOwnLimit := says(noResources) && k.client.checksItself && l.world.StorageWasLimited()
-	return says(unavailable) && !says(full) && !noReplacement && !noSuccessor && !atOwnLimit
+	return says(unavailable) && isError(m.payload) && !says(full) && !noReplacement && !noSuccessor && !atOwnLimit
+}
+
+// isError reports whether a response is an error itself. The info of a stream can also hold the last error of its mirror or of a source.
+func isError(payload []byte) bool {
+	var response struct {
+		Error json.RawMessage `json:"error"`
+	}
+	return json.Unmarshal(payload, &response) != nil || response.Error != nil
 }
 
 // movesReplicas reports whether a request asks for another server in the place of one that has a replica.
