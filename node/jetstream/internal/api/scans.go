@@ -10,6 +10,7 @@ import (
 	"weir/model/meta"
 	"weir/model/stream"
 	"weir/model/subject"
+	"weir/node/jetstream/internal/api/msgget"
 )
 
 // Some requests have to visit the subjects of a stream, of which there can be millions. They do so in slices, one for each turn of their
@@ -133,7 +134,7 @@ func (s *subjectsInfo) count() (done bool) {
 		s.census = s.stream.BeginCensus(s.request.SubjectsFilter, max(s.request.Offset, 0), jsapi.SubjectsPageMax)
 		s.members = []byte(`,"subjects":{`)
 	}
-	done = s.census.Step(scanBudget)
+	done = s.census.Step(msgget.ScaledBudget(s.stream, scanBudget))
 	end := min(len(s.members)+8*turnBytes, subjectsBytesMax)
 	for ; len(s.census.Page) > 0 && len(s.members) < end; s.listed++ {
 		s.members = append(jsapi.SubjectCounts(s.census.Page[:1]).AppendMembers(s.members), ',')

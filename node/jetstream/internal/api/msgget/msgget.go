@@ -7,6 +7,7 @@ package msgget
 
 import (
 	"weir/disk/msgstore"
+	"weir/model/consumer"
 	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -71,6 +72,8 @@ type Stream interface {
 	CountFrom(pattern string, seq uint64) uint64
 	// SearchLast continues a search for the last messages of many subjects and reports whether it is complete.
 	SearchLast(s *query.LastSearch, budget int) bool
+	// Scale is 0, except in simulations that divide searches into smaller steps.
+	Scale() consumer.Scale
 }
 
 // attemptsMax bounds how often a get looks for its message again.

@@ -13,6 +13,12 @@ import (
 // SearchBudget is the number of subjects that a search looks at in one step: about a millisecond of work.
 const SearchBudget = 8192
 
+// ScaledBudget returns the budget for one step of a scan of subjects, at the scale of the stream.
+func ScaledBudget(s Stream, budget int) int {
+	const least = 2 // a step spends one unit to find its place, so with less it would never get on
+	return max(s.Scale().Of(budget), least)
+}
+
 // multi is a direct get of the last message of each of many subjects. The response reflects a single state of the stream, no older than the
 // request: if a message is replaced before it is read, the search is repeated. Messages already read are kept and new ones are usually in
 // memory, so two searches suffice unless the disk is far behind.
@@ -58,7 +64,7 @@ func (m *multi) begin(s Stream) {
 // look continues the search and, once it is complete, reads the results.
 func (m *multi) look(s Stream) {
 	found := false
-	if !m.guarded(func() { found = s.SearchLast(m.search, SearchBudget) }) {
+	if !m.guarded(func() { found = s.SearchLast(m.search, ScaledBudget(s, SearchBudget)) }) {
 		return
 	}
 	if !found {

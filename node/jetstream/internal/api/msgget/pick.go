@@ -63,7 +63,7 @@ func (p *pick) look(s Stream) {
 	found, done, before := false, true, 0
 	if !p.get.guarded(func() {
 		if p.search != nil {
-			before, done = p.search.Looked(), s.Search(p.search, SearchBudget)
+			before, done = p.search.Looked(), s.Search(p.search, ScaledBudget(s, SearchBudget))
 			p.seq = p.search.Result()
 		}
 		if done {
