@@ -14,6 +14,7 @@
 #   make isolation [CASES=1000000]                       check random accounts and permissions; 1% also on nats-server
 #   make natsdata [ARGS="-seeds 12"]                     adopt and restore random histories of nats-server 2.9 to 2.15
 #   make fuzz [FUZZTIME=60s]                             fuzz every parser and decoder in turn
+#   make unreached [ROUNDS=20]                           list the branches of the server that ordinary seeds never take
 #   make coverage                                        statement coverage of model: differential tests, then with unit tests
 #
 # Real servers under load and faults:
@@ -43,7 +44,7 @@ WORKLOADS ?= 1000
 # A directory that `weir sim --site` has written; by default it is built.
 SITE ?=
 
-.PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz coverage
+.PHONY: check race plants mutants crash oracle sidebyside isolation natsdata fuzz coverage unreached
 .PHONY: torture upgrade apps move follow s3 guest kubernetes
 .PHONY: stage installcheck manual mqtt
 
@@ -99,6 +100,9 @@ coverage:
 	tail -n +2 bin/differential.cover >> bin/model.cover
 	@$(GO) tool cover -func bin/differential.cover | awk 'END { print $$NF, "against the oracle and the reference server" }'
 	@$(GO) tool cover -func bin/model.cover | awk 'END { print $$NF, "with the tests of model" }'
+
+unreached:
+	.ci/unreached $(ROUNDS)
 
 torture: build
 	bin/weir torture --nodes $(NODES) --duration $(DURATION) $(ARGS)
