@@ -9,6 +9,7 @@ import (
 	"weir/sim/internal/scenarios/clocksteps"
 	"weir/sim/internal/scenarios/devices"
 	"weir/sim/internal/scenarios/disks"
+	"weir/sim/internal/scenarios/exchanges"
 	"weir/sim/internal/scenarios/failover"
 	"weir/sim/internal/scenarios/features"
 	"weir/sim/internal/scenarios/fleet"
@@ -77,6 +78,7 @@ var Rows = []*scenario.Row{
 	&features.ErasuresRow,
 	&aimed.ChainsRow,
 	&features.BurstsRow,
+	&exchanges.Row,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
