@@ -179,15 +179,24 @@ func (m *machine) diskEnd(at int) {
 func (m *machine) execute(batch []event.Op, done []event.Completion) []event.Completion {
 	defer func() { m.executing = nil }()
 	for len(batch) > 0 {
-		// An exempt operation runs alone, so that checkBlocksDurable knows whose syncs it sees.
 		n := len(batch)
-		if i := slices.IndexFunc(batch, syncsOtherCheckpoint); i >= 0 {
+		if i := slices.IndexFunc(batch, m.runsAlone); i >= 0 {
 			n = max(i, 1)
 		}
 		m.executing, batch = batch[:n], batch[n:]
+		m.calls.failed = memfs.Op{}
+		before := len(done)
 		done = m.Node.Storage().Do(m.executing, done)
+		m.checkReported(done[before:])
+		m.checkInstalled(done[before:])
 	}
 	return done
+}
+
+// runsAlone reports whether a check has to know which disk calls belong to an operation: checkBlocksDurable for those that are exempt from
+// it, and checkReported while a fault waits for a call.
+func (m *machine) runsAlone(op event.Op) bool {
+	return syncsOtherCheckpoint(op) || !op.Kind.Log() && op.Kind != event.Fetch && m.awaitsCall()
 }
 
 // account reports finished operations to the checks.
@@ -279,6 +288,7 @@ func (m *machine) executeUntil(at int, c cut) {
 func (m *machine) watchDisk() {
 	m.Disk.OnFailure(m.triggerOnFailure)
 	m.Disk.OnOp(func(op memfs.Op) {
+		m.failSelectedCall(op)
 		if op.Kind&(memfs.OpRemove|memfs.OpRename) != 0 && strings.Contains(op.Name, "/wal/") {
 			m.segmentFreed = true
 		}

@@ -37,7 +37,7 @@ func (w *World) targets(f *plan.Fault) []*machine {
 // beginFault executes a fault of the plan.
 func (w *World) beginFault(i int) {
 	f := &w.faults[i]
-	if plan.Triggered(f) {
+	if plan.Triggered(f) || plan.AwaitsCall(f) {
 		w.awaitTrigger(i)
 		return
 	}
@@ -147,7 +147,7 @@ func (m *machine) beginFault(i int) bool {
 		m.active = append(m.active, i)
 		m.applyDiskFaults()
 		if f.Kind == plan.FaultError && f.Disk != "read" {
-			m.noteDiskError(i)
+			m.noteDiskError(i, f.On == "groups")
 		}
 		return true
 	case plan.FaultSlow:
@@ -166,9 +166,9 @@ func (m *machine) beginFault(i int) bool {
 
 // noteDiskError decides whether the operator restarts the process after a fault. A server gets over errors of blocks and checkpoints by
 // itself, and half of the time it has to.
-func (m *machine) noteDiskError(i int) {
+func (m *machine) noteDiskError(i int, sparesLog bool) {
 	m.unaided = nil
-	if !m.failed && m.w.faults[i].On == "groups" && m.w.key.Chance(500, "unaided", m.Life(), uint64(m.w.faults[i].AtMillis)) {
+	if !m.failed && sparesLog && m.w.key.Chance(500, "unaided", m.Life(), uint64(m.w.faults[i].AtMillis)) {
 		m.unaided = m.Node
 	}
 	m.failed = true
@@ -304,6 +304,9 @@ func (m *machine) applyDiskFaults() {
 			under = Dir + "/groups"
 		case "log":
 			under = Dir + "/wal"
+		}
+		if plan.AwaitsCall(f) {
+			continue // its one call has failed already
 		}
 		if f.Kind == plan.FaultLie {
 			m.Disk.Inject(memfs.Fault{On: memfs.OpSync | memfs.OpSyncDir, Lie: true})

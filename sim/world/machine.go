@@ -63,6 +63,7 @@ type machine struct {
 	leaveUntil  int64 // deadline of a graceful shutdown
 	workers     [event.DiskQueues]worker
 	executing   []event.Op // the batch that is making disk calls
+	calls       callHistory
 	slowdowns   []Slowdown
 	inputs      []event.Input
 	deferred    []event.Input // for the next step: completed writes, and operations that join it
@@ -152,6 +153,7 @@ func (m *machine) boot(again uint64) {
 	m.inherited = m.Disk.UnsyncedUnder(Dir + "/groups/")
 	m.workers = [event.DiskQueues]worker{}
 	m.deferred, m.spare = nil, nil
+	m.calls = callHistory{}
 	if again > 0 {
 		m.Disk.StopAfter(m.Disk.Ops() + again)
 	}

@@ -101,6 +101,18 @@ func (m *machine) checkBlocksDurable(name string) {
 	m.w.Invariants.Violate("checkpoint-before-blocks", "node %d syncs %s of %s, and %v are not durable", m.Index, file, group, unsynced)
 }
 
+// checkInstalled checks that the blocks of a snapshot are durable once it is installed. That includes the blocks that the replica had before
+// and has kept.
+func (m *machine) checkInstalled(done []event.Completion) {
+	if len(done) != 1 || done[0].Kind != event.Install || done[0].Err != nil {
+		return
+	}
+	dir := Dir + "/" + storage.GroupDir(done[0].Group)
+	if unsynced := m.Disk.UnsyncedUnder(dir + "/msgs/"); len(unsynced) > 0 && !m.Disk.Deceived(dir) {
+		m.w.Invariants.Violate("installed-before-blocks", "node %d has installed a snapshot in %s, and %v are not durable", m.Index, dir, unsynced)
+	}
+}
+
 // savesWithout reports whether a checkpoint of the group in dir is being saved, and none of those refers to the block in the named file.
 // A full disk can interrupt the overwriting of such a block, which then stays unsynced until it is removed.
 func (m *machine) savesWithout(dir, name string) bool {

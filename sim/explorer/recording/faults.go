@@ -39,6 +39,9 @@ func (r *Recorder) fault(p *plan.Plan, i uint64) string {
 	if plan.Triggered(f) {
 		return what + ", triggered by " + f.On // the plan does not say which server that was
 	}
+	if plan.AwaitsCall(f) {
+		return what + " at a single call"
+	}
 	if f.Kind == plan.FaultReset || f.Kind == plan.FaultRollout || f.Kind == plan.FaultSuspend && f.Leads == 0 {
 		return what
 	}

@@ -326,7 +326,8 @@ const (
 	FaultStop = "stop"
 	// FaultError makes disk calls of the kind named in Disk ("write", "sync", "read") fail for DurMillis, the next N of them
 	// when N is not 0; a node that no longer serves because of it is restarted at the end. On, when it is "groups", spares
-	// the log: only blocks and checkpoints are concerned.
+	// the log: only blocks and checkpoints are concerned. With the Disk "any", the fault waits for a call that N selects among the calls of
+	// all kinds, and fails only that one. DurMillis counts from then.
 	FaultError = "eio"
 	// FaultNoSpace leaves N bytes of free space for DurMillis. With On "groups", blocks and checkpoints get no space and the log is
 	// unaffected. With On "log", every log write fails, including overwrites.

@@ -34,3 +34,9 @@ var Triggers = []string{
 func Triggered(f *Fault) bool {
 	return (f.Kind == FaultCrash || f.Kind == FaultStop) && slices.Contains(Triggers, f.On)
 }
+
+// AnyCall is the Disk of a FaultError that fails a single call of any kind.
+const AnyCall = "any"
+
+// AwaitsCall reports whether a fault waits for the disk call that it is going to fail.
+func AwaitsCall(f *Fault) bool { return f.Kind == FaultError && f.Disk == AnyCall }

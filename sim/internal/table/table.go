@@ -79,6 +79,7 @@ var Rows = []*scenario.Row{
 	&aimed.ChainsRow,
 	&features.BurstsRow,
 	&exchanges.Row,
+	&aimed.CallsRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
