@@ -41,7 +41,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # make apps builds the previous release
+          fetch-depth: 0 # the soak builds earlier releases
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
