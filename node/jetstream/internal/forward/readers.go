@@ -70,6 +70,8 @@ type readers struct {
 type creation struct {
 	group ident.Group
 	conn  ident.Conn
+	// term is that of the leader when the request came. A leader that was paused can still answer after its successor is known.
+	term uint64
 }
 
 const (
@@ -120,7 +122,7 @@ func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *br
 		if len(rs.creations) >= originsMax {
 			clear(rs.creations) // most of them have never been answered
 		}
-		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{group: g.ID, conn: m.From}
+		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{group: g.ID, conn: m.From, term: fw.Groups.LeaderTerm(g.ID)}
 	}
 }
 
@@ -157,6 +159,7 @@ func (fw *Forwarder) noteResponse(to origin, body []byte) {
 		account: to.account, group: request.group, name: info.Name, created: int64(info.Created), deliverSubject: config.DeliverSubject,
 		conn: request.conn, config: config, cost: len(body), creator: fw.Groups.Leader(request.group), createdAt: fw.Step.Mono,
 	}
+	r.term = request.term
 	// If the consumer has existed before, its deliveries may have gone anywhere.
 	r.at.Stream, r.located = info.Delivered.Stream, info.Delivered.Consumer == 0
 	fw.addReader(r)
@@ -198,7 +201,9 @@ func (fw *Forwarder) joinPuller(group ident.Group, name []byte, conn ident.Conn)
 	if state == nil || !state.Config().Ordered() || !state.Config().ClientStartsOver() || state.Config().Push() {
 		return nil
 	}
-	return fw.addReader(&reader{account: g.Entry.Account, group: group, name: state.Name(), created: state.Created(), conn: conn})
+	r := &reader{account: g.Entry.Account, group: group, name: state.Name(), created: state.Created(), conn: conn}
+	r.term = fw.Groups.LeaderTerm(group)
+	return fw.addReader(r)
 }
 
 func (fw *Forwarder) connected(conn ident.Conn) bool { return fw.Broker.Sender(conn) != nil }
@@ -221,7 +226,6 @@ func (fw *Forwarder) addReader(r *reader) *reader {
 		return nil
 	}
 
-	r.term = fw.Groups.LeaderTerm(r.group)
 	rs.bytes += r.cost
 	if rs.byName[r.group] == nil {
 		rs.byName[r.group] = map[string]*reader{}
