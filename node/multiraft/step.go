@@ -141,7 +141,11 @@ func (gs *Groups) HandleTimer(t step.Timer) {
 		gs.repairs.Scrub()
 		gs.armScrub()
 	case step.TimerTick:
-		gs.tick()
+		if gs.config.Enabled {
+			gs.tick()
+		} else {
+			gs.ticker.watchPeers()
+		}
 	case step.TimerCommits: // no entry has come that could carry a new commit index to the followers
 		gs.commits.release(gs.sendDelayed)
 	default:
@@ -186,6 +190,7 @@ func (gs *Groups) tick() {
 func (gs *Groups) ServerUp(id ident.Server) {
 	gs.upgrade.ServerUp(gs.peers.Get(id))
 	gs.peers.Send(id, &peerwire.Frame{Kind: peerwire.Ping, Token: uint64(gs.step.Mono)}) // compare clocks as early as possible
+	gs.ticker.armWatch()
 	gs.volumes.ServerUp(gs.peers.Get(id))
 	gs.announceAll(id)
 	gs.repairs.ServerUp(id)

@@ -33,6 +33,8 @@ type ticker struct {
 	awakeSpare []*Group // reused as the next awake
 	// absent are the servers without which groups may have quiesced. None of them was reachable when the tick began.
 	absent []ident.Server
+	// watching says that the timer of watchPeers is set.
+	watching bool
 }
 
 // tickerState is the ticker's state for one group.
@@ -50,6 +52,21 @@ func (t *ticker) arm() {
 	if t.config.clustered() {
 		t.step.Timers.Set(t.step.Mono+t.config.TickNanos, step.TimerTick, 0)
 	}
+}
+
+// armWatch sets the timer of watchPeers, if this server has no JetStream and is connected to another one.
+func (t *ticker) armWatch() {
+	if !t.config.Enabled && !t.watching && len(t.peers.All()) > 0 {
+		t.watching = true
+		t.step.Timers.Set(t.step.Mono+t.config.electionNanos()/4, step.TimerTick, 0)
+	}
+}
+
+// watchPeers is the tick of a server without JetStream. It has no groups, but its queue groups must leave out a server that has failed.
+func (t *ticker) watchPeers() {
+	t.watching = false
+	t.peers.Watch(t.step.Mono, t.config.electionNanos())
+	t.armWatch()
 }
 
 // wake resumes ticking a group. It also wakes a replica that quiesced after the last tick and is still in the list.

@@ -47,6 +47,8 @@ type Peer struct {
 
 	// busyNanos and pingedNanos are when Ping was last called by a busy server, and when it last sent a ping.
 	busyNanos, pingedNanos int64
+	// unheard stands in for Silent on a server that calls Watch.
+	unheard bool
 
 	output
 	beats  []byte          // coalesced heartbeats, sent last
@@ -164,7 +166,17 @@ func (t *Table) Heard(id ident.Server) (mono int64, ever bool) {
 // Silent reports whether there is a session with a server, and the server has fallen silent in it.
 func (t *Table) Silent(id ident.Server) bool {
 	p := t.byID[id]
-	return p != nil && p.Silent
+	return p != nil && (p.Silent || p.unheard)
+}
+
+// Watch pings all servers, and notes for Table.Silent which have sent no frame for patienceNanos. A server without JetStream calls it in
+// place of Ping and FallsSilent. It leaves Peer.Silent alone, so the publishers of such a server go on waiting for a peer that has only
+// paused, and lose no message.
+func (t *Table) Watch(mono, patienceNanos int64) {
+	for _, p := range t.all {
+		t.Ping(p, mono, patienceNanos, true)
+		p.unheard = mono-p.HeardNanos > patienceNanos
+	}
 }
 
 // FallsSilent marks the peer Silent after patienceNanos without a frame, and reports whether that has just happened.
@@ -299,7 +311,7 @@ func (t *Table) ReceiveParsed(p *Peer, frames []byte, parsed []*pb.Message, mono
 	if p.untrusted {
 		return
 	}
-	p.HeardNanos, p.Silent = mono, false
+	p.HeardNanos, p.Silent, p.unheard = mono, false, false
 	if len(frames) == 0 {
 		p.congestion.arrived += cloggedBytes // a large frame is arriving
 	}
