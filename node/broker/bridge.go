@@ -6,6 +6,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/broker/subs"
+	"weir/spec/ident"
 )
 
 var (
@@ -50,6 +51,11 @@ func (a *Account) Charge(work int) { a.routes.Charge(work) }
 
 // HasInterest reports whether a subject has subscribers, here or on another server.
 func (a *Account) HasInterest(subject []byte) bool { return a.routes.HasInterest(subject) }
+
+// Subscribes reports whether a connection of this server receives a subject outside of any queue group, directly or through an import.
+func (a *Account) Subscribes(conn ident.Conn, subject []byte) bool {
+	return a.routes.PlainOf(conn, subject) != nil
+}
 
 // Congested reports whether all subscribers of a subject are falling behind, which is false if there are none, or the account's
 // backlog is crowded.

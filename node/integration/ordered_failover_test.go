@@ -166,6 +166,23 @@ func TestOrderedConsumerDoesNotGoBackForWhatAnotherClientHasRead(t *testing.T) {
 	f.expectRead("3/3")
 }
 
+// The server through which a consumer was created sees none of its deliveries here, until it becomes the leader.
+func TestPushConsumerDoesNotGoBackForWhatAnotherServerHasPassedOn(t *testing.T) {
+	l := newLockstep(t, 3, "")
+	creator, reader, writer := l.caller(l.leader+1), l.caller(l.leader+2), l.caller(l.leader+2)
+	creator.ask(createC, reader.watcher(""), `"created"`)
+	writer.ask("s.0", "", `"seq":1`)
+	l.run(10)
+	reader.expectDeliveries("1/1")
+
+	next := fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, (l.leader+1)%3+1)
+	writer.ask("$JS.API.STREAM.LEADER.STEPDOWN.S", next, `"success":true`)
+	l.run(10)
+	writer.ask("s.0", "", `"seq":2`)
+	l.run(10)
+	reader.expectDeliveries("2/2")
+}
+
 // The messages that last_per_subject has selected are known only to the leader that has selected them, until it records the consumer.
 func TestOrderedConsumerShowsAGapOnlyIfItsSelectionIsLost(t *testing.T) {
 	for _, c := range []struct {

@@ -83,6 +83,8 @@ type Account interface {
 	// HasInterest reports whether a subject has subscribers, and Congested whether all of them are falling behind.
 	HasInterest(subject []byte) bool
 	Congested(subject []byte) bool
+	// Subscribes reports whether a connection of this server receives a subject outside of any queue group, directly or through an import.
+	Subscribes(conn ident.Conn, subject []byte) bool
 }
 
 // Broker receives the messages from JetStream that need no account.

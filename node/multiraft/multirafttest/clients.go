@@ -105,6 +105,9 @@ func (c *Clients) HasInterest([]byte) bool { return true }
 // Congested implements bridge.Account.
 func (c *Clients) Congested([]byte) bool { return false }
 
+// Subscribes implements bridge.Account.
+func (c *Clients) Subscribes(ident.Conn, []byte) bool { return true }
+
 // Release implements bridge.Broker.
 func (c *Clients) Release(ident.Group) {}
 

@@ -201,9 +201,13 @@ func (fw *Forwarder) admitStatus(r *reader, reply, hdr []byte) bool {
 	return sent <= r.at.Consumer || !fw.beginDropping(r)
 }
 
-// beginDropping has a push consumer moved back to its client. It reports false if the consumer has no client here any more.
+// beginDropping has a push consumer moved back to its client. It reports false if this server cannot tell where that client is.
 func (fw *Forwarder) beginDropping(r *reader) bool {
-	if !fw.connected(r.conn) || !fw.follows(fw.Groups.Get(r.group)) {
+	// Unless the creator subscribes itself, the deliveries may be for a client of another server. This server then sees them only while it
+	// leads. The gap would be its own, and that client would get messages a second time.
+	a := fw.Accounts.Account(r.account)
+	seesAll := a != nil && a.Subscribes(r.conn, []byte(r.deliverSubject))
+	if !seesAll || !fw.follows(fw.Groups.Get(r.group)) {
 		fw.readers.remove(r)
 		return false
 	}
