@@ -17,8 +17,13 @@ import (
 // This file keeps the state's promise: no message leaves through an outlet before a SetOutlets that names it is applied. That command
 // usually shares its entry with the first Deliver for the outlet, and so costs no time. An outlet that is no longer used is dropped again.
 
-// outletIdle is how long an outlet stays named without a request or a delivery.
-const outletIdle = 250 * time.Millisecond
+const (
+	// outletIdle is how long an outlet stays named without a request or a delivery.
+	outletIdle = 250 * time.Millisecond
+	// outletIdleOnCredit takes its place after a delivery on credit. Such a delivery has no Deliver with which a SetOutlets could share its
+	// sync. So naming the outlet again would make a slow worker wait for the log at each fetch, and all messages behind its own too.
+	outletIdleOnCredit = 10 * time.Second
+)
 
 // OutletEnv is the part of Env that concerns the servers which pass deliveries on.
 type OutletEnv interface {
@@ -52,6 +57,17 @@ type outlet struct {
 	// token is that of the first SetOutlets that names the outlet, or 0.
 	token  uint64
 	usedAt int64
+	// creditedUntil is outletIdleOnCredit after the last delivery on credit to one of the outlet's own workers, or 0.
+	creditedUntil int64
+}
+
+// isIdle reports whether an outlet is to be dropped.
+func (c *activeConsumer) isIdle(o outlet) bool {
+	if c.now-o.usedAt < int64(outletIdle) {
+		return false
+	}
+	gone := o.Outlet != c.self && c.env.Bypasses(o.Outlet)
+	return gone || c.now >= o.creditedUntil
 }
 
 // adoptOutlets continues with the outlets of the earlier leader.
@@ -107,8 +123,7 @@ func (c *activeConsumer) nameOutlets() bool {
 		return true
 	}
 
-	idle := func(o outlet) bool { return c.now-o.usedAt >= int64(outletIdle) }
-	if os.unlisted || slices.ContainsFunc(os.all, idle) {
+	if os.unlisted || slices.ContainsFunc(os.all, c.isIdle) {
 		os.unlisted = false
 		waiting := c.pull.waiting.all()
 		for _, r := range waiting[:min(len(waiting), DeliverBatchMax)] {
@@ -118,9 +133,9 @@ func (c *activeConsumer) nameOutlets() bool {
 		}
 
 		// One outlet has to stay, because an empty list would let deliveries leave while the applied state still promises something.
-		inUse := slices.ContainsFunc(os.all, func(o outlet) bool { return !idle(o) })
-		if inUse && slices.ContainsFunc(os.all, idle) {
-			os.all = slices.DeleteFunc(os.all, idle)
+		inUse := slices.ContainsFunc(os.all, func(o outlet) bool { return !c.isIdle(o) })
+		if inUse && slices.ContainsFunc(os.all, c.isIdle) {
+			os.all = slices.DeleteFunc(os.all, c.isIdle)
 			os.changed = true
 		}
 	}
@@ -187,6 +202,10 @@ func (o *outbox) mayLeave(it *item) bool {
 	through := c.outletOf(r)
 	if named := os.find(through); named != nil && named.applied {
 		named.usedAt = o.now
+		onCredit := it.consumerSeq <= c.credit.limit
+		if onCredit && r != nil && through == r.outlet {
+			named.creditedUntil = after(o.now, int64(outletIdleOnCredit))
+		}
 		if through == o.self {
 			os.sentSelf = it.consumerSeq
 		}

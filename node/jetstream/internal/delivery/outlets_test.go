@@ -203,6 +203,27 @@ func TestDeliveryOnCreditWaitsUntilItsOutletIsNamed(t *testing.T) {
 	}
 }
 
+func TestOutletOfASlowWorkerOnCreditStays(t *testing.T) {
+	for name, c := range map[string]struct {
+		pause time.Duration
+		gone  bool
+		want  []consumer.Outlet
+	}{
+		"between two jobs":    {pause: time.Second, want: []consumer.Outlet{serverA, firstLeader}},
+		"its worker has left": {pause: outletIdleOnCredit, want: []consumer.Outlet{firstLeader}},
+		"its server has gone": {pause: time.Second, gone: true, want: []consumer.Outlet{firstLeader}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := withCredit(t)
+			w.expect("a", "21/1")
+			w.cluster.bypassed = c.gone
+			w.tick(int64(c.pause))
+			w.expect("own", "22/1")
+			w.expectOutlets(c.want...)
+		})
+	}
+}
+
 func TestSubstituteNeedsANamedOutlet(t *testing.T) {
 	w := newClusterWorld(t, jsapi.ConsumerConfig{})
 	w.pull("a", 1)
