@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -15,16 +16,28 @@ type orderedFailover struct {
 	pushed bool
 }
 
+var consumerNameField = regexp.MustCompile(`"name":"(\w+)"`)
+
 // begin creates the consumer, and lets some ticks pass. fields are added to its configuration.
 func (f orderedFailover) begin(fields string, ticks int) {
+	f.t.Helper()
+	f.beginOn(createC, fields, ticks)
+}
+
+// beginOn is begin with another subject, which may leave the consumer's name to the configuration or to the server.
+func (f orderedFailover) beginOn(subject, fields string, ticks int) {
 	f.t.Helper()
 	if f.pushed {
 		f.rigs[f.origin].send(failoverClient, "SUB pushed 2\r\n") // a wildcard does not count as the subscriber of a push consumer
 		fields += `,"deliver_subject":"pushed","flow_control":true,"idle_heartbeat":30000000000`
 	}
-	f.pub(createC, "in.created", orderedConsumer(fields))
+	f.pub(subject, "in.created", orderedConsumer(fields))
 	if !f.pushed {
-		f.pub(nextC, "in.read", `{"batch":100}`)
+		created := consumerNameField.FindStringSubmatch(f.rigs[f.origin].read(failoverClient))
+		if created == nil {
+			f.t.Fatal("the consumer was not created")
+		}
+		f.pub("$JS.API.CONSUMER.MSG.NEXT.S."+created[1], "in.read", `{"batch":100}`)
 	}
 	f.run(ticks)
 }
@@ -84,6 +97,34 @@ func TestOrderedConsumerContinuesAheadOfItsRecord(t *testing.T) {
 		f.store("c")
 		f.expectRead("3/3")
 	})
+}
+
+func TestOrderedConsumerContinuesHoweverItWasCreated(t *testing.T) {
+	const createOnS = "$JS.API.CONSUMER.CREATE.S"
+	for _, c := range []struct{ name, subject, fields string }{
+		{"name and filter in the subject", createC + ".S", `,"filter_subject":"S"`},
+		{"name in the subject, two filters", createC, `,"filter_subjects":["S","T"]`},
+		{"name in the body, a list of one filter", createOnS, `,"name":"C","filter_subjects":["S"]`},
+		{"name in the body, two filters", createOnS, `,"name":"C","filter_subjects":["S","T"]`},
+		{"no name", createOnS, ""},
+		{"no name, one filter", createOnS, `,"filter_subject":"S"`},
+	} {
+		for _, ticks := range []int{0, 10} { // before and after the consumer is recorded
+			t.Run(fmt.Sprint(c.name, ", ticks ", ticks), func(t *testing.T) {
+				forEachReader(t, func(f orderedFailover, fail func()) {
+					f.beginOn(c.subject, c.fields, ticks)
+					f.store("a", "b")
+					f.expectRead("1/1 2/2")
+					f.storeUnseen("c")
+
+					fail()
+					f.store("d")
+					f.expectRead("3/3 4/4")
+					f.expect(f.origin, "$JS.API.CONSUMER.NAMES.S", "", `"total":2`) // with W
+				})
+			})
+		}
+	}
 }
 
 func TestOrderedConsumerGoesBackForLostDeliveries(t *testing.T) {

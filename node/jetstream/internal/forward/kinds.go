@@ -58,7 +58,7 @@ func kindOf(group ident.Group, m *Message) kind {
 		return kindPull
 	case bytes.HasPrefix(m.Subject, ackPrefix):
 		return kindAck
-	case len(m.Reply) > 0 && (isRead(m) || createsOrderedConsumer(m)):
+	case len(m.Reply) > 0 && (isRead(m) || isRepeatableCreation(m)):
 		return kindRead
 	}
 	return kindOther
@@ -99,19 +99,25 @@ func isRead(m *Message) bool {
 // orderedCreationBytesMax bounds the requests that createsOrderedConsumer decodes. Those of client libraries take a few hundred bytes.
 const orderedCreationBytesMax = 8 << 10
 
-// createsOrderedConsumer reports whether a request creates an ordered consumer under a name that the client has chosen, which is how
-// clients get objects and watch keys. A repeat finds the consumer if the first attempt has created it. If the consumer has been deleted
-// meanwhile, the new one expires by itself.
-func createsOrderedConsumer(m *Message) bool {
-	names, creates := bytes.CutPrefix(m.Subject, createPrefix)
-	namesConsumer := creates && bytes.IndexByte(names, '.') >= 0
-	if !namesConsumer || len(m.Payload) > orderedCreationBytesMax {
-		return false
+// createsOrderedConsumer reports whether a request creates an ordered consumer, which is how clients get objects and watch keys. named says
+// that the client has chosen the consumer's name, either in the subject or in the configuration.
+func createsOrderedConsumer(subject, body []byte) (creates, named bool) {
+	if !bytes.HasPrefix(subject, createPrefix) || len(body) > orderedCreationBytesMax {
+		return false, false
 	}
 
 	var request jsapi.ConsumerCreateRequest
-	if jsapi.Decode(m.Payload, &request, false) != nil {
-		return false
+	if jsapi.Decode(body, &request, false) != nil {
+		return false, false
 	}
-	return request.Action != jsapi.ActionUpdate && request.Config.Ordered()
+	creates = request.Action != jsapi.ActionUpdate && request.Config.Ordered()
+	named = len(consumerOf(subject, createPrefix)) > 0 || request.Config.Name != ""
+	return creates, named
+}
+
+// isRepeatableCreation reports whether a request creates an ordered consumer that a repeat finds by its name. If the consumer has been
+// deleted meanwhile, the new one expires by itself. Without a name, a repeat would create a second consumer.
+func isRepeatableCreation(m *Message) bool {
+	creates, named := createsOrderedConsumer(m.Subject, m.Payload)
+	return creates && named
 }

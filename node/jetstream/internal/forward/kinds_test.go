@@ -20,6 +20,8 @@ func TestWhichCreationsOfConsumersAreRepeated(t *testing.T) {
 	}{
 		{"ordered", "S.c", ordered, kindRead},
 		{"with a filter", "S.c.orders.new", ordered, kindRead},
+		{"named only in the body", "S", `{"config":{"name":"c","ack_policy":"none","mem_storage":true}}`, kindRead},
+		{"durable", "S.c", `{"config":{"durable_name":"c","ack_policy":"none","mem_storage":true}}`, kindOther},
 		{"named by the server", "S", ordered, kindOther},
 		{"an update", "S.c", `{"action":"update",` + config + `}`, kindOther},
 		{"with acks", "S.c", `{"config":{"ack_policy":"explicit","mem_storage":true}}`, kindOther},

@@ -18,15 +18,30 @@ const originsMax = 10_000
 // server does not know the stream yet.
 const directGets = "$JS.API.DIRECT.GET."
 
-// noteOrigin records which server forwarded a catalog request. Direct gets are excluded: their first message would wait for the catalog and
-// be overtaken by the rest.
+// noteOrigin records which server forwarded a request, if the response has to return through that server.
 func (fw *Forwarder) noteOrigin(from ident.Server, f *peerwire.Frame) {
-	if f.Group == multiraft.CatalogID && len(f.Reply) > 0 && !bytes.HasPrefix(f.Subject, []byte(directGets)) {
+	if len(f.Reply) > 0 && fw.returnsToOrigin(f) {
 		if len(fw.origins) >= originsMax {
 			clear(fw.origins)
 		}
 		fw.origins[origin{string(f.Account), string(f.Reply)}] = from
 	}
+}
+
+// returnsToOrigin reports whether the server that has forwarded a request needs the response in a Reply frame.
+func (fw *Forwarder) returnsToOrigin(f *peerwire.Frame) bool {
+	if f.Group == multiraft.CatalogID {
+		// The first message of a direct get would wait for the catalog, and be overtaken by the rest.
+		return !bytes.HasPrefix(f.Subject, []byte(directGets))
+	}
+	if isAddress(f.Reply) {
+		return false
+	}
+
+	// That server learns of an ordered consumer from the response (readers.go). It has not kept this request, usually because the request
+	// leaves the name to the leader. It could not trust an ordinary message to the reply subject, which any client can send.
+	creates, _ := createsOrderedConsumer(f.Subject, f.Payload)
+	return creates && fw.follows(fw.Groups.Get(f.Group))
 }
 
 // Reply sends an API response. The response to a forwarded catalog request returns to its server with the applied catalog index, so that
@@ -71,11 +86,15 @@ func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
 		fw.Peers.Send(from, f)
 		return
 	}
+	// The response to the creation of a consumer does not depend on the catalog, and must stay ahead of the first deliveries.
+	_, createsConsumer := fw.readers.creations[key]
+	fw.noteResponse(key, f.Payload)
+
 	// The clients of a stopping server have left, so its catalog no longer matters to them.
 	current := func(index uint64) bool {
 		return fw.stopping || fw.Groups.Catalog() == nil || fw.Groups.Catalog().Applied() >= index
 	}
-	if current(f.Index) || fw.Awaits.Len() >= heldRepliesMax {
+	if createsConsumer || current(f.Index) || fw.Awaits.Len() >= heldRepliesMax {
 		a.Send(f.Subject, f.Header, f.Payload)
 		fw.flushIfStopping()
 		return

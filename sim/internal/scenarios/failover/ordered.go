@@ -134,8 +134,9 @@ func (o *orderedReader) create() {
 	if o.pushed() {
 		config += fmt.Sprintf(`,"deliver_subject":%q,"flow_control":true,"idle_heartbeat":%d`, o.inbox, orderedHeartbeat)
 	}
-	body := fmt.Appendf(nil, `{"stream_name":%q,"config":{%s}}`, o.stream, config)
-	o.conn.RequestAsync(o.api+"CONSUMER.CREATE."+o.stream+"."+name, body, func(m *sites.Message) {
+	names, fields := o.creationForm()
+	body := fmt.Appendf(nil, `{"stream_name":%q,"config":{%s%s}}`, o.stream, config, fields)
+	o.conn.RequestAsync(o.api+"CONSUMER.CREATE."+names, body, func(m *sites.Message) {
 		switch {
 		case o.consumer != name:
 		case response.Status(m.Header) == 0 && m.Succeeded():
@@ -144,6 +145,22 @@ func (o *orderedReader) create() {
 			o.startOver(failed, "is refused with %q", m)
 		}
 	})
+}
+
+// creationForm returns the end of the subject that creates the present consumer, and further fields of its configuration. It takes turns
+// among the forms that client libraries use. Their filters match every message of the stream.
+func (o *orderedReader) creationForm() (names, fields string) {
+	all := "jobs." + o.stream + ".*"
+	switch o.orderedConsumers % 4 {
+	case 0:
+		return o.stream + "." + o.consumer, ""
+	case 1:
+		return o.stream, fmt.Sprintf(`,"name":%q,"filter_subjects":[%q]`, o.consumer, all)
+	case 2:
+		return o.stream + "." + o.consumer + "." + all, fmt.Sprintf(`,"filter_subject":%q`, all)
+	default:
+		return o.stream, fmt.Sprintf(`,"name":%q,"filter_subjects":[%q,"unused"]`, o.consumer, all)
+	}
 }
 
 func (o *orderedReader) receive(m *sites.Message) {
