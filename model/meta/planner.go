@@ -53,6 +53,13 @@ func (pl *planner) placeNew(s *Stream, p *proposal) *jsapi.Error {
 	return nil
 }
 
+// CanPlace reports whether enough servers qualify for a new stream, and are online in a view. It changes nothing.
+func (m *Machine) CanPlace(config *jsapi.StreamConfig, limits *jsapi.Limits, view *View) bool {
+	p := &proposal{Config: config, Limits: *limits, View: *view}
+	_, refused := m.planner.newSearch(p, nil, nil).choose(config.Replicas)
+	return refused == nil
+}
+
 // preferLeastPreferred moves the server with the fewest preferred leaders to the front.
 func (pl *planner) preferLeastPreferred(servers []ident.Server) {
 	best := 0

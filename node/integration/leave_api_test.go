@@ -1,12 +1,14 @@
 package integration
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
 
@@ -118,4 +120,31 @@ func TestAnswerGoesRoundTheStoppingServerOfItsClient(t *testing.T) {
 	if got := f.rigs[f.origin].read(failoverClient + 1); !strings.Contains(got, `"did_create":true`) {
 		t.Errorf("the client got %q", got)
 	}
+}
+
+func TestNewStreamsAvoidAStoppingServer(t *testing.T) {
+	for stopping := range 3 {
+		c := newCluster(t, 3)
+		c.run(20)
+		c.rigs[stopping].node.Step(event.Input{Kind: event.Leave})
+		c.settle()
+
+		// A stream with three replicas needs that server, and still gets it.
+		for i, replicas := range []int{2, 2, 1, 1, 3} {
+			c.create(fmt.Sprint("S", i), replicas)
+			c.run(2)
+			placed := c.rigs[stopping].replica(meta.FirstGroup+ident.Group(i)) != nil
+			if placed != (replicas == 3) {
+				t.Errorf("stream %d with %d replicas is on the stopping n%d: %v", i, replicas, stopping+1, placed)
+			}
+		}
+	}
+}
+
+func TestStoppingServerDoesNotGetANewStreamRefused(t *testing.T) {
+	c := newCluster(t, 2)
+	c.run(20)
+	c.rigs[1].node.Step(event.Input{Kind: event.Leave})
+	c.settle()
+	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":2}`, `"did_create":true`)
 }

@@ -47,6 +47,8 @@ func (b *apiBackend) Stalled(server ident.Server) (log, store bool) {
 	return disk.LogStalled, disk.StoreStalled
 }
 
+func (b *apiBackend) Leaving(server ident.Server) bool { return b.groups.Leaving(server) }
+
 // deletedNanos is the timeout of AwaitDeleted.
 const deletedNanos = int64(5e9)
 

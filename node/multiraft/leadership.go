@@ -236,6 +236,15 @@ func (gs *Groups) transferLeadership(g *Group, to uint64) bool {
 	return true
 }
 
+// Leaving reports whether a server, which may be this one, has announced that it is about to stop.
+func (gs *Groups) Leaving(server ident.Server) bool {
+	if server == gs.config.Server {
+		return gs.status.leaving
+	}
+	p := gs.peers.Get(server)
+	return p != nil && p.Hello.Leaving
+}
+
 // Leave starts transferring all leaderships to other servers.
 func (gs *Groups) Leave() {
 	gs.status.leaving = true

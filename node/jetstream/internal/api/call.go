@@ -286,15 +286,27 @@ func (c *call) view(entry *meta.Stream) *meta.View {
 }
 
 // creationView is the view for a new stream. Servers whose disks have stalled count as offline, as long as they are a minority, so that they
-// get a replica only if no other can.
-func (c *call) creationView() *meta.View {
+// get a replica only if no other can. So do servers that are about to stop, unless the stream would then be refused.
+func (c *call) creationView(config *jsapi.StreamConfig) *meta.View {
 	v := c.view(nil)
+	if !c.api.clustered() {
+		return v
+	}
+
 	well := slices.DeleteFunc(slices.Clone(v.Online), func(server ident.Server) bool {
 		log, store := c.backend.Stalled(server)
 		return log || store
 	})
 	if len(well) > len(v.Online)/2 {
 		v.Online = well
+	}
+
+	staying := *v
+	staying.Online = slices.DeleteFunc(slices.Clone(v.Online), c.backend.Leaving)
+	someStay := len(staying.Online) > 0 // an empty list would stand for all servers
+	someLeave := len(staying.Online) < len(v.Online)
+	if someStay && someLeave && c.backend.Catalog().CanPlace(config, c.limits, &staying) {
+		return &staying
 	}
 	return v
 }

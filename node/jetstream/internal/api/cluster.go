@@ -22,6 +22,8 @@ type Cluster interface {
 	Servers() []ident.Server
 	// Stalled reports whether the write-ahead log and the message store of a server are waiting for a disk that has stalled.
 	Stalled(server ident.Server) (log, store bool)
+	// Leaving reports whether a server has announced that it is about to stop.
+	Leaving(server ident.Server) bool
 	// AddSpace adds the room of the servers and the sizes of the streams to a view.
 	AddSpace(view *meta.View)
 	// Query sends the query to the leader of its group, or to its server. For up to WaitNanos it waits for a leader and retries if the

@@ -159,6 +159,8 @@ func (n *node) AddSpace(*meta.View) {}
 
 func (n *node) Stalled(ident.Server) (log, store bool) { return false, false }
 
+func (n *node) Leaving(ident.Server) bool { return false }
+
 func (n *node) Servers() []ident.Server {
 	var ids []ident.Server
 	for _, o := range n.nodes {

@@ -89,7 +89,7 @@ func (c *call) proposeRestore(config *jsapi.StreamConfig, stage *jsapi.StageRequ
 	if stage != nil {
 		hidden, action = config.ForStaging(stage.Label), stage.Action
 	}
-	proposal := c.creationView().Create(c.account, hidden, c.limits)
+	proposal := c.creationView(hidden).Create(c.account, hidden, c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		switch {
 		case jsapi.CodeStreamNameExist.Is(r.Err):

@@ -64,7 +64,7 @@ func (c *call) addToCatalog(config *jsapi.StreamConfig, then func(group ident.Gr
 		return
 	}
 
-	proposal := c.creationView().Create(c.account, config, c.limits)
+	proposal := c.creationView(config).Create(c.account, config, c.limits)
 	c.propose(meta.Group, &proposal, func(r *effect.Effect) {
 		if r.Err != nil {
 			c.refuse(r.Err)
