@@ -83,6 +83,8 @@ func (fw *Forwarder) respond(a bridge.Account, to []byte, m *bridge.Message) int
 	switch gone := keeperGone(fw.Peers.Get(at.server), &at); {
 	case gone && at.link != 0:
 		return 0 // only a later link of the leaf node could be reached
+	case gone && at.kind == kindPublish && fw.onlyLosesLeader(&at, m):
+		return 0 // the client's server may have had the next leader store the message, so "not stored" could be untrue
 	case gone:
 		// The client may have moved to another server. If it has not, it is out of reach too, so its server misses nothing.
 		return a.Publish(at.reply, *m)
