@@ -40,6 +40,7 @@ var complaints = []complaint{
 	{[]string{"The disk has stalled"}, (*machine).diskWasSlow},
 	{[]string{"The disk is slower"}, (*machine).syncWasSlow},
 	{[]string{"The time has stepped", "Clock differs", "The clock of "}, (*machine).anyClockWasWrong},
+	{[]string{"Duplicate Remote LeafNode Connection"}, (*machine).leafMayHaveRedialed},
 }
 
 // problemCauses does the same for the kinds of problems. Clients cause the other kinds, or the configuration does.
@@ -130,4 +131,9 @@ func (m *machine) anyFaultIsRecent() bool {
 	w, since := m.w, m.w.now-complaintsLinger
 	lostData := slices.ContainsFunc(w.machines, func(other *machine) bool { return other.Wipes > 0 || other.Rotten || other.Gone })
 	return lostData || w.Disturbance(w.ServersSince(since), since) != ""
+}
+
+// leafMayHaveRedialed reports whether a leaf node may have connected again while the machine still had its earlier connection.
+func (m *machine) leafMayHaveRedialed() bool {
+	return m.anyFaultIsRecent() || slices.ContainsFunc(m.w.edges, (*machine).anyFaultIsRecent)
 }

@@ -32,6 +32,7 @@ type Uplink struct {
 // NewUplink makes a server dial a hub, which is another world of the same Sites. All lines begin with the given shape.
 func (w *World) NewUplink(server int, hub *World, shape network.Shape) *Uplink {
 	u := &Uplink{edge: w.machines[server], hub: hub, link: &Link{}}
+	hub.edges = append(hub.edges, u.edge)
 	u.Hub = int(w.key.Below(uint64(hub.Machines()), "first hub", uint64(server)))
 	for range hub.machines {
 		u.Up, u.Down = append(u.Up, w.NewLine(shape)), append(u.Down, w.NewLine(shape))

@@ -89,7 +89,8 @@ type World struct {
 
 	events int // so far
 
-	site *SiteConfig // nil unless the world is one of Sites
+	site  *SiteConfig // nil unless the world is one of Sites
+	edges []*machine  // the servers of other sites that dial this one
 
 	clients Clients
 	links   map[ident.Conn]*Link
