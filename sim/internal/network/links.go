@@ -183,14 +183,20 @@ func (m *Mesh) BlockedUntil(a, b int) (until int64) {
 	now := m.host.Now()
 	for _, l := range [...]*link{m.link(a, b), m.link(b, a)} {
 		until = max(until, l.impairedAt, min(l.delayedUntil, now))
-		if l.cuts > 0 || m.delaysLong(l) || l.line.shape != (Shape{}) {
+		if l.cuts > 0 || m.delaysLong(l) || !l.line.shape.onlyDelaysBriefly() {
 			return now
 		}
 	}
-	if s := m.sessions[m.current[m.at(a, b)]]; s != nil && (m.thin(s, a, b) || m.thin(s, b, a)) {
+	// On a line with a delay, unread bytes are merely on their way.
+	delays := m.link(a, b).line.shape.Delay > 0 && m.link(b, a).line.shape.Delay > 0
+	if s := m.sessions[m.current[m.at(a, b)]]; s != nil && !delays && (m.thin(s, a, b) || m.thin(s, b, a)) {
 		return now
 	}
 	return until
+}
+
+func (s Shape) onlyDelaysBriefly() bool {
+	return s == Shape{Delay: s.Delay} && int64(s.Delay) <= longDelay
 }
 
 func (m *Mesh) delaysLong(l *link) bool {
