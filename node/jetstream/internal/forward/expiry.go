@@ -15,6 +15,9 @@ const RelayWaitNanos = int64(4e9)
 // barrierNanos is the time after which a server that has not answered a barrier is overdue, unless the barrier is behind much traffic.
 const barrierNanos = int64(500e6)
 
+// lastFramesNanos is how long frames may still arrive from a server that has gone.
+const lastFramesNanos = barrierNanos / 5
+
 // Tick retries queued messages and rejects expired ones. Call it several times a second while messages or barriers are waiting.
 func (r *Relay) Tick(now int64) {
 	r.tickOutstanding(now)
@@ -35,7 +38,9 @@ func (r *Relay) Tick(now int64) {
 		// Giving up on a silent server only helps if another one leads.
 		leader := r.env.Leader(group)
 		replaced := l.draining && leader != 0 && leader != l.last
-		if replaced && !drainsSlowly && now-l.barrierAt >= barrierNanos {
+		// A route counts as congested for a while after its server has gone. But one that is only slow has brought frames since the barrier.
+		answerIsComing := drainsSlowly && r.env.Heard(l.last) > l.barrierAt+lastFramesNanos
+		if replaced && !answerIsComing && now-l.barrierAt >= barrierNanos {
 			r.Overdue(l.last, group)
 		}
 

@@ -74,6 +74,8 @@ func newMesh(t *rapid.T, servers int) *mesh {
 
 func (n *node) Self() ident.Server { return n.id }
 
+func (n *node) Heard(ident.Server) int64 { return n.mesh.now }
+
 func (n *node) Leader(ident.Group) ident.Server {
 	if n.knows == n.id && (n.mesh.leader != n.id || n.mesh.yields) {
 		return 0
