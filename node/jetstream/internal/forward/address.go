@@ -76,6 +76,11 @@ func (a *address) parse(reply []byte) bool {
 	var numbers [5]uint64
 	rest := reply[addressHeadBytes:]
 	for i := range numbers {
+		if len(rest) > 0 && rest[0] < 0x80 { // most of the numbers take one byte
+			numbers[i] = uint64(rest[0])
+			rest = rest[1:]
+			continue
+		}
 		n, length := binary.Uvarint(rest)
 		if length <= 0 {
 			return false
