@@ -49,7 +49,7 @@ type round struct {
 	orderedConsumers int
 	// restartedAt is when a consumer that was reset or created again last began to deliver to a client of another server than the leader.
 	restartedAt time.Duration
-	// postponeUntil is the end of a time in which workers answer each new job with nakLater.
+	// postponeUntil is the end of a time in which workers answer each new job with a delayed NAK.
 	postponeUntil time.Duration
 
 	// requests and pulls are those that may still be owed an answer. unsentAcks are the acks that workers are yet to send.

@@ -3,6 +3,7 @@ package failover
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"weir/sim/internal/keyed"
@@ -36,9 +37,14 @@ const (
 	nak      = "-NAK"
 	term     = "+TERM"
 	progress = "+WPI"
-	// The delay of nakLater ends during an election, so that the next leader redelivers the job while the NAK is being repeated.
-	nakLater = `-NAK {"delay":250000000}`
 )
+
+// delayedNAK returns a NAK whose delay ends a little after a time. If the leader is struck at that time, the delay ends during the election,
+// so that the next leader redelivers the job while the NAK is being repeated.
+func (w *worker) delayedNAK(after time.Duration) string {
+	delay := after - w.Now() + w.millis(1, keyed.Pick(w.rand, 5, 30, 250))
+	return fmt.Sprintf(`%s {"delay":%d}`, nak, delay)
+}
 
 // delivery is one delivery of a job, and the answer of its worker.
 type delivery struct {
@@ -53,7 +59,7 @@ type delivery struct {
 
 func (d *delivery) finishesJob() bool { return d.answer == ack || d.answer == term }
 
-func (d *delivery) refusesJob() bool { return d.answer == nak || d.answer == nakLater }
+func (d *delivery) refusesJob() bool { return strings.HasPrefix(d.answer, nak) }
 
 func (d *delivery) String() string {
 	if d.answer == "" {
@@ -142,7 +148,7 @@ func (w *worker) take(p *pull, m *sites.Message) {
 	case !w.loaded:
 		w.answerLater(d, ack, 0)
 	case w.Now() < w.postponeUntil && !redelivered:
-		w.answerLater(d, nakLater, 0)
+		w.answerLater(d, w.delayedNAK(w.postponeUntil), 0)
 	case w.rand.Chance(30) || redelivered && w.rand.Chance(300):
 		// The worker abandons the job.
 	case w.retained == nil && p.ended() && w.rand.Chance(400):
