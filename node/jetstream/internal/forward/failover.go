@@ -451,6 +451,9 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 		r.drain(at.group, l)
 		return false
 	default:
+		if l.draining || l.inquiring {
+			k.correctPending(m) // the leader also counts the deliveries that were lost with a route
+		}
 		finished := k.count(m)
 		if finished {
 			o.requestBytes -= r.releaseRequest(&o.requests, at.number)

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"strconv"
@@ -88,7 +89,24 @@ func statusLine(status string) []byte { return []byte("NATS/1.0 " + status + "\r
 
 // timeoutStatus returns the header block with which a leader would end the pull request when it expires.
 func (k *keptRequest) timeoutStatus() []byte {
-	hdr := statusLine(jsapi.StatusRequestTimeout)
+	return k.withPending(statusLine(jsapi.StatusRequestTimeout))
+}
+
+// correctPending makes a status that ends the pull request count what its client has not got. It leaves other responses as they are.
+func (k *keptRequest) correctPending(m *bridge.Message) {
+	if !k.isPull || isDelivery(m) {
+		return
+	}
+	pending := header.Get(m.Header, header.PendingMessages)
+	if len(pending) == 0 || string(pending) == strconv.Itoa(k.owed.Batch) {
+		return
+	}
+	line, _, _ := bytes.Cut(m.Header, []byte("\r\n"))
+	m.Header = k.withPending(slices.Concat(line, []byte("\r\n")))
+}
+
+// withPending completes a status line with the messages and bytes that the client has not got.
+func (k *keptRequest) withPending(hdr []byte) []byte {
 	hdr = header.AppendUintField(hdr, header.PendingMessages, uint64(k.owed.Batch))
 	hdr = header.AppendUintField(hdr, header.PendingBytes, uint64(k.owed.MaxBytes))
 	return header.AppendEnd(hdr)
