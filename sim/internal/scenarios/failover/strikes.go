@@ -26,7 +26,7 @@ func (r *round) strikeLeaders() {
 	if !r.cold && r.rand.Chance(500) {
 		since := r.Now()
 		r.await(time.Second, func() bool { return r.restartedAt > since })
-	} else {
+	} else if !r.cold {
 		// For the same reason, a strike would seldom find a NAK that is applied, and that its server repeats.
 		r.postponeUntil = r.Now() + r.millis(100, 250)
 		r.pass(r.postponeUntil - r.Now())
