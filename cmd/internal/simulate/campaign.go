@@ -80,7 +80,7 @@ func pastFailures(dir string, nodes int) ([]*plan.Plan, error) {
 	names, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	var past []*plan.Plan
 	for _, name := range names {
-		p, err := load(&Options{Replay: name})
+		p, _, err := load(&Options{Replay: name})
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}

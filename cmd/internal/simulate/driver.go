@@ -6,6 +6,7 @@
 package simulate
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -323,7 +324,7 @@ func command(o *Options, seed uint64) string {
 
 // replay runs one plan and shows what happened.
 func replay(o *Options, stdout io.Writer) int {
-	p, err := load(o)
+	p, document, err := load(o)
 	if err != nil {
 		fmt.Fprintf(stdout, "weir sim: %v\n", err)
 		return 2
@@ -332,7 +333,7 @@ func replay(o *Options, stdout io.Writer) int {
 		o.Plant = p.Plant // of the file
 		return planted(o, stdout)
 	}
-	warnOfUnknownKey(o.Replay, os.Stderr)
+	warnOfUnknownKey(o.Replay, document, os.Stderr)
 
 	result, recorded := runPlan(o, p)
 	if err := writeRun(o, result, recorded); err != nil {
@@ -364,17 +365,12 @@ func replay(o *Options, stdout io.Writer) int {
 
 // warnOfUnknownKey names the first key in the file of a plan that no plan has. The plan still runs without it, because it may come from
 // another release. A replay of a seed has no file.
-func warnOfUnknownKey(replay string, stderr io.Writer) {
-	if _, err := strconv.ParseUint(replay, 10, 64); err == nil {
+func warnOfUnknownKey(replay string, document []byte, stderr io.Writer) {
+	if document == nil {
 		return
 	}
-	file, err := os.Open(replay)
-	if err != nil {
-		return // load has read it before
-	}
-	defer file.Close()
 
-	decoder := json.NewDecoder(file)
+	decoder := json.NewDecoder(bytes.NewReader(document))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(new(plan.Plan)); err != nil {
 		key := strings.TrimPrefix(err.Error(), "json: unknown field ")
@@ -382,18 +378,19 @@ func warnOfUnknownKey(replay string, stderr io.Writer) {
 	}
 }
 
-// load reads the plan of a replay: the argument is a seed or a file.
-func load(o *Options) (*plan.Plan, error) {
+// load reads the plan of a replay: the argument is a seed or a file. It also returns the file's content, because a pipe can be read only
+// once.
+func load(o *Options) (*plan.Plan, []byte, error) {
 	if seed, err := strconv.ParseUint(o.Replay, 10, 64); err == nil {
-		return plan.Generate(seed, o.generate()), nil
+		return plan.Generate(seed, o.generate()), nil, nil
 	}
 	data, err := os.ReadFile(o.Replay)
 	if err != nil {
-		return nil, fmt.Errorf("--replay takes a seed or the file of a plan: %w", err)
+		return nil, nil, fmt.Errorf("--replay takes a seed or the file of a plan: %w", err)
 	}
 	p, err := plan.Decode(data)
 	if err == nil && o.Plant != "" {
 		p.Plant = o.Plant
 	}
-	return p, err
+	return p, data, err
 }

@@ -176,8 +176,17 @@ func TestUnknownKeyOfAPlanIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 
+		_, document, err := load(&Options{Replay: file})
+		if err != nil {
+			t.Fatal(err)
+		}
+		// A pipe is empty once it has been read.
+		if err := os.Truncate(file, 0); err != nil {
+			t.Fatal(err)
+		}
+
 		var warning strings.Builder
-		warnOfUnknownKey(file, &warning)
+		warnOfUnknownKey(file, document, &warning)
 		if got := warning.String(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: the warning is %q, want %q", c.name, got, c.want)
 		}
