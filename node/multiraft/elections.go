@@ -20,6 +20,9 @@ import (
 //
 // Raft avoids split votes by random timeouts. Without the timeout all replicas would campaign at the same moment, so here they follow an
 // order that each can work out by itself. If that yields no leader, the election timeout still does.
+//
+// On slow disks, syncing the votes takes longer than a turn, and each campaign would void the votes for the one before. So a replica that
+// has voted normally starts no early campaign until it knows how that election has ended.
 
 const (
 	// firstElectionTicks is how long the preferred leader of a new group campaigns again and again.
@@ -90,7 +93,7 @@ func (t *ticker) campaignIfDue(g *Group, sink replica.Sink) {
 		s.createdTick = 0
 		return
 	}
-	if t.ticks >= s.nextCampaign {
+	if t.ticks >= s.nextCampaign && !t.awaitsElection(g.Replica) {
 		s.nextCampaign = t.ticks + t.campaignTicks(g)
 		g.Replica.Campaign(sink)
 	}
@@ -114,6 +117,7 @@ func (t *ticker) replaceLeader(g *Group, gone ident.Server, sink replica.Sink) {
 		return
 	}
 
+	g.ticker.turn = 0
 	g.ticker.turnsLeft = 1 + successionTurns
 	g.ticker.nextCampaign = 0
 	t.campaignInTurn(g, sink)
@@ -127,9 +131,13 @@ func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
 		return // a new campaign would cut short the one that may be under way
 	}
 
-	turn := 1 + successionTurns - s.turnsLeft
-	s.turnsLeft--
+	turn := s.turn
+	s.turn++
 	s.nextCampaign = t.ticks + t.campaignTicks(g)
+	if t.awaitsElection(r) {
+		return // the turn has passed on all the same, so that the replicas still agree whose turn it is
+	}
+	s.turnsLeft--
 
 	// The turns go on although there is a leader. A campaign that overlapped with the winner's can still depose it, and the deposed winner
 	// may then be the only replica whose log is long enough to be elected.
@@ -147,6 +155,30 @@ func (t *ticker) campaignInTurn(g *Group, sink replica.Sink) {
 	if myTurn && !t.status.leaving {
 		r.Campaign(sink)
 	}
+}
+
+// awaitsElection reports whether a replica has voted in an election that it should not cut short.
+func (t *ticker) awaitsElection(r *replica.Replica) bool {
+	candidate, synced := r.OpenVote()
+	if candidate == 0 {
+		return false
+	}
+	if candidate == r.ID() || !synced {
+		return true
+	}
+
+	// The candidate's own disk may be the slow one. It is waited for only if no majority can do without it.
+	voters, others := 0, 0
+	for _, m := range r.Members() {
+		if m.Learner {
+			continue
+		}
+		voters++
+		if m.ID != candidate && t.online(m.Server) {
+			others++
+		}
+	}
+	return others <= voters/2
 }
 
 // contactLeader asks the last announced leader (leadership.go) for a heartbeat, if the replica knows no leader. It is called at the

@@ -41,7 +41,8 @@ type ticker struct {
 type tickerState struct {
 	awake        bool   // in ticker.awake
 	createdTick  uint64 // tick of the group's creation, while this server campaigns as preferred leader; else 0
-	turnsLeft    int    // turns to campaign that remain after the leader's server has disconnected
+	turn         int    // counts the turns to campaign since the leader's server has disconnected
+	turnsLeft    int    // how many of those turns remain
 	nextCampaign uint64 // the tick at which the present one of these early campaigns has had its time
 	// compacted is the last entry that the leader has dropped from memory. Its heartbeats have named that entry since compactedTick.
 	compacted, compactedTick uint64

@@ -183,6 +183,9 @@ func (r *Replica) changeRole(state *raft.SoftState, sink Sink) {
 	oldLeaderID := r.leaderID
 	r.leader = state.RaftState == raft.StateLeader
 	r.leaderID = state.Lead
+	if r.leaderID != 0 {
+		r.decidedTerm = r.term
+	}
 
 	if !wasLeader && r.leader {
 		// The new leader does not serve yet. It may hold entries of earlier terms without knowing whether they are committed, and it

@@ -112,6 +112,15 @@ func (r *Replica) Campaign(sink Sink) {
 	}
 }
 
+// OpenVote returns the candidate for which this replica has voted in an election that may still succeed. That is 0 once the replica has
+// heard of a winner, or has itself been refused a vote. synced says that the vote is durable, and so can count.
+func (r *Replica) OpenVote() (candidate uint64, synced bool) {
+	if r.term <= r.decidedTerm {
+		return 0, false
+	}
+	return r.writer.hard.Vote, len(r.writer.pending) == 0
+}
+
 // campaignIfSoleVoter starts an election if this follower is the only voter: at startup, or after the leader has removed itself.
 func (r *Replica) campaignIfSoleVoter() {
 	shouldLead := r.started && r.members.soleVoter && r.broken == nil

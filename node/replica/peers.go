@@ -113,6 +113,11 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 			r.Campaign(sink)
 			return false
 		}
+	case pb.MsgVoteResp:
+		// The library gives up only when a majority refuses. But if a server is down, one refusal can be enough for a split vote.
+		if m.GetReject() && m.GetTerm() == r.term {
+			r.decidedTerm = r.term
+		}
 	case pb.MsgSnap:
 		mark, _, err := snapshotOf(m)
 		if err != nil {
