@@ -21,6 +21,9 @@ type PullRequest struct {
 	MinAckPending int64         `json:"min_ack_pending,omitempty"`
 	ID            string        `json:"id,omitempty"`
 	Priority      int           `json:"priority,omitempty"`
+	// Served is set by a server that repeats a request with NoWait at a new leader, if the client has got a message for it. The rest of the
+	// request then does not wait for a first message.
+	Served bool `json:"weir_served,omitempty"`
 	// Plain is set if the body was no JSON object. Such a request needs no priority group.
 	Plain bool `json:"-"`
 }

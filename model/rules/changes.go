@@ -340,6 +340,10 @@ const (
 	// Before, only the leader checked that, and did not see the deliveries that it had proposed and not yet applied.
 	RepeatedAcksMarked Change = 10
 
+	// ServedPullsMarked: a pull request with no_wait that is repeated after a failover says whether it has got a message. Before, such a
+	// request was repeated without its expiry.
+	ServedPullsMarked Change = 10
+
 	// ResultsSaved: the checkpoint of a stream holds the results of forwarded publishes, and a return address can say that its publish
 	// relies on that. Before, a replica knew only the results of the entries that it had applied since it loaded its checkpoint.
 	ResultsSaved Change = 10

@@ -210,6 +210,39 @@ func TestPullGoesOnWithWhatItIsOwed(t *testing.T) {
 	})
 }
 
+// A request with no_wait and an expiry waits for its first message, and for room under max_ack_pending, but not for further messages.
+func TestServedNoWaitPullEndsAsAtItsFirstLeader(t *testing.T) {
+	blocked := func(t *testing.T) *failover {
+		f := newFailover(t, 3, `,"max_ack_pending":1`)
+		f.store("a", "b")
+		f.pull(`{"batch":3,"no_wait":true,"expires":5000000000}`)
+		f.expectReceived("a")
+		f.breakRoute()
+		f.expectReceived()
+		return f
+	}
+
+	t.Run("at its expiry", func(t *testing.T) {
+		f := blocked(t)
+		f.killLeader()
+		f.run(45)
+		f.expectReceived("408 Request Timeout Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0")
+	})
+	t.Run("after the last message", func(t *testing.T) {
+		f := blocked(t)
+		f.killLeader()
+		f.pub(f.ackSubjects[0], "", "")
+		f.run(2)
+		f.expectReceived("b", "404 No Messages")
+	})
+	t.Run("when no message is left", func(t *testing.T) {
+		f := blocked(t)
+		f.expect(f.origin, "$JS.API.STREAM.PURGE.S", "", `"success":true`)
+		f.killLeader()
+		f.expectReceived("404 No Messages")
+	})
+}
+
 func TestPullOutlastsManyStepDownsOnAnyServer(t *testing.T) {
 	f := newFailover(t, 3, "")
 	f.pull(`{"batch":6}`)

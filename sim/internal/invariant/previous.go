@@ -1,6 +1,7 @@
 package invariant
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
 	"slices"
@@ -155,6 +156,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
 	case f.Kind == peerwire.Ask && string(f.Topic) == "resume":
 		return "the position of an ordered consumer"
+	case f.Kind == peerwire.Request && bytes.Contains(f.Payload, []byte(`"weir_served"`)):
+		return "a pull request that is marked as served"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

@@ -119,6 +119,7 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	r.bytesLeft = parsed.MaxBytes
 	r.bounded = parsed.MaxBytes > 0
 	r.noWait = parsed.NoWait
+	r.got = parsed.Served
 	if parsed.Expires < 0 {
 		p.end(r, statusRequestTimeout)
 		return ""
@@ -159,7 +160,7 @@ func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
 
 	pending := state.NumPending() + uint64(max(state.NumQueued(), len(p.consumer.out.recalled)))
 	if pending == 0 {
-		if r.Expires == 0 {
+		if r.Expires == 0 || r.Served {
 			return statusNoMessages
 		}
 		return statusNone // with an expiry, the request waits for its first message

@@ -205,7 +205,7 @@ func (r *Relay) remainderOf(k *keptRequest, sameTerm bool) (m Message, owed bool
 	if r.abandoned(k) {
 		return Message{}, false
 	}
-	m, owed = k.remainder(r.env.Now(), sameTerm)
+	m, owed = k.remainder(r.env.Now(), sameTerm, r.env.ClusterVersion())
 	if !owed {
 		r.env.SendStatus(&k.Message, k.timeoutStatus())
 	}

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"weir/model/rules"
 	"weir/model/stream/outcomes"
 	"weir/node/internal/backpressure"
 	"weir/node/internal/budget"
@@ -140,6 +141,8 @@ type failoverEnv interface {
 	Keeps(to ident.Server, group ident.Group) (logPosition, bool)
 	// LeafLink returns a connection if the answers to its publishes must return over it (links.go), and otherwise 0.
 	LeafLink(conn ident.Conn) ident.Conn
+	// ClusterVersion is the version whose rules all servers follow.
+	ClusterVersion() rules.Version
 	// LeaderTerm is the term of the group's latest known leader.
 	LeaderTerm(group ident.Group) uint64
 	// SendInquiry calls done with the report of a server, which may be this one, or with nil if it does not lead.

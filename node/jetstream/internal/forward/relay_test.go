@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"weir/model/rules"
 	"weir/node/internal/backpressure"
 	"weir/spec/ident"
 	_ "weir/spec/testseed"
@@ -53,6 +54,7 @@ func (calm) Down(ident.Group) bool                                             {
 func (calm) Alive(ident.Server) bool                                           { return true }
 func (calm) Congested(ident.Server) bool                                       { return false }
 func (calm) Stranded(ident.Group, *Message) bool                               { return false }
+func (calm) ClusterVersion() rules.Version                                     { return rules.Latest }
 func (calm) SendsPubAcks(ident.Group) bool                                     { return true }
 func (calm) ConnectedSince(ident.Group) int64                                  { return 0 }
 func (calm) Backlogged(ident.Server) bool                                      { return true }

@@ -47,6 +47,9 @@ func (fw *Forwarder) Keeps(to ident.Server, id ident.Group) (logPosition, bool) 
 	return position, true
 }
 
+// ClusterVersion implements relayEnv.
+func (fw *Forwarder) ClusterVersion() rules.Version { return fw.Groups.Version() }
+
 // LeaderTerm implements relayEnv.
 func (fw *Forwarder) LeaderTerm(id ident.Group) uint64 { return fw.Groups.LeaderTerm(id) }
 

@@ -9,6 +9,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/node/broker/bridge"
 )
 
@@ -19,9 +20,8 @@ type keptRequest struct {
 	buffer []byte
 
 	isPull bool
-	// owed is the pull request, less the messages and bytes that its client has got. served says that it has got any.
-	owed   jsapi.PullRequest
-	served bool
+	// owed is the pull request, less the messages and bytes that its client has got.
+	owed jsapi.PullRequest
 	// expiresAt is the monotonic time at which the client stops waiting, or 0 for never.
 	expiresAt int64
 	// resumeRequests is resumption.requests of its reader at the time when it was passed on.
@@ -67,7 +67,7 @@ func (k *keptRequest) count(m *bridge.Message) (last bool) {
 		return string(code) != heartbeatCode
 	}
 
-	k.served = true
+	k.owed.Served = k.owed.NoWait
 	k.owed.Batch--
 	if k.owed.Group != "" && k.owed.ID == "" {
 		k.owed.ID = string(header.Get(m.Header, header.PinID))
@@ -113,8 +113,8 @@ func (k *keptRequest) withPending(hdr []byte) []byte {
 }
 
 // remainder returns the message for the next leader, which aliases k. It returns false for a pull request that has expired.
-// sameTerm says that the leader has stayed, and only the route to it has failed.
-func (k *keptRequest) remainder(now int64, sameTerm bool) (Message, bool) {
+// sameTerm says that the leader has stayed, and only the route to it has failed. version is that of the cluster.
+func (k *keptRequest) remainder(now int64, sameTerm bool, version rules.Version) (Message, bool) {
 	m := k.Message
 	m.Until = 0 // the wait for a leader begins now
 	m.repeated = true
@@ -126,8 +126,9 @@ func (k *keptRequest) remainder(now int64, sameTerm bool) (Message, bool) {
 	switch {
 	case k.expiresAt != 0 && now >= k.expiresAt:
 		return Message{}, false
-	case rest.NoWait && k.served:
-		// Such a request waits only for its first message.
+	case rest.Served && !version.Has(rules.ServedPullsMarked):
+		// With an expiry, a leader that does not know the mark would wait for a first message again.
+		rest.Served = false
 		rest.Expires = 0
 	case k.expiresAt != 0:
 		rest.Expires = time.Duration(k.expiresAt - now)
