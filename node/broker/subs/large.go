@@ -72,7 +72,13 @@ func (x *index) largeResult(found subject.Found) *Result {
 		if e.asks++; !e.worthCaching(found.Len()) {
 			return nil
 		}
-		e.result, e.unsorted = new(Result), x.subs.AppendFound(nil, found, math.MaxInt)
+		e.result = new(Result)
+		if found.Len() <= GroupsMax { // one call sorts them all, so the list needs no memory of its own
+			x.matched = x.subs.AppendFound(x.matched[:0], found, math.MaxInt)
+			e.unsorted = x.matched
+			break
+		}
+		e.unsorted = x.subs.AppendFound(nil, found, math.MaxInt)
 	case len(e.unsorted) == 0:
 		x.stats.Hits++
 		return e.result

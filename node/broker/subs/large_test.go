@@ -2,6 +2,7 @@ package subs
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 )
 
@@ -65,6 +66,30 @@ func TestGroupThatKeepsChangingIsNotCached(t *testing.T) {
 	}
 	if l.deliveries != 3*2*largeSlots {
 		t.Errorf("%d deliveries for %d messages", l.deliveries, 3*2*largeSlots)
+	}
+}
+
+// A group may change right after it has been cached, so caching must cost little.
+func TestCachingAGroupAllocatesItsMembersOnce(t *testing.T) {
+	const members, rounds, pointerBytes = 3000, 20, 8
+	table, _, l := pacedTable()
+	join := func() { table.Subscribe(&Sub{Conn: 1, Receiver: l, Pattern: "a", Queue: "q"}) }
+	for range members {
+		join()
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range rounds {
+		join()
+		for range asksBeforeCaching + 1 {
+			table.Match([]byte("a"))
+		}
+	}
+	runtime.ReadMemStats(&after)
+	// The race detector doubles what slices.Grow allocates.
+	if bytes := (after.TotalAlloc - before.TotalAlloc) / rounds; bytes > 3*members*pointerBytes {
+		t.Errorf("caching %d members allocates %d bytes", members, bytes)
 	}
 }
 

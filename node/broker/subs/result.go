@@ -53,6 +53,9 @@ const namedMin = 16
 // reserveMin is the number of queue groups at which a result stops growing gradually.
 const reserveMin = 2048
 
+// reserveMembersMin is the number of members at which a queue group stops growing gradually.
+const reserveMembersMin = 256
+
 // Empty reports whether nothing matches.
 func (r *Result) Empty() bool { return len(r.Plain)+len(r.Groups)+len(r.Peers) == 0 }
 
@@ -127,7 +130,17 @@ func (r *Result) add(matched []*Sub) {
 			g := r.group(s.Queue)
 			g.Links = append(g.Links, s)
 		default:
-			g := r.group(s.Queue)
+			// Usually there is one group, and the call that finds it would be a good part of the work.
+			var g *Group
+			if len(r.Groups) == 1 && r.Groups[0].Name == s.Queue {
+				g = &r.Groups[0]
+			} else {
+				g = r.group(s.Queue)
+			}
+			if n := len(g.Members); n == cap(g.Members) && n >= reserveMembersMin {
+				// The other matches are probably members too. Growing gradually would cost several times as much as sorting them.
+				g.Members = slices.Grow(g.Members, max(n, len(matched)-i))
+			}
 			g.Members = append(g.Members, s)
 		}
 	}
