@@ -210,6 +210,25 @@ func TestUploadToALeafNodeIsPausedWhileItsConnectionCallsAService(t *testing.T) 
 	}
 }
 
+func TestUploadIsPausedIfItSharesItsReplySubjectWithCallsToAService(t *testing.T) {
+	const reply = "ack.all"
+	// The calls cross the leaf connection too, or do not.
+	for _, service := range []string{"orders.status", "status"} {
+		s := newStuckLeaf(t, "")
+		s.openService(s.hub, "SUB "+service+" 1")
+		for chunks := 0; !s.hub.uploaderPaused(); chunks++ {
+			if chunks == linkThresholdChunks+4 {
+				t.Fatalf("beside calls to %s, the client is still read after %d chunks", service, chunks)
+			}
+			s.step(s.hub, uploader, "PUB "+service+" "+reply+" 0\r\n\r\n")
+			chunk := wire.Op{Kind: wire.KindPub, Subject: []byte("orders.chunk"), Reply: []byte(reply), Payload: make([]byte, uploadChunk)}
+			s.stepOps(s.hub, uploader, []wire.Op{chunk})
+			s.answer(s.hub, serviceClient, reply, "ok")
+		}
+		s.hub.node.Engine().Audit()
+	}
+}
+
 func TestPubAcksOverALeafConnectionLiftNoCharges(t *testing.T) {
 	s := newStuckLeaf(t, "")
 	s.openService(s.hub, "SUB orders.> 1")

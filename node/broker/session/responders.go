@@ -71,25 +71,38 @@ func (s *Session) ChargeFor(m *subs.Message, egress subs.Egress, queue backpress
 	switch m.DestinedFor(egress) {
 	case subs.Destined:
 		s.step.Backpressure.Charge(s.step.Mono, queue, s, size)
+	case subs.DestinedForNow:
+		// No answer is awaited. One from elsewhere would belong to another request with the same reply subject.
+		s.chargeSubject(s.useResponders().subjectOf(hashSubject(m.To)), queue, size)
 	case subs.MaybeDestined:
 		s.chargeProvisionally(m, queue, size)
 	}
 }
 
-func (s *Session) chargeProvisionally(m *subs.Message, queue backpressure.Queue, size int) {
+// useResponders returns the records for a provisional request, and makes them if they are missing.
+func (s *Session) useResponders() *responders {
 	if s.responders == nil {
 		s.responders = &responders{subjects: map[uint64]*requestSubject{}, byReply: map[uint64]*requestSubject{}, sweepAt: subjectsKept}
 	}
-	r, now := s.responders, s.step.Mono
-	r.usedAt = now
+	s.responders.usedAt = s.step.Mono
+	return s.responders
+}
+
+// chargeProvisionally charges a request, and awaits its answer.
+func (s *Session) chargeProvisionally(m *subs.Message, queue backpressure.Queue, size int) {
+	r := s.useResponders()
 	// Nothing shows to which of the requests with one reply subject an answer belongs, so they share the record of the first.
 	reply := hashSubject(m.SenderReply())
 	subject := r.byReply[reply]
 	if subject == nil {
 		subject = r.subjectOf(hashSubject(m.To))
-		r.await(subject, reply, now)
+		r.await(subject, reply, s.step.Mono)
 	}
+	s.chargeSubject(subject, queue, size)
+}
 
+// chargeSubject charges a request, unless earlier answers on its subject vouch for it.
+func (s *Session) chargeSubject(subject *requestSubject, queue backpressure.Queue, size int) {
 	c := subject.copiesIn(queue)
 	c.unanswered += size + backpressure.MessageBytes
 	// The service may have gone and left the subject to a stream, so its answers vouch only for a part of what the queue can hold.
@@ -99,7 +112,7 @@ func (s *Session) chargeProvisionally(m *subs.Message, queue backpressure.Queue,
 	if c.tab == nil {
 		c.tab = backpressure.NewTab(provisionalSender{s})
 	}
-	s.step.Backpressure.Charge(now, queue, c.tab, size)
+	s.step.Backpressure.Charge(s.step.Mono, queue, c.tab, size)
 }
 
 func (s *Session) trustedBytes() int { return s.config.PendingBytesMax / trustShare }

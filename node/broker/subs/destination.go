@@ -14,10 +14,12 @@ import (
 // Destination says whether a copy of a message goes to the receiver that the message is meant for.
 type Destination uint8
 
-// The destinations. MaybeDestined is that of a request for which a stream may be behind a leaf connection.
+// The destinations. MaybeDestined is that of a request for which a stream may be behind a leaf connection. DestinedForNow is that of such a
+// request if nobody else could answer it, which may only be because a service is restarting.
 const (
 	NotDestined Destination = iota
 	MaybeDestined
+	DestinedForNow
 	Destined
 )
 
@@ -56,10 +58,11 @@ func (m *Message) DestinedFor(e Egress) Destination {
 	}
 
 	mayBeUpload := m.goesToHub(e) || m.crossesLink(e) && !m.hasAnnouncedResponder()
+	onlyReceiver := !m.goesBeside(e)
 	switch {
-	case mayBeUpload && e.Leaf != 0: // even if nobody else subscribes, because a service may only be restarting
-		return MaybeDestined
-	case !m.goesBeside(e):
+	case onlyReceiver && mayBeUpload && e.Leaf != 0:
+		return DestinedForNow
+	case onlyReceiver:
 		return Destined
 	case mayBeUpload:
 		return MaybeDestined

@@ -87,12 +87,13 @@ func _() {
 	var x [1]struct{}
 	_ = x[NotDestined-0]
 	_ = x[MaybeDestined-1]
-	_ = x[Destined-2]
+	_ = x[DestinedForNow-2]
+	_ = x[Destined-3]
 }
 
-const _Destination_name = "NotDestinedMaybeDestinedDestined"
+const _Destination_name = "NotDestinedMaybeDestinedDestinedForNowDestined"
 
-var _Destination_index = [...]uint8{0, 11, 24, 32}
+var _Destination_index = [...]uint8{0, 11, 24, 38, 46}
 
 func (i Destination) String() string {
 	idx := int(i) - 0
