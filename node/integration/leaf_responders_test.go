@@ -119,6 +119,7 @@ func TestListenerBehindAStuckLeafConnectionDoesNotPauseTheCallersOfAService(t *t
 		{name: "queue group", subscription: "SUB orders.new workers 1"},
 		{name: "on another server", subscription: "SUB orders.new 1", serviceAt: 1},
 		{name: "listener at a hub", subscription: "SUB orders.new 1", connect: `,"is_hub":true`},
+		{name: "listener beside JetStream", subscription: "SUB orders.new 1", connect: `,"jetstream":true`},
 		{name: "an ID in each subject", subscription: "SUB orders.* 1", uniqueSubjects: true},
 		{name: "some requests unanswered", subscription: "SUB orders.new 1", answersEvery: 2},
 		{name: "service on another leaf node"},
@@ -239,6 +240,12 @@ func TestUploadToTwoLeafNodesGoesAtThePaceOfTheSlowerOne(t *testing.T) {
 	s := newStuckLeaf(t, "")
 	s.openOtherLink()
 	s.answer(s.hub, stuckLink, s.publish("orders.chunk"), leafPubAck)
+	s.publishUntilPaused("orders.chunk", linkThresholdChunks+4, func(reply string) { s.answer(s.hub, otherLink, reply, leafPubAck) })
+}
+
+func TestUploadToTwoLeafNodesIsPausedBeforeTheFirstPubAckOfTheSlowerOne(t *testing.T) {
+	s := newStuckLeaf(t, `,"jetstream":true`)
+	s.openOtherLink()
 	s.publishUntilPaused("orders.chunk", linkThresholdChunks+4, func(reply string) { s.answer(s.hub, otherLink, reply, leafPubAck) })
 }
 

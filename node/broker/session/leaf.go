@@ -56,8 +56,8 @@ type leaf struct {
 	greeted, linked bool
 	// overflowed is set once interest was dropped because of max_pending.
 	overflowed bool
-	// hasStreams is set once a PubAck has come from the other side.
-	hasStreams bool
+	// mayHaveStreams is set if the other server has JetStream, or once a PubAck has come from a server behind it.
+	mayHaveStreams bool
 	// compression is the setting with which the connection began, mode the current outcome.
 	compression wire.Compression
 	mode        wire.CompressionMode

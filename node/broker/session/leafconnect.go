@@ -123,6 +123,7 @@ func (l *leaf) handleConnect(args []byte) {
 		return
 	}
 	l.remote = remoteServer{id: c.ServerID, name: c.Name, cluster: c.Cluster, account: c.RemoteAccount, protocol: c.Protocol}
+	l.mayHaveStreams = c.JetStream
 	if reason, text := l.checkConnect(&c); reason != 0 {
 		l.refuse(reason, text)
 		return
@@ -217,6 +218,7 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	}
 	if s.reason == 0 && !l.linked && (info.ConnectInfo || !info.InfoOnConnect) {
 		l.remote = remoteServer{id: info.ServerID, name: info.ServerName, cluster: info.Cluster, account: info.RemoteAccount, protocol: info.Proto}
+		l.mayHaveStreams = info.JetStream
 		s.connected, s.connect.Name = true, info.ServerName
 		l.silence.heartbeats = info.WeirHeartbeats
 		s.timers.connected(s.step.Mono, s.config.pingInterval(&s.params), s.params.Random)

@@ -85,7 +85,7 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		l.expectGatewayReply(gatewayRoute, m.Reply)
 	}
 	m.Header = s.policy.markLimited(m.To, s.policy.vetResponse(m.To, op.Header))
-	l.hasStreams = l.hasStreams || isPubAck(m)
+	l.mayHaveStreams = l.mayHaveStreams || isPubAck(m)
 	if l.offerToSessions(op.Subject, m) {
 		s.publisher.route(m)
 	}

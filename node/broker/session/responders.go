@@ -147,7 +147,7 @@ func (s *Session) learn(c *requestCopies, answer *subs.Message) {
 		return
 	}
 	// Streams on several leaf nodes can capture one subject, and the PubAck of the fastest says nothing about the others.
-	mayBeStoredToo := isLink && link.hasStreams && isPubAck(answer)
+	mayBeStoredToo := isLink && link.mayHaveStreams && isPubAck(answer)
 	if mayBeStoredToo {
 		return
 	}
