@@ -57,8 +57,8 @@ func (s *State) selectionAfter(at ClientPosition, copies []*State) (selected []u
 		return nil, 0, true
 	}
 
-	// The same messages are selected again if none has been stored since.
-	if stored, exists := s.log.Time(s.log.Last()); exists && stored < s.created {
+	// The same messages are selected again if none that matches has been stored since.
+	if stored, exists := s.log.Time(s.log.LastMatch(s.policy.filters)); !exists || stored < s.created {
 		return s.log.LastSeqs(s.policy.filters), s.log.Last() + 1, true
 	}
 	return nil, 0, false

@@ -228,9 +228,13 @@ func TestPushConsumerDoesNotGoBackForWhatAnotherServerHasPassedOn(t *testing.T) 
 func TestOrderedConsumerShowsAGapOnlyIfItsSelectionIsLost(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		stored bool
+		stored string
 		want   string
-	}{{"the stream is unchanged", false, "3/2"}, {"the stream has changed", true, "2/1000000002 3/1000000003 4/1000000004"}} {
+	}{
+		{name: "the stream is unchanged", want: "3/2"},
+		{name: "another subject has changed", stored: "s.c", want: "3/2"},
+		{name: "a selected subject has changed", stored: "s.b", want: "2/1000000002 3/1000000003 4/1000000004"},
+	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLockstep(t, 3, "")
 			reader, writer := l.caller(l.leader+1), l.caller(l.leader+1)
@@ -238,11 +242,11 @@ func TestOrderedConsumerShowsAGapOnlyIfItsSelectionIsLost(t *testing.T) {
 				writer.ask(subject, "", `"seq"`)
 			}
 			l.run(1)
-			reader.ask(createC, orderedConsumer(`,"deliver_policy":"last_per_subject","filter_subject":"s.>"`), `"created"`)
+			reader.ask(createC, orderedConsumer(`,"deliver_policy":"last_per_subject","filter_subjects":["s.a","s.b"]`), `"created"`)
 			reader.publish(nextC, reader.inbox, "1")
 			reader.expectDeliveries("1/1")
-			if c.stored {
-				writer.ask("s.b", "", `"seq":4`)
+			if c.stored != "" {
+				writer.ask(c.stored, "", `"seq":4`)
 			}
 
 			l.kill(l.leader)
