@@ -349,7 +349,7 @@ const (
 	ResultsSaved Change = 10
 
 	// ReadersResume: the server of a client tells a new leader where an ordered consumer is to continue, with the query "resume". Before, the
-	// client saw a gap unless the consumer's record was exact.
+	// client saw a gap unless the consumer's record was exact. The query "deletion" tells that server not to bring a consumer back.
 	ReadersResume Change = 10
 
 	// RepairExceedsLimit: a missing replica may go to a server whose storage limit it exceeds, as long as it fits on the disk. Such a stream

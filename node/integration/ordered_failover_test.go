@@ -167,6 +167,8 @@ func TestDeletedOrderedConsumerIsNotCreatedAgain(t *testing.T) {
 		admin func(orderedFailover) int
 	}{
 		{"young, through the client's server", 0, func(f orderedFailover) int { return f.origin }},
+		{"young, through the leader", 0, func(f orderedFailover) int { return f.leader }},
+		{"young and recorded, through a third server", 10, func(f orderedFailover) int { return f.bystander() }},
 		{"old, through another server", 60, func(f orderedFailover) int { return f.leader }},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -158,6 +158,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return "the position of an ordered consumer"
 	case f.Kind == peerwire.Request && bytes.Contains(f.Payload, []byte(`"weir_served"`)):
 		return "a pull request that is marked as served"
+	case f.Kind == peerwire.Ask && string(f.Topic) == "deletion":
+		return "the news that a consumer is being deleted"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

@@ -41,6 +41,9 @@ func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
 		fw.handleInquiry(from, f.Payload, answer)
 	case topic == passedQuery:
 		fw.handlePassed(from, f.Payload, answer)
+	case topic == deletionQuery:
+		fw.handleDeletion(f.Payload)
+		answer([]byte{})
 	case topic == confirmQuery:
 		fw.handleConfirm(from, ident.Group(group), answer)
 	case !fw.JetStream:

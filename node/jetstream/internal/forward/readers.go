@@ -2,15 +2,18 @@ package forward
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 
 	"weir/model/consumer"
+	"weir/model/fields"
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/budget"
 	"weir/node/internal/limits"
+	"weir/node/jetstream/internal/api"
 	"weir/node/multiraft"
 	"weir/spec/ident"
 )
@@ -117,12 +120,41 @@ func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *br
 			fw.ResumePuller(fw.Server, g.ID, m.Subject, m.From)
 		}
 	case bytes.HasPrefix(m.Subject, deletePrefix):
-		rs.remove(rs.byName[g.ID][string(consumerOf(m.Subject, deletePrefix))])
+		fw.noteDeletion(a.Name(), g.ID, consumerOf(m.Subject, deletePrefix))
 	case bytes.HasPrefix(m.Subject, createPrefix) && len(m.Reply) > 0 && bytes.Contains(m.Payload, memoryOption):
 		if len(rs.creations) >= originsMax {
 			clear(rs.creations) // most of them have never been answered
 		}
 		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{group: g.ID, conn: m.From, term: fw.Groups.LeaderTerm(g.ID)}
+	}
+}
+
+// deletionQuery tells a server that a client is deleting a consumer. Its body is the group and the consumer's name, and its answer is empty.
+const deletionQuery = "deletion"
+
+// noteDeletion sees to it that no leader is asked to create a consumer again which a client of this server deletes.
+func (fw *Forwarder) noteDeletion(account string, group ident.Group, name []byte) {
+	r := fw.readers.byName[group][string(name)]
+	fw.readers.remove(r)
+	if createdHere := r != nil && r.createdAt != 0; createdHere {
+		return
+	}
+
+	// Another server may have the configuration, and a new leader cannot tell a deleted consumer from one that was never recorded.
+	body := append(binary.AppendUvarint(nil, uint64(group)), name...)
+	for _, p := range fw.Peers.All() {
+		if p.Hello.JetStream && fw.speaks(p.ID, rules.ReadersResume) {
+			fw.Query(&api.Query{Topic: deletionQuery, Server: p.ID, Account: account, Body: body, WaitNanos: unrecordedNanos}, func([]byte) {})
+		}
+	}
+}
+
+// handleDeletion handles a deletionQuery. The reader stays, because the deletion may fail.
+func (fw *Forwarder) handleDeletion(body []byte) {
+	query := fields.NewReader(body)
+	group := ident.Group(query.Uvarint())
+	if r := fw.readers.byName[group][string(query.Rest())]; r != nil {
+		r.config = nil
 	}
 }
 
