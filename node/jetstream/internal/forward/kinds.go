@@ -102,7 +102,7 @@ const orderedCreationBytesMax = 8 << 10
 // createsOrderedConsumer reports whether a request creates an ordered consumer, which is how clients get objects and watch keys. named says
 // that the client has chosen the consumer's name, either in the subject or in the configuration.
 func createsOrderedConsumer(subject, body []byte) (creates, named bool) {
-	if !bytes.HasPrefix(subject, createPrefix) || len(body) > orderedCreationBytesMax {
+	if !bytes.HasPrefix(subject, createPrefix) || len(body) > orderedCreationBytesMax || !bytes.Contains(body, memoryOption) {
 		return false, false
 	}
 

@@ -46,7 +46,7 @@ type reader struct {
 	acks    jsapi.AckParser
 
 	// config is kept while the next leader may have to create the consumer again. The server creator has created it at createdAt.
-	config    *jsapi.ConsumerConfig
+	config    json.RawMessage
 	creator   ident.Server
 	createdAt int64
 
@@ -167,29 +167,26 @@ func (fw *Forwarder) noteResponse(to origin, body []byte) {
 	}
 	delete(rs.creations, to)
 
-	var info struct {
-		Name      string
-		Created   jsapi.Time
-		Config    *jsapi.ConsumerConfig
-		Delivered jsapi.SequenceInfo
-	}
-	if len(body) > orderedCreationBytesMax || json.Unmarshal(body, &info) != nil || info.Config == nil {
+	if len(body) > orderedCreationBytesMax {
 		return
 	}
-	config := info.Config
+	info := jsapi.SummarizeConsumer(body)
+	if info.Config == nil {
+		return
+	}
 
 	earlier := rs.byName[request.group][info.Name]
-	if earlier != nil && earlier.created == int64(info.Created) && earlier.deliverSubject == config.DeliverSubject {
+	if earlier != nil && earlier.created == int64(info.Created) && earlier.deliverSubject == info.DeliverSubject {
 		return // the request was a repeat or an update
 	}
 	rs.remove(earlier)
-	if !config.Ordered() || !config.ClientStartsOver() {
+	if !info.Resumable {
 		return
 	}
 
 	r := &reader{
-		account: to.account, group: request.group, name: info.Name, created: int64(info.Created), deliverSubject: config.DeliverSubject,
-		conn: request.conn, config: config, cost: len(body), creator: fw.Groups.Leader(request.group), createdAt: fw.Step.Mono,
+		account: to.account, group: request.group, name: info.Name, created: int64(info.Created), deliverSubject: info.DeliverSubject,
+		conn: request.conn, config: bytes.Clone(info.Config), cost: len(body), creator: fw.Groups.Leader(request.group), createdAt: fw.Step.Mono,
 	}
 	r.term = request.term
 	// If the consumer has existed before, its deliveries may have gone anywhere.

@@ -119,7 +119,7 @@ func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeR
 	request.Group, request.Term = r.group, r.term
 	request.Name, request.Created, request.At = r.name, r.created, r.at
 	if fw.mayBeUnrecorded(r) {
-		request.Config = r.config.AppendJSON(nil)
+		request.Config = r.config
 	}
 
 	q := &api.Query{Topic: ResumeQuery, Server: leader, Account: r.account, Body: jsapi.AppendJSON(nil, request), WaitNanos: reportNanos}
