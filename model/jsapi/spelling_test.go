@@ -95,3 +95,13 @@ func TestASpellingEndsWithItsTime(t *testing.T) {
 		t.Errorf("after the times were set: got %s, want %s", got, want)
 	}
 }
+
+func TestEncodableResponseHasTheSameJSON(t *testing.T) {
+	for _, start := range []string{"2026-01-01T00:00:00Z", "2026-01-01T00:00:00+02:00"} {
+		info := &ConsumerInfo{Stream: "S", Name: "C", Created: 1, Config: consumerStartingAt(t, start), NumPending: 2}
+		r := ConsumerCreateResponse{ConsumerInfo: info}
+		if got, want := AppendJSON(nil, r.Encodable()), AppendJSON(nil, r); string(got) != string(want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
