@@ -68,9 +68,9 @@ func (c *ConsumerConfig) LongList() (name string, list *[]string) {
 }
 
 // AppendJSON appends the JSON of v, which must be an API type: encoding those cannot fail. Map keys are sorted, so equal values produce
-// equal bytes.
+// equal bytes. The times of configurations are written as they were declared; see Spelled.
 func AppendJSON(dst []byte, v any) []byte {
-	encoded, err := json.Marshal(v)
+	encoded, err := json.Marshal(Spelled(v))
 	assert.True(err == nil, "values of the API have a JSON form")
 	return append(dst, encoded...)
 }
@@ -79,7 +79,7 @@ func AppendJSON(dst []byte, v any) []byte {
 func (c *StreamConfig) AppendJSON(dst []byte) []byte { return AppendJSON(dst, c) }
 
 // AppendJSON appends the canonical JSON of c.
-func (c *ConsumerConfig) AppendJSON(dst []byte) []byte { return AppendJSON(dst, c.encodable()) }
+func (c *ConsumerConfig) AppendJSON(dst []byte) []byte { return AppendJSON(dst, c) }
 
 // ParseStreamConfig parses the output of StreamConfig.AppendJSON. The input comes from the log or a checkpoint, so an error indicates
 // corruption.

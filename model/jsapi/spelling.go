@@ -8,7 +8,7 @@ import (
 
 // Declarative tools compare a configuration with the one that the server returns, as text, and replace a consumer if its start time differs.
 // A Time has neither an offset nor the range of RFC 3339. So a configuration also keeps the spelling of each time for which that matters, and
-// writes it into its JSON. A spelling decides nothing else: configurations that differ only in spelling are equal.
+// AppendJSON writes it. A spelling decides nothing else: configurations that differ only in spelling are equal.
 //
 // The spellings are read by KeepSpelling, in a second pass that only a configuration with a time pays for. An UnmarshalJSON method would slow
 // down all of them, and could not know whether unknown fields are an error.
@@ -135,50 +135,4 @@ func (s *StreamSource) withoutSpelling() *StreamSource {
 // TakePause gives c the pause_until of another configuration.
 func (c *ConsumerConfig) TakePause(from *ConsumerConfig) {
 	c.PauseUntil, c.pauseSpelling = from.PauseUntil, from.pauseSpelling
-}
-
-// These types have the fields without the methods, so that encoding them does not call MarshalJSON again.
-type (
-	consumerFields ConsumerConfig
-	sourceFields   StreamSource
-)
-
-// MarshalJSON implements json.Marshaler.
-func (c ConsumerConfig) MarshalJSON() ([]byte, error) { return json.Marshal(c.encodable()) }
-
-// encodable returns a value whose fields make up the JSON of c.
-func (c *ConsumerConfig) encodable() any {
-	if !c.startSpelling.spells(c.OptStartTime) && !c.pauseSpelling.spells(c.PauseUntil) {
-		return (*consumerFields)(c)
-	}
-	return struct {
-		*consumerFields
-		Start string `json:"opt_start_time,omitempty"`
-		Pause string `json:"pause_until,omitempty"`
-	}{(*consumerFields)(c), c.startSpelling.of(c.OptStartTime), c.pauseSpelling.of(c.PauseUntil)}
-}
-
-// Encodable returns a value with the same JSON as r, which must have a configuration. It bypasses ConsumerConfig.MarshalJSON, whose output
-// the encoder would scan again. That adds a twelfth to the cost of a short ordered read.
-func (r ConsumerCreateResponse) Encodable() any {
-	// The members before the configuration are repeated to keep their order.
-	return struct {
-		Response
-		Stream  string `json:"stream_name"`
-		Name    string `json:"name"`
-		Created Time   `json:"created"`
-		Config  any    `json:"config"`
-		*ConsumerInfo
-	}{r.Response, r.Stream, r.Name, r.Created, r.Config.encodable(), r.ConsumerInfo}
-}
-
-// MarshalJSON implements json.Marshaler.
-func (s StreamSource) MarshalJSON() ([]byte, error) {
-	if !s.startSpelling.spells(s.OptStartTime) {
-		return json.Marshal(sourceFields(s))
-	}
-	return json.Marshal(struct {
-		sourceFields
-		Start spelling `json:"opt_start_time"`
-	}{sourceFields(s), s.startSpelling})
 }

@@ -1,6 +1,7 @@
 package jsapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -96,12 +97,73 @@ func TestASpellingEndsWithItsTime(t *testing.T) {
 	}
 }
 
-func TestEncodableResponseHasTheSameJSON(t *testing.T) {
-	for _, start := range []string{"2026-01-01T00:00:00Z", "2026-01-01T00:00:00+02:00"} {
-		info := &ConsumerInfo{Stream: "S", Name: "C", Created: 1, Config: consumerStartingAt(t, start), NumPending: 2}
-		r := ConsumerCreateResponse{ConsumerInfo: info}
-		if got, want := AppendJSON(nil, r.Encodable()), AppendJSON(nil, r); string(got) != string(want) {
-			t.Errorf("got %s, want %s", got, want)
+func TestAStructThatEmbedsAConfigurationKeepsItsOwnFields(t *testing.T) {
+	type Owned struct{ Owner string }
+	mine := Owned{Owner: "me"}
+	stream := streamOf(t, `{"mirror":{"opt_start_time":"2026-01-01T09:00:00+01:00"}}`)
+	for _, v := range []any{
+		&struct {
+			Owned
+			ConsumerConfig
+		}{mine, *consumerStartingAt(t, "2026-01-01T09:00:00+01:00")},
+		&struct {
+			Owned
+			StreamSource
+		}{mine, *stream.Mirror},
+		&struct {
+			Owned
+			StreamConfig
+		}{mine, *stream},
+	} {
+		marshalled, err := json.Marshal(v)
+		for _, got := range []string{string(marshalled), string(AppendJSON(nil, v))} {
+			if err != nil || !strings.Contains(got, `"Owner":"me"`) || !strings.Contains(got, "opt_start_time") {
+				t.Errorf("%T is encoded as %s: %v", v, got, err)
+			}
+		}
+	}
+}
+
+// Digests cover these bytes, so the order of the members matters too.
+func TestASpellingChangesNothingElseInADocument(t *testing.T) {
+	type totals struct {
+		Streams int `json:"count"` // hidden in Go, but not in JSON
+	}
+	type report struct {
+		totals
+		*Page
+		Streams []StreamInfo
+	}
+	documents := func(at string) []any {
+		stream := streamOf(t, fmt.Sprintf(`{"mirror":{"opt_start_time":%q},"sources":[{"name":"<A>"},{"opt_start_time":%[1]q}]}`, at))
+		consumer, err := ParseConsumerConfig(fmt.Appendf(nil, `{"pause_until":%q}`, at))
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, c, r := &StreamInfo{Config: *stream}, &ConsumerInfo{Config: consumer}, Response{Type: "type"}
+		return []any{
+			stream, stream.Sources, consumer,
+			report{totals: totals{Streams: 1}, Streams: []StreamInfo{*s}},
+			StreamConfigRequest{StreamConfig: *stream, Pedantic: true},
+			&RestoreRequest{Config: *stream},
+			ConsumerCreateRequest{Config: *consumer},
+			StreamCreateResponse{Response: r, StreamInfo: s, DidCreate: true},
+			StreamUpdateResponse{Response: r, StreamInfo: s},
+			StreamInfoResponse{Response: r, StreamInfo: s},
+			StreamListResponse{Response: r, Streams: []*StreamInfo{nil, {}, s}},
+			SnapshotResponse{Response: r, Config: stream},
+			ConsumerCreateResponse{Response: r, ConsumerInfo: c},
+			ConsumerListResponse{Response: r, Consumers: []*ConsumerInfo{c, {}}},
+			ResetResponse{Response: r, ConsumerInfo: c, ResetSeq: 1},
+		}
+	}
+
+	const withOffset, inUTC = "2026-01-01T09:00:00+01:00", "2026-01-01T08:00:00Z"
+	plain := documents(inUTC)
+	for i, document := range documents(withOffset) {
+		want := strings.ReplaceAll(string(AppendJSON(nil, plain[i])), inUTC, withOffset)
+		if got := string(AppendJSON(nil, document)); got != want || !strings.Contains(got, withOffset) {
+			t.Errorf("%T: got %s, want %s", document, got, want)
 		}
 	}
 }

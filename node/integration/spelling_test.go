@@ -3,11 +3,13 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"strings"
 	"testing"
 
 	"weir/model/rules"
 	"weir/node/engine"
+	"weir/node/monitor"
 )
 
 const (
@@ -76,6 +78,28 @@ func TestConfigurationsComeBackAsDeclared(t *testing.T) {
 	c.expectStreamsSpelled(withOffset)
 }
 
+func TestEveryAnswerWithAConfigurationHasItsOffsets(t *testing.T) {
+	const start = `"opt_start_time":"` + withOffset + `"`
+	c := newClusterOf(t, 3, func(*engine.Config) {})
+	c.create("S", 3)
+	for i := range c.rigs {
+		c.expect(i, "$JS.API.STREAM.CREATE.M", mirrorAt(withOffset), start)
+		c.expect(i, "$JS.API.STREAM.UPDATE.M", mirrorAt(withOffset), start)
+		c.expect(i, "$JS.API.STREAM.INFO.M", `{"subjects_filter":">"}`, start)
+		c.expect(i, "$JS.API.CONSUMER.CREATE.S.c", consumerAt("c", withOffset, ""), start)
+		c.expect(i, "$JS.API.CONSUMER.RESET.S.c", "", start)
+	}
+	c.expect(0, "$JS.API.STREAM.SNAPSHOT.M", `{"deliver_subject":"chunks"}`, start)
+
+	var pages []byte
+	for _, r := range c.rigs {
+		pages = append(pages, monitor.Handle("/jsz", url.Values{"consumers": {"1"}, "config": {"1"}}, source{r}).Body...)
+	}
+	if got := string(pages); !strings.Contains(got, withOffset) || strings.Contains(got, inUTC) {
+		t.Errorf("/jsz: %s", got)
+	}
+}
+
 func TestTimesAreStoredInUTCUntilTheUpgradeIsFinalized(t *testing.T) {
 	c := newClusterOf(t, 3, func(config *engine.Config) { config.HoldVersion = rules.V9 })
 	c.create("S", 3)
@@ -116,10 +140,10 @@ func TestARestoreKeepsTheOffsetsIfItsVersionCan(t *testing.T) {
 
 	for hold, want := range map[rules.Version]string{0: withOffset, rules.V9: inUTC} { // order-free: independent cases
 		r := start(hold)
-		r.restore(config, archive)
-		restored, err := json.Marshal([]any{r.api("STREAM.INFO.S", "")["config"], r.api("CONSUMER.INFO.S.c", "")["config"]})
-		if err != nil || strings.Count(string(restored), want) != 3 {
-			t.Errorf("hold_version %d: want %s three times in %s: %v", hold, want, restored, err)
+		answer := r.restore(config, archive)
+		restored, err := json.Marshal([]any{answer["config"], r.api("STREAM.INFO.S", "")["config"], r.api("CONSUMER.INFO.S.c", "")["config"]})
+		if err != nil || strings.Count(string(restored), want) != 4 {
+			t.Errorf("hold_version %d: want %s four times in %s: %v", hold, want, restored, err)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"weir/model/jsapi"
 	"weir/spec/assert"
 )
 
@@ -78,6 +79,7 @@ func answer(path string, query url.Values, source Source, encode func(any) ([]by
 		body, err = r.subsz()
 	case "/jsz":
 		body, err = r.jsz()
+		body = jsapi.Spelled(body)
 	case "/healthz":
 		return r.healthz()
 	case "/problemz":

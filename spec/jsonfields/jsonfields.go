@@ -11,9 +11,8 @@ import (
 )
 
 var (
-	jsonMarshaler   = reflect.TypeFor[json.Marshaler]()
-	jsonUnmarshaler = reflect.TypeFor[json.Unmarshaler]()
-	textMarshaler   = reflect.TypeFor[encoding.TextMarshaler]()
+	jsonMarshaler = reflect.TypeFor[json.Marshaler]()
+	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
 )
 
 // Of returns the paths of all members of v's type, in order. Members of an object in a list or in a map of objects are those of its
@@ -53,16 +52,8 @@ func walk(t reflect.Type, path string, within []reflect.Type, paths *[]string) {
 	}
 }
 
-// encodesItself reports whether the JSON of a type is not made of its fields. A struct that is decoded by its fields has those members, even if
-// it has a method that writes them.
 func encodesItself(t reflect.Type) bool {
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	if t.Kind() == reflect.Struct && t.Implements(jsonMarshaler) && !reflect.PointerTo(t).Implements(jsonUnmarshaler) {
-		return false
-	}
-	return reflect.PointerTo(t).Implements(textMarshaler) || t.Implements(textMarshaler) || reflect.PointerTo(t).Implements(jsonMarshaler)
+	return t.Implements(jsonMarshaler) || t.Implements(textMarshaler) || reflect.PointerTo(t).Implements(jsonMarshaler)
 }
 
 // Missing returns which members the type of want has and that of got has not, without those that known explains: a path stands for

@@ -80,7 +80,7 @@ func positive[T int | int64](option T) int64 {
 const configBytesMax = 128 << 10
 
 func document(value any) json.RawMessage {
-	text, err := json.Marshal(value)
+	text, err := json.Marshal(jsapi.Spelled(value))
 	if err != nil || len(text) > configBytesMax {
 		return json.RawMessage(`{"not shown": "too large for this page; the first command below prints it"}`)
 	}

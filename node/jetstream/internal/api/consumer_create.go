@@ -307,5 +307,5 @@ func (c *call) respondCreated(entry *meta.Stream) {
 	if copies(&c.create.Config) {
 		c.identify(entry)
 	}
-	c.respond(jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info}.Encodable())
+	c.respond(jsapi.ConsumerCreateResponse{Response: c.response(), ConsumerInfo: info})
 }
