@@ -249,6 +249,26 @@ func TestUploadToTwoLeafNodesIsPausedBeforeTheFirstPubAckOfTheSlowerOne(t *testi
 	s.publishUntilPaused("orders.chunk", linkThresholdChunks+4, func(reply string) { s.answer(s.hub, otherLink, reply, leafPubAck) })
 }
 
+func TestLeafNodeBehindAStuckRoutePausesUploadsButNoCallsToAService(t *testing.T) {
+	for answer, wantPaused := range map[string]bool{leafPubAck: true, "ok": false} {
+		c := newClusterOf(t, 2, func(config *engine.Config) { config.Linked = true })
+		s := &stuckLeaf{cluster: c, hub: c.rigs[0]}
+		c.rigs[1].openLeaf(stuckLink, `"headers":true,"cluster":"far","jetstream":true`)
+		c.rigs[1].send(stuckLink, "LS+ orders.>\r\n")
+		s.openOtherLink()
+		s.hub.openUploader()
+		s.settle()
+
+		c.cut[[2]int{0, 1}] = true
+		for s.requests < trustedChunks && !s.hub.uploaderPaused() {
+			s.answer(s.hub, otherLink, s.publish("orders.chunk"), answer)
+		}
+		if paused := s.hub.uploaderPaused(); paused != wantPaused {
+			t.Errorf("after %d answers %s from another leaf node, paused is %v", s.requests, answer, paused)
+		}
+	}
+}
+
 func TestSenderIsPausedAgainWhenTheServiceStopsAnswering(t *testing.T) {
 	s := newStuckLeaf(t, "")
 	s.openService(s.hub, "SUB orders.new 1")

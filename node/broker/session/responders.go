@@ -146,8 +146,10 @@ func (s *Session) learn(c *requestCopies, answer *subs.Message) {
 		c.answeredElsewhere = false
 		return
 	}
-	// Streams on several leaf nodes can capture one subject, and the PubAck of the fastest says nothing about the others.
-	mayBeStoredToo := isLink && link.mayHaveStreams && isPubAck(answer)
+	// Streams on several leaf nodes can capture one subject, and the PubAck of the fastest says nothing about the others. This server
+	// does not know which leaf nodes are behind a route.
+	mayLeadToStreams := !isLink || link.mayHaveStreams
+	mayBeStoredToo := mayLeadToStreams && isPubAck(answer)
 	if mayBeStoredToo {
 		return
 	}
