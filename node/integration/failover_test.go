@@ -243,6 +243,18 @@ func TestServedNoWaitPullEndsAsAtItsFirstLeader(t *testing.T) {
 	})
 }
 
+func TestFailoverDoesNotEndABlockedNoWaitPullWithHeartbeats(t *testing.T) {
+	f := newFailover(t, 3, `,"max_ack_pending":1`)
+	f.store("a", "b")
+	f.pull(`{"batch":2,"no_wait":true,"expires":30000000000,"idle_heartbeat":10000000000}`)
+	f.killLeader()
+	f.expectReceived("a")
+
+	f.pub(f.ackSubjects[0], "", "")
+	f.run(2)
+	f.expectReceived("b")
+}
+
 func TestPullOutlastsManyStepDownsOnAnyServer(t *testing.T) {
 	f := newFailover(t, 3, "")
 	f.pull(`{"batch":6}`)

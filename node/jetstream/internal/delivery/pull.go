@@ -138,7 +138,8 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	if parsed.IdleHeartbeat > 0 {
 		r.heartbeatNanos = max(int64(parsed.IdleHeartbeat), heartbeatNanosMin)
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
-		if resumed {
+		// An impatient request would be ended by an early heartbeat, instead of getting it.
+		if resumed && !r.impatient() {
 			r.heartbeatAt = after(p.now, heartbeatNanosMin)
 		}
 	}
