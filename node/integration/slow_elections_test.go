@@ -7,6 +7,7 @@ import (
 
 	"weir/model/meta"
 	"weir/node/event"
+	"weir/spec/ident"
 )
 
 // slowDisks is a cluster in which syncs take time, and the servers tick at different moments.
@@ -101,6 +102,30 @@ func failoverTime(t *testing.T, servers int, seed uint64, latencies []time.Durat
 	return s.untilServed()
 }
 
+// lostVoteTime kills the leader of three servers, and breaks the route between the others while they sync their votes. It returns how long
+// the next leader takes once that route is back.
+func lostVoteTime(t *testing.T, servers int, seed uint64, latencies []time.Duration) time.Duration {
+	c := newCluster(t, servers)
+	c.create("S", servers)
+	c.run(5)
+	leader := int(c.leaderOf("S")[1] - '1')
+	s := newSlowDisks(c, seed, latencies)
+	c.kill(leader)
+	s.step()
+
+	first, second := (leader+1)%servers, (leader+2)%servers
+	for _, pair := range [][2]int{{first, second}, {second, first}} {
+		c.cut[pair] = true
+		c.rigs[pair[0]].node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(101 + pair[1])})
+	}
+	for range 20 {
+		s.step()
+	}
+	clear(c.cut)
+	c.connect(first, second)
+	return s.untilServed()
+}
+
 // creationTime returns how long a new stream takes to get its first leader.
 func creationTime(t *testing.T, servers int, seed uint64, latencies []time.Duration) time.Duration {
 	s := newSlowDisks(newCluster(t, servers), seed, latencies)
@@ -121,6 +146,7 @@ func TestElectionsOnSlowDisksTakeAFewSyncs(t *testing.T) {
 		{name: "three servers", measure: failoverTime, servers: 3, latencies: []time.Duration{100 * ms}, limit: 900 * ms},
 		{name: "five servers", measure: failoverTime, servers: 5, latencies: []time.Duration{100 * ms}, limit: 900 * ms},
 		{name: "unequal disks", measure: failoverTime, servers: 3, latencies: []time.Duration{25 * ms, 60 * ms, 120 * ms}, limit: 900 * ms},
+		{name: "a lost vote", measure: lostVoteTime, servers: 3, latencies: []time.Duration{25 * ms}, limit: 500 * ms},
 		{name: "a new stream", measure: creationTime, servers: 3, latencies: []time.Duration{100 * ms}, limit: 500 * ms},
 		{
 			name: "a slow candidate that the majority does not need", measure: failoverTime, servers: 5,

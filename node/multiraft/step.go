@@ -207,6 +207,7 @@ func (gs *Groups) ServerDown(id ident.Server) {
 	gs.snapshots.Lost(id)
 
 	for _, g := range gs.running {
+		g.Replica.VotesMayBeLost(id)
 		gs.ticker.replaceLeader(g, id, gs)
 		if !g.Leads() {
 			continue

@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"slices"
+
 	"go.etcd.io/raft/v3"
 
 	"weir/spec/assert"
+	"weir/spec/ident"
 )
 
 // A group needs a new leader when the old one fails, and when the old one is asked to hand over, for example before a shutdown.
@@ -119,6 +122,14 @@ func (r *Replica) OpenVote() (candidate uint64, synced bool) {
 		return 0, false
 	}
 	return r.writer.hard.Vote, len(r.writer.pending) == 0
+}
+
+// VotesMayBeLost tells the replica that the connection to a server has ended. If a member is on that server, its vote or the request for it
+// may never arrive, so OpenVote no longer reports the present election.
+func (r *Replica) VotesMayBeLost(server ident.Server) {
+	if slices.ContainsFunc(r.Members(), func(m Member) bool { return m.Server == server }) {
+		r.decidedTerm = r.term
+	}
 }
 
 // campaignIfSoleVoter starts an election if this follower is the only voter: at startup, or after the leader has removed itself.

@@ -102,7 +102,7 @@ type status struct {
 	last         uint64 // index of the newest entry, durable or not
 	leaderID     uint64 // 0 if unknown
 	ledTerm      uint64 // last term in which this replica was the leader
-	decidedTerm  uint64 // last term in which this replica knew a leader, or was refused a vote
+	decidedTerm  uint64 // last term for whose election this replica no longer waits; see OpenVote
 	leader       bool
 	serving      bool  // it is the leader and has applied an entry of the current term
 	broken       error // why the replica has stopped
