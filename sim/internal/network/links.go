@@ -47,7 +47,7 @@ func (m *Mesh) suspect(s *session, side *end, since int64) {
 	}
 	s.dead = true
 	m.broken(s, side)
-	if other.state == open {
+	if other.state != broken {
 		// This end's close cannot get through. The other end times out by itself, or learns of it when the links heal.
 		m.host.Push(sched.Event{
 			At: m.host.Now() + suspectMin + m.key.Exp(2*suspectMean, "other end", s.id), Kind: Broken, Node: uint32(other.node), Conn: s.id,

@@ -249,6 +249,33 @@ func TestSessionOverACutLinkEndsForBothUnlessItIsHeld(t *testing.T) {
 	}
 }
 
+func TestPausedServerLearnsOfTheEndOfASessionThatBeganDuringItsPause(t *testing.T) {
+	h := newHost(t, quick(2))
+	var held []sched.Event
+	runPaused := func(until func() bool) {
+		for !until() {
+			e, _ := h.queue.Pop()
+			h.now = e.At
+			if e.Node == 1 && (e.Kind == Opened || e.Kind == Broken) {
+				held = append(held, e)
+			} else {
+				h.mesh.Handle(&e)
+			}
+		}
+	}
+	runPaused(func() bool { return h.servers[0].up[2] })
+	h.mesh.Cut(0, 1, false)
+	runPaused(func() bool { return h.now > 60*second })
+
+	for i := range held {
+		h.mesh.Handle(&held[i])
+	}
+	h.run(60 * second)
+	if h.servers[1].up[1] {
+		t.Fatal("the server keeps a session that its peer gave up a minute ago")
+	}
+}
+
 func TestLateDatagramsOutliveTheIncarnationOfTheirSender(t *testing.T) {
 	c := quick(2)
 	c.LatePerMille, c.LateMeanNanos = 1000, 2*second
