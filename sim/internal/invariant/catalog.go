@@ -345,7 +345,8 @@ func (m *Monitor) checkChange(group ident.Group, e *wal.Entry) {
 	key := ledgerKey{m.checker.servers[id], m.checker.disks[id], group}
 	l := m.checker.ledgers.logs[key]
 	// The learner's server may have learned before the leader that the stream is deleted, and dropped the log that it had acknowledged.
-	if gone := m.checker.ledgers.dropped[key]; gone != nil && gone.meta != "" && replicaOf([]byte(gone.meta)) == c.Member.ID {
+	ofLearner := func(l *ledger) bool { return l != nil && l.meta != "" && replicaOf([]byte(l.meta)) == c.Member.ID }
+	if gone := m.checker.ledgers.dropped[key]; !ofLearner(l) && ofLearner(gone) {
 		l = gone
 	}
 	// The leader cannot know that the learner's disk has silently lost an entry since it was acknowledged.
