@@ -41,6 +41,7 @@ var complaints = []complaint{
 	{[]string{"The disk is slower"}, (*machine).syncWasSlow},
 	{[]string{"The time has stepped", "Clock differs", "The clock of "}, (*machine).anyClockWasWrong},
 	{[]string{"Duplicate Remote LeafNode Connection"}, (*machine).leafMayHaveRedialed},
+	{[]string{"MQTT needs JetStream"}, func(m *machine) bool { return m.w.plan.Cluster.Bare == m.Index+1 }},
 }
 
 // problemCauses does the same for the kinds of problems. Clients cause the other kinds, or the configuration does.
