@@ -51,6 +51,7 @@ var meanings = map[string]string{
 	"consumer-lost":               "A consumer never delivered a stored message.",
 	"consumer-order":              "A consumer numbered its deliveries wrongly: a delivery was forgotten, or made twice.",
 	"consumer-redelivered":        "A message was delivered again after its acknowledgement had been confirmed.",
+	"delivery-skipped":            "A leader recorded a delivery, and stepped down without sending the message.",
 	"core-lost":                   "A core message did not reach a subscriber that should have received it.",
 	"count-refused":               "A counter includes an addition that was refused.",
 	"digest":                      "One index of the log has had two different states, so entries were lost, replaced or applied differently.",

@@ -91,6 +91,8 @@ type worker struct {
 	client   scenario.Client
 	name     string
 	servedAt int64
+	// consumerSeq is that of the last delivery.
+	consumerSeq uint64
 }
 
 func (w *worker) start(response.Result) {
@@ -121,7 +123,19 @@ func (w *worker) pull() {
 func (w *worker) take(delivery *scenario.Answer) {
 	w.checkServed()
 	w.servedAt = w.World.Now()
+	w.checkSequence(delivery)
 	w.client.Respond(delivery, "+ACK")
+}
+
+// checkSequence finds a delivery that a leader has recorded and not sent. That need not stall the worker: the next leader releases the
+// message if it can, and a consumer without acks loses it.
+func (w *worker) checkSequence(delivery *scenario.Answer) {
+	d, _ := response.ParseDelivery(delivery.Reply)
+	if d.ConsumerSeq != w.consumerSeq+1 && w.Values["case"] == stepDowns {
+		const format = "the worker at %s got consumer sequence %d after %d, and leaders have only stepped down"
+		w.Wrong("delivery-skipped", format, w.name, d.ConsumerSeq, w.consumerSeq)
+	}
+	w.consumerSeq = d.ConsumerSeq
 }
 
 // checkServed judges the time since the last delivery. The publishers see to it that there is always another message.

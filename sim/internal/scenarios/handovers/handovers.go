@@ -2,7 +2,7 @@
 // paused for up to three seconds, or stops gracefully.
 //
 // Clients must not notice more than a delay. Each publish is stored once and in order, each pull request is answered without an error, and
-// consumers go on within a second of a step-down.
+// consumers go on within a second of a step-down, with the next consumer sequence.
 package handovers
 
 import (
@@ -23,7 +23,9 @@ import (
 // Row is the scenario.
 var Row = scenario.Row{
 	Name: "handovers", PerMille: 20, Nodes: servers, Alone: true, Draw: draw, Start: start,
-	UnderFaults: scenario.UnderFaults{Span: 8 * time.Second, Progress: []string{"publish-failed", "pull-unanswered", "consumer-stalled"}},
+	UnderFaults: scenario.UnderFaults{
+		Span: 8 * time.Second, Progress: []string{"publish-failed", "pull-unanswered", "consumer-stalled", "delivery-skipped"},
+	},
 }
 
 const (

@@ -2,6 +2,8 @@ package workers
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
@@ -166,5 +168,13 @@ func (c *consumer) judge() {
 	}
 	if unseen > underWay {
 		c.Wrong("jobs-held-back", "%s: %d jobs never came, and only %d can have been under way", c.name, unseen, underWay)
+	}
+
+	// The next leader releases the jobs that nobody has received, if it can. They then come in time, and only the gap in the consumer
+	// sequences shows that they were left behind.
+	if c.Values["case"] == stepDowns && len(c.numbers) > 0 {
+		if skipped := int(slices.Max(slices.Sorted(maps.Keys(c.numbers)))) - len(c.numbers); skipped > 0 {
+			c.Wrong("jobs-held-back", "%s: %d consumer sequences never came, and the leader has only stepped down", c.name, skipped)
+		}
 	}
 }

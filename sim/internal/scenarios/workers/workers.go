@@ -3,7 +3,7 @@
 //
 // No consumer sequence and no first delivery comes twice, no job follows its confirmed ack, max_ack_pending holds, and a leader without a
 // majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit. Such
-// a job comes before it expires. In the end, a worker has to keep up with a short stream (feed.go).
+// a job comes before it expires. A step-down skips no consumer sequence. In the end, a worker has to keep up with a short stream (feed.go).
 package workers
 
 import (
