@@ -206,8 +206,9 @@ func (r *streamRun) purge() {
 		seq, keep = 2, 1
 	}
 
-	upToDeletedLast := seq != 0 && seq == r.oracle.Last && r.oracle.Get(seq) == nil
-	if upToDeletedLast && differs("a purge up to a deleted last sequence moves the first sequence") {
+	survives := func(m oracle.Message) bool { return m.Seq >= seq }
+	intoDeletedEnd := seq != 0 && seq <= r.oracle.Last && !slices.ContainsFunc(r.oracle.Messages, survives)
+	if intoDeletedEnd && differs("a purge into the deleted end of a stream moves the first sequence") {
 		return
 	}
 	r.purgeForm(filter, seq, keep)
