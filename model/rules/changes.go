@@ -340,6 +340,10 @@ const (
 	// Before, only the leader checked that, and did not see the deliveries that it had proposed and not yet applied.
 	RepeatedAcksMarked Change = 10
 
+	// ConsumerBeginSaved: the checkpoint of a consumer names the entry that created or last reset it. Before, a leader ignored a repeated ack
+	// that was older than the checkpoint which it had loaded.
+	ConsumerBeginSaved Change = 10
+
 	// ServedPullsMarked: a pull request with no_wait that is repeated after a failover says whether it has got a message. Before, such a
 	// request was repeated without its expiry.
 	ServedPullsMarked Change = 10

@@ -106,8 +106,8 @@ func (m *Machine) Consumer(id uint64) *consumer.State {
 	return m.consumers.ByID(id)
 }
 
-// ConsumerBegunAt returns the index of the entry that created or last reset a consumer. It returns 0 if that entry precedes the checkpoint
-// that this replica has loaded, so replicas may differ.
+// ConsumerBegunAt returns the index of the entry that created or last reset a consumer. It returns 0 if that entry precedes both
+// rules.ConsumerBeginSaved and the checkpoint that this replica has loaded, so replicas may differ.
 func (m *Machine) ConsumerBegunAt(id uint64) uint64 { return m.consumers.BegunAt(id) }
 
 // ConsumerByName returns the read-only state of the named consumer, or nil.

@@ -66,6 +66,39 @@ func TestPublishWithAnUnknownOutcomeIsNeitherRepeatedNorRefused(t *testing.T) {
 	f.expectReceived(pubAck(3))
 }
 
+func TestRestartedLeaderAppliesARepeatedAckUnlessItsConsumerMayHaveBeenReset(t *testing.T) {
+	for _, test := range []struct {
+		name        string
+		version     rules.Version
+		reset       bool
+		wantPending int
+	}{
+		{name: "no reset", version: rules.Latest},
+		{name: "a reset in the checkpoint", version: rules.Latest, reset: true, wantPending: 1},
+		{name: "a reset in a checkpoint of version 9", version: rules.V9, reset: true, wantPending: 1},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			f := newCheckpointingFailover(t, test.version)
+			f.store("a")
+			f.pull(`{"batch":1}`)
+			f.expectReceived("a")
+
+			f.lose(peerwire.Request, peerwire.Answer)
+			f.pub(f.ackSubjects[0], "", "")
+			if test.reset {
+				f.expect(f.leader, "$JS.API.CONSUMER.RESET.S.W", `{"seq":1}`, `"reset_seq":1`)
+				f.expect(f.leader, "$JS.API.CONSUMER.MSG.NEXT.S.W", "1", "$JS.ACK.S.W.1.1.1.")
+			}
+			f.restartFollowers()
+			f.killLeader()
+
+			if pending := f.consumerInfo().NumAckPending; pending != test.wantPending {
+				t.Errorf("%d deliveries are pending, want %d", pending, test.wantPending)
+			}
+		})
+	}
+}
+
 // finalizeUpgrade lets the running servers go on to the latest version.
 func (f *failover) finalizeUpgrade() {
 	f.t.Helper()

@@ -2,6 +2,7 @@ package jetstream
 
 import (
 	"bytes"
+	"cmp"
 	"strings"
 
 	"weir/model/command"
@@ -97,8 +98,8 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 // sequence, so after a reset, or for a consumer that was created again, it would end a delivery that its worker has never seen. after is an
 // index that was applied before the ack was first sent.
 func (r *requests) predatesConsumer(g *multiraft.Group, id uint64, ack *jsapi.AckReply, after uint64) bool {
-	// This replica cannot know what the entries in its checkpoint have done.
-	begunBy := max(g.Stream.ConsumerBegunAt(id), g.Stream.Loaded())
+	// If the checkpoint does not say when the consumer began, any of the entries that it covers may have reset the consumer.
+	begunBy := cmp.Or(g.Stream.ConsumerBegunAt(id), g.Stream.Loaded())
 	// The timestamp of the message differs if a mirror has started over.
 	return begunBy > after || r.resetting[consumerKey{g.ID, id}] > 0 || r.isForeign(g, ack)
 }

@@ -38,6 +38,9 @@ const (
 	previousLastMQTTOp    = 15
 	previousLastMQTTLink  = 11
 
+	// The section of a consumer continues with a byte of flags.
+	consumerSection, previousConsumerFlags = 6, 5
+
 	// A head in one of these layouts continues with the version of the rules.
 	streamHead, streamHeadLayout   = 1 << 56, 6
 	catalogHead, catalogHeadLayout = 0, 4
@@ -132,6 +135,9 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 		}
 		if s.Data[0] > layoutMax {
 			return fmt.Sprintf("section %#x in layout %d", s.ID, s.Data[0])
+		}
+		if group != CatalogGroup && kind == consumerSection && s.Data[1] > previousConsumerFlags {
+			return fmt.Sprintf("a consumer with the flags %#x", s.Data[1])
 		}
 		if namesVersion(group, s) && s.Data[1] > previousVersion {
 			return fmt.Sprintf("a state of version %d", s.Data[1])

@@ -25,8 +25,11 @@ func (s *Set) AppendHead(dst []byte) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, s.lastID), uint64(len(s.byID)))
 }
 
-// AppendSection appends a consumer and reports whether it exists. The layout is one byte, with the refiltered flag in its lowest bit and
-// the lag above that, followed by the state.
+// beginFlag is set in the first byte of a section if member.begunAt follows that byte, as a uvarint.
+const beginFlag = 1 << 7
+
+// AppendSection appends a consumer and reports whether it exists. The layout begins with one byte, which has the refiltered flag in its
+// lowest bit, the lag above that, and beginFlag. It ends with the state.
 func (s *Set) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	m := s.find(id)
 	if m == nil {
@@ -34,6 +37,10 @@ func (s *Set) AppendSection(dst []byte, id uint64) ([]byte, bool) {
 	}
 	dst = fields.AppendBool(dst, m.refiltered)
 	dst[len(dst)-1] |= byte(m.lag) << 1
+	if m.beginSaved {
+		dst[len(dst)-1] |= beginFlag
+		dst = binary.AppendUvarint(dst, m.begunAt)
+	}
 	return m.state.AppendState(dst), true
 }
 
@@ -46,6 +53,26 @@ type Loader struct {
 type encoded struct {
 	id   uint64
 	data []byte
+}
+
+// decode returns the consumer as a member of s, without adding it.
+func (c encoded) decode(s *Set) (*member, error) {
+	r := fields.NewReader(c.data)
+	flags := r.Byte()
+	m := &member{set: s, id: c.id, refiltered: flags&1 != 0, lag: lag((flags &^ beginFlag) >> 1), beginSaved: flags&beginFlag != 0}
+	if m.beginSaved {
+		m.begunAt = r.Uvarint()
+	}
+	if r.Failed() {
+		return nil, fmt.Errorf("%w: consumer %d ends before its state", section.ErrMalformed, c.id)
+	}
+
+	state, err := consumer.RestoreState(r.Rest(), m, s.options())
+	if err != nil {
+		return nil, fmt.Errorf("restore consumer %d: %w", c.id, err)
+	}
+	m.state, m.name = state, state.Name()
+	return m, nil
 }
 
 // ReadHead decodes the output of AppendHead.
@@ -64,15 +91,11 @@ func (l *Loader) Finish(s *Set) error {
 	}
 	var members []*member
 	for _, c := range l.sections {
-		if len(c.data) == 0 {
-			return fmt.Errorf("%w: consumer %d is empty", section.ErrMalformed, c.id)
-		}
-		m := &member{set: s, id: c.id, refiltered: c.data[0]&1 != 0, lag: lag(c.data[0] >> 1)}
-		state, err := consumer.RestoreState(c.data[1:], m, s.options())
+		m, err := c.decode(s)
 		if err != nil {
-			return fmt.Errorf("restore consumer %d: %w", c.id, err)
+			return err
 		}
-		m.state, m.name = state, state.Name()
+		state := m.state
 		if state.ID() != c.id || c.id > s.lastID {
 			return fmt.Errorf("%w: consumer %d is %d, of %d", section.ErrMalformed, c.id, state.ID(), s.lastID)
 		}
@@ -100,11 +123,8 @@ func (l *Loader) Finish(s *Set) error {
 // Salvage decodes the consumers that it can, without adding them to s, whose index may be empty.
 func (l *Loader) Salvage(s *Set) (states []*consumer.State) {
 	for _, c := range l.sections {
-		if len(c.data) == 0 {
-			continue
-		}
-		if state, err := consumer.RestoreState(c.data[1:], &member{set: s, id: c.id}, s.options()); err == nil {
-			states = append(states, state)
+		if m, err := c.decode(s); err == nil {
+			states = append(states, m.state)
 		}
 	}
 	return states

@@ -170,7 +170,8 @@ func (s *Set) create(name string, config *jsapi.ConsumerConfig, accountMax uint6
 		return
 	}
 	s.lastID++
-	m := &member{set: s, id: s.lastID, name: name, begunAt: s.entry.Index}
+	m := &member{set: s, id: s.lastID, name: name}
+	s.noteBegin(m)
 	m.noteConfig(config)
 	m.view = s.Views.follow(config.Filters())
 	m.view.join(m)
@@ -218,6 +219,12 @@ func (s *Set) update(m *member, config *jsapi.ConsumerConfig) {
 	s.entry.Result().Consumer = m.id
 }
 
+// noteBegin records that the present entry creates or resets a consumer.
+func (s *Set) noteBegin(m *member) {
+	m.begunAt = s.entry.Index
+	m.beginSaved = s.entry.Rules.Has(rules.ConsumerBeginSaved)
+}
+
 func (s *Set) reset(c *command.Command, m *member) {
 	owed := m.state.LowestOwed()
 	seq, err := m.state.Reset(s.entry, c.StreamSeq)
@@ -225,7 +232,7 @@ func (s *Set) reset(c *command.Command, m *member) {
 		s.entry.Reject(err)
 		return
 	}
-	m.begunAt = s.entry.Index
+	s.noteBegin(m)
 	m.wasReset = true
 	s.retention.Abandoned(m.view, owed)
 	r := s.entry.Result()

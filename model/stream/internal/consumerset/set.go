@@ -36,9 +36,11 @@ type member struct {
 	refiltered bool
 	lag        lag
 	timer      timer
-	// begunAt is the index of the entry that created or last reset the consumer. It is not replicated, and is 0 after a checkpoint is loaded.
-	begunAt uint64
-	// wasReset says that this Set has applied a reset of the consumer. It is not replicated either.
+	// begunAt is the index of the entry that created or last reset the consumer. Checkpoints have it only if beginSaved is set, which says
+	// that the entry followed rules.ConsumerBeginSaved. Otherwise it is 0 after a checkpoint is loaded.
+	begunAt    uint64
+	beginSaved bool
+	// wasReset says that this Set has applied a reset of the consumer. It is not replicated.
 	wasReset bool
 	// dirtyIn is the last section.Dirty.Round in which the consumer changed.
 	dirtyIn uint64
@@ -227,7 +229,7 @@ func (s *Set) modify(m *member) *consumer.State {
 	return m.state
 }
 
-// BegunAt returns the index of the entry that created or last reset a consumer, or 0 if this Set has not applied that entry.
+// BegunAt returns the index of the entry that created or last reset a consumer, or 0 if this Set does not know it.
 func (s *Set) BegunAt(id uint64) uint64 {
 	if m := s.find(id); m != nil {
 		return m.begunAt
