@@ -179,6 +179,10 @@ func serve(args []string) int {
 		return c.ended(err)
 	case outcome == interrupted:
 		return c.ended(server.Shutdown())
+	case outcome == lameDuck:
+		// The server accepts clients shortly before its start returns, so there may be some to send away.
+		server.LameDuck()
+		return c.ended(c.obey(server))
 	}
 	// Free the recovery buffers now; on an idle server the next collection may be far off.
 	debug.FreeOSMemory()
@@ -210,16 +214,20 @@ const (
 	finished startOutcome = iota
 	// interrupted: the start has returned after a stop signal.
 	interrupted
+	// lameDuck: the start has returned, and the only stop signal was that for the lame duck mode.
+	lameDuck
 	// abandoned: the start is still running.
 	abandoned
 )
 
 // String names the outcome.
-func (o startOutcome) String() string { return [...]string{"finished", "interrupted", "abandoned"}[o] }
+func (o startOutcome) String() string {
+	return [...]string{"finished", "interrupted", "lame duck", "abandoned"}[o]
+}
 
-// interruptible runs start with a context that a stop signal cancels. That includes the signal for the lame duck mode, since there are no
-// clients to send away yet. Other signals are left for later. A start that is decoding a large file, or hangs in reading one, is not waited
-// for longer than patience.
+// interruptible runs start with a context that a stop signal cancels. That includes the signal for the lame duck mode, since a server that
+// is still recovering has no clients to send away. Other signals are left for later. A start that is decoding a large file, or hangs in
+// reading one, is not waited for longer than patience.
 func (c *command) interruptible(patience time.Duration, start func(context.Context)) (outcome startOutcome) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -247,7 +255,10 @@ func (c *command) interruptible(patience time.Duration, start func(context.Conte
 				c.log.Info(fmt.Sprintf("Trapped %q signal", s))
 				signal.Reset(syscall.SIGINT) // a second one ends the process at once
 				if outcome == finished {
-					outcome, overdue = interrupted, time.After(patience)
+					outcome, overdue = lameDuck, time.After(patience)
+				}
+				if s != signalLameDuck {
+					outcome = interrupted
 				}
 				cancel()
 			} else if !slices.Contains(postponed, s) {

@@ -40,3 +40,11 @@ func TestEveryStopSignalEndsAStartThatHangs(t *testing.T) {
 		}
 	}
 }
+
+func TestLameDuckSignalAtTheEndOfAStartIsNoPlainStop(t *testing.T) {
+	c := &command{log: slog.New(slog.DiscardHandler), caught: make(chan os.Signal, signalsMax)}
+	c.caught <- signalLameDuck
+	if outcome := c.interruptible(time.Hour, func(ctx context.Context) { <-ctx.Done() }); outcome != lameDuck {
+		t.Errorf("the start is %v", outcome)
+	}
+}
