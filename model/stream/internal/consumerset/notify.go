@@ -174,5 +174,6 @@ func (s *Set) Restarted() {
 	s.Locals.notifyAll(func(c *consumer.State, b *consumer.Batch) { c.Restart(b, s.index.First()) })
 	for _, m := range s.byID {
 		s.modify(m).Restart(s.entry, s.index.First())
+		s.noteBegin(m) // as after a reset, an earlier ack names other deliveries from now on
 	}
 }

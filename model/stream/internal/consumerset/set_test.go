@@ -78,6 +78,16 @@ func TestEveryKindOfViewFollowsTheIndex(t *testing.T) {
 	check("purged", 1, 0, 0, 1)
 }
 
+func TestConsumersBeginAnewWhenTheirStreamRestartsItsSequences(t *testing.T) {
+	f := newFixture(jsapi.LimitsRetention)
+	f.upsert("c")
+	f.entry.Index = 7
+	f.Restarted()
+	if got := f.BegunAt(f.byID[0].id); got != 7 {
+		t.Errorf("the consumer began at entry %d, want 7", got)
+	}
+}
+
 // A batch must leave the same state and effects as its messages one by one, with fewer visits.
 func TestBatchCountsMessagesByView(t *testing.T) {
 	const consumers, messages = 100, 100
