@@ -182,7 +182,7 @@ func serve(args []string) int {
 	case outcome == lameDuck:
 		// The server accepts clients shortly before its start returns, so there may be some to send away.
 		server.LameDuck()
-		return c.ended(c.obey(server))
+		return c.ended(c.obey(server, true))
 	}
 	// Free the recovery buffers now; on an idle server the next collection may be far off.
 	debug.FreeOSMemory()
@@ -191,7 +191,7 @@ func serve(args []string) int {
 	stopReloads := c.answerReloads(server.Reload)
 	defer stopReloads()
 	c.notifyReady()
-	return c.ended(c.obey(server))
+	return c.ended(c.obey(server, false))
 }
 
 // ended returns the exit code for the end of a server. Standard error is the first place where the user looks, so an error is printed
@@ -268,15 +268,14 @@ func (c *command) interruptible(patience time.Duration, start func(context.Conte
 	}
 }
 
-// obey acts on signals until the server has ended.
-func (c *command) obey(server *embedded.Server) error {
+// obey acts on signals until the server has ended. ducking says that the server is in lame duck mode already.
+func (c *command) obey(server *embedded.Server, ducking bool) error {
 	end := make(chan struct{})
 	go func() {
 		defer close(end)
 		_ = server.Wait() // it is asked again below
 	}()
 	go followCPULimit(end)
-	ducking := false
 	for {
 		select {
 		case <-end:
