@@ -375,8 +375,12 @@ func (w *fakeWorld) publish(m fakeMessage) {
 	w.handOn()
 }
 
-// remove takes away a message.
+// remove takes away a message. Like a real stream, it tells the consumers only once.
 func (w *fakeWorld) remove(seq uint64) {
+	if w.gone[seq] {
+		return
+	}
+
 	w.gone[seq], w.stream.messages[seq-1].removed = true, true
 	b := w.batch()
 	for _, s := range w.states {
