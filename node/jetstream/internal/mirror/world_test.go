@@ -372,6 +372,10 @@ func (w *fakeWorld) remove(name string) {
 // tick moves the time on, from one deadline to the next.
 func (w *fakeWorld) tick(nanos int64) {
 	for end := w.step.Mono + nanos; w.step.Mono < end; {
+		for slices.ContainsFunc(w.servers, func(s *fakeServer) bool { return len(s.in) > 0 }) {
+			w.settle() // a frame must not wait for the next deadline
+		}
+
 		next := end
 		for _, s := range w.servers {
 			if at := s.copier.Deadline(); at != 0 {
