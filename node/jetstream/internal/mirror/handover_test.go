@@ -52,10 +52,15 @@ func TestUpdatedSourceCopiesWhatItsPredecessorWasRefused(t *testing.T) {
 }
 
 // Updates, publishes and changes of both leaders meet copies and acknowledgements at each stage of their way.
-func TestEachJobIsCopiedOnceWhateverChanges(t *testing.T) {
+func TestEachJobIsCopiedOnceWhateverChanges(t *testing.T) { copyJobsDuringChanges(t, testseed.Get()) }
+
+// In one of these schedules, a feed is created after its source has been replaced, and a failed change delays its deletion.
+func TestFeedThatIsObsoleteFromItsStartKeepsNoJob(t *testing.T) { copyJobsDuringChanges(t, 102947) }
+
+func copyJobsDuringChanges(t *testing.T, series uint64) {
 	selections := [][]string{{"a"}, {"b"}, {""}, {"*"}, {"a", "b"}, {"a", "c"}, {}}
 	for seed := range uint64(100) {
-		r := rand.New(rand.NewPCG(seed, testseed.Get()))
+		r := rand.New(rand.NewPCG(seed, series))
 		w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
 		copied, jobs := w.byName("M"), 0
 		origin.raise()

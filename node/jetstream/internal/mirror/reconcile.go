@@ -101,10 +101,10 @@ func (c *Copier) ReconcileFeeds(group ident.Group) {
 
 // reconcile proposes the changes of an origin's feeds. current says that the catalog has just passed a read barrier.
 func (c *Copier) reconcile(group ident.Group, current bool) {
-	entry := c.env.Entry(group)
-	if c.env.Term(group) == 0 || entry == nil || entry.Config.Restoring() {
+	if !c.keepsFeeds(group) {
 		return
 	}
+	entry := c.env.Entry(group)
 	origin := c.env.Stream(group)
 	interest, workQueue := c.hasRetention(entry, jsapi.InterestRetention), c.hasRetention(entry, jsapi.WorkQueueRetention)
 	if interest {
@@ -335,6 +335,7 @@ func (c *Copier) endChange(group ident.Group, f *feeds) {
 	if f.changing > 0 || c.feeds[group] != f {
 		return
 	}
+	c.markSuperseded(group, f)
 	c.Stored(group) // requests wait for the changes
 	if f.failed {
 		f.failed = false
@@ -342,4 +343,33 @@ func (c *Copier) endChange(group ident.Group, f *feeds) {
 	} else {
 		c.reconcileLater(group, 0)
 	}
+}
+
+// markSuperseded adds the copies of a work queue to f.superseded that have a feed which the catalog does not ask for. A feed can be
+// obsolete by the time that it is created, and acknowledgements must not pass it before the next reconciliation.
+func (c *Copier) markSuperseded(group ident.Group, f *feeds) {
+	entry := c.env.Entry(group)
+	if !c.keepsFeeds(group) || !c.hasRetention(entry, jsapi.WorkQueueRetention) {
+		return
+	}
+
+	wanted := c.wantedFeeds(entry)
+	used := map[string]bool{}
+	for _, w := range wanted {
+		used[w.Name] = true
+	}
+	if f.superseded == nil {
+		f.superseded = map[ident.Group]bool{}
+	}
+	for _, state := range c.env.Stream(group).Consumers() {
+		if of, known := c.copyOf(entry, state, wanted); known && !used[state.Name()] {
+			f.superseded[of] = true
+		}
+	}
+}
+
+// keepsFeeds reports whether this server has to keep the feeds of a stream in line with the catalog.
+func (c *Copier) keepsFeeds(group ident.Group) bool {
+	entry := c.env.Entry(group)
+	return c.env.Term(group) != 0 && entry != nil && !entry.Config.Restoring()
 }
