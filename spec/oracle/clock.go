@@ -133,7 +133,8 @@ func (s *Stream) stamp(m *Message) {
 	case !s.Version.Has(rules.ClockCorrections) || m.Time <= 0 || m.Time >= s.LastTime:
 		m.Time = max(m.Time, s.LastTime)
 	case !t.setBack || t.setBackAt != s.Last:
-		last := t.last.since
+		// The last sequence lies behind every setback, also if a purge has skipped to it. So no setback bounds its timestamp from above.
+		last := max(t.last.since, s.LastTime, t.floor)
 		s.limitAges(min(last, s.Clock))
 		if last > s.Clock+oneSecond {
 			t.behind, t.until = max(t.behind, last-s.Clock), max(t.until, last)

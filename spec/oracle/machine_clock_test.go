@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"weir/model/command"
+	"weir/model/jsapi"
 	"weir/model/rules"
 	"weir/model/schedule"
 	"weir/spec/oracle"
@@ -74,5 +75,24 @@ func (r *machineRun) reviewSchedules() {
 			err := r.oracle.Fire(r.now, m, oracle.Draft{Header: string(hdr)})
 			r.do(command.Command{Kind: command.Fire, StreamSeq: m.Seq, Due: m.Due, Header: hdr}, fmt.Sprint("review ", m.Seq), text(err, ""))
 		}
+	}
+}
+
+// A step back must not shorten the life of a message, so a copied one counts from the last timestamp before it.
+func TestSetbackDoesNotBoundASequenceThatAPurgeHasSkippedTo(t *testing.T) {
+	const second = int64(time.Second)
+	s := oracle.New(&jsapi.StreamConfig{Name: "M", MaxAge: 10 * time.Second, Mirror: &jsapi.StreamSource{Name: "S"}})
+	s.Version = rules.Latest
+	s.BeginEntry(400 * second)
+	s.Follow(1, 0, 0)
+	s.Copy(1, 0, oracle.Message{Seq: 1, Subject: "S.a", Time: 399 * second})
+	s.BeginEntry(402 * second)
+	s.SetClockBack(3 * second)
+	s.Copy(1, 1, oracle.Message{Seq: 2})
+	s.Purge("", 3, 0)
+	s.Copy(1, 2, oracle.Message{Seq: 3, Subject: "S.a", Time: 390 * second})
+
+	if got := s.Deadline(); got != 409*second {
+		t.Errorf("the message expires at %v, want 409 s", time.Duration(got))
 	}
 }
