@@ -33,10 +33,11 @@ type feeds struct {
 	usedAt map[uint64]int64
 	// filters are those that a consumer of the user had then. They go by its name, since the user may also replace it.
 	filters map[string][]string
-	// changing counts the changes that are proposed and not applied, and deleting the deletions among them. failed is set once one of them
-	// has failed.
-	changing, deleting int
-	failed             bool
+	// changing counts the changes that are proposed and not applied, and deleting holds the consumers that they delete. failed is set once
+	// one of them has failed.
+	changing int
+	deleting []uint64
+	failed   bool
 	// superseded holds the copies of a work queue that have a feed which they no longer use. Their acknowledgements wait for its deletion,
 	// since a job that it still waits for would stay in the queue for good.
 	superseded map[ident.Group]bool

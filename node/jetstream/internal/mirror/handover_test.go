@@ -57,6 +57,11 @@ func TestEachJobIsCopiedOnceWhateverChanges(t *testing.T) { copyJobsDuringChange
 // In one of these schedules, a feed is created after its source has been replaced, and a failed change delays its deletion.
 func TestFeedThatIsObsoleteFromItsStartKeepsNoJob(t *testing.T) { copyJobsDuringChanges(t, 102947) }
 
+// In one of these, an update asks for a feed again while its deletion is on its way, and the queue has jobs that the copy has passed over.
+func TestFeedThatIsUpdatedDuringItsDeletionLosesNoJob(t *testing.T) {
+	copyJobsDuringChanges(t, 1172012)
+}
+
 func copyJobsDuringChanges(t *testing.T, series uint64) {
 	selections := [][]string{{"a"}, {"b"}, {""}, {"*"}, {"a", "b"}, {"a", "c"}, {}}
 	for seed := range uint64(100) {

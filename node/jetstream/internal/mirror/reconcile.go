@@ -122,14 +122,15 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		state := origin.ConsumerByName(w.Name)
 		switch {
 		case w.Own:
-		case state == nil:
+		// An update behind the deletion would bring the feed back at its first start, to acknowledge jobs that the copy has passed over.
+		case state == nil, !interest && slices.Contains(c.feedsOf(group).deleting, state.ID()):
 			incomplete[w.copy.Group] = true
 			// A work queue keeps its messages without a feed. There the first request creates it, which knows the copy's position.
 			if interest {
 				c.createFeed(entry, &w, w.source.OptStartSeq, nil)
 			}
 		case !state.Config().Sourcing: // a user's consumer has the name
-		case stampOf(entry, state) == w.stamp() && w.selects(state) && c.feedsOf(group).deleting == 0:
+		case stampOf(entry, state) == w.stamp() && w.selects(state) && len(c.feedsOf(group).deleting) == 0:
 		case stampOf(entry, state).after(w.stamp()) && !current:
 			needsBarrier = true
 		default:
@@ -314,8 +315,12 @@ func (c *Copier) putConsumer(origin *meta.Stream, config *jsapi.ConsumerConfig, 
 
 func (c *Copier) deleteFeed(group ident.Group, state *consumer.State) {
 	f := c.feedsOf(group)
-	f.deleting++
-	c.changeFeed(group, new(command.DeleteConsumerArgs{Name: state.Name(), ID: state.ID()}.Command()), func(*effect.Effect) { f.deleting-- })
+	id := state.ID()
+	f.deleting = append(f.deleting, id)
+	c.changeFeed(group, new(command.DeleteConsumerArgs{Name: state.Name(), ID: id}.Command()), func(*effect.Effect) {
+		at := slices.Index(f.deleting, id)
+		f.deleting = slices.Delete(f.deleting, at, at+1)
+	})
 }
 
 // changeFeed proposes a command that changes a feed. The catalog may change before it is applied, so the two are compared again then.
