@@ -7,6 +7,8 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/spec/ident"
 	"weir/spec/testseed"
 )
 
@@ -47,6 +49,30 @@ func TestUpdatedSourceCopiesWhatItsPredecessorWasRefused(t *testing.T) {
 	w.update("M", copying(""))
 	w.tick(2 * retryMaxNanos)
 	if got, left := w.byName("M").subjects(), origin.subjects(); got != "a a a" || left != "" {
+		t.Errorf("the copy has %q, and the queue %q", got, left)
+	}
+}
+
+func TestSourceThatChangesToAnOlderFeedLosesNoJob(t *testing.T) {
+	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+	copied := w.byName("M")
+	origin.raise()
+	copied.raise()
+	origin.publish("b", "a")
+	w.tick(1e9)
+
+	w.server(1).stale = map[ident.Group]*meta.Stream{origin.group: origin.entry} // no feed is deleted
+	w.update("M", copying("a", "b"))
+	w.server(1).work()
+	w.apply(origin) // the feed for b waits for the first job
+	w.update("M", copying("b"))
+	origin.publish("b")
+	w.tick(1e9) // the source begins behind that job, on the first feed
+
+	w.update("M", copying("a", "b"))
+	w.server(1).stale = nil
+	w.tick(4 * retryMaxNanos)
+	if got, left := copied.subjects(), origin.subjects(); got != "a b" || left != "b" {
 		t.Errorf("the copy has %q, and the queue %q", got, left)
 	}
 }
