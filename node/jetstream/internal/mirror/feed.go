@@ -97,10 +97,6 @@ func (c *Copier) feed(q *request, origin *stream.Machine) (state *consumer.State
 		return state, c.useOwnConsumer(q, state)
 	case wanted.selects(state) && cmp.Or(stampOf(entry, state).copy, q.mirror) == q.mirror:
 		c.use(q, state)
-		if q.incarnation == c.env.Incarnation(q.group) && q.passedOver(origin, state) {
-			c.resetFeed(q, state, q.runFirst)
-			return nil, false
-		}
 		return state, true
 	case !state.Config().Sourcing:
 		c.respond(q, &response{failed: "consumer '" + wanted.Name + "' has other filters; delete it"})
@@ -154,28 +150,9 @@ func (c *Copier) useOwnConsumer(q *request, feed *consumer.State) (ready bool) {
 		return true
 	}
 	// The copy has come this far with the former filters, and cannot go back. What it has left out must not be acknowledged.
-	c.resetFeed(q, feed, q.after+1)
-	return false
-}
-
-// passedOver reports whether the feed of a work queue waits for a job from before the run of its source. The source has then begun on
-// another feed, and an acknowledgement by position would remove a job that it may lack.
-func (q *request) passedOver(origin *stream.Machine, feed *consumer.State) (found bool) {
-	if origin.Config().Retention != jsapi.WorkQueueRetention || feed.LowestOwed() >= q.runFirst || q.runFirst > origin.State().LastSeq {
-		return false
-	}
-	reused := false // verify deals with sequences that the origin has used again
-	through := origin.Scan(q.patterns, feed.LowestOwed(), scanMax, func(m stream.Meta) bool {
-		found, reused = m.Seq < q.runFirst, q.hasMissed(m.Seq, m.Time)
-		return false
-	})
-	return !reused && (found || through+1 < q.runFirst)
-}
-
-// resetFeed moves a feed on to a sequence without acknowledging anything, and looks at the request again afterwards.
-func (c *Copier) resetFeed(q *request, feed *consumer.State, seq uint64) {
-	c.changeFeed(q.group, &command.Command{Kind: command.Reset, Consumer: feed.ID(), StreamSeq: seq}, func(*effect.Effect) {})
+	c.changeFeed(q.group, &command.Command{Kind: command.Reset, Consumer: feed.ID(), StreamSeq: q.after + 1}, func(*effect.Effect) {})
 	c.wait(q)
+	return false
 }
 
 // ConsumerChanging must precede a proposal that updates the named consumer of a stream, and ended must follow its result. An

@@ -3,12 +3,11 @@ package mirror
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"weir/model/command"
 	"weir/model/jsapi"
-	"weir/model/meta"
-	"weir/spec/ident"
 	"weir/spec/testseed"
 )
 
@@ -49,30 +48,6 @@ func TestUpdatedSourceCopiesWhatItsPredecessorWasRefused(t *testing.T) {
 	w.update("M", copying(""))
 	w.tick(2 * retryMaxNanos)
 	if got, left := w.byName("M").subjects(), origin.subjects(); got != "a a a" || left != "" {
-		t.Errorf("the copy has %q, and the queue %q", got, left)
-	}
-}
-
-func TestSourceThatChangesToAnOlderFeedLosesNoJob(t *testing.T) {
-	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
-	copied := w.byName("M")
-	origin.raise()
-	copied.raise()
-	origin.publish("b", "a")
-	w.tick(1e9)
-
-	w.server(1).stale = map[ident.Group]*meta.Stream{origin.group: origin.entry} // no feed is deleted
-	w.update("M", copying("a", "b"))
-	w.server(1).work()
-	w.apply(origin) // the feed for b waits for the first job
-	w.update("M", copying("b"))
-	origin.publish("b")
-	w.tick(1e9) // the source begins behind that job, on the first feed
-
-	w.update("M", copying("a", "b"))
-	w.server(1).stale = nil
-	w.tick(4 * retryMaxNanos)
-	if got, left := copied.subjects(), origin.subjects(); got != "a b" || left != "b" {
 		t.Errorf("the copy has %q, and the queue %q", got, left)
 	}
 }
@@ -136,5 +111,24 @@ func copyJobsDuringChanges(t *testing.T, series uint64) {
 		if feeds, want := len(origin.machine.Consumers()), len(copied.machine.Config().Sources); feeds != want {
 			t.Errorf("seed %d: %d feeds are left, want %d\n%s", seed, feeds, want, w.show())
 		}
+	}
+}
+
+// The source takes a new job while the acknowledgement of the earlier ones, which needs several commands, is still on its way.
+func TestRestoredQueueKeepsNoJobThatWasCopied(t *testing.T) {
+	const jobs = 30000
+	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+	copied := w.byName("M")
+	origin.raise()
+	copied.raise()
+	w.settle()
+	origin.publish(slices.Repeat([]string{"a"}, jobs)...)
+	w.apply(origin)
+
+	w.restore(origin, func() { w.tick(1e9) })
+	origin.publish("a")
+	w.tick(4 * retryMaxNanos)
+	if got, left := len(copied.stored), len(origin.stored); got != jobs+1 || left != 0 {
+		t.Errorf("the copy has %d jobs, and the queue %d", got, left)
 	}
 }
