@@ -8,6 +8,8 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/model/meta"
+	"weir/spec/ident"
 	"weir/spec/testseed"
 )
 
@@ -52,6 +54,30 @@ func TestUpdatedSourceCopiesWhatItsPredecessorWasRefused(t *testing.T) {
 	}
 }
 
+func TestSourceThatChangesToAnOlderFeedLosesNoJob(t *testing.T) {
+	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+	copied := w.byName("M")
+	origin.raise()
+	copied.raise()
+	origin.publish("b", "a")
+	w.tick(1e9)
+
+	w.server(1).stale = map[ident.Group]*meta.Stream{origin.group: origin.entry} // no unused feed is deleted
+	w.update("M", copying("a", "b"))
+	w.server(1).work()
+	w.apply(origin) // the feed for b waits for the first job
+	w.update("M", copying("b"))
+	origin.publish("b")
+	w.tick(1e9) // on the first feed, the source would begin behind that job
+
+	w.update("M", copying("a", "b"))
+	w.server(1).stale = nil
+	w.tick(4 * retryMaxNanos)
+	if got, left := copied.subjects(), origin.subjects(); got != "a b b" || left != "" {
+		t.Errorf("the copy has %q, and the queue %q", got, left)
+	}
+}
+
 // Updates, publishes and changes of both leaders meet copies and acknowledgements at each stage of their way.
 func TestEachJobIsCopiedOnceWhateverChanges(t *testing.T) { copyJobsDuringChanges(t, testseed.Get()) }
 
@@ -61,6 +87,31 @@ func TestFeedThatIsObsoleteFromItsStartKeepsNoJob(t *testing.T) { copyJobsDuring
 // In one of these, an update asks for a feed again while its deletion is on its way, and the queue has jobs that the copy has passed over.
 func TestFeedThatIsUpdatedDuringItsDeletionLosesNoJob(t *testing.T) {
 	copyJobsDuringChanges(t, 1172012)
+}
+
+// In one of these, the copy goes from one source to two and back, before its first feed is deleted.
+func TestFeedThatHasMissedAnUpdateKeepsNoJob(t *testing.T) { copyJobsDuringChanges(t, 649358) }
+
+func TestCopiedJobsLeaveAQueueThatHadNoLeaderDuringTwoUpdates(t *testing.T) {
+	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+	copied := w.byName("M")
+	origin.raise()
+	copied.raise()
+	w.settle()
+	origin.publish("a", "a")
+	w.apply(origin)
+	w.server(1).copier.Flush() // the messages are proposed to the copy
+	w.lead("O", 0)
+	w.settle()
+
+	w.update("M", copying("a"))
+	w.update("M", copying("a"))
+	w.lead("O", 2)
+	origin.publish("a")
+	w.tick(2 * retryMaxNanos)
+	if got, left := copied.subjects(), origin.subjects(); got != "a a a" || left != "" {
+		t.Errorf("the copy has %q, and the queue %q", got, left)
+	}
 }
 
 func copyJobsDuringChanges(t *testing.T, series uint64) {

@@ -34,6 +34,11 @@ func (s stamp) after(o stamp) bool {
 	return s.copy > o.copy || s.copy == o.copy && s.version > o.version
 }
 
+// skipsTo reports whether the copy has had a further configuration between s and a later stamp.
+func (s stamp) skipsTo(later stamp) bool {
+	return s.copy == later.copy && s.version+1 < later.version
+}
+
 // stampPrefix returns what precedes the stamp in the deliver subject of a feed.
 func stampPrefix(origin *meta.Stream, feed string) string {
 	return jsapi.SourcingSubject(feed, origin.Name) + "_" + jsapi.Identity(origin.Created) + "_"
@@ -133,6 +138,11 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		case stampOf(entry, state) == w.stamp() && w.selects(state) && len(c.feedsOf(group).deleting) == 0:
 		case stampOf(entry, state).after(w.stamp()) && !current:
 			needsBarrier = true
+		case !interest && w.copy.Config.Mirror == nil && stampOf(entry, state).skipsTo(w.stamp()):
+			// Its source may have used another feed meanwhile, and passed over jobs that this one would then acknowledge. The next
+			// request creates the feed again, as it would if this leader had seen each update in time.
+			incomplete[w.copy.Group] = true
+			c.deleteFeed(group, state)
 		default:
 			c.updateFeed(entry, &w, state, nil)
 		}
