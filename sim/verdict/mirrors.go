@@ -22,6 +22,7 @@ func mirror(p *plan.Plan, o *workload.Observations, i int) []Finding {
 	for _, msg := range final.Messages {
 		held[msg.Seq] = msg
 	}
+	unreadable := len(final.Unreadable)
 	for _, want := range origin.Messages {
 		if want.Seq < m.StartSeq || m.Key >= 0 && want.Subject != stream.Subject(m.Key) {
 			continue
@@ -29,8 +30,15 @@ func mirror(p *plan.Plan, o *workload.Observations, i int) []Finding {
 		if want.Subject = m.Subject(want.Subject); m.Gathers {
 			want.Time = 0 // a sourcing stream assigns its own timestamps
 		}
-		switch got, ok := held[want.Seq]; {
-		case !ok && final.Behind == "" && !slices.Contains(final.Expired, want.Seq):
+
+		got, ok := held[want.Seq]
+		missing := !ok && final.Behind == "" && !slices.Contains(final.Expired, want.Seq)
+		// A stream with sources has its own sequences, so each unreadable message can stand for any one of the origin.
+		mayBeUnreadable := unreadable > 0 && (m.Gathers || slices.Contains(final.Unreadable, want.Seq))
+		switch {
+		case missing && mayBeUnreadable:
+			unreadable--
+		case missing:
 			found = append(found, Finding{Class: "mirror-lacks", Detail: sprintf("%s of %s has no message %d, its last is %d",
 				m.Name, stream.Name, want.Seq, final.Last)})
 		case ok && got != want:

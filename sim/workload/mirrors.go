@@ -23,6 +23,8 @@ type MirrorFinal struct {
 	Behind string
 	// Expired has the sequences of the origin that have expired since it was read back, perhaps before they were copied.
 	Expired []uint64
+	// Unreadable has its own sequences for which a single server has answered with an error, after a fault has corrupted its files.
+	Unreadable []uint64
 	// Gathered lists the origin of each message, in order, for a stream with several sources. Messages then holds those of the first
 	// source, with origin sequences and without times.
 	Gathered []features.Gathered
@@ -191,7 +193,10 @@ func (l *Workload) readMirrorSeq(i int, seq uint64, final *MirrorFinal, done fun
 		case m.status != 0 && !l.world.Rotten():
 			l.later(func() { l.readMirrorSeq(i, seq, final, done) })
 			return
-		case m.status != 0: // it cannot be read
+		case m.status != 0:
+			if l.world.Damaged(func(stream string) bool { return stream == l.plan.Mirrors[i].Name }) {
+				final.Unreadable = append(final.Unreadable, seq)
+			}
 		default:
 			msg := history.Message{
 				Subject: response.Field(m.header, "Nats-Subject"), Value: valueOf(m.payload), MsgID: response.Field(m.header, "Nats-Msg-Id"),
