@@ -243,6 +243,18 @@ func TestServedNoWaitPullEndsAsAtItsFirstLeader(t *testing.T) {
 	})
 }
 
+func TestBlockedNoWaitPullEndsOnlyWhenItsMessagesAreGone(t *testing.T) {
+	f := newFailover(t, 3, `,"max_ack_pending":1`)
+	f.store("a", "b")
+	f.pull(`{"batch":2,"no_wait":true}`)
+	f.run(30)
+	f.expectReceived("a")
+
+	f.expect(f.origin, "$JS.API.STREAM.PURGE.S", "", `"success":true`)
+	f.run(10)
+	f.expectReceived("404 No Messages")
+}
+
 func TestFailoverDoesNotEndABlockedNoWaitPullWithHeartbeats(t *testing.T) {
 	f := newFailover(t, 3, `,"max_ack_pending":1`)
 	f.store("a", "b")

@@ -321,6 +321,10 @@ func (c *activeConsumer) tick() {
 		c.retryAt = 0
 		c.mark()
 	}
+	if c.pull.recheckAt != 0 && c.now >= c.pull.recheckAt {
+		c.pull.recheckAt = 0
+		c.mark()
+	}
 	if c.rate.waitUntil != 0 && c.now >= c.rate.waitUntil {
 		c.rate.waitUntil = 0
 		c.mark()
@@ -358,6 +362,7 @@ func (c *activeConsumer) deadline() int64 {
 		}
 	}
 
+	consider(c.pull.recheckAt)
 	consider(c.rate.waitUntil)
 	consider(c.out.heldUntil)
 	consider(c.out.recallAt())

@@ -74,6 +74,8 @@ type puller struct {
 	waiting queue
 	// impatient says that a no_wait request may be waiting, which has to end once nothing is left and no proposal is under way.
 	impatient bool
+	// recheckAt is when the consumer is pumped again for such a request, or 0.
+	recheckAt int64
 	// lastBatch is the number of messages that the latest request has asked for, or 0 before the first request.
 	lastBatch int
 	// swept is the position in waiting at which dropUninterested continues.
@@ -218,6 +220,7 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		if nothingLeft(state) && nothingComing {
 			p.endNoWait()
 		}
+		p.recheckIfImpatient()
 		return
 	}
 	if p.grouped() {
@@ -264,6 +267,19 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 	default:
 		p.consumer.proposeStored(state, count)
 	}
+}
+
+// recheckNanos is how often a no_wait request that max_ack_pending blocks is looked at again.
+const recheckNanos = int64(1e9)
+
+// recheckIfImpatient sees to it that a blocked no_wait request ends if the messages that it waits for are purged or expire. No Wake reports
+// that, because the consumer has nothing to deliver then.
+func (p *puller) recheckIfImpatient() {
+	if !p.impatient || p.recheckAt != 0 || p.waiting.len() == 0 {
+		return
+	}
+	p.recheckAt = after(p.now, recheckNanos)
+	p.consumer.arm(p.recheckAt)
 }
 
 // proposeAlone proposes a Deliver for one request.
