@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"bytes"
 	"cmp"
 	"strings"
 
@@ -94,6 +95,8 @@ type needs struct {
 	// stream is configured not to answer.
 	group  ident.Group
 	silent bool
+	// configVersion is the version of that stream's configuration.
+	configVersion uint64
 	// catalogLags is set if the client's server had no catalog, or had not caught up with the others'.
 	catalogLags bool
 	// hadStream is set if that stream existed, whether or not the client's server knew it.
@@ -122,6 +125,9 @@ func (l *Workload) noteNeeds(k *call, body []byte) {
 	k.needs = n
 	k.readOptions(body)
 	l.noteRewind(k)
+	if strings.HasPrefix(k.subject, "$JS.API.STREAM.UPDATE.") && bytes.Contains(body, []byte(`"no_ack":true`)) {
+		l.silencedAt[n.stream] = l.world.Now()
+	}
 	if l.world.Machines() > 1 {
 		n.ofCatalog = checker.ServiceOf(invariant.CatalogGroup)
 		n.wholeAt = l.noteWhole(invariant.CatalogGroup, n.ofCatalog)
@@ -133,6 +139,7 @@ func (l *Workload) noteNeeds(k *call, body []byte) {
 		return
 	}
 	n.hadStream = true
+	n.configVersion = s.Version
 	n.silent, n.lacksServer = n.silences(s), l.world.Machines() > 1 && checker.LacksServer(s)
 	var service invariant.Service
 	if l.world.Machines() > 1 {
@@ -237,6 +244,13 @@ func (l *Workload) wentBack(k *call) bool {
 	return isBehind && l.mayHaveGoneBack(n)
 }
 
+// silencedMeanwhile reports whether updates may have switched no_ack on and off again while a publish was under way.
+func (l *Workload) silencedMeanwhile(k *call, s *meta.Stream) bool {
+	askedAt, asked := l.silencedAt[s.Name]
+	updatedTwice := s.Version >= k.needs.configVersion+2
+	return k.needs.kind == kindPublish && updatedTwice && asked && askedAt > k.at-answerMax
+}
+
 // hasResponder reports whether somebody had to answer a request during its whole life. The API always has to. But clients also publish where
 // no stream listens, and delete the streams and consumers that other requests are meant for.
 func (l *Workload) hasResponder(k *call) bool {
@@ -247,7 +261,7 @@ func (l *Workload) hasResponder(k *call) bool {
 
 	catalog := checker.NewestCatalog()
 	s := k.streamIn(catalog)
-	if n.silent || s != nil && n.silences(s) {
+	if n.silent || s != nil && (n.silences(s) || l.silencedMeanwhile(k, s)) {
 		return false
 	}
 	if !k.client.checksItself && !n.addressesConsumer() {

@@ -201,6 +201,8 @@ type Workload struct {
 	wholeAt map[ident.Group]int64
 	// rewinds counts the requests that can take a consumer back to an earlier message; see noteRewind.
 	rewinds map[target]int
+	// silencedAt is when a client last asked for no_ack on a stream, by the stream's name.
+	silencedAt map[string]int64
 }
 
 // patience is how long a client of the plan waits for an answer.
@@ -215,7 +217,7 @@ func (l *Workload) patience() int64 {
 func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 	l := &Workload{
 		plan: p, world: w, trace: tr, calls: map[uint64]*call{},
-		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{},
+		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{}, silencedAt: map[string]int64{},
 		newest: make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
 	}
 	w.Invariants.OnStored = l.checkStoredInTime
