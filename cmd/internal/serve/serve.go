@@ -253,12 +253,12 @@ func (c *command) interruptible(patience time.Duration, start func(context.Conte
 		case s := <-c.caught:
 			if s == syscall.SIGINT || s == syscall.SIGTERM || s == signalLameDuck {
 				c.log.Info(fmt.Sprintf("Trapped %q signal", s))
-				signal.Reset(syscall.SIGINT) // a second one ends the process at once
 				if outcome == finished {
 					outcome, overdue = lameDuck, time.After(patience)
 				}
 				if s != signalLameDuck {
 					outcome = interrupted
+					signal.Reset(syscall.SIGINT) // a second one ends the process at once
 				}
 				cancel()
 			} else if !slices.Contains(postponed, s) {
