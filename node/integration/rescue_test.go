@@ -11,6 +11,8 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/node/engine"
+	"weir/node/event"
+	"weir/spec/ident"
 )
 
 const rescueSubject = "$JS.API.META.RESCUE"
@@ -189,5 +191,26 @@ func TestRescuePlanFollowsARescue(t *testing.T) {
 		sys(rescueSubject, `{"quorum_needed":1,"account":"APP","stream":"S"}`, `"new_quorum":1`)
 		want["S"] = jsapi.FewReplicas
 		expect("after the rescue of the stream", true, 1)
+	}
+}
+
+func TestRescuePlanTellsABrokenRouteFromALostServer(t *testing.T) {
+	c := newClusterOf(t, 3, systemUsers(t))
+	leader := c.catalogLeader()
+	asked, other := (leader+1)%3, (leader+2)%3
+	for _, pair := range [][2]int{{asked, other}, {other, asked}} {
+		c.cut[pair] = true
+		c.rigs[pair[0]].node.Step(event.Input{Kind: event.PeerDown, Peer: ident.Server(101 + pair[1])})
+	}
+	c.run(20)
+	want := []string{fmt.Sprint("n", leader+1)}
+	if plan, _ := c.rescuePlan(asked); len(plan.Missing) != 1 || !slices.Equal(plan.Disagreeing, want) {
+		t.Errorf("with a broken route the plan is %+v, want that %s disagrees", plan, want)
+	}
+
+	c.kill(other)
+	c.run(20)
+	if plan, _ := c.rescuePlan(asked); len(plan.Missing) != 1 || len(plan.Disagreeing) > 0 {
+		t.Errorf("with a lost server the plan is %+v, want that all agree", plan)
 	}
 }

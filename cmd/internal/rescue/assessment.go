@@ -2,7 +2,9 @@ package rescue
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"weir/model/jsapi"
 )
@@ -73,6 +75,21 @@ func (a *assessment) atRisk() []jsapi.ImpairedStream {
 
 // needed reports whether anything has lost its majority and can be rescued.
 func (a *assessment) needed() bool { return a.catalog || len(a.rescuable) > 0 }
+
+// doubt returns why the assessment must not be acted on, or nil.
+func (a *assessment) doubt() error {
+	switch {
+	case a.catalog:
+		return nil // the servers compare their views before they rescue the catalog
+	case !a.CatalogLeader:
+		return fmt.Errorf("the catalog has no leader, although a majority of its servers is reachable (%s); "+
+			"check their routes and their problems, and run this again", strings.Join(a.Survivors, ", "))
+	case a.needed() && len(a.Disagreeing) > 0:
+		return fmt.Errorf("the remaining servers do not all reach each other, so %s may not be lost; "+
+			"check the routes of %s, and run this again", serverNames(a.giveUp), strings.Join(a.Disagreeing, ", "))
+	}
+	return nil
+}
 
 // streamKey identifies a stream in a cluster.
 type streamKey struct{ account, name string }

@@ -75,16 +75,15 @@ func (r *Rescue) assess(ctx context.Context) (*assessment, error) {
 	return assess(plan), nil
 }
 
-// assessSettled waits while the catalog has a majority and no leader. Either it is electing one, or a failure has not been noticed yet.
+// assessSettled waits while an assessment is in doubt, because an election may be under way, or a failure may not have been noticed yet.
 func (r *Rescue) assessSettled(ctx context.Context) (*assessment, error) {
 	for attempt := 1; ; attempt++ {
 		a, err := r.assess(ctx)
-		if err != nil || a.catalog || a.CatalogLeader {
+		if err != nil || a.doubt() == nil {
 			return a, err
 		}
 		if attempt == attempts {
-			return nil, fmt.Errorf("the catalog has no leader, although a majority of its servers is reachable (%s); "+
-				"check their routes and their problems, and run this again", strings.Join(a.Survivors, ", "))
+			return nil, a.doubt()
 		}
 		pause(ctx)
 	}
@@ -106,7 +105,7 @@ func (r *Rescue) confirm(ctx context.Context, a *assessment) error {
 	}
 
 	// The operator may have taken minutes, and has agreed to lose only these servers.
-	now, err := r.assess(ctx)
+	now, err := r.assessSettled(ctx)
 	if err != nil {
 		return err
 	}

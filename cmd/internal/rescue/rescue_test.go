@@ -131,6 +131,15 @@ func TestRescue(t *testing.T) {
 			says:  []string{"servers that are down:\n  1 stream of account APP (missing on n3, n4):\n    BILLS\n\nA rescue cannot"},
 			fails: "nothing was changed",
 		},
+		"a server that others still reach": {
+			prepare: func(f *fakeCluster) io.Reader {
+				f.plan.CatalogLeader, f.plan.Voters, f.plan.Survivors = true, 5, []string{"n1", "n2", "n5"}
+				f.plan.Streams[0] = stream("ORDERS", jsapi.NoMajority, 2, "3")
+				f.plan.Disagreeing = []string{"n2"}
+				return nil
+			},
+			fails: "n3 may not be lost; check the routes of n2",
+		},
 		"nothing to rescue": {
 			prepare: func(f *fakeCluster) io.Reader {
 				f.plan.CatalogLeader, f.plan.Voters, f.plan.Streams = true, 3, f.plan.Streams[1:]

@@ -41,6 +41,13 @@ func (r *Rescuer) Plan(offset int, done func(*jsapi.RescuePlanResponse)) {
 			done(response)
 		}
 	}
+
+	// A rescue refuses to go on if the servers disagree. But with a working catalog, the missing servers have been removed by then.
+	precedesRemoval := response.CatalogLeader && len(response.Missing) > 0
+	if precedesRemoval && response.Next == 0 {
+		open++
+		r.compareViews(o.View, &response.RescuePlan, examined)
+	}
 	for i, entry := range slices.Clone(page) {
 		o.Group = entry.Group
 		r.examine(entry, o, &streams[i], examined)
@@ -86,6 +93,25 @@ func (r *Rescuer) describeCatalog(plan *jsapi.RescuePlan, online []ident.Server)
 		plan.Missing = append(plan.Missing, missing)
 	}
 	return true
+}
+
+// compareViews lists the online servers that do not confirm the view in plan.Disagreeing, and then calls done.
+func (r *Rescuer) compareViews(view meta.View, plan *jsapi.RescuePlan, done func()) {
+	open := len(view.Online)
+	for _, server := range view.Online {
+		r.query(server, order{Group: meta.Group, View: view, Quorum: 1}, surveyNanos, func(answer []byte) {
+			var state report
+			if json.Unmarshal(answer, &state) != nil || state.Objection == viewsDiffer {
+				plan.Disagreeing = append(plan.Disagreeing, r.name(server))
+			}
+
+			open--
+			if open == 0 {
+				slices.Sort(plan.Disagreeing)
+				done()
+			}
+		})
+	}
 }
 
 // examine describes a stream in s, and then calls done. The state of a healthy stream stays empty.

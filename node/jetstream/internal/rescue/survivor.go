@@ -16,8 +16,9 @@ import (
 	"weir/transport/peerwire"
 )
 
-// Two of the reasons for a refusal.
+// Some of the reasons for a refusal.
 const (
+	viewsDiffer   = "the remaining servers do not all reach each other"
 	interrupted   = "it was interrupted and may have taken effect in part; repeat the request"
 	leaderIsKnown = "raft: leader is known"
 )
@@ -60,7 +61,7 @@ func (r *Rescuer) execute(o *order, done func([]byte)) {
 // survey describes this server's replica of the group.
 func (r *Rescuer) survey(o *order) (state report) {
 	if !slices.Equal(r.Cluster.Servers(), o.View.Online) {
-		return report{Objection: "the remaining servers do not all reach each other"}
+		return report{Objection: viewsDiffer}
 	}
 	g := r.Groups.Get(o.Group)
 	if g == nil || g.Replica == nil || g.Replica.Broken() != nil {
