@@ -163,7 +163,7 @@ func (gs *Groups) connectParts(uplinks Uplinks) {
 	gs.space = spaceKeeper{step: gs.step, groups: &gs.registry, journal: gs.journal, checkpointer: &gs.checkpointer, version: gs.Version}
 	gs.ticker = ticker{
 		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, placement: gs.placement,
-		diskOf: gs.DiskOf,
+		diskOf: gs.DiskOf, version: gs.Version,
 	}
 	gs.handovers = handovers{
 		step: gs.step, config: c, status: &gs.status, groups: &gs.registry, peers: gs.peers, leaders: &gs.leaders, journal: gs.journal,

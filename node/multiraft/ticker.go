@@ -27,6 +27,7 @@ type ticker struct {
 	leaders   *leaderTable
 	placement *placement.Controller
 	diskOf    func(ident.Server) peerwire.Disk
+	version   func() rules.Version
 
 	ticks      uint64   // since the start of the process
 	awake      []*Group // groups that are ticked
