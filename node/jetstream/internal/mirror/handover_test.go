@@ -92,6 +92,11 @@ func TestFeedThatIsUpdatedDuringItsDeletionLosesNoJob(t *testing.T) {
 // In one of these, the copy goes from one source to two and back, before its first feed is deleted.
 func TestFeedThatHasMissedAnUpdateKeepsNoJob(t *testing.T) { copyJobsDuringChanges(t, 649358) }
 
+// In one of these, the source has used another feed whose stamp is older than that of the feed to which it returns.
+func TestFeedThatHasMissedAnUpdateKeepsNoJobBesideAnOlderFeed(t *testing.T) {
+	copyJobsDuringChanges(t, 5163)
+}
+
 func TestCopiedJobsLeaveAQueueThatHadNoLeaderDuringTwoUpdates(t *testing.T) {
 	w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
 	copied := w.byName("M")
@@ -111,6 +116,47 @@ func TestCopiedJobsLeaveAQueueThatHadNoLeaderDuringTwoUpdates(t *testing.T) {
 	w.tick(2 * retryMaxNanos)
 	if got, left := copied.subjects(), origin.subjects(); got != "a a a" || left != "" {
 		t.Errorf("the copy has %q, and the queue %q", got, left)
+	}
+}
+
+// While the copy has no leader, only its feed keeps a job that a worker has acknowledged.
+func TestQueueKeepsJobsForASourceThatTwoUpdatesHaveLeftAlone(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		before, after []string
+	}{
+		{name: "the sources stay", before: []string{"a"}, after: []string{"a"}},
+		{name: "another source is removed", before: []string{"a", "b", "c"}, after: []string{"a", "b"}},
+		{name: "another source is added", before: []string{"a"}, after: []string{"a", "b"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w, origin := fedWorld(jsapi.WorkQueueRetention, c.before...)
+			copied := w.byName("M")
+			origin.raise()
+			copied.raise()
+			config := &jsapi.ConsumerConfig{Durable: "W", AckPolicy: jsapi.AckExplicit, MaxAckPending: 1}
+			origin.propose(new(command.PutConsumerArgs{Name: "W", Config: config.AppendJSON(nil)}.Command()), nil)
+			w.settle()
+			worker := origin.machine.ConsumerByName("W").ID()
+
+			w.lead("O", 0)
+			w.update("M", copying(c.after...))
+			w.update("M", copying(c.after...))
+			w.lead("M", 0)
+			w.lead("O", 2)
+			w.tick(1e9)
+
+			origin.publish("a")
+			origin.propose(&command.Command{Kind: command.Deliver, Consumer: worker, Count: 1}, nil)
+			origin.propose(&command.Command{Kind: command.Ack, Consumer: worker, StreamSeq: 1, ConsumerSeq: 1, Deliveries: 1}, nil)
+			w.settle()
+
+			w.lead("M", 1)
+			w.tick(2 * retryMaxNanos)
+			if got, left := copied.subjects(), origin.subjects(); got != "a" || left != "" {
+				t.Errorf("the copy has %q, and the queue %q", got, left)
+			}
+		})
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/subject"
 	"weir/spec/ident"
 )
 
@@ -75,6 +76,16 @@ func (w *wantedFeed) selects(state *consumer.State) bool {
 	return slices.Equal(filters, state.Filters())
 }
 
+// overlaps reports whether a consumer and the source can select the same message.
+func (w *wantedFeed) overlaps(state *consumer.State) bool {
+	own, others := w.source.Filters(), state.Filters()
+	if len(own) == 0 || len(others) == 0 {
+		return true
+	}
+	patterns := subject.NewPatterns(own)
+	return slices.ContainsFunc(others, func(filter string) bool { return patterns.Overlaps(filter, false) })
+}
+
 // wantedFeeds returns the consumers through which the streams of the catalog copy an origin.
 func (c *Copier) wantedFeeds(origin *meta.Stream) (all []wantedFeed) {
 	for _, entry := range c.env.Copiers(origin.Group) {
@@ -119,6 +130,7 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 	used, incomplete := map[string]bool{}, map[ident.Group]bool{}
 	needsBarrier := false
 	wanted := c.wantedFeeds(entry)
+	obsolete := c.obsoleteFeeds(entry, wanted)
 	for _, w := range wanted {
 		if !w.Own && !interest && !workQueue {
 			continue
@@ -138,9 +150,10 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		case stampOf(entry, state) == w.stamp() && w.selects(state) && len(c.feedsOf(group).deleting) == 0:
 		case stampOf(entry, state).after(w.stamp()) && !current:
 			needsBarrier = true
-		case !interest && w.copy.Config.Mirror == nil && stampOf(entry, state).skipsTo(w.stamp()):
-			// Its source may have used another feed meanwhile, and passed over jobs that this one would then acknowledge. The next
-			// request creates the feed again, as it would if this leader had seen each update in time.
+		case !interest && stampOf(entry, state).skipsTo(w.stamp()) && slices.ContainsFunc(obsolete[w.copy.Group], w.overlaps):
+			// Its source may have used that other feed meanwhile, and passed over jobs that this one would then acknowledge. The next
+			// request creates the feed again, as it would if this leader had seen each update in time. A skipped update alone is no
+			// reason, because a queue without a feed does not keep the jobs that a worker acknowledges.
 			incomplete[w.copy.Group] = true
 			c.deleteFeed(group, state)
 		default:
@@ -368,19 +381,31 @@ func (c *Copier) markSuperseded(group ident.Group, f *feeds) {
 		return
 	}
 
-	wanted := c.wantedFeeds(entry)
+	if f.superseded == nil {
+		f.superseded = map[ident.Group]bool{}
+	}
+	for of := range c.obsoleteFeeds(entry, c.wantedFeeds(entry)) { // order-free: a set is filled
+		f.superseded[of] = true
+	}
+}
+
+// obsoleteFeeds returns the feeds of an origin that are not among the wanted ones, by the result of copyOf.
+func (c *Copier) obsoleteFeeds(origin *meta.Stream, wanted []wantedFeed) map[ident.Group][]*consumer.State {
 	used := map[string]bool{}
 	for _, w := range wanted {
 		used[w.Name] = true
 	}
-	if f.superseded == nil {
-		f.superseded = map[ident.Group]bool{}
-	}
-	for _, state := range c.env.Stream(group).Consumers() {
-		if of, known := c.copyOf(entry, state, wanted); known && !used[state.Name()] {
-			f.superseded[of] = true
+
+	obsolete := map[ident.Group][]*consumer.State{}
+	for _, state := range c.env.Stream(origin.Group).Consumers() {
+		if used[state.Name()] {
+			continue
+		}
+		if of, known := c.copyOf(origin, state, wanted); known {
+			obsolete[of] = append(obsolete[of], state)
 		}
 	}
+	return obsolete
 }
 
 // keepsFeeds reports whether this server has to keep the feeds of a stream in line with the catalog.
