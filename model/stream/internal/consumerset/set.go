@@ -239,12 +239,26 @@ func (s *Set) BegunAt(id uint64) uint64 {
 
 func (s *Set) find(id uint64) *member { return findID(s.byID, id) }
 
+// findID returns the member with an ID from a list that is sorted by IDs, or nil.
 func findID(byID []*member, id uint64) *member {
-	i := sort.Search(len(byID), func(i int) bool { return byID[i].id >= id })
-	if i == len(byID) || byID[i].id != id {
+	if len(byID) == 0 {
 		return nil
 	}
-	return byID[i]
+	last := uint64(len(byID) - 1)
+	lowest, highest := byID[0].id, byID[last].id
+	if id < lowest || id > highest {
+		return nil
+	}
+
+	// Each probe of a search is a cache miss. IDs are distinct, so only as many places are in question as there are gaps between them.
+	from := last - min(highest-id, last)
+	to := min(id-lowest, last)
+	candidates := byID[from : to+1]
+	i := sort.Search(len(candidates), func(i int) bool { return candidates[i].id >= id })
+	if i == len(candidates) || candidates[i].id != id {
+		return nil
+	}
+	return candidates[i]
 }
 
 func (s *Set) findName(name string) *member {

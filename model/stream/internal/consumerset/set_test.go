@@ -302,3 +302,22 @@ func TestRestoredTimerRunsWhateverItsTime(t *testing.T) {
 		}
 	}
 }
+
+func TestFindIDAgreesWithAScan(t *testing.T) {
+	const ids = 8
+	for present := range 1 << ids {
+		var byID []*member
+		want := map[uint64]*member{}
+		for id := range uint64(ids) {
+			if present>>id&1 == 1 {
+				want[id] = &member{id: id}
+				byID = append(byID, want[id])
+			}
+		}
+		for id := range uint64(ids + 1) {
+			if got := findID(byID, id); got != want[id] {
+				t.Fatalf("among the IDs %08b, looking for %d yields %+v", present, id, got)
+			}
+		}
+	}
+}
