@@ -28,6 +28,33 @@ func (p *AckParser) Parse(subject []byte) (r AckReply, ok bool) {
 	return r, ok
 }
 
+// ParseDelivery returns the stream sequence, the consumer sequence and the time in a reply subject that AppendAckReply has made for the named
+// consumer. It returns false for another consumer, and for a number that is negative or has more than 19 digits. It keeps no state, so it
+// is faster than an AckParser for each of many consumers, whose memory would not stay in the processor's cache.
+func ParseDelivery(subject []byte, consumer string) (streamSeq, consumerSeq uint64, timeNanos int64, ok bool) {
+	var n [5]uint64
+	rest := subject
+	for i := len(n) - 1; i >= 0; i-- {
+		dot, value, scale := len(rest)-1, uint64(0), uint64(1)
+		for ; dot >= 0 && rest[dot]-'0' <= 9; dot-- {
+			value += scale * uint64(rest[dot]-'0')
+			scale *= 10
+		}
+		digits := len(rest) - 1 - dot
+		if dot < 0 || rest[dot] != '.' || digits == 0 || digits > safeDigitsMax {
+			return 0, 0, 0, false
+		}
+		n[i], rest = value, rest[:dot]
+	}
+
+	name := len(rest) - len(consumer)
+	isAck := name > len(ackPrefix) && string(rest[:len(ackPrefix)]) == ackPrefix
+	if !isAck || rest[name-1] != '.' || string(rest[name:]) != consumer {
+		return 0, 0, 0, false
+	}
+	return n[1], n[2], int64(n[3]), true
+}
+
 // safeDigitsMax is the number of digits that cannot overflow a uint64.
 const safeDigitsMax = 19
 

@@ -40,17 +40,46 @@ func TestOtherSubjectsAreNoAckReplies(t *testing.T) {
 	}
 }
 
+func TestParseDelivery(t *testing.T) {
+	for subject, want := range map[string]bool{
+		"$JS.ACK.S.C7.1.20.300.1767222005425657082.0":     true,
+		"$JS.ACK._.H.S.C7.1.20.300.1767222005425657082.5": true,
+		"$JS.ACK.S.AC7.1.20.300.1767222005425657082.0":    false,
+		"$JS.ACK.S.D7.1.20.300.1767222005425657082.0":     false,
+		"$JS.ACK.C7.1.20.300.1767222005425657082.0":       false,
+		"$JS.ACK.S.C7.20.300.1767222005425657082.0":       false,
+		"$JS.ACK.S.C7.1.20.300.17672220054256570820.0":    false,
+		"$JS.ACK.S.C7.1.20.300..0":                        false,
+		"$JS.FC.ST.C7.1.20.300.1767222005425657082.0":     false,
+		"1.2.3.4.5": false,
+		"":          false,
+	} {
+		streamSeq, consumerSeq, nanos, ok := ParseDelivery([]byte(subject), "C7")
+		if ok != want || ok && (streamSeq != 20 || consumerSeq != 300 || nanos != 1767222005425657082) {
+			t.Errorf("%q: got %d, %d, %d, %t", subject, streamSeq, consumerSeq, nanos, ok)
+		}
+	}
+}
+
 func FuzzParseAckReply(f *testing.F) {
 	f.Add("$JS.ACK.S.C.1.2.3.4.5")
 	f.Add("$JS.ACK._.H.S.C.1.2.3.4.5.6")
 	f.Fuzz(func(t *testing.T, text string) {
+		ParseDelivery([]byte(text), "C") // it must not panic
 		r, ok := ParseAckReply(text)
 		if !ok || r.TimeNanos < 0 {
 			return
 		}
 		r.Domain, r.AccountHash = "", ""
-		if again, ok := ParseAckReply(string(AppendAckReply(nil, &r))); !ok || again != r {
+		written := AppendAckReply(nil, &r)
+		if again, ok := ParseAckReply(string(written)); !ok || again != r {
 			t.Fatalf("%q: %+v became %+v", text, r, again)
+		}
+
+		short := max(r.Delivered, r.StreamSeq, r.ConsumerSeq, r.Pending) < 1e19
+		streamSeq, consumerSeq, nanos, ok := ParseDelivery(written, r.Consumer)
+		if ok != short || ok && (streamSeq != r.StreamSeq || consumerSeq != r.ConsumerSeq || nanos != r.TimeNanos) {
+			t.Fatalf("%q is the delivery %d, %d, %d, %t", written, streamSeq, consumerSeq, nanos, ok)
 		}
 	})
 }

@@ -115,7 +115,9 @@ type Forwarder struct {
 // New returns a Forwarder with nothing queued.
 func New(config Config, deps Deps) *Forwarder {
 	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}, withdrawn: map[ident.Group][]withdrawal{}}
-	fw.readers = readers{byName: map[ident.Group]map[string]*reader{}, bySubject: map[origin]*reader{}, creations: map[origin]creation{}}
+	fw.readers = readers{
+		byName: map[ident.Group]map[string]*reader{}, bySubject: map[string]map[string]*reader{}, creations: map[origin]creation{},
+	}
 	fw.Relay = newRelay(fw)
 	fw.Relay.budget = fw.Step.Budget
 	fw.Relay.boot = config.Boot

@@ -27,30 +27,30 @@ import (
 
 // reader is an ordered consumer, as the server of its client knows it.
 type reader struct {
-	account string
-	group   ident.Group
-	name    string
-	// created tells the consumer from others of its name, in Unix nanoseconds.
-	created int64
-	// deliverSubject is empty for a pull consumer.
-	deliverSubject string
-	// conn is the connection that has created the consumer, or that pulls from it. pulledAt is the time of its last pull request, or 0.
-	conn     ident.Conn
-	pulledAt int64
-
+	// The fields that each delivery needs come first, so that they share the processor's cache lines.
+	group ident.Group
+	name  string
 	// at is the last delivery that was passed on, if located is set.
 	at      consumer.ClientPosition
 	located bool
 	// ignored says that the consumer is not followed any more.
 	ignored bool
-	acks    jsapi.AckParser
+	resumption
+
+	account string
+	// deliverSubject is empty for a pull consumer.
+	deliverSubject string
+	// created tells the consumer from others of its name, in Unix nanoseconds.
+	created int64
+	// conn is the connection that has created the consumer, or that pulls from it. pulledAt is the time of its last pull request, or 0.
+	conn     ident.Conn
+	pulledAt int64
 
 	// config is kept while the next leader may have to create the consumer again. The server creator has created it at createdAt.
 	config    json.RawMessage
 	creator   ident.Server
 	createdAt int64
 
-	resumption
 	// cost is the memory that is counted for the reader. Before addReader, it is that of config alone.
 	cost int
 }
@@ -59,7 +59,7 @@ type reader struct {
 type readers struct {
 	byName map[ident.Group]map[string]*reader
 	// bySubject has those of push consumers, by account and deliver subject.
-	bySubject map[origin]*reader
+	bySubject map[string]map[string]*reader
 	// creations are the requests whose responses may add a reader.
 	creations map[origin]creation
 	// unanswered are the push consumers for which the leader has to be asked again.
@@ -240,7 +240,7 @@ func (fw *Forwarder) connected(conn ident.Conn) bool { return fw.Broker.Sender(c
 // addReader begins to follow a consumer, and returns r. It returns nil if that is not possible.
 func (fw *Forwarder) addReader(r *reader) *reader {
 	rs := &fw.readers
-	if other := rs.bySubject[origin{r.account, r.deliverSubject}]; other != nil {
+	if other := rs.bySubject[r.account][r.deliverSubject]; other != nil {
 		rs.remove(other) // the heartbeats of two consumers on one subject cannot be told apart
 		return nil
 	}
@@ -255,15 +255,32 @@ func (fw *Forwarder) addReader(r *reader) *reader {
 		return nil
 	}
 
+	// Each delivery compares both strings. In one allocation they cost one cache miss.
+	joined := r.name + r.deliverSubject
+	r.name, r.deliverSubject = joined[:len(r.name)], joined[len(r.name):]
+
 	rs.bytes += r.cost
-	if rs.byName[r.group] == nil {
-		rs.byName[r.group] = map[string]*reader{}
-	}
-	rs.byName[r.group][r.name] = r
+	index(rs.byName, r.group, r.name, r)
 	if r.deliverSubject != "" {
-		rs.bySubject[origin{r.account, r.deliverSubject}] = r
+		index(rs.bySubject, r.account, r.deliverSubject, r)
 	}
 	return r
+}
+
+// index adds a reader to one of the two indexes of readers.
+func index[K comparable](all map[K]map[string]*reader, part K, key string, r *reader) {
+	if all[part] == nil {
+		all[part] = map[string]*reader{}
+	}
+	all[part][key] = r
+}
+
+// unindex removes a key from such an index, together with its part if that becomes empty.
+func unindex[K comparable](all map[K]map[string]*reader, part K, key string) {
+	delete(all[part], key)
+	if len(all[part]) == 0 {
+		delete(all, part)
+	}
 }
 
 // sweepReaders removes the readers whose clients have gone. Few clients delete their ordered consumers reliably.
@@ -305,11 +322,8 @@ func (rs *readers) remove(r *reader) {
 	}
 	r.ignored = true
 	rs.bytes -= r.cost
-	delete(rs.bySubject, origin{r.account, r.deliverSubject})
-	delete(rs.byName[r.group], r.name)
-	if len(rs.byName[r.group]) == 0 {
-		delete(rs.byName, r.group)
-	}
+	unindex(rs.byName, r.group, r.name)
+	unindex(rs.bySubject, r.account, r.deliverSubject)
 }
 
 // forget removes the readers of a deleted stream.
@@ -321,8 +335,8 @@ func (rs *readers) forget(group ident.Group) {
 
 // positionOf returns the position of a client that has received a message, or false if the message is no delivery of this consumer.
 func (r *reader) positionOf(reply []byte) (consumer.ClientPosition, bool) {
-	ack, isAck := r.acks.Parse(reply)
-	return consumer.ClientPosition{Consumer: ack.ConsumerSeq, Stream: ack.StreamSeq, Time: ack.TimeNanos}, isAck && ack.Consumer == r.name
+	streamSeq, consumerSeq, timeNanos, ok := jsapi.ParseDelivery(reply, r.name)
+	return consumer.ClientPosition{Consumer: consumerSeq, Stream: streamSeq, Time: timeNanos}, ok
 }
 
 // advance moves the reader to a delivery, and reports whether that is the one which its client expects.

@@ -48,7 +48,7 @@ func (c *clients) Publish(to []byte, m bridge.Message) int {
 		return c.fw.respond(c.Account, to, &m)
 	}
 	if fw := c.fw; m.Stream != 0 && len(fw.readers.bySubject) > 0 {
-		r := fw.readers.bySubject[origin{c.Name(), string(to)}]
+		r := fw.readers.bySubject[c.Name()][string(to)]
 		if r != nil && !fw.admitPushed(r, fw.Server, m.Reply, m.Header) {
 			return 1 // the consumer is about to be moved back, and must not take its client for gone
 		}

@@ -157,7 +157,7 @@ func (fw *Forwarder) Admits(from ident.Server, account, subject, reply, hdr []by
 	if len(fw.readers.bySubject) == 0 || len(reply)+len(hdr) == 0 {
 		return true
 	}
-	r := fw.readers.bySubject[origin{string(account), string(subject)}]
+	r := fw.readers.bySubject[string(account)][string(subject)]
 	return r == nil || fw.admitPushed(r, from, reply, hdr)
 }
 
