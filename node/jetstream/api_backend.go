@@ -116,13 +116,26 @@ func (b *apiBackend) ConfirmLeadership(id ident.Group, done func(bool)) {
 	b.groups.ConfirmLeadership(b.groups.Get(id), done)
 }
 
+// takesCommands reports whether a group, which may be nil, has started on this server.
+func (b *apiBackend) takesCommands(g *multiraft.Group) bool {
+	return g != nil && (g.Health.Stopped() || g.Replica != nil) && b.groups.Bootstrapped(g)
+}
+
+func (b *apiBackend) PutConsumer(id ident.Group, put command.PutConsumerArgs, config *jsapi.ConsumerConfig, done func(*effect.Effect)) {
+	if g := b.groups.Get(id); b.takesCommands(g) && b.deliveries.locals.tryCreate(g, put, config) {
+		done(&effect.Effect{Kind: effect.Result})
+		return
+	}
+	b.Propose(id, new(put.Command()), done)
+}
+
 func (b *apiBackend) Propose(id ident.Group, c *command.Command, done func(*effect.Effect)) {
 	g := b.groups.Get(id)
-	if g == nil || !g.Health.Stopped() && g.Replica == nil || !b.groups.Bootstrapped(g) {
+	if !b.takesCommands(g) {
 		done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()})
 		return
 	}
-	if b.deliveries.locals.tryCommand(g, c) {
+	if b.deliveries.locals.tryDelete(g, c) {
 		done(&effect.Effect{Kind: effect.Result})
 		return
 	}

@@ -144,32 +144,33 @@ func (s *localStream) mayExceed(limit uint64) bool {
 	return limit > 0 && (left <= 0 || s.machine.ConsumersFull(&jsapi.ConsumerConfig{}, left))
 }
 
-// tryCommand carries out a command of the API if it does not need the log, and reports whether it has.
-func (l *locals) tryCommand(g *multiraft.Group, c *command.Command) bool {
-	if g.Health.Stopped() || !g.Serving() || !l.groups.CanPropose(g) || l.deliveries.dispatcher.Sending() {
-		return false
-	}
-
-	switch args := c.Args.(type) {
-	case command.PutConsumerArgs:
-		return l.tryCreate(l.streamOf(g), args)
-	case command.DeleteConsumerArgs:
-		if local := l.streamOf(g).named(args.Name); local != nil && !local.inLog {
-			l.delete(local)
-			return true
-		}
-	}
-	return false
+// mayBypassLog reports whether a request of the API can be carried out now without a command in the log.
+func (l *locals) mayBypassLog(g *multiraft.Group) bool {
+	return !g.Health.Stopped() && g.Serving() && l.groups.CanPropose(g) && !l.deliveries.dispatcher.Sending()
 }
 
-func (l *locals) tryCreate(s *localStream, put command.PutConsumerArgs) bool {
-	g := s.group
-	// A large configuration is decoded and indexed in slices, which only the log can do.
-	if put.Action == command.Pause || len(put.Config) >= largeConfigBytes || s.changing[put.Name] > 0 || !allowsLocals(g) {
+// tryDelete carries out a command of the API if it deletes a consumer that the log does not know, and reports whether it has.
+func (l *locals) tryDelete(g *multiraft.Group, c *command.Command) bool {
+	args, deletes := c.Args.(command.DeleteConsumerArgs)
+	if !deletes || !l.mayBypassLog(g) {
 		return false
 	}
-	config, err := jsapi.ParseConsumerConfig(put.Config)
-	if err != nil {
+	local := l.streamOf(g).named(args.Name)
+	if local == nil || local.inLog {
+		return false
+	}
+	l.delete(local)
+	return true
+}
+
+// tryCreate creates a consumer if it does not need the log, and reports whether it has. config is the decoded form of put.Config.
+func (l *locals) tryCreate(g *multiraft.Group, put command.PutConsumerArgs, config *jsapi.ConsumerConfig) bool {
+	if !l.mayBypassLog(g) {
+		return false
+	}
+	s := l.streamOf(g)
+	// A large configuration is indexed in slices, which only the log can do.
+	if len(put.Config) >= largeConfigBytes || s.changing[put.Name] > 0 || !allowsLocals(g) {
 		return false
 	}
 
@@ -180,7 +181,7 @@ func (l *locals) tryCreate(s *localStream, put command.PutConsumerArgs) bool {
 		return false
 	}
 
-	c := s.add(s.machine.Locals().Create(put.Name, config, l.now(s)))
+	c := s.add(s.machine.Locals().Create(put.Name, config.Clone(), l.now(s)))
 	c.fresh = config.Push() && c.state.NumPending() > 0
 	l.noteCreated(c)
 	l.deliveries.dispatcher.Apply(l.step.Mono, g.ID, &effect.Effect{Kind: effect.ConsumerCreated, Consumer: c.state.ID()})

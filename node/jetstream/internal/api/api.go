@@ -64,6 +64,9 @@ type Groups interface {
 	// Propose proposes the command to the group and calls done with its Result effect. Err is set if the command was refused or its outcome
 	// is unknown. The effect is valid only during the call.
 	Propose(group ident.Group, c *command.Command, done func(*effect.Effect))
+	// PutConsumer is Propose for the creation or update of a consumer. config is the decoded form of put.Config, which a consumer that
+	// needs no log entry uses directly. It stays the caller's.
+	PutConsumer(group ident.Group, put command.PutConsumerArgs, config *jsapi.ConsumerConfig, done func(*effect.Effect))
 	// AwaitRouted calls done once this server routes by the configuration, or a later one, or the stream has ended.
 	AwaitRouted(r Routed, done func())
 	// Fetch reads a message, at once or in a later step. done gets nil if the message is gone, and an error if it is stored but

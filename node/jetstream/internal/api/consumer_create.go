@@ -276,7 +276,7 @@ func (c *call) putConsumer(entry *meta.Stream, limit consumerLimit, ended func()
 		// Any of the pending messages may have reached max_deliver, and each would have an advisory.
 		put.Gradual = old != nil && config.MaxDeliver > 0 && old.NumAckPending() > s.Scale().Of(consumer.GiveUpMax)
 	}
-	c.backend.Propose(entry.Group, new(put.Command()), func(r *effect.Effect) {
+	c.backend.PutConsumer(entry.Group, put, config, func(r *effect.Effect) {
 		ended()
 		switch {
 		case r.Err != nil:

@@ -114,6 +114,10 @@ func (n *node) ReadBarrier(group ident.Group, read Read, then func(*jsapi.Error)
 	n.Barrier(group, read.Account, read.Bytes, then)
 }
 
+func (n *node) PutConsumer(group ident.Group, put command.PutConsumerArgs, _ *jsapi.ConsumerConfig, done func(*effect.Effect)) {
+	n.Propose(group, new(put.Command()), done)
+}
+
 func (n *node) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	if n.leads(group) != uint64(n.id) || n.lossy {
 		n.later(func() { done(&effect.Effect{Kind: effect.Result, Err: jsapi.CodeClusterNotAvail.Err()}) })

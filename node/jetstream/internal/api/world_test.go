@@ -146,6 +146,10 @@ func (w *world) ReadBarrier(group ident.Group, read Read, then func(*jsapi.Error
 	w.Barrier(group, read.Account, read.Bytes, then)
 }
 
+func (w *world) PutConsumer(group ident.Group, put command.PutConsumerArgs, _ *jsapi.ConsumerConfig, done func(*effect.Effect)) {
+	w.Propose(group, new(put.Command()), done)
+}
+
 func (w *world) Propose(group ident.Group, c *command.Command, done func(*effect.Effect)) {
 	batch := command.Append(command.AppendHeader(nil, w.step.Wall, 1), c)
 	w.later(func() {
