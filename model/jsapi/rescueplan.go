@@ -28,8 +28,8 @@ type RescuePlan struct {
 	Survivors     []string `json:"survivors"`
 	// Missing are the servers that cannot be reached, including former members.
 	Missing []MissingServer `json:"missing,omitempty"`
-	// Disagreeing names the reachable servers that reach other servers than this one does, or that do not answer. If there are any, a
-	// missing server may be running. They are asked only for the last page, and only if the catalog has a leader and servers are missing.
+	// Disagreeing names the reachable servers that reach a different set of servers, or that do not answer. If there are any, a missing
+	// server may be running. They are asked only for the last page, and only if the catalog has a leader and servers are missing.
 	Disagreeing []string `json:"disagreeing,omitempty"`
 	// Streams are those that are not healthy.
 	Streams []ImpairedStream `json:"streams,omitempty"`

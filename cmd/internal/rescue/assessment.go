@@ -85,8 +85,8 @@ func (a *assessment) doubt() error {
 		return fmt.Errorf("the catalog has no leader, although a majority of its servers is reachable (%s); "+
 			"check their routes and their problems, and run this again", strings.Join(a.Survivors, ", "))
 	case a.needed() && len(a.Disagreeing) > 0:
-		return fmt.Errorf("the remaining servers do not all reach each other, so %s may not be lost; "+
-			"check the routes of %s, and run this again", serverNames(a.giveUp), strings.Join(a.Disagreeing, ", "))
+		return fmt.Errorf("the remaining servers do not all reach each other, or one does not answer; "+
+			"check the routes and the problems of %s, and run this again", strings.Join(a.Disagreeing, ", "))
 	}
 	return nil
 }

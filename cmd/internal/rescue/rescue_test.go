@@ -138,7 +138,7 @@ func TestRescue(t *testing.T) {
 				f.plan.Disagreeing = []string{"n2"}
 				return nil
 			},
-			fails: "n3 may not be lost; check the routes of n2",
+			fails: "check the routes and the problems of n2",
 		},
 		"nothing to rescue": {
 			prepare: func(f *fakeCluster) io.Reader {
