@@ -356,7 +356,8 @@ const (
 	// client saw a gap unless the consumer's record was exact. The query "deletion" tells that server not to bring a consumer back.
 	ReadersResume Change = 10
 
-	// VotesAwaited: a replica that has voted starts no early campaign until that election has ended. Before, it campaigned in its turn.
+	// VotesAwaited: a replica that has voted normally starts no early campaign until that election has ended. Before, it campaigned in
+	// its turn.
 	VotesAwaited Change = 10
 
 	// RepairExceedsLimit: a missing replica may go to a server whose storage limit it exceeds, as long as it fits on the disk. Such a stream
