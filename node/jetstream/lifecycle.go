@@ -35,6 +35,9 @@ func (o *observer) Elected(g *multiraft.Group) {
 func (o *observer) StreamServed(g *multiraft.Group) {
 	if !g.Stream.Config().Restoring() {
 		o.dispatcher.StreamLed(o.step.Mono, g.ID)
+		if g.Replica.LeadsByTransfer() {
+			o.dispatcher.PostponeHeartbeats(g.ID)
+		}
 	}
 	o.copies.mirrors.Configure(g.ID)
 	o.forwarder.LeaderChanged(g.ID) // last, because pull requests need their consumers

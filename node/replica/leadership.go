@@ -208,6 +208,9 @@ func (t *leaderTransfer) tick(node *raft.RawNode, electionTicks int) {
 // Transferring reports whether a leadership transfer is in progress. Commands that are added now are dropped if it succeeds.
 func (r *Replica) Transferring() bool { return r.transfer.successor != 0 }
 
+// LeadsByTransfer reports whether this replica leads because the previous leader has transferred the leadership to it.
+func (r *Replica) LeadsByTransfer() bool { return r.leader && r.term == r.invitedTerm }
+
 // Successor returns the id of the replica to which the leadership is being transferred, or 0.
 func (r *Replica) Successor() uint64 { return r.transfer.successor }
 

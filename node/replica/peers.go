@@ -104,6 +104,9 @@ func (r *Replica) Receive(server ident.Server, m *pb.Message, sink Sink) (fetch 
 		if leaderCampaigns {
 			r.ForgetLeader(sink)
 		}
+		if m.GetType() == pb.MsgTimeoutNow && m.GetTerm() >= r.term {
+			r.invitedTerm = m.GetTerm() + 1
+		}
 	case pb.MsgPreVoteResp:
 		// A replica whose disk was restored from an old copy may have forgotten terms that had a leader. It must not campaign in those
 		// terms, so it skips them. But it first waits for a granted pre-vote, which shows that another voter lacks a leader too (section

@@ -103,6 +103,7 @@ type status struct {
 	leaderID     uint64 // 0 if unknown
 	ledTerm      uint64 // last term in which this replica was the leader
 	decidedTerm  uint64 // last term for whose election this replica no longer waits; see OpenVote
+	invitedTerm  uint64 // last term for which a leader has chosen this replica as its successor
 	leader       bool
 	serving      bool  // it is the leader and has applied an entry of the current term
 	broken       error // why the replica has stopped

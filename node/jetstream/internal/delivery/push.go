@@ -85,6 +85,16 @@ func (p *pusher) firstHeartbeatNanos() int64 {
 	return int64(p.consumer.config.IdleHeartbeat)
 }
 
+// PostponeHeartbeats makes the push consumers of a stream wait a whole interval for their first heartbeat. Call it after StreamLed if the
+// previous leader has stepped down. Its last deliveries may still be on a slow route, and a heartbeat that overtook them would show a gap.
+func (d *Dispatcher) PostponeHeartbeats(group ident.Group) {
+	for _, c := range d.groups[group].consumers {
+		if c.push != nil && c.push.heartbeatAt != 0 {
+			c.push.heartbeatAt = after(d.now, int64(c.config.IdleHeartbeat))
+		}
+	}
+}
+
 // pump proposes a Deliver of what fits into the window. As in the reference server a message that exceeds it is sent
 // when the window is not yet used up, which lets any message through.
 func (p *pusher) pump(state consumer.Ahead, expected int) {

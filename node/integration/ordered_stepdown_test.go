@@ -1,0 +1,62 @@
+package integration
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"weir/transport/peerwire"
+)
+
+// delayDeliveries holds back the messages from the leader to the next server, as a low-bandwidth route does. arrive lets them through.
+func (l *lockstep) delayDeliveries() (arrive func()) {
+	delayed := transit{from: l.leader, to: (l.leader + 1) % 3}
+	l.drops = func(from, to int, f *peerwire.Frame) bool {
+		held := from == delayed.from && to == delayed.to && f.Kind == peerwire.Msg
+		if held {
+			delayed.frames = peerwire.Append(delayed.frames, f)
+		}
+		return held
+	}
+	return func() {
+		l.drops = nil
+		l.queue = append(l.queue, delayed)
+	}
+}
+
+// stepDownFor moves the leadership of S to a server.
+func (c *caller) stepDownFor(server int) {
+	c.l.t.Helper()
+	c.ask("$JS.API.STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, server%3+1), `"success":true`)
+}
+
+// The consumer is created through another server. So the client's server does not resume it, and each heartbeat reaches the client.
+func TestHeartbeatAfterAStepDownWaitsForDeliveriesUnderWay(t *testing.T) {
+	stepDown := func(admin *caller) { admin.stepDownFor(admin.l.leader + 2) }
+	crash := func(admin *caller) { admin.l.kill(admin.l.leader) }
+	for _, c := range []struct {
+		name    string
+		change  func(admin *caller)
+		ticks   int
+		wantGap bool
+	}{
+		{name: "soon after a step-down", change: stepDown, ticks: 10},
+		{name: "an interval after a step-down", change: stepDown, ticks: 60, wantGap: true},
+		{name: "soon after a crash", change: crash, ticks: 10, wantGap: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newLockstep(t, 3, "")
+			reader, admin := l.caller(l.leader+1), l.caller(l.leader+2)
+			admin.ask(createC, reader.watcher(""), `"created"`)
+			l.delayDeliveries()
+			admin.ask("s.a", "", `"seq":1`)
+			l.run(10)
+
+			c.change(admin)
+			l.run(c.ticks)
+			if got := reader.received(); strings.Contains(got, "Nats-Last-Consumer: 1\r\n") != c.wantGap {
+				t.Errorf("want a gap: %v; the watcher has %q", c.wantGap, got)
+			}
+		})
+	}
+}
