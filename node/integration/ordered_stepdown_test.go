@@ -60,3 +60,64 @@ func TestHeartbeatAfterAStepDownWaitsForDeliveriesUnderWay(t *testing.T) {
 		})
 	}
 }
+
+// The next leader cannot move this watcher back, because a selected subject has changed. So it needs the deliveries of the former leader.
+func TestWatcherGetsItsInitialValuesFromALeaderThatHasSteppedDown(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		successor int // counted from the leader
+		ticks     int
+		lost      bool
+	}{
+		{name: "the client's server takes over", successor: 1, ticks: 5},
+		{name: "a third server takes over", successor: 2, ticks: 5},
+		{name: "the values arrive just after the election", successor: 2},
+		{name: "the values are lost", successor: 2, ticks: 5, lost: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newLockstep(t, 3, "")
+			reader, writer := l.caller(l.leader+1), l.caller(l.leader+2)
+			for _, subject := range []string{"s.a", "s.b", "s.b"} {
+				writer.ask(subject, "", `"seq"`)
+			}
+			l.run(1)
+			arrive := l.delayDeliveries()
+			reader.ask(createC, reader.watcher(`,"deliver_policy":"last_per_subject","filter_subject":"s.>"`), `"created"`)
+			writer.ask("s.b", "", `"seq":4`)
+
+			writer.stepDownFor(l.leader + c.successor)
+			l.run(c.ticks)
+			if c.lost {
+				writer.ask("s.a", "", `"seq":5`)
+				reader.await("Nats-Last-Consumer: 1\r\n")
+				return
+			}
+			arrive()
+			writer.ask("s.a", "", `"seq":5`)
+			l.run(2)
+			reader.expectDeliveries("1/1 3/2 4/3 5/4")
+		})
+	}
+}
+
+// Once the next leader has numbered the messages anew, a late delivery of the former leader must not take the place of one of them.
+func TestResumedWatcherGetsNoDeliveryOfAFormerLeader(t *testing.T) {
+	l := newLockstep(t, 3, "")
+	reader, writer := l.caller(l.leader+1), l.caller(l.leader+2)
+	reader.ask(createC, reader.watcher(""), `"created"`)
+	l.delayDeliveries()
+	writer.ask("s.a", "", `"seq":1`)
+	l.settle()
+	arrive := l.delayDeliveries()
+	writer.ask("s.a", "", `"seq":2`)
+	writer.ask("s.a", "", `"seq":3`)
+	writer.ask("$JS.API.STREAM.PURGE.S", "", `"success":true`)
+
+	writer.stepDownFor(l.leader + 2)
+	writer.ask("s.a", "", `"seq":4`)
+	l.run(2)
+	arrive()
+	writer.ask("s.a", "", `"seq":5`)
+	l.run(2)
+	reader.expectDeliveries("4/1 5/2")
+}

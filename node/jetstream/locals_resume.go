@@ -38,7 +38,7 @@ func (l *locals) resume(s *localStream, request *forward.ResumeRequest) forward.
 		return l.recreate(s, request)
 	case state.Created() != request.Created:
 		return forward.ResumeRefused
-	case request.OnlyIfUnknown:
+	case request.CheckOnly:
 		return forward.ResumeContinued
 	}
 

@@ -339,9 +339,14 @@ func (r *reader) positionOf(reply []byte) (consumer.ClientPosition, bool) {
 	return consumer.ClientPosition{Consumer: consumerSeq, Stream: streamSeq, Time: timeNanos}, ok
 }
 
+// expects reports whether a delivery directly follows the last one that was passed on.
+func (r *reader) expects(next consumer.ClientPosition) bool {
+	return next.Consumer == r.at.Consumer+1 && next.Stream > r.at.Stream
+}
+
 // advance moves the reader to a delivery, and reports whether that is the one which its client expects.
 func (r *reader) advance(to consumer.ClientPosition) bool {
-	if r.located && (to.Consumer != r.at.Consumer+1 || to.Stream <= r.at.Stream) {
+	if r.located && !r.expects(to) {
 		return false
 	}
 	r.at, r.located = to, true

@@ -22,7 +22,7 @@ import (
 // A push consumer delivers as soon as the new leader serves. So this server checks the consumer sequence as the client would. At a gap it
 // drops the deliveries until the leader has answered that it continues at the client's position. That answer travels ahead of the new
 // deliveries. A consumer that the leader does not know sends nothing, and so shows no gap. Therefore each new leader is asked about the
-// consumers that may be too young for a record.
+// consumers that may be too young for a record. If it does not know one, this server goes on as at a gap.
 //
 // If the leader cannot continue, the client sees the gap.
 
@@ -42,8 +42,8 @@ type ResumeRequest struct {
 	Lost uint64
 	// Config is the configuration with which to create the consumer if the leader does not know it. Without one, it is not created.
 	Config json.RawMessage `json:",omitempty"`
-	// OnlyIfUnknown leaves a consumer that exists where it is.
-	OnlyIfUnknown bool
+	// CheckOnly asks only whether the consumer exists. It is neither moved nor created.
+	CheckOnly bool
 }
 
 // ResumeOutcome answers a ResumeRequest. The values are sent between servers.
@@ -71,6 +71,8 @@ type resumption struct {
 	// dropping says that the deliveries of a push consumer are dropped. giveUpAt is when its client is shown a gap instead.
 	dropping bool
 	giveUpAt int64
+	// renumbered says that a leader has been asked to move or to create the push consumer, and so may have used consumer sequences again.
+	renumbered bool
 	// due says that the leader of a push consumer has to be asked again.
 	due bool
 }
@@ -118,7 +120,7 @@ func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeR
 
 	request.Group, request.Term = r.group, r.term
 	request.Name, request.Created, request.At = r.name, r.created, r.at
-	if fw.mayBeUnrecorded(r) {
+	if !request.CheckOnly && fw.mayBeUnrecorded(r) {
 		request.Config = r.config
 	}
 
@@ -168,13 +170,15 @@ func (fw *Forwarder) admitPushed(r *reader, from ident.Server, reply, hdr []byte
 		return fw.admitStatus(r, reply, hdr)
 	}
 
-	// A former leader and its successor may give the same number to different messages, so their deliveries must not be mixed.
+	// The last deliveries of a former leader can arrive after its successor is known. They are passed on if the client expects them, because
+	// not every consumer can be moved back. But a successor that has moved the consumer may give the same numbers to other messages.
 	leader := fw.Groups.Leader(r.group)
 	fromOtherLeader := leader != 0 && from != leader
+	mayConflict := fromOtherLeader && (r.renumbered || !r.expects(at))
 	switch {
 	case r.dropping:
 		return false
-	case r.located && (fromOtherLeader || at.Consumer > r.at.Consumer+1):
+	case r.located && (mayConflict || at.Consumer > r.at.Consumer+1):
 		return !fw.beginDropping(r)
 	case !r.advance(at):
 		fw.readers.remove(r) // the consumer has been reset
@@ -217,7 +221,7 @@ func (fw *Forwarder) beginDropping(r *reader) bool {
 	return true
 }
 
-// resumePushed asks the leader to continue a push consumer. Unless deliveries are being dropped, it asks only for a consumer that is unknown.
+// resumePushed asks the leader to continue a push consumer. Unless deliveries are being dropped, it first asks whether the consumer exists.
 func (fw *Forwarder) resumePushed(r *reader) {
 	rs := &fw.readers
 	r.requests++ // an earlier answer no longer counts
@@ -225,6 +229,9 @@ func (fw *Forwarder) resumePushed(r *reader) {
 		switch {
 		case outcome == ResumeContinued, outcome == ResumeRecreated:
 			r.dropping = false
+		case outcome == ResumeRefused && !r.dropping:
+			r.dropping = true // the client's position must not change while the consumer is created there
+			fw.resumePushed(r)
 		case outcome == ResumeLater && fw.Step.Mono < r.giveUpAt:
 			r.due = true
 			rs.unanswered = append(rs.unanswered, r)
@@ -240,7 +247,8 @@ func (fw *Forwarder) resumePushed(r *reader) {
 		settle(ResumeLater)
 		return
 	}
-	fw.askToResume(leader, r, ResumeRequest{Lost: math.MaxUint64, OnlyIfUnknown: !r.dropping}, settle)
+	r.renumbered = r.renumbered || r.dropping
+	fw.askToResume(leader, r, ResumeRequest{Lost: math.MaxUint64, CheckOnly: !r.dropping}, settle)
 }
 
 // showGap sends the client of a push consumer a heartbeat that is one message ahead, so that the client replaces the consumer at once.
