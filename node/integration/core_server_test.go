@@ -49,3 +49,21 @@ func TestServerWithoutJetStreamKeepsTheOrderOfPublishes(t *testing.T) {
 		}
 	}
 }
+
+func TestOrderedConsumerStaysDeletedThroughAServerWithoutJetStream(t *testing.T) {
+	const core = 3
+	for creator := 1; creator <= 2; creator++ { // counted from the leader
+		l := newLockstep(t, core, "")
+		l.add(func(config *engine.Config) { config.JetStream = engine.JetStream{} })
+		for i := range core {
+			l.connect(core, i)
+		}
+		reader := l.caller((l.leader + creator) % core)
+		reader.ask(createC, reader.watcher(""), `"created"`)
+		l.expect(core, deleteC, "", `"success":true`)
+
+		l.kill(l.leader)
+		l.run(10)
+		l.expect(core, infoC, "", "consumer not found")
+	}
+}

@@ -198,7 +198,7 @@ var auditSubject = []byte(advisory.SubjectAPIAudit)
 // Request hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
 func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path) bool {
 	servedHere := path.Taken == g.ID || fw.Local(g)
-	fw.noteRequest(g, a, m, servedHere)
+	fw.noteRequest(g, a, m, path, servedHere)
 	if servedHere {
 		return false
 	}

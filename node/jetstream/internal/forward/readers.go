@@ -109,8 +109,10 @@ func consumerOf(subject, prefix []byte) []byte {
 }
 
 // noteRequest looks at a request of a client of this server. servedHere says that this server is about to answer it as the leader.
-func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, servedHere bool) {
-	if m.From == 0 || !bytes.HasPrefix(m.Subject, consumerPrefix) || !fw.follows(g) {
+func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path, servedHere bool) {
+	// A server without JetStream routes its clients' requests here like any message, and cannot tell the others of a deletion itself.
+	routedDeletion := m.From == 0 && path.Taken == 0 && bytes.HasPrefix(m.Subject, deletePrefix)
+	if m.From == 0 && !routedDeletion || !bytes.HasPrefix(m.Subject, consumerPrefix) || !fw.follows(g) {
 		return
 	}
 
@@ -132,7 +134,7 @@ func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *br
 // deletionQuery tells a server that a client is deleting a consumer. Its body is the group and the consumer's name, and its answer is empty.
 const deletionQuery = "deletion"
 
-// noteDeletion sees to it that no leader is asked to create a consumer again which a client of this server deletes.
+// noteDeletion sees to it that no leader is asked to create a consumer again which a client deletes through this server.
 func (fw *Forwarder) noteDeletion(account string, group ident.Group, name []byte) {
 	r := fw.readers.byName[group][string(name)]
 	fw.readers.remove(r)
