@@ -148,3 +148,19 @@ func TestStoppingServerDoesNotGetANewStreamRefused(t *testing.T) {
 	c.settle()
 	c.expect(0, "$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":2}`, `"did_create":true`)
 }
+
+// A deletion is answered once a majority knows of it. Its query to a frozen server stays open for seconds, but nobody waits for that.
+func TestAnsweredDeletionDoesNotDelayAStopBesideAFrozenServer(t *testing.T) {
+	f := catalogFailover(t)
+	stopping := f.rigs[f.leader].node.Engine()
+	f.down[f.bystander()] = true
+	f.run(30)
+	if !stopping.Answered() {
+		t.Fatal("it would wait although there has been no request")
+	}
+
+	f.expect(f.leader, "$JS.API.STREAM.DELETE.S", "", `"success":true`)
+	if !stopping.Answered() {
+		t.Error("it would wait although the deletion is answered")
+	}
+}

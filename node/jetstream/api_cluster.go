@@ -64,7 +64,7 @@ func (b *apiBackend) AwaitLeaseExpiry(done func()) {
 		done()
 		return
 	}
-	b.await(over, func() bool { return false }, func(bool) { done() })
+	b.awaits.Add(over, func() bool { return false }, func(bool) { done() })
 }
 
 // stepDownNanos is the timeout of a leadership transfer.

@@ -13,6 +13,11 @@ import (
 // ServesRequests reports whether an API request is waiting for another server, for a change of leader, or for its turn.
 func (s *Service) ServesRequests() bool { return s.apiWaits > 0 }
 
+func (b *apiBackend) BeginWait() (end func()) {
+	b.apiWaits++
+	return b.endWait
+}
+
 // endWait is called after the callback of a wait, which has answered the request or begun its next wait.
 func (b *apiBackend) endWait() {
 	assert.True(b.apiWaits > 0, "a wait of an API request ends once")
@@ -30,6 +35,12 @@ func (b *apiBackend) await(deadline int64, met func() bool, done func(met bool))
 }
 
 func (b *apiBackend) Query(q *api.Query, done func([]byte)) {
+	if q.Topic == api.QueryDeleted {
+		// A deletion needs only some of its answers, so the query to a silent server outlasts the request. It uses BeginWait instead.
+		b.forwarder.Query(q, done)
+		return
+	}
+
 	b.apiWaits++
 	b.forwarder.Query(q, func(answer []byte) {
 		done(answer)

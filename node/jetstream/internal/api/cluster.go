@@ -36,6 +36,8 @@ type Cluster interface {
 	AwaitDeleted(group ident.Group, index uint64, done func(known bool))
 	// AwaitLeaseExpiry calls done once all read leases that leaders may hold now have expired; immediately if leases are not used.
 	AwaitLeaseExpiry(done func())
+	// BeginWait makes an orderly stop wait until end is called, which must happen once. QueryDeleted and AwaitLeaseExpiry do not delay a stop.
+	BeginWait() (end func())
 	// Rescue continues a group with the reachable servers, if at least quorum of them vote in it. HandleRescueQuery answers QueryRescue.
 	Rescue(group ident.Group, view *meta.View, quorum int, done func(*jsapi.RescueResponse))
 	HandleRescueQuery(body []byte, done func(answer []byte))

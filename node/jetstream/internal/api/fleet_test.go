@@ -198,6 +198,8 @@ func (n *node) Forward(r *Request) { n.dispatch(r) }
 
 func (n *node) AwaitRouted(_ Routed, done func()) { done() }
 
+func (n *node) BeginWait() func() { return func() {} }
+
 func (n *node) AwaitLeaseExpiry(done func()) { done() }
 
 func (n *node) Rescue(_ ident.Group, _ *meta.View, _ int, done func(*jsapi.RescueResponse)) {

@@ -122,6 +122,18 @@ func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missin
 		done(nil)
 		return
 	}
+
+	endWait := a.backend.BeginWait()
+	told := false
+	tell := func(missing []ident.Server) {
+		if !told {
+			told = true
+			done(missing)
+			endWait()
+		}
+	}
+	ended := func() { tell(nil) }
+
 	servers, gone := a.holders(entry)
 	// A settled placement needs a majority to serve. During a membership change any single member may be a majority.
 	wanted := len(servers)
@@ -130,15 +142,8 @@ func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missin
 	}
 	open, unaware := len(servers), slices.Clone(servers)
 	if wanted <= 0 {
-		a.backend.AwaitLeaseExpiry(func() { done(nil) })
+		a.backend.AwaitLeaseExpiry(ended)
 		return
-	}
-	told := false
-	ended := func() {
-		if !told {
-			told = true
-			done(nil)
-		}
 	}
 	for _, server := range servers {
 		q := &Query{
@@ -156,7 +161,7 @@ func (a *API) ConfirmDeletion(entry *meta.Stream, index uint64, done func(missin
 			case wanted == 0 && answer != nil:
 				a.backend.AwaitLeaseExpiry(ended)
 			case wanted > 0 && open < wanted && open+1 >= wanted && answer == nil:
-				done(unaware)
+				tell(unaware)
 			}
 		})
 	}
