@@ -127,6 +127,7 @@ func TestQueueKeepsJobsForASourceThatTwoUpdatesHaveLeftAlone(t *testing.T) {
 	}{
 		{name: "the sources stay", before: []string{"a"}, after: []string{"a"}},
 		{name: "another source is removed", before: []string{"a", "b", "c"}, after: []string{"a", "b"}},
+		{name: "an overlapping source is removed", before: []string{"*", "b", "c"}, after: []string{"*", "b"}},
 		{name: "another source is added", before: []string{"a"}, after: []string{"a", "b"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

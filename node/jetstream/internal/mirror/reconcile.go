@@ -150,8 +150,8 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		case stampOf(entry, state) == w.stamp() && w.selects(state) && len(c.feedsOf(group).deleting) == 0:
 		case stampOf(entry, state).after(w.stamp()) && !current:
 			needsBarrier = true
-		case !interest && stampOf(entry, state).skipsTo(w.stamp()) && slices.ContainsFunc(obsolete[w.copy.Group], w.overlaps):
-			// Its source may have used that other feed meanwhile, and passed over jobs that this one would then acknowledge. The next
+		case !interest && stampOf(entry, state).skipsTo(w.stamp()) && c.mayHaveUsed(&w, obsolete[w.copy.Group]):
+			// Its source may have used another feed meanwhile, and passed over jobs that this one would then acknowledge. The next
 			// request creates the feed again, as it would if this leader had seen each update in time. A skipped update alone is no
 			// reason, because a queue without a feed does not keep the jobs that a worker acknowledges.
 			incomplete[w.copy.Group] = true
@@ -198,6 +198,16 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 	if needsBarrier {
 		c.reconcileLater(group, 0)
 	}
+}
+
+// mayHaveUsed reports whether an obsolete feed of a copy can have served the jobs of a source in place of its wanted feed. A source
+// changes feeds only when it becomes the copy's sole source of the origin, or ceases to be. Otherwise each source keeps its own feed,
+// even if the filters overlap.
+func (c *Copier) mayHaveUsed(w *wantedFeed, obsolete []*consumer.State) bool {
+	sole := c.copier(w.copy).ConsumerAmong(w.source, 1).Name
+	return slices.ContainsFunc(obsolete, func(other *consumer.State) bool {
+		return (w.Name == sole || other.Name() == sole) && w.overlaps(other)
+	})
 }
 
 // hasRetention reports whether an origin has a policy in the catalog or in its own state. The two differ while an update is on its way, and
