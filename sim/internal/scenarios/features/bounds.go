@@ -179,17 +179,26 @@ func (l *boundLoad) retry(f func()) {
 	}
 }
 
-// publish sends all messages that the stream lacks at once, until it has them.
+// burstMax returns how many small messages the plan's disk can store in two seconds, which is half of the time that an answer may take.
+func (l *boundLoad) burstMax() uint64 {
+	// A server with the smallest log segments of any plan, which other accounts keep busy too, stores about 70 messages for each sync.
+	const messagesPerSync, burstMicros = 64, 2_000_000
+	syncMicros := max(l.plan.Disk.SyncMinMicros+l.plan.Disk.SyncMeanMicros, 1)
+	return uint64(messagesPerSync * max(burstMicros/syncMicros, 1))
+}
+
+// publish sends the messages that the stream lacks until it has them. They go in one burst, unless the disk is too slow for that.
 func (l *boundLoad) publish(done func()) {
 	l.state(l.name, func(s response.StreamState) {
 		if s.Last == uint64(l.count) {
 			done()
 			return
 		}
-		for seq := s.Last + 1; seq < uint64(l.count); seq++ {
+		last := min(uint64(l.count), s.Last+l.burstMax())
+		for seq := s.Last + 1; seq < last; seq++ {
 			l.client.Publish(l.message(seq))
 		}
-		l.client.Once(l.message(uint64(l.count)), func(*scenario.Answer) { l.retry(func() { l.publish(done) }) })
+		l.client.Once(l.message(last), func(*scenario.Answer) { l.retry(func() { l.publish(done) }) })
 	})
 }
 
