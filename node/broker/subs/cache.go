@@ -22,13 +22,15 @@ const (
 )
 
 // cache holds match results for subjects and for families. A family is the set of subjects that differ only in a last token that no pattern
-// names, such as the inboxes of one client; a reply to a new inbox therefore needs no sublist walk. The cache is direct-mapped and reuses
-// the memory of the evicted entry, so it does not allocate once warm and has no eviction order.
+// names, such as the inboxes of one client; a reply to a new inbox therefore needs no sublist walk. A family has one possible slot, and a
+// subject has two. The cache reuses the memory of the evicted entry, so it does not allocate once warm and has no eviction order.
 type cache struct {
 	slots []*slot // allocated on first use
 	// seen holds for each slot the hash of the subject that was looked up last. A subject gets the slot when it comes twice
 	// in a row: those that occur once, as the subjects of answers do, cost neither a slot nor its memory traffic.
-	seen     []uint64
+	seen []uint64
+	// missed mixes the hashes of the subjects that were not in seen. Its top bit chooses between the two slots of a subject.
+	missed   uint64
 	families []slot
 	// stem holds the result for all subjects below one prefix. It serves runs of acks, each of which is in a family of its own.
 	stem slot
@@ -52,16 +54,28 @@ func (c *cache) find(to []byte) (*slot, bool) {
 	}
 	c.open()
 	h := hash(to)
-	if c.seen[h%cacheSlots] != h {
-		c.seen[h%cacheSlots] = h
-		return nil, false
+	pair := slotsOf(h)
+	for _, i := range pair {
+		if c.seen[i] != h {
+			continue
+		}
+		if c.slots[i] == nil {
+			c.slots[i] = new(slot)
+		}
+		return c.slots[i], c.slots[i].holds(c.version, to)
 	}
-	at := c.slots[h%cacheSlots]
-	if at == nil {
-		at = new(slot)
-		c.slots[h%cacheSlots] = at
-	}
-	return at, at.holds(c.version, to)
+
+	// With a fixed choice, two subjects that take turns could evict each other forever.
+	c.missed = (c.missed + h) * hashMultiplier
+	c.seen[pair[c.missed>>63]] = h
+	return nil, false
+}
+
+// slotsOf returns the two slots in which a subject with this hash can be. They are neighbours, so that they share a line of the
+// processor's cache.
+func slotsOf(h uint64) [2]uint64 {
+	first := h % cacheSlots
+	return [2]uint64{first, first ^ 1}
 }
 
 func (c *cache) open() {
@@ -132,18 +146,21 @@ func (c *cache) invalidate(pattern string) {
 	}
 	if len(pattern) <= cachedSubjectBytesMax {
 		to := buf[:copy(buf[:], pattern)]
-		if at := c.slots[hash(to)%cacheSlots]; at != nil && at.holds(c.version, to) {
-			at.version = 0
+		for _, i := range slotsOf(hash(to)) {
+			if at := c.slots[i]; at != nil && at.holds(c.version, to) {
+				at.version = 0
+			}
 		}
 	}
 }
 
+const hashMultiplier = 0x9E3779B97F4A7C15
+
 // hash spreads subjects over slots. It need not resist an adversary: a collision costs one lookup in the sublist.
 func hash(s []byte) uint64 {
-	const multiplier = 0x9E3779B97F4A7C15
-	h := uint64(len(s)) * multiplier
+	h := uint64(len(s)) * hashMultiplier
 	for len(s) >= 8 {
-		h = (h ^ binary.LittleEndian.Uint64(s)) * multiplier
+		h = (h ^ binary.LittleEndian.Uint64(s)) * hashMultiplier
 		h ^= h >> 29
 		s = s[8:]
 	}
@@ -151,6 +168,6 @@ func hash(s []byte) uint64 {
 	for i, c := range s {
 		tail |= uint64(c) << (8 * i)
 	}
-	h = (h ^ tail) * multiplier
+	h = (h ^ tail) * hashMultiplier
 	return h ^ h>>32
 }

@@ -12,7 +12,7 @@ import (
 //
 // It serves messages between local clients. For subjects with other receivers it caches only that fact.
 type Finder struct {
-	// subjects and families are direct-mapped, as in the cache of a table.
+	// subjects and families are direct-mapped caches.
 	subjects [findingSlots]finding
 	families [familySlots]finding
 	scratch  subject.Scratch

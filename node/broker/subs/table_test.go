@@ -180,6 +180,39 @@ func compare(t *testing.T, seed uint64, step int, table *Table, all naive, to st
 	}
 }
 
+func TestSubjectsThatTakeTurnsStayCachedUntilTheyChange(t *testing.T) {
+	const watchers = 500
+	table, in := newTable(1), &inbox{}
+	subscribeAll := func(sid string) {
+		for i := range watchers {
+			in.sub(table, fmt.Sprint(sid, i), fmt.Sprint("_INBOX.watcher", i), "")
+		}
+	}
+	sendToAll := func(want int) {
+		for i := range watchers {
+			if n := send(table, fmt.Sprint("_INBOX.watcher", i)); n != want {
+				t.Fatalf("subject %d has %d receivers, want %d", i, n, want)
+			}
+		}
+	}
+
+	subscribeAll("first")
+	for range 20 {
+		sendToAll(1)
+	}
+	before := table.Stats()
+	sendToAll(1)
+	// With one possible slot for each subject, about a fifth of them would evict each other.
+	if hits := table.Stats().Hits - before.Hits; hits < watchers*9/10 {
+		t.Errorf("%d of %d from the cache", hits, watchers)
+	}
+
+	subscribeAll("second")
+	for range 20 {
+		sendToAll(2)
+	}
+}
+
 func TestInboxNeverSeenIsAnsweredFromTheCache(t *testing.T) {
 	table, in := newTable(1), &inbox{}
 	in.sub(table, "1", "_INBOX.x.*", "")
