@@ -31,11 +31,20 @@ const (
 // AppendAckReply appends a reply subject, $JS.ACK.stream.consumer.delivered.sseq.cseq.time.pending. It ignores Domain and AccountHash; for
 // version 2, Stream begins with jsapi.ReplyScope. It allocates nothing beyond growing dst.
 func AppendAckReply(dst []byte, r *AckReply) []byte {
+	return AppendAckNumbers(AppendAckNames(dst, r.Stream, r.Consumer), r)
+}
+
+// AppendAckNames appends the part of a reply subject that all deliveries of a consumer share. It ends with a dot.
+func AppendAckNames(dst []byte, stream, consumer string) []byte {
 	dst = append(dst, ackPrefix...)
-	dst = append(dst, r.Stream...)
+	dst = append(dst, stream...)
 	dst = append(dst, '.')
-	dst = append(dst, r.Consumer...)
-	dst = append(dst, '.')
+	dst = append(dst, consumer...)
+	return append(dst, '.')
+}
+
+// AppendAckNumbers appends the part of a reply subject that follows AppendAckNames. It ignores the strings of r.
+func AppendAckNumbers(dst []byte, r *AckReply) []byte {
 	dst = strconv.AppendUint(dst, r.Delivered, 10)
 	dst = append(dst, '.')
 	dst = strconv.AppendUint(dst, r.StreamSeq, 10)

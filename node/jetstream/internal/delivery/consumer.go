@@ -31,6 +31,10 @@ type activeConsumer struct {
 	scopeBytes   int
 	config       *jsapi.ConsumerConfig
 	ackWait      int64 // see shortestWait
+	// ackNames begins the reply subject of each delivery. It lies in ackNamesRoom if it fits, because an allocation of its own would cost
+	// a cache miss for each of the many consumers that can get a message.
+	ackNames     []byte
+	ackNamesRoom [64]byte
 
 	pull puller  // stays empty for a push consumer
 	push *pusher // nil for a pull consumer
@@ -64,6 +68,7 @@ type activeConsumer struct {
 func newActiveConsumer(s *shared, k key, state *consumer.State) *activeConsumer {
 	scope := s.env.ReplyScope(k.group)
 	c := &activeConsumer{shared: s, key: k, stream: scope + state.Stream(), scopeBytes: len(scope), name: state.Name(), active: s.now}
+	c.ackNames = jsapi.AppendAckNames(c.ackNamesRoom[:0], c.stream, c.name)
 	c.pull = puller{shared: s, consumer: c}
 	c.rate = newRateLimiter(c, state)
 	c.out = outbox{shared: s, consumer: c}

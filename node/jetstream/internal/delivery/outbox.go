@@ -304,9 +304,9 @@ func (o *outbox) awaiting(ticket uint64) *item {
 // deliver sends one message. If the inbox of its request has no subscriber any more, the message goes to another request, or else is
 // released.
 func (o *outbox) deliver(it *item, stored msgstore.Msg) {
-	o.reply = jsapi.AppendAckReply(o.reply[:0], &jsapi.AckReply{
-		Stream: o.consumer.stream, Consumer: o.consumer.name, Delivered: it.deliveries, StreamSeq: it.streamSeq,
-		ConsumerSeq: o.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
+	o.reply = append(o.reply[:0], o.consumer.ackNames...)
+	o.reply = jsapi.AppendAckNumbers(o.reply, &jsapi.AckReply{
+		Delivered: it.deliveries, StreamSeq: it.streamSeq, ConsumerSeq: o.number(it.consumerSeq), TimeNanos: it.timeNanos, Pending: it.pending,
 	})
 	if o.consumer.config.HeadersOnly {
 		o.header = appendHeadersOnly(o.header[:0], stored.Header, len(stored.Payload))

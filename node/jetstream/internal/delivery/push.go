@@ -21,8 +21,10 @@ type pusher struct {
 	*shared
 	consumer *activeConsumer
 
-	subject []byte
-	group   string
+	// subject lies in subjectRoom if it fits, as an inbox does. That saves each delivery a cache miss.
+	subject     []byte
+	subjectRoom [32]byte
+	group       string
 	// active says that there is interest on the subject; without it nothing is sent.
 	active bool
 	// idleSince is when interest ended.
@@ -48,10 +50,8 @@ func (c *activeConsumer) configurePush() {
 		return
 	}
 	c.forgetFlow()
-	c.push = &pusher{
-		shared: c.shared, consumer: c,
-		subject: []byte(c.config.DeliverSubject), group: c.config.DeliverGroup, window: firstWindow(c.config), idleSince: c.now,
-	}
+	c.push = &pusher{shared: c.shared, consumer: c, group: c.config.DeliverGroup, window: firstWindow(c.config), idleSince: c.now}
+	c.push.subject = append(c.push.subjectRoom[:0], c.config.DeliverSubject...)
 	active := c.env.Watch(c.key.group, c.key.id, c.config.DeliverSubject, c.config.DeliverGroup)
 	c.push.setActive(active)
 }
