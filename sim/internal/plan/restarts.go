@@ -36,10 +36,13 @@ func (p *Plan) NodeAt(machine, start int) Node {
 	return n
 }
 
+// SegmentBytesMin is the smallest size of a log segment that is drawn for a server.
+const SegmentBytesMin = 16 << 10
+
 func (n *Node) drawSizes(r *keyed.Rand) {
 	n.CheckpointBytes = keyed.Pick(r, 2<<10, 8<<10, 32<<10, 1<<20)
 	n.BlockBytes = keyed.Pick(r, 4<<10, 16<<10, 256<<10)
-	n.SegmentBytes = keyed.Pick(r, 16<<10, 64<<10, 256<<10)
+	n.SegmentBytes = keyed.Pick(r, SegmentBytesMin, 64<<10, 256<<10)
 	n.CacheBytes = keyed.Pick(r, 1, 8<<10, 1<<20)
 }
 

@@ -179,9 +179,14 @@ func (l *boundLoad) retry(f func()) {
 	}
 }
 
-// burstMax returns how many small messages the plan's disk can store in two seconds, which is half of the time that an answer may take.
+// burstMax returns how many messages to send at once. That is all of them, unless a server may have the smallest log segments. Then it is
+// an estimate of what the server stores in two seconds, which is half of the time that an answer may take.
 func (l *boundLoad) burstMax() uint64 {
-	// A server with the smallest log segments of any plan, which other accounts keep busy too, stores about 70 messages for each sync.
+	if n := &l.plan.Node; n.SegmentBytes > plan.SegmentBytesMin && !n.Reconfigured {
+		return uint64(l.count)
+	}
+
+	// While other accounts keep it busy too, such a server stores about 70 small messages for each sync.
 	const messagesPerSync, burstMicros = 64, 2_000_000
 	syncMicros := max(l.plan.Disk.SyncMinMicros+l.plan.Disk.SyncMeanMicros, 1)
 	return uint64(messagesPerSync * max(burstMicros/syncMicros, 1))
