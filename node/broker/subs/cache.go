@@ -26,8 +26,8 @@ const (
 // subject has two. The cache reuses the memory of the evicted entry, so it does not allocate once warm and has no eviction order.
 type cache struct {
 	slots []*slot // allocated on first use
-	// seen holds for each slot the hash of the subject that was looked up last. A subject gets the slot when it comes twice
-	// in a row: those that occur once, as the subjects of answers do, cost neither a slot nor its memory traffic.
+	// seen holds for each slot the hash of a recent subject. A subject gets the slot when it comes again while its hash is
+	// still there: those that occur once, as the subjects of answers do, cost neither a slot nor its memory traffic.
 	seen []uint64
 	// missed mixes the hashes of the subjects that were not in seen. Its top bit chooses between the two slots of a subject.
 	missed   uint64

@@ -21,7 +21,7 @@ type pusher struct {
 	*shared
 	consumer *activeConsumer
 
-	// subject lies in subjectRoom if it fits, as an inbox does. That saves each delivery a cache miss.
+	// subject lies in subjectRoom if it fits, which saves each delivery a cache miss. A typical inbox fits.
 	subject     []byte
 	subjectRoom [32]byte
 	group       string
