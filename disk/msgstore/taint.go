@@ -10,6 +10,9 @@ import (
 // makes any later process rewrite it. The index cannot know of the failure when it hands its state out. The files therefore refuse that
 // state with an UntaintedError, and the owner calls Taint and tries again.
 
+// Tainted reports whether the block is to be rewritten and shredded, because it may still hold an erased message.
+func (s *BlockState) Tainted() bool { return s.tainted }
+
 // UntaintedError means that a checkpoint would forget erases that have failed. It does not wrap their errors, because nothing durable is
 // damaged.
 type UntaintedError struct {

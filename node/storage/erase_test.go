@@ -369,3 +369,31 @@ func TestSnapshotSyncsTheErasingOfBlocksThatItKeeps(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotFinishesAnEraseThatAKilledProcessLeftUnsynced(t *testing.T) {
+	leader, follower := withBlocks(t, false), withBlocks(t, false)
+	leader.erase(7)
+	must(t, leader.save())
+	follower.erase(7)
+	follower.restart()
+	follower.catchUp(leader)
+
+	must(t, follower.s.Close())
+	follower.fs = follower.fs.Crash(memfs.LoseAll, 0)
+	follower.s, _ = open(t, follower.fs)
+	g := follower.restart()
+	follower.adopt(&g, leader)
+	if !follower.holds(7) {
+		t.Fatal("the power cut has not undone the erase")
+	}
+
+	for follower.rewrite() {
+		must(t, follower.save())
+	}
+	if follower.holds(7) {
+		t.Error("the erased message is still there")
+	}
+	g = follower.restart()
+	follower.adopt(&g, leader)
+	follower.check(&g)
+}

@@ -11,6 +11,7 @@ import (
 	"weir/disk/wal"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/sim/internal/excuse"
 	"weir/sim/internal/plan"
 	"weir/spec/ident"
 )
@@ -108,7 +109,19 @@ func (m *machine) checkInstalled(done []event.Completion) {
 		return
 	}
 	dir := Dir + "/" + storage.GroupDir(done[0].Group)
-	if unsynced := m.Disk.UnsyncedUnder(dir + "/msgs/"); len(unsynced) > 0 && !m.Disk.Deceived(dir) {
+	unsynced := m.Disk.UnsyncedUnder(dir + "/msgs/")
+
+	// A killed process may have left an erasure unsynced. The snapshot does not depend on that erasure if it has the block rewritten.
+	for _, block := range done[0].Installed.Blocks {
+		name := dir + "/msgs/" + msgstore.FileName(block.State.ID)
+		at := slices.Index(unsynced, name)
+		if at >= 0 && block.State.Tainted() && slices.Contains(m.inherited, name) {
+			unsynced = slices.Delete(unsynced, at, at+1)
+			m.w.trace.CountExcuse(excuse.ErasureUnsynced)
+		}
+	}
+
+	if len(unsynced) > 0 && !m.Disk.Deceived(dir) {
 		m.w.Invariants.Violate("installed-before-blocks", "node %d has installed a snapshot in %s, and %v are not durable", m.Index, dir, unsynced)
 	}
 }

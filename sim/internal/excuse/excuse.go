@@ -41,6 +41,7 @@ const (
 	ErasedInLog       Name = "erased-in-log"
 	ErasedOnLeaver    Name = "erased-on-leaving-replica"
 	ErasedElsewhere   Name = "erased-in-other-entry"
+	ErasureUnsynced   Name = "erasure-unsynced-after-kill"
 	RefusedAtLimit    Name = "refused-at-account-limit"
 	WarningAfterFault Name = "warning-after-any-fault"
 	UpdateInDoubt     Name = "update-in-doubt"
