@@ -18,23 +18,24 @@ type Version uint8
 
 // The versions, with the first release that wrote each.
 const (
-	V1  Version = 1 // 6808743
-	V2  Version = 2 // a6260e99
-	V3  Version = 3 // 30edbe4f
-	V4  Version = 4 // 0b0a71bf
-	V5  Version = 5 // 08de537e
-	V6  Version = 6 // 160f34e2
-	V7  Version = 7 // 4d416958
-	V8  Version = 8 // 5822635d
-	V9  Version = 9 // 0e255958
-	V10 Version = 10
+	V1  Version = 1  // 6808743
+	V2  Version = 2  // a6260e99
+	V3  Version = 3  // 30edbe4f
+	V4  Version = 4  // 0b0a71bf
+	V5  Version = 5  // 08de537e
+	V6  Version = 6  // 160f34e2
+	V7  Version = 7  // 4d416958
+	V8  Version = 8  // 5822635d
+	V9  Version = 9  // 0e255958
+	V10 Version = 10 // 7f7e5a5b
+	V11 Version = 11
 
 	// Base is in force in a log until an entry raises it. It is the oldest version that this server writes or speaks.
 	Base = V5
 	// Previous is the newest version that the previous release knows.
-	Previous = V9
+	Previous = V10
 	// Latest is the newest version that this server knows.
-	Latest = V10
+	Latest = V11
 )
 
 // Change is a change of behaviour. Its value is the version that introduced it.

@@ -1,9 +1,7 @@
 package invariant
 
 import (
-	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the previous release, 0e255958, can read. It uses that release's numbers and none of today's constants, so that
+// This file describes what the previous release, 7f7e5a5b, can read. It uses that release's numbers and none of today's constants, so that
 // a new kind or layout counts as too new without anybody saying so. Only a new field in an old kind needs a case here.
 //
 // Each function tooNew... returns what the previous release would not understand, or "" if there is nothing.
@@ -24,13 +22,13 @@ import (
 var (
 	previousCommands = []command.Kind{
 		1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 22, 23, 24, 25, 26, 27, 29, 30, 32, 33, 34, 35, 36, 37, 38, 39, 47,
-		48, 49, 52, 56, 61, 62, 64, 65, 66, 67,
+		48, 49, 52, 56, 61, 62, 64, 65, 66, 67, 69, 72,
 	}
-	previousSections = []uint64{1, 2, 3, 4, 5, 6, 7, 10, 12, 13, 15}
+	previousSections = []uint64{1, 2, 3, 4, 5, 6, 7, 10, 12, 13, 14, 15}
 )
 
 const (
-	previousVersion       = 9
+	previousVersion       = 10
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 8
@@ -38,8 +36,9 @@ const (
 	previousLastMQTTOp    = 15
 	previousLastMQTTLink  = 11
 
-	// The section of a consumer continues with a byte of flags.
+	// The section of a consumer continues with a byte of flags. Its highest bit is independent of the others.
 	consumerSection, previousConsumerFlags = 6, 5
+	consumerBeginFlag                      = 1 << 7
 
 	// A head in one of these layouts continues with the version of the rules.
 	streamHead, streamHeadLayout   = 1 << 56, 6
@@ -52,6 +51,7 @@ func previousOpens(format string) bool {
 	known := []string{
 		"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n",
 		"weir data 8\n", "weir data 8, encrypted\n", "weir data 9\n", "weir data 9, encrypted\n",
+		"weir data 10\n", "weir data 10, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -60,37 +60,13 @@ func tooNewCommand(c *command.Command) string {
 	if !slices.Contains(previousCommands, c.Kind) {
 		return fmt.Sprintf("the command %q", c.Kind)
 	}
-	if c.Repeated {
-		return fmt.Sprintf("a repeated %s", c.Kind)
-	}
 	if c.Kind == command.MQTT {
 		return tooNewOperation(c.Payload)
 	}
 	if args, ok := c.Args.(command.RaiseVersionArgs); ok && args.To > previousVersion {
 		return fmt.Sprintf("a raise to version %d", args.To)
 	}
-	if spelled.Match(configOf(c)) {
-		return "a configuration with an offset or an empty placement"
-	}
 	return ""
-}
-
-// spelled matches what the previous release would write in another way when it stores a configuration.
-var spelled = regexp.MustCompile(`"(opt_start_time|pause_until)":"[^"]*[+-]\d\d:\d\d"|"placement":\{\}`)
-
-// configOf returns the JSON in which a command carries the configuration of a stream or consumer, or nil.
-func configOf(c *command.Command) []byte {
-	switch args := c.Args.(type) {
-	case command.CreateStreamArgs:
-		return args.Proposal
-	case command.UpdateStreamArgs:
-		return args.Proposal
-	case command.PutConsumerArgs:
-		return args.Config
-	case command.RestoreConsumerArgs:
-		return args.Config
-	}
-	return nil
 }
 
 func tooNewOperation(ops []byte) string {
@@ -136,7 +112,7 @@ func tooNewSections(group ident.Group, sections []checkpoint.Section) string {
 		if s.Data[0] > layoutMax {
 			return fmt.Sprintf("section %#x in layout %d", s.ID, s.Data[0])
 		}
-		if group != CatalogGroup && kind == consumerSection && s.Data[1] > previousConsumerFlags {
+		if group != CatalogGroup && kind == consumerSection && s.Data[1]&^consumerBeginFlag > previousConsumerFlags {
 			return fmt.Sprintf("a consumer with the flags %#x", s.Data[1])
 		}
 		if namesVersion(group, s) && s.Data[1] > previousVersion {
@@ -160,12 +136,6 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
-	case f.Kind == peerwire.Ask && string(f.Topic) == "resume":
-		return "the position of an ordered consumer"
-	case f.Kind == peerwire.Request && bytes.Contains(f.Payload, []byte(`"weir_served"`)):
-		return "a pull request that is marked as served"
-	case f.Kind == peerwire.Ask && string(f.Topic) == "deletion":
-		return "the news that a consumer is being deleted"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)
