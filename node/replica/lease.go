@@ -3,6 +3,9 @@ package replica
 import (
 	"slices"
 
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"weir/node/event"
 )
 
@@ -10,10 +13,11 @@ import (
 //
 // A follower that has heard from its leader grants no vote for an election timeout. So a majority that answers a round has promised to
 // elect no other leader for that long, counted from the start of the round (Raft thesis, section 6.4.1). The lease is somewhat shorter.
-// Three things could break the promise, and each has a guard:
+// Four things could break the promise, and each has a guard:
 //
 //   - a follower restarts and forgets its promise, so it takes no part in elections for its first election timeout (mayHavePromised);
 //   - a follower is told that its leader is down, so Campaign and ForgetLeader do nothing while that leader may hold a lease;
+//   - a late response with a higher term makes Raft forget the leader, so the follower drops such a response (endsPromise);
 //   - the leader itself asks for an election, so Transfer revokes the lease first.
 //
 // Leases are optional, because unlike ReadIndex rounds they rely on clocks. They assume that:
@@ -78,4 +82,13 @@ func (q *Reads) grantsLeases() bool { return q.config.LeaseNanos > 0 && !q.membe
 // mayHavePromised reports whether a promise from before the restart may still hold. If so, the replica must not vote or campaign.
 func (q *Reads) mayHavePromised() bool {
 	return q.grantsLeases() && q.lease.uptimeTicks <= q.config.ElectionTicks
+}
+
+// endsPromise reports whether m would free a follower to vote while its leader may hold a lease. The library ignores requests for votes
+// during that time, but it follows the higher term of any response, such as the refusal of a pre-vote that the follower has sent long ago.
+//
+// A replica with a higher term still rejoins, because its response to a heartbeat makes the leader itself step down.
+func (r *Replica) endsPromise(m *pb.Message) bool {
+	promised := r.Reads.grantsLeases() && !r.leader && r.leaderID != 0
+	return promised && m.GetTerm() > r.term && raft.IsResponseMsg(m.GetType())
 }

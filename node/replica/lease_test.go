@@ -240,3 +240,45 @@ func TestReplicaThatStartsKeepsPromisesThatItForgot(t *testing.T) {
 		t.Fatal("it never answers a candidate")
 	}
 }
+
+func TestLateResponseDoesNotFreeAFollowerToVote(t *testing.T) {
+	for _, kind := range []pb.MessageType{pb.MsgPreVoteResp, pb.MsgVoteResp, pb.MsgAppResp, pb.MsgHeartbeatResp} {
+		w, h := newLeaseWorld(t)
+		leader, follower := w.lead(h, 1), w.replicas[2]
+		w.read(h, leader, 1000)
+
+		late := &pb.Message{Type: kind.Enum(), From: new(uint64(3)), To: new(uint64(2)), Term: new(leader.Term() + 1), Reject: new(true)}
+		if beat, isBeat := BeatOf(w.replicas[3], late); isBeat {
+			follower.ReceiveBeat(3, &beat, h)
+		} else {
+			follower.Receive(3, late, h)
+		}
+		w.lost[1] = true
+		w.replicas[3].enterTerm(late.GetTerm())
+		w.replicas[3].Advance(h)
+		w.replicas[3].Campaign(h)
+		w.carry(h)
+		if w.replicas[3].IsLeader() {
+			t.Errorf("after a late %v, a second leader is elected during the lease of the first", kind)
+		}
+	}
+}
+
+func TestReplicaWithAHigherTermRejoinsDespiteLeases(t *testing.T) {
+	for _, leaderFails := range []bool{false, true} {
+		w, h := newLeaseWorld(t)
+		w.read(h, w.lead(h, 1), 1000)
+		follower, ahead := w.replicas[2], w.replicas[3]
+		ahead.enterTerm(9)
+		ahead.Advance(h)
+		w.lost[1] = leaderFails
+		for range 3 { // so that the timeouts differ
+			follower.Tick(h)
+		}
+
+		w.tick(h, 60)
+		if ahead.Leader() == 0 || ahead.Leader() != follower.Leader() || follower.Term() <= 9 {
+			t.Errorf("leader fails %t: the replicas follow %d and %d in term %d", leaderFails, follower.Leader(), ahead.Leader(), follower.Term())
+		}
+	}
+}

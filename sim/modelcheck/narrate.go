@@ -30,6 +30,7 @@ var serverSteps = map[Event]string{
 	Propose: "proposes a command", Read: "starts a read", Heartbeat: "sends heartbeats", Timeout: "times out and campaigns",
 	Crash: "loses its power and restarts", Pause: "is paused while its wall clock stands still", Delay: "has a stalled disk",
 	sync: "syncs a write", Rollback: "and server 2 lose their newest entries in a power failure of the cluster",
+	Lapse: "campaigns after all leases have ended",
 }
 
 var linkSteps = map[Event]string{

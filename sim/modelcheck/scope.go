@@ -37,11 +37,16 @@ const (
 	// Committed entries are lost then. So in a scope with it, servers may stop, and of the rules between servers only one is left: a
 	// leader applies nothing that is not on the disks of a majority.
 	Rollback
+	// Lapse lets an election timeout pass without a heartbeat, so that all leases and the promises behind them end, and one server
+	// campaigns. It turns leases on, with which no follower gives up on its leader in a Timeout.
+	Lapse
 
 	events
 )
 
-var eventNames = [events]string{"propose", "read", "change", "heartbeat", "timeout", "crash", "drop", "duplicate", "pause", "delay", "rollback"}
+var eventNames = [events]string{
+	"propose", "read", "change", "heartbeat", "timeout", "crash", "drop", "duplicate", "pause", "delay", "rollback", "lapse",
+}
 
 // String returns the name that ParseScope takes.
 func (e Event) String() string { return eventNames[e] }
@@ -58,7 +63,7 @@ type Scope struct {
 	// InOrder takes deliveries and syncs in a fixed order, except where a Delay intervenes; events still happen between any two of them.
 	// Otherwise they are taken in every order that keeps each link and each disk first in, first out.
 	InOrder bool
-	// Symbolic searches sets of states, which reaches much larger scopes. It excludes InOrder, Read, Change and Rollback.
+	// Symbolic searches sets of states, which reaches much larger scopes. It excludes InOrder, Read, Change, Rollback and Lapse.
 	Symbolic bool
 	// Lossy allows any number of Drops.
 	Lossy bool
@@ -77,6 +82,7 @@ var Scopes = []string{
 	"timeout=2,crash",
 	"propose=2,rollback,timeout",
 	"propose,read=2,pause",
+	"read,lapse=2,delay,in-order",
 	"propose,read,timeout,delay=2,in-order",
 	"change=2,crash",
 	"spare,change=2,heartbeat,propose,delay,in-order",
@@ -109,8 +115,8 @@ func ParseScope(text string) (Scope, error) {
 			s.Counts[e] = uint8(n)
 		}
 	}
-	if s.Symbolic && (s.InOrder || s.Counts[Read]+s.Counts[Change]+s.Counts[Rollback] > 0) {
-		return s, errors.New("a symbolic scope cannot have read, change, rollback or in-order")
+	if s.Symbolic && (s.InOrder || s.Counts[Read]+s.Counts[Change]+s.Counts[Rollback]+s.Counts[Lapse] > 0) {
+		return s, errors.New("a symbolic scope cannot have read, change, rollback, lapse or in-order")
 	}
 	return s, nil
 }

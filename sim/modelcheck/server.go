@@ -27,6 +27,7 @@ const (
 	deliver      = events + iota // a message arrives
 	sync                         // the oldest pending write becomes durable
 	forgetLeader                 // the part of a Timeout that all followers take
+	wait                         // the part of a Lapse that all servers take
 	save                         // the server takes a checkpoint
 	release                      // all Delays end
 )
@@ -62,12 +63,13 @@ type saved struct {
 
 // server is a real replica on a modelled disk. It implements replica.Sink, and checks the rules that concern one server alone.
 type server struct {
-	id      uint64
-	leases  bool
-	mayStop bool
-	now     event.Time
-	replica *replica.Replica
-	machine *ledger
+	id       uint64
+	leases   bool
+	mayStop  bool
+	timesOut bool // the next tick starts an election
+	now      event.Time
+	replica  *replica.Replica
+	machine  *ledger
 
 	log     wal.Group
 	saved   saved
@@ -83,13 +85,14 @@ type server struct {
 	reads     []uint32 // the index that each unanswered read must see
 	changedAt uint64   // index of the newest applied membership change
 	promoted  bool     // the latest input began a promotion
+	promised  bool     // a lease may rest on a response that this process has sent
 	violation string
 
 	sent []packet
 }
 
 func newServer(id uint64, scope *Scope) *server {
-	s := &server{id: id, leases: scope.Counts[Pause] > 0, now: event.Time{Mono: 1, Wall: 1}, log: wal.Group{ID: group}}
+	s := &server{id: id, leases: scope.Counts[Pause]+scope.Counts[Lapse] > 0, now: event.Time{Mono: 1, Wall: 1}, log: wal.Group{ID: group}}
 	s.mayStop = scope.Counts[Rollback] > 0
 	for member := uint64(1); member < servers || member == servers && !scope.Spare; member++ {
 		s.saved.members = append(s.saved.members, replica.Member{ID: member, Server: ident.Server(member)})
@@ -105,18 +108,36 @@ func newServer(id uint64, scope *Scope) *server {
 // start starts the replica from what is durable.
 func (s *server) start() {
 	s.boots++
+	s.promised = false
 	s.machine, s.pending, s.reads, s.changedAt = &ledger{s.saved.entries}, nil, nil, 0
 	config := replica.Config{
 		Group: group, ID: s.id, Members: s.saved.members, Machine: s.machine, Log: s.log, Snapshot: s.saved.mark,
 		Boot: s.boots<<8 | s.id, Load: &replica.Load{},
 		NeedCheckpoint: func(*replica.Replica) { s.wanted = true },
-		Pin:            func(uint64, replica.Role) int { return 1 << 20 }, // Only a Timeout starts an election.
+		Pin:            s.electionTicks,
 	}
 	if s.leases {
 		config.LeaseNanos = leaseNanos
 	}
 	s.replica = must(replica.New(config))
 	s.replica.Start(s, s)
+}
+
+// electionTicks is the replica's election timeout. Only a Timeout or a Lapse starts an election.
+func (s *server) electionTicks(uint64, replica.Role) int {
+	if s.timesOut {
+		return 1
+	}
+	return 1 << 20
+}
+
+// wait lets an election timeout pass. A leader gets no ticks, as if it were paused.
+func (s *server) wait() {
+	s.now.Mono += 2 * leaseNanos
+	s.promised = false
+	for i := 0; !s.replica.IsLeader() && i <= replica.ElectionTicksDefault; i++ {
+		s.replica.Tick(s)
+	}
 }
 
 // must panics on an error, which handle reports as a violation.
@@ -163,6 +184,12 @@ func (s *server) handle(in input, packets []packet) {
 		r.ForgetLeader(s)
 	case Timeout:
 		r.Campaign(s)
+	case wait:
+		s.wait()
+	case Lapse:
+		s.timesOut = true
+		r.Tick(s)
+		s.timesOut = false
 	case Crash:
 		s.start()
 	case Rollback:
@@ -185,6 +212,10 @@ func (s *server) handle(in input, packets []packet) {
 	}
 	if err := r.Broken(); err != nil && !s.mayStop {
 		s.fail("stops: %v", err)
+	}
+	// A replica without a leader votes at once. The stale read that can follow takes more events than a search can afford.
+	if s.promised && r.Leader() == 0 {
+		s.fail("is free to vote while its leader may hold a lease")
 	}
 	if r.IsLeader() && r.Commit() > commit && !s.appended(r.Commit(), r.Term()) {
 		s.fail("commits entry %d, of an earlier term, by counting its copies", r.Commit())
@@ -334,6 +365,8 @@ func (s *server) Send(r *replica.Replica, to replica.Member, m *pb.Message) {
 		if promise && m.GetIndex() > max(s.saved.mark.Index, s.log.Compact+uint64(len(s.log.Entries))) {
 			s.fail("acknowledges entry %d, which is not on its disk", m.GetIndex())
 		}
+	case pb.MsgHeartbeatResp:
+		s.promised = s.promised || s.leases && len(m.GetContext()) > 0
 	case pb.MsgSnap:
 		p.snapshot = s.saved.entries
 		if !slices.ContainsFunc(s.saved.members, func(m replica.Member) bool { return m.ID == to.ID }) {
