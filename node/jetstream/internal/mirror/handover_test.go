@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/model/command"
+	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/spec/ident"
@@ -158,6 +159,39 @@ func TestQueueKeepsJobsForASourceThatTwoUpdatesHaveLeftAlone(t *testing.T) {
 				t.Errorf("the copy has %q, and the queue %q", got, left)
 			}
 		})
+	}
+}
+
+// A queue without a feed drops the jobs that a worker acknowledges, so a source that no update touches must have a feed at all times.
+func TestSourceKeepsAFeedWhileOthersAreToggled(t *testing.T) {
+	selections := [][]string{{"a"}, {"a"}, {"a", "b"}, {"a", "b", "c"}}
+	keepsJobs := func(feed *consumer.State) bool { return slices.Contains(feed.Filters(), "a") }
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, testseed.Get()))
+		w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
+		copied := w.byName("M")
+		origin.raise()
+		copied.raise()
+		w.settle()
+
+		for step := range 120 {
+			switch what := r.IntN(10); {
+			case what < 3:
+				w.update("M", copying(selections[r.IntN(len(selections))]...))
+			case what < 6:
+				w.apply(w.streams[r.IntN(2)])
+			default:
+				w.server(1).work()
+			}
+			if !slices.ContainsFunc(origin.machine.Consumers(), keepsJobs) {
+				t.Fatalf("seed %d: the source has no feed after step %d\n%s", seed, step, w.show())
+			}
+		}
+
+		w.tick(4 * retryMaxNanos)
+		if feeds, want := len(origin.machine.Consumers()), len(copied.machine.Config().Sources); feeds != want {
+			t.Fatalf("seed %d: %d feeds are left, want %d\n%s", seed, feeds, want, w.show())
+		}
 	}
 }
 

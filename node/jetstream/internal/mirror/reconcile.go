@@ -131,6 +131,7 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 	needsBarrier := false
 	wanted := c.wantedFeeds(entry)
 	obsolete := c.obsoleteFeeds(entry, wanted)
+	beingDeleted := func(state *consumer.State) bool { return slices.Contains(c.feedsOf(group).deleting, state.ID()) }
 	for _, w := range wanted {
 		if !w.Own && !interest && !workQueue {
 			continue
@@ -140,7 +141,7 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 		switch {
 		case w.Own:
 		// An update behind the deletion would bring the feed back at its first start, to acknowledge jobs that the copy has passed over.
-		case state == nil, !interest && slices.Contains(c.feedsOf(group).deleting, state.ID()):
+		case state == nil, !interest && beingDeleted(state):
 			incomplete[w.copy.Group] = true
 			// A work queue keeps its messages without a feed. There the first request creates it, which knows the copy's position.
 			if interest {
@@ -155,7 +156,10 @@ func (c *Copier) reconcile(group ident.Group, current bool) {
 			// request creates the feed again, as it would if this leader had seen each update in time. A skipped update alone is no
 			// reason, because a queue without a feed does not keep the jobs that a worker acknowledges.
 			incomplete[w.copy.Group] = true
-			c.deleteFeed(group, state)
+			// If the other feed is being deleted, this one is all that keeps the jobs. The end of that deletion leads here again.
+			if !slices.ContainsFunc(obsolete[w.copy.Group], beingDeleted) {
+				c.deleteFeed(group, state)
+			}
 		default:
 			c.updateFeed(entry, &w, state, nil)
 		}
