@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/broker/exports"
 	"weir/node/engine"
@@ -247,6 +248,20 @@ func TestUploadToTwoLeafNodesIsPausedBeforeTheFirstPubAckOfTheSlowerOne(t *testi
 	s := newStuckLeaf(t, `,"jetstream":true`)
 	s.openOtherLink()
 	s.publishUntilPaused("orders.chunk", linkThresholdChunks+4, func(reply string) { s.answer(s.hub, otherLink, reply, leafPubAck) })
+}
+
+func TestRefusalOfAnotherStreamLiftsNoChargesButTheErrorOfAServiceDoes(t *testing.T) {
+	s := newStuckLeaf(t, `,"jetstream":true`)
+	s.openOtherLink()
+	for range linkThresholdChunks + 8 {
+		s.answer(s.hub, otherLink, s.publish("orders.call"), `{"error":{"code":404,"description":"no such order"}}`)
+		if s.hub.uploaderPaused() {
+			t.Fatal("the caller of a service is paused")
+		}
+	}
+
+	refusal := string(jsapi.AppendPubAckError(nil, "NEAR", jsapi.CodeStorageResourcesExceeded.Err()))
+	s.publishUntilPaused("orders.chunk", linkThresholdChunks+4, func(reply string) { s.answer(s.hub, otherLink, reply, refusal) })
 }
 
 func TestLeafNodeBehindAStuckRoutePausesUploadsButNoCallsToAService(t *testing.T) {

@@ -169,10 +169,19 @@ func (s *Session) learn(c *requestCopies, answer *subs.Message) {
 var (
 	noRespondersStatus = []byte("NATS/1.0 503")
 	pubAckPrefix       = []byte(`{"stream":`)
+	errorPrefix        = []byte(`{"error":{`)
+	streamAfterError   = []byte(`},"stream":`)
 )
 
+// isPubAck reports whether a message is a stream's answer to a publish. A refusal names its stream, unlike the error of a service.
 func isPubAck(m *subs.Message) bool {
-	return len(m.Reply) == 0 && bytes.HasPrefix(m.Payload, pubAckPrefix)
+	if len(m.Reply) > 0 {
+		return false
+	}
+	if bytes.HasPrefix(m.Payload, errorPrefix) {
+		return bytes.Contains(m.Payload, streamAfterError)
+	}
+	return bytes.HasPrefix(m.Payload, pubAckPrefix)
 }
 
 // subjectOf returns the record of a subject, and makes it if it is missing. The allowance of the connection bounds those with charges.
