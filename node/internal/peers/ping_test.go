@@ -3,6 +3,7 @@ package peers
 import (
 	"testing"
 
+	"weir/model/rules"
 	"weir/transport/peerwire"
 )
 
@@ -28,6 +29,27 @@ func TestIdleServerPingsLessOften(t *testing.T) {
 	}{{300, false, 300}, {30, false, 10}, {1, true, 1}, {300, false, 300}, {30, false, 10}} {
 		if got := pings(c.ticks, c.busy); got != c.want {
 			t.Errorf("phase %d: %d pings in %d ticks, want %d", i, got, c.ticks, c.want)
+		}
+	}
+}
+
+func TestIdleWindowFadesOnlyOnAServerWithJetStream(t *testing.T) {
+	const warm = 1 << 20
+	for _, jetStream := range []bool{false, true} {
+		r := newRoute(rules.Latest)
+		r.peer.sender.window.size = warm
+		for range 12 {
+			r.mono += second / 4
+			if jetStream {
+				r.sender.Ping(r.peer, r.mono, second, true)
+			} else {
+				r.sender.Watch(r.mono, second)
+			}
+			r.expect(t)
+		}
+
+		if size := r.peer.sender.window.size; (size < warm) != jetStream || r.peer.RTTNanos == 0 {
+			t.Errorf("JetStream %t: the window has %d of %d bytes, and the round trip is %d ns", jetStream, size, warm, r.peer.RTTNanos)
 		}
 	}
 }

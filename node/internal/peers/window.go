@@ -69,12 +69,18 @@ func (w *sendWindow) pingDue() bool { return w.sent-w.pinged >= 2*w.pieceBytes()
 
 // ping records a ping behind all that was sent, and returns its token.
 func (w *sendWindow) ping(mono int64) uint64 {
-	w.lastToken = max(mono, w.lastToken+1)
+	token := w.nextToken(mono)
 	w.pinged = w.sent
 
 	// A later pong confirms the bytes of a forgotten ping too.
 	w.pings = w.pings[:min(len(w.pings), pingsKept-1)]
 	w.pings = append(w.pings, ping{token: w.lastToken, sent: w.sent, inFlight: w.sent - w.confirmed})
+	return token
+}
+
+// nextToken returns a token that no earlier ping has had.
+func (w *sendWindow) nextToken(mono int64) uint64 {
+	w.lastToken = max(mono, w.lastToken+1)
 	return uint64(w.lastToken)
 }
 
