@@ -43,6 +43,8 @@ const (
 	// ChunksSent is how many chunks of an upload the client's server has seen. That server adds it to the object's metadata, and the stream
 	// removes it.
 	ChunksSent = "Weir-Chunks-Sent"
+	// Unserved is how many messages of a pull request a leader that gives up an ordered consumer has certainly not delivered.
+	Unserved = "Weir-Unserved"
 	// LimitedClient marks a request of a client that may not publish to every subject. Sessions add it where that matters.
 	LimitedClient = "Weir-Limited-Client"
 	// MQTTResponse has the subject of a response topic, which MQTT clients are shown instead of the reply subject.

@@ -18,8 +18,9 @@ type ConsumerSummary struct {
 	// Delivered has no time.
 	Delivered SequenceInfo
 	// Config is the JSON of the configuration. It aliases the response, and is nil if that is an error.
-	Config         []byte
-	DeliverSubject string
+	Config            []byte
+	DeliverSubject    string
+	InactiveThreshold time.Duration
 	// Resumable says that both Ordered and ClientStartsOver hold for the configuration.
 	Resumable bool
 }
@@ -55,6 +56,8 @@ func (s *ConsumerSummary) readConfig(object []byte) {
 			c.DeliverSubject = stringOf(value)
 		case "idle_heartbeat":
 			c.IdleHeartbeat = time.Duration(numberOf(value))
+		case "inactive_threshold":
+			s.InactiveThreshold = time.Duration(numberOf(value))
 		case "num_replicas":
 			c.Replicas = int(numberOf(value))
 		case "mem_storage":

@@ -41,6 +41,7 @@ func TestSummaryAgreesWithEachFieldOfTheConfiguration(t *testing.T) {
 		want := ConsumerSummary{
 			Name: info.Name, Created: info.Created, Delivered: info.Delivered, Config: config.AppendJSON(nil),
 			DeliverSubject: config.DeliverSubject, Resumable: config.Ordered() && config.ClientStartsOver(),
+			InactiveThreshold: config.InactiveThreshold,
 		}
 		if got := SummarizeConsumer(response); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: the summary of %s is %+v, want %+v", field.Name, response, got, want)

@@ -209,6 +209,33 @@ func TestOrderedConsumerDoesNotGoBackForWhatAnotherClientHasRead(t *testing.T) {
 	f.expectRead("3/3")
 }
 
+func TestStepDownRepeatsOnlyTheDeliveriesThatNoClientHasGot(t *testing.T) {
+	for _, shared := range []bool{true, false} {
+		f := orderedFailover{newFailover(t, 3, ""), false}
+		f.begin("", 10)
+		want := "2/2 3/3"
+		if shared {
+			other := f.rigs[f.bystander()]
+			other.open(failoverClient, `"headers":true`)
+			other.send(failoverClient, "SUB other 1\r\n")
+			other.pub(failoverClient, nextC, "other", `{"batch":1}`)
+			f.settle()
+			f.store("a", "b")
+			want = "3/3"
+		} else {
+			f.store("a")
+			f.storeUnseen("b")
+			f.lose()
+		}
+		f.expectRead("1/1")
+
+		f.expect(f.leader, "$JS.API.STREAM.LEADER.STEPDOWN.S", "", `"success":true`)
+		f.run(10)
+		f.store("c")
+		f.expectRead(want)
+	}
+}
+
 // The server through which a consumer was created sees none of its deliveries here, until it becomes the leader.
 func TestPushConsumerDoesNotGoBackForWhatAnotherServerHasPassedOn(t *testing.T) {
 	l := newLockstep(t, 3, "")

@@ -39,6 +39,7 @@ const (
 	DiskReads
 	ForwardedMessages
 	KeptRequests
+	OrderedPositions
 	AckPending
 	DuplicateIDs
 	TerminatedAdvisories
@@ -85,6 +86,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	DiskReads:            {"disk_reads", "gets of messages fail, and copying and schedules pause, because too many reads wait for the disk"},
 	ForwardedMessages:    {"forwarded_messages", "publishes and requests are refused because too many wait for a leader, or wait too long"},
 	KeptRequests:         {"kept_requests", "some pull requests, acks and reads would be lost with their leader, because too many are unanswered"},
+	OrderedPositions:     {"ordered_positions", "further ordered consumers work, but their clients may have to replace them after a failover"},
 	AckPending:           {"ack_pending", "a consumer delivers no new messages until some of its pending ones are acknowledged"},
 	DuplicateIDs:         {"duplicate_ids", "messages with an ID are refused with error 10023; shorten duplicate_window"},
 	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
@@ -112,7 +114,7 @@ func (l Limit) Effect() string { return descriptions[l].effect }
 func (l Limit) Harmless() bool {
 	switch l {
 	case AccountBacklog, Backpressure, LargeMessages, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, KeptRequests,
-		MQTTPending, MQTTSlowRoute:
+		OrderedPositions, MQTTPending, MQTTSlowRoute:
 		return true
 	default:
 		return false

@@ -70,7 +70,17 @@ func (p *puller) sendStatus(r *request, s status) {
 		p.header = header.AppendUintField(p.header, header.PendingMessages, uint64(r.left))
 		p.header = header.AppendUintField(p.header, header.PendingBytes, uint64(r.bytesLeft))
 	}
+	if leaves := s == statusLeadershipChange || s == statusServerShutdown; leaves && p.knowsUnserved() {
+		p.header = header.AppendUintField(p.header, header.Unserved, uint64(r.left))
+	}
 	p.sendHeader(p.consumer.key.group, r.inbox)
+}
+
+// knowsUnserved reports whether the status of a request can carry header.Unserved, with which the client's server resumes an ordered
+// consumer (forward/resume.go). The next leader may count deliveries that are still under way here.
+func (p *puller) knowsUnserved() bool {
+	c := p.consumer
+	return c.config.Ordered() && len(c.proposals) == 0 && c.out.firstMessage() == nil
 }
 
 // sendHeartbeat tells an idle client how far the consumer is; stalled is the flow control subject that a push consumer

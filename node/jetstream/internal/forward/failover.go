@@ -448,6 +448,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 	case k == nil:
 	case lost:
 		// The request stays outstanding, and step 3 repeats it once the next leader has reported.
+		k.dismissed(m)
 		r.drain(at.group, l)
 		return false
 	default:
@@ -486,6 +487,7 @@ func (r *Relay) respondedLocally(at *address, m *bridge.Message, lost bool) (del
 	case k == nil:
 	case lost:
 		// This server has seen all that the request has got, so it needs no report before it sends the rest to the next leader.
+		k.dismissed(m)
 		taken := r.takeRequest(&r.kept.local, at.number)
 		if rest, owed := r.remainderOf(taken, false); owed {
 			r.Send(r.env.Now(), at.group, &rest)

@@ -312,6 +312,9 @@ func (r *Relay) keepRequest(q *requests, number uint64, isPull bool, m *Message)
 	k.isPull = isPull
 	k.owed = owed
 	k.expiresAt = expiresAt
+	if k.reader != nil {
+		k.reader.notePull(k)
+	}
 	q.put(number, k)
 	r.kept.requestBytes += k.cost()
 	return k.cost()

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"math"
+	"time"
 
 	"weir/model/consumer"
 	"weir/model/fields"
@@ -45,6 +47,9 @@ type reader struct {
 	// conn is the connection that has created the consumer, or that pulls from it. pulledAt is the time of its last pull request, or 0.
 	conn     ident.Conn
 	pulledAt int64
+	// pullsEnd is the time by which all pull requests so far have ended. The consumer expires inactiveThreshold later, unless that is 0.
+	pullsEnd          int64
+	inactiveThreshold time.Duration
 
 	// config is kept while the next leader may have to create the consumer again. The server creator has created it at createdAt.
 	config    json.RawMessage
@@ -179,6 +184,7 @@ func (fw *Forwarder) noteResponse(to origin, body []byte) {
 
 	earlier := rs.byName[request.group][info.Name]
 	if earlier != nil && earlier.created == int64(info.Created) && earlier.deliverSubject == info.DeliverSubject {
+		earlier.inactiveThreshold = info.InactiveThreshold
 		return // the request was a repeat or an update
 	}
 	rs.remove(earlier)
@@ -190,7 +196,7 @@ func (fw *Forwarder) noteResponse(to origin, body []byte) {
 		account: to.account, group: request.group, name: info.Name, created: int64(info.Created), deliverSubject: info.DeliverSubject,
 		conn: request.conn, config: bytes.Clone(info.Config), cost: len(body), creator: fw.Groups.Leader(request.group), createdAt: fw.Step.Mono,
 	}
-	r.term = request.term
+	r.term, r.inactiveThreshold = request.term, info.InactiveThreshold
 	// If the consumer has existed before, its deliveries may have gone anywhere.
 	r.at.Stream, r.located = info.Delivered.Stream, info.Delivered.Consumer == 0
 	fw.addReader(r)
@@ -233,7 +239,7 @@ func (fw *Forwarder) joinPuller(group ident.Group, name []byte, conn ident.Conn)
 		return nil
 	}
 	r := &reader{account: g.Entry.Account, group: group, name: state.Name(), created: state.Created(), conn: conn}
-	r.term = fw.Groups.LeaderTerm(group)
+	r.term, r.inactiveThreshold = fw.Groups.LeaderTerm(group), state.Config().InactiveThreshold
 	return fw.addReader(r)
 }
 
@@ -253,7 +259,7 @@ func (fw *Forwarder) addReader(r *reader) *reader {
 		fw.sweepReaders()
 	}
 	if full() {
-		fw.Step.Reached(limits.KeptRequests, r.account)
+		fw.Step.Reached(limits.OrderedPositions, r.account)
 		return nil
 	}
 
@@ -305,10 +311,26 @@ func (fw *Forwarder) deserted(r *reader) bool {
 	case !fw.connected(r.conn):
 		return true
 	case r.deliverSubject == "":
-		return now-max(r.pulledAt, r.createdAt) > readerIdleNanos
+		return now-max(r.pulledAt, r.createdAt) > readerIdleNanos || fw.expired(r)
 	default:
 		// Some client libraries subscribe only when they have the response to the creation.
 		return now-r.createdAt > unrecordedNanos && !fw.HasInterest(r.subscriber())
+	}
+}
+
+// expired reports whether the leader has had reason to delete a pull consumer as inactive.
+func (fw *Forwarder) expired(r *reader) bool {
+	// During a failover, the client's pull requests wait unseen by the reader, and the next leader counts the threshold anew.
+	failingOver := r.lost > 0 || fw.Groups.Leader(r.group) == 0 || fw.Groups.LeaderTerm(r.group) != r.term
+	idle := time.Duration(fw.Step.Mono - max(r.createdAt, r.pulledAt, r.pullsEnd))
+	return !failingOver && r.inactiveThreshold > 0 && idle > r.inactiveThreshold
+}
+
+// notePull notes for how long a pull request may keep the consumer active.
+func (r *reader) notePull(k *keptRequest) {
+	r.pullsEnd = max(r.pullsEnd, k.expiresAt)
+	if waitsForever := k.expiresAt == 0 && !k.owed.NoWait; waitsForever {
+		r.pullsEnd = math.MaxInt64
 	}
 }
 

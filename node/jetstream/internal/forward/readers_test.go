@@ -3,7 +3,9 @@ package forward
 import (
 	"fmt"
 	"testing"
+	"time"
 
+	"weir/model/jsapi"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
 	"weir/spec/ident"
@@ -63,5 +65,39 @@ func TestFollowingDeliveriesAllocatesNothing(t *testing.T) {
 
 	if allocations != 0 || pushed.at.Consumer != deliveries+1 || pulled.at != pushed.at {
 		t.Errorf("%v allocations for each delivery, and the positions %v and %v", allocations, pushed.at, pulled.at)
+	}
+}
+
+func TestReaderIsForgottenOnlyOnceItsConsumerHasExpired(t *testing.T) {
+	for _, c := range []struct {
+		name      string
+		pull      *jsapi.PullRequest
+		newLeader bool
+		forgotten bool
+	}{
+		{name: "no pull request", forgotten: true},
+		{name: "a request that does not wait", pull: &jsapi.PullRequest{NoWait: true}, forgotten: true},
+		{name: "a request that has long expired", pull: &jsapi.PullRequest{Expires: time.Second}, forgotten: true},
+		{name: "a request that has just expired", pull: &jsapi.PullRequest{Expires: 6 * time.Second}},
+		{name: "a request that waits", pull: &jsapi.PullRequest{Expires: time.Minute}},
+		{name: "a request without an expiry", pull: &jsapi.PullRequest{Batch: 1}},
+		{name: "a failover", newLeader: true},
+	} {
+		x := start()
+		x.fw.Broker = &openConns{Broker: x.fw.Broker}
+		r := x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: "C", createdAt: x.Step.Mono, inactiveThreshold: 5 * time.Second})
+		r.term = x.Groups.LeaderTerm(r.group)
+		if c.newLeader {
+			r.term--
+		}
+		if c.pull != nil {
+			x.fw.Relay.KeepLocal(r.group, &Message{Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), Payload: jsapi.AppendJSON(nil, c.pull), reader: r})
+		}
+
+		x.Step.Mono += int64(10 * time.Second)
+		x.fw.sweepReaders()
+		if forgotten := x.fw.readers.bytes == 0; forgotten != c.forgotten {
+			t.Errorf("after %s, the reader is forgotten: %t", c.name, forgotten)
+		}
 	}
 }

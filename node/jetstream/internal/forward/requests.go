@@ -26,6 +26,8 @@ type keptRequest struct {
 	expiresAt int64
 	// resumeRequests is resumption.requests of its reader at the time when it was passed on.
 	resumeRequests uint64
+	// unserved is the part of owed.Batch for which its leader is known to have made no delivery.
+	unserved int
 }
 
 // keptRequestBytes is the size of a keptRequest and of its place in a map.

@@ -10,6 +10,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/node/broker/bridge"
 	"weir/node/jetstream/internal/api"
 	"weir/spec/ident"
 )
@@ -81,11 +82,19 @@ type resumption struct {
 // run for seconds without a majority. An older consumer is never created again, because it is more likely that somebody has deleted it.
 const unrecordedNanos = int64(5e9)
 
+// dismissed takes note of the status with which a leader has ended a pull request when it gave up the leadership. Deliveries that it has
+// never made must not count as lost, or the next leader would go back over those that another client of the consumer has received.
+func (k *keptRequest) dismissed(status *bridge.Message) {
+	if k.reader != nil {
+		k.unserved, _ = strconv.Atoi(string(header.Get(status.Header, header.Unserved))) // 0 if the leader cannot tell
+	}
+}
+
 // interrupt notes that a request has lost its leader, and that late responses to it are dropped.
 func (k *keptRequest) interrupt() {
 	// A request from before the last ResumeRequest is covered by that one.
 	if r := k.reader; r != nil && r.requests == k.resumeRequests {
-		r.lost += min(uint64(k.owed.Batch), math.MaxUint32)
+		r.lost += min(uint64(max(k.owed.Batch-k.unserved, 0)), math.MaxUint32)
 	}
 }
 
