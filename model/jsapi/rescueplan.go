@@ -55,6 +55,17 @@ type ImpairedStream struct {
 	// Replicas is how many the stream asks for, and Reachable how many are placed on reachable servers.
 	Replicas  int `json:"replicas"`
 	Reachable int `json:"reachable"`
+	// Survivors describes the reachable replicas of a stream in the state NoMajority, as far as their servers can tell.
+	Survivors []SurvivingReplica `json:"survivors,omitempty"`
+}
+
+// SurvivingReplica says how far a replica has applied its log.
+type SurvivingReplica struct {
+	Server   string `json:"server"`
+	LastSeq  uint64 `json:"last_seq"`
+	LastTime Time   `json:"last_ts"`
+	// Unapplied counts the later entries of the log, which the replica does not know to be committed. A rescue from it keeps them too.
+	Unapplied uint64 `json:"unapplied,omitempty"`
 }
 
 // Impairment is what is wrong with a stream.

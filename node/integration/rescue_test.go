@@ -166,6 +166,7 @@ func TestRescuePlanFollowsARescue(t *testing.T) {
 		sys, app := c.asker("sys", last), c.asker("app", last)
 		app("$JS.API.STREAM.CREATE.ONE", `{"name":"ONE"}`, `"created"`)
 		app("$JS.API.STREAM.CREATE.S", `{"name":"S","num_replicas":3}`, `"created"`)
+		app("S", "x", `"seq":1`)
 		want := map[string]jsapi.Impairment{}
 		expect := func(when string, leader bool, voters int) {
 			t.Helper()
@@ -184,6 +185,10 @@ func TestRescuePlanFollowsARescue(t *testing.T) {
 			want["ONE"] = jsapi.NoReplica
 		}
 		expect("after the loss", false, 3)
+		plan, _ := c.rescuePlan(last)
+		if got := plan.Streams[len(plan.Streams)-1].Survivors; len(got) != 1 || got[0].LastSeq != 1 || got[0].LastTime <= 0 {
+			t.Errorf("the survivors of S are %+v", got)
+		}
 
 		sys(rescueSubject, `{"quorum_needed":1}`, `"new_quorum":1`)
 		expect("after the rescue of the catalog", true, 1)

@@ -133,10 +133,10 @@ func MergeProblems(lists ...[]Problem) []Problem {
 		return p.Kind == ProblemCatchingUp && (has(ProblemDiskStalled) || has(ProblemDiskFull) || has(ProblemDiskFailed))
 	})
 
-	// Removing a server and rescuing or deleting a stream all need the catalog.
+	// Removing a server, catching up, and rescuing or deleting a stream all need the catalog.
 	if _, leaderless := index[problemKey{kind: ProblemNoLeader}]; leaderless {
 		for i := range all {
-			if p := &all[i]; p.Kind == ProblemServerDown || p.Kind == ProblemNoLeader {
+			if p := &all[i]; p.Kind == ProblemServerDown || p.Kind == ProblemNoLeader || p.Kind == ProblemCatchingUp && p.Stream == "" {
 				p.Remedy = catalogRemedy
 			}
 		}

@@ -54,8 +54,12 @@ func (c client) readPlan(ctx context.Context) (*jsapi.RescuePlan, error) {
 	for offset := 0; ; {
 		var page jsapi.RescuePlanResponse
 		err := c.call(ctx, "META.RESCUE.PLAN", jsapi.RescuePlanRequest{Offset: offset}, &page, &page.Response)
+		unknown := page.Type != "" && page.Type != jsapi.TypeRescuePlan
 		switch {
-		case page.Type != "" && page.Type != jsapi.TypeRescuePlan:
+		case unknown && c.nc.ConnectedClusterName() == "":
+			return nil, fmt.Errorf("server %s is not part of a cluster, so there is no majority to rescue; if its data is lost or corrupt, "+
+				"see `weir help restore` or `weir help corruption`", c.nc.ConnectedServerName())
+		case unknown:
 			return nil, fmt.Errorf("server %s does not know this command; %w", c.nc.ConnectedServerName(), errNoPlan)
 		case jsapi.CodeClusterRescue.Is(page.Error):
 			return nil, fmt.Errorf("server %s has no copy of the catalog; %w", c.nc.ConnectedServerName(), errNoPlan)

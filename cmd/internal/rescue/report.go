@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/model/jsapi"
 )
@@ -23,6 +24,7 @@ func (r *Rescue) reportPlan(a *assessment) {
 
 	was := func(s jsapi.ImpairedStream) string { return "missing on " + serverNames(a.missingOf(s)) }
 	r.list("Without a majority, and to be rescued from a surviving replica:", a.rescuable, was)
+	r.reportSurvivors(a.rescuable)
 	r.list("AT RISK, because they lose replicas and then depend on servers that are down:", a.atRisk(), was)
 	r.list("LOST FOR GOOD, because no replica has survived:", a.lost, was)
 
@@ -35,6 +37,28 @@ func (r *Rescue) reportPlan(a *assessment) {
 		r.say("  * The last creations, updates and deletions of streams may be undone.")
 	}
 	r.say("")
+}
+
+// reportSurvivors says where each surviving replica ends, so that the operator can judge how much a rescue would lose.
+func (r *Rescue) reportSurvivors(streams []jsapi.ImpairedStream) {
+	if len(streams) > 0 {
+		r.say("\nWhere the surviving replicas end:")
+	}
+	for _, s := range streams {
+		if len(s.Survivors) == 0 {
+			r.say("  %s > %s: unknown, because no survivor has reported it", s.Account, s.Stream)
+		}
+		for _, replica := range s.Survivors {
+			details := ""
+			if replica.LastTime > 0 {
+				details = fmt.Sprintf(", stored %v ago", max(time.Since(time.Unix(0, int64(replica.LastTime))), 0).Round(time.Second))
+			}
+			if replica.Unapplied > 0 {
+				details += fmt.Sprintf("; its log has %s, which may add messages", count(int(replica.Unapplied), "later write"))
+			}
+			r.say("  %s > %s on %s: last sequence %d%s", s.Account, s.Stream, replica.Server, replica.LastSeq, details)
+		}
+	}
 }
 
 // reportOutcome says what is left to do.
@@ -52,6 +76,11 @@ func (r *Rescue) reportOutcome(a *assessment) {
 	}
 	if slices.ContainsFunc(a.lost, func(s jsapi.ImpairedStream) bool { return s.Replicas > 1 }) {
 		r.say("First delete those that had several replicas, with `nats stream rm`.")
+	}
+	for _, s := range a.lost {
+		if s.Replicas == 1 && s.Reachable == 0 {
+			r.say("No running server suits %s > %s. First start one that does, or delete the stream with `nats stream rm`.", s.Account, s.Stream)
+		}
 	}
 
 	r.list("Working, but short of replicas:", a.short, func(s jsapi.ImpairedStream) string {

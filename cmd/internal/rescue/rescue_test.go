@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"weir/model/jsapi"
 )
@@ -90,7 +91,17 @@ func TestRescue(t *testing.T) {
 			says: []string{
 				"LOST FOR GOOD, because no replica has survived:\n  1 stream of account APP (missing on n4):\n    AUDIT\n", "cannot be undone",
 				"Give up n3, n4 for good?", "1 of 1 rescued", "--replace-lost", "(1 of 3 replicas):\n    ORDERS\n",
+				"APP > ORDERS: unknown", "No running server suits APP > AUDIT",
 			},
+		},
+		"the survivors are shown before the question": {
+			prepare: func(f *fakeCluster) io.Reader {
+				stored := jsapi.Time(time.Now().Add(-time.Hour).UnixNano())
+				f.plan.Streams[0].Survivors = []jsapi.SurvivingReplica{{Server: "n1", LastSeq: 100, LastTime: stored, Unapplied: 2}}
+				return strings.NewReader("no\n")
+			},
+			says:  []string{"APP > ORDERS on n1: last sequence 100, stored 1h0m", "2 later writes"},
+			fails: "nothing was changed",
 		},
 		"declined":  {prepare: func(*fakeCluster) io.Reader { return strings.NewReader("y\n") }, fails: "nothing was changed"},
 		"no answer": {prepare: func(*fakeCluster) io.Reader { return strings.NewReader("") }, fails: "--yes"},

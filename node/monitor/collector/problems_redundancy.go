@@ -2,6 +2,7 @@ package collector
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/model/meta"
 	"weir/node/monitor"
@@ -15,6 +16,10 @@ func (d *diagnosis) checkRedundancy(entry *meta.Stream) {
 			What:    fmt.Sprintf("the stream asks for %s, and has %d on the servers of the cluster", count(entry.Config.Replicas, "replica"), placed),
 			Remedy:  monitor.ProblemReplicasMissing.Remedy(),
 			Command: "weir placement",
+		}
+		mayHaveData := func(r meta.Replica) bool { return !d.env.Catalog().Lost(r.Server) }
+		if !slices.ContainsFunc(slices.Concat(entry.Replicas, entry.Former), mayHaveData) {
+			p.Remedy = "No replica is left to copy from. Delete the stream, and restore it from a backup. See weir help lost-majority."
 		}
 		if why != "" {
 			p.What += ": " + why

@@ -1,11 +1,13 @@
 package rescue
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/multiraft"
 	"weir/spec/ident"
 )
 
@@ -140,10 +142,45 @@ func (r *Rescuer) examine(entry *meta.Stream, o order, s *jsapi.ImpairedStream, 
 	case entry.IsConverged() && len(reachable) <= len(s.Missing):
 		s.State = jsapi.NoMajority
 	case !entry.IsConverged() && !clearlyWorks:
-		r.surveyHolders(reachable, o, s, done)
+		r.surveyHolders(reachable, o, s, func() { r.listSurvivors(reachable, o, s, done) })
 		return
 	}
-	done()
+	r.listSurvivors(reachable, o, s, done)
+}
+
+// listSurvivors fills in s.Survivors if the stream needs a rescue, and then calls done.
+func (r *Rescuer) listSurvivors(holders []ident.Server, o order, s *jsapi.ImpairedStream, done func()) {
+	if s.State != jsapi.NoMajority {
+		done()
+		return
+	}
+
+	o.Describe = true
+	open := len(holders)
+	for _, server := range holders {
+		r.query(server, o, confirmNanos, func(answer []byte) {
+			var state report
+			if json.Unmarshal(answer, &state) == nil && state.Replica != nil {
+				state.Replica.Server = r.name(server)
+				s.Survivors = append(s.Survivors, *state.Replica)
+			}
+
+			open--
+			if open == 0 {
+				slices.SortFunc(s.Survivors, func(a, b jsapi.SurvivingReplica) int { return cmp.Compare(a.Server, b.Server) })
+				done()
+			}
+		})
+	}
+}
+
+// describeReplica returns the end of this server's replica of a stream, or nil if none runs. g may be nil.
+func describeReplica(g *multiraft.Group) *jsapi.SurvivingReplica {
+	if g == nil || g.Stream == nil || g.Replica == nil || g.Health.Stopped() {
+		return nil
+	}
+	state, logEnd := g.Stream.State(), g.Replica.Last().Index
+	return &jsapi.SurvivingReplica{LastSeq: state.LastSeq, LastTime: state.LastTime, Unapplied: logEnd - min(g.Stream.Applied(), logEnd)}
 }
 
 // surveyHolders corrects the state of a stream by what the reachable servers of its placement say, and then calls done.

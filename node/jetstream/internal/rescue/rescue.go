@@ -50,6 +50,8 @@ type order struct {
 	View     meta.View   `json:"view"` // Online are the survivors
 	Quorum   int         `json:"quorum"`
 	TakeOver bool        `json:"take_over,omitempty"`
+	// Describe asks only for report.Replica. A server before 0.7.0 takes the order for a survey.
+	Describe bool `json:"describe,omitempty"`
 }
 
 // report is a server's answer to the survey.
@@ -62,6 +64,8 @@ type report struct {
 	Votes int    `json:"votes"`
 	// Lost is set by the server that was to take over a stream whose only replica is gone; see multiraft.Groups.Lost.
 	Lost bool `json:"lost,omitempty"`
+	// Replica answers order.Describe. It is nil unless the server runs a replica of the stream.
+	Replica *jsapi.SurvivingReplica `json:"replica,omitempty"`
 
 	server ident.Server
 }

@@ -31,6 +31,10 @@ func (r *Rescuer) HandleQuery(body []byte, done func([]byte)) {
 		return
 	}
 	g := r.Groups.Get(o.Group)
+	if o.Describe {
+		done(jsapi.AppendJSON(nil, report{Replica: describeReplica(g)}))
+		return
+	}
 	if g == nil || g.Replica == nil || g.Replica.Broken() != nil {
 		r.execute(&o, done)
 		return
