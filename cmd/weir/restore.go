@@ -44,7 +44,7 @@ func restoreCommand() *cobra.Command {
 	c.Flags().StringVar(&r.As, "as", "", "restore the stream under this `NAME`")
 	c.Flags().IntVar(&r.Replicas, "replicas", 0, "replicas of the streams (default: as they were)")
 	c.Flags().Var(&r.Settings, "set", "change the configuration of the streams by `NAME=VALUE`, such as max_age=0; may be repeated")
-	c.Flags().BoolVar(&r.ReplaceLost, "replace-lost", false, "delete and restore the streams whose only replica is lost, and leave working streams alone")
+	c.Flags().BoolVar(&r.ReplaceLost, "replace-lost", false, "also restore the streams whose only replica is lost, and leave working streams alone")
 	c.Flags().BoolVar(&r.Partial, "partial", false, "restore what is intact of a corrupt stream, and list the missing sequences")
 	return c
 }

@@ -39,6 +39,8 @@ type RestoreRequest struct {
 	State  StreamState  `json:"state"`
 	// Stage is set if the request is about a staged stream.
 	Stage *StageRequest `json:"weir_stage,omitempty"`
+	// ReplaceLost lets the restore take the name of a stream whose only replica is lost. That stream can still return with its volume.
+	ReplaceLost bool `json:"weir_replace_lost,omitempty"`
 }
 
 // PurgeRequest is the body of STREAM.PURGE. Sequence removes messages below it, Keep leaves the last messages.

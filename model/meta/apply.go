@@ -100,6 +100,11 @@ func (m *Machine) delete(c command.DeleteStreamArgs, out *effect.List) (group id
 	if stream == nil || c.Group != 0 && c.Group != stream.Group {
 		return 0, jsapi.CodeStreamNotFound.Err()
 	}
+	// A restored stream continues the lost one that it has replaced. A stream that an application has merely created anew does not, and
+	// operators delete such a stream in order to get the original back.
+	if m.rules.Has(rules.DeletionEndsShelved) && stream.WasRestored() {
+		m.deleteShelved(key{stream.Account, stream.Name})
+	}
 	m.remove(stream)
 	out.Add(effect.GroupDeleted).Group = stream.Group
 	return stream.Group, nil

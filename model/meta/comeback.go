@@ -44,6 +44,31 @@ func (m *Machine) shelve(s *Stream, out *effect.List) {
 	out.Add(effect.GroupDeleted).Group = s.Group
 }
 
+// deleteShelved forgets the shelved streams of a name, so that their servers erase them when they come back.
+func (m *Machine) deleteShelved(name key) {
+	hasName := func(shelved Shelved) bool {
+		if len(shelved.Entry) == 0 {
+			return false
+		}
+		s := shelved.stream()
+		return key{s.Account, s.Name} == name
+	}
+	for _, id := range m.Removed() {
+		if holder := *m.Server(id); slices.ContainsFunc(holder.Shelved, hasName) {
+			holder.Shelved = slices.DeleteFunc(slices.Clone(holder.Shelved), hasName)
+			m.putServer(&holder)
+		}
+	}
+}
+
+// stream decodes Entry, which must not be empty.
+func (shelved Shelved) stream() *Stream {
+	s, err := parseStream(shelved.Entry)
+	assert.True(err == nil, "a shelved stream can be read", uint64(shelved.Group))
+	s.Group = shelved.Group
+	return s
+}
+
 // unshelve returns the shelved streams of a server to the catalog, as far as there is room for them.
 func (m *Machine) unshelve(id ident.Server, out *effect.List) {
 	var refused []Shelved
@@ -59,9 +84,7 @@ func (m *Machine) unshelve(id ident.Server, out *effect.List) {
 }
 
 func (m *Machine) reinstate(shelved Shelved, out *effect.List) bool {
-	s, err := parseStream(shelved.Entry)
-	assert.True(err == nil, "a shelved stream can be read", uint64(shelved.Group))
-	s.Group = shelved.Group
+	s := shelved.stream()
 
 	// A namesake gives way only if it has just lost its own server.
 	namesake, displaced := m.byName[key{s.Account, s.Name}], ident.Group(0)

@@ -26,6 +26,23 @@ func (m *Machine) Staged(account, name string) (*Stream, string) {
 	return nil, ""
 }
 
+// CheckReplacement returns why the limits or the servers would not allow a stream with a normalized configuration in place of old, or nil.
+func (m *Machine) CheckReplacement(old *Stream, config *jsapi.StreamConfig, limits *jsapi.Limits, view *View) *jsapi.Error {
+	p := &proposal{Config: config, Limits: *limits, View: *view}
+	if m.checkUpdate(old, p) == nil && m.CanPlace(config, limits, view) {
+		return nil
+	}
+
+	// The new stream may need the room that the old one has reserved. Only then is a copy of the catalog worth its cost.
+	trial := m.Clone()
+	trial.rules = m.rules
+	trial.remove(trial.ByGroup(old.Group))
+	if refused := trial.checkCreate(key{old.Account, old.Name}, p); refused != nil {
+		return refused
+	}
+	return trial.planner.placeNew(&Stream{Account: old.Account, Name: old.Name, Config: config}, p)
+}
+
 // EndRestore returns the command that publishes a completely restored stream, or deletes an incomplete one.
 func EndRestore(group ident.Group, complete bool) command.Command {
 	return command.EndRestoreArgs{Group: group, Complete: complete}.Command()

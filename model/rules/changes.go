@@ -368,3 +368,10 @@ const (
 	// hold an empty placement. The times were converted to UTC, and such a placement was dropped.
 	ConfigKeepsSpelling Change = 10
 )
+
+// Version 11.
+const (
+	// DeletionEndsShelved: the deletion of a restored stream also deletes the lost streams of its name that the catalog has shelved. Before,
+	// those came back with their volumes.
+	DeletionEndsShelved Change = 11
+)

@@ -8,18 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
-	"weir/cmd/internal/terminal"
 	"weir/model/archive"
 	"weir/model/jsapi"
-	"weir/model/mqtt"
-	"weir/model/stream"
 )
 
 // Restore brings streams of a point back. It changes no stream that exists, except a lost one with ReplaceLost.
@@ -32,7 +28,7 @@ type Restore struct {
 	Replicas int
 	// Settings replace members of each configuration.
 	Settings Settings
-	// ReplaceLost deletes and restores the streams whose only replica is lost, and expects the others to have moved on since the point.
+	// ReplaceLost also restores the streams whose only replica is lost, and expects the others to have moved on since the point.
 	ReplaceLost bool
 }
 
@@ -60,113 +56,20 @@ func (r *Restore) Run(ctx context.Context) error {
 		case importer.Refused(err, jsapi.CodeStreamNotFound):
 			return r.withRemedy(r.restore(ctx, s, name))
 		case isLost(err) && r.ReplaceLost:
-			return r.replace(ctx, s, name)
+			return r.withRemedy(r.replace(ctx, s, name))
 		case isLost(err):
 			// The server advises creating the stream, which would only be in the way.
-			return fmt.Errorf("%s exists, but its only replica is lost; delete it, and restore again, or pass --replace-lost to do both", name)
+			return fmt.Errorf("%s exists, but its only replica is lost; bring its volume back if you can, or else pass --replace-lost", name)
 		case importer.Refused(err, jsapi.CodeStreamOfflineReason):
 			return fmt.Errorf("%s exists: %w; if you delete it, restore again", name, err)
 		case importer.Refused(err, jsapi.CodeStreamOffline):
-			return fmt.Errorf("%s exists: %w; start its server, or, if it is damaged, delete it first", name, err)
+			return fmt.Errorf("%s exists: %w; if its servers can come back, start them; if they are gone for good or the stream is "+
+				"damaged, delete it with `nats stream rm`, and restore again", name, err)
 		case err != nil:
 			return r.withRemedy(err)
-		case r.ReplaceLost && continues(present, s), r.stemsFrom(ctx, present, s.head):
-			r.Out.say("%s: is there already, now with %d messages, and is left as it is", name, present.State.Msgs)
-			return nil
-		case name == mqtt.StreamName:
-			return errors.New("the server has other sessions; to replace them, see \"MQTT sessions were not restored\" in `weir help rare-cases`")
 		}
-		return fmt.Errorf("%s exists and differs, with %d messages where the point has %d; delete it first, or use --stream with --as",
-			name, present.State.Msgs, s.Messages)
+		return r.compare(ctx, present, s)
 	})
-}
-
-// isLost reports whether an error says that a stream's only replica is gone for good. The same code also stands for a replica that its
-// server can still hand over, and only the description tells them apart.
-func isLost(err error) bool {
-	return importer.Refused(err, jsapi.CodeStreamOfflineReason) && strings.Contains(err.Error(), "its only replica was lost")
-}
-
-// replace deletes a lost stream, and restores it.
-func (r *Restore) replace(ctx context.Context, s *stored, name string) error {
-	if err := r.Server.Call(ctx, "STREAM.DELETE."+name, struct{}{}, &struct{}{}); err != nil {
-		return r.withRemedy(fmt.Errorf("delete the lost stream %s: %w", name, err))
-	}
-	r.Out.say("%s: was lost, and is deleted", name)
-	return r.withRemedy(r.restore(ctx, s, name))
-}
-
-// continues reports whether a stream is the one that a point has saved, and has got at least as far.
-func continues(present *jsapi.StreamInfo, s *stored) bool {
-	now, saved := &present.State, &s.head.State
-	// An application that creates a lost stream starts it over, so that new messages have the old sequences.
-	startedOver := now.Msgs > 0 && now.FirstSeq <= saved.LastSeq && now.FirstTime > saved.LastTime
-	return int64(present.Created) == s.Created && now.LastSeq >= saved.LastSeq && !startedOver
-}
-
-// stemsFrom reports whether a stream is as a point has it, or was restored from it and has been in use since. That only decides about the
-// exit code: a purged or recreated stream must not pass as restored.
-func (r *Restore) stemsFrom(ctx context.Context, present *jsapi.StreamInfo, head *points.Head) bool {
-	now, config, saved := &present.State, &present.Config, &head.State
-	hasSessions := config.Name == mqtt.StreamName
-	sameMessages := now.LastSeq == saved.LastSeq && now.LastTime == saved.LastTime && now.Msgs == saved.Msgs
-	if sameMessages && now.Consumers >= saved.Consumers && !hasSessions {
-		return true
-	}
-
-	expires := config.MaxAge > 0 && time.Since(time.Unix(0, int64(saved.FirstTime))) >= config.MaxAge
-	drains := config.Retention != jsapi.LimitsRetention || expires || config.AllowMsgTTL || hasSessions
-	if !drains && now.Msgs < saved.Msgs {
-		return false
-	}
-
-	// Only an archive tells a stream's lineage and sessions.
-	from, err := r.Server.Snapshot(ctx, config.Name, nil)
-	if err != nil {
-		r.Out.say("%s: cannot be compared: %v", config.Name, err)
-		return false
-	}
-	from.Close()
-
-	if hasSessions && sameMessages && bytes.Equal(from.State.MQTT, saved.MQTT) {
-		return true
-	}
-	// A purge leaves the last sequence alone, so the lineage does not tell the point before it from a later one.
-	onlyAcksRemove := config.Retention != jsapi.LimitsRetention && !expires && !config.AllowMsgTTL && !hasSessions
-	mayBeEarlier := r.Number != 0 || !r.At.IsZero()
-	if onlyAcksRemove && mayBeEarlier && now.Msgs < saved.Msgs && !consumed(saved.Msgs-now.Msgs, head.Consumers, from.Consumers) {
-		return false
-	}
-
-	ours, theirs := stream.ParseLineage(saved.Lineage), stream.ParseLineage(from.State.Lineage)
-	if ours != "" && theirs != "" {
-		// Without its end, ours tells where the other branched off. One from a later point may lack what was purged in between.
-		endless := stream.Lineage("").Extend(ours.Identity(), math.MaxUint64)
-		shared, _ := theirs.Common(endless, math.MaxUint64)
-		descends := ours.Identity() != theirs.Identity() && strings.Contains(string(theirs), ours.Identity())
-		return descends && shared == saved.LastSeq
-	}
-
-	// Without lineages: a stream with a message from before its creation was restored.
-	recreated := int64(present.Created) > saved.Time
-	return recreated && now.Msgs > 0 && now.FirstTime <= saved.LastTime && now.LastSeq >= saved.LastSeq
-}
-
-// consumed reports whether consumers can have taken so many messages between two of their states.
-func consumed(count uint64, before, now []archive.Consumer) bool {
-	settled := map[string]uint64{}
-	for _, c := range before {
-		settled[c.Name] = c.Progress.Delivered.Consumer - min(c.Progress.Delivered.Consumer, uint64(len(c.Progress.Pending)))
-	}
-
-	var taken uint64
-	for _, c := range now {
-		if c.Config.Sourcing { // a copy releases messages without deliveries
-			return true
-		}
-		taken += c.Progress.Delivered.Consumer - min(c.Progress.Delivered.Consumer, settled[c.Name])
-	}
-	return taken >= count
 }
 
 func (r *Restore) restore(ctx context.Context, s *stored, name string) error {
@@ -225,7 +128,7 @@ func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[
 		r.Out.say("%s: keeps one replica, as persist_mode async allows no more", name)
 	}
 
-	to, err := r.Server.Restore(ctx, name, config, &s.head.State.StreamState, replicas, terminal.Writer(r.Out.Writer))
+	to, err := r.request(ctx, s, name, config, replicas)
 	if importer.Refused(err, jsapi.CodeStreamMaxBytesRequired) && s.isCopy {
 		// A bucket's new name is in each subject, and in the descriptions of objects.
 		room := s.Bytes + 3*s.Messages*uint64(len(name)) + copySpareBytes
@@ -234,7 +137,7 @@ func (r *Restore) begin(ctx context.Context, s *stored, name string, config map[
 		}
 		config["max_bytes"] = jsapi.AppendJSON(nil, room)
 		r.Out.say("%s: gets a max_bytes of %d, as the account requires one", name, room)
-		return r.Server.Restore(ctx, name, config, &s.head.State.StreamState, replicas, terminal.Writer(r.Out.Writer))
+		return r.request(ctx, s, name, config, replicas)
 	}
 	return to, err
 }

@@ -135,6 +135,8 @@ type stored struct {
 	incomplete bool
 	// isCopy is set if the stream is restored beside its original.
 	isCopy bool
+	// replacesLost is set if a lost stream has the name.
+	replacesLost bool
 }
 
 // each visits the selected streams in the order of a restore. It reports each error behind the word failure, and goes on.

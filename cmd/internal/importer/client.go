@@ -17,10 +17,16 @@ const (
 )
 
 // Client offers the two halves of a copy, snapshot and restore, to commands that keep the archive in between.
-type Client struct{ api api }
+type Client struct {
+	api         api
+	replaceLost bool
+}
 
 // NewClient returns a client for the account of a connection.
-func NewClient(c *connect.Conn) Client { return Client{api{nc: c.Conn, prefix: c.Prefix}} }
+func NewClient(c *connect.Conn) Client { return Client{api: api{nc: c.Conn, prefix: c.Prefix}} }
+
+// ReplacingLost returns a client whose restores set jsapi.RestoreRequest.ReplaceLost.
+func (c Client) ReplacingLost() Client { return Client{api: c.api, replaceLost: true} }
 
 // Call makes a request such as "STREAM.NAMES", and decodes the answer into out.
 func (c Client) Call(ctx context.Context, subject string, request, out any) error {
@@ -63,7 +69,7 @@ type Upload struct{ to *restore }
 func (c Client) Restore(
 	ctx context.Context, name string, config map[string]json.RawMessage, state *jsapi.StreamState, replicas int, out io.Writer,
 ) (*Upload, error) {
-	m := &migration{Options: &Options{Replicas: replicas, Out: out}, name: name, target: c.api}
+	m := &migration{Options: &Options{Replicas: replicas, Out: out}, name: name, target: c.api, replaceLost: c.replaceLost}
 	info := &streamInfo{StreamInfo: jsapi.StreamInfo{State: *state}, rawConfig: config}
 	info.State.SourceSeqs = nil // nats-server refuses the member
 

@@ -204,6 +204,9 @@ func (m *migration) beginRestore(ctx context.Context, info *streamInfo) (*restor
 		if m.stage != nil {
 			request["weir_stage"] = m.stage
 		}
+		if m.replaceLost {
+			request["weir_replace_lost"] = true
+		}
 		var begun jsapi.RestoreResponse
 		err := m.target.call(ctx, "STREAM.RESTORE."+m.name, request, &begun)
 		switch {
@@ -216,7 +219,7 @@ func (m *migration) beginRestore(ctx context.Context, info *streamInfo) (*restor
 		case refused(err, jsapi.CodeClusterNoPeers) && config["placement"] != nil:
 			m.say("is tried without its placement %s: %v", config["placement"], err)
 			delete(config, "placement")
-		case refused(err, jsapi.CodeStreamNameExistRestoreFailed) && time.Now().Before(deadline):
+		case refused(err, jsapi.CodeStreamNameExistRestoreFailed) && !m.replaceLost && time.Now().Before(deadline):
 			if err := m.vacate(ctx); err != nil {
 				return nil, err
 			}

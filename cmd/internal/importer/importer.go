@@ -182,6 +182,8 @@ type migration struct {
 	source, target api
 	// replace allows deleting a stream of that name at the target.
 	replace bool
+	// replaceLost asks the target to put the restored stream in place of a lost one.
+	replaceLost bool
 	// deleted says that a stream of the target was deleted to free the name.
 	deleted bool
 	// stage is set if the stream at the target is staged.

@@ -65,7 +65,39 @@ func (c *call) restore(body []byte) {
 			normalized.AllowRollup = config.AllowRollup
 			normalized.DenyPurge = config.DenyPurge
 		}
-		c.proposeRestore(&normalized.StreamConfig, request.Stage, err)
+		propose := func() { c.proposeRestore(&normalized.StreamConfig, request.Stage) }
+		switch {
+		case err != nil:
+			c.refuse(err)
+		case request.ReplaceLost:
+			c.vacateLost(&normalized.StreamConfig, propose)
+		default:
+			propose()
+		}
+	})
+}
+
+// vacateLost frees the name of the request's stream if that stream is lost and config can take its place. It calls then unless it refuses.
+// The lost stream is only shelved, so its volume keeps the data even if the upload fails.
+func (c *call) vacateLost(config *jsapi.StreamConfig, then func()) {
+	catalog := c.backend.Catalog()
+	entry := catalog.Stream(c.account, c.stream)
+	if entry == nil {
+		then()
+		return
+	}
+	if refused := catalog.CheckReplacement(entry, config, c.limits, c.creationView(config)); refused != nil {
+		c.refuse(refused)
+		return
+	}
+
+	c.deleteIfLost(func(deleted bool) {
+		if !deleted {
+			c.refuse(jsapi.CodeStreamRestore.With("the stream exists, and its server does not confirm that it is lost; " +
+				"start the servers that are down and restore again, or delete the stream first"))
+			return
+		}
+		then()
 	})
 }
 
@@ -74,12 +106,8 @@ func (c *call) logLowered(change string) {
 	c.api.step.Log(event.Warn, fmt.Sprintf("Restore of stream '%s > %s' lowers %s, which is the limit here", c.account, c.stream, change))
 }
 
-// proposeRestore continues restore. err is the result of normalize.
-func (c *call) proposeRestore(config *jsapi.StreamConfig, stage *jsapi.StageRequest, err *jsapi.Error) {
-	if err != nil {
-		c.refuse(err)
-		return
-	}
+// proposeRestore continues restore.
+func (c *call) proposeRestore(config *jsapi.StreamConfig, stage *jsapi.StageRequest) {
 	if c.refusedAsUnplaceable(config) {
 		return
 	}

@@ -1,0 +1,73 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"weir/cmd/internal/importer"
+	"weir/cmd/internal/points"
+	"weir/cmd/internal/terminal"
+	"weir/model/archive"
+	"weir/model/jsapi"
+)
+
+// The volume of a lost stream may still come back, with the only copy of its newest messages. A deletion would erase that copy. So the
+// command first reads the whole backup, and then lets the server exchange the two streams.
+
+// isLost reports whether an error says that a stream's only replica is gone for good. The same code also stands for a replica that its
+// server can still hand over, and only the description tells them apart.
+func isLost(err error) bool {
+	return importer.Refused(err, jsapi.CodeStreamOfflineReason) && strings.Contains(err.Error(), "its only replica was lost")
+}
+
+// replace restores a stream in place of a lost one, if its backup can be read.
+func (r *Restore) replace(ctx context.Context, s *stored, name string) error {
+	var skip func(points.Gap)
+	if r.Partial {
+		skip = func(points.Gap) {} // the upload names the gaps
+	}
+	var count uint64
+	err := r.Repository.Intact(ctx, s.Stream, func(*archive.Message) error {
+		count++
+		r.Out.progress(s.Name, count, s.Messages)
+		return nil
+	}, skip)
+	if err != nil {
+		return fmt.Errorf("the lost stream is left as it is: %w", err)
+	}
+
+	s.replacesLost = true
+	return r.restore(ctx, s, name)
+}
+
+// request sends the request that begins a restore.
+func (r *Restore) request(ctx context.Context, s *stored, name string, config map[string]json.RawMessage, replicas int) (*importer.Upload, error) {
+	state, out := &s.head.State.StreamState, terminal.Writer(r.Out.Writer)
+	if !s.replacesLost {
+		return r.Server.Restore(ctx, name, config, state, replicas, out)
+	}
+
+	to, err := r.Server.ReplacingLost().Restore(ctx, name, config, state, replicas, out)
+	if err == nil {
+		r.Out.say("%s: was lost, and is replaced", name)
+		return to, nil
+	}
+
+	// A server before 0.7.0 refuses the unknown field, or ignores it. There, only a deletion frees the name.
+	unknownField := importer.Refused(err, jsapi.CodeInvalidJSON) && strings.Contains(err.Error(), "weir_replace_lost")
+	if !unknownField && !importer.Refused(err, jsapi.CodeStreamNameExistRestoreFailed) {
+		return nil, err
+	}
+	// The volume may have come back while the backup was read.
+	if _, now := streamInfo(ctx, r.Server, name); !isLost(now) {
+		return nil, fmt.Errorf("%s no longer counts as lost; restore again", name)
+	}
+	if err := r.Server.Call(ctx, "STREAM.DELETE."+name, struct{}{}, &struct{}{}); err != nil {
+		return nil, fmt.Errorf("delete the lost stream %s: %w", name, err)
+	}
+	r.Out.say("%s: was lost, and is deleted", name)
+	s.replacesLost = false
+	return r.Server.Restore(ctx, name, config, state, replicas, out)
+}
