@@ -83,7 +83,7 @@ func checkCommand() *cobra.Command {
 	f.BoolVar(&o.Faults.Kill, "kill", false, "kill a server and start it again")
 	f.BoolVar(&o.Faults.Pause, "pause", false, "freeze a server and let it resume")
 	f.BoolVar(&o.Faults.Partition, "partition", false, "cut a server off from the others; for processes this needs root and nftables")
-	f.BoolVar(&o.Faults.PowerCut, "power-cut", false, "kill all servers and destroy what they have not synced, in every stream; for processes on ext4 or XFS")
+	f.BoolVar(&o.Faults.PowerCut, "power-cut", false, "kill all servers and destroy their unsynced appends, in every stream; for processes on ext4 or XFS")
 	f.StringToStringVar(&o.Faults.Containers, "container", nil, "`SERVER=CONTAINER` for each server, unless they are processes on this machine")
 	f.StringVar(&o.Faults.Engine, "engine", "docker", "program that manages the containers")
 	f.StringVar(&o.Faults.Command, "fault", "", "shell command that breaks the server named $LEADER")
@@ -91,6 +91,7 @@ func checkCommand() *cobra.Command {
 	f.StringSliceVar(&o.Faults.Streams, "leader-of", nil, "with --proxy: streams whose leaders the faults hit (default: any server)")
 	f.DurationVar(&o.Faults.Every, "every", 5*time.Second, "time between faults")
 	f.DurationVar(&o.Faults.Hold, "hold", 10*time.Second, "how long a fault lasts")
+	addChildFlags(c, &o.Faults.Options)
 	return c
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"weir/cmd/internal/serve"
+	"weir/cmd/internal/servertest/volatile"
 	"weir/cmd/internal/terminal"
 	"weir/node/config"
 	"weir/node/embedded/flags"
@@ -38,6 +39,11 @@ func run(args []string) int {
 			return 0
 		}
 		return serve.Run(args)
+	}
+
+	if args[0] == volatile.LaunchArgument {
+		fmt.Fprintln(terminal.Stderr, "weir:", volatile.Launch(args[1:]))
+		return 1
 	}
 
 	root := rootCommand()

@@ -44,6 +44,9 @@ func (s *session) injectFaults(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s %s: %w", fault.Name, victim.Name, err)
 		}
+		if fault.Caveat != "" && round < len(faults) {
+			s.note("%s", fault.Caveat)
+		}
 		sleep(ctx, options.Hold)
 		if err := heal(); err != nil {
 			return fmt.Errorf("%s may still be broken: undo %s: %w", victim.Name, fault.Name, err)

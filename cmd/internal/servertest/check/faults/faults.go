@@ -19,6 +19,8 @@ type Options struct {
 	Kill, Pause, Partition bool
 	// PowerCut enables a power failure of all servers, which must be local processes.
 	PowerCut bool
+	// Child, if not nil, is the only server.
+	Child *Child
 	// Containers maps the names of servers to their containers. If it is empty, the servers are local processes.
 	Containers map[string]string
 	// Engine is the program that manages the containers: docker, or one with the same commands.
@@ -42,7 +44,13 @@ type Fault struct {
 	Name string
 	// Begin breaks the server.
 	Begin func(Server) (Heal, error)
+	// Caveat, if not empty, tells the reader of a result what this fault cannot show.
+	Caveat string
 }
+
+// tailsCaveat is the caveat of cutTails.
+const tailsCaveat = "The power cut removed only unsynced appends, and could not undo overwrites. " +
+	"So it cannot show that a server with a preallocated log, such as Weir, calls fsync."
 
 // platform implements the built-in faults.
 type platform interface {
@@ -58,7 +66,7 @@ const commandMax = time.Minute
 func Prepare(o Options, servers []Server) ([]Fault, error) {
 	var faults []Fault
 	if o.Command != "" {
-		faults = append(faults, Fault{"break", func(s Server) (Heal, error) {
+		faults = append(faults, Fault{Name: "break", Begin: func(s Server) (Heal, error) {
 			return func() error { return shell(o.HealCommand, s) }, shell(o.Command, s)
 		}})
 	}
@@ -76,22 +84,38 @@ func Prepare(o Options, servers []Server) ([]Fault, error) {
 	if err != nil {
 		return nil, err
 	}
+	kill := p.kill
+	if o.Child != nil {
+		kill = o.Child.kill
+	}
 	if o.Kill {
-		faults = append(faults, Fault{"kill", p.kill})
+		faults = append(faults, Fault{Name: "kill", Begin: kill})
 	}
 	if o.Pause {
-		faults = append(faults, Fault{"pause", p.pause})
+		faults = append(faults, Fault{Name: "pause", Begin: p.pause})
 	}
 	if o.Partition {
-		faults = append(faults, Fault{"partition", p.partition})
+		faults = append(faults, Fault{Name: "partition", Begin: p.partition})
 	}
 	if o.PowerCut {
-		faults = append(faults, Fault{"cut the power of the cluster of", func(Server) (Heal, error) { return powerCut(servers) }})
+		faults = append(faults, powerCutFault(o, servers))
 	}
 	if o.Pause && o.Partition && len(o.Containers) == 0 { // No client could ask a container that is cut off.
-		faults = append(faults, Fault{"pause and partition", func(s Server) (Heal, error) { return pauseCutOff(p, s) }})
+		faults = append(faults, Fault{Name: "pause and partition", Begin: func(s Server) (Heal, error) { return pauseCutOff(p, s) }})
 	}
 	return faults, nil
+}
+
+// powerCutFault returns the most severe power cut that is possible for the servers.
+func powerCutFault(o Options, servers []Server) Fault {
+	if o.Child != nil {
+		return o.Child.powerCutFault()
+	}
+	return Fault{
+		Name:   "cut the power of the cluster of",
+		Begin:  func(Server) (Heal, error) { return powerCut(servers) },
+		Caveat: tailsCaveat,
+	}
 }
 
 // unawareFor is how long a server stays cut off after it has resumed.

@@ -12,7 +12,10 @@ import (
 
 // powerCut kills all servers and discards what they had appended to their open files, as far as it has not reached the disk. Everything else
 // survives, so this is one of the milder outcomes of a real power failure.
-func powerCut(servers []Server) (Heal, error) {
+func powerCut(servers []Server) (Heal, error) { return cutTails(servers, (*process).kill) }
+
+// cutTails is powerCut with a given way to kill and restart a server.
+func cutTails(servers []Server, kill func(*process, Server) (Heal, error)) (Heal, error) {
 	var (
 		victims  []*process
 		files    []*os.File
@@ -41,7 +44,7 @@ func powerCut(servers []Server) (Heal, error) {
 		victims, files = append(victims, p), append(files, written...)
 	}
 	for i, s := range servers {
-		heal, err := victims[i].kill(s)
+		heal, err := kill(victims[i], s)
 		if err != nil {
 			return nil, errors.Join(err, restart())
 		}
