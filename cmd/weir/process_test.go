@@ -46,6 +46,8 @@ type server struct {
 	http  string
 	log   *buffer
 	ended chan error
+	// launch, if not nil, is called in place of cmd.Start.
+	launch func(*exec.Cmd) error
 }
 
 // buffer collects the output of a process and lets a test wait for a text in it.
@@ -113,7 +115,10 @@ func (s *server) start() {
 	s.cmd.Env = append(os.Environ(), asCommand+"=1")
 	s.log = &buffer{awaits: map[string]chan struct{}{}}
 	s.cmd.Stderr, s.cmd.Stdout = s.log, s.log
-	if err := s.cmd.Start(); err != nil {
+	if s.launch == nil {
+		s.launch = (*exec.Cmd).Start
+	}
+	if err := s.launch(s.cmd); err != nil {
 		s.t.Fatal(err)
 	}
 	s.ended = make(chan error, 1)
