@@ -39,7 +39,7 @@ func Contents() []Section {
 		{Reference, "Differences and terms", []string{"differences", "glossary"}},
 
 		{Maintainers, "Test tools", []string{
-			"simulator", "scenarios", "fuzzing", "properties", "fault-injection", "power-failure-tests", "installations",
+			"simulator", "scenarios", "fuzzing", "properties", "fault-injection", "power-failure-tests", "installations", "controls",
 		}},
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/cmd/internal/servertest/check/faults"
 	"weir/cmd/internal/servertest/testbed"
 	"weir/spec/soak"
 )
@@ -33,5 +34,14 @@ func TestCheckFailsOnlyAServerThatDoesNotSync(t *testing.T) {
 		if code != c.wantCode || !strings.Contains(out, c.want) {
 			t.Errorf("with sync_interval %s: exit code %d, want %d and %q:\n%s", c.syncInterval, code, c.wantCode, c.want, out)
 		}
+	}
+}
+
+func TestPowerCutOfARunningServerHasACaveat(t *testing.T) {
+	s := startServer(t, t.TempDir())
+	servers := []faults.Server{{Name: "running", Address: strings.TrimPrefix(s.url, "nats://")}}
+	prepared := must(faults.Prepare(faults.Options{PowerCut: true}, servers))(t)
+	if caveat := prepared[0].Caveat; !strings.Contains(caveat, "could not undo overwrites") {
+		t.Errorf("the caveat is %q", caveat)
 	}
 }

@@ -32,6 +32,9 @@ func TestDrillsFailAgainstPlantedServers(t *testing.T) {
 	all["wipe"] = func(ctx context.Context, o drill.Options) (*drill.Report, error) {
 		return drill.Wipe(ctx, drill.WipeOptions{Options: o, Megabytes: 1})
 	}
+	all["catchup"] = func(ctx context.Context, o drill.Options) (*drill.Report, error) {
+		return drill.CatchUp(ctx, drill.CatchUpOptions{Options: o, Kind: "limited", Megabytes: 1})
+	}
 	all["upgrade"] = func(ctx context.Context, o drill.Options) (*drill.Report, error) {
 		return drill.Upgrade(ctx, drill.UpgradeOptions{Options: o, Previous: previous})
 	}

@@ -206,16 +206,22 @@ func (s *Server) Running() bool {
 
 // Await calls try, with pauses of the given length, until it succeeds. It fails when ctx ends or the process exits.
 func (s *Server) Await(ctx context.Context, pause time.Duration, try func(context.Context) error) error {
+	var reason error
 	for {
 		err := try(ctx)
 		if err == nil {
 			return nil
 		}
+		// An attempt that the end of ctx has cut short says less than the attempt before it.
+		if reason == nil || ctx.Err() == nil {
+			reason = err
+		}
+
 		select {
 		case <-s.Done():
 			return fmt.Errorf("%s has ended: %v\n%s", s.Name, s.State(), s.LogTail())
 		case <-ctx.Done():
-			return fmt.Errorf("%s is not ready: %w: %w\n%s", s.Name, context.Cause(ctx), err, s.LogTail())
+			return fmt.Errorf("%s is not ready: %w: %w\n%s", s.Name, context.Cause(ctx), reason, s.LogTail())
 		case <-time.After(pause):
 		}
 	}
