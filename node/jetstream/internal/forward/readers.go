@@ -321,7 +321,7 @@ func (fw *Forwarder) deserted(r *reader) bool {
 // expired reports whether the leader has had reason to delete a pull consumer as inactive.
 func (fw *Forwarder) expired(r *reader) bool {
 	// During a failover, the client's pull requests wait unseen by the reader, and the next leader counts the threshold anew.
-	failingOver := r.lost > 0 || fw.Groups.Leader(r.group) == 0 || fw.Groups.LeaderTerm(r.group) != r.term
+	failingOver := r.interrupted || fw.Groups.Leader(r.group) == 0 || fw.Groups.LeaderTerm(r.group) != r.term
 	idle := time.Duration(fw.Step.Mono - max(r.createdAt, r.pulledAt, r.pullsEnd))
 	return !failingOver && r.inactiveThreshold > 0 && idle > r.inactiveThreshold
 }

@@ -101,3 +101,16 @@ func TestReaderIsForgottenOnlyOnceItsConsumerHasExpired(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedReaderIsResumedEvenIfNothingWasLost(t *testing.T) {
+	x := start()
+	r := x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: "C", located: true})
+	r.term = x.Groups.LeaderTerm(r.group) // the next leader has not announced its term yet
+	request := keptRequest{Message: Message{reader: r}, owed: jsapi.PullRequest{Batch: 5}, unserved: 5}
+	request.interrupt()
+
+	x.fw.ResumePuller(x.fw.Server+1, r.group, []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), 0)
+	if r.requests != 1 {
+		t.Errorf("the next leader is told the position %d times, want once", r.requests)
+	}
+}

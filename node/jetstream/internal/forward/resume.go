@@ -67,8 +67,10 @@ type resumption struct {
 	term uint64
 	// requests counts the ResumeRequests. Only the answer to the last one counts.
 	requests uint64
-	// lost is the number of messages that the pull requests since the last ResumeRequest were still owed when they lost their leader.
-	lost uint64
+	// interrupted says that a pull request has lost its leader since the last ResumeRequest. The term does not show that while the next
+	// leader has yet to announce itself. lost is the highest number of deliveries that can have been lost with such requests.
+	interrupted bool
+	lost        uint64
 	// dropping says that the deliveries of a push consumer are dropped. giveUpAt is when its client is shown a gap instead.
 	dropping bool
 	giveUpAt int64
@@ -94,6 +96,7 @@ func (k *keptRequest) dismissed(status *bridge.Message) {
 func (k *keptRequest) interrupt() {
 	// A request from before the last ResumeRequest is covered by that one.
 	if r := k.reader; r != nil && r.requests == k.resumeRequests {
+		r.interrupted = true
 		r.lost += min(uint64(max(k.owed.Batch-k.unserved, 0)), math.MaxUint32)
 	}
 }
@@ -101,12 +104,12 @@ func (k *keptRequest) interrupt() {
 // ResumePuller implements relayEnv.
 func (fw *Forwarder) ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader {
 	r := fw.puller(group, subject, conn)
-	if r == nil || r.lost == 0 && r.term == fw.Groups.LeaderTerm(group) {
+	if r == nil || !r.interrupted && r.term == fw.Groups.LeaderTerm(group) {
 		return r
 	}
 
 	before, at := r.resumption, r.at
-	r.lost = 0
+	r.interrupted, r.lost = false, 0
 	if !r.located {
 		r.term = fw.Groups.LeaderTerm(group)
 		return r
@@ -114,7 +117,7 @@ func (fw *Forwarder) ResumePuller(leader ident.Server, group ident.Group, subjec
 	fw.askToResume(leader, r, ResumeRequest{Lost: before.lost}, func(outcome ResumeOutcome) {
 		// The pull request comes back from that server, or is lost with it. It takes the position along at its next attempt.
 		if outcome == ResumeLater && r.at == at {
-			r.term = 0
+			r.term, r.interrupted = 0, true
 			r.lost += before.lost
 		}
 	})
