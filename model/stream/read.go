@@ -179,10 +179,25 @@ func (m *Machine) Keeps(u Upcoming, now int64, span time.Duration) bool {
 	return m.consumers.Keeps(u, now, span)
 }
 
-// RemovesSoon reports whether expiry or a limit on the stream's size is expected to remove a message within a span of time from now, which
-// is in Unix nanoseconds.
-func (m *Machine) RemovesSoon(seq uint64, now int64, span time.Duration) bool {
-	return m.consumers.RemovesSoon(seq, now, span)
+// Inflow is what a stream has gained during a span of time.
+type Inflow = consumerset.Inflow
+
+// Outlook says how far a forecast looks ahead, and which publishes it goes by.
+type Outlook = consumerset.Outlook
+
+// LatestInflow measures the span of time that ends with the last publish. now is in Unix nanoseconds.
+func (m *Machine) LatestInflow(now int64, span time.Duration) Inflow {
+	return m.consumers.LatestInflow(now, span)
+}
+
+// Expires reports whether max_age or a TTL will remove a message within a span of time from now, which is in Unix nanoseconds.
+func (m *Machine) Expires(seq uint64, now int64, span time.Duration) bool {
+	return m.consumers.Expires(seq, now, span)
+}
+
+// Displaces reports whether max_msgs or max_bytes is expected to remove the messages up to a sequence. now is in Unix nanoseconds.
+func (m *Machine) Displaces(seq uint64, now int64, o Outlook) bool {
+	return m.consumers.Displaces(seq, now, o)
 }
 
 // TakeUnadvised reports whether messages were terminated without an advisory since the last call.

@@ -133,9 +133,9 @@ func TestReservedJobsComeBeforeTheyExpire(t *testing.T) {
 			c.restart()
 		}
 
-		c.wait(50 * time.Second)
+		c.wait(500 * time.Millisecond)
 		c.expectDue(0)
-		c.wait(7 * time.Second)
+		c.wait(time.Second)
 		c.expectDue(len(c.reserved))
 		c.ask(nextC, "500", "S.C.2.1001.")
 	}
@@ -149,21 +149,50 @@ func TestOnlyTheReservedJobWithAShortTTLComesEarly(t *testing.T) {
 	c.ask(nextC, "1", "S.C.2.1001.")
 }
 
-func TestReservedJobsComeBeforeTheyAreDisplaced(t *testing.T) {
-	for _, limit := range []string{`,"max_msgs":4000`, `,"max_bytes":144000`} {
+// A worker that polls may not ask during the few seconds between the end of the ack wait and the expiry.
+func TestReservedJobsThatBarelyOutlastTheirAckWaitComeEarly(t *testing.T) {
+	c := crashWithCredit(t, `,"max_age":40000000000`, "", "")
+	c.wait(2 * time.Second)
+	c.expectDue(len(c.reserved))
+}
+
+func TestReservedJobsComeBeforeTheNextBatch(t *testing.T) {
+	for _, limit := range []string{`,"max_msgs":4000`, `,"max_bytes":144000`, `,"max_msgs":4000,"retention":"workqueue"`} {
 		t.Run(limit, func(t *testing.T) {
 			c := crashWithCredit(t, limit, "", "")
-			c.wait(2 * time.Second)
-			c.expectDue(0) // the stream is full, but nobody publishes
-
-			for range 9 {
-				c.store(100, "")
-				c.wait(300 * time.Millisecond)
-			}
+			c.wait(500 * time.Millisecond)
+			c.expectDue(0)
+			c.wait(time.Second)
 			c.expectDue(len(c.reserved))
 			c.ask(nextC, "500", "S.C.2.1001.")
 		})
 	}
+}
+
+func TestLongPauseDoesNotHideAProducerOfBatches(t *testing.T) {
+	c := &crashedServer{worker: &worker{caller: newLockstep(t, 1, `,"max_msgs":4000`).caller(0)}}
+	c.store(4000, "")
+	c.wait(time.Minute)
+	c.createWorker("")
+	c.fetch(100, 0)
+	c.restart()
+
+	c.store(1, "")
+	c.wait(2 * time.Second)
+	c.ask(nextC, "500", "S.C.2.1001.")
+}
+
+func TestReservedJobsAreWatchedAsTheStreamGrows(t *testing.T) {
+	c := crashWithCredit(t, `,"max_bytes":2000000`, "", "")
+	c.wait(2 * time.Second)
+	c.expectDue(0)
+
+	// These messages are few, and far larger than the stream's average.
+	for range 10 {
+		c.publish("s.0", "", strings.Repeat("x", 50_000))
+		c.l.settle()
+	}
+	c.expectDue(len(c.reserved))
 }
 
 func TestReservedJobsThatStayWaitForTheirAckWait(t *testing.T) {
@@ -183,7 +212,7 @@ func TestReservedJobInProgressDoesNotComeEarly(t *testing.T) {
 	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
 	c.publish("$JS.ACK.S.C.1.1001.1001.1.0", "", "+WPI")
 
-	c.wait(57 * time.Second)
+	c.wait(2 * time.Second)
 	c.expectDue(len(c.reserved) - 1)
 }
 
@@ -201,36 +230,39 @@ func (c *crashedServer) slowDown(batch int) {
 
 // Each fetch of a redelivery waits for a sync, so a worker with small batches needs more than a few seconds for the reserved jobs.
 func TestReservedJobsComeInTimeForAWorkerThatFetchesOneByOne(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
+	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":35000000000`, "")
 	if len(c.reserved) < 80 {
 		t.Fatalf("only %d jobs are reserved, which the worker can fetch in a few seconds", len(c.reserved))
 	}
-	c.slowDown(1)
-	for c.state(0).NumReserved() == len(c.reserved) {
-		c.wait(100 * time.Millisecond)
-	}
+	c.wait(2 * time.Second)
+	c.expectDue(0)
 
-	for _, seq := range c.reserved {
-		c.ask(nextC, "1", fmt.Sprintf("S.C.2.%d.", seq))
+	c.l.syncDelay = 80 * time.Millisecond
+	for range 10 {
+		c.ask(nextC, "1", "S.C.")
 		c.answer("+ACK")
+		c.l.settle()
+		c.wait(time.Second)
+	}
+	if waiting := c.state(0).NumReserved(); waiting > 0 {
+		t.Errorf("%d jobs still wait for their ack wait", waiting)
 	}
 }
 
 func TestReservedJobsComeNoEarlierOnASlowDiskIfBatchesAreLarge(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
+	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":35000000000`, "")
 	c.slowDown(100)
 
-	c.wait(38 * time.Second)
+	c.wait(15 * time.Second)
 	c.expectDue(0)
 }
 
 // Workers commonly update their consumer whenever they start.
 func TestUpdateOfTheConsumerDoesNotPutReservedJobsOff(t *testing.T) {
 	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
-	c.wait(53 * time.Second)
 	for i := range 4 {
 		c.createWorker(fmt.Sprintf(`,"ack_wait":%s,"description":"%d"`, oneHour, i))
-		c.wait(time.Second)
+		c.wait(400 * time.Millisecond)
 	}
 	c.expectDue(len(c.reserved))
 }

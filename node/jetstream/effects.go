@@ -124,6 +124,7 @@ func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effec
 // changed the configuration.
 func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	if stored {
+		o.dispatcher.Stored(o.step.Mono, g.ID)
 		o.copies.mirrors.Stored(g.ID)
 	}
 	if changed {

@@ -54,3 +54,18 @@ func (s *Set) ttlEnds(selected Seqs, first, count uint64, until int64) bool {
 	}
 	return false
 }
+
+// isDisplaced reports whether max_msgs or max_bytes would remove a message, if the stream got as many messages again as it has got since a
+// time.
+func (s *Set) isDisplaced(seq uint64, since int64) bool {
+	c, x := s.config, s.index
+	if !s.discardsOld() {
+		return false
+	}
+
+	recent := x.Live().CountRange(x.SeqAtTime(since), x.Last())
+	msgs := x.Live().CountRange(seq, x.Last()) + recent
+	tooMany := c.MaxMsgs > 0 && msgs > uint64(c.MaxMsgs)
+	tooLarge := c.MaxBytes > 0 && msgs*(x.Bytes()/x.Len()) > uint64(c.MaxBytes)
+	return tooMany || tooLarge
+}

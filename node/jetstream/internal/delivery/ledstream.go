@@ -7,12 +7,14 @@ import (
 	"weir/spec/assert"
 )
 
-// ledStream is one stream that is led here. Both of its lists are in the order in which the consumers were added.
+// ledStream is one stream that is led here. The lists consumers and busy are in the order in which the consumers were added.
 type ledStream struct {
 	consumers []*activeConsumer
 	// busy has at least the consumers that are underWay. A timeout concerns only those, and a stream may have thousands of others.
 	busy  []*activeConsumer
 	added uint64
+	// watching has at least the consumers whose reserved messages are watched. Dispatcher.Stored drops the others.
+	watching []*activeConsumer
 }
 
 // membership is what a consumer knows about its place in a ledStream.
@@ -37,6 +39,7 @@ func (g *ledStream) remove(c *activeConsumer) {
 	if c.listedBusy {
 		g.busy = without(g.busy, c)
 	}
+	g.watching = slices.DeleteFunc(g.watching, func(other *activeConsumer) bool { return other == c })
 	c.membership = membership{}
 }
 

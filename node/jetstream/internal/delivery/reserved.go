@@ -1,41 +1,45 @@
 package delivery
 
 import (
+	"slices"
 	"time"
 
 	"weir/model/command"
 	"weir/model/consumer"
 	"weir/model/deadline"
 	"weir/model/stream"
+	"weir/spec/ident"
 )
 
 // The messages that an earlier leader's credit covered are reserved (see consumer.State.Expedite). A worker may hold such a message, or it
 // may never have been sent. If the outlets cannot tell which (unreceived.go), it comes again after its ack wait. The leader ends that wait
-// if the stream is about to remove the message.
+// if the stream may remove the message first, because a loss is worse than a duplicate.
 //
-// The leader looks ahead for as long as the workers need to fetch the reserved messages, but no longer than it has been watching these. So a
-// message that has little time left spends half of that time waiting for an ack, and leaves the other half for its redelivery. Publishes
-// from before the crash predict nothing.
+// The leader cannot wait until the removal is near: a producer may write a whole batch at once, and a worker may be asleep between two
+// polls. So it gives the workers a moment to answer what they hold, and then looks ahead to the end of the ack wait.
 
 const (
-	// redeliveryMargin is the time allowed for the redelivery of the reserved messages, beyond the commits that it waits for.
-	redeliveryMargin = 5 * time.Second
+	// answerGrace is the time that workers get to reconnect, and to answer the reserved messages that they hold.
+	answerGrace = time.Second
+	// redeliveryMargin is the time allowed after the ack wait for a worker to ask again.
+	redeliveryMargin = 20 * time.Second
 	// commitsPerFetch is the number of commits allowed for a fetch of redeliveries: one for the acks before it, and one for its Deliver.
 	commitsPerFetch = 2
-	// The reserved messages are checked checksPerLookAhead times during the span that the leader looks ahead or during redeliveryMargin,
-	// whichever is shorter, but at most once in checkIntervalMin.
-	checksPerLookAhead = 8
-	checkIntervalMin   = 10 * time.Millisecond
+	// The reserved messages are checked whenever the stream grows, and at these intervals during and after answerGrace.
+	checkIntervalInGrace = answerGrace / 40
+	checkInterval        = 500 * time.Millisecond
 	// expectedOutage is the time allowed from a crash until the settlement, on streams that cannot reserve messages yet.
 	expectedOutage = 20 * time.Second
 )
 
 // reservations are the reserved messages of a consumer, as its leader watches them.
 type reservations struct {
-	// seqs are the messages whose ack wait this leader has not proposed to end. Some may no longer be reserved.
+	// seqs are the messages whose ack wait this leader has not proposed to end, in ascending order. Some may no longer be reserved.
 	seqs []uint64
 	// since is when the leader learned of them, and checkAt when it checks them next, or 0 if there are none.
 	since, checkAt int64
+	// earlier is what the stream gained before the crash.
+	earlier stream.Inflow
 }
 
 // survivesSettlement reports whether the messages that new credit covers would still reach a worker if this leader crashed.
@@ -59,16 +63,28 @@ func (c *activeConsumer) survivesSettlement(state consumer.Ahead) bool {
 // watchReserved must be called when the consumer may have got reserved messages: at the start of a leadership, and after a settlement.
 func (c *activeConsumer) watchReserved() {
 	state := c.state()
-	if state == nil || state.NumReserved() == 0 {
+	if state == nil || state.NumReserved() == 0 && !c.credit.inherited {
 		return
 	}
 
 	r := &c.reserved
-	if r.checkAt == 0 { // an update of the consumer must not shorten the span that the leader looks ahead
+	if r.earlier == (stream.Inflow{}) {
+		// This is measured ahead of the settlement, while the last publish is still one from before the crash.
+		wait, _ := state.SettledWait()
+		r.earlier = c.env.LatestInflow(c.key.group, time.Duration(after(wait, int64(redeliveryMargin))))
+	}
+	if state.NumReserved() == 0 {
+		return
+	}
+
+	if r.checkAt == 0 { // an update of the consumer must not begin another grace period
 		r.since = c.now
 	}
+	if !slices.Contains(c.led.watching, c) {
+		c.led.watching = append(c.led.watching, c)
+	}
 	r.seqs = state.AppendReserved(r.seqs[:0])
-	r.checkAt = c.now + int64(checkIntervalMin)
+	r.checkAt = c.now + int64(checkIntervalInGrace)
 	c.arm(r.checkAt)
 }
 
@@ -83,7 +99,39 @@ func (c *activeConsumer) redeliveryTime(messages int) time.Duration {
 	return redeliveryMargin + time.Duration(fetches*commitsPerFetch)*c.credit.pace.commit
 }
 
-// checkReserved proposes to end the ack wait of the reserved messages that the stream is about to remove.
+// outlook returns the forecast that a reserved message has to survive in order to go on waiting.
+func (c *activeConsumer) outlook(state *consumer.State) stream.Outlook {
+	r := &c.reserved
+	watched := time.Duration(c.now - r.since)
+	if watched < answerGrace {
+		// A message that has very little time left spends half of it waiting for an ack, and leaves the other half for its redelivery.
+		return stream.Outlook{Span: watched, Recent: watched}
+	}
+
+	wait, _ := state.SettledWait()
+	remaining := max(wait-int64(watched), 0)
+	span := time.Duration(after(remaining, int64(c.redeliveryTime(len(r.seqs)))))
+	return stream.Outlook{Span: span, Recent: min(watched, span), Earlier: r.earlier}
+}
+
+// Stored reports that an entry has added messages to a stream. A fast producer could displace reserved messages between two timers.
+func (d *Dispatcher) Stored(now int64, group ident.Group) {
+	d.now = now
+	g := d.groups[group]
+	if g == nil || len(g.watching) == 0 {
+		return
+	}
+
+	g.watching = slices.DeleteFunc(g.watching, func(c *activeConsumer) bool { return len(c.reserved.seqs) == 0 })
+	for _, c := range g.watching {
+		// The oldest message is displaced first, so the others cost nothing while that one is safe.
+		if state := c.state(); state != nil && d.env.Displaces(group, c.reserved.seqs[0], c.outlook(state)) {
+			c.expediteEndangered(state)
+		}
+	}
+}
+
+// checkReserved checks the reserved messages if their timer is due.
 func (c *activeConsumer) checkReserved() {
 	r := &c.reserved
 	state := c.state()
@@ -91,13 +139,29 @@ func (c *activeConsumer) checkReserved() {
 		return
 	}
 
-	lookAhead := min(time.Duration(c.now-r.since), c.redeliveryTime(len(r.seqs)))
+	r.checkAt = c.now + int64(checkInterval)
+	if c.now-r.since < int64(answerGrace) {
+		r.checkAt = c.now + int64(checkIntervalInGrace)
+	}
+	c.expediteEndangered(state)
+}
+
+// expediteEndangered proposes to end the ack wait of the reserved messages that the stream may remove before a worker gets them.
+func (c *activeConsumer) expediteEndangered(state *consumer.State) {
+	if c.inquiry.open {
+		return // the outlets may yet tell which messages the workers hold, and nothing is delivered until then
+	}
+
+	r := &c.reserved
+	outlook := c.outlook(state)
+	displaced := true
 	waiting := r.seqs[:0]
 	for _, seq := range r.seqs {
 		if !state.Reserved(seq) {
 			continue
 		}
-		if !c.env.RemovesSoon(c.key.group, seq, lookAhead) {
+		displaced = displaced && c.env.Displaces(c.key.group, seq, outlook) // no message is displaced before an older one
+		if !displaced && !c.env.Expires(c.key.group, seq, outlook.Span) {
 			waiting = append(waiting, seq)
 			continue
 		}
@@ -109,11 +173,8 @@ func (c *activeConsumer) checkReserved() {
 		}
 	}
 
+	r.seqs = waiting
 	if len(waiting) == 0 {
 		*r = reservations{}
-		return
 	}
-	r.seqs = waiting
-	interval := min(lookAhead, redeliveryMargin) / checksPerLookAhead
-	r.checkAt = c.now + int64(max(interval, checkIntervalMin))
 }

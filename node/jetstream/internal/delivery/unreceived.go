@@ -1,8 +1,10 @@
 package delivery
 
 import (
+	"math"
 	"slices"
 
+	"weir/model/command"
 	"weir/model/consumer"
 	"weir/spec/ident"
 )
@@ -27,9 +29,13 @@ type Question struct {
 type inquiry struct {
 	// open is set until the deliveries are released, or an outlet has failed to tell.
 	open bool
-	// unanswered counts the outlets that have yet to tell. passed is the highest answer of the others.
-	unanswered int
-	passed     uint64
+	// unanswered counts the outlets that have yet to tell. passed is the highest answer of the others, and passedByAll the lowest.
+	unanswered          int
+	passed, passedByAll uint64
+	// recorded is the last consumer sequence before this leader's settlement.
+	recorded uint64
+	// refused has the messages for which a worker has sent a NAK meanwhile, which may not be applied yet.
+	refused []uint64
 }
 
 // askOutlets begins the inquiries of a stream. Each outlet is asked once, about all of its consumers.
@@ -45,7 +51,7 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 		if !state.MayHaveUnreceived() {
 			continue
 		}
-		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets())}
+		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets()), passedByAll: math.MaxUint64, recorded: state.Delivered().Consumer}
 		for _, o := range state.Outlets() {
 			if !slices.Contains(asked, o) {
 				asked = append(asked, o)
@@ -69,6 +75,7 @@ func (d *Dispatcher) Passed(q Question, passed uint64, known bool) {
 
 	c.inquiry.unanswered--
 	c.inquiry.passed = max(c.inquiry.passed, passed)
+	c.inquiry.passedByAll = min(c.inquiry.passedByAll, passed)
 	if !known {
 		c.inquiry = inquiry{}
 	}
@@ -85,10 +92,43 @@ func (c *activeConsumer) releaseUnreceived(state *consumer.State) bool {
 		return false
 	}
 
+	c.confirmReceived(state)
 	for _, d := range state.AppendUnreceived(nil, c.inquiry.passed) {
 		c.out.release(&item{streamSeq: d.StreamSeq, consumerSeq: d.ConsumerSeq, deliveries: d.Deliveries})
 		c.unblocked.due++ // the Deliver for these messages can share their sync
 	}
 	c.inquiry = inquiry{}
 	return len(c.out.releases) == 0
+}
+
+// confirmReceived reports progress on behalf of the workers that have certainly got reserved messages. These messages are then no longer
+// reserved, and so wait for their ack wait under any later leader too.
+//
+// An outlet gets its deliveries in order, so a delivery has been passed on if every outlet has got at least that far. That holds only among
+// the deliveries of one leader: an outlet may have skipped the messages of an earlier settlement.
+func (c *activeConsumer) confirmReceived(state *consumer.State) {
+	q := &c.inquiry
+	if q.passed > state.Delivered().Consumer {
+		return // the outlet has answered with a mere upper bound, or about an earlier consumer of this name
+	}
+
+	slices.Sort(q.refused)
+	settled := state.AppendUnreceived(nil, q.recorded)
+	for _, d := range settled {
+		_, refused := slices.BinarySearch(q.refused, d.StreamSeq) // progress would replace the delay of the NAK
+		if d.ConsumerSeq > q.passedByAll || refused || !state.Reserved(d.StreamSeq) {
+			continue
+		}
+		c.command = command.Command{Kind: command.Progress, Consumer: c.key.id, StreamSeq: d.StreamSeq, ConsumerSeq: d.ConsumerSeq,
+			Deliveries: d.Deliveries}
+		c.env.Propose(c.key.group, &c.command) // if the stream takes no commands, the message stays reserved, which loses nothing
+	}
+}
+
+// noteAck takes note of an ack of any kind that is about to be proposed.
+func (q *inquiry) noteAck(ack *command.Command) {
+	settled := q.open && ack.ConsumerSeq > q.recorded
+	if settled && ack.Kind == command.Nak && len(q.refused) < consumer.CreditMax {
+		q.refused = append(q.refused, ack.StreamSeq)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/broker/bridge"
 	"weir/node/internal/step"
@@ -115,6 +116,8 @@ type fakeWorld struct {
 	credit        bool // the stream allows credit
 	replicated    bool // the leader is not confirmed at once
 	confirmations []confirmation
+	displaced     uint64 // the last message that the stream expects to push out
+	rules         rules.Version
 
 	cluster *fakeCluster // nil for a standalone server
 }
@@ -181,7 +184,13 @@ func (w *fakeWorld) Reserves(ident.Group) bool { return true }
 
 func (w *fakeWorld) Keeps(ident.Group, stream.Upcoming, time.Duration) bool { return true }
 
-func (w *fakeWorld) RemovesSoon(ident.Group, uint64, time.Duration) bool { return false }
+func (w *fakeWorld) LatestInflow(ident.Group, time.Duration) stream.Inflow { return stream.Inflow{} }
+
+func (w *fakeWorld) Expires(ident.Group, uint64, time.Duration) bool { return false }
+
+func (w *fakeWorld) Displaces(_ ident.Group, seq uint64, _ stream.Outlook) bool {
+	return seq <= w.displaced
+}
 
 func (w *fakeWorld) ConfirmLeader(_ ident.Group, id, token uint64) {
 	w.confirmations = append(w.confirmations, confirmation{id, token})
@@ -284,7 +293,7 @@ func (w *fakeWorld) commit() {
 func (w *fakeWorld) batch() *consumer.Batch {
 	w.index++
 	w.list.Reset()
-	return &consumer.Batch{Time: w.now, Index: w.index, Out: &w.list, Retains: w.retains}
+	return &consumer.Batch{Time: w.now, Index: w.index, Out: &w.list, Retains: w.retains, Rules: w.rules}
 }
 
 func (w *fakeWorld) handOn() {
@@ -330,6 +339,8 @@ func (w *fakeWorld) apply(b *consumer.Batch, c *command.Command) {
 		s.SetOutlets(b, c.Token, c.Payload)
 	case command.Release:
 		s.Release(b, d)
+	case command.Expedite:
+		s.Expedite(b, c.StreamSeq)
 	case command.Progress:
 		s.Progress(b, d)
 	case command.Ack:
