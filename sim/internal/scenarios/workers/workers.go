@@ -3,7 +3,8 @@
 //
 // No consumer sequence and no first delivery comes twice, no job follows its confirmed ack, max_ack_pending holds, and a leader without a
 // majority serves no request. Only a crash may delay jobs that nobody had asked for, and only those of a consumer that allows credit. Such
-// a job comes before it expires. A step-down skips no consumer sequence. In the end, a worker has to keep up with a short stream (feed.go).
+// a job comes before it expires. A step-down skips no consumer sequence. In the end, a worker has to keep up with a short stream (feed.go),
+// and to lose nothing when the leader of a short stream crashes (reserved.go).
 package workers
 
 import (
@@ -64,6 +65,7 @@ func draw(d *scenario.Draw) {
 	p.Disk.SyncMinMicros = int64(r.LogBetween(2000, 15_000))
 	p.Disk.SyncMeanMicros = p.Disk.SyncMinMicros / 2
 	d.Values["expiry"] = keyed.Pick[int64](r, never, byAge, byTTL)
+	drawReserved(d)
 }
 
 // run is the state of the scenario.
@@ -111,7 +113,7 @@ func start(e *scenario.Env) scenario.Running {
 		c.run, c.counts, c.numbers, c.answered, c.confirmedAt = r, map[uint64]uint64{}, map[uint64]bool{}, map[uint64]bool{}, map[uint64]int64{}
 		steps = append(steps, r.requestStep(c.creation("")), c.fill)
 	}
-	scenario.InTurn(append(steps, r.findLeader), func() {
+	scenario.InTurn(append(steps, r.findLeader(stream)), func() {
 		r.BeginFaults()
 		for _, c := range r.consumers {
 			c.startWorkers()
@@ -137,6 +139,9 @@ type answer struct {
 	Cluster    struct {
 		Leader string `json:"leader"`
 	} `json:"cluster"`
+	State struct {
+		LastSeq int `json:"last_seq"`
+	} `json:"state"`
 }
 
 // request repeats a request to the API until it succeeds.
@@ -154,15 +159,17 @@ func (r *run) requestStep(subject, body string) func(done func()) {
 	return func(done func()) { r.request(subject, body, func(*answer) { done() }) }
 }
 
-func (r *run) findLeader(done func()) {
-	r.request("STREAM.INFO."+stream, "", func(info *answer) {
-		for server := range r.World.Machines() {
-			if r.World.Name(server) == info.Cluster.Leader {
-				r.leader = server
+func (r *run) findLeader(of string) func(done func()) {
+	return func(done func()) {
+		r.request("STREAM.INFO."+of, "", func(info *answer) {
+			for server := range r.World.Machines() {
+				if r.World.Name(server) == info.Cluster.Leader {
+					r.leader = server
+				}
 			}
-		}
-		done()
-	})
+			done()
+		})
+	}
 }
 
 // disturb makes the case strike.
@@ -206,7 +213,7 @@ func (r *run) cutOff(since int64) bool {
 // awaitDrained judges the consumers from the i-th on, each once it has nothing left.
 func (r *run) awaitDrained(i int) {
 	if i == len(r.consumers) {
-		r.runFeed(func() { r.done = true })
+		r.runFeed(func() { runReserved(r) })
 		return
 	}
 
