@@ -1,0 +1,78 @@
+package mqtt
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestCheckpointsFollowCollectionsAcrossTheirChunks(t *testing.T) {
+	const publisher, lifetimeSeconds = 2, 10_000
+	retain := func(bytes int) func(*fixture, int) {
+		return func(f *fixture, i int) {
+			op := publishOp(publisher, fmt.Sprint("retained.", i), 0, bytes)
+			op.Message.Retain = true
+			f.do(op)
+		}
+	}
+	enqueue := func(f *fixture, i int) {
+		op := publishOp(publisher, "queued", 1, 1)
+		op.Message.Expiry = uint32(lifetimeSeconds + i)
+		f.do(op)
+	}
+	expire := func(f *fixture, i int) {
+		f.now = 2 + int64(lifetimeSeconds+i)*int64(time.Second)
+		f.Tick()
+	}
+
+	for _, c := range []struct {
+		name        string
+		kind        uint64
+		size        int
+		add, remove func(f *fixture, i int)
+	}{
+		{
+			name: "sessions", kind: sessionSections, size: sessionsPerSection,
+			add:    func(f *fixture, i int) { f.away(fmt.Sprint(i), Filter{Pattern: "other"}) },
+			remove: func(f *fixture, i int) { f.do(connectOp(1, fmt.Sprint(i)), Op{Kind: Disconnect, Conn: 1}) },
+		},
+		{name: "retained messages", kind: retainedSections, size: retainedPerSection, add: retain(1), remove: retain(0)},
+		{name: "queues", kind: queueSections, size: queuedPerSection, add: enqueue, remove: expire},
+		{name: "lifetimes", kind: lifetimeSections, size: lifetimesPerSection, add: enqueue, remove: expire},
+		{name: "keys", kind: keySections, size: sequencesPerPage, add: enqueue, remove: expire},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFixture()
+			f.away("offline", Filter{Pattern: "queued"})
+			f.do(connectOp(publisher, "publisher"))
+
+			grown := f.acrossChunks(t, c.kind, c.size, c.add)
+			shrunk := f.acrossChunks(t, c.kind, c.size, c.remove)
+			if grown < 2 || shrunk > 1 {
+				t.Errorf("the collection has grown to %d chunks and shrunk to %d, so it has not crossed a boundary both ways", grown, shrunk)
+			}
+		})
+	}
+}
+
+// acrossChunks takes a step for each element of a little more than two chunks, and returns how many sections of a kind the checkpoint then
+// has. Near a boundary, it reloads the table after each step, so that no other step can mark a chunk that this one has failed to mark.
+func (f *fixture) acrossChunks(t *testing.T, kind uint64, size int, step func(*fixture, int)) (chunks int) {
+	const near = 3
+	for i := range 2*size + near + 1 {
+		step(f, i)
+		if (i+near)%size <= 2*near {
+			digest, stats := f.Digest(), f.Stats()
+			f.reload(t)
+			expect(t, fmt.Sprint("the counts after step ", i), f.Stats(), stats)
+			expect(t, fmt.Sprint("the digest after step ", i), f.Digest(), digest)
+		}
+	}
+
+	for section := range f.sections {
+		if section&^chunkMask == kind {
+			chunks++
+		}
+	}
+	return chunks
+}
