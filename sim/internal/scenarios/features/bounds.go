@@ -155,9 +155,10 @@ func (l *boundLoad) probe(limit requestLimit, size int) func(func()) {
 	}
 }
 
-// message returns the message for a sequence. It can be stored at that sequence only.
+// message returns the message for a sequence. It can be stored at that sequence only. Its id takes the duplicate window across the same
+// bounds as the stream.
 func (l *boundLoad) message(seq uint64) scenario.Request {
-	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\n\r\n", seq-1)
+	header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Expected-Last-Sequence: %d\r\nNats-Msg-Id: %d\r\n\r\n", seq-1, seq)
 	size := max(min(l.size, wire.DefaultPayloadBytes)-len(header), 1)
 	return scenario.Request{Subject: l.name + ".x", Header: header, Body: bytes.Repeat([]byte{byte(seq)}, size)}
 }
@@ -186,8 +187,8 @@ func (l *boundLoad) burstMax() uint64 {
 		return uint64(l.count)
 	}
 
-	// While other accounts keep it busy too, such a server stores about 70 small messages for each sync.
-	const messagesPerSync, burstMicros = 64, 2_000_000
+	// While other accounts keep it busy too, such a server stores only a few dozen small messages for each sync.
+	const messagesPerSync, burstMicros = 48, 2_000_000
 	syncMicros := max(l.plan.Disk.SyncMinMicros+l.plan.Disk.SyncMeanMicros, 1)
 	return uint64(messagesPerSync * max(burstMicros/syncMicros, 1))
 }
