@@ -6,6 +6,8 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
+	"weir/node"
+	"weir/node/auth"
 	"weir/sim/internal/plan"
 	"weir/sim/trace"
 	"weir/sim/workload"
@@ -91,5 +93,43 @@ func TestRefusalNeedsAFaultOfItsOwn(t *testing.T) {
 	injected := Run(publishingPlan(1, failure), Options{})
 	if excuses := injected.Trace.Tally.Excuses; injected.Class() != "" || len(excuses) == 0 {
 		t.Errorf("an injected failure has the findings %+v and the excuses %v", injected.Findings, excuses)
+	}
+}
+
+func TestRequestsOfImpatientClientsDoNotCountAsJudged(t *testing.T) {
+	p := publishingPlan(1)
+	patient := Run(p, Options{}).Trace.Tally
+	p.AnswerMillis = 500
+	impatient := Run(p, Options{}).Trace.Tally
+	if patient.RequestsJudged-impatient.RequestsJudged < len(p.Ops) {
+		t.Errorf("%d requests are judged, and still %d if the client gives up early on %d", patient.RequestsJudged, impatient.RequestsJudged, len(p.Ops))
+	}
+}
+
+// Some reads of a sequence take the form of a batched get.
+func TestEveryFormOfReadNeedsAnAnswer(t *testing.T) {
+	p := publishingPlan(1)
+	for i := range p.Ops {
+		p.Ops[i].Kind = plan.OpSeq
+	}
+	p.HealMillis = 120_000
+
+	// The server ignores direct gets, and no fault explains that.
+	denyDirectGets := func(w *world.World, _ *trace.Trace) {
+		permissions, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules{Deny: []string{"$JS.API.DIRECT.GET.>"}}})
+		must(t, err)
+		user := auth.User{Name: "app", Permissions: permissions}
+		users, err := auth.New(auth.Config{Users: []auth.User{user}, NoAuthUser: user.Name})
+		must(t, err)
+		w.Configure(func(_ int, c *node.Config) { c.Engine.Auth = users })
+	}
+	unanswered := 0
+	for _, wrong := range Run(p, Options{Watch: denyDirectGets}).Seen.Wrong {
+		if wrong.Class == "unanswered" && wrong.At < p.HealMillis*1_000_000 {
+			unanswered++
+		}
+	}
+	if unanswered != len(p.Ops) {
+		t.Errorf("the checker has missed the answers to %d of %d reads", unanswered, len(p.Ops))
 	}
 }

@@ -71,7 +71,7 @@ func (l *Workload) checkAnswer(k *call, m *message, end ending) {
 	if m == nil {
 		l.noteUnanswered(k)
 	}
-	l.trace.CountRequest(cause == "")
+	l.trace.CountRequest(cause == "" && !k.impatient)
 
 	switch {
 	case class == "" && m != nil:

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -68,6 +69,8 @@ type call struct {
 	done    func(m *message) // nil: no answer will come
 	// usedUpBytes is set once the messages for a pull request add up to its max_bytes. The request is then complete without a status.
 	usedUpBytes bool
+	// impatient is set if the client gives up before an answer counts as late, so that the checker could not object to silence.
+	impatient bool
 	// write is set for a publish of the plan's clients.
 	write *write
 }
@@ -265,11 +268,13 @@ func (c *client) request(r request, done func(m *message)) {
 		Subject: []byte(r.subject), Reply: []byte(c.inbox(k.token)), Header: r.header, Payload: r.body,
 	})
 	c.flush()
-	wait := r.wait
-	if wait == 0 {
-		wait = l.patience()
-	}
-	l.world.After(l.world.Now()+wait, uint64(c.index), timerCall|k.token)
+	l.giveUpAfter(k, cmp.Or(r.wait, l.patience()))
+}
+
+// giveUpAfter sets for how many nanoseconds the client waits for the answer to a request.
+func (l *Workload) giveUpAfter(k *call, wait int64) {
+	k.impatient = wait < answerMax+k.expires
+	l.world.After(l.world.Now()+wait, uint64(k.client.index), timerCall|k.token)
 }
 
 // ping sends a PING. It calls done after the PONG, or after the connection has been given up.

@@ -10,7 +10,7 @@ import (
 )
 
 // A fault excuses a request only if it has touched something that the request needed. While a Raft group keeps its leader, a request to the
-// group needs its own connection and server, the leader, any one majority, and the routes between these. So a fault of a minority is no
+// group needs its own connection and server, the leader, any one majority, and the routes between these. So a fault of any other server is no
 // excuse, and neither is a mild fault, such as an occasional lost packet. An election, and a request that creates or moves replicas, can
 // need any server. A mild fault can cause or prolong an election, so it counts for those requests.
 

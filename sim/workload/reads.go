@@ -56,7 +56,8 @@ const (
 func (c *client) collect(stream int, body string, done func(messages []found, complete bool)) {
 	l := c.load
 	l.tokens++
-	k := &call{client: c, token: l.tokens}
+	k := &call{client: c, token: l.tokens, subject: "$JS.API.DIRECT.GET." + l.plan.Streams[stream].Name, at: l.world.Now()}
+	l.noteNeeds(k, []byte(body))
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)
 	sid := fmt.Sprintf("r%d", k.token)
@@ -72,6 +73,7 @@ func (c *client) collect(stream int, body string, done func(messages []found, co
 			}
 			return
 		}
+		l.checkDirectGet(k, m)
 		f := found{subject: response.Field(m.header, "Nats-Subject"), msgID: response.Field(m.header, "Nats-Msg-Id"), value: valueOf(m.payload)}
 		f.seq, _ = strconv.ParseUint(response.Field(m.header, "Nats-Sequence"), 10, 64)
 		if at, err := time.Parse(time.RFC3339Nano, response.Field(m.header, "Nats-Time-Stamp")); err == nil {
@@ -80,11 +82,9 @@ func (c *client) collect(stream int, body string, done func(messages []found, co
 		messages = append(messages, f)
 		l.see(stream, f.subject, f.seq)
 	})
-	c.out = wire.AppendPub(c.out, &wire.Msg{
-		Subject: []byte("$JS.API.DIRECT.GET." + l.plan.Streams[stream].Name), Reply: []byte("_R." + sid), Payload: []byte(body),
-	})
+	c.out = wire.AppendPub(c.out, &wire.Msg{Subject: []byte(k.subject), Reply: []byte("_R." + sid), Payload: []byte(body)})
 	c.flush()
-	l.world.After(l.world.Now()+l.patience(), uint64(c.index), timerCall|k.token)
+	l.giveUpAfter(k, l.patience())
 }
 
 // observe records a read that was part of an answer, as if it had been asked for alone at the time of the call.
