@@ -10,8 +10,11 @@ type Tally struct {
 	Triggered map[string]int
 	// Elections counts how often a replica became the leader of its Raft group.
 	Elections int
+	// TrialCuts counts the power cuts that were tried on copies of disks.
+	TrialCuts int
 
-	// Requests counts the requests of clients. RequestsJudged of them had to be served, because they had no excuse.
+	// Requests counts the requests of clients. RequestsJudged of them had to be served in time: they had no excuse, and their
+	// clients were prepared to wait that long.
 	Requests, RequestsJudged int
 	// Entries counts the applied log entries of streams. The oracle has followed EntriesFollowed of them.
 	Entries, EntriesFollowed int
@@ -44,6 +47,9 @@ func (t *Trace) CountTrigger(name string) {
 
 // CountElection adds an election to the tally of the run.
 func (t *Trace) CountElection() { t.tallyOfRun().Elections++ }
+
+// CountTrialCut adds a trial power cut to the tally of the run.
+func (t *Trace) CountTrialCut() { t.tallyOfRun().TrialCuts++ }
 
 // CountRequest adds a request that has ended to the tally of the run.
 func (t *Trace) CountRequest(judged bool) {

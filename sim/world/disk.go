@@ -151,6 +151,7 @@ func (m *machine) diskEnd(at int) {
 		more = m.idleLog()
 	} else {
 		done = m.execute(k.batch, k.done[:0])
+		m.promiseCompleted(k.batch, done)
 		m.account(k.batch, done)
 		m.monitor.Stored(k.batch, done)
 		m.triggerOnCompletions(done)
@@ -185,6 +186,9 @@ func (m *machine) execute(batch []event.Op, done []event.Completion) []event.Com
 		}
 		m.executing, batch = batch[:n], batch[n:]
 		m.calls.failed = memfs.Op{}
+		for i := range m.executing {
+			m.trials.promises.Withdraw(&m.executing[i])
+		}
 		before := len(done)
 		done = m.Node.Storage().Do(m.executing, done)
 		m.checkReported(done[before:])
@@ -241,6 +245,9 @@ func (m *machine) idleLog() bool {
 		m.w.trace.Add(trace.Log, uint64(event.Warn), 0, []byte("the log could not be prepared: "+err.Error()))
 		return false
 	}
+	if !more {
+		m.tryCorruptingCut()
+	}
 	return more
 }
 
@@ -288,6 +295,7 @@ func (m *machine) executeUntil(at int, c cut) {
 func (m *machine) watchDisk() {
 	m.Disk.OnFailure(m.triggerOnFailure)
 	m.Disk.OnOp(func(op memfs.Op) {
+		m.tryCutBefore(op)
 		m.failSelectedCall(op)
 		if op.Kind&(memfs.OpRemove|memfs.OpRename) != 0 && strings.Contains(op.Name, "/wal/") {
 			m.segmentFreed = true

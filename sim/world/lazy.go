@@ -31,6 +31,8 @@ func (m *machine) syncLazily() {
 		return // a server without JetStream
 	}
 	if err := m.Node.Storage().Sync(); err == nil {
+		m.trials.promises.LogSynced()
+		m.tryCut(afterLazySync)
 		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
 	}
 }

@@ -89,6 +89,7 @@ type machine struct {
 
 	unaided      *node.Node // the process that is not restarted for it
 	boots        int
+	trials       trials
 	covered      coverage
 	saved        map[ident.Group]savedUpdate
 	segmentFreed bool // since the last checkLog
@@ -99,7 +100,7 @@ type machine struct {
 }
 
 func newMachine(w *World, index int) *machine {
-	m := &machine{w: w, slow: 1, installed: w.plan.Binary(index)}
+	m := &machine{w: w, slow: 1, installed: w.plan.Binary(index), trials: newTrials()}
 	m.Index, m.Clock = index, (*clock)(m)
 	m.Name, m.monitor = m.name(), w.Invariants.Add(&m.Machine)
 	if clocks := w.plan.Cluster.ClocksMillis; index < len(clocks) {
@@ -158,7 +159,8 @@ func (m *machine) boot(again uint64) {
 		m.Disk.StopAfter(m.Disk.Ops() + again)
 	}
 	m.monitor.Starting()
-	n, err := node.New(m.env(), m.configured())
+	config := m.configured()
+	n, err := node.New(m.env(), config)
 	m.Disk.StopAfter(0)
 	if err != nil && again == 0 && m.Disk.Deceived(Dir+"/wal") {
 		m.crashDisk(memfs.KeepAll) // a failed start ends a process too, so its lost writes count as damage or are undone
@@ -176,6 +178,7 @@ func (m *machine) boot(again uint64) {
 		w.trace.Add(trace.Boot, m.Life(), 0, nil)
 		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
 		m.monitor.Started()
+		m.promiseRecovered(&config)
 		w.joined(m)
 		m.trigger(plan.AfterStart)
 	case m.patient() && errors.Is(err, vfs.ErrIO):

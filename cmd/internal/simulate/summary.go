@@ -57,11 +57,12 @@ type summary struct {
 	deliveries             int
 	elections              int
 	triggered              int
+	trialCuts              int
 	faults                 map[string]int // by the names of faultGroups
 	scenarios              map[string]bool
 	// linearizable counts the histories of runs that passed. Porcupine has searched porcupine of them as well.
 	linearizable, porcupine int
-	// requests are those of all clients, of which judged had no excuse for failing. entries are those of streams, of which the oracle has
+	// requests are those of all clients, of which judged had to be served in time. entries are those of streams, of which the oracle has
 	// followed some.
 	requests, judged  int
 	entries, followed int
@@ -79,6 +80,7 @@ func summarize(r *sim.Result) *summary {
 	s.runs = 1
 	s.virtual = time.Duration(r.VirtualNanos)
 	s.elections = r.Trace.Tally.Elections
+	s.trialCuts = r.Trace.Tally.TrialCuts
 	for kind, count := range r.Trace.Tally.Faults {
 		s.faults[cmp.Or(faultGroups[kind], kind)] += count
 	}
@@ -119,6 +121,7 @@ func (s *summary) add(other *summary) {
 	s.unanswered += other.unanswered
 	s.deliveries += other.deliveries
 	s.elections += other.elections
+	s.trialCuts += other.trialCuts
 	s.triggered += other.triggered
 	s.linearizable += other.linearizable
 	s.porcupine += other.porcupine
@@ -166,6 +169,7 @@ func (s *summary) print(w io.Writer) {
 		row("injected faults", "%d, of which %d followed a trigger", injected, s.triggered)
 	}
 	list(s.faults)
+	row("trial power cuts", "%d, each recovered from a copy of a disk", s.trialCuts)
 	row("leader elections", "%d", s.elections)
 	row("client operations", "%d, of which %d got no answer", s.operations, s.unanswered)
 	row("consumer deliveries", "%d", s.deliveries)
@@ -176,14 +180,14 @@ func (s *summary) print(w io.Writer) {
 		row("stream histories", "%d linearizable, %d of them also accepted by Porcupine", s.linearizable, s.porcupine)
 	}
 
-	row("requests", "%d, of which %d%% had no excuse to fail or be late", s.requests, percent(s.judged, s.requests))
-	row("stream entries", "%d, of which the oracle followed %d%%", s.entries, percent(s.followed, s.entries))
-	row("tolerated anomalies", "%d", sumOf(s.excuses))
+	row("requests", "%d, of which %d%% had to be served within 4 s for the run to pass", s.requests, percent(s.judged, s.requests))
+	row("stream entries", "%d, of which %d%% were compared with a second implementation", s.entries, percent(s.followed, s.entries))
+	row("tolerated anomalies", "%d, such as a request that failed while its server was down", sumOf(s.excuses))
 	list(s.excuses)
 	if len(s.switchedOff) == 0 {
 		row("checks switched off", "none")
 	} else {
-		row("checks switched off", "in so many runs:")
+		row("checks switched off", "%d, listed with the number of runs that left each out", len(s.switchedOff))
 		list(s.switchedOff)
 	}
 }

@@ -55,8 +55,9 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 		`^Simulated \w+ of virtual time in 2 runs:\n`,
 		`\n  injected faults +5\n    power failure 3, kill -9 1, partition 1\n`,
 		`\n  stream histories +2 linearizable, 2 of them also accepted by Porcupine\n`,
-		`\n  requests +\d+, of which \d\d% had no excuse to fail or be late\n`,
-		`\n  stream entries +\d+, of which the oracle followed 100%\n`,
+		`\n  requests +\d+, of which \d\d% had to be served within 4 s for the run to pass\n`,
+		`\n  stream entries +\d+, of which 100% were compared with a second implementation\n`,
+		`\n  trial power cuts +[1-9]\d+, each recovered from a copy of a disk\n`,
 		`\n  checks switched off +none\n`,
 	} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {

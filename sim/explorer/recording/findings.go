@@ -83,6 +83,7 @@ var meanings = map[string]string{
 	"never-expires":               "A stream has no timer for a message that is to expire by max_age.",
 	"no-leader":                   "A group had no leader for too long although a majority was healthy.",
 	"no-progress":                 "The servers did not finish their work although all faults had ended.",
+	"not-durable":                 "A power cut, tried on a copy of the disk, lost something that the server had reported as durable.",
 	"not-linearizable":            "No order of the operations explains all the answers that clients got.",
 	"not-settled":                 "The replicas did not converge after the faults had ended.",
 	"oracle":                      "A second, simpler implementation of streams computes a different state from the same entries.",

@@ -57,6 +57,7 @@ const (
 	ScenariosAfterCorruption Name = "scenarios-after-corruption"
 	ErasuresOnCorruptDisk    Name = "erasures-on-corrupt-disk"
 	BlockSizesOnCorruptDisk  Name = "block-sizes-on-corrupt-disk"
+	TrialCutsOnCorruptDisk   Name = "trial-cuts-on-corrupt-disk"
 	LastValueUnderFaults     Name = "last-value-under-faults"
 	ProblemsAtTheEnd         Name = "problems-at-the-end"
 )

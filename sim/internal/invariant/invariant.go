@@ -159,6 +159,13 @@ func (ch *Checker) Violate(class, format string, args ...any) {
 	}
 }
 
+// Defer is Violate, but lets the run go on, in case a more telling violation follows. Otherwise Conclude reports this one.
+func (ch *Checker) Defer(class, format string, args ...any) {
+	if ch.deferred == nil {
+		ch.deferred = &Violation{Class: class, Detail: fmt.Sprintf(format, args...)}
+	}
+}
+
 // Conclude is called at the end of a run. It reports a violation that was held back in case a more telling one would follow.
 func (ch *Checker) Conclude() {
 	if v := ch.deferred; v != nil {

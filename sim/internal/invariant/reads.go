@@ -1,11 +1,6 @@
 package invariant
 
-import (
-	"cmp"
-	"fmt"
-
-	"weir/node/replica"
-)
+import "weir/node/replica"
 
 // ReadStarted records the start of a read and returns the function to call when it is answered. By then the replica must
 // have applied everything that any leader had committed at the start (Raft thesis, section 6.4). A sole voter needs no read index: an
@@ -24,8 +19,8 @@ func (m *Monitor) ReadStarted(r *replica.Replica) (answered func()) {
 		// An unconfirmed read is only stale in rare schedules, but it is always too fast. The run continues, because a stale read would
 		// be the better report.
 		if took := ch.world.Now() - at; needsQuorum && ch.voters(r) > 1 && took < 2*ch.plan.Cluster.LatencyMinMicros*1000 {
-			detail := fmt.Sprintf("group %d: node %d answers a read of %d ms after %d ns, less than a round trip", group, m.Index, at/1_000_000, took)
-			ch.deferred = cmp.Or(ch.deferred, &Violation{Class: "read-unconfirmed", Detail: detail})
+			ch.Defer("read-unconfirmed", "group %d: node %d answers a read of %d ms after %d ns, less than a round trip",
+				group, m.Index, at/1_000_000, took)
 		}
 		if persistsAsync(r) {
 			committed = min(committed, ch.raft.commits[group]) // the first election after a crash may have lowered it
