@@ -312,3 +312,18 @@ func TestWatcherThatHasMovedIsShownItsGapAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestOrderedConsumerContinuesBeforeItsLeaderIsAnnounced(t *testing.T) {
+	f := orderedFailover{newFailover(t, 3, ""), false}
+	f.begin("", 10)
+	f.store("a")
+	f.storeUnseen("b")
+	f.expectRead("1/1")
+
+	f.drops = func(_, to int, frame *peerwire.Frame) bool { return to == f.origin && frame.Kind == peerwire.Lead }
+	next := f.bystander()
+	f.request(f.leader, "$JS.API.STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, next+1))
+	f.run(10)
+	f.expect(next, "S", "c", `"seq":3`)
+	f.expectRead("2/2 3/3")
+}

@@ -131,6 +131,13 @@ func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeR
 	number := r.requests
 
 	request.Group, request.Term = r.group, r.term
+	// A replica can follow a new leader before that leader's announcement arrives. The leader would ignore a request for the announced term,
+	// and yet serve the pull request behind it.
+	if g := fw.Groups.Get(r.group); g != nil && g.Replica != nil {
+		if followed, known := g.Replica.Member(g.Replica.Leader()); known && followed.Server == leader {
+			request.Term = max(request.Term, g.Replica.Term())
+		}
+	}
 	request.Name, request.Created, request.At = r.name, r.created, r.at
 	if !request.CheckOnly && fw.mayBeUnrecorded(r) {
 		request.Config = r.config
