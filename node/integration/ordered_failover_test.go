@@ -313,17 +313,21 @@ func TestWatcherThatHasMovedIsShownItsGapAtOnce(t *testing.T) {
 	}
 }
 
+// The client is connected to a leader that pauses, and is then deposed by an entry of its successor.
 func TestOrderedConsumerContinuesBeforeItsLeaderIsAnnounced(t *testing.T) {
 	f := orderedFailover{newFailover(t, 3, ""), false}
+	f.origin = f.leader
+	f.connectClient()
 	f.begin("", 10)
 	f.store("a")
-	f.storeUnseen("b")
 	f.expectRead("1/1")
 
+	other := f.bystander()
+	f.down[f.origin] = true
+	f.run(60)
 	f.drops = func(_, to int, frame *peerwire.Frame) bool { return to == f.origin && frame.Kind == peerwire.Lead }
-	next := f.bystander()
-	f.request(f.leader, "$JS.API.STREAM.LEADER.STEPDOWN.S", fmt.Sprintf(`{"placement":{"preferred":"n%d"}}`, next+1))
+	f.down[f.origin] = false
+	f.expect(other, "S", "b", `"seq":2`)
 	f.run(10)
-	f.expect(next, "S", "c", `"seq":3`)
-	f.expectRead("2/2 3/3")
+	f.expectRead("2/2")
 }
