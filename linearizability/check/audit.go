@@ -69,7 +69,7 @@ func (j *judge) audit() {
 	}
 	j.messageIDs()
 	j.missing(present)
-	if len(j.removals) == 0 && !j.rules.Vanishes {
+	if len(j.removals) == 0 && !j.rules.vanishes() {
 		j.limits(bySubject)
 	}
 }
@@ -101,7 +101,7 @@ func (j *judge) missing(present map[uint64]*history.Message) {
 
 // mayBeRemoved says whether some operation of the history may have removed the message of the publish.
 func (j *judge) mayBeRemoved(w *history.Record) bool {
-	return j.rules.Vanishes || j.removed.mayRemove(w)
+	return j.rules.vanishes() || j.removed.mayRemove(w)
 }
 
 // limits checks that no more messages are left than the limits allow.

@@ -1,9 +1,9 @@
 // Package check decides whether a history of one stream could have come from a correct server.
 //
-// The exact checker (package seqlin) judges everything: the stream's last sequence, the last message of every subject
-// and of every filter that was read. Around it stand the rules that follow from the identity of values: a message is
-// what its publisher wrote, is stored once, and is still there in the end unless something may have removed it. When
-// asked, Porcupine searches the same history with the models of package models as a second judge.
+// Porcupine searches the whole history for an order that the specification in package models allows. Only such an order makes a history
+// linearizable. A search that fails says little about the cause, so the package also applies rules of its own, which name it: sequences
+// respect real time (package seqlin), and a message is what its publisher wrote, is stored once, and is still there in the end unless
+// something may have removed it. A violation of these rules stands whatever the search finds.
 //
 // The package promises a verdict that depends on its arguments alone. It does not check consumers or watches.
 package check
@@ -11,6 +11,7 @@ package check
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"weir/linearizability/history"
 	"weir/linearizability/seqlin"
@@ -21,7 +22,7 @@ type Class string
 
 // The closed set of classes.
 const (
-	// NotLinearizable: the exact checker found no order.
+	// NotLinearizable: the sequences in the answers contradict real time.
 	NotLinearizable Class = "not-linearizable"
 	// Lost: an acknowledged message is gone without anything that may have removed it.
 	Lost Class = "acknowledged-lost"
@@ -59,8 +60,11 @@ type Rules struct {
 	Name string
 	// MaxMsgs and MaxMsgsPerSubject are limits that discard old messages; 0 is none.
 	MaxMsgs, MaxMsgsPerSubject int
-	// Vanishes says that messages may go by age or bytes, in ways that the checker does not follow.
+	// Vanishes says that messages may go by age or bytes: the oldest ones at any time, unless MaxAge or MaxBytes say when.
 	Vanishes bool
+	// MaxAge, in nanoseconds, and MaxBytes are the limits by which messages vanish; 0 is none. Either implies Vanishes, and a caller that
+	// sets one must set both. See also Record.Bytes and Record.ClockError.
+	MaxAge, MaxBytes int64
 	// Window is the duplicate window in nanoseconds of server time.
 	Window int64
 	// Forgets says that the window may have passed during the history.
@@ -69,7 +73,21 @@ type Rules struct {
 	Unread map[uint64]bool
 	// ExpiresOutOfOrder says that a message may expire before an older one of its subject, as after a clock was set back.
 	ExpiresOutOfOrder bool
+
+	// Complete says that the history has every write since the stream was created, and every answer in full. Without it, a zero in
+	// Record.First or Record.Messages means "not recorded", a refused delete may have any cause, and a history with too few publishes for
+	// its sequences is not searched.
+	Complete bool
+	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
+	// the search, and cannot make a wrong history pass.
+	StoredAt map[uint64]uint64
+	// ReadBackAt is when the read-back began, if operations may overlap it; otherwise 0.
+	ReadBackAt int64
+	// ReadBackBy is a time at which the read-back had ended. With 0, MaxAge excuses any oldest messages that the read-back lacks.
+	ReadBackBy int64
 }
+
+func (r *Rules) vanishes() bool { return r.Vanishes || r.MaxAge != 0 || r.MaxBytes != 0 }
 
 // judge holds one history while it is judged.
 type judge struct {
@@ -91,26 +109,43 @@ type judge struct {
 	found  []Violation
 }
 
-// Check returns the violations of the history of one stream, none when it is right. records are in any order and are
-// not changed; final is the complete read-back after the last of them.
+// Check returns the violations that Decide finds with the default budget. An undecided history has none, so use Decide to learn whether a
+// history is linearizable.
 func Check(records []history.Record, final *history.Final, rules *Rules) []Violation {
+	return Decide(records, final, rules, Options{}).Violations
+}
+
+// applyRules returns the violations that show without a search.
+func applyRules(records []history.Record, final *history.Final, rules *Rules) []Violation {
 	j := newJudge(records, final, rules)
 	j.values()
 	j.stream()
 	j.subjects()
 	j.purges()
-	j.audit()
+	if final == nil {
+		j.messageIDs()
+	} else {
+		j.audit()
+	}
 	return j.found
 }
 
-func newJudge(records []history.Record, final *history.Final, rules *Rules) *judge {
-	var own []history.Record
-	for i := range records {
-		if records[i].Stream == rules.Name {
-			own = append(own, records[i])
-		}
+// ofStream returns the records of one stream. The result may be the argument itself.
+func ofStream(records []history.Record, name string) []history.Record {
+	foreign := func(r history.Record) bool { return r.Stream != name }
+	if !slices.ContainsFunc(records, foreign) {
+		return records
 	}
-	complete := rules.MaxMsgs == 0 && rules.MaxMsgsPerSubject == 0 && !rules.Vanishes
+	return slices.DeleteFunc(slices.Clone(records), foreign)
+}
+
+func newJudge(records []history.Record, final *history.Final, rules *Rules) *judge {
+	own := ofStream(records, rules.Name)
+	complete := rules.MaxMsgs == 0 && rules.MaxMsgsPerSubject == 0 && !rules.vanishes()
+	if final == nil {
+		// Nothing rules out an unanswered publish then.
+		final, complete = &history.Final{Last: math.MaxUint64}, false
+	}
 	j := &judge{
 		rules: rules, final: final, records: history.Resolve(own, final, complete),
 		bySeq: make(map[uint64]*history.Record), byID: make(map[uint64]*history.Record),
@@ -168,7 +203,7 @@ func (j *judge) value(seq, value uint64, at int64) {
 	}
 }
 
-// stream judges the order of everything: one call of the exact checker for the stream, its subjects and its filters.
+// stream judges the order of everything: one call of package seqlin for the stream, its subjects and its filters.
 func (j *judge) stream() {
 	var ops []seqlin.Op
 	for i := range j.records {
@@ -203,7 +238,7 @@ func (j *judge) stream() {
 
 // keepsAll says that nothing ever left the stream.
 func (j *judge) keepsAll() bool {
-	return j.rules.MaxMsgs == 0 && j.rules.MaxMsgsPerSubject == 0 && !j.rules.Vanishes && len(j.removals) == 0
+	return j.rules.MaxMsgs == 0 && j.rules.MaxMsgsPerSubject == 0 && !j.rules.vanishes() && len(j.removals) == 0
 }
 
 // publish fills in how a publish constrains the order and says whether it does.
@@ -255,7 +290,7 @@ func (j *judge) addPhantoms(ops []seqlin.Op) []seqlin.Op {
 		}
 	}
 	if len(missing) > len(j.unresolved) {
-		return ops // The exact checker reports a revision that was never written.
+		return ops // Package seqlin reports a revision that was never written.
 	}
 	earliest := int64(math.MaxInt64)
 	for _, r := range j.unresolved {

@@ -125,14 +125,14 @@ func explain(records []history.Record) string {
 	return text
 }
 
-// TestTheTwoJudgesAgree compares the exact checker with Porcupine's search on legal and on corrupted histories.
+// TestTheTwoJudgesAgree compares the rules with Porcupine's search where the rules are exact: if nothing is ever removed.
 func TestTheTwoJudgesAgree(t *testing.T) {
 	legal, illegal := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		r := drawLegal(t)
 		spoil(t, &r)
 		rules := &check.Rules{Name: "S"}
-		exact := check.Check(r.records, r.final(), rules)
+		exact := check.ApplyRules(r.records, r.final(), rules)
 		search := check.SearchOrder(r.records, r.final(), rules, check.StepsMax)
 		if (len(exact) == 0) != (len(search) == 0) {
 			t.Fatalf("exact: %v\nsearch: %v\n%s", exact, details(search), explain(r.records))

@@ -54,12 +54,12 @@ func (j *judge) observed(r *history.Record) (next uint64, counts bool) {
 // mayBeOlder says whether what r saw as the last message may have been older than the newest one written, because the
 // newest was removed without it.
 func (j *judge) mayBeOlder(r *history.Record) bool {
-	return j.rules.Vanishes || j.removed.mayHideNewer(r.Subject, r.Seq, r.Return)
+	return j.rules.vanishes() || j.removed.mayHideNewer(r.Subject, r.Seq, r.Return)
 }
 
 // mayBeEmpty says whether everything on the subject may have been removed by something called before the time.
 func (j *judge) mayBeEmpty(subject string, before int64) bool {
-	return j.rules.MaxMsgs != 0 || j.rules.Vanishes || j.removed.mayEmpty(subject, before)
+	return j.rules.MaxMsgs != 0 || j.rules.vanishes() || j.removed.mayEmpty(subject, before)
 }
 
 func compareSeq(w *history.Record, seq uint64) int { return cmp.Compare(w.Seq, seq) }

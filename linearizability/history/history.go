@@ -15,6 +15,9 @@ import (
 // Never is the return time of an operation whose outcome is unknown: it may take effect at any time after its call.
 const Never int64 = math.MaxInt64
 
+// NotRecorded is the value of Record.First or Record.Messages if the client did not note that part of an answer.
+const NotRecorded uint64 = math.MaxUint64
+
 // Kind is the type of an operation.
 type Kind uint8
 
@@ -123,6 +126,10 @@ type Record struct {
 	At uint64
 	// Keep is the number of messages that a Purge leaves.
 	Keep uint64
+	// Bytes is at least what the message of a Publish counts against max_bytes; 0 if that is not known.
+	Bytes int64 `json:"-"`
+	// ClockError is how many nanoseconds too early the message of a Publish may expire, because clocks of servers are wrong.
+	ClockError int64 `json:"-"`
 
 	// Seq is the sequence in the answer: assigned, found, or reported by a refusal (when Observed).
 	Seq uint64
@@ -147,6 +154,9 @@ func (r *Record) Reads() bool { return r.Kind == GetLast || r.Kind == GetSeq || 
 func (r *Record) Stored() bool {
 	return r.Kind == Publish && !r.Duplicate && r.Seq != 0 && r.Outcome != Rejected
 }
+
+// Optional says whether nothing shows that the operation took effect, nor that it did not.
+func (r *Record) Optional() bool { return r.Outcome == Unknown && !r.Stored() }
 
 // History is a set of records of one run, in the order of their calls.
 type History struct {

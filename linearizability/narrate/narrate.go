@@ -21,6 +21,9 @@ func Gap(f witness.Finding) time.Duration {
 	if d > 10*time.Millisecond {
 		return d.Round(time.Millisecond)
 	}
+	if d < time.Microsecond {
+		return d
+	}
 	return d.Round(time.Microsecond)
 }
 
@@ -68,7 +71,12 @@ func shown(op *witness.Op) string {
 }
 
 // Who names the client of an operation, and its server.
-func Who(op *witness.Op) string { return fmt.Sprintf("client %d (through %s)", op.Client, op.Server) }
+func Who(op *witness.Op) string {
+	if op.Server == "" {
+		return fmt.Sprint("client ", op.Client)
+	}
+	return fmt.Sprintf("client %d (through %s)", op.Client, op.Server)
+}
 
 // What says what the client asked for and was told. It continues a sentence that Who begins.
 func What(op *witness.Op) string {

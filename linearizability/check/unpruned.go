@@ -11,15 +11,16 @@ import (
 	"weir/linearizability/models"
 )
 
-// StepsMax is the step budget that is ample for the histories made for Porcupine: some hundred operations of at most
+// StepsMax is the step budget that is ample for SearchOrder on a short history: some hundred operations of at most
 // five clients on one stream.
 const StepsMax = 300_000
 
-// SearchOrder is the second judge: it lets Porcupine search the history of the stream, and of each of its subjects that the
+// SearchOrder is a search without the pruning of Decide, which is the better choice for all but experiments.
+// It lets Porcupine search the history of the stream, and of each of its subjects that the
 // model of a key covers. steps bounds each search. Streams whose messages vanish by age or bytes have no model and are
 // refused with an empty result.
 func SearchOrder(records []history.Record, final *history.Final, rules *Rules, steps int) []Violation {
-	if rules.Vanishes {
+	if rules.vanishes() {
 		return nil
 	}
 	j := newJudge(records, final, rules)
@@ -34,7 +35,7 @@ func SearchOrder(records []history.Record, final *history.Final, rules *Rules, s
 // SearchKeys is SearchOrder without the search of the stream as a whole, for histories that are too long for that: only
 // each subject is searched. steps bounds each search.
 func SearchKeys(records []history.Record, final *history.Final, rules *Rules, steps int) []Violation {
-	if rules.Vanishes {
+	if rules.vanishes() {
 		return nil
 	}
 	j := newJudge(records, final, rules)

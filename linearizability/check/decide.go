@@ -1,0 +1,134 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+
+	"weir/linearizability/history"
+	"weir/linearizability/internal/search"
+	"weir/linearizability/models"
+)
+
+// Verdict says whether a history is linearizable.
+type Verdict string
+
+// The closed set of verdicts.
+const (
+	// Linearizable: Porcupine has found an order, and no rule is broken.
+	Linearizable Verdict = "linearizable"
+	// Violated: there is no order, or a rule is broken.
+	Violated Verdict = "not linearizable"
+	// Undecided: no rule is broken, but the search ran out of its budget, or the model does not cover the history.
+	Undecided Verdict = "undecided"
+)
+
+// The default budget of a search. The steps take a few seconds.
+const (
+	DefaultSteps = 300_000_000
+	DefaultBytes = 384 << 20
+)
+
+// Options say how to search. The zero value is the default budget.
+type Options struct {
+	// Steps and Bytes bound the work and the memory of the search. Both are counted and not measured, so that a verdict is the same on
+	// every machine.
+	Steps, Bytes int
+	// Picture asks for Result.HTML even if the history has no violation.
+	Picture bool
+}
+
+// Result is the decision on one history.
+type Result struct {
+	// Stream is the name of the stream.
+	Stream  string
+	Verdict Verdict
+	// Violations are the reasons for the verdict Violated, and Reason is the one for Undecided.
+	Violations []Violation
+	Reason     string
+	// NotSearched says that the model does not cover the history.
+	NotSearched bool
+	// HTML is Porcupine's picture, or nil. Of a long history it shows the part where the search got stuck, or else the end.
+	HTML []byte
+}
+
+// String returns the verdict with the reason why it is open, if it is.
+func (r Result) String() string {
+	switch {
+	case r.Verdict != Undecided:
+		return string(r.Verdict)
+	case r.NotSearched:
+		return "not searched, because " + r.Reason
+	default:
+		return "undecided, because " + r.Reason
+	}
+}
+
+// Decide decides whether the history of one stream is linearizable. records are in any order and are not changed; final is the complete
+// read-back after the last of them, or nil if there is none.
+func Decide(records []history.Record, final *history.Final, rules *Rules, options Options) Result {
+	records = ofStream(records, rules.Name)
+	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
+
+	result := Result{Stream: rules.Name, Verdict: Undecided, Violations: applyRules(records, final, rules)}
+	if len(result.Violations) > 0 {
+		// The search can only add a picture now, which needs no proof that every other order fails too.
+		options.Steps = min(options.Steps, 1_000_000+1000*len(records))
+	}
+	result.search(records, final, rules, options)
+
+	if len(result.Violations) > 0 {
+		result.Verdict, result.Reason = Violated, ""
+	}
+	return result
+}
+
+// search adds Porcupine's opinion to the violations of the rules.
+func (r *Result) search(records []history.Record, final *history.Final, rules *Rules, options Options) {
+	if len(records) > options.Bytes/search.BytesPerOperation {
+		r.Reason = fmt.Sprintf("%d operations are too many for the search's budget of memory", len(records))
+		return
+	}
+
+	problem, err := newProblem(records, final, rules)
+	if err != nil && rules.Complete && err != errReset && err != errSkip {
+		r.reject(0, err.Error())
+		return
+	}
+	if err != nil {
+		r.NotSearched, r.Reason = true, err.Error()
+		return
+	}
+
+	problem.Steps, problem.Bytes = options.Steps, options.Bytes
+	s := search.Run(problem)
+	switch {
+	case s.Found:
+		r.Verdict = Linearizable
+	case s.Exhausted != "":
+		op, _ := s.Stuck()
+		r.Reason = fmt.Sprintf("the search used up its budget of %s before it could explain (%s)", s.Exhausted, models.Describe(op))
+	default:
+		op, state := s.Stuck()
+		at := op.Return
+		if op.ID == 0 || at == history.Never {
+			at = 0
+		}
+		r.reject(at, fmt.Sprintf("no order of the operations explains (%s). In the order that gets furthest, the stream then has %s",
+			models.Describe(op), state.DescribeFor(op)))
+	}
+
+	showsViolation := len(r.Violations) > 0 && !s.Found
+	if showsViolation || options.Picture {
+		r.HTML = s.Picture()
+	}
+	if showsViolation {
+		r.Violations[0].HTML = r.HTML
+	}
+}
+
+// reject records that there is no order, unless a rule has already said why.
+func (r *Result) reject(at int64, detail string) {
+	if len(r.Violations) == 0 {
+		r.Violations = []Violation{{Class: NoOrder, At: at, Detail: r.Stream + ": " + detail}}
+	}
+}

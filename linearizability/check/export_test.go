@@ -1,0 +1,4 @@
+package check
+
+// ApplyRules lets tests compare the rules with the search, which Check combines.
+var ApplyRules = applyRules

@@ -1,0 +1,174 @@
+package check
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"weir/linearizability/history"
+	"weir/linearizability/internal/search"
+	"weir/linearizability/models"
+)
+
+// Error codes of JetStream whose refusals say something about the messages of a stream.
+const (
+	codeNoMessage         = 10037
+	codeSequenceNotFound  = 10043
+	codeDeleteFailed      = 10057
+	codeWrongLastSequence = 10071
+)
+
+// What the model does not cover.
+var (
+	errReset = errors.New("the stream was deleted or restored during the history")
+	errSkip  = errors.New("a purge beyond the end of the stream may have skipped sequences")
+)
+
+// newProblem translates the history of one stream for the search. It fails if the model does not apply, or if publishes are missing.
+func newProblem(records []history.Record, final *history.Final, rules *Rules) (search.Problem, error) {
+	p := search.Problem{Limits: rules.limits(), LastSeq: math.MaxUint64}
+
+	// With an endless read-back, Resolve drops no publish. Which ones took effect is for the search to find.
+	endless, highest := history.Final{Last: math.MaxUint64}, uint64(0)
+	if final != nil {
+		endless.Messages, highest = final.Messages, final.Last
+	}
+	records = history.Resolve(records, &endless, false)
+
+	var stored, optional uint64
+	for i := range records {
+		r := &records[i]
+		if r.Kind == history.ResetStream && r.Outcome != history.Rejected {
+			return p, errReset
+		}
+		if !rules.constrains(r) {
+			continue
+		}
+
+		rules.fillIn(r)
+		p.Records = append(p.Records, r)
+		highest = max(highest, r.Seq)
+		if r.Stored() {
+			stored++
+		} else if optionalPublish(r) {
+			optional++
+		}
+	}
+	if maySkip(p.Records) {
+		return p, errSkip
+	}
+	if highest > stored+optional {
+		return p, fmt.Errorf("the stream has reached sequence %d, but the publishes of the history can have stored only %d", highest, stored+optional)
+	}
+
+	if final != nil {
+		p.LastSeq = highest
+		if stored == highest {
+			p.Records = slices.DeleteFunc(p.Records, optionalPublish)
+		}
+		p.Records = append(p.Records, rules.readsOf(final, endOf(p.Records))...)
+	}
+	return p, nil
+}
+
+// maySkip reports whether the whole stream is purged up to a sequence that no publish is known to have reached.
+func maySkip(records []*history.Record) bool {
+	unreached := map[uint64]bool{}
+	for _, r := range records {
+		if r.Kind == history.Purge && r.At > 1 && (r.Subject == "" || r.Subject == ">") {
+			unreached[r.At-1] = true
+		}
+	}
+	for _, r := range records {
+		if r.Stored() {
+			delete(unreached, r.Seq)
+		}
+	}
+	return len(unreached) > 0
+}
+
+func optionalPublish(r *history.Record) bool { return r.Kind == history.Publish && r.Optional() }
+
+func (r *Rules) limits() models.Limits {
+	return models.Limits{
+		MaxMsgs: r.MaxMsgs, MaxMsgsPerSubject: r.MaxMsgsPerSubject, Forgets: r.Forgets, MaxAge: r.MaxAge, MaxBytes: r.MaxBytes,
+		ExpiresAnyTime:    r.Vanishes && r.MaxAge == 0 && r.MaxBytes == 0,
+		ExpiresOutOfOrder: r.ExpiresOutOfOrder && r.vanishes(),
+		FirstRecorded:     true,
+	}
+}
+
+// constrains reports whether an operation says anything about the stream's messages. A refusal for lack of space or permission does not.
+func (r *Rules) constrains(op *history.Record) bool {
+	if op.Outcome != history.Rejected {
+		return op.Reads() || op.Kind == history.Publish || op.Kind == history.Purge || op.Kind == history.DeleteMsg
+	}
+	switch op.Kind {
+	case history.Publish:
+		return op.Observed || op.Code == codeWrongLastSequence
+	case history.DeleteMsg:
+		// The general code is also the answer of a stream with deny_delete.
+		return op.Code == codeNoMessage || op.Code == codeSequenceNotFound || op.Code == codeDeleteFailed && r.Complete
+	default:
+		return false
+	}
+}
+
+// fillIn makes explicit what the caller has left out of a record.
+func (r *Rules) fillIn(op *history.Record) {
+	if !r.Complete {
+		op.First, op.Messages = cmp.Or(op.First, history.NotRecorded), cmp.Or(op.Messages, history.NotRecorded)
+		if op.Kind == history.Publish && op.Outcome == history.OK && op.Seq == 0 {
+			op.Outcome, op.Duplicate = history.Unknown, false
+		}
+	}
+	if op.Outcome == history.Unknown || op.Return < op.Call {
+		op.Return = history.Never
+	}
+	if optionalPublish(op) {
+		op.Seq = r.StoredAt[op.ID]
+	}
+}
+
+// endOf returns the time of the last call or answer.
+func endOf(records []*history.Record) (end int64) {
+	for _, r := range records {
+		end = max(end, r.Call)
+		if r.Return != history.Never {
+			end = max(end, r.Return)
+		}
+	}
+	return min(end, history.Never-3) // leaves room for the read-back
+}
+
+// readsOf returns the read-back as operations without IDs, which return after the end of the history.
+func (r *Rules) readsOf(final *history.Final, end int64) (reads []*history.Record) {
+	began := cmp.Or(r.ReadBackAt, end+2)
+	ended := max(cmp.Or(r.ReadBackBy, history.Never-1), began, end+2)
+	read := func(op history.Record) *history.Record {
+		op.Outcome, op.Call, op.Return = history.OK, began, ended
+		reads = append(reads, &op)
+		return &op
+	}
+
+	info := read(history.Record{Kind: history.Info, Seq: final.Last, First: history.NotRecorded, Messages: history.NotRecorded})
+	present := make(map[uint64]bool, len(final.Messages))
+	for _, m := range final.Messages {
+		read(history.Record{Kind: history.GetSeq, At: m.Seq, Seq: m.Seq, Value: m.Value, Subject: m.Subject})
+		present[m.Seq] = true
+	}
+
+	// If the stream stood still, one count before the gets shows that it held nothing else.
+	if r.ReadBackAt == 0 && !r.vanishes() && len(r.Unread) == 0 {
+		info.Messages, info.Call, info.Return = uint64(len(final.Messages)), end+1, end+1
+		return reads
+	}
+	for seq := uint64(1); seq <= final.Last; seq++ {
+		if !present[seq] && !r.Unread[seq] {
+			read(history.Record{Kind: history.GetSeq, At: seq})
+		}
+	}
+	return reads
+}

@@ -1,0 +1,135 @@
+// Package historyfile reads and writes histories as lines of JSON. docs/histories.md defines the format, which programs in any language write,
+// so a field keeps its name and its meaning.
+package historyfile
+
+import (
+	"weir/linearizability/check"
+	"weir/linearizability/history"
+	"weir/linearizability/witness"
+)
+
+// Stream is the history of one stream, with all that the checkers need to know about it.
+type Stream struct {
+	Rules check.Rules
+	Ops   []*witness.Op
+	// Final is the read-back, or nil.
+	Final *history.Final
+	// Retention is one of the constants below; "" means Limits.
+	Retention string
+	// Partial says that the stream had older messages, or other writers.
+	Partial bool
+	// Drained says that the stream is a work queue whose consumer has reported that nothing is left.
+	Drained bool
+}
+
+// The kinds of retention. Other stands for messages with TTLs or schedules, and for a configuration that is not known.
+const (
+	Limits    = "limits"
+	Interest  = "interest"
+	WorkQueue = "workqueue"
+	Other     = "other"
+)
+
+// Uncovered returns why the model of a stream does not cover the history, or "" if it does.
+func (s *Stream) Uncovered() string {
+	switch {
+	case s.Partial:
+		return "the history may lack some of the stream's writes"
+	case s.Retention == Interest || s.Retention == WorkQueue:
+		return "acks remove its messages"
+	case s.Retention == Other:
+		return "it may remove any message, for example by a TTL"
+	default:
+		return ""
+	}
+}
+
+// The kinds of lines that are no operations.
+const (
+	kindStream = "stream"
+	kindFinal  = "final"
+)
+
+var outcomes = []string{history.Unknown: "unknown", history.OK: "ok", history.Rejected: "rejected"}
+
+// head is what all lines have. In the types of lines, a pointer marks a field whose absence differs from zero.
+type head struct {
+	Kind   string `json:"kind"`
+	Stream string `json:"stream"`
+}
+
+type streamLine struct {
+	head
+	Retention         string `json:"retention,omitempty"`
+	MaxMsgs           int    `json:"max_msgs,omitempty"`
+	MaxMsgsPerSubject int    `json:"max_msgs_per_subject,omitempty"`
+	MaxAge            int64  `json:"max_age,omitempty"`
+	MaxBytes          int64  `json:"max_bytes,omitempty"`
+	DuplicateWindow   *int64 `json:"duplicate_window,omitempty"`
+	ExpiresAnyTime    bool   `json:"expires_any_time,omitempty"`
+	ExpiresOutOfOrder bool   `json:"expires_out_of_order,omitempty"`
+	Partial           bool   `json:"partial,omitempty"`
+	Drained           bool   `json:"drained,omitempty"`
+}
+
+type operationLine struct {
+	head
+	ID     uint64 `json:"id"`
+	Client int    `json:"client"`
+	Server string `json:"server,omitempty"`
+	Call   *int64 `json:"call"`
+	Return *int64 `json:"return,omitempty"`
+
+	Subject       string  `json:"subject,omitempty"`
+	MsgID         string  `json:"msg_id,omitempty"`
+	ExpectLast    *uint64 `json:"expect_last,omitempty"`
+	ExpectSubject *uint64 `json:"expect_subject,omitempty"`
+	Rollup        bool    `json:"rollup,omitempty"`
+	At            uint64  `json:"at,omitempty"`
+	Keep          uint64  `json:"keep,omitempty"`
+	Bytes         int64   `json:"bytes,omitempty"`
+	ClockError    int64   `json:"clock_error,omitempty"`
+	Consumer      string  `json:"consumer,omitempty"`
+
+	Outcome   string  `json:"outcome"`
+	Seq       *uint64 `json:"seq,omitempty"`
+	Value     *uint64 `json:"value,omitempty"`
+	Duplicate bool    `json:"duplicate,omitempty"`
+	FirstSeq  *uint64 `json:"first_seq,omitempty"`
+	LastSeq   *uint64 `json:"last_seq,omitempty"`
+	Messages  *uint64 `json:"messages,omitempty"`
+	Code      int     `json:"code,omitempty"`
+	Attempt   uint64  `json:"attempt,omitempty"`
+}
+
+type finalLine struct {
+	head
+	Call       int64           `json:"call,omitempty"`
+	Return     int64           `json:"return,omitempty"`
+	LastSeq    *uint64         `json:"last_seq"`
+	Unreadable []uint64        `json:"unreadable,omitempty"`
+	Contents   []storedMessage `json:"contents"`
+}
+
+type storedMessage struct {
+	Seq     uint64  `json:"seq"`
+	Subject string  `json:"subject"`
+	Value   *uint64 `json:"value"`
+}
+
+// showsMessage reports whether the answer to an operation of a kind is a message.
+func showsMessage(kind history.Kind) bool {
+	return kind == history.GetLast || kind == history.GetSeq || kind == history.Deliver
+}
+
+// span returns the time from the first call to the last call or answer.
+func (s *Stream) span() int64 {
+	first, last := history.Never, int64(0)
+	for _, op := range s.Ops {
+		first, last = min(first, op.Call), max(last, op.Call)
+		if op.Return != history.Never {
+			last = max(last, op.Return)
+		}
+	}
+	return max(last-first, 0)
+}

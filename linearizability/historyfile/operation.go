@@ -1,0 +1,133 @@
+package historyfile
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"weir/linearizability/history"
+	"weir/linearizability/witness"
+)
+
+func (r *reader) addOperation(s *Stream, text []byte) error {
+	var line operationLine
+	if err := decode(text, &line); err != nil {
+		return err
+	}
+	kind, err := kindNamed(line.Kind)
+	if err != nil {
+		return err
+	}
+	position := slices.Index(outcomes, line.Outcome)
+	if position < 0 {
+		return fmt.Errorf(`"outcome" is %q, but must be ok, rejected or unknown`, line.Outcome)
+	}
+	outcome := history.Outcome(position)
+	if err := cmp.Or(line.checkFields(kind, outcome, s.Partial), line.checkValues(kind, outcome, s.Partial)); err != nil {
+		return err
+	}
+	if other := r.lineOf[s][line.ID]; other != 0 {
+		return fmt.Errorf("the id %d is already used in line %d", line.ID, other)
+	}
+	r.lineOf[s][line.ID] = r.line
+
+	op := line.operation(kind, outcome)
+	op.Stream = s.Rules.Name
+	if seq := valueOr(line.Seq, 0); kind == history.Publish && outcome == history.Unknown && seq != 0 {
+		s.Rules.StoredAt[op.ID] = seq
+	}
+	s.Ops = append(s.Ops, op)
+	return nil
+}
+
+func kindNamed(name string) (history.Kind, error) {
+	names := []string{kindStream, kindFinal}
+	for kind := history.Publish; kind <= history.ConsumerInfo; kind++ {
+		if kind.String() == name {
+			return kind, nil
+		}
+		names = append(names, kind.String())
+	}
+	return 0, fmt.Errorf(`"kind" is %q, but must be one of %s`, name, strings.Join(names, ", "))
+}
+
+// checkFields finds a field that is missing, or that no checker would look at.
+func (l *operationLine) checkFields(kind history.Kind, outcome history.Outcome, partial bool) error {
+	ok, rejected := outcome == history.OK, outcome == history.Rejected
+	publish, info, purge := kind == history.Publish, kind == history.Info, kind == history.Purge
+	hasSeq := publish || showsMessage(kind)
+	found := ok && showsMessage(kind) && valueOr(l.Seq, 0) != 0
+	ofConsumer := kind >= history.Deliver && kind != history.ResetStream
+
+	for _, field := range []struct {
+		name                     string
+		present, needed, allowed bool
+	}{
+		{"call", l.Call != nil, true, true},
+		{"return", l.Return != nil, outcome != history.Unknown, true},
+		{"subject", l.Subject != "", !partial && (publish || kind == history.GetLast), !info},
+		{"at", l.At != 0, !partial && ok && (kind == history.GetSeq || kind == history.DeleteMsg), !publish && !info},
+		{"consumer", l.Consumer != "", !partial && ofConsumer, ofConsumer},
+		{"expect_last", l.ExpectLast != nil, false, publish},
+		{"expect_subject", l.ExpectSubject != nil, false, publish},
+		{"rollup", l.Rollup, false, publish},
+		{"keep", l.Keep != 0, false, purge},
+		{"last_seq", l.LastSeq != nil, ok && info, info || publish && rejected},
+		{"seq", l.Seq != nil, ok && hasSeq, hasSeq && !rejected},
+		{"value", l.Value != nil, found && !partial, hasSeq},
+		{"duplicate", l.Duplicate, false, publish && ok},
+		{"first_seq", l.FirstSeq != nil, false, info},
+		{"messages", l.Messages != nil, false, info || purge},
+	} {
+		if field.needed && !field.present {
+			return fmt.Errorf("%q is missing, which the kind %s needs with the outcome %s", field.name, l.Kind, l.Outcome)
+		}
+		if field.present && !field.allowed {
+			return fmt.Errorf("%q does not belong to the kind %s with the outcome %s", field.name, l.Kind, l.Outcome)
+		}
+	}
+	return nil
+}
+
+func (l *operationLine) checkValues(kind history.Kind, outcome history.Outcome, partial bool) error {
+	call, answered := valueOr(l.Call, 0), valueOr(l.Return, history.Never)
+	switch {
+	case l.ID == 0:
+		return errors.New(`"id" is missing or 0; number the operations from 1`)
+	case call < 0 || l.ClockError < 0 || l.Bytes < 0:
+		return errors.New(`"call", "clock_error" and "bytes" must not be negative`)
+	case outcome != history.Unknown && answered < call:
+		return fmt.Errorf(`"return" is %d, which is before "call" at %d`, answered, call)
+	case kind == history.Publish && !partial && valueOr(l.Value, l.ID) != l.ID:
+		return errors.New(`the value of a publish is its "id"; put that number into the message, and leave "value" out`)
+	}
+	return nil
+}
+
+// operation converts a line that has been checked.
+func (l *operationLine) operation(kind history.Kind, outcome history.Outcome) *witness.Op {
+	r := history.Record{
+		ID: l.ID, Client: l.Client, Kind: kind, Outcome: outcome, Call: *l.Call, Return: history.Never,
+		Subject: l.Subject, MsgID: l.MsgID, Rollup: l.Rollup, At: l.At, Keep: l.Keep, Bytes: l.Bytes, ClockError: l.ClockError,
+		ExpectLast:    history.Expected{Set: l.ExpectLast != nil, Seq: valueOr(l.ExpectLast, 0)},
+		ExpectSubject: history.Expected{Set: l.ExpectSubject != nil, Seq: valueOr(l.ExpectSubject, 0)},
+	}
+
+	switch {
+	case outcome == history.OK:
+		r.Return, r.Seq, r.Duplicate, r.Value = *l.Return, valueOr(cmp.Or(l.Seq, l.LastSeq), 0), l.Duplicate, valueOr(l.Value, 0)
+		r.First, r.Messages = valueOr(l.FirstSeq, history.NotRecorded), valueOr(l.Messages, history.NotRecorded)
+		if kind == history.Publish && r.Duplicate {
+			r.Value = 0
+		} else if kind == history.Publish {
+			r.Value = valueOr(l.Value, l.ID)
+		}
+	case r.Reads():
+		r.Outcome = history.Unknown // A refused read has seen nothing.
+	case outcome == history.Rejected:
+		r.Return, r.Code, r.Seq, r.Observed = *l.Return, l.Code, valueOr(l.LastSeq, 0), l.LastSeq != nil
+	}
+	return &witness.Op{Record: r, Server: l.Server, Consumer: l.Consumer, Attempt: l.Attempt}
+}

@@ -1,0 +1,76 @@
+package historyfile
+
+import (
+	"strings"
+	"testing"
+)
+
+const declaration = `{"kind":"stream","stream":"S"}` + "\n"
+
+// everyField also pins the format: other programs write and read it.
+const everyField = `{"kind":"stream","stream":"S","max_msgs":9,"max_msgs_per_subject":2,"max_age":50,"max_bytes":99,"duplicate_window":500,"expires_out_of_order":true}
+{"kind":"publish","stream":"S","id":1,"client":3,"server":"n1","call":0,"return":1,"subject":"a","msg_id":"m","expect_last":0,"rollup":true,"bytes":7,"clock_error":2,"outcome":"ok","seq":1}
+{"kind":"publish","stream":"S","id":2,"client":0,"call":2,"return":3,"subject":"a","msg_id":"m","outcome":"ok","seq":1,"duplicate":true}
+{"kind":"publish","stream":"S","id":3,"client":0,"call":4,"return":5,"subject":"a","expect_subject":7,"outcome":"rejected","last_seq":0,"code":10071}
+{"kind":"publish","stream":"S","id":4,"client":0,"call":6,"subject":"a","outcome":"unknown","seq":2}
+{"kind":"get-last","stream":"S","id":5,"client":0,"call":7,"return":8,"subject":">","outcome":"ok","seq":1,"value":1}
+{"kind":"get-seq","stream":"S","id":6,"client":0,"call":7,"return":8,"at":5,"outcome":"ok","seq":0}
+{"kind":"info","stream":"S","id":7,"client":0,"call":7,"return":8,"outcome":"ok","first_seq":0,"last_seq":0,"messages":0}
+{"kind":"info","stream":"S","id":8,"client":0,"call":7,"return":8,"outcome":"ok","last_seq":1}
+{"kind":"purge","stream":"S","id":9,"client":0,"call":7,"return":8,"keep":1,"outcome":"ok","messages":0}
+{"kind":"final","stream":"S","call":9,"return":10,"last_seq":2,"unreadable":[2],"contents":[{"seq":1,"subject":"a","value":1}]}
+{"kind":"stream","stream":"Q","retention":"workqueue","duplicate_window":0,"expires_any_time":true,"partial":true,"drained":true}
+{"kind":"deliver","stream":"Q","id":1,"client":0,"call":7,"return":8,"subject":"q","consumer":"C","outcome":"ok","seq":1,"value":77,"attempt":2}
+`
+
+func TestAFileSurvivesReadingAndWriting(t *testing.T) {
+	fromWindows := "\ufeff" + strings.TrimSpace(strings.ReplaceAll(everyField, "\n", "\r\n \r\n"))
+	streams, err := Read(strings.NewReader(fromWindows))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var written strings.Builder
+	if err := Write(&written, streams); err != nil || written.String() != everyField {
+		t.Errorf("%v:\n%s", err, &written)
+	}
+}
+
+func TestAWrongLineIsNamedWithItsCause(t *testing.T) {
+	const get = `{"kind":"get-last","stream":"S","id":1,"call":5,"return":6,"subject":"a","outcome":"ok","seq":0}`
+	with := func(old, replacement string) string { return strings.Replace(get, old, replacement, 1) }
+	for line, want := range map[string]string{
+		get:                                 "already used in line 2",
+		get[:20]:                            "not valid JSON",
+		get + get:                           "not valid JSON",
+		"[]":                                "one JSON object",
+		declaration:                         "declared twice",
+		`{"start":5}`:                       "weir torture",
+		`{"kind":"final","stream":"S"}`:     `"last_seq" is missing`,
+		with(`"S"`, `"T"`):                  `"T" is not declared`,
+		with("get-last", "get"):             "must be one of",
+		with(`"ok"`, `"fine"`):              "ok, rejected or unknown",
+		with(`"seq"`, `"sequence"`):         `no field "sequence"`,
+		with(`"seq":0`, `"seq":1`):          `"value" is missing`,
+		with(`"seq":0`, `"seq":-1`):         `"seq" must be a whole number`,
+		with(`"seq":0`, `"seq":0,"keep":1`): `"keep" does not belong`,
+		with(`"call":5,`, ""):               `"call" is missing`,
+		with("5", "5.5"):                    `"call" must be a whole number`,
+		with("5", "7"):                      `before "call"`,
+	} {
+		_, err := Read(strings.NewReader(declaration + get + "\n\n" + line))
+		if err == nil || !strings.HasPrefix(err.Error(), "line 4: ") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %s", line, err, want)
+		}
+	}
+}
+
+func TestAFileAboveTheLimitIsRefused(t *testing.T) {
+	const limit = BytesMax >> 10
+	full := declaration + strings.Repeat(" ", limit-len(declaration))
+	if _, err := read(strings.NewReader(full), limit); err != nil {
+		t.Error(err)
+	}
+	if _, err := read(strings.NewReader(full+" "), limit); err == nil || !strings.Contains(err.Error(), "at most 1 MiB") {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,152 @@
+package search
+
+import (
+	"slices"
+
+	"weir/linearizability/history"
+	"weir/linearizability/models"
+	"weir/spec/splitmix"
+)
+
+// Left alone, Porcupine tries every subset of the reads that are in progress. But if an operation changes nothing, may come next, and fits
+// the present state, then any legal order stays legal when that operation is moved to the front. So the search places it at once, and
+// refuses every other step. To know which operations may come next, each state carries a frontier.
+
+// anyOperation is the value of frontier.forced when Porcupine has the choice.
+const anyOperation = -2
+
+// frontier is a state of the model, with the operations that are not placed yet. Operations are positions in Problem.Records.
+type frontier struct {
+	state *models.State
+	// open and optional may come next; the optional ones may also never come. Both are sorted, and shared between frontiers.
+	open, optional []int
+	// The operations from next on have to wait for an open one, and those from end on belong to later pieces.
+	next, end int
+	// due is the position in Search.byReturn of the first operation that is not placed.
+	due    int
+	forced int
+
+	// The operation placed has led here from parent. depth counts the placed operations that are not optional.
+	parent        *frontier
+	placed, depth int
+}
+
+// place returns the frontier after an operation has led to a state.
+func (s *Search) place(f *frontier, i int, state *models.State) *frontier {
+	next := *f
+	next.state, next.parent, next.placed = state, f, i
+	if s.Records[i].Optional() {
+		next.optional = s.without(f.optional, i)
+	} else {
+		next.open = s.without(f.open, i)
+		next.depth++
+	}
+	for next.due < len(s.byReturn) && !next.awaits(s.byReturn[next.due]) {
+		next.due++
+	}
+
+	misfits := 0
+	if i == f.forced {
+		misfits, _ = slices.BinarySearch(f.open, i)
+	}
+	s.settle(&next, misfits)
+
+	if best := s.furthest; next.due > best.due || next.due == best.due && next.depth > best.depth {
+		s.furthest = &next
+	}
+	return &next
+}
+
+// settle admits the operations that need not wait any more, and finds the forced step. The first misfits open operations are known not to
+// be that step.
+func (s *Search) settle(f *frontier, misfits int) {
+	if f.due == len(s.byReturn) {
+		return
+	}
+
+	deadline := s.Records[s.byReturn[f.due]].Return
+	var open, optional []int
+	for ; f.next < f.end && s.Records[f.next].Call <= deadline; f.next++ {
+		if s.Records[f.next].Optional() {
+			optional = append(optional, f.next)
+		} else {
+			open = append(open, f.next)
+		}
+	}
+	f.open, f.optional = s.concat(f.open, open), s.concat(f.optional, optional)
+
+	for _, i := range f.open[misfits:] {
+		if r := s.Records[i]; onlyObserves(r) && s.Steps > 0 {
+			if state, _ := s.try(f.state, r); state == f.state {
+				f.forced = i
+				return
+			}
+		}
+	}
+
+	f.forced = anyOperation
+	if f.end < len(s.Records) && s.Records[f.end].Call <= deadline && !s.onlyLaterWrites(f, deadline) {
+		f.forced = marker
+	}
+}
+
+// onlyLaterWrites reports whether all that later pieces have called by a deadline are publishes whose turn has not come. The marker waits
+// then, or thousands of pipelined publishes would all end up in one piece.
+func (s *Search) onlyLaterWrites(f *frontier, deadline int64) bool {
+	writer, known := s.writers[f.state.Last()+1]
+	noOthers := s.others[f.end] > deadline || s.others[f.end] == history.Never
+	return known && writer < f.end && noOthers
+}
+
+func (s *Search) indexWriters() {
+	s.others, s.writers = make([]int64, len(s.Records)), map[uint64]int{}
+	other := history.Never
+	for i, r := range slices.Backward(s.Records) {
+		if r.Stored() {
+			s.writers[r.Seq] = i
+		} else {
+			other = r.Call
+		}
+		s.others[i] = other
+	}
+}
+
+// onlyObserves reports whether the answer of an operation says that it has changed nothing.
+func onlyObserves(r *history.Record) bool {
+	return r.Reads() || r.Outcome == history.Rejected || r.Duplicate || r.Kind == history.Purge && r.Messages == 0
+}
+
+// awaits reports whether an operation that is not optional has yet to be placed.
+func (f *frontier) awaits(i int) bool {
+	_, open := slices.BinarySearch(f.open, i)
+	return open || i >= f.next
+}
+
+func (f *frontier) equal(other *frontier) bool {
+	return f.next == other.next && slices.Equal(f.open, other.open) && slices.Equal(f.optional, other.optional) && f.state.Equal(other.state)
+}
+
+func (f *frontier) hash() uint64 {
+	hash := f.state.Hash()
+	for _, i := range slices.Concat(f.open, f.optional) {
+		hash = splitmix.Mix(hash + uint64(i))
+	}
+	return hash
+}
+
+func (s *Search) without(set []int, i int) []int {
+	at, _ := slices.BinarySearch(set, i)
+	return s.concat(set[:at], set[at+1:])
+}
+
+// concat changes neither argument, and pays for a copy if it needs one.
+func (s *Search) concat(a, b []int) []int {
+	if len(a) == 0 {
+		return b
+	}
+	if len(b) == 0 {
+		return a
+	}
+	s.Bytes -= 8 * (len(a) + len(b))
+	return slices.Concat(a, b)
+}

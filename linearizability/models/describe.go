@@ -1,0 +1,94 @@
+package models
+
+import (
+	"fmt"
+	"strings"
+
+	"weir/linearizability/history"
+)
+
+// Describe returns an operation with its whole answer, in one line of plain text. A record without an ID is a part of the read-back.
+func Describe(r *history.Record) string {
+	var text phrase
+	text.add(r.ID != 0, "#%d", r.ID)
+	text.add(r.ID == 0, "final state:")
+	text.add(true, "%s", r.Kind)
+	text.add(r.Subject != "" && r.Kind != history.GetSeq, "%s", r.Subject)
+	text.add(r.At != 0 && r.Kind == history.Purge, "below")
+	text.add(r.At != 0, "%d", r.At)
+	text.add(r.Keep != 0, "keep=%d", r.Keep)
+	text.add(r.MsgID != "" && r.Kind == history.Publish, "msg_id=%s", r.MsgID)
+	text.add(r.ExpectLast.Set, "expect_last=%d", r.ExpectLast.Seq)
+	text.add(r.ExpectSubject.Set, "expect_subject=%d", r.ExpectSubject.Seq)
+	text.add(r.Rollup, "rollup")
+	return strings.Join(text, " ") + " -> " + strings.Join(answer(r), ", ")
+}
+
+func answer(r *history.Record) (text phrase) {
+	switch {
+	case r.Outcome == history.Unknown:
+		text.add(true, "no answer")
+		text.add(r.Stored(), "stored as seq %d", r.Seq)
+	case r.Outcome == history.Rejected:
+		text.add(true, "rejected")
+		text.add(r.Code != 0, "code %d", r.Code)
+		text.add(r.Observed, "last seq %d", r.Seq)
+	case r.Kind == history.Publish:
+		text.add(true, "seq %d", r.Seq)
+		text.add(r.Duplicate, "duplicate")
+	case r.Kind == history.Info:
+		text.add(r.Messages != history.NotRecorded, "messages %d", r.Messages)
+		text.add(r.First != history.NotRecorded, "first seq %d", r.First)
+		text.add(true, "last seq %d", r.Seq)
+	case r.Reads() && r.Seq == 0:
+		text.add(true, "not found")
+	case r.Reads():
+		text.add(true, "seq %d, value #%d", r.Seq, r.Value)
+		text.add(r.Kind == history.GetSeq && r.Subject != "", "on %s", r.Subject)
+	case r.Kind == history.Purge && r.Messages != history.NotRecorded:
+		text.add(true, "purged %d", r.Messages)
+	default:
+		text.add(true, "ok")
+	}
+	return text
+}
+
+// phrase collects the parts of a description.
+type phrase []string
+
+func (p *phrase) add(wanted bool, format string, args ...any) {
+	if wanted {
+		*p = append(*p, fmt.Sprintf(format, args...))
+	}
+}
+
+// String describes the state in the terms of an info.
+func (s *State) String() string {
+	if s.messages == nil {
+		return fmt.Sprintf("messages 0, last seq %d", s.last)
+	}
+	return fmt.Sprintf("messages %d, first seq %d, last seq %d", s.messages.len(), s.firstAbove(0).seq, s.last)
+}
+
+// DescribeFor is like String, and adds the part of the state that an operation asks about. The result is plain text.
+func (s *State) DescribeFor(r *history.Record) string {
+	switch {
+	case r.Kind == history.GetSeq || r.Kind == history.DeleteMsg:
+		return fmt.Sprintf("%v; at %d: %v", s, r.At, s.at(r.At))
+	case r.Kind == history.Purge:
+		return fmt.Sprintf("%v; messages to purge: %d", s, len(s.allButLast(r.Keep, r.Subject, r.At)))
+	case r.Duplicate:
+		return fmt.Sprintf("%v; with the id %s: %v", s, r.MsgID, s.lastWithID(r.MsgID))
+	case r.Subject != "":
+		return fmt.Sprintf("%v; last on %s: %v", s, r.Subject, s.lastOn(r.Subject))
+	default:
+		return s.String()
+	}
+}
+
+func (m *message) String() string {
+	if m == nil {
+		return "no message"
+	}
+	return fmt.Sprintf("seq %d, value #%d", m.seq, m.ID)
+}

@@ -1,0 +1,157 @@
+package models
+
+import (
+	"math"
+
+	"weir/linearizability/history"
+)
+
+// Messages leave a stream by max_age and max_bytes at moments that no client sees. Trying every such moment would multiply the states. So
+// the model keeps a message until an answer shows that it is gone, and then asks whether it may be. That loses no legal order, because a
+// message that may go now may also go later. It follows that the model does not notice a message that stays too long.
+//
+// If messages expire out of order, a count does not show which of them are gone. The model then keeps all of them, and lets each answer
+// overlook those that may have expired.
+
+// always is earlier than any time of a history.
+const always = math.MinInt64
+
+// expiry returns the earliest time at which a message may leave without a request, or history.Never.
+func (s *State) expiry(m *message) int64 {
+	switch {
+	case s.limits.ExpiresAnyTime || m.seq <= s.overflow || m.displaced:
+		return always
+	case s.limits.MaxAge > 0 && m.Call-m.ClockError < history.Never-s.limits.MaxAge:
+		return m.Call - m.ClockError + s.limits.MaxAge
+	default:
+		return history.Never
+	}
+}
+
+func (s *State) mayBeGone(m *message, by int64) bool {
+	expiry := s.expiry(m)
+	return expiry != history.Never && expiry <= by
+}
+
+// noteFullness advances s.overflow past the messages for which max_bytes may leave no room. That includes a new message which is too
+// large by itself: a server acknowledges it, and removes it at once.
+func (s *State) noteFullness() {
+	for s.bytes > uint64(s.limits.MaxBytes) {
+		oldest := s.firstAbove(s.overflow)
+		s.bytes -= s.size(oldest)
+		s.overflow = oldest.seq
+	}
+}
+
+// size returns at least what a message counts against max_bytes, and 0 without that limit.
+func (s *State) size(m *message) uint64 {
+	if m.Bytes <= 0 || s.limits.MaxBytes == 0 {
+		return uint64(s.limits.MaxBytes)
+	}
+	return uint64(m.Bytes)
+}
+
+// expireFor removes the messages that must have expired if the answer of an operation is right. It reports whether they may have.
+func (s *State) expireFor(r *history.Record) bool {
+	if s.limits.MaxAge == 0 && s.limits.MaxBytes == 0 && !s.limits.ExpiresAnyTime {
+		return true
+	}
+	if r.Return < s.notBefore {
+		return false
+	}
+
+	for missed := s.missedBy(r); missed != nil; missed = s.missedBy(r) {
+		if !s.mayBeGone(missed, r.Return) {
+			return false
+		}
+		if s.limits.ExpiresOutOfOrder {
+			s.remove(missed)
+			s.changed = false // Step forgets the removal, unless the operation changes something itself.
+			continue
+		}
+
+		for _, m := range s.allButLast(0, "", missed.seq+1) {
+			if !s.mayBeGone(m, r.Return) {
+				return false
+			}
+			s.notBefore = max(s.notBefore, s.expiry(m))
+			s.remove(m)
+		}
+	}
+	return true
+}
+
+// missedBy returns a message that is gone according to the answer of an operation, or nil.
+func (s *State) missedBy(r *history.Record) *message {
+	refused := r.Outcome == history.Rejected
+	counted := r.Outcome == history.OK && !s.limits.ExpiresOutOfOrder
+	switch {
+	case r.Kind == history.GetSeq && r.Seq == 0, r.Kind == history.DeleteMsg && refused:
+		return s.at(r.At)
+	case r.Kind == history.GetLast:
+		return s.newerThan(r.Seq, r.Subject)
+	case r.Kind == history.Publish && r.ExpectSubject.Set && !r.Duplicate:
+		return s.missedByPublish(r)
+	case r.Kind == history.Info && r.Seq == s.last:
+		oldest := s.firstAbove(0)
+		beginsLater := r.First != history.NotRecorded && r.First > oldest.sequence()
+		if beginsLater || counted && r.Messages < uint64(s.messages.len()) {
+			return oldest
+		}
+	case r.Kind == history.Purge && counted:
+		if purged := s.allButLast(r.Keep, r.Subject, r.At); r.Messages < uint64(len(purged)) {
+			return purged[len(purged)-int(r.Messages)-1]
+		}
+	}
+	return nil
+}
+
+func (s *State) missedByPublish(r *history.Record) *message {
+	switch {
+	case r.Outcome != history.Rejected:
+		return s.newerThan(r.ExpectSubject.Seq, r.Subject)
+	case s.refuses(r):
+		return nil
+	case r.Observed:
+		return s.newerThan(r.Seq, r.Subject)
+	default:
+		return s.lastOn(r.Subject)
+	}
+}
+
+// newerThan returns the last message of a filter, if its expiry could help to make seq the last one. A seq of 0 stands for none.
+func (s *State) newerThan(seq uint64, filter string) *message {
+	if m := s.lastOn(filter); m.sequence() > seq && (seq == 0 || s.limits.ExpiresOutOfOrder) {
+		return m
+	}
+	return nil
+}
+
+// counts reports whether the count in the answer to an info or a purge is right, if the model counts n messages.
+func (s *State) counts(r *history.Record, n int) bool {
+	if r.Messages == history.NotRecorded || r.Messages == uint64(n) {
+		return true
+	}
+	if !s.limits.ExpiresOutOfOrder || r.Messages > uint64(n) {
+		return false
+	}
+	for _, m := range s.allButLast(0, r.Subject, r.At) {
+		if s.mayBeGone(m, r.Return) {
+			n--
+		}
+	}
+	return int(r.Messages) >= n
+}
+
+// displace removes messages because enough newer ones are there. If those may have expired first, the messages may also stay.
+func (s *State) displace(messages []*message) {
+	for _, m := range messages {
+		if m.displaced {
+			continue
+		}
+		s.remove(m)
+		if s.limits.ExpiresOutOfOrder {
+			s.add(&message{Record: m.Record, seq: m.seq, displaced: true})
+		}
+	}
+}

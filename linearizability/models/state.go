@@ -1,0 +1,178 @@
+package models
+
+import (
+	"cmp"
+	"math"
+	"strings"
+
+	"weir/linearizability/history"
+)
+
+// message is a stored message, with the publish that wrote it.
+type message struct {
+	*history.Record
+	seq       uint64
+	displaced bool // see State.displace
+}
+
+// sequence returns 0 for nil.
+func (m *message) sequence() uint64 {
+	if m == nil {
+		return 0
+	}
+	return m.seq
+}
+
+// State is what a stream holds at one moment. Its exported methods do not change it, and states share most of their memory, so a search
+// can keep one for each operation of a long history. States that stem from one NewState must not be used concurrently.
+type State struct {
+	limits *Limits
+	work   *Work
+
+	last uint64
+	// messages and subjects hold the stored messages. ids holds all that were ever stored with an id.
+	messages, subjects, ids *tree
+
+	// max_bytes may have removed the messages up to the sequence overflow. bytes is the size of the others.
+	overflow, bytes uint64
+	// notBefore is a time that has passed, because a message has expired.
+	notBefore int64
+
+	// changed and removed describe the step that led here.
+	changed bool
+	removed []uint64
+}
+
+// Work counts how many messages the steps of a model have looked at, and how many they have added or removed.
+type Work struct{ Visits, Edits int }
+
+// NewState returns a stream that has never held a message.
+func NewState(limits Limits) *State {
+	limits.MaxBytes = max(limits.MaxBytes, 0)
+	return &State{limits: &limits, work: &Work{}, notBefore: always}
+}
+
+// Last returns the last sequence that the stream has assigned.
+func (s *State) Last() uint64 { return s.last }
+
+// Work returns the sum over all states that stem from the same NewState.
+func (s *State) Work() Work { return *s.work }
+
+// Removed returns the sequences of the messages that the step to this state has removed.
+func (s *State) Removed() (seqs []uint64) {
+	for _, seq := range s.removed {
+		if s.at(seq) == nil {
+			seqs = append(seqs, seq)
+		}
+	}
+	return seqs
+}
+
+// Hash returns the same number for equal states.
+func (s *State) Hash() uint64 { return mix(mix(s.messages.sum(), s.last), s.ids.sum()) }
+
+// Equal reports whether two states of one history are the same.
+func (s *State) Equal(other *State) bool {
+	return s.last == other.last && s.overflow == other.overflow && s.notBefore == other.notBefore &&
+		s.messages.equal(other.messages) && s.ids.equal(other.ids)
+}
+
+// fork returns a copy that the unexported methods may change.
+func (s *State) fork() State {
+	next := *s
+	next.changed, next.removed = false, nil
+	return next
+}
+
+func (s *State) append(r *history.Record) {
+	s.last++
+	m := &message{Record: r, seq: s.last}
+	s.add(m)
+	if r.MsgID != "" {
+		s.ids = s.ids.with(m, byID)
+	}
+}
+
+func (s *State) add(m *message) {
+	s.messages, s.subjects = s.messages.with(m, bySeq), s.subjects.with(m, bySubject)
+	if m.seq > s.overflow {
+		s.bytes += s.size(m)
+	}
+	s.noteEdit()
+}
+
+func (s *State) remove(messages ...*message) {
+	for _, m := range messages {
+		s.messages, s.subjects = s.messages.without(m, bySeq), s.subjects.without(m, bySubject)
+		if m.seq > s.overflow {
+			s.bytes -= s.size(m)
+		}
+		s.removed = append(s.removed, m.seq)
+		s.noteEdit()
+	}
+}
+
+func (s *State) noteEdit() {
+	s.changed = true
+	s.work.Edits++
+}
+
+// The following lookups return nil if there is no such message.
+
+func (s *State) at(seq uint64) *message {
+	if m := s.firstAbove(seq - 1); m.sequence() == seq {
+		return m
+	}
+	return nil
+}
+
+func (s *State) firstAbove(seq uint64) *message {
+	return s.messages.nth(s.messages.rank(sortKey{"", seq + 1}, bySeq))
+}
+
+func (s *State) lastWithID(id string) *message {
+	if m := s.ids.nth(s.ids.rank(sortKey{id, math.MaxUint64}, byID) - 1); m != nil && m.MsgID == id {
+		return m
+	}
+	return nil
+}
+
+func (s *State) lastOn(filter string) *message {
+	t, from, to := s.candidates(filter, 0)
+	for i := to - 1; i >= from; i-- {
+		s.work.Visits++
+		if m := t.nth(i); Covers(filter, m.Subject) {
+			return m
+		}
+	}
+	return nil
+}
+
+// allButLast returns the messages that match a filter and lie below a sequence, oldest first, without the last keep of them. An empty
+// filter and a sequence of 0 select all messages.
+func (s *State) allButLast(keep uint64, filter string, below uint64) (found []*message) {
+	t, from, to := s.candidates(filter, below)
+	if !hasWildcard(filter) {
+		// All candidates match, so a high limit costs nothing.
+		to -= int(min(keep, uint64(to-from)))
+		keep = 0
+	}
+	for i := from; i < to; i++ {
+		s.work.Visits++
+		if m := t.nth(i); filter == "" || Covers(filter, m.Subject) {
+			found = append(found, m)
+		}
+	}
+	return found[:len(found)-int(min(keep, uint64(len(found))))]
+}
+
+// candidates returns a range of a tree that includes the messages of a filter below a sequence.
+func (s *State) candidates(filter string, below uint64) (t *tree, from, to int) {
+	below = cmp.Or(below, math.MaxUint64)
+	if filter == "" || hasWildcard(filter) {
+		return s.messages, 0, s.messages.rank(sortKey{"", below}, bySeq)
+	}
+	return s.subjects, s.subjects.rank(sortKey{filter, 0}, bySubject), s.subjects.rank(sortKey{filter, below}, bySubject)
+}
+
+func hasWildcard(filter string) bool { return strings.ContainsAny(filter, "*>") }
