@@ -107,6 +107,10 @@ func (r *run) guarded(crash bool) (found []verdict.Finding) {
 		}()
 	}
 	found = r.phases()
+	r.load.Recorded, r.load.ClocksStepped = r.world.Recorders.Finish(), r.trace.Tally.Faults[plan.FaultClock] > 0
+	if len(found) == 0 {
+		found = verdict.Scenarios(r.plan, &r.load.Observations)
+	}
 	for i := range found {
 		r.trace.Add(trace.Phase, 4, 0, []byte(found[i].Class))
 	}

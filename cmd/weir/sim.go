@@ -88,6 +88,7 @@ func simCommand() *cobra.Command {
 	flags.StringVar(&o.Replay, "replay", "", "run only this seed, or the plan in this file")
 	flags.StringVar(&o.Trace, "trace", "", "write all events of one run to this file as JSON lines: of --seed or --replay, else of the first failing seed, else of the first seed")
 	flags.StringVar(&o.HTML, "html", "", "write a page that shows one run to this file; the run is chosen as for --trace")
+	flags.StringVar(&o.Save, "save", "", "write the histories of one run to this file, for weir check --history; the run is chosen as for --trace")
 	flags.StringVar(&o.Serve, "serve", "", "serve the explorer with its lessons at this address; see weir help simulation")
 	flags.Lookup("serve").NoOptDefVal = "127.0.0.1:8090"
 	flags.StringVar(&o.Site, "site", "", "write the explorer to this directory, for any web server to publish")

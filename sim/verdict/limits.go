@@ -55,7 +55,7 @@ func expiryNanos(p *plan.Plan, messages uint64) int64 {
 	return ticks * max(commitMicros, tickIntervalMicros) * 1000
 }
 
-// early finds a message that is missed before max_age or max_bytes can have removed it. The history checker follows neither limit.
+// early finds a message that is missed before max_age or max_bytes can have removed it. It names the cause, which the search cannot.
 func early(p *plan.Plan, o *workload.Observations, stream int) *Finding {
 	s, final := &p.Streams[stream], o.Finals[stream]
 	if s.MaxAgeMillis == 0 && s.MaxBytes == 0 {

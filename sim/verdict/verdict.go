@@ -31,7 +31,7 @@ const defaultWindowMillis = 120_000
 // restMillis is how long a run may go on after its faults have ended; ids may be forgotten within that time too.
 const restMillis = 200_000
 
-// Judge returns all violations.
+// Judge returns all violations but those that Scenarios finds. It notes the verdicts on histories in o.
 func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	if _, _, any := p.Forgiven(); any {
 		return blackout(p, o)
@@ -42,16 +42,7 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 		if !served(final) {
 			continue // The server says that it does not serve the stream; the caller decides whether it may.
 		}
-		rules := Rules(p, i)
-		rules.Unread = make(map[uint64]bool, len(final.Unread))
-		for _, seq := range final.Unread {
-			rules.Unread[seq] = true
-		}
-		violations := check.Check(o.History.Records, &final.Final, rules)
-		if len(violations) > 0 || p.Porcupine {
-			violations = append(violations, check.SearchOrder(o.History.Records, &final.Final, rules, check.StepsMax)...)
-		}
-		found = append(found, convert(lossesFirst(violations))...)
+		found = append(found, plannedHistory(p, o, i).decide(o)...)
 		if f := counted(p, i, final); f != nil {
 			found = append(found, *f)
 		}
@@ -78,26 +69,6 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 // served reports whether a stream could be read back.
 func served(final *workload.Final) bool { return final != nil && final.Down == "" }
 
-// Histories returns how many histories of streams Judge checks for linearizability in a run that passes, and how many of these Porcupine
-// searches as well. It leaves out streams to which nobody has published.
-func Histories(p *plan.Plan, o *workload.Observations) (checked, searched int) {
-	if _, _, blackout := p.Forgiven(); blackout {
-		return 0, 0
-	}
-	for i := range p.Streams {
-		publishes := func(r history.Record) bool { return r.Kind == history.Publish && r.Stream == p.Streams[i].Name }
-		if !served(o.Finals[i]) || !slices.ContainsFunc(o.History.Records, publishes) {
-			continue
-		}
-		checked++
-		// Porcupine has no model of a stream whose messages vanish by age or size.
-		if p.Porcupine && !Rules(p, i).Vanishes {
-			searched++
-		}
-	}
-	return checked, searched
-}
-
 // Consumers returns only the violations of the plan's consumers.
 func Consumers(p *plan.Plan, o *workload.Observations) []Finding {
 	var found []Finding
@@ -112,19 +83,6 @@ func lossesFirst(violations []check.Violation) []check.Violation {
 	isLoss := func(v check.Violation) bool { return v.Class == check.Lost }
 	losses := slices.DeleteFunc(slices.Clone(violations), func(v check.Violation) bool { return !isLoss(v) })
 	return append(losses, slices.DeleteFunc(violations, isLoss)...)
-}
-
-// convert drops searches without a verdict when the exact checker has one: the search was for the picture only.
-func convert(violations []check.Violation) []Finding {
-	var found []Finding
-	for i := range violations {
-		v := &violations[i]
-		if v.Class == check.NoVerdict && len(found) > 0 {
-			continue
-		}
-		found = append(found, Finding{Class: string(v.Class), Detail: v.Detail, At: v.At, HTML: v.HTML})
-	}
-	return found
 }
 
 // Rules returns the history checker's parameters for a stream of the plan.
@@ -145,10 +103,10 @@ func Rules(p *plan.Plan, stream int) *check.Rules {
 	setback := clocks.Setback(end)
 	return &check.Rules{
 		Name: s.Name, MaxMsgs: s.MaxMsgs, MaxMsgsPerSubject: s.MaxMsgsPerSubject,
-		Vanishes: s.MaxBytes != 0 || s.MaxAgeMillis != 0,
-		Window:   window*1_000_000 - setback, Forgets: forgets,
+		Vanishes: s.MaxBytes != 0 || s.MaxAgeMillis != 0, MaxAge: s.MaxAgeMillis * 1_000_000, MaxBytes: int64(s.MaxBytes),
+		Window: window*1_000_000 - setback, Forgets: forgets, Complete: true,
 
-		ExpiresOutOfOrder: s.MaxAgeMillis != 0 && s.MaxMsgsPerSubject == 0 && setback > 0,
+		ExpiresOutOfOrder: s.MaxAgeMillis != 0 && s.MaxMsgsPerSubject <= 1 && setback > 0,
 	}
 }
 

@@ -266,8 +266,7 @@ func (l *Workload) readBack(i int, done *bool) {
 	})
 }
 
-// readAll reads every sequence of a stream and the last message of every subject. The reads are concurrent, except in plans
-// for Porcupine, whose search is slow with overlapping operations.
+// readAll reads every sequence of a stream and the last message of every subject. The reads are concurrent, except in small plans.
 func (l *Workload) readAll(stream int, state *response.StreamState, done func()) {
 	c := l.admin()
 	final := &Final{At: l.world.Now(), First: state.First, Count: state.Messages}

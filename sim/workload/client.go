@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"weir/sim/internal/recorder"
 	"weir/sim/internal/response"
 	"weir/sim/world"
 	"weir/spec/assert"
@@ -73,6 +74,8 @@ type call struct {
 	impatient bool
 	// write is set for a publish of the plan's clients.
 	write *write
+	// recorded is set if the request is a part of a scenario's history.
+	recorded *recorder.Call
 }
 
 // inbox is the subject that answers of a token are sent to.
@@ -241,6 +244,7 @@ func (c *client) message(op *wire.Op) {
 	}
 	if k := c.load.calls[token]; k != nil && k.client == c {
 		c.answered[token] = k
+		k.recorded.End(m.header, m.payload)
 		c.load.finish(k, m)
 	} else if k := c.answered[token]; k != nil {
 		c.load.checkSecondAnswer(k, m)
@@ -250,6 +254,7 @@ func (c *client) message(op *wire.Op) {
 // publishOnly publishes without waiting for an answer.
 func (c *client) publishOnly(m *wire.Msg) {
 	delete(c.load.writes, valueOf(m.Payload))
+	c.record(request{subject: string(m.Subject), header: m.Header, body: m.Payload}, len(m.Reply) > 0)
 	c.out = wire.AppendPub(c.out, m)
 	c.flush()
 }
@@ -262,6 +267,7 @@ func (c *client) request(r request, done func(m *message)) {
 	k.inBatch = bytes.Contains(r.header, []byte("Nats-Batch-Id"))
 	l.noteNeeds(k, r.body)
 	l.noteWrite(k, r.body)
+	k.recorded = c.record(r, false)
 	l.calls[k.token] = k
 	c.pending = append(c.pending, k.token)
 	c.out = wire.AppendPub(c.out, &wire.Msg{

@@ -9,6 +9,7 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim/internal/plan"
+	"weir/sim/internal/recorder"
 	"weir/sim/internal/response"
 	"weir/sim/trace"
 )
@@ -138,6 +139,7 @@ func (c *client) publish(op *plan.Op, attempt int) {
 	if header != "" {
 		ask.header = []byte("NATS/1.0\r\n" + header + "\r\n")
 	}
+	l.History.Records[i].Bytes = recorder.Bytes(ask.subject, ask.header, ask.body)
 	c.request(ask, func(m *message) {
 		if c.published(op, i, m) == nil && op.ID != "" && attempt < retriesMax {
 			c.whenReady(func() { c.publish(op, attempt+1) })

@@ -8,6 +8,7 @@ import (
 
 	"weir/linearizability/history"
 	"weir/sim/internal/plan"
+	"weir/sim/internal/recorder"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/world"
@@ -157,7 +158,9 @@ func (c *client) overwrites(op *plan.Op) []func(done func()) {
 		key := c.load.world.Key().Below(uint64(stream.Keys), "overwrite", uint64(op.AtMillis), uint64(n))
 		writes = append(writes, func(done func()) {
 			i := c.begin(history.Record{Kind: history.Publish, Stream: stream.Name, Subject: stream.Subject(int(key))})
-			c.request(request{subject: stream.Subject(int(key)), body: fmt.Appendf(nil, "#%d:", c.load.ids)}, func(m *message) {
+			ask := request{subject: stream.Subject(int(key)), body: fmt.Appendf(nil, "#%d:", c.load.ids)}
+			c.load.History.Records[i].Bytes = recorder.Bytes(ask.subject, nil, ask.body)
+			c.request(ask, func(m *message) {
 				c.published(op, i, m)
 				done()
 			})

@@ -10,8 +10,10 @@ import (
 	"fmt"
 	"strings"
 
+	"weir/linearizability/check"
 	"weir/linearizability/history"
 	"weir/sim/internal/plan"
+	"weir/sim/internal/recorder"
 	"weir/sim/internal/response"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/scenarios/features"
@@ -33,6 +35,13 @@ const (
 type Observations struct {
 	// History holds the operations on streams.
 	History history.History
+	// StoredAt has the sequences at which servers have stored the publishes of History, by their IDs.
+	StoredAt map[uint64]uint64
+	// Recorded are the histories of the streams that scenarios have used. ClocksStepped says that a fault has set a clock on any site.
+	Recorded      []*recorder.Stream
+	ClocksStepped bool
+	// Verdicts are the decisions on histories, by the names of their streams. Package verdict fills them in.
+	Verdicts map[string]check.Result
 	// Deliveries and Acks record the activity of pull consumers, ordered by time.
 	Deliveries []Delivery
 	Acks       []Ack
@@ -175,6 +184,7 @@ type Workload struct {
 	plan      *plan.Plan
 	world     *world.World
 	trace     *trace.Trace
+	recorder  *recorder.Site
 	clients   []*client
 	system    *client // the operator of a cluster; nil for a single server
 	adminAt   int     // index of the administrator in clients
@@ -220,7 +230,8 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{}, silencedAt: map[string]int64{},
 		newest: make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
 	}
-	w.Invariants.OnStored = l.checkStoredInTime
+	w.Invariants.OnStored = l.noteStored
+	l.StoredAt, l.recorder = map[uint64]uint64{}, w.Recorders.Add("main", w, w.Invariants)
 	l.Finals, l.Bytes = make([]*Final, len(p.Streams)), make([]uint64, len(p.Streams))
 	l.Mirrors = make([]*MirrorFinal, len(p.Mirrors))
 	l.mirrorsRefused = make([]bool, len(p.Mirrors))

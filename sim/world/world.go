@@ -16,6 +16,7 @@ import (
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
 	"weir/sim/internal/plan"
+	"weir/sim/internal/recorder"
 	"weir/sim/internal/sched"
 	"weir/sim/trace"
 	"weir/sim/watch"
@@ -81,6 +82,9 @@ func (l Livelock) Error() string { return "virtual time does not advance" }
 
 // World is one run.
 type World struct {
+	// Recorders make the histories of scenarios, in this world and on its sites.
+	Recorders recorder.Run
+
 	plan  *plan.Plan
 	key   keyed.Key
 	trace *trace.Trace

@@ -52,6 +52,8 @@ type Options struct {
 	// Trace and HTML are files for one run: its records as lines of JSON, and its timeline. Of a sweep they show the first seed that
 	// failed, or else the first.
 	Trace, HTML string
+	// Save is a file for the histories of the same run.
+	Save string
 	// Site is a folder that the explorer is written to, Serve an address at which it is served; "" is none. Both show the replayed run, or the
 	// lessons without one.
 	Site, Serve string
@@ -88,8 +90,8 @@ func Main(o Options, stdout io.Writer) int {
 		return 0
 	}
 	if o.writesRun() && (o.Exhaust != "" || o.Campaign != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
-		fmt.Fprintln(stdout, "weir sim: --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
-		o.HTML, o.Trace = "", ""
+		fmt.Fprintln(stdout, "weir sim: --save, --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
+		o.HTML, o.Trace, o.Save = "", "", ""
 	}
 	if o.Plant != "" {
 		return planted(&o, stdout)

@@ -6,10 +6,12 @@ import (
 	"io"
 	"os"
 
+	"weir/linearizability/historyfile"
 	"weir/sim"
 	"weir/sim/explorer"
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
+	"weir/sim/verdict"
 )
 
 // explores says whether the explorer is asked for as a site.
@@ -26,7 +28,7 @@ func runPlan(o *Options, p *plan.Plan) (*sim.Result, *recording.Recording) {
 }
 
 // writesRun says whether files are asked for that show a run.
-func (o *Options) writesRun() bool { return o.HTML != "" || o.Trace != "" }
+func (o *Options) writesRun() bool { return o.HTML != "" || o.Trace != "" || o.Save != "" }
 
 // writeShown writes those files for a sweep. failed is its first failure, or nil.
 func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
@@ -50,10 +52,21 @@ func writeRun(o *Options, result *sim.Result, recorded *recording.Recording) (er
 	if o.Trace != "" {
 		err = writeTrace(o.Trace, result)
 	}
+	if o.Save != "" {
+		err = errors.Join(err, saveHistories(o.Save, result))
+	}
 	if o.HTML != "" {
 		err = errors.Join(err, os.WriteFile(o.HTML, explorer.HTML(recorded), 0o644))
 	}
 	return err
+}
+
+func saveHistories(name string, result *sim.Result) error {
+	file, err := os.Create(name)
+	if err != nil {
+		return err
+	}
+	return errors.Join(historyfile.Write(file, verdict.Files(result.Plan, result.Seen)), file.Close())
 }
 
 func writeTrace(name string, result *sim.Result) error {

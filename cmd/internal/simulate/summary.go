@@ -60,8 +60,7 @@ type summary struct {
 	trialCuts              int
 	faults                 map[string]int // by the names of faultGroups
 	scenarios              map[string]bool
-	// linearizable counts the histories of runs that passed. Porcupine has searched porcupine of them as well.
-	linearizable, porcupine int
+	histories              verdict.Coverage
 	// requests are those of all clients, of which judged had to be served in time. entries are those of streams, of which the oracle has
 	// followed some.
 	requests, judged  int
@@ -107,10 +106,7 @@ func summarize(r *sim.Result) *summary {
 		}
 	}
 
-	// A run that fails may end before its histories are checked.
-	if r.Class() == "" {
-		s.linearizable, s.porcupine = verdict.Histories(r.Plan, r.Seen)
-	}
+	s.histories = verdict.CoverageOf(r.Plan, r.Seen, r.Class() != "")
 	return s
 }
 
@@ -123,8 +119,7 @@ func (s *summary) add(other *summary) {
 	s.elections += other.elections
 	s.trialCuts += other.trialCuts
 	s.triggered += other.triggered
-	s.linearizable += other.linearizable
-	s.porcupine += other.porcupine
+	s.histories.Add(other.histories)
 	maps.Copy(s.scenarios, other.scenarios)
 	s.requests += other.requests
 	s.judged += other.judged
@@ -174,10 +169,14 @@ func (s *summary) print(w io.Writer) {
 	row("client operations", "%d, of which %d got no answer", s.operations, s.unanswered)
 	row("consumer deliveries", "%d", s.deliveries)
 	row("scenarios", "%d of %d", len(s.scenarios), len(plan.Scenarios()))
-	if s.porcupine == 0 {
-		row("stream histories", "%d linearizable", s.linearizable)
+
+	h := &s.histories
+	row("stream histories", "%d linearizable by Porcupine, %d not linearizable, %d undecided", h.Linearizable, h.Violated, h.Undecided)
+	if rest := sumOf(h.NotSearched); rest == 0 {
+		row("publishes and reads", "%d, of which Porcupine searched all", h.Searched)
 	} else {
-		row("stream histories", "%d linearizable, %d of them also accepted by Porcupine", s.linearizable, s.porcupine)
+		row("publishes and reads", "%d, of which Porcupine searched %d%%; the others:", h.Searched+rest, percent(h.Searched, h.Searched+rest))
+		list(h.NotSearched)
 	}
 
 	row("requests", "%d, of which %d%% had to be served within 4 s for the run to pass", s.requests, percent(s.judged, s.requests))

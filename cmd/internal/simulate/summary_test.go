@@ -54,7 +54,7 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 	for _, want := range []string{
 		`^Simulated \w+ of virtual time in 2 runs:\n`,
 		`\n  injected faults +5\n    power failure 3, kill -9 1, partition 1\n`,
-		`\n  stream histories +2 linearizable, 2 of them also accepted by Porcupine\n`,
+		`\n  stream histories +2 linearizable by Porcupine, 0 not linearizable, 0 undecided\n`,
 		`\n  requests +\d+, of which \d\d% had to be served within 4 s for the run to pass\n`,
 		`\n  stream entries +\d+, of which 100% were compared with a second implementation\n`,
 		`\n  trial power cuts +[1-9]\d+, each recovered from a copy of a disk\n`,
@@ -100,15 +100,17 @@ func TestSummaryCountsTheFaultsThatFollowedATrigger(t *testing.T) {
 }
 
 func TestSummaryCreditsPorcupineOnlyWithHistoriesThatItSearched(t *testing.T) {
-	unasked := smallPlan()
-	unasked.Porcupine = false
-	withoutModel := smallPlan()
-	withoutModel.Streams[0].MaxBytes = 1 << 20
+	limited := smallPlan()
+	limited.Porcupine, limited.Streams[0].MaxBytes = false, 1<<20
+	// Three publishes, and a read-back of one info, three sequences, one key and one filter.
+	if h := summaryOf(t, limited).histories; h.Linearizable != 1 || h.Searched != 9 || len(h.NotSearched) != 0 {
+		t.Errorf("with max_bytes: %+v", h)
+	}
 
-	for name, p := range map[string]*plan.Plan{"unasked": unasked, "without a model": withoutModel} {
-		if s := summaryOf(t, p); s.linearizable != 1 || s.porcupine != 0 {
-			t.Errorf("%s: %d histories, of which Porcupine searched %d", name, s.linearizable, s.porcupine)
-		}
+	blackout := smallPlan(plan.Fault{AtMillis: 2_050, DurMillis: 500, Kind: plan.FaultCrash, On: "beyond", Disk: "lose-all", Nodes: 0b111})
+	blackout.Cluster.LazyMillis = 1_000
+	if h := summaryOf(t, blackout).histories; h.Linearizable != 0 || h.Searched != 0 || h.NotSearched["injected data loss"] == 0 {
+		t.Errorf("after a blackout: %+v", h)
 	}
 }
 

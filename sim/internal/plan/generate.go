@@ -200,10 +200,10 @@ func (g *generator) drawCrowdedBucket() {
 	g.Disk.WorkMeanMicros = min(g.Disk.WorkMeanMicros, readMicros)
 }
 
-// porcupineFaults bounds the faults of a plan for Porcupine.
+// porcupineFaults bounds the faults of a small plan.
 const porcupineFaults = 3
 
-// thinFaults removes the faults that cause many unknown outcomes, which make Porcupine's search too slow.
+// thinFaults removes the faults that cause many unknown outcomes, to keep a small plan easy to read.
 func (g *generator) thinFaults() {
 	g.Faults = slices.DeleteFunc(g.Faults, func(f Fault) bool {
 		return f.Kind == FaultError || f.Kind == FaultNoSpace || f.Kind == FaultRot || f.Kind == FaultPause || f.Kind == FaultWipe || f.Kind == FaultStray

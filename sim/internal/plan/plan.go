@@ -36,7 +36,7 @@ type Plan struct {
 	Profile string `json:"profile,omitempty"`
 	// Plant is the deliberate fault that the node runs with; "" is none.
 	Plant string `json:"plant,omitempty"`
-	// Porcupine says that Porcupine is to search this history too: few clients, few operations.
+	// Porcupine marks a small plan: few clients, few operations. Porcupine searches the histories of all plans.
 	Porcupine bool `json:"porcupine,omitempty"`
 	// RunsOn lets the clients finish their operations after an invariant is broken, so that the run shows what they come to see. It also
 	// lets a fault empty a disk that the cluster still needs.

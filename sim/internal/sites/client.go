@@ -17,6 +17,8 @@ import (
 // Client is one connection to one server. It reconnects only within Pair.UnderFaults.
 type Client struct {
 	site   *Site
+	number int
+	user   string
 	link   *world.Link
 	parser *wire.Parser
 	pongs  int
@@ -76,7 +78,7 @@ func (c *Client) Blocked() bool { return c.link.Blocked() > 0 }
 
 // dial begins a connection without waiting for the server.
 func (s *Site) dial(server int, user string) *Client {
-	c := &Client{site: s, inbox: fmt.Sprintf("_INBOX.%s%d.", s.Name, len(s.clients))}
+	c := &Client{site: s, number: len(s.clients), user: user, inbox: fmt.Sprintf("_INBOX.%s%d.", s.Name, len(s.clients))}
 	c.greeting = wire.AppendConnect(nil, &wire.Connect{Echo: true, Headers: true, NoResponders: true, User: user, Password: user})
 	c.open(len(s.clients), server)
 	s.clients = append(s.clients, c)
@@ -126,12 +128,12 @@ func (c *Client) Publish(subject string, payload []byte) { c.PublishWithHeader(s
 
 // PublishWithHeader is Publish with a header block, which may be nil.
 func (c *Client) PublishWithHeader(subject string, header, payload []byte) {
-	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Header: header, Payload: payload}))
+	c.PublishMessage(&Message{Subject: subject, Header: header, Payload: payload})
 }
 
 // PublishRequest sends a message with a reply subject of the caller's choice.
 func (c *Client) PublishRequest(subject, reply string, payload []byte) {
-	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Reply: []byte(reply), Payload: payload}))
+	c.PublishMessage(&Message{Subject: subject, Reply: reply, Payload: payload})
 }
 
 // RequestAsync sends a request, whose answers go to a handler that must not wait.
@@ -142,7 +144,11 @@ func (c *Client) RequestAsync(subject string, payload []byte, each func(*Message
 // RequestWithHeader is RequestAsync with a header block, which may be nil.
 func (c *Client) RequestWithHeader(subject string, header, payload []byte, each func(*Message)) {
 	reply := c.inbox + strconv.Itoa(len(c.requests))
-	c.requests = append(c.requests, each)
+	call := c.record(&Message{Subject: subject, Header: header, Payload: payload})
+	c.requests = append(c.requests, func(m *Message) {
+		call.End(m.Header, m.Payload)
+		each(m)
+	})
 	c.send(wire.AppendPub(nil, &wire.Msg{Subject: []byte(subject), Reply: []byte(reply), Header: header, Payload: payload}))
 }
 

@@ -9,7 +9,7 @@ import (
 
 // StartLone returns a pair whose hub and edge are one and the same site, without leaf links.
 func StartLone(outer *world.World, c world.SiteConfig) *Pair {
-	p := &Pair{sites: outer.NewSites(outer.Key())}
+	p := &Pair{outer: outer, sites: outer.NewSites(outer.Key())}
 	p.Hub = p.add(c)
 	p.Edge = p.Hub
 

@@ -15,6 +15,7 @@ import (
 	"weir/sim/internal/invariant"
 	"weir/sim/internal/keyed"
 	"weir/sim/internal/network"
+	"weir/sim/internal/recorder"
 	"weir/sim/world"
 )
 
@@ -39,6 +40,7 @@ type Pair struct {
 	// Uplinks holds the link of each server of the edge.
 	Uplinks []*world.Uplink
 
+	outer   *world.World
 	sites   *world.Sites
 	failure *invariant.Violation
 	faults  exposure
@@ -50,15 +52,17 @@ type Site struct {
 	// Name is the JetStream domain.
 	Name string
 
-	pair    *Pair
-	clients clients
+	pair     *Pair
+	clients  clients
+	recorder *recorder.Site
 }
 
 // Start returns a pair whose servers are linked and answer the JetStream API. Its events go into the trace of outer.
 func Start(outer *world.World, c Config) *Pair {
-	p := &Pair{sites: outer.NewSites(c.Key)}
+	p := &Pair{outer: outer, sites: outer.NewSites(c.Key)}
 	p.Hub = p.add(world.SiteConfig{Name: "hub", Servers: c.HubServers, Configure: c.Configure})
 	p.Edge = p.add(world.SiteConfig{Name: "edge", Servers: c.EdgeServers, Configure: c.Configure})
+	p.Hub.recorder.Linked, p.Edge.recorder.Linked = p.Edge.recorder, p.Hub.recorder
 	for server := range c.EdgeServers {
 		p.Uplinks = append(p.Uplinks, p.Edge.NewUplink(server, p.Hub.World, c.Shape))
 	}
@@ -77,8 +81,12 @@ func Start(outer *world.World, c Config) *Pair {
 func (p *Pair) add(c world.SiteConfig) *Site {
 	s := &Site{Name: c.Name, pair: p}
 	s.World = p.sites.Add(c, &s.clients)
+	s.recorder = p.outer.Recorders.Add(c.Name, s.World, s.Invariants)
 	return s
 }
+
+// EndHistory ends the history of a stream of the global account, because the scenario destroys messages that were acknowledged.
+func (s *Site) EndHistory(stream string) { s.recorder.NoteLoss("$G", stream) }
 
 // Reshape gives each direction of every leaf link the same shape.
 func (p *Pair) Reshape(shape network.Shape) {

@@ -92,6 +92,7 @@ func (r *run) loseMajority() {
 		r.site.GiveUp(server)
 	}
 	if away {
+		r.site.EndHistory("ORDERS")
 		r.site.SwitchOn(survivor, true)
 	}
 	r.Sleep(noticeTime)

@@ -1,0 +1,42 @@
+package workload
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"weir/linearizability/history"
+	"weir/model/effect"
+	"weir/sim/internal/plan"
+	"weir/sim/internal/recorder"
+	"weir/spec/ident"
+)
+
+// record passes a request on to the recorder of scenarios, unless the plan's own history has it.
+func (c *client) record(r request, answerUnseen bool) *recorder.Call {
+	stream := targetOf(r.subject).stream
+	addressed := func(s plan.Stream) bool { return s.Name == stream || strings.HasPrefix(r.subject, s.Prefix+".") }
+	if !c.checksItself && slices.ContainsFunc(c.load.plan.Streams, addressed) {
+		return nil
+	}
+	return c.load.recorder.Begin(recorder.Request{
+		Client: c.index, User: c.user, Subject: r.subject, Header: r.header, Body: r.body, AnswerUnseen: answerUnseen,
+	})
+}
+
+// noteStored is called whenever a replica stores a message.
+func (l *Workload) noteStored(group ident.Group, stored *effect.Effect) {
+	l.checkStoredInTime(group, stored)
+
+	id := valueOf(stored.Payload)
+	at, found := slices.BinarySearchFunc(l.History.Records, id, func(r history.Record, id uint64) int { return cmp.Compare(r.ID, id) })
+	if !found || l.StoredAt[id] != 0 {
+		return
+	}
+	// Mirrors, sources and scenarios store the same payloads in other streams.
+	if catalog := l.world.Invariants.NewestCatalog(); catalog != nil {
+		if s := catalog.Stream("$G", l.History.Records[at].Stream); s != nil && s.Group == group {
+			l.StoredAt[id] = stored.Seq
+		}
+	}
+}
