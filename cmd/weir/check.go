@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +19,7 @@ import (
 
 	"weir/cmd/internal/connect"
 	"weir/cmd/internal/servertest/check"
+	"weir/cmd/internal/servertest/judge"
 	"weir/cmd/internal/terminal"
 	"weir/node/config"
 	"weir/node/embedded/release"
@@ -29,6 +31,9 @@ duplicates, and jobs that a work queue has lost.
 By default its own clients use a new stream, a Key-Value bucket and a work queue, which are deleted afterwards. With --proxy it records
 the traffic of your application instead. Faults are optional, and hit the leader of a stream; use them on test clusters only.
 
+The checker Porcupine searches the histories of the stream and the bucket. Each is then linearizable, not linearizable, or undecided,
+which is no violation. With --history it checks a file instead, which --save or a test in any language has written.
+
 Each violation is explained by the few operations that prove it, and drawn in an HTML page. The exit code is 0 if nothing is wrong, 1 for
 violations, and 2 if the check could not be completed. "weir help linearizability" has the details.`
 
@@ -36,13 +41,15 @@ const checkExamples = `  weir check --server localhost:4222
   weir check --server localhost:4222 --duration 5m --kill --pause
   weir check --server localhost:4222 --pause --container n1=nats-1,n2=nats-2,n3=nats-3
   weir check --server n1 --fault 'ssh $LEADER systemctl stop nats' --heal 'ssh $LEADER systemctl start nats'
-  weir check --server n1 --proxy 127.0.0.1:4333`
+  weir check --server n1 --proxy 127.0.0.1:4333
+  weir check --history history.jsonl --html report.html`
 
 // checkFlags are the flags of weir check.
 type checkFlags struct {
 	check.Options
-	server      connect.Settings
-	proxy, page string
+	server        connect.Settings
+	proxy, page   string
+	history, save string
 }
 
 func checkCommand() *cobra.Command {
@@ -57,13 +64,18 @@ func checkCommand() *cobra.Command {
 			if o.proxy != "" && !c.Flags().Changed("duration") {
 				o.Duration = 0
 			}
-			report, err := o.run()
+			report, err := o.run(c.Flags())
 			if err != nil {
 				fmt.Fprintln(terminal.Stderr, "weir check:", config.WithoutSecrets(err.Error()))
 				return exitCode(2)
 			}
 			report.Checker = release.Line()
 			report.Command = commandWithoutSecrets(c.Flags())
+			if o.save != "" {
+				if err := report.Save(o.save); err != nil {
+					report.Incomplete, report.Notes = true, append(report.Notes, fmt.Sprintf("The histories were not saved: %v.", err))
+				}
+			}
 			return concludeCheck(report, o.page, c.Flags().Changed("html"))
 		},
 	}
@@ -72,7 +84,9 @@ func checkCommand() *cobra.Command {
 	f.StringSliceVar(&o.Servers, "server", nil, "URLs of servers, with user and password if needed; the rest of the cluster is discovered")
 	o.server.AddPrefixedFlags(f, "")
 	f.DurationVar(&o.Duration, "duration", time.Minute, "how long to check; 0, the default with --proxy, is until Ctrl-C")
-	f.StringVar(&o.page, "html", "weir-check.html", "file for the report; the default one is written only if there are violations")
+	f.StringVar(&o.page, "html", "weir-check.html", "file for the report, with Porcupine's pictures; the default one is written only if there are violations")
+	f.StringVar(&o.save, "save", "", "write the histories to this `file`")
+	f.StringVar(&o.history, "history", "", "check the histories in this `file`, without a server; see weir help histories")
 	f.StringVar(&o.proxy, "proxy", "", "listen at this address and record the clients that connect, instead of making requests")
 	f.StringSliceVar(&o.Load.Workloads, "workloads", check.Workloads, "what the clients use")
 	f.IntVar(&o.Load.Clients, "clients", 6, "clients of each workload")
@@ -114,9 +128,35 @@ func (o *checkFlags) validate() error {
 	return nil
 }
 
-func (o *checkFlags) run() (*check.Report, error) {
+// checkFile checks the file that --history names.
+func (o *checkFlags) checkFile(flags *pflag.FlagSet) (_ *check.Report, err error) {
+	flags.Visit(func(f *pflag.Flag) {
+		if f.Name != "history" && f.Name != "html" {
+			err = fmt.Errorf("--history checks a file without a server, so leave out --%s", f.Name)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return check.Saved(o.history)
+}
+
+// checkMemoryBytes is the size of the heap from which on the collector works harder, unless GOMEMLIMIT says otherwise.
+const checkMemoryBytes = 900 << 20
+
+func (o *checkFlags) run(flags *pflag.FlagSet) (*check.Report, error) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(checkMemoryBytes))
+	}
+	if flags.Changed("history") {
+		return o.checkFile(flags)
+	}
+
 	if err := errors.Join(o.loadConnection(), o.validate()); err != nil {
 		return nil, err
+	}
+	if err := judge.CheckWritable(o.save); err != nil {
+		return nil, fmt.Errorf("--save: %w", err)
 	}
 	o.Load.Seed = uint64(time.Now().UnixNano())
 	ctx, stop := signal.NotifyContext(rootContext, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"weir/cmd/internal/servertest/judge"
 	"weir/cmd/internal/servertest/testbed/nemesis"
 	"weir/cmd/internal/servertest/testbed/noisy"
 	"weir/cmd/internal/servertest/torture"
@@ -47,7 +49,7 @@ const (
 // tortureCommand runs a real cluster under faults and checks its history.
 func tortureCommand() *cobra.Command {
 	o := torture.Options{Out: os.Stdout}
-	binary, hostile := "", false
+	binary, save, hostile := "", "", false
 	var linkMbits float64
 	c := &cobra.Command{
 		Use:   "torture [-- PROGRAM [ARGUMENT...]]",
@@ -61,6 +63,13 @@ func tortureCommand() *cobra.Command {
 			o.Nemesis.LinkRate = int(linkMbits * bytesPerMbit)
 			if slices.Equal(o.Nemesis.Faults, []string{"all"}) {
 				o.Nemesis.Faults = nemesis.Kinds()
+			}
+
+			if save != "" && (hostile || len(program) > 0) {
+				return errors.New("--save needs torture's own clients, so it does not work with a program or with --hostile")
+			}
+			if err := judge.CheckWritable(save); err != nil {
+				return fmt.Errorf("--save: %w", err)
 			}
 
 			self, err := os.Executable()
@@ -90,6 +99,11 @@ func tortureCommand() *cobra.Command {
 				return err
 			}
 			fmt.Print(report)
+			if save != "" {
+				if err := report.Save(save); err != nil {
+					return fmt.Errorf("--save: %w", err)
+				}
+			}
 			if len(report.Findings) > 0 {
 				return exitCode(1)
 			}
@@ -104,6 +118,7 @@ func tortureCommand() *cobra.Command {
 	f.Uint64Var(&o.Nemesis.Seed, "seed", 0, "seed for faults and client operations (default: from the clock)")
 	f.StringVar(&o.Cluster.Dir, "dir", "", "directory for data, logs and the history, which no earlier run may have used (default: a temporary one, removed if the run passes)")
 	f.BoolVar(&o.History, "history", false, "write the history also when nothing is wrong")
+	f.StringVar(&save, "save", "", "write the histories to this `file`, for weir check --history")
 	f.StringVar(&o.Cluster.Network, "netns", "auto", "network namespaces: on (needs root and the command ip), off (loopback with proxies), or auto")
 	f.StringVar(&binary, "binary", "", "program to run as the servers (default: this one)")
 	f.IntVar(&o.Cluster.Port, "port", 22000, "first port, without network namespaces") // below the ephemeral range

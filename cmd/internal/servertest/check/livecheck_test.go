@@ -71,9 +71,10 @@ func TestHonestServersPass(t *testing.T) {
 			time.Sleep(12 * time.Second)
 			c.Heal()
 		})
-		if len(report.Violations) > 0 || report.Incomplete || report.OK < 500 {
+		if len(report.Violations) > 0 || report.Incomplete || report.OK < 500 || strings.Count(report.String(), ": linearizable.") != 2 {
 			t.Error(report)
 		}
+		checkSavedCopy(t, report)
 	}, weirtest.Servers(3))
 }
 

@@ -68,7 +68,9 @@ func TestProxyAcceptsLegitimateRemovals(t *testing.T) {
 	must(0, kv.Purge(ctx, "a"))
 	must(kv.Create(ctx, "a", nil))
 	must(js.PublishMsg(ctx, &nats.Msg{Subject: "$KV.K.b", Header: nats.Header{"Nats-Rollup": {"all"}}}))
-	if report := finish(); len(report.Violations) > 0 || report.Incomplete || report.OK < 95 {
+	report := finish()
+	checkSavedCopy(t, report)
+	if len(report.Violations) > 0 || report.Incomplete || report.OK < 95 {
 		t.Error(report)
 	}
 }
@@ -81,7 +83,9 @@ func TestProxyFindsWhatAPowerCutTakes(t *testing.T) {
 	if _, err := must(connect().CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "K"})).Get(ctx, "a"); err == nil {
 		t.Fatal("the key survived")
 	}
-	got := finish().String()
+	report := finish()
+	checkSavedCopy(t, report)
+	got := report.String()
 	for _, want := range []string{"wrote key a of bucket K as message 1. The message was acknowledged, and it is gone.", "read key a of bucket K and saw nothing"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the report lacks %q:\n%s", want, got)
@@ -100,7 +104,9 @@ func TestAcksThatAServicePassesOnAreNotLoss(t *testing.T) {
 	for _, subject := range []string{"local", "remote"} {
 		must(connect().Publish(ctx, subject, nil))
 	}
-	if report := finish(); len(report.Violations) > 0 || !strings.Contains(report.String(), "THERE was not checked") {
+	report := finish()
+	checkSavedCopy(t, report)
+	if len(report.Violations) > 0 || !strings.Contains(report.String(), "THERE was not checked") {
 		t.Error(report)
 	}
 }

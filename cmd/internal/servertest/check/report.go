@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"weir/cmd/internal/servertest/judge"
+	"weir/linearizability/check"
 	"weir/linearizability/history"
 )
 
@@ -15,6 +16,10 @@ type Report struct {
 	OK, Refused, Unknown int
 	// Violations is empty if nothing is wrong.
 	Violations []judge.Explanation
+	// Histories says for each stream whether it is linearizable.
+	Histories []check.Result
+	// File is where the histories were read from, or "" if servers were checked.
+	File string
 	// Faults are those that were injected, in order.
 	Faults []Injected
 	// Servers are those that were checked.
@@ -26,6 +31,8 @@ type Report struct {
 	// Incomplete says that a part of the check could not be carried out. Notes name it, and other limits of the verdict.
 	Incomplete bool
 	Notes      []string
+
+	verdict *judge.Verdict
 }
 
 // Injected is one fault.
@@ -44,11 +51,16 @@ func (r *Report) String() string {
 }
 
 func (r *Report) summary() string {
-	faults := fmt.Sprintf("%d faults", len(r.Faults))
+	faults := fmt.Sprintf(", under %d faults", len(r.Faults))
 	if len(r.Faults) == 1 {
-		faults = "1 fault"
+		faults = ", under 1 fault"
+	} else if r.File != "" {
+		faults = ""
 	}
-	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer, under %s.", r.OK, r.Refused, r.Unknown, faults)}
+	lines := []string{fmt.Sprintf("%d operations succeeded, %d were refused and %d had no answer%s.", r.OK, r.Refused, r.Unknown, faults)}
+	for _, h := range r.Histories {
+		lines = append(lines, fmt.Sprintf("Stream %s: %v.", h.Stream, h))
+	}
 	lines = append(lines, r.Notes...)
 	var classes []string
 	for _, group := range r.Violations {
@@ -64,18 +76,27 @@ func (r *Report) summary() string {
 
 // decide judges the evidence, and counts its operations.
 func (r *Report) decide(evidence judge.Evidence) {
-	r.Violations = judge.Decide(evidence).Explain()
-
 	for _, op := range evidence.Log.Ops() {
-		switch op.Outcome {
-		case history.OK:
-			r.OK++
-		case history.Rejected:
-			r.Refused++
-		default:
-			r.Unknown++
-		}
+		r.count(op.Outcome)
 	}
+	evidence.Pictures = true
+	r.conclude(judge.Decide(evidence))
+}
+
+func (r *Report) count(outcome history.Outcome) {
+	switch outcome {
+	case history.OK:
+		r.OK++
+	case history.Rejected:
+		r.Refused++
+	default:
+		r.Unknown++
+	}
+}
+
+// conclude takes the verdict over, after the operations have been counted.
+func (r *Report) conclude(v *judge.Verdict) {
+	r.verdict, r.Violations, r.Histories = v, v.Explain(), v.Histories
 	if r.OK == 0 {
 		r.Incomplete, r.Notes = true, append(r.Notes, "There is nothing to judge: no JetStream operation succeeded.")
 	}

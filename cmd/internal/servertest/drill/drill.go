@@ -30,6 +30,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"weir/cmd/internal/servertest/testbed"
+	"weir/linearizability/check"
 )
 
 // Options configures a drill.
@@ -105,6 +106,16 @@ func (r *Report) String() string {
 	return text
 }
 
+const checkedHistories = "checks of a history: "
+
+// historyCount returns the name under which a report counts a verdict.
+func historyCount(h check.Result) string {
+	if h.Verdict == check.Linearizable {
+		return checkedHistories + h.String()
+	}
+	return fmt.Sprintf("%s%s is %v", checkedHistories, h.Stream, h)
+}
+
 // check reports every outcome other than the successes of the traffic and the given ones as wrong. A request that went unanswered because
 // its client switched servers more slowly than servers wait for counts as late instead.
 func (r *Report) check(fine ...string) {
@@ -113,6 +124,7 @@ func (r *Report) check(fine ...string) {
 		what := fmt.Sprintf("%d times: %s", r.Counts[name], name)
 		switch {
 		case slices.Contains(fine, name), strings.HasSuffix(name, allowed), strings.HasSuffix(name, abandoned):
+		case strings.Contains(name, checkedHistories): // The violations of a history are reported by themselves.
 		case strings.HasSuffix(name, moving):
 			r.Late = append(r.Late, what)
 		default:

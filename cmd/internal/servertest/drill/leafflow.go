@@ -217,6 +217,9 @@ func (f *flow) verify(ctx context.Context) error {
 	}
 	decided := judge.Decide(judge.Evidence{Log: f.log, Finals: finals})
 	f.count(readBack, decided.Intact)
+	for _, h := range decided.Histories {
+		f.count(historyCount(h), 1)
+	}
 	for _, violations := range decided.Paragraphs() {
 		f.wrong("%s", violations)
 	}

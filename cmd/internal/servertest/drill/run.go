@@ -113,6 +113,9 @@ func (r *run) judge(ctx context.Context) error {
 	decided := judge.Decide(judge.Evidence{Log: r.log, Finals: finals, Subscribers: r.subscribers})
 	r.report.Counts[readBack] += decided.Intact - r.intact
 	r.intact = decided.Intact
+	for _, h := range decided.Histories {
+		r.report.Counts[historyCount(h)]++
+	}
 
 	wrong := decided.Paragraphs()
 	if ops := r.log.Ops(); len(ops) > 0 && !slices.ContainsFunc(ops, (*record.Op).Stored) {

@@ -41,6 +41,8 @@ type Step struct {
 	Call, Return time.Time
 	// Who names the client and its server, What the request and its result.
 	Who, What string
+
+	label string // replaces the times of day, for an operation from a file
 }
 
 // Explain groups the violations by class, and explains the clearest of each.
@@ -87,7 +89,12 @@ func (v *Verdict) example(violation *Violation) Example {
 
 	e := Example{Sentence: fmt.Sprintf("At %s %s.", v.timeOfDay(violation.At).Format(ClockLayout), violation.Detail())}
 	for _, op := range violation.proof {
-		e.Steps = append(e.Steps, Step{v.timeOfDay(op.Call), v.timeOfDay(op.Return), narrate.Who(op), narrate.What(op)})
+		step := Step{Call: v.timeOfDay(op.Call), Return: v.timeOfDay(op.Return), Who: narrate.Who(op), What: narrate.What(op)}
+		if v.base.IsZero() {
+			step.label = fmt.Sprintf("#%d from %d to %d", op.ID, op.Call, op.Return)
+			e.Sentence = fmt.Sprintf("In operation #%d, %s.", op.ID, violation.Detail())
+		}
+		e.Steps = append(e.Steps, step)
 	}
 	return e
 }
@@ -109,5 +116,8 @@ func (g Explanation) String() string {
 
 // Interval formats the times of the step to the microsecond.
 func (s Step) Interval() string {
+	if s.label != "" {
+		return s.label
+	}
 	return s.Call.Format(ClockLayout+"000") + " to " + s.Return.Format(ClockLayout+"000")
 }

@@ -2,7 +2,8 @@
 // correct servers. It is the judge of weir check, weir drill and weir torture.
 //
 // The checkers are those of the simulator. This package applies each where it is sound: linearizability/witness to any history,
-// linearizability/check to a complete one, and sim/verdict to durable consumers. It adds rules for buckets, watches, subscribers and copies.
+// linearizability/check with Porcupine to a complete one, and sim/verdict to durable consumers. It adds rules for buckets,
+// watches, subscribers and copies.
 package judge
 
 import (
@@ -12,7 +13,9 @@ import (
 	"time"
 
 	"weir/cmd/internal/servertest/record"
+	"weir/linearizability/check"
 	"weir/linearizability/history"
+	"weir/linearizability/historyfile"
 	"weir/linearizability/narrate"
 	"weir/linearizability/witness"
 )
@@ -28,8 +31,10 @@ type Evidence struct {
 	Subscribers map[string][]string
 	// Durables are consumers to be judged by the rules of the simulator, or nil.
 	Durables *Durables
-	// Search asks for every opinion, however long it takes: Porcupine searches each stream too, and draws what it cannot order.
-	Search bool
+	// EveryOpinion keeps the violations of package check even for a stream that has a short proof.
+	EveryOpinion bool
+	// Pictures asks for Porcupine's pictures also of histories that pass.
+	Pictures bool
 }
 
 // Violation is one broken promise.
@@ -64,10 +69,11 @@ type Verdict struct {
 	Violations []Violation
 	// Intact counts the acknowledged messages that were read back with their payload.
 	Intact int
-	// Undecided counts the searches that were too long for Porcupine. The exact checker has judged those histories as well.
-	Undecided int
+	// Histories says for each stream whether it is linearizable. An undecided history is no violation.
+	Histories []check.Result
 
-	base time.Time
+	streams []*historyfile.Stream
+	base    time.Time // zero for the histories of a file, whose times are shown as they are
 }
 
 // Decide judges all streams of the log.
@@ -92,17 +98,13 @@ type stream struct {
 }
 
 func (s *stream) judge(e *Evidence) {
-	proven := s.findProofs(slices.Contains(e.Drained, s.name))
+	s.verdict.checkHistory(s.history(e), s.rules.Retention, e)
 	if e.Log.Partial {
 		return
 	}
 
 	if s.final != nil && s.rules.Retention != witness.DropsAny {
 		s.countMessages()
-		// After a proof, the other checkers would mostly say the same less clearly.
-		if s.complete() && (!proven || e.Search) {
-			s.checkWhole(e)
-		}
 	}
 
 	s.checkCreates()
@@ -116,12 +118,12 @@ func (s *stream) judge(e *Evidence) {
 }
 
 func (s *stream) fail(class string, at int64, format string, args ...any) {
-	s.add(Violation{Class: class, At: at, detail: s.name + ": " + fmt.Sprintf(format, args...)})
+	s.verdict.add(Violation{Class: class, At: at, detail: s.name + ": " + fmt.Sprintf(format, args...)})
 }
 
-func (s *stream) add(v Violation) {
-	if v.At == history.Never {
-		v.At = 0
+func (v *Verdict) add(found Violation) {
+	if found.At == history.Never {
+		found.At = 0
 	}
-	s.verdict.Violations = append(s.verdict.Violations, v)
+	v.Violations = append(v.Violations, found)
 }

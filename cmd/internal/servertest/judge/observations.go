@@ -57,7 +57,7 @@ func consumerState(consumer int, op *record.Op) workload.ConsumerState {
 	}
 }
 
-// recordsOf returns the reads and writes as package check wants them: a client gets a new number whenever its last request is still open.
+// recordsOf returns the reads and writes as the simulator records them: a client gets a new number whenever its last request is still open.
 func recordsOf(ops []*record.Op) []history.Record {
 	records := make([]history.Record, 0, len(ops))
 	previous := map[int]int{} // by client, the position of its last record

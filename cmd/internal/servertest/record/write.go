@@ -10,6 +10,9 @@ import (
 	"weir/linearizability/history"
 )
 
+// messageOverhead is more than a server counts against max_bytes for a message, beside what the client has sent.
+const messageOverhead = 256
+
 // Message describes a publish. The client chooses the payload, so that whoever reads the message learns which publish wrote it.
 type Message struct {
 	// Stream is the one that captures Subject.
@@ -90,6 +93,7 @@ func (c *Client) beginPublish(m Message) (*Op, *nats.Msg) {
 	if m.ExpectSubject.Set {
 		msg.Header.Set(nats.ExpectedLastSubjSeqHdr, fmt.Sprint(m.ExpectSubject.Seq))
 	}
+	op.Bytes = int64(msg.Size()) + messageOverhead
 	return op, msg
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"weir/cmd/internal/servertest/judge"
+	"weir/linearizability/check"
 	"weir/sim/plan"
 )
 
@@ -44,12 +45,17 @@ func (r *run) judge() {
 	durables := &judge.Durables{
 		Stream: plan.Stream{Name: mainStream, Prefix: mainPrefix, Keys: mainKeys}, Consumers: consumers, Drained: r.drained,
 	}
-	decided := judge.Decide(judge.Evidence{Log: r.log, Finals: r.finals, Durables: durables, Search: true})
+	decided := judge.Decide(judge.Evidence{Log: r.log, Finals: r.finals, Durables: durables, EveryOpinion: true})
 	for _, v := range decided.Violations {
 		r.report.Findings = append(r.report.Findings, Finding{Class: v.Class, Detail: v.Detail(), At: time.Duration(v.At), HTML: v.HTML})
 	}
 
-	r.report.Searched, r.report.NoVerdict = len(r.finals), decided.Undecided
+	r.report.Searched, r.report.verdict = len(r.finals), decided
+	for _, h := range decided.Histories {
+		if h.Verdict == check.Undecided {
+			r.report.Undecided = append(r.report.Undecided, fmt.Sprintf("%s: %v", h.Stream, h))
+		}
+	}
 	r.report.Judged = time.Since(began)
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"weir/cmd/internal/servertest/judge"
 )
 
 // Report is the result of a run.
@@ -32,13 +34,15 @@ type Report struct {
 	Stalled time.Duration
 	// Failed lists the administrative faults whose request was refused.
 	Failed []string
-	// Searched streams were judged, NoVerdict counts the searches of Porcupine that were too long; the exact checker has
-	// judged those as well.
-	Searched, NoVerdict int
+	// Searched streams were judged. Undecided names those on which Porcupine has no verdict, with the reason.
+	Searched  int
+	Undecided []string
 	// Findings lists all violations.
 	Findings []Finding
 	// Files are where the history is, when something is wrong.
 	Files []string
+
+	verdict *judge.Verdict
 }
 
 // count takes the numbers of the run.
@@ -89,7 +93,10 @@ func (t *Report) String() string {
 	for _, failed := range t.Failed[:min(len(t.Failed), listMax)] {
 		line("not done     %s", failed)
 	}
-	line("judged       %d streams in %v, %d searches of Porcupine without a verdict", t.Searched, t.Judged.Round(time.Millisecond), t.NoVerdict)
+	line("judged       %d streams in %v, %d searches of Porcupine without a verdict", t.Searched, t.Judged.Round(time.Millisecond), len(t.Undecided))
+	for _, stream := range t.Undecided {
+		line("             %s", stream)
+	}
 	for i := range t.Findings[:min(len(t.Findings), listMax)] {
 		f := &t.Findings[i]
 		line("WRONG        %s at %.3fs: %s", f.Class, f.At.Seconds(), f.Detail)
@@ -98,12 +105,19 @@ func (t *Report) String() string {
 		line("files        %s", strings.Join(t.Files, " "))
 	}
 	if len(t.Findings) == 0 {
-		line("verdict      linearizable; nothing acknowledged is lost, nothing is stored twice, nothing came again after a confirmed acknowledgement")
+		order := "linearizable"
+		if len(t.Undecided) > 0 {
+			order = "no violation, but some histories are undecided"
+		}
+		line("verdict      %s; nothing acknowledged is lost, nothing is stored twice, nothing came again after a confirmed acknowledgement", order)
 		return b.String()
 	}
 	line("verdict      %d violations", len(t.Findings))
 	return b.String()
 }
+
+// Save writes the histories to a file for weir check --history.
+func (t *Report) Save(path string) error { return t.verdict.Save(path) }
 
 // write leaves the history and the pictures of Porcupine in the directory when something is wrong, or it is wanted.
 func (t *Report) write(r *run) error {

@@ -1,0 +1,37 @@
+package check
+
+import (
+	"fmt"
+	"os"
+	"time"
+
+	"weir/cmd/internal/servertest/judge"
+	"weir/linearizability/historyfile"
+)
+
+// Saved judges the histories in a file. Violations are in the report; an error means that the file cannot be read.
+func Saved(path string) (*Report, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	r := &Report{Began: time.Now(), File: path}
+	streams, err := historyfile.Read(file)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w (\"weir help histories\" describes the format)", path, err)
+	}
+
+	for _, s := range streams {
+		for _, op := range s.Ops {
+			r.count(op.Outcome)
+		}
+	}
+	r.conclude(judge.DecideSaved(streams))
+	r.Ended = time.Now()
+	return r, nil
+}
+
+// Save writes the histories of a check to a file that Saved reads.
+func (r *Report) Save(path string) error { return r.verdict.Save(path) }

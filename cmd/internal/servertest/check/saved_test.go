@@ -1,0 +1,58 @@
+package check
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func checkText(t *testing.T, text string) *Report {
+	path := filepath.Join(t.TempDir(), "history.jsonl")
+	must(0, os.WriteFile(path, []byte(text), 0o644))
+	return must(Saved(path))
+}
+
+// checkSavedCopy demands that the histories of a report get the same verdicts from a file.
+func checkSavedCopy(t *testing.T, live *Report) {
+	path := filepath.Join(t.TempDir(), "history.jsonl")
+	must(0, live.Save(path))
+	saved := must(Saved(path))
+
+	verdicts := regexp.MustCompile(`(?m)^(Stream \S+|Violations): .*`)
+	if got, want := verdicts.FindAllString(saved.String(), -1), verdicts.FindAllString(live.String(), -1); !slices.Equal(got, want) {
+		t.Errorf("from the file: %q\nlive: %q", got, want)
+	}
+}
+
+func TestTheManualsHistoryGetsTheManualsReports(t *testing.T) {
+	manual := strings.ReplaceAll(string(must(os.ReadFile("../../../../docs/histories.md"))), "\n    ", "\n")
+	lines := regexp.MustCompile(`(?m)^\{"kind".*\n`).FindAllString(manual, -1)
+	right := strings.Join(lines, "")
+	lines[4] = strings.Replace(lines[4], `"seq":2,"value":2`, `"seq":1,"value":1`, 1)
+
+	for text, violations := range map[string]int{right: 0, strings.Join(lines, ""): 1} {
+		report := checkText(t, text)
+		if len(report.Violations) != violations || !strings.Contains(manual, report.String()) {
+			t.Errorf("the manual does not show:\n%s", report)
+		}
+		var page strings.Builder
+		must(0, report.WriteHTML(&page))
+		if !strings.Contains(page.String(), "#4 get-last price") {
+			t.Error("the page lacks Porcupine's picture")
+		}
+	}
+
+	miscounted := right + `{"kind":"info","stream":"PRICES","id":5,"call":90,"return":95,"outcome":"ok","last_seq":2,"messages":0}`
+	if report := checkText(t, miscounted).String(); !strings.Contains(report, "explains (#5 info -> messages 0, last seq 2)") {
+		t.Error(report)
+	}
+}
+
+func TestAFileWithoutOperationsDoesNotPass(t *testing.T) {
+	if report := checkText(t, "\n"); !report.Incomplete {
+		t.Error(report)
+	}
+}

@@ -1,0 +1,148 @@
+package judge
+
+import (
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/linearizability/check"
+	"weir/linearizability/history"
+	"weir/linearizability/historyfile"
+	"weir/linearizability/witness"
+	"weir/model/subject"
+)
+
+// history returns what the checkers need of the stream, in the form that can also be saved.
+func (s *stream) history(e *Evidence) *historyfile.Stream {
+	config := s.rules.Config
+	h := &historyfile.Stream{
+		Partial: e.Log.Partial || !s.complete(), Drained: slices.Contains(e.Drained, s.name),
+		Rules: check.Rules{
+			Name:              s.name,
+			MaxMsgs:           int(max(config.MaxMsgs, 0)),
+			MaxMsgsPerSubject: int(max(config.MaxMsgsPerSubject, 0)),
+			MaxBytes:          max(config.MaxBytes, 0),
+			MaxAge:            int64(config.MaxAge / 2), // Servers measure it by their own clocks.
+			Window:            s.rules.WindowNanos,
+			Forgets:           e.Log.Now() >= s.rules.WindowNanos,
+			Complete:          true,
+		},
+	}
+
+	switch {
+	case config.Retention == jetstream.WorkQueuePolicy:
+		h.Retention = historyfile.WorkQueue
+	case config.Retention == jetstream.InterestPolicy:
+		h.Retention = historyfile.Interest
+	case s.rules.Retention == witness.DropsAny:
+		h.Retention = historyfile.Other
+	case s.rules.Retention > retentionOf(h) && s.rules.Retention == witness.DropsOldest:
+		h.Rules.Vanishes = true // It has had a limit that is lifted now.
+	case s.rules.Retention > retentionOf(h) && h.Partial:
+		h.Rules.MaxMsgsPerSubject = 1 // Only the last message of a subject is safe from the rollups of others.
+	}
+
+	if s.final != nil {
+		h.Final, h.Rules.ReadBackBy = &s.final.Final, e.Log.Now()
+	}
+	for _, op := range s.ops {
+		if !op.Nak {
+			h.Ops = append(h.Ops, &op.Op)
+		}
+	}
+	return h
+}
+
+// retentionOf returns which messages a stream may remove without a purge or a delete.
+func retentionOf(h *historyfile.Stream) witness.Retention {
+	switch rules := &h.Rules; {
+	case h.Retention != "" && h.Retention != historyfile.Limits, rules.ExpiresOutOfOrder:
+		return witness.DropsAny
+	case rules.Vanishes || rules.MaxAge > 0 || rules.MaxBytes > 0 || rules.MaxMsgs > 0:
+		return witness.DropsOldest
+	case rules.MaxMsgsPerSubject > 0 || slices.ContainsFunc(h.Ops, func(op *witness.Op) bool { return op.Rollup }):
+		return witness.KeepsLast
+	default:
+		return witness.KeepsAll
+	}
+}
+
+// DecideSaved judges the histories of a file, and draws their pictures.
+func DecideSaved(streams []*historyfile.Stream) *Verdict {
+	v := &Verdict{}
+	for _, h := range streams {
+		v.checkHistory(h, retentionOf(h), &Evidence{Pictures: true})
+	}
+	return v
+}
+
+// checkHistory looks for short proofs in a history, and lets Porcupine search it if the model covers it.
+func (v *Verdict) checkHistory(h *historyfile.Stream, retention witness.Retention, e *Evidence) {
+	proven := v.findProofs(h, retention)
+
+	result := check.Result{Stream: h.Rules.Name, Verdict: check.Undecided, NotSearched: true, Reason: h.Uncovered()}
+	if result.Reason == "" {
+		records := make([]history.Record, 0, len(h.Ops))
+		for _, op := range h.Ops {
+			if op.Consumer == "" {
+				records = append(records, op.Record)
+			}
+		}
+		result = check.Decide(records, h.Final, &h.Rules, check.Options{Picture: e.Pictures})
+	}
+
+	// After a proof, the other checkers would mostly say the same less clearly.
+	if !proven || e.EveryOpinion {
+		for _, found := range result.Violations {
+			v.add(Violation{Class: string(found.Class), At: found.At, HTML: found.HTML, detail: found.Detail})
+		}
+	}
+	if proven {
+		result.Verdict = check.Violated
+	}
+	v.Histories, v.streams = append(v.Histories, result), append(v.streams, h)
+}
+
+// findProofs applies the rules that hold in any part of a history, and reports whether one is broken.
+func (v *Verdict) findProofs(h *historyfile.Stream, retention witness.Retention) bool {
+	facts := witness.Stream{Retention: retention, WindowNanos: h.Rules.Window, Drained: h.Drained}
+	if len(h.Rules.Unread) == 0 {
+		facts.Final = h.Final
+	}
+
+	ops := slices.DeleteFunc(slices.Clone(h.Ops), func(op *witness.Op) bool {
+		// Package witness takes the subject of a read for that of its message, and knows deliveries by their sequence.
+		readsFilter := op.Kind == history.GetLast && op.Seq != 0 && subject.HasWildcard(op.Subject)
+		unnumbered := op.Kind == history.Deliver && op.Seq == 0
+		return readsFilter || unnumbered
+	})
+
+	findings := witness.Find(ops, facts)
+	for _, f := range findings {
+		v.add(Violation{Class: string(f.Class), At: f.Proof[len(f.Proof)-1].Return, proof: f.Proof})
+	}
+	return len(findings) > 0
+}
+
+// Save writes the histories that were judged to a file.
+func (v *Verdict) Save(path string) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(historyfile.Write(file, v.streams), file.Close())
+}
+
+// CheckWritable finds out before a long run whether Save can write a file. An existing file keeps its content, and "" is no file.
+func CheckWritable(path string) error {
+	if path == "" {
+		return nil
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o666)
+	if err != nil {
+		return err
+	}
+	return file.Close()
+}
