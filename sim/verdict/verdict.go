@@ -63,7 +63,14 @@ func Judge(p *plan.Plan, o *workload.Observations) []Finding {
 	for _, w := range o.Watches {
 		found = append(found, watch(p, o, w)...)
 	}
-	return found
+	return searchesLast(found)
+}
+
+// searchesLast moves Porcupine's findings to the end. The first finding names the failure, and any other says more about the cause.
+func searchesLast(found []Finding) []Finding {
+	ofSearch := func(f Finding) bool { return f.Class == string(check.NoOrder) || f.Class == string(check.NoVerdict) }
+	searches := slices.DeleteFunc(slices.Clone(found), func(f Finding) bool { return !ofSearch(f) })
+	return append(slices.DeleteFunc(found, ofSearch), searches...)
 }
 
 // served reports whether a stream could be read back.
