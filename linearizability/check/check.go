@@ -81,6 +81,9 @@ type Rules struct {
 	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
 	// the search, and cannot make a wrong history pass.
 	StoredAt map[uint64]uint64
+	// RemovedAfter does the same for unanswered purges and deletes. Unless it is nil, it has the sequences of all messages that have left
+	// the stream, each with the last sequence of the stream at that moment.
+	RemovedAfter map[uint64]uint64
 	// ReadBackAt is when the read-back began, if operations may overlap it; otherwise 0.
 	ReadBackAt int64
 	// ReadBackBy is a time at which the read-back had ended. With 0, MaxAge excuses any oldest messages that the read-back lacks.
@@ -274,12 +277,18 @@ func (j *judge) refused(r *history.Record, want history.Expected) {
 }
 
 // addPhantoms adds a write for each sequence that was observed but not written by a known publish, as long as
-// unanswered publishes can account for them.
+// unanswered publishes or a purge beyond the end can account for them.
 func (j *judge) addPhantoms(ops []seqlin.Op) []seqlin.Op {
 	known := make(map[uint64]bool)
 	for i := range ops {
 		if ops[i].Write {
 			known[ops[i].Rev] = true
+		}
+	}
+	for _, r := range j.removals {
+		if purgesUpTo(r) && !known[r.At-1] {
+			known[r.At-1] = true
+			ops = append(ops, seqlin.Op{Write: true, Rev: r.At - 1, Return: math.MaxInt64})
 		}
 	}
 	var missing []uint64

@@ -83,7 +83,7 @@ func TestVerdicts(t *testing.T) {
 		check.Undecided: {
 			"older messages":       {records: inTurn(a2, get("a", 2))},
 			"stream deleted":       {complete, inTurn(a1, history.Record{Kind: history.ResetStream})},
-			"purge beyond the end": {complete, inTurn(history.Record{Kind: history.Purge, At: 2}, a2)},
+			"purge beyond the end": {complete, inTurn(history.Record{Kind: history.Purge, At: 2}, info(2, 1, 0), a2)},
 		},
 	} {
 		for name, c := range cases {
@@ -156,5 +156,33 @@ func TestThePictureShowsTheViolationAsText(t *testing.T) {
 		if bytes.Contains(page, []byte(text)) != want {
 			t.Errorf("whether the picture has %q should be %v", text, want)
 		}
+	}
+}
+
+// Each purge could take effect after any of the later publishes, and only the last info shows that none did.
+func TestManyUnansweredPurgesAreDecided(t *testing.T) {
+	const keys, rounds, others = 8, 20, 10
+	var records []history.Record
+	for key := range keys {
+		records = append(records, history.Record{Kind: history.Purge, Subject: string(rune('a' + key))})
+	}
+	for seq := uint64(1); seq <= others+keys*rounds; seq++ {
+		subject := string(rune('a' + seq%keys))
+		if seq <= others {
+			subject = "other"
+		}
+		records = append(records, put(subject, seq))
+	}
+	records = inTurn(append(records, info(1, others+keys*rounds, others+keys*rounds))...)
+	for i := range keys {
+		records[i].Outcome, records[i].Return = history.Unknown, history.Never
+	}
+
+	if got := check.Decide(records, nil, &check.Rules{}, check.Options{Bytes: 4 << 20}); got.Verdict != check.Linearizable {
+		t.Error(got)
+	}
+	nothingRemoved := &check.Rules{RemovedAfter: map[uint64]uint64{}}
+	if got := check.Decide(records, nil, nothingRemoved, check.Options{Steps: 2_000_000}); got.Verdict != check.Linearizable {
+		t.Error("with the caller's knowledge:", got)
 	}
 }

@@ -28,7 +28,7 @@ var (
 
 // newProblem translates the history of one stream for the search. It fails if the model does not apply, or if publishes are missing.
 func newProblem(records []history.Record, final *history.Final, rules *Rules) (search.Problem, error) {
-	p := search.Problem{Limits: rules.limits(), LastSeq: math.MaxUint64}
+	p := search.Problem{Limits: rules.limits(), LastSeq: math.MaxUint64, RemovedAfter: rules.RemovedAfter}
 
 	// With an endless read-back, Resolve drops no publish. Which ones took effect is for the search to find.
 	endless, highest := history.Final{Last: math.MaxUint64}, uint64(0)
@@ -73,11 +73,16 @@ func newProblem(records []history.Record, final *history.Final, rules *Rules) (s
 	return p, nil
 }
 
+// purgesUpTo reports whether an operation purges the whole stream below a sequence. A stream that ends earlier then skips ahead.
+func purgesUpTo(r *history.Record) bool {
+	return r.Kind == history.Purge && r.At > 1 && (r.Subject == "" || r.Subject == ">")
+}
+
 // maySkip reports whether the whole stream is purged up to a sequence that no publish is known to have reached.
 func maySkip(records []*history.Record) bool {
 	unreached := map[uint64]bool{}
 	for _, r := range records {
-		if r.Kind == history.Purge && r.At > 1 && (r.Subject == "" || r.Subject == ">") {
+		if purgesUpTo(r) {
 			unreached[r.At-1] = true
 		}
 	}

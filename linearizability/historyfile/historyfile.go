@@ -3,6 +3,8 @@
 package historyfile
 
 import (
+	"slices"
+
 	"weir/linearizability/check"
 	"weir/linearizability/history"
 	"weir/linearizability/witness"
@@ -39,6 +41,8 @@ func (s *Stream) Uncovered() string {
 		return "acks remove its messages"
 	case s.Retention == Other:
 		return "it may remove any message, for example by a TTL"
+	case slices.ContainsFunc(s.Ops, func(op *witness.Op) bool { return op.Kind == history.ResetStream }):
+		return "it was deleted or restored during the history"
 	default:
 		return ""
 	}

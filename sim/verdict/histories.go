@@ -63,7 +63,7 @@ func (h streamHistory) decide(o *workload.Observations) (found []Finding) {
 // plannedHistory returns the history of a stream of the plan.
 func plannedHistory(p *plan.Plan, o *workload.Observations, stream int) streamHistory {
 	h := streamHistory{rules: Rules(p, stream)}
-	h.rules.StoredAt = o.StoredAt
+	h.rules.StoredAt, h.rules.RemovedAfter = o.StoredAt, o.RemovedAfter[h.rules.Name]
 	if final := o.Finals[stream]; served(final) {
 		h.final, h.rules.Unread = &final.Final, map[uint64]bool{}
 		h.rules.ReadBackAt, h.rules.ReadBackBy = final.At, final.At+readBackNanos

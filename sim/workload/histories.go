@@ -36,7 +36,33 @@ func (l *Workload) noteStored(group ident.Group, stored *effect.Effect) {
 	// Mirrors, sources and scenarios store the same payloads in other streams.
 	if catalog := l.world.Invariants.NewestCatalog(); catalog != nil {
 		if s := catalog.Stream("$G", l.History.Records[at].Stream); s != nil && s.Group == group {
-			l.StoredAt[id] = stored.Seq
+			l.StoredAt[id], l.ends[group] = stored.Seq, streamEnd{s.Name, stored.Seq}
+			if l.RemovedAfter[s.Name] == nil {
+				l.RemovedAfter[s.Name] = map[uint64]uint64{}
+			}
 		}
+	}
+}
+
+type streamEnd struct {
+	name string
+	seq  uint64
+}
+
+// noteRemoved is called whenever a replica removes messages. The first replica to do so is not behind any other.
+func (l *Workload) noteRemoved(group ident.Group, removed *effect.Effect) {
+	end := l.ends[group]
+	after := l.RemovedAfter[end.name]
+	note := func(first, last uint64) bool {
+		for seq := max(first, 1); seq <= min(last, end.seq); seq++ {
+			after[seq] = cmp.Or(after[seq], end.seq)
+		}
+		return true
+	}
+
+	if removed.Kind == effect.ForgetSet {
+		removed.Seqs.Ranges(note)
+	} else {
+		note(removed.Seq, removed.LastSeq)
 	}
 }

@@ -37,6 +37,8 @@ type Observations struct {
 	History history.History
 	// StoredAt has the sequences at which servers have stored the publishes of History, by their IDs.
 	StoredAt map[uint64]uint64
+	// RemovedAfter has check.Rules.RemovedAfter for the streams of the plan, by their names.
+	RemovedAfter map[string]map[uint64]uint64
 	// Recorded are the histories of the streams that scenarios have used. ClocksStepped says that a fault has set a clock on any site.
 	Recorded      []*recorder.Stream
 	ClocksStepped bool
@@ -207,6 +209,8 @@ type Workload struct {
 
 	// writes holds the last publish of each value of the plan's clients.
 	writes map[uint64]*write
+	// ends has the last message that was stored in each stream of the plan.
+	ends map[ident.Group]streamEnd
 	// wholeAt is when each Raft group was last seen to have recovered from all faults.
 	wholeAt map[ident.Group]int64
 	// rewinds counts the requests that can take a consumer back to an earlier message; see noteRewind.
@@ -230,7 +234,8 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{}, silencedAt: map[string]int64{},
 		newest: make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
 	}
-	w.Invariants.OnStored = l.noteStored
+	w.Invariants.OnStored, w.Invariants.OnRemoved = l.noteStored, l.noteRemoved
+	l.RemovedAfter, l.ends = map[string]map[uint64]uint64{}, map[ident.Group]streamEnd{}
 	l.StoredAt, l.recorder = map[uint64]uint64{}, w.Recorders.Add("main", w, w.Invariants)
 	l.Finals, l.Bytes = make([]*Final, len(p.Streams)), make([]uint64, len(p.Streams))
 	l.Mirrors = make([]*MirrorFinal, len(p.Mirrors))

@@ -31,6 +31,9 @@ type seqRange struct{ after, through uint64 }
 
 // worthTrying reports whether an optional operation has to be tried as the next one.
 func (s *Search) worthTrying(f *frontier, i int) bool {
+	if s.tooLate(f, i) {
+		return false
+	}
 	if r := s.Records[i]; r.Kind == history.Publish && !s.mayHaveWritten(r, f.state.Last()+1) {
 		return false
 	}
@@ -38,8 +41,11 @@ func (s *Search) worthTrying(f *frontier, i int) bool {
 	// No answer tells twins apart, so it is enough to use them in the order of their calls.
 	twin, hasTwin := s.clues.twins[i]
 	_, unused := slices.BinarySearch(f.optional, twin)
-	return !hasTwin || !unused
+	return !hasTwin || !unused || s.tooLate(f, twin)
 }
+
+// tooLate reports whether the order has gone beyond the horizon of an optional operation.
+func (s *Search) tooLate(f *frontier, i int) bool { return f.next-len(f.open)-i > s.horizon }
 
 func (s *Search) mayHaveWritten(r *history.Record, seq uint64) bool {
 	c := s.clues
@@ -65,6 +71,9 @@ func (s *Search) mayHaveWritten(r *history.Record, seq uint64) bool {
 // worthKeeping reports whether the search has to go on from the state after an optional operation.
 func (s *Search) worthKeeping(f *frontier, state *models.State) bool {
 	needed := func(seq uint64) bool {
+		if last, gone := s.RemovedAfter[seq]; s.guided && (!gone || last > state.Last()) {
+			return true
+		}
 		i, found := s.clues.lastNeed[seq]
 		return found && f.awaits(i)
 	}

@@ -11,6 +11,7 @@ package search
 
 import (
 	"cmp"
+	"math"
 	"math/bits"
 	"slices"
 
@@ -27,6 +28,8 @@ type Problem struct {
 	Limits  models.Limits
 	// LastSeq is the highest sequence that a publish can have got.
 	LastSeq uint64
+	// RemovedAfter is as in check.Rules.
+	RemovedAfter map[uint64]uint64
 	// Steps and Bytes are the budget. Both are counted and not measured, so the result is the same on every machine.
 	Steps, Bytes int
 	// PieceLength is the least number of new operations in each piece; 0 is a good default.
@@ -66,6 +69,10 @@ type Search struct {
 	// failed holds the frontiers from which a piece had no order, by their hashes.
 	failed   map[uint64][]*frontier
 	furthest *frontier
+	// horizon is how many later operations may be placed before an optional one takes effect. states counts the frontiers that were made.
+	horizon, states int
+	// guided says that optional operations may remove only what RemovedAfter allows.
+	guided bool
 }
 
 // Run searches a history.
@@ -73,7 +80,7 @@ func Run(p Problem) *Search {
 	p.PieceLength = cmp.Or(p.PieceLength, 64)
 	slices.SortStableFunc(p.Records, func(a, b *history.Record) int { return cmp.Compare(a.Call, b.Call) })
 
-	s := &Search{Problem: p, failed: map[uint64][]*frontier{}}
+	s := &Search{Problem: p}
 	for i, r := range p.Records {
 		if !r.Optional() {
 			s.byReturn = append(s.byReturn, i)
@@ -83,9 +90,39 @@ func Run(p Problem) *Search {
 	s.indexWriters()
 	s.clues = s.gatherClues()
 
-	s.furthest = &frontier{state: models.NewState(p.Limits)}
-	s.Found = s.searchPiece(*s.furthest)
-	return s
+	if s.clues != nil && p.RemovedAfter != nil {
+		// The caller's knowledge may be wrong, so a failure proves nothing.
+		if guided := s.attempt(math.MaxInt, true); guided.Found {
+			return guided
+		}
+	}
+
+	full := s.attempt(math.MaxInt, false)
+	if tooLong := full.states < 2*full.furthest.depth; full.Exhausted == "" || tooLong || s.clues == nil {
+		return full
+	}
+
+	// The search got lost among the unanswered writes. Most of them take effect soon or never, which leaves far fewer orders to try. An
+	// order that is found under this assumption is as good as any, but a failure proves nothing.
+	s.Steps = full.Steps
+	for _, horizon := range []int{8, 64, 512} {
+		narrow := s.attempt(horizon, false)
+		if narrow.Found {
+			return narrow
+		}
+		s.Steps = narrow.Steps
+	}
+	return full
+}
+
+// attempt searches from the start, in a copy of s.
+func (s *Search) attempt(horizon int, guided bool) *Search {
+	a := *s
+	a.horizon, a.guided = horizon, guided
+	a.failed, a.furthest = map[uint64][]*frontier{}, &frontier{state: models.NewState(s.Limits)}
+	a.Found = a.searchPiece(*a.furthest)
+	a.failed = nil
+	return &a
 }
 
 // Stuck returns the operation that no order got past, and the state of the stream in the order that got furthest. No order was found.
@@ -165,6 +202,7 @@ func (s *Search) step(f *frontier, i int) *frontier {
 	// Neighbours in a tree share their paths, so a step that removes many messages keeps few new nodes.
 	s.Bytes -= bytesPerTreeLevel * (bits.Len(uint(edits))*bits.Len64(state.Last()) + edits)
 	s.Steps -= stepsPerState
+	s.states++
 	return s.place(f, i, state)
 }
 

@@ -89,8 +89,13 @@ func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
 			if m.checker.OnStored != nil {
 				m.checker.OnStored(at.group, f)
 			}
-		case f.Kind == effect.Forget && f.Erase:
-			m.noteErased(at, f.Seq)
+		case f.Kind == effect.Forget || f.Kind == effect.ForgetSet:
+			if f.Kind == effect.Forget && f.Erase {
+				m.noteErased(at, f.Seq)
+			}
+			if m.checker.OnRemoved != nil {
+				m.checker.OnRemoved(at.group, f)
+			}
 		}
 	}
 }

@@ -98,6 +98,8 @@ type Violation struct {
 type Checker struct {
 	// OnStored, unless nil, is called whenever a replica stores a message. It must not keep the effect.
 	OnStored func(ident.Group, *effect.Effect)
+	// OnRemoved is the same for the messages that a replica removes.
+	OnRemoved func(ident.Group, *effect.Effect)
 
 	world Env
 	plan  *plan.Plan

@@ -174,6 +174,9 @@ func (st *Stream) decodeRemoval(kind history.Kind, body []byte) history.Record {
 	if len(body) > 0 && json.Unmarshal(body, &removal) != nil {
 		st.leaveOut(OtherForms)
 	}
+	if kind == history.Purge && removal.Seq > uint64(len(st.stored().messages))+1 {
+		st.leaveOut(OtherFeature) // It may skip sequences.
+	}
 	return history.Record{Kind: kind, Subject: removal.Filter, At: removal.Seq, Keep: removal.Keep}
 }
 

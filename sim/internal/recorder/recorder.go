@@ -186,8 +186,10 @@ func beyondModel(c *jsapi.StreamConfig) string {
 		return Copies
 	case c.AllowMsgTTL || c.AllowMsgSchedules || c.SubjectDeleteMarkerTTL != 0:
 		return TTLs
-	case c.AllowMsgCounter || c.AllowBatched || c.SubjectTransform != nil || c.FirstSeq > 1 || c.Sealed || c.PersistMode == jsapi.AsyncPersist:
+	case c.AllowMsgCounter || c.AllowBatched || c.SubjectTransform != nil || c.FirstSeq > 1 || c.Sealed:
 		return OtherFeature
+	case c.Storage == jsapi.MemoryStorage || c.PersistMode == jsapi.AsyncPersist:
+		return OtherFeature // A restart may lose acknowledged messages.
 	default:
 		return ""
 	}

@@ -90,7 +90,7 @@ func (v *Verdict) checkHistory(h *historyfile.Stream, retention witness.Retentio
 				records = append(records, op.Record)
 			}
 		}
-		result = check.Decide(records, h.Final, &h.Rules, check.Options{Picture: e.Pictures})
+		result = check.Decide(records, h.Final, &h.Rules, check.Options{Bytes: e.SearchBytes, Picture: e.Pictures})
 	}
 
 	// After a proof, the other checkers would mostly say the same less clearly.

@@ -35,6 +35,8 @@ type Evidence struct {
 	EveryOpinion bool
 	// Pictures asks for Porcupine's pictures also of histories that pass.
 	Pictures bool
+	// SearchBytes is the budget of memory for the search of each stream; 0 is the default of package check.
+	SearchBytes int
 }
 
 // Violation is one broken promise.

@@ -33,6 +33,9 @@ func (r *run) wrong(format string, args ...any) {
 	}
 }
 
+// searchBytes is more than the default, because the busiest stream gets some 400,000 operations in ten minutes.
+const searchBytes = 1 << 30
+
 // judge adds all violations to the report.
 func (r *run) judge() {
 	began := time.Now()
@@ -45,7 +48,7 @@ func (r *run) judge() {
 	durables := &judge.Durables{
 		Stream: plan.Stream{Name: mainStream, Prefix: mainPrefix, Keys: mainKeys}, Consumers: consumers, Drained: r.drained,
 	}
-	decided := judge.Decide(judge.Evidence{Log: r.log, Finals: r.finals, Durables: durables, EveryOpinion: true})
+	decided := judge.Decide(judge.Evidence{Log: r.log, Finals: r.finals, Durables: durables, EveryOpinion: true, SearchBytes: searchBytes})
 	for _, v := range decided.Violations {
 		r.report.Findings = append(r.report.Findings, Finding{Class: v.Class, Detail: v.Detail(), At: time.Duration(v.At), HTML: v.HTML})
 	}
