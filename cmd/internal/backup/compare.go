@@ -29,7 +29,13 @@ func (r *Restore) compare(ctx context.Context, present *jsapi.StreamInfo, s *sto
 	var lacking string
 	var doubt error
 	if !restored && int64(present.Created) == s.Created {
-		lacking, doubt = r.findLacking(ctx, present, s)
+		// A user who may restore streams need not be allowed to read them.
+		permitted, stop := r.Server.UntilDenied(ctx)
+		defer stop()
+		lacking, doubt = r.findLacking(permitted, present, s)
+		if errors.Is(doubt, context.Canceled) {
+			doubt = context.Cause(permitted)
+		}
 	}
 
 	switch {

@@ -3,7 +3,11 @@ package importer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
+	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"weir/cmd/internal/connect"
 	"weir/model/archive"
@@ -27,6 +31,29 @@ func NewClient(c *connect.Conn) Client { return Client{api: api{nc: c.Conn, pref
 
 // ReplacingLost returns a client whose restores set jsapi.RestoreRequest.ReplaceLost.
 func (c Client) ReplacingLost() Client { return Client{api: c.api, replaceLost: true} }
+
+// denialCheckInterval is how often UntilDenied looks at the connection's last error.
+const denialCheckInterval = 10 * time.Millisecond
+
+// UntilDenied returns a context that ends at the connection's next permissions violation, with that error as its cause. A server does not
+// answer a request that it denies, so the request would otherwise wait for its timeout. The caller defers stop.
+func (c Client) UntilDenied(parent context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	earlier := c.api.nc.LastError()
+	go func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(denialCheckInterval):
+			}
+			if err := c.api.nc.LastError(); errors.Is(err, nats.ErrPermissionViolation) && !errors.Is(err, earlier) {
+				cancel(err)
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}
 
 // Call makes a request such as "STREAM.NAMES", and decodes the answer into out.
 func (c Client) Call(ctx context.Context, subject string, request, out any) error {
