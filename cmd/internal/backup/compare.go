@@ -28,7 +28,7 @@ func (r *Restore) compare(ctx context.Context, present *jsapi.StreamInfo, s *sto
 
 	var lacking string
 	var doubt error
-	if !restored && int64(present.Created) == s.Created {
+	if !restored && int64(present.Created) == s.Created && !r.reachesEnd(ctx, present, s) {
 		// A user who may restore streams need not be allowed to read them.
 		permitted, stop := r.Server.UntilDenied(ctx)
 		defer stop()
@@ -55,15 +55,34 @@ func (r *Restore) compare(ctx context.Context, present *jsapi.StreamInfo, s *sto
 		name, present.State.Msgs, s.Messages)
 }
 
+// reachesEnd reports whether a stream evidently has not gone back behind the end of the point. That usually spares the snapshot of
+// findLacking, which needs a permission of its own, and which the server logs as a failed backup because it is not read to its end.
+func (r *Restore) reachesEnd(ctx context.Context, present *jsapi.StreamInfo, s *stored) bool {
+	saved := &s.head.State
+	sameEnd := present.State.LastSeq == saved.LastSeq && present.State.LastTime == saved.LastTime
+	if sameEnd || s.Messages == 0 {
+		return true
+	}
+
+	permitted, stop := r.Server.UntilDenied(ctx)
+	defer stop()
+	held, err := r.holds(permitted, present.Config.Name, saved.LastSeq, int64(saved.LastTime))
+	return err == nil && held
+}
+
+// holds reports whether the message with a sequence was stored at the given time. It returns an error if there is no such message.
+func (r *Restore) holds(ctx context.Context, name string, seq uint64, storedAt int64) (bool, error) {
+	var got jsapi.MsgGetResponse
+	if err := r.Server.Call(ctx, "STREAM.MSG.GET."+name, map[string]uint64{"seq": seq}, &got); err != nil {
+		return false, fmt.Errorf("get message %d: %w", seq, err)
+	}
+	return got.Message != nil && int64(got.Message.Time) == storedAt, nil
+}
+
 // findLacking describes the messages of the point that the stream has lost by going back in time, or returns "" if there are none. Messages
 // that it has removed in the ordinary way do not count. An error says why that cannot be told.
 func (r *Restore) findLacking(ctx context.Context, present *jsapi.StreamInfo, s *stored) (string, error) {
 	name, saved := present.Config.Name, &s.head.State
-	sameEnd := present.State.LastSeq == saved.LastSeq && present.State.LastTime == saved.LastTime
-	if sameEnd || s.Messages == 0 {
-		return "", nil
-	}
-
 	from, err := r.Server.Snapshot(ctx, name, nil)
 	if err != nil {
 		return "", err
@@ -88,12 +107,8 @@ func (r *Restore) findLacking(ctx context.Context, present *jsapi.StreamInfo, s 
 		return fmt.Sprintf("the point's %d messages with the sequences %d to %d", tail.count, tail.first, tail.last), nil
 	}
 
-	var got jsapi.MsgGetResponse
-	if err := r.Server.Call(ctx, "STREAM.MSG.GET."+name, map[string]uint64{"seq": tail.last}, &got); err != nil {
-		return "", fmt.Errorf("get message %d: %w", tail.last, err)
-	}
-	if got.Message != nil && int64(got.Message.Time) == tail.lastTime {
-		return "", nil
+	if held, err := r.holds(ctx, name, tail.last, tail.lastTime); err != nil || held {
+		return "", err
 	}
 	return fmt.Sprintf("the point's message with the sequence %d, and perhaps earlier ones", tail.last), nil
 }
