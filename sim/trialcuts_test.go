@@ -67,3 +67,23 @@ func TestTrialCutsDemandOnlyWhatWasPromised(t *testing.T) {
 		t.Errorf("with a lying disk, the findings are %+v, and %v are switched off", r.Findings, r.Trace.Tally.SwitchedOff)
 	}
 }
+
+// The client publishes faster than the disk syncs, so the stream always has acknowledged messages that a power cut would take.
+func TestTrialCutsRespectAsynchronousStreams(t *testing.T) {
+	run := func(steps int, plant string) (class string, trials int) {
+		p := plan.Healthy(1, 1)
+		p.Plant = plant
+		p.Disk.SyncMinMicros = 10_000
+		p.Async = &plan.Script{AtMillis: 5_000, EveryMillis: 4, Steps: make([]uint64, steps)}
+		r := Run(p, Options{})
+		return r.Class(), r.Trace.Tally.TrialCuts
+	}
+
+	_, idleTrials := run(1, "")
+	if class, trials := run(500, ""); class != "" || trials <= idleTrials {
+		t.Errorf("%d trials have found %q; want no finding, and more than the %d trials of an idle stream", trials, class, idleTrials)
+	}
+	if class, _ := run(500, "skips-fsync"); class != "not-durable" {
+		t.Errorf("with a skipped fsync, the trials have found %q", class)
+	}
+}
