@@ -76,3 +76,17 @@ func (f *fixture) acrossChunks(t *testing.T, kind uint64, size int, step func(*f
 	}
 	return chunks
 }
+
+func TestArchivesKeepMessagesAcrossTheirRecords(t *testing.T) {
+	for _, count := range []int{messagesPerRecord - 1, messagesPerRecord, messagesPerRecord + 1, 2*messagesPerRecord + 1} {
+		f := newFixture()
+		f.away("offline", Filter{Pattern: "queued"})
+		f.send(count, "queued", 1, 10_000)
+
+		capture, _ := f.Capture()
+		expect(t, "the captured messages", len(capture.messages), count)
+		restored, accepted := f.restored(t, capture.Archive())
+		expect(t, fmt.Sprint("the acceptance of ", count, " messages"), accepted, true)
+		expect(t, fmt.Sprint("the state with ", count, " messages"), restored.lasting(), f.lasting())
+	}
+}
