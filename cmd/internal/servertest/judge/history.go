@@ -69,11 +69,22 @@ func retentionOf(h *historyfile.Stream) witness.Retention {
 	}
 }
 
+// searchBytes returns the memory that is left for a search, if a process that holds so many operations is to stay within 1 GiB.
+func searchBytes(operations int) int {
+	const heapBytes, bytesPerOperation = 700 << 20, 700
+	return min(max(heapBytes-operations*bytesPerOperation, 16<<20), check.DefaultBytes)
+}
+
 // DecideSaved judges the histories of a file, and draws their pictures.
 func DecideSaved(streams []*historyfile.Stream) *Verdict {
+	operations := 0
+	for _, h := range streams {
+		operations += len(h.Ops)
+	}
+
 	v := &Verdict{}
 	for _, h := range streams {
-		v.checkHistory(h, retentionOf(h), &Evidence{Pictures: true})
+		v.checkHistory(h, retentionOf(h), &Evidence{Pictures: true, SearchBytes: searchBytes(operations)})
 	}
 	return v
 }

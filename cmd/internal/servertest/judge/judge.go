@@ -7,6 +7,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -35,7 +36,7 @@ type Evidence struct {
 	EveryOpinion bool
 	// Pictures asks for Porcupine's pictures also of histories that pass.
 	Pictures bool
-	// SearchBytes is the budget of memory for the search of each stream; 0 is the default of package check.
+	// SearchBytes is the budget of memory for the search of each stream; 0 is what the log leaves of 1 GiB.
 	SearchBytes int
 }
 
@@ -81,6 +82,7 @@ type Verdict struct {
 // Decide judges all streams of the log.
 func Decide(e Evidence) *Verdict {
 	v := &Verdict{base: e.Log.Base}
+	e.SearchBytes = cmp.Or(e.SearchBytes, searchBytes(len(e.Log.Ops())))
 	byStream := e.Log.ByStream()
 
 	for _, name := range slices.Sorted(maps.Keys(byStream)) {
