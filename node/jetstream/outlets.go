@@ -23,8 +23,8 @@ func (d *deliveries) OutletOf(inbox []byte) consumer.Outlet { return d.forwarder
 
 func (d *deliveries) Bypasses(o consumer.Outlet) bool { return d.forwarder.Bypasses(o) }
 
-func (d *deliveries) NoteSent(id ident.Group, name string, consumerSeq uint64) {
-	d.forwarder.NoteSent(id, name, consumerSeq)
+func (d *deliveries) NoteSent(id ident.Group, name string, at consumer.Position) {
+	d.forwarder.NoteSent(id, name, at)
 }
 
 func (d *deliveries) AskOutlet(id ident.Group, o consumer.Outlet, questions []delivery.Question) {
@@ -33,5 +33,7 @@ func (d *deliveries) AskOutlet(id ident.Group, o consumer.Outlet, questions []de
 		names[i] = q.Name
 	}
 	term := d.groups.Get(id).Replica.Term()
-	d.forwarder.AskOutlet(id, term, o, names, func(i int, passed uint64, known bool) { d.dispatcher.Passed(questions[i], passed, known) })
+	d.forwarder.AskOutlet(id, term, o, names, func(i int, passed consumer.Position, known bool) {
+		d.dispatcher.Passed(questions[i], passed, known)
+	})
 }

@@ -271,7 +271,7 @@ func (d *Dispatcher) closeStream(now int64, group ident.Group, why status) {
 	}
 	delete(d.groups, group)
 	for _, c := range g.consumers {
-		if c.outlets.sentSelf > 0 {
+		if c.outlets.sentSelf.Consumer > 0 {
 			d.env.NoteSent(group, c.name, c.outlets.sentSelf)
 		}
 		d.close(c, why)

@@ -33,8 +33,8 @@ type OutletEnv interface {
 	OutletOf(inbox []byte) consumer.Outlet
 	// Bypasses reports whether Send would not go through an outlet on another server now.
 	Bypasses(o consumer.Outlet) bool
-	// NoteSent keeps the last consumer sequence that this process has sent as its own outlet, for the next leader to ask.
-	NoteSent(group ident.Group, name string, consumerSeq uint64)
+	// NoteSent keeps the last delivery that this process has sent as its own outlet, for the next leader to ask.
+	NoteSent(group ident.Group, name string, at consumer.Position)
 	// AskOutlet calls Dispatcher.Passed for each question, possibly at once.
 	AskOutlet(group ident.Group, o consumer.Outlet, questions []Question)
 }
@@ -46,8 +46,8 @@ type outlets struct {
 	changed, unlisted bool
 	// proposed are the tokens of the SetOutlets in the log.
 	proposed []uint64
-	// sentSelf is the consumer sequence of the last delivery for which this process was the outlet, or 0.
-	sentSelf uint64
+	// sentSelf is the last delivery for which this process was the outlet, if any.
+	sentSelf consumer.Position
 }
 
 type outlet struct {
@@ -207,7 +207,7 @@ func (o *outbox) mayLeave(it *item) bool {
 			named.creditedUntil = after(o.now, int64(outletIdleOnCredit))
 		}
 		if through == o.self {
-			os.sentSelf = it.consumerSeq
+			os.sentSelf = consumer.Position{Consumer: it.consumerSeq, Stream: it.streamSeq}
 		}
 		return true
 	}

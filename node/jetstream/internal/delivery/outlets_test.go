@@ -20,7 +20,7 @@ var (
 // fakeCluster has the workers "a" and "b" on other servers. All other inboxes belong to the first leader's own clients.
 type fakeCluster struct {
 	bypassed     bool
-	sentByLeader uint64
+	sentByLeader consumer.Position
 	asked        map[consumer.Outlet][]Question
 }
 
@@ -90,7 +90,7 @@ func (w clusterWorld) answer(o consumer.Outlet, passed uint64, known bool) {
 	if len(w.cluster.asked[o]) != 1 {
 		w.t.Fatalf("%v has not been asked: %v", o, w.cluster.asked)
 	}
-	w.dispatcher.Passed(w.cluster.asked[o][0], passed, known)
+	w.dispatcher.Passed(w.cluster.asked[o][0], consumer.Position{Consumer: passed, Stream: passed}, known)
 }
 
 func (w clusterWorld) expectOutlets(want ...consumer.Outlet) {
@@ -257,8 +257,8 @@ func TestDeposedLeaderKeepsWhatItHasSentItself(t *testing.T) {
 	w.expect("own", "1/1", "2/1")
 	w.expect("a", "3/1")
 	w.dispatcher.StreamLost(w.now, testGroup)
-	if w.cluster.sentByLeader != 2 {
-		t.Errorf("the leader has noted %d, want 2", w.cluster.sentByLeader)
+	if w.cluster.sentByLeader != (consumer.Position{Consumer: 2, Stream: 2}) {
+		t.Errorf("the leader has noted %+v, want 2", w.cluster.sentByLeader)
 	}
 }
 

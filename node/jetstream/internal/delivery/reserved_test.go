@@ -69,6 +69,12 @@ func TestAnswerBeyondAllDeliveriesEndsNoReservation(t *testing.T) {
 	w.expectReserved(reserved...)
 }
 
+func TestAnswerWithoutAStreamSequenceEndsNoReservation(t *testing.T) {
+	w := crashAfterPulls(t, "a", "a")
+	w.dispatcher.Passed(w.cluster.asked[serverA][0], consumer.Position{Consumer: 22}, true)
+	w.expectReserved(21, 22)
+}
+
 func TestJobsOfAnEarlierSettlementStayReserved(t *testing.T) {
 	w := crashAfterPulls(t, "a")
 	reserved := w.states[0].AppendReserved(nil)

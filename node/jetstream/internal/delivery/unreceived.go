@@ -29,9 +29,11 @@ type Question struct {
 type inquiry struct {
 	// open is set until the deliveries are released, or an outlet has failed to tell.
 	open bool
-	// unanswered counts the outlets that have yet to tell. passed is the highest answer of the others, and passedByAll the lowest.
-	unanswered          int
-	passed, passedByAll uint64
+	// unanswered counts the outlets that have yet to tell.
+	unanswered int
+	// passed is the highest consumer sequence among the answers, and passedByAll has the lowest sequence of each kind.
+	passed      uint64
+	passedByAll consumer.Position
 	// recorded is the last consumer sequence before this leader's settlement.
 	recorded uint64
 	// refused has the messages for which a worker has sent a NAK meanwhile, which may not be applied yet.
@@ -51,7 +53,8 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 		if !state.MayHaveUnreceived() {
 			continue
 		}
-		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets()), passedByAll: math.MaxUint64, recorded: state.Delivered().Consumer}
+		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets()), recorded: state.Delivered().Consumer}
+		c.inquiry.passedByAll = consumer.Position{Consumer: math.MaxUint64, Stream: math.MaxUint64}
 		for _, o := range state.Outlets() {
 			if !slices.Contains(asked, o) {
 				asked = append(asked, o)
@@ -65,17 +68,20 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 	}
 }
 
-// Passed takes the answer of an outlet to a question: it has passed on no consumer sequence above passed, and will pass on no further
-// delivery of an earlier leader. known is false if the outlet has not told.
-func (d *Dispatcher) Passed(q Question, passed uint64, known bool) {
+// Passed takes the answer of an outlet to a question: it has passed on no consumer sequence above passed.Consumer, and will pass on no
+// further delivery of an earlier leader. passed.Stream is the message of that last delivery, or 0 if the outlet cannot name it. known is
+// false if the outlet has not told.
+func (d *Dispatcher) Passed(q Question, passed consumer.Position, known bool) {
 	c := q.consumer
 	if c.closed || !c.inquiry.open {
 		return
 	}
 
 	c.inquiry.unanswered--
-	c.inquiry.passed = max(c.inquiry.passed, passed)
-	c.inquiry.passedByAll = min(c.inquiry.passedByAll, passed)
+	c.inquiry.passed = max(c.inquiry.passed, passed.Consumer)
+	byAll := &c.inquiry.passedByAll
+	byAll.Consumer = min(byAll.Consumer, passed.Consumer)
+	byAll.Stream = min(byAll.Stream, passed.Stream)
 	if !known {
 		c.inquiry = inquiry{}
 	}
@@ -115,8 +121,10 @@ func (c *activeConsumer) confirmReceived(state *consumer.State) {
 	slices.Sort(q.refused)
 	settled := state.AppendUnreceived(nil, q.recorded)
 	for _, d := range settled {
+		// If sent messages were removed before the settlement, it has given their consumer sequences to later messages.
+		received := d.ConsumerSeq <= q.passedByAll.Consumer && d.StreamSeq <= q.passedByAll.Stream
 		_, refused := slices.BinarySearch(q.refused, d.StreamSeq) // progress would replace the delay of the NAK
-		if d.ConsumerSeq > q.passedByAll || refused || !state.Reserved(d.StreamSeq) {
+		if !received || refused || !state.Reserved(d.StreamSeq) {
 			continue
 		}
 		c.command = command.Command{Kind: command.Progress, Consumer: c.key.id, StreamSeq: d.StreamSeq, ConsumerSeq: d.ConsumerSeq,

@@ -214,8 +214,8 @@ func (w *fakeWorld) OutletOf(inbox []byte) consumer.Outlet { return w.cluster.ou
 
 func (w *fakeWorld) Bypasses(consumer.Outlet) bool { return w.cluster.bypassed }
 
-func (w *fakeWorld) NoteSent(_ ident.Group, _ string, consumerSeq uint64) {
-	w.cluster.sentByLeader = consumerSeq
+func (w *fakeWorld) NoteSent(_ ident.Group, _ string, at consumer.Position) {
+	w.cluster.sentByLeader = at
 }
 
 func (w *fakeWorld) AskOutlet(_ ident.Group, o consumer.Outlet, questions []Question) {

@@ -13,12 +13,13 @@ import (
 )
 
 // A server that keeps a pull request sees every delivery for it, and so is an outlet of the consumer (see consumer.Outlet). It remembers the
-// last consumer sequence that it has passed on. A new leader asks for that, and the server answers once it has finished the failover of its
+// last delivery that it has passed on. A new leader asks for that, and the server answers once it has finished the failover of its
 // pull requests. From then on it drops the deliveries of earlier leaders, so the answer stays true.
 
 const (
 	// passedQuery asks an outlet how far it has got. Its body is the group, the leader's term, the outlet's boot, and the names of
-	// consumers. The answer has a uvarint for each consumer, or is empty if the process cannot tell.
+	// consumers. The answer is empty if the process cannot tell. Otherwise it has the consumer sequence of each consumer's last delivery,
+	// and then the stream sequence of each, all as uvarints. A server before 0.7.0 neither sends nor reads the stream sequences.
 	passedQuery = "passed"
 	// A leader waits for the answer for passedSlices times passedSliceNanos, which outlasts the outlet's wait for a silent former leader. A
 	// pause of the leader itself uses up only one slice.
@@ -30,7 +31,7 @@ const (
 	passedConsumersMax = 1 << 15
 )
 
-// passedOn has the last consumer sequence that this process has passed on for each consumer. The zero value is empty.
+// passedOn has the last delivery that this process has passed on for each consumer. The zero value is empty.
 type passedOn struct {
 	// recent and older are two generations. Nothing tells this server that a consumer was deleted, so older is forgotten when recent is full.
 	recent, older map[consumerName]*lastPassed
@@ -48,8 +49,11 @@ type consumerName struct {
 	name  string
 }
 
-// lastPassed is a consumer sequence, and the highest number among the pull requests that have been served up to it.
-type lastPassed struct{ seq, request uint64 }
+// lastPassed is a delivery, and the highest number among the pull requests that have been served up to it.
+type lastPassed struct {
+	at      consumer.Position
+	request uint64
+}
 
 // note records a delivery with this ack subject, for the pull request with this number.
 func (p *passedOn) note(group ident.Group, request uint64, ackSubject []byte) {
@@ -62,14 +66,15 @@ func (p *passedOn) note(group ident.Group, request uint64, ackSubject []byte) {
 
 	// A lower sequence for a later request follows a reset of the consumer. For an earlier request it may be a former leader's straggler.
 	last := p.latest
-	seq := consumerSeqOf(ackSubject[len(p.latestPrefix):])
-	if seq > last.seq || request > last.request {
-		last.seq = seq
+	at := positionOf(ackSubject[len(p.latestPrefix):])
+	if at.Consumer > last.at.Consumer || request > last.request {
+		last.at = at
 	}
 	last.request = max(last.request, request)
 }
 
-// ackNumbers is how many numbers follow the consumer's name in an ack subject. The consumer sequence is the third.
+// ackNumbers is how many numbers follow the consumer's name in an ack subject. The second is the stream sequence, and the third the
+// consumer sequence.
 const ackNumbers = 5
 
 // cutAckSubject returns an ack subject without its numbers, and the name of the consumer.
@@ -81,21 +86,23 @@ func cutAckSubject(subject []byte) (prefix, name []byte) {
 	return subject[:end+1], subject[bytes.LastIndexByte(subject[:end], '.')+1 : end]
 }
 
-// consumerSeqOf returns the consumer sequence among the numbers of an ack subject. It runs for each delivery, and takes a fraction of the
+// positionOf returns the two sequences among the numbers of an ack subject. It runs for each delivery, and takes a fraction of the
 // time of jsapi.ParseAckReply.
-func consumerSeqOf(numbers []byte) (seq uint64) {
+func positionOf(numbers []byte) (at consumer.Position) {
 	dots := 0
 	for _, c := range numbers {
 		switch {
 		case c == '.' && dots == 2:
-			return seq
+			return at
 		case c == '.':
 			dots++
+		case dots == 1:
+			at.Stream = 10*at.Stream + uint64(c-'0')
 		case dots == 2:
-			seq = 10*seq + uint64(c-'0')
+			at.Consumer = 10*at.Consumer + uint64(c-'0')
 		}
 	}
-	return seq
+	return at
 }
 
 // entry returns the entry of a consumer in the recent generation, and adds it if necessary.
@@ -122,21 +129,22 @@ func (p *passedOn) beginGeneration() {
 		p.forgotten = map[ident.Group]uint64{}
 	}
 	for key, last := range p.older { // order-free: a maximum
-		p.forgotten[key.group] = max(p.forgotten[key.group], last.seq)
+		p.forgotten[key.group] = max(p.forgotten[key.group], last.at.Consumer)
 	}
 	p.older = p.recent
 	p.recent = map[consumerName]*lastPassed{}
 	p.latest = nil
 }
 
-// through returns a sequence above which no delivery of a consumer has been passed on.
-func (p *passedOn) through(key consumerName) uint64 {
+// through returns the last delivery of a consumer that has been passed on. For a forgotten consumer, it returns an upper bound of the
+// consumer sequence, and no stream sequence.
+func (p *passedOn) through(key consumerName) consumer.Position {
 	for _, generation := range [...]map[consumerName]*lastPassed{p.recent, p.older} {
 		if last := generation[key]; last != nil {
-			return last.seq
+			return last.at
 		}
 	}
-	return p.forgotten[key.group]
+	return consumer.Position{Consumer: p.forgotten[key.group]}
 }
 
 // OutletOf returns the process that is to pass on what this server sends to the reply subject of a pull request.
@@ -155,9 +163,9 @@ func (fw *Forwarder) Bypasses(o consumer.Outlet) bool {
 
 // NoteSent records the last delivery of a consumer for which this server, as the leader, was the outlet itself. It must be called before
 // the server passes a pull request to the next leader.
-func (fw *Forwarder) NoteSent(id ident.Group, name string, consumerSeq uint64) {
+func (fw *Forwarder) NoteSent(id ident.Group, name string, at consumer.Position) {
 	last := fw.passed.entry(id, []byte(name))
-	last.seq = consumerSeq
+	last.at = at
 	if l := fw.Relay.queues[id]; l != nil {
 		last.request = l.sent.newest
 	}
@@ -165,7 +173,9 @@ func (fw *Forwarder) NoteSent(id ident.Group, name string, consumerSeq uint64) {
 
 // AskOutlet asks a process how far it has passed on the deliveries of some consumers, whose stream this server has just begun to lead in
 // term. It calls done once for each consumer, possibly at once, with its index in names. known is false if the process has not told.
-func (fw *Forwarder) AskOutlet(id ident.Group, term uint64, o consumer.Outlet, names []string, done func(i int, passed uint64, known bool)) {
+func (fw *Forwarder) AskOutlet(
+	id ident.Group, term uint64, o consumer.Outlet, names []string, done func(i int, passed consumer.Position, known bool),
+) {
 	first := 0
 	for part := range slices.Chunk(names, passedNamesMax) {
 		offset := first
@@ -178,13 +188,37 @@ func (fw *Forwarder) AskOutlet(id ident.Group, term uint64, o consumer.Outlet, n
 			body = fields.AppendText(body, name)
 		}
 		fw.queryOutlet(o.Server, body, func(answer []byte) {
-			r := fields.NewReader(answer)
-			for i := range part {
-				passed := r.Uvarint()
-				done(offset+i, passed, !r.Failed())
+			passed, known := parsePassed(answer, len(part))
+			for i := range passed {
+				done(offset+i, passed[i], known)
 			}
 		})
 	}
+}
+
+// answer encodes the answer to a passedQuery.
+func (p *passedOn) answer(group ident.Group, names []string) []byte {
+	var consumerSeqs, streamSeqs []byte
+	for _, name := range names {
+		at := p.through(consumerName{group, name})
+		consumerSeqs = binary.AppendUvarint(consumerSeqs, at.Consumer)
+		streamSeqs = binary.AppendUvarint(streamSeqs, at.Stream)
+	}
+	return append(consumerSeqs, streamSeqs...)
+}
+
+// parsePassed decodes the answer to a passedQuery about count consumers. Stream sequences that the answer lacks are 0.
+func parsePassed(answer []byte, count int) (passed []consumer.Position, known bool) {
+	r := fields.NewReader(answer)
+	passed = make([]consumer.Position, count)
+	for i := range passed {
+		passed[i].Consumer = r.Uvarint()
+	}
+	known = !r.Failed()
+	for i := range passed {
+		passed[i].Stream = r.Uvarint()
+	}
+	return passed, known
 }
 
 // queryOutlet calls done with the answer to a passedQuery, or with nil.
@@ -251,11 +285,7 @@ func (fw *Forwarder) handlePassed(leader ident.Server, body []byte, answer func(
 		}
 
 		fw.Relay.endPullsElsewhere(id, leader)
-		var passed []byte
-		for _, name := range names {
-			passed = binary.AppendUvarint(passed, fw.passed.through(consumerName{id, name}))
-		}
-		answer(passed)
+		answer(fw.passed.answer(id, names))
 	})
 }
 

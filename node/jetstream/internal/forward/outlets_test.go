@@ -2,6 +2,7 @@ package forward
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"weir/model/consumer"
@@ -28,11 +29,11 @@ func TestPassedOnFollowsEachConsumer(t *testing.T) {
 		{what: "the long form", stream: "hub.hash.S", name: "C", request: 7, seq: 2, want: 2},
 	} {
 		p.note(1, tc.request, ackSubjectFor(tc.stream, tc.name, tc.seq))
-		if got := p.through(consumerName{1, tc.name}); got != tc.want {
+		if got := p.through(consumerName{1, tc.name}).Consumer; got != tc.want {
 			t.Errorf("after %s: %d, want %d", tc.what, got, tc.want)
 		}
 	}
-	if got := p.through(consumerName{2, "C"}); got != 0 {
+	if got := p.through(consumerName{2, "C"}).Consumer; got != 0 {
 		t.Errorf("a consumer of another stream is at %d", got)
 	}
 
@@ -53,8 +54,26 @@ func TestForgottenConsumerIsNeverReportedTooLow(t *testing.T) {
 	if kept := len(p.recent) + len(p.older); kept > passedConsumersMax {
 		t.Errorf("%d consumers are remembered", kept)
 	}
-	if got := p.through(consumerName{1, "old"}); got != 500 {
-		t.Errorf("the forgotten consumer is at %d, want 500", got)
+	if got := p.through(consumerName{1, "old"}); got != (consumer.Position{Consumer: 500}) {
+		t.Errorf("the forgotten consumer is at %+v, want 500 and no stream sequence", got)
+	}
+}
+
+// A server before 0.7.0 writes and reads only the consumer sequences, so these have to come first.
+func TestAnswerOfAnOutletSuitsEarlierReleases(t *testing.T) {
+	var p passedOn
+	p.note(1, 1, ackSubjectFor("S", "A", 5))
+	p.note(1, 2, ackSubjectFor("S", "B", 6))
+	answer := p.answer(1, []string{"A", "B"})
+	if want := []byte{5, 6, 77, 77}; !slices.Equal(answer, want) {
+		t.Fatalf("the answer is %v, want %v", answer, want)
+	}
+
+	for length, streamSeq := range map[int]uint64{2: 0, 4: 77} {
+		want := []consumer.Position{{Consumer: 5, Stream: streamSeq}, {Consumer: 6, Stream: streamSeq}}
+		if got, known := parsePassed(answer[:length], 2); !known || !slices.Equal(got, want) {
+			t.Errorf("%v is read as %+v, known: %t", answer[:length], got, known)
+		}
 	}
 }
 
@@ -63,7 +82,7 @@ func TestOutletThatCannotTell(t *testing.T) {
 	for what, o := range map[string]consumer.Outlet{"an earlier run": {Server: 1, Boot: 1}, "a server without a route": {Server: 2, Boot: 1}} {
 		names := make([]string, passedNamesMax+1)
 		next := 0
-		fw.AskOutlet(1, 1, o, names, func(i int, _ uint64, known bool) {
+		fw.AskOutlet(1, 1, o, names, func(i int, _ consumer.Position, known bool) {
 			if known || i != next {
 				t.Fatalf("%s: answer %d is for consumer %d, known: %v", what, next, i, known)
 			}
