@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -46,5 +47,41 @@ func TestJobsThatExpireDuringAFailoverHideNoOthers(t *testing.T) {
 		if held := seq <= 1000; held == (got[seq] > 0) {
 			t.Errorf("job %d has come %d times after the failover; the worker holds it: %t", seq, got[seq], held)
 		}
+	}
+}
+
+// A worker that is told that there are no more jobs may not ask again before the reserved jobs expire.
+func TestFetchInTheFirstSecondAfterACrash(t *testing.T) {
+	const short, noWait = `,"max_age":10000000000`, `{"batch":500,"no_wait":true}`
+	cases := []struct {
+		name, stream, request, want string
+		// The answer takes from after to 100 ms more.
+		after time.Duration
+	}{
+		{name: "no_wait", stream: short, request: noWait, want: "S.C.2.1001."},
+		{name: "short expiry", stream: short, request: `{"batch":500,"expires":300000000}`, want: "S.C.2.1001.", after: 200 * time.Millisecond},
+		{name: "long expiry", stream: short, request: `{"batch":500,"expires":5000000000}`, want: "S.C.2.1001.", after: 950 * time.Millisecond},
+		{name: "no limit", request: noWait, want: "404 No Messages"},
+	}
+	for _, tc := range cases {
+		t.Run(tc.name, func(t *testing.T) {
+			c := &crashedServer{worker: &worker{caller: newLockstep(t, 1, tc.stream).caller(0)}}
+			c.store(1020, "")
+			c.createWorker("")
+			c.fetch(100, 0)
+			c.restart()
+
+			c.rig.read(c.id)
+			c.publish(nextC, c.inbox, tc.request)
+			began := c.rig.now.Mono
+			took := func() time.Duration { return time.Duration(c.rig.now.Mono - began) }
+			for c.received() == "" && took() < tc.after+100*time.Millisecond {
+				c.l.workWithoutSync()
+				c.l.sync()
+			}
+			if got := c.received(); took() < tc.after || !strings.Contains(got, tc.want) {
+				t.Errorf("got %.200q after %v, want %q after %v", got, took(), tc.want, tc.after)
+			}
+		})
 	}
 }

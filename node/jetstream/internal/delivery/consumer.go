@@ -221,6 +221,7 @@ func (c *activeConsumer) pump(expected int) {
 		c.push.pump(state, expected)
 		return
 	}
+	c.offerReserved(state)
 	c.pull.pump(state, expected)
 }
 

@@ -163,6 +163,9 @@ func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
 
 	pending := state.NumPending() + uint64(max(state.NumQueued(), len(p.consumer.out.recalled)))
 	if pending == 0 {
+		if p.consumer.inGrace() && !p.full() {
+			return statusNone // offerReserved may find messages, and otherwise pump ends the request
+		}
 		if r.Expires == 0 || r.Served {
 			return statusNoMessages
 		}

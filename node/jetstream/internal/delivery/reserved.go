@@ -21,6 +21,8 @@ import (
 const (
 	// answerGrace is the time that workers get to reconnect, and to answer the reserved messages that they hold.
 	answerGrace = time.Second
+	// lastCall is how long before the expiry of an idle pull request the leader cuts answerGrace short. It allows for a late timer.
+	lastCall = 100 * time.Millisecond
 	// redeliveryMargin is the time allowed after the ack wait for a worker to ask again.
 	redeliveryMargin = 20 * time.Second
 	// commitsPerFetch is the number of commits allowed for a fetch of redeliveries: one for the acks before it, and one for its Deliver.
@@ -38,6 +40,8 @@ type reservations struct {
 	seqs []uint64
 	// since is when the leader learned of them, and checkAt when it checks them next, or 0 if there are none.
 	since, checkAt int64
+	// graceEnd is when the time for answers ends, or 0 if there are no reserved messages.
+	graceEnd int64
 	// earlier is what the stream gained before the crash.
 	earlier stream.Inflow
 }
@@ -79,6 +83,7 @@ func (c *activeConsumer) watchReserved() {
 
 	if r.checkAt == 0 { // an update of the consumer must not begin another grace period
 		r.since = c.now
+		r.graceEnd = c.now + int64(answerGrace)
 	}
 	if !slices.Contains(c.led.watching, c) {
 		c.led.watching = append(c.led.watching, c)
@@ -99,11 +104,28 @@ func (c *activeConsumer) redeliveryTime(messages int) time.Duration {
 	return redeliveryMargin + time.Duration(fetches*commitsPerFetch)*c.credit.pace.commit
 }
 
+// inGrace reports whether the leader still waits for workers to answer the reserved messages that they hold.
+func (c *activeConsumer) inGrace() bool { return c.now < c.reserved.graceEnd }
+
+// offerReserved ends the grace period if a worker is about to be told that there are no messages. That worker may then sleep until after
+// the reserved messages are removed.
+func (c *activeConsumer) offerReserved(state consumer.Ahead) {
+	if !c.inGrace() || !nothingLeft(state) {
+		return
+	}
+
+	endsSoon := func(r *request) bool { return r.impatient() || r.expired(c.now+int64(lastCall)) }
+	if slices.ContainsFunc(c.pull.waiting.all(), endsSoon) {
+		c.reserved.graceEnd = c.now
+		c.expediteEndangered(state.State)
+	}
+}
+
 // outlook returns the forecast that a reserved message has to survive in order to go on waiting.
 func (c *activeConsumer) outlook(state *consumer.State) stream.Outlook {
 	r := &c.reserved
 	watched := time.Duration(c.now - r.since)
-	if watched < answerGrace {
+	if c.inGrace() {
 		// A message that has very little time left spends half of it waiting for an ack, and leaves the other half for its redelivery.
 		return stream.Outlook{Span: watched, Recent: watched}
 	}
@@ -140,8 +162,9 @@ func (c *activeConsumer) checkReserved() {
 	}
 
 	r.checkAt = c.now + int64(checkInterval)
-	if c.now-r.since < int64(answerGrace) {
+	if c.inGrace() {
 		r.checkAt = c.now + int64(checkIntervalInGrace)
+		c.mark() // a request may be about to expire; see offerReserved
 	}
 	c.expediteEndangered(state)
 }
@@ -170,7 +193,10 @@ func (c *activeConsumer) expediteEndangered(state *consumer.State) {
 		accepted := c.env.Propose(c.key.group, &c.command)
 		if !accepted {
 			waiting = append(waiting, seq)
+			continue
 		}
+		c.unblocked.due++ // a Deliver behind the command keeps the waiting requests from ending
+		c.mark()
 	}
 
 	r.seqs = waiting
