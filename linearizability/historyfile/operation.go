@@ -11,6 +11,9 @@ import (
 	"weir/linearizability/witness"
 )
 
+// codeNoMessage is the err_code of JetStream's "no message found".
+const codeNoMessage = 10037
+
 func (r *reader) addOperation(s *Stream, text []byte) error {
 	var line operationLine
 	if err := decode(text, &line); err != nil {
@@ -25,6 +28,13 @@ func (r *reader) addOperation(s *Stream, text []byte) error {
 		return fmt.Errorf(`"outcome" is %q, but must be ok, rejected or unknown`, line.Outcome)
 	}
 	outcome := history.Outcome(position)
+
+	// Client libraries raise "no message found" as an error. Taken as a refusal, the read of a lost message would go unchecked.
+	isGet := kind == history.GetLast || kind == history.GetSeq
+	if isGet && outcome == history.Rejected && line.Code == codeNoMessage && valueOr(line.Seq, 0) == 0 {
+		outcome, line.Seq = history.OK, new(uint64(0))
+	}
+
 	if err := cmp.Or(line.checkFields(kind, outcome, s.Partial), line.checkValues(kind, outcome, s.Partial)); err != nil {
 		return err
 	}
@@ -100,6 +110,8 @@ func (l *operationLine) checkValues(kind history.Kind, outcome history.Outcome, 
 		return errors.New(`"call", "clock_error" and "bytes" must not be negative`)
 	case outcome != history.Unknown && answered < call:
 		return fmt.Errorf(`"return" is %d, which is before "call" at %d`, answered, call)
+	case outcome == history.OK && showsMessage(kind) && valueOr(l.Seq, 0) == 0 && valueOr(l.Value, 0) != 0:
+		return errors.New(`"seq" is 0, which means that there was no message, but there is a "value"; record the message's sequence`)
 	case kind == history.Publish && !partial && valueOr(l.Value, l.ID) != l.ID:
 		return errors.New(`the value of a publish is its "id"; put that number into the message, and leave "value" out`)
 	}

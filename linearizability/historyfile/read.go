@@ -61,8 +61,11 @@ func (r *reader) add(text []byte) error {
 	if len(text) == 0 {
 		return nil
 	}
-	if text[0] != '{' {
-		return errors.New("each line must be one JSON object, in UTF-8")
+	if bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")) {
+		return errors.New("the file is in UTF-16; save it as UTF-8")
+	}
+	if text[0] != '{' || string(text) == "{" {
+		return errors.New("each line must be one JSON object; leave out comments, an enclosing list, and line breaks within an object")
 	}
 	var h head
 	if err := json.Unmarshal(text, &h); err != nil {
@@ -163,6 +166,10 @@ func decode(text []byte, line any) error {
 // inPlainWords rewrites an error of package json for a reader who does not know Go.
 func inPlainWords(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		// Without the unit, a user would round times in seconds. Most operations would then overlap, and stale reads would pass.
+		if slices.Contains([]string{"call", "return", "max_age", "duplicate_window", "clock_error"}, wrong.Field) {
+			return fmt.Errorf("%q must be a whole number of nanoseconds, written with digits only (found: %s)", wrong.Field, wrong.Value)
+		}
 		wanted := map[reflect.Kind]string{
 			reflect.String: "a string", reflect.Bool: "true or false", reflect.Slice: "a list", reflect.Struct: "an object",
 			reflect.Uint64: "a whole number that is not negative",

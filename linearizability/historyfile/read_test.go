@@ -54,7 +54,10 @@ func TestAWrongLineIsNamedWithItsCause(t *testing.T) {
 		with(`"seq":0`, `"seq":-1`):         `"seq" must be a whole number`,
 		with(`"seq":0`, `"seq":0,"keep":1`): `"keep" does not belong`,
 		with(`"call":5,`, ""):               `"call" is missing`,
-		with("5", "5.5"):                    `"call" must be a whole number`,
+		with("5", "5.5"):                    `"call" must be a whole number of nanoseconds`,
+		with(`:0`, `:0,"value":1`):          `but there is a "value"`,
+		"{":                                 "line breaks within an object",
+		"\xff\xfe{\x00":                     "UTF-16",
 		with("5", "7"):                      `before "call"`,
 	} {
 		_, err := Read(strings.NewReader(declaration + get + "\n\n" + line))
