@@ -138,6 +138,12 @@ func (o *checkFlags) checkFile(flags *pflag.FlagSet) (_ *check.Report, err error
 	if err != nil {
 		return nil, err
 	}
+
+	history, historyErr := os.Stat(o.history)
+	page, pageErr := os.Stat(o.page)
+	if historyErr == nil && pageErr == nil && os.SameFile(history, page) {
+		return nil, fmt.Errorf("the report would overwrite the history %s; give --html another file", o.history)
+	}
 	return check.Saved(o.history)
 }
 

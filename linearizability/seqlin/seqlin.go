@@ -48,6 +48,9 @@ type Violation struct {
 
 // Error describes the violation on one line.
 func (v *Violation) Error() string {
+	if !v.Op.Write && v.Other == (Op{}) {
+		return fmt.Sprintf("%s: operation #%d saw sequence %d", v.Why, v.Op.ID, v.Op.Rev)
+	}
 	return fmt.Sprintf("%s: op %d rev %d next %d in [%d, %d], earliest point %d because of op %d rev %d in [%d, %d]",
 		v.Why, v.Op.ID, v.Op.Rev, v.Op.Next, v.Op.Call, v.Op.Return, v.Point,
 		v.Other.ID, v.Other.Rev, v.Other.Call, v.Other.Return)

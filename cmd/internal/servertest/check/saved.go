@@ -3,9 +3,11 @@ package check
 import (
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"weir/cmd/internal/servertest/judge"
+	"weir/linearizability/check"
 	"weir/linearizability/historyfile"
 )
 
@@ -29,6 +31,9 @@ func Saved(path string) (*Report, error) {
 		}
 	}
 	r.conclude(judge.DecideSaved(streams))
+	if slices.ContainsFunc(r.Violations, func(e judge.Explanation) bool { return e.Class == string(check.Invented) }) {
+		r.Notes = append(r.Notes, `If the file lacks some of a stream's publishes, record them, or declare the stream with "partial":true.`)
+	}
 	r.Ended = time.Now()
 	return r, nil
 }

@@ -56,3 +56,21 @@ func TestAFileWithoutOperationsDoesNotPass(t *testing.T) {
 		t.Error(report)
 	}
 }
+
+func TestTheReportOfAFileSaysWhatIsWrongWithARead(t *testing.T) {
+	const start = `{"kind":"stream","stream":"S"}
+{"kind":"publish","stream":"S","id":1,"call":0,"return":1,"subject":"a","outcome":"ok","seq":1}
+{"kind":"get-last","stream":"S","id":2,"call":2,"return":3,`
+	for _, c := range []struct{ read, want string }{
+		{`"subject":"a","outcome":"rejected","code":10037}`, "read a and saw nothing"},
+		{`"subject":"b","outcome":"rejected","code":10037}`, "Stream S: linearizable"},
+		{`"subject":"a","outcome":"rejected","code":10003}`, "Stream S: linearizable"},
+		{`"subject":"a","outcome":"ok","seq":1,"value":7}`, "saw message 1, with the value 7"},
+		{`"subject":"a","outcome":"ok","seq":5,"value":7}`, "nobody wrote: operation #2 saw sequence 5."},
+		{`"subject":"a","outcome":"ok","seq":5,"value":7}`, `"partial":true`},
+	} {
+		if report := checkText(t, start+c.read).String(); !strings.Contains(report, c.want) {
+			t.Errorf("%s: want %q in:\n%s", c.read, c.want, report)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"weir/linearizability/narrate"
+	"weir/linearizability/witness"
 )
 
 // ClockLayout is the layout of times of day.
@@ -93,6 +94,10 @@ func (v *Verdict) example(violation *Violation) Example {
 		if v.base.IsZero() {
 			step.label = fmt.Sprintf("#%d from %d to %d", op.ID, op.Call, op.Return)
 			e.Sentence = fmt.Sprintf("In operation #%d, %s.", op.ID, violation.Detail())
+			// The two messages may differ in nothing but their values.
+			if violation.Class == string(witness.Conflict) && op.Value != 0 {
+				step.What += fmt.Sprintf(", with the value %d", op.Value)
+			}
 		}
 		e.Steps = append(e.Steps, step)
 	}
