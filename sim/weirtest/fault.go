@@ -24,12 +24,14 @@ const (
 	Disconnect
 	HungDisk
 	ThinLink
+	SilentPowerOff
 
 	kinds
 )
 
 var kindNames = [kinds]string{
 	"power off", "pause", "partition", "partition one way", "slow disk", "disk full", "disconnect", "hung disk", "thin link",
+	"silent power off",
 }
 
 // String returns the name in words.

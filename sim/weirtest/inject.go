@@ -13,10 +13,19 @@ func (c *Cluster) PowerCut(servers ...int) {
 	c.PowerOn(servers...)
 }
 
-// PowerOff cuts the power of servers until PowerOn or Heal. What they had not synced is lost.
+// PowerOff cuts the power of servers until PowerOn or Heal. What they had not synced is lost. Their clients are disconnected at once,
+// which a real machine does not do; see SilentPowerOff.
 func (c *Cluster) PowerOff(servers ...int) {
 	c.t.Helper()
 	c.inject(Fault{Kind: PowerOff, Servers: servers})
+}
+
+// SilentPowerOff is like PowerOff, but closes no connection, as when a real machine loses power. The other servers wait for an election
+// timeout. A client notices when its pings go unanswered, or when the server starts again. That takes seconds with Options, and four to six
+// minutes with the default pings of nats.go. New connections are refused at once.
+func (c *Cluster) SilentPowerOff(servers ...int) {
+	c.t.Helper()
+	c.inject(Fault{Kind: SilentPowerOff, Servers: servers})
 }
 
 // PowerOn starts servers that are off on what their disks hold. It returns when they serve, unless other faults prevent it.
@@ -28,6 +37,7 @@ func (c *Cluster) PowerOn(servers ...int) {
 		for i := range c.servers {
 			if on.hits(i) {
 				c.relieve(PowerOff, i)
+				c.relieve(SilentPowerOff, i)
 			}
 		}
 		c.apply()
@@ -168,9 +178,12 @@ func (c *Cluster) apply() {
 				slow = max(slow, f.By)
 			}
 		}
-		if in[PowerOff] {
+		switch {
+		case in[PowerOff]:
 			s.off()
-		} else {
+		case in[SilentPowerOff]:
+			s.offSilently()
+		default:
 			s.on()
 		}
 		s.fill(in[DiskFull] && s.node != nil) // leave space for the writes of a start

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"weir/model/meta"
+	"weir/model/stream"
 	"weir/node/monitor"
 	"weir/node/replica"
 	"weir/spec/ident"
@@ -80,18 +81,35 @@ func (c *Cluster) unserved() string {
 	return ""
 }
 
-// Leader returns the server that leads a stream. It waits for one to be elected.
+// Leader returns the server that leads a stream. It waits for one to be elected. A leader that is cut off may not know yet that it has a
+// successor, so the leader of the highest Raft term counts.
 func (c *Cluster) Leader(stream string) int {
 	c.t.Helper()
 	leader := -1
 	c.until(func() string {
+		highest := uint64(0)
 		for _, s := range c.servers {
-			if s.node != nil && !s.paused && slices.Contains(s.led, stream) {
-				leader = s.index
-				return ""
+			if term := s.leadingTerm(stream); term > highest {
+				leader, highest = s.index, term
 			}
 		}
-		return "the stream " + stream + " has no leader"
+		if highest == 0 {
+			return "the stream " + stream + " has no leader"
+		}
+		return ""
 	})
 	return leader
+}
+
+// leadingTerm returns the term in which the server leads a stream, or 0 if it does not or is paused.
+func (s *server) leadingTerm(name string) (term uint64) {
+	if s.node == nil || s.paused || !slices.Contains(s.led, name) {
+		return 0
+	}
+	s.node.Engine().EachReplica(func(_ ident.Group, r *replica.Replica) {
+		if m, ok := r.Machine().(*stream.Machine); ok && m.Config().Name == name {
+			term = r.Term()
+		}
+	})
+	return term
 }

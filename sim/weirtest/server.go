@@ -15,6 +15,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/sim/internal/network"
 	"weir/sim/internal/sched"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -69,6 +70,7 @@ func (s *server) on() {
 	if s.node != nil || s.c.refused != nil {
 		return
 	}
+	s.disconnect() // the clients that a silent power failure has left behind
 	s.life++
 	s.bootAt, s.wakeAt = s.c.now, 0
 	s.lanes, s.conns = [2]lane{}, map[ident.Conn]*conn{}
@@ -90,8 +92,18 @@ func (s *server) on() {
 	s.learnGreeting()
 }
 
-// off cuts the power: what was not synced is lost.
+// off cuts the power, and closes the connections.
 func (s *server) off() {
+	s.losePower((*network.Mesh).Ended)
+	s.disconnect()
+	s.conns = nil
+}
+
+// offSilently cuts the power, and leaves the connections open.
+func (s *server) offSilently() { s.losePower((*network.Mesh).Vanished) }
+
+// losePower ends the process, and its routes with endRoutes. What was not synced is lost.
+func (s *server) losePower(endRoutes func(*network.Mesh, int)) {
 	if s.node == nil {
 		return
 	}
@@ -99,11 +111,9 @@ func (s *server) off() {
 		s.cutWork(at)
 	}
 	if s.c.mesh != nil {
-		s.c.mesh.Ended(s.index)
+		endRoutes(s.c.mesh, s.index)
 	}
 	s.node = nil
-	s.disconnect()
-	s.conns = nil
 	s.disk = s.disk.Crash(memfs.LoseAll, 0)
 	s.full = false
 	s.c.setGreeting(s.index, nil)

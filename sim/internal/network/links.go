@@ -33,6 +33,9 @@ func (m *Mesh) doubt(s *session) {
 			continue
 		}
 		wait := suspectMin + m.key.Exp(suspectMean, "suspect", s.id, uint64(e.node), uint64(m.host.Now())>>20)
+		if m.production {
+			wait = int64(RouteTimeout)
+		}
 		m.host.Push(sched.Event{
 			At: m.host.Now() + wait, Kind: Suspect, Node: uint32(e.node), Conn: s.id, N: uint64(m.host.Now()),
 		})

@@ -166,6 +166,8 @@ type Mesh struct {
 	dials    uint64
 	calm     bool
 	arena    []byte // unused memory for clone
+
+	production bool // see UseProductionTimers
 }
 
 // New returns a mesh whose servers do not run yet.
@@ -288,7 +290,10 @@ func (m *Mesh) kill(s *session, why string) {
 			continue
 		}
 		delay := m.latency(s.other(e.node).node, e.node)
-		if m.key.Chance(300, why, s.id, uint64(e.node)) {
+		if m.production && m.link(s.other(e.node).node, e.node).cuts > 0 {
+			delay = int64(RouteTimeout) // the close does not get through
+		}
+		if !m.production && m.key.Chance(300, why, s.id, uint64(e.node)) {
 			delay += m.key.Exp(suspectMean, why+" late", s.id, uint64(e.node))
 		}
 		m.host.Push(sched.Event{At: max(m.host.Now()+delay, e.up+1), Kind: Broken, Node: uint32(e.node), Conn: s.id})

@@ -1,7 +1,7 @@
 // Package faultgen generates schedules of faults for property tests with pgregory.net/rapid.
 //
 // When a property fails, rapid shrinks the case: fewer faults that begin earlier, end sooner and hit only server 0. Only the faults needed
-// for the failure remain. A property runs in virtual time:
+// for the failure remain. Check runs such a property in virtual time. To draw and run the cases yourself, use Schedules:
 //
 //	rapid.Check(t, func(t *rapid.T) {
 //		faults := faultgen.Schedules(3, time.Minute).Draw(t, "faults")
@@ -32,11 +32,15 @@ var kinds = []weirtest.Kind{
 // Schedules generates up to FaultsMax faults for a cluster with a number of servers. They begin and end within the given time, and each hits one
 // server or all.
 func Schedules(servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
-	fault := rapid.Custom(func(t *rapid.T) weirtest.Fault { return draw(t, servers, during) })
+	return schedulesOf(kinds, servers, during)
+}
+
+func schedulesOf(kinds []weirtest.Kind, servers int, during time.Duration) *rapid.Generator[weirtest.Schedule] {
+	fault := rapid.Custom(func(t *rapid.T) weirtest.Fault { return draw(t, kinds, servers, during) })
 	return rapid.Custom(func(t *rapid.T) weirtest.Schedule { return rapid.SliceOfN(fault, 0, FaultsMax).Draw(t, "faults") })
 }
 
-func draw(t *rapid.T, servers int, during time.Duration) weirtest.Fault {
+func draw(t *rapid.T, kinds []weirtest.Kind, servers int, during time.Duration) weirtest.Fault {
 	f := weirtest.Fault{Kind: rapid.SampledFrom(kinds).Draw(t, "kind")}
 	f.At = span(during-time.Millisecond).Draw(t, "at")
 	f.For = time.Millisecond + span(during-f.At-time.Millisecond).Draw(t, "for")

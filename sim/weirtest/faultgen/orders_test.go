@@ -24,34 +24,29 @@ func sendOrder(ctx context.Context, js jetstream.JetStream, order string) {
 }
 
 func TestEachOrderIsStoredOnce(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		orders := rapid.IntRange(1, 20).Draw(t, "orders")
-		faults := faultgen.Schedules(3, 10*time.Second).Draw(t, "faults")
+	counts := rapid.IntRange(1, 20)
+	faultgen.Check(t, 3, 10*time.Second, counts, func(t faultgen.T, c *weirtest.Cluster, faults weirtest.Schedule, orders int) {
+		js, err := jetstream.New(c.Connect())
+		if err != nil {
+			t.Fatal(err)
+		}
+		stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
+		if err != nil {
+			t.Fatal(err)
+		}
 
-		rapid.SyncTest(t, func(t *rapid.T) {
-			c := weirtest.Start(t, weirtest.Servers(3))
-			js, err := jetstream.New(c.Connect())
-			if err != nil {
-				t.Fatal(err)
-			}
-			stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
-			if err != nil {
-				t.Fatal(err)
-			}
+		c.Play(faults)
+		for n := range orders {
+			sendOrder(t.Context(), js, fmt.Sprint("order-", n))
+		}
+		c.Heal()
 
-			c.Play(faults)
-			for n := range orders {
-				sendOrder(t.Context(), js, fmt.Sprint("order-", n))
-			}
-			c.Heal()
-
-			info, err := stream.Info(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if info.State.Msgs != uint64(orders) {
-				t.Fatalf("orders sent: %d, messages stored: %d", orders, info.State.Msgs)
-			}
-		})
+		info, err := stream.Info(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info.State.Msgs != uint64(orders) {
+			t.Fatalf("orders sent: %d, messages stored: %d", orders, info.State.Msgs)
+		}
 	})
 }
