@@ -92,6 +92,9 @@ func Run(p *plan.Plan, options Options) *Result {
 	r := &run{plan: p, world: w, trace: tr, load: workload.New(p, w, tr)}
 	result := &Result{Plan: p, Trace: tr, Seen: &r.load.Observations}
 	result.Findings = r.guarded(options.Crash)
+	for i := range result.Findings {
+		result.Findings[i].Detail = numberServers(result.Findings[i].Detail)
+	}
 	result.Hash, result.Events, result.VirtualNanos = tr.Hash(), tr.Events, w.Now()
 	return result
 }

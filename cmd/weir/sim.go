@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -31,6 +32,9 @@ func tuneForSimulation() []byte {
 	return ballast
 }
 
+// seedsOfPlan is the default of --seeds with --plan.
+const seedsOfPlan = 100
+
 func simCommand() *cobra.Command {
 	o := &simulate.Options{}
 	var swarm string
@@ -45,17 +49,23 @@ func simCommand() *cobra.Command {
 			"The output ends with a summary and the line \"COUNT passed, COUNT failed\". The summary says which checks were switched\n" +
 			"off, and which anomalies were tolerated. Each failing seed is printed with the command that replays it, and the exit code\n" +
 			"is then 1. The default of 500 seeds takes minutes.\n\n" +
+			"With --plan FILE, every seed runs the streams, clients and faults that you describe in a YAML file. The output gives each\n" +
+			"client's stalls, errors, duplicates and lost messages. See weir help plans.\n\n" +
 			"With --plant NAME the server contains a deliberate bug, to show that the simulator finds it. The output ends with\n" +
 			"\"caught by seed S\" and exit code 0, or with \"not caught\" and exit code 1. Most planted bugs are patches of the source,\n" +
 			"and need Go and a checkout of Weir.\n\n" +
 			"See weir help simulation, weir help scenarios and weir help fuzzing.",
 		Example: "  weir sim --nodes 3 --seeds 20                   # simulate 20 clusters of three servers\n" +
 			"  weir sim --nodes 3 --seed 17 --html run.html    # run one seed, and write a page that shows it\n" +
+			"  weir sim --plan orders.yaml                     # run your own plan with 100 different timings\n" +
 			"  weir sim --plant skips-fsync --shrink           # catch a planted bug, and print a small counterexample",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if swarm != "on" && swarm != "off" {
 				return fmt.Errorf("--swarm is on or off, not %q", swarm)
+			}
+			if o.Plan == "" && c.Flags().Changed("plan") {
+				return errors.New("--plan needs the name of a file")
 			}
 			o.Swarm, o.Args = swarm == "on", os.Args[1:]
 			if c.Flags().Changed("seed") {
@@ -65,6 +75,12 @@ func simCommand() *cobra.Command {
 			if o.Campaign != "" && !c.Flags().Changed("seeds") {
 				o.Seeds = 0
 			}
+			if o.Plan != "" && !c.Flags().Changed("seeds") {
+				o.Seeds = seedsOfPlan
+			}
+			if o.Replay != "" && (c.Flags().Changed("seeds") || c.Flags().Changed("from")) {
+				fmt.Fprintln(os.Stderr, "weir sim: warning: --replay makes a single run, so --seeds and --from are ignored")
+			}
 			if code := simulate.Main(*o, os.Stdout); code != 0 {
 				return exitCode(code)
 			}
@@ -73,7 +89,7 @@ func simCommand() *cobra.Command {
 	}
 	flags := c.Flags()
 	flags.IntVar(&o.Nodes, "nodes", 0, "number of servers (default 1, or as many as the planted bug or the scenario needs)")
-	flags.Uint64Var(&o.Seeds, "seeds", 500, "number of seeds to run")
+	flags.Uint64Var(&o.Seeds, "seeds", 500, "number of seeds to run; with --plan, 100 unless given")
 	flags.Uint64Var(&seed, "seed", 0, "run only this seed; the same as --replay SEED")
 	flags.Uint64Var(&o.From, "from", 0, "first seed to run")
 	flags.IntVar(&o.Procs, "procs", runtime.NumCPU(), "number of parallel runs")
@@ -85,7 +101,9 @@ func simCommand() *cobra.Command {
 	flags.BoolVar(&o.Twice, "twice", false, "run every seed twice and compare the hashes")
 	flags.BoolVar(&o.Hash, "hash", false, "print SEED HASH for each seed")
 	flags.BoolVar(&o.ListPlants, "list-plants", false, "list the planted bugs, one per line")
-	flags.StringVar(&o.Replay, "replay", "", "run only this seed, or the plan in this file")
+	flags.StringVar(&o.Plan, "plan", "", "run the streams, clients and faults of this YAML `file`; see weir help plans")
+	flags.StringVar(&o.Replay, "replay", "", "run only this seed, or the JSON plan in this file")
+	flags.StringVar(&o.WritePlan, "write-plan", "", "write the JSON plan of one run to this `file`, for --replay; the run is chosen as for --trace")
 	flags.StringVar(&o.Trace, "trace", "", "write all events of one run to this file as JSON lines: of --seed or --replay, else of the first failing seed, else of the first seed")
 	flags.StringVar(&o.HTML, "html", "", "write a page that shows one run to this file; the run is chosen as for --trace")
 	flags.StringVar(&o.Save, "save", "", "write the histories of one run to this file, for weir check --history; the run is chosen as for --trace")
@@ -97,6 +115,9 @@ func simCommand() *cobra.Command {
 	addSearchFlags(c, o)
 	c.MarkFlagsMutuallyExclusive("seed", "seeds")
 	c.MarkFlagsMutuallyExclusive("seed", "from")
+	for _, other := range []string{"nodes", "profile", "scenario", "swarm", "replay", "duration", "campaign", "exhaust", "list-scenarios"} {
+		c.MarkFlagsMutuallyExclusive("plan", other)
+	}
 	hideMaintainerFlags(c, "", "hash", "panic", "renew", "site", "states", "swarm", "twice")
 	return c
 }
@@ -108,9 +129,10 @@ func addSearchFlags(c *cobra.Command, o *simulate.Options) {
 	flags.DurationVar(&o.Duration, "duration", 0, "with --campaign: stop after this time (default: at Ctrl-C, or after --seeds runs)")
 	flags.StringVar(&o.Exhaust, "exhaust", "", "model-check replication in every order of the events of a `scope`: all, or a list such as propose=2,crash")
 	flags.IntVar(&o.StatesMax, "states", 50_000_000, "with --exhaust: give up after this many states, of about 100 bytes each")
-	flags.BoolVar(&o.Shrink, "shrink", false, "with --plant: shrink the failing run and print it; with --plant known: print the size of every shrunk run")
+	flags.BoolVar(&o.Shrink, "shrink", false, "with --seed, --replay or --plant: shrink the failing run and print it; with --plant known: print the size of every shrunk run")
 	flags.BoolVar(&o.Renew, "renew", false, "with --plant known: record in the file of each planted bug which checker caught it")
-	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "seed", "shrink", "renew")
+	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "replay", "seed", "renew")
+	c.MarkFlagsMutuallyExclusive("campaign", "exhaust", "shrink", "renew")
 	c.AddCommand(&cobra.Command{
 		Use:    simulate.WorkerCommand,
 		Short:  "Run the plans of a campaign from the standard input",

@@ -900,6 +900,8 @@ type RoundTrip = plan.RoundTrip
 //		Faults []Fault `json:"faults,omitempty"`
 //		// Values are its parameters. Shrinking leaves them as they are.
 //		Values map[string]int64 `json:"values,omitempty"`
+//		// Text is the YAML file of "weir sim --plan".
+//		Text string `json:"text,omitempty"`
 //		// Script is its steps, any of which shrinking may remove.
 //		Script
 //	}

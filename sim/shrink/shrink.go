@@ -10,6 +10,7 @@ import (
 
 	"weir/sim/internal/keyed"
 	"weir/sim/plan"
+	"weir/sim/question"
 )
 
 // shrinker is one search.
@@ -26,6 +27,10 @@ type shrinker struct {
 func Shrink(p *plan.Plan, class string, budget int, judge func(*plan.Plan) string) (*plan.Plan, int) {
 	s := &shrinker{best: p.Clone(), class: class, judge: judge, budget: budget - budget/20}
 	s.best.Profile += "-shrunk"
+	if q := question.Of(p); q != nil {
+		s.question(q)
+		return s.best, s.runs
+	}
 	if p.TakenOver() {
 		// A judge of progress could fail without a bug if the settings or the faults were others.
 		s.cutAll(fine)

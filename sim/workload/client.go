@@ -25,6 +25,8 @@ type client struct {
 	// pinned makes it dial only the server home.
 	pinned bool
 	home   int
+	// library is nil unless the client behaves as nats.go does.
+	library *library
 
 	link      *world.Link
 	parser    *wire.Parser
@@ -105,7 +107,7 @@ func (c *client) dial() {
 	c.streams = map[string]func(*message){}
 	c.answered = map[uint64]*call{}
 	c.link = c.load.world.Dial(c.index, c.server())
-	c.load.world.After(c.load.world.Now()+answerMax, uint64(c.index), timerHandshake|c.dials)
+	c.load.world.After(c.load.world.Now()+c.patience(connectTimeout), uint64(c.index), timerHandshake|c.dials)
 }
 
 // homeAgain is the probability, per mille, that a client reconnects to its first server.
@@ -118,6 +120,9 @@ func (c *client) server() int {
 		return c.home
 	}
 	nodes := c.load.world.Machines()
+	if c.library != nil {
+		return c.library.servers[int(c.dials-1)%nodes]
+	}
 	if nodes == 1 || c.dials == 1 || c.load.world.Key().Chance(homeAgain, "home", uint64(c.index), c.dials) {
 		return c.index % max(c.load.plan.Nodes, 1)
 	}
@@ -128,6 +133,9 @@ func (c *client) server() int {
 func (c *client) lost(end ending) {
 	if c.down {
 		return
+	}
+	if c.library != nil && c.connected {
+		c.library.Changed(false)
 	}
 	c.connected, c.down = false, true
 	c.streams = map[string]func(*message){}
@@ -143,6 +151,9 @@ func (c *client) lost(end ending) {
 		}
 	}
 	delay := redialMin + c.load.world.Key().Exp(redialMin, "redial", uint64(c.index), c.dials)
+	if c.library != nil {
+		delay = c.library.redialDelay()
+	}
 	c.load.world.After(c.load.world.Now()+delay, uint64(c.index), timerDial)
 }
 
@@ -182,6 +193,9 @@ func (c *client) handle(op *wire.Op) {
 	case wire.KindPing:
 		c.out = wire.AppendPong(c.out)
 	case wire.KindPong:
+		if c.library != nil {
+			c.notePong()
+		}
 		if !c.connected {
 			c.connected = true
 			waiting := c.waiting
@@ -327,14 +341,14 @@ func (l *Workload) end(k *call, m *message, end ending) {
 	k.done(m)
 }
 
-// timedOut fails an unanswered call. The connection may be dead, so the client also reconnects.
+// timedOut fails an unanswered call. The connection may be dead, so the client also reconnects, unless it is a library.
 func (c *client) timedOut(token uint64) {
 	k := c.load.calls[token]
 	if k == nil {
 		return
 	}
 	c.load.fail(k, gaveUp)
-	if !k.delay && c.connected {
+	if !k.delay && c.connected && c.library == nil {
 		c.hangUp()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/scenarios/features"
 	"weir/sim/internal/table"
+	"weir/sim/question"
 )
 
 // started is a scenario of the run.
@@ -59,6 +60,8 @@ func (l *Workload) start(row *scenario.Row) {
 		l.Schedules = seen
 	case *features.Counters:
 		l.Counters = seen
+	case *question.Answer:
+		l.Answer = seen
 	}
 }
 

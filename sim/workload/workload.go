@@ -79,6 +79,8 @@ type Observations struct {
 	// clients saw on the way.
 	Consumers []*ConsumerState
 	States    []ConsumerState
+	// Answer is for "weir sim --plan", and nil in other runs. Its type may change.
+	Answer any
 }
 
 // Final is the read-back of a stream.

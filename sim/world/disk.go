@@ -126,6 +126,9 @@ func (m *machine) scheduleCompletion(at int, what uint64) {
 	}
 	delay := m.diskDelay(at)
 	took = took*m.slow + delay
+	if at == logWorker && m.w.production && m.lazy() {
+		took = m.lazyAppendTime(took)
+	}
 	if at == logWorker && took >= noticeableSync {
 		m.slowSyncAt = m.w.now + took
 	}
@@ -162,7 +165,7 @@ func (m *machine) diskEnd(at int) {
 	m.checkLog()
 	m.w.trace.Add(trace.DiskEnd, m.lane(at), uint64(len(done)), nil)
 	if at == logWorker && (more || len(done) > 0) {
-		m.pushLife(sched.Event{At: m.w.now + idleAfter, Kind: evIdle, N: k.ends})
+		m.pushLife(sched.Event{At: m.w.now + m.w.idleDelay(more), Kind: evIdle, N: k.ends})
 	}
 	m.diskStart(at)
 	done = m.withoutEarlyCompactions(done)

@@ -8,9 +8,9 @@ import (
 // In lazy mode a server acknowledges writes before syncing them, and syncs at an interval. A power loss drops its entries since the last
 // sync, which it must get back from the other servers. Terms, votes and membership are always synced.
 
-// lazy reports whether the current incarnation is in lazy mode. Each start draws this again.
+// lazy reports whether the current incarnation is in lazy mode. In an ordinary seed, each start draws this again.
 func (m *machine) lazy() bool {
-	return m.w.plan.Cluster.LazyMillis > 0 && m.w.key.Chance(750, "lazy", m.Life())
+	return m.w.plan.Cluster.LazyMillis > 0 && (m.w.production || m.w.key.Chance(750, "lazy", m.Life()))
 }
 
 // syncLater schedules a sync of the log in lazy mode.
@@ -23,7 +23,10 @@ func (m *machine) syncLater(after int64) {
 // syncLazily syncs the log as soon as its worker is idle.
 func (m *machine) syncLazily() {
 	const again = 1_000_000
-	if m.workers[logWorker].busy() {
+	if m.w.production && m.beginsLazySync() {
+		return
+	}
+	if m.workers[logWorker].busy() && !m.w.production {
 		m.syncLater(again)
 		return
 	}

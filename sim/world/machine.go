@@ -60,6 +60,8 @@ type machine struct {
 	wallOffset  int64
 	slow        int64
 	offUntil    int64 // see PowerOff
+	silentUntil int64 // see PowerOffSilently
+	lazyLog     lazyLog
 	leaveUntil  int64 // deadline of a graceful shutdown
 	workers     [event.DiskQueues]worker
 	executing   []event.Op // the batch that is making disk calls
@@ -176,7 +178,8 @@ func (m *machine) boot(again uint64) {
 		m.Node, m.unread = n, 0
 		m.readers = newReaderPool(readerServer{Node: n, Now: m.time, Send: (*nic)(m).Send, Key: w.key, Life: m.Life()})
 		w.trace.Add(trace.Boot, m.Life(), 0, nil)
-		m.syncLater(m.w.plan.Cluster.LazyMillis * 1_000_000)
+		m.lazyLog = lazyLog{}
+		m.syncLater(m.firstSyncAfter())
 		m.monitor.Started()
 		m.promiseRecovered(&config)
 		w.joined(m)

@@ -31,6 +31,7 @@ type Link struct {
 	leaf       bool // the other end is a server; see Uplink
 	refused    bool
 	cut        bool // by a fault
+	orphaned   bool // its machine has lost power, and no reset is on its way yet
 	sends      uint64
 	up, down   *network.Pipe // nil unless the client has lines; see ShapeClient
 
@@ -65,6 +66,11 @@ func (w *World) Dial(client, node int) *Link {
 	w.links[l.ID] = l
 	at := w.now + w.latency(l, 0)
 	l.toNode = at
+	if w.now < m.silentUntil {
+		l.orphaned = true
+		w.resetWhenBack(l)
+		return l
+	}
 	if !admits(m) {
 		l.toClient = at
 		w.queue.Push(sched.Event{At: at, Kind: evLost, Conn: uint64(l.ID)})
@@ -91,6 +97,7 @@ func admits(m *machine) bool {
 // Send copies data and sends it to the node, possibly in pieces.
 func (w *World) Send(l *Link, data []byte) {
 	if !l.clientOpen || !l.nodeOpen {
+		w.resetWhenBack(l)
 		return // The client finds out through Lost or a timeout.
 	}
 	w.Invariants.ClientSent(data)
@@ -164,7 +171,12 @@ func (w *World) loseLinks(m *machine) {
 		l.nodeOpen = false
 		if l.up != nil {
 			obey(&event.ConnOut{Close: true, Abort: true}, l.up, l.down)
-		} else if w.key.Chance(700, "reset seen", uint64(l.Client), m.Life()) {
+		} else if w.now < m.silentUntil {
+			l.orphaned = true
+			if l.toNode >= w.now {
+				w.resetWhenBack(l)
+			}
+		} else if w.production || w.key.Chance(700, "reset seen", uint64(l.Client), m.Life()) {
 			l.toClient = max(l.toClient+1, w.now+w.latency(l, 1))
 			w.queue.Push(sched.Event{At: l.toClient, Kind: evLost, Conn: uint64(l.ID)})
 		}
@@ -241,7 +253,7 @@ func (m *machine) stepOrJoin(conn ident.Conn, ops []wire.Op) {
 	in := event.Input{Kind: event.Ops, Conn: conn, Ops: ops}
 	connects := slices.ContainsFunc(ops, func(op wire.Op) bool { return op.Kind == wire.KindConnect })
 	joins := m.w.key.Chance(125, "run with joins") && m.w.key.Chance(700, "join", uint64(conn), uint64(m.w.now))
-	if connects || !joins {
+	if connects || !joins || m.w.production {
 		m.step(in)
 		return
 	}

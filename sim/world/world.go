@@ -112,6 +112,8 @@ type World struct {
 	crashes  int
 	healed   bool
 
+	production bool // see AsInProduction
+
 	faults      []plan.Fault // by number: those of the plan, then those of Inject
 	suspensions []int        // faults that wait for a busy leader, by number
 	awaiting    []int        // faults that wait for their trigger, by number

@@ -24,11 +24,18 @@ func keep(o *Options, out *outcome, stdout io.Writer) {
 	class := out.result.Class()
 	small, runs := shrink.Shrink(out.result.Plan, class, ShrinkRuns, classOf)
 	recorded, result := recording.Run(small, sim.Options{})
-	printCounterexample(stdout, recorded)
 
 	base, err := save(o.Dir, fmt.Sprintf("%s-%d", class, out.seed), recorded, result)
 	if err != nil {
 		fmt.Fprintf(stdout, "cannot save the shrunk plan: %v\n", err)
+	}
+	if answerOf(result) != nil {
+		keepQuestion(stdout, result, base)
+		return
+	}
+
+	printCounterexample(stdout, recorded)
+	if err != nil {
 		return
 	}
 	faults, ops := shrink.Size(small)

@@ -6,14 +6,10 @@
 package simulate
 
 import (
-	"bytes"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +17,7 @@ import (
 	"weir/sim"
 	"weir/sim/plan"
 	"weir/sim/plants"
+	"weir/sim/question"
 )
 
 // Options are the flags of the command.
@@ -49,6 +46,11 @@ type Options struct {
 	Swarm bool
 	// Replay is a seed or the file of a plan to run alone, with its trace.
 	Replay string
+	// Plan is a YAML file that takes the place of the generated plans, and question is its content.
+	Plan     string
+	question *question.Question
+	// WritePlan is a file for the JSON plan of the run that Trace shows.
+	WritePlan string
 	// Trace and HTML are files for one run: its records as lines of JSON, and its timeline. Of a sweep they show the first seed that
 	// failed, or else the first.
 	Trace, HTML string
@@ -61,7 +63,7 @@ type Options struct {
 	Hash, Twice bool
 	// ListPlants prints the planted bugs, a name and what it does a line.
 	ListPlants bool
-	// Shrink also shrinks the plans that catch planted bugs.
+	// Shrink also shrinks the plans that catch planted bugs, and a replay that fails.
 	Shrink bool
 	// Renew writes the checkers that catch the plants of a survey into their files.
 	Renew bool
@@ -90,8 +92,11 @@ func Main(o Options, stdout io.Writer) int {
 		return 0
 	}
 	if o.writesRun() && (o.Exhaust != "" || o.Campaign != "" || o.Plant == everyPlant || o.Plant == knownPlant) {
-		fmt.Fprintln(stdout, "weir sim: --save, --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
-		o.HTML, o.Trace, o.Save = "", "", ""
+		fmt.Fprintln(stdout, "weir sim: --write-plan, --save, --html and --trace show a single run, so they are ignored here; use them with --seed or --replay")
+		o.HTML, o.Trace, o.Save, o.WritePlan = "", "", "", ""
+	}
+	if o.Plan != "" && !o.loadQuestion(stdout) {
+		return 2
 	}
 	if o.Plant != "" {
 		return planted(&o, stdout)
@@ -150,6 +155,8 @@ type outcome struct {
 	took time.Duration
 	// counts is the summary of this run alone.
 	counts *summary
+	// answer is nil unless the seed has run a question.
+	answer *question.Answer
 }
 
 func (r *outcome) failed() bool { return r.differs || r.result.Class() != "" }
@@ -159,18 +166,28 @@ func (o *Options) generate() plan.Options {
 	return plan.Options{Plant: o.Plant, Ordinary: o.ordinary, Swarm: o.Swarm, Nodes: max(o.Nodes, 1), Profile: o.Profile, Scenario: o.Scenario}
 }
 
+// planOf returns the plan of a seed.
+func (o *Options) planOf(seed uint64) *plan.Plan {
+	if o.question == nil {
+		return plan.Generate(seed, o.generate())
+	}
+	p := o.question.Plan(seed)
+	p.Plant = o.Plant
+	return p
+}
+
 // runSeed runs one seed.
 func runSeed(o *Options, seed uint64) outcome {
 	out := outcome{seed: seed}
-	p := plan.Generate(seed, o.generate())
+	p := o.planOf(seed)
 	began := time.Now()
 	out.result = sim.Run(p, sim.Options{Crash: o.Panic})
 	out.took = time.Since(began)
 	if o.Twice {
-		second := sim.Run(plan.Generate(seed, o.generate()), sim.Options{Crash: o.Panic})
+		second := sim.Run(o.planOf(seed), sim.Options{Crash: o.Panic})
 		out.differs = second.Hash != out.result.Hash
 	}
-	out.counts = summarize(out.result)
+	out.counts, out.answer = summarize(out.result), answerOf(out.result)
 	out.result.Seen = nil // A sweep keeps verdicts, not observations.
 	return out
 }
@@ -234,6 +251,7 @@ func sweep(o *Options, stdout io.Writer) int {
 	var passed, failed, events uint64
 	var busy time.Duration
 	total := newSummary()
+	var measured answers
 	var first *outcome
 	caught := false
 	began, said := time.Now(), time.Now()
@@ -241,6 +259,9 @@ func sweep(o *Options, stdout io.Writer) int {
 		events += out.result.Events
 		busy += out.took
 		total.add(out.counts)
+		if o.question != nil {
+			measured.add(out.seed, out.answer)
+		}
 		if o.Hash {
 			fmt.Fprintf(stdout, "%d %016x\n", out.seed, out.result.Hash)
 		}
@@ -259,7 +280,11 @@ func sweep(o *Options, stdout io.Writer) int {
 				fmt.Fprintf(stdout, "seed %d: %s\nreplay: %s\n", out.seed, describe(&out), command(o, out.seed))
 				return false
 			}
-			fmt.Fprintf(stdout, "seed %d failed: %s; replay: %s\n", out.seed, describe(&out), command(o, out.seed))
+			// The seeds of a question mostly fail alike, and its table has the worst.
+			repeats := o.question != nil && failed > 1 && out.result.Class() == first.result.Class()
+			if !repeats {
+				fmt.Fprintf(stdout, "seed %d failed: %s; replay: %s\n", out.seed, describe(&out), command(o, out.seed))
+			}
 		}
 		if done := passed + failed; done < o.Seeds && time.Since(said) >= progressEvery {
 			said = time.Now()
@@ -285,6 +310,10 @@ func sweep(o *Options, stdout io.Writer) int {
 	if first != nil && first.result.Class() != "" {
 		keep(o, first, stdout)
 	}
+	if o.question != nil {
+		measured.print(stdout, o.question, total)
+		return conclude(int(passed), int(failed), stdout)
+	}
 	total.print(stdout)
 	fmt.Fprintf(stdout, "%d events in %s, %.0f virtual seconds per second of one core\n",
 		events, time.Since(began).Round(time.Millisecond), total.virtual.Seconds()/max(busy, 1).Seconds())
@@ -300,12 +329,18 @@ func describe(out *outcome) string {
 		return "nondeterminism: two runs have different hashes"
 	}
 	f := &out.result.Findings[0]
+	if out.answer != nil {
+		return f.Class + ": " + f.Detail // the time is not that of the question's clock
+	}
 	return fmt.Sprintf("%s at %d.%03ds: %s", f.Class, f.At/1_000_000_000, f.At/1_000_000%1000, f.Detail)
 }
 
 // command is the one command that replays a seed.
 func command(o *Options, seed uint64) string {
 	text := fmt.Sprintf("weir sim --replay %d", seed)
+	if o.Plan != "" {
+		text = fmt.Sprintf("weir sim --plan %s --seed %d", shellWord(o.Plan), seed)
+	}
 	if o.Plant != "" {
 		text += " --plant " + o.Plant
 	}
@@ -322,77 +357,4 @@ func command(o *Options, seed uint64) string {
 		text += " --swarm off"
 	}
 	return text
-}
-
-// replay runs one plan and shows what happened.
-func replay(o *Options, stdout io.Writer) int {
-	p, document, err := load(o)
-	if err != nil {
-		fmt.Fprintf(stdout, "weir sim: %v\n", err)
-		return 2
-	}
-	if o.Plant == "" && p.Plant != "" {
-		o.Plant = p.Plant // of the file
-		return planted(o, stdout)
-	}
-	warnOfUnknownKey(o.Replay, document, os.Stderr)
-
-	result, recorded := runPlan(o, p)
-	if err := writeRun(o, result, recorded); err != nil {
-		fmt.Fprintf(stdout, "weir sim: %v\n", err)
-		return 2
-	}
-	if len(result.Findings) == 0 {
-		summarize(result).print(stdout)
-	}
-	for i := range result.Findings {
-		f := &result.Findings[i]
-		fmt.Fprintf(stdout, "%s at %d.%09ds: %s\n", f.Class, f.At/1_000_000_000, f.At%1_000_000_000, f.Detail)
-	}
-	fmt.Fprintf(stdout, "seed %d, %d operations, %d faults, %d events, %d ms of virtual time, hash %016x\n", p.Seed, len(p.Ops),
-		len(p.Faults), result.Events, result.VirtualNanos/1_000_000, result.Hash)
-	if o.explores() {
-		if err := publish(o, recorded, stdout); err != nil {
-			fmt.Fprintf(stdout, "weir sim: %v\n", err)
-			return 2
-		}
-	}
-	if result.Class() != "" {
-		fmt.Fprintln(stdout, "0 passed, 1 failed")
-		return 1
-	}
-	fmt.Fprintln(stdout, "1 passed, 0 failed")
-	return 0
-}
-
-// warnOfUnknownKey names the first key in the file of a plan that no plan has. The plan still runs without it, because it may come from
-// another release. A replay of a seed has no file.
-func warnOfUnknownKey(replay string, document []byte, stderr io.Writer) {
-	if document == nil {
-		return
-	}
-
-	decoder := json.NewDecoder(bytes.NewReader(document))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(new(plan.Plan)); err != nil {
-		key := strings.TrimPrefix(err.Error(), "json: unknown field ")
-		fmt.Fprintf(stderr, "weir sim: warning: %s has the unknown key %s, whose value is ignored; check its spelling\n", replay, key)
-	}
-}
-
-// load reads the plan of a replay: the argument is a seed or a file. It also returns the file's content, because a pipe can be read only
-// once.
-func load(o *Options) (*plan.Plan, []byte, error) {
-	if seed, err := strconv.ParseUint(o.Replay, 10, 64); err == nil {
-		return plan.Generate(seed, o.generate()), nil, nil
-	}
-	data, err := os.ReadFile(o.Replay)
-	if err != nil {
-		return nil, nil, fmt.Errorf("--replay takes a seed or the file of a plan: %w", err)
-	}
-	p, err := plan.Decode(data)
-	if err == nil && o.Plant != "" {
-		p.Plant = o.Plant
-	}
-	return p, data, err
 }

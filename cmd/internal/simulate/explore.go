@@ -19,7 +19,7 @@ func (o *Options) explores() bool { return o.Site != "" || o.Serve != "" }
 
 // runPlan runs a plan with its trace, and records it if a page wants to show it.
 func runPlan(o *Options, p *plan.Plan) (*sim.Result, *recording.Recording) {
-	options := sim.Options{Keep: true, Crash: o.Panic}
+	options := sim.Options{Keep: o.Trace != "" || o.question == nil, Crash: o.Panic}
 	if o.HTML == "" && !o.explores() {
 		return sim.Run(p, options), nil
 	}
@@ -28,7 +28,9 @@ func runPlan(o *Options, p *plan.Plan) (*sim.Result, *recording.Recording) {
 }
 
 // writesRun says whether files are asked for that show a run.
-func (o *Options) writesRun() bool { return o.HTML != "" || o.Trace != "" || o.Save != "" }
+func (o *Options) writesRun() bool {
+	return o.HTML != "" || o.Trace != "" || o.Save != "" || o.WritePlan != ""
+}
 
 // writeShown writes those files for a sweep. failed is its first failure, or nil.
 func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
@@ -39,7 +41,7 @@ func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
 	if failed != nil {
 		seed = failed.seed
 	}
-	result, recorded := runPlan(o, plan.Generate(seed, o.generate()))
+	result, recorded := runPlan(o, o.planOf(seed))
 	if err := writeRun(o, result, recorded); err != nil {
 		return err
 	}
@@ -51,6 +53,9 @@ func writeShown(o *Options, failed *outcome, stdout io.Writer) error {
 func writeRun(o *Options, result *sim.Result, recorded *recording.Recording) (err error) {
 	if o.Trace != "" {
 		err = writeTrace(o.Trace, result)
+	}
+	if o.WritePlan != "" {
+		err = errors.Join(err, os.WriteFile(o.WritePlan, result.Plan.Encode(), 0o644))
 	}
 	if o.Save != "" {
 		err = errors.Join(err, saveHistories(o.Save, result))

@@ -61,7 +61,9 @@ func planted(o *Options, stdout io.Writer) int {
 		}
 		return 0
 	}
-	o.aimAt(&p)
+	if o.question == nil {
+		o.aimAt(&p)
+	}
 	return simulate(o, stdout)
 }
 

@@ -2,10 +2,12 @@ package recording
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/linearizability/history"
 	"weir/sim"
 	"weir/sim/plan"
+	"weir/sim/question"
 	"weir/sim/trace"
 	"weir/sim/workload"
 )
@@ -62,6 +64,9 @@ func (r *Recorder) Recording(result *sim.Result) *Recording {
 	b.events()
 	b.travel()
 	b.calls(result.Seen)
+	if answer, ok := result.Seen.Answer.(*question.Answer); ok {
+		b.callsOfQuestion(answer)
+	}
 	if p.RunsOn && len(result.Findings) > 0 {
 		out.Harm = b.harm(result)
 	}
@@ -83,6 +88,17 @@ func (b *builder) number() {
 	b.next = uint64(n)
 	for i := range b.plan.Clients {
 		b.client(i)
+	}
+
+	// The clients of a user's plan connect next, in the order of the file.
+	if q := question.Of(b.plan); q != nil {
+		for i := range q.Clients {
+			for k := range q.Clients[i].Count {
+				lane := b.client(n)
+				b.out.Lanes[lane].Name = q.ConnectionName(i, k)
+				n++
+			}
+		}
 	}
 }
 
@@ -135,6 +151,20 @@ func (b *builder) calls(seen *workload.Observations) {
 		out.Call, out.Return = append(out.Call, d.Asked), append(out.Return, d.At)
 		out.Outcome = append(out.Outcome, int(history.OK))
 		out.Text = append(out.Text, b.texts.addf("fetch: message %d, delivery %d", d.StreamSeq, d.Count))
+	}
+}
+
+// callsOfQuestion adds what the clients of a user's plan asked for.
+func (b *builder) callsOfQuestion(a *question.Answer) {
+	out := &b.out.Calls
+	for _, c := range a.Calls {
+		outcome := history.OK
+		if c.Failed {
+			outcome = history.Unknown
+		}
+		out.Lane = append(out.Lane, slices.Index(b.out.Lanes, Lane{c.Client}))
+		out.Call, out.Return = append(out.Call, int64(a.Began+c.From)), append(out.Return, int64(a.Began+c.To))
+		out.Outcome, out.Text = append(out.Outcome, int(outcome)), append(out.Text, b.texts.add(c.What))
 	}
 }
 

@@ -2,12 +2,16 @@ package recording
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"weir/disk/memfs"
 	"weir/sim/trace"
 	"weir/spec/ident"
 )
+
+// machineTag begins the log lines of a cluster. It counts from 0, and the lane already names the server.
+var machineTag = regexp.MustCompile(`^\d: `)
 
 // events adds every record of the trace with its lane, a text, and the event that led to it.
 func (b *builder) events() {
@@ -72,6 +76,9 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 		b.begins(i, None)
 		b.fault = i
 		what := map[trace.Code]string{trace.Fault: "", trace.FaultEnd: "ends: "}[r.Code]
+		if r.A >= uint64(len(b.plan.Faults)) {
+			return None, None, what + r.Text // of a user's plan
+		}
 		return None, None, what + b.Recorder.fault(b.plan, r.A)
 	case trace.Phase:
 		return None, None, phaseText(r)
@@ -81,6 +88,8 @@ func (b *builder) describe(i int, r *trace.Record, arrived map[int]int) (lane, c
 		return b.begins(i, b.server(i)), None, "a timer fires"
 	case trace.ToClient:
 		return b.owner[r.A], b.input, line([]byte(r.Text))
+	case trace.Log:
+		return b.at, b.input, machineTag.ReplaceAllString(r.Text, "")
 	case trace.Digest:
 		return b.at, b.input, fmt.Sprintf("digest %016x", r.B)
 	}

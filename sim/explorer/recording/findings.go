@@ -8,19 +8,16 @@ import (
 	"weir/spec/ident"
 )
 
-// numbered finds a group or a server in the words of a checker.
-var numbered = regexp.MustCompile(`\b(group|node) \d+\b`)
+// numbered finds a group in the words of a checker.
+var numbered = regexp.MustCompile(`\bgroup \d+\b`)
 
-// named puts the names of streams where a checker's text has the numbers of groups, and counts servers from 1.
+// named puts the names of streams where a checker's text has the numbers of groups.
 func (r *Recorder) named(detail string) string {
 	return numbered.ReplaceAllStringFunc(detail, func(words string) string {
-		noun, digits, _ := strings.Cut(words, " ")
+		_, digits, _ := strings.Cut(words, " ")
 		number, err := strconv.Atoi(digits)
 		if err != nil {
 			return words
-		}
-		if noun == "node" {
-			return "server " + strconv.Itoa(number+1)
 		}
 		if i, known := r.groupOf[ident.Group(number)]; known {
 			return r.groups[i].Name

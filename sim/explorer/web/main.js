@@ -34,7 +34,7 @@ class Page {
   firstGroup() {
     const { run } = this, text = run.findings.map(f => f.detail).join(" ");
     const named = run.groups.findIndex(g => new RegExp(`\\bgroup ${g.id}\\b`).test(text) || g.id > 1 && new RegExp(`\\b${g.name}\\b`).test(text));
-    const stream = run.groups.findIndex(g => g.name === run.plan.streams?.[0]?.name);
+    const stream = run.groups.findIndex(g => run.plan.streams?.length ? g.name === run.plan.streams[0].name : g.id > 1);
     return Math.max(named >= 0 && !run.harm ? named : stream, 0);
   }
 

@@ -116,6 +116,11 @@ class Run {
     let next = 0;
     this.faults = [];
     for (let i = 0; i < this.at.length; i++) {
+      if (this.code[i] === CODE.faultEnd && !faults.length) {
+        // The faults of a user's plan are only in the events.
+        const begun = this.faults.find(f => f.end === f.at && this.texts[this.text[i]] === `ends: ${f.text}`);
+        if (begun) begun.end = this.at[i];
+      }
       if (this.code[i] !== CODE.fault) continue;
       const f = faults.find((f, k) => k >= next && Math.abs(f.at_ms * MS - this.at[i]) < MS) || {};
       this.faults.push({ at: this.at[i], end: this.at[i] + (f.dur_ms || 0) * MS, event: i, kind: f.kind, nodes: f.nodes || 1, text: this.texts[this.text[i]] });

@@ -491,6 +491,7 @@ func (p *Plan) Clone() *Plan {
 
 // Validate returns an error that wraps ErrInvalid for a plan that cannot be run.
 func (p *Plan) Validate() error {
+	ordinary := p.Scenario(Application) == nil
 	switch {
 	case p.V != Version:
 		return fmt.Errorf("%w: version %d, want %d", ErrInvalid, p.V, Version)
@@ -498,13 +499,13 @@ func (p *Plan) Validate() error {
 		return fmt.Errorf("%w: %d nodes and %d spares, want at most %d", ErrInvalid, p.Nodes, p.Spares, NodesMax)
 	case p.Machines() > 1 && p.Cluster.TickMillis <= 0:
 		return fmt.Errorf("%w: a cluster with ticks of %d ms", ErrInvalid, p.Cluster.TickMillis)
-	case p.Clients < 1 || p.Clients > ClientsMax:
+	case p.Clients < 0 || p.Clients == 0 && ordinary || p.Clients > ClientsMax:
 		return fmt.Errorf("%w: %d clients, want 1 to %d", ErrInvalid, p.Clients, ClientsMax)
 	case len(p.Ops) > OpsMax || len(p.Faults) > FaultsMax:
 		return fmt.Errorf("%w: %d operations and %d faults", ErrInvalid, len(p.Ops), len(p.Faults))
 	case p.HealMillis < 0 || p.HealMillis > HealMillisMax:
 		return fmt.Errorf("%w: heal_ms %d", ErrInvalid, p.HealMillis)
-	case len(p.Streams) == 0:
+	case len(p.Streams) == 0 && ordinary:
 		return fmt.Errorf("%w: no streams", ErrInvalid)
 	case p.Disk.SectorBytes != 512 && p.Disk.SectorBytes != 4096:
 		return fmt.Errorf("%w: sector of %d bytes", ErrInvalid, p.Disk.SectorBytes)
@@ -527,6 +528,6 @@ func (p *Plan) Validate() error {
 		validateQueues(p), validateBatches(p), validateTTLStream(p), validateSchedules(p), validateMove(p),
 		validateCounters(p), validateSingleClients(p), validateRandomConfig(p), validateMirrors(p), validateScripts(p), p.Jobs.validate(), p.Backup.validate(),
 		p.Sourcing.validate(), validateVersions(p), validateRoutes(p), p.Graph.validate(), p.Quiet.validate(),
-		p.LastByte.validate(), validateScenarios(p),
+		p.LastByte.validate(), validateScenarios(p), validateKinds(p),
 	)
 }

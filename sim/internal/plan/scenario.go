@@ -7,6 +7,9 @@ import (
 	"weir/sim/internal/keyed"
 )
 
+// Application is the name of the scenario that runs a user's YAML file. It brings its own streams and clients.
+const Application = "application"
+
 // Scenario is the part of a plan that belongs to one scenario.
 type Scenario struct {
 	// Name is the name of the scenario, as "weir sim --list-scenarios" prints it.
@@ -18,6 +21,8 @@ type Scenario struct {
 	Faults []Fault `json:"faults,omitempty"`
 	// Values are its parameters. Shrinking leaves them as they are.
 	Values map[string]int64 `json:"values,omitempty"`
+	// Text is the YAML file of "weir sim --plan".
+	Text string `json:"text,omitempty"`
 	// Script is its steps, any of which shrinking may remove.
 	Script
 }

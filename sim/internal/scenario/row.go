@@ -110,6 +110,8 @@ type Clients interface {
 	// Connect adds a client that may go to any server, and ConnectTo one that stays with one, counted from 0.
 	Connect(user string) Client
 	ConnectTo(server int, user string) Client
+	// ConnectLibrary adds an anonymous client that keeps and replaces its connection as nats.go does. It cannot Flush.
+	ConnectLibrary(Library) Client
 	// Admin returns the client that has created the streams. Scenarios share it. Without faults, it fails the run if it is not served.
 	Admin() Client
 	// At runs f at a virtual time in nanoseconds, or at once if that has passed.
@@ -117,6 +119,15 @@ type Clients interface {
 	// Wrong reports a finding, and WrongAt one about an earlier time.
 	Wrong(class, format string, args ...any)
 	WrongAt(time int64, class, format string, args ...any)
+}
+
+// Library holds the options of a client library.
+type Library struct {
+	// Server is the first one that it connects to, counted from 0. PingInterval is in nanoseconds.
+	Server       int
+	PingInterval int64
+	// Changed is called when a connection is established or lost.
+	Changed func(connected bool)
 }
 
 // EachStep calls step with the draws of each step of the script, at the script's pace, and then calls done.
@@ -143,4 +154,13 @@ type Running struct {
 	Judge func()
 	// Seen is what its clients record, if workload.Observations has a field for that.
 	Seen any
+}
+
+// ServerNumbers turns the indexes of machines into the numbers that people see, which count from 1. A finding names a single machine as
+// "node INDEX", which package sim rewrites.
+func ServerNumbers(indexes []int) (numbers []int) {
+	for _, index := range indexes {
+		numbers = append(numbers, index+1)
+	}
+	return numbers
 }

@@ -10,6 +10,8 @@ import (
 	"weir/sim/internal/plan"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/scenarios/aimed"
+	"weir/sim/internal/scenarios/application"
+	"weir/sim/question"
 )
 
 // Find returns the row with a name, or nil.
@@ -24,6 +26,9 @@ func Find(name string) *scenario.Row {
 
 // Of returns the rows that a plan has.
 func Of(p *plan.Plan) []*scenario.Row {
+	if p.Scenario(plan.Application) != nil {
+		return []*scenario.Row{&application.Row} // no seed draws it, so Rows lacks it
+	}
 	return slices.DeleteFunc(slices.Clone(Rows), func(row *scenario.Row) bool {
 		if row.In != nil {
 			return !row.In(p)
@@ -36,6 +41,10 @@ func Of(p *plan.Plan) []*scenario.Row {
 func Validate(p *plan.Plan) error {
 	for _, s := range p.Scenarios {
 		switch row := Find(s.Name); {
+		case s.Name == plan.Application:
+			if q := question.Of(p); q == nil || q.Servers != p.Machines() {
+				return fmt.Errorf("%w: the text of the scenario %q is no valid plan for %d servers", plan.ErrInvalid, s.Name, p.Machines())
+			}
 		case row == nil || row.In != nil:
 			return fmt.Errorf("%w: there is no scenario %q", plan.ErrInvalid, s.Name)
 		case !fits(row, p.Nodes):

@@ -223,7 +223,7 @@ func (s *run) checkAgreement(r *keyed.Rand) {
 	s.sleep(2 * routeDelay)
 	for server := range s.resolvers {
 		if s.resolvers[server].stored != s.operator.latest {
-			s.wrong(s.now(), "jwt-push-lost", "server %d has not got a push, although all servers are healthy", server)
+			s.wrong(s.now(), "jwt-push-lost", "node %d has not got a push, although all servers are healthy", server)
 		}
 	}
 

@@ -32,7 +32,7 @@ type connection struct {
 type ping struct{ sentAt, answeredAt int64 }
 
 func (c *connection) String() string {
-	return fmt.Sprintf("user %d of account %d (issued in second %d) at server %d", c.user, c.account, c.issued, c.server)
+	return fmt.Sprintf("user %d of account %d (issued in second %d) at node %d", c.user, c.account, c.issued, c.server)
 }
 
 // usable reports whether the client has logged in, and knows of no end of the connection.

@@ -168,7 +168,7 @@ func (r *record) judgeLimit(s span, all []span, wrong reporter) {
 			}
 		}
 		if count > limit {
-			wrong(at, "jwt-exceeds-limit", "server %d serves %d connections of account %d, limited to %d", s.server, count, s.account, limit)
+			wrong(at, "jwt-exceeds-limit", "node %d serves %d connections of account %d, limited to %d", s.server, count, s.account, limit)
 			return
 		}
 	}

@@ -180,7 +180,7 @@ func (r *run) share(subject string, send sender) {
 
 	r.awaitAll(g, sent)
 	if slices.Min(g.shares) < smallestShare || slices.Max(g.shares) > largestShare {
-		r.Fail("unfair-share", "the members on servers %v of the %s got %v messages on %s", g.server, r.near.Name, g.shares, subject)
+		r.Fail("unfair-share", "the members on servers %v of the %s got %v messages on %s", scenario.ServerNumbers(g.server), r.near.Name, g.shares, subject)
 	}
 }
 

@@ -80,13 +80,13 @@ func (r *record) judge(wrong reporter) {
 
 	for _, p := range r.pings {
 		if known, _ := r.holds(p.act, p.until, present); p.answered && !known {
-			wrong(p.until, "reload-keeps-user", "server %d answers %s, who was removed", p.server, userName(p.user))
+			wrong(p.until, "reload-keeps-user", "node %d answers %s, who was removed", p.server, userName(p.user))
 		}
 
 		// The news of a removal may still have been under way when the PING was sent.
 		_, neverRemoved := r.holds(act{user: p.user, server: p.server}, p.until, present)
 		if !p.answered && neverRemoved && !p.disturbed {
-			wrong(p.until, "reload-disconnects", "server %d has closed the connection of %s", p.server, userName(p.user))
+			wrong(p.until, "reload-disconnects", "node %d has closed the connection of %s", p.server, userName(p.user))
 		}
 	}
 }
@@ -95,10 +95,10 @@ func (r *record) judgeReceived(sub *subscription, wrong reporter) {
 	for _, got := range sub.received {
 		m := got.message
 		if permitted, _ := r.holds(m.act, got.at, m.publishable); !permitted {
-			wrong(got.at, "reload-permits", "server %d let %s publish to %s", m.server, userName(m.user), subjectName(m.subject))
+			wrong(got.at, "reload-permits", "node %d let %s publish to %s", m.server, userName(m.user), subjectName(m.subject))
 		}
 		if permitted, _ := r.holds(act{sub.user, sub.server, m.at}, got.at, m.visible); !permitted {
-			wrong(got.at, "reload-permits", "server %d let %s see %s", sub.server, userName(sub.user), subjectName(m.subject))
+			wrong(got.at, "reload-permits", "node %d let %s see %s", sub.server, userName(sub.user), subjectName(m.subject))
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (r *record) judgeDue(sub *subscription, wrong reporter) {
 
 		received := slices.ContainsFunc(sub.received, func(got arrival) bool { return got.message == m })
 		if visible && publishable && !received {
-			wrong(due.at, "reload-denies", "server %d kept a message on %s from %s, who subscribes to %s",
+			wrong(due.at, "reload-denies", "node %d kept a message on %s from %s, who subscribes to %s",
 				sub.server, subjectName(m.subject), userName(sub.user), subjectName(sub.subject))
 		}
 	}

@@ -186,7 +186,7 @@ func (r *run) probe(from *sites.Site, server int, subjects ...string) {
 			})
 		}
 		if !r.Await(5*time.Second, func() bool { return served == probes }) {
-			r.Fail("silent-server", "%d of %d requests on %s from server %d of the %s succeeded", served, probes, subject, server, from.Name)
+			r.Fail("silent-server", "%d of %d requests on %s from node %d of the %s succeeded", served, probes, subject, server, from.Name)
 		}
 	}
 }

@@ -169,7 +169,7 @@ func (r *run) expectAside(messages []message, servers ...int) {
 		messages = r.missingAside(server, messages)
 	}
 	if len(messages) > 0 {
-		r.Fail("lost", "the servers %v had the last copy of %d messages and have not set them aside, first %+v", servers, len(messages), messages[0])
+		r.Fail("lost", "the servers %v had the last copy of %d messages and have not set them aside, first %+v", scenario.ServerNumbers(servers), len(messages), messages[0])
 	}
 }
 

@@ -1,0 +1,139 @@
+package simulate
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"weir/sim/question"
+)
+
+// answers gathers what the seeds of a question have measured.
+type answers struct {
+	runs int
+	// seeds are those that have figures.
+	seeds   []uint64
+	figures [][][]question.Figure // by seed and client
+	notes   map[string][]uint64   // the seeds of each
+}
+
+// add takes the answer of a seed, which is nil if the run ended before its clients began.
+func (a *answers) add(seed uint64, answer *question.Answer) {
+	answer = cmp.Or(answer, &question.Answer{})
+	notes := slices.Clip(answer.Notes)
+	if answer.Figures == nil {
+		notes = append(notes, "the run failed before its end, so the figures leave it out")
+	} else {
+		a.seeds, a.figures = append(a.seeds, seed), append(a.figures, answer.Figures)
+	}
+
+	a.runs++
+	if a.notes == nil {
+		a.notes = map[string][]uint64{}
+	}
+	for _, note := range notes {
+		a.notes[note] = append(a.notes[note], seed)
+	}
+}
+
+func (a *answers) print(w io.Writer, q *question.Question, total *summary) {
+	var streams []string
+	for _, s := range q.Streams {
+		streams = append(streams, s.Name+" with "+counted(s.Replicas, "replica"))
+	}
+	fmt.Fprintf(w, "%s of %v on %s, %s:\n", counted(a.runs, "run"), q.Duration, counted(q.Servers, "server"), strings.Join(streams, ", "))
+	if len(a.seeds) > 0 {
+		a.printFigures(w, q)
+	}
+	fmt.Fprintln(w)
+	a.printNotes(w)
+
+	faults := strings.Join(strings.Fields(strings.Join(countLines(total.faults), " ")), " ")
+	fmt.Fprintf(w, "Injected faults: %s\n", cmp.Or(faults, "none"))
+	printSearched(w, total)
+}
+
+func (a *answers) printFigures(w io.Writer, q *question.Question) {
+	row := func(name, median, worst, seed string) {
+		if a.runs == 1 {
+			worst, seed = "", ""
+		}
+		fmt.Fprintln(w, strings.TrimRight(fmt.Sprintf("%-32s %9s %9s %11s", name, median, worst, seed), " "))
+	}
+	if a.runs > 1 {
+		row("", "median", "worst", "worst seed")
+	}
+
+	for client, figures := range a.figures[0] {
+		if count := q.Clients[client].Count; count > 1 {
+			fmt.Fprintf(w, "%s, %d clients together\n", q.ClientName(client), count)
+		} else {
+			fmt.Fprintln(w, q.ClientName(client))
+		}
+		for i, f := range figures {
+			if median, worst, seed := a.spreadOf(client, i); worst != 0 || !f.Rare {
+				row("  "+f.Name, figureText(f, median), figureText(f, worst), seed)
+			}
+		}
+	}
+}
+
+// spreadOf returns the median and the worst value of a figure. seed is the first with the worst value, or "" if all seeds have 0.
+func (a *answers) spreadOf(client, figure int) (median, worst int64, seed string) {
+	var values []int64
+	for _, run := range a.figures {
+		values = append(values, run[client][figure].Value)
+	}
+	bestFirst := slices.Sorted(slices.Values(values))
+	if a.figures[0][client][figure].Work {
+		slices.Reverse(bestFirst)
+	}
+
+	median, worst = bestFirst[len(values)/2], bestFirst[len(values)-1]
+	if slices.Max(values) > 0 {
+		seed = strconv.FormatUint(a.seeds[slices.Index(values, worst)], 10)
+	}
+	return median, worst, seed
+}
+
+func figureText(f question.Figure, value int64) string {
+	if f.Time {
+		return question.Rounded(time.Duration(value)).String()
+	}
+	return strconv.FormatInt(value, 10)
+}
+
+// notesShown bounds the notes, of which random faults can cause different ones in every seed. The most frequent come first.
+const notesShown = 12
+
+func (a *answers) printNotes(w io.Writer) {
+	byCount := func(x, y string) int { return cmp.Or(len(a.notes[y])-len(a.notes[x]), strings.Compare(x, y)) }
+	for i, note := range slices.SortedFunc(maps.Keys(a.notes), byCount) {
+		switch seeds := a.notes[note]; {
+		case a.runs == 1:
+			fmt.Fprintf(w, "Note: %s.\n", note)
+		case i < notesShown:
+			fmt.Fprintf(w, "Note: in %d of %d runs (first with seed %d), %s.\n", len(seeds), a.runs, seeds[0], note)
+		case i == notesShown:
+			fmt.Fprintf(w, "(%s left out; --seed shows all of one run)\n", counted(len(a.notes)-i, "rarer note"))
+		}
+	}
+}
+
+// printSearched says how far the histories were checked for linearizability.
+func printSearched(w io.Writer, total *summary) {
+	h := &total.histories
+	var parts []string
+	if h.Linearizable+h.Violated+h.Undecided > 0 {
+		parts = append(parts, fmt.Sprintf("%d linearizable by Porcupine, %d not linearizable, %d undecided", h.Linearizable, h.Violated, h.Undecided))
+	}
+	if reasons := slices.Sorted(maps.Keys(h.NotSearched)); len(reasons) > 0 {
+		parts = append(parts, fmt.Sprintf("%s not searched by Porcupine (%s)", counted(sumOf(h.NotSearched), "request"), strings.Join(reasons, ", ")))
+	}
+	fmt.Fprintf(w, "Histories: %s\n", cmp.Or(strings.Join(parts, "; "), "none"))
+}

@@ -1,0 +1,122 @@
+package simulate
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"weir/sim"
+	"weir/sim/question"
+)
+
+// loadQuestion reads the file of --plan. It prints every mistake, and reports whether there was none.
+func (o *Options) loadQuestion(stdout io.Writer) bool {
+	if o.Plant == everyPlant || o.Plant == knownPlant {
+		fmt.Fprintln(stdout, "weir sim: with --plan, --plant takes the name of one planted bug")
+		return false
+	}
+	if o.Replay == "" && (o.explores() || o.Seeds == 0) {
+		fmt.Fprintln(stdout, "weir sim: choose a run of the plan with --seed")
+		return false
+	}
+
+	text, err := readUpTo(o.Plan, question.FileBytesMax+1)
+	if err != nil {
+		fmt.Fprintf(stdout, "weir sim: cannot read the plan: %v\n", err)
+		return false
+	}
+	if o.question, err = question.Parse(text); err != nil {
+		for mistake := range strings.SplitSeq(err.Error(), "\n") {
+			fmt.Fprintf(stdout, "weir sim: %s: %s\n", o.Plan, mistake)
+		}
+		fmt.Fprintln(stdout, `"weir help plans" describes the format`)
+	}
+	return err == nil
+}
+
+func readUpTo(name string, bytes int64) ([]byte, error) {
+	file, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return io.ReadAll(io.LimitReader(file, bytes))
+}
+
+// shellWord quotes a file name for a command that the user can paste.
+func shellWord(name string) string {
+	if !strings.ContainsAny(name, " \t\n'\"\\$`&|;<>()[]{}*?#~!") {
+		return name
+	}
+	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+}
+
+// answerOf returns what the clients of a question have experienced in a run, or nil if the run has no question.
+func answerOf(r *sim.Result) *question.Answer {
+	answer, _ := r.Seen.Answer.(*question.Answer)
+	return answer
+}
+
+// timelineLines is the length beyond which a timeline leaves out its routine lines, and then its end.
+const timelineLines = 60
+
+// printTimeline prints the faults, leaders and stalls of a run of a question, and its violations.
+func printTimeline(w io.Writer, r *sim.Result) {
+	moments := slices.Clone(answerOf(r).Timeline)
+	slices.SortStableFunc(moments, func(a, b question.Moment) int { return cmp.Compare(a.At, b.At) })
+	all := len(moments)
+	if all > timelineLines {
+		moments = slices.DeleteFunc(moments, func(m question.Moment) bool { return m.Routine })
+		moments = moments[:min(len(moments), 2*timelineLines)]
+	}
+
+	width := len("VIOLATION")
+	for _, m := range moments {
+		width = max(width, len(m.Who))
+	}
+	for _, m := range moments {
+		fmt.Fprintf(w, "  %8.3fs  %-*s  %s\n", m.At.Seconds(), width, m.Who, m.What)
+	}
+	if omitted := all - len(moments); omitted > 0 {
+		fmt.Fprintf(w, "  (%s left out; --html shows the whole run)\n", counted(omitted, "line"))
+	}
+	for _, f := range r.Findings {
+		fmt.Fprintf(w, "  %9s  %-*s  %s: %s\n", "", width, "VIOLATION", f.Class, f.Detail)
+	}
+}
+
+// printRunOfQuestion prints the timeline and the figures of one run.
+func printRunOfQuestion(w io.Writer, r *sim.Result) {
+	fmt.Fprintf(w, "Timeline of seed %d:\n", r.Plan.Seed)
+	printTimeline(w, r)
+	fmt.Fprintln(w)
+
+	var a answers
+	a.add(r.Plan.Seed, answerOf(r))
+	a.print(w, question.Of(r.Plan), summarize(r))
+}
+
+// keepQuestion prints the shrunk run of a question, and saves its plan beside the other files of the counterexample.
+func keepQuestion(w io.Writer, r *sim.Result, base string) {
+	text := question.Of(r.Plan).String()
+	fmt.Fprintln(w, "\nCounterexample, a smaller plan that fails in the same way:")
+	for line := range strings.Lines(text) {
+		fmt.Fprint(w, "    ", line)
+	}
+	fmt.Fprintln(w)
+	printTimeline(w, r)
+	fmt.Fprintln(w)
+
+	if base == "" {
+		return
+	}
+	if err := os.WriteFile(base+".yaml", []byte(text), 0o644); err != nil {
+		fmt.Fprintf(w, "cannot save the shrunk plan: %v\n", err)
+		return
+	}
+	fmt.Fprintf(w, "to run it again: %s\n", command(&Options{Plan: base + ".yaml", Plant: r.Plan.Plant, Swarm: true}, r.Plan.Seed))
+	fmt.Fprintf(w, "to see this run in a browser, open %s.html\n\n", base)
+}

@@ -1,0 +1,122 @@
+package simulate
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"weir/spec/gate"
+)
+
+// expectOutput runs the command, and expects an exit code and a match for each regular expression.
+func expectOutput(t *testing.T, o Options, code int, patterns ...string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("simulates servers with logs of production size")
+	}
+	var out strings.Builder
+	o.Swarm = true
+	if got := Main(o, &out); got != code {
+		t.Errorf("the exit code is %d, want %d:\n%s", got, code, &out)
+	}
+	for _, pattern := range patterns {
+		if !regexp.MustCompile("(?s)" + pattern).MatchString(out.String()) {
+			t.Errorf("the output does not match %q:\n%s", pattern, &out)
+		}
+	}
+}
+
+func planFile(t *testing.T, text string) string {
+	name := filepath.Join(t.TempDir(), "plan")
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return name
+}
+
+func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+	dir := t.TempDir()
+	example := func(name string) Options {
+		return Options{Plan: "../../../examples/plans/" + name + ".yaml", Seeds: 2, Dir: dir}
+	}
+
+	expectOutput(t, example("orders"), 0, `longest stall +[\d.]+s `, `lost +0 +0\n.*lost +0 +0\n`, "faults: partition 2, power failure 2\n")
+	expectOutput(t, example("pings"), 0, `\(a\).*stall +5\d(\.\d)?s .*\(b\).*stall +1\d(\.\d)?s `, "2 linearizable by Porcupine")
+
+	retries := example("retries")
+	retries.Twice = true
+	expectOutput(t, retries, 0, `\(a\).*duplicates +[1-9].*\(b\).*duplicates +0 +0\n`)
+
+	expectOutput(t, example("sync-interval"), 1, "Counterexample.*messages: 1}.*will be lost.*power_cut", `lost +[1-9]`, "0 passed, 2 failed\n$")
+	expectOutput(t, Options{Plan: filepath.Join(dir, "acknowledged-lost-0.yaml"), Replay: "0"}, 1, `lost +1\n`)
+	expectOutput(t, Options{Replay: filepath.Join(dir, "acknowledged-lost-0.json")}, 1, `lost +1\n`)
+}
+
+func TestSettingsAndFaultsOfAPlanTakeEffect(t *testing.T) {
+	gate.Only(t, "simulates many runs")
+	const (
+		onFollower = "clients: [{publish: A, server: follower}]\n"
+		blackout   = "faults: [{at: 2s, power_cut: all, for: 1s}]\n"
+	)
+	for _, c := range []struct {
+		name, plan, plant, want string
+		code                    int
+	}{
+		{name: "no faults", want: `acknowledged +100\n.*errors +0\n.*faults: none`},
+		{name: "a kill is noticed at once", plan: onFollower + "faults: [{kill: leader}]", want: `stall +[\d.]+ms`},
+		{name: "a power cut is silent", plan: onFollower + "faults: [{power_cut: leader}]", want: `stall +(\d{3}ms|[\d.]+s)`},
+		{name: "a role is not struck twice", plan: "faults: [{pause: leader}, {kill: leader}]", want: "the kill of leader at 1s found no target"},
+		{name: "a stall outlasts the run", plan: "faults: [{kill: [follower, follower]}]", want: "still stalled at the end"},
+		{name: "sync_time", plan: "sync_time: 15ms", want: `latency +1\d(\.\d)?ms`},
+		{name: "sync_interval does not wait", plan: "sync_time: 50ms\nsync_interval: 1s", want: `latency +(\d{3}µs|1(\.\d+)?ms)`},
+		{name: "latency", plan: onFollower + "latency: 20ms", want: `latency +[78]\d(\.\d)?ms`},
+		{name: "slow_network", plan: onFollower + "faults: [{slow_network: all, by: 50ms}]", want: `latency +20\dms`},
+		{name: "slow_disk", plan: "servers: 1\nfaults: [{slow_disk: 1, by: 20ms}]", want: `latency +2\d(\.\d)?ms`},
+		{name: "full_disk", plan: "servers: 1\nclients: [{publish: A, size: 100KB}]\nfaults: [{full_disk: 1}]", want: `errors +[1-9]`},
+		{name: "wipe", plan: "faults: [{wipe: leader, for: 1s}]", want: `lost +0\n.*wiped disk 1`},
+		{name: "a limit is no loss", plan: "streams: [{max_msgs: 10}]", want: `lost +0\n +removed by a limit +90\n`},
+		{name: "a limit hides no loss", plan: blackout + "sync_interval: 1h\nstreams: [{max_msgs: 10}]", want: `lost +20\n`, code: 1},
+		{name: "a kill loses nothing unsynced", plan: "sync_interval: 1h\nfaults: [{kill: all, for: 1s}]", want: `lost +0\n`},
+		{name: "a blackout loses nothing", plan: blackout, want: `lost +0\n`},
+		{name: "a missing fsync is noticed", plan: blackout + "servers: 1", plant: "skips-fsync", want: "VIOLATION", code: 1},
+		{
+			name: "a lost value is a stale read", code: 1, want: `stale reads +[1-9]`,
+			plan: blackout + "sync_interval: 1h\nclients: [{put: B, messages: 1}, {get: B}]",
+		},
+		{
+			name: "slow workers get duplicates", want: `received +1\n.*duplicates +[1-9]`,
+			plan: "clients: [{publish: A, messages: 1}, {consume: A, count: 2, work: 2s, ack_wait: 1s}]",
+		},
+		{
+			name: "late workers miss what a limit removes", want: `missed because of a limit +5\n`,
+			plan: "streams: [{name: A, max_msgs: 5}]\nclients: [{publish: A, messages: 10}, {consume: A, start: 5s}]",
+		},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			expectOutput(t, Options{Plan: planFile(t, "duration: 10s\n"+c.plan), Replay: "1", Plant: c.plant}, c.code, c.want)
+		})
+	}
+}
+
+func TestTheWrittenPlanOfASeedCanBeShrunkAndEdited(t *testing.T) {
+	file := planFile(t, "")
+	expectOutput(t, Options{Replay: "0", Plant: "skips-fsync", WritePlan: file}, 1)
+	expectOutput(t, Options{Replay: file, Shrink: true, Dir: t.TempDir()}, 1, "Counterexample")
+
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, kind := range []string{`"crash"`, `"pub"`} {
+		edited := planFile(t, strings.ReplaceAll(string(text), kind, `"meteor"`))
+		expectOutput(t, Options{Replay: edited}, 2, `unknown kind "meteor"`)
+	}
+}
+
+func TestFindingsCountServersFromOne(t *testing.T) {
+	plan := planFile(t, "duration: 3s\nfaults: [{wipe: 3, for: 1s}]")
+	expectOutput(t, Options{Plan: plan, Replay: "0", Plant: "wiped-keeps-identity"}, 1, `VIOLATION[^\n]*server 3`)
+}

@@ -1,0 +1,149 @@
+package application
+
+import (
+	"slices"
+	"time"
+
+	"weir/linearizability/check"
+	"weir/sim/internal/plan"
+	"weir/sim/question"
+)
+
+// lossesTold is how many lost messages of a group the timeline names.
+const lossesTold = 3
+
+// judge fills in the figures of the answer, and reports lost messages.
+func (r *run) judge() {
+	for _, s := range r.streams {
+		s.explainRemovals()
+	}
+	for _, g := range r.groups {
+		switch {
+		case g.Writes():
+			r.answer.Figures = append(r.answer.Figures, r.judgeWriters(g))
+		case g.consumer != nil:
+			r.answer.Figures = append(r.answer.Figures, r.judgeWorkers(g))
+		default:
+			r.answer.Figures = append(r.answer.Figures, append(g.requestFigures("answered"), count("stale reads", g.oldReads), rare("given up", g.givenUp)))
+		}
+	}
+
+	refused := slices.ContainsFunc(r.groups, func(g *group) bool { return g.errors > 0 })
+	if r.Trace.Tally.Faults[plan.FaultNoSpace] > 0 && !refused {
+		r.note("no client noticed the full disk; a log has several MB allocated ahead, so also try a larger size")
+	}
+}
+
+func count(name string, n int) question.Figure { return question.Figure{Name: name, Value: int64(n)} }
+
+func rare(name string, n int) question.Figure {
+	return question.Figure{Name: name, Value: int64(n), Rare: true}
+}
+
+func span(name string, d time.Duration) question.Figure {
+	return question.Figure{Name: name, Value: int64(d), Time: true}
+}
+
+func (g *group) requestFigures(successes string) []question.Figure {
+	usual := time.Duration(0)
+	if len(g.latencies) > 0 {
+		slices.Sort(g.latencies)
+		usual = g.latencies[len(g.latencies)/2]
+	}
+	return []question.Figure{
+		{Name: successes, Value: int64(len(g.latencies)), Work: true},
+		span("usual latency", usual), span("longest stall", g.stall), count("errors", g.errors),
+	}
+}
+
+// unwanted reports whether the stream drops every message, because nobody has an interest in it.
+func (s *stream) unwanted() bool { return s.Retention == "interest" && len(s.consumers) == 0 }
+
+// consumed reports whether the retention of the stream may have removed a message, because all consumers are done with it.
+func (s *stream) consumed(m *message) bool {
+	missed := func(g *group) bool { return !g.consumer.received[m] }
+	return s.Retention != "limits" && len(s.consumers) > 0 && !slices.ContainsFunc(s.consumers, missed)
+}
+
+// lost reports whether an acknowledged message is gone without a reason.
+func (s *stream) lost(m *message) bool {
+	return !m.present && !m.limited && !s.consumed(m) && !s.unwanted()
+}
+
+func (r *run) judgeWriters(g *group) []question.Figure {
+	s := g.stream
+	var lost []*message
+	removed, unconfirmed := 0, 0
+	for _, m := range r.messages {
+		if m.from.g != g {
+			continue
+		}
+		g.duplicates += max(m.copies-1, 0)
+		switch {
+		case m.seq == 0:
+			unconfirmed += min(m.copies, 1)
+		case s.lost(m):
+			lost = append(lost, m)
+		case !m.present && !s.consumed(m):
+			removed++
+		}
+	}
+
+	for _, m := range lost[:min(len(lost), lossesTold)] {
+		r.tell(m.acked, m.from.name, "message %d is acknowledged with sequence %d, and will be lost", m.number, m.seq)
+	}
+	if len(lost) > 0 {
+		r.Wrong(string(check.Lost), "%s has lost %d of the %d messages that it acknowledged to %q, first the one with sequence %d",
+			s.Name, len(lost), len(g.latencies), r.q.ClientName(g.index), lost[0].seq)
+	}
+
+	removal := "removed by a limit"
+	if s.Bucket {
+		removal = "overwritten or expired"
+	} else if s.unwanted() {
+		removal = "dropped without a consumer"
+	}
+	return append(g.requestFigures("acknowledged"), count("duplicates", g.duplicates), count("lost", len(lost)),
+		rare("given up", g.givenUp), rare("stored despite an error", unconfirmed), rare(removal, removed))
+}
+
+func (r *run) judgeWorkers(g *group) []question.Figure {
+	s, c := g.stream, g.consumer
+	state, _ := r.World.Invariants.Consumer(r.groupOf(s), c.name)
+	unfinished := r.hasWork(g)
+
+	var lost, skipped, removed, waiting, exhausted int
+	for _, m := range r.messages {
+		switch {
+		case m.from.g.stream != s || m.seq == 0 || c.received[m]:
+		case s.lost(m):
+			lost++
+		case !m.present:
+			removed++
+		case unfinished && (state == nil || state.Owes(m.seq)):
+			waiting++
+		case g.MaxDeliver > 0 && r.disturbed():
+			exhausted++
+		default:
+			skipped++
+		}
+	}
+
+	name := r.q.ClientName(g.index)
+	if skipped > 0 {
+		r.Wrong("never-delivered", "%s holds %d acknowledged messages that %q has not received and will not receive", s.Name, skipped, name)
+	}
+	if unfinished {
+		r.note("%s had not finished %v after the end, so its figures are incomplete", name, drainTime)
+	}
+	return []question.Figure{
+		{Name: "received", Value: int64(len(c.received)), Work: true},
+		span("slowest message", c.slowest), span("longest stall", g.stall), count("errors", g.errors),
+		count("duplicates", g.duplicates), count("lost", lost+skipped),
+		rare("out of order", c.overtaken), rare("missed because of a limit", removed), rare("missed because of max_deliver", exhausted),
+		rare("still waiting", waiting),
+	}
+}
+
+// disturbed reports whether any fault has struck. Without one, no delivery gets lost on its way to a worker.
+func (r *run) disturbed() bool { return len(r.Trace.Tally.Faults) > 0 }

@@ -1,0 +1,50 @@
+package question
+
+import "time"
+
+// Answer is what the clients of a question have experienced in one run.
+type Answer struct {
+	// Began is the virtual time at which the question's clock stood at 0.
+	Began time.Duration
+	// Figures has the same measures in every run, for each entry of Clients. It is nil if the run failed before the streams were read back.
+	Figures [][]Figure
+	// Timeline is in no particular order.
+	Timeline []Moment
+	// Calls are the requests and deliveries of all clients, for the explorer.
+	Calls []Call
+	// Notes say what limits the meaning of the figures, such as a fault that found no target. Equal causes have equal texts in all runs.
+	Notes []string
+}
+
+// Call is a request of a client, or its wait for a delivery, by the question's clock.
+type Call struct {
+	// Client is a ConnectionName.
+	Client, What string
+	From, To     time.Duration
+	Failed       bool
+}
+
+// Figure is one measure of a client. More is worse, unless it is Work.
+type Figure struct {
+	Name  string
+	Value int64
+	// Time says that the value is in nanoseconds, Work that it counts successes, and Rare that it is worth showing only if it is not 0.
+	Time, Work, Rare bool
+}
+
+// Moment is a line of a timeline, by the question's clock.
+type Moment struct {
+	At        time.Duration
+	Who, What string
+	// Routine marks what a long timeline may leave out.
+	Routine bool
+}
+
+// Rounded returns a time with about three digits.
+func Rounded(d time.Duration) time.Duration {
+	unit := time.Microsecond
+	for d >= 1000*unit {
+		unit *= 10
+	}
+	return d.Round(unit)
+}
