@@ -33,7 +33,7 @@ func Contents() []Section {
 		{Guide, "Recover", []string{"replace-server", "lost-majority", "corruption", "restore"}},
 
 		{Reference, "Something went wrong", []string{"troubleshooting", "problems", "rare-cases"}},
-		{Reference, "Settings and commands", []string{"options", "settings", "examples", "commands", "histories"}},
+		{Reference, "Settings and commands", []string{"options", "settings", "examples", "commands", "plans", "histories"}},
 		{Reference, "Features", []string{"jetstream-reference", "mqtt-reference", "security-reference", "monitoring-reference"}},
 		{Reference, "Figures", []string{"limits", "metrics", "performance"}},
 		{Reference, "Differences and terms", []string{"differences", "glossary"}},
