@@ -16,7 +16,7 @@ func startWith(nodes int, faults ...plan.Fault) *World {
 	p := plan.Healthy(1, nodes)
 	p.Faults = faults
 	w := New(p, &trace.Trace{})
-	w.Start(&recorder{})
+	w.Start(&notingClients{})
 	w.RunUntil(5_000_000_000, never)
 	return w
 }

@@ -8,23 +8,23 @@ import (
 	"weir/sim/trace"
 )
 
-// recorder is a client that keeps what reaches it.
-type recorder struct {
+// notingClients is a client that keeps what reaches it.
+type notingClients struct {
 	got  []byte
 	lost int
 }
 
-func (r *recorder) Receive(_ *Link, data []byte) { r.got = append(r.got, data...) }
-func (r *recorder) Lost(*Link)                   { r.lost++ }
-func (r *recorder) Timer(uint64, uint64)         {}
+func (r *notingClients) Receive(_ *Link, data []byte) { r.got = append(r.got, data...) }
+func (r *notingClients) Lost(*Link)                   { r.lost++ }
+func (r *notingClients) Timer(uint64, uint64)         {}
 
-func newWorld(spoil func(*plan.Plan)) (*World, *recorder) {
+func newWorld(spoil func(*plan.Plan)) (*World, *notingClients) {
 	p := plan.Generate(1, plan.Options{})
 	p.Faults, p.Node.DriftPPM, p.Disk.SyncMeanMicros = nil, 0, 100
 	if spoil != nil {
 		spoil(p)
 	}
-	w, r := New(p, &trace.Trace{}), &recorder{}
+	w, r := New(p, &trace.Trace{}), &notingClients{}
 	w.Start(r)
 	w.RunUntil(90_000_000, func() bool { return admits(w.machines[0]) })
 	return w, r
@@ -116,7 +116,7 @@ func TestASuspensionWaitsForALeaderWithWorkInFlight(t *testing.T) {
 	p := plan.Healthy(1, 3)
 	p.Faults = []plan.Fault{{AtMillis: 5_000, DurMillis: 300, Kind: plan.FaultSuspend, Leads: 1}}
 	w := New(p, &trace.Trace{})
-	w.Start(&recorder{})
+	w.Start(&notingClients{})
 	suspended := func() bool { return !w.Responds(0) || !w.Responds(1) || !w.Responds(2) }
 
 	w.RunUntil(4_000_000_000, never)
