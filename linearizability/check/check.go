@@ -75,8 +75,9 @@ type Rules struct {
 	ExpiresOutOfOrder bool
 
 	// Complete says that the history has every write since the stream was created, and every answer in full. Without it, a zero in
-	// Record.First or Record.Messages means "not recorded", a refused delete may have any cause, and a history with too few publishes for
-	// its sequences is not searched.
+	// Record.First or Record.Messages means "not recorded", a refused delete may have any cause, and two kinds of histories are
+	// undecided: those that fail at a sequence without a known writer, and those of a stream with one message per subject in which a
+	// subject vanishes before older ones.
 	Complete bool
 	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
 	// the search, and cannot make a wrong history pass.
@@ -139,7 +140,13 @@ func ofStream(records []history.Record, name string) []history.Record {
 	if !slices.ContainsFunc(records, foreign) {
 		return records
 	}
-	return slices.DeleteFunc(slices.Clone(records), foreign)
+	var own []history.Record
+	for i := range records {
+		if records[i].Stream == name {
+			own = append(own, records[i])
+		}
+	}
+	return own
 }
 
 func newJudge(records []history.Record, final *history.Final, rules *Rules) *judge {
@@ -256,6 +263,8 @@ func (j *judge) publish(r *history.Record, op *seqlin.Op) bool {
 		return true
 	case r.Outcome == history.OK: // A duplicate: the first one is there.
 		return true
+	case r.Outcome == history.Rejected && r.ExpectLast.Set && r.ExpectSubject.Set && r.Observed:
+		return true // The refusal may name either sequence, and the search tries both.
 	case r.Outcome == history.Rejected && r.ExpectLast.Set && r.Observed:
 		op.Next = r.Seq + 1
 		j.refused(r, r.ExpectLast)
@@ -272,7 +281,7 @@ func (j *judge) publish(r *history.Record, op *seqlin.Op) bool {
 
 func (j *judge) refused(r *history.Record, want history.Expected) {
 	if r.Seq == want.Seq {
-		j.fail(Expectation, r.Return, "publish #%d expected %d and was refused although that was the last", r.ID, want.Seq)
+		j.fail(Expectation, r.Return, "publish #%d expected %d and was refused although that was the last sequence", r.ID, want.Seq)
 	}
 }
 

@@ -108,7 +108,15 @@ func (r *Result) search(records []history.Record, final *history.Final, rules *R
 		op, _ := s.Stuck()
 		r.Reason = fmt.Sprintf("the search used up its budget of %s before it could explain (%s)", s.Exhausted, models.Describe(op))
 	default:
+		if !rules.Complete && len(r.Violations) == 0 {
+			if r.Reason = omission(problem, s); r.Reason != "" {
+				break
+			}
+		}
 		op, state := s.Stuck()
+		if op.ID == 0 && op.Kind == history.Info && final != nil && state.Last() == final.Last {
+			op = cmp.Or(firstDifference(state, final), op)
+		}
 		at := op.Return
 		if op.ID == 0 || at == history.Never {
 			at = 0
@@ -124,6 +132,17 @@ func (r *Result) search(records []history.Record, final *history.Final, rules *R
 	if showsViolation {
 		r.Violations[0].HTML = r.HTML
 	}
+}
+
+// firstDifference returns the first get of a read-back that does not fit a state, or nil. It says more than a wrong count does.
+func firstDifference(state *models.State, final *history.Final) *history.Record {
+	oneByOne := &Rules{ReadBackAt: 1}
+	for _, read := range oneByOne.readsOf(final, 0) {
+		if state = state.Step(read); state == nil {
+			return read
+		}
+	}
+	return nil
 }
 
 // reject records that there is no order, unless a rule has already said why.

@@ -46,6 +46,11 @@ func TestVerdicts(t *testing.T) {
 		r.Outcome, r.Code, r.Seq = history.Rejected, code, 0
 		return r
 	}
+	expectsBoth := func(named uint64) history.Record {
+		r := refused(create, 10071)
+		r.ExpectLast, r.Observed, r.Seq = history.Expected{Set: true, Seq: 2}, true, named
+		return r
+	}
 	complete := check.Rules{Complete: true}
 
 	for want, cases := range map[check.Verdict]map[string]struct {
@@ -59,6 +64,7 @@ func TestVerdicts(t *testing.T) {
 			"wrong count":                {records: inTurn(a1, info(1, 1, 99))},
 			"wrong first sequence":       {records: inTurn(a1, a2, info(2, 2, 2))},
 			"condition wrongly refused":  {records: inTurn(refused(create, 10071))},
+			"met expectation is named":   {complete, inTurn(a1, b2, expectsBoth(2))},
 			"zero count":                 {complete, inTurn(a1, info(1, 1, 0))},
 			"zero first sequence":        {complete, inTurn(a1, info(0, 1, 1))},
 			"zero purged":                {complete, inTurn(a1, purge)},
@@ -67,6 +73,7 @@ func TestVerdicts(t *testing.T) {
 			"missing below max_msgs":     {check.Rules{MaxMsgs: 2}, inTurn(a1, b2, get("a", 0))},
 			"missing before max_age":     {check.Rules{MaxAge: 16}, inTurn(a1, get("a", 0))},
 			"missing below max_bytes":    {check.Rules{MaxBytes: 20}, inTurn(a1, b2, get("a", 0))},
+			"overwrite evicts a key":     {check.Rules{MaxBytes: 20, MaxMsgsPerSubject: 1}, inTurn(a1, b2, put("b", 3), get("a", 0))},
 			"stale with unknown limits":  {check.Rules{Vanishes: true}, inTurn(a1, a2, get("a", 1))},
 			"expired message comes back": {check.Rules{Vanishes: true}, inTurn(a1, get("a", 0), get("a", 1))},
 			"young one expires first":    {check.Rules{MaxAge: 99, ExpiresOutOfOrder: true}, inTurn(a1, a2, get("a", 1))},
@@ -74,6 +81,8 @@ func TestVerdicts(t *testing.T) {
 		check.Linearizable: {
 			"counts not recorded":   {records: inTurn(a1, info(0, 1, 0), purge, get("a", 0))},
 			"delete denied":         {records: inTurn(a1, refused(deletion, 10057))},
+			"two expectations":      {complete, inTurn(a1, b2, expectsBoth(1))},
+			"filters that cross":    {records: inTurn(put("a.b", 1), history.Record{Kind: history.Purge, Subject: "*.b"}, get("a.*", 0))},
 			"no space":              {complete, inTurn(refused(create, 10077))},
 			"deliveries":            {complete, inTurn(a1, history.Record{Kind: history.Deliver, Seq: 1})},
 			"missing at max_age":    {check.Rules{MaxAge: 15}, inTurn(a1, get("a", 0))},
@@ -102,6 +111,15 @@ func TestTheReadBackIsSearchedToo(t *testing.T) {
 	}
 	if len(check.Check(inTurn(put("a", 1), history.Record{Kind: history.Purge, Keep: 1}), &history.Final{Last: 1}, &check.Rules{})) == 0 {
 		t.Error("a message that a purge has kept may go")
+	}
+	three := inTurn(put("a", 1), put("a", 2), put("a", 3))
+	if len(check.Check(three, readBack(three, 1, 3), &check.Rules{MaxBytes: 15})) == 0 {
+		t.Error("max_bytes may leave a hole")
+	}
+	purged := inTurn(append(three, history.Record{Kind: history.Purge, Keep: 2})...)
+	found := check.Check(purged, readBack(purged, 3), &check.Rules{})
+	if len(found) != 1 || !strings.Contains(found[0].Detail, "get-seq 2 -> not found") {
+		t.Error("the missing message is not named:", details(found))
 	}
 }
 

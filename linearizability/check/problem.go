@@ -107,6 +107,9 @@ func (r *Rules) limits() models.Limits {
 
 // constrains reports whether an operation says anything about the stream's messages. A refusal for lack of space or permission does not.
 func (r *Rules) constrains(op *history.Record) bool {
+	if op.Duplicate && op.MsgID == "" && !r.Complete {
+		return false
+	}
 	if op.Outcome != history.Rejected {
 		return op.Reads() || op.Kind == history.Publish || op.Kind == history.Purge || op.Kind == history.DeleteMsg
 	}
@@ -127,6 +130,9 @@ func (r *Rules) fillIn(op *history.Record) {
 		op.First, op.Messages = cmp.Or(op.First, history.NotRecorded), cmp.Or(op.Messages, history.NotRecorded)
 		if op.Kind == history.Publish && op.Outcome == history.OK && op.Seq == 0 {
 			op.Outcome, op.Duplicate = history.Unknown, false
+		}
+		if op.Kind == history.GetSeq {
+			op.At, op.Subject = cmp.Or(op.At, op.Seq), ""
 		}
 	}
 	if op.Outcome == history.Unknown || op.Return < op.Call {
@@ -165,8 +171,9 @@ func (r *Rules) readsOf(final *history.Final, end int64) (reads []*history.Recor
 		present[m.Seq] = true
 	}
 
-	// If the stream stood still, one count before the gets shows that it held nothing else.
-	if r.ReadBackAt == 0 && !r.vanishes() && len(r.Unread) == 0 {
+	// If the stream stood still, one count before the gets shows that it held nothing else. max_bytes acts only during a publish.
+	mayExpire := r.MaxAge != 0 || r.limits().ExpiresAnyTime || r.limits().ExpiresOutOfOrder
+	if r.ReadBackAt == 0 && !mayExpire && len(r.Unread) == 0 {
 		info.Messages, info.Call, info.Return = uint64(len(final.Messages)), end+1, end+1
 		return reads
 	}

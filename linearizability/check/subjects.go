@@ -64,7 +64,16 @@ func (j *judge) mayBeEmpty(subject string, before int64) bool {
 
 func compareSeq(w *history.Record, seq uint64) int { return cmp.Compare(w.Seq, seq) }
 
-func overlaps(a, b string) bool { return models.Covers(a, b) || models.Covers(b, a) }
+// overlaps reports whether some subject matches both filters.
+func overlaps(a, b string) bool {
+	if a == ">" || b == ">" {
+		return true
+	}
+	aToken, aRest, aMore := strings.Cut(a, ".")
+	bToken, bRest, bMore := strings.Cut(b, ".")
+	tokensMatch := aToken == bToken || aToken == "*" || bToken == "*"
+	return tokensMatch && aMore == bMore && (!aMore || overlaps(aRest, bRest))
+}
 
 // subjects checks that a publish which was accepted against an expected subject sequence followed exactly that message
 // in the order of the subject.

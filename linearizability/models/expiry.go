@@ -66,7 +66,7 @@ func (s *State) expireFor(r *history.Record) bool {
 		}
 		if s.limits.ExpiresOutOfOrder {
 			s.remove(missed)
-			s.changed = false // Step forgets the removal, unless the operation changes something itself.
+			s.changed = s.limits.StaysExpired // Otherwise Step forgets the removal, unless the operation changes something itself.
 			continue
 		}
 

@@ -16,7 +16,8 @@ type Limits struct {
 	// ExpiresAnyTime stands for such a limit whose value is not known.
 	ExpiresAnyTime bool
 	// ExpiresOutOfOrder says that a message may expire before older ones, as after a clock was set back.
-	ExpiresOutOfOrder bool
+	// A later answer may then show a message that an earlier answer has missed, unless StaysExpired is set.
+	ExpiresOutOfOrder, StaysExpired bool
 	// FirstRecorded says that a zero in Record.First is what the server answered. Otherwise it means history.NotRecorded.
 	FirstRecorded bool
 }
@@ -86,11 +87,14 @@ func (s *State) publish(r *history.Record) bool {
 	}
 
 	s.append(r)
-	s.noteFullness()
-	if r.Rollup || s.limits.MaxMsgsPerSubject == 1 {
+	if limit := s.limits.MaxMsgsPerSubject; limit == 1 {
 		s.remove(s.allButLast(1, r.Subject, 0)...)
-	} else if limit := s.limits.MaxMsgsPerSubject; limit > 0 {
+	} else if limit > 1 {
 		s.displace(s.allButLast(uint64(limit), r.Subject, 0))
+	}
+	s.noteFullness()
+	if r.Rollup {
+		s.remove(s.allButLast(1, r.Subject, 0)...)
 	}
 	if limit := s.limits.MaxMsgs; limit > 0 {
 		s.displace(s.allButLast(uint64(limit), "", 0))

@@ -1,0 +1,66 @@
+package check_test
+
+import (
+	"testing"
+
+	"weir/linearizability/check"
+	"weir/linearizability/history"
+)
+
+// unanswered takes the answer from the operation at a position.
+func unanswered(position int, records []history.Record) []history.Record {
+	records[position].Outcome, records[position].Return = history.Unknown, history.Never
+	return records
+}
+
+// readBack returns the final state in which the given sequences are left.
+func readBack(records []history.Record, left ...uint64) *history.Final {
+	final, messages := &history.Final{}, map[uint64]history.Message{}
+	for _, r := range records {
+		if r.Stored() {
+			final.Last, messages[r.Seq] = r.Seq, history.Message{Seq: r.Seq, Subject: r.Subject, Value: r.ID}
+		}
+	}
+	for _, seq := range left {
+		final.Messages = append(final.Messages, messages[seq])
+	}
+	return final
+}
+
+func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
+	a1, a2, a3, b2, lost := put("a", 1), put("a", 2), put("a", 3), put("b", 2), put("c", 0)
+	duplicate := a1
+	duplicate.Duplicate = true
+	bucket, expiring := check.Rules{MaxMsgsPerSubject: 1}, check.Rules{MaxMsgsPerSubject: 1, Vanishes: true}
+
+	for name, c := range map[string]struct {
+		rules   check.Rules
+		records []history.Record
+		left    []uint64
+		wrong   bool
+	}{
+		"purged before, and a late timeout":   {records: unanswered(1, inTurn(a2, lost)), left: []uint64{2}},
+		"purged before, and an early timeout": {records: unanswered(0, inTurn(lost, a2)), left: []uint64{2}},
+		"another writer, and a timeout":       {bucket, unanswered(1, inTurn(a1, lost, a3)), []uint64{3}, false},
+		"a newer key expires first":           {expiring, inTurn(a1, b2, info(1, 2, 1), get("b", 0), get("a", 1)), []uint64{1}, false},
+		"duplicate without its id":            {records: inTurn(a1, duplicate), left: []uint64{1}},
+		"get without its request":             {records: inTurn(a1, history.Record{Kind: history.GetSeq, Seq: 1}), left: []uint64{1}},
+		"get with its client's subject": {
+			records: inTurn(a1, history.Record{Kind: history.GetSeq, Subject: "b", At: 1, Seq: 1}), left: []uint64{1},
+		},
+
+		"wrong count after a gap":       {bucket, unanswered(1, inTurn(a1, put("a", 0), a3, info(3, 3, 2))), []uint64{3}, true},
+		"wrong count after a first gap": {bucket, unanswered(0, inTurn(put("a", 0), a2, info(2, 2, 2))), []uint64{2}, true},
+		"an expired key comes back":     {expiring, inTurn(a1, b2, get("b", 0), get("b", 2)), []uint64{1, 2}, true},
+		"a key is stale":                {expiring, inTurn(a1, a2, get("a", 1)), nil, true},
+		"too many keys are counted":     {expiring, inTurn(a1, b2, info(1, 2, 3)), []uint64{1, 2}, true},
+	} {
+		if found := check.Check(c.records, readBack(c.records, c.left...), &c.rules); (len(found) > 0) != c.wrong {
+			t.Errorf("%s: violations: %v", name, details(found))
+		}
+		c.rules.Complete = true
+		if len(check.Check(c.records, readBack(c.records, c.left...), &c.rules)) == 0 {
+			t.Errorf("%s: passes as a complete history", name)
+		}
+	}
+}
