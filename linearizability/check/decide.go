@@ -69,12 +69,15 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 	records = ofStream(records, rules.Name)
 	options.Steps, options.Bytes = cmp.Or(options.Steps, DefaultSteps), cmp.Or(options.Bytes, DefaultBytes)
 
-	result := Result{Stream: rules.Name, Verdict: Undecided, Violations: applyRules(records, final, rules)}
-	if len(result.Violations) > 0 {
-		// The search can only add a picture now, which needs no proof that every other order fails too.
-		options.Steps = min(options.Steps, 1_000_000+1000*len(records))
+	result := Result{Stream: rules.Name, Verdict: Undecided}
+	if len(records) > options.Bytes/search.BytesPerOperation {
+		// The rules work on a copy. They come last here, so that the collector can free the records meanwhile.
+		result.Reason = fmt.Sprintf("%d operations are too many for the search's budget of memory", len(records))
+		result.Violations = applyRules(records, final, rules)
+	} else {
+		result.Violations = applyRules(records, final, rules)
+		result.search(records, final, rules, options)
 	}
-	result.search(records, final, rules, options)
 
 	if len(result.Violations) > 0 {
 		result.Verdict, result.Reason = Violated, ""
@@ -84,9 +87,9 @@ func Decide(records []history.Record, final *history.Final, rules *Rules, option
 
 // search adds Porcupine's opinion to the violations of the rules.
 func (r *Result) search(records []history.Record, final *history.Final, rules *Rules, options Options) {
-	if len(records) > options.Bytes/search.BytesPerOperation {
-		r.Reason = fmt.Sprintf("%d operations are too many for the search's budget of memory", len(records))
-		return
+	if len(r.Violations) > 0 {
+		// The search can only add a picture now, which needs no proof that every other order fails too.
+		options.Steps = min(options.Steps, 1_000_000+1000*len(records))
 	}
 
 	problem, err := newProblem(records, final, rules)

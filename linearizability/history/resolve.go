@@ -34,7 +34,7 @@ type Message struct {
 // complete means that no stream limit removed messages, so the read-back lacks only those that operations in the history removed. The
 // stream's first message had the sequence 1.
 func Resolve(records []Record, final *Final, complete bool) []Record {
-	seen := make(map[uint64]uint64, len(records))
+	seen := make(map[uint64]uint64, len(final.Messages))
 	removals := false
 	for i := range records {
 		r := &records[i]
