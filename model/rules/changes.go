@@ -371,6 +371,10 @@ const (
 
 // Version 11.
 const (
+	// UpdatesKeepTTL: in a stream with the metadata weir.keep_ttl, a compare-and-set inherits the TTL of the value that it replaces, and a
+	// key-value delete with a TTL is a tombstone. Before, that metadata was ignored.
+	UpdatesKeepTTL Change = 11
+
 	// DeletionEndsShelved: the deletion of a restored stream also deletes the lost streams of its name that the catalog has shelved. Before,
 	// those came back with their volumes.
 	DeletionEndsShelved Change = 11

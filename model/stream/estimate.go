@@ -170,12 +170,20 @@ func (e *Estimator) mayEvict(msgs, bytes uint64) bool {
 // StoredSize estimates how much a message adds to Bytes. Subject transforms and counters can make that far more than was sent.
 func (e *Estimator) StoredSize(to, hdr, payload []byte) uint64 {
 	to = e.storedSubject(to)
+	if e.checker.KeepsTTL(e.head.version) {
+		return e.sizeWithInheritedTTL(to, hdr, payload)
+	}
 	if !e.head.config.AllowMsgCounter {
 		return e.reader.Size(len(to), len(hdr), len(payload))
 	}
 	e.incrDigits = max(e.incrDigits, min(len(header.Get(hdr, header.Incr)), counter.DigitsMax))
 	last, _ := e.index.Counters.Get(e.index.Subjects.Last(to))
 	return e.reader.Size(len(to), len(hdr)+len(last.Sources), max(len(`{"val":""}`)+max(len(last.Total), e.incrDigits), len(payload)))
+}
+
+// sizeWithInheritedTTL is the accounted size of a message under its stored subject, including any Nats-TTL that it will inherit.
+func (e *Estimator) sizeWithInheritedTTL(to, hdr, payload []byte) uint64 {
+	return e.reader.Size(len(to), len(hdr)+e.checker.InheritedBytes(to, hdr, e.head.version), len(payload))
 }
 
 // storedSubject predicts the result of the stream's subject transform. It is valid until the next call.

@@ -112,7 +112,7 @@ func (e *Estimator) EstimateBatch(members command.Members) (batch BatchEstimate)
 func (e *Estimator) storedMembers(members command.Members) iter.Seq2[[]byte, uint64] {
 	return func(yield func([]byte, uint64) bool) {
 		for to, hdr, payload, ok := members.Next(); ok; to, hdr, payload, ok = members.Next() {
-			if to = e.storedSubject(to); !yield(to, e.reader.Size(len(to), len(hdr), len(payload))) {
+			if to = e.storedSubject(to); !yield(to, e.sizeWithInheritedTTL(to, hdr, payload)) {
 				return
 			}
 		}

@@ -68,6 +68,7 @@ func (w *writer) prepare(p *admit.Message, subject, hdr, payload []byte) {
 func (w *writer) publish(c *command.Command) {
 	var p admit.Message
 	w.prepare(&p, c.Subject, header.StripStatus(c.Header), c.Payload)
+	w.checker.InheritTTL(&p)
 
 	original, err := w.checker.Screen(&p)
 	switch {
@@ -165,6 +166,7 @@ func (w *writer) stage(c *command.Command) *jsapi.Error {
 		w.staged = append(w.staged, admit.Message{Silent: true})
 		p := &w.staged[len(w.staged)-1]
 		w.prepare(p, subject, header.StripStatus(hdr), payload)
+		w.checker.InheritTTL(p)
 		if err := w.checker.Atomic(p, &earlier); err != nil {
 			return err
 		}
@@ -194,6 +196,7 @@ func (w *writer) publishFast(c *command.Command, batches *fastbatch.Table) {
 func (w *writer) StoreFast(c *command.Command) (seq uint64, duplicate bool, err *jsapi.Error) {
 	p := admit.Message{Silent: true}
 	w.prepare(&p, c.Subject, header.StripStatus(c.Header), c.Payload)
+	w.checker.InheritTTL(&p)
 	original, err := w.checker.Fast(&p)
 	if err != nil || original != 0 {
 		return original, original != 0, err

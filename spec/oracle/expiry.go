@@ -46,6 +46,7 @@ func (s *Stream) give(m *Message, fields map[string]string) {
 		m.Header = strings.Join(append(lines, fmt.Sprintf("Nats-TTL: %d", least)), "\r\n") + "\r\n\r\n"
 	}
 	m.Life = seconds
+	m.expiringDelete = seconds != 0 && s.keepsTTL() && fields["KV-Operation"] == "DEL"
 }
 
 // ends returns when the message's own TTL expires; never if it has none.
@@ -115,7 +116,7 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 			continue
 		}
 		newer := func(other Message) bool { return other.Subject == m.Subject && other.Seq > m.Seq }
-		if upTo = m.Seq; life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, newer) && !marksDeletion(m.Header) {
+		if upTo = m.Seq; life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, newer) && !m.isMarker() {
 			span--
 		}
 	}
@@ -123,7 +124,7 @@ func (s *Stream) end(now int64, span uint64, expired func(m Message) bool) uint6
 	var marked []Message
 	for _, m := range s.Messages {
 		lasting := func(other Message) bool { return other.Subject == m.Subject && (other.Seq > m.Seq || !over(other)) }
-		if over(m) && life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, lasting) && !marksDeletion(m.Header) {
+		if over(m) && life > 0 && !s.Config.Sealed && !slices.ContainsFunc(s.Messages, lasting) && !m.isMarker() {
 			marked = append(marked, m)
 		}
 	}

@@ -132,6 +132,7 @@ func (t *fastTalk) message(now int64, d Draft, commits bool) []string {
 	header := asStored(d.Header)
 	m := Message{Seq: s.Last + 1, Time: now, Subject: s.rename(d.Subject), Header: header, Payload: d.Payload}
 	fields := parseFields(header)
+	s.inherit(&m, fields)
 	alone := !b.GapOK && b.Last == 1
 	err := s.checkMemberForm(m, fields)
 	if seq := s.stored(now, fields["Nats-Msg-Id"]); seq != 0 && err == nil {

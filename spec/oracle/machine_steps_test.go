@@ -173,7 +173,8 @@ func (r *machineRun) drawHeader() string {
 }
 
 func (r *machineRun) publish() {
-	r.publishMessage(r.drawSubject(), r.drawHeader(), r.drawPayload(0, 1, 10, 40, 80))
+	d := r.asLease(oracle.Draft{Subject: r.drawSubject(), Header: r.drawHeader()})
+	r.publishMessage(d.Subject, d.Header, r.drawPayload(0, 1, 10, 40, 80))
 }
 
 func (r *machineRun) publishMessage(subject, header, payload string) {

@@ -26,6 +26,7 @@ func (s *Stream) Publish(now int64, subject, header, payload string) (PubAck, *j
 		header = withoutField(header, "Weir-Chunks-Sent")
 	}
 	m := Message{Seq: s.Last + 1, Time: now, Subject: subject, Header: header, Payload: payload}
+	s.inherit(&m, fields)
 	if err := s.checkForm(m, fields); err != nil {
 		return PubAck{}, err
 	}

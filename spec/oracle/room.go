@@ -50,7 +50,8 @@ func (s *Stream) needOf(m Message, fields map[string]string) need {
 	}
 	deletesObject := s.objectOf(m).Deleted && rollup != "" && n.bytes <= 256
 	replaces := history > 0 && len(same) >= history
-	renewsLock := replaces && fields["Nats-Expected-Last-Subject-Sequence"] != "" && len(m.Header)+len(m.Payload) <= 256
+	sentBytes := len(m.Header) + len(m.Payload) - m.inheritedBytes
+	renewsLock := replaces && fields["Nats-Expected-Last-Subject-Sequence"] != "" && sentBytes <= 256
 	n.marker = deletesKey || deletesObject || renewsLock
 	return n
 }

@@ -28,6 +28,11 @@ type Message struct {
 	Scheduled bool
 	Due       int64
 
+	// inheritedBytes is the length of the header line with an inherited TTL.
+	inheritedBytes int
+	// expiringDelete is set for a key-value delete with a TTL that was stored while updates inherited TTLs.
+	expiringDelete bool
+
 	age
 }
 

@@ -45,6 +45,7 @@ type Checker struct {
 	window   *dedup.Window
 	searches query.Cache
 	objects  objectSubjects
+	keepsTTL bool // caches config.KeepsTTL
 }
 
 // NewChecker returns a checker for the named stream. Configure must be called before any check.
@@ -53,7 +54,10 @@ func NewChecker(name string, x *index.Index, window *dedup.Window) *Checker {
 }
 
 // Configure sets the stream's configuration.
-func (c *Checker) Configure(config *jsapi.StreamConfig) { c.config = config }
+func (c *Checker) Configure(config *jsapi.StreamConfig) {
+	c.config = config
+	c.keepsTTL = config.KeepsTTL()
+}
 
 // Screen makes the checks of a single publish that take precedence over deduplication. If the message is a duplicate, it returns the
 // sequence of the original. Otherwise it returns 0, and Admit must follow.
@@ -299,6 +303,10 @@ func (c *Checker) TTL(p *Message, version rules.Version) index.TTL {
 			return ttl
 		}
 		return index.NoTTL
+	}
+
+	if ttl != index.NoTTL && c.KeepsTTL(version) {
+		markDelete(p) // so that the next value does not inherit this TTL
 	}
 
 	least := index.TTLOf(c.config.SubjectDeleteMarkerTTL)

@@ -82,7 +82,8 @@ func (c *Checker) Growth(p *Message, size uint64, ahead int) Growth {
 func (c *Checker) renewsLock(p *Message, stored *index.Messages) bool {
 	history := c.config.MaxMsgsPerSubject
 	replaces := stored != nil && history > 0 && stored.Len() >= uint64(history)
-	small := len(p.Header)+len(p.Payload) <= MarkerBytesMax
+	sentBytes := len(p.Header) + len(p.Payload) - int(p.inheritedBytes)
+	small := sentBytes <= MarkerBytesMax
 	return replaces && small && len(header.Get(p.Header, header.ExpectedLastSubjectSeq)) > 0
 }
 

@@ -25,6 +25,8 @@ type Message struct {
 	Unwanted bool
 	// Silent is set if the message gets no result of its own: it is part of a batch, or a delete marker.
 	Silent bool
+	// inheritedBytes is how much InheritTTL has added to Header.
+	inheritedBytes uint8
 }
 
 // SetHeader sets Header and Fields.

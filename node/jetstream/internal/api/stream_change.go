@@ -143,6 +143,9 @@ func (c *call) normalize(request *jsapi.StreamConfigRequest, then func(*jsapi.Er
 		if err == nil {
 			err = request.NormalizeWith(c.limits, request.Pedantic, subjects, others)
 		}
+		if err == nil && !c.restoring {
+			err = c.checkKeepTTL(&request.StreamConfig)
+		}
 		then(err)
 	}, subjects.Step, wanted.Step, compare)
 }

@@ -1,0 +1,113 @@
+package stream
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"weir/model/command"
+	"weir/model/effect"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/rules"
+)
+
+const expectsFirst = header.ExpectedLastSubjectSeq + ": 1"
+
+// leaseBucket returns a bucket with weir.keep_ttl. adjust may be nil.
+func leaseBucket(adjust func(*Options)) *Machine {
+	config := unlimited()
+	config.Name, config.Subjects = "S", []string{"S.>"}
+	config.AllowMsgTTL, config.MaxMsgsPerSubject, config.Discard = true, 1, jsapi.DiscardNew
+	config.Metadata = map[string]string{jsapi.MetadataKeepTTL: "true"}
+	o := Options{Account: "A", Name: "S", Config: &config, Version: rules.Latest}
+	if adjust != nil {
+		adjust(&o)
+	}
+	return New(o)
+}
+
+// keyWrite returns a publish whose header has the fields, which are separated by commas.
+func keyWrite(key, fields string, valueBytes int) *command.Command {
+	hdr := "NATS/1.0\r\n" + strings.ReplaceAll(fields, ",", "\r\n") + "\r\n\r\n"
+	return &command.Command{Kind: command.Publish, Subject: []byte(key), Header: []byte(hdr), Payload: make([]byte, valueBytes)}
+}
+
+// storedTTL applies a publish, and returns the Nats-TTL of the stored message, or "refused".
+func storedTTL(m *Machine, at time.Duration, c *command.Command) string {
+	var out effect.List
+	m.Apply(m.Applied()+1, command.Append(command.AppendHeader(nil, int64(at), 0), c), &out)
+	for _, e := range out.Effects {
+		if e.Kind == effect.Store {
+			return string(header.Get(e.Header, header.TTL))
+		}
+	}
+	return "refused"
+}
+
+func TestWhichWritesInheritATTL(t *testing.T) {
+	for _, c := range []struct {
+		name, first, second, want string
+		adjust                    func(*Options)
+	}{
+		{"update", "Nats-TTL: 1m", expectsFirst, "60s", nil},
+		{"never", "Nats-TTL: never", expectsFirst, "never", nil},
+		{"longest", "Nats-TTL: 9999999999", expectsFirst, "4294967294s", nil},
+		{"own TTL", "Nats-TTL: 5", expectsFirst + ",Nats-TTL: 9", "9", nil},
+		{"no TTL", "A: b", expectsFirst, "", nil},
+		{"put", "Nats-TTL: 5", "A: b", "", nil},
+		{"delete", "Nats-TTL: 5", expectsFirst + ",KV-Operation: DEL", "", nil},
+		{"pattern", "Nats-TTL: 5", expectsFirst + "," + header.ExpectedLastSubjectSeqSubject + ": S.*", "", nil},
+		{"after expiry", "Nats-TTL: 5,Nats-Marker-Reason: MaxAge", expectsFirst, "", nil},
+		{"after purge", "Nats-TTL: 5,KV-Operation: PURGE", expectsFirst, "", nil},
+		{"after delete", "Nats-TTL: 5,KV-Operation: DEL", expectsFirst, "", nil},
+		{"old entry", "Nats-TTL: 5", expectsFirst, "", func(o *Options) { o.Version = rules.V10 }},
+		{"history", "Nats-TTL: 5", expectsFirst, "", func(o *Options) { o.Config.MaxMsgsPerSubject = 2 }},
+		{"off", "Nats-TTL: 5", expectsFirst, "", func(o *Options) { o.Config.Metadata = nil }},
+		{"transform", "Nats-TTL: 5", expectsFirst, "5s", func(o *Options) {
+			o.Config.SubjectTransform = &jsapi.SubjectTransform{Source: "S.>", Destination: "T.>"}
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			m := leaseBucket(c.adjust)
+			storedTTL(m, time.Second, keyWrite("S.a", c.first, 0))
+			second := keyWrite("S.a", c.second, 0)
+			if got := storedTTL(m, 2*time.Second, second); got != c.want {
+				t.Errorf("the TTL is %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestEstimateCountsAnInheritedTTL(t *testing.T) {
+	m := leaseBucket(nil)
+	update := keyWrite("S.a", expectsFirst, 10)
+	estimate := func() uint64 { return m.Estimator().StoredSize(update.Subject, update.Header, update.Payload) }
+
+	pipelined := estimate()
+	storedTTL(m, time.Second, keyWrite("S.a", "Nats-TTL: 1h", 10))
+	exact := estimate()
+	storedTTL(m, time.Second, update)
+	if stored := m.State().Bytes; exact != stored || pipelined < stored {
+		t.Errorf("%d bytes are stored; the estimate was %d, and %d before the old value was applied", stored, exact, pipelined)
+	}
+}
+
+func TestRenewalInAFullBucketEvictsNoOtherKey(t *testing.T) {
+	largestLock := 256 - len(keyWrite("S.a", expectsFirst, 0).Header)
+	for valueBytes, want := range map[int]string{largestLock: "5s", largestLock + 1: "refused"} { // order-free: separate buckets
+		fill := func(m *Machine) *Machine {
+			// This header is as long as that of the update, so the update grows only by what it inherits.
+			storedTTL(m, time.Second, keyWrite("S.a", "Nats-TTL: 5,A: "+strings.Repeat("b", 22), valueBytes))
+			storedTTL(m, time.Second, keyWrite("S.b", "A: b", 10))
+			return m
+		}
+		full := int64(fill(leaseBucket(nil)).State().Bytes)
+		m := fill(leaseBucket(func(o *Options) { o.Config.MaxBytes = full }))
+
+		got := storedTTL(m, 2*time.Second, keyWrite("S.a", expectsFirst, valueBytes))
+		if got != want || m.State().Msgs != 2 {
+			t.Errorf("a value of %d bytes: got %q and %d keys, want %q and 2", valueBytes, got, m.State().Msgs, want)
+		}
+	}
+}

@@ -1,0 +1,32 @@
+package api
+
+import (
+	"weir/model/jsapi"
+	"weir/model/rules"
+)
+
+// checkKeepTTL refuses a created or updated stream in which the option jsapi.MetadataKeepTTL would not work.
+func (c *call) checkKeepTTL(config *jsapi.StreamConfig) *jsapi.Error {
+	refusal := c.keepTTLRefusal(config)
+	if refusal == nil {
+		return nil
+	}
+
+	// Releases up to 0.6.0 stored this key and ignored it. The owner of such a stream must still be able to declare and update it.
+	if existing := c.backend.Catalog().Stream(c.account, config.Name); existing != nil {
+		sameValue := existing.Config.Metadata[jsapi.MetadataKeepTTL] == config.Metadata[jsapi.MetadataKeepTTL]
+		ignoredSoFar := c.keepTTLRefusal(existing.Config) != nil
+		if sameValue && ignoredSoFar {
+			return nil
+		}
+	}
+	return refusal
+}
+
+// keepTTLRefusal returns why the option cannot work in a configuration, or nil if it works or is off.
+func (c *call) keepTTLRefusal(config *jsapi.StreamConfig) *jsapi.Error {
+	if config.KeepsTTL() {
+		return c.backend.Require(rules.UpdatesKeepTTL, "the metadata "+jsapi.MetadataKeepTTL)
+	}
+	return config.CheckKeepTTL()
+}
