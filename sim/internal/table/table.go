@@ -80,6 +80,7 @@ var Rows = []*scenario.Row{
 	&features.BurstsRow,
 	&exchanges.Row,
 	&aimed.CallsRow,
+	&features.LeasesRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
