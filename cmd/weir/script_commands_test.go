@@ -39,8 +39,8 @@ type scriptClient struct {
 	last *nats.Msg
 }
 
-// connect implements "connect CLIENT SERVER|URL [USER:PASSWORD | FILE.creds|nk|bearer|pem | TOKEN] [ORIGIN]". A bearer JWT is sent as
-// the cookie "session".
+// connect implements "connect CLIENT SERVER|URL [USER:PASSWORD | FILE.creds|nk|bearer|pem | TOKEN] [ORIGIN] [_INBOX_PREFIX]". A bearer JWT
+// is sent as the cookie "session".
 func (s *script) connect(args []string) (string, error) {
 	url, options := s.urls[args[1]], []nats.Option{nats.Name(args[0]), nats.Timeout(patience), nats.NoReconnect()}
 	if url == "" {
@@ -53,6 +53,8 @@ func (s *script) connect(args []string) (string, error) {
 		switch user, password, pair := strings.Cut(arg, ":"); {
 		case user == "https" || user == "http":
 			options = append(options, nats.WebSocketConnectionHeaders(http.Header{"Origin": {s.localize(arg)}}))
+		case strings.HasPrefix(arg, "_INBOX_"):
+			options = append(options, nats.CustomInboxPrefix(arg))
 		case pair:
 			options = append(options, nats.UserInfo(user, password))
 		case strings.HasSuffix(arg, ".creds"):

@@ -68,6 +68,31 @@ func TestEveryExampleHasAScript(t *testing.T) {
 	}
 }
 
+// TestTheSecureConfigurationKeepsUsersApart takes the accounts from the manual's page, and checks what the page says of their users.
+func TestTheSecureConfigurationKeepsUsersApart(t *testing.T) {
+	page := must(os.ReadFile(examplesDir + "/../security.md"))(t)
+	accounts := regexp.MustCompile(`(?s)accounts \{.*?system_account: SYS`).Find(page)
+	// The account's quota may exceed the free space of this machine.
+	config := "jetstream { max_file: 10G }\nADMIN_PASSWORD: a\nOWNER_PASSWORD: o\nTILL_PASSWORD: t\n" + string(accounts) + "\n"
+	s := newScript(t, true, &txtar.Archive{Files: []txtar.File{{Name: "secure.conf", Data: []byte(config)}}})
+
+	const violation = " -> permissions violation: permissions violation for "
+	for n, line := range []string{
+		"start secure",
+		"connect stranger secure -> refused",
+		"connect owner secure owner:o",
+		"connect till secure till:t _INBOX_till",
+		`request owner $JS.API.STREAM.CREATE.ORDERS {"name":"ORDERS","subjects":["orders.>"]} error -> <nil>`,
+		"request till orders.new socks seq -> 1",
+		"pub till refunds.new" + violation + `publish to "refunds.new"`,
+		"pub till $JS.API.STREAM.MSG.GET.ORDERS" + violation + `publish to "$js.api.stream.msg.get.orders"`,
+		"sub till _INBOX.>" + violation + `subscription to "_inbox.>"`,
+		"sub till orders.>" + violation + `subscription to "orders.>"`,
+	} {
+		s.run(n+1, line)
+	}
+}
+
 func succeed(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
