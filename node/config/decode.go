@@ -200,12 +200,12 @@ func (v value) duration(dst *int64) {
 		}
 		*dst = int64(d)
 	case int64:
-		v.warn("invalid use of field %q: %s should be converted to a duration", v.key, v.key)
 		if raw < 0 || raw > int64(1<<63-1)/int64(time.Second) {
 			v.problem("%q is %d seconds, which is out of range", v.key, raw)
 			return
 		}
 		*dst = raw * int64(time.Second)
+		v.warn("invalid use of field %q: %s should be converted to a duration; %s", v.key, v.key, v.explainSeconds(time.Duration(*dst)))
 	default:
 		v.wrongType("a duration in quotes")
 	}
@@ -231,6 +231,25 @@ func (v value) seconds(dst *int64) {
 		return
 	}
 	*dst = int64(d)
+	if _, unquoted := v.unquotedMinutes(); unquoted {
+		v.advise("option %q is probably too long: %s", v.key, v.explainSeconds(d))
+	}
+}
+
+// unquotedMinutes recognizes a value such as 2m without quotes, which the parser has read as two million, and returns the 2.
+func (v value) unquotedMinutes() (minutes int64, ok bool) {
+	const million = 1_000_000
+	n, _ := v.raw.(int64)
+	return n / million, n > 0 && n%million == 0
+}
+
+// explainSeconds says that a bare number has been read as the duration d, and what to write instead.
+func (v value) explainSeconds(d time.Duration) string {
+	if minutes, unquoted := v.unquotedMinutes(); unquoted {
+		return fmt.Sprintf(`without quotes, %dm means %[1]d million seconds, which is %[2]v (%[3]d days); for minutes, write "%[1]dm"`,
+			minutes, d, int64(d/(24*time.Hour)))
+	}
+	return fmt.Sprintf("a number means seconds, so write %q", d)
 }
 
 // texts reads a string or a list of strings.

@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"strings"
 
@@ -113,6 +114,12 @@ func (j *JetStream) takeSync(v value) {
 	if text, ok := v.raw.(string); ok && strings.EqualFold(text, "always") {
 		j.SyncAlways = true
 		return
+	}
+	// Nobody wants weeks between two syncs, and syncing more often loses nothing. Other durations keep their value, because a running
+	// system may depend on a timeout that never ends.
+	if minutes, unquoted := v.unquotedMinutes(); unquoted {
+		v.raw = fmt.Sprintf("%dm", minutes)
+		v.advise("option %q is read as %q; write it in quotes, because nats-server would read %d million seconds", v.key, v.raw, minutes)
 	}
 	v.duration(&j.SyncIntervalNanos)
 }

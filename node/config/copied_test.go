@@ -1,0 +1,45 @@
+package config_test
+
+// These tests cover what people copy from guides to nats-server.
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/conf"
+
+	"weir/node/config"
+)
+
+// applied returns the configuration of a text without errors, and its warnings.
+func applied(t *testing.T, text string) (config.Config, config.Problems) {
+	t.Helper()
+	tree, err := conf.ParseWithChecks(text + "\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := config.Default()
+	warnings, err := c.Apply(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c, warnings
+}
+
+func TestOnlyTheSyncIntervalReadsMillionsAsMinutes(t *testing.T) {
+	for written, want := range map[string]time.Duration{"2m": 2 * time.Minute, `"2m"`: 2 * time.Minute, "30": 30 * time.Second, "0": 0} {
+		c, _ := applied(t, "jetstream { sync_interval: "+written+" }")
+		if got := time.Duration(c.JetStream.SyncIntervalNanos); got != want {
+			t.Errorf("sync_interval: %s is %v, want %v", written, got, want)
+		}
+	}
+
+	c, warnings := applied(t, "authorization { timeout: 2m }")
+	if got := time.Duration(c.Authorization.TimeoutNanos); got != 2_000_000*time.Second {
+		t.Errorf("the timeout has changed to %v", got)
+	}
+	if len(warnings.WithoutAdvice()) > 0 || !strings.Contains(warnings.Error(), "23 days") {
+		t.Errorf("want only advice, with the resulting value: %v", warnings)
+	}
+}
