@@ -43,3 +43,11 @@ func TestOnlyTheSyncIntervalReadsMillionsAsMinutes(t *testing.T) {
 		t.Errorf("want only advice, with the resulting value: %v", warnings)
 	}
 }
+
+func TestStorageLimitsMayHaveTheirNamesFromTheAPI(t *testing.T) {
+	c, _ := applied(t, "jetstream { max_storage: 3, max_memory: 2 }\naccounts { A { jetstream { max_storage: 1 } } }")
+	got := [...]int64{c.JetStream.MaxFileBytes, c.JetStream.MaxMemoryBytes, c.Accounts[0].JetStream.MaxFileBytes}
+	if got != [...]int64{3, 2, 1} {
+		t.Errorf("the limits are %v", got)
+	}
+}
