@@ -187,6 +187,8 @@ type JetStream struct {
 	Strict bool
 	// Domain is the JetStream domain, if any.
 	Domain string
+	// NoExtend is set by "extension_hint: no_extend". It only turns a notice off, since a leaf node never extends the JetStream of its hub.
+	NoExtend bool `json:",omitempty"`
 	// DefaultDomains maps accounts to the domain that serves their requests without one. The domain "" lets such requests cross leaf
 	// connections unchanged.
 	DefaultDomains map[string]string `json:",omitempty"`

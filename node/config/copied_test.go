@@ -51,3 +51,27 @@ func TestStorageLimitsMayHaveTheirNamesFromTheAPI(t *testing.T) {
 		t.Errorf("the limits are %v", got)
 	}
 }
+
+func TestALeafClusterIsToldThatItDoesNotExtendItsHub(t *testing.T) {
+	const extending = `jetstream { domain: hub }
+		cluster { port: 6222 }
+		accounts { A {}, SYS {} }
+		system_account: SYS
+		leafnodes { remotes: [{ account: SYS, url: "nats://hub.example.com" }] }`
+	for name, change := range map[string]struct {
+		from, to string
+		told     bool
+	}{
+		"with a domain":     {told: true},
+		"without a domain":  {from: "domain: hub", told: true},
+		"with the hint":     {from: "domain: hub", to: "extension_hint: no_extend"},
+		"without JetStream": {from: "domain: hub", to: "enabled: false"},
+		"a single server":   {from: "cluster { port: 6222 }"},
+		"another account":   {from: "{ account: SYS", to: "{ account: A"},
+	} {
+		c, _ := applied(t, strings.Replace(extending, change.from, change.to, 1))
+		if advice := c.ExtensionNotices(); (len(advice) > 0) != change.told {
+			t.Errorf("%s: the advice is %q", name, advice)
+		}
+	}
+}

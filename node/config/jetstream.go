@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"weir/disk/cryptfs"
@@ -56,7 +57,9 @@ func (j *JetStream) take(v value) {
 		{"request_queue_limit", func(v value) { v.integer(&j.RequestQueueLimit, math.MinInt64, math.MaxInt64) }},
 		{"info_queue_limit", func(v value) { v.integer(&j.InfoQueueLimit, math.MinInt64, math.MaxInt64) }},
 		{"extension_hint", func(v value) {
-			if hint, _ := v.raw.(string); v.raw != "" && !strings.EqualFold(hint, "no_extend") {
+			hint, _ := v.raw.(string)
+			j.NoExtend = strings.EqualFold(hint, "no_extend")
+			if v.raw != "" && !j.NoExtend {
 				v.problem("a leaf node cannot join the JetStream cluster of its hub; give it a domain and set no_extend, or remove extension_hint")
 			}
 		}},
@@ -70,6 +73,20 @@ func (j *JetStream) take(v value) {
 	if j.PreviousKey != "" && j.Key == "" {
 		v.problem("prev_key needs a key to replace it with; encryption of a data directory cannot be turned off")
 	}
+}
+
+// ExtensionNotices returns a notice for a leaf cluster that nats-server would make a part of its hub's JetStream. That also depends on the
+// hub's domain, which is unknown here, and the system account may be linked only for monitoring. So this is no error. Call it after the
+// operator's JWT has been read, which may name the system account.
+func (c *Config) ExtensionNotices() []string {
+	mayExtend := c.JetStream.Enabled && c.Cluster.Port != 0 && !c.JetStream.NoExtend && c.SystemAccount != ""
+	linksSystem := func(r LeafRemote) bool { return r.Account == c.SystemAccount }
+	if mayExtend && slices.ContainsFunc(c.LeafNodes.Remotes, linksSystem) {
+		return []string{"this leaf cluster keeps its own JetStream, without the streams of its hub. nats-server would share them if both have the " +
+			"same domain or none, because a remote links the system account. To reach the hub's streams, give each side its own " +
+			"domain (see weir help leafnodes). \"extension_hint: no_extend\" in the jetstream block turns this notice off"}
+	}
+	return nil
 }
 
 // takeFeatureFlags reads the feature_flags block. Like nats-server it accepts unknown flags, so that one file serves several versions.

@@ -117,6 +117,7 @@ func storageReload(was, next *Config) []option {
 		{name: "JetStreamMaxStore", was: a.MaxFileBytes, next: b.MaxFileBytes, line: reloaded("JetStream max_file_store = %d", b.MaxFileBytes)},
 		{name: "JetStreamRequestQueueLimit", was: a.RequestQueue(), next: b.RequestQueue(), line: reloaded("JetStream request queue = %d", b.RequestQueue())},
 		{name: "JetStreamLimits", was: a.Limits, next: b.Limits, line: reloaded("JetStream limits")},
+		{name: "JetStreamExtHint", was: a.NoExtend, next: b.NoExtend, line: reloaded("JetStream extension_hint")},
 		{name: "JetStream limits", was: accountStorage(was), next: accountStorage(next), line: reloaded("JetStream limits of accounts")},
 	}
 }

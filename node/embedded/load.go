@@ -144,6 +144,7 @@ func (s *settings) loadFiles(previous *settings) error {
 	if err != nil {
 		return err
 	}
+	s.notice(s.ExtensionNotices()...)
 	for _, line := range s.share() {
 		s.notice("resolver: left out: " + line)
 	}
