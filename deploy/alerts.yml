@@ -264,3 +264,8 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations: { summary: "An unfinished import hides a stream; see {{ $labels.instance }}/problemz" }
+      - alert: WeirProblemConsumersGone
+        expr: weir_problems{kind="consumers_gone"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "A memory stream has no consumers since a restart, and drops messages; see {{ $labels.instance }}/problemz" }

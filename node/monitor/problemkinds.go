@@ -51,6 +51,7 @@ const (
 	ProblemHandshakeFailed     ProblemKind = "handshake_failed"
 	ProblemUnacknowledged      ProblemKind = "unacknowledged"
 	ProblemImportUnfinished    ProblemKind = "import_unfinished"
+	ProblemConsumersGone       ProblemKind = "consumers_gone"
 	ProblemSlowConsumer        ProblemKind = "slow_consumer"
 	ProblemCreateRefused       ProblemKind = "create_refused"
 	ProblemLimit               ProblemKind = "limit"
@@ -71,7 +72,7 @@ var (
 		ProblemMemoryShort, ProblemZoneShared, ProblemMoveAbandoned,
 		ProblemStopping, ProblemCatchingUp, ProblemClock, ProblemCertificateExpiring, ProblemSetAside, ProblemSourceFailing, ProblemLimit,
 		ProblemCreateRefused, ProblemSlowConsumer, ProblemMoveStuck, ProblemConsumerStuck, ProblemConsumerUnread, ProblemConsumerFilter,
-		ProblemUnacknowledged, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,
+		ProblemConsumersGone, ProblemUnacknowledged, ProblemMQTTAbandoned, ProblemHandshakeFailed, ProblemImportUnfinished,
 	}
 )
 

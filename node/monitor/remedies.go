@@ -45,6 +45,8 @@ func (k ProblemKind) Remedy() string {
 		return "Start the application that reads from the consumer, or pause the consumer if it is not needed now."
 	case ProblemConsumerFilter:
 		return "Compare the filter with the subjects of the stream, and correct it."
+	case ProblemConsumersGone:
+		return "Create the consumers again, or delete the stream if nobody needs it. A stream with file storage keeps its consumers."
 	case ProblemHandshakeFailed:
 		return "The log names the clients and the reasons. Check the names, dates and authorities of the certificates on both sides."
 	case ProblemImportUnfinished:

@@ -107,6 +107,9 @@ func (gs *Groups) applyToStream(g *Group, r *replica.Replica, batch *replica.Bat
 		case effect.ForgetSet:
 			changed = true
 			g.Index.ForgetSet(f.Seqs)
+		case effect.ConsumerCreated:
+			g.consumersLost = false
+			gs.observer.Effect(g, batch, f)
 		case effect.VersionRaised:
 			gs.checkpointer.renewIfSparse(g)
 			gs.observer.Effect(g, batch, f)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"weir/disk/msgstore"
+	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/rules"
 	"weir/model/stream"
@@ -67,6 +68,7 @@ type Group struct {
 	listedStopped bool // in readiness.stopped
 	lossReported  bool
 	servedBefore  bool // since the start of the process
+	consumersLost bool // a restart has emptied this memory stream, and it has had no consumer since
 }
 
 // Leads reports whether this server serves the group as leader. After a start, a clustered server serves no stream until its catalog has
@@ -80,6 +82,11 @@ func (g *Group) Serving() bool { return g.serving }
 
 // Durable reports whether the group's messages are on the disk.
 func (g *Group) Durable() bool { return g.Replica != nil && !g.Replica.Volatile() }
+
+// DropsSinceRestart reports whether the stream keeps no message, because it has interest retention and a restart has removed its consumers.
+func (g *Group) DropsSinceRestart() bool {
+	return g.consumersLost && g.Entry.Config.Retention == jsapi.InterestRetention
+}
 
 // Offline reports whether the stream can not be used through this server: its replica here is stopped, and no other server has one.
 func (g *Group) Offline() bool { return g.Health.Stopped() && len(g.Entry.Replicas) < 2 }

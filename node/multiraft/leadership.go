@@ -5,6 +5,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/model/rules"
+	"weir/node/event"
 	"weir/spec/assert"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
@@ -125,6 +126,10 @@ func (gs *Groups) serve(g *Group) {
 	gs.usage.queueReport(g)
 	if !gs.config.clustered() && !g.servedBefore {
 		gs.forgetMemoryConsumers(g)
+	}
+	if g.DropsSinceRestart() && !g.servedBefore {
+		gs.step.Log(event.Warn, "Memory "+g.describe()+" has no consumers after the restart. It has interest retention, "+
+			"so it acknowledges new messages and drops them until you create its consumers again")
 	}
 	g.servedBefore = true
 

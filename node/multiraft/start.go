@@ -38,6 +38,8 @@ func (gs *Groups) openStream(entry *meta.Stream) {
 		// The stream may have been deleted while this server was down, so it is not served before the catalog is current; see Group.Leads.
 		g.status = &gs.status
 	}
+	// A single server creates streams only while it serves the catalog, so a stream that appears earlier is from before the restart.
+	g.consumersLost = gs.volatile(entry) && !gs.byID[CatalogID].serving
 	gs.addStream(g)
 	gs.leaders.groupAppeared(g.ID)
 

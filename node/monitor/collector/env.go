@@ -148,6 +148,8 @@ type Group struct {
 	Refusals                multiraft.Refusals
 	// MirrorDiverged is set for a mirror that has stopped because its origin was recreated.
 	MirrorDiverged bool
+	// DropsSinceRestart is set for a memory stream with interest retention that has had no consumer since the server restarted.
+	DropsSinceRestart bool
 	// LastSave is the time and the duration of the last checkpoint since the start, for monitoring.
 	LastSave struct{ Wall, Nanos int64 }
 }

@@ -97,6 +97,7 @@ func (d *diagnosis) checkStream(g *Group) {
 	if g.Leads && !g.Entry.Config.Restoring() {
 		d.checkStreamLimits(g)
 		d.checkSources(g)
+		d.checkInterest(g)
 		d.checkSessions(g)
 		d.checkQueue(g)
 		d.checkConsumers(g) // last, because the engine may run meanwhile
@@ -111,6 +112,18 @@ func (d *diagnosis) checkImport(entry *meta.Stream) {
 			What:    "the import of this stream is not finished, so the stream is hidden and accepts no publishes, and its name cannot be used",
 			Remedy:  monitor.ProblemImportUnfinished.Remedy(),
 			Command: "weir help migrating",
+		})
+	}
+}
+
+// checkInterest reports a stream that drops all messages because a restart has removed its consumers.
+func (d *diagnosis) checkInterest(g *Group) {
+	if g.DropsSinceRestart {
+		d.add(monitor.Problem{
+			Kind: monitor.ProblemConsumersGone, Account: g.Entry.Account, Stream: g.Entry.Name,
+			What:    "this memory stream has interest retention and no consumers since the restart, so it acknowledges new messages and drops them",
+			Remedy:  monitor.ProblemConsumersGone.Remedy(),
+			Command: monitor.ShellCommand("nats consumer add", g.Entry.Name),
 		})
 	}
 }

@@ -164,6 +164,7 @@ func (s *subsystems) Group(id ident.Group) *Group {
 		shown.ServerRoom, shown.AccountRoom = s.Groups.Room(g)
 		shown.Refusals = g.Refusals()
 		shown.MirrorDiverged = g.Stream.Config().Mirror != nil && s.Service.MirrorDiverged(id)
+		shown.DropsSinceRestart = g.DropsSinceRestart()
 	}
 	if s.Groups.OutOfReach(g) {
 		shown.Lost = s.Groups.DescribeLoss(g)
