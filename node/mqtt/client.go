@@ -99,8 +99,8 @@ const (
 	earlyBytes = 256 << 10
 )
 
-// abandoned reports whether the connection has ended before CONNACK. The client may have gone on with its session elsewhere, so its Connect,
-// and the packets behind that, must not wait for a leader.
+// abandoned reports whether the connection has ended before CONNACK. The client may have gone on with its session elsewhere, so a Connect
+// for that session must not wait for a leader; see giveUpSession.
 func (c *client) abandoned() bool { return c.phase == closed || c.hangUp != 0 && c.phase != open }
 
 // handleSome handles packets as long as there is room for what they cause, and returns how many. If that is not all, wake will be called.
@@ -134,7 +134,7 @@ func (c *client) resume() (handled int) {
 	c.resumable = false
 	c.service.Accounts.Admit(c.session.Session().Identity().Account)
 	if c.phase == waiting && c.abandoned() {
-		c.session.Close(c.hangUp, nil)
+		c.giveUpSession()
 	}
 	if c.phase == waiting {
 		c.submitConnect()

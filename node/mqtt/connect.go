@@ -52,7 +52,7 @@ func (c *client) connect(p *mqttwire.Packet, result *auth.AuthResult) {
 	s, said := c.service, p.Connect
 	clientID := string(said.ClientID)
 	if clientID == "" {
-		clientID = fmt.Sprintf("weir%016x", s.Step.Random.Uint64()^s.newEpoch())
+		clientID = s.newClientID()
 		c.connack = c.connack.AppendBytes(mqttwire.AssignedClientIdentifier, []byte(clientID))
 	}
 	c.bridge = said.Bridge
@@ -83,6 +83,11 @@ func (c *client) connect(p *mqttwire.Packet, result *auth.AuthResult) {
 	c.link.clients[c.id] = c
 	c.since = s.Step.Mono
 	c.submitConnect()
+}
+
+// newClientID returns a client id that no session has.
+func (s *Service) newClientID() string {
+	return fmt.Sprintf("weir%016x", s.Step.Random.Uint64()^s.newEpoch())
 }
 
 // negotiate settles the limits of the connection, and notes for CONNACK those that the client has to know.
