@@ -145,7 +145,7 @@ func (s *Session) appendScalars(dst []byte) []byte {
 		dst = appendUvarints(dst, uint64(s.gateway.Server), uint64(s.conn))
 	}
 	return appendUvarints(dst, s.serial, uint64(s.expiry), uint64(s.endAt), uint64(s.willDelay), uint64(s.willAt), s.connections,
-		uint64(s.queueMax), uint64(s.window), s.lastNumber, s.resumedAt, s.dequeued, uint64(s.advanceAt), uint64(s.offered))
+		uint64(s.queueMax), packWindow(s.window, s.windowBytes), s.lastNumber, s.resumedAt, s.dequeued, uint64(s.advanceAt), uint64(s.offered))
 }
 
 func (u *upkeep) append(dst []byte) []byte {

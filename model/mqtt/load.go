@@ -91,7 +91,7 @@ func (t *Table) readSession(r *fields.Reader, slot int) *Session {
 	willAt := int64(r.Uvarint())
 	s.connections = r.Uvarint()
 	s.queueMax = uint32(r.Uvarint())
-	s.window = uint16(r.Uvarint())
+	s.window, s.windowBytes = unpackWindow(r.Uvarint())
 	s.lastNumber = r.Uvarint()
 	s.resumedAt = r.Uvarint()
 	s.dequeued = r.Uvarint()

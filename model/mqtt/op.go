@@ -124,6 +124,8 @@ type Login struct {
 	// Window bounds the unacknowledged deliveries at QoS 1 and 2, and QueueMax the messages that wait behind them. Both are at least 1.
 	Window   uint16
 	QueueMax uint32
+	// WindowBytes takes the place of WindowBytesMax unless it is 0. It needs rules.MQTTWindowBytes.
+	WindowBytes uint32
 	// Will is nil without one. It is published WillDelay seconds after the connection has ended, or when the session ends.
 	Will      *Message
 	WillDelay uint32
@@ -260,9 +262,17 @@ func readQoS(r *fields.Reader) uint8 {
 	return qos
 }
 
+// packWindow puts both bounds of a window into one number. Without a bound on bytes, logs, checkpoints and digests are thus the same as
+// before rules.MQTTWindowBytes.
+func packWindow(messages uint16, bytes uint32) uint64 { return uint64(bytes)<<16 | uint64(messages) }
+
+func unpackWindow(packed uint64) (messages uint16, bytes uint32) {
+	return uint16(packed), uint32(packed >> 16)
+}
+
 func (l *Login) append(dst []byte) []byte {
 	dst = fields.AppendBool(fields.AppendText(dst, l.ClientID), l.Clean)
-	dst = appendUvarints(dst, uint64(l.SessionExpiry), uint64(l.Window), uint64(l.QueueMax), uint64(l.WillDelay))
+	dst = appendUvarints(dst, uint64(l.SessionExpiry), packWindow(l.Window, l.WindowBytes), uint64(l.QueueMax), uint64(l.WillDelay))
 	dst = fields.AppendBool(dst, l.Will != nil)
 	if l.Will != nil {
 		dst = l.Will.append(dst)
@@ -271,10 +281,10 @@ func (l *Login) append(dst []byte) []byte {
 }
 
 func readLogin(r *fields.Reader) *Login {
-	l := &Login{
-		ClientID: string(r.Bytes()), Clean: r.Bool(), SessionExpiry: uint32(r.Uvarint()), Window: uint16(r.Uvarint()),
-		QueueMax: uint32(r.Uvarint()), WillDelay: uint32(r.Uvarint()),
-	}
+	l := &Login{ClientID: string(r.Bytes()), Clean: r.Bool(), SessionExpiry: uint32(r.Uvarint())}
+	l.Window, l.WindowBytes = unpackWindow(r.Uvarint())
+	l.QueueMax = uint32(r.Uvarint())
+	l.WillDelay = uint32(r.Uvarint())
 	if r.Bool() {
 		l.Will = new(readMessage(r))
 	}

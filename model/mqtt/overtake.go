@@ -127,7 +127,7 @@ func (t *Table) overtake(s *Session, m Queued) bool {
 	}
 
 	// The jobs may have taken all bytes of the window. Deliveries are offered by their numbers, so none passes one of an earlier connection.
-	hasRoom := s.unconfirmed() < unconfirmedMax && s.offeredBytes < 2*WindowBytesMax && s.offered == len(s.flight)
+	hasRoom := s.unconfirmed() < unconfirmedMax && s.offeredBytes < s.bytesAllowed()+WindowBytesMax && s.offered == len(s.flight)
 	size, stored := t.stream.Size(m.Seq)
 	number := t.nextNumber(s)
 	if !hasRoom || !stored || number == 0 || m.expired(t.stream.Now()) {

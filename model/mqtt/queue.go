@@ -18,8 +18,10 @@ const (
 	// not grow. Before rules.MQTTPackedQueues, QueuedMax was the bound of the account too.
 	QueuedMax       = 8 << 20
 	PackedQueuedMax = 64 * QueuedMax
-	// WindowBytesMax is the size of the unacknowledged deliveries from which a session gets no further one.
+	// WindowBytesMax is the size of the unacknowledged deliveries from which a session gets no further one, unless its Login has another.
 	WindowBytesMax = 2 << 20
+	// WindowBytesCeiling is the most that a Login may ask for. Sums of sizes then fit into 32 bits.
+	WindowBytesCeiling = 1 << 30
 	// unconfirmedMax bounds the deliveries at QoS 0 that the gateway has not confirmed yet.
 	unconfirmedMax = 1024
 )
@@ -82,6 +84,8 @@ type outbox struct {
 	// lastNumber is that of the newest delivery. Those up to resumedAt were made for an earlier connection.
 	lastNumber, resumedAt uint64
 	window                uint16
+	// windowBytes is Login.WindowBytes of the current connection.
+	windowBytes uint32
 	// unacked counts the offered deliveries at QoS 1 and 2, and offeredBytes the size of all that are offered.
 	unacked, offeredBytes int
 	// withheld and withheldBytes count instead those that are withheld.
@@ -138,9 +142,17 @@ func (t *Table) nextNumber(s *Session) uint64 {
 	}
 }
 
+// bytesAllowed returns the size of the offered deliveries from which the window is full.
+func (o *outbox) bytesAllowed() int { return int(cmp.Or(o.windowBytes, WindowBytesMax)) }
+
+// LimitedByBytes reports whether messages wait because of the size of the unacknowledged deliveries, and not because of their number.
+func (s *Session) LimitedByBytes() bool {
+	return s.offeredBytes >= s.bytesAllowed() && s.unacked > 0 && s.unacked < int(s.window) && s.Behind()
+}
+
 // admits reports whether the window has room for a delivery.
 func (o *outbox) admits(qos uint8) bool {
-	if o.offeredBytes >= WindowBytesMax {
+	if o.offeredBytes >= o.bytesAllowed() {
 		return false
 	}
 	if qos == 0 {

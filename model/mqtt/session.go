@@ -74,6 +74,9 @@ func (t *Table) addSession(clientID string) *Session {
 	return s
 }
 
+// ClientID returns the id by which clients ask for the session.
+func (s *Session) ClientID() string { return s.clientID }
+
 func (s *Session) timer() *timer { return &s.deadline }
 
 // SmallWillBytesMax bounds a will that is accepted at a storage limit. Wills are stored beyond that limit, and devices have to connect in
@@ -114,6 +117,7 @@ func (t *Table) connect(g *Gateway, conn ident.Conn, l *Login, full bool) Outcom
 	s.willDelay = l.WillDelay
 	t.schedule(s)
 	s.window, s.queueMax = l.Window, l.QueueMax
+	s.windowBytes = l.WindowBytes
 	s.resumedAt = s.lastNumber
 	t.advance(s)
 	for _, sub := range s.memberships {
@@ -147,6 +151,7 @@ func (t *Table) disconnect(s *Session) {
 func (t *Table) detach(s *Session) {
 	t.touch(s)
 	s.gateway, s.conn = nil, 0
+	s.windowBytes = 0
 	t.withdrawOffers(s)
 	if s.will != nil {
 		s.willAt = t.after(s.willDelay)

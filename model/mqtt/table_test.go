@@ -323,6 +323,18 @@ func TestTheWindowIsBounded(t *testing.T) {
 	}
 }
 
+func TestTheWindowOfALoginSurvivesACheckpoint(t *testing.T) {
+	f := newFixture()
+	connect := connectOp(1, "a")
+	connect.Login.WindowBytes = 3 * WindowBytesMax
+	f.do(connect, subscribeOp(1, "t"))
+	f.reload(t)
+	f.do(slices.Repeat([]Op{publishOp(1, "t", 1, WindowBytesMax)}, 4)...)
+	if s := f.Gateway(1).Session(1); len(s.Offered(0)) != 3 || !s.LimitedByBytes() {
+		t.Errorf("%d are offered, want 3 and a full window", len(s.Offered(0)))
+	}
+}
+
 func TestOnlyLongQueuesLoseMessagesAtTheBoundOfTheAccount(t *testing.T) {
 	f := newFixture()
 	f.queuedMax, f.version = 30, rules.V6

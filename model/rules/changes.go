@@ -375,6 +375,10 @@ const (
 	// key-value delete with a TTL is a tombstone. Before, that metadata was ignored.
 	UpdatesKeepTTL Change = 11
 
+	// MQTTWindowBytes: the login of an MQTT connection, and its session in a checkpoint, can bound the size of the unacknowledged deliveries.
+	// Before, the bound was always 2 MiB.
+	MQTTWindowBytes Change = 11
+
 	// DeletionEndsShelved: the deletion of a restored stream also deletes the lost streams of its name that the catalog has shelved. Before,
 	// those came back with their volumes.
 	DeletionEndsShelved Change = 11

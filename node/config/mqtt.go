@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"weir/model/mqtt"
 )
 
 // Defaults of the mqtt block.
@@ -29,6 +31,8 @@ type MQTT struct {
 	AuthTimeout time.Duration
 	// MaxAckPending bounds the unacknowledged deliveries of a session.
 	MaxAckPending int
+	// MaxAckPendingBytes bounds the size of those deliveries; 0 means 2 MiB.
+	MaxAckPendingBytes int64
 	// AckWait is the time after which an unacknowledged delivery is repeated on its connection; 0 means never.
 	AckWait time.Duration
 	// MaxQueued bounds the messages that wait for a session.
@@ -71,6 +75,7 @@ func (m *MQTT) take(v value) {
 		{"authorization authentication", func(v value) { takeOverride(v, &m.User, &m.Password, &m.Token, (*int64)(&m.AuthTimeout)) }},
 		{"no_auth_user", func(v value) { v.text(&m.NoAuthUser) }},
 		{"max_ack_pending max_pending max_inflight", func(v value) { v.integer(&m.MaxAckPending, 0, math.MaxUint16) }},
+		{"max_ack_pending_bytes", func(v value) { v.size(&m.MaxAckPendingBytes) }},
 		{"max_queued", func(v value) { v.integer(&m.MaxQueued, 0, math.MaxInt32) }},
 		{"js_api_timeout api_timeout", func(v value) { v.duration((*int64)(&m.APITimeout)) }},
 		{"js_domain", func(v value) { v.text(&m.Domain) }},
@@ -95,6 +100,11 @@ func (c *Config) checkMQTT(add func(string, ...any)) {
 	}
 	m.TLS.checkCertificate("mqtt", add)
 	c.checkOverride("mqtt", m.User, m.Token, m.NoAuthUser, add)
+	// A whole window is sent at once. If it did not fit, the client would be closed as a slow consumer after each reconnect.
+	if most := min(int64(c.MaxPendingBytes)/2, mqtt.WindowBytesCeiling); m.MaxAckPendingBytes < 0 || m.MaxAckPendingBytes > max(most, 0) {
+		add("mqtt max_ack_pending_bytes (%d) must be within 0 and %d, which is half of the server's max_pending or at most 1 GiB",
+			m.MaxAckPendingBytes, most)
+	}
 	if !c.JetStream.Enabled && c.Cluster.Port == 0 && c.LeafNodes.Port == 0 && len(c.LeafNodes.Remotes) == 0 {
 		add("mqtt requires JetStream to be enabled if running in standalone mode")
 	}
@@ -151,6 +161,8 @@ func mqttReload(was, next *Config) []option {
 		{name: "MQTT TLS", was: a.TLS, next: b.TLS, line: reloaded("MQTT tls")},
 		{name: "MQTT MaxQueued", was: a.MaxQueued, next: b.MaxQueued, line: reloaded("MQTT max_queued = %v", b.MaxQueued)},
 		{name: "MQTT MaxAckPending", was: a.MaxAckPending, next: b.MaxAckPending, line: reloaded("MQTT max_ack_pending = %v", b.MaxAckPending)},
+		{name: "MQTT MaxAckPendingBytes", was: a.MaxAckPendingBytes, next: b.MaxAckPendingBytes,
+			line: reloaded("MQTT max_ack_pending_bytes = %v", b.MaxAckPendingBytes)},
 		{name: "MQTT AckWait", was: a.AckWait, next: b.AckWait, line: reloaded("MQTT ack_wait = %v", b.AckWait)},
 		{name: "MQTT StreamReplicas", was: a.Replicas, next: b.Replicas, line: reloaded("MQTT stream_replicas = %v", b.Replicas)},
 		{name: "MQTT ConsumerInactiveThreshold", was: a.InactiveThreshold, next: b.InactiveThreshold,

@@ -46,6 +46,7 @@ func mqttEngineConfig(c *config.Config) event.MQTT {
 	return event.MQTT{
 		AuthTimeout: m.AuthTimeout, Timeout: m.APITimeout, Replicas: m.Replicas, MaxAckPending: m.MaxAckPending, MaxQueued: m.MaxQueued,
 		InactiveThreshold: m.InactiveThreshold, RejectQoS2: m.RejectQoS2Publish, DowngradeQoS2: m.DowngradeQoS2Subscribe, AckWait: m.AckWait,
+		MaxAckPendingBytes: m.MaxAckPendingBytes,
 	}
 }
 

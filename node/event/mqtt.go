@@ -13,6 +13,8 @@ type MQTT struct {
 	Replicas int
 	// MaxAckPending bounds the unacknowledged deliveries of a session, up to 65,535. The default is 1,024.
 	MaxAckPending int
+	// MaxAckPendingBytes bounds the size of those deliveries, up to 1 GiB. The default is 2 MiB.
+	MaxAckPendingBytes int64
 	// AckWait is the time after which a client of 3.1 or 3.1.1 is sent again what it has not acknowledged. By default only its next
 	// connection is.
 	AckWait time.Duration

@@ -120,7 +120,11 @@ func (c *client) negotiate(p *mqttwire.Packet) *mqtt.Login {
 		}
 	}
 	most := c.service.sessionLimits()
-	return &mqtt.Login{Clean: p.Connect.CleanStart, SessionExpiry: min(c.sessionExpiry, most.Expiry), Window: uint16(window), QueueMax: most.Queued}
+	login := &mqtt.Login{Clean: p.Connect.CleanStart, SessionExpiry: min(c.sessionExpiry, most.Expiry), Window: uint16(window), QueueMax: most.Queued}
+	if c.service.Groups.Version().Has(rules.MQTTWindowBytes) {
+		login.WindowBytes = uint32(min(max(settings.MaxAckPendingBytes, 0), mqtt.WindowBytesCeiling))
+	}
+	return login
 }
 
 // sessionLimits returns the options that go on holding for a session after its connection.

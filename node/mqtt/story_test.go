@@ -94,6 +94,7 @@ func configure(t *testing.T, c *engine.Config, o options) {
 	c.MQTT = event.MQTT{
 		MaxAckPending: o.int("window"), MaxQueued: o.int("queued"), Replicas: o.int("replicas"), InactiveThreshold: time.Duration(o.int("inactive")) * time.Second,
 		RejectQoS2: o.has("noqos2"), DowngradeQoS2: o.has("noqos2"), AckWait: time.Duration(o.int("ackwait")) * time.Second,
+		MaxAckPendingBytes: int64(o.int("windowbytes")),
 	}
 	c.HoldVersion = rules.Version(o.int("hold"))
 	c.Limits.PayloadBytes = cmp.Or(o.int("payload"), c.Limits.PayloadBytes)

@@ -55,6 +55,7 @@ const (
 	MQTTRefused
 	MQTTImports
 	MQTTUndeliverable
+	MQTTWindow
 
 	// Count is the number of limits.
 	Count = iota
@@ -102,6 +103,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	MQTTRefused:       {"mqtt_refused", "a stream will never take a message of an MQTT client, so only subscribers get it; correct the stream or the device"},
 	MQTTImports:       {"mqtt_imports", "MQTT messages from another account or a leaf connection are not queued or retained, because the sessions lack room or a leader"},
 	MQTTUndeliverable: {"mqtt_undeliverable", "a message is withheld from an MQTT client because it exceeds its maximum packet size, or its subject is no topic"},
+	MQTTWindow:        {"mqtt_window", "an MQTT client gets no more messages until it acknowledges some; if it waits for a batch, raise max_ack_pending_bytes"},
 }
 
 // String returns the name that the log, /metrics and the manual use.
@@ -114,7 +116,7 @@ func (l Limit) Effect() string { return descriptions[l].effect }
 func (l Limit) Harmless() bool {
 	switch l {
 	case AccountBacklog, Backpressure, LargeMessages, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, KeptRequests,
-		OrderedPositions, MQTTPending, MQTTSlowRoute:
+		OrderedPositions, MQTTPending, MQTTSlowRoute, MQTTWindow:
 		return true
 	default:
 		return false

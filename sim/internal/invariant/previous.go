@@ -76,6 +76,9 @@ func tooNewOperation(ops []byte) string {
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
 		}
+		if !r.Failed() && op.Kind.Connects() && op.Login.WindowBytes != 0 {
+			return "an MQTT login with a window in bytes"
+		}
 	}
 	return ""
 }

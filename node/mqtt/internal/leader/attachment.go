@@ -8,6 +8,7 @@ import (
 	"weir/model/cost"
 	"weir/model/mqtt"
 	"weir/model/stream"
+	"weir/node/internal/limits"
 	"weir/node/mqtt/internal/linkwire"
 	"weir/spec/ident"
 )
@@ -166,6 +167,10 @@ func (a *attachment) serve(conn ident.Conn, budget cost.Work) (work cost.Work) {
 		delete(a.cursors, conn) // whatever is offered later is new
 		return cost.Examine
 	}
+	if s.LimitedByBytes() {
+		a.hub.leader.Step.Reached(limits.MQTTWindow, a.hub.group.Entry.Account, s.ClientID())
+	}
+
 	c := a.cursors[conn]
 	c.waits = false
 	work = cost.Examine

@@ -109,6 +109,8 @@ var errTooNew = errors.New("the operation needs a newer cluster version")
 func (h *hub) allows(op *mqtt.Op) bool {
 	var needs rules.Change
 	switch {
+	case op.Kind.Connects() && op.Login.WindowBytes != 0:
+		needs = rules.MQTTWindowBytes
 	case op.Kind == mqtt.TryConnect:
 		needs = rules.MQTTOrder
 	case op.Kind == mqtt.Import:

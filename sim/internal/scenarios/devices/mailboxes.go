@@ -74,6 +74,7 @@ func prepareMailboxes(e *scenario.Env) {
 
 	e.World.Configure(func(_ int, c *node.Config) {
 		c.Engine.MQTT.MaxQueued = int(e.Values["max_queued"])
+		c.Engine.MQTT.MaxAckPendingBytes = 4 << 20 // so that the field passes through checkpoints and upgrades
 		c.Engine.Auth = e.World.Authenticator(auth.User{Name: guestUser, Password: guestUser, Permissions: permissions})
 	})
 }
