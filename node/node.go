@@ -112,6 +112,11 @@ func New(env Env, config Config) (*Node, error) {
 		if err := config.Engine.Hidden; err != nil && config.Engine.Cluster.Name == "" {
 			return nil, errors.Join(fmt.Errorf("open data directory %q: %w; restore it from a copy", config.Dir, err), n.storage.Close())
 		}
+		for _, err := range n.storage.Undeleted() {
+			if env.Log != nil {
+				env.Log(event.LogLine{Level: event.Warn, Text: "Could not " + err.Error()})
+			}
+		}
 		config.Engine.Server = n.storage.Server()
 		config.Engine.Replayer = n.storage.Replay()
 		config.Engine.Now = env.Clock.Now

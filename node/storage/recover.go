@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -284,6 +285,10 @@ func freeName(fsys vfs.FS, dir, prefix string) (string, error) {
 	return dir + "/" + name, nil
 }
 
+// Undeleted returns an error for each directory of a deleted group that Open could not remove, for example because another program has put
+// a folder into it. Such a directory only takes space.
+func (s *Storage) Undeleted() []error { return s.undeleted }
+
 // reap removes what the quarantine holds: groups whose end was committed in an earlier run.
 func (s *Storage) reap() error {
 	quarantine := path.Join(s.dir, quarantineDir)
@@ -300,15 +305,22 @@ func (s *Storage) reap() error {
 		if _, err := strconv.ParseUint(group, 16, 64); err != nil {
 			continue // somebody else has put it there
 		}
-		if left, err = reapTree(s.fs, quarantine+"/"+name, left); err != nil {
-			return fmt.Errorf("delete %s/%s, which is no longer needed: %w; delete it by hand", quarantine, name, err)
+		left, err = reapTree(s.fs, quarantine+"/"+name, left)
+		if err == nil {
+			continue
 		}
+		err = fmt.Errorf("delete %s/%s, which is no longer needed: %w; delete it by hand", quarantine, name, err)
+		if errors.Is(err, vfs.ErrIO) {
+			return err
+		}
+		s.undeleted = append(s.undeleted, err)
 	}
 	return nil
 }
 
 // reapTree removes the files of one group, at most left of them, and returns how many may still be removed. The layout
-// is two levels deep: the checkpoint and the directory of blocks.
+// is two levels deep: the checkpoint and the directory of blocks. An entry that cannot be removed does not keep the others from being
+// removed, unless the disk fails.
 func reapTree(fsys vfs.FS, dir string, left int) (int, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -316,6 +328,16 @@ func reapTree(fsys vfs.FS, dir string, left int) (int, error) {
 			return left, nil // it was a file with the name of a group
 		}
 		return left, fmt.Errorf("list %s: %w", dir, err)
+	}
+
+	var first error
+	remove := func(name string) (diskFailure error) {
+		err := fsys.Remove(name)
+		if errors.Is(err, vfs.ErrIO) {
+			return err
+		}
+		first = cmp.Or(first, err)
+		return nil
 	}
 	for _, name := range names {
 		inner, err := fsys.List(dir + "/" + name)
@@ -325,14 +347,15 @@ func reapTree(fsys vfs.FS, dir string, left int) (int, error) {
 					return 0, nil
 				}
 				left--
-				if err := fsys.Remove(dir + "/" + name + "/" + file); err != nil {
+				if err := remove(dir + "/" + name + "/" + file); err != nil {
 					return left, err
 				}
 			}
 		}
-		if err := fsys.Remove(dir + "/" + name); err != nil {
+		if err := remove(dir + "/" + name); err != nil {
 			return left, err
 		}
 	}
-	return left, fsys.Remove(dir)
+	err = remove(dir)
+	return left, cmp.Or(err, first)
 }

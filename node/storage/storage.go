@@ -109,8 +109,9 @@ type Storage struct {
 	hasDraftsDir  bool // draftsDir is known to be durable
 	hasUploadsDir bool // uploadsDir existed at the start
 
-	server ident.Server
-	hidden error
+	server    ident.Server
+	hidden    error
+	undeleted []error
 }
 
 // groupFiles are the files of one group.

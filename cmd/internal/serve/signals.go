@@ -14,6 +14,10 @@ const signalsMax = 16
 
 // catch installs the signal handlers. It runs before the server announces itself.
 func catch() chan os.Signal {
+	// Without a handler, the process would die at its next log line once the reader of standard error has gone. Nobody reads this channel,
+	// and it stays registered for the last lines of a shutdown.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+
 	caught := make(chan os.Signal, signalsMax)
 	signal.Notify(caught, syscall.SIGINT, syscall.SIGTERM, signalReopen, signalLameDuck, syscall.SIGHUP)
 	return caught
