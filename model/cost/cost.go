@@ -56,6 +56,8 @@ const (
 	// Response is building the smallest response of the API, Listed looking at one stream for a list.
 	Response Work = 20_000
 	Listed   Work = 10_000
+	// Usage is adding one stream to the usage of its account.
+	Usage Work = 1500
 	// The prices of one byte: of JSON that is decoded and validated, encoded, or checked once more, and of a payload that is copied.
 	DecodeByte Work = 100
 	EncodeByte Work = 30

@@ -3,36 +3,79 @@ package api
 import (
 	"encoding/json"
 
+	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
 	"weir/spec/ident"
 )
 
+// usageRound adds up the usage of an account once, for all INFO requests that have arrived before it begins. Many clients ask at the same
+// moment after a reconnect, and each of them would otherwise have every stream visited. No request joins a round that has begun, so no
+// response is older than its request.
+type usageRound struct {
+	begun, ended bool
+	// waiting are the requests whose turn has come while the round waits for other servers.
+	waiting []*call
+	// stats is the result, or nil if reading the state has panicked.
+	stats *jsapi.AccountStats
+}
+
 // accountInfo answers INFO.
 func (c *call) accountInfo([]byte) {
-	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
-		if err != nil {
-			c.refuse(err)
-			return
+	c.afterCatalogBarrier(func() {
+		round := c.api.nextUsage[c.account]
+		if round == nil {
+			round = &usageRound{}
+			c.api.nextUsage[c.account] = round
 		}
-		c.gatherUsage(func(of map[ident.Group]usage, requests jsapi.APIStats) {
-			c.answer(func() (any, *jsapi.Error) {
-				stats := c.api.account(c.account, of)
-				stats.API = requests
-				return jsapi.AccountInfoResponse{Response: c.response(), AccountStats: &stats}, nil
-			})
+
+		c.inTurnIfWanted(func() {
+			if !round.begun {
+				round.begin(c)
+			}
+			if round.ended {
+				round.answer(c)
+			} else {
+				round.waiting = append(round.waiting, c)
+			}
 		})
 	})
 }
 
-// gatherUsage asks the leaders of the account's streams for their usage and calls done with it, keyed by group, and with the sum of
-// the requests that each server has answered for the account.
-func (c *call) gatherUsage(done func(map[ident.Group]usage, jsapi.APIStats)) {
+// begin starts the round in the turn of its first request. On a single server the round ends at once.
+func (r *usageRound) begin(c *call) {
+	r.begun = true
+	delete(c.api.nextUsage, c.account)
+
 	var of map[ident.Group]usage // fallback for streams whose leader does not answer
 	if !c.api.guarded(c.subject, func() { of = c.api.usageHere(c.account) }) {
-		c.refuse(defect())
+		r.ended = true
 		return
 	}
+	c.gatherUsage(of, func(requests jsapi.APIStats) {
+		c.api.guarded(c.subject, func() {
+			r.stats = new(c.api.account(c.account, of))
+			r.stats.API = requests
+		})
+		r.ended = true
+		for _, waiter := range r.waiting {
+			waiter.inTurnIfWanted(func() { r.answer(waiter) })
+		}
+	})
+}
+
+func (r *usageRound) answer(c *call) {
+	c.build(func() (any, *jsapi.Error) {
+		if r.stats == nil {
+			return nil, defect()
+		}
+		return jsapi.AccountInfoResponse{Response: c.response(), AccountStats: r.stats}, nil
+	})
+}
+
+// gatherUsage asks the leaders of the account's streams for their usage, and enters it into of. It then calls done with the sum of the
+// requests that each server has answered for the account.
+func (c *call) gatherUsage(of map[ident.Group]usage, done func(jsapi.APIStats)) {
 	requests := jsapi.APIStats{Level: jsapi.APILevel}
 	add := func(list []usage) {
 		for _, u := range list {
@@ -45,7 +88,7 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage, jsapi.APIStats)) {
 		}
 	}
 	if !c.api.clustered() {
-		done(of, c.api.Stats(c.account))
+		done(c.api.Stats(c.account))
 		return
 	}
 	servers := c.backend.Servers()
@@ -59,7 +102,7 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage, jsapi.APIStats)) {
 			}
 			waiting--
 			if waiting == 0 {
-				done(of, requests)
+				done(requests)
 			}
 		})
 	}
@@ -67,8 +110,10 @@ func (c *call) gatherUsage(done func(map[ident.Group]usage, jsapi.APIStats)) {
 
 // usageHere returns the usage of the account's streams that have a replica on this node, from locally applied state.
 func (a *API) usageHere(account string) map[ident.Group]usage {
-	of := map[ident.Group]usage{}
-	for _, entry := range a.backend.Catalog().Streams(account) {
+	streams := a.backend.Catalog().Streams(account)
+	a.backend.Charge(account, cost.Of(len(streams), cost.Usage))
+	of := make(map[ident.Group]usage, len(streams))
+	for _, entry := range streams {
 		if s, ok := a.backend.Stream(entry.Group); ok {
 			of[entry.Group] = a.usageOf(entry, s)
 		}
@@ -81,6 +126,7 @@ func (a *API) usageOf(entry *meta.Stream, s Stream) usage {
 	state := s.State()
 	u := usage{Group: entry.Group, Index: s.Applied(), Bytes: state.Bytes, Consumers: state.Consumers}
 	if limits, ok := a.backend.Limits(entry.Account); ok && limits.Account.Tiers != nil {
+		a.backend.Charge(entry.Account, cost.Of(state.Consumers, cost.Examine))
 		for _, c := range s.Consumers() {
 			if tier := c.Config().TierOn(s.Config()); tier < s.Config().Replicas {
 				u.InLowerTiers[tier]++
@@ -156,5 +202,6 @@ func (a *API) usage(account string) []usage {
 			}
 		}
 	}
+	a.backend.Charge(account, cost.Of(len(list), cost.Usage))
 	return list
 }

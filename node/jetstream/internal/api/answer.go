@@ -26,12 +26,17 @@ func (a *API) guarded(subject string, read func()) (ok bool) {
 // answer responds with what build returns, or refuses, when it is the account's turn. Build only reads; the state that it was given is
 // at least as new as when the request came, and may be that of a group that has ended since.
 func (c *call) answer(build func() (any, *jsapi.Error)) {
+	c.inTurnIfWanted(func() { c.build(build) })
+}
+
+// inTurnIfWanted is inTurn for work that only serves the response.
+func (c *call) inTurnIfWanted(do func()) {
 	waits := !c.backend.Turn(c.account)
 	c.inTurn(func() {
 		if waits && !c.wanted() {
 			return // the client has gone meanwhile
 		}
-		c.build(build)
+		do()
 	})
 }
 

@@ -180,12 +180,15 @@ type API struct {
 	scans fairshare.Gate
 	// batches and lists limit the batched direct gets and the lists of streams in progress.
 	batches, lists fairshare.Gate
+	// nextUsage has the round of each account that INFO requests can still join.
+	nextUsage map[string]*usageRound
 }
 
 // New returns an API on the backend.
 func New(config Config, context *step.Context, backend Backend) *API {
 	a := &API{config: config, step: context, backend: backend, counters: make(map[string]*jsapi.APIStats), unconfirmed: make(map[string][]deletion)}
 	a.scans.Width = 1
+	a.nextUsage = make(map[string]*usageRound)
 	for _, gate := range a.gates() {
 		gate.Overflowed = func(account string) { context.Reached(limits.RequestQueue, account) }
 	}

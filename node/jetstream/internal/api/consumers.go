@@ -6,6 +6,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
@@ -63,6 +64,7 @@ func (c *call) consumerNames(body []byte) {
 			response := jsapi.ConsumerNamesResponse{Response: c.response(), Consumers: []string{}}
 			var lo, hi int
 			response.Page, lo, hi = page(len(states), request.Offset, jsapi.NamesPageMax)
+			c.backend.Charge(c.account, cost.Of(len(states), cost.Examine))
 			for _, state := range states[lo:hi] {
 				response.Consumers = append(response.Consumers, state.Name())
 			}
@@ -78,7 +80,7 @@ func (c *call) consumerList(body []byte) {
 		return
 	}
 	c.showsConsumers = true
-	c.withStream(func(entry *meta.Stream, s Stream) {
+	list := func(entry *meta.Stream, s Stream) {
 		response := &jsapi.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
 		var states []*consumer.State
 		if !c.api.guarded(c.subject, func() { states = s.Consumers() }) {
@@ -87,6 +89,7 @@ func (c *call) consumerList(body []byte) {
 		}
 		var lo, hi int
 		response.Page, lo, hi = page(len(states), request.Offset, jsapi.ListPageMax)
+		c.backend.Charge(c.account, cost.Of(len(states), cost.Examine))
 		states = slices.Clone(states[lo:hi])
 		l := listing{call: c, response: response, field: "consumers", page: &response.Page, count: len(states), item: func(i int) any {
 			if s.ConsumerByName(states[i].Name()) != states[i] {
@@ -94,7 +97,10 @@ func (c *call) consumerList(body []byte) {
 			}
 			return c.describeConsumer(entry, states[i])
 		}}
-		l.start()
+		l.encode()
+	}
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		c.inTurnIfWanted(func() { list(entry, s) })
 	})
 }
 

@@ -84,20 +84,23 @@ func (c *call) streamInfoResponse(entry *meta.Stream, s Stream, request *jsapi.S
 	return response
 }
 
-// selected runs then with the streams of the account that may hold the subject, all for an empty one, ascending by name.
-func (c *call) selected(filter string, then func([]*meta.Stream)) {
+// afterCatalogBarrier runs then once the catalog has all changes that preceded the request, or refuses the request.
+func (c *call) afterCatalogBarrier(then func()) {
 	c.backend.Barrier(meta.Group, c.account, c.bytes, func(err *jsapi.Error) {
 		if err != nil {
 			c.refuse(err)
 			return
 		}
-		var streams []*meta.Stream
-		if !c.api.guarded(c.subject, func() { streams = c.backend.Catalog().StreamsFor(c.account, filter) }) {
-			c.refuse(defect())
-			return
-		}
-		then(streams)
+		then()
 	})
+}
+
+// selected returns the streams of the account that may hold the subject, all for an empty one, ascending by name. It may visit every
+// stream, so it must be called in the account's turn.
+func (c *call) selected(filter string) []*meta.Stream {
+	streams := c.backend.Catalog().StreamsFor(c.account, filter)
+	c.backend.Charge(c.account, cost.Of(len(streams), cost.Examine))
+	return streams
 }
 
 // streamNames answers STREAM.NAMES.
@@ -106,8 +109,9 @@ func (c *call) streamNames(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
-	c.selected(request.Subject, func(streams []*meta.Stream) {
+	c.afterCatalogBarrier(func() {
 		c.answer(func() (any, *jsapi.Error) {
+			streams := c.selected(request.Subject)
 			response := jsapi.StreamNamesResponse{Response: c.response()}
 			var lo, hi int
 			response.Page, lo, hi = page(len(streams), request.Offset, jsapi.NamesPageMax)
@@ -125,13 +129,21 @@ func (c *call) streamList(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
-	c.selected(request.Subject, func(streams []*meta.Stream) {
+	list := func() {
+		var streams []*meta.Stream
+		if !c.api.guarded(c.subject, func() { streams = c.selected(request.Subject) }) {
+			c.refuse(defect())
+			return
+		}
 		response := jsapi.StreamListResponse{Response: c.response(), Streams: []*jsapi.StreamInfo{}}
 		var lo, hi int
 		response.Page, lo, hi = page(len(streams), request.Offset, jsapi.ListPageMax)
+		c.gather(streams[lo:hi], &response)
+	}
+	c.afterCatalogBarrier(func() {
 		if !c.api.lists.Enter(c.account, c.bytes, func() {
 			c.listing = true
-			c.inTurn(func() { c.gather(streams[lo:hi], &response) })
+			c.inTurn(list)
 		}) {
 			c.overloaded()
 		}
