@@ -13,6 +13,8 @@ func TestAMemoryStreamThatDropsMessagesSinceARestartIsReported(t *testing.T) {
 	const consumer = `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit"}}`
 	r.mustAPI("STREAM.CREATE.FILE", `{"name":"FILE","retention":"interest"}`)
 	r.mustAPI("STREAM.CREATE.LIMITS", `{"name":"LIMITS","storage":"memory"}`)
+	r.mustAPI("STREAM.CREATE.OLD", `{"name":"OLD","storage":"memory","retention":"interest"}`)
+	r.mustAPI("STREAM.DELETE.OLD", "")
 	r.mustAPI("STREAM.CREATE.S", `{"name":"S","storage":"memory","retention":"interest"}`)
 	c.expectProblems()
 	r.mustAPI("CONSUMER.CREATE.S.c", consumer)

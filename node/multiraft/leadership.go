@@ -117,6 +117,7 @@ func (gs *Groups) serve(g *Group) {
 	gs.observer.Elected(g)
 	g.history.Served()
 	if g.ID == CatalogID {
+		gs.warnOfLostConsumers()
 		return
 	}
 
@@ -127,14 +128,24 @@ func (gs *Groups) serve(g *Group) {
 	if !gs.config.clustered() && !g.servedBefore {
 		gs.forgetMemoryConsumers(g)
 	}
-	if g.DropsSinceRestart() && !g.servedBefore {
-		gs.step.Log(event.Warn, "Memory "+g.describe()+" has no consumers after the restart. It has interest retention, "+
-			"so it acknowledges new messages and drops them until you create its consumers again")
-	}
 	g.servedBefore = true
 
 	// This starts the consumers and releases the waiting requests of this server's own clients, so it comes after the commands above.
 	gs.observer.StreamServed(g)
+}
+
+// warnOfLostConsumers logs the streams that drop their messages since a single server has restarted. It must wait until the catalog is
+// served, because the replay of the catalog also starts streams that a later entry deletes.
+func (gs *Groups) warnOfLostConsumers() {
+	if gs.config.clustered() {
+		return
+	}
+	for _, g := range gs.running {
+		if g.DropsSinceRestart() {
+			gs.step.Log(event.Warn, "Memory "+g.describe()+" has no consumers after the restart. It has interest retention, "+
+				"so it acknowledges new messages and drops them until you create its consumers again")
+		}
+	}
 }
 
 // forgetMemoryConsumers deletes consumers with memory storage after a standalone server restarts. Clients expect that and recreate them.
