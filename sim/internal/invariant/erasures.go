@@ -79,7 +79,7 @@ func (m *Monitor) noteWritten(write *wal.Write) {
 	}
 }
 
-// noteMessages records the canaries that an applied entry has stored or erased.
+// noteMessages records the canaries that an applied entry has stored or erased, and calls the hooks of the checker.
 func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
 	for i := range effects {
 		switch f := &effects[i]; {
@@ -89,6 +89,8 @@ func (m *Monitor) noteMessages(at applied, effects []effect.Effect) {
 			if m.checker.OnStored != nil {
 				m.checker.OnStored(at.group, f)
 			}
+		case f.Kind == effect.Handoff && m.checker.OnHandoff != nil:
+			m.checker.OnHandoff(at.group, f)
 		case f.Kind == effect.Forget || f.Kind == effect.ForgetSet:
 			if f.Kind == effect.Forget && f.Erase {
 				m.noteErased(at, f.Seq)

@@ -100,6 +100,8 @@ type Checker struct {
 	OnStored func(ident.Group, *effect.Effect)
 	// OnRemoved is the same for the messages that a replica removes.
 	OnRemoved func(ident.Group, *effect.Effect)
+	// OnHandoff is the same for the deliveries that a replica records before they are sent.
+	OnHandoff func(ident.Group, *effect.Effect)
 
 	world Env
 	plan  *plan.Plan

@@ -39,6 +39,9 @@ type run struct {
 	servers []serverState
 	// messages holds all that clients have tried to store. A payload begins with the position here.
 	messages []*message
+	// struck has the faults that found a target, and handoffs has the deliveries that the servers have recorded.
+	struck   []period
+	handoffs map[attempt]handoff
 	// sending counts the publishers, writers and readers that have not finished.
 	sending int
 	done    bool
@@ -67,6 +70,7 @@ func start(e *scenario.Env) scenario.Running {
 	}
 
 	r.watchStores()
+	r.watchHandoffs()
 	scenario.InTurn(setup, r.awaitService)
 	return scenario.Running{Done: func() bool { return r.done }, ReadBack: r.readBack, Judge: r.judge, Seen: &r.answer}
 }

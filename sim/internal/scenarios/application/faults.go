@@ -119,6 +119,7 @@ func (r *run) strike(f *question.Fault) {
 		})
 	}
 
+	r.struck = append(r.struck, period{r.now(), r.now() + lasts})
 	if r.mayLoseData(f.Kind) {
 		r.World.Invariants.Waive(excuse.InvariantsAfterBlackout)
 		r.note("the settings allow a %s to lose data, so Raft's rules and linearizability were not checked after it", f.Kind)

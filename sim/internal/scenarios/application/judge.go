@@ -122,7 +122,7 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 			removed++
 		case unfinished && (state == nil || state.Owes(m.seq)):
 			waiting++
-		case g.MaxDeliver > 0 && r.disturbed():
+		case state != nil && r.exhaustedByFaults(g, state.ID(), m):
 			exhausted++
 		default:
 			skipped++
@@ -144,6 +144,3 @@ func (r *run) judgeWorkers(g *group) []question.Figure {
 		rare("still waiting", waiting),
 	}
 }
-
-// disturbed reports whether any fault has struck. Without one, no delivery gets lost on its way to a worker.
-func (r *run) disturbed() bool { return len(r.Trace.Tally.Faults) > 0 }

@@ -14,6 +14,7 @@ const pullRetryWait = 100 * time.Millisecond
 type consumer struct {
 	name     string
 	received map[*message]bool
+	pulls    []*pullRequest
 	// busy counts the workers that process a message. idleSince is when one last finished a new message.
 	busy      int
 	idleSince time.Duration
@@ -49,7 +50,12 @@ func (w *worker) pull() {
 	p := scenario.Pull{
 		Consumer: w.g.Stream + "." + w.g.consumer.name, Inbox: "_W.pull", Batch: w.g.Batch, ExpiresNanos: int64(w.g.Timeout), Each: w.receive,
 	}
+	request, term := &pullRequest{period: period{w.pulledAt, never}}, w.leaderTerm()
+	w.g.consumer.pulls = append(w.g.consumer.pulls, request)
 	w.Pull(p, func(last *scenario.Answer) {
+		request.to = w.r.now()
+		request.smooth = last != nil && last.Status == 0 && w.leaderTerm() == term
+
 		wait := time.Duration(0)
 		switch {
 		case w.r.done:
@@ -68,6 +74,11 @@ func (w *worker) pull() {
 			w.pull()
 		})
 	})
+}
+
+func (w *worker) leaderTerm() uint64 {
+	_, term := w.r.World.Invariants.StreamLeader(w.g.stream.StreamName())
+	return term
 }
 
 func (w *worker) receive(a *scenario.Answer) {
