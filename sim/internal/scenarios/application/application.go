@@ -1,7 +1,7 @@
 // Package application is the scenario that runs a user's question: its streams, clients and faults, on servers that behave as in production.
 //
-// It measures what the clients experience, and fails a run for a lost message. It sets no bound on progress, because the user chooses the
-// load and the faults. No seed draws it.
+// It measures what the clients experience, and fails a run for a lost message or a stuck consumer. It sets no other bound on progress,
+// because the user chooses the load and the faults. No seed draws it.
 package application
 
 import (

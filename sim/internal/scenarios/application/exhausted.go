@@ -25,6 +25,8 @@ type pullRequest struct {
 	period
 	// smooth says that the whole batch arrived, with no change of the leader.
 	smooth bool
+	// abandoned says that the worker stopped waiting for the answer.
+	abandoned bool
 	// charged counts the lost deliveries that the request has explained.
 	charged int
 }
@@ -66,8 +68,8 @@ func (r *run) exhaustedByFaults(g *group, consumerID uint64, m *message) bool {
 
 // chargeLostDelivery reports whether a pull request can account for one more lost delivery, which was recorded at the given time.
 func (r *run) chargeLostDelivery(g *group, at time.Duration) bool {
-	// Under a fault, the servers may still serve a request that its worker has given up.
-	outlives := r.underFault(period{at - g.Timeout, at})
+	// Servers that are slow or under a fault may still serve a request that its worker has given up.
+	outlives := r.slowCluster() || r.underFault(period{at - g.Timeout, at})
 	for _, p := range slices.Backward(g.consumer.pulls) {
 		open := p.contains(at) || outlives && p.from <= at
 		if open && p.charged < r.disturbances(p)*g.Batch {
@@ -85,10 +87,18 @@ func (r *run) disturbances(p *pullRequest) (n int) {
 			n++
 		}
 	}
-	if !p.smooth && r.underFault(p.period) {
+	upset := !p.smooth && r.underFault(p.period)
+	tooSlow := p.abandoned && r.slowCluster()
+	if upset || tooSlow {
 		n++
 	}
 	return n
+}
+
+// slowCluster reports whether the plan's own delays act like a fault. A delivery takes several syncs and trips, and a worker waits only for
+// a second after its request has expired.
+func (r *run) slowCluster() bool {
+	return r.q.SyncTime+r.q.Latency+r.q.ClientLatency >= 150*time.Millisecond
 }
 
 // underFault reports whether a period overlaps a fault, or the recovery from that fault.

@@ -10,6 +10,9 @@ import (
 // pullRetryWait is how long a worker waits after a pull request has ended with an error.
 const pullRetryWait = 100 * time.Millisecond
 
+// withheldMax is for how long pull requests may expire empty, without a fault, while their consumer has a message to deliver.
+const withheldMax = 30 * time.Second
+
 // consumer is what the workers of a group share.
 type consumer struct {
 	name     string
@@ -20,6 +23,8 @@ type consumer struct {
 	idleSince time.Duration
 	// wantedSince is when a publisher first sent a message after the last new one arrived.
 	wantedSince time.Duration
+	// withheldSince is when the present series of empty pull requests began, or 0; see withheldMax.
+	withheldSince time.Duration
 	// slowest is the longest time from the first attempt to publish a message to its first delivery.
 	slowest time.Duration
 	// latest has the highest number that has arrived from each publisher, and overtaken counts the messages that came after a higher one.
@@ -53,7 +58,7 @@ func (w *worker) pull() {
 	request, term := &pullRequest{period: period{w.pulledAt, never}}, w.leaderTerm()
 	w.g.consumer.pulls = append(w.g.consumer.pulls, request)
 	w.Pull(p, func(last *scenario.Answer) {
-		request.to = w.r.now()
+		request.to, request.abandoned = w.r.now(), last == nil
 		request.smooth = last != nil && last.Status == 0 && w.leaderTerm() == term
 
 		wait := time.Duration(0)
@@ -68,12 +73,31 @@ func (w *worker) pull() {
 			wait = pullRetryWait
 		default:
 			w.lastError = ""
+			if last.Status == expired {
+				w.checkExpired()
+			}
 		}
 		w.r.after(wait, func() {
 			w.pulling = false
 			w.pull()
 		})
 	})
+}
+
+// checkExpired fails the run if the consumer is stuck. Its messages would otherwise count as still waiting, like those of slow workers.
+func (w *worker) checkExpired() {
+	r, c := w.r, w.g.consumer
+	state, _ := r.World.Invariants.Consumer(r.groupOf(w.g.stream), c.name)
+	switch {
+	case state == nil || !state.Deliverable():
+		c.withheldSince = 0
+	case c.withheldSince == 0 || r.underFault(period{c.withheldSince, r.now()}):
+		c.withheldSince = r.now()
+	case r.now()-c.withheldSince >= withheldMax:
+		r.Wrong("never-delivered", "%s has messages for %q, but its pull requests have expired empty for %v without a fault",
+			w.g.Stream, r.q.ClientName(w.g.index), withheldMax)
+		c.withheldSince = 0
+	}
 }
 
 func (w *worker) leaderTerm() uint64 {
@@ -90,6 +114,7 @@ func (w *worker) receive(a *scenario.Answer) {
 	}
 
 	w.noteCall(w.pulledAt, fmt.Sprintf("gets message %d of %s", m.number, m.from.name), false)
+	c.withheldSince = 0
 	first := !c.received[m]
 	if first {
 		w.noteFirstDelivery(m)
