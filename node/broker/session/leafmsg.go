@@ -41,34 +41,23 @@ func (l *leaf) publish(op *wire.Op) {
 func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	s, m := l.session, &l.session.publisher.message
 	defer func() { *m = subs.Message{} }()
-	m.From, m.To, m.Reply, m.Payload, m.Trace = s.params.ID, op.Subject, op.Reply, op.Payload, t
-	m.Origin, m.FromHub, m.Near, m.Chosen, m.Groups = l.origin, l.link.Up, l.link.Up, true, op.Args
-	m.SkipHome = l.homeGroup != "" && !m.Names(l.homeGroup)
+	l.fillMessage(m, op, t)
+
 	// Permissions apply to the subject on the wire, which is the one that the other server checks.
 	if !s.policy.mayPublish(m.To) {
 		s.publisher.reject(t, violation(m.To))
 		return
 	}
-	if to, changed := s.host.Rename(s, m.To); changed {
-		if t != nil {
-			t.Mapping(to)
-		}
-		if len(to) == 0 || m.SkipHome {
-			return // dropped by the mapping, or mapped for the whole cluster by another server
-		}
-		if s.policy.denies(to) {
-			s.publisher.reject(t, violation(to))
-			return
-		}
-		m.To = to
-		m.Reroute()
+	if !l.applyMappings(m) {
+		return
 	}
+
 	gatewayRoute, reply := cutGatewayRoute(m.Reply)
 	m.Reply = reply
 	m.Subject = m.To
-	if at := shownAt(m.Reply); at > 0 {
+	if at := storedSubjectSeparator(m.Reply); at > 0 {
 		m.Subject, m.Reply = m.Reply[at+1:], m.Reply[:at] // a consumer's delivery shows the stored subject
-		if !s.policy.mayShow(m.To, m.Subject) || l.blocks(m.Subject, l.denyIn) && s.table.Captured(m.To) {
+		if !l.mayShow(m.To, m.Subject) {
 			s.publisher.reject(t, violation(m.Subject))
 			return
 		}
@@ -78,7 +67,9 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 		s.publisher.refuseRequest(m.To, m.Reply, refused)
 		return
 	}
-	if bytes.HasPrefix(m.Reply, ackPrefix) && !s.policy.mayCause(m.Reply) && s.table.Captured(m.To) {
+
+	forbiddenAck := bytes.HasPrefix(m.Reply, ackPrefix) && !s.policy.mayCause(m.Reply)
+	if forbiddenAck && s.table.Captured(m.To) {
 		m.Reply = nil // the response of a stream or an imported service could acknowledge a message in the leaf node's name
 	}
 	if gatewayRoute != nil {
@@ -91,8 +82,62 @@ func (l *leaf) accept(op *wire.Op, t *msgtrace.Trace) {
 	}
 }
 
-// shownAt returns where the "@" before the subject is in the reply of a message of a consumer, -1 without one: behind nine tokens.
-func shownAt(reply []byte) int {
+// fillMessage makes m the message of an operation that has come over the link.
+func (l *leaf) fillMessage(m *subs.Message, op *wire.Op, t *msgtrace.Trace) {
+	m.From = l.session.params.ID
+	m.To = op.Subject
+	m.Reply = op.Reply
+	m.Payload = op.Payload
+	m.Trace = t
+	m.Origin = l.origin
+	m.FromHub = l.link.Up
+
+	// A hub sends each server of this cluster its own copy, so the message need not be routed to the other servers.
+	m.Near = l.link.Up
+
+	// The other server has chosen the queue groups. This cluster's streams get only the copy that names their group.
+	m.Chosen = true
+	m.Groups = op.Args
+	m.SkipHome = l.homeGroup != "" && !m.Names(l.homeGroup)
+}
+
+// applyMappings changes m.To by the account's subject mappings. It reports false if the message is not to be routed.
+func (l *leaf) applyMappings(m *subs.Message) bool {
+	s := l.session
+	to, changed := s.host.Rename(s, m.To)
+	if !changed {
+		return true
+	}
+
+	if m.Trace != nil {
+		m.Trace.Mapping(to)
+	}
+	if len(to) == 0 || m.SkipHome {
+		return false // dropped by the mapping, or mapped for the whole cluster by another server
+	}
+	if s.policy.denies(to) {
+		s.publisher.reject(m.Trace, violation(to))
+		return false
+	}
+	m.To = to
+	m.Reroute()
+	return true
+}
+
+// mayShow is policy.mayShow, and also keeps a stream from storing a subject that the link does not import.
+func (l *leaf) mayShow(to, shown []byte) bool {
+	if !l.session.policy.mayShow(to, shown) {
+		return false
+	}
+	return !l.blocks(shown, l.denyIn) || !l.session.table.Captured(to)
+}
+
+// storedSubjectSeparator returns the index of the "@" in a reply subject of the form ACK_SUBJECT@STORED_SUBJECT, or -1 for any other
+// reply subject. A consumer's delivery carries its stored subject over a link in this form.
+func storedSubjectSeparator(reply []byte) int {
+	// An ack subject has at least nine tokens. An earlier "@" belongs to the name of a stream or consumer.
+	const ackDots = 8
+
 	if !bytes.HasPrefix(reply, ackPrefix) {
 		return -1
 	}
@@ -101,7 +146,7 @@ func shownAt(reply []byte) int {
 		if c == '.' {
 			dots++
 		}
-		if c == '@' && dots >= 8 && i+1 < len(reply) {
+		if c == '@' && dots >= ackDots && i+1 < len(reply) {
 			return i
 		}
 	}
@@ -111,7 +156,8 @@ func shownAt(reply []byte) int {
 // blocks reports whether a subject is local or matches one of the denied patterns.
 func (l *leaf) blocks(to []byte, denied []string) bool {
 	matches := func(pattern string) bool { return subject.Matches(to, pattern) }
-	return len(to) > 0 && to[0] == '$' && slices.ContainsFunc(l.local, matches) || slices.ContainsFunc(denied, matches)
+	isLocal := len(to) > 0 && to[0] == '$' && slices.ContainsFunc(l.local, matches)
+	return isLocal || slices.ContainsFunc(denied, matches)
 }
 
 // maySend reports whether deny lists and the permissions of both sides let a message cross for a queue group, or for none.
@@ -125,7 +171,10 @@ func (l *leaf) maySend(m *subs.Message, queue string) bool {
 		return false
 	}
 	p := &l.session.policy
-	return p.permissions == nil || p.permissions.MaySubscribe(m.To, []byte(queue)) && p.mayDeliver(m, queue)
+	if p.permissions == nil {
+		return true
+	}
+	return p.permissions.MaySubscribe(m.To, []byte(queue)) && p.mayDeliver(m, queue)
 }
 
 func (l *leaf) mayExport(to []byte) bool {
@@ -147,7 +196,8 @@ func (l *leaf) Deliver(sub *subs.Sub, m *subs.Message) bool {
 		}
 		return false
 	}
-	if o := l.outgoingFor(m); sub.Queue != "" {
+	o := l.outgoingFor(m)
+	if sub.Queue != "" {
 		queue, limit := sub.Queue, leafSendLineBytes-spokeGroupBytes
 		if strings.HasPrefix(queue, subs.SpokeGroupPrefix) {
 			queue, limit = strings.TrimSuffix(queue, l.groupSuffix), leafSendLineBytes
@@ -157,7 +207,8 @@ func (l *leaf) Deliver(sub *subs.Sub, m *subs.Message) bool {
 		}
 		o.queues = append(append(o.queues, ' '), queue...)
 	}
-	if sub.Delivered++; m.PacedElsewhere() {
+	sub.Delivered++
+	if m.PacedElsewhere() {
 		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config)
 	}
 	return true
@@ -177,7 +228,6 @@ type outgoing struct {
 
 // outgoingFor returns the entry for m under its current subject, and schedules a new one for sending.
 func (l *leaf) outgoingFor(m *subs.Message) *outgoing {
-	// The entry moves to the front: many may be in use, by messages that are handed out in slices.
 	at := slices.IndexFunc(l.outgoing, func(o *outgoing) bool { return o.message == m && bytes.Equal(o.to, m.To) })
 	if at < 0 {
 		at = slices.IndexFunc(l.outgoing, func(o *outgoing) bool { return o.message == nil })
@@ -185,13 +235,22 @@ func (l *leaf) outgoingFor(m *subs.Message) *outgoing {
 	if at < 0 {
 		entry := &outgoing{}
 		entry.deferred.Run = func() { l.send(entry) }
-		at, l.outgoing = len(l.outgoing), append(l.outgoing, entry)
+		at = len(l.outgoing)
+		l.outgoing = append(l.outgoing, entry)
 	}
+
+	// Messages with a large fanout can hold many entries. At the front, this entry is found at once for the next subscription.
 	o := l.outgoing[at]
-	if l.outgoing[0], l.outgoing[at] = o, l.outgoing[0]; o.message != nil {
-		return o
+	l.outgoing[0], l.outgoing[at] = o, l.outgoing[0]
+	if o.message != nil {
+		return o // an earlier subscription has scheduled it
 	}
-	o.message, o.trace, o.to, o.reply, o.queues = m, m.Trace, append(o.to[:0], m.To...), append(o.reply[:0], m.Reply...), o.queues[:0]
+
+	o.message = m
+	o.trace = m.Trace
+	o.to = append(o.to[:0], m.To...)
+	o.reply = append(o.reply[:0], m.Reply...)
+	o.queues = o.queues[:0]
 	if bytes.HasPrefix(m.Reply, ackPrefix) && !bytes.Equal(m.To, m.Subject) {
 		o.reply = append(append(o.reply, '@'), m.Subject...)
 	}
@@ -201,27 +260,34 @@ func (l *leaf) outgoingFor(m *subs.Message) *outgoing {
 
 // send encodes an entry and frees it.
 func (l *leaf) send(o *outgoing) {
-	s, m, t := l.session, o.message, o.trace
+	s := l.session
+	m, t := o.message, o.trace
 	o.message, o.trace = nil, nil
 	msg := wire.Msg{Subject: l.gateway.routed(o.to), Reply: o.reply, Payload: m.Payload}
 	if s.headers {
 		msg.Header = m.Header
 	}
-	if s.reason != 0 || t != nil && !l.continueTrace(t, &msg) {
+	if s.reason != 0 {
+		return
+	}
+	if t != nil && !l.continueTrace(t, &msg) {
 		return
 	}
 	if t == nil && len(msg.Header) > 0 && msgtrace.HasDest(msg.Header) {
 		msg.Header = msgtrace.Disable(msg.Header) // the other server would report to a destination that was not checked here
 	}
 	// Header fields that this server has added can take a message beyond the limit, even if both sides have the same.
-	if !l.fits("a message beyond max_payload", len(msg.Header)+len(msg.Payload), cmp.Or(l.payloadBytesMax, s.config.Limits.PayloadBytes)) ||
-		!l.fits("a message with long subjects", len(msg.Subject)+len(o.reply), leafSendLineBytes) {
+	size := len(msg.Header) + len(msg.Payload)
+	if !l.fits("a message beyond max_payload", size, cmp.Or(l.payloadBytesMax, s.config.Limits.PayloadBytes)) {
+		return
+	}
+	if !l.fits("a message with long subjects", len(msg.Subject)+len(o.reply), leafSendLineBytes) {
 		return
 	}
 	s.begin()
 	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)
-	s.sent(m, len(msg.Header)+len(msg.Payload))
-	l.chargeRequester(m, o.queues, len(msg.Header)+len(msg.Payload))
+	s.sent(m, size)
+	l.chargeRequester(m, o.queues, size)
 }
 
 // continueTrace records that a traced message crosses the link, and reports whether it may. A service import has already replaced
