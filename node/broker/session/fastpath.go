@@ -36,12 +36,23 @@ func (f *FastPath) Routable(op *wire.Op) bool {
 	if op.Kind != wire.KindPub || op.Subject[0] == '$' || reserved(op.Subject, false) || reservedReply(op.Reply) {
 		return false
 	}
-	if op.Header != nil && (!s.headers || !msgtrace.Parse(op.Header, s.table.Tracing.Dest).IsZero()) || s.connect.Pedantic && !subject.ValidLiteral(op.Subject) {
+	if op.Header != nil && (!s.headers || !msgtrace.Parse(op.Header, s.table.Tracing.Dest).IsZero()) {
 		return false
 	}
+	if s.connect.Pedantic && !subject.ValidLiteral(op.Subject) {
+		return false
+	}
+
 	p := s.identity.Permissions
-	return p == nil || p.MayPublish(op.Subject) && !bytes.Contains(op.Header, serverFields) &&
-		(len(op.Reply) == 0 || bytes.HasPrefix(op.Reply, inboxPrefix) || op.Reply[0] != '$' && p.MayPublishAll(op.Reply))
+	switch {
+	case p == nil:
+		return true
+	case !p.MayPublish(op.Subject), bytes.Contains(op.Header, serverFields):
+		return false
+	case len(op.Reply) == 0, bytes.HasPrefix(op.Reply, inboxPrefix):
+		return true
+	}
+	return op.Reply[0] != '$' && p.MayPublishAll(op.Reply)
 }
 
 // serverFields is the prefix of the header fields that servers interpret.
@@ -60,7 +71,13 @@ func (f *FastPath) Accepts(sub *subs.Sub, from *Session) bool {
 	if s.responders != nil {
 		return false // the message may be an answer that lifts charges
 	}
-	return s.reason == 0 && sub.Max == 0 && !s.policy.filtered && s.policy.replies == nil && len(s.lagging.subs) == 0 && (s != from || s.connect.Echo)
+	if s.policy.filtered || s.policy.replies != nil {
+		return false
+	}
+	if s == from && !s.connect.Echo {
+		return false
+	}
+	return s.reason == 0 && sub.Max == 0 && len(s.lagging.subs) == 0
 }
 
 // Parcel holds the messages of one routed batch for one client.
@@ -82,7 +99,9 @@ type taken struct {
 
 // Open starts a parcel for a client, reusing buffer.
 func (p *Parcel) Open(to *Session, buffer []byte) {
-	p.To, p.Bytes, p.traffic = to, buffer[:0], Traffic{}
+	p.To = to
+	p.Bytes = buffer[:0]
+	p.traffic = Traffic{}
 }
 
 // Add appends a message for sub and returns its size for statistics.
@@ -122,7 +141,9 @@ func (p *Parcel) Arrive(now event.Time, flushed int) (fits bool, stallNanos int6
 // Close resets the parcel. The caller has taken ownership of Bytes.
 func (p *Parcel) Close() {
 	clear(p.taken)
-	p.To, p.Bytes, p.taken = nil, nil, p.taken[:0]
+	p.To = nil
+	p.Bytes = nil
+	p.taken = p.taken[:0]
 }
 
 // Dispatch counts a client's directly routed messages: In as published, Out as delivered.

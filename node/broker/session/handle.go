@@ -35,7 +35,8 @@ func (s *Session) operate(op *wire.Op) {
 	}
 	if s.timers.authAt != 0 && op.Kind != wire.KindConnect {
 		// A client that needs no credentials may skip CONNECT, but not the limit that is checked there.
-		if s.EnforceConnectionLimit(); s.reason != 0 {
+		s.EnforceConnectionLimit()
+		if s.reason != 0 {
 			return
 		}
 	}
@@ -80,7 +81,8 @@ func (s *Session) handleConnect(args []byte) {
 	now := s.step.Now()
 	s.stats.LastActivityWall = now.Wall
 	said, err := s.login.decode(s.connect, args)
-	if s.connect = said; err != nil {
+	s.connect = said
+	if err != nil {
 		s.Close(wire.ProtocolViolation, "")
 		return
 	}
@@ -116,7 +118,8 @@ func (s *Session) admit() bool {
 	if s.leaf != nil {
 		s.leaf.closeStale(&identity)
 	}
-	if limit := s.config.connectionsMax(&identity, s.leaf != nil); limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
+	limit := s.config.connectionsMax(&identity, s.leaf != nil)
+	if limit >= 0 && int64(s.host.Members(identity.Account, s.leaf != nil, 0)) >= limit {
 		s.login.fullAccount = identity.Account
 		s.Close(wire.MaxAccountConnectionsExceeded, "maximum account active connections exceeded")
 		return false
@@ -167,7 +170,8 @@ func (s *Session) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	if sub.Delivered == sub.Max {
 		s.removeSub(sub)
 	}
-	if s.sent(m, bytes); m.PacedElsewhere() && s.reason == 0 {
+	s.sent(m, bytes)
+	if m.PacedElsewhere() && s.reason == 0 {
 		s.lagging.fallBehind(s.table, sub, s.PendingBytes(), s.config)
 	}
 	return true
@@ -188,7 +192,8 @@ func (s *Session) sent(m *subs.Message, bytes int) {
 	if s.responders != nil {
 		s.noteAnswer(m)
 	}
-	if s.checkPending(); s.reason == 0 {
+	s.checkPending()
+	if s.reason == 0 {
 		s.slowDown(m.From)
 	}
 }

@@ -62,13 +62,19 @@ func (l *leaf) refuse(reason wire.Reason, text string) {
 func (l *leaf) info() *wire.LeafInfo {
 	s, port := l.session, &l.session.config.LeafNodes
 	info := &wire.LeafInfo{Info: s.info(), InfoOnConnect: true, LeafURLs: s.config.LeafURLs, WebURLs: s.config.WebURLs}
-	info.Proto, info.AuthRequired, info.ConnectURLs, info.Host, info.Port = leafProtocol, true, nil, port.Host, port.Port
+	info.Proto = leafProtocol
+	info.AuthRequired = true
+	info.ConnectURLs = nil
+	info.Host = port.Host
+	info.Port = port.Port
 	if info.LeafURLs == nil {
 		info.LeafURLs = []string{} // a leaf node before 2.15 takes an INFO without the list for that of a client port
 	}
 
 	direct := s.params.Way == auth.LeafNode // a WebSocket has negotiated TLS already
-	info.TLSRequired, info.TLSVerify, info.TLSAvailable = port.Protected && direct, port.Verify && direct, false
+	info.TLSRequired = port.Protected && direct
+	info.TLSVerify = port.Verify && direct
+	info.TLSAvailable = false
 	if s.connected {
 		info.RemoteAccount = s.identity.Account
 	} else {
@@ -106,7 +112,8 @@ func (l *leaf) handleInfo(args []byte) {
 func (l *leaf) negotiate(offer wire.CompressionMode) {
 	s := l.session
 	mode, err := l.compression.Negotiate(offer, s.step.Mono-s.timers.opened)
-	if l.mode = mode; err != nil {
+	l.mode = mode
+	if err != nil {
 		l.refuse(wire.ProtocolViolation, err.Error())
 	} else if mode.IsLevel() {
 		l.order().Compress = mode
@@ -128,10 +135,13 @@ func (l *leaf) handleConnect(args []byte) {
 		l.refuse(reason, text)
 		return
 	}
-	if s.handleConnect(args); s.reason != 0 {
+	s.handleConnect(args)
+	if s.reason != 0 {
 		return
 	}
-	s.connect.Verbose, s.connect.Pedantic, s.connect.Echo = false, false, false
+	s.connect.Verbose = false
+	s.connect.Pedantic = false
+	s.connect.Echo = false
 	// These are the deny_imports of the other server, so the accounts are named from its side.
 	l.denyOut = subject.Accounts{Own: c.RemoteAccount, LeafRemote: s.identity.Account}.ExpandDenied(c.DenyPub)
 	l.link.Up, l.link.Isolated = c.Hub, l.link.Isolated || c.Isolate
@@ -181,8 +191,9 @@ func (l *leaf) closeStale(identity *auth.Identity) {
 	}
 	for _, link := range host.Table(identity.Account).Leafs.Links() {
 		other := host.Session(link.Conn)
-		if o := &other.leaf.remote; other.leaf.uplink == nil && other.identity.User == identity.User &&
-			o.name == r.name && o.cluster == r.cluster && o.account == r.account {
+		o := &other.leaf.remote
+		sameServer := o.name == r.name && o.cluster == r.cluster && o.account == r.account
+		if sameServer && other.leaf.uplink == nil && other.identity.User == identity.User {
 			other.Close(wire.DuplicateLeafNode, wire.DuplicateLeafNode.String())
 			return
 		}
@@ -204,7 +215,8 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 	if info.Import != nil || info.Export != nil {
 		publish, subscribe := cmp.Or(info.Export, &wire.SubjectRules{}), cmp.Or(info.Import, &wire.SubjectRules{})
 		granted, err := auth.NewPermissions(auth.PermissionsConfig{Publish: auth.Rules(*publish), Subscribe: auth.Rules(*subscribe)})
-		if l.granted, l.lastOut = granted, nil; err != nil {
+		l.granted, l.lastOut = granted, nil
+		if err != nil {
 			l.refuse(wire.ProtocolViolation, "invalid permissions in INFO")
 			return
 		}
@@ -216,7 +228,8 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 		}
 		l.sendConnect(info.Nonce)
 	}
-	if s.reason == 0 && !l.linked && (info.ConnectInfo || !info.InfoOnConnect) {
+	endsHandshake := info.ConnectInfo || !info.InfoOnConnect
+	if s.reason == 0 && !l.linked && endsHandshake {
 		l.remote = remoteServer{id: info.ServerID, name: info.ServerName, cluster: info.Cluster, account: info.RemoteAccount, protocol: info.Proto}
 		l.mayHaveStreams = info.JetStream
 		s.connected, s.connect.Name = true, info.ServerName
@@ -230,7 +243,8 @@ func (l *leaf) handleAcceptorInfo(info *wire.LeafInfo) {
 }
 
 func (l *leaf) sendConnect(nonce string) {
-	s, u, own := l.session, l.uplink, &l.session.config.Info
+	s, u := l.session, l.uplink
+	own := &s.config.Info
 	c := wire.LeafConnect{
 		Version: own.Version, ServerID: own.ServerID, Name: own.ServerName, Domain: own.Domain, Cluster: own.Cluster, Headers: own.Headers,
 		JetStream: own.JetStream, RemoteAccount: u.Account, Protocol: leafProtocol, User: u.User, Pass: u.Password, Token: u.Token, JWT: u.JWT,
@@ -259,7 +273,8 @@ func sign(c *wire.LeafConnect, seed, nonce string) error {
 		return err
 	}
 	signature, err := pair.Sign([]byte(nonce))
-	if c.Sig = base64.RawURLEncoding.EncodeToString(signature); err == nil && c.JWT == "" {
+	c.Sig = base64.RawURLEncoding.EncodeToString(signature)
+	if err == nil && c.JWT == "" {
 		c.Nkey, err = pair.PublicKey()
 	}
 	return err
@@ -267,7 +282,8 @@ func sign(c *wire.LeafConnect, seed, nonce string) error {
 
 // establish ends the handshake and starts the exchange of interest.
 func (l *leaf) establish() {
-	s, own, r := l.session, &l.session.config.Info, &l.remote
+	s := l.session
+	own, r := &s.config.Info, &l.remote
 	if strings.Contains(r.cluster, " ") || max(len(r.cluster), len(r.id)) > nameBytesMax {
 		l.refuse(wire.ProtocolViolation, "invalid cluster name or server ID")
 		return
@@ -293,7 +309,8 @@ func (l *leaf) establish() {
 		origin := sha256.Sum256([]byte("origin " + l.link.Origin))
 		l.groupSuffix = fmt.Sprintf(".%x", origin[:8])
 	}
-	if l.local = localSubjects; s.policy.system {
+	l.local = localSubjects
+	if s.policy.system {
 		l.local = localSystemSubjects
 	} else if s.config.LeafNodes.SharedAPI[s.identity.Account] {
 		l.local = systemSubjects

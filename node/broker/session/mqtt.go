@@ -247,7 +247,9 @@ func (q *MQTT) Subscribe(sid, pattern, queue string, handler uint64) bool {
 		return false
 	}
 	if s.bySid[sid] == nil {
-		if most := s.config.subscriptionsMax(s.identity.Limits); most >= 0 && int64(len(s.subs)) >= most || !s.table.Fits(pattern) {
+		limit := s.config.subscriptionsMax(s.identity.Limits)
+		atLimit := limit >= 0 && int64(len(s.subs)) >= limit
+		if atLimit || !s.table.Fits(pattern) {
 			return false
 		}
 		s.addSub(&wire.Op{Subject: []byte(pattern), Queue: []byte(queue), Sid: []byte(sid)}, pattern)
@@ -269,7 +271,10 @@ func (q *MQTT) Unsubscribe(sid string) {
 // Deliver implements subs.Receiver.
 func (q *MQTT) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	s := q.session
-	if s.reason != 0 || m.SessionsServed() || s.policy.filtered && !s.policy.mayDeliver(m, s.permittedQueue(sub.Queue)) {
+	if s.reason != 0 || m.SessionsServed() {
+		return false
+	}
+	if s.policy.filtered && !s.policy.mayDeliver(m, s.permittedQueue(sub.Queue)) {
 		return false
 	}
 	if !q.protocol.Deliver(sub, m) {

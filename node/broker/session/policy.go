@@ -2,8 +2,6 @@ package session
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,14 +119,7 @@ func (p *policy) guardsReply(to, reply []byte) bool {
 	return p.replies != nil && !p.leaf && !p.replies.Holds(reply)
 }
 
-// uses lists the subjects that the body of an API request makes the server publish and subscribe to.
-type uses struct {
-	// deliver are subjects for subscribers, who may be in the queue group; publish those for streams and services.
-	deliver, publish []string
-	group            string
-	subscribe        []string
-}
-
+// checkUses is checkIndirect for the subjects that the body of an API request names.
 func (p *policy) checkUses(u uses) string {
 	for _, target := range u.deliver {
 		if to := []byte(target); !p.mayBeSent(to) && !p.mayReceive(to, []byte(u.group)) {
@@ -151,7 +142,11 @@ func (p *policy) checkUses(u uses) string {
 // markLimited returns the header, with a mark on a restore request from a client that may not publish everywhere. The deliver subjects of
 // an archive's consumers can only be checked by the server that reads it.
 func (p *policy) markLimited(to, hdr []byte) []byte {
-	if p.permissions == nil || !bytes.HasPrefix(to, []byte("$JS.")) || !bytes.Contains(to, []byte(".STREAM.RESTORE.")) || p.permissions.MayPublishAll([]byte(">")) {
+	if p.permissions == nil {
+		return hdr
+	}
+	isRestore := bytes.HasPrefix(to, jetStreamPrefix) && bytes.Contains(to, []byte(".STREAM.RESTORE."))
+	if !isRestore || p.permissions.MayPublishAll([]byte(">")) {
 		return hdr
 	}
 	return header.Set(hdr, header.LimitedClient, "true")
@@ -164,7 +159,10 @@ func (p *policy) vetResponse(to, hdr []byte) []byte {
 		return hdr
 	}
 	for name, value := range header.Fields(hdr) {
-		if string(name) == header.MQTTResponse && (!subject.ValidLiteral(value) || reservedReply(value) || !p.mayReply(to, value)) {
+		if string(name) != header.MQTTResponse {
+			continue
+		}
+		if !subject.ValidLiteral(value) || reservedReply(value) || !p.mayReply(to, value) {
 			return header.Without(hdr, header.MQTTResponse)
 		}
 	}
@@ -177,16 +175,21 @@ func violation(to []byte) string {
 
 // mayBeSent reports whether the server may publish to a subject or pattern at the client's request.
 func (p *policy) mayBeSent(to []byte) bool {
-	return bytes.HasPrefix(to, inboxPrefix) && p.permissions.MaySubscribe(to, nil) || p.mayCause(to)
+	ownInbox := bytes.HasPrefix(to, inboxPrefix) && p.permissions.MaySubscribe(to, nil)
+	return ownInbox || p.mayCause(to)
 }
 
 // mayReceive reports whether the server may send to a subject or pattern that the client may not publish to, because it is one on which
 // the client receives, such as an inbox with a prefix of its own. Deny rules hold, and what is sent must not reach a stream or a service.
 func (p *policy) mayReceive(to, queue []byte) bool {
-	if !subject.Valid(to) || subject.TokenCount(to) > subject.TokensMax || strings.IndexByte("$*>", to[0]) >= 0 || reservedReply(to) {
-		return false // also what other servers and systems may serve
+	if !subject.Valid(to) || subject.TokenCount(to) > subject.TokensMax {
+		return false
 	}
-	if !p.permissions.MaySubscribe(to, queue) || subject.HasWildcard(to) && p.permissions.Filters(to) {
+	if strings.IndexByte("$*>", to[0]) >= 0 || reservedReply(to) {
+		return false // other servers and systems may serve such subjects
+	}
+	partlyDenied := subject.HasWildcard(to) && p.permissions.Filters(to)
+	if partlyDenied || !p.permissions.MaySubscribe(to, queue) {
 		return false
 	}
 	if slices.ContainsFunc(p.permissions.Config().Publish.Deny, func(denied string) bool { return subject.Overlaps(to, denied) }) {
@@ -210,7 +213,11 @@ func (p *policy) mayCause(to []byte) bool {
 	if reserved(to, p.system) {
 		return false
 	}
-	return p.permissions == nil || (p.permissions.MayPublishAll(to) || p.allowedByDomain(to)) && !p.deniedByDomain(to)
+	if p.permissions == nil {
+		return true
+	}
+	allowed := p.permissions.MayPublishAll(to) || p.allowedByDomain(to)
+	return allowed && !p.deniedByDomain(to)
 }
 
 // allowedByDomain reports whether a subject names this server's domain, and its local form is allowed. A leaf node needs permission for the
@@ -239,108 +246,11 @@ func (p *policy) deniedByDomain(to []byte) bool {
 // isAPIRequest reports whether a subject belongs to the JetStream API, with or without a domain.
 func (p *policy) isAPIRequest(to []byte) bool {
 	local, aliased := jsapi.AppendLocal(p.local[:0], to)
-	if p.local = local[:0]; aliased {
+	p.local = local[:0]
+	if aliased {
 		to = local
 	}
-	return bytes.HasPrefix(to, []byte("$JS.API."))
-}
-
-// usesOf decodes a message if it is an API request.
-func usesOf(to, body []byte) (u uses) {
-	if len(body) == 0 || !bytes.HasPrefix(to, []byte("$JS.")) {
-		return u
-	}
-	local, _ := jsapi.AppendLocal(nil, to)
-	if len(local) == 0 {
-		local = to
-	}
-	call, isAPI := bytes.CutPrefix(local, []byte("$JS.API."))
-	for _, read := range [...]string{"DIRECT.GET.", "CONSUMER.MSG.NEXT.", "STREAM.MSG.GET."} {
-		isAPI = isAPI && !bytes.HasPrefix(call, []byte(read))
-	}
-	if !isAPI {
-		return u
-	}
-	body, tooLarge := jsapi.CheckRequestSize(body)
-	if tooLarge != nil {
-		return uses{publish: []string{">"}} // too expensive to decode, and a server of another domain might accept it
-	}
-	var request struct {
-		Deliver string `json:"deliver_subject"` // of a snapshot
-		Config  struct {
-			Deliver  string            `json:"deliver_subject"`
-			Group    string            `json:"deliver_group"`
-			Metadata map[string]string `json:"metadata"`
-			publishing
-		} `json:"config"`
-		publishing
-	}
-	// Decode like the API does: a body may hold several JSON values, and later fields override earlier ones. Whatever can be decoded of a
-	// malformed body is checked as well.
-	decoder := json.NewDecoder(bytes.NewReader(body))
-	for mistyped := (*json.UnmarshalTypeError)(nil); ; {
-		if err := decoder.Decode(&request); err != nil && !errors.As(err, &mistyped) {
-			break
-		}
-	}
-	for _, target := range [...]string{request.Deliver, request.Config.Deliver} {
-		if target != "" {
-			u.deliver = append(u.deliver, target)
-		}
-	}
-	if target := request.Config.Metadata[jsapi.MetadataDeadLetter]; target != "" {
-		u.publish = append(u.publish, target)
-	}
-	if bytes.HasPrefix(call, []byte("CONSUMER.")) {
-		u.group = request.Config.Group
-	}
-	u.add(&request.publishing)
-	u.add(&request.Config.publishing)
-	return u
-}
-
-// publishing holds the fields of a stream configuration that make the server publish.
-type publishing struct {
-	Republish struct {
-		Destination string `json:"dest"`
-	} `json:"republish"`
-	Mirror  *origin   `json:"mirror"`
-	Sources []*origin `json:"sources"`
-}
-
-// origin is a mirror or source. External is set for another account or domain. Origins and their consumers are pointers, as in the API,
-// so that a later null discards them here too.
-type origin struct {
-	Name     string `json:"name"`
-	External struct {
-		API     string `json:"api"`
-		Deliver string `json:"deliver"`
-	} `json:"external"`
-	Consumer *struct {
-		Name    string `json:"name"`
-		Deliver string `json:"deliver_subject"`
-	} `json:"consumer"`
-}
-
-func (u *uses) add(p *publishing) {
-	if to := p.Republish.Destination; to != "" {
-		u.deliver = append(u.deliver, subject.DestinationPattern(to))
-	}
-	for _, o := range append(p.Sources, p.Mirror) {
-		if o == nil {
-			continue
-		}
-		if api := strings.TrimSuffix(o.External.API, "."); api != "" && o.Consumer != nil {
-			u.subscribe = append(u.subscribe, o.Consumer.Deliver)
-			u.publish = append(u.publish, api+".CONSUMER.RESET."+o.Name+"."+o.Consumer.Name)
-		} else if api != "" {
-			u.publish = append(u.publish, api+".CONSUMER.CREATE."+o.Name+".>")
-		}
-		// The deliveries may stay in this account, because the named domain can be the local one.
-		if deliver := strings.TrimSuffix(o.External.Deliver, "."); deliver != "" {
-			u.publish = append(u.publish, deliver+".*")
-		}
-	}
+	return bytes.HasPrefix(to, apiPrefix)
 }
 
 // mayPublish reports whether permissions and reserved prefixes allow the subject.
@@ -354,12 +264,19 @@ func (p *policy) mayPublish(to []byte) bool {
 	if to[0] == '$' && p.deniedByDomain(to) {
 		return false
 	}
-	return p.permissions.MayPublish(to) || p.allowedByDomain(to) || p.replies != nil && p.replies.Spend(to, p.step.Mono)
+	if p.permissions.MayPublish(to) || p.allowedByDomain(to) {
+		return true
+	}
+	// A permission to respond is used up, so it counts only if no rule allows the subject.
+	return p.replies != nil && p.replies.Spend(to, p.step.Mono)
 }
 
 // denies reports whether a subject is reserved or matches a deny rule for publishing, whatever the allow rules say.
 func (p *policy) denies(to []byte) bool {
-	return reserved(to, p.system) || p.permissions != nil && (p.permissions.Denies(to) || p.deniedByDomain(to))
+	if reserved(to, p.system) {
+		return true
+	}
+	return p.permissions != nil && (p.permissions.Denies(to) || p.deniedByDomain(to))
 }
 
 // mayShow reports whether a leaf node may send a message to one subject that shows another. A stream that captures the message stores it

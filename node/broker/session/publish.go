@@ -21,6 +21,12 @@ var (
 	flowPrefix            = []byte("$JS.FC.")
 )
 
+// Prefixes of all JetStream subjects, and of API requests that name no domain.
+var (
+	jetStreamPrefix = []byte("$JS.")
+	apiPrefix       = []byte("$JS.API.")
+)
+
 // publisher takes the messages that a connection sends through mapping, permission checks and routing.
 type publisher struct {
 	session *Session
@@ -67,10 +73,11 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 			return
 		}
 		renamed := *op
-		renamed.Subject, op = to, &renamed
+		renamed.Subject = to
+		op = &renamed
 	}
 	if !s.policy.mayPublish(op.Subject) {
-		p.reject(t, "Permissions Violation for Publish to "+strconv.Quote(string(op.Subject)))
+		p.reject(t, violation(op.Subject))
 		return
 	}
 	if len(op.Reply) > 0 && reservedReply(op.Reply) {
@@ -83,15 +90,22 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 		return
 	}
 	s.acknowledge()
+
 	// Set single fields: building and clearing the whole struct is a tenth of the cost of a publish without subscribers.
 	m := &p.message
-	m.From, m.Subject, m.Reply, m.Payload = s.params.ID, op.Subject, op.Reply, op.Payload
-	m.Header, m.Trace = s.policy.markLimited(op.Subject, s.policy.vetResponse(op.Subject, op.Header)), t
-	unanswered := !p.route(m) && len(op.Reply) > 0 && s.connect.NoResponders
+	m.From = s.params.ID
+	m.Subject = op.Subject
+	m.Reply = op.Reply
+	m.Payload = op.Payload
+	m.Header = s.policy.markLimited(op.Subject, s.policy.vetResponse(op.Subject, op.Header))
+	m.Trace = t
+
+	taken := p.route(m)
+	unanswered := !taken && len(op.Reply) > 0 && s.connect.NoResponders
 	if unanswered {
 		s.host.Untaken(m)
 	}
-	m.To, m.Subject, m.Reply, m.Header, m.Payload, m.Trace = nil, nil, nil, nil, nil, nil
+	p.releaseMessage()
 	switch {
 	case !unanswered:
 	case p.remainder != nil:
@@ -103,6 +117,17 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	default:
 		p.sendNoResponders(op.Subject, op.Reply)
 	}
+}
+
+// releaseMessage drops the references to the operation's buffers, which the session may not retain.
+func (p *publisher) releaseMessage() {
+	m := &p.message
+	m.To = nil
+	m.Subject = nil
+	m.Reply = nil
+	m.Header = nil
+	m.Payload = nil
+	m.Trace = nil
 }
 
 // refuseRequest answers a request to the JetStream API that checkIndirect has refused. Clients do not connect an -ERR with a request, and
@@ -155,8 +180,11 @@ func reserved(to []byte, system bool) bool {
 
 // reservedReply reports whether only servers use the reply subject.
 func reservedReply(reply []byte) bool {
+	if bytes.HasPrefix(reply, ackPrefix) {
+		return len(reply) > len(ackPrefix)
+	}
 	return bytes.HasPrefix(reply, serviceReplyPrefix) || bytes.HasPrefix(reply, gatewayReplyPrefix) ||
-		bytes.HasPrefix(reply, oldGatewayReplyPrefix) || (bytes.HasPrefix(reply, ackPrefix) && len(reply) > len(ackPrefix))
+		bytes.HasPrefix(reply, oldGatewayReplyPrefix)
 }
 
 var objectPrefix = []byte("$O.")

@@ -42,7 +42,8 @@ func (p *publisher) publishTraced(op wire.Op, r msgtrace.Request, accept func(*w
 // reject refuses a publish. The trace is nil unless the message is traced.
 func (p *publisher) reject(t *msgtrace.Trace, reason string) {
 	s := p.session
-	if s.sendErr(reason); t != nil {
+	s.sendErr(reason)
+	if t != nil {
 		t.Reject(reason)
 	}
 }
@@ -62,7 +63,14 @@ func (s *Session) deliverTraced(sub *subs.Sub, m *subs.Message) bool {
 		e.Error = msgtrace.SubscribeDenied
 	}
 	m.Trace.Egress(e)
+	if e.Error != "" {
+		return false
+	}
+	if m.Trace.Only {
+		return true // the publisher asks only where the message would go
+	}
+
 	plain := *m
 	plain.Trace = nil
-	return e.Error == "" && (m.Trace.Only || s.Deliver(sub, &plain))
+	return s.Deliver(sub, &plain)
 }
