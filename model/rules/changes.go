@@ -382,4 +382,7 @@ const (
 	// DeletionEndsShelved: the deletion of a restored stream also deletes the lost streams of its name that the catalog has shelved. Before,
 	// those came back with their volumes.
 	DeletionEndsShelved Change = 11
+
+	// ReadsChecked: a leader holds an API request to the rules in its header field Weir-Reader. Before, it ignored the field.
+	ReadsChecked Change = 11
 )

@@ -15,6 +15,8 @@ type Account struct {
 
 	text        string
 	permissions *Permissions // of users without their own
+	// permissionsErr says why reads cannot be checked under those permissions. It refuses these users, and not the whole account.
+	permissionsErr error
 	// activations are the tokens of the imports, decoded once because that verifies a signature. The pointer keeps Account comparable.
 	activations *map[string]*jwt.ActivationClaims
 }
@@ -39,7 +41,8 @@ func DecodeAccount(text string) (*Account, error) {
 			(*a.activations)[i.Token] = token
 		}
 	}
-	if a.permissions, err = permissionsOf(&claims.DefaultPermissions); err != nil {
+	a.permissions, a.permissionsErr = permissionsOf(&claims.DefaultPermissions)
+	if err := a.permissionsErr; err != nil && !errors.Is(err, ErrCheckReads) {
 		return nil, fmt.Errorf("account %s: %w", claims.Subject, err)
 	}
 	return a, nil

@@ -247,7 +247,7 @@ func (a *Authenticator) placeInConfigured(user *jwt.UserClaims, p *Proof) (Ident
 	}
 	permissions, err := permissionsOf(&user.Permissions)
 	if err != nil {
-		return Identity{}, errJWT
+		return Identity{}, loginError(err)
 	}
 	if permissions == nil {
 		permissions = a.callout.Defaults[user.Audience]

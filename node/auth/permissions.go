@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"weir/model/readrules"
 	"weir/model/subject"
 )
 
@@ -32,6 +33,8 @@ type PermissionsConfig struct {
 	Publish, Subscribe Rules
 	// Responses is nil without allow_responses. With it, and without Publish.Allow, only replies may be published.
 	Responses *Responses
+	// CheckReads lets the client read a stored message only if it may subscribe to the subject of that message.
+	CheckReads bool
 }
 
 // rule is one entry.
@@ -55,6 +58,7 @@ type Permissions struct {
 	publishAllow, publishDeny     []rule
 	subscribeAllow, subscribeDeny []rule
 	publishesAll, subscribesAll   bool
+	reads                         *readrules.Rules
 }
 
 // NewPermissions checks the entries and returns the permissions.
@@ -79,6 +83,11 @@ func NewPermissions(config PermissionsConfig) (*Permissions, error) {
 	p.subscribeDeny = append(p.subscribeDeny, deniedCertificates(p.subscribeDeny)...)
 	p.publishesAll = len(p.publishAllow) == 0 && config.Responses == nil
 	p.subscribesAll = len(p.subscribeAllow) == 0
+	if config.CheckReads || slices.Contains(p.subscribeDeny, rule{pattern: UncheckedReads}) {
+		if err := p.checkReads(); err != nil {
+			return nil, err
+		}
+	}
 	return p, nil
 }
 
@@ -225,6 +234,9 @@ func allowsAny(allow, deny []rule, pattern string) bool {
 func (p *Permissions) SameRules(o *Permissions) bool {
 	if p == nil || o == nil {
 		return p == o
+	}
+	if (p.reads == nil) != (o.reads == nil) {
+		return false
 	}
 	return slices.Equal(p.publishAllow, o.publishAllow) && slices.Equal(p.publishDeny, o.publishDeny) && p.publishesAll == o.publishesAll &&
 		slices.Equal(p.subscribeAllow, o.subscribeAllow) && slices.Equal(p.subscribeDeny, o.subscribeDeny)

@@ -308,11 +308,11 @@ func (t *trust) dayTimeEnd(user *jwt.UserClaims, wall int64) int64 {
 // identityOf builds the identity of a verified user.
 func identityOf(user *jwt.UserClaims, a *Account, way ConnType, end int64) (Identity, error) {
 	permissions, err := permissionsOf(&user.Permissions)
-	if err != nil {
-		return Identity{}, errJWT
+	if permissions == nil && err == nil {
+		permissions, err = a.permissions, a.permissionsErr
 	}
-	if permissions == nil {
-		permissions = a.permissions
+	if err != nil {
+		return Identity{}, loginError(err)
 	}
 	limits := &a.Claims.Limits
 	connections := limits.Conn

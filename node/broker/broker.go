@@ -10,6 +10,7 @@
 package broker
 
 import (
+	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/broker/exports"
 	"weir/node/broker/msgtrace"
@@ -55,6 +56,8 @@ type Handlers struct {
 	Monitor   Monitor
 	// MQTT may be nil.
 	MQTT Sessions
+	// Version returns the cluster version as this server knows it. Only the requests of checked users need it.
+	Version func() rules.Version
 }
 
 // Scheduler measures the time spent on each account.

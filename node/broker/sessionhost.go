@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"fmt"
+	"weir/model/readrules"
+	"weir/model/rules"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/spec/assert"
@@ -65,6 +68,18 @@ func (h *sessionHost) Untaken(m *subs.Message) {
 	if streams := h.handlers.JetStream.Streams; streams != nil {
 		streams.Untaken(m)
 	}
+}
+
+func (h *sessionHost) CannotCheckReads(account string) string {
+	switch {
+	case !h.config.Sessions.Info.JetStream || !h.named[account].jetStream:
+		// The request would go to a server whose version is not known here.
+		return readrules.Violation + ": check_reads needs JetStream to be enabled for the user's account on the user's own server"
+	case !h.handlers.Version().Has(rules.ReadsChecked):
+		return fmt.Sprintf("%s: check_reads needs cluster version %d; upgrade all servers and remove hold_version",
+			readrules.Violation, rules.Version(rules.ReadsChecked))
+	}
+	return ""
 }
 
 func (h *sessionHost) Session(id ident.Conn) *session.Session { return (*Broker)(h).Session(id) }

@@ -262,6 +262,8 @@ type Permissions struct {
 	Publish, Subscribe Rule
 	// Responses, if not nil, permits publishing to the reply subjects of received messages.
 	Responses *Responses
+	// CheckReads applies Subscribe to the stored messages that the user reads.
+	CheckReads bool
 }
 
 // Rule allows and denies subjects.

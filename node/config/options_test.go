@@ -63,7 +63,7 @@ var documentedBlocks = map[string]block{
 		"authorization { auth_callout { %s } }", "auth_users: [u], issuer: " + publicKey(nkeys.CreateAccount), "parseAuthCallout",
 	},
 	"users":                       {inUser, "user: u", "parseUsers"},
-	"permissions":                 {within(inUser, "user: u, permissions { %s }"), "", "parseUserPermissions"},
+	"permissions":                 {within(inUser, "user: u, permissions { %s }"), "subscribe: own.inbox", "parseUserPermissions"},
 	"permissions.allow_responses": {within(inUser, "user: u, permissions { allow_responses { %s } }"), "", "parseAllowResponses"},
 	"accounts.NAME":               {inAccount, "", "parseAccounts"},
 	"accounts.NAME.limits":        {within(inAccount, "limits { %s }"), "", "parseAccountLimits"},

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -146,11 +147,16 @@ func takePermissions(v value) *Permissions {
 		{"publish pub import", func(v value) { p.Publish = takeRule(v, false) }},
 		{"subscribe sub export", func(v value) { p.Subscribe = takeRule(v, true) }},
 		{"allow_responses allow_response publish_allow_responses", func(v value) { p.Responses = takeResponses(v) }},
+		{"check_reads", func(v value) { v.boolean(&p.CheckReads) }},
 	})
 	if p.Responses == nil {
 		p.Publish.checkEmptyAllow(v, "published")
 	}
 	p.Subscribe.checkEmptyAllow(v, "subscribed to")
+	_, err := auth.NewPermissions(auth.PermissionsConfig{Subscribe: auth.Rules(p.Subscribe), CheckReads: p.CheckReads})
+	if errors.Is(err, auth.ErrCheckReads) { // takePatterns has reported any other error
+		v.problem("%v", err)
+	}
 	if p.Responses != nil && p.Publish.Allow == nil {
 		p.Publish.Allow = []string{}
 	}

@@ -248,8 +248,9 @@ func permissions(p *config.Permissions) *auth.Permissions {
 		return nil
 	}
 	c := auth.PermissionsConfig{
-		Publish:   auth.Rules{Allow: p.Publish.Allow, Deny: p.Publish.Deny},
-		Subscribe: auth.Rules{Allow: p.Subscribe.Allow, Deny: p.Subscribe.Deny},
+		Publish:    auth.Rules{Allow: p.Publish.Allow, Deny: p.Publish.Deny},
+		Subscribe:  auth.Rules{Allow: p.Subscribe.Allow, Deny: p.Subscribe.Deny},
+		CheckReads: p.CheckReads,
 	}
 	if p.Responses != nil {
 		c.Responses = &auth.Responses{Max: p.Responses.Max, ExpiresNanos: p.Responses.ExpiresNanos}

@@ -1,6 +1,7 @@
 package exports
 
 import (
+	"bytes"
 	"container/list"
 	"encoding/json"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
+	"weir/model/readrules"
 	"weir/model/subject"
 	"weir/node/broker/msgtrace"
 	"weir/node/broker/subs"
@@ -158,11 +160,25 @@ func (v *service) Deliver(_ *subs.Sub, m *subs.Message) bool {
 			return true // the mapping drops it
 		}
 	}
+	if m.Checked && bytes.HasPrefix(request.Subject, []byte("$JS.")) {
+		return v.refuseChecked(m, request.Subject)
+	}
 	request.Header = v.withRequestInfo(m, request.Header)
 	if m.Trace != nil {
 		return v.forwardTraced(m, &request)
 	}
 	return v.forward(m, &request)
+}
+
+// refuseChecked refuses a checked user's message that the import would turn into a JetStream request on the subject to. The user's rules
+// say nothing about the subjects of the exporting account. It reports whether it has answered.
+func (v *service) refuseChecked(m *subs.Message, to []byte) bool {
+	hdr, payload, ok := readrules.Refusal(to, m.Payload, readrules.Elsewhere)
+	if !ok || len(m.Reply) == 0 {
+		return false
+	}
+	v.importer.Send(m.Reply, &subs.Message{Subject: m.Reply, Header: hdr, Payload: payload})
+	return true
 }
 
 // crossed returns a copy of a message for another account.

@@ -51,6 +51,8 @@ func (f *FastPath) Routable(op *wire.Op) bool {
 		return false
 	case len(op.Reply) == 0, bytes.HasPrefix(op.Reply, inboxPrefix):
 		return true
+	case s.policy.reads != nil:
+		return false // see replyEvadesCheck
 	}
 	return op.Reply[0] != '$' && p.MayPublishAll(op.Reply)
 }

@@ -114,6 +114,11 @@ func (s *Session) admit() bool {
 		s.Fail(wire.FailureAuthorization)
 		return false
 	}
+	if s.leaf != nil && identity.Permissions.Reads() != nil {
+		s.refusal = errCheckedLeaf
+		s.Fail(wire.FailureAuthorization)
+		return false
+	}
 	s.leave()
 	if s.leaf != nil {
 		s.leaf.closeStale(&identity)

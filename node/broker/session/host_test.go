@@ -88,6 +88,8 @@ func (b *broker) Rename(_ *Session, to []byte) ([]byte, bool) {
 
 func (b *broker) Untaken(*subs.Message) {}
 
+func (b *broker) CannotCheckReads(string) string { return "" }
+
 func (b *broker) Outbox() *Outbox { return &b.outbox }
 
 func (b *broker) Session(id ident.Conn) *Session {

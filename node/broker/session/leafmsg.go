@@ -170,6 +170,9 @@ func (l *leaf) maySend(m *subs.Message, queue string) bool {
 	if !l.lastOutAllowed {
 		return false
 	}
+	if isCheckedRequest(m) {
+		return false // the other server may ignore the user's rules
+	}
 	p := &l.session.policy
 	if p.permissions == nil {
 		return true

@@ -201,6 +201,9 @@ func (q *MQTT) Admit(to, reply, hdr, payload []byte) (mapped, marked []byte, per
 	if !s.policy.mayPublish(to) || reservedReply(reply) || s.policy.checkIndirect(to, reply, hdr, payload) != "" {
 		return to, nil, false
 	}
+	if s.policy.reads != nil && !s.policy.mayPublishByMQTT(to, hdr) {
+		return to, nil, false
+	}
 	return to, s.policy.markLimited(to, hdr), true
 }
 

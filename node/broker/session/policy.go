@@ -8,6 +8,7 @@ import (
 
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/readrules"
 	"weir/model/subject"
 	"weir/node/auth"
 	"weir/node/broker/msgtrace"
@@ -29,11 +30,14 @@ type policy struct {
 	user, origin string
 	// permissions is nil if everything is allowed.
 	permissions *auth.Permissions
+	// reads is nil unless the user's reads are checked; see reads.go. rulesHeader is an immutable header with only these rules.
+	reads       *readrules.Rules
+	rulesHeader []byte
 	// system is set for connections of the system account.
 	system bool
 	// leaf is set if the other side is a server, which makes requests for its clients.
 	leaf bool
-	// filtered is set once a subscription overlaps a deny rule, so that each delivery must be checked.
+	// filtered is set if each delivery must be checked, because a subscription overlaps a deny rule or the user's reads are checked.
 	filtered bool
 	// replies holds the reply subjects that the client may publish to; nil without allow_responses.
 	replies *auth.Replies
@@ -51,11 +55,25 @@ func (p *policy) setPermissions(permissions *auth.Permissions, active []*subs.Su
 		p.replies = auth.NewReplies(*permissions.Responses())
 	}
 	p.filtered = permissions != nil && slices.ContainsFunc(active, func(sub *subs.Sub) bool { return permissions.Filters([]byte(sub.Pattern)) })
+
+	p.reads = permissions.Reads()
+	if p.reads != nil {
+		p.filtered = true
+		p.rulesHeader = header.Append(nil, readrules.Field, p.reads.String())
+	}
 }
 
 // mayDeliver reports whether the client may receive m: neither the subject it is routed to nor the one it shows may be denied.
 func (p *policy) mayDeliver(m *subs.Message, queue string) bool {
-	return p.permissions.MayDeliver(m.To, queue) && (bytes.Equal(m.To, m.Subject) || p.permissions.MayDeliver(m.Subject, queue))
+	switch {
+	case !p.permissions.MayDeliver(m.To, queue):
+		return false
+	case bytes.Equal(m.To, m.Subject):
+		return true
+	case p.reads != nil && !readrules.Permits(p.reads, m.Subject):
+		return false // the consumer is somebody else's, or its filters or the user's rules have changed since the leader's check
+	}
+	return p.permissions.MayDeliver(m.Subject, queue)
 }
 
 // inboxPrefix starts the first token of inboxes, including custom ones such as _INBOX_app.
@@ -80,6 +98,9 @@ func (p *policy) checkIndirect(to, reply, hdr, payload []byte) string {
 
 // mayReply reports whether a request may name a reply subject.
 func (p *policy) mayReply(to, reply []byte) bool {
+	if p.reads != nil && p.replyEvadesCheck(to, reply) {
+		return false
+	}
 	if p.mayBeSent(reply) || !p.guardsReply(to, reply) || p.table.OnlyOf(p.conn, reply) {
 		return true
 	}
@@ -122,7 +143,11 @@ func (p *policy) guardsReply(to, reply []byte) bool {
 // checkUses is checkIndirect for the subjects that the body of an API request names.
 func (p *policy) checkUses(u uses) string {
 	for _, target := range u.deliver {
-		if to := []byte(target); !p.mayBeSent(to) && !p.mayReceive(to, []byte(u.group)) {
+		to := []byte(target)
+		if p.reads != nil && p.deliveryEvadesCheck(to) {
+			return violation(to)
+		}
+		if !p.mayBeSent(to) && !p.mayReceive(to, []byte(u.group)) {
 			return violation(to)
 		}
 	}
@@ -215,6 +240,9 @@ func (p *policy) mayCause(to []byte) bool {
 	}
 	if p.permissions == nil {
 		return true
+	}
+	if p.reads != nil && bytes.HasPrefix(to, jetStreamPrefix) {
+		return false // a message that the server sends for the user would lack the user's rules
 	}
 	allowed := p.permissions.MayPublishAll(to) || p.allowedByDomain(to)
 	return allowed && !p.deniedByDomain(to)

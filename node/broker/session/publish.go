@@ -77,7 +77,7 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 		op = &renamed
 	}
 	if !s.policy.mayPublish(op.Subject) {
-		p.reject(t, violation(op.Subject))
+		p.deny(op, t, violation(op.Subject))
 		return
 	}
 	if len(op.Reply) > 0 && reservedReply(op.Reply) {
@@ -85,9 +85,24 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 		return
 	}
 	if refused := s.policy.checkIndirect(op.Subject, op.Reply, op.Header, op.Payload); refused != "" {
-		p.reject(t, refused)
-		p.refuseRequest(op.Subject, op.Reply, refused)
+		p.deny(op, t, refused)
+		if s.policy.reads == nil {
+			p.refuseRequest(op.Subject, op.Reply, refused)
+		}
 		return
+	}
+
+	hdr := op.Header
+	if s.policy.permissions != nil {
+		hdr = s.policy.markLimited(op.Subject, s.policy.vetResponse(op.Subject, hdr))
+	}
+	checked := s.policy.reads != nil
+	if checked {
+		marked, ok := p.admitChecked(op, hdr, t)
+		if !ok {
+			return
+		}
+		hdr = marked
 	}
 	s.acknowledge()
 
@@ -97,7 +112,8 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	m.Subject = op.Subject
 	m.Reply = op.Reply
 	m.Payload = op.Payload
-	m.Header = s.policy.markLimited(op.Subject, s.policy.vetResponse(op.Subject, op.Header))
+	m.Header = hdr
+	m.Checked = checked
 	m.Trace = t
 
 	taken := p.route(m)
@@ -117,6 +133,14 @@ func (p *publisher) accept(op *wire.Op, t *msgtrace.Trace) {
 	default:
 		p.sendNoResponders(op.Subject, op.Reply)
 	}
+}
+
+// deny refuses a publish that the permissions forbid.
+func (p *publisher) deny(op *wire.Op, t *msgtrace.Trace, violation string) {
+	if p.session.policy.reads != nil {
+		p.answerChecked(op, violation)
+	}
+	p.reject(t, violation)
 }
 
 // releaseMessage drops the references to the operation's buffers, which the session may not retain.

@@ -34,6 +34,8 @@ type Host interface {
 	Rename(s *Session, to []byte) (renamed []byte, changed bool)
 	// Untaken reports a message that has had no receiver so far, and whose client wants a no-responders status.
 	Untaken(m *subs.Message)
+	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".
+	CannotCheckReads(account string) string
 	// Outbox returns the outbox that all sessions share.
 	Outbox() *Outbox
 	// Session returns the session of a connection, or nil.

@@ -38,6 +38,8 @@ type Message struct {
 	AnswersLink ident.Conn
 	// Own marks a request that the server makes on its own behalf, like a client.
 	Own bool
+	// Checked says that the publisher is a client of this server whose reads are checked.
+	Checked bool
 	// Imported says that the message comes from another account, by the import of a service.
 	Imported bool
 	// Exported is set while a subscription of another account gets the message, by the import of a stream.

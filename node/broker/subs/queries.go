@@ -77,6 +77,11 @@ func (x *index) Captured(to []byte) bool {
 	return slices.ContainsFunc(result.Plain, func(s *Sub) bool { return s.Home && !s.Upstream }) || result.groupNamed(HomeGroup) != nil
 }
 
+// ImportsService reports whether a service import takes messages on the subject.
+func (x *index) ImportsService(to []byte) bool {
+	return slices.ContainsFunc(x.matchInternal(to).Plain, func(s *Sub) bool { return s.Home && s.Through != nil })
+}
+
 // OnlyOf reports whether only this connection subscribes to the subject. Other connections' patterns of nothing but wildcards are
 // ignored, since they observe everything. Streams and the server's other subscriptions always count.
 func (x *index) OnlyOf(conn ident.Conn, to []byte) (own bool) {

@@ -18,6 +18,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
+	"weir/model/readrules"
 	"weir/model/stream"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/limits"
@@ -182,6 +183,8 @@ type API struct {
 	batches, lists fairshare.Gate
 	// nextUsage has the round of each account that INFO requests can still join.
 	nextUsage map[string]*usageRound
+	// lastReader holds the rules of the latest request of a checked user, or nil.
+	lastReader *readrules.Rules
 }
 
 // New returns an API on the backend.
@@ -238,10 +241,17 @@ const largeBytes = 8 << 10
 // Handle answers the request, now or later. In a cluster it should be called on the leader of the request's Target.
 func (a *API) Handle(r *Request) Outcome {
 	e, args, ok := a.endpoint(r)
-	if !ok {
+	checked := r.isChecked()
+	if !ok && !checked {
 		return Ignored
 	}
+	if !ok {
+		e = &unknownEndpoint
+	}
 	c := a.call(e, args, r)
+	if checked && !c.admitReader(r) {
+		return Handled
+	}
 	if len(r.Body) < largeBytes {
 		return a.handle(c, r)
 	}

@@ -10,6 +10,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/jsapi/advisory"
 	"weir/model/meta"
+	"weir/model/readrules"
 	"weir/node/jetstream/internal/api/msgget"
 	"weir/spec/assert"
 	"weir/spec/ident"
@@ -28,6 +29,8 @@ type call struct {
 	// sender is Request.Sender. showsConsumers is set if the answer depends on the progress of all consumers of the stream.
 	sender         uint64
 	showsConsumers bool
+	// reader says what the requester may read. It is nil unless the requester is a checked user.
+	reader *readrules.Rules
 	// limits are the limits of the account, once admitted.
 	limits *jsapi.Limits
 	// create is the decoded body of a consumer create, nil for other requests.

@@ -29,6 +29,10 @@ func (c *call) consumerCreate([]byte) {
 		c.refuse(err)
 		return
 	}
+	if err := c.restrictConsumer(); err != nil {
+		c.refuse(err)
+		return
+	}
 	if config.Replicas > 1 && !c.limits.Clustered {
 		c.refuse(jsapi.CodeStreamReplicasNotSupported.Err())
 		return
@@ -56,8 +60,13 @@ func (c *call) normalizeConsumer(filters *jsapi.ListCheck) {
 			c.releaseJobs(entry, s)
 			return
 		}
+		state := s.ConsumerByName(consumerName(config))
+		if err := c.restrictUpdate(state); err != nil {
+			c.refuse(err)
+			return
+		}
 		var old *jsapi.ConsumerConfig
-		if state := s.ConsumerByName(consumerName(config)); state != nil {
+		if state != nil {
 			old = state.Config()
 			config.TakePause(old)
 			if resumes(config, old) {
@@ -297,9 +306,9 @@ func (c *call) respondCreated(entry *meta.Stream) {
 		c.refuse(c.orGone(entry, jsapi.CodeConsumerOffline.Err()))
 		return
 	}
-	state := s.ConsumerByName(c.consumer)
-	if state == nil {
-		c.refuse(jsapi.CodeConsumerNotFound.Err())
+	state, err := c.usableConsumer(s)
+	if err != nil {
+		c.refuse(err)
 		return
 	}
 	info := c.describeConsumer(entry, state)

@@ -17,8 +17,8 @@ func (c *call) consumerPause(body []byte) {
 		return
 	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		if s.ConsumerByName(c.consumer) == nil {
-			c.refuse(jsapi.CodeConsumerNotFound.Err())
+		if _, err := c.usableConsumer(s); err != nil {
+			c.refuse(err)
 			return
 		}
 		var config jsapi.ConsumerConfig
@@ -58,10 +58,10 @@ func (c *call) consumerUnpin(body []byte) {
 		return
 	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
-		state := s.ConsumerByName(c.consumer)
+		state, err := c.usableConsumer(s)
 		switch {
-		case state == nil:
-			c.refuse(jsapi.CodeConsumerNotFound.Err())
+		case err != nil:
+			c.refuse(err)
 			return
 		case !slices.Contains(state.Config().PriorityGroups, request.Group):
 			c.refuse(jsapi.CodeConsumerInvalidPriorityGroup.Err())

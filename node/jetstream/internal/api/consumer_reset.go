@@ -24,6 +24,10 @@ func (c *call) reset(r *Request) Outcome {
 	if state == nil {
 		return Ignored
 	}
+	if c.hides(state) {
+		c.refuseReset(notCovered())
+		return Handled
+	}
 	if !jsapi.LevelServed(r.Header) {
 		c.refuseReset(jsapi.CodeRequiredApiLevel.Err())
 		return Handled

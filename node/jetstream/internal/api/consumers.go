@@ -10,6 +10,8 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/readrules"
+	"weir/model/stream"
 )
 
 // describeConsumer returns the consumer info for create and info responses. Lists use it too, except for the metadata.
@@ -41,9 +43,9 @@ func (c *call) describeConsumer(entry *meta.Stream, state *consumer.State) *jsap
 func (c *call) consumerInfo([]byte) {
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		c.answer(func() (any, *jsapi.Error) {
-			state := s.ConsumerByName(c.consumer)
-			if state == nil {
-				return nil, jsapi.CodeConsumerNotFound.Err()
+			state, err := c.usableConsumer(s)
+			if err != nil {
+				return nil, err
 			}
 			info := c.describeConsumer(entry, state)
 			info.Config = info.Config.ForResponse()
@@ -60,7 +62,7 @@ func (c *call) consumerNames(body []byte) {
 	}
 	c.withStream(func(_ *meta.Stream, s Stream) {
 		c.answer(func() (any, *jsapi.Error) {
-			states := s.Consumers()
+			states := c.visibleConsumers(s)
 			response := jsapi.ConsumerNamesResponse{Response: c.response(), Consumers: []string{}}
 			var lo, hi int
 			response.Page, lo, hi = page(len(states), request.Offset, jsapi.NamesPageMax)
@@ -83,7 +85,7 @@ func (c *call) consumerList(body []byte) {
 	list := func(entry *meta.Stream, s Stream) {
 		response := &jsapi.ConsumerListResponse{Response: c.response(), Consumers: []*jsapi.ConsumerInfo{}}
 		var states []*consumer.State
-		if !c.api.guarded(c.subject, func() { states = s.Consumers() }) {
+		if !c.api.guarded(c.subject, func() { states = c.visibleConsumers(s) }) {
 			c.refuse(defect())
 			return
 		}
@@ -92,8 +94,8 @@ func (c *call) consumerList(body []byte) {
 		c.backend.Charge(c.account, cost.Of(len(states), cost.Examine))
 		states = slices.Clone(states[lo:hi])
 		l := listing{call: c, response: response, field: "consumers", page: &response.Page, count: len(states), item: func(i int) any {
-			if s.ConsumerByName(states[i].Name()) != states[i] {
-				return nil // deleted meanwhile
+			if s.ConsumerByName(states[i].Name()) != states[i] || c.hides(states[i]) {
+				return nil // deleted or updated meanwhile
 			}
 			return c.describeConsumer(entry, states[i])
 		}}
@@ -109,15 +111,32 @@ func (c *call) consumerDelete(body []byte) {
 	if !c.requireEmpty(body) {
 		return
 	}
-	c.lookup(func(entry *meta.Stream) {
-		del := command.DeleteConsumerArgs{Name: c.consumer}.Command()
-		c.propose(entry.Group, &del, func(r *effect.Effect) {
-			if r.Err != nil {
-				c.refuse(c.orGone(entry, r.Err))
-				return
-			}
-			c.succeed()
-		})
+	if c.reader == nil {
+		c.lookup(func(entry *meta.Stream) { c.deleteConsumer(entry, 0) })
+		return
+	}
+	c.withStream(func(entry *meta.Stream, s Stream) {
+		state, err := c.usableConsumer(s)
+		switch {
+		case err != nil:
+			c.refuse(err)
+		case stream.IsLocal(state.ID()):
+			c.deleteConsumer(entry, 0) // the log does not know this id
+		default:
+			c.deleteConsumer(entry, state.ID())
+		}
+	})
+}
+
+// deleteConsumer deletes the consumer of the request. An id other than 0 protects a newer consumer of the same name.
+func (c *call) deleteConsumer(entry *meta.Stream, id uint64) {
+	del := command.DeleteConsumerArgs{Name: c.consumer, ID: id}.Command()
+	c.propose(entry.Group, &del, func(r *effect.Effect) {
+		if r.Err != nil {
+			c.refuse(c.orGone(entry, r.Err))
+			return
+		}
+		c.succeed()
 	})
 }
 
@@ -136,6 +155,11 @@ func (c *call) next(r *Request) Outcome {
 		return NoResponders
 	}
 	if r.Reply == "" {
+		return Handled
+	}
+	if c.hides(state) {
+		// The user's server would drop the deliveries, but each would cost the consumer's owner an attempt.
+		c.denyRead(r, readrules.NotCovered)
 		return Handled
 	}
 	if !jsapi.LevelServed(r.Header) {

@@ -27,6 +27,8 @@ type endpoint struct {
 	system bool
 	// clustered says that a standalone server refuses the request.
 	clustered bool
+	// checked says what the endpoint does for a user whose reads are checked.
+	checked access
 	// kind is the type of the response.
 	kind string
 	// failed builds the response that carries an error: the zero value of the response in the reference server.
@@ -35,7 +37,7 @@ type endpoint struct {
 	bodyFirst func(*call, []byte) bool
 	// run answers the request.
 	run func(*call, []byte)
-	// direct, if any, replaces everything above: such requests are answered by messages, not by JSON.
+	// direct, if any, replaces bodyFirst and run: such requests are answered by messages, not by JSON.
 	direct func(*call, *Request) Outcome
 }
 
@@ -91,61 +93,75 @@ var systemEndpoint = endpoint{kind: jsapi.TypeSystem, failed: bare, run: func(*c
 // endpoints returns the table, the most frequent rows first.
 func endpoints() []endpoint {
 	return []endpoint{
-		{words: "CONSUMER.MSG.NEXT.", form: consumerArgs, direct: (*call).next},
-		{words: directGetWords, form: streamArg, direct: (*call).directGet},
-		{words: directGetWords, form: streamTailArgs, direct: (*call).directGet},
+		{words: "CONSUMER.MSG.NEXT.", checked: bySubject, form: consumerArgs, direct: (*call).next},
+		{words: directGetWords, checked: bySubject, form: streamArg, direct: (*call).directGet},
+		{words: directGetWords, checked: bySubject, form: streamTailArgs, direct: (*call).directGet},
 
-		{words: "INFO", catalog: true, kind: jsapi.TypeAccountInfo, failed: bare, run: (*call).accountInfo},
-		{words: "STREAM.INFO.", form: streamArg, kind: jsapi.TypeStreamInfo, failed: failedStreamInfo, run: (*call).streamInfo},
-		{words: "STREAM.CREATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamCreate, failed: bare, run: (*call).streamCreate},
-		{words: "STREAM.UPDATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamUpdate, failed: bare, run: (*call).streamUpdate},
-		{words: "STREAM.DELETE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamDelete, failed: success, run: (*call).streamDelete},
-		{words: "STREAM.NAMES", catalog: true, kind: jsapi.TypeStreamNames, failed: failedStreamNames, run: (*call).streamNames},
-		{words: "STREAM.LIST", catalog: true, kind: jsapi.TypeStreamList, failed: failedStreamList, run: (*call).streamList},
-		{words: "STREAM.PURGE.", form: streamArg, kind: jsapi.TypeStreamPurge, failed: failedPurge, run: (*call).streamPurge},
-		{words: "STREAM.MSG.GET.", form: streamArg, kind: jsapi.TypeMsgGet, failed: bare, run: (*call).msgGet},
-		{words: "STREAM.MSG.DELETE.", form: streamArg, kind: jsapi.TypeMsgDelete, failed: success, run: (*call).msgDelete},
+		{words: "INFO", checked: public, catalog: true, kind: jsapi.TypeAccountInfo, failed: bare, run: (*call).accountInfo},
+		{words: "STREAM.INFO.", checked: bySubject, form: streamArg, kind: jsapi.TypeStreamInfo, failed: failedStreamInfo,
+			run: (*call).streamInfo},
+		{words: "STREAM.CREATE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamCreate, failed: bare,
+			run: (*call).streamCreate},
+		{words: "STREAM.UPDATE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamUpdate, failed: bare,
+			run: (*call).streamUpdate},
+		{words: "STREAM.DELETE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamDelete, failed: success,
+			run: (*call).streamDelete},
+		{words: "STREAM.NAMES", checked: public, catalog: true, kind: jsapi.TypeStreamNames, failed: failedStreamNames,
+			run: (*call).streamNames},
+		{words: "STREAM.LIST", checked: public, catalog: true, kind: jsapi.TypeStreamList, failed: failedStreamList,
+			run: (*call).streamList},
+		{words: "STREAM.PURGE.", checked: forbidden, form: streamArg, kind: jsapi.TypeStreamPurge, failed: failedPurge,
+			run: (*call).streamPurge},
+		{words: "STREAM.MSG.GET.", checked: bySubject, form: streamArg, kind: jsapi.TypeMsgGet, failed: bare, run: (*call).msgGet},
+		{words: "STREAM.MSG.DELETE.", checked: forbidden, form: streamArg, kind: jsapi.TypeMsgDelete, failed: success,
+			run: (*call).msgDelete},
 
-		{words: "CONSUMER.CREATE.", form: createArgs, kind: jsapi.TypeConsumerCreate, failed: bare,
+		{words: "CONSUMER.CREATE.", checked: bySubject, form: createArgs, kind: jsapi.TypeConsumerCreate, failed: bare,
 			bodyFirst: (*call).decodeConsumer, run: (*call).consumerCreate},
-		{words: "CONSUMER.DURABLE.CREATE.", form: consumerArgs, kind: jsapi.TypeConsumerCreate, failed: bare,
+		{words: "CONSUMER.DURABLE.CREATE.", checked: bySubject, form: consumerArgs, kind: jsapi.TypeConsumerCreate, failed: bare,
 			bodyFirst: (*call).decodeConsumer, run: (*call).consumerCreate},
-		{words: "CONSUMER.INFO.", form: consumerArgs, kind: jsapi.TypeConsumerInfo, failed: bare,
+		{words: "CONSUMER.INFO.", checked: bySubject, form: consumerArgs, kind: jsapi.TypeConsumerInfo, failed: bare,
 			bodyFirst: (*call).requireEmpty, run: (*call).consumerInfo},
-		{words: "CONSUMER.NAMES.", form: streamArg, kind: jsapi.TypeConsumerNames, failed: failedConsumerNames,
+		{words: "CONSUMER.NAMES.", checked: bySubject, form: streamArg, kind: jsapi.TypeConsumerNames, failed: failedConsumerNames,
 			run: (*call).consumerNames},
-		{words: "CONSUMER.LIST.", form: streamArg, kind: jsapi.TypeConsumerList, failed: failedConsumerList,
+		{words: "CONSUMER.LIST.", checked: bySubject, form: streamArg, kind: jsapi.TypeConsumerList, failed: failedConsumerList,
 			run: (*call).consumerList},
-		{words: "CONSUMER.DELETE.", form: consumerArgs, kind: jsapi.TypeConsumerDelete, failed: success,
+		{words: "CONSUMER.DELETE.", checked: bySubject, form: consumerArgs, kind: jsapi.TypeConsumerDelete, failed: success,
 			run: (*call).consumerDelete},
 
-		{words: "STREAM.SNAPSHOT.", form: streamArg, kind: jsapi.TypeStreamSnapshot, failed: bare, run: (*call).snapshot},
-		{words: "STREAM.RESTORE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRestore, failed: failedRestore, run: (*call).restore},
-		{words: "STREAM.LEADER.STEPDOWN.", form: streamArg, kind: jsapi.TypeStreamStepDown, failed: success,
+		{words: "STREAM.SNAPSHOT.", checked: forbidden, form: streamArg, kind: jsapi.TypeStreamSnapshot, failed: bare,
+			run: (*call).snapshot},
+		{words: "STREAM.RESTORE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamRestore, failed: failedRestore,
+			run: (*call).restore},
+		{words: "STREAM.LEADER.STEPDOWN.", checked: forbidden, form: streamArg, kind: jsapi.TypeStreamStepDown, failed: success,
 			clustered: true, run: (*call).streamStepDown},
-		{words: "STREAM.PEER.REMOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamRemovePeer, failed: success,
+		{words: "STREAM.PEER.REMOVE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamRemovePeer, failed: success,
 			clustered: true, run: (*call).streamPeerRemove},
-		{words: "STREAM.PEER.EVACUATE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamEvacuate, failed: success,
+		{words: "STREAM.PEER.EVACUATE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamEvacuate, failed: success,
 			clustered: true, run: (*call).streamPeerRemove},
-		{words: "STREAM.CANCEL_MOVE.", form: streamArg, catalog: true, kind: jsapi.TypeStreamCancelMove, failed: bare,
+		{words: "STREAM.CANCEL_MOVE.", checked: forbidden, form: streamArg, catalog: true, kind: jsapi.TypeStreamCancelMove, failed: bare,
 			clustered: true, run: (*call).streamCancelMove},
-		{words: "CONSUMER.LEADER.STEPDOWN.", form: consumerArgs, kind: jsapi.TypeConsumerStepDown, failed: success,
+		{words: "CONSUMER.LEADER.STEPDOWN.", checked: forbidden, form: consumerArgs, kind: jsapi.TypeConsumerStepDown, failed: success,
 			clustered: true, run: (*call).consumerStepDown},
-		{words: "CONSUMER.PEER.REMOVE.", form: consumerArgs, kind: jsapi.TypeConsumerRemove, failed: success,
+		{words: "CONSUMER.PEER.REMOVE.", checked: forbidden, form: consumerArgs, kind: jsapi.TypeConsumerRemove, failed: success,
 			clustered: true, run: (*call).consumerPeerRemove},
-		{words: "CONSUMER.PEER.EVACUATE.", form: consumerArgs, kind: jsapi.TypeConsumerEvacuate, failed: success,
+		{words: "CONSUMER.PEER.EVACUATE.", checked: forbidden, form: consumerArgs, kind: jsapi.TypeConsumerEvacuate, failed: success,
 			clustered: true, run: (*call).consumerPeerRemove},
-		{words: "CONSUMER.PAUSE.", form: consumerArgs, kind: jsapi.TypeConsumerPause, failed: failedPause,
+		{words: "CONSUMER.PAUSE.", checked: bySubject, form: consumerArgs, kind: jsapi.TypeConsumerPause, failed: failedPause,
 			run: (*call).consumerPause},
-		{words: "CONSUMER.UNPIN.", form: consumerArgs, kind: jsapi.TypeConsumerUnpin, failed: bare,
+		{words: "CONSUMER.UNPIN.", checked: bySubject, form: consumerArgs, kind: jsapi.TypeConsumerUnpin, failed: bare,
 			run: (*call).consumerUnpin},
-		{words: "CONSUMER.RESET.", form: consumerArgs, kind: jsapi.TypeConsumerReset, failed: failedReset,
+		{words: "CONSUMER.RESET.", checked: bySubject, form: consumerArgs, kind: jsapi.TypeConsumerReset, failed: failedReset,
 			direct: (*call).reset},
 
-		{words: "MQTT.SESSION.LIST", stream: mqtt.StreamName, kind: jsapi.TypeMQTTSessions, failed: bare, run: (*call).mqttSessionList},
-		{words: "MQTT.SESSION.DELETE", stream: mqtt.StreamName, kind: jsapi.TypeMQTTDelete, failed: bare, run: (*call).mqttSessionDelete},
-		{words: "MQTT.RETAINED.LIST", stream: mqtt.StreamName, kind: jsapi.TypeMQTTRetained, failed: bare, run: (*call).mqttRetainedList},
-		{words: "MQTT.RETAINED.DELETE", stream: mqtt.StreamName, kind: jsapi.TypeMQTTDelete, failed: bare, run: (*call).mqttRetainedDelete},
+		{words: "MQTT.SESSION.LIST", checked: forbidden, stream: mqtt.StreamName, kind: jsapi.TypeMQTTSessions, failed: bare,
+			run: (*call).mqttSessionList},
+		{words: "MQTT.SESSION.DELETE", checked: forbidden, stream: mqtt.StreamName, kind: jsapi.TypeMQTTDelete, failed: bare,
+			run: (*call).mqttSessionDelete},
+		{words: "MQTT.RETAINED.LIST", checked: forbidden, stream: mqtt.StreamName, kind: jsapi.TypeMQTTRetained, failed: bare,
+			run: (*call).mqttRetainedList},
+		{words: "MQTT.RETAINED.DELETE", checked: forbidden, stream: mqtt.StreamName, kind: jsapi.TypeMQTTDelete, failed: bare,
+			run: (*call).mqttRetainedDelete},
 	}
 }
 
@@ -178,6 +194,7 @@ func allEndpoints() []endpoint {
 	all := endpoints()
 	for _, e := range systemEndpoints() {
 		e.system = true
+		e.checked = forbidden
 		e.catalog = true
 		e.clustered = e.kind != jsapi.TypeAccountPurge
 		all = append(all, e)

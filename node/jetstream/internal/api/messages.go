@@ -155,7 +155,7 @@ func (c *call) getDirectly(entry *meta.Stream, r *Request) {
 // get prepares a read of the messages of a stream.
 func (c *call) get(entry *meta.Stream) *msgget.Get {
 	return &msgget.Get{
-		Node: c.backend, Source: source{c}, Batches: &c.api.batches,
+		Node: c.backend, Source: source{c}, Batches: &c.api.batches, Reader: c.reader,
 		Entry: entry, ReplyTo: c.reply, BytesMax: c.api.config.PendingBytes, RequestBytes: c.bytes,
 	}
 }

@@ -62,6 +62,10 @@ func (c *call) streamInfo(body []byte) {
 	if !c.decodeOptional(body, &request) {
 		return
 	}
+	if c.reader != nil && request.SubjectsFilter != "" && !c.reader.Covers(request.SubjectsFilter) {
+		c.refuse(notCovered())
+		return
+	}
 	c.withStream(func(entry *meta.Stream, s Stream) {
 		if subject.Valid(request.SubjectsFilter) {
 			c.scan(&subjectsInfo{call: c, entry: entry, stream: s, request: &request})

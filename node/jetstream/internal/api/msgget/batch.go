@@ -73,6 +73,9 @@ func (g *Get) newBatch(r *jsapi.MsgGetRequest) *batch {
 // directBatch answers a batch of consecutive messages, of one filter or of all subjects.
 func (g *Get) directBatch(s Stream, r *jsapi.MsgGetRequest) {
 	b := g.newBatch(r)
+	if !g.admitPatterns(b.pattern()) {
+		return
+	}
 	b.next = r.Seq
 	if r.StartTime != nil {
 		b.next = s.SeqAtTime(int64(*r.StartTime))

@@ -6,8 +6,10 @@ import (
 	"strings"
 
 	"weir/disk/msgstore"
+	"weir/model/cost"
 	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/readrules"
 	"weir/model/stream"
 	"weir/model/subject"
 )
@@ -83,6 +85,8 @@ func (g *Get) directOne(s Stream, r *jsapi.MsgGetRequest) {
 			g.Node.Reply(g.Entry.Account, g.ReplyTo, header.AppendEnd(hdr), m.Payload)
 		case jsapi.CodeNoMessageFound.Is(err):
 			g.status(jsapi.StatusMessageNotFound)
+		case err == errNotCovered:
+			g.status(statusNotCovered)
 		case err == errUnreadable:
 			g.status(statusUnreadable)
 		case jsapi.CodeStreamGeneralError.Is(err):
@@ -117,6 +121,22 @@ func (g *Get) status(line string) {
 
 // StatusHeader returns the header block for a status line such as "404 Message Not Found".
 func StatusHeader(line string) []byte { return header.AppendEnd(appendStatus(nil, line)) }
+
+// statusNotCovered refuses what Get.Reader does not allow.
+const statusNotCovered = "403 " + readrules.NotCovered
+
+// admitPatterns ends a batch, and reports false, unless the requester may read all that its patterns select.
+func (g *Get) admitPatterns(patterns ...string) bool {
+	if g.Reader == nil {
+		return true
+	}
+	g.Node.Charge(g.Entry.Account, cost.Of(len(patterns)*g.Reader.Len(), cost.Match))
+	if !g.Reader.CoversAll(patterns) {
+		g.status(statusNotCovered)
+		return false
+	}
+	return true
+}
 
 // statusUnreadable is the status for a stored message that cannot be read.
 const statusUnreadable = "500 Message Can Not Be Read"

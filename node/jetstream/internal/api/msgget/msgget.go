@@ -11,6 +11,7 @@ import (
 	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/readrules"
 	"weir/model/stream"
 	"weir/model/stream/query"
 	"weir/node/internal/fairshare"
@@ -45,6 +46,8 @@ type Get struct {
 	Batches *fairshare.Gate
 	// Entry is the stream to read.
 	Entry *meta.Stream
+	// Reader says which messages the requester may read; nil allows all.
+	Reader *readrules.Rules
 	// ReplyTo is the subject for the answers to a direct get.
 	ReplyTo string
 	// BytesMax is the default and the limit for the size of a batch.

@@ -31,6 +31,9 @@ type multi struct {
 
 // directMulti answers with the last message of each of many subjects.
 func (g *Get) directMulti(s Stream, r *jsapi.MsgGetRequest) {
+	if !g.admitPatterns(r.MultiLast...) {
+		return
+	}
 	for _, pattern := range r.MultiLast {
 		switch {
 		case !subject.Valid(pattern):

@@ -1,0 +1,155 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+
+	"weir/model/consumer"
+	"weir/model/cost"
+	"weir/model/header"
+	"weir/model/jsapi"
+	"weir/model/mqtt"
+	"weir/model/readrules"
+)
+
+// The request of a checked user carries the rules for what that user may read; see package readrules. This file holds the request to them.
+
+// access says what an endpoint does for a checked user. An endpoint that does not say refuses.
+type access string
+
+const (
+	// forbidden endpoints could reveal, copy or remove any message.
+	forbidden access = "forbidden"
+	// public endpoints show nothing about single messages.
+	public access = "public"
+	// bySubject endpoints have a handler that holds the request to call.reader.
+	bySubject access = "by subject"
+)
+
+const notForCheckedUsers = readrules.Violation + ": check_reads does not allow this request"
+
+// unknownEndpoint stands for a subject that no endpoint has.
+var unknownEndpoint = endpoint{kind: jsapi.TypeSystem, failed: bare, checked: forbidden}
+
+// isChecked reports whether the request is that of a checked user.
+func (r *Request) isChecked() bool { return len(r.Header) > 0 && header.Has(r.Header, readrules.Field) }
+
+// admitReader sets c.reader for the request of a checked user. It refuses the request, and reports false, if such a user may not make it.
+func (c *call) admitReader(r *Request) bool {
+	reader, err := c.api.parseReader(header.Get(r.Header, readrules.Field))
+	if err != nil {
+		c.denyRead(r, fmt.Sprintf("%s: invalid header field %s: %v", readrules.Violation, readrules.Field, err))
+		return false
+	}
+
+	allowed := c.endpoint.checked == public || c.endpoint.checked == bySubject
+	// The subjects in the stream of the MQTT sessions are not those to which permissions apply.
+	if !allowed || c.stream == mqtt.StreamName {
+		c.denyRead(r, notForCheckedUsers)
+		return false
+	}
+	c.reader = reader
+	return true
+}
+
+// parseReader is readrules.Parse, which it skips for the further requests of a burst from one user.
+func (a *API) parseReader(field []byte) (reader *readrules.Rules, err error) {
+	if a.lastReader == nil || a.lastReader.String() != string(field) {
+		a.lastReader, err = readrules.Parse(string(field))
+	}
+	return a.lastReader, err
+}
+
+// denyRead refuses a request of any kind for which call.begin has not run.
+func (c *call) denyRead(r *Request, description string) {
+	if c.endpoint.failed != nil {
+		c.begin(r)
+		c.refuse(readrules.Error(description))
+		return
+	}
+	hdr, payload, ok := readrules.Refusal([]byte(c.subject), nil, description)
+	if ok && c.reply != "" {
+		c.backend.Reply(c.account, c.reply, hdr, payload)
+	}
+}
+
+func notCovered() *jsapi.Error { return readrules.Error(readrules.NotCovered) }
+
+// covers reports whether a checked user may read all that the filters select, and charges the account for the comparisons.
+func (c *call) covers(filters []string) bool {
+	c.backend.Charge(c.account, cost.Of(max(len(filters), 1)*c.reader.Len(), cost.Match))
+	return c.reader.CoversAll(filters)
+}
+
+// hides reports whether the requester is a checked user who may neither use nor see a consumer. state may be nil.
+func (c *call) hides(state *consumer.State) bool {
+	return c.reader != nil && state != nil && !c.covers(state.Config().Filters())
+}
+
+// usableConsumer returns the consumer of the request, or an error if it is missing or hidden.
+func (c *call) usableConsumer(s Stream) (*consumer.State, *jsapi.Error) {
+	state := s.ConsumerByName(c.consumer)
+	switch {
+	case state == nil:
+		return nil, jsapi.CodeConsumerNotFound.Err()
+	case c.hides(state):
+		return nil, notCovered()
+	}
+	return state, nil
+}
+
+// visibleConsumers is Stream.Consumers without the hidden consumers.
+func (c *call) visibleConsumers(s Stream) []*consumer.State {
+	if c.reader == nil {
+		return s.Consumers()
+	}
+	return slices.DeleteFunc(slices.Clone(s.Consumers()), c.hides)
+}
+
+// restrictConsumer holds the consumer that a checked user creates or updates to the user's rules, and may narrow its filters for that.
+func (c *call) restrictConsumer() *jsapi.Error {
+	if c.reader == nil {
+		return nil
+	}
+
+	config := &c.create.Config
+	// A dead letter could copy a message that is pending from an earlier, wider filter.
+	if copies(config) || c.release != "" || config.Metadata[jsapi.MetadataDeadLetter] != "" {
+		return readrules.Error(readrules.Violation + ": check_reads allows no dead-letter subject, and no consumer for a mirror or source")
+	}
+	if c.covers(config.Filters()) {
+		return nil
+	}
+
+	// Clients list and watch keys with a consumer of this kind. A worker's consumer is not narrowed, or it would silently miss messages.
+	onlyWatches := config.Durable == "" && config.AckPolicy == jsapi.AckNone
+	if !onlyWatches {
+		return notCovered()
+	}
+	narrowed, ok := c.reader.Narrow(config.Filters())
+	c.backend.Charge(c.account, cost.Of(len(narrowed)*(len(narrowed)+c.reader.Len()), cost.Match))
+	switch {
+	case !ok:
+		return notCovered()
+	case len(narrowed) == 1:
+		config.FilterSubject, config.FilterSubjects = narrowed[0], nil
+	default:
+		config.FilterSubject, config.FilterSubjects = "", narrowed
+	}
+	return nil
+}
+
+// restrictUpdate keeps a checked user from taking over another user's consumer. old is the consumer that has the name now, or nil.
+func (c *call) restrictUpdate(old *consumer.State) *jsapi.Error {
+	switch {
+	case c.hides(old):
+		return notCovered()
+	case c.reader == nil || old != nil:
+		return nil
+	case c.create.Action == jsapi.ActionUpdate:
+		return jsapi.CodeConsumerDoesNotExist.Err()
+	}
+	// Another user's creation may be ahead of this one in the log.
+	c.create.Action = jsapi.ActionCreate
+	return nil
+}
