@@ -118,5 +118,5 @@ func answerOf(m *message) *scenario.Answer {
 	if m == nil {
 		return nil
 	}
-	return &scenario.Answer{Status: m.status, Reply: m.reply, Header: m.header, Payload: m.payload}
+	return &scenario.Answer{Status: m.status, Subject: m.subject, Reply: m.reply, Header: m.header, Payload: m.payload}
 }

@@ -111,6 +111,8 @@ type Request struct {
 type Answer struct {
 	// Status is the status in the header, 0 without one.
 	Status int
+	// Subject is the subject that the client sees. For a delivery it is the stored subject.
+	Subject []byte
 	// Reply is the answer's own reply subject, as in deliveries.
 	Reply, Header, Payload []byte
 }

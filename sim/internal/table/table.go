@@ -81,6 +81,7 @@ var Rows = []*scenario.Row{
 	&exchanges.Row,
 	&aimed.CallsRow,
 	&features.LeasesRow,
+	&features.CheckedReadsRow,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,
