@@ -8,6 +8,7 @@ import (
 	"io"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -210,6 +211,10 @@ func suggestKey(key string, keys []string) string {
 	if strings.Contains(key, ":") {
 		return "put a space after the colon"
 	}
+	// Between braces, a comma ends the value, so the rest of "10,000" or "1,2" arrives as a key.
+	if _, err := strconv.Atoi(key); err == nil || key == Leader || key == Follower {
+		return "write a number without commas, and several targets in brackets, as in [1, 2]"
+	}
 	return suggest(key, keys)
 }
 
@@ -255,7 +260,9 @@ func (p *parser) readValue(line int, n *yaml.Node, s setting) {
 	}
 	for _, item := range items {
 		item = resolved(item)
-		if item.Kind != yaml.ScalarNode || isEmpty(item) {
+		if s.key == Partition && item.Kind == yaml.SequenceNode {
+			p.fail(line, "partition takes the servers of one side, as in [1, 2]; the others form the second side")
+		} else if item.Kind != yaml.ScalarNode || isEmpty(item) {
 			p.fail(line, "%s needs a single value; %v", s.key, s.set(""))
 		} else if err := s.set(item.Value); err != nil {
 			p.fail(line, "%s cannot be %q; %v", s.key, item.Value, err)

@@ -143,6 +143,20 @@ func (q *Question) ClientName(i int) string {
 	return fmt.Sprintf("%s %s (%c)", c.Kind, c.Stream, 'a'+slices.Index(namesakes, i))
 }
 
+// Differences returns the settings, such as "server: leader", in which the i-th entry of Clients differs from another of its kind and stream.
+func (q *Question) Differences(i int) (settings []string) {
+	c := &q.Clients[i]
+	for k, s := range c.settings(q.Servers) {
+		differs := func(other Client) bool {
+			return other.Kind == c.Kind && other.Stream == c.Stream && other.settings(q.Servers)[k].get() != s.get()
+		}
+		if slices.ContainsFunc(q.Clients, differs) {
+			settings = append(settings, s.key+": "+s.get())
+		}
+	}
+	return settings
+}
+
 // ConnectionName names one of the clients of the i-th entry, counted from 0.
 func (q *Question) ConnectionName(i, n int) string {
 	if q.Clients[i].Count == 1 {

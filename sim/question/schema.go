@@ -133,5 +133,5 @@ var synonyms = map[string]string{
 	"write": Put, "read": Get, "worker": Consume, "subscribe": Consume, "producer": Publish,
 	"id": "msg_id", "ids": "msg_id", "dedup": "msg_id", "retry": "retries", "rate": "every", "interval": "every", "subjects": "keys", "at": "start",
 	"crash": Kill, "stop": Restart, "power_off": PowerCut, "power_failure": PowerCut, "isolate": Partition, "disk_full": FullDisk,
-	"hung_disk": SlowDisk, "duration": "for", "delay": "by",
+	"hung_disk": SlowDisk, "duration": "for", "delay": "by", "latency": "by", "sync_time": "by",
 }

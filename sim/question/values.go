@@ -159,6 +159,13 @@ func server(field *string, servers int, word string) value {
 
 func targets(field *[]string, servers int) value {
 	set := func(text string) error {
+		if strings.Contains(text, ",") || strings.EqualFold(text, "followers") {
+			return errors.New("write several targets in brackets, as in [1, 2] or [follower, follower]")
+		}
+		if d, err := time.ParseDuration(text); err == nil && d > 0 {
+			return errors.New(`name the target here, and give times their own keys, as in "{slow_disk: leader, by: 200ms, for: 5s}"`)
+		}
+
 		var target string
 		if err := server(&target, servers, All).set(text); err != nil {
 			return err

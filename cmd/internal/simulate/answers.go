@@ -70,11 +70,11 @@ func (a *answers) printFigures(w io.Writer, q *question.Question) {
 	}
 
 	for client, figures := range a.figures[0] {
+		heading := append([]string{q.ClientName(client)}, q.Differences(client)...)
 		if count := q.Clients[client].Count; count > 1 {
-			fmt.Fprintf(w, "%s, %d clients together\n", q.ClientName(client), count)
-		} else {
-			fmt.Fprintln(w, q.ClientName(client))
+			heading = append(heading, fmt.Sprintf("%d clients together", count))
 		}
+		fmt.Fprintln(w, strings.Join(heading, ", "))
 		for i, f := range figures {
 			if median, worst, seed := a.spreadOf(client, i); worst != 0 || !f.Rare {
 				row("  "+f.Name, figureText(f, median), figureText(f, worst), seed)

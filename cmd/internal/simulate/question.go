@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"weir/sim"
 	"weir/sim/question"
@@ -63,10 +64,33 @@ func answerOf(r *sim.Result) *question.Answer {
 // timelineLines is the length beyond which a timeline leaves out its routine lines, and then its end.
 const timelineLines = 60
 
+// foldRepeats joins the routine lines that a client repeats within a second, such as the refusals of a full stream. The joined line is no
+// longer routine. The moments must be in the order of time.
+func foldRepeats(moments []question.Moment) (folded []question.Moment) {
+	type series struct {
+		line int
+		last question.Moment
+	}
+	latest := map[string]series{}
+	for _, m := range moments {
+		s := latest[m.Who]
+		if m.Routine && m.What == s.last.What && m.At-s.last.At <= time.Second {
+			folded[s.line].What = fmt.Sprintf("%s (repeats until %.3fs)", m.What, m.At.Seconds())
+			folded[s.line].Routine = false
+		} else {
+			s.line = len(folded)
+			folded = append(folded, m)
+		}
+		latest[m.Who] = series{s.line, m}
+	}
+	return folded
+}
+
 // printTimeline prints the faults, leaders and stalls of a run of a question, and its violations.
 func printTimeline(w io.Writer, r *sim.Result) {
 	moments := slices.Clone(answerOf(r).Timeline)
 	slices.SortStableFunc(moments, func(a, b question.Moment) int { return cmp.Compare(a.At, b.At) })
+	moments = foldRepeats(moments)
 	all := len(moments)
 	if all > timelineLines {
 		moments = slices.DeleteFunc(moments, func(m question.Moment) bool { return m.Routine })

@@ -55,6 +55,16 @@ func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
 	expectOutput(t, Options{Replay: filepath.Join(dir, "acknowledged-lost-0.json")}, 1, `lost +1\n`)
 }
 
+func TestAnswerNamesReplicasAndClientsAndFoldsRepeatedErrors(t *testing.T) {
+	name := planFile(t, `duration: 4s
+streams: [{name: A, replicas: 1, retention: workqueue, max_msgs: 2, discard: new}]
+clients: [{publish: A, every: 20ms}, {publish: A, every: 5s}, {consume: A, work: 50ms}]`)
+	expectOutput(t, Options{Plan: name, Replay: "0"}, 0,
+		`A +is stored on server \d\n`,
+		`maximum messages exceeded \(repeats until 3\.9\d+s\)\n`,
+		`\npublish A \(a\), every: 20ms\n.*\npublish A \(b\), every: 5s\n.*\nconsume A\n`)
+}
+
 func TestSettingsAndFaultsOfAPlanTakeEffect(t *testing.T) {
 	gate.Only(t, "simulates many runs")
 	const (

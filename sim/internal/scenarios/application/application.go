@@ -111,7 +111,10 @@ func (r *run) awaitService() {
 				r.connect(g, n)
 			}
 		}
-		r.at(0, r.watchLeaders)
+		r.at(0, func() {
+			r.tellReplicas()
+			r.watchLeaders()
+		})
 		for i := range r.q.Faults {
 			r.at(r.q.Faults[i].At, func() {
 				// Faults that end at the same instant end first.
@@ -149,6 +152,21 @@ func (r *run) tell(at time.Duration, who, format string, args ...any) *question.
 func (r *run) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(r.answer.Notes, text) {
 		r.answer.Notes = append(r.answer.Notes, text)
+	}
+}
+
+// tellReplicas puts the servers of each stream on the timeline, unless all servers hold the stream.
+func (r *run) tellReplicas() {
+	for _, s := range r.streams {
+		var holders []int
+		for server := range r.servers {
+			if r.World.Invariants.Replica(server, s.StreamName()) != nil {
+				holders = append(holders, server)
+			}
+		}
+		if len(holders) < len(r.servers) {
+			r.tell(r.now(), s.Name, "is stored on %s", serverNames(holders))
+		}
 	}
 }
 
