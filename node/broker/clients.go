@@ -66,6 +66,11 @@ func (b *Broker) refuseIfFull(c *client) {
 	}
 }
 
+// ShortOfConnections reports whether more than half of max_connections is in use, on this server or in the account of a session.
+func (b *Broker) ShortOfConnections(s *session.Session) bool {
+	return len(b.clients) > b.config.Connections/2 || s.AccountShortOfConnections()
+}
+
 // splitAddress splits "ip:port". Any other text is an address without a port.
 func splitAddress(text string) (address string, port int) {
 	if ap, err := netip.ParseAddrPort(text); err == nil {

@@ -1,10 +1,12 @@
 package mqtt
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
 	"weir/model/mqtt"
+	"weir/node/mqtt/internal/sparkplug"
 	"weir/transport/mqttwire"
 )
 
@@ -20,8 +22,18 @@ const staleRetained = time.Second
 // It may be called repeatedly.
 func (c *client) giveUpSession() {
 	s := c.service
+	willIsDue := c.willSubject != nil
 	if end := slices.IndexFunc(c.backlog, func(p mqttwire.Packet) bool { return p.Type == mqttwire.DISCONNECT }); end >= 0 {
+		willIsDue = willIsDue && c.backlog[end].Reason != mqttwire.Success
 		c.backlog = c.backlog[:end]
+	}
+
+	// The temporary session has no will, because that could declare a newer connection dead. So the messages that the will would have
+	// revoked must not be published either, or a dead device would be shown as online for ever.
+	if willIsDue {
+		c.backlog = slices.DeleteFunc(c.backlog, func(p mqttwire.Packet) bool {
+			return bytes.Equal(p.Topic, c.willTopic) || sparkplug.IsBirth(p.Topic)
+		})
 	}
 
 	// A client with a persistent session sends its unacknowledged messages again, and only that session could detect the duplicates.
@@ -32,7 +44,7 @@ func (c *client) giveUpSession() {
 	})
 
 	// The wait for a leader has a timeout, but the wait for room has none, so closed connections could use up max_connections.
-	if len(c.backlog) == 0 || !c.link.hasRoom() {
+	if len(c.backlog) == 0 || !c.link.hasRoom() || c.crowdsOthersOut() {
 		c.session.Close(c.hangUp, nil)
 		return
 	}
@@ -40,4 +52,19 @@ func (c *client) giveUpSession() {
 	c.login = &mqtt.Login{ClientID: s.newClientID(), Clean: true, Window: 1, QueueMax: 1}
 	c.sessionExpiry = 0
 	c.willSubject = nil
+}
+
+// shedDeparted closes abandoned clients that wait for the link while connections are scarce. Each of them still counts towards
+// max_connections, so during an outage they would lock out clients that need no leader.
+func (l *link) shedDeparted() {
+	for _, c := range l.blocked {
+		if c.phase == waiting && c.abandoned() && c.crowdsOthersOut() {
+			c.wake()
+		}
+	}
+}
+
+// crowdsOthersOut reports whether the client waits for a leader in a connection slot that others may soon need.
+func (c *client) crowdsOthersOut() bool {
+	return c.link.term == 0 && c.service.Broker.ShortOfConnections(c.session.Session())
 }

@@ -98,6 +98,7 @@ func configure(t *testing.T, c *engine.Config, o options) {
 	}
 	c.HoldVersion = rules.Version(o.int("hold"))
 	c.Limits.PayloadBytes = cmp.Or(o.int("payload"), c.Limits.PayloadBytes)
+	c.Limits.Connections = cmp.Or(o.int("connections"), c.Limits.Connections)
 	c.Limits.Subscriptions = o.int("subscriptions")
 	c.JetStream.Enabled = !o.has("nojetstream")
 	c.JetStream.CacheBytes, c.JetStream.CheckpointBytes = o.int("cache"), o.int("checkpoint")

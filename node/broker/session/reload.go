@@ -76,6 +76,12 @@ func (s *Session) updateIdentity(identity auth.Identity) {
 	s.policy.setPermissions(identity.Permissions, s.subs)
 }
 
+// AccountShortOfConnections reports whether the account of a client uses more than half of its connection limit.
+func (s *Session) AccountShortOfConnections() bool {
+	limit := s.config.connectionsMax(&s.identity, false)
+	return limit >= 0 && int64(s.host.Members(s.identity.Account, false, 0)) > limit/2
+}
+
 // EnforceConnectionLimit closes the client if its account is over the connection limit.
 func (s *Session) EnforceConnectionLimit() {
 	limit := s.config.connectionsMax(&s.identity, s.leaf != nil)
