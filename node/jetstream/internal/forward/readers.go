@@ -80,6 +80,8 @@ type creation struct {
 	conn  ident.Conn
 	// term is that of the leader when the request came. A leader that was paused can still answer after its successor is known.
 	term uint64
+	// checked is nil unless the client is a checked user.
+	checked *checkedCreation
 }
 
 const (
@@ -132,7 +134,9 @@ func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *br
 		if len(rs.creations) >= originsMax {
 			clear(rs.creations) // most of them have never been answered
 		}
-		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{group: g.ID, conn: m.From, term: fw.Groups.LeaderTerm(g.ID)}
+		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{
+			group: g.ID, conn: m.From, term: fw.Groups.LeaderTerm(g.ID), checked: checkedCreationOf(m),
+		}
 	}
 }
 
@@ -179,6 +183,9 @@ func (fw *Forwarder) noteResponse(to origin, body []byte) {
 	}
 	info := jsapi.SummarizeConsumer(body)
 	if info.Config == nil {
+		return
+	}
+	if request.checked != nil && !request.checked.allows(info.Config) {
 		return
 	}
 

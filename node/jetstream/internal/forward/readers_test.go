@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"weir/model/header"
 	"weir/model/jsapi"
+	"weir/model/readrules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
 	"weir/spec/ident"
@@ -43,6 +45,29 @@ func TestReadersAroundTheirBound(t *testing.T) {
 	x.Step.Mono += sweepAllNanos
 	if !add(999) || x.fw.readers.bytes != cost {
 		t.Errorf("the readers take %d bytes after their clients have gone, want %d", x.fw.readers.bytes, cost)
+	}
+}
+
+func TestStoredMessageDoesNotPassForTheConsumerOfACheckedUser(t *testing.T) {
+	const config = `"config":{"ack_policy":"none","filter_subject":%q,"deliver_subject":%q,"idle_heartbeat":5000000000,` +
+		`"inactive_threshold":5000000000,"num_replicas":1,"mem_storage":true}`
+	request := bridge.Message{Header: header.Append(nil, readrules.Field, "+alice.>"), Payload: fmt.Appendf(nil, "{"+config+"}", ">", "inbox")}
+
+	for _, c := range []struct {
+		filter, deliverSubject string
+		followed               bool
+	}{
+		{"alice.>", "inbox", true},
+		{"bob.>", "inbox", false},
+		{"alice.>", "alice.copy", false},
+	} {
+		x := start()
+		to := origin{"A", "reply"}
+		x.fw.readers.creations[to] = creation{group: x.Stream.ID, checked: checkedCreationOf(&request)}
+		x.fw.noteResponse(to, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0}}`, c.filter, c.deliverSubject))
+		if followed := x.fw.readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
+			t.Errorf("a consumer of %s that delivers to %s is followed: %t", c.filter, c.deliverSubject, followed)
+		}
 	}
 }
 
