@@ -31,7 +31,7 @@ func closedLine(s *session.Session, pendingBytesMax int) (line event.LogLine) {
 	if id := s.Identity(); s.Connected() && id.Account != "" {
 		who = fmt.Sprintf(" - %q", id.Account+"/user:"+id.User)
 	}
-	if err := s.Refusal(); err != nil && (s.Way().Leaf() || s.Way().MQTT() && s.Closed() != wire.AuthenticationFailure) {
+	if err := s.Refusal(); err != nil && (s.Way().Leaf() || s.Way().MQTT()) && s.Closed() != wire.AuthenticationFailure {
 		text += ": " + err.Error()
 	}
 	address := s.Address()
