@@ -2,8 +2,11 @@ package broker
 
 import (
 	"fmt"
+	"slices"
+
 	"weir/model/readrules"
 	"weir/model/rules"
+	"weir/model/subject"
 	"weir/node/broker/session"
 	"weir/node/broker/subs"
 	"weir/spec/assert"
@@ -64,6 +67,10 @@ func (h *sessionHost) Rename(s *session.Session, to []byte) ([]byte, bool) {
 	return mappings.Append(nil, to, h.config.Random.Uint64())
 }
 
+func (h *sessionHost) Maps(account string, to []byte) bool {
+	return slices.ContainsFunc(h.named[account].mappings.Sources(), func(pattern string) bool { return subject.Matches(to, pattern) })
+}
+
 func (h *sessionHost) Untaken(m *subs.Message) {
 	if streams := h.handlers.JetStream.Streams; streams != nil {
 		streams.Untaken(m)
@@ -76,7 +83,7 @@ func (h *sessionHost) CannotCheckReads(account string) string {
 		// The request would go to a server whose version is not known here.
 		return readrules.Violation + ": check_reads needs JetStream to be enabled for the user's account on the user's own server"
 	case !h.handlers.Version().Has(rules.ReadsChecked):
-		return fmt.Sprintf("%s: check_reads needs cluster version %d; upgrade all servers and remove hold_version",
+		return fmt.Sprintf("%s: check_reads needs cluster version %d; wait until a new server has joined, or finalize the upgrade",
 			readrules.Violation, rules.Version(rules.ReadsChecked))
 	}
 	return ""

@@ -187,6 +187,24 @@ func TestAnswersToACheckedUser(t *testing.T) {
 	}
 }
 
+func TestACheckedUserRollsUpOnlyOneKey(t *testing.T) {
+	s := newTestServer(t, true).start(sharedBucket)
+	kv := s.fillBucket(nats.UserInfo("admin", "x"))
+	alice := s.connectChecked("alice", nats.UserInfo("alice", "x"))
+	for _, c := range []struct{ key, rollup, want string }{
+		{"alice.theme", "all", `"code":403`},
+		{"alice.theme", "ALL", `"code":403`},
+		{"*.theme", "sub", `"code":403`},
+		{"alice.theme", "sub", `"seq":3`},
+	} {
+		request := &nats.Msg{Subject: "$KV.prefs." + c.key, Header: nats.Header{"Nats-Rollup": {c.rollup}}}
+		if got := must(alice.RequestMsg(request, patience)).Data; !strings.Contains(string(got), c.want) {
+			t.Errorf("rollup %s of %s: got %s, want %s", c.rollup, c.key, got, c.want)
+		}
+	}
+	must(kv.Get(t.Context(), "bob.theme"))
+}
+
 func TestCheckedUsersKeepOrdinaryImports(t *testing.T) {
 	s := newTestServer(t, true).start(sharedBucket)
 	alice, other := s.connectChecked("alice", nats.UserInfo("alice", "x")), s.connect(nats.UserInfo("other", "x"))
@@ -210,6 +228,7 @@ func TestCheckedUsersHaveNoOtherWayIn(t *testing.T) {
 	for _, ops := range []string{
 		"SUB $JS.EVENT.> 1\r\n",
 		"PUB service $JS.API.CONSUMER.CREATE.KV_prefs 0\r\n\r\n",
+		"PUB service mapped.STREAM.CREATE.COPY 0\r\n\r\n",
 		"PUB service imported.API.CONSUMER.CREATE.S 0\r\n\r\n",
 		"PUB $JS.API.CONSUMER.MSG.NEXT.KV_prefs.own $KV.prefs.alice.copy 0\r\n\r\n",
 	} {
@@ -226,6 +245,32 @@ func TestCheckedUsersHaveNoOtherWayIn(t *testing.T) {
 	d := s.plainDevice(mqttwire.Connect{CleanStart: true, Username: []byte("alice"), Password: []byte("x")})
 	for _, topic := range []string{"$JS/API/INFO", "mapped/INFO", "imported/API/INFO"} {
 		d.check(d.ask(publishPacket(topic, 1, 0)), mqttwire.PUBACK, mqttwire.NotAuthorized)
+	}
+}
+
+// A response is shown under the response topic, which must not hide the subject of a consumer's delivery from the check.
+func TestAnMQTTResponseIsNoWayAroundCheckedReads(t *testing.T) {
+	s := newTestServer(t, true).start(sharedBucket)
+	s.fillBucket(nats.UserInfo("admin", "x"))
+	admin := s.connect(nats.UserInfo("admin", "x"))
+	service := must(admin.SubscribeSync("service"))
+	must(0, admin.FlushTimeout(patience))
+
+	d := s.plainDevice(mqttwire.Connect{CleanStart: true, Username: []byte("alice"), Password: []byte("x")})
+	d.ask(subscribePacket(0, "alice/response"))
+	request := publishPacket("service", 1, 0)
+	request.Properties = request.Properties.AppendBytes(mqttwire.ResponseTopic, []byte("alice/response"))
+	request.Properties = request.Properties.AppendBytes(mqttwire.CorrelationData, []byte("1"))
+	d.ask(request)
+
+	reply := must(service.NextMsg(patience)).Reply
+	for _, user := range []string{"bob", "alice"} {
+		config := jetstream.ConsumerConfig{Durable: user, FilterSubject: "$KV.prefs." + user + ".>"}
+		must(s.jetStream(nats.UserInfo("admin", "x")).CreateConsumer(t.Context(), "KV_prefs", config))
+		must(0, admin.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.KV_prefs."+user, reply, nil))
+	}
+	if got := string(d.next().Payload); got != "alice" {
+		t.Errorf("alice receives the value %q", got)
 	}
 }
 

@@ -71,7 +71,7 @@ func (r *requests) Deliver(_ *subs.Sub, m *subs.Message) bool {
 	}
 	token := fields.NewReader(signed[:end])
 	c, to, correlation := r.link.clients[ident.Conn(token.Uvarint())], token.Bytes(), token.Bytes()
-	if c == nil {
+	if c == nil || !c.session.MayRead(m) { // the response topic is about to replace the subject of a stored message
 		return false
 	}
 	response := subs.Message{To: to, Subject: to, Reply: m.Reply, Header: mapping.WithCorrelation(m.Header, correlation), Payload: m.Payload}

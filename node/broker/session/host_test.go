@@ -86,6 +86,8 @@ func (b *broker) Rename(_ *Session, to []byte) ([]byte, bool) {
 	return []byte(renamed), changed
 }
 
+func (b *broker) Maps(string, []byte) bool { return false }
+
 func (b *broker) Untaken(*subs.Message) {}
 
 func (b *broker) CannotCheckReads(string) string { return "" }

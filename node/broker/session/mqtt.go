@@ -242,6 +242,9 @@ func (q *MQTT) MayReceive(to []byte, queue string) bool {
 	return p == nil || p.MaySubscribe(to, []byte(queue)) && p.MayDeliver(to, queue)
 }
 
+// MayRead reports false for a consumer's delivery that the client may not read because it is a checked user.
+func (q *MQTT) MayRead(m *subs.Message) bool { return q.session.policy.mayRead(m) }
+
 // Subscribe adds a permitted subscription, or changes the Handler of the one that has the sid. It reports false if that exceeds a limit,
 // or the session has ended.
 func (q *MQTT) Subscribe(sid, pattern, queue string, handler uint64) bool {

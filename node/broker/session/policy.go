@@ -26,6 +26,9 @@ type policy struct {
 	step  *step.Context
 	conn  ident.Conn
 	table *subs.Table
+	// host knows the subject mappings of account.
+	host    Host
+	account string
 	// user is the name of the identity; origin is the subs.Link.Origin of a leaf connection.
 	user, origin string
 	// permissions is nil if everything is allowed.
@@ -70,7 +73,7 @@ func (p *policy) mayDeliver(m *subs.Message, queue string) bool {
 		return false
 	case bytes.Equal(m.To, m.Subject):
 		return true
-	case p.reads != nil && !readrules.Permits(p.reads, m.Subject):
+	case !p.mayRead(m):
 		return false // the consumer is somebody else's, or its filters or the user's rules have changed since the leader's check
 	}
 	return p.permissions.MayDeliver(m.Subject, queue)

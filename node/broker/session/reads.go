@@ -86,7 +86,7 @@ func (p *policy) withRules(hdr []byte) []byte {
 	return header.Append(header.Without(hdr, readrules.Field), readrules.Field, p.reads.String())
 }
 
-// checkReadingFields returns the refusal of a publish whose header would make a stream reveal other messages, or "".
+// checkReadingFields returns the refusal of a publish whose header would make a stream reveal or purge other messages, or "".
 func (p *policy) checkReadingFields(to, hdr []byte) string {
 	for name, value := range header.Fields(hdr) {
 		reveals := false
@@ -99,6 +99,10 @@ func (p *policy) checkReadingFields(to, hdr []byte) string {
 			reveals = !p.reads.Covers(string(value)) // the error has the last sequence of this pattern
 		case header.ExpectedLastSubjectSeq:
 			reveals = subject.HasWildcard(to) && !p.reads.Covers(string(to)) // the subject serves as the pattern
+		case header.Rollup:
+			if subject.HasWildcard(to) || bytes.EqualFold(value, []byte(header.RollupAll)) {
+				return "Permissions Violation: check_reads allows a rollup only of a single subject"
+			}
 		}
 		if reveals {
 			return readrules.Violation + ": " + string(name) + " could reveal a message that the user may not subscribe to"
@@ -107,13 +111,21 @@ func (p *policy) checkReadingFields(to, hdr []byte) string {
 	return ""
 }
 
+// mayRead reports false for a consumer's delivery whose stored subject a checked user may not read.
+func (p *policy) mayRead(m *subs.Message) bool {
+	return p.reads == nil || bytes.Equal(m.To, m.Subject) || readrules.Permits(p.reads, m.Subject)
+}
+
 // replyEvadesCheck reports whether the responses to a checked user's request could be used to read without a check.
 func (p *policy) replyEvadesCheck(to, reply []byte) bool {
 	if bytes.HasPrefix(to, jetStreamPrefix) {
 		return p.deliveryEvadesCheck(reply)
 	}
-	// A service that echoes its input would make a JetStream request with its own permissions.
-	return bytes.HasPrefix(reply, jetStreamPrefix) || !bytes.HasPrefix(reply, inboxPrefix) && p.table.ImportsService(reply)
+	if bytes.HasPrefix(reply, inboxPrefix) {
+		return false
+	}
+	// A service that echoes its input would make a JetStream request with its own permissions. An import or a mapping can lead there too.
+	return bytes.HasPrefix(reply, jetStreamPrefix) || p.table.ImportsService(reply) || p.host.Maps(p.account, reply)
 }
 
 // deliveryEvadesCheck reports whether stored messages that are sent to a subject would get around mayDeliver. A stream would store them

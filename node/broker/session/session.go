@@ -32,6 +32,8 @@ type Host interface {
 	Sweep(account string)
 	// Rename applies the account's mappings to a subject and reports whether one matched. An empty result drops the message.
 	Rename(s *Session, to []byte) (renamed []byte, changed bool)
+	// Maps reports whether a subject mapping of an account matches a subject.
+	Maps(account string, to []byte) bool
 	// Untaken reports a message that has had no receiver so far, and whose client wants a no-responders status.
 	Untaken(m *subs.Message)
 	// CannotCheckReads returns why the leaders of an account's streams might ignore the rules of a checked user, or "".
@@ -307,7 +309,7 @@ func (s *Session) bind(identity auth.Identity) {
 	s.table, s.traffic = s.host.Table(identity.Account), s.host.Traffic(identity.Account, s.Way().Leaf())
 	s.timers.expireWith(&identity, s.step.Now())
 	s.policy = policy{
-		step: s.step, conn: s.params.ID, table: s.table,
+		step: s.step, conn: s.params.ID, table: s.table, host: s.host, account: identity.Account,
 		user: identity.User, leaf: s.leaf != nil, system: identity.Account == s.config.SystemAccount,
 	}
 	s.policy.setPermissions(identity.Permissions, nil)
