@@ -341,6 +341,16 @@ func reapTree(fsys vfs.FS, dir string, left int) (int, error) {
 	}
 	for _, name := range names {
 		inner, err := fsys.List(dir + "/" + name)
+		// Only a symbolic link can be removed while it lists files. Those files are somebody else's, unless they are the group's blocks.
+		if len(inner) > 0 && name != blocksDir {
+			err := fsys.Remove(dir + "/" + name)
+			if err == nil {
+				continue
+			}
+			if errors.Is(err, vfs.ErrIO) {
+				return left, err
+			}
+		}
 		if err == nil {
 			for _, file := range inner {
 				if left == 0 {
