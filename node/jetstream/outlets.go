@@ -19,12 +19,12 @@ func (d *deliveries) NamesOutlets(id ident.Group) bool {
 	return !mayLackEntries
 }
 
-func (d *deliveries) OutletOf(inbox []byte) consumer.Outlet { return d.forwarder.OutletOf(inbox) }
+func (d *deliveries) OutletOf(inbox []byte) consumer.Outlet { return d.forwarder.Outlets.Of(inbox) }
 
-func (d *deliveries) Bypasses(o consumer.Outlet) bool { return d.forwarder.Bypasses(o) }
+func (d *deliveries) Bypasses(o consumer.Outlet) bool { return d.forwarder.Outlets.Bypasses(o) }
 
 func (d *deliveries) NoteSent(id ident.Group, name string, at consumer.Position) {
-	d.forwarder.NoteSent(id, name, at)
+	d.forwarder.Outlets.NoteSent(id, name, at)
 }
 
 func (d *deliveries) AskOutlet(id ident.Group, o consumer.Outlet, questions []delivery.Question) {
@@ -33,7 +33,7 @@ func (d *deliveries) AskOutlet(id ident.Group, o consumer.Outlet, questions []de
 		names[i] = q.Name
 	}
 	term := d.groups.Get(id).Replica.Term()
-	d.forwarder.AskOutlet(id, term, o, names, func(i int, passed consumer.Position, known bool) {
+	d.forwarder.Outlets.Ask(id, term, o, names, func(i int, passed consumer.Position, known bool) {
 		d.dispatcher.Passed(questions[i], passed, known)
 	})
 }

@@ -118,9 +118,9 @@ func (e snapEnv) Name(id ident.Group) string {
 
 func (e snapEnv) Online(server ident.Server) bool { return e.gs.peers.Get(server) != nil }
 
-func (e snapEnv) Congested(server ident.Server) bool {
+func (e snapEnv) Backlogged(server ident.Server) bool {
 	p := e.gs.peers.Get(server)
-	return p != nil && p.Congested(e.gs.step.Mono)
+	return p != nil && p.Backlogged(e.gs.step.Mono)
 }
 
 func (e snapEnv) Send(to ident.Server, f *peerwire.Frame) { e.gs.peers.Send(to, f) }

@@ -55,13 +55,13 @@ type Peer struct {
 	ready  bool            // in Table.ready
 	pieces peerwire.Joiner // reassembles large frames
 	// untrusted is set after an invalid frame. Further frames are ignored and the session ends.
-	untrusted  bool
-	refused    bool          // untrusted, and it gets no more frames either
-	ended      bool          // the session is over
-	ownNewest  rules.Version // Table.newest
-	flow       flow
-	sender     sender
-	congestion congestion
+	untrusted bool
+	refused   bool          // untrusted, and it gets no more frames either
+	ended     bool          // the session is over
+	ownNewest rules.Version // Table.newest
+	flow      flow
+	sender    sender
+	backlog   backlog
 }
 
 // Interest is the state of subscription propagation with a peer.
@@ -315,7 +315,7 @@ func (t *Table) ReceiveParsed(p *Peer, frames []byte, parsed []*pb.Message, mono
 	}
 	p.HeardNanos, p.Silent, p.unheard = mono, false, false
 	if len(frames) == 0 {
-		p.congestion.arrived += cloggedBytes // a large frame is arriving
+		p.backlog.arrived += cloggedBytes // a large frame is arriving
 	}
 
 	for len(frames) > 0 && !p.untrusted && !p.ended {
@@ -344,13 +344,13 @@ func (t *Table) next(p *Peer, frames []byte) (whole bool, rest []byte, err error
 		err = peerwire.ParseVerified(frame, &t.frame)
 	}
 	if !urgent(t.frame.Kind) {
-		p.congestion.arrived += len(frame)
+		p.backlog.arrived += len(frame)
 	}
 	if err != nil || t.frame.Kind != peerwire.Piece {
 		return err == nil, rest, err
 	}
 
-	p.noteCongestion(p.HeardNanos)
+	p.noteBacklog(p.HeardNanos)
 	if frame, err = p.pieces.Join(&t.frame); frame == nil || err != nil {
 		return false, rest, err
 	}

@@ -13,12 +13,13 @@ func (r *Relay) Audit() {
 	want := Relay{accounts: map[string]int{}}
 	for _, group := range slices.Sorted(maps.Keys(r.queues)) {
 		l, id := r.queues[group], uint64(group)
-		assert.True(r.busy[group] || len(l.held)+len(l.formers) == 0 && !l.draining && !l.inquiring, "new messages queue behind those that wait", id)
-		assert.True(l.draining || len(l.returned) == 0, "returned messages wait for a barrier", id)
+		nothingWaits := len(l.held)+len(l.formers) == 0 && !l.phase.failingOver()
+		assert.True(r.busy[group] || nothingWaits, "new messages queue behind those that wait", id)
+		assert.True(l.phase == draining || len(l.returned) == 0, "returned messages wait for a barrier", id)
 		assert.True(l.former(l.last) == nil, "a former leader is sent nothing", id)
 
-		assert.True(!l.inquiring || l.last == 0 && r.kept.unsettled[group], "an inquiry follows a drain, and is pursued", id)
-		assert.True(l.sent.empty() || l.inquiring || l.last == l.sent.leader, "what is kept is with the last server", id)
+		assert.True(l.phase != inquiring || l.last == 0 && r.kept.unsettled[group], "an inquiry follows a drain, and is pursued", id)
+		assert.True(l.sent.empty() || l.phase == inquiring || l.last == l.sent.leader, "what is kept is with the last server", id)
 		assert.True(l.sent.commands.empty() || r.kept.unsettled[group], "kept commands get confirmed", id)
 
 		l.sent.auditNumbers(id)

@@ -29,16 +29,16 @@ func (r *Relay) Tick(now int64) {
 		l.backoff = 0
 		r.tickSlowClock(now, l)
 
-		l.loaded = l.loaded || l.draining && r.env.Backlogged(l.last)
-		drainsSlowly := l.draining && l.loaded && r.env.Alive(l.last)
-		if l.paced || drainsSlowly {
+		l.loaded = l.loaded || l.phase == draining && r.env.Backlogged(l.last)
+		drainsSlowly := l.phase == draining && l.loaded && r.env.Alive(l.last)
+		if l.phase == paced || drainsSlowly {
 			l.extendedUntil = now + RelayWaitNanos
 		}
 
 		// Giving up on a silent server only helps if another one leads.
 		leader := r.env.Leader(group)
-		replaced := l.draining && leader != 0 && leader != l.last
-		// A route counts as congested for a while after its server has gone. But one that is only slow has brought frames since the barrier.
+		replaced := l.phase == draining && leader != 0 && leader != l.last
+		// A route counts as backlogged for a while after its server has gone. But one that is only slow has brought frames since the barrier.
 		answerIsComing := drainsSlowly && r.env.Heard(l.last) > l.barrierAt+lastFramesNanos
 		if replaced && !answerIsComing && now-l.barrierAt >= barrierNanos {
 			r.Overdue(l.last, group)

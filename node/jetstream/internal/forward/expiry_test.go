@@ -22,7 +22,7 @@ func (h *handover) Leader(g ident.Group) ident.Server {
 	return h.outage.Leader(g)
 }
 
-func TestFormerLeaderBehindACongestedRouteIsAwaitedOnlyWhileItIsHeard(t *testing.T) {
+func TestFormerLeaderBehindABackloggedRouteIsAwaitedOnlyWhileItIsHeard(t *testing.T) {
 	for _, heard := range []bool{true, false} {
 		h := &handover{outage: newOutage()}
 		h.relay = newRelay(h)

@@ -62,9 +62,8 @@ func (r *report) wouldHave(c *keptCommand) bool {
 
 // failover is the state of steps 2 and 3 for one group.
 type failover struct {
-	// inquiring is set from the end of the drain until the report has come. It began at began.
-	inquiring bool
-	began     int64
+	// began is when the queue last entered the phase inquiring.
+	began int64
 	// asked is the server whose report is awaited, or 0. round numbers the inquiries, so that late reports are ignored.
 	asked ident.Server
 	round uint64
@@ -80,7 +79,7 @@ const reportNanos = int64(10e9)
 // beginInquiry begins step 2.
 func (r *Relay) beginInquiry(group ident.Group, l *queue) {
 	assert.True(l.last == 0 && !l.sent.empty(), "an inquiry follows a drain that has left messages outstanding", uint64(group))
-	l.inquiring = true
+	l.phase = inquiring
 	l.began = r.env.Now()
 	l.asked = 0
 	r.busy[group] = true
@@ -90,7 +89,7 @@ func (r *Relay) beginInquiry(group ident.Group, l *queue) {
 
 // inquire asks the leader for a report, unless there is none or it has been asked.
 func (r *Relay) inquire(group ident.Group, l *queue) {
-	assert.True(l.inquiring && !l.draining, "a leader is asked only after the drain", uint64(group))
+	assert.True(l.phase == inquiring, "a leader is asked only after the drain", uint64(group))
 	o := &l.sent
 	leader := r.env.Leader(group)
 	if leader == l.asked {
@@ -107,7 +106,7 @@ func (r *Relay) inquire(group ident.Group, l *queue) {
 	drainedTooEarly := leader != o.leader && leader != l.drainedFor
 	deliveriesMayFollow := drainedTooEarly && o.requests.hasPulls() && r.env.Alive(o.leader) && l.former(o.leader) == nil
 	if deliveriesMayFollow {
-		l.inquiring = false
+		l.phase = flowing
 		l.asked = 0
 		l.last = o.leader
 		r.drain(group, l)
@@ -131,7 +130,7 @@ func (r *Relay) inquire(group ident.Group, l *queue) {
 // repeat is step 3: it answers each outstanding message from the report, or queues it again.
 func (r *Relay) repeat(group ident.Group, l *queue, answer *report) {
 	o := &l.sent
-	assert.True(l.inquiring && l.asked != 0, "a report ends the inquiry that has asked for it", uint64(group))
+	assert.True(l.phase == inquiring && l.asked != 0, "a report ends the inquiry that has asked for it", uint64(group))
 	assert.True(o.oldestCommand() > o.superseded, "no command is decided by two reports", uint64(group), o.oldestCommand(), o.superseded)
 
 	// The old leader may only have been paused. Its responses are dropped from now on, so that no client is answered twice.
@@ -156,7 +155,7 @@ func (r *Relay) repeat(group ident.Group, l *queue, answer *report) {
 	for _, k := range r.takeRequests(o) {
 		if m, owed := r.remainderOf(k, answer.Term == o.term); owed {
 			m.Until = r.nextDeadline(r.env.Now())
-			r.keep(group, l, &l.returned, &m)
+			r.enqueue(group, l, &l.returned, &m)
 		}
 	}
 	r.endInquiry(group, l)
@@ -170,7 +169,7 @@ func (r *Relay) repeatCommand(group ident.Group, l *queue, c *keptCommand, m *Me
 		// A report says nothing about acks. The leader checks itself whether a repeated ack still fits its consumer; see Path.Repeated.
 		m.repeated = true
 		m.after = c.after
-		r.keep(group, l, &l.returned, m)
+		r.enqueue(group, l, &l.returned, m)
 		return
 	}
 
@@ -194,7 +193,7 @@ func (r *Relay) repeatCommand(group ident.Group, l *queue, c *keptCommand, m *Me
 	default:
 		// The publish is not stored, and no old entry can store it later. So it is sent again, unless its client has given up when its turn
 		// comes (timeouts.go).
-		r.keep(group, l, &l.returned, m)
+		r.enqueue(group, l, &l.returned, m)
 	}
 }
 
@@ -236,8 +235,8 @@ func (r *Relay) takeRequests(o *outstanding) (taken []*keptRequest) {
 
 // endInquiry lets the messages of a group go on. Those that are repeated take their original places among those that were held back.
 func (r *Relay) endInquiry(group ident.Group, l *queue) {
-	assert.True(l.inquiring && l.sent.empty(), "an inquiry ends once, and leaves nothing outstanding", uint64(group))
-	l.inquiring = false
+	assert.True(l.phase == inquiring && l.sent.empty(), "an inquiry ends once, and leaves nothing outstanding", uint64(group))
+	l.phase = flowing
 	l.asked = 0
 	l.round++
 	l.requeue(l.returned)
@@ -248,7 +247,7 @@ func (r *Relay) endInquiry(group ident.Group, l *queue) {
 // pursueInquiry asks again, or gives up if no leader has reported in time.
 func (r *Relay) pursueInquiry(now int64, group ident.Group, l *queue) {
 	r.inquire(group, l)
-	if !l.inquiring {
+	if l.phase != inquiring {
 		return
 	}
 
@@ -354,7 +353,7 @@ func (r *Relay) tickOutstanding(now int64) {
 		r.tickSlowClock(now, l)
 		needsBuffers := l.sent.tickTurnover()
 		switch {
-		case l.inquiring:
+		case l.phase == inquiring:
 			r.pursueInquiry(now, group, l)
 		case l.sent.commands.empty() && needsBuffers:
 			// A busy publisher often has all its answers for a moment. The buffers stay, or they would have to grow again.
@@ -376,7 +375,7 @@ func (r *Relay) tickOutstanding(now int64) {
 // subject, so nothing else shows that they are safe.
 func (r *Relay) confirm(group ident.Group, l *queue) {
 	o := &l.sent
-	if l.last == 0 || l.draining || o.confirming == l.last {
+	if l.last == 0 || l.phase == draining || o.confirming == l.last {
 		return
 	}
 
@@ -414,7 +413,7 @@ func (r *Relay) releaseThrough(group ident.Group, l *queue, number uint64) {
 // commandsReleased lets the publishes go on that have waited for room.
 func (r *Relay) commandsReleased(group ident.Group, l *queue) {
 	r.trimCommands(&l.sent)
-	if l.paced {
+	if l.phase == paced {
 		r.forward(group, l)
 	}
 }
@@ -452,7 +451,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 		r.drain(at.group, l)
 		return false
 	default:
-		if l.draining || l.inquiring {
+		if l.phase.failingOver() {
 			k.correctPending(m) // the leader also counts the deliveries that were lost with a route
 		}
 		finished := k.count(m)
@@ -529,7 +528,7 @@ func (r *Relay) ReturnedKept(now int64, from ident.Server, at *address, m *Messa
 // forgetOutstanding drops what is kept for a deleted group. Its leader answers the messages, unless it has been lost.
 func (r *Relay) forgetOutstanding(group ident.Group, l *queue) {
 	delete(r.kept.unsettled, group)
-	leaderLost := l.inquiring || l.draining
+	leaderLost := l.phase.failingOver()
 	r.noteDeleted(group, &l.sent, leaderLost)
 
 	r.refuseDropped(group, &l.sent, groupDeleted)

@@ -87,7 +87,7 @@ func (l *queue) requeue(messages []Message) {
 // Overdue lets the group go on without a server that was sent a barrier. Drained must still follow.
 func (r *Relay) Overdue(server ident.Server, group ident.Group) {
 	l := r.queues[group]
-	if l == nil || !l.draining || l.last != server {
+	if l == nil || l.phase != draining || l.last != server {
 		return
 	}
 

@@ -4,15 +4,18 @@
 // 6.2): it forwards publishes and requests to the leader, and passes the responses back. The hard part is a change of leader. The
 // messages of a client must stay in order, and no publish may be stored twice.
 //
+// To queue a message is to make it wait before it leaves. To keep a message is to retain a copy after it has left, until it is answered.
+//
 //	forward.go      the Forwarder, which sends a client's message on its way, and receives such messages on the leader
-//	relay.go        the Relay, which queues messages while there is no leader, and keeps them in order
+//	relay.go        the Relay, which queues messages while there is no leader, and preserves their order
+//	queue.go        the queue of one group, and its phases
 //	outstanding.go  the copies of the messages that the leader has not answered yet
 //	failover.go     how these copies reach the next leader
-//	readers.go      the last delivery that the client of each ordered consumer has received
+//	readers.go      the Readers, which know the last delivery that the client of each ordered consumer has received
 //	resume.go       how the next leader continues there
 //	timeouts.go     when it is too late for that, because the client has given up
 //	localacks.go    the copies of the acks that this server proposes itself
-//	outlets.go      which deliveries this server has passed on, so that the next leader can repeat the others
+//	outlets.go      the Outlets, which know what this server has passed on, so that the next leader can repeat the other deliveries
 //	queries.go      questions of one server to another, which are retried when a leader moves or a server is lost
 package forward
 
@@ -85,13 +88,14 @@ type Forwarder struct {
 	// Relay and Queries hold the messages and the queries that wait for other servers.
 	Relay   *Relay
 	Queries *Queries
+	// Readers and Outlets know which deliveries this server has passed on to its clients, and tell the next leader.
+	Readers *Readers
+	Outlets *Outlets
 
 	origins    map[origin]ident.Server      // the senders of forwarded requests
 	withdrawn  map[ident.Group][]withdrawal // for the groups that are led here
 	repeats    repeats
-	passed     passedOn
 	acks       localAcks
-	readers    readers
 	retryArmed bool // the retry timer is set
 	// unflushed counts the resignations and returns that each server has yet to confirm. It is nil until Leave.
 	unflushed map[ident.Server]int
@@ -115,12 +119,11 @@ type Forwarder struct {
 // New returns a Forwarder with nothing queued.
 func New(config Config, deps Deps) *Forwarder {
 	fw := &Forwarder{Config: config, Deps: deps, origins: map[origin]ident.Server{}, withdrawn: map[ident.Group][]withdrawal{}}
-	fw.readers = readers{
-		byName: map[ident.Group]map[string]*reader{}, bySubject: map[string]map[string]*reader{}, creations: map[origin]creation{},
-	}
 	fw.Relay = newRelay(fw)
 	fw.Relay.budget = fw.Step.Budget
 	fw.Relay.boot = config.Boot
+	fw.Readers = newReaders(config, &fw.Deps, fw)
+	fw.Outlets = &Outlets{Config: config, Deps: &fw.Deps, env: fw, relay: fw.Relay}
 	fw.Accounts.Wrap(func(a bridge.Account) bridge.Account { return &clients{Account: a, fw: fw} })
 	fw.Queries = newQueries(queryTransport{&fw.Deps}, config.Server)
 	return fw
@@ -130,6 +133,12 @@ func New(config Config, deps Deps) *Forwarder {
 func (fw *Forwarder) ServerDown(id ident.Server) {
 	fw.Relay.ServerDown(id)
 	fw.Queries.ServerDown(id)
+}
+
+// LeaderChanged sends the leader of a group what has waited for it. Call it before sending anything else to the new leader.
+func (fw *Forwarder) LeaderChanged(group ident.Group) {
+	fw.Relay.LeaderChanged(group)
+	fw.Readers.leaderChanged(group)
 }
 
 // Path describes how a request reached this server.
@@ -198,7 +207,7 @@ var auditSubject = []byte(advisory.SubjectAPIAudit)
 // Request hands a message to the relay, unless this server leads the group and no earlier message is queued. It reports whether it did.
 func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path) bool {
 	servedHere := path.Taken == g.ID || fw.Local(g)
-	fw.noteRequest(g, a, m, path, servedHere)
+	fw.Readers.noteRequest(g, a, m, path, servedHere)
 	if servedHere {
 		return false
 	}
@@ -228,7 +237,7 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 	})
 	defer fw.outgoing.Put(m)
 	if g.Leads() {
-		m.reader = fw.puller(g.ID, m.Subject, m.From)
+		m.reader = fw.Readers.puller(g.ID, m.Subject, m.From)
 		return string(fw.Relay.KeepLocal(g.ID, m))
 	}
 
@@ -240,8 +249,8 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 // Forget refuses the messages that wait for a deleted group.
 func (fw *Forwarder) Forget(id ident.Group) {
 	delete(fw.withdrawn, id)
-	delete(fw.passed.forgotten, id)
-	fw.readers.forget(id)
+	fw.Outlets.forget(id)
+	fw.Readers.forget(id)
 	fw.Relay.Forget(id)
 }
 

@@ -31,6 +31,25 @@ const (
 	passedConsumersMax = 1 << 15
 )
 
+// outletsEnv is the part of the Forwarder that Outlets use.
+type outletsEnv interface {
+	Query(q *api.Query, done func([]byte))
+	Leader(group ident.Group) ident.Server
+	Alive(server ident.Server) bool
+	speaks(server ident.Server, change rules.Change) bool
+}
+
+// Outlets is both ends of this exchange on one server: it answers as an outlet, and asks the outlets as a new leader. It is not safe for
+// concurrent use.
+type Outlets struct {
+	Config
+	*Deps
+	env   outletsEnv
+	relay *Relay
+
+	passed passedOn
+}
+
 // passedOn has the last delivery that this process has passed on for each consumer. The zero value is empty.
 type passedOn struct {
 	// recent and older are two generations. Nothing tells this server that a consumer was deleted, so older is forgotten when recent is full.
@@ -147,34 +166,42 @@ func (p *passedOn) through(key consumerName) consumer.Position {
 	return consumer.Position{Consumer: p.forgotten[key.group]}
 }
 
-// OutletOf returns the process that is to pass on what this server sends to the reply subject of a pull request.
-func (fw *Forwarder) OutletOf(reply []byte) consumer.Outlet {
+// Of returns the process that is to pass on what this server sends to the reply subject of a pull request.
+func (o *Outlets) Of(reply []byte) consumer.Outlet {
 	var at address
-	if at.parse(reply) && at.kind == kindPull && at.server != fw.Server {
+	if at.parse(reply) && at.kind == kindPull && at.server != o.Server {
 		return consumer.Outlet{Server: at.server, Boot: at.boot}
 	}
-	return consumer.Outlet{Server: fw.Server, Boot: fw.Boot}
+	return consumer.Outlet{Server: o.Server, Boot: o.Boot}
 }
 
 // Bypasses reports whether this server now publishes the deliveries for the pull requests of another server itself; see respond.
-func (fw *Forwarder) Bypasses(o consumer.Outlet) bool {
-	return keeperGone(fw.Peers.Get(o.Server), &address{kind: kindPull, boot: o.Boot})
+func (o *Outlets) Bypasses(outlet consumer.Outlet) bool {
+	return keeperGone(o.Peers.Get(outlet.Server), &address{kind: kindPull, boot: outlet.Boot})
 }
 
 // NoteSent records the last delivery of a consumer for which this server, as the leader, was the outlet itself. It must be called before
 // the server passes a pull request to the next leader.
-func (fw *Forwarder) NoteSent(id ident.Group, name string, at consumer.Position) {
-	last := fw.passed.entry(id, []byte(name))
+func (o *Outlets) NoteSent(id ident.Group, name string, at consumer.Position) {
+	last := o.passed.entry(id, []byte(name))
 	last.at = at
-	if l := fw.Relay.queues[id]; l != nil {
-		last.request = l.sent.newest
+	if number, known := o.relay.newestNumber(id); known {
+		last.request = number
 	}
 }
 
-// AskOutlet asks a process how far it has passed on the deliveries of some consumers, whose stream this server has just begun to lead in
+// notePassed records a delivery that this server passes on to its client, for the kept pull request with this number.
+func (o *Outlets) notePassed(group ident.Group, request uint64, ackSubject []byte) {
+	o.passed.note(group, request, ackSubject)
+}
+
+// forget drops the upper bound for the forgotten consumers of a deleted group. Its other consumers go with their generation.
+func (o *Outlets) forget(group ident.Group) { delete(o.passed.forgotten, group) }
+
+// Ask asks a process how far it has passed on the deliveries of some consumers, whose stream this server has just begun to lead in
 // term. It calls done once for each consumer, possibly at once, with its index in names. known is false if the process has not told.
-func (fw *Forwarder) AskOutlet(
-	id ident.Group, term uint64, o consumer.Outlet, names []string, done func(i int, passed consumer.Position, known bool),
+func (o *Outlets) Ask(
+	id ident.Group, term uint64, outlet consumer.Outlet, names []string, done func(i int, passed consumer.Position, known bool),
 ) {
 	first := 0
 	for part := range slices.Chunk(names, passedNamesMax) {
@@ -183,11 +210,11 @@ func (fw *Forwarder) AskOutlet(
 
 		body := binary.AppendUvarint(nil, uint64(id))
 		body = binary.AppendUvarint(body, term)
-		body = binary.AppendUvarint(body, o.Boot)
+		body = binary.AppendUvarint(body, outlet.Boot)
 		for _, name := range part {
 			body = fields.AppendText(body, name)
 		}
-		fw.queryOutlet(o.Server, body, func(answer []byte) {
+		o.query(outlet.Server, body, func(answer []byte) {
 			passed, known := parsePassed(answer, len(part))
 			for i := range passed {
 				done(offset+i, passed[i], known)
@@ -221,72 +248,81 @@ func parsePassed(answer []byte, count int) (passed []consumer.Position, known bo
 	return passed, known
 }
 
-// queryOutlet calls done with the answer to a passedQuery, or with nil.
-func (fw *Forwarder) queryOutlet(server ident.Server, body []byte, done func(answer []byte)) {
-	if server == fw.Server {
-		fw.handlePassed(server, body, done)
+// query calls done with the answer to a passedQuery, or with nil.
+func (o *Outlets) query(server ident.Server, body []byte, done func(answer []byte)) {
+	if server == o.Server {
+		o.handlePassed(server, body, done)
 		return
 	}
-	if !fw.Alive(server) || !fw.speaks(server, rules.ConsumerOutlets) {
+	if !o.env.Alive(server) || !o.env.speaks(server, rules.ConsumerOutlets) {
 		done(nil)
 		return
 	}
 
 	var answer []byte
 	ended := false
-	fw.Query(&api.Query{Topic: passedQuery, Server: server, Body: body, WaitNanos: reportNanos}, func(got []byte) {
+	o.env.Query(&api.Query{Topic: passedQuery, Server: server, Body: body, WaitNanos: reportNanos}, func(got []byte) {
 		answer = got
 		ended = true
 	})
 	// Workers are waiting, so a server that falls silent is not waited for. That is usually the former leader.
-	over := func() bool { return ended || !fw.Alive(server) }
-	fw.awaitSlices(passedSlices, over, func() { done(answer) })
+	over := func() bool { return ended || !o.env.Alive(server) }
+	o.awaitSlices(passedSlices, over, func() { done(answer) })
 }
 
 // awaitSlices calls done once over returns true, or after count times passedSliceNanos.
-func (fw *Forwarder) awaitSlices(count int, over func() bool, done func()) {
-	fw.Awaits.Add(fw.Step.Mono+passedSliceNanos, over, func(met bool) {
+func (o *Outlets) awaitSlices(count int, over func() bool, done func()) {
+	o.Awaits.Add(o.Step.Mono+passedSliceNanos, over, func(met bool) {
 		if met || count == 1 {
 			done()
 			return
 		}
-		fw.awaitSlices(count-1, over, done)
+		o.awaitSlices(count-1, over, done)
 	})
 }
 
-func (fw *Forwarder) handlePassed(leader ident.Server, body []byte, answer func([]byte)) {
+func (o *Outlets) handlePassed(leader ident.Server, body []byte, answer func([]byte)) {
 	r := fields.NewReader(body)
 	id, term, boot := ident.Group(r.Uvarint()), r.Uvarint(), r.Uvarint()
 	var names []string
 	for r.Len() > 0 && !r.Failed() {
 		names = append(names, string(r.Bytes()))
 	}
-	if r.Failed() || boot != fw.Boot {
+	if r.Failed() || boot != o.Boot {
 		answer([]byte{})
 		return
 	}
 
 	followsLeader := func() bool {
-		g := fw.Groups.Get(id)
+		g := o.Groups.Get(id)
 		if g == nil {
 			return false
 		}
-		stillServes := g.Serving() && leader != fw.Server
-		knowsLeader := fw.Groups.LeaderTerm(id) >= term && fw.Leader(id) == leader
+		stillServes := g.Serving() && leader != o.Server
+		knowsLeader := o.Groups.LeaderTerm(id) >= term && o.env.Leader(id) == leader
 		// Without a route to the new leader, pull requests would go to the leader that the local replica follows.
 		mayTurnBack := g.Replica != nil && g.Replica.Term() < term
-		return knowsLeader && !stillServes && !mayTurnBack && !fw.Relay.pullsElsewhere(id, leader)
+		return knowsLeader && !stillServes && !mayTurnBack && !o.relay.pullsElsewhere(id, leader)
 	}
-	decided := func() bool { return followsLeader() || fw.Groups.LeaderTerm(id) > term }
-	fw.Awaits.Add(fw.Step.Mono+reportNanos, decided, func(bool) {
+	decided := func() bool { return followsLeader() || o.Groups.LeaderTerm(id) > term }
+	o.Awaits.Add(o.Step.Mono+reportNanos, decided, func(bool) {
 		if !followsLeader() {
 			answer([]byte{})
 			return
 		}
 
-		fw.Relay.endPullsElsewhere(id, leader)
-		answer(fw.passed.answer(id, names))
+		o.relay.endPullsElsewhere(id, leader)
+		answer(o.passed.answer(id, names))
 	})
+}
+
+// newestNumber returns the number of the last message that was kept for a group. known is false if the group has no queue.
+func (r *Relay) newestNumber(group ident.Group) (number uint64, known bool) {
+	l := r.queues[group]
+	if l == nil {
+		return 0, false
+	}
+	return l.sent.newest, true
 }
 
 // pullsElsewhere reports whether pull requests for a group are outstanding at another server than leader.

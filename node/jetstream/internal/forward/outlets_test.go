@@ -79,10 +79,11 @@ func TestAnswerOfAnOutletSuitsEarlierReleases(t *testing.T) {
 
 func TestOutletThatCannotTell(t *testing.T) {
 	fw := &Forwarder{Config: Config{Server: 1, Boot: 2}, Deps: Deps{Peers: peers.New(peers.Config{})}}
+	outlets := &Outlets{Config: fw.Config, Deps: &fw.Deps, env: fw}
 	for what, o := range map[string]consumer.Outlet{"an earlier run": {Server: 1, Boot: 1}, "a server without a route": {Server: 2, Boot: 1}} {
 		names := make([]string, passedNamesMax+1)
 		next := 0
-		fw.AskOutlet(1, 1, o, names, func(i int, _ consumer.Position, known bool) {
+		outlets.Ask(1, 1, o, names, func(i int, _ consumer.Position, known bool) {
 			if known || i != next {
 				t.Fatalf("%s: answer %d is for consumer %d, known: %v", what, next, i, known)
 			}
@@ -95,17 +96,17 @@ func TestOutletThatCannotTell(t *testing.T) {
 }
 
 func TestPauseOfTheLeaderDoesNotEndItsWait(t *testing.T) {
-	fw := &Forwarder{Deps: Deps{Step: &step.Context{}, Awaits: &step.Awaits{}}}
+	outlets := &Outlets{Deps: &Deps{Step: &step.Context{}, Awaits: &step.Awaits{}}}
 	ended := false
-	fw.awaitSlices(passedSlices, func() bool { return false }, func() { ended = true })
+	outlets.awaitSlices(passedSlices, func() bool { return false }, func() { ended = true })
 
-	fw.Step.Mono = 100 * passedSliceNanos
+	outlets.Step.Mono = 100 * passedSliceNanos
 	for slice := range passedSlices {
 		if ended {
 			t.Fatalf("the wait has ended after %d slices", slice)
 		}
-		fw.Awaits.Check(fw.Step.Mono)
-		fw.Step.Mono += passedSliceNanos
+		outlets.Awaits.Check(outlets.Step.Mono)
+		outlets.Step.Mono += passedSliceNanos
 	}
 	if !ended {
 		t.Error("the wait does not end")

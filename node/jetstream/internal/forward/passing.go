@@ -40,7 +40,7 @@ func (fw *Forwarder) Congested(server ident.Server) bool {
 
 func (fw *Forwarder) Backlogged(server ident.Server) bool {
 	p := fw.Peers.Get(server)
-	return p != nil && p.Congested(fw.Step.Mono)
+	return p != nil && p.Backlogged(fw.Step.Mono)
 }
 
 func (fw *Forwarder) Charge(q backpressure.Queue, m *Message) {

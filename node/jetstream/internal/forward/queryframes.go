@@ -40,9 +40,9 @@ func (fw *Forwarder) HandleQuery(from ident.Server, f *peerwire.Frame) {
 	case topic == inquiryQuery:
 		fw.handleInquiry(from, f.Payload, answer)
 	case topic == passedQuery:
-		fw.handlePassed(from, f.Payload, answer)
+		fw.Outlets.handlePassed(from, f.Payload, answer)
 	case topic == deletionQuery:
-		fw.handleDeletion(f.Payload)
+		fw.Readers.handleDeletion(f.Payload)
 		answer([]byte{})
 	case topic == confirmQuery:
 		fw.handleConfirm(from, ident.Group(group), answer)
@@ -76,7 +76,7 @@ func (fw *Forwarder) Retry() {
 	fw.retryArmed = false
 	fw.Queries.Tick(fw.Step.Mono)
 	fw.Relay.Tick(fw.Step.Mono)
-	fw.retryResumptions()
+	fw.Readers.retry()
 	if fw.Queries.Waiting() > 0 || fw.Relay.NeedsTicks() {
 		fw.armRetry()
 	}

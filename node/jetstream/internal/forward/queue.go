@@ -6,8 +6,28 @@ import (
 	"weir/spec/ident"
 )
 
+// phase says what the messages of a queue wait for. Under one leader, a queue alternates between flowing and paced. A failover takes it
+// from either of these through draining, and through inquiring if messages are still outstanding then, back to flowing. An inquiry goes
+// back to draining if the old leader has to be drained once more.
+type phase uint8
+
+const (
+	// flowing: messages leave as soon as there is a leader that takes them.
+	flowing phase = iota
+	// paced: the first held message waits for the window, or for room to keep it, and for nothing else.
+	paced
+	// draining: the last server has been sent a barrier, and may still return messages. This is step 1 in failover.go.
+	draining
+	// inquiring: the outstanding messages wait for the leader's report, or are being decided by it. These are steps 2 and 3.
+	inquiring
+)
+
+// failingOver reports whether earlier messages are undecided, so that no message may leave.
+func (p phase) failingOver() bool { return p == draining || p == inquiring }
+
 // queue is the queue for the leader of one group.
 type queue struct {
+	phase phase
 	// last is the server that has been sent messages and has not been drained since; 0: none.
 	last ident.Server
 	// passedAt is when each connection last had a publish passed to it. Old entries go once there are more than sweepAbove.
@@ -15,8 +35,8 @@ type queue struct {
 	sweepAbove int
 	// formers are the servers that the queue has gone on without.
 	formers []*former
-	// draining says that last was sent a barrier, forwarding that held is being passed on.
-	draining, forwarding bool
+	// inForward says that Relay.forward is on the call stack. The phase can change meanwhile.
+	inForward bool
 	// backoff is a server that returned a message. It is not tried again until the leader changes or the next Tick.
 	backoff ident.Server
 	// returned are the messages that came back since last was sent a barrier, held those behind them, in order.
@@ -33,9 +53,8 @@ type queue struct {
 	failover
 
 	window window
-	// paced says that the first of held waits for the window, or for room to keep it, and for nothing else.
-	paced bool
-	// leaderless says that no leader is expected soon: the group is down, or messages have expired since the last one left.
+	// leaderless says that no leader is expected soon: the group is down, or messages have expired since the last one left. That can
+	// happen in any phase.
 	leaderless bool
 	// extendedUntil is the time before which no message expires, because the leader was only slow.
 	extendedUntil int64
@@ -73,18 +92,18 @@ func (l *queue) clone(m *Message) Message {
 		l.arena = make([]byte, 0, size)
 	}
 
-	kept := *m
-	for _, field := range [...]*[]byte{&kept.Subject, &kept.MsgSubject, &kept.Reply, &kept.Header, &kept.Payload, &kept.Client} {
+	cloned := *m
+	for _, field := range [...]*[]byte{&cloned.Subject, &cloned.MsgSubject, &cloned.Reply, &cloned.Header, &cloned.Payload, &cloned.Client} {
 		if *field != nil {
 			start := len(l.arena)
 			l.arena = append(l.arena, *field...)
 			*field = slices.Clip(l.arena[start:])
 		}
 	}
-	return kept
+	return cloned
 }
 
 // letsPass reports whether m may go ahead of the queue. Acks and requests need not wait for the publishes of other connections.
 func (l *queue) letsPass(now int64, m *Message) bool {
-	return m.Request && l.paced && l.byConn[m.From] == 0 && l.byConn[0] == 0 && l.awaitedBy(now, m) == nil
+	return m.Request && l.phase == paced && l.byConn[m.From] == 0 && l.byConn[0] == 0 && l.awaitedBy(now, m) == nil
 }

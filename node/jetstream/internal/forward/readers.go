@@ -51,17 +51,30 @@ type reader struct {
 	pullsEnd          int64
 	inactiveThreshold time.Duration
 
-	// config is kept while the next leader may have to create the consumer again. The server creator has created it at createdAt.
+	// config is set while the next leader may have to create the consumer again. The server creator has created it at createdAt.
 	config    json.RawMessage
 	creator   ident.Server
 	createdAt int64
 
-	// cost is the memory that is counted for the reader. Before addReader, it is that of config alone.
+	// cost is the memory that is counted for the reader. Before Readers.add, it is that of config alone.
 	cost int
 }
 
-// readers holds the readers of one server.
-type readers struct {
+// readersEnv is the part of the Forwarder that Readers use.
+type readersEnv interface {
+	Query(q *api.Query, done func([]byte))
+	Heard(server ident.Server) int64
+	speaks(server ident.Server, change rules.Change) bool
+	// armRetry has Readers.retry called soon.
+	armRetry()
+}
+
+// Readers follows the ordered consumers of one server's clients, and has new leaders resume them. It is not safe for concurrent use.
+type Readers struct {
+	Config
+	*Deps
+	env readersEnv
+
 	byName map[ident.Group]map[string]*reader
 	// bySubject has those of push consumers, by account and deliver subject.
 	bySubject map[string]map[string]*reader
@@ -73,6 +86,13 @@ type readers struct {
 	bytes, sweepAbove int
 	// sweepAt is the earliest time at which the limit leads to another sweep.
 	sweepAt int64
+}
+
+func newReaders(config Config, deps *Deps, env readersEnv) *Readers {
+	return &Readers{
+		Config: config, Deps: deps, env: env,
+		byName: map[ident.Group]map[string]*reader{}, bySubject: map[string]map[string]*reader{}, creations: map[origin]creation{},
+	}
 }
 
 type creation struct {
@@ -102,8 +122,8 @@ var (
 
 // follows reports whether the ordered consumers of a stream can be resumed. With other retention, or with async persistence, they are
 // ordinary consumers to the leader.
-func (fw *Forwarder) follows(g *multiraft.Group) bool {
-	if !fw.Clustered || g == nil || g.Entry == nil || !fw.Groups.Version().Has(rules.ReadersResume) {
+func (rs *Readers) follows(g *multiraft.Group) bool {
+	if !rs.Clustered || g == nil || g.Entry == nil || !rs.Groups.Version().Has(rules.ReadersResume) {
 		return false
 	}
 	return g.Entry.Config.Retention == jsapi.LimitsRetention && g.Entry.Config.PersistMode != jsapi.AsyncPersist
@@ -116,26 +136,26 @@ func consumerOf(subject, prefix []byte) []byte {
 }
 
 // noteRequest looks at a request of a client of this server. servedHere says that this server is about to answer it as the leader.
-func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path, servedHere bool) {
+func (rs *Readers) noteRequest(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path, servedHere bool) {
 	// A server without JetStream routes its clients' requests here like any message, and cannot tell the others of a deletion itself.
 	routedDeletion := m.From == 0 && path.Taken == 0 && bytes.HasPrefix(m.Subject, deletePrefix)
-	if m.From == 0 && !routedDeletion || !bytes.HasPrefix(m.Subject, consumerPrefix) || !fw.follows(g) {
+	if m.From == 0 && !routedDeletion || !bytes.HasPrefix(m.Subject, consumerPrefix) || !rs.follows(g) {
 		return
 	}
 
-	switch rs := &fw.readers; {
+	switch {
 	case bytes.HasPrefix(m.Subject, pullPrefix):
 		if servedHere && len(m.Reply) > 0 {
-			fw.ResumePuller(fw.Server, g.ID, m.Subject, m.From)
+			rs.resumePuller(rs.Server, g.ID, m.Subject, m.From)
 		}
 	case bytes.HasPrefix(m.Subject, deletePrefix):
-		fw.noteDeletion(a.Name(), g.ID, consumerOf(m.Subject, deletePrefix))
+		rs.noteDeletion(a.Name(), g.ID, consumerOf(m.Subject, deletePrefix))
 	case bytes.HasPrefix(m.Subject, createPrefix) && len(m.Reply) > 0 && bytes.Contains(m.Payload, memoryOption):
 		if len(rs.creations) >= originsMax {
 			clear(rs.creations) // most of them have never been answered
 		}
 		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{
-			group: g.ID, conn: m.From, term: fw.Groups.LeaderTerm(g.ID), checked: checkedCreationOf(m),
+			group: g.ID, conn: m.From, term: rs.Groups.LeaderTerm(g.ID), checked: checkedCreationOf(m),
 		}
 	}
 }
@@ -144,34 +164,42 @@ func (fw *Forwarder) noteRequest(g *multiraft.Group, a *multiraft.Account, m *br
 const deletionQuery = "deletion"
 
 // noteDeletion sees to it that no leader is asked to create a consumer again which a client deletes through this server.
-func (fw *Forwarder) noteDeletion(account string, group ident.Group, name []byte) {
-	r := fw.readers.byName[group][string(name)]
-	fw.readers.remove(r)
+func (rs *Readers) noteDeletion(account string, group ident.Group, name []byte) {
+	r := rs.byName[group][string(name)]
+	rs.remove(r)
 	if createdHere := r != nil && r.createdAt != 0; createdHere {
 		return
 	}
 
 	// Another server may have the configuration, and a new leader cannot tell a deleted consumer from one that was never recorded.
 	body := append(binary.AppendUvarint(nil, uint64(group)), name...)
-	for _, p := range fw.Peers.All() {
-		if p.Hello.JetStream && fw.speaks(p.ID, rules.ReadersResume) {
-			fw.Query(&api.Query{Topic: deletionQuery, Server: p.ID, Account: account, Body: body, WaitNanos: unrecordedNanos}, func([]byte) {})
+	for _, p := range rs.Peers.All() {
+		if p.Hello.JetStream && rs.env.speaks(p.ID, rules.ReadersResume) {
+			rs.env.Query(&api.Query{Topic: deletionQuery, Server: p.ID, Account: account, Body: body, WaitNanos: unrecordedNanos}, func([]byte) {})
 		}
 	}
 }
 
 // handleDeletion handles a deletionQuery. The reader stays, because the deletion may fail.
-func (fw *Forwarder) handleDeletion(body []byte) {
+func (rs *Readers) handleDeletion(body []byte) {
 	query := fields.NewReader(body)
 	group := ident.Group(query.Uvarint())
-	if r := fw.readers.byName[group][string(query.Rest())]; r != nil {
+	if r := rs.byName[group][string(query.Rest())]; r != nil {
 		r.config = nil
 	}
 }
 
+// awaitsAnyResponse reports whether noteResponse has anything to look for.
+func (rs *Readers) awaitsAnyResponse() bool { return len(rs.creations) > 0 }
+
+// awaitsResponse reports whether the response to a reply subject may add a reader.
+func (rs *Readers) awaitsResponse(to origin) bool {
+	_, awaited := rs.creations[to]
+	return awaited
+}
+
 // noteResponse adds a reader if a response to a client of this server describes an ordered consumer that the client has created.
-func (fw *Forwarder) noteResponse(to origin, body []byte) {
-	rs := &fw.readers
+func (rs *Readers) noteResponse(to origin, body []byte) {
 	request, awaited := rs.creations[to]
 	if !awaited {
 		return
@@ -201,23 +229,23 @@ func (fw *Forwarder) noteResponse(to origin, body []byte) {
 
 	r := &reader{
 		account: to.account, group: request.group, name: info.Name, created: int64(info.Created), deliverSubject: info.DeliverSubject,
-		conn: request.conn, config: bytes.Clone(info.Config), cost: len(body), creator: fw.Groups.Leader(request.group), createdAt: fw.Step.Mono,
+		conn: request.conn, config: bytes.Clone(info.Config), cost: len(body), creator: rs.Groups.Leader(request.group), createdAt: rs.Step.Mono,
 	}
 	r.term, r.inactiveThreshold = request.term, info.InactiveThreshold
 	// If the consumer has existed before, its deliveries may have gone anywhere.
 	r.at.Stream, r.located = info.Delivered.Stream, info.Delivered.Consumer == 0
-	fw.addReader(r)
+	rs.add(r)
 }
 
 // puller returns the reader for a pull request of a client of this server, or nil if the consumer is not followed.
-func (fw *Forwarder) puller(group ident.Group, subject []byte, conn ident.Conn) *reader {
+func (rs *Readers) puller(group ident.Group, subject []byte, conn ident.Conn) *reader {
 	if !bytes.HasPrefix(subject, pullPrefix) {
 		return nil
 	}
 	name := consumerOf(subject, pullPrefix)
-	r := fw.readers.byName[group][string(name)]
+	r := rs.byName[group][string(name)]
 	if r == nil {
-		r = fw.joinPuller(group, name, conn)
+		r = rs.joinPuller(group, name, conn)
 	}
 	if r == nil || r.deliverSubject != "" {
 		return nil
@@ -225,10 +253,10 @@ func (fw *Forwarder) puller(group ident.Group, subject []byte, conn ident.Conn) 
 
 	if r.conn != conn && r.pulledAt != 0 {
 		// Either several clients share the consumer, or its client has reconnected, and may have read through another server meanwhile.
-		r.ignored = fw.connected(r.conn)
+		r.ignored = rs.connected(r.conn)
 		r.located = false
 	}
-	r.conn, r.pulledAt = conn, fw.Step.Mono
+	r.conn, r.pulledAt = conn, rs.Step.Mono
 	if r.ignored {
 		return nil
 	}
@@ -236,9 +264,9 @@ func (fw *Forwarder) puller(group ident.Group, subject []byte, conn ident.Conn) 
 }
 
 // joinPuller adds a reader for an ordered consumer that was created through another server, if this server's replica has its record.
-func (fw *Forwarder) joinPuller(group ident.Group, name []byte, conn ident.Conn) *reader {
-	g := fw.Groups.Get(group)
-	if !fw.follows(g) || g.Stream == nil || g.Health.Stopped() {
+func (rs *Readers) joinPuller(group ident.Group, name []byte, conn ident.Conn) *reader {
+	g := rs.Groups.Get(group)
+	if !rs.follows(g) || g.Stream == nil || g.Health.Stopped() {
 		return nil
 	}
 	state := g.Stream.ConsumerByName(string(name))
@@ -246,27 +274,26 @@ func (fw *Forwarder) joinPuller(group ident.Group, name []byte, conn ident.Conn)
 		return nil
 	}
 	r := &reader{account: g.Entry.Account, group: group, name: state.Name(), created: state.Created(), conn: conn}
-	r.term, r.inactiveThreshold = fw.Groups.LeaderTerm(group), state.Config().InactiveThreshold
-	return fw.addReader(r)
+	r.term, r.inactiveThreshold = rs.Groups.LeaderTerm(group), state.Config().InactiveThreshold
+	return rs.add(r)
 }
 
-func (fw *Forwarder) connected(conn ident.Conn) bool { return fw.Broker.Sender(conn) != nil }
+func (rs *Readers) connected(conn ident.Conn) bool { return rs.Broker.Sender(conn) != nil }
 
-// addReader begins to follow a consumer, and returns r. It returns nil if that is not possible.
-func (fw *Forwarder) addReader(r *reader) *reader {
-	rs := &fw.readers
+// add begins to follow a consumer, and returns r. It returns nil if that is not possible.
+func (rs *Readers) add(r *reader) *reader {
 	if other := rs.bySubject[r.account][r.deliverSubject]; other != nil {
 		rs.remove(other) // the heartbeats of two consumers on one subject cannot be told apart
 		return nil
 	}
 
 	r.cost += readerBytes + len(r.name) + len(r.deliverSubject)
-	full := func() bool { return rs.bytes+r.cost > fw.Step.Budget.Fit(budget.Kept, ReadersBytesMax) }
-	if rs.bytes > rs.sweepAbove || full() && fw.Step.Mono >= rs.sweepAt {
-		fw.sweepReaders()
+	full := func() bool { return rs.bytes+r.cost > rs.Step.Budget.Fit(budget.Kept, ReadersBytesMax) }
+	if rs.bytes > rs.sweepAbove || full() && rs.Step.Mono >= rs.sweepAt {
+		rs.sweep()
 	}
 	if full() {
-		fw.Step.Reached(limits.OrderedPositions, r.account)
+		rs.Step.Reached(limits.OrderedPositions, r.account)
 		return nil
 	}
 
@@ -298,38 +325,37 @@ func unindex[K comparable](all map[K]map[string]*reader, part K, key string) {
 	}
 }
 
-// sweepReaders removes the readers whose clients have gone. Few clients delete their ordered consumers reliably.
-func (fw *Forwarder) sweepReaders() {
-	rs := &fw.readers
+// sweep removes the readers whose clients have gone. Few clients delete their ordered consumers reliably.
+func (rs *Readers) sweep() {
 	for _, ofGroup := range rs.byName { // order-free: each reader is judged by itself
 		for _, r := range ofGroup { // order-free: as above
-			if fw.deserted(r) {
+			if rs.deserted(r) {
 				rs.remove(r)
 			}
 		}
 	}
 	rs.sweepAbove = max(2*rs.bytes, sweepCountMin*readerBytes)
-	rs.sweepAt = fw.Step.Mono + sweepAllNanos
+	rs.sweepAt = rs.Step.Mono + sweepAllNanos
 }
 
 // deserted reports whether the client of a reader has stopped reading through this server.
-func (fw *Forwarder) deserted(r *reader) bool {
-	switch now := fw.Step.Mono; {
-	case !fw.connected(r.conn):
+func (rs *Readers) deserted(r *reader) bool {
+	switch now := rs.Step.Mono; {
+	case !rs.connected(r.conn):
 		return true
 	case r.deliverSubject == "":
-		return now-max(r.pulledAt, r.createdAt) > readerIdleNanos || fw.expired(r)
+		return now-max(r.pulledAt, r.createdAt) > readerIdleNanos || rs.expired(r)
 	default:
 		// Some client libraries subscribe only when they have the response to the creation.
-		return now-r.createdAt > unrecordedNanos && !fw.HasInterest(r.subscriber())
+		return now-r.createdAt > unrecordedNanos && !rs.hasSubscriber(r)
 	}
 }
 
 // expired reports whether the leader has had reason to delete a pull consumer as inactive.
-func (fw *Forwarder) expired(r *reader) bool {
+func (rs *Readers) expired(r *reader) bool {
 	// During a failover, the client's pull requests wait unseen by the reader, and the next leader counts the threshold anew.
-	failingOver := r.interrupted || fw.Groups.Leader(r.group) == 0 || fw.Groups.LeaderTerm(r.group) != r.term
-	idle := time.Duration(fw.Step.Mono - max(r.createdAt, r.pulledAt, r.pullsEnd))
+	failingOver := r.interrupted || rs.Groups.Leader(r.group) == 0 || rs.Groups.LeaderTerm(r.group) != r.term
+	idle := time.Duration(rs.Step.Mono - max(r.createdAt, r.pulledAt, r.pullsEnd))
 	return !failingOver && r.inactiveThreshold > 0 && idle > r.inactiveThreshold
 }
 
@@ -341,13 +367,14 @@ func (r *reader) notePull(k *keptRequest) {
 	}
 }
 
-// subscriber returns a stand-in for a request whose responses go to the deliver subject.
-func (r *reader) subscriber() *Message {
-	return &Message{Account: r.account, Reply: []byte(r.deliverSubject)}
+// hasSubscriber reports whether anybody listens on the deliver subject of a push consumer.
+func (rs *Readers) hasSubscriber(r *reader) bool {
+	a := rs.Accounts.Account(r.account)
+	return a != nil && a.HasInterest([]byte(r.deliverSubject))
 }
 
 // remove stops following a consumer. r may be nil, or may have been removed before.
-func (rs *readers) remove(r *reader) {
+func (rs *Readers) remove(r *reader) {
 	if r == nil || rs.byName[r.group][r.name] != r {
 		return
 	}
@@ -358,7 +385,7 @@ func (rs *readers) remove(r *reader) {
 }
 
 // forget removes the readers of a deleted stream.
-func (rs *readers) forget(group ident.Group) {
+func (rs *Readers) forget(group ident.Group) {
 	for _, r := range rs.byName[group] { // order-free: all are removed
 		rs.remove(r)
 	}

@@ -33,7 +33,8 @@ func TestReadersAroundTheirBound(t *testing.T) {
 
 	const cost = 1 << 20
 	add := func(i int) bool {
-		return x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: fmt.Sprintf("%03d", i), cost: cost - readerBytes - len("000")}) != nil
+		r := &reader{account: "A", group: x.Stream.ID, name: fmt.Sprintf("%03d", i), cost: cost - readerBytes - len("000")}
+		return x.fw.Readers.add(r) != nil
 	}
 	for i := range ReadersBytesMax/cost + 1 {
 		if fits := i < ReadersBytesMax/cost; add(i) != fits {
@@ -43,8 +44,8 @@ func TestReadersAroundTheirBound(t *testing.T) {
 
 	conns.closed = true
 	x.Step.Mono += sweepAllNanos
-	if !add(999) || x.fw.readers.bytes != cost {
-		t.Errorf("the readers take %d bytes after their clients have gone, want %d", x.fw.readers.bytes, cost)
+	if !add(999) || x.fw.Readers.bytes != cost {
+		t.Errorf("the readers take %d bytes after their clients have gone, want %d", x.fw.Readers.bytes, cost)
 	}
 }
 
@@ -63,9 +64,9 @@ func TestStoredMessageDoesNotPassForTheConsumerOfACheckedUser(t *testing.T) {
 	} {
 		x := start()
 		to := origin{"A", "reply"}
-		x.fw.readers.creations[to] = creation{group: x.Stream.ID, checked: checkedCreationOf(&request)}
-		x.fw.noteResponse(to, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0}}`, c.filter, c.deliverSubject))
-		if followed := x.fw.readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
+		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, checked: checkedCreationOf(&request)}
+		x.fw.Readers.noteResponse(to, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0}}`, c.filter, c.deliverSubject))
+		if followed := x.fw.Readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
 			t.Errorf("a consumer of %s that delivers to %s is followed: %t", c.filter, c.deliverSubject, followed)
 		}
 	}
@@ -73,7 +74,7 @@ func TestStoredMessageDoesNotPassForTheConsumerOfACheckedUser(t *testing.T) {
 
 func TestFollowingDeliveriesAllocatesNothing(t *testing.T) {
 	x := start()
-	pushed := x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: "C", deliverSubject: "inbox", located: true})
+	pushed := x.fw.Readers.add(&reader{account: "A", group: x.Stream.ID, name: "C", deliverSubject: "inbox", located: true})
 	pulled := &reader{name: "C", located: true}
 
 	const deliveries = 100
@@ -83,7 +84,7 @@ func TestFollowingDeliveriesAllocatesNothing(t *testing.T) {
 	}
 	account, subject, leader := []byte("A"), []byte("inbox"), x.Groups.Leader(x.Stream.ID)
 	allocations := testing.AllocsPerRun(deliveries, func() {
-		x.fw.Admits(leader, account, subject, messages[0].Reply, nil)
+		x.fw.Readers.Admits(leader, account, subject, messages[0].Reply, nil)
 		pulled.pulled(&messages[0])
 		messages = messages[1:]
 	})
@@ -110,7 +111,7 @@ func TestReaderIsForgottenOnlyOnceItsConsumerHasExpired(t *testing.T) {
 	} {
 		x := start()
 		x.fw.Broker = &openConns{Broker: x.fw.Broker}
-		r := x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: "C", createdAt: x.Step.Mono, inactiveThreshold: 5 * time.Second})
+		r := x.fw.Readers.add(&reader{account: "A", group: x.Stream.ID, name: "C", createdAt: x.Step.Mono, inactiveThreshold: 5 * time.Second})
 		r.term = x.Groups.LeaderTerm(r.group)
 		if c.newLeader {
 			r.term--
@@ -120,8 +121,8 @@ func TestReaderIsForgottenOnlyOnceItsConsumerHasExpired(t *testing.T) {
 		}
 
 		x.Step.Mono += int64(10 * time.Second)
-		x.fw.sweepReaders()
-		if forgotten := x.fw.readers.bytes == 0; forgotten != c.forgotten {
+		x.fw.Readers.sweep()
+		if forgotten := x.fw.Readers.bytes == 0; forgotten != c.forgotten {
 			t.Errorf("after %s, the reader is forgotten: %t", c.name, forgotten)
 		}
 	}
@@ -129,12 +130,12 @@ func TestReaderIsForgottenOnlyOnceItsConsumerHasExpired(t *testing.T) {
 
 func TestInterruptedReaderIsResumedEvenIfNothingWasLost(t *testing.T) {
 	x := start()
-	r := x.fw.addReader(&reader{account: "A", group: x.Stream.ID, name: "C", located: true})
+	r := x.fw.Readers.add(&reader{account: "A", group: x.Stream.ID, name: "C", located: true})
 	r.term = x.Groups.LeaderTerm(r.group) // the next leader has not announced its term yet
 	request := keptRequest{Message: Message{reader: r}, owed: jsapi.PullRequest{Batch: 5}, unserved: 5}
 	request.interrupt()
 
-	x.fw.ResumePuller(x.fw.Server+1, r.group, []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), 0)
+	x.fw.Readers.resumePuller(x.fw.Server+1, r.group, []byte("$JS.API.CONSUMER.MSG.NEXT.S.C"), 0)
 	if r.requests != 1 {
 		t.Errorf("the next leader is told the position %d times, want once", r.requests)
 	}

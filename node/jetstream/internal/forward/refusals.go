@@ -12,7 +12,7 @@ import (
 	"weir/spec/ident"
 )
 
-//go:generate go tool stringer -type=refusal,kind,ResumeOutcome -output=enum_string.go
+//go:generate go tool stringer -type=refusal,kind,phase,ResumeOutcome -output=enum_string.go
 
 // refusal is the reason why a message does not reach a leader. A publish gets a no-responders status only if nothing is there, because
 // clients repeat it then; see repeats.go.

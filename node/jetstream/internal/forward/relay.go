@@ -99,14 +99,15 @@ type relayEnv interface {
 	Now() int64
 	// Down reports whether a stream has no leader, and too few of its servers are online to elect one.
 	Down(group ident.Group) bool
-	// Alive reports whether another server is being heard, and Congested whether too much is under way to it.
+	// Alive reports whether another server is being heard.
 	Alive(server ident.Server) bool
+	// Congested reports whether so much is under way to a server now that senders have to wait.
 	Congested(server ident.Server) bool
 	// Heard is the time of the last frame from a server.
 	Heard(server ident.Server) int64
 	// ReturnsDropped reports whether a server follows rules.DroppedPublishesReturn.
 	ReturnsDropped(server ident.Server) bool
-	// Backlogged reports whether frames of any kind queue up on the route to a server.
+	// Backlogged reports whether frames of any kind have lately had to wait for the route to a server, so that its answers may be late.
 	Backlogged(server ident.Server) bool
 	// Leader is the server that leads the group and takes messages now, as far as is known here; 0 without one.
 	Leader(group ident.Group) ident.Server
@@ -208,7 +209,7 @@ func (r *Relay) Sending() bool {
 	hasParked := func(f *former) bool { return len(f.parked.held) > 0 }
 	for group := range r.busy { // order-free: any one decides
 		l := r.queues[group]
-		awaitsAnswer := l.paced || l.draining || l.asked != 0
+		awaitsAnswer := l.phase == paced || l.phase == draining || l.asked != 0
 		// The stopping server causes elections itself, by handing over its leaderships.
 		awaitsLeader := len(l.held) > 0 && !l.leaderless
 		if awaitsAnswer || awaitsLeader || slices.ContainsFunc(l.formers, hasParked) {
@@ -236,7 +237,7 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 		return
 	}
 
-	r.keep(group, l, &l.held, m)
+	r.enqueue(group, l, &l.held, m)
 	r.forward(group, l)
 }
 
@@ -244,7 +245,7 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 func (r *Relay) Hold(now int64, group ident.Group, m *Message) {
 	m.Until = r.nextDeadline(now)
 	l := r.queue(group)
-	r.keep(group, l, &l.held, m)
+	r.enqueue(group, l, &l.held, m)
 }
 
 // nextDeadline returns the Until of a message that has just come from its client. Each deadline is later than the one before, so sorting
@@ -274,15 +275,15 @@ func (r *Relay) takeBack(now int64, from ident.Server, group ident.Group, m *Mes
 	case l.last == from:
 		// That server returns all later messages too (see Accepts). They are collected until it has answered the barrier.
 		l.backoff = from
-		r.keep(group, l, &l.returned, m)
+		r.enqueue(group, l, &l.returned, m)
 		r.drain(group, l)
 	case f != nil && f.waitUntil[m.From] != 0:
 		// The queue has gone on without that server, but no later publish of this connection has left yet. More returns may follow.
 		f.waitUntil[m.From] = max(f.waitUntil[m.From], now+returnNanos)
-		r.keep(group, f.parked, &f.parked.held, m)
+		r.enqueue(group, f.parked, &f.parked.held, m)
 	case m.Request:
 		// Only publishes are refused for having lost their place.
-		r.keep(group, l, &l.held, m)
+		r.enqueue(group, l, &l.held, m)
 		r.forward(group, l)
 	default:
 		// A later publish of the connection may have gone ahead, and this one must not be stored behind it.
@@ -297,7 +298,7 @@ func (r *Relay) Drained(server ident.Server, group ident.Group) {
 		return
 	}
 
-	if l.draining && l.last == server {
+	if l.phase == draining && l.last == server {
 		r.resume(group, l)
 	} else if f := l.former(server); f != nil {
 		// The queue has gone on without this server. The connections that have still been waiting for it can go on too.
@@ -310,8 +311,8 @@ func (r *Relay) Drained(server ident.Server, group ident.Group) {
 // resume ends the wait for the server that was being drained. The messages that it has returned are older than those that were held back
 // meanwhile, so they are forwarded first.
 func (r *Relay) resume(group ident.Group, l *queue) {
-	assert.True(l.draining && !l.inquiring, "only a drain is resumed, and no inquiry runs beside it", uint64(group))
-	l.draining = false
+	assert.True(l.phase == draining, "only a drain is resumed", uint64(group))
+	l.phase = flowing
 	l.last = 0
 	clear(l.passedAt)
 	l.window.restart()
@@ -343,7 +344,7 @@ func (r *Relay) LeaderChanged(group ident.Group) {
 		// relay that is not busy.
 		r.drain(group, l)
 	}
-	if l.inquiring {
+	if l.phase == inquiring {
 		r.inquire(group, l)
 	}
 	r.forward(group, l)
@@ -376,7 +377,7 @@ func (r *Relay) deliver(group ident.Group, l *queue, m *Message) bool {
 		return false
 	}
 
-	assert.True(!l.draining && !l.inquiring, "no message leaves while earlier ones are undecided", uint64(group))
+	assert.True(!l.phase.failingOver(), "no message leaves while earlier ones are undecided", uint64(group))
 	if to == r.env.Self() {
 		assert.True(l.sent.empty(), "no message is executed here while another leader has earlier ones", uint64(group))
 		l.overtake(m)
@@ -444,8 +445,8 @@ func (r *Relay) waitsForWindow(l *queue, m *Message) bool {
 	return windowClosed || r.keepsEnough(l)
 }
 
-// keep queues a copy of a message in one of the lists of l. If the limits do not allow that, it refuses the message.
-func (r *Relay) keep(group ident.Group, l *queue, list *[]Message, m *Message) {
+// enqueue appends a copy of a message to one of the lists of l. If the limits do not allow that, it refuses the message.
+func (r *Relay) enqueue(group ident.Group, l *queue, list *[]Message, m *Message) {
 	fits := r.bytes+m.cost() <= RelayWaitingBytesMax && l.bytes+m.cost() <= queueBytesMax
 	// An account within its reserve is exempt, so that a stuck stream of one account cannot make the messages of all others fail.
 	if !fits && r.accounts[m.Account]+m.cost() > reserveBytes {
@@ -455,16 +456,16 @@ func (r *Relay) keep(group ident.Group, l *queue, list *[]Message, m *Message) {
 
 	queued := l.clone(m)
 	queued.queuedAt = r.env.Now()
-	r.enqueue(l, list, queued)
+	r.adopt(l, list, queued)
 	r.busy[group] = true
 }
 
-// enqueue appends a message, whose memory it takes over, to a list of l.
-func (r *Relay) enqueue(l *queue, list *[]Message, m Message) {
+// adopt appends a message, whose memory it takes over, to a list of l.
+func (r *Relay) adopt(l *queue, list *[]Message, m Message) {
 	*list = append(*list, m)
-	kept := &(*list)[len(*list)-1]
-	r.count(l, kept, 1)
-	r.env.Charge(l, kept)
+	queued := &(*list)[len(*list)-1]
+	r.count(l, queued, 1)
+	r.env.Charge(l, queued)
 }
 
 // count adds m to the usage (sign 1) or subtracts it (-1).
@@ -496,10 +497,9 @@ func addCount[K comparable](counts map[K]int, key K, delta int) {
 // drain sends a barrier to the server that has been sent the group's messages, unless there is none or it has been sent one already. The
 // group's messages are held back until resume.
 func (r *Relay) drain(group ident.Group, l *queue) {
-	if l.last != 0 && !l.draining {
-		assert.True(!l.inquiring, "no server is sent messages during an inquiry", uint64(group), uint64(l.last))
-		l.draining = true
-		l.paced = false
+	if l.last != 0 && l.phase != draining {
+		assert.True(l.phase != inquiring, "no server is sent messages during an inquiry", uint64(group), uint64(l.last))
+		l.phase = draining
 		l.barrierAt = r.env.Now()
 		l.loaded = l.window.probing()
 		l.drainedFor = r.env.Leader(group)
@@ -510,7 +510,7 @@ func (r *Relay) drain(group ident.Group, l *queue) {
 
 // forward sends as many of the group's queued messages as possible.
 func (r *Relay) forward(group ident.Group, l *queue) {
-	if l.draining || l.inquiring || l.forwarding {
+	if l.phase.failingOver() || l.inForward {
 		return
 	}
 	to := r.env.Leader(group)
@@ -520,13 +520,13 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		return
 	}
 
-	// Executing or refusing a message can call the relay again, and so queue more messages or begin a drain. The flag keeps such a call
+	// Executing or refusing a message can call the relay again, and so queue more messages or begin a drain. The flag stops such a call
 	// from forwarding the first message a second time.
-	l.forwarding = true
-	for len(l.held) > 0 && !l.draining && !l.inquiring {
+	l.inForward = true
+	for len(l.held) > 0 && !l.phase.failingOver() {
 		if f := l.awaitedBy(r.env.Now(), &l.held[0]); f != nil {
 			// A former leader may still return earlier publishes of this connection. The other connections need not wait for that.
-			r.enqueue(f.parked, &f.parked.held, l.held[0])
+			r.adopt(f.parked, &f.parked.held, l.held[0])
 		} else if r.env.Stranded(group, &l.held[0]) || r.timedOut(group, l, &l.held[0]) {
 			r.env.Refuse(group, &l.held[0], tooLate)
 		} else if !r.deliver(group, l, lessHeldTime(r.env.Now(), &l.held[0])) {
@@ -538,13 +538,16 @@ func (r *Relay) forward(group ident.Group, l *queue) {
 		l.held[0] = Message{}
 		l.held = l.held[1:]
 	}
-	l.forwarding = false
-	if l.draining || l.inquiring {
+	l.inForward = false
+	if l.phase.failingOver() {
 		return
 	}
 
 	// A leader that is merely slow is waited for without a limit, so messages that wait only for flow control do not expire (expiry.go).
-	l.paced = len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0])
+	l.phase = flowing
+	if len(l.held) > 0 && to != 0 && r.waitsForWindow(l, &l.held[0]) {
+		l.phase = paced
+	}
 	if len(l.held) == 0 {
 		l.held, l.arena = nil, nil
 		if len(l.formers) == 0 {

@@ -41,14 +41,14 @@ func (fw *Forwarder) returnsToOrigin(f *peerwire.Frame) bool {
 	// That server learns of an ordered consumer from the response (readers.go). It has not kept this request, usually because the request
 	// leaves the name to the leader. It could not trust an ordinary message to the reply subject, which any client can send.
 	creates, _ := createsOrderedConsumer(f.Subject, f.Payload)
-	return creates && fw.follows(fw.Groups.Get(f.Group))
+	return creates && fw.Readers.follows(fw.Groups.Get(f.Group))
 }
 
 // Reply sends an API response. The response to a forwarded catalog request returns to its server with the applied catalog index, so that
 // the client can read its own write there.
 func (fw *Forwarder) Reply(a *multiraft.Account, subject string, hdr, body []byte) {
 	key := origin{a.Name(), subject}
-	fw.noteResponse(key, body)
+	fw.Readers.noteResponse(key, body)
 	from, ok := fw.origins[key]
 	delete(fw.origins, key)
 	if !ok || !fw.passesReplies(from) {
@@ -87,8 +87,8 @@ func (fw *Forwarder) HandleReply(f *peerwire.Frame) {
 		return
 	}
 	// The response to the creation of a consumer does not depend on the catalog, and must stay ahead of the first deliveries.
-	_, createsConsumer := fw.readers.creations[key]
-	fw.noteResponse(key, f.Payload)
+	createsConsumer := fw.Readers.awaitsResponse(key)
+	fw.Readers.noteResponse(key, f.Payload)
 
 	// The clients of a stopping server have left, so its catalog no longer matters to them.
 	current := func(index uint64) bool {

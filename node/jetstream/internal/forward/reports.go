@@ -184,5 +184,10 @@ func (fw *Forwarder) SendStatus(m *Message, hdr []byte) {
 	}
 }
 
+// ResumePuller implements relayEnv.
+func (fw *Forwarder) ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader {
+	return fw.Readers.resumePuller(leader, group, subject, conn)
+}
+
 // NotKept implements relayEnv.
 func (fw *Forwarder) NotKept(m *Message) { fw.Step.Reached(limits.KeptRequests, m.Account) }

@@ -47,11 +47,9 @@ func (c *clients) Publish(to []byte, m bridge.Message) int {
 	if isAddress(to) {
 		return c.fw.respond(c.Account, to, &m)
 	}
-	if fw := c.fw; m.Stream != 0 && len(fw.readers.bySubject) > 0 {
-		r := fw.readers.bySubject[c.Name()][string(to)]
-		if r != nil && !fw.admitPushed(r, fw.Server, m.Reply, m.Header) {
-			return 1 // the consumer is about to be moved back, and must not take its client for gone
-		}
+	mayBeFollowed := m.Stream != 0 && c.fw.Readers.hasPushed()
+	if mayBeFollowed && !c.fw.Readers.admitsOwn(c.Name(), to, m.Reply, m.Header) {
+		return 1 // the consumer is about to be moved back, and must not take its client for gone
 	}
 	return c.Account.Publish(to, m)
 }
@@ -152,10 +150,10 @@ func (fw *Forwarder) passToClient(a bridge.Account, at *address, applied uint64,
 		return 0
 	}
 	if kept && at.kind == kindPull && isDelivery(m) {
-		fw.passed.note(at.group, at.number, m.Reply)
+		fw.Outlets.notePassed(at.group, at.number, m.Reply)
 	}
-	if kept && at.kind == kindRead && len(fw.readers.creations) > 0 {
-		fw.noteResponse(origin{a.Name(), string(at.reply)}, m.Payload)
+	if kept && at.kind == kindRead && fw.Readers.awaitsAnyResponse() {
+		fw.Readers.noteResponse(origin{a.Name(), string(at.reply)}, m.Payload)
 	}
 	if at.link != 0 {
 		return fw.answerLink(a, at, m)

@@ -101,20 +101,20 @@ func (k *keptRequest) interrupt() {
 	}
 }
 
-// ResumePuller implements relayEnv.
-func (fw *Forwarder) ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader {
-	r := fw.puller(group, subject, conn)
-	if r == nil || !r.interrupted && r.term == fw.Groups.LeaderTerm(group) {
+// resumePuller is puller for a request that is about to go to leader. It tells that leader where the client is, unless the leader knows it.
+func (rs *Readers) resumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader {
+	r := rs.puller(group, subject, conn)
+	if r == nil || !r.interrupted && r.term == rs.Groups.LeaderTerm(group) {
 		return r
 	}
 
 	before, at := r.resumption, r.at
 	r.interrupted, r.lost = false, 0
 	if !r.located {
-		r.term = fw.Groups.LeaderTerm(group)
+		r.term = rs.Groups.LeaderTerm(group)
 		return r
 	}
-	fw.askToResume(leader, r, ResumeRequest{Lost: before.lost}, func(outcome ResumeOutcome) {
+	rs.askToResume(leader, r, ResumeRequest{Lost: before.lost}, func(outcome ResumeOutcome) {
 		// The pull request comes back from that server, or is lost with it. It takes the position along at its next attempt.
 		if outcome == ResumeLater && r.at == at {
 			r.term, r.interrupted = 0, true
@@ -125,26 +125,26 @@ func (fw *Forwarder) ResumePuller(leader ident.Server, group ident.Group, subjec
 }
 
 // askToResume completes a request from a reader, and sends it. done is called unless the reader has ended or has asked again by then.
-func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeRequest, done func(ResumeOutcome)) {
-	r.term = fw.Groups.LeaderTerm(r.group)
+func (rs *Readers) askToResume(leader ident.Server, r *reader, request ResumeRequest, done func(ResumeOutcome)) {
+	r.term = rs.Groups.LeaderTerm(r.group)
 	r.requests++
 	number := r.requests
 
 	request.Group, request.Term = r.group, r.term
 	// A replica can follow a new leader before that leader's announcement arrives. The leader would ignore a request for the announced term,
 	// and yet serve the pull request behind it.
-	if g := fw.Groups.Get(r.group); g != nil && g.Replica != nil {
+	if g := rs.Groups.Get(r.group); g != nil && g.Replica != nil {
 		if followed, known := g.Replica.Member(g.Replica.Leader()); known && followed.Server == leader {
 			request.Term = max(request.Term, g.Replica.Term())
 		}
 	}
 	request.Name, request.Created, request.At = r.name, r.created, r.at
-	if !request.CheckOnly && fw.mayBeUnrecorded(r) {
+	if !request.CheckOnly && rs.mayBeUnrecorded(r) {
 		request.Config = r.config
 	}
 
 	q := &api.Query{Topic: ResumeQuery, Server: leader, Account: r.account, Body: jsapi.AppendJSON(nil, request), WaitNanos: reportNanos}
-	fw.Query(q, func(answer []byte) {
+	rs.env.Query(q, func(answer []byte) {
 		if r.ignored || r.requests != number {
 			return
 		}
@@ -155,7 +155,7 @@ func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeR
 
 		switch {
 		case outcome == ResumeRecreated:
-			r.creator, r.createdAt = leader, fw.Step.Mono
+			r.creator, r.createdAt = leader, rs.Step.Mono
 		case outcome == ResumeContinued && leader != r.creator:
 			r.config = nil // only a record can have told that server of the consumer
 		}
@@ -164,52 +164,61 @@ func (fw *Forwarder) askToResume(leader ident.Server, r *reader, request ResumeR
 }
 
 // mayBeUnrecorded reports whether the leader that has created a consumer may have failed before it could record the consumer.
-func (fw *Forwarder) mayBeUnrecorded(r *reader) bool {
-	ranUntil := fw.Step.Mono
-	if r.creator != fw.Server && r.creator != 0 {
-		ranUntil = fw.Heard(r.creator)
+func (rs *Readers) mayBeUnrecorded(r *reader) bool {
+	ranUntil := rs.Step.Mono
+	if r.creator != rs.Server && r.creator != 0 {
+		ranUntil = rs.env.Heard(r.creator)
 	}
 	return r.config != nil && ranUntil-r.createdAt < unrecordedNanos
 }
 
 // Admits reports whether a message that a server has sent to a subject is to reach the subscribers here. It is false only for the deliveries
 // and heartbeats of an ordered push consumer that is being resumed.
-func (fw *Forwarder) Admits(from ident.Server, account, subject, reply, hdr []byte) bool {
-	if len(fw.readers.bySubject) == 0 || len(reply)+len(hdr) == 0 {
+func (rs *Readers) Admits(from ident.Server, account, subject, reply, hdr []byte) bool {
+	if !rs.hasPushed() || len(reply)+len(hdr) == 0 {
 		return true
 	}
-	r := fw.readers.bySubject[string(account)][string(subject)]
-	return r == nil || fw.admitPushed(r, from, reply, hdr)
+	r := rs.bySubject[string(account)][string(subject)]
+	return r == nil || rs.admitPushed(r, from, reply, hdr)
 }
 
+// admitsOwn is Admits for a message that this server sends as the leader.
+func (rs *Readers) admitsOwn(account string, subject, reply, hdr []byte) bool {
+	r := rs.bySubject[account][string(subject)]
+	return r == nil || rs.admitPushed(r, rs.Server, reply, hdr)
+}
+
+// hasPushed reports whether any push consumer is followed. If none is, every message is admitted.
+func (rs *Readers) hasPushed() bool { return len(rs.bySubject) > 0 }
+
 // admitPushed is Admits for a message to the deliver subject of a reader.
-func (fw *Forwarder) admitPushed(r *reader, from ident.Server, reply, hdr []byte) bool {
+func (rs *Readers) admitPushed(r *reader, from ident.Server, reply, hdr []byte) bool {
 	at, isDelivery := r.positionOf(reply)
 	if !isDelivery {
-		return fw.admitStatus(r, reply, hdr)
+		return rs.admitStatus(r, reply, hdr)
 	}
 
 	// The last deliveries of a former leader can arrive after its successor is known. They are passed on if the client expects them, because
 	// not every consumer can be moved back. But a successor that has moved the consumer may give the same numbers to other messages.
-	leader := fw.Groups.Leader(r.group)
+	leader := rs.Groups.Leader(r.group)
 	fromOtherLeader := leader != 0 && from != leader
 	mayConflict := fromOtherLeader && (r.renumbered || !r.expects(at))
 	switch {
 	case r.dropping:
 		return false
 	case r.located && (mayConflict || at.Consumer > r.at.Consumer+1):
-		return !fw.beginDropping(r)
+		return !rs.beginDropping(r)
 	case !r.advance(at):
-		fw.readers.remove(r) // the consumer has been reset
+		rs.remove(r) // the consumer has been reset
 	}
 	return true
 }
 
 // admitStatus is admitPushed for a message that is no delivery of the consumer.
-func (fw *Forwarder) admitStatus(r *reader, reply, hdr []byte) bool {
+func (rs *Readers) admitStatus(r *reader, reply, hdr []byte) bool {
 	code, _ := header.Status(hdr)
 	if string(code) != heartbeatCode {
-		fw.readers.remove(r) // the subject is used for something else too
+		rs.remove(r) // the subject is used for something else too
 		return true
 	}
 	isFlowControl := len(reply) > 0
@@ -221,28 +230,27 @@ func (fw *Forwarder) admitStatus(r *reader, reply, hdr []byte) bool {
 	}
 
 	sent, _ := strconv.ParseUint(string(header.Get(hdr, header.LastConsumer)), 10, 64)
-	return sent <= r.at.Consumer || !fw.beginDropping(r)
+	return sent <= r.at.Consumer || !rs.beginDropping(r)
 }
 
 // beginDropping has a push consumer moved back to its client. It reports false if this server cannot tell where that client is.
-func (fw *Forwarder) beginDropping(r *reader) bool {
+func (rs *Readers) beginDropping(r *reader) bool {
 	// Unless the creator subscribes itself, the deliveries may be for a client of another server. This server then sees them only while it
 	// leads. The gap would be its own, and that client would get messages a second time.
-	a := fw.Accounts.Account(r.account)
+	a := rs.Accounts.Account(r.account)
 	seesAll := a != nil && a.Subscribes(r.conn, []byte(r.deliverSubject))
-	if !seesAll || !fw.follows(fw.Groups.Get(r.group)) {
-		fw.readers.remove(r)
+	if !seesAll || !rs.follows(rs.Groups.Get(r.group)) {
+		rs.remove(r)
 		return false
 	}
 	r.dropping = true
-	r.giveUpAt = fw.Step.Mono + RelayWaitNanos
-	fw.resumePushed(r)
+	r.giveUpAt = rs.Step.Mono + RelayWaitNanos
+	rs.resumePushed(r)
 	return true
 }
 
 // resumePushed asks the leader to continue a push consumer. Unless deliveries are being dropped, it first asks whether the consumer exists.
-func (fw *Forwarder) resumePushed(r *reader) {
-	rs := &fw.readers
+func (rs *Readers) resumePushed(r *reader) {
 	r.requests++ // an earlier answer no longer counts
 	settle := func(outcome ResumeOutcome) {
 		switch {
@@ -250,66 +258,66 @@ func (fw *Forwarder) resumePushed(r *reader) {
 			r.dropping = false
 		case outcome == ResumeRefused && !r.dropping:
 			r.dropping = true // the client's position must not change while the consumer is created there
-			fw.resumePushed(r)
-		case outcome == ResumeLater && fw.Step.Mono < r.giveUpAt:
+			rs.resumePushed(r)
+		case outcome == ResumeLater && rs.Step.Mono < r.giveUpAt:
 			r.due = true
 			rs.unanswered = append(rs.unanswered, r)
-			fw.armRetry()
+			rs.env.armRetry()
 		default:
-			fw.showGap(r)
+			rs.showGap(r)
 		}
 	}
 
 	r.due = false
-	leader := fw.Groups.Leader(r.group)
+	leader := rs.Groups.Leader(r.group)
 	if leader == 0 {
 		settle(ResumeLater)
 		return
 	}
 	r.renumbered = r.renumbered || r.dropping
-	fw.askToResume(leader, r, ResumeRequest{Lost: math.MaxUint64, CheckOnly: !r.dropping}, settle)
+	rs.askToResume(leader, r, ResumeRequest{Lost: math.MaxUint64, CheckOnly: !r.dropping}, settle)
 }
 
 // showGap sends the client of a push consumer a heartbeat that is one message ahead, so that the client replaces the consumer at once.
-func (fw *Forwarder) showGap(r *reader) {
-	fw.readers.remove(r)
+func (rs *Readers) showGap(r *reader) {
+	rs.remove(r)
 	hdr := statusLine(jsapi.StatusIdleHeartbeat)
 	hdr = header.AppendUintField(hdr, header.LastConsumer, r.at.Consumer+1)
 	hdr = header.AppendUintField(hdr, header.LastStream, r.at.Stream)
-	fw.SendStatus(r.subscriber(), header.AppendEnd(hdr))
+	if a := rs.Accounts.Account(r.account); a != nil {
+		a.Send([]byte(r.deliverSubject), header.AppendEnd(hdr), nil)
+	}
 }
 
-// retryResumptions asks again for the push consumers whose leader could not act.
-func (fw *Forwarder) retryResumptions() {
-	again := fw.readers.unanswered
-	fw.readers.unanswered = nil
+// retry asks again for the push consumers whose leader could not act.
+func (rs *Readers) retry() {
+	again := rs.unanswered
+	rs.unanswered = nil
 	for _, r := range again {
 		if r.due && !r.ignored {
-			fw.resumePushed(r)
+			rs.resumePushed(r)
 		}
 	}
 }
 
-// LeaderChanged sends the leader of a group what has waited for it. Call it before sending anything else to the new leader.
-func (fw *Forwarder) LeaderChanged(group ident.Group) {
-	fw.Relay.LeaderChanged(group)
-
-	ofGroup := fw.readers.byName[group]
+// leaderChanged asks the new leader of a group about the push consumers that are being resumed, or that it may not know.
+func (rs *Readers) leaderChanged(group ident.Group) {
+	ofGroup := rs.byName[group]
 	for _, name := range slices.Sorted(maps.Keys(ofGroup)) {
 		r := ofGroup[name]
 		if r == nil || r.deliverSubject == "" || !r.located {
 			continue
 		}
 
-		switch newTerm := r.term != fw.Groups.LeaderTerm(group); {
+		switch newTerm := r.term != rs.Groups.LeaderTerm(group); {
 		case r.dropping && (newTerm || r.due):
-			fw.resumePushed(r)
+			rs.resumePushed(r)
 		case !newTerm && !r.due:
-		case !fw.mayBeUnrecorded(r) || fw.deserted(r):
+		case !rs.mayBeUnrecorded(r) || rs.deserted(r):
 			r.config = nil
 		default:
-			r.giveUpAt = fw.Step.Mono + RelayWaitNanos
-			fw.resumePushed(r)
+			r.giveUpAt = rs.Step.Mono + RelayWaitNanos
+			rs.resumePushed(r)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (r *Relay) slowServer(l *queue) ident.Server {
 		return l.asked // its report may have to wait for its backlog
 	case l.last == 0 || !r.env.Alive(l.last):
 		return 0
-	case l.paced || l.window.probing() || r.env.Backlogged(l.last):
+	case l.phase == paced || l.window.probing() || r.env.Backlogged(l.last):
 		return l.last
 	}
 	return 0

@@ -27,8 +27,8 @@ type Env interface {
 	Name(group ident.Group) string
 	// Online reports whether there is a session with another server.
 	Online(server ident.Server) bool
-	// Congested reports whether frames to or from another server have to wait for the route.
-	Congested(server ident.Server) bool
+	// Backlogged reports whether frames to or from another server have to wait for the route.
+	Backlogged(server ident.Server) bool
 	// Send sends a frame to another server, and keeps nothing of f. Without a session the frame is lost.
 	Send(to ident.Server, f *peerwire.Frame)
 	// Submit hands an operation to the storage and returns its ticket. Its completion goes to Transfers.Done; Unpin and Unstage have none.
@@ -124,8 +124,8 @@ var (
 // IdleNanos is how long a transfer may stand still before it ends.
 const IdleNanos = int64(20e9)
 
-// congestedNanos is added to IdleNanos on a congested route, where a single piece can take longer than that.
-const congestedNanos = int64(300e9)
+// backloggedNanos is added to IdleNanos on a backlogged route, where a single piece can take longer than that.
+const backloggedNanos = int64(300e9)
 
 // Transfers are all snapshots that a server sends and receives. They are not safe for concurrent use.
 type Transfers struct {
@@ -209,8 +209,8 @@ func (t *Transfers) Tick() {
 
 // stalled reports whether a transfer with a server, which should have moved by the given time, is to be given up.
 func (t *Transfers) stalled(server ident.Server, until int64) bool {
-	if t.env.Congested(server) {
-		until += congestedNanos
+	if t.env.Backlogged(server) {
+		until += backloggedNanos
 	}
 	return until <= t.step.Mono || !t.env.Online(server)
 }

@@ -127,8 +127,8 @@ func (w *fakeWorld) run(t *testing.T, d *datadriven.TestData) {
 		s.transfers.Busy()
 	case "down", "up":
 		s.down = d.Cmd == "down"
-	case "congested":
-		s.congested = true
+	case "backlogged":
+		s.backlogged = true
 	case "reconnect":
 		other := w.servers[number(t, d, word(d, 1))-1]
 		s.transfers.Lost(other.id)

@@ -27,24 +27,24 @@ type fakeWorld struct {
 // fakeServer is one server as its Transfers see it.
 type fakeServer struct {
 	*fakeWorld
-	discards  int  // of staged data
-	sealing   bool // a checkpoint with sealed blocks is under way
-	spareable bool // its groups have a majority without it
-	cramped   bool // no snapshot fits into the free space
-	step      *step.Context
-	id        ident.Server
-	transfers *Transfers
-	replicas  map[ident.Group]*fakeReplica
-	in        []fakeFrame
-	ops       []event.Op
-	tickets   event.Ticket
-	pins      int
-	staging   bool // its storage holds a snapshot open
-	down      bool
-	congested bool
-	halted    bool               // its disk does nothing
-	fails     map[string][]error // of the next operations of a name
-	last      bool               // HalfInstalled allows no other attempt
+	discards   int  // of staged data
+	sealing    bool // a checkpoint with sealed blocks is under way
+	spareable  bool // its groups have a majority without it
+	cramped    bool // no snapshot fits into the free space
+	step       *step.Context
+	id         ident.Server
+	transfers  *Transfers
+	replicas   map[ident.Group]*fakeReplica
+	in         []fakeFrame
+	ops        []event.Op
+	tickets    event.Ticket
+	pins       int
+	staging    bool // its storage holds a snapshot open
+	down       bool
+	backlogged bool
+	halted     bool               // its disk does nothing
+	fails      map[string][]error // of the next operations of a name
+	last       bool               // HalfInstalled allows no other attempt
 }
 
 type fakeFrame struct {
@@ -102,7 +102,7 @@ func (w *fakeWorld) note(format string, args ...any) {
 
 func (s *fakeServer) Name(group ident.Group) string { return fmt.Sprint("group ", group) }
 
-func (s *fakeServer) Congested(ident.Server) bool { return s.congested }
+func (s *fakeServer) Backlogged(ident.Server) bool { return s.backlogged }
 
 func (s *fakeServer) Online(server ident.Server) bool { return !s.down && !s.servers[server-1].down }
 
