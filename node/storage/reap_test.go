@@ -19,7 +19,7 @@ func TestDeletingAGroupFollowsOnlyTheLinkToItsBlocks(t *testing.T) {
 		fs, err := osfs.New(root)
 		must(t, err)
 
-		_, err = reapTree(fs, "group", ReapMax)
+		_, err = reapTree(fs, "group", 10)
 		must(t, err)
 
 		files, err := os.ReadDir(elsewhere)
