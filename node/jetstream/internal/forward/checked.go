@@ -1,44 +1,77 @@
 package forward
 
 import (
+	"bytes"
+	"slices"
+
 	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/readrules"
+	"weir/model/subject"
 	"weir/node/broker/bridge"
 )
 
 // The response to the creation of an ordered consumer is recognized by its reply subject (readers.go). A direct get with the same reply
-// subject can put a stored message in its place, and the next leader would create whatever consumer that message describes. So the response
-// to a checked user is held to what the user was allowed to ask for.
+// subject can put a stored message in its place, and the next leader would create whatever consumer that message describes. So a response
+// must agree with those parts of the request to which the user's permissions have been applied.
 
-// checkedCreation is a checked user's request to create a consumer.
-type checkedCreation struct {
-	// rules is nil if the request is invalid, or too large to be followed.
+// permit is what the permissions of a client have let it ask for in a request to create a consumer.
+type permit struct {
+	// name and filter come from the subject of the request. Each is empty if the subject leaves it open.
+	name, filter string
+	// deliverSubject and deliverGroup have passed the checks of the user's session.
+	deliverSubject, deliverGroup string
+	// rules is nil unless the client is a checked user.
 	rules *readrules.Rules
-	// deliverSubject has passed the checks of the user's session.
-	deliverSubject string
 }
 
-// checkedCreationOf returns nil unless the request is that of a checked user.
-func checkedCreationOf(m *bridge.Message) *checkedCreation {
-	field := header.Get(m.Header, readrules.Field)
-	if field == nil {
+// permitOf returns nil if the request is invalid, or too large to be followed.
+func permitOf(m *bridge.Message) *permit {
+	var request jsapi.ConsumerCreateRequest
+	if len(m.Payload) > orderedCreationBytesMax || jsapi.Decode(m.Payload, &request, false) != nil {
 		return nil
 	}
 
-	var request jsapi.ConsumerCreateRequest
-	rules, err := readrules.Parse(string(field))
-	if err != nil || len(m.Payload) > orderedCreationBytesMax || jsapi.Decode(m.Payload, &request, false) != nil {
-		return &checkedCreation{}
+	name, filter, _ := bytes.Cut(consumerOf(m.Subject, createPrefix), []byte("."))
+	p := &permit{
+		name: string(name), filter: string(filter),
+		deliverSubject: request.Config.DeliverSubject, deliverGroup: request.Config.DeliverGroup,
 	}
-	return &checkedCreation{rules: rules, deliverSubject: request.Config.DeliverSubject}
+	if field := header.Get(m.Header, readrules.Field); field != nil {
+		rules, err := readrules.Parse(string(field))
+		if err != nil {
+			return nil
+		}
+		p.rules = rules
+	}
+	return p
 }
 
-// allows reports whether the user may have a consumer with the configuration of a response. It parses that as the next leader would.
-func (c *checkedCreation) allows(encoded []byte) bool {
-	config, err := jsapi.ParseConsumerConfig(encoded)
-	if err != nil || c.rules == nil {
+// allows reports whether the client may have the consumer that a response describes. A nil permit allows nothing.
+func (p *permit) allows(info *jsapi.ConsumerSummary) bool {
+	if p == nil || info.DeliverSubject != p.deliverSubject {
 		return false
 	}
-	return config.DeliverSubject == c.deliverSubject && c.rules.CoversAll(config.Filters())
+	if p.name != "" && info.Name != p.name {
+		return false
+	}
+
+	// The summary is right only for JSON that a server has written, so parse the configuration as the next leader would.
+	config, err := jsapi.ParseConsumerConfig(info.Config)
+	if err != nil || config.DeliverSubject != p.deliverSubject || config.DeliverGroup != p.deliverGroup {
+		return false
+	}
+	return p.allowsFilters(config.Filters())
+}
+
+// allowsFilters also accepts filters that select less than the request, because the leader narrows the filters of a checked user.
+func (p *permit) allowsFilters(filters []string) bool {
+	if len(filters) == 0 {
+		filters = []string{">"}
+	}
+	selectsMore := func(filter string) bool { return !subject.Valid(filter) || !subject.Subset(filter, p.filter) }
+	if p.filter != "" && slices.ContainsFunc(filters, selectsMore) {
+		return false
+	}
+	return p.rules == nil || p.rules.CoversAll(filters)
 }

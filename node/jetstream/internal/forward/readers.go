@@ -100,8 +100,8 @@ type creation struct {
 	conn  ident.Conn
 	// term is that of the leader when the request came. A leader that was paused can still answer after its successor is known.
 	term uint64
-	// checked is nil unless the client is a checked user.
-	checked *checkedCreation
+	// permit bounds the consumer that the response may describe.
+	permit *permit
 }
 
 const (
@@ -155,7 +155,7 @@ func (rs *Readers) noteRequest(g *multiraft.Group, a *multiraft.Account, m *brid
 			clear(rs.creations) // most of them have never been answered
 		}
 		rs.creations[origin{a.Name(), string(m.Reply)}] = creation{
-			group: g.ID, conn: m.From, term: rs.Groups.LeaderTerm(g.ID), checked: checkedCreationOf(m),
+			group: g.ID, conn: m.From, term: rs.Groups.LeaderTerm(g.ID), permit: permitOf(m),
 		}
 	}
 }
@@ -210,10 +210,7 @@ func (rs *Readers) noteResponse(to origin, body []byte) {
 		return
 	}
 	info := jsapi.SummarizeConsumer(body)
-	if info.Config == nil {
-		return
-	}
-	if request.checked != nil && !request.checked.allows(info.Config) {
+	if info.Config == nil || !request.permit.allows(&info) {
 		return
 	}
 

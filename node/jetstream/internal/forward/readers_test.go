@@ -49,25 +49,40 @@ func TestReadersAroundTheirBound(t *testing.T) {
 	}
 }
 
-func TestStoredMessageDoesNotPassForTheConsumerOfACheckedUser(t *testing.T) {
-	const config = `"config":{"ack_policy":"none","filter_subject":%q,"deliver_subject":%q,"idle_heartbeat":5000000000,` +
-		`"inactive_threshold":5000000000,"num_replicas":1,"mem_storage":true}`
-	request := bridge.Message{Header: header.Append(nil, readrules.Field, "+alice.>"), Payload: fmt.Appendf(nil, "{"+config+"}", ">", "inbox")}
+func TestStoredMessageDoesNotPassForAConsumerBeyondThePermissions(t *testing.T) {
+	const config = `"config":{"ack_policy":"none","idle_heartbeat":5000000000,"num_replicas":1,"mem_storage":true,` +
+		`"deliver_subject":"inbox","filter_subject":"a.>"%s}`
 
-	for _, c := range []struct {
-		filter, deliverSubject string
-		followed               bool
+	// tail ends the subject of the request. asked and answered are further members of the configuration, which override those above.
+	for name, c := range map[string]struct {
+		tail, rules, asked, answered string
+		followed                     bool
 	}{
-		{"alice.>", "inbox", true},
-		{"bob.>", "inbox", false},
-		{"alice.>", "alice.copy", false},
+		"as asked":                  {tail: ".C.a.>", followed: true},
+		"named by the leader":       {followed: true},
+		"a pull consumer":           {asked: `,"deliver_subject":""`, answered: `,"deliver_subject":""`, followed: true},
+		"narrowed":                  {tail: ".C.a.>", rules: "+a.own", answered: `,"filter_subject":"a.own"`, followed: true},
+		"beyond the rules":          {rules: "+a.own"},
+		"another name":              {tail: ".D"},
+		"another filter":            {tail: ".C.a.>", answered: `,"filter_subject":"b"`},
+		"no filter":                 {tail: ".C.a.>", answered: `,"filter_subject":""`},
+		"another deliver subject":   {answered: `,"deliver_subject":"denied"`},
+		"hidden from the summary":   {answered: `,"Deliver_Subject":"denied"`},
+		"shown only to the summary": {answered: `,"deliver_subject":"denied","Deliver_Subject":"inbox"`},
+		"without its queue group":   {asked: `,"deliver_group":"q"`},
+		"an invalid request":        {asked: `,`},
 	} {
+		request := bridge.Message{Subject: []byte("$JS.API.CONSUMER.CREATE.S" + c.tail), Payload: fmt.Appendf(nil, "{"+config+"}", c.asked)}
+		if c.rules != "" {
+			request.Header = header.Append(nil, readrules.Field, c.rules)
+		}
+
 		x := start()
 		to := origin{"A", "reply"}
-		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, checked: checkedCreationOf(&request)}
-		x.fw.Readers.noteResponse(to, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0}}`, c.filter, c.deliverSubject))
+		x.fw.Readers.creations[to] = creation{group: x.Stream.ID, permit: permitOf(&request)}
+		x.fw.Readers.noteResponse(to, fmt.Appendf(nil, `{"name":"C",`+config+`,"delivered":{"consumer_seq":0}}`, c.answered))
 		if followed := x.fw.Readers.byName[x.Stream.ID]["C"] != nil; followed != c.followed {
-			t.Errorf("a consumer of %s that delivers to %s is followed: %t", c.filter, c.deliverSubject, followed)
+			t.Errorf("%s: the consumer is followed: %t", name, followed)
 		}
 	}
 }
