@@ -52,6 +52,27 @@ func TestStorageLimitsMayHaveTheirNamesFromTheAPI(t *testing.T) {
 	}
 }
 
+func TestAVariableWithTheNameOfAStorageLimitSetsNone(t *testing.T) {
+	limits := func(text string) [3]int64 {
+		c, _ := applied(t, text)
+		return [...]int64{c.JetStream.MaxFileBytes, c.JetStream.MaxMemoryBytes, c.Accounts[0].JetStream.MaxFileBytes}
+	}
+
+	got := limits(`jetstream { max_file: 30, max_mem: 20, max_storage: 3, max_memory: 2
+			request_queue_limit: $max_storage, info_queue_limit: $max_memory }
+		accounts { A { jetstream { max_file: 10, max_storage: 1, max_mem: $max_storage } } }`)
+	if got != [...]int64{30, 20, 10} {
+		t.Errorf("beside variables, the limits are %v", got)
+	}
+
+	got = limits(`max_storage: 3
+		jetstream { max_storage: $max_storage, max_memory: 2 }
+		accounts { A { jetstream { max_storage: $max_storage } } }`)
+	if got != [...]int64{3, 2, 3} {
+		t.Errorf("with values from a variable, the limits are %v", got)
+	}
+}
+
 func TestALeafClusterIsToldThatItDoesNotExtendItsHub(t *testing.T) {
 	const extending = `jetstream { domain: hub }
 		cluster { port: 6222 }

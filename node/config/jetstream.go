@@ -43,8 +43,10 @@ func (j *JetStream) take(v value) {
 		{"store_dir store storedir", func(v value) { j.takeStoreDir(v) }},
 		{"sync_interval sync", func(v value) { j.takeSync(v) }},
 		{"sync_always", func(v value) { v.boolean(&j.SyncAlways) }},
-		{"max_memory_store max_mem_store max_mem max_memory", func(v value) { v.size(&j.MaxMemoryBytes) }},
-		{"max_file_store max_file max_storage", func(v value) { v.size(&j.MaxFileBytes) }},
+		{"max_memory_store max_mem_store max_mem", func(v value) { v.size(&j.MaxMemoryBytes) }},
+		{"max_file_store max_file", func(v value) { v.size(&j.MaxFileBytes) }},
+		{"max_memory", func(v value) { v.sizeUnlessVariable(&j.MaxMemoryBytes) }},
+		{"max_storage", func(v value) { v.sizeUnlessVariable(&j.MaxFileBytes) }},
 		{"domain", func(v value) { j.Domain = v.domain() }},
 		{"adopt", func(v value) { v.boolean(&j.Adopt) }},
 		{"adopt_damaged", func(v value) { v.boolean(&j.AdoptDamaged) }},
@@ -72,6 +74,14 @@ func (j *JetStream) take(v value) {
 	})
 	if j.PreviousKey != "" && j.Key == "" {
 		v.problem("prev_key needs a key to replace it with; encryption of a data directory cannot be turned off")
+	}
+}
+
+// sizeUnlessVariable reads a size under a name that nats-server does not know. A file that uses this name as a variable is valid there,
+// and must not gain a limit here.
+func (v value) sizeUnlessVariable(dst *int64) {
+	if !v.variable {
+		v.size(dst)
 	}
 }
 
@@ -170,7 +180,8 @@ func (a *Account) takeJetStream(v value) {
 		v.block([]field{
 			{"enabled enable", func(v value) { v.boolean(&on) }},
 			{"max_memory max_mem mem memory", func(v value) { v.size(&limits.MaxMemoryBytes) }},
-			{"max_store max_file max_disk max_storage store disk", func(v value) { v.size(&limits.MaxFileBytes) }},
+			{"max_store max_file max_disk store disk", func(v value) { v.size(&limits.MaxFileBytes) }},
+			{"max_storage", func(v value) { v.sizeUnlessVariable(&limits.MaxFileBytes) }},
 			{"max_streams streams", func(v value) { v.integer64(&limits.MaxStreams, -1, math.MaxInt32) }},
 			{"max_consumers consumers", func(v value) { v.integer64(&limits.MaxConsumers, -1, math.MaxInt32) }},
 			{"max_ack_pending", func(v value) { v.integer64(&limits.MaxAckPending, -1, math.MaxInt32) }},
