@@ -42,6 +42,8 @@ type Account struct {
 	localizing bool
 	// hasInbox is set once the host has made a request in the account and its inbox is subscribed.
 	hasInbox bool
+	// departed counts the clients that hold no connection slot; see Broker.Depart.
+	departed int
 	// leafs and members count leaf links and clients; leafTraffic and traffic count their messages; slow counts closed slow consumers.
 	leafs                int
 	members              int

@@ -103,10 +103,13 @@ type Broker struct {
 	reports  msgtrace.Compressor
 
 	clients clients
-	outbox  session.Outbox
-	claims  []event.Claims // this step's requests for the host
-	behind  []ident.Conn   // clients with a backlog, each once, in the order of their turns
-	swept   []*Account     // accounts whose tables hold subscriptions that have ended
+	// departed counts the clients that hold no connection slot; see Depart.
+	departed int
+
+	outbox session.Outbox
+	claims []event.Claims // this step's requests for the host
+	behind []ident.Conn   // clients with a backlog, each once, in the order of their turns
+	swept  []*Account     // accounts whose tables hold subscriptions that have ended
 
 	closedLinks closedLinks
 

@@ -40,6 +40,7 @@ type client struct {
 	backlog  backlog
 	reported bool // the monitor knows that it has connected
 	parted   bool // it was sent to another server
+	departed bool // see Depart
 }
 
 // connect greets a new connection.
@@ -61,14 +62,27 @@ func (b *Broker) connect(in *event.Input) {
 
 // refuseIfFull closes a new connection that exceeds max_connections.
 func (b *Broker) refuseIfFull(c *client) {
-	if len(b.clients) > b.config.Connections {
+	if len(b.clients)-b.departed > b.config.Connections {
 		c.session.Close(wire.MaxConnectionsExceeded, "maximum connections exceeded")
 	}
 }
 
-// ShortOfConnections reports whether more than half of max_connections is in use, on this server or in the account of a session.
-func (b *Broker) ShortOfConnections(s *session.Session) bool {
-	return len(b.clients) > b.config.Connections/2 || s.AccountShortOfConnections()
+// Depart frees the connection slot of an admitted client whose socket has closed, but whose messages still wait. Such clients have an
+// allowance of their own, which is half of max_connections on the server and in the account. Depart reports false if that is used up. It
+// may be called repeatedly.
+func (b *Broker) Depart(id ident.Conn) bool {
+	c := b.clients[id]
+	if c.departed {
+		return true
+	}
+	if 2*b.departed >= b.config.Connections || !c.session.Depart(c.account.departed) {
+		return false
+	}
+
+	c.departed = true
+	c.account.departed++
+	b.departed++
+	return true
 }
 
 // splitAddress splits "ip:port". Any other text is an address without a port.
@@ -157,6 +171,10 @@ func (b *Broker) disconnect(id ident.Conn, reason wire.Reason) {
 		b.step.Log(line.Level, line.Text)
 	}
 	delete(b.clients, id)
+	if c.departed {
+		c.account.departed--
+		b.departed--
+	}
 	if c.session.Linked() {
 		b.closedLinks.add(id)
 	}

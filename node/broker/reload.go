@@ -50,8 +50,12 @@ func (b *Broker) Reload(r *event.Reload) {
 		b.config.Sessions.Auth, ids = r.Users, b.idsIn(r.Accounts)
 	}
 
-	for i, id := range ids {
+	connections := 0
+	for _, id := range ids {
 		c := b.clients[id]
+		if !c.departed {
+			connections++
+		}
 		c.session.SetConfig(&b.config.Sessions)
 		if r.Users != nil {
 			c.session.Login().SetAuthResult(r.Judgements[id])
@@ -59,7 +63,7 @@ func (b *Broker) Reload(r *event.Reload) {
 				b.step.Log(event.Info, line)
 			}
 		}
-		if whole && i >= r.Connections {
+		if whole && connections > r.Connections {
 			c.session.Close(wire.MaxConnectionsExceeded, "maximum connections exceeded")
 		}
 		if infoChanged {

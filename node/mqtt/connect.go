@@ -35,8 +35,6 @@ type handshake struct {
 	connack mqttwire.Properties
 	// willSubject is nil without a will.
 	willSubject []byte
-	// willTopic is the topic of the will before any mapping. It is kept only until CONNACK.
-	willTopic []byte
 	// sessionExpiry is what the client has asked for, in seconds. The limit on it may change during the connection.
 	sessionExpiry uint32
 	// sendBytesMax and receiveBytesMax bound the packets to and from the client; 0 is no bound.
@@ -163,7 +161,6 @@ func (c *client) takeWill(login *mqtt.Login, will *mqttwire.Will) bool {
 		m.Subject, m.Header, m.Payload = bytes.Clone(m.Subject), bytes.Clone(m.Header), bytes.Clone(m.Payload)
 		login.Will = &m
 		c.willSubject = m.Subject
-		c.willTopic = bytes.Clone(will.Topic)
 		login.WillDelay, _ = will.Properties.Int(mqttwire.WillDelayInterval)
 	}
 	return c.phase != closed
@@ -196,7 +193,7 @@ func (c *client) connected(outcome mqtt.Outcome, resumed []*mqtt.Subscription) {
 		return
 	}
 
-	c.login, c.willTopic = nil, nil
+	c.login = nil
 	if outcome == mqtt.Refused {
 		c.owner = false
 		c.service.Step.Reached(limits.MQTTState, c.link.account.Name())

@@ -307,7 +307,6 @@ func (l *link) tick() {
 		l.workedAt = s.Step.Mono
 		return
 	}
-	l.shedDeparted()
 	longest := s.Step.Mono - int64(s.timeout())
 	if l.workedAt > longest {
 		return

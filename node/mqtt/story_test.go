@@ -137,6 +137,7 @@ func storyUsers(t testing.TB, restricted bool) *auth.Authenticator {
 		removed.Name = "replacement"
 	}
 	users, err := auth.New(auth.Config{Users: []auth.User{
+		{Name: "four", Password: "four", Account: "A", Limits: &auth.Limits{Connections: 4, Subscriptions: -1, PayloadBytes: -1}},
 		{Name: "a", Password: "a", Account: "A"}, {Name: "limited", Password: "limited", Account: "A", Permissions: limited}, demoted,
 		{Name: "responder", Password: "responder", Account: "A", Permissions: permissions(auth.PermissionsConfig{Responses: &auth.DefaultResponses})},
 		{Name: "b", Password: "b", Account: "B"}, {Name: "c", Password: "c", Account: "C"}, removed,

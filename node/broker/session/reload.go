@@ -76,10 +76,14 @@ func (s *Session) updateIdentity(identity auth.Identity) {
 	s.policy.setPermissions(identity.Permissions, s.subs)
 }
 
-// AccountShortOfConnections reports whether the account of a client uses more than half of its connection limit.
-func (s *Session) AccountShortOfConnections() bool {
-	limit := s.config.connectionsMax(&s.identity, false)
-	return limit >= 0 && int64(s.host.Members(s.identity.Account, false, 0)) > limit/2
+// Depart stops counting the client towards the connection limit of its account. It reports false instead if the others that have departed
+// from the account make up half of that limit.
+func (s *Session) Depart(others int) bool {
+	if limit := s.config.connectionsMax(&s.identity, false); limit >= 0 && 2*int64(others) >= limit {
+		return false
+	}
+	s.leave()
+	return true
 }
 
 // EnforceConnectionLimit closes the client if its account is over the connection limit.
