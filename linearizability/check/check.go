@@ -76,8 +76,8 @@ type Rules struct {
 
 	// Complete says that the history has every write since the stream was created, and every answer in full. Without it, a zero in
 	// Record.First or Record.Messages means "not recorded", a refused delete may have any cause, and two kinds of histories are
-	// undecided: those that fail at a sequence without a known writer, and those of a stream with one message per subject in which a
-	// subject vanishes before older ones.
+	// undecided: those that unrecorded publishes may explain, at sequences without a known writer, and those that per-message TTLs may
+	// explain, if Vanishes is set without MaxAge and MaxBytes.
 	Complete bool
 	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
 	// the search, and cannot make a wrong history pass.

@@ -1,52 +1,152 @@
 package check
 
 import (
+	"math"
+	"strconv"
+
 	"weir/linearizability/history"
 	"weir/linearizability/internal/search"
+	"weir/linearizability/models"
 )
 
-// omission returns what a caller without Rules.Complete may have left out of a problem whose search has failed, or "" if nothing like that
-// explains the failure.
-func omission(p search.Problem, failed *search.Search) string {
-	if stuckAtGap(failed) {
-		return "the history may lack some of the stream's writes"
+// Without Rules.Complete, a search can fail although the server is right, for two reasons:
+//
+//   - A gap is a sequence without a known writer. The search gives it to an unanswered publish, but it may be older than the history, or
+//     belong to a client that was not recorded. Its message may have any subject, may be gone, and may have replaced older messages.
+//   - Rules.Vanishes may stand for per-message TTLs, by which messages expire in any order.
+//
+// So the history is searched again, with a model that allows all of that. This model also allows more than a server may do, so its failure
+// proves a violation, but its success leaves the history undecided.
+
+// omission returns what a caller without Rules.Complete may have left out of a problem whose search has failed. If nothing like that
+// explains the failure, it returns "" and the search that shows the violation.
+func omission(p search.Problem, failed *search.Search) (reason string, shown *search.Search) {
+	gaps := findGaps(p.Records)
+	switch {
+	case len(gaps.writers) > 0:
+		reason = "the history may lack some of the stream's writes"
+	case p.Limits.ExpiresAnyTime:
+		reason = "a message may have expired before older ones"
+	default:
+		return "", failed
 	}
 
-	// Rules.ExpiresOutOfOrder is about the messages of one subject, so with one message per subject a caller has no cause to set it.
-	if p.Limits.ExpiresAnyTime && p.Limits.MaxMsgsPerSubject == 1 && !p.Limits.ExpiresOutOfOrder {
-		p.Limits.ExpiresOutOfOrder, p.Limits.StaysExpired = true, true
-		if s := search.Run(p); s.Found || s.Exhausted != "" || stuckAtGap(s) {
-			return "a subject may have expired before older ones"
-		}
+	relaxed := search.Run(relax(p, gaps))
+	if relaxed.Found || relaxed.Exhausted != "" {
+		return reason, failed
 	}
-	return ""
+	first, _ := failed.Stuck()
+	if second, _ := relaxed.Stuck(); second.Return > first.Return {
+		return "", relaxed // The first search has stopped at an answer that may be right.
+	}
+	return "", failed
 }
 
-// stuckAtGap reports whether a search has failed at a sequence without a known writer. The search gives such a sequence to an unanswered
-// publish, but it may also be older than the history, or belong to a client that was not recorded.
-func stuckAtGap(s *search.Search) bool {
-	written, highest := map[uint64]bool{}, uint64(0)
-	for _, r := range s.Records {
-		highest = max(highest, r.Seq)
+// gaps describes the sequences of a history that have no known writer.
+type gaps struct {
+	// writers has a made-up publish for each gap, on a subject that no client can use.
+	writers []*history.Record
+	// from has, for each sequence, the earliest time at which a gap at or above it was written, or history.Never.
+	from  []int64
+	known map[uint64]*history.Record
+}
+
+func findGaps(records []*history.Record) *gaps {
+	g := &gaps{known: map[uint64]*history.Record{}}
+	highest, earliest := uint64(0), int64(math.MaxInt64)
+	for _, r := range records {
+		highest, earliest = max(highest, r.Seq), min(earliest, r.Call)
 		if r.Stored() {
-			written[r.Seq] = true
+			g.known[r.Seq] = r
 		}
 	}
 
-	op, state := s.Stuck()
-	next := state.Last() + 1
+	extend := func(through uint64, at int64) {
+		for uint64(len(g.from)) <= through {
+			g.from = append(g.from, at)
+		}
+	}
+	for seq := uint64(1); seq <= highest; seq++ {
+		if writer := g.known[seq]; writer != nil {
+			earliest = max(earliest, writer.Call)
+			continue
+		}
+		g.writers = append(g.writers, &history.Record{
+			Kind: history.Publish, Subject: "gap " + strconv.FormatUint(seq, 10), Seq: seq, Call: earliest, Return: history.Never,
+		})
+		extend(seq, earliest)
+	}
+	extend(highest, history.Never)
+	return g
+}
+
+func (g *gaps) has(seq uint64) bool {
+	return seq != 0 && seq < uint64(len(g.from)) && g.known[seq] == nil
+}
+
+// relax returns a problem that has an order if gaps or TTLs explain the history.
+func relax(p search.Problem, g *gaps) search.Problem {
+	lastRead := map[uint64]int64{}
+	for _, r := range p.Records { // The first search has sorted them by their calls.
+		if r.Reads() && r.Kind != history.Info {
+			lastRead[r.Seq] = r.Call
+		}
+	}
+
+	// The model lets a message go from Call + MaxAge - ClockError on, so ClockError can give each message a time of its own.
+	const maxAge = 1
+	relaxed := p
+	relaxed.Records, relaxed.RemovedAfter = nil, nil
+	relaxed.Limits.MaxAge, relaxed.Limits.ExpiresAnyTime = maxAge, false
+	relaxed.Limits.ExpiresOutOfOrder, relaxed.Limits.StaysExpired = true, true
+	add := func(r history.Record, expiry int64) {
+		r.ClockError = r.Call + maxAge - expiry
+		relaxed.Records = append(relaxed.Records, &r)
+	}
+
+	for _, r := range g.writers {
+		add(*r, r.Call)
+	}
+	for _, r := range p.Records {
+		expiry := r.Call
+		if r.Stored() {
+			expiry = min(expiryOf(r, p.Limits), g.from[r.Seq])
+			if at, read := lastRead[r.Seq]; read {
+				expiry = max(expiry, at)
+			}
+		}
+		if weaker, constrains := g.weaken(*r); constrains {
+			add(weaker, expiry)
+		}
+	}
+	return relaxed
+}
+
+// expiryOf returns the earliest time at which the message of a publish may expire, or history.Never.
+func expiryOf(r *history.Record, limits models.Limits) int64 {
+	switch stored := r.Call - r.ClockError; {
+	case limits.ExpiresAnyTime:
+		return r.Call
+	case limits.MaxAge > 0 && stored < history.Never-limits.MaxAge:
+		return stored + limits.MaxAge
+	default:
+		return history.Never
+	}
+}
+
+// weaken takes from an operation what depends on the subject or the id of a gap, and reports whether anything is left.
+func (g *gaps) weaken(r history.Record) (history.Record, bool) {
+	afterGap := len(g.writers) > 0 && g.writers[0].Call <= r.Return
 	switch {
-	case op.Reads() && op.Kind != history.Info && op.Seq < next && written[op.Seq]:
-		return false // No further publish could bring this message back, or make it the last one.
-	case next <= highest && !written[next]:
-		return true
+	case r.Kind == history.Purge && r.Subject != "" && afterGap:
+		r.Messages = history.NotRecorded
+	case r.Duplicate:
+		return r, !g.has(r.Seq)
+	case r.Outcome == history.Rejected && r.ExpectSubject.Set:
+		mayMeanGap := g.has(r.Seq) || !r.Observed && afterGap
+		return r, !mayMeanGap
+	case g.has(r.ExpectSubject.Seq):
+		r.ExpectSubject = history.Expected{}
 	}
-
-	for seq := uint64(1); seq < next; seq++ {
-		// Only a message that the state holds can make a delete succeed.
-		if !written[seq] && state.Step(&history.Record{Kind: history.DeleteMsg, At: seq, Return: history.Never}) != nil {
-			return true
-		}
-	}
-	return false
+	return r, true
 }

@@ -1,6 +1,7 @@
 package check_test
 
 import (
+	"strings"
 	"testing"
 
 	"weir/linearizability/check"
@@ -32,6 +33,10 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 	duplicate := a1
 	duplicate.Duplicate = true
 	bucket, expiring := check.Rules{MaxMsgsPerSubject: 1}, check.Rules{MaxMsgsPerSubject: 1, Vanishes: true}
+	ttls, short := check.Rules{Vanishes: true}, check.Rules{Vanishes: true, MaxMsgsPerSubject: 2}
+	getFirst := history.Record{Kind: history.GetSeq, At: 1, Seq: 1}
+	update := a3
+	update.ExpectSubject = history.Expected{Set: true, Seq: 2}
 
 	for name, c := range map[string]struct {
 		rules   check.Rules
@@ -43,6 +48,12 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 		"purged before, and an early timeout": {records: unanswered(0, inTurn(lost, a2)), left: []uint64{2}},
 		"another writer, and a timeout":       {bucket, unanswered(1, inTurn(a1, lost, a3)), []uint64{3}, false},
 		"a newer key expires first":           {expiring, inTurn(a1, b2, info(1, 2, 1), get("b", 0), get("a", 1)), []uint64{1}, false},
+		"a gap evicts another key":            {bucket, unanswered(1, inTurn(a1, lost, put("c", 3), info(2, 3, 2), put("a", 4))), []uint64{3, 4}, false},
+		"a gap is counted":                    {bucket, unanswered(0, inTurn(lost, put("c", 2), info(1, 2, 2), a3)), []uint64{2, 3}, false},
+		"a gap is updated":                    {bucket, unanswered(1, inTurn(a1, lost, update)), []uint64{3}, false},
+		"a TTL on another subject":            {ttls, inTurn(a1, b2, get("b", 0)), []uint64{1}, false},
+		"a TTL on the same subject":           {ttls, inTurn(a1, a2, get("a", 1)), []uint64{1}, false},
+		"a TTL makes room":                    {short, inTurn(a1, a2, a3, getFirst), []uint64{1, 3}, false},
 		"duplicate without its id":            {records: inTurn(a1, duplicate), left: []uint64{1}},
 		"get without its request":             {records: inTurn(a1, history.Record{Kind: history.GetSeq, Seq: 1}), left: []uint64{1}},
 		"get with its client's subject": {
@@ -52,6 +63,10 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 		"wrong count after a gap":       {bucket, unanswered(1, inTurn(a1, put("a", 0), a3, info(3, 3, 2))), []uint64{3}, true},
 		"wrong count after a first gap": {bucket, unanswered(0, inTurn(put("a", 0), a2, info(2, 2, 2))), []uint64{2}, true},
 		"an expired key comes back":     {expiring, inTurn(a1, b2, get("b", 0), get("b", 2)), []uint64{1, 2}, true},
+		"a kept message is overlooked":  {ttls, inTurn(a1, a2, get("a", 1)), []uint64{1, 2}, true},
+		"too few keys are counted":      {expiring, inTurn(a1, b2, info(1, 2, 1)), []uint64{1, 2}, true},
+		"a read beyond the limit":       {short, inTurn(a1, a2, a3, getFirst), []uint64{2, 3}, true},
+		"missing before a gap":          {check.Rules{MaxMsgs: 1}, unanswered(3, inTurn(a1, get("a", 0), b2, lost, put("a", 4))), []uint64{4}, true},
 		"a key is stale":                {expiring, inTurn(a1, a2, get("a", 1)), nil, true},
 		"too many keys are counted":     {expiring, inTurn(a1, b2, info(1, 2, 3)), []uint64{1, 2}, true},
 	} {
@@ -62,5 +77,20 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 		if len(check.Check(c.records, readBack(c.records, c.left...), &c.rules)) == 0 {
 			t.Errorf("%s: passes as a complete history", name)
 		}
+	}
+}
+
+func TestTheViolationAfterAnOmissionIsNamed(t *testing.T) {
+	records := unanswered(1, inTurn(put("a", 2), put("c", 0), info(2, 2, 9)))
+	found := check.Check(records, readBack(records, 2), &check.Rules{})
+	if len(found) != 1 || !strings.Contains(found[0].Detail, "#3 info") {
+		t.Error(details(found))
+	}
+}
+
+func TestSearchOrderIgnoresTheSubjectOfAGetBySequence(t *testing.T) {
+	records := inTurn(put("a", 1), history.Record{Kind: history.GetSeq, Subject: "b", At: 1, Seq: 1})
+	if found := check.SearchOrder(records, readBack(records, 1), &check.Rules{}, check.StepsMax); len(found) > 0 {
+		t.Error(details(found))
 	}
 }

@@ -143,8 +143,16 @@ func (s *State) counts(r *history.Record, n int) bool {
 	return int(r.Messages) >= n
 }
 
-// displace removes messages because enough newer ones are there. If those may have expired first, the messages may also stay.
-func (s *State) displace(messages []*message) {
+// displace removes the messages that allButLast selects, because enough newer ones are there. If those may have expired before the
+// operation, the messages may also stay.
+func (s *State) displace(r *history.Record, keep uint64, filter string, below uint64) {
+	messages := s.allButLast(keep, filter, below)
+	if s.limits.StaysExpired && len(messages) > 0 {
+		outnumbered := s.outnumbered(r, s.allButLast(0, filter, below), keep)
+		s.remove(outnumbered...)
+		messages = messages[len(outnumbered):]
+	}
+
 	for _, m := range messages {
 		if m.displaced {
 			continue
@@ -154,4 +162,14 @@ func (s *State) displace(messages []*message) {
 			s.add(&message{Record: m.Record, seq: m.seq, displaced: true})
 		}
 	}
+}
+
+// outnumbered returns those of the messages that are followed by at least keep others which cannot be gone during an operation.
+func (s *State) outnumbered(r *history.Record, messages []*message, keep uint64) []*message {
+	for ; keep > 0 && len(messages) > 0; messages = messages[:len(messages)-1] {
+		if m := messages[len(messages)-1]; m.Record == r || !s.mayBeGone(m, r.Return) {
+			keep--
+		}
+	}
+	return messages
 }

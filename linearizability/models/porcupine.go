@@ -28,6 +28,11 @@ func Stream(records []history.Record, limits Limits, budget *Budget) porcupine.M
 				return false, state
 			}
 			p, r := state.(progress), input.(*history.Record)
+			if r.Kind == history.GetSeq && r.Subject != "" {
+				// The request has no subject, so a caller may have recorded any.
+				r = new(*r)
+				r.Subject = ""
+			}
 			next := p.Step(r)
 			if r.Outcome != history.Unknown || r.Seq != 0 {
 				return next != nil, progress{next, p.answered + 1}

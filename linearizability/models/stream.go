@@ -90,14 +90,14 @@ func (s *State) publish(r *history.Record) bool {
 	if limit := s.limits.MaxMsgsPerSubject; limit == 1 {
 		s.remove(s.allButLast(1, r.Subject, 0)...)
 	} else if limit > 1 {
-		s.displace(s.allButLast(uint64(limit), r.Subject, 0))
+		s.displace(r, uint64(limit), r.Subject, 0)
 	}
 	s.noteFullness()
 	if r.Rollup {
 		s.remove(s.allButLast(1, r.Subject, 0)...)
 	}
 	if limit := s.limits.MaxMsgs; limit > 0 {
-		s.displace(s.allButLast(uint64(limit), "", 0))
+		s.displace(r, uint64(limit), "", 0)
 	}
 	return true
 }
@@ -128,7 +128,7 @@ func (s *State) purge(r *history.Record) bool {
 	if r.Keep == 0 {
 		s.remove(purged...)
 	} else {
-		s.displace(purged)
+		s.displace(r, r.Keep, r.Subject, r.At)
 	}
 	return true
 }
