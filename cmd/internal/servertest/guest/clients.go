@@ -184,10 +184,18 @@ func (c *clients) await(n int, sooner func() bool) error {
 }
 
 // tally counts messages of the unlimited stream. The other streams are judged too, but their limits remove messages by right.
-type tally struct{ acknowledged, lost int }
+type tally struct {
+	acknowledged, lost int
+	// undecided names all streams on which Porcupine has no verdict, with the reason.
+	undecided []string
+}
 
 func (t tally) String() string {
-	return fmt.Sprintf("%d of %d acknowledged messages lost", t.lost, t.acknowledged)
+	text := fmt.Sprintf("%d of %d acknowledged messages lost", t.lost, t.acknowledged)
+	for _, stream := range t.undecided {
+		text += "; stream " + stream
+	}
+	return text
 }
 
 // errBroken marks the verdict that a server has broken a promise.
@@ -208,7 +216,9 @@ func (c *clients) verify() (tally, error) {
 
 	ops := c.log.ByStream()[unlimited]
 	result := count(ops, finals[unlimited])
-	if verdict := judge.Decide(judge.Evidence{Log: c.log, Finals: finals}); len(verdict.Violations) > 0 {
+	verdict := judge.Decide(judge.Evidence{Log: c.log, Finals: finals})
+	result.undecided = verdict.Undecided()
+	if len(verdict.Violations) > 0 {
 		return result, fmt.Errorf("%w:\n%s", errBroken, strings.Join(verdict.Paragraphs(), "\n"))
 	}
 	if result.lost > 0 || result.acknowledged == 0 {

@@ -71,7 +71,7 @@ func campaign(dir string, faults int, inject fault) error {
 
 	var sum tally
 	for _, t := range tallies {
-		sum = tally{sum.acknowledged + t.acknowledged, sum.lost + t.lost}
+		sum = tally{sum.acknowledged + t.acknowledged, sum.lost + t.lost, append(sum.undecided, t.undecided...)}
 	}
 	log.Printf("%d faults: %v", faults, sum)
 	return nil

@@ -116,6 +116,33 @@ func (v *Verdict) checkHistory(h *historyfile.Stream, retention witness.Retentio
 	v.Histories, v.streams = append(v.Histories, result), append(v.streams, h)
 }
 
+// keyStepsMax bounds the search of each subject.
+const keyStepsMax = 4_000_000
+
+// searchKeys searches each subject of an undecided history by itself. That needs little memory, and can find a violation, but cannot show
+// that the stream is linearizable.
+func (s *stream) searchKeys(h *historyfile.Stream, result *check.Result) {
+	if result.Verdict != check.Undecided || result.NotSearched || h.Final == nil {
+		return
+	}
+	for _, found := range check.SearchKeys(recordsOf(s.ops), h.Final, &h.Rules, keyStepsMax) {
+		if found.Class != check.NoVerdict {
+			result.Verdict, result.Reason, result.Violations = check.Violated, "", append(result.Violations, found)
+			s.verdict.add(Violation{Class: string(found.Class), HTML: found.HTML, detail: found.Detail})
+		}
+	}
+}
+
+// Undecided names the streams that have no violation but are not known to be linearizable, each with the reason.
+func (v *Verdict) Undecided() (lines []string) {
+	for _, h := range v.Histories {
+		if h.Verdict == check.Undecided {
+			lines = append(lines, h.Stream+": "+h.String())
+		}
+	}
+	return lines
+}
+
 // findProofs applies the rules that hold in any part of a history, and reports whether one is broken.
 func (v *Verdict) findProofs(h *historyfile.Stream, retention witness.Retention) bool {
 	facts := witness.Stream{Retention: retention, WindowNanos: h.Rules.Window, Drained: h.Drained}

@@ -32,7 +32,8 @@ type Evidence struct {
 	Subscribers map[string][]string
 	// Durables are consumers to be judged by the rules of the simulator, or nil.
 	Durables *Durables
-	// EveryOpinion keeps the violations of package check even for a stream that has a short proof.
+	// EveryOpinion keeps the violations of package check even for a stream that has a short proof, and searches each subject of a stream
+	// that exceeds the budget.
 	EveryOpinion bool
 	// Pictures asks for Porcupine's pictures also of histories that pass.
 	Pictures bool
@@ -102,7 +103,11 @@ type stream struct {
 }
 
 func (s *stream) judge(e *Evidence) {
-	s.verdict.checkHistory(s.history(e), s.rules.Retention, e)
+	h := s.history(e)
+	s.verdict.checkHistory(h, s.rules.Retention, e)
+	if e.EveryOpinion {
+		s.searchKeys(h, &s.verdict.Histories[len(s.verdict.Histories)-1])
+	}
 	if e.Log.Partial {
 		return
 	}

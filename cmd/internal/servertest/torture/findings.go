@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"weir/cmd/internal/servertest/judge"
-	"weir/linearizability/check"
 	"weir/sim/plan"
 )
 
@@ -54,11 +53,7 @@ func (r *run) judge() {
 	}
 
 	r.report.Searched, r.report.verdict = len(r.finals), decided
-	for _, h := range decided.Histories {
-		if h.Verdict == check.Undecided {
-			r.report.Undecided = append(r.report.Undecided, fmt.Sprintf("%s: %v", h.Stream, h))
-		}
-	}
+	r.report.Undecided = decided.Undecided()
 	r.report.Judged = time.Since(began)
 }
 

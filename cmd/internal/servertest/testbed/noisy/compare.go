@@ -80,6 +80,8 @@ type Report struct {
 	Dir  string
 	// Wrong lists all violations.
 	Wrong []string
+	// Undecided names the streams on which Porcupine has no verdict, with the reason.
+	Undecided []string
 
 	quiet, hostile phase
 	attacks        uint64 // so far
@@ -184,7 +186,9 @@ func (r *run) round(ctx context.Context, report *Report, d time.Duration, last b
 		report.quiet.add(v.measure(ctx, quiet))
 	}
 
-	report.Wrong = append(report.Wrong, v.drain()...)
+	wrong, undecided := v.drain()
+	report.Wrong = append(report.Wrong, wrong...)
+	report.Undecided = append(report.Undecided, undecided...)
 	return nil
 }
 
@@ -248,6 +252,9 @@ func (t *Report) String() string {
 	line("memory of a server: %d MB at most, %d allowed", t.bytes>>20, serverBytesMax>>20)
 	line("\n%s", &t.done)
 	line("The slowest publish took %v. Meanwhile hostile clients were at: %s", t.worst.Round(time.Microsecond), strings.Join(t.done.During, ", "))
+	for _, stream := range t.Undecided {
+		line("Stream %s.", stream)
+	}
 	for _, wrong := range t.Wrong {
 		line("WRONG   %s", wrong)
 	}

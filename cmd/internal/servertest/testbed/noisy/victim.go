@@ -162,8 +162,8 @@ func (p *phase) String() string {
 		p.percentile(990).Round(time.Microsecond), p.percentile(1000).Round(time.Microsecond))
 }
 
-// drain ends the publishers, waits until the consumer has seen everything, reads the stream back, and returns what is wrong.
-func (v *victim) drain() (wrong []string) {
+// drain ends the publishers, waits until the consumer has seen everything, reads the stream back, and returns what is wrong or undecided.
+func (v *victim) drain() (wrong, undecided []string) {
 	v.stop()
 	v.work.Wait()
 
@@ -181,12 +181,13 @@ func (v *victim) drain() (wrong []string) {
 		wrong = append(wrong, err.Error())
 	}
 	evidence := judge.Evidence{Log: v.log, Finals: finals, Subscribers: map[string][]string{v.stream: {victimConsumer}}}
-	wrong = append(wrong, judge.Decide(evidence).Paragraphs()...)
+	verdict := judge.Decide(evidence)
+	wrong = append(wrong, verdict.Paragraphs()...)
 
 	for _, text := range slices.Sorted(maps.Keys(v.failures)) {
 		wrong = append(wrong, fmt.Sprintf("%d publishes failed: %s", v.failures[text], text))
 	}
-	return wrong
+	return wrong, verdict.Undecided()
 }
 
 func (v *victim) close() {
