@@ -11,6 +11,8 @@ import (
 // FaultBlind damages the catalog on more servers than the cluster tolerates. Servers must not mistake the damage for absence: they keep
 // their streams and found no new catalog. When the fault ends, the disks are restored and all acknowledged data must be served. Restoring
 // is safe because a server with a damaged catalog runs no replica that could acknowledge anything.
+//
+// A plan that a user has written or that was shrunk may damage only a minority. The other servers then repair those catalogs.
 
 // catalogDamage is a damaged place on a machine's disk.
 type catalogDamage struct {
@@ -66,11 +68,15 @@ func (p *catalogDamage) putBack() {
 	p.machine.applyDiskFaults()
 }
 
-// restoreCatalogs restores the disks, after checking that no server has removed its damaged catalog.
+// restoreCatalogs restores the disks, after checking that no server has removed a damaged catalog that the cluster needs.
 func (w *World) restoreCatalogs(fault int) {
+	repairable := 2*len(w.damagedCatalogs[fault]) < w.plan.Nodes
 	for i := range w.damagedCatalogs[fault] {
 		p := &w.damagedCatalogs[fault][i]
 		m := p.machine
+		if repairable && !m.lacksCatalog(m.Disk) {
+			continue // The old disk would lack what the server has acknowledged since its repair.
+		}
 		if m.Node != nil {
 			m.kill(memfs.KeepAll)
 		}
