@@ -92,6 +92,20 @@ func TestOriginMayStoreTwiceBeforeItsSourcesAreAnswered(t *testing.T) {
 	}
 }
 
+func TestJobMayStayIfItWasCopiedFromAnotherStream(t *testing.T) {
+	s := newSystem(workQueue, "")
+	s.store(s.origin)
+	s.store(s.copy)
+	if v := s.origin.checkJobsLeft(); v == nil || v.class != "job-stays" {
+		t.Errorf("for a copy from the queue, the verdict is %v", v)
+	}
+
+	s.copy.messages[0].source.origin = "G2"
+	if v := s.origin.checkJobsLeft(); v != nil {
+		t.Errorf("for a copy from another stream with the same identity and sequence, the verdict is %v", v)
+	}
+}
+
 func TestVerdicts(t *testing.T) {
 	const selects, other, lost = "*.a.>", "*.b.>", "not-conserved"
 	for _, c := range []struct {

@@ -64,7 +64,9 @@ func (s *stream) checkJobsLeft() *violation {
 			if copier.wasMirror() { // its messages do not name their origin
 				return undisturbed && !s.owner.mayRenumber() && m.message == job.message && m.seq == job.seq
 			}
-			return m.message == job.message && m.source.seq == job.seq && m.source.identity == s.identity
+			// The identity alone does not name the queue, because streams that were created at the same time share it.
+			fromQueue := m.source.origin == s.owner.name && m.source.identity == s.identity
+			return fromQueue && m.message == job.message && m.source.seq == job.seq
 		}
 		first := slices.IndexFunc(copier.messages, copied)
 		if first < 0 || copier.blocked {
