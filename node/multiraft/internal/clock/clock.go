@@ -42,6 +42,8 @@ type peer struct {
 	server  ident.Server
 	samples [samplesMax]sample
 	count   int
+	// lastSent is the monotonic time at which the newest sample was requested.
+	lastSent int64
 }
 
 // sample is one exchange: the wall clock of the other server less the monotone clock of this one, and how long it took.
@@ -80,7 +82,8 @@ func (c *Clock) Read(mono, wall int64) int64 {
 	return c.last
 }
 
-// Heard records a reading of another server's wall clock, taken between the local monotonic times sent and mono.
+// Heard records a reading of another server's wall clock, taken between the local monotonic times sent and mono. It ignores a reading
+// that a later one has overtaken.
 func (c *Clock) Heard(server ident.Server, sent, mono, wall int64) {
 	if sent > mono || mono-sent > roundMax || wall == 0 {
 		return
@@ -91,6 +94,13 @@ func (c *Clock) Heard(server ident.Server, sent, mono, wall int64) {
 		c.peers = append(c.peers, peer{server: server})
 	}
 	p := &c.peers[at]
+	if sent < p.lastSent {
+		// The reading may be from before a step of that clock. Or it answers an earlier run of this server, whose monotonic clock had
+		// another origin. Either would look like a step.
+		return
+	}
+	p.lastSent = sent
+
 	s := sample{offset: wall - sent - (mono-sent)/2, round: mono - sent}
 	if !agree(s.offset, p.offset()) {
 		p.count = 0 // no round trip explains that, so the clock has stepped

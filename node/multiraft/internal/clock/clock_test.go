@@ -113,3 +113,26 @@ func TestTwoServersFollowAJumpOfNeither(t *testing.T) {
 		t.Fatalf("when both have jumped: %d", got/second)
 	}
 }
+
+// TestOvertakenAnswersAreIgnored gives a restarted server the answers to pings of its previous run, which began a minute earlier.
+func TestOvertakenAnswersAreIgnored(t *testing.T) {
+	const boot, earlier, ms = 1_700_000_000 * second, 60 * second, second / 1000
+	c := clock.New(0, boot)
+	for _, answer := range []struct {
+		name                     string
+		sent, mono, behind, want int64
+	}{
+		{"current answers", 500 * ms, 502 * ms, 0, 0},
+		{"answers to the previous run", 400 * ms, 504 * ms, earlier, 0},
+		{"current answers of clocks that were set back", 600 * ms, 602 * ms, earlier, earlier},
+	} {
+		wall := boot + answer.sent + ms - answer.behind
+		c.Heard(2, answer.sent, answer.mono, wall)
+		c.Heard(3, answer.sent, answer.mono, wall)
+
+		own := boot + answer.mono
+		if got := own - c.Read(answer.mono, own); got != answer.want {
+			t.Fatalf("after %s, the time is %d ms behind the local clock, want %d", answer.name, got/ms, answer.want/ms)
+		}
+	}
+}
