@@ -142,7 +142,7 @@ func (m *Machine) reassign(c command.PlaceStreamArgs, out *effect.List) (group i
 		if p.Shelve != old.Group || !m.Stranded(old) {
 			return 0, jsapi.CodeStreamNotFound.Err()
 		}
-		m.shelve(old, out)
+		m.shelve(old, p.ForRestore && m.rules.Has(rules.DeletionEndsShelved), out)
 		return old.Group, nil
 	}
 	if p.Cancel {

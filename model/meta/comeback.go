@@ -18,11 +18,14 @@ type Shelved struct {
 	Group ident.Group `json:"group"`
 	// Entry is its checkpoint section. It is empty once the server has come back and found the name or the subjects taken.
 	Entry []byte `json:"entry,omitempty"`
+	// ForRestore says that the operator has asked for a backup to take the stream's place; see rules.DeletionEndsShelved.
+	ForRestore bool `json:"for_restore,omitempty"`
 }
 
-// Shelve returns the command that deletes a stranded stream, but lets it come back with its server.
-func Shelve(s *Stream) command.Command {
-	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, &proposal{Shelve: s.Group})}.Command()
+// Shelve returns the command that deletes a stranded stream, but lets it come back with its server. forRestore is Shelved.ForRestore.
+func Shelve(s *Stream, forRestore bool) command.Command {
+	p := &proposal{Shelve: s.Group, ForRestore: forRestore}
+	return command.PlaceStreamArgs{Account: s.Account, Name: s.Name, Proposal: jsapi.AppendJSON(nil, p)}.Command()
 }
 
 // MayReturn reports whether a removed server can register again.
@@ -35,27 +38,27 @@ func (m *Machine) Deleted(group ident.Group, server ident.Server) bool {
 	return group < m.nextGroup && !shelved
 }
 
-func (m *Machine) shelve(s *Stream, out *effect.List) {
+func (m *Machine) shelve(s *Stream, forRestore bool, out *effect.List) {
 	holder := *m.Server(s.Former[0].Server)
-	holder.Shelved = append(slices.Clip(holder.Shelved), Shelved{s.Group, appendStream(nil, s)})
+	holder.Shelved = append(slices.Clip(holder.Shelved), Shelved{s.Group, appendStream(nil, s), forRestore})
 	m.putServer(&holder)
 
 	m.remove(s)
 	out.Add(effect.GroupDeleted).Group = s.Group
 }
 
-// deleteShelved forgets the shelved streams of a name, so that their servers erase them when they come back.
+// deleteShelved forgets the streams of a name that were shelved for a restore, so that their servers erase them when they come back.
 func (m *Machine) deleteShelved(name key) {
-	hasName := func(shelved Shelved) bool {
-		if len(shelved.Entry) == 0 {
+	replaced := func(shelved Shelved) bool {
+		if !shelved.ForRestore || len(shelved.Entry) == 0 {
 			return false
 		}
 		s := shelved.stream()
 		return key{s.Account, s.Name} == name
 	}
 	for _, id := range m.Removed() {
-		if holder := *m.Server(id); slices.ContainsFunc(holder.Shelved, hasName) {
-			holder.Shelved = slices.DeleteFunc(slices.Clone(holder.Shelved), hasName)
+		if holder := *m.Server(id); slices.ContainsFunc(holder.Shelved, replaced) {
+			holder.Shelved = slices.DeleteFunc(slices.Clone(holder.Shelved), replaced)
 			m.putServer(&holder)
 		}
 	}
@@ -98,7 +101,7 @@ func (m *Machine) reinstate(shelved Shelved, out *effect.List) bool {
 		return false
 	}
 	if namesake != nil {
-		m.shelve(namesake, out)
+		m.shelve(namesake, false, out)
 	}
 
 	s.Replicas, s.Former, s.Undo = s.Former[:1], nil, nil

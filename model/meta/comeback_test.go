@@ -13,8 +13,11 @@ func TestOnlyTheDeletionOfARestoredStreamEndsItsShelvedNamesake(t *testing.T) {
 		version           rules.Version
 		name              string
 		restored, deleted bool
+		// recreated says that an application has displaced the lost stream, so that nobody has given up its data.
+		recreated bool
 	}{
 		{version: rules.Latest, name: "S", restored: true, deleted: true},
+		{version: rules.Latest, name: "S", restored: true, recreated: true},
 		{version: rules.Latest, name: "S"},
 		{version: rules.Latest, name: "OTHER", restored: true},
 		{version: 10, name: "S", restored: true},
@@ -24,7 +27,11 @@ func TestOnlyTheDeletionOfARestoredStreamEndsItsShelvedNamesake(t *testing.T) {
 		f.view.Online = []ident.Server{12}
 		f.register(21, "n11")
 		lost := f.stream("S")
-		f.must(f.apply(Shelve(lost)).Err)
+		f.must(f.apply(Shelve(lost, !c.recreated)).Err)
+		marked := f.m.Clone().Server(11).Shelved[0].ForRestore
+		if want := !c.recreated && c.version.Has(rules.DeletionEndsShelved); marked != want {
+			t.Errorf("%+v: a checkpoint says that the stream was shelved for a restore: %t", c, marked)
+		}
 
 		config := clustered(t, jsapi.StreamConfig{Name: c.name, Replicas: 1})
 		if c.restored {

@@ -49,7 +49,8 @@ type proposal struct {
 	Rescue  bool   `json:"rescue,omitempty"`  // RemoveServer: all servers that are offline are lost
 	Ban     bool   `json:"ban,omitempty"`     // RemoveServer: the server, which is removed already, is lost
 
-	Shelve ident.Group `json:"shelve,omitempty"` // PlaceStream: the group of the stranded stream to shelve
+	Shelve     ident.Group `json:"shelve,omitempty"`      // PlaceStream: the group of the stranded stream to shelve
+	ForRestore bool        `json:"for_restore,omitempty"` // PlaceStream: see Shelved.ForRestore
 
 	// taken, if not nil, says whether the subjects of Config overlap those of another stream. See Machine.Work.
 	taken *bool

@@ -379,7 +379,7 @@ const (
 	// Before, the bound was always 2 MiB.
 	MQTTWindowBytes Change = 11
 
-	// DeletionEndsShelved: the deletion of a restored stream also deletes the lost streams of its name that the catalog has shelved. Before,
+	// DeletionEndsShelved: the deletion of a restored stream also deletes the lost streams of its name that a restore has shelved. Before,
 	// those came back with their volumes.
 	DeletionEndsShelved Change = 11
 

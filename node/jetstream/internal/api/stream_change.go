@@ -108,7 +108,7 @@ func (c *call) deleteIfLost(then func(deleted bool)) {
 		}
 		removal := meta.Delete(entry)
 		if catalog := c.backend.Catalog(); catalog.Version().Has(rules.VolumesReturn) && catalog.Stranded(entry) {
-			removal = meta.Shelve(entry)
+			removal = meta.Shelve(entry, c.restoring)
 		}
 		c.propose(meta.Group, &removal, func(r *effect.Effect) {
 			if r.Err != nil && !jsapi.CodeStreamNotFound.Is(r.Err) {
