@@ -98,9 +98,10 @@ func TestRescue(t *testing.T) {
 			prepare: func(f *fakeCluster) io.Reader {
 				stored := jsapi.Time(time.Now().Add(-time.Hour).UnixNano())
 				f.plan.Streams[0].Survivors = []jsapi.SurvivingReplica{{Server: "n1", LastSeq: 100, LastTime: stored, Unapplied: 2}}
+				f.plan.Streams[0].Reachable = 2
 				return strings.NewReader("no\n")
 			},
-			says:  []string{"APP > ORDERS on n1: last sequence 100, stored 1h0m", "2 later writes"},
+			says:  []string{"APP > ORDERS on n1: last sequence 100, stored 1h0m", "2 later writes", "APP > ORDERS on 1 other server: not reported"},
 			fails: "nothing was changed",
 		},
 		"declined":  {prepare: func(*fakeCluster) io.Reader { return strings.NewReader("y\n") }, fails: "nothing was changed"},
