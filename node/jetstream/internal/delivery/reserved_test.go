@@ -7,6 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
+	"weir/model/effect"
 	"weir/model/rules"
 )
 
@@ -73,6 +74,30 @@ func TestAnswerWithoutAStreamSequenceEndsNoReservation(t *testing.T) {
 	w := crashAfterPulls(t, "a", "a")
 	w.dispatcher.Passed(w.cluster.asked[serverA][0], consumer.Position{Consumer: 22}, true)
 	w.expectReserved(21, 22)
+}
+
+func TestJobsThatAnOlderOutletHasPassedOnAreNotReserved(t *testing.T) {
+	w := crashAfterPulls(t, "a", "a")
+	w.dispatcher.Passed(w.cluster.asked[serverA][0], consumer.Position{Consumer: 22, Stream: consumer.Unreported}, true)
+	w.expectReserved()
+}
+
+// If the jobs 101 and 102 were sent and then removed, the settlement gives their consumer sequences to 103 and 104, which no worker has.
+func TestOlderOutletConfirmsNoJobBeyondThoseThatItMustHavePassed(t *testing.T) {
+	q := inquiry{recorded: 20, next: 101}
+	for passed, want := range map[uint64]uint64{0: 100, 20: 100, 22: 102} {
+		if got := q.reached(consumer.Position{Consumer: passed, Stream: consumer.Unreported}); got != want {
+			t.Errorf("consumer sequence %d confirms the jobs up to %d, want %d", passed, got, want)
+		}
+	}
+}
+
+func TestPurgeHidesWhereUnrecordedDeliveriesBegan(t *testing.T) {
+	state := withCredit(t).states[0]
+	state.Purged(&consumer.Batch{Out: new(effect.List)}, 23)
+	if got := firstUnrecorded(state); got > 21 {
+		t.Errorf("unrecorded deliveries are said to begin at job %d, but job 21 may have been sent", got)
+	}
 }
 
 func TestJobsOfAnEarlierSettlementStayReserved(t *testing.T) {

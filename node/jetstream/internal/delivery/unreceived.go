@@ -36,6 +36,8 @@ type inquiry struct {
 	passedByAll consumer.Position
 	// recorded is the last consumer sequence before this leader's settlement.
 	recorded uint64
+	// next is a stream sequence below which no unrecorded delivery lies.
+	next uint64
 	// refused has the messages for which a worker has sent a NAK meanwhile, which may not be applied yet.
 	refused []uint64
 }
@@ -54,6 +56,7 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 			continue
 		}
 		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets()), recorded: state.Delivered().Consumer}
+		c.inquiry.next = firstUnrecorded(state)
 		c.inquiry.passedByAll = consumer.Position{Consumer: math.MaxUint64, Stream: math.MaxUint64}
 		for _, o := range state.Outlets() {
 			if !slices.Contains(asked, o) {
@@ -69,8 +72,8 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 }
 
 // Passed takes the answer of an outlet to a question: it has passed on no consumer sequence above passed.Consumer, and will pass on no
-// further delivery of an earlier leader. passed.Stream is the message of that last delivery, or 0 if the outlet cannot name it. known is
-// false if the outlet has not told.
+// further delivery of an earlier leader. passed.Stream is the message of that last delivery, 0 if the outlet cannot name it, or
+// consumer.Unreported. known is false if the outlet has not told.
 func (d *Dispatcher) Passed(q Question, passed consumer.Position, known bool) {
 	c := q.consumer
 	if c.closed || !c.inquiry.open {
@@ -81,11 +84,30 @@ func (d *Dispatcher) Passed(q Question, passed consumer.Position, known bool) {
 	c.inquiry.passed = max(c.inquiry.passed, passed.Consumer)
 	byAll := &c.inquiry.passedByAll
 	byAll.Consumer = min(byAll.Consumer, passed.Consumer)
-	byAll.Stream = min(byAll.Stream, passed.Stream)
+	byAll.Stream = min(byAll.Stream, c.inquiry.reached(passed))
 	if !known {
 		c.inquiry = inquiry{}
 	}
 	c.mark()
+}
+
+// firstUnrecorded returns a lower bound for the stream sequences that the earlier leader has delivered on credit.
+func firstUnrecorded(state *consumer.State) uint64 {
+	// A purge may have moved the consumer past such deliveries, but then it has also removed every pending message.
+	if state.NumAckPending() == 0 {
+		return 1
+	}
+	return consumer.Ahead{State: state}.Next()
+}
+
+// reached returns a stream sequence that the last delivery of an outlet has certainly reached.
+func (q *inquiry) reached(passed consumer.Position) uint64 {
+	if passed.Stream != consumer.Unreported {
+		return passed.Stream
+	}
+	// Each delivery on credit has taken a new message, and so has advanced by at least one stream sequence.
+	onCredit := passed.Consumer - min(q.recorded, passed.Consumer)
+	return q.next + onCredit - 1
 }
 
 // releaseUnreceived ends the inquiry if it can, and reports whether the consumer may deliver.

@@ -234,7 +234,7 @@ func (p *passedOn) answer(group ident.Group, names []string) []byte {
 	return append(consumerSeqs, streamSeqs...)
 }
 
-// parsePassed decodes the answer to a passedQuery about count consumers. Stream sequences that the answer lacks are 0.
+// parsePassed decodes the answer to a passedQuery about count consumers. Stream sequences that the answer lacks are consumer.Unreported.
 func parsePassed(answer []byte, count int) (passed []consumer.Position, known bool) {
 	r := fields.NewReader(answer)
 	passed = make([]consumer.Position, count)
@@ -244,6 +244,9 @@ func parsePassed(answer []byte, count int) (passed []consumer.Position, known bo
 	known = !r.Failed()
 	for i := range passed {
 		passed[i].Stream = r.Uvarint()
+		if r.Failed() {
+			passed[i].Stream = consumer.Unreported
+		}
 	}
 	return passed, known
 }

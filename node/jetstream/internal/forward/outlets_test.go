@@ -69,7 +69,7 @@ func TestAnswerOfAnOutletSuitsEarlierReleases(t *testing.T) {
 		t.Fatalf("the answer is %v, want %v", answer, want)
 	}
 
-	for length, streamSeq := range map[int]uint64{2: 0, 4: 77} {
+	for length, streamSeq := range map[int]uint64{2: consumer.Unreported, 4: 77} {
 		want := []consumer.Position{{Consumer: 5, Stream: streamSeq}, {Consumer: 6, Stream: streamSeq}}
 		if got, known := parsePassed(answer[:length], 2); !known || !slices.Equal(got, want) {
 			t.Errorf("%v is read as %+v, known: %t", answer[:length], got, known)
