@@ -13,6 +13,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+	"weir/spec/gate"
+
 	"weir/docs"
 	"weir/node/embedded/flags"
 	"weir/spec/soak"
@@ -46,16 +49,13 @@ func manualCommands(t *testing.T) map[string][]manualCommand {
 var singleQuoted = regexp.MustCompile(`'[^']*'`)
 
 // unknownWord returns the first command or flag among the arguments that weir does not have, or "".
-func unknownWord(line string) string {
+func unknownWord(root *cobra.Command, line string) string {
 	args := strings.Fields(singleQuoted.ReplaceAllString(line, "TEXT"))
 	if end := slices.Index(args, "--"); end >= 0 {
 		args = args[:end]
 	}
 	known := func(name string) bool { return flags.FlagSet().Lookup(name) != nil }
 	if first := args[0]; first != "serve" && !strings.HasPrefix(first, "-") {
-		root := rootCommand()
-		root.InitDefaultHelpCmd()
-		root.InitDefaultCompletionCmd()
 		c, _, err := root.Find(args)
 		if err != nil {
 			return first
@@ -75,8 +75,12 @@ func unknownWord(line string) string {
 }
 
 func TestManualNamesCommandsFlagsAndTargetsThatExist(t *testing.T) {
+	root := rootCommand()
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+
 	for line, want := range map[string]string{"recover x": "recover", "sim --sedes 1": "--sedes", "-js -store x": "-store", "check --fault 'a -b'": ""} {
-		if got := unknownWord(line); got != want {
+		if got := unknownWord(root, line); got != want {
 			t.Errorf("%s: %q is found, want %q", line, got, want)
 		}
 	}
@@ -85,7 +89,7 @@ func TestManualNamesCommandsFlagsAndTargetsThatExist(t *testing.T) {
 		for _, c := range commands {
 			switch program, args, _ := strings.Cut(c.line, " "); program {
 			case "weir":
-				if word := unknownWord(args); word != "" {
+				if word := unknownWord(root, args); word != "" {
 					t.Errorf("%s: `%s`: weir has no %s", topic, c.line, word)
 				}
 			case "make":
@@ -108,6 +112,8 @@ var needsCluster = regexp.MustCompile(`^nats (stream|consumer) cluster `)
 // TestManualCommandsRun runs the commands of each page in their order, against a new server. Those of the nats tool need it in the PATH,
 // which `make manual` sees to.
 func TestManualCommandsRun(t *testing.T) {
+	gate.Only(t, "runs the commands of the whole manual")
+
 	pages := manualCommands(t)
 	for _, program := range []string{"weir", "nats"} {
 		t.Run(program, func(t *testing.T) {

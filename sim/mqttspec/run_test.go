@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -48,6 +49,9 @@ func TestOneServer(t *testing.T)    { testWeir(t, 1, checks()) }
 func TestThreeServers(t *testing.T) { testWeir(t, 3, sessionChecks()) }
 
 func testWeir(t *testing.T, servers int, checks []check) {
+	// Each simulation forces garbage collections, in which one thread would spin while it waits for another.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+
 	eachCheck(t, checks, func(t *testing.T, c check, v Version) {
 		weirtest.Simulate(t, 1, func(t *testing.T, cluster *weirtest.Cluster) {
 			dialed := 0

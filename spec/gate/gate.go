@@ -6,19 +6,35 @@ package gate
 
 import "flag"
 
-// notice ends the message of a skipped test. .ci/gate runs the tests that have printed it, and needs no list of them.
+// notice ends the message of a skipped or shortened test. .ci/gate runs the tests that have printed it, and needs no list of them.
 const notice = "make gate or -run selects it"
 
-// T is the part of testing.TB that Only uses.
+// T is the part of testing.TB that this package uses.
 type T interface {
 	Helper()
+	Logf(format string, args ...any)
 	Skipf(format string, args ...any)
 }
 
 // Only skips the test unless -run has selected it. The reason completes "the test ...".
 func Only(t T, why string) {
 	t.Helper()
-	if flag.Lookup("test.run").Value.String() == "" {
+	if !selected() {
 		t.Skipf("%s; %s", why, notice)
 	}
 }
+
+// Sample returns how many of its random cases a test should try: all of them if -run has selected the test, and otherwise a tenth,
+// rounded up. The gate runs a shortened test again, with all cases.
+func Sample(t T, cases uint64) uint64 {
+	t.Helper()
+	if selected() {
+		return cases
+	}
+
+	sample := (cases + 9) / 10
+	t.Logf("tries %d cases, and all %d if %s", sample, cases, notice)
+	return sample
+}
+
+func selected() bool { return flag.Lookup("test.run").Value.String() != "" }

@@ -8,28 +8,44 @@ import (
 	"testing"
 )
 
-type recorder struct{ skipped string }
+type recorder struct{ logged, skipped string }
 
 func (*recorder) Helper() {}
 
+func (r *recorder) Logf(format string, args ...any) { r.logged = fmt.Sprintf(format, args...) }
+
 func (r *recorder) Skipf(format string, args ...any) { r.skipped = fmt.Sprintf(format, args...) }
 
-// skipMessage returns the message of Only under a value of -run, or "" if it does not skip.
-func skipMessage(t *testing.T, pattern string) string {
+// setRunFlag gives -run a value until the test ends.
+func setRunFlag(t *testing.T, pattern string) {
 	run := flag.Lookup("test.run").Value
-	defer run.Set(run.String())
+	before := run.String()
+	t.Cleanup(func() { run.Set(before) })
 	if err := run.Set(pattern); err != nil {
 		t.Fatal(err)
 	}
-
-	var r recorder
-	Only(&r, "is long")
-	return r.skipped
 }
 
 func TestSelectedTestsRun(t *testing.T) {
-	if message := skipMessage(t, "TestLong"); message != "" {
-		t.Errorf("a selected test is skipped: %s", message)
+	setRunFlag(t, "TestLong")
+
+	var r recorder
+	Only(&r, "is long")
+	if r.skipped != "" {
+		t.Errorf("a selected test is skipped: %s", r.skipped)
+	}
+	if got := Sample(&r, 60); got != 60 {
+		t.Errorf("a selected test tries %d of 60 cases", got)
+	}
+}
+
+func TestASampleIsATenthRoundedUp(t *testing.T) {
+	setRunFlag(t, "")
+
+	for _, test := range []struct{ cases, want uint64 }{{1, 1}, {10, 1}, {11, 2}, {2000, 200}} {
+		if got := Sample(&recorder{}, test.cases); got != test.want {
+			t.Errorf("the sample of %d cases has %d, want %d", test.cases, got, test.want)
+		}
 	}
 }
 
@@ -39,10 +55,16 @@ func TestTheGateFindsSkippedTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-
 	_, rest, _ := strings.Cut(string(script), "\nnotice='")
 	wanted, _, _ := strings.Cut(rest, "'")
-	if message := skipMessage(t, ""); wanted == "" || !strings.Contains(message, wanted) {
-		t.Errorf(".ci/gate looks for %q, and a skipped test says %q", wanted, message)
+
+	setRunFlag(t, "")
+	var r recorder
+	Only(&r, "is long")
+	Sample(&r, 60)
+	for _, message := range []string{r.skipped, r.logged} {
+		if wanted == "" || !strings.Contains(message, wanted) {
+			t.Errorf(".ci/gate looks for %q, and a long test says %q", wanted, message)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
@@ -29,9 +30,9 @@ func share(per int) int {
 	return max(sequences/per, 1)
 }
 
-// forSeeds runs a comparison share(per) times.
+// forSeeds runs a comparison share(per) times, of which it leaves most to the gate.
 func forSeeds(t *testing.T, per int, run func(*dice)) {
-	for seed := range share(per) {
+	for seed := range int(gate.Sample(t, uint64(share(per)))) {
 		run(&dice{Rand: rand.New(rand.NewPCG(uint64(seed), testseed.Get())), t: t, seed: seed})
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"weir/spec/oracle"
 )
 
-func TestClockStepsAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startClockSteps)) }
+func TestClockStepsAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startClockSteps)) }
 
 // startClockSteps begins a run whose clock steps in both directions.
 func startClockSteps(t *rapid.T) *machineRun {

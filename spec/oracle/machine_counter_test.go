@@ -9,7 +9,7 @@ import (
 )
 
 // TestCountersAgreeWithOracle is TestMachineAgreesWithOracle for streams that count.
-func TestCountersAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startCounters)) }
+func TestCountersAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startCounters)) }
 
 func startCounters(t *rapid.T) *machineRun {
 	config := drawConfig(t)

@@ -16,7 +16,7 @@ import (
 )
 
 // TestCreditAgreesWithOracle is TestMachineAgreesWithOracle for consumers whose leaders deliver on credit.
-func TestCreditAgreesWithOracle(t *testing.T) { rapid.Check(t, short(startCredit)) }
+func TestCreditAgreesWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startCredit)) }
 
 func startCredit(t *rapid.T) *machineRun {
 	r := newMachineRun(t, drawConfig(t))

@@ -12,7 +12,7 @@ import (
 )
 
 // TestExtensionsAgreeWithOracle is TestMachineAgreesWithOracle for consumers with dead letters, order per subject and NAK back-off.
-func TestExtensionsAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startExtensions)) }
+func TestExtensionsAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startExtensions)) }
 
 func startExtensions(t *rapid.T) *machineRun {
 	config := drawConfig(t)

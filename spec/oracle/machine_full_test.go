@@ -11,7 +11,7 @@ import (
 )
 
 // TestFullStreamsAgreeWithOracle is TestMachineAgreesWithOracle for small streams that discard new messages, under the latest rules.
-func TestFullStreamsAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startFull)) }
+func TestFullStreamsAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startFull)) }
 
 func startFull(t *rapid.T) *machineRun {
 	config := drawConfig(t)

@@ -15,6 +15,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/model/stream/query"
+	"weir/spec/gate"
 )
 
 // setFlag changes a flag for the duration of a test.
@@ -37,6 +38,8 @@ func (r *machineRun) random() *rand.Rand {
 // TestLargeStreamsAgreeWithOracle uses thousands of messages and subjects and hundreds of pending acks, so that searches take several
 // steps and removals work in bulk.
 func TestLargeStreamsAgreeWithOracle(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	setFlag(t, "rapid.checks", share(500))
 	rapid.Check(t, func(t *rapid.T) {
 		r := newMachineRun(t, &jsapi.StreamConfig{Name: "S", Subjects: []string{"S.>"}, DuplicateWindow: 5 * time.Second})

@@ -15,7 +15,7 @@ import (
 
 // TestLeasesAgreeWithOracle is TestMachineAgreesWithOracle for streams with weir.keep_ttl. Some have a version or a configuration in which
 // the option is ignored.
-func TestLeasesAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startLeases)) }
+func TestLeasesAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startLeases)) }
 
 func startLeases(t *rapid.T) *machineRun {
 	config := drawConfig(t)

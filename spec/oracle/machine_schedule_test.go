@@ -34,7 +34,7 @@ func (r *machineRun) drawSchedule() string {
 
 // TestSchedulesAgreeWithOracle is TestMachineAgreesWithOracle for streams in which schedules fire often.
 func TestSchedulesAgreeWithOracle(t *testing.T) {
-	rapid.Check(t, short(startSchedules))
+	rapid.Check(sampled(t), short(startSchedules))
 }
 
 func startSchedules(t *rapid.T) *machineRun {

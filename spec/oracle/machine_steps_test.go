@@ -83,8 +83,9 @@ func drawTransforms(t *rapid.T, c *jsapi.StreamConfig) {
 }
 
 // step draws one thing to do. Commands gather in a batch; time passes between batches.
-func (r *machineRun) step() {
-	steps := map[string]func(){
+// allSteps returns the steps of a run by their names.
+func (r *machineRun) allSteps() map[string]func() {
+	return map[string]func(){
 		"publish": r.publish, "delete": r.delete, "purge": r.purge, "update": r.update, "tick": r.tick,
 		"consumer": r.putConsumer, "delete consumer": r.deleteConsumer, "deliver": r.deliver, "ack": r.ack,
 		"pause": r.pause, "flush": r.pass, "bulk": r.bulk, "checkpoint": func() { r.flush(); r.checkpoint() }, "restart": func() { r.flush(); r.restart() },
@@ -94,17 +95,28 @@ func (r *machineRun) step() {
 		"sent": r.sent, "on credit": r.onCredit, "expedite": r.expedite,
 		"ack copied": r.ackCopied, "search": r.searchInSteps, "damage": r.restartDamaged, "reuse ids": r.reuseIDs, "watch": r.watch,
 	}
-	if r.config.Mirror != nil {
-		steps["publish"], steps["batch"], steps["fast"], steps["schedule"] = r.copy, r.copy, r.copy, r.copy
+}
+
+func (r *machineRun) step() {
+	if r.steps == nil {
+		r.steps = r.allSteps()
 	}
-	if len(r.config.Sources) > 0 && oneOf(r.t, "of a source", false, true) {
-		steps["publish"] = r.copySource
-	}
+	ofSource := len(r.config.Sources) > 0 && oneOf(r.t, "of a source", false, true)
 	names := []string{"publish", "publish", "publish", "publish", "publish", "deliver", "deliver", "deliver", "ack", "ack",
 		"ack", "flush", "flush", "tick", "consumer", "consumer", "pause", "delete", "purge", "update", "delete consumer", "checkpoint", "restart", "bulk",
 		"batch", "batch", "fast", "fast", "fast", "schedule", "schedule", "fire", "fire", "reset", "read", "read", "archive",
 		"same id", "ack together", "deliver all", "search", "damage"}
-	steps[rapid.SampledFrom(append(names, r.often...)).Draw(r.t, "step")]()
+	name := rapid.SampledFrom(append(names, r.often...)).Draw(r.t, "step")
+	publishes := slices.Contains([]string{"publish", "batch", "fast", "schedule"}, name)
+
+	switch {
+	case ofSource && name == "publish":
+		r.copySource()
+	case publishes && r.config.Mirror != nil:
+		r.copy()
+	default:
+		r.steps[name]()
+	}
 	if len(r.batch) >= 4 {
 		r.flush()
 	}

@@ -17,13 +17,17 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/stream"
+	"weir/spec/gate"
 	"weir/spec/oracle"
 )
+
+// defaultChecks is the number of cases that a property gets in the gate.
+const defaultChecks = 2000
 
 func TestMain(m *testing.M) {
 	// A failing run is printed whole; files of it would only lie about. -rapid.checks asks for more or fewer runs, -rapid.seed for
 	// others: without it the same code makes the same runs.
-	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.checks": "2000"} { // order-free: flags
+	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.checks": fmt.Sprint(defaultChecks)} { // order-free: flags
 		if err := flag.Set(name, value); err != nil {
 			panic(err)
 		}
@@ -37,6 +41,8 @@ func TestMain(m *testing.M) {
 type machineRun struct {
 	t      *rapid.T
 	config *jsapi.StreamConfig
+	// steps caches the result of allSteps.
+	steps map[string]func()
 	// first is the configuration at birth.
 	first   *jsapi.StreamConfig
 	version uint64
@@ -392,7 +398,7 @@ func (r *machineRun) recover() {
 func TestMachineAgreesWithOracle(t *testing.T) {
 	long := os.Getenv("ORACLE_SEQUENCES")
 	if long == "" {
-		rapid.Check(t, short(startMachine))
+		rapid.Check(sampled(t), short(startMachine))
 		return
 	}
 	const batch = 1000
@@ -414,6 +420,14 @@ func TestMachineAgreesWithOracle(t *testing.T) {
 var starts = []func(*rapid.T) *machineRun{startMachine, startExtensions, startMachine, startSchedules, startCounters, startSourced, startClockSteps}
 
 func startMachine(t *rapid.T) *machineRun { return newMachineRun(t, drawConfig(t)) }
+
+// sampled leaves most cases of the test's property to the gate, unless -rapid.checks has asked for another number. It returns t.
+func sampled(t *testing.T) *testing.T {
+	if flag.Lookup("rapid.checks").Value.String() == fmt.Sprint(defaultChecks) {
+		setFlag(t, "rapid.checks", gate.Sample(t, defaultChecks))
+	}
+	return t
+}
 
 // short returns a property that runs up to 60 steps after start.
 func short(start func(*rapid.T) *machineRun) func(*rapid.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // TestSourcingConsumersAgreeWithOracle is TestMachineAgreesWithOracle for consumers that are acknowledged by other streams.
-func TestSourcingConsumersAgreeWithOracle(t *testing.T) { rapid.Check(t, short(startSourced)) }
+func TestSourcingConsumersAgreeWithOracle(t *testing.T) { rapid.Check(sampled(t), short(startSourced)) }
 
 func startSourced(t *rapid.T) *machineRun {
 	r := startMachine(t)
