@@ -12,6 +12,7 @@ import (
 	"weir/sim/trace"
 	"weir/sim/workload"
 	"weir/sim/world"
+	"weir/spec/gate"
 )
 
 // The client of these tests is connected to the first server. It publishes between these two times.
@@ -31,6 +32,8 @@ func publishingPlan(nodes int, faults ...plan.Fault) *plan.Plan {
 }
 
 func TestFaultExcusesOnlyTheRequestsThatNeededItsTarget(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	pause := func(nodes uint64, atMillis int64) plan.Fault {
 		return plan.Fault{AtMillis: atMillis, DurMillis: 3_000, Kind: plan.FaultPause, Nodes: nodes}
 	}

@@ -5,12 +5,11 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 func TestFailingCallsAreOfManyKinds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates many runs")
-	}
+	gate.Only(t, "simulates many runs")
 
 	const wanted, seeds = 6, 40
 	kinds := map[string]bool{}

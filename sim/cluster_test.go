@@ -12,6 +12,8 @@ import (
 
 // TestCalmClusterLosesNothing runs plans without faults: what clients of any server ask is answered.
 func TestCalmClusterLosesNothing(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	calmly(t, plan.Generate(3, plan.Options{Nodes: 3, Profile: "calm"}))
 }
 
@@ -114,6 +116,8 @@ func TestSentinelPlantsOfClustersAreCaughtSoon(t *testing.T) {
 
 // TestFailingClusterIsMadeSmaller shrinks a plan of five nodes that a planted fault fails.
 func TestFailingClusterIsMadeSmaller(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	p := plan.Generate(0, plan.Options{Plant: "wiped-keeps-identity", Nodes: 5, Swarm: true})
 	class := Run(p, Options{}).Class()
 	if class == "" {

@@ -15,6 +15,7 @@ import (
 	"weir/sim"
 	"weir/sim/plan"
 	"weir/sim/verdict"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -99,9 +100,7 @@ func savedHistories(t *testing.T, p *plan.Plan) []*historyfile.Stream {
 }
 
 func TestAFalsifiedAnswerIsRejected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("simulates several seeds")
-	}
+	gate.Only(t, "simulates several seeds")
 
 	const kinds, leastSeeds, mostSeeds = 7, 6, 100
 	forgeries := map[string][]forgery{}

@@ -10,10 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // TestBackupVerifyFailsOnDamage flips a bit in each file of a backup in turn, and then removes the file.
 func TestBackupVerifyFailsOnDamage(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	s := startServer(t, t.TempDir())
 	nc := s.connect()
 	must(nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), patience))(t)

@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/cmd/internal/servertest/testbed"
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -141,6 +142,8 @@ func TestImportFollowsChangesAcrossRestarts(t *testing.T) {
 }
 
 func TestImportWaitsForWritersAndCanBeGivenUp(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	old, target := startReference(t, 1), startServer(t, t.TempDir())
 	from := connectSite(t, old)
 	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}))(t)
@@ -251,6 +254,8 @@ func TestImportIsNotHeldUpByItsOwnAdvisories(t *testing.T) {
 }
 
 func TestImportBeginsWithTheStreamOfDeadLetters(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	old := startReference(t, 1)
 	from := connectSite(t, old)
 	for name, subject := range map[string]string{"JOBS": "jobs", "LETTERS": "$JS.EVENT.ADVISORY.CONSUMER.MAX_DELIVERIES.JOBS.*"} {
@@ -266,6 +271,8 @@ func TestImportBeginsWithTheStreamOfDeadLetters(t *testing.T) {
 }
 
 func TestImportDoesNotTakeMissingKeysForOverwritten(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	old, target := startReference(t, 1), startServer(t, t.TempDir()).url
 	from, to := connectSite(t, old), connectSite(t, target)
 	config := jetstream.StreamConfig{Name: "KEYS", Subjects: []string{"k.*"}, MaxMsgsPerSubject: 1}

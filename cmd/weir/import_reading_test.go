@@ -11,6 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/gate"
 )
 
 // flood publishes messages with several headers, whose order varies, on as many subjects below a prefix.
@@ -28,6 +30,8 @@ func expectSwitch(t *testing.T, from, to string) string {
 }
 
 func TestImportFollowsInBulkAndByteForByte(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const users = `jetstream {}, authorization { users: [{user: all, password: p},
 		{user: limited, password: p, permissions: {publish: {deny: "$JS.API.CONSUMER.CREATE.>"}}}] }`
 	for _, test := range []struct {
@@ -65,6 +69,8 @@ func TestImportFollowsInBulkAndByteForByte(t *testing.T) {
 }
 
 func TestImportFollowsARewrittenBucketNearTheLimit(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	const limited = "jetstream {}, accounts { A { jetstream: {max_file: 2MB}, users: [{user: u, password: p}] } }, no_auth_user: u"
 	old, target := startReference(t, 1), startLeafServer(t, true, limited).url
 	from := connectSite(t, old)
@@ -79,6 +85,8 @@ func TestImportFollowsARewrittenBucketNearTheLimit(t *testing.T) {
 }
 
 func TestWayBackNamesTheJobsThatWillRunAgain(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	weir := startServer(t, t.TempDir()).url
 	from := connectSite(t, weir)
 	must(from.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS"}))(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -36,6 +37,8 @@ func contents(t *testing.T, dir string) string {
 }
 
 func TestInspectPrintsWhatIsStoredAndChangesNothing(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	s := startServer(t, t.TempDir())
 	js, err := jetstream.New(s.connect(), jetstream.WithDefaultTimeout(patience))
 	if err != nil {
@@ -90,6 +93,8 @@ func TestInspectPrintsWhatIsStoredAndChangesNothing(t *testing.T) {
 }
 
 func TestInspectNeedsTheKeyOfAnEncryptedDirectory(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	dir := t.TempDir()
 	conf, data := filepath.Join(dir, "weir.conf"), filepath.Join(dir, "data")
 	if err := os.WriteFile(conf, []byte("jetstream { key: swordfish, cipher: aes }"), 0o600); err != nil {

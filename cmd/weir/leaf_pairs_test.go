@@ -21,6 +21,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"weir/cmd/internal/servertest/drill"
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -32,6 +33,8 @@ const (
 )
 
 func TestLeafCompression(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	const autoBetter = `{ mode: s2_auto, rtt_thresholds: ["0s", "0s", "1h"] }`
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		for _, c := range []struct{ hub, spoke, atHub, atSpoke string }{
@@ -65,6 +68,8 @@ func tunnelProxy(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestLeafTransportsAndCredentials(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	ca, key := newAuthority(t, t.TempDir()), newIdentity(t, nkeys.CreateUser)
 	ca.server("s")
 	files := fmt.Sprintf("cert_file: %q, key_file: %q, ca_file: %q, timeout: 20", ca.file("s", "pem"), ca.file("s", "key"), ca.file("ca", "pem"))
@@ -97,6 +102,8 @@ func TestLeafTransportsAndCredentials(t *testing.T) {
 }
 
 func TestLeafDenyListsAndPermissions(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		hub := startLeafServer(t, weirHub, hubConfig+`authorization { users: [{ user: c, password: c }, { user: l, password: l, permissions {
 			publish: ["up.ok", "up.denied", "_INBOX.>"], subscribe: ["down.ok", "down.denied", "_INBOX.>"] } }] }`, "")
@@ -115,6 +122,8 @@ func TestLeafDenyListsAndPermissions(t *testing.T) {
 }
 
 func TestLeafReachesMappingsImportsAndSystemAccount(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	const system = "S { users: [{ user: s, password: s }] } }\nsystem_account: S\n"
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		hub := startLeafServer(t, weirHub, hubConfig+`accounts {
@@ -197,6 +206,8 @@ func checkEachOnce(t *testing.T, name string, clients []*nats.Conn) {
 }
 
 func TestLeafJetStreamByDomain(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		hub := startLeafServer(t, weirHub, hubConfig+"jetstream { domain: hub }", "")
 		spoke := startLeafServer(t, weirSpoke, spokeConfig+"jetstream { domain: spoke }", "", hub.port("leaf"), "")
@@ -225,6 +236,8 @@ func TestLeafJetStreamByDomain(t *testing.T) {
 }
 
 func TestLeafIsolationAndReversedRoles(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	inAllPairs(t, func(t *testing.T, weirHub, weirSpoke bool) {
 		hub := startLeafServer(t, weirHub, hubConfig, "")
 		isolated := startLeafServer(t, weirSpoke, spokeConfig, "", hub.port("leaf"), "request_isolation: true")
@@ -244,6 +257,8 @@ func TestLeafIsolationAndReversedRoles(t *testing.T) {
 }
 
 func TestLeafRefusals(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	for _, c := range []struct{ hub, spoke, line string }{
 		{fmt.Sprintf(hubConfig, `min_version: "99.0.0"`), "", "minimum version required"},
 		{fmt.Sprintf(hubConfig, "authorization { user: u, password: p }"), "", "Authorization Violation"},
@@ -263,6 +278,8 @@ func TestLeafRefusals(t *testing.T) {
 
 // TestLeafLoopIsRefused closes a triangle. Any of the three servers may be the first to notice.
 func TestLeafLoopIsRefused(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	for _, weirMiddle := range []bool{true, false} {
 		const remote = `{ url: "nats://127.0.0.1:%d" }`
 		top := startLeafServer(t, true, hubConfig, "")
@@ -278,6 +295,8 @@ func TestLeafLoopIsRefused(t *testing.T) {
 }
 
 func TestLeafReload(t *testing.T) {
+	gate.Only(t, "starts several pairs of servers")
+
 	const users = "authorization { users: [{ user: c, password: c }] }\n"
 	hub, spoke := startLeafServer(t, true, hubConfig, ""), startLeafServer(t, true, users)
 	h, s := hub.client(""), spoke.client("c")

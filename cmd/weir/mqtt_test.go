@@ -13,14 +13,14 @@ import (
 
 	"weir/cmd/internal/servertest/testbed"
 	"weir/node/embedded"
+	"weir/spec/gate"
 	"weir/transport/mqttwire"
 )
 
 // The sessions are first imported into another server, which is a backup and a restore.
 func TestMQTTCommands(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	gate.Only(t, "starts processes")
+
 	const topics = 4000 // more than a page of the list, and than one command removes
 	check := func(err error) {
 		t.Helper()
@@ -74,9 +74,8 @@ func TestMQTTCommands(t *testing.T) {
 }
 
 func TestMQTTRestoreAfterADeviceHasConnected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	gate.Only(t, "starts processes")
+
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

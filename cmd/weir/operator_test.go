@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -180,6 +181,8 @@ func TestOperatorsDecideWhoConnects(t *testing.T) {
 
 // TestOperatorsThatDoNotFitAreRefused checks configurations whose JWTs are read with the files.
 func TestOperatorsThatDoNotFitAreRefused(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	dir := t.TempDir()
 	operator, account := newIdentity(t, nkeys.CreateOperator), newIdentity(t, nkeys.CreateAccount)
 	good := func(change func(*jwt.OperatorClaims)) string {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"weir/spec/gate"
 )
 
 // ownInboxConfig has a user that may subscribe only to prefixes of its own, and an administrator.
@@ -26,6 +28,8 @@ authorization { users: [
 
 // TestUsersWithTheirOwnInboxPrefix uses buckets, object stores and consumers as such a user, while an administrator watches its subjects.
 func TestUsersWithTheirOwnInboxPrefix(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	for name, weir := range map[string]bool{"nats": false, "weir": true} {
 		t.Run(name, func(t *testing.T) {
 			s := startLeafServer(t, weir, ownInboxConfig)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -98,6 +99,8 @@ func TestSalvagedStreamsCanBeRestored(t *testing.T) {
 }
 
 func TestSalvagedStreamDoesNotCopyItsSourceAgain(t *testing.T) {
+	gate.Only(t, "starts several processes")
+
 	connect := func(s *server) jetstream.JetStream {
 		return must(jetstream.New(s.connect(), jetstream.WithDefaultTimeout(patience)))(t)
 	}

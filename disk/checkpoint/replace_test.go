@@ -9,6 +9,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
+	"weir/spec/gate"
 )
 
 // all yields the sections of a state, and then the error unless it is nil.
@@ -39,7 +40,7 @@ func pinned(p *Pin) (twin, error) {
 
 // TestPinnedStateStaysReadable pins states, writes enough to rewrite the files, and replaces the state.
 func TestPinnedStateStaysReadable(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range gate.Sample(t, 6) {
 		rng := rand.New(rand.NewPCG(seed, 5))
 		fs := memfs.New(memfs.Options{Seed: seed})
 		s := newStore(fs, "c")

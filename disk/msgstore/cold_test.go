@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/gate"
 )
 
 // bytesRead returns how much an action reads from the files.
@@ -38,6 +39,8 @@ func heapBytes() int {
 }
 
 func TestColdMessagesTakeLittleMemory(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages = 2_000_000
 	before := heapBytes()
 	x := NewIndex(IndexOptions{})

@@ -11,6 +11,7 @@ import (
 
 	"weir/disk/memfs"
 	"weir/disk/vfs"
+	"weir/spec/gate"
 )
 
 // TestSharedPayloadsAreLaidOutAlike compares the bytes written for messages with shared and with copied payloads.
@@ -140,6 +141,8 @@ func TestCopyOutlivesAnOlderList(t *testing.T) {
 }
 
 func TestDamagedMessageIsCorruptNotAbsent(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	s := newStore(IndexOptions{BlockBytes: 4096})
 	rng := rand.New(rand.NewPCG(2, 2))
 	for range 60 {
@@ -152,7 +155,11 @@ func TestDamagedMessageIsCorruptNotAbsent(t *testing.T) {
 	damageEverywhere(t, s)
 }
 
-func TestDamagedRunIsCorruptNotAbsent(t *testing.T) { damageEverywhere(t, packedStore(t, 60)) }
+func TestDamagedRunIsCorruptNotAbsent(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
+	damageEverywhere(t, packedStore(t, 60))
+}
 
 func damageEverywhere(t *testing.T, s *store) {
 	clean := s.fs

@@ -391,6 +391,8 @@ func TestMissingFileIsNeverSilent(t *testing.T) {
 // TestSegmentMayBeCutAnywhere cuts the newest segment at every length below its second page: what a torn first write of a
 // growing file leaves. What is gone beyond the mark is reported, and nothing else goes wrong.
 func TestSegmentMayBeCutAnywhere(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	clean, state := filled(t, 4)
 	files := clean.Files("wal")
 	name := files[len(files)-2] // the last one is the mark

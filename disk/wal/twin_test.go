@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -180,7 +181,7 @@ func must(t *testing.T, err error) {
 }
 
 func TestReopenedLogEqualsTwin(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range gate.Sample(t, 30) {
 		gen := generator{rng: rand.New(rand.NewPCG(seed, 1))}
 		fs := memfs.New(memfs.Options{})
 		state := twin{}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/disk/memfs"
+	"weir/spec/gate"
 )
 
 // recoverCopy describes all that Open finds in a copy of a log, with the unread entries read.
@@ -33,7 +34,7 @@ func recoverCopy(t *testing.T, fs *memfs.FS, opts Options) string {
 
 func TestBufferSizeDoesNotChangeWhatIsRecovered(t *testing.T) {
 	whole, bounded := Options{SegmentBytes: 32 << 10}, Options{SegmentBytes: 32 << 10, BufferBytes: pageBytes}
-	for seed := range uint64(12) {
+	for seed := range gate.Sample(t, 12) {
 		gen, state := generator{rng: rand.New(rand.NewPCG(seed, 5))}, twin{}
 		fs := memfs.New(memfs.Options{Seed: seed})
 		l, _, err := Open(fs, "wal", whole)

@@ -12,6 +12,7 @@ import (
 
 	"weir/model/consumer"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // content is a decoded archive.
@@ -156,6 +157,8 @@ func FuzzReader(f *testing.F) {
 
 // TestDocumentsTakeMemoryInProportion reads documents that compress to almost nothing, and whose lists would take many times their size.
 func TestDocumentsTakeMemoryInProportion(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	list := func(item string) string { return strings.Repeat(item+",", settingBytesMax/(len(item)+1)) + item }
 	for _, c := range []struct{ state, consumer string }{
 		{state: `{"deleted":[` + list("0") + `],"lost":{"msgs":[` + list("0") + `]}}`},

@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/s2"
 
 	"weir/model/jsapi"
+	"weir/spec/gate"
 )
 
 // readMessage returns the first message of the next batch.
@@ -81,6 +82,8 @@ func TestFramesAroundTheirBound(t *testing.T) {
 
 // A consumer that has as many pending messages as a server allows must be restorable. Its document is larger than any message.
 func TestDocumentsAroundTheirBounds(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const start = `{"config":{},"state":{}`
 	for _, c := range []struct {
 		name, filler string

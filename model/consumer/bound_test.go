@@ -38,6 +38,8 @@ func TestAckPendingMaxLimitsOnlyTheLeader(t *testing.T) {
 }
 
 func TestManyStaleHintsAreDroppedTogether(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	s, _ := saturated(t)
 	for seq := uint64(1); seq <= AckPendingMax; seq += 2 {
 		s.finish(s.pending.find(seq))

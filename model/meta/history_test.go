@@ -13,6 +13,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -255,6 +256,8 @@ func (j *judge) judgeCreate(c *command.Command, view *View, r *effect.Effect, co
 }
 
 func TestRandomHistoryOfClusterKeepsTheRules(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	rapid.Check(t, func(t *rapid.T) {
 		j := &judge{t: t, m: New(), owners: map[uint64]Replica{}, groups: map[uint64]uint64{}}
 		view := View{Cluster: "C"}

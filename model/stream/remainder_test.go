@@ -33,7 +33,7 @@ func TestPreparedUpdatesLeaveConsumersTheSame(t *testing.T) {
 // TestPreparedLimitsLeaveConsumersTheSame does the same for expiry and for messages that evict many others.
 func TestPreparedLimitsLeaveConsumersTheSame(t *testing.T) {
 	waited := map[command.Kind]int{}
-	for seed := range uint64(20) {
+	for seed := range gate.Sample(t, 20) {
 		random, config := rand.New(rand.NewPCG(seed, 0)), unlimited()
 		config.Name, config.Subjects, config.AllowRollup, config.AllowMsgTTL = "S", []string{"s.>"}, true, true
 		config.MaxBytes, config.MaxAge, config.SubjectDeleteMarkerTTL = 3000, 4*time.Second, time.Duration(seed%2)*time.Second

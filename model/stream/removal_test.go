@@ -9,10 +9,13 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/model/seqset"
+	"weir/spec/gate"
 )
 
 // TestMessagesGoTogetherAsTheyDoOneByOne removes ranges, subjects and random messages from two equal machines, in bulk and singly.
 func TestMessagesGoTogetherAsTheyDoOneByOne(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	random := rand.New(rand.NewPCG(1, 1))
 	for round := range 30 {
 		subjects := []int{1, 7, 5000}[round%3]

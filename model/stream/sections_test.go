@@ -14,6 +14,7 @@ import (
 	"weir/model/stream/internal/section"
 	"weir/model/stream/query"
 	"weir/sim/plants"
+	"weir/spec/gate"
 )
 
 // copyOf restores a machine from all sections of m.
@@ -39,6 +40,8 @@ func copyOf(t *testing.T, m *Machine) *Machine {
 }
 
 func TestLargeStreamWithHolesComesBack(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	config := unlimited()
 	config.Name, config.Subjects, config.MaxMsgsPerSubject = "S", []string{"s.>"}, 3
 	m := New(Options{Account: "A", Name: "S", Config: &config, Incarnation: 3})

@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // naiveTree is a sorted list of subjects and a map of their values.
@@ -204,6 +206,8 @@ func TestQuerySkipsWhatCannotMatch(t *testing.T) {
 }
 
 func TestTreeTakesFewBytesPerSubject(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	measure := func(order func(i int) int) float64 {
 		const n = 500_000
 		var before, after runtime.MemStats

@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // TestValuesAreAList checks order and duplicates against a plain list, with and without the index.
@@ -42,6 +44,8 @@ func TestValuesAreAList(t *testing.T) {
 
 // TestManyEqualPatternsEndInLinearTime times out if removal is a linear search.
 func TestManyEqualPatternsEndInLinearTime(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const many = 500_000
 	list := NewSublist[int]()
 	for i := range many {

@@ -21,6 +21,7 @@ import (
 	"weir/node"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 func must[T any](result T, err error) T {
@@ -143,6 +144,8 @@ func (f *fixture) restart(t *testing.T, disk vfs.FS, after string) {
 }
 
 func TestPowerCutAtEveryDiskCallLosesNothing(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	f, strategies := newFixture(t), memfs.Strategies()
 
 	// The adoption begins on the remains of another, so that their removal is cut too.
@@ -176,6 +179,8 @@ func TestPowerCutAtEveryDiskCallLosesNothing(t *testing.T) {
 }
 
 func TestFailureOfAnyDiskCallLosesNothing(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	f, clean := newFixture(t), memfs.New(memfs.Options{})
 	must(0, f.adopt(clean))
 

@@ -7,11 +7,14 @@ import (
 
 	"weir/node/broker/subs"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // TestLargeInterestIsAnnouncedInBatches begins a session with a server whose client has subscribed to very much. Queued all at once, that
 // would exceed what may wait for a peer, and end every new session.
 func TestLargeInterestIsAnnouncedInBatches(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const patternBytes = 4000
 	const count = 3 * initialInterestBytesMax / patternBytes
 	pattern := func(i int) string { return fmt.Sprintf("%07d", i) + strings.Repeat("q", patternBytes-7) }

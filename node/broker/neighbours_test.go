@@ -12,6 +12,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/limits"
 	"weir/node/internal/peers"
+	"weir/spec/gate"
 	"weir/transport/peerwire"
 )
 
@@ -235,6 +236,8 @@ func TestPublisherWaitsForAClientElsewhereThatIsAboutToBeClosed(t *testing.T) {
 }
 
 func TestPeerInterestIsBounded(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	w := newNetwork(t, 1)
 	e := w.servers[0]
 	p := e.peers.Begin(7, &peerwire.Hello{}, 0)

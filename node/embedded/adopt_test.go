@@ -259,6 +259,8 @@ func TestAdvisoriesAfterAnAdoptionAreNoWrites(t *testing.T) {
 }
 
 func TestAdoptionRefuses(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	t.Run("an earlier version", func(t *testing.T) {
 		withOneMessage(t, plainStore).expectRefusal(adopting(plainStore)+"hold_version: 6", "remove hold_version")
 	})

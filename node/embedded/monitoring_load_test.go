@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"weir/spec/gate"
 )
 
 const watchedConfig = `jetstream { store_dir: data }
@@ -29,6 +31,8 @@ server_tags: [ round%d ]
 // TestMonitoringWhileEverythingChanges asks for all documents, over HTTP and on $SYS, while clients, subscriptions, streams, consumers and
 // the configuration change. It is most useful under the race detector.
 func TestMonitoringWhileEverythingChanges(t *testing.T) {
+	gate.Only(t, "keeps a server busy")
+
 	t.Chdir(t.TempDir())
 	p := startServer(t, fmt.Sprintf(watchedConfig, 0))
 	login := func(user string) *nats.Conn {

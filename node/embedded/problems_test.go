@@ -26,6 +26,7 @@ import (
 	"weir/node/event"
 	"weir/node/monitor"
 	"weir/node/storage"
+	"weir/spec/gate"
 )
 
 func TestProblemsOutsideTheEngineAreListedAndFailNoProbe(t *testing.T) {
@@ -62,6 +63,8 @@ func TestProblemsOutsideTheEngineAreListedAndFailNoProbe(t *testing.T) {
 }
 
 func TestOnlyAnEarlierIdentityWithAStreamIsAProblem(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for _, c := range []struct {
 		name, key       string
 		stream, onlyLog bool

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/jwt/v2"
 
 	"weir/node/auth"
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
@@ -113,6 +114,8 @@ func observe(s *testServer, users []login, clients []*rawClient) (seen []string)
 
 // TestPushesEndAsAStartDoes pushes and deletes accounts under connected subscribers, and compares with servers that start from the result.
 func TestPushesEndAsAStartDoes(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	random, r := rand.New(rand.NewPCG(testseed.Get(), 1)), newRealm()
 	all := []*account{newAccount(), newAccount(), newAccount(), newAccount()}
 	slices.SortFunc(all, func(a, b *account) int { return strings.Compare(a.public, b.public) }) // the order decides where cycles break

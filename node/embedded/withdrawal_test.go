@@ -17,6 +17,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"weir/node/auth"
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -173,6 +174,8 @@ func (m *operatorMatrix) start(s *testServer, resolver string) []connected {
 // TestAccountUpdatesReachEveryClient withdraws access in each way that the JWT of an account has, from each kind of login on each port. Some of
 // the JWTs are also delivered in the other ways.
 func TestAccountUpdatesReachEveryClient(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for name, c := range map[string]struct {
 		withdraw func(m *operatorMatrix, a *jwt.AccountClaims)
 		want     func(connected) fate
@@ -245,6 +248,8 @@ func TestAccountUpdatesReachEveryClient(t *testing.T) {
 }
 
 func TestEndOfAnAccountReachesEveryClient(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for name, c := range map[string]struct {
 		resolver string
 		end      func(m *operatorMatrix, s *testServer)
@@ -317,6 +322,8 @@ func TestOperatorChangesReachEveryClient(t *testing.T) {
 
 // TestReloadReachesEveryClient withdraws access in each way that the configuration has, from each kind of login on each port.
 func TestReloadReachesEveryClient(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	issuer, device := newKey(nkeys.CreateAccount), newKey(nkeys.CreateUser)
 	hash := must(bcrypt.GenerateFromPassword([]byte("pw"), bcrypt.MinCost))
 	before := fmt.Sprintf(`

@@ -21,6 +21,7 @@ import (
 	"weir/node/auth"
 	"weir/node/auth/callout"
 	"weir/node/engine"
+	"weir/spec/gate"
 )
 
 // checks counts the allocations of bcrypt, keys and JWTs since the process began. All of them allocate, so a complete heap profile shows
@@ -115,6 +116,8 @@ func allCredentials(account nkeys.KeyPair) []credentials {
 // TestNoExpensiveCheckRunsInTheEngine takes every kind of credentials through every occasion on which they are checked, on the ports for
 // clients and for leaf nodes. The engine runs under the lock, so it must never be the caller of a hash or a signature.
 func TestNoExpensiveCheckRunsInTheEngine(t *testing.T) {
+	gate.Only(t, "keeps a server busy")
+
 	defer func(rate int) { runtime.MemProfileRate = rate }(runtime.MemProfileRate)
 	account := sure(nkeys.CreateAccount())
 	all := allCredentials(account)

@@ -12,6 +12,7 @@ import (
 
 	"weir/node/monitor"
 	"weir/node/monitor/collector"
+	"weir/spec/gate"
 )
 
 // heldSource answers only once it is released.
@@ -34,6 +35,8 @@ func (s *heldSource) Snapshot(want monitor.Want) monitor.Snapshot { return s.hos
 // TestMonitoringRequestsDoNotHoldTheEngine stalls one answer. The engine must go on, queue a bounded number of further requests, and answer
 // them in order.
 func TestMonitoringRequestsDoNotHoldTheEngine(t *testing.T) {
+	gate.Only(t, "keeps a server busy")
+
 	source := &heldSource{asked: make(chan struct{}, 1), released: make(chan struct{})}
 	source.host = newHost(t, t.TempDir(), func(o *Options) { o.Monitor = source })
 	conn := sure(net.Dial("tcp", source.host.Addr().String()))

@@ -17,6 +17,7 @@ import (
 	"weir/node"
 	"weir/node/auth"
 	"weir/node/engine"
+	"weir/spec/gate"
 )
 
 // newHost starts a server with JetStream on a real disk, after changes of its options.
@@ -89,6 +90,8 @@ func flood(h *Host, stream string, begun *sync.WaitGroup) error {
 // TestShutdownEndsABacklog shuts a server down while its log waits for message blocks, checkpoints are due and publishers keep sending, and
 // then restarts it.
 func TestShutdownEndsABacklog(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	dir := t.TempDir()
 	for range 2 {
 		h := newHost(t, dir)

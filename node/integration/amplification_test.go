@@ -11,6 +11,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/jetstream"
+	"weir/spec/gate"
 	"weir/spec/hostile"
 )
 
@@ -138,6 +139,8 @@ func TestCostlyConfigurationsAreRefused(t *testing.T) {
 
 // TestPublishesThatScanAreAppliedOneByOne sends a burst of messages, each of which makes the stream visit all of its subjects.
 func TestPublishesThatScanAreAppliedOneByOne(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const burst = 20
 	expect := "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: s.*.x#"
 	for _, storage := range []string{"memory", "file"} {

@@ -11,6 +11,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/internal/fairshare"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -80,6 +81,8 @@ func stepsApplyWithinTheBudget(t *testing.T, reloaded bool) {
 
 // TestFollowerIndexesAFilterInSlices creates a filtered consumer on a stream with many subjects while a follower serves another account.
 func TestFollowerIndexesAFilterInSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	unlimited := jsapi.Unlimited()
 	users, err := auth.New(auth.Config{NoAuthUser: "a", Users: []auth.User{{Name: "a", Account: "A"}, {Name: "b", Account: "B"}}})
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"weir/disk/vfs"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // asyncRig has the stream A with persist_mode async, and the ordinary stream S.
@@ -74,6 +75,8 @@ func TestAsyncPersistWeakensOnlyItsOwnPubAcks(t *testing.T) {
 }
 
 func TestAsyncPersistBoundsUnsyncedMessages(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	for _, test := range []struct{ size, sent, early int }{{1, 1100, 1024}, {1 << 20, 12, 8}} {
 		r := newAsyncRig(t, nil)
 		r.stallDisk()

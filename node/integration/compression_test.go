@@ -12,10 +12,13 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/gate"
 )
 
 // TestEraseInACompressedBlockGoesOnAfterACrash restarts a stream that is never idle, and too quiet for a checkpoint.
 func TestEraseInACompressedBlockGoesOnAfterACrash(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	r := newRig(t, func(c *engine.Config) { c.JetStream.BlockBytes = 64 << 10 }).withClient()
 	r.mustAPI("STREAM.CREATE.S", `{"name":"S","compression":"s2"}`)
 	r.burst(100, 1000, "S")

@@ -130,6 +130,8 @@ func pendingAre(n int) func(*consumer.State) bool {
 }
 
 func TestRemovalFromManyConsumersIsCutIntoSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages, update = 1000, `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,`
 	const rollup = "HPUB s.0 in 30 30\r\nNATS/1.0\r\nNats-Rollup: sub\r\n\r\n\r\n"
 	for _, c := range []struct {
@@ -153,6 +155,8 @@ func TestRemovalFromManyConsumersIsCutIntoSlices(t *testing.T) {
 }
 
 func TestRemovalOfSelectedMessagesIsCutIntoSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const keys = 4000
 	for request, left := range map[string]uint64{"": 0, `{"filter":"s.*.0"}`: keys / 2, `{"keep":10}`: 10} { // order-free: separate servers
 		r := newPendingRig(t, "", 0)
@@ -172,6 +176,8 @@ func TestRemovalOfSelectedMessagesIsCutIntoSlices(t *testing.T) {
 }
 
 func TestRemovalOfExhaustedMessagesIsCutIntoSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages = 50_000
 	for _, c := range []struct {
 		name, request string
@@ -203,6 +209,8 @@ func TestTimeoutsOfManyConsumersAreCutIntoSlices(t *testing.T) {
 }
 
 func TestCumulativeAcksAreCutIntoSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	ack := func(consumer, seq int, reply, body string) string {
 		return fmt.Sprintf("PUB $JS.ACK.S.c%d.1.%d.%[2]d.1.0 %s %d\r\n%s\r\n", consumer, seq, reply, len(body), body)
 	}
@@ -295,6 +303,8 @@ func TestAtomicBatchesFitIntoOneStepOrAreRefused(t *testing.T) {
 
 // Each of these requests is too small to be cut into slices.
 func TestBurstsOfSmallRemovalsAreSpreadOverSteps(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const subjects, each = 40, 1000
 	for name, request := range map[string]func(to string) string{ // order-free: separate servers
 		"rollups": func(to string) string { return withFields(to, "Nats-Rollup: sub") },
@@ -391,6 +401,8 @@ func TestUpdateOfManyQueuedMessagesIsCutIntoSlices(t *testing.T) {
 }
 
 func TestNewLeaderGoesOnGivingUpMessages(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages = 10_000
 	const config = `{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","max_ack_pending":-1,"ack_wait":2000000000`
 	for _, how := range []string{"crash", "step-down"} {
@@ -478,6 +490,8 @@ func TestExtensionsAreSwitchedOnlyWithFewPendingMessages(t *testing.T) {
 }
 
 func TestRollupsOfMessagesThatManyConsumersHavePending(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const subjects, each, consumers = 100, 10, 100
 	rollups := func(n int, batch bool) (text string) {
 		for i := range n {

@@ -9,6 +9,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/gate"
 )
 
 // catalogOf is the replica of the catalog on a server, and its state.
@@ -20,6 +21,8 @@ func catalogOf(r *rig) (own *replica.Replica, state *meta.Machine) {
 // TestDivergedCatalogIsRepaired corrupts the in-memory catalog on each server in turn, including the leader. The servers identify the
 // diverged replica, which adopts the majority's state without a restart and keeps its Raft id.
 func TestDivergedCatalogIsRepaired(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for victim := range 3 {
 		for _, how := range []string{"in use", "at rest", "damaged on the disk as well"} {
 			t.Run(fmt.Sprintf("server %d, %s", victim, how), func(t *testing.T) { contradict(t, victim, how) })

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // timedDisks lets each sync of a lockstep take a time, during which the servers and their clients go on.
@@ -103,6 +104,8 @@ func messagesPerSync(t *testing.T, sync time.Duration, rounds, window, refill in
 // A message holds its place under max_ack_pending for two syncs, and credit may take 750 of the 1,000 places. That allows 375 messages for
 // each sync. A client that gets no credit has only the 500 that it has asked for, in two syncs.
 func TestPullsDuringASyncGetItsCredit(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	cases := []struct {
 		name                         string
 		sync                         time.Duration

@@ -14,6 +14,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -101,6 +102,8 @@ func degradedLeader(t *testing.T, d degradation, lease bool) (c *cluster, leader
 
 // A leader that is in trouble takes shortcuts, so that its clients can still read. None of them may skip the majority.
 func TestDeposedLeaderAnswersNoReadInAnyDegradedState(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for _, d := range degradations {
 		for _, lease := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, lease %t", d.name, lease), func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 // externalO reaches the stream O through the server's own domain.
@@ -50,6 +51,8 @@ func (r externalRig) expectConsumers(want int) {
 }
 
 func TestExternalOriginsOfEachRetention(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for retention, left := range map[string]float64{"limits": 2500, "workqueue": 0, "interest": 0} {
 		r := newExternalRig(t, retention)
 		r.api("STREAM.CREATE.T", `{"name":"T","sources":[`+externalO+`]}`)

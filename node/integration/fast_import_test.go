@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"weir/node/broker/exports"
+	"weir/spec/gate"
 )
 
 // A fast batch of two messages, a ping, and the marker of its end.
@@ -84,6 +85,8 @@ func TestFastBatchCrossesAnImportOfNATSServer(t *testing.T) {
 }
 
 func TestLongFastBatchReachesNoLimitOfAnImport(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	r := newFastImportRig(t)
 	var batch strings.Builder
 	for seq := 1; seq <= 2*exports.ResponsesMax; seq++ {

@@ -8,11 +8,14 @@ import (
 	"weir/node/event"
 	"weir/node/multiraft"
 	"weir/node/replica"
+	"weir/spec/gate"
 	"weir/transport/wire"
 )
 
 // TestFloodOfManyStreamsKeepsAppendsSmall queues more data behind a slow log than fits in one append.
 func TestFloodOfManyStreamsKeepsAppendsSmall(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	r := newRig(t, nil)
 	r.open(1, `"headers":true`)
 	r.send(1, "SUB in.> 1\r\n")

@@ -10,11 +10,14 @@ import (
 	"weir/node/engine"
 	"weir/node/multiraft"
 	"weir/node/storage"
+	"weir/spec/gate"
 )
 
 // TestAFollowerWithAFullDiskComesBackByItself fills a follower's disk while its leader accepts messages. The follower reports it, accepts
 // no more than it can keep in memory, or with a reserve on the disk, and catches up once there is space again.
 func TestAFollowerWithAFullDiskComesBackByItself(t *testing.T) {
+	gate.Only(t, "fills a disk")
+
 	t.Run("without a reserve", func(t *testing.T) {
 		const most = multiraft.StalledBytesMax
 		fillFollower(t, 0, "no space left on device; writes are rejected until disk space is freed", most/2, most+2*most/8)
@@ -65,6 +68,8 @@ func fillFollower(t *testing.T, reserve int64, trouble string, least, most uint6
 
 // A follower with a full disk still answers appends without entries. That must not make its leader send the whole backlog again and again.
 func TestAFollowerWithAFullDiskIsNotFlooded(t *testing.T) {
+	gate.Only(t, "fills a disk")
+
 	c := newClusterOf(t, 3, func(config *engine.Config) {
 		config.JetStream.BlockBytes, config.JetStream.CheckpointBytes = 1<<20, 64<<20
 	})

@@ -11,6 +11,7 @@ import (
 	"weir/node/auth"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/hostile"
 	"weir/spec/ident"
 	"weir/transport/wire"
@@ -118,16 +119,22 @@ func (a *attack) check(after string) {
 // TestHostileClientLeavesOthersAlone lets a client of one account attack the server, also across restarts. Another account stores a message
 // after each operation, and must keep all of them.
 func TestHostileClientLeavesOthersAlone(t *testing.T) {
+	gate.Only(t, "keeps a server busy")
+
 	leavesOthersAlone(t, deaf((*hostile.Generator).Next))
 }
 
 // TestHostileUseOfFeaturesLeavesOthersAlone concentrates on schedules, counters, batches, sources and transforms.
 func TestHostileUseOfFeaturesLeavesOthersAlone(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	leavesOthersAlone(t, deaf((*hostile.Generator).Features))
 }
 
 // TestHostileDialogueLeavesOthersAlone restores forged archives, answers deliveries and impersonates origins.
 func TestHostileDialogueLeavesOthersAlone(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	leavesOthersAlone(t, (*hostile.Generator).Dialogue)
 }
 
@@ -169,6 +176,8 @@ func leavesOthersAlone(t *testing.T, next func(g *hostile.Generator, received []
 // TestHostileDialogueLeavesAClusterHealthy holds the dialogue with three servers, while one after the other restarts. They compare their
 // replicas, so state that is applied differently from how it is restored shows as well.
 func TestHostileDialogueLeavesAClusterHealthy(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	const operations, restarts = 150, 25
 	for seed := range *hostileSeeds / 4 {
 		c := newClusterOf(t, 3, func(config *engine.Config) { config.JetStream.CheckpointBytes = 4 << 10 })

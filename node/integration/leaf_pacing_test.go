@@ -7,12 +7,15 @@ import (
 	"weir/node/broker/subs"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
 
 // TestUploadOverALeafConnectionIsPausedBesideListeners never lets the leaf connection, or the route to it, drain during the upload.
 func TestUploadOverALeafConnectionIsPausedBesideListeners(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const link, listener, otherLink = ident.Conn(2), ident.Conn(3), ident.Conn(4)
 	const spokeStream = "LS+ S " + subs.SpokeGroupPrefix + "x 1"
 	cases := []struct {

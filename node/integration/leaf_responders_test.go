@@ -11,6 +11,7 @@ import (
 	"weir/node/broker/exports"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -109,6 +110,8 @@ func (s *stuckLeaf) answer(r *rig, from ident.Conn, reply, body string) {
 func unanswered(string) {}
 
 func TestListenerBehindAStuckLeafConnectionDoesNotPauseTheCallersOfAService(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	cases := []struct {
 		name, connect, subscription, body string
 		serviceAt                         int

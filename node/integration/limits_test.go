@@ -45,6 +45,8 @@ func (r *rig) runSlices(n int) {
 
 // TestBurstsOfRequestsAreAnsweredOrReported has 300 clients ask at once, as after a reconnect.
 func TestBurstsOfRequestsAreAnsweredOrReported(t *testing.T) {
+	gate.Only(t, "keeps a server busy")
+
 	const clients, each = 300, 30
 	for _, request := range []string{"CONSUMER.INFO.S.c", "STREAM.INFO.S", "STREAM.LIST", "CONSUMER.INFO.MISSING.c"} {
 		for _, capacity := range []int{0, 100} {

@@ -14,6 +14,7 @@ import (
 	"weir/node/event"
 	"weir/node/internal/fairshare"
 	"weir/node/replica"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -38,6 +39,8 @@ func (r *pendingRig) runMoving(text string, done func(*consumer.State) bool) {
 }
 
 func TestBurstsForManyConsumersAreSpreadOverSteps(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const consumers, messages, explicit = jsapi.ConsumersDefaultMax, 1000, `"ack_policy":"explicit"`
 	burst := strings.Repeat("PUB s.0 0\r\n\r\n", messages)
 	for _, c := range []struct{ name, stream, consumer string }{
@@ -76,6 +79,8 @@ func TestBurstsForManyConsumersAreSpreadOverSteps(t *testing.T) {
 
 // Each message changes all consumers, so no pass of the checkpoint would leave fewer of them to encode than the one before.
 func TestEntriesWaitForTheLastPassOfACheckpoint(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const consumers = 6
 	r := newPendingRig(t, "", 30_000) // each consumer fills a slice
 	r.fill(consumers, `"ack_policy":"explicit"`)
@@ -119,6 +124,8 @@ func (r *pendingRig) step(inputs []event.Input) {
 }
 
 func TestBackupRecordsManyConsumersInSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const consumers, messages = 10, 40_000
 	r := newPendingRig(t, "", messages)
 	r.fill(consumers, `"ack_policy":"explicit"`)
@@ -159,6 +166,8 @@ func (r *pendingRig) publishPending(message string, times int) {
 }
 
 func TestLimitsRemoveWhatManyConsumersHavePendingInSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const consumers, messages, plain = 50, 1500, "PUB s.0 0\r\n\r\n" // more than one page of the index
 	sized := func(bytes int) string { return "PUB s.1 " + itoa(bytes) + "\r\n" + strings.Repeat("x", bytes) + "\r\n" }
 	for _, c := range []struct {
@@ -183,6 +192,8 @@ func TestLimitsRemoveWhatManyConsumersHavePendingInSlices(t *testing.T) {
 }
 
 func TestDeleteMarkersForManyConsumersAreSpreadOverSteps(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const consumers, markers = 200, `,"allow_msg_ttl":true,"subject_delete_marker_ttl":40000000000`
 	for _, c := range []struct {
 		name, stream, field string

@@ -8,6 +8,7 @@ import (
 
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/transport/wire"
 )
 
@@ -121,6 +122,8 @@ func TestLargePublishesForManyLeadersPauseTheirSender(t *testing.T) {
 }
 
 func TestIdleStreamsDoNotKeepTheirLastEntry(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const streams, size = 30, 500_000
 	r := newRig(t, func(c *engine.Config) { c.MemoryBytes, c.JetStream.CacheBytes = smallLimit, 1 }).withClient()
 	for i := range streams {

@@ -16,6 +16,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/gate"
 )
 
 const smallLimit = 32 << 20
@@ -47,6 +48,8 @@ func (r *rig) killAndLimit() (held int) {
 }
 
 func TestStartUnderALimitWritesBlocksWhileItReplays(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const messages, size = 1000, 4000
 	for _, streams := range []int{1, 100} {
 		r := newRig(t, nil).withClient()
@@ -217,6 +220,8 @@ func TestReplicasKeepEntriesOnlyWhileOneLacksThem(t *testing.T) {
 }
 
 func TestOnlyASmallLimitShrinksCacheAndLogTails(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const messages, size = 60, 100_000
 	for _, limit := range []int64{0, 400 << 20, smallLimit} {
 		c := newClusterOf(t, 3, func(config *engine.Config) { config.MemoryBytes = limit })

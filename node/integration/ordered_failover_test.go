@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/model/jsapi"
+	"weir/spec/gate"
 	"weir/transport/peerwire"
 )
 
@@ -100,6 +101,8 @@ func TestOrderedConsumerContinuesAheadOfItsRecord(t *testing.T) {
 }
 
 func TestOrderedConsumerContinuesHoweverItWasCreated(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	const createOnS = "$JS.API.CONSUMER.CREATE.S"
 	for _, c := range []struct{ name, subject, fields string }{
 		{"name and filter in the subject", createC + ".S", `,"filter_subject":"S"`},
@@ -128,6 +131,8 @@ func TestOrderedConsumerContinuesHoweverItWasCreated(t *testing.T) {
 }
 
 func TestOrderedConsumerGoesBackForLostDeliveries(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for _, policy := range []string{"all", "new"} { // the second consumer goes through the log
 		t.Run(policy, func(t *testing.T) {
 			forEachReader(t, func(f orderedFailover, fail func()) {

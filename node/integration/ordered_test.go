@@ -10,6 +10,7 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream"
 	"weir/node/storage"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -254,6 +255,8 @@ func TestOrderedConsumerWithoutARecordIsToldOfItsEnd(t *testing.T) {
 
 // An ordered consumer and a twin on disk, which goes through the log, deliver the same whatever happens to the stream.
 func TestOrderedConsumerAgreesWithALoggedTwin(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	rapid.Check(t, func(draws *rapid.T) {
 		pick := func(options ...string) string { return rapid.SampledFrom(options).Draw(draws, "option") }
 		l := newLockstep(t, 1, pick("", `,"max_msgs":9`, `,"max_msgs_per_subject":1`, `,"max_msgs_per_subject":2`))

@@ -11,6 +11,7 @@ import (
 	"weir/model/jsapi"
 	"weir/node/auth"
 	"weir/node/engine"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -75,7 +76,7 @@ func mayAppear(config *auth.PermissionsConfig, way, to string) bool {
 // TestIndirectPublishesNeedPermission draws permissions and tries every way to every subject, while an administrator subscribes.
 func TestIndirectPublishesNeedPermission(t *testing.T) {
 	appeared, kept := 0, 0
-	for seed := range uint64(25) {
+	for seed := range gate.Sample(t, 25) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		draw := func() (list []string) {
 			for _, to := range targets {

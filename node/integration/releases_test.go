@@ -23,6 +23,7 @@ import (
 	"weir/node/event"
 	"weir/node/replica"
 	"weir/node/storage"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -150,6 +151,8 @@ func storedState(t *testing.T, response string) (fields map[string]any) {
 // TestDirectoriesOfReleases starts today's servers on the directories of every release. They must answer as the release did, also after
 // they have written to their logs and lost power.
 func TestDirectoriesOfReleases(t *testing.T) {
+	gate.Only(t, "reads what every release has stored")
+
 	names, err := filepath.Glob(filepath.Join(*releasesDir, "*.json.gz"))
 	if err != nil || len(names) == 0 {
 		t.Fatalf("no recordings: %v", err)
@@ -177,6 +180,8 @@ func TestDirectoriesOfReleases(t *testing.T) {
 
 // TestFirstStartOnAnOldDirectoryMayBeInterrupted stops the first start at each of its writes, by a power loss or by a kill.
 func TestFirstStartOnAnOldDirectoryMayBeInterrupted(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	r := readRelease(t, "testdata/releases/format1-servers1-killed-0.json.gz")
 	for _, key := range []string{"", "a key that encrypts the directory now"} {
 		disk := r.disk(t, 0)

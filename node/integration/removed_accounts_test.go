@@ -8,10 +8,13 @@ import (
 
 	"weir/node/broker/exports"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/transport/wire"
 )
 
 func TestRemovedAccountLeavesMemoryUnlessItHasStreams(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	for _, hasStream := range []bool{false, true} {
 		r := newTenantRig(t)
 		e := r.node.Engine()

@@ -10,6 +10,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/replica"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -82,6 +83,8 @@ func (r *slicedRig) run(text string, rest uint64) {
 // TestLongWorkIsCutIntoSlices counts the work of each step of a command that concerns a whole stream, of the cleanup after it, and of the
 // following checkpoint.
 func TestLongWorkIsCutIntoSlices(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const base = `{"name":"S","subjects":["s.>"],"allow_rollup_hdrs":true,"allow_atomic":true`
 	api := func(to, body string) string {
 		return fmt.Sprintf("PUB $JS.API.%s in %d\r\n%s\r\n", to, len(body), body)
@@ -155,6 +158,8 @@ const batchWorkMax = 50_000
 // TestFullAtomicBatchesTakeOneShortStepEach commits several batches of 1,000 messages at once. Each has subjects of its own, with some
 // messages.
 func TestFullAtomicBatchesTakeOneShortStepEach(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const batches, members, rollup = 4, 1000, "Nats-Rollup: sub"
 	const expect = "Nats-Expected-Last-Subject-Sequence: 0\r\nNats-Expected-Last-Subject-Sequence-Subject: "
 	for _, c := range []struct {
@@ -278,6 +283,8 @@ func TestBatchIsJudgedWithItsOwnSubjects(t *testing.T) {
 
 // Commits that another server forwards cannot be held back like those of a client, so the queue of the stream has to spread the estimates.
 func TestBurstOfCostlyBatchesIsJudgedInSeveralSteps(t *testing.T) {
+	gate.Only(t, "keeps a server busy")
+
 	const batches = 40
 	for _, storage := range []string{"file", "memory"} {
 		r := newPendingRig(t, `,"allow_atomic":true,"storage":"`+storage+`"`, 0)

@@ -9,6 +9,7 @@ import (
 	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -156,7 +157,7 @@ func TestElectionsOnSlowDisksTakeAFewSyncs(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			for seed := range uint64(20) {
+			for seed := range gate.Sample(t, 20) {
 				if took := test.measure(t, test.servers, seed, test.latencies); took > test.limit {
 					t.Errorf("with seed %d, the stream is served after %v, want at most %v", seed, took, test.limit)
 				}

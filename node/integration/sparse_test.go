@@ -10,6 +10,7 @@ import (
 	"weir/model/rules"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 const oldBucketKeys, oldBucketGap = 1000, 5000
@@ -69,6 +70,8 @@ func TestCheckpointOfAnOldBucketShrinksWithTheUpgrade(t *testing.T) {
 }
 
 func TestPurgeFreesSpaceWhileTheStreamIsInUse(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	for name, purge := range map[string]string{"a subject": `{"filter":"S.drop"}`, "a few blocks": `{"keep":1}`} {
 		r := newRig(t, func(c *engine.Config) { c.JetStream.BlockBytes = 256 << 10 }).withClient()
 		r.mustAPI("STREAM.CREATE.S", `{"name":"S","subjects":["S.>"]}`)

@@ -9,6 +9,7 @@ import (
 	"weir/model/meta"
 	"weir/node/engine"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/peerwire"
 )
@@ -100,7 +101,7 @@ func TestWinnerThatIsDeposedAtOnceCampaignsAgain(t *testing.T) {
 
 func TestKilledLeaderIsReplacedBeforeTheElectionTimeout(t *testing.T) {
 	for _, servers := range []int{3, 5} {
-		for seed := range uint64(60) {
+		for seed := range gate.Sample(t, 60) {
 			newSuccession(t, servers).expectLeader(randomEvents(seed, servers-1))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/monitor"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/wire"
 )
@@ -40,6 +41,8 @@ func (s *interrupted) Aside(work func()) {
 // TestListsOfMonitoringSurviveChangesWhileTheyAreCollected removes half of all clients, streams and consumers during one pause, for each
 // pause in turn. The others must be listed exactly once.
 func TestListsOfMonitoringSurviveChangesWhileTheyAreCollected(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const each, admin = 4, 100
 	for request, entry := range map[string]string{ // order-free: each by itself
 		"/connz?subs=1&state=any":          `"name": "client%d"`,

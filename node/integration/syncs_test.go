@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -343,6 +344,8 @@ func eachPlace(t *testing.T, test func(t *testing.T, c *caller, hops func(rounds
 }
 
 func TestSyncsAndRoundTripsOfRequests(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	for _, request := range priced {
 		t.Run(request.name, func(t *testing.T) {
 			eachPlace(t, func(t *testing.T, c *caller, hops func(int, int) int) {
@@ -356,6 +359,8 @@ func TestSyncsAndRoundTripsOfRequests(t *testing.T) {
 }
 
 func TestSyncsOfAReplay(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	eachPlace(t, func(t *testing.T, c *caller, hops func(int, int) int) {
 		const messages, batch = 50_000, 500
 		c.l.fill(messages, 10)
@@ -423,6 +428,8 @@ func TestSyncsOfABusyStreamAreSharedByItsDeliveries(t *testing.T) {
 
 // Consume of nats.go asks for 500 messages, and for 250 more whenever it has handled as many.
 func TestSyncsOfAConsumerWithAWindow(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	eachPlace(t, func(t *testing.T, c *caller, _ func(int, int) int) {
 		const window, windows = 500, 10
 		c.l.fill(2*windows*window, 10)

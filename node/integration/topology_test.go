@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -13,7 +14,7 @@ import (
 // over a cluster. A stream must hold what was published to it, except trace-only messages, plus one copy of each other stream that feeds it.
 func TestChainedStreamsStoreEachMessageOnce(t *testing.T) {
 	const streams = 4
-	for seed := range uint64(12) {
+	for seed := range gate.Sample(t, 12) {
 		random, c := rand.New(rand.NewPCG(seed, 0)), newCluster(t, 3)
 		ask := func(call string, stream int, body string) string {
 			got := c.request(random.IntN(3), fmt.Sprintf("$JS.API.%s.S%d", call, stream), body)
@@ -58,7 +59,7 @@ func TestChainedStreamsStoreEachMessageOnce(t *testing.T) {
 // TestReportedReplicasFollowRandomScaling scales a stream at random. At every tick, no more replicas may be shown as current than have a
 // vote, and a consumer may not show more replicas than it asked for.
 func TestReportedReplicasFollowRandomScaling(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range gate.Sample(t, 6) {
 		random, c := rand.New(rand.NewPCG(seed, 0)), newCluster(t, 5)
 		own := 1 + random.IntN(3)
 		c.create("S", own)

@@ -14,6 +14,7 @@ import (
 	"weir/node/engine"
 	"weir/node/event"
 	"weir/node/storage"
+	"weir/spec/gate"
 )
 
 // onVolume returns a server with the default sizes for a disk of that capacity, all of which streams may take, and a client that subscribes to "in".
@@ -99,6 +100,8 @@ func (r *rig) pass(seconds int) {
 }
 
 func TestDiskFollowsTheData(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	r := onVolume(t, node.VolumeBytesAmple)
 	const queues = 60
 	var subjects []string
@@ -128,6 +131,8 @@ func TestDiskFollowsTheData(t *testing.T) {
 }
 
 func TestStreamRunsOnTwiceItsLimit(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const volume = 64e6
 	r := onVolume(t, volume)
 	r.mustAPI("STREAM.CREATE.S", fmt.Sprintf(`{"name":"S","max_bytes":%d}`, int(volume/2)))

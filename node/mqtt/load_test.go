@@ -17,6 +17,7 @@ import (
 	"weir/node/internal/limits"
 	"weir/node/mqtt"
 	"weir/node/replica"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/mqttwire"
 )
@@ -71,6 +72,8 @@ func heapBytes() int {
 }
 
 func TestTenThousandSessionsOutliveTheirServer(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const sessions = 10_000
 	c := newCluster(t, 3, unchanged)
 	connected(c.servers[0], "first", mqttwire.V311, "", 0)
@@ -125,6 +128,8 @@ func TestTenThousandSessionsOutliveTheirServer(t *testing.T) {
 }
 
 func TestClientsAreNotReadWhileTooMuchIsUnconfirmed(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const large = 512 << 10
 	for name, test := range map[string]struct {
 		clients, packets, bytes int

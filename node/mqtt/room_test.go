@@ -9,6 +9,7 @@ import (
 
 	"weir/model/stream"
 	"weir/node/engine"
+	"weir/spec/gate"
 )
 
 // Whichever server has the lowest limit, leader or follower, an absent session leaves it room.
@@ -90,6 +91,8 @@ func (s *story) queued() int {
 }
 
 func TestAnotherStreamEvictsNothing(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const waiting, limit = 40, 200_000
 	ofServer := func(c *engine.Config) { c.JetStream.Limits.ServerMaxStore = limit }
 	for name, c := range map[string]struct {
@@ -178,6 +181,8 @@ func TestDiscardNewAloneTurnsEvictionOff(t *testing.T) {
 
 // The disks fill up far below max_file_store. Publishing goes on after a pause, and the session keeps a part of its queue.
 func TestAnAbsentSessionFillsNoDisk(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	for _, c := range []struct {
 		megabytes []int64
 		burst     int

@@ -12,6 +12,7 @@ import (
 	"weir/model/command"
 	"weir/model/effect"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -98,7 +99,7 @@ func runSole(t *testing.T, seed uint64, disabled bool) *soleRun {
 
 // TestBypassEqualsRaft plays each seed with and without the bypass, on durable, volatile and asynchronous logs.
 func TestBypassEqualsRaft(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range gate.Sample(t, 100) {
 		got, want := runSole(t, seed, false), runSole(t, seed, true)
 		if got.bypassed == 0 || want.bypassed > 0 {
 			t.Fatalf("seed %d: %d entries bypass Raft, and %d in the run that must not", seed, got.bypassed, want.bypassed)

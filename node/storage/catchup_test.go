@@ -14,6 +14,7 @@ import (
 	"weir/disk/record"
 	"weir/disk/vfs"
 	"weir/node/event"
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
@@ -133,6 +134,8 @@ func live(r *rand.Rand, messages int, replicas ...*lived) (erased []uint64) {
 }
 
 func TestCatchUpFetchesWhatWasMissed(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	for round := range uint64(24) {
 		seed := testseed.Get() + 2*round
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -219,6 +222,8 @@ func TestQuestionThatIsCutOffIsRefused(t *testing.T) {
 
 // TestCatchUpGoesOnAfterAnyFailure lets each call of the follower's disk fail once, until the snapshot is staged.
 func TestCatchUpGoesOnAfterAnyFailure(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	leader := newLived(t, 1, false)
 	live(nil, 90, leader)
 	must(t, leader.save())

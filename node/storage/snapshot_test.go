@@ -13,6 +13,7 @@ import (
 	"weir/disk/vfs"
 	"weir/disk/wal"
 	"weir/node/event"
+	"weir/spec/gate"
 )
 
 func TestInstalledReplicaEqualsItsSource(t *testing.T) {
@@ -259,6 +260,8 @@ func TestDamagedCheckpointIsReplaced(t *testing.T) {
 
 // TestFailedInstallLeavesOldOrNew lets every call of the disk fail once, for good or for lack of space.
 func TestFailedInstallLeavesOldOrNew(t *testing.T) {
+	gate.Only(t, "repeats its fault in many places")
+
 	from := sender(t)
 	p := from.pin()
 	for _, fault := range []error{vfs.ErrIO, vfs.ErrNoSpace} {

@@ -13,6 +13,7 @@ import (
 	"weir/sim"
 	"weir/sim/explorer/recording"
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 // decoded takes the recording out of a page as the page itself does.
@@ -40,6 +41,8 @@ func decoded(t *testing.T, page []byte) *recording.Recording {
 }
 
 func TestPageHoldsTheRunAndNeedsNothingElse(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	r, result := recording.Run(plan.Generate(3, plan.Options{Nodes: 3, Swarm: true}), sim.Options{})
 	page := HTML(r)
 	if got := decoded(t, page); uint64(len(got.Events.At)) != result.Events || len(got.Messages.Sent) != len(r.Messages.Sent) {

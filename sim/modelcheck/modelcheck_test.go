@@ -27,6 +27,8 @@ func TestSmallScopesPassWithEqualCounts(t *testing.T) {
 
 // The symbolic search must count exactly the states that a plain enumeration finds.
 func TestSymbolicSearchReachesEveryState(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	for _, text := range []string{"propose,crash,drop,duplicate", "propose,timeout,symmetric", "timeout,crash,lossy", "propose,heartbeat,lossy"} {
 		scope := must(ParseScope(text + ",symbolic"))
 		m, seen := newModel(scope), map[cluster]bool{}

@@ -7,10 +7,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 )
 
 // TestHoursPass lets messages reach the end of their life in virtual time.
 func TestHoursPass(t *testing.T) {
+	gate.Only(t, "simulates hours")
+
 	weirtest.Simulate(t, 1, func(t *testing.T, c *weirtest.Cluster) {
 		js, err := jetstream.New(c.Connect())
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 )
 
 // seen are the digests of runs by their seeds. With -count, all rounds are compared.
@@ -16,6 +17,8 @@ var seen = map[string]uint64{}
 
 // TestSameSeedGivesTheSameRun has several clients at work during faults, again and again, and compares all that they have sent.
 func TestSameSeedGivesTheSameRun(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	const seeds, rounds = 2, 3
 	for round := range rounds {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {

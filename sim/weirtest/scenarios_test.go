@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 )
 
 var repeat = flag.Int("repeat", 1, "runs of each scenario of TestScenarios for each value of GOMAXPROCS")
@@ -50,6 +51,8 @@ var scenarios = []struct {
 // TestScenarios runs each scenario on one and on two processors and requires a single hash. The hash covers what clients sent and what
 // they observed, with the times of both.
 func TestScenarios(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	defer weirtest.DropTimers()
 	for _, scenario := range scenarios {

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 	"weir/spec/soak"
 )
 
@@ -160,6 +161,8 @@ func TestFullDiskRefusesMessages(t *testing.T) {
 }
 
 func TestFaultsOfASchedule(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	weirtest.Simulate(t, 3, func(t *testing.T, c *weirtest.Cluster) {
 		js := connect(t, c, 3)
 		c.Play(c.RandomFaults(time.Minute))

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"weir/spec/gate"
 )
 
 // difference is something that Weir does otherwise than the reference server on purpose.
@@ -426,6 +428,8 @@ var ignored = func() []string {
 
 // TestDifferencesAreStillThere fails for a difference that is gone: then it leaves the table, and random sequences look there too.
 func TestDifferencesAreStillThere(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	for _, d := range differences {
 		t.Run(d.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

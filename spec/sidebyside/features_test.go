@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"weir/spec/gate"
 )
 
 //go:embed testdata/*.txt
@@ -42,11 +44,15 @@ func readFeatures(t *testing.T) (all []feature) {
 
 // TestFeaturesAreAnsweredAlike plays the case of each feature on both servers.
 func TestFeaturesAreAnsweredAlike(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	playAlike(t, settings{}, readFeatures(t))
 }
 
 // TestScopedRepliesAreAnsweredAlike plays the cases of consumers with version 2 of the ack subjects, whose length counts for max_bytes.
 func TestScopedRepliesAreAnsweredAlike(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	all := slices.DeleteFunc(readFeatures(t), func(f feature) bool { return !strings.Contains(f.script, "CONSUMER.CREATE") })
 	for _, headersOnly := range []bool{false, true} {
 		script := `api STREAM.CREATE.S {"name":"S","subjects":["s"],"storage":"memory"}` + strings.Repeat("\npub s x", 4)

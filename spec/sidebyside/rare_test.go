@@ -7,11 +7,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"weir/spec/gate"
 )
 
 // TestRareSequencesAreAnsweredAlike sends requests that are mostly invalid, to servers with the default options and to restricted ones.
 // It runs one short sequence for each of TestSequencesAreAnsweredAlike.
 func TestRareSequencesAreAnsweredAlike(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	from, count := number(t, "SIDE_BY_SIDE_FROM", 0), number(t, "SIDE_BY_SIDE", 100)
 	for first := from; first < from+count; first += batch {
 		run := func(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"weir/spec/gate"
 )
 
 // TestPiecesMakeTheFrame cuts frames of all kinds into pieces of all sizes, with other frames between them.
@@ -46,6 +48,8 @@ func TestPiecesMakeTheFrame(t *testing.T) {
 
 // TestFramesAroundTheLargestSize sends frames that just fit, and some that do not.
 func TestFramesAroundTheLargestSize(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	payload := make([]byte, FrameBytesMax)
 	overhead := len(Append(nil, &Frame{Kind: Msg})) - HeadBytes
 	for _, size := range []int{FrameBytesMax - overhead, FrameBytesMax - overhead + 1} {

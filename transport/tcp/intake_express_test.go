@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/transport/mqttwire"
 	"weir/transport/wire"
@@ -186,6 +187,8 @@ func TestSlowSenderOfAnySizeDoesNotWaitThroughTheWholeLine(t *testing.T) {
 
 // These senders leave a third of each message behind in the express lane. Those bytes must not take the room in which the messages finish.
 func TestSendersJustTooSlowForTheExpressLaneKeepTheirThroughput(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const devices, interval, pause = 150, 30 * time.Millisecond, 25 * time.Millisecond
 	const pictureTime = 20 * pause
 	picture := publishOf(pictureBytes)
@@ -209,6 +212,8 @@ func TestSendersJustTooSlowForTheExpressLaneKeepTheirThroughput(t *testing.T) {
 }
 
 func TestSendersThatWereFastAndStallLeaveBoundedMemory(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const devices, beforeStall = 100, pictureBytes * 9 / 10
 	picture := publishOf(pictureBytes)
 	pieces := [][]byte{picture, picture[:beforeStall], picture[beforeStall:]}
@@ -234,9 +239,8 @@ func TestSendersThatWereFastAndStallLeaveBoundedMemory(t *testing.T) {
 
 // The express lane must not become a way around the limit.
 func TestSlowSendersAllFinishInBoundedMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("sends 600 MB")
-	}
+	gate.Only(t, "sends 600 MB")
+
 	const devices = 300
 	for name, interval := range map[string]time.Duration{"at once": 0, "one after the other": 25 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {

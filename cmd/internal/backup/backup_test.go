@@ -15,6 +15,7 @@ import (
 	"weir/cmd/internal/points"
 	"weir/model/archive"
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 )
 
 func simulate(t *testing.T, test func(*testing.T, *site, *memoryStore, *points.Repository), options ...weirtest.Option) {
@@ -74,6 +75,8 @@ func TestMemoryStreamAndMessageOfNULs(t *testing.T) {
 
 // The stream is larger than the window, so the server has to wait for the store. It then dies in the middle of the transfer.
 func TestSlowStoreAndServerThatDies(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	simulate(t, func(t *testing.T, s *site, store *memoryStore, r *points.Repository) {
 		s.create("S", `"subjects":["s"]`)
 		noise, payload := rand.NewChaCha8([32]byte{}), make([]byte, 512<<10)
@@ -106,6 +109,8 @@ func TestSlowStoreAndServerThatDies(t *testing.T) {
 
 // Messages arrive between the moments of any two streams.
 func TestCopiesNeitherLoseNorDouble(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for _, retention := range []string{"limits", "interest", "workqueue"} {
 		for _, link := range []string{`"mirror":{"name":%q}`, `"sources":[{"name":%q}]`} {
 			for _, second := range []string{`"mirror":{"name":"B"}`, `"sources":[{"name":"B"}]`} {

@@ -75,6 +75,8 @@ func TestEveryListedPointRestoresItsMoment(t *testing.T) {
 }
 
 func TestSeedsReplay(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	for seed := range uint64(*seeds+6) / 7 {
 		var first, second history
 		check(errors.Join(first.play(t, seed), second.play(t, seed)))

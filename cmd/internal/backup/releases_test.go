@@ -17,6 +17,7 @@ import (
 
 	"weir/cmd/internal/points"
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 )
 
 // release holds the repositories that a release wrote. TestRecordBackups of cmd/weir makes it with the release's own binary.
@@ -31,6 +32,8 @@ type exchange struct{ Subject, Request, Response string }
 
 // TestRepositoriesOfReleases restores every point that a release took, and adds one to its repository.
 func TestRepositoriesOfReleases(t *testing.T) {
+	gate.Only(t, "reads what every release has stored")
+
 	names := must(filepath.Glob("testdata/releases/*.json.gz"))
 	if len(names) == 0 {
 		t.Fatal("no recordings")

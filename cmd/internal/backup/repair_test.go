@@ -11,6 +11,7 @@ import (
 
 	"weir/cmd/internal/blob"
 	"weir/cmd/internal/points"
+	"weir/spec/gate"
 )
 
 // withIdleStream makes the points 1 and 2, of which the first has expired, and returns the name of the index that they share for the
@@ -29,6 +30,8 @@ func withIdleStream(s *site, r *points.Repository) (index string) {
 }
 
 func TestIndexThatACollectionCannotReadIsReplaced(t *testing.T) {
+	gate.Only(t, "starts many servers")
+
 	for name, c := range map[string]struct {
 		every   time.Duration
 		missing bool

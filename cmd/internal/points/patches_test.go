@@ -15,6 +15,7 @@ import (
 	"weir/cmd/internal/blob"
 	"weir/model/archive"
 	"weir/model/seqset"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -34,6 +35,8 @@ func TestPatchGivesTheNewText(t *testing.T) {
 
 // There are many idle streams, and one with scattered sequences and large MQTT records, of which each run changes a little.
 func TestCostFollowsTheChange(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	ctx, dir, noise := t.Context(), t.TempDir(), rand.NewChaCha8([32]byte{})
 	r, random, sessions := must(Create(ctx, blob.Dir(dir), nil)), rand.New(noise), make([]byte, 200_000)
 	must(noise.Read(sessions))

@@ -152,6 +152,8 @@ func TestFlagsOverrideTheSeedsOfAPlant(t *testing.T) {
 }
 
 func TestSurveyEndsAtTheFirstCatchOrWithTheBudget(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	o := Options{Plant: knownPlant, From: 1000, Seeds: 500, Swarm: true}
 	p, _ := plants.Find("compacts-early")
 	if r := surveyPlant(&o, &p); r.caught != 1 || r.first != o.From+r.seeds-1 {

@@ -56,6 +56,8 @@ func TestExamplePlansGiveTheAnswersOfTheirComments(t *testing.T) {
 }
 
 func TestAnswerNamesReplicasAndClientsAndFoldsRepeatedErrors(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	name := planFile(t, `duration: 4s
 streams: [{name: A, replicas: 1, retention: workqueue, max_msgs: 2, discard: new}]
 clients: [{publish: A, every: 20ms}, {publish: A, every: 5s}, {consume: A, work: 50ms}]`)
@@ -127,6 +129,8 @@ func TestTheWrittenPlanOfASeedCanBeShrunkAndEdited(t *testing.T) {
 }
 
 func TestFindingsCountServersFromOne(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	plan := planFile(t, "duration: 3s\nfaults: [{wipe: 3, for: 1s}]")
 	expectOutput(t, Options{Plan: plan, Replay: "0", Plant: "wiped-keeps-identity"}, 1, `VIOLATION[^\n]*server 3`)
 }

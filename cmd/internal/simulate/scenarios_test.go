@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"weir/sim/plan"
+	"weir/spec/gate"
 )
 
 func TestScenarioFlags(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	for _, c := range []struct {
 		options Options
 		code    int

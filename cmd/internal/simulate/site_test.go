@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/sim/explorer"
+	"weir/spec/gate"
 )
 
 func TestInstalledSiteIsFoundFromTheBinary(t *testing.T) {
@@ -24,6 +25,8 @@ func TestInstalledSiteIsFoundFromTheBinary(t *testing.T) {
 }
 
 func TestSweepWritesPageAndTraceOfOneSeed(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	dir := t.TempDir()
 	o := Options{HTML: filepath.Join(dir, "run.html"), Trace: filepath.Join(dir, "run.txt"), Seeds: 2, From: 3}
 	var out strings.Builder

@@ -12,6 +12,7 @@ import (
 	"weir/model/effect"
 	"weir/model/fields"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -137,6 +138,8 @@ var (
 )
 
 func TestBoundsCostOnlyTheSenderThatReachesThem(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	if size := unsafe.Sizeof(Result{}); size > resultBytes {
 		t.Errorf("a result takes %d bytes", size)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"weir/node/internal/limits"
+	"weir/spec/gate"
 )
 
 // stepper is a BacklogOwner.
@@ -49,6 +50,8 @@ func pacedTable() (*Table, *stepper, *ledger) {
 }
 
 func TestMessagesOfServersAreHandedOutInSlicesAndInOrder(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages = "0123456789"
 	for _, c := range []struct {
 		name          string

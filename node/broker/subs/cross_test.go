@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -31,6 +32,8 @@ func cross(from *Table) *bridge {
 }
 
 func TestMessagesCrossTablesInSlicesAndInOrder(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages = "012"
 	for _, c := range []struct {
 		name          string

@@ -3,6 +3,8 @@ package subs
 import (
 	"fmt"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // TestVeryManyQueueGroupsAreServedInParts has groups with members on the publisher's server, on another, and on both.
@@ -68,6 +70,8 @@ func (l *oneCopy) Deliver(_ *Sub, m *Message) bool {
 }
 
 func TestLinkSendsOneCopyOfAMessageInParts(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const groups = selectedMax
 	for linked := range 2 { // at the publisher's server, and at the other
 		c, link := meshedCluster(2, 1), &oneCopy{}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"weir/model/subject"
+	"weir/spec/gate"
 	"weir/spec/ident"
 )
 
@@ -452,6 +453,8 @@ func BenchmarkRouteMiss(b *testing.B) {
 
 // TestManyGroupsTakeLinearTime would time out if finding a queue group took a linear search.
 func TestManyGroupsTakeLinearTime(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const many = 200_000
 	table := newTable(14)
 	for i := range many {

@@ -6,9 +6,12 @@ import (
 	"weir/sim"
 	"weir/sim/plan"
 	"weir/sim/trace"
+	"weir/spec/gate"
 )
 
 func TestRecordingLeavesTheRunAsItIs(t *testing.T) {
+	gate.Only(t, "simulates whole runs")
+
 	for _, nodes := range []int{1, 3} {
 		p := plan.Generate(3, plan.Options{Nodes: nodes, Swarm: true})
 		plain := sim.Run(p, sim.Options{})

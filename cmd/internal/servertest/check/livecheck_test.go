@@ -9,6 +9,7 @@ import (
 
 	"weir/sim/plants"
 	"weir/sim/weirtest"
+	"weir/spec/gate"
 )
 
 // drive runs a check of 20 virtual seconds. faults is called after the first five.
@@ -65,6 +66,8 @@ func resumeCutOff(c *weirtest.Cluster, servers ...int) {
 }
 
 func TestHonestServersPass(t *testing.T) {
+	gate.Only(t, "runs every workload under faults")
+
 	weirtest.Simulate(t, 2, func(t *testing.T, c *weirtest.Cluster) {
 		report := drive(t, c, Workloads, func(c *weirtest.Cluster) {
 			c.Play(c.RandomFaults(12 * time.Second))

@@ -11,11 +11,14 @@ import (
 	"weir/model/jsapi"
 	"weir/model/stream/internal/index"
 	"weir/model/subject"
+	"weir/spec/gate"
 	"weir/spec/testseed"
 )
 
 // TestViewsAgreeWithTheIndexFromAnySequence has enough messages for tallies, and changes them while searches are under way.
 func TestViewsAgreeWithTheIndexFromAnySequence(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	random, f := rand.New(rand.NewPCG(testseed.Get(), 1)), newFixture(jsapi.LimitsRetention)
 	store := func() { f.store(fmt.Sprintf("s.%d.%d", random.IntN(3), random.IntN(1<<random.IntN(10)))) }
 	for range 200_000 {

@@ -12,6 +12,7 @@ import (
 	"weir/model/stream/internal/counter"
 	"weir/model/stream/internal/section"
 	"weir/model/stream/internal/timetable"
+	"weir/spec/gate"
 )
 
 // twins are an index that removes in bulk and one that removes message by message.
@@ -74,7 +75,7 @@ func observe(x *Index, subjects bool) []byte {
 
 // TestPlanningAndTidyingAreInvisible interrupts both at random, and changes the index and the set between a plan and its removal.
 func TestPlanningAndTidyingAreInvisible(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range gate.Sample(t, 30) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		w := twins{New(testConfig, section.NewDirty()), New(testConfig, section.NewDirty()), random, []int{2, 40, 2000}[seed%3], seed%2 == 0}
 		w.bulk.SetSlice(4 << (seed % 5))

@@ -302,6 +302,8 @@ func heapBytes() uint64 {
 
 // TestMemoryForEachMessage has the figures of docs/sizing.md.
 func TestMemoryForEachMessage(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const messages = 4 * chunkSeqs // after so many that the lists of tallies have their usual slack
 	for _, c := range []struct {
 		spread, batch int

@@ -13,6 +13,7 @@ import (
 	"weir/model/rules"
 	"weir/model/seqset"
 	"weir/model/stream/internal/index"
+	"weir/spec/gate"
 )
 
 func (f *fixture) putConsumer(name string, filters ...string) {
@@ -70,7 +71,7 @@ func sweptStream(seed uint64) *fixture {
 
 func TestSweepEqualsAskingAboutEachMessage(t *testing.T) {
 	digest := func(f *fixture) uint64 { return f.interest.Digest(f.index.Digest(f.consumers.Digest())) }
-	for seed := range uint64(60) {
+	for seed := range gate.Sample(t, 60) {
 		got, want := sweptStream(seed), sweptStream(seed)
 		for step := 0; want.interest.Sweeps() > 0; step++ {
 			got.interest.Sweep()

@@ -13,9 +13,12 @@ import (
 	"weir/model/stream"
 	"weir/node/internal/fairshare"
 	"weir/node/internal/limits"
+	"weir/spec/gate"
 )
 
 func TestQueuedScansAroundTheirBounds(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const body = `{"subjects_filter":">"}`
 	sized := func(n int) []byte { // the header of a request of n bytes
 		const start, end = "NATS/1.0\r\nA: ", "\r\n\r\n"
@@ -69,6 +72,8 @@ func (w *world) expectSubjects(t *testing.T, want jsapi.Page, listed int) {
 }
 
 func TestPagesOfSubjectsAroundTheirLength(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const total = jsapi.SubjectsPageMax + 1
 	w := filledWorld(t, 0)
 	var commands []byte
@@ -83,6 +88,8 @@ func TestPagesOfSubjectsAroundTheirLength(t *testing.T) {
 
 // A page that ends early says so in its limit, by which clients advance.
 func TestPagesOfSubjectsAroundTheirSize(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const count = 512
 	const length = subjectsBytesMax/count - len(`"":1,`)
 	w := filledWorld(t, 0)

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -145,6 +146,8 @@ func TestRandomConfigurationsAreJudgedAlike(t *testing.T) {
 
 // TestRandomConsumersAreJudgedAlike does the same for consumers of a stream that holds messages.
 func TestRandomConsumersAreJudgedAlike(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	ref, w := startReference(t), newWorld()
 	for _, limits := range []string{`{}`, `{"inactive_threshold":5000000000000,"max_ack_pending":7}`} {
 		create := fmt.Sprintf(`{"name":"S","subjects":["a.*","b.>"],"consumer_limits":%s}`, limits)

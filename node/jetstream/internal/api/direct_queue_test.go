@@ -8,6 +8,7 @@ import (
 
 	"weir/node/internal/fairshare"
 	"weir/node/jetstream/internal/api/msgget"
+	"weir/spec/gate"
 )
 
 var batchRequests = []string{`{"seq":1,"batch":2000}`, `{"multi_last":["a.*"]}`}
@@ -76,6 +77,8 @@ func TestBatchesInProgressAreBounded(t *testing.T) {
 }
 
 func TestLargeBatchRequestsDoNotPileUp(t *testing.T) {
+	gate.Only(t, "moves a lot of data")
+
 	const requests = 2*fairshare.RunningMax + fairshare.BytesMax/500_000
 	w := batchWorld(t, 1)
 	w.directGets(requests, batchRequests[1]+strings.Repeat(" ", 500_000))

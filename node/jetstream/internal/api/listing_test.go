@@ -9,10 +9,13 @@ import (
 	"weir/model/cost"
 	"weir/model/jsapi"
 	"weir/node/internal/fairshare"
+	"weir/spec/gate"
 )
 
 // TestLargeListsComeInTurnsAndShortPages pages through streams and consumers with large configurations.
 func TestLargeListsComeInTurnsAndShortPages(t *testing.T) {
+	gate.Only(t, "builds a large state")
+
 	const size, count = 100 << 10, 50
 	w := newWorld()
 	metadata := fmt.Sprintf(`"metadata":{"k":%q}`, strings.Repeat("x", size))

@@ -10,6 +10,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/jsapi"
+	"weir/spec/gate"
 	_ "weir/spec/testseed"
 )
 
@@ -259,6 +260,8 @@ func TestNoRequestIsOverServedAndNoMessageIsLost(t *testing.T) {
 
 // TestCreditOverServesNoRequestAndLosesNoMessage is the same for a consumer that begins with credit and stored messages.
 func TestCreditOverServesNoRequestAndLosesNoMessage(t *testing.T) {
+	gate.Only(t, "tries many cases")
+
 	for range 20 {
 		rapid.Check(t, func(t *rapid.T) { checkDesk(t, true) })
 	}

@@ -10,6 +10,7 @@ import (
 	"weir/model/consumer"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/spec/gate"
 	"weir/spec/ident"
 	"weir/spec/testseed"
 )
@@ -166,7 +167,7 @@ func TestQueueKeepsJobsForASourceThatTwoUpdatesHaveLeftAlone(t *testing.T) {
 func TestSourceKeepsAFeedWhileOthersAreToggled(t *testing.T) {
 	selections := [][]string{{"a"}, {"a"}, {"a", "b"}, {"a", "b", "c"}}
 	keepsJobs := func(feed *consumer.State) bool { return slices.Contains(feed.Filters(), "a") }
-	for seed := range uint64(200) {
+	for seed := range gate.Sample(t, 200) {
 		r := rand.New(rand.NewPCG(seed, testseed.Get()))
 		w, origin := fedWorld(jsapi.WorkQueueRetention, "a")
 		copied := w.byName("M")
