@@ -107,7 +107,7 @@ func TestProductionClusterCanBeOperated(t *testing.T) {
 	c.destroy(n2)
 	c.destroy(n3)
 	said := c.follow("lost-majority", "Steps", runbookServers{started: []int{n2, n3}, packaged: true})
-	if !strings.Contains(said, "LOST FOR GOOD") || !strings.Contains(said, "was lost, and is deleted") {
+	if !strings.Contains(said, "LOST FOR GOOD") || !strings.Contains(said, "was lost, and is replaced") {
 		t.Errorf("no stream was lost and restored:\n%s", said)
 	}
 	c.follow("lost-majority", "Check the result", runbookServers{started: []int{n1, n2, n3}})
