@@ -87,6 +87,9 @@ func (r *streamRun) atomicBatch() {
 		differs("the commit header that the server adds to the last message counts when the room for the batch is checked") {
 		return
 	}
+	if r.referenceMiscounts(drafts) && differs("a batch is checked against the limit of each of its subjects, and is never stored in part") {
+		return
+	}
 	if eob {
 		end := nats.NewMsg(r.drawSubject())
 		end.Header = nats.Header{"Nats-Batch-Id": {id}, "Nats-Batch-Sequence": {fmt.Sprint(count + 1)}, "Nats-Batch-Commit": {"eob"}}
@@ -106,6 +109,20 @@ func (r *streamRun) atomicBatch() {
 	r.now++
 	last, refused := r.oracle.PublishBatch(r.now, drafts)
 	r.compare(fmt.Sprintf("atomic batch %q", drafts), got, text0(refused, "seq %d batch %s count %d", last, id, count))
+}
+
+// referenceMiscounts reports whether the reference server may apply discard_new_per_subject wrongly to an atomic batch. In a stream that
+// also has an overall limit, it takes the count of a random subject of the batch. That matters only if the counts can differ.
+func (r *streamRun) referenceMiscounts(drafts []oracle.Draft) bool {
+	subjects := map[string]bool{}
+	for _, draft := range drafts {
+		subjects[draft.Subject] = true
+	}
+	countsCanDiffer := 1 < len(subjects) && len(subjects) < len(drafts)
+
+	config := r.oracle.Config
+	hasOverallLimit := config.MaxMsgs > 0 || config.MaxBytes > 0
+	return config.DiscardNewPerSubject && hasOverallLimit && countsCanDiffer
 }
 
 // text0 is text without the status.
