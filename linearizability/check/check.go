@@ -77,7 +77,8 @@ type Rules struct {
 	// Complete says that the history has every write since the stream was created, and every answer in full. Without it, a zero in
 	// Record.First or Record.Messages means "not recorded", a refused delete may have any cause, and two kinds of histories are
 	// undecided: those that unrecorded publishes may explain, at sequences without a known writer, and those that per-message TTLs may
-	// explain, if Vanishes is set without MaxAge and MaxBytes.
+	// explain, if Vanishes is set without MaxAge and MaxBytes. The messages of one subject must still expire in order, unless
+	// ExpiresOutOfOrder is set or the read-back shows that they do not.
 	Complete bool
 	// StoredAt has the sequences of unanswered publishes by their IDs, as far as the caller knows them from another source. That shortens
 	// the search, and cannot make a wrong history pass.

@@ -112,7 +112,7 @@ func (r *Result) search(records []history.Record, final *history.Final, rules *R
 		r.Reason = fmt.Sprintf("the search used up its budget of %s before it could explain (%s)", s.Exhausted, models.Describe(op))
 	default:
 		if !rules.Complete && len(r.Violations) == 0 {
-			if r.Reason, s = omission(problem, s); r.Reason != "" {
+			if r.Reason, s = omission(problem, final, s); r.Reason != "" {
 				break
 			}
 		}

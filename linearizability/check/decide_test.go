@@ -74,7 +74,7 @@ func TestVerdicts(t *testing.T) {
 			"missing before max_age":     {check.Rules{MaxAge: 16}, inTurn(a1, get("a", 0))},
 			"missing below max_bytes":    {check.Rules{MaxBytes: 20}, inTurn(a1, b2, get("a", 0))},
 			"overwrite evicts a key":     {check.Rules{MaxBytes: 20, MaxMsgsPerSubject: 1}, inTurn(a1, b2, put("b", 3), get("a", 0))},
-			"stale with unknown limits":  {check.Rules{Vanishes: true, Complete: true}, inTurn(a1, a2, get("a", 1))},
+			"stale with unknown limits":  {check.Rules{Vanishes: true}, inTurn(a1, a2, get("a", 1))},
 			"expired message comes back": {check.Rules{Vanishes: true}, inTurn(a1, get("a", 0), get("a", 1))},
 			"young one expires first":    {check.Rules{MaxAge: 99, ExpiresOutOfOrder: true}, inTurn(a1, a2, get("a", 1))},
 		},
@@ -156,6 +156,14 @@ func TestTheCostOfASearchIsLinear(t *testing.T) {
 		if got := check.Decide(records, nil, &check.Rules{}, budget); got.Verdict != check.Linearizable {
 			t.Error(got)
 		}
+	}
+}
+
+func TestVanishedMessagesCostTheReadBackNothing(t *testing.T) {
+	records := longHistory("a", 1000)
+	budget := check.Options{Steps: 300 * len(records)}
+	if got := check.Decide(records, readBack(records, 500, 1000), &check.Rules{Vanishes: true}, budget); got.Verdict != check.Linearizable {
+		t.Error(got)
 	}
 }
 

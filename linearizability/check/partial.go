@@ -1,7 +1,9 @@
 package check
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"strconv"
 
 	"weir/linearizability/history"
@@ -13,14 +15,15 @@ import (
 //
 //   - A gap is a sequence without a known writer. The search gives it to an unanswered publish, but it may be older than the history, or
 //     belong to a client that was not recorded. Its message may have any subject, may be gone, and may have replaced older messages.
-//   - Rules.Vanishes may stand for per-message TTLs, by which messages expire in any order.
+//   - Rules.Vanishes may stand for per-message TTLs, by which messages expire in any order. Within one subject that would excuse most
+//     stale reads, so it takes Rules.ExpiresOutOfOrder, or evidence in the read-back.
 //
 // So the history is searched again, with a model that allows all of that. This model also allows more than a server may do, so its failure
 // proves a violation, but its success leaves the history undecided.
 
 // omission returns what a caller without Rules.Complete may have left out of a problem whose search has failed. If nothing like that
 // explains the failure, it returns "" and the search that shows the violation.
-func omission(p search.Problem, failed *search.Search) (reason string, shown *search.Search) {
+func omission(p search.Problem, final *history.Final, failed *search.Search) (reason string, shown *search.Search) {
 	gaps := findGaps(p.Records)
 	switch {
 	case len(gaps.writers) > 0:
@@ -31,6 +34,9 @@ func omission(p search.Problem, failed *search.Search) (reason string, shown *se
 		return "", failed
 	}
 
+	if p.Limits.ExpiresAnyTime && outlivesNewer(p.Records, final) {
+		p.Limits.ExpiresOutOfOrder = true
+	}
 	relaxed := search.Run(relax(p, gaps))
 	if relaxed.Found || relaxed.Exhausted != "" {
 		return reason, failed
@@ -40,6 +46,29 @@ func omission(p search.Problem, failed *search.Search) (reason string, shown *se
 		return "", relaxed // The first search has stopped at an answer that may be right.
 	}
 	return "", failed
+}
+
+// outlivesNewer reports whether the read-back has a message, but lacks a newer one of the same subject that no client has deleted.
+func outlivesNewer(records []*history.Record, final *history.Final) bool {
+	if final == nil {
+		return false
+	}
+
+	oldest, accounted := map[string]uint64{}, map[uint64]bool{}
+	for _, m := range final.Messages {
+		oldest[m.Subject] = min(cmp.Or(oldest[m.Subject], m.Seq), m.Seq)
+		accounted[m.Seq] = true
+	}
+	for _, r := range records {
+		if r.Kind == history.DeleteMsg && r.Outcome == history.OK {
+			accounted[r.At] = true
+		}
+	}
+
+	return slices.ContainsFunc(records, func(r *history.Record) bool {
+		first, kept := oldest[r.Subject]
+		return r.Stored() && kept && r.Seq > first && !accounted[r.Seq]
+	})
 }
 
 // gaps describes the sequences of a history that have no known writer.
@@ -72,7 +101,7 @@ func findGaps(records []*history.Record) *gaps {
 			continue
 		}
 		g.writers = append(g.writers, &history.Record{
-			Kind: history.Publish, Subject: "gap " + strconv.FormatUint(seq, 10), Seq: seq, Call: earliest, Return: history.Never,
+			Kind: history.Publish, Subject: models.UnknownSubject + strconv.FormatUint(seq, 10), Seq: seq, Call: earliest, Return: history.Never,
 		})
 		extend(seq, earliest)
 	}
@@ -99,6 +128,7 @@ func relax(p search.Problem, g *gaps) search.Problem {
 	relaxed.Records, relaxed.RemovedAfter = nil, nil
 	relaxed.Limits.MaxAge, relaxed.Limits.ExpiresAnyTime = maxAge, false
 	relaxed.Limits.ExpiresOutOfOrder, relaxed.Limits.StaysExpired = true, true
+	relaxed.Limits.SubjectsInOrder = !p.Limits.ExpiresOutOfOrder
 	add := func(r history.Record, expiry int64) {
 		r.ClockError = r.Call + maxAge - expiry
 		relaxed.Records = append(relaxed.Records, &r)
@@ -138,8 +168,6 @@ func expiryOf(r *history.Record, limits models.Limits) int64 {
 func (g *gaps) weaken(r history.Record) (history.Record, bool) {
 	afterGap := len(g.writers) > 0 && g.writers[0].Call <= r.Return
 	switch {
-	case r.Kind == history.Purge && r.Subject != "" && afterGap:
-		r.Messages = history.NotRecorded
 	case r.Duplicate:
 		return r, !g.has(r.Seq)
 	case r.Outcome == history.Rejected && r.ExpectSubject.Set:

@@ -35,6 +35,10 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 	bucket, expiring := check.Rules{MaxMsgsPerSubject: 1}, check.Rules{MaxMsgsPerSubject: 1, Vanishes: true}
 	ttls, short := check.Rules{Vanishes: true}, check.Rules{Vanishes: true, MaxMsgsPerSubject: 2}
 	getFirst := history.Record{Kind: history.GetSeq, At: 1, Seq: 1}
+	purged := func(count uint64) history.Record {
+		return history.Record{Kind: history.Purge, Subject: "a", Messages: count}
+	}
+	a4, deletion := put("a", 4), history.Record{Kind: history.DeleteMsg, At: 3}
 	update := a3
 	update.ExpectSubject = history.Expected{Set: true, Seq: 2}
 
@@ -51,6 +55,7 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 		"a gap evicts another key":            {bucket, unanswered(1, inTurn(a1, lost, put("c", 3), info(2, 3, 2), put("a", 4))), []uint64{3, 4}, false},
 		"a gap is counted":                    {bucket, unanswered(0, inTurn(lost, put("c", 2), info(1, 2, 2), a3)), []uint64{2, 3}, false},
 		"a gap is updated":                    {bucket, unanswered(1, inTurn(a1, lost, update)), []uint64{3}, false},
+		"a gap is purged":                     {records: unanswered(1, inTurn(a1, lost, a3, purged(3)))},
 		"a TTL on another subject":            {ttls, inTurn(a1, b2, get("b", 0)), []uint64{1}, false},
 		"a TTL on the same subject":           {ttls, inTurn(a1, a2, get("a", 1)), []uint64{1}, false},
 		"a TTL makes room":                    {short, inTurn(a1, a2, a3, getFirst), []uint64{1, 3}, false},
@@ -67,6 +72,14 @@ func TestWhatACallerLeavesOutIsNoViolation(t *testing.T) {
 		"too few keys are counted":      {expiring, inTurn(a1, b2, info(1, 2, 1)), []uint64{1, 2}, true},
 		"a read beyond the limit":       {short, inTurn(a1, a2, a3, getFirst), []uint64{2, 3}, true},
 		"missing before a gap":          {check.Rules{MaxMsgs: 1}, unanswered(3, inTurn(a1, get("a", 0), b2, lost, put("a", 4))), []uint64{4}, true},
+		"stale, and expired later":      {ttls, inTurn(a1, a2, get("a", 1)), nil, true},
+		"stale, and replaced later":     {short, inTurn(a1, a2, get("a", 1), a3, a4), []uint64{3, 4}, true},
+		"stale, and deleted later":      {ttls, inTurn(a1, a2, a3, get("a", 2), deletion), []uint64{1, 2}, true},
+		"a replaced message is read":    {short, inTurn(a1, a2, a3, getFirst), nil, true},
+		"too many purged after a gap":   {records: unanswered(1, inTurn(a1, lost, a3, purged(4))), wrong: true},
+		"too few purged after a gap":    {records: unanswered(0, inTurn(lost, a2, a3, purged(1))), wrong: true},
+		"a count contradicts the first": {ttls, inTurn(a1, a2, a3, info(1, 3, 2)), nil, true},
+		"a trimmed message is read":     {ttls, inTurn(a1, b2, history.Record{Kind: history.Purge, Keep: 1, Messages: 1}, getFirst), nil, true},
 		"a key is stale":                {expiring, inTurn(a1, a2, get("a", 1)), nil, true},
 		"too many keys are counted":     {expiring, inTurn(a1, b2, info(1, 2, 3)), []uint64{1, 2}, true},
 	} {

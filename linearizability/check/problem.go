@@ -171,8 +171,12 @@ func (r *Rules) readsOf(final *history.Final, end int64) (reads []*history.Recor
 		present[m.Seq] = true
 	}
 
+	if r.limits().ExpiresAnyTime {
+		return reads // Every other message may have expired after these gets, so its absence says nothing.
+	}
+
 	// If the stream stood still, one count before the gets shows that it held nothing else. max_bytes acts only during a publish.
-	mayExpire := r.MaxAge != 0 || r.limits().ExpiresAnyTime || r.limits().ExpiresOutOfOrder
+	mayExpire := r.MaxAge != 0 || r.limits().ExpiresOutOfOrder
 	if r.ReadBackAt == 0 && !mayExpire && len(r.Unread) == 0 {
 		info.Messages, info.Call, info.Return = uint64(len(final.Messages)), end+1, end+1
 		return reads

@@ -2,6 +2,7 @@ package models
 
 import (
 	"math"
+	"strings"
 
 	"weir/linearizability/history"
 )
@@ -66,6 +67,9 @@ func (s *State) expireFor(r *history.Record) bool {
 		}
 		if s.limits.ExpiresOutOfOrder {
 			s.remove(missed)
+			if s.limits.SubjectsInOrder {
+				s.remove(s.allButLast(0, missed.Subject, missed.seq)...)
+			}
 			s.changed = s.limits.StaysExpired // Otherwise Step forgets the removal, unless the operation changes something itself.
 			continue
 		}
@@ -135,18 +139,48 @@ func (s *State) counts(r *history.Record, n int) bool {
 	if !s.limits.ExpiresOutOfOrder || r.Messages > uint64(n) {
 		return false
 	}
+
+	// The message that an info names as the first is there, and so are those that cannot expire before it.
+	var first *message
+	if r.Kind == history.Info && s.limits.SubjectsInOrder {
+		first = s.at(r.First)
+	}
 	for _, m := range s.allButLast(0, r.Subject, r.At) {
-		if s.mayBeGone(m, r.Return) {
+		shown := first != nil && m.Subject == first.Subject
+		if !shown && s.mayBeGone(m, r.Return) {
 			n--
 		}
 	}
 	return int(r.Messages) >= n
 }
 
+// UnknownSubject begins the made-up subject of a message whose publish was not recorded. No real subject has a space. With
+// Limits.StaysExpired, a purge of any subject may count such a message.
+const UnknownSubject = "gap "
+
+// countsUnknown reports whether messages with unknown subjects can explain that a purge counts more than the model's n messages.
+func (s *State) countsUnknown(purge *history.Record, n int) bool {
+	if !s.limits.StaysExpired || purge.Subject == "" || purge.Messages < uint64(n) {
+		return false
+	}
+
+	var most uint64
+	for _, m := range s.allButLast(0, "", purge.At) {
+		if strings.HasPrefix(m.Subject, UnknownSubject) || Covers(purge.Subject, m.Subject) {
+			most++
+		}
+	}
+	return purge.Messages <= most-min(purge.Keep, most)
+}
+
 // displace removes the messages that allButLast selects, because enough newer ones are there. If those may have expired before the
 // operation, the messages may also stay.
 func (s *State) displace(r *history.Record, keep uint64, filter string, below uint64) {
 	messages := s.allButLast(keep, filter, below)
+	if oneSubject := filter != "" && !hasWildcard(filter); oneSubject && s.limits.SubjectsInOrder {
+		s.remove(messages...)
+		return
+	}
 	if s.limits.StaysExpired && len(messages) > 0 {
 		outnumbered := s.outnumbered(r, s.allButLast(0, filter, below), keep)
 		s.remove(outnumbered...)

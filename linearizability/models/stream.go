@@ -18,6 +18,8 @@ type Limits struct {
 	// ExpiresOutOfOrder says that a message may expire before older ones, as after a clock was set back.
 	// A later answer may then show a message that an earlier answer has missed, unless StaysExpired is set.
 	ExpiresOutOfOrder, StaysExpired bool
+	// SubjectsInOrder narrows ExpiresOutOfOrder: the messages of any one subject still expire oldest first.
+	SubjectsInOrder bool
 	// FirstRecorded says that a zero in Record.First is what the server answered. Otherwise it means history.NotRecorded.
 	FirstRecorded bool
 }
@@ -122,10 +124,11 @@ func breaks(refusal *history.Record, expected history.Expected, actual uint64) b
 
 func (s *State) purge(r *history.Record) bool {
 	purged := s.allButLast(r.Keep, r.Subject, r.At)
-	if r.Outcome == history.OK && !s.counts(r, len(purged)) {
+	if r.Outcome == history.OK && !s.counts(r, len(purged)) && !s.countsUnknown(r, len(purged)) {
 		return false
 	}
-	if r.Keep == 0 {
+	noneExpired := s.limits.StaysExpired && r.Outcome == history.OK && r.Subject == "" && r.Messages == uint64(len(purged))
+	if r.Keep == 0 || noneExpired {
 		s.remove(purged...)
 	} else {
 		s.displace(r, r.Keep, r.Subject, r.At)

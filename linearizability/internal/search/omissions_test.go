@@ -31,6 +31,7 @@ func TestOmittedPublishesAndUndeclaredTTLsPassTheSearch(t *testing.T) {
 
 			l := s.limits
 			rules := &check.Rules{MaxMsgs: l.MaxMsgs, MaxMsgsPerSubject: l.MaxMsgsPerSubject, Vanishes: l.MaxAge > 0 || l.MaxBytes > 0}
+			rules.ExpiresOutOfOrder = s.expiredBeforeOlder
 			if rapid.Bool().Draw(t, "declared") {
 				rules.MaxAge, rules.MaxBytes, rules.ExpiresOutOfOrder = l.MaxAge, l.MaxBytes, l.ExpiresOutOfOrder
 			}

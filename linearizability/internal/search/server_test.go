@@ -15,6 +15,8 @@ type server struct {
 	last     uint64
 	messages []history.Record
 	ids      map[string]uint64
+	// expiredBeforeOlder says that a message has expired before an older one of its subject.
+	expiredBeforeOlder bool
 }
 
 // drawHistory runs operations one after the other, draws an interval around each, and loses some requests and answers.
@@ -31,6 +33,9 @@ func drawHistory(t *rapid.T) (*server, []history.Record) {
 		now := int64(100 + 10*i)
 		for k := 0; k < len(s.messages) && s.limits.MaxAge > 0; {
 			if s.messages[k].Time+s.limits.MaxAge <= now && rapid.Bool().Draw(t, "expires") {
+				if slices.ContainsFunc(s.messages[:k], func(m history.Record) bool { return m.Subject == s.messages[k].Subject }) {
+					s.expiredBeforeOlder = true
+				}
 				s.messages = slices.Delete(s.messages, k, k+1)
 			} else if k++; !s.limits.ExpiresOutOfOrder {
 				break
