@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"weir/cmd/internal/importer"
 	"weir/cmd/internal/points"
@@ -42,6 +43,29 @@ func (r *Restore) replace(ctx context.Context, s *stored, name string) error {
 	return r.restore(ctx, s, name)
 }
 
+// A server that has just replaced another needs a moment until it can confirm that a stream is lost. All streams share confirmationWait,
+// because a server that is down would delay each of them.
+const (
+	confirmationWait  = 5 * time.Second
+	confirmationPause = 200 * time.Millisecond
+)
+
+// awaitConfirmation pauses if err says that a loss is not confirmed, and reports whether the request should be sent again.
+func (r *Restore) awaitConfirmation(ctx context.Context, err error) bool {
+	if !importer.Refused(err, jsapi.CodeStreamRestore) || !strings.Contains(err.Error(), "does not confirm that it is lost") {
+		return false
+	}
+	if r.unconfirmedSince.IsZero() {
+		r.unconfirmedSince = time.Now()
+	}
+	if time.Since(r.unconfirmedSince) >= confirmationWait {
+		return false
+	}
+
+	sleep(ctx, confirmationPause)
+	return ctx.Err() == nil
+}
+
 // request sends the request that begins a restore.
 func (r *Restore) request(ctx context.Context, s *stored, name string, config map[string]json.RawMessage, replicas int) (*importer.Upload, error) {
 	state, out := &s.head.State.StreamState, terminal.Writer(r.Out.Writer)
@@ -50,6 +74,9 @@ func (r *Restore) request(ctx context.Context, s *stored, name string, config ma
 	}
 
 	to, err := r.Server.ReplacingLost().Restore(ctx, name, config, state, replicas, out)
+	for r.awaitConfirmation(ctx, err) {
+		to, err = r.Server.ReplacingLost().Restore(ctx, name, config, state, replicas, out)
+	}
 	if err == nil {
 		r.Out.say("%s: was lost, and is replaced", name)
 		return to, nil

@@ -30,6 +30,9 @@ type Restore struct {
 	Settings Settings
 	// ReplaceLost also restores the streams whose only replica is lost, and expects the others to have moved on since the point.
 	ReplaceLost bool
+
+	// unconfirmedSince is when a server first failed to confirm that a stream is lost, or zero.
+	unconfirmedSince time.Time
 }
 
 // Run restores the streams that are missing. The error is ErrIncomplete if one has failed, or if a different stream has its name.
