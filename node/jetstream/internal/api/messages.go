@@ -5,8 +5,10 @@ import (
 	"weir/model/command"
 	"weir/model/cost"
 	"weir/model/effect"
+	"weir/model/header"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/readrules"
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/node/jetstream/internal/api/msgget"
@@ -170,4 +172,39 @@ func (s source) Stream(entry *meta.Stream) (msgget.Stream, *jsapi.Error) {
 		return state, nil
 	}
 	return nil, s.c.orGone(entry, jsapi.CodeStreamOffline.Err())
+}
+
+func (s source) ForwardIfMoved(entry *meta.Stream, get *jsapi.MsgGetRequest) bool {
+	c := s.c
+	if !c.hasMoved(entry) {
+		return false
+	}
+
+	r := c.kept
+	if r == nil {
+		r = c.rebuildDirectGet(*get)
+	}
+	c.backend.Forward(r)
+	return true
+}
+
+// hasMoved reports whether this server has no usable replica of a stream that another server leads.
+func (c *call) hasMoved(entry *meta.Stream) bool {
+	_, held := c.backend.Stream(entry.Group)
+	if held || !c.api.clustered() || c.backend.Catalog().ByGroup(entry.Group) == nil {
+		return false
+	}
+	return c.backend.Leader(entry.Group) != 0 && !c.backend.Leads(entry.Group)
+}
+
+// rebuildDirectGet encodes a direct get again. Direct gets are not copied to call.kept, because they are frequent and rarely forwarded.
+func (c *call) rebuildDirectGet(get jsapi.MsgGetRequest) *Request {
+	if c.tail != "" {
+		get.LastFor = "" // it is part of the subject, and must not be in the body too
+	}
+	r := &Request{Account: c.account, Subject: c.subject, Reply: c.reply, Body: jsapi.AppendJSON(nil, get)}
+	if c.reader != nil {
+		r.Header = header.Append(nil, readrules.Field, c.reader.String())
+	}
+	return r
 }

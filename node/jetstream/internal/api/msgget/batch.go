@@ -47,7 +47,6 @@ type batch struct {
 	complete bool // the window is the last one
 	waiting  int
 	reading  bool // a window is being asked for; its completion must not start the next one by itself
-	sentAny  bool
 }
 
 // slot is one message of a window.
@@ -143,7 +142,7 @@ func (b *batch) charge(work cost.Work) { b.get.Node.Charge(b.get.Entry.Account, 
 
 // abandoned ends the batch if the reply subject has lost its subscribers, and reports whether it did.
 func (b *batch) abandoned() bool {
-	if !b.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo) {
+	if !b.get.sentAny || b.get.Node.HasInterest(b.get.Entry.Account, b.get.ReplyTo) {
 		return false
 	}
 	b.get.leave()
@@ -236,7 +235,7 @@ func (b *batch) sendOne(at *slot) {
 		hdr = header.AppendEnd(hdr)
 	}
 	g.Node.Reply(g.Entry.Account, g.ReplyTo, hdr, at.msg.Payload)
-	b.sentAny = true
+	g.sentAny = true
 	b.lastSeq = at.known.Seq
 	b.countLeft--
 	b.bytesLeft -= len(at.known.Subject) + len(at.msg.Header) + len(at.msg.Payload)
@@ -247,7 +246,7 @@ func (b *batch) end(s Stream) {
 	if b.broken {
 		return
 	}
-	if !b.sentAny {
+	if !b.get.sentAny {
 		b.get.status(jsapi.StatusMessageNotFound)
 		return
 	}

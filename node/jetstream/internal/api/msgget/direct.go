@@ -54,6 +54,7 @@ func (g *Get) DirectLast(subject string, body []byte) {
 
 // direct answers a valid direct get behind a barrier of the stream.
 func (g *Get) direct(r *jsapi.MsgGetRequest) {
+	g.request = r
 	g.Source.Barrier(g.Entry, func(err *jsapi.Error) {
 		s, missing := g.Source.Stream(g.Entry)
 		if err == nil || jsapi.CodeStreamNotFound.Is(missing) {

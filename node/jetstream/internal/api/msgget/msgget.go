@@ -34,6 +34,9 @@ type Source interface {
 	Barrier(entry *meta.Stream, then func(*jsapi.Error))
 	// Stream returns the state of a stream, or the reason why it is not available. It is valid during the current step.
 	Stream(entry *meta.Stream) (Stream, *jsapi.Error)
+	// ForwardIfMoved hands a request to the stream's leader if this server no longer has the stream, and reports whether it did. The
+	// request starts over there, so no part of its answer may have been sent.
+	ForwardIfMoved(entry *meta.Stream, r *jsapi.MsgGetRequest) bool
 	// Panicked reports a panic during a read of that state, while its stack is still there.
 	Panicked(cause any)
 }
@@ -55,8 +58,10 @@ type Get struct {
 	// RequestBytes is the size of the request, which stays in memory until it is answered.
 	RequestBytes int
 
-	attempts int  // how often a message was removed while it was being read
-	running  bool // the request has passed Batches
+	request  *jsapi.MsgGetRequest // of a direct get
+	attempts int                  // how often a message was removed while it was being read
+	running  bool                 // the request has passed Batches
+	sentAny  bool                 // a batch has sent a message
 }
 
 // Stream finds the messages of a stream. Patterns have to be valid.
@@ -141,8 +146,7 @@ func (g *Get) inTurn(then func(Stream)) {
 	}
 }
 
-// later continues a direct get in a later step, or ends it with a status if the account has too much waiting or the stream
-// is gone by then.
+// later continues a direct get in a later step, unless the account has too much waiting or the stream is gone by then.
 func (g *Get) later(then func(Stream)) {
 	bytes := g.RequestBytes
 	if g.running {
@@ -159,10 +163,14 @@ func (g *Get) later(then func(Stream)) {
 
 func (g *Get) overloaded() { g.status("503 " + jsapi.CodeInsufficientResources.Err().Description) }
 
-// stream returns the state of the stream, or ends a direct get with a status.
+// stream returns the state of the stream, or else forwards a direct get or ends it with a status.
 func (g *Get) stream() (Stream, bool) {
 	s, err := g.Source.Stream(g.Entry)
-	if err != nil {
+	switch {
+	case err == nil:
+	case !g.sentAny && g.Source.ForwardIfMoved(g.Entry, g.request):
+		g.leave()
+	default:
 		g.status("500 " + err.Description)
 	}
 	return s, err == nil

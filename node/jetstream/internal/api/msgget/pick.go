@@ -16,7 +16,8 @@ var errUnreadable = jsapi.CodeStreamGeneralError.With("message cannot be read")
 var errNotCovered = readrules.Error(readrules.NotCovered)
 
 // One finds and reads the single message that r selects, and calls then with it or with the reason why there is none. The
-// caller has passed a barrier of the stream. The search for a pattern may continue in later steps.
+// caller has passed a barrier of the stream. The search for a pattern may continue in later steps. If the stream moves to another
+// server meanwhile, the request is forwarded and then is not called.
 func (g *Get) One(s Stream, r *jsapi.MsgGetRequest, then func(stream.Meta, msgstore.Msg, *jsapi.Error)) {
 	(&pick{get: g, request: r, then: then}).begin(s)
 }
@@ -32,10 +33,17 @@ type pick struct {
 
 func (p *pick) fail(err *jsapi.Error) { p.then(stream.Meta{}, msgstore.Msg{}, err) }
 
+// forwardOrFail ends a request whose message cannot be read on this server.
+func (p *pick) forwardOrFail(err *jsapi.Error) {
+	if !p.get.Source.ForwardIfMoved(p.get.Entry, p.request) {
+		p.fail(err)
+	}
+}
+
 // resume calls step with the present state of the stream.
 func (p *pick) resume(step func(Stream)) {
 	if s, err := p.get.Source.Stream(p.get.Entry); err != nil {
-		p.fail(err)
+		p.forwardOrFail(err)
 	} else {
 		step(s)
 	}
@@ -107,7 +115,7 @@ func (p *pick) read(known stream.Meta) {
 			// No new barrier is needed: the applied state only gets newer.
 			p.resume(p.begin)
 		default:
-			p.fail(errUnreadable)
+			p.forwardOrFail(errUnreadable)
 		}
 	})
 }
