@@ -386,3 +386,10 @@ const (
 	// ReadsChecked: a leader holds an API request to the rules in its header field Weir-Reader. Before, it ignored the field.
 	ReadsChecked Change = 11
 )
+
+// Version 12.
+const (
+	// FollowerConfirmsRead: in a group of three voters, a follower that forwards a read names its term, which confirms the leader for that
+	// read. Before, the leader confirmed every read with a round of heartbeats.
+	FollowerConfirmsRead Change = 12
+)

@@ -28,14 +28,15 @@ const (
 	V8  Version = 8  // 5822635d
 	V9  Version = 9  // 0e255958
 	V10 Version = 10 // 7f7e5a5b
-	V11 Version = 11
+	V11 Version = 11 // 09751bfb
+	V12 Version = 12
 
 	// Base is in force in a log until an entry raises it. It is the oldest version that this server writes or speaks.
 	Base = V5
 	// Previous is the newest version that the previous release knows.
-	Previous = V10
+	Previous = V11
 	// Latest is the newest version that this server knows.
-	Latest = V11
+	Latest = V12
 )
 
 // Change is a change of behaviour. Its value is the version that introduced it.

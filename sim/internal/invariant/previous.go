@@ -14,7 +14,7 @@ import (
 	"weir/transport/peerwire"
 )
 
-// This file describes what the previous release, 7f7e5a5b, can read. It uses that release's numbers and none of today's constants, so that
+// This file describes what the previous release, 09751bfb, can read. It uses that release's numbers and none of today's constants, so that
 // a new kind or layout counts as too new without anybody saying so. Only a new field in an old kind needs a case here.
 //
 // Each function tooNew... returns what the previous release would not understand, or "" if there is nothing.
@@ -28,7 +28,7 @@ var (
 )
 
 const (
-	previousVersion       = 10
+	previousVersion       = 11
 	previousBatchLayout   = 1
 	previousStreamLayout  = 8
 	previousCatalogLayout = 8
@@ -51,7 +51,7 @@ func previousOpens(format string) bool {
 	known := []string{
 		"weir data 5, encrypted\n", "weir data 6\n", "weir data 6, encrypted\n", "weir data 7\n", "weir data 7, encrypted\n",
 		"weir data 8\n", "weir data 8, encrypted\n", "weir data 9\n", "weir data 9, encrypted\n",
-		"weir data 10\n", "weir data 10, encrypted\n",
+		"weir data 10\n", "weir data 10, encrypted\n", "weir data 11\n", "weir data 11, encrypted\n",
 	}
 	return slices.Contains(known, format) || strings.HasPrefix("weir data 5\n", strings.Trim(format, "\x00"))
 }
@@ -75,9 +75,6 @@ func tooNewOperation(ops []byte) string {
 		op.Read(&r)
 		if !r.Failed() && op.Kind > previousLastMQTTOp {
 			return fmt.Sprintf("the MQTT operation %v", op.Kind)
-		}
-		if !r.Failed() && op.Kind.Connects() && op.Login.WindowBytes != 0 {
-			return "an MQTT login with a window in bytes"
 		}
 	}
 	return ""
