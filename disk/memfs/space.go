@@ -78,9 +78,6 @@ func (h *handle) enterSpace(off, size int64) error {
 // many bytes.
 func (f *FS) SetRival(bytes int64) { f.rival = bytes }
 
-// Rival returns how many bytes the other writer has yet to take.
-func (f *FS) Rival() int64 { return f.rival }
-
 // Capacity returns the bound on the sum of file sizes, which excludes what the other writer has taken; 0: none.
 func (f *FS) Capacity() int64 { return f.opts.CapacityBytes }
 

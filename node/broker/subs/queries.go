@@ -120,12 +120,6 @@ func (x *index) HasInterest(to []byte) bool {
 	})
 }
 
-// HasPlainInterest reports whether a subscription outside of any group matches the subject.
-func (x *index) HasPlainInterest(to []byte) bool {
-	result := x.Match(to)
-	return len(result.Plain) > 0 || result.groupNamed(HubGroup) != nil || slices.ContainsFunc(result.Peers, func(p Peer) bool { return p.Plain })
-}
-
 // HasGroupInterest reports whether a member of the queue group matches the subject.
 func (x *index) HasGroupInterest(to []byte, group string) bool {
 	return x.Match(to).groupNamed(group) != nil

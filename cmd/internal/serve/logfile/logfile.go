@@ -143,13 +143,6 @@ func (s *sink) Reopen() error {
 	return complaint
 }
 
-// ToFile reports whether the lines go to a file.
-func (s *sink) ToFile() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.file != ""
-}
-
 // ToStderr reports whether the lines go to standard error. It does not wait for a blocked write.
 func (s *sink) ToStderr() bool { return !s.redirected.Load() }
 
