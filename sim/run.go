@@ -3,7 +3,7 @@
 // A seed gives a plan (package plan), the plan runs in a simulated world (package world) under simulated clients
 // (package workload), and what they saw is judged (package verdict). The package promises that Run is a pure function of
 // its plan: the same plan gives the same result, hash included, on any machine, and any number of runs may go on at the
-// same time as long as each stays on its own goroutine. It starts no goroutine itself.
+// same time as long as each stays on its own goroutine. It runs nothing in parallel itself, and its coroutines end with the run.
 package sim
 
 import (
@@ -12,6 +12,7 @@ import (
 	"weir/sim/internal/excuse"
 	"weir/sim/internal/scenario"
 	"weir/sim/internal/table"
+	"weir/sim/internal/task"
 	"weir/sim/plan"
 	"weir/sim/trace"
 	"weir/sim/verdict"
@@ -90,6 +91,7 @@ func Run(p *plan.Plan, options Options) *Result {
 		options.Watch(w, tr)
 	}
 	r := &run{plan: p, world: w, trace: tr, load: workload.New(p, w, tr)}
+	defer r.load.EndTasks()
 	result := &Result{Plan: p, Trace: tr, Seen: &r.load.Observations}
 	result.Findings = r.guarded(options.Crash)
 	for i := range result.Findings {
@@ -104,6 +106,9 @@ func (r *run) guarded(crash bool) (found []verdict.Finding) {
 	if !crash {
 		defer func() {
 			if v := recover(); v != nil {
+				if inTask, ok := v.(*task.Panic); ok {
+					v = inTask.Value // The stack has addresses, which differ from run to run.
+				}
 				found = []verdict.Finding{{Class: panicClass(v), Detail: fmt.Sprint(v), At: r.world.Now()}}
 				r.trace.Add(trace.Phase, 4, 0, []byte(found[0].Class))
 			}

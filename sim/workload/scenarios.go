@@ -18,7 +18,7 @@ type started struct {
 }
 
 func (l *Workload) env(row *scenario.Row) *scenario.Env {
-	clients := sideClients{load: l}
+	clients := sideClients{tasks: l.tasks, load: l}
 	if !row.AvoidsDamage {
 		clients.reach = &reach{named: map[string]bool{}}
 	}
@@ -126,6 +126,7 @@ func (l *Workload) Judge() {
 
 // sideClients implements scenario.Clients.
 type sideClients struct {
+	*tasks
 	load  *Workload
 	reach *reach
 }
@@ -144,7 +145,7 @@ func (s sideClients) Connect(user string) scenario.Client {
 	return s.load.add(&client{user: user}, s.reach)
 }
 
-func (s sideClients) Admin() scenario.Client { return sideClient{s.load.admin(), s.reach} }
+func (s sideClients) Admin() scenario.Client { return sideClient{s.load.admin(), s.tasks, s.reach} }
 
 func (s sideClients) ConnectTo(server int, user string) scenario.Client {
 	return s.load.add(&client{user: user, pinned: true, home: server}, s.reach)

@@ -12,12 +12,13 @@ func (l *Workload) add(c *client, streams *reach) sideClient {
 	c.load, c.index, c.checksItself = l, len(l.clients), true
 	l.clients = append(l.clients, c)
 	c.dial()
-	return sideClient{c, streams}
+	return sideClient{c, l.tasks, streams}
 }
 
 // sideClient implements scenario.Client.
 type sideClient struct {
 	*client
+	*tasks
 	reach *reach
 }
 

@@ -193,6 +193,7 @@ type Workload struct {
 	system    *client // the operator of a cluster; nil for a single server
 	adminAt   int     // index of the administrator in clients
 	scenarios []started
+	tasks     *tasks
 	ids       uint64
 	numbers   int // client numbers of the history
 	calls     map[uint64]*call
@@ -236,6 +237,7 @@ func New(p *plan.Plan, w *world.World, tr *trace.Trace) *Workload {
 		writes: map[uint64]*write{}, wholeAt: map[ident.Group]int64{}, rewinds: map[target]int{}, silencedAt: map[string]int64{},
 		newest: make([]uint64, len(p.Streams)), newestSubject: map[string]uint64{},
 	}
+	l.tasks = &tasks{workload: l}
 	w.Invariants.OnStored, w.Invariants.OnRemoved = l.noteStored, l.noteRemoved
 	l.RemovedAfter, l.ends = map[string]map[uint64]uint64{}, map[ident.Group]streamEnd{}
 	l.StoredAt, l.recorder = map[uint64]uint64{}, w.Recorders.Add("main", w, w.Invariants)

@@ -64,6 +64,7 @@ func TestCalmPlanIsCarriedOutWhole(t *testing.T) {
 	tr := &trace.Trace{}
 	w := world.New(p, tr)
 	l := New(p, w, tr)
+	defer l.EndTasks()
 	w.Start(l)
 	l.Start()
 	if !w.RunUntil(600_000_000_000, l.Done) {

@@ -10,7 +10,12 @@ import (
 )
 
 // Client is a client of the simulated servers, with the clock of the simulation in nanoseconds.
+//
+// The methods that take a callback return at once, and the callback must not keep the slices of an Answer. A task uses Requests instead.
 type Client interface {
+	Tasks
+	Requests
+
 	Now() int64
 	// Rotten reports whether damage to the disk of a single server may reach a stream that the scenario has named to the API.
 	Rotten() bool

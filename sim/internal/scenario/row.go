@@ -107,6 +107,8 @@ type Env struct {
 // Clients makes the clients of a run, and takes the findings. Clients reconnect by themselves. The password of a user is its name,
 // and "" is the anonymous user of the global account.
 type Clients interface {
+	Tasks
+
 	// Connect adds a client that may go to any server, and ConnectTo one that stays with one, counted from 0.
 	Connect(user string) Client
 	ConnectTo(server int, user string) Client
@@ -130,18 +132,14 @@ type Library struct {
 	Changed func(connected bool)
 }
 
-// EachStep calls step with the draws of each step of the script, at the script's pace, and then calls done.
+// EachStep calls step for each of PacedSteps in a new task, and then calls done.
 func (e *Env) EachStep(step func(*keyed.Rand), done func()) {
-	var from func(i int)
-	from = func(i int) {
-		if i == len(e.Steps) {
-			done()
-			return
+	e.Go(func() {
+		for r := range e.PacedSteps() {
+			step(r)
 		}
-		step(keyed.Key(e.Steps[i]).Rand(e.Name))
-		e.At(e.World.Now()+e.EveryMillis*millisecond, func() { from(i + 1) })
-	}
-	e.At(e.AtMillis*millisecond, func() { from(0) })
+		done()
+	})
 }
 
 // Running is a scenario that has started. Each function may be nil.
