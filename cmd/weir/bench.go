@@ -62,6 +62,7 @@ func (f *benchFlags) command() *cobra.Command {
 	c.Flags().StringSliceVar(&f.Only, "only", nil, "workloads to run, separated by commas (default: all)")
 	c.Flags().StringVar(&f.Dir, "dir", "", "directory on the disk to measure (default: the system's temporary directory)")
 	c.Flags().DurationVar(&f.SyncDelay, "sync-delay", 0, "add this to each fsync of all servers, as on a cloud volume: 2ms, for example (Linux only)")
+	c.Flags().BoolVar(&f.TLS, "tls", false, "use TLS for clients and routes; leaves out memory-limit and the workloads of MQTT")
 	c.Flags().IntVar(&f.Rounds, "rounds", 0, fmt.Sprintf("rounds for each workload and server (default: %d, with --replicas 3 %d)", rounds, clusterRounds))
 	c.Flags().BoolVar(&f.DefaultsOnly, "defaults-only", false, "leave out the columns \"always\" and \"lazy\", which take most of the time")
 	c.Flags().DurationVar(&f.Span, "span", time.Second, "length of one measurement")

@@ -15,11 +15,12 @@ import (
 
 // applicationWorks do what ordinary applications do, with the defaults of the client. A slow disk shows most in them.
 var applicationWorks = []work{
-	{name: "object-get", about: "get an object of 20 kB", drive: driveObjectGet},
+	{name: "object-get", about: "get an object of 20 kB", drive: objectOf(20_000).drive},
 	{name: "kv-keys", about: "list 100 keys", drive: driveKeys},
 	{name: "kv-watch-500", about: "KV puts, each until 500 watchers have it", drive: driveWatchers},
 	{name: "kv-get-beside-writer", about: "KV get, while another client puts", drive: driveGetBesideWriter},
 	{name: "info-beside-writer", about: "consumer info, while another client publishes", drive: driveInfoBesideWriter},
+	{name: "consume-max-bytes", about: "as consume, but with PullMaxBytes of 1 MiB", drive: driveConsumeMaxBytes},
 	{name: "worker-serial", about: "jobs of a worker with max_ack_pending 1", drive: driveSerialWorker, always: true},
 	{name: "worker-fetch-1", about: "jobs of a worker that fetches 1", drive: workers{count: 1, batch: 1}.drive, always: true},
 	{name: "worker-fetch-10", about: "jobs of a worker that fetches 10", drive: workers{count: 1, batch: 10}.drive, always: true},
@@ -29,9 +30,8 @@ var applicationWorks = []work{
 }
 
 const (
-	objectBytes = 20_000
-	listedKeys  = 100
-	watchers    = 500
+	listedKeys = 100
+	watchers   = 500
 	// storedPerFetch divides Options.Stored to give the fetches of each worker.
 	storedPerFetch = 1000
 )
@@ -43,7 +43,10 @@ func (t *trial) repeat(do func() error) (sample, error) {
 	return t.together(t.work, 1, func(int) error { return do() })
 }
 
-func driveObjectGet(t *trial) (sample, error) {
+// objectOf is the size of an object that one client gets again and again.
+type objectOf int
+
+func (size objectOf) drive(t *trial) (sample, error) {
 	js, err := t.jetStream()
 	if err != nil {
 		return nil, err
@@ -66,7 +69,7 @@ func driveObjectGet(t *trial) (sample, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := store.PutBytes(t.ctx, "object", make([]byte, objectBytes)); err != nil {
+	if _, err := store.PutBytes(t.ctx, "object", make([]byte, size)); err != nil {
 		return nil, err
 	}
 

@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -25,18 +26,27 @@ func loopFilled(dir string, span time.Duration) (float64, error) {
 	return bareLoop(dir, span, bareFill)
 }
 
+// createFilled creates a file with so many bytes of zeros, which are on the disk.
+func createFilled(name string, bytes int) (*os.File, error) {
+	f, err := os.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = f.Write(make([]byte, bytes)); err == nil {
+		err = f.Sync()
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
 func bareLoop(dir string, span time.Duration, fill int) (float64, error) {
-	f, err := os.Create(filepath.Join(dir, fmt.Sprintf("loop-%d", fill)))
+	f, err := createFilled(filepath.Join(dir, fmt.Sprintf("loop-%d", fill)), fill)
 	if err != nil {
 		return 0, err
 	}
 	defer f.Close()
-	if _, err := f.Write(make([]byte, fill)); err != nil {
-		return 0, err
-	}
-	if err := f.Sync(); err != nil {
-		return 0, err
-	}
 	record := make([]byte, bareRecord)
 	n, begin := 0, time.Now()
 	for ; n == 0 || time.Since(begin) < span; n++ {

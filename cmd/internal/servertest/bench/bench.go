@@ -36,6 +36,8 @@ type Options struct {
 	Dir string
 	// SyncDelay is added to each sync of every server, as on a slower disk.
 	SyncDelay time.Duration
+	// TLS encrypts the connections of clients, and the routes.
+	TLS bool
 	// Only limits the run to the works of these names. Empty means all.
 	Only []string
 	// Rounds is how often each work is measured on each server.
@@ -129,6 +131,9 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 		return nil, fmt.Errorf("sync delay: %v is negative", o.SyncDelay)
 	}
 	works, err := choose(o.Only, worksOf(o.Replicas))
+	if err == nil && o.TLS {
+		works, err = supportingTLS(works, len(o.Only) > 0)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +150,11 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 		return nil, err
 	}
 	r := &run{Options: o, ctx: ctx, root: root, servers: servers}
+	if o.TLS {
+		if r.certificate, err = newCertificate(root); err != nil {
+			return nil, fmt.Errorf("make a certificate for the servers: %w", err)
+		}
+	}
 	var rows []Row
 	var failures []error
 	for _, w := range works {
@@ -168,6 +178,8 @@ type run struct {
 	root    string
 	servers [columnCount]*contender
 	count   int // directories made so far
+
+	certificate *certificate // nil without Options.TLS
 }
 
 // sampler measures a work once on a fresh server, and gives up after limit.

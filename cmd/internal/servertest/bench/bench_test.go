@@ -155,6 +155,24 @@ func TestBareLoopsCountAtLeastOneSync(t *testing.T) {
 	}
 }
 
+func TestFloorTimesEveryMessage(t *testing.T) {
+	began := time.Now()
+	latencies, err := floorLatencies(t.TempDir(), 20)
+	if err != nil || len(latencies) != 20 || slices.Min(latencies) <= 0 || slices.Max(latencies) > time.Since(began) {
+		t.Errorf("the latencies are %v: %v", latencies, err)
+	}
+}
+
+func TestNoWorkRunsInTheClearWithTLS(t *testing.T) {
+	all := []work{mqttWorks[0], clientWindowWork, limitedWork}
+	if kept, err := supportingTLS(all, false); err != nil || len(kept) != 1 || kept[0].name != clientWindowWork.name {
+		t.Errorf("the works are %v: %v", kept, err)
+	}
+	if _, err := supportingTLS(all, true); err == nil || !strings.Contains(err.Error(), mqttQoS0) {
+		t.Errorf("naming a work without TLS gives %v", err)
+	}
+}
+
 func TestFigureThatOneServerLacksIsNoRatio(t *testing.T) {
 	var samples [columnCount][]sample
 	samples[weirColumn] = []sample{{{work: publishSync1, unit: "op/s", value: 2}, {work: bareAppend, unit: "op/s", value: 4}}}

@@ -119,12 +119,11 @@ func publishCore(nc *nats.Conn, to string, until time.Time, ahead func(n int) bo
 	return n, nil
 }
 
-// responders is how many services share the requests of the clients.
-const responders = 4
+// requests lets clients ask the responders of one queue group, each client waiting for its answer.
+type requests struct{ clients, responders int }
 
-// driveRequests16 lets clients ask services of one queue group, each client waiting for its answer.
-func driveRequests16(t *trial) (sample, error) {
-	for range responders {
+func (r requests) drive(t *trial) (sample, error) {
+	for range r.responders {
 		nc, err := t.connect()
 		if err != nil {
 			return nil, err
@@ -136,7 +135,7 @@ func driveRequests16(t *trial) (sample, error) {
 			return nil, err
 		}
 	}
-	asking := make([]*nats.Conn, clients)
+	asking := make([]*nats.Conn, r.clients)
 	for i := range asking {
 		nc, err := t.connect()
 		if err != nil {
@@ -144,7 +143,7 @@ func driveRequests16(t *trial) (sample, error) {
 		}
 		asking[i] = nc
 	}
-	return t.timed(requests16, func(until time.Time) (int, error) {
+	return t.timed(t.work, func(until time.Time) (int, error) {
 		var total atomic.Int64
 		errs := make([]error, len(asking))
 		var wait sync.WaitGroup

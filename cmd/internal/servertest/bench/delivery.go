@@ -17,7 +17,7 @@ const (
 	deliverySpans = 3 // so that the rare stalls of a server fall into the measurement
 )
 
-// driveDelivery publishes at a steady rate to a waiting consumer, which acknowledges each message.
+// driveDelivery publishes at a steady rate to a waiting consumer, which acknowledges each message. On Weir's turn it then measures the floor.
 func driveDelivery(t *trial) (sample, error) {
 	consumer, err := t.consumer(0)
 	if err != nil {
@@ -40,30 +40,60 @@ func driveDelivery(t *trial) (sample, error) {
 	for len(latencies) < count {
 		m, err := messages.Next(jetstream.NextMaxWait(ackMax))
 		if err == nil {
-			latencies = append(latencies, time.Since(began)-time.Duration(binary.BigEndian.Uint64(m.Data())))
+			latencies = append(latencies, latencyOf(m.Data(), began))
 			err = m.Ack()
 		}
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("message %d: %w", len(latencies)+1, err), <-published)
 		}
 	}
-	latencies = latencies[count/warmupParts:]
-	slices.Sort(latencies)
-	return sample{percentile(deliveryMedian, latencies, 50), percentile(deliveryP99, latencies, 99)}, <-published
+	s := summarize(latencies, deliveryMedian, deliveryP99)
+	if err := <-published; err != nil || !t.measuresBare() {
+		return s, err
+	}
+
+	if latencies, err = floorLatencies(t.dir, count); err != nil {
+		return nil, fmt.Errorf("measure the floor: %w", err)
+	}
+	return append(s, summarize(latencies, floorMedian, floorP99)...), nil
 }
 
-// publishSteadily sends count messages, each of which begins with the time since began at which it left.
+// summarize returns the median and the 99th percentile of the latencies after the warm-up.
+func summarize(latencies []time.Duration, medianRow, p99Row string) sample {
+	latencies = latencies[len(latencies)/warmupParts:]
+	slices.Sort(latencies)
+	return sample{percentile(medianRow, latencies, 50), percentile(p99Row, latencies, 99)}
+}
+
+// publishSteadily is sendSteadily to the stream.
 func publishSteadily(js jetstream.JetStream, began time.Time, count int) error {
 	w := &window{js: js}
+	err := sendSteadily(began, count, func(message []byte) error {
+		w.payload = message
+		return w.publish(subject)
+	})
+	if err != nil {
+		return err
+	}
+	return w.drain()
+}
+
+// sendSteadily sends count messages, each of which begins with the time since began at which it left.
+func sendSteadily(began time.Time, count int, send func(message []byte) error) error {
 	for n := range count {
 		time.Sleep(time.Until(began.Add(time.Duration(n) * deliveryEvery)))
-		w.payload = make([]byte, payloadSize)
-		binary.BigEndian.PutUint64(w.payload, uint64(time.Since(began)))
-		if err := w.publish(subject); err != nil {
+		message := make([]byte, payloadSize)
+		binary.BigEndian.PutUint64(message, uint64(time.Since(began)))
+		if err := send(message); err != nil {
 			return err
 		}
 	}
-	return w.drain()
+	return nil
+}
+
+// latencyOf returns how long ago sendSteadily sent a message.
+func latencyOf(message []byte, began time.Time) time.Duration {
+	return time.Since(began) - time.Duration(binary.BigEndian.Uint64(message))
 }
 
 // percentile takes sorted latencies.

@@ -38,6 +38,7 @@ var limitedWork = work{
 	name:  limited,
 	about: "the most anonymous memory under GOMEMLIMIT=100MiB: 1 GB into 100 streams with kills, large publishers, 300,000 long keys, a catch-up",
 	drive: driveLimited, env: []string{"GOMEMLIMIT=100MiB"}, once: true, unsynced: true,
+	plainSockets: true,
 }
 
 // limitedLoad is the load of limitedWork.

@@ -32,8 +32,11 @@ func (t *trial) loaded(n int) (jetstream.JetStream, error) {
 }
 
 // publishMany publishes n messages and waits until all are acknowledged.
-func publishMany(js jetstream.JetStream, n int) error {
-	w := &window{js: js}
+func publishMany(js jetstream.JetStream, n int) error { return publishCopies(js, n, payload) }
+
+// publishCopies is publishMany with another payload.
+func publishCopies(js jetstream.JetStream, n int, payload []byte) error {
+	w := &window{js: js, payload: payload}
 	for range n {
 		if err := w.publish(subject); err != nil {
 			return err
@@ -60,17 +63,23 @@ func (t *trial) acknowledge(m jetstream.Msg, last bool) error {
 	return m.Ack()
 }
 
-func driveConsume(t *trial) (sample, error) {
+func driveConsume(t *trial) (sample, error) { return t.consumeWith() }
+
+func driveConsumeMaxBytes(t *trial) (sample, error) {
+	return t.consumeWith(jetstream.PullMaxBytes(1 << 20))
+}
+
+func (t *trial) consumeWith(options ...jetstream.PullMessagesOpt) (sample, error) {
 	consumer, err := t.consumer(consumed)
 	if err != nil {
 		return nil, err
 	}
-	return t.once(consume, func() (int, error) { return consumed, t.consumeAll(consumer, consumed) })
+	return t.once(t.work, func() (int, error) { return consumed, t.consumeAll(consumer, consumed, options...) })
 }
 
 // consumeAll receives and acknowledges count messages.
-func (t *trial) consumeAll(consumer jetstream.Consumer, count int) error {
-	messages, err := consumer.Messages()
+func (t *trial) consumeAll(consumer jetstream.Consumer, count int, options ...jetstream.PullMessagesOpt) error {
+	messages, err := consumer.Messages(options...)
 	if err != nil {
 		return err
 	}

@@ -80,6 +80,10 @@ func (t *trial) configure() (*testbed.Cluster, error) {
 	if t.payloadMax > 1<<20 {
 		o.Settings = fmt.Sprintf("max_payload: %d", t.payloadMax)
 	}
+	if t.TLS {
+		o.Settings += "\n" + t.certificate.block()
+		o.Cluster = t.certificate.block()
+	}
 	cluster, err := testbed.New(o)
 	if err != nil || t.server.profile == "" {
 		return cluster, err
@@ -99,7 +103,7 @@ func (t *trial) await(n *testbed.Server, try func(jetstream.JetStream) error) er
 	ctx, cancel := context.WithTimeout(t.ctx, startMax)
 	defer cancel()
 	return n.Await(ctx, pollEach, func(context.Context) error {
-		nc, err := nats.Connect(n.URL(), nats.Timeout(time.Second), nats.NoReconnect())
+		nc, err := t.dial(n, time.Second)
 		if err != nil {
 			return err
 		}
@@ -112,11 +116,20 @@ func (t *trial) await(n *testbed.Server, try func(jetstream.JetStream) error) er
 	})
 }
 
+// dial connects a client that stays with one server.
+func (t *trial) dial(n *testbed.Server, timeout time.Duration) (*nats.Conn, error) {
+	options := []nats.Option{nats.Timeout(timeout), nats.NoReconnect()}
+	if t.TLS {
+		options = append(options, nats.RootCAs(t.certificate.file))
+	}
+	return nats.Connect(n.URL(), options...)
+}
+
 // connect opens a connection that lasts as long as the trial, to the node whose turn it is.
 func (t *trial) connect() (*nats.Conn, error) {
 	at := t.nodes[t.first%len(t.nodes)]
 	t.first++
-	nc, err := nats.Connect(at.URL(), nats.Timeout(5*time.Second), nats.NoReconnect())
+	nc, err := t.dial(at, 5*time.Second)
 	if err == nil {
 		t.conns = append(t.conns, nc)
 	}

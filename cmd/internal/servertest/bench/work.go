@@ -75,6 +75,8 @@ const (
 	delivery       = "delivery"
 	deliveryMedian = "delivery-median"
 	deliveryP99    = "delivery-p99"
+	floorMedian    = "delivery-floor-median"
+	floorP99       = "delivery-floor-p99"
 )
 
 // work is one benchmark workload.
@@ -90,6 +92,8 @@ type work struct {
 	env        []string // added to the environment of the servers
 	mqtt       bool     // its clients speak MQTT, so it is also measured on Mosquitto
 	worst      bool     // also report the slowest round of Weir
+
+	plainSockets bool // some of its clients cannot use TLS
 }
 
 var clientWindowWork = work{
@@ -116,7 +120,8 @@ var works = []work{
 	{name: core1, about: "core publish, one subscriber", drive: driveCore1, unsynced: true},
 	{name: core8, about: "core publish, one client and eight subscribers", drive: driveCore8, unsynced: true},
 	{name: core44, about: "core publish, four clients and a subscriber for each", drive: driveCore44, unsynced: true},
-	{name: requests16, about: "request and reply, 16 clients", drive: driveRequests16, unsynced: true},
+	{name: "core-request-1", about: "request and reply, one client", drive: requests{clients: 1, responders: 1}.drive, unsynced: true},
+	{name: requests16, about: "request and reply, 16 clients", drive: requests{clients: clients, responders: 4}.drive, unsynced: true},
 	{name: restart, about: "start with many messages stored, and the memory they take", drive: driveRestart, unsynced: true, once: true},
 	{name: largeStream, about: "ten times as many messages, on 1,000 subjects: memory, disk and the start", drive: driveLargeStream, once: true, unsynced: true},
 	{name: diskUse, about: "disk with one message, and a minute after 200 MB were published and purged", drive: driveDisk, once: true, unsynced: true},
@@ -124,7 +129,7 @@ var works = []work{
 	{name: diskLimited, about: "the most disk that a stream with max_bytes of 128 MB takes, if it is free", drive: driveDiskLimited, once: true, unsynced: true},
 	{name: diskCompressed, about: "disk for 144 MB of JSON log lines with compression", drive: driveDiskCompressed, once: true, unsynced: true},
 	{name: replay, about: "an ordered consumer reads a stream after a restart", drive: driveReplay},
-	{name: delivery, about: "time from publish to delivery at 5,000 messages a second", drive: driveDelivery},
+	{name: delivery, about: "time from publish to delivery at 5,000 messages a second; and the floor, that of a bare server which only syncs", drive: driveDelivery},
 	{name: publishBatch, about: "atomic batches of 500 messages, one client", drive: drivePublishBatch, always: true},
 	{name: workQueue, about: "messages through a work queue, from publish until they are acked and gone", drive: driveWorkQueue},
 	{name: sourcing, about: "a stream gathers all messages of another one", drive: driveSourcing, once: true},
@@ -144,6 +149,8 @@ var clusterWorks = []work{
 	{name: kvPut, about: "KV put, one client", drive: driveKVPut, always: true, worst: true},
 	{name: kvPut16, about: "KV put, 16 clients", drive: driveKVPut16, always: true},
 	{name: kvGet, about: "KV get, one client; linearizable against a read of any replica", drive: driveKVGet},
+	{name: "kv-get-follower", about: "KV get, one client, which is connected to a follower", drive: followerGets{}.drive},
+	{name: "kv-get-follower-writer", about: "the same, while a client of the leader puts", drive: followerGets{besideWriter: true}.drive},
 	{name: ackSync16, about: "confirmed acks, 16 clients of one consumer", drive: driveAckSync16, always: true},
 	{name: consume, about: "pull consumer, each message acked", drive: driveConsume},
 	{name: fetch, about: "fetch by 100, each message acked", drive: driveFetch},
@@ -159,9 +166,9 @@ const ReplicasOfClusters = 3
 
 func worksOf(replicas int) []work {
 	if replicas == 1 {
-		return slices.Concat(works, spreadWorks, applicationWorks, mqttWorks)
+		return slices.Concat(works, spreadWorks, applicationWorks, bulkWorks, mqttWorks)
 	}
-	return slices.Concat(clusterWorks, spreadWorks, applicationWorks)
+	return slices.Concat(clusterWorks, spreadWorks, applicationWorks, bulkWorks)
 }
 
 // Works returns a line for each work with so many replicas: its name and what it does.

@@ -61,8 +61,8 @@ type Options struct {
 	AlwaysClustered bool
 	// Anonymous leaves out the accounts and users.
 	Anonymous bool
-	// Accounts and JetStream are added to these blocks of each configuration file, Settings to its top level.
-	Accounts, JetStream, Settings string
+	// Accounts, Cluster and JetStream are added to these blocks of each configuration file, Settings to its top level.
+	Accounts, Cluster, JetStream, Settings string
 
 	// Output, if not nil, is called for each new process, and takes its output in place of the log file. It is closed after the exit.
 	Output func(*Server) io.WriteCloser

@@ -39,6 +39,7 @@ func (s *Server) config() string {
 		if o.Routes != nil {
 			at.routes = o.Routes(s.index)
 		}
+		b.WriteString(o.Cluster)
 		line("  routes: [")
 		for _, route := range at.routes {
 			line("    \"nats://%s\"", route)
