@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"encoding/binary"
-	"math"
 	"slices"
 
 	"weir/model/effect"
@@ -19,9 +18,6 @@ type Outlet struct {
 	Server ident.Server
 	Boot   uint64
 }
-
-// Unreported stands for the stream sequence in the answer of an outlet before 0.7.0, which reports only consumer sequences.
-const Unreported = math.MaxUint64
 
 // outlets is the promise that each delivery with a consumer sequence above after has left through one of all, or not at all. If all is
 // empty, nothing is promised.

@@ -2,7 +2,7 @@ package consumer
 
 // A settlement counts messages as delivered that may never have left the old leader (credit.go). These messages are reserved. A worker may
 // hold any of them, so they wait for their ack wait like other pending messages. But if the stream removed one during that wait, a message
-// could be lost although its workers keep up. So the leader ends the wait of a reserved message that the stream is about to remove.
+// could be lost although its workers keep up. So the leader ends the wait of a reserved message that a limit can remove.
 //
 // The mark is replicated, because the leader may change again during the wait. It ends when a worker answers the message in any way, and
 // when the message is due.
@@ -34,6 +34,13 @@ func (s *State) AppendReserved(dst []uint64) []uint64 {
 func (s *State) Reserved(seq uint64) bool {
 	e := s.pending.find(seq)
 	return e != nil && e.isReserved()
+}
+
+// Reservation returns the delivery as which a reserved message was settled, and the end of its ack wait in Unix nanoseconds.
+func (s *State) Reservation(seq uint64) (d Delivery, ackBy int64) {
+	e := s.pending.find(seq)
+	d = Delivery{StreamSeq: seq, ConsumerSeq: e.cseq, Deliveries: uint64(e.deliveries)}
+	return d, e.deadline
 }
 
 // Expedite ends the ack wait of a reserved message now. It has no effect on any other message.

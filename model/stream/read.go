@@ -179,25 +179,19 @@ func (m *Machine) Keeps(u Upcoming, now int64, span time.Duration) bool {
 	return m.consumers.Keeps(u, now, span)
 }
 
-// Inflow is what a stream has gained during a span of time.
-type Inflow = consumerset.Inflow
+// LimitCanRemove reports whether a limit of the present configuration can remove a stored message before a time, in Unix nanoseconds. A
+// limit of count or size that discards old messages always can, because any number of messages may be published.
+func (m *Machine) LimitCanRemove(seq uint64, before int64) bool {
+	if !m.index.Live().Contains(seq) {
+		return false
+	}
 
-// Outlook says how far a forecast looks ahead, and which publishes it goes by.
-type Outlook = consumerset.Outlook
-
-// LatestInflow measures the span of time that ends with the last publish. now is in Unix nanoseconds.
-func (m *Machine) LatestInflow(now int64, span time.Duration) Inflow {
-	return m.consumers.LatestInflow(now, span)
-}
-
-// Expires reports whether max_age or a TTL will remove a message within a span of time from now, which is in Unix nanoseconds.
-func (m *Machine) Expires(seq uint64, now int64, span time.Duration) bool {
-	return m.consumers.Expires(seq, now, span)
-}
-
-// Displaces reports whether max_msgs or max_bytes is expected to remove the messages up to a sequence. now is in Unix nanoseconds.
-func (m *Machine) Displaces(seq uint64, now int64, o Outlook) bool {
-	return m.consumers.Displaces(seq, now, o)
+	c := m.config
+	displaces := c.Discard == jsapi.DiscardOld && (c.MaxMsgs > 0 || c.MaxBytes > 0)
+	replaces := c.MaxMsgsPerSubject > 0 && !c.DiscardNewPerSubject // under either discard policy
+	expiresAt := m.index.ExpiresAt(seq, int64(c.MaxAge), c.AllowMsgTTL)
+	expires := expiresAt != 0 && expiresAt < before
+	return displaces || replaces || expires
 }
 
 // TakeUnadvised reports whether messages were terminated without an advisory since the last call.

@@ -51,16 +51,14 @@ func TestJobsThatExpireDuringAFailoverHideNoOthers(t *testing.T) {
 }
 
 // A worker that is told that there are no more jobs may not ask again before the reserved jobs expire.
-func TestFetchInTheFirstSecondAfterACrash(t *testing.T) {
+func TestFirstFetchAfterACrash(t *testing.T) {
 	const short, noWait = `,"max_age":10000000000`, `{"batch":500,"no_wait":true}`
 	cases := []struct {
 		name, stream, request, want string
-		// The answer takes from after to 100 ms more.
-		after time.Duration
 	}{
 		{name: "no_wait", stream: short, request: noWait, want: "S.C.2.1001."},
-		{name: "short expiry", stream: short, request: `{"batch":500,"expires":300000000}`, want: "S.C.2.1001.", after: 200 * time.Millisecond},
-		{name: "long expiry", stream: short, request: `{"batch":500,"expires":5000000000}`, want: "S.C.2.1001.", after: 950 * time.Millisecond},
+		{name: "short expiry", stream: short, request: `{"batch":500,"expires":300000000}`, want: "S.C.2.1001."},
+		{name: "long expiry", stream: short, request: `{"batch":500,"expires":5000000000}`, want: "S.C.2.1001."},
 		{name: "no limit", request: noWait, want: "404 No Messages"},
 	}
 	for _, tc := range cases {
@@ -75,12 +73,12 @@ func TestFetchInTheFirstSecondAfterACrash(t *testing.T) {
 			c.publish(nextC, c.inbox, tc.request)
 			began := c.rig.now.Mono
 			took := func() time.Duration { return time.Duration(c.rig.now.Mono - began) }
-			for c.received() == "" && took() < tc.after+100*time.Millisecond {
+			for c.received() == "" && took() < 100*time.Millisecond {
 				c.l.workWithoutSync()
 				c.l.sync()
 			}
-			if got := c.received(); took() < tc.after || !strings.Contains(got, tc.want) {
-				t.Errorf("got %.200q after %v, want %q after %v", got, took(), tc.want, tc.after)
+			if got := c.received(); !strings.Contains(got, tc.want) {
+				t.Errorf("got %.200q after %v, want %q", got, took(), tc.want)
 			}
 		})
 	}

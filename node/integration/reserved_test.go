@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	oneMinute = "60000000000"
-	oneHour   = "3600000000000"
+	oneHour = "3600000000000"
+	oneWeek = "604800000000000"
 )
 
 // A worker without credit waits for a sync in each round. On a short stream it would fall behind, and lose messages.
@@ -74,8 +74,8 @@ func TestPinnedServerGivesNoCreditForJobsThatACrashWouldLetExpire(t *testing.T) 
 // that nobody has got is 1,001.
 type crashedServer struct {
 	*worker
-	// reserved are the jobs that the settlement has made pending.
-	reserved []uint64
+	// reserved is the number of jobs that the settlement has made pending.
+	reserved int
 }
 
 // crashWithCredit stores 4,000 jobs, of which job 1,001 has the given TTL, lets a worker fetch 1,000, and restarts the server.
@@ -87,11 +87,12 @@ func crashWithCredit(t *testing.T, stream, consumer, ttl string) *crashedServer 
 	c.store(2999, "")
 	c.createWorker(consumer)
 	c.fetch(100, 0)
+	c.l.settle()
+	c.reserved = int(c.state(0).Credit())
 	c.restart()
 
-	c.reserved = c.state(0).AppendReserved(nil)
-	if !c.state(0).Reserved(1001) || !c.state(0).Reserved(1002) {
-		t.Fatalf("the crash has reserved the jobs %v", c.reserved)
+	if last := c.state(0).Delivered().Stream; last < 1002 {
+		t.Fatalf("the crash has reserved only the jobs up to %d", last)
 	}
 	return c
 }
@@ -121,148 +122,95 @@ func (c *crashedServer) wait(d time.Duration) { c.l.run(int(int64(d) / engine.Ti
 // expectDue checks how many jobs wait for their redelivery.
 func (c *crashedServer) expectDue(want int) {
 	c.l.t.Helper()
+	c.l.settle()
 	if due := c.state(0).NumQueued(); due != want {
-		c.l.t.Fatalf("%d jobs are due, want %d; the crash has reserved %d", due, want, len(c.reserved))
+		c.l.t.Fatalf("%d jobs are due, want %d; the crash has reserved %d", due, want, c.reserved)
 	}
 }
 
-func TestReservedJobsComeBeforeTheyExpire(t *testing.T) {
-	for _, restarts := range []int{0, 1} { // a later leader has to know which jobs are reserved
-		c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
-		for range restarts {
-			c.restart()
-		}
+func maxAgeOf(d time.Duration) string { return fmt.Sprintf(`,"max_age":%d`, d) }
 
-		c.wait(500 * time.Millisecond)
-		c.expectDue(0)
-		c.wait(time.Second)
-		c.expectDue(len(c.reserved))
-		c.ask(nextC, "500", "S.C.2.1001.")
-	}
-}
-
-func TestOnlyTheReservedJobWithAShortTTLComesEarly(t *testing.T) {
-	c := crashWithCredit(t, `,"allow_msg_ttl":true`, "", "4s")
-
-	c.wait(3 * time.Second)
-	c.expectDue(1)
-	c.ask(nextC, "1", "S.C.2.1001.")
-}
-
-// A worker that polls may not ask during the few seconds between the end of the ack wait and the expiry.
-func TestReservedJobsThatBarelyOutlastTheirAckWaitComeEarly(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":40000000000`, "", "")
-	c.wait(2 * time.Second)
-	c.expectDue(len(c.reserved))
-}
-
-func TestReservedJobsComeBeforeTheNextBatch(t *testing.T) {
-	for _, limit := range []string{`,"max_msgs":4000`, `,"max_bytes":144000`, `,"max_msgs":4000,"retention":"workqueue"`} {
-		t.Run(limit, func(t *testing.T) {
-			c := crashWithCredit(t, limit, "", "")
-			c.wait(500 * time.Millisecond)
-			c.expectDue(0)
-			c.wait(time.Second)
-			c.expectDue(len(c.reserved))
+func TestReservedJobsComeAtOnceIfALimitCanRemoveThem(t *testing.T) {
+	for _, limits := range []string{
+		maxAgeOf(time.Minute),
+		maxAgeOf(25*time.Hour - time.Minute),
+		`,"max_msgs":1000000`,
+		`,"max_bytes":10000000,"retention":"workqueue"`,
+		`,"max_msgs_per_subject":1000000`,
+		`,"max_msgs_per_subject":1000000,"discard":"new"`,
+	} {
+		t.Run(limits, func(t *testing.T) {
+			c := crashWithCredit(t, limits, `,"ack_wait":`+oneHour, "")
+			c.expectDue(c.reserved)
 			c.ask(nextC, "500", "S.C.2.1001.")
 		})
 	}
 }
 
-func TestLongPauseDoesNotHideAProducerOfBatches(t *testing.T) {
-	c := &crashedServer{worker: &worker{caller: newLockstep(t, 1, `,"max_msgs":4000`).caller(0)}}
-	c.store(4000, "")
-	c.wait(time.Minute)
-	c.createWorker("")
-	c.fetch(100, 0)
-	c.restart()
-
-	c.store(1, "")
-	c.wait(2 * time.Second)
-	c.ask(nextC, "500", "S.C.2.1001.")
-}
-
-func TestReservedJobsAreWatchedAsTheStreamGrows(t *testing.T) {
-	c := crashWithCredit(t, `,"max_bytes":2000000`, "", "")
-	c.wait(2 * time.Second)
-	c.expectDue(0)
-
-	// These messages are few, and far larger than the stream's average.
-	for range 10 {
-		c.publish("s.0", "", strings.Repeat("x", 50_000))
-		c.l.settle()
-	}
-	c.expectDue(len(c.reserved))
-}
-
-func TestReservedJobsThatStayWaitForTheirAckWait(t *testing.T) {
-	for _, limits := range []string{"", `,"max_age":` + oneMinute, `,"max_msgs":100000`, `,"max_msgs":4100,"discard":"new"`} {
+func TestReservedJobsThatNoLimitCanRemoveWaitForTheirAckWait(t *testing.T) {
+	for _, limits := range []string{
+		"",
+		maxAgeOf(24*time.Hour + time.Minute),
+		`,"max_msgs":4000,"max_bytes":10000000,"discard":"new"`,
+		`,"max_msgs_per_subject":4000,"discard":"new","discard_new_per_subject":true`,
+		`,"allow_msg_ttl":true,"allow_rollup_hdrs":true,"retention":"workqueue"`,
+	} {
 		t.Run(limits, func(t *testing.T) {
 			c := crashWithCredit(t, limits, "", "")
-			for range 29 {
-				c.store(100, "")
-				c.wait(time.Second)
-				c.expectDue(0)
-			}
+			c.wait(29 * time.Second)
+			c.expectDue(0)
+			c.wait(2 * time.Second)
+			c.ask(nextC, "500", "S.C.2.1001.")
 		})
 	}
 }
 
-func TestReservedJobInProgressDoesNotComeEarly(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
-	c.publish("$JS.ACK.S.C.1.1001.1001.1.0", "", "+WPI")
+func TestReservedJobGoesByItsOwnTTL(t *testing.T) {
+	const ttls = `,"allow_msg_ttl":true`
+	c := crashWithCredit(t, ttls, "", "23h")
+	c.expectDue(1)
+	c.ask(nextC, "1", "S.C.2.1001.")
 
-	c.wait(2 * time.Second)
-	c.expectDue(len(c.reserved) - 1)
+	crashWithCredit(t, ttls, "", "25h").expectDue(0)
+
+	c = crashWithCredit(t, ttls+maxAgeOf(time.Hour), "", "never")
+	c.expectDue(c.reserved - 1)
 }
 
-// slowDown makes each sync take about 80 ms, and lets the worker fetch a few batches of new jobs at that pace.
-func (c *crashedServer) slowDown(batch int) {
-	c.l.syncDelay = 80 * time.Millisecond
-	for range 10 {
-		last := c.state(0).Delivered().Stream + uint64(batch)
-		c.ask(nextC, fmt.Sprint(batch), fmt.Sprintf("S.C.1.%d.", last))
-		c.answer("+ACK")
-		c.l.settle()
-		c.wait(time.Second)
+func TestReservedJobGoesByItsOwnAge(t *testing.T) {
+	c := &crashedServer{worker: &worker{caller: newLockstep(t, 1, maxAgeOf(24*time.Hour+time.Minute)).caller(0)}}
+	c.store(1001, "")
+	c.wait(40 * time.Second)
+	c.store(999, "")
+	c.createWorker("")
+	c.fetch(100, 0)
+	c.restart()
+
+	c.l.settle()
+	if s := c.state(0); s.Reserved(1001) || !s.Reserved(1002) {
+		t.Errorf("the jobs %v still wait, want those from 1002 on", s.AppendReserved(nil))
 	}
 }
 
-// Each fetch of a redelivery waits for a sync, so a worker with small batches needs more than a few seconds for the reserved jobs.
-func TestReservedJobsComeInTimeForAWorkerThatFetchesOneByOne(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":35000000000`, "")
-	if len(c.reserved) < 80 {
-		t.Fatalf("only %d jobs are reserved, which the worker can fetch in a few seconds", len(c.reserved))
+func TestNewLimitEndsTheWaitOfReservedJobs(t *testing.T) {
+	for _, restarts := range []int{0, 1} { // a later leader has to know which jobs are reserved
+		c := crashWithCredit(t, "", "", "")
+		c.publish("$JS.ACK.S.C.1.1001.1001.1.0", "", "+WPI") // this job is no longer in doubt
+		for range restarts {
+			c.restart()
+		}
+
+		c.ask("$JS.API.STREAM.UPDATE.S", c.l.config(`,"max_age":`+oneWeek), oneWeek)
+		c.expectDue(0)
+		c.ask("$JS.API.STREAM.UPDATE.S", c.l.config(`,"max_msgs":5000`), `"max_msgs":5000`)
+		c.expectDue(c.reserved - 1)
 	}
-	c.wait(2 * time.Second)
+}
+
+func TestLongerAckWaitEndsTheWaitOfReservedJobs(t *testing.T) {
+	c := crashWithCredit(t, `,"max_age":`+oneWeek, "", "")
+	c.createWorker(`,"ack_wait":` + oneHour)
 	c.expectDue(0)
-
-	c.l.syncDelay = 80 * time.Millisecond
-	for range 10 {
-		c.ask(nextC, "1", "S.C.")
-		c.answer("+ACK")
-		c.l.settle()
-		c.wait(time.Second)
-	}
-	if waiting := c.state(0).NumReserved(); waiting > 0 {
-		t.Errorf("%d jobs still wait for their ack wait", waiting)
-	}
-}
-
-func TestReservedJobsComeNoEarlierOnASlowDiskIfBatchesAreLarge(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":35000000000`, "")
-	c.slowDown(100)
-
-	c.wait(15 * time.Second)
-	c.expectDue(0)
-}
-
-// Workers commonly update their consumer whenever they start.
-func TestUpdateOfTheConsumerDoesNotPutReservedJobsOff(t *testing.T) {
-	c := crashWithCredit(t, `,"max_age":`+oneMinute, `,"ack_wait":`+oneHour, "")
-	for i := range 4 {
-		c.createWorker(fmt.Sprintf(`,"ack_wait":%s,"description":"%d"`, oneHour, i))
-		c.wait(400 * time.Millisecond)
-	}
-	c.expectDue(len(c.reserved))
+	c.createWorker(`,"ack_wait":` + oneWeek)
+	c.expectDue(c.reserved)
 }

@@ -218,16 +218,8 @@ func (d *deliveries) Keeps(id ident.Group, messages stream.Upcoming, span time.D
 	return d.groups.Get(id).Stream.Keeps(messages, d.step.Wall, span)
 }
 
-func (d *deliveries) LatestInflow(id ident.Group, span time.Duration) stream.Inflow {
-	return d.groups.Get(id).Stream.LatestInflow(d.step.Wall, span)
-}
-
-func (d *deliveries) Expires(id ident.Group, seq uint64, span time.Duration) bool {
-	return d.groups.Get(id).Stream.Expires(seq, d.step.Wall, span)
-}
-
-func (d *deliveries) Displaces(id ident.Group, seq uint64, o stream.Outlook) bool {
-	return d.groups.Get(id).Stream.Displaces(seq, d.step.Wall, o)
+func (d *deliveries) LimitCanRemove(id ident.Group, seq uint64, before int64) bool {
+	return d.groups.Get(id).Stream.LimitCanRemove(seq, before)
 }
 
 func (d *deliveries) ConfirmLeader(id ident.Group, consumer, token uint64) {

@@ -60,6 +60,7 @@ func (o *observer) Effect(g *multiraft.Group, batch *replica.Batch, f *effect.Ef
 	case effect.StreamUpdated:
 		if g.Serving() { // the end of a restore arrives as an update
 			o.dispatcher.StreamLed(o.step.Mono, g.ID)
+			o.dispatcher.StreamUpdated(g.ID)
 		}
 		o.copies.mirrors.Configure(g.ID)
 		o.copies.mirrors.ReconcileFeeds(g.ID) // the new retention policy may need none
@@ -124,7 +125,6 @@ func (o *observer) consumerEffect(g *multiraft.Group, ours bool, f *effect.Effec
 // changed the configuration.
 func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	if stored {
-		o.dispatcher.Stored(o.step.Mono, g.ID)
 		o.copies.mirrors.Stored(g.ID)
 	}
 	if changed {

@@ -33,7 +33,7 @@ func (d *deliveries) AskOutlet(id ident.Group, o consumer.Outlet, questions []de
 		names[i] = q.Name
 	}
 	term := d.groups.Get(id).Replica.Term()
-	d.forwarder.Outlets.Ask(id, term, o, names, func(i int, passed consumer.Position, known bool) {
+	d.forwarder.Outlets.Ask(id, term, o, names, func(i int, passed consumer.Passed, known bool) {
 		d.dispatcher.Passed(questions[i], passed, known)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"weir/model/deadline"
+	"weir/model/jsapi"
 )
 
 // Before rules.ReservedMessages, a leader may use credit only for messages that outlast a whole ack wait. This file has that forecast.
@@ -59,7 +60,7 @@ func (s *Set) ttlEnds(selected Seqs, first, count uint64, until int64) bool {
 // time.
 func (s *Set) isDisplaced(seq uint64, since int64) bool {
 	c, x := s.config, s.index
-	if !s.discardsOld() {
+	if c.Discard != jsapi.DiscardOld {
 		return false
 	}
 

@@ -41,10 +41,11 @@ type activeConsumer struct {
 	rate rateLimiter
 	out  outbox
 
-	credit   credit
-	reserved reservations
-	outlets  outlets
-	inquiry  inquiry
+	credit  credit
+	outlets outlets
+	inquiry inquiry
+	// reservedChecked says that expediteReserved has dealt with the present reserved messages, under the present configurations.
+	reservedChecked bool
 	// proposals are those in flight, InFlightMax at most. Requests do not expire while there are any, because they may
 	// bring messages for them.
 	proposals []proposal
@@ -105,7 +106,7 @@ func (c *activeConsumer) configure(state *consumer.State) {
 	if c.config.Push() {
 		c.configurePush()
 	}
-	c.watchReserved() // an update settles credit too
+	c.reservedChecked = false // an update settles credit, and may lengthen the ack wait
 	c.mark()
 	c.rearm()
 }
@@ -216,12 +217,15 @@ func (c *activeConsumer) pump(expected int) {
 	if !inquired {
 		return
 	}
+	expedited := c.expediteReserved(state.State)
+	if !expedited {
+		return
+	}
 	c.out.pruneRecalled(state)
 	if c.push != nil {
 		c.push.pump(state, expected)
 		return
 	}
-	c.offerReserved(state)
 	c.pull.pump(state, expected)
 }
 
@@ -340,7 +344,6 @@ func (c *activeConsumer) tick() {
 	}
 	c.out.recallIfDue()
 	c.checkCredit()
-	c.checkReserved()
 	c.pull.expirePin()
 
 	// A Deliver in flight counts on the waiting requests. If they ended now, its messages would be recorded with nobody to take them.
@@ -373,7 +376,6 @@ func (c *activeConsumer) deadline() int64 {
 	consider(c.out.heldUntil)
 	consider(c.out.recallAt())
 	consider(c.creditCheckAt())
-	consider(c.reserved.checkAt)
 	consider(c.pull.pin.until)
 	for _, r := range c.pull.waiting.all() {
 		if !c.overdue { // otherwise catchUp ends the expired requests, and a timer in the past would fire again and again

@@ -258,7 +258,7 @@ func (c *activeConsumer) sentApplied(e *effect.Effect) {
 
 	c.checkRecord(&k.unapplied[0], e)
 	if settles := k.unapplied[0].last.Stream == consumer.Settlement.StreamSeq; settles {
-		c.watchReserved()
+		c.reservedChecked = false
 	}
 	k.unapplied = slices.Delete(k.unapplied, 0, 1)
 	if len(k.unapplied) == 0 {

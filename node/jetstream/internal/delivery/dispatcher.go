@@ -131,12 +131,8 @@ type Env interface {
 	Reserves(group ident.Group) bool
 	// Keeps reports whether a stream that allows credit is expected to keep messages for a span of time.
 	Keeps(group ident.Group, messages stream.Upcoming, span time.Duration) bool
-	// LatestInflow returns what a stream has gained during the span of time that ends with its last publish.
-	LatestInflow(group ident.Group, span time.Duration) stream.Inflow
-	// Expires reports whether a message will expire within a span of time.
-	Expires(group ident.Group, seq uint64, span time.Duration) bool
-	// Displaces reports whether new messages are expected to push the messages up to a sequence out of a stream.
-	Displaces(group ident.Group, seq uint64, o stream.Outlook) bool
+	// LimitCanRemove reports whether a limit of a stream can remove a message before a time, in Unix nanoseconds.
+	LimitCanRemove(group ident.Group, seq uint64, before int64) bool
 	// ConfirmLeader checks that no other server has been elected to lead the stream. LeaderConfirmed follows, possibly at once.
 	ConfirmLeader(group ident.Group, id, token uint64)
 	// Feeds reports whether a push consumer feeds another stream, in which case its deliver subject needs no subscriber.

@@ -85,6 +85,11 @@ func (u *unblocked) use(count int) {
 	u.due = max(u.due-count, 0)
 }
 
+// expectDue reports that the leader has proposed to make pending messages deliverable. A Deliver then shares the sync of these commands,
+// and keeps the waiting requests from ending. The messages are not counted: if a limit removed them, their count would rule out credit
+// for as many deliveries.
+func (u *unblocked) expectDue() { u.due = max(u.due, 1) }
+
 // ExpectAck reports that an ack of any kind is about to be proposed. The Deliver that it makes possible then follows it without waiting
 // for its commit, and both share one sync. urgent is set if a client may be waiting for that commit all the same.
 func (d *Dispatcher) ExpectAck(group ident.Group, ack *command.Command) (urgent bool) {

@@ -13,8 +13,6 @@ type ledStream struct {
 	// busy has at least the consumers that are underWay. A timeout concerns only those, and a stream may have thousands of others.
 	busy  []*activeConsumer
 	added uint64
-	// watching has at least the consumers whose reserved messages are watched. Dispatcher.Stored drops the others.
-	watching []*activeConsumer
 }
 
 // membership is what a consumer knows about its place in a ledStream.
@@ -39,7 +37,6 @@ func (g *ledStream) remove(c *activeConsumer) {
 	if c.listedBusy {
 		g.busy = without(g.busy, c)
 	}
-	g.watching = slices.DeleteFunc(g.watching, func(other *activeConsumer) bool { return other == c })
 	c.membership = membership{}
 }
 

@@ -90,7 +90,7 @@ func (w clusterWorld) answer(o consumer.Outlet, passed uint64, known bool) {
 	if len(w.cluster.asked[o]) != 1 {
 		w.t.Fatalf("%v has not been asked: %v", o, w.cluster.asked)
 	}
-	w.dispatcher.Passed(w.cluster.asked[o][0], consumer.Position{Consumer: passed, Stream: passed}, known)
+	w.dispatcher.Passed(w.cluster.asked[o][0], consumer.Passed{Last: consumer.Position{Consumer: passed, Stream: passed}}, known)
 }
 
 func (w clusterWorld) expectOutlets(want ...consumer.Outlet) {

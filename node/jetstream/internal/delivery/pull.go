@@ -76,8 +76,6 @@ type puller struct {
 	impatient bool
 	// recheckAt is when the consumer is pumped again for such a request, or 0.
 	recheckAt int64
-	// lastBatch is the number of messages that the latest request has asked for, or 0 before the first request.
-	lastBatch int
 	// swept is the position in waiting at which dropUninterested continues.
 	swept int
 	// pin is the pinned client, with the priority policy pinned_client.
@@ -106,7 +104,6 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	}
 
 	p.consumer.active = p.now
-	p.lastBatch = parsed.Batch
 	if parsed.NoWait {
 		if s := p.refuseNoWait(&parsed); s != statusNone {
 			return statuses[s].text
@@ -163,8 +160,8 @@ func (p *puller) refuseNoWait(r *jsapi.PullRequest) status {
 
 	pending := state.NumPending() + uint64(max(state.NumQueued(), len(p.consumer.out.recalled)))
 	if pending == 0 {
-		if p.consumer.inGrace() && !p.full() {
-			return statusNone // offerReserved may find messages, and otherwise pump ends the request
+		if state.NumReserved() > 0 && !p.full() {
+			return statusNone // these messages may be about to come again, and otherwise pump ends the request
 		}
 		if r.Expires == 0 || r.Served {
 			return statusNoMessages

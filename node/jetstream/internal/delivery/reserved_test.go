@@ -7,7 +7,7 @@ import (
 
 	"weir/model/command"
 	"weir/model/consumer"
-	"weir/model/effect"
+	"weir/model/jsapi"
 	"weir/model/rules"
 )
 
@@ -43,13 +43,12 @@ func (w clusterWorld) expectReserved(want ...uint64) {
 
 func TestJobsThatWerePassedOnDoNotComeEarly(t *testing.T) {
 	w := crashAfterPulls(t, "a", "a")
-	w.displaced = 100
-	w.tick(int64(answerGrace)) // the outlet is slow to answer
+	w.limited = true
+	w.tick(int64(time.Second)) // the outlet is slow to answer
 	w.commit()
 
 	w.answer(serverA, 22, true)
 	w.expectReserved()
-	w.tick(int64(checkInterval))
 	w.expect("a", "23/1")
 	if s := w.states[0]; !s.AwaitsAck(21, 1) || !s.AwaitsAck(22, 1) {
 		t.Error("the jobs that the worker holds do not wait for their acks")
@@ -72,32 +71,8 @@ func TestAnswerBeyondAllDeliveriesEndsNoReservation(t *testing.T) {
 
 func TestAnswerWithoutAStreamSequenceEndsNoReservation(t *testing.T) {
 	w := crashAfterPulls(t, "a", "a")
-	w.dispatcher.Passed(w.cluster.asked[serverA][0], consumer.Position{Consumer: 22}, true)
+	w.dispatcher.Passed(w.cluster.asked[serverA][0], consumer.Passed{Last: consumer.Position{Consumer: 22}}, true)
 	w.expectReserved(21, 22)
-}
-
-func TestJobsThatAnOlderOutletHasPassedOnAreNotReserved(t *testing.T) {
-	w := crashAfterPulls(t, "a", "a")
-	w.dispatcher.Passed(w.cluster.asked[serverA][0], consumer.Position{Consumer: 22, Stream: consumer.Unreported}, true)
-	w.expectReserved()
-}
-
-// If the jobs 101 and 102 were sent and then removed, the settlement gives their consumer sequences to 103 and 104, which no worker has.
-func TestOlderOutletConfirmsNoJobBeyondThoseThatItMustHavePassed(t *testing.T) {
-	q := inquiry{recorded: 20, next: 101}
-	for passed, want := range map[uint64]uint64{0: 100, 20: 100, 22: 102} {
-		if got := q.reached(consumer.Position{Consumer: passed, Stream: consumer.Unreported}); got != want {
-			t.Errorf("consumer sequence %d confirms the jobs up to %d, want %d", passed, got, want)
-		}
-	}
-}
-
-func TestPurgeHidesWhereUnrecordedDeliveriesBegan(t *testing.T) {
-	state := withCredit(t).states[0]
-	state.Purged(&consumer.Batch{Out: new(effect.List)}, 23)
-	if got := firstUnrecorded(state); got > 21 {
-		t.Errorf("unrecorded deliveries are said to begin at job %d, but job 21 may have been sent", got)
-	}
 }
 
 func TestJobsOfAnEarlierSettlementStayReserved(t *testing.T) {
@@ -126,14 +101,106 @@ func TestNakDuringTheInquiryKeepsItsDelay(t *testing.T) {
 	}
 }
 
-func TestGrowthOfTheStreamExpeditesWithoutATimer(t *testing.T) {
-	w := crashAfterPulls(t)
-	reserved := w.states[0].AppendReserved(nil)
-	w.answer(serverA, 0, false)
-	w.dispatcher.Stored(w.now, testGroup)
-	w.expectReserved(reserved...)
+// answerJobs answers for an outlet that has passed on these jobs, none of which follows another directly.
+func (w clusterWorld) answerJobs(o consumer.Outlet, jobs ...uint64) {
+	var passed consumer.Passed
+	for _, job := range jobs {
+		passed.Last = consumer.Position{Consumer: job, Stream: job}
+		passed.Ranges = append(passed.Ranges, consumer.Range{FirstConsumer: job, LastConsumer: job, FirstStream: job, LastStream: job})
+	}
+	w.dispatcher.Passed(w.cluster.asked[o][0], passed, true)
+}
 
-	w.displaced = 22
-	w.dispatcher.Stored(w.now, testGroup)
-	w.expectReserved(reserved[2:]...)
+func TestSurvivorKeepsItsJobsAlthoughAnotherOutletHasFailed(t *testing.T) {
+	for _, trouble := range []string{"none", "commands are refused", "the next leader fails too"} {
+		t.Run(trouble, func(t *testing.T) {
+			w := crashAfterPulls(t, "a", "b", "a", "b")
+			w.limited = true
+			if trouble == "the next leader fails too" {
+				w.crash()
+			}
+			w.answer(serverB, 0, false)
+			w.commit()
+
+			w.refuses = trouble == "commands are refused"
+			w.answerJobs(serverA, 21, 23)
+			w.commit()
+			w.refuses = false
+			w.tick(RetryNanos)
+			w.expect("a", "22/2", "24/2", "25/2")
+		})
+	}
+}
+
+func TestOnlyTheJobThatNoSurvivorNamesIsInDoubt(t *testing.T) {
+	w := crashAfterPulls(t, "a", "b", "a", "b", "a")
+	w.answerJobs(serverA, 21, 23, 25)
+	w.answerJobs(serverB, 22)
+	w.expectReserved(24)
+}
+
+func TestWhichRangesShowThatAJobWasReceived(t *testing.T) {
+	state := withCredit(t).states[0]
+	job := consumer.Delivery{ConsumerSeq: 11, StreamSeq: 103}
+	for _, tc := range []struct {
+		name                     string
+		recorded                 uint64
+		consumerSeqs, streamSeqs [2]uint64
+		received                 bool
+	}{
+		{name: "sent behind two removed jobs", recorded: 10, consumerSeqs: [2]uint64{13, 13}, streamSeqs: [2]uint64{103, 103}, received: true},
+		{name: "only the removed jobs were sent", recorded: 10, consumerSeqs: [2]uint64{11, 12}, streamSeqs: [2]uint64{101, 102}},
+		{name: "skipped after an earlier settlement", recorded: 15, consumerSeqs: [2]uint64{15, 16}, streamSeqs: [2]uint64{50, 107}},
+		{name: "sent before a reset", recorded: 10, consumerSeqs: [2]uint64{1, 5}, streamSeqs: [2]uint64{101, 105}},
+		{name: "sent by an earlier consumer", recorded: 10, consumerSeqs: [2]uint64{1, 500}, streamSeqs: [2]uint64{1, 500}},
+	} {
+		r := consumer.Range{
+			FirstConsumer: tc.consumerSeqs[0], LastConsumer: tc.consumerSeqs[1], FirstStream: tc.streamSeqs[0], LastStream: tc.streamSeqs[1],
+		}
+		passed := consumer.Passed{Last: consumer.Position{Consumer: r.LastConsumer, Stream: r.LastStream}, Ranges: []consumer.Range{r}}
+		q := inquiry{recorded: tc.recorded, answers: []consumer.Passed{passed}}
+		if got := q.received(state, job); got != tc.received {
+			t.Errorf("%s: the job counts as received: %t", tc.name, got)
+		}
+	}
+}
+
+func TestRefusedExpediteIsProposedAgain(t *testing.T) {
+	w := crashAfterPulls(t)
+	w.limited, w.refuses = true, true
+	w.answer(serverA, 0, false)
+	w.commit()
+
+	w.refuses = false
+	w.tick(RetryNanos)
+	w.expectReserved()
+}
+
+func TestConsumerWithoutCreditWaitsForNoOutletOnceOneHasFailed(t *testing.T) {
+	w := newClusterWorld(t, jsapi.ConsumerConfig{})
+	w.expect("a", "1/1")
+	w.expect("b", "2/1")
+	w.crash()
+
+	w.answer(serverB, 0, false)
+	w.expect("a", "3/1")
+}
+
+func TestRemovalOfReservedJobsDoesNotRuleCreditOut(t *testing.T) {
+	for _, outletTells := range []bool{false, true} {
+		w := crashAfterPulls(t)
+		w.limited = true
+		reserved := w.states[0].AppendReserved(nil)
+		w.answer(serverA, 20, outletTells)
+		w.commit()
+		for _, seq := range reserved {
+			w.remove(seq)
+		}
+
+		w.fetch("a", 1)
+		w.fetch("a", 1)
+		if w.states[0].Credit() == 0 {
+			t.Errorf("the worker has no credit after two fetches; its server has answered: %t", outletTells)
+		}
+	}
 }

@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"math"
 	"slices"
 
 	"weir/model/command"
@@ -12,7 +11,7 @@ import (
 // An earlier leader may have recorded deliveries, or have had credit for deliveries, that no worker has got. Their messages would wait for
 // the ack wait, and with a max_ack_pending of 1 so would the whole consumer. So a new leader asks the consumer's outlets (outlets.go) for
 // the last consumer sequence that each has passed on, and releases the deliveries above the highest. If any outlet does not tell, a worker
-// may hold any of these messages, and nothing is released.
+// may hold any of these messages, and nothing is released. The other answers still show which reserved messages have reached a worker.
 //
 // The consumer delivers nothing meanwhile. That keeps its messages in order, and lets the next leader ask the same question if this one
 // fails too.
@@ -27,37 +26,35 @@ type Question struct {
 
 // inquiry is what a new leader has learned from the outlets of a consumer.
 type inquiry struct {
-	// open is set until the deliveries are released, or an outlet has failed to tell.
+	// open is set until the leader has acted on the answers.
 	open bool
-	// unanswered counts the outlets that have yet to tell.
+	// incomplete says that an outlet has failed to tell, or that there is none to ask.
+	incomplete bool
+	// reserves says that the consumer has reserved messages, or credit to settle.
+	reserves bool
+	// unanswered counts the outlets that have yet to tell, and answers has what the others have told.
 	unanswered int
-	// passed is the highest consumer sequence among the answers, and passedByAll has the lowest sequence of each kind.
-	passed      uint64
-	passedByAll consumer.Position
+	answers    []consumer.Passed
 	// recorded is the last consumer sequence before this leader's settlement.
 	recorded uint64
-	// next is a stream sequence below which no unrecorded delivery lies.
-	next uint64
 	// refused has the messages for which a worker has sent a NAK meanwhile, which may not be applied yet.
 	refused []uint64
 }
 
 // askOutlets begins the inquiries of a stream. Each outlet is asked once, about all of its consumers.
 func (d *Dispatcher) askOutlets(group ident.Group) {
-	if !d.env.NamesOutlets(group) {
-		return
-	}
-
+	named := d.env.NamesOutlets(group)
 	var asked []consumer.Outlet
 	questions := map[consumer.Outlet][]Question{}
 	for _, c := range d.groups[group].consumers {
 		state := c.state()
-		if !state.MayHaveUnreceived() {
+		if !named || !state.MayHaveUnreceived() {
+			// New messages still wait for the settlement, so that they do not overtake reserved ones that a limit can remove.
+			c.inquiry = inquiry{open: state.Credit() > 0, incomplete: true}
 			continue
 		}
 		c.inquiry = inquiry{open: true, unanswered: len(state.Outlets()), recorded: state.Delivered().Consumer}
-		c.inquiry.next = firstUnrecorded(state)
-		c.inquiry.passedByAll = consumer.Position{Consumer: math.MaxUint64, Stream: math.MaxUint64}
+		c.inquiry.reserves = state.Credit() > 0 || state.NumReserved() > 0
 		for _, o := range state.Outlets() {
 			if !slices.Contains(asked, o) {
 				asked = append(asked, o)
@@ -71,43 +68,24 @@ func (d *Dispatcher) askOutlets(group ident.Group) {
 	}
 }
 
-// Passed takes the answer of an outlet to a question: it has passed on no consumer sequence above passed.Consumer, and will pass on no
-// further delivery of an earlier leader. passed.Stream is the message of that last delivery, 0 if the outlet cannot name it, or
-// consumer.Unreported. known is false if the outlet has not told.
-func (d *Dispatcher) Passed(q Question, passed consumer.Position, known bool) {
+// Passed takes the answer of an outlet to a question, and keeps its ranges. The outlet will pass on no further delivery of an earlier
+// leader. known is false if it has not told.
+func (d *Dispatcher) Passed(q Question, passed consumer.Passed, known bool) {
 	c := q.consumer
 	if c.closed || !c.inquiry.open {
 		return
 	}
 
 	c.inquiry.unanswered--
-	c.inquiry.passed = max(c.inquiry.passed, passed.Consumer)
-	byAll := &c.inquiry.passedByAll
-	byAll.Consumer = min(byAll.Consumer, passed.Consumer)
-	byAll.Stream = min(byAll.Stream, c.inquiry.reached(passed))
-	if !known {
-		c.inquiry = inquiry{}
+	switch {
+	case known:
+		c.inquiry.answers = append(c.inquiry.answers, passed)
+	case c.inquiry.reserves:
+		c.inquiry.incomplete = true
+	default:
+		c.inquiry = inquiry{} // the other answers cannot change anything
 	}
 	c.mark()
-}
-
-// firstUnrecorded returns a lower bound for the stream sequences that the earlier leader has delivered on credit.
-func firstUnrecorded(state *consumer.State) uint64 {
-	// A purge may have moved the consumer past such deliveries, but then it has also removed every pending message.
-	if state.NumAckPending() == 0 {
-		return 1
-	}
-	return consumer.Ahead{State: state}.Next()
-}
-
-// reached returns a stream sequence that the last delivery of an outlet has certainly reached.
-func (q *inquiry) reached(passed consumer.Position) uint64 {
-	if passed.Stream != consumer.Unreported {
-		return passed.Stream
-	}
-	// Each delivery on credit has taken a new message, and so has advanced by at least one stream sequence.
-	onCredit := passed.Consumer - min(q.recorded, passed.Consumer)
-	return q.next + onCredit - 1
 }
 
 // releaseUnreceived ends the inquiry if it can, and reports whether the consumer may deliver.
@@ -120,39 +98,79 @@ func (c *activeConsumer) releaseUnreceived(state *consumer.State) bool {
 		return false
 	}
 
-	c.confirmReceived(state)
-	for _, d := range state.AppendUnreceived(nil, c.inquiry.passed) {
+	confirmed := c.confirmReceived(state)
+	if !confirmed {
+		c.backOff()
+		return false
+	}
+	for _, d := range c.inquiry.unreceived(state) {
 		c.out.release(&item{streamSeq: d.StreamSeq, consumerSeq: d.ConsumerSeq, deliveries: d.Deliveries})
-		c.unblocked.due++ // the Deliver for these messages can share their sync
+		c.unblocked.expectDue()
 	}
 	c.inquiry = inquiry{}
 	return len(c.out.releases) == 0
 }
 
-// confirmReceived reports progress on behalf of the workers that have certainly got reserved messages. These messages are then no longer
-// reserved, and so wait for their ack wait under any later leader too.
-//
-// An outlet gets its deliveries in order, so a delivery has been passed on if every outlet has got at least that far. That holds only among
-// the deliveries of one leader: an outlet may have skipped the messages of an earlier settlement.
-func (c *activeConsumer) confirmReceived(state *consumer.State) {
-	q := &c.inquiry
-	if q.passed > state.Delivered().Consumer {
-		return // the outlet has answered with a mere upper bound, or about an earlier consumer of this name
+// unreceived returns the deliveries that have certainly reached no worker.
+func (q *inquiry) unreceived(state *consumer.State) []consumer.Delivery {
+	if q.incomplete {
+		return nil
 	}
 
+	var highest uint64
+	for _, passed := range q.answers {
+		highest = max(highest, passed.Last.Consumer)
+	}
+	return state.AppendUnreceived(nil, highest)
+}
+
+// confirmReceived reports progress on behalf of the workers that have certainly got reserved messages, and returns false if the stream
+// refuses that. These messages are then no longer reserved, and so wait for their ack wait under any later leader too.
+func (c *activeConsumer) confirmReceived(state *consumer.State) bool {
+	q := &c.inquiry
 	slices.Sort(q.refused)
-	settled := state.AppendUnreceived(nil, q.recorded)
-	for _, d := range settled {
-		// If sent messages were removed before the settlement, it has given their consumer sequences to later messages.
-		received := d.ConsumerSeq <= q.passedByAll.Consumer && d.StreamSeq <= q.passedByAll.Stream
-		_, refused := slices.BinarySearch(q.refused, d.StreamSeq) // progress would replace the delay of the NAK
-		if !received || refused || !state.Reserved(d.StreamSeq) {
+	for _, seq := range state.AppendReserved(nil) {
+		d, _ := state.Reservation(seq)
+		_, refused := slices.BinarySearch(q.refused, seq) // progress would replace the delay of the NAK
+		if refused || !q.received(state, d) {
 			continue
 		}
 		c.command = command.Command{Kind: command.Progress, Consumer: c.key.id, StreamSeq: d.StreamSeq, ConsumerSeq: d.ConsumerSeq,
 			Deliveries: d.Deliveries}
-		c.env.Propose(c.key.group, &c.command) // if the stream takes no commands, the message stays reserved, which loses nothing
+		accepted := c.env.Propose(c.key.group, &c.command)
+		if !accepted {
+			return false
+		}
 	}
+	return true
+}
+
+// received reports whether the answers show that an outlet has passed on a reserved message.
+//
+// Consumer sequences alone cannot show that. If sent messages were removed before a settlement, it has given their consumer sequences to
+// later messages, so d may have been sent with a higher one or not at all.
+func (q *inquiry) received(state *consumer.State, d consumer.Delivery) bool {
+	// Deliveries on credit skip no message. But the deliveries that follow an earlier settlement skip the messages that it has reserved.
+	justSettled := d.ConsumerSeq > q.recorded
+
+	beyond := 0
+	for _, passed := range q.answers {
+		if passed.Last.Consumer > state.Delivered().Consumer {
+			continue // the outlet has answered with a mere upper bound, or about an earlier consumer of this name
+		}
+		r, found := passed.RangeAround(d.StreamSeq)
+		mayHaveSkipped := !justSettled && d.ConsumerSeq < r.FirstConsumer
+		if found && d.ConsumerSeq <= r.LastConsumer && !mayHaveSkipped {
+			return true
+		}
+		if d.ConsumerSeq <= passed.Last.Consumer && d.StreamSeq <= passed.Last.Stream {
+			beyond++
+		}
+	}
+
+	// A former leader and an older server name no ranges. But each outlet gets its deliveries in order, so a delivery has been passed on
+	// if all of them have got at least that far.
+	return justSettled && !q.incomplete && beyond == len(q.answers)
 }
 
 // noteAck takes note of an ack of any kind that is about to be proposed.

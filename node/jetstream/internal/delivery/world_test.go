@@ -116,7 +116,7 @@ type fakeWorld struct {
 	credit        bool // the stream allows credit
 	replicated    bool // the leader is not confirmed at once
 	confirmations []confirmation
-	displaced     uint64 // the last message that the stream expects to push out
+	limited       bool // a limit of the stream can remove any message
 	rules         rules.Version
 
 	cluster *fakeCluster // nil for a standalone server
@@ -184,13 +184,7 @@ func (w *fakeWorld) Reserves(ident.Group) bool { return true }
 
 func (w *fakeWorld) Keeps(ident.Group, stream.Upcoming, time.Duration) bool { return true }
 
-func (w *fakeWorld) LatestInflow(ident.Group, time.Duration) stream.Inflow { return stream.Inflow{} }
-
-func (w *fakeWorld) Expires(ident.Group, uint64, time.Duration) bool { return false }
-
-func (w *fakeWorld) Displaces(_ ident.Group, seq uint64, _ stream.Outlook) bool {
-	return seq <= w.displaced
-}
+func (w *fakeWorld) LimitCanRemove(ident.Group, uint64, int64) bool { return w.limited }
 
 func (w *fakeWorld) ConfirmLeader(_ ident.Group, id, token uint64) {
 	w.confirmations = append(w.confirmations, confirmation{id, token})

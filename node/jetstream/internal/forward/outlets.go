@@ -19,7 +19,8 @@ import (
 const (
 	// passedQuery asks an outlet how far it has got. Its body is the group, the leader's term, the outlet's boot, and the names of
 	// consumers. The answer is empty if the process cannot tell. Otherwise it has the consumer sequence of each consumer's last delivery,
-	// and then the stream sequence of each, all as uvarints. A server before 0.7.0 neither sends nor reads the stream sequences.
+	// then the stream sequence of each, all as uvarints, and then the ranges of each (ranges.go). A server before 0.8.0 neither sends nor
+	// reads the ranges, and one before 0.7.0 not the stream sequences either.
 	passedQuery = "passed"
 	// A leader waits for the answer for passedSlices times passedSliceNanos, which outlasts the outlet's wait for a silent former leader. A
 	// pause of the leader itself uses up only one slice.
@@ -56,6 +57,8 @@ type passedOn struct {
 	recent, older map[consumerName]*lastPassed
 	// forgotten has, for each group, the highest sequence among its forgotten consumers. An answer that is too high only delays messages.
 	forgotten map[ident.Group]uint64
+	// rangesRoom is at least the capacity of all ranges together.
+	rangesRoom int
 
 	// latest is the entry of the latest delivery, and latestPrefix its ack subject up to the consumer's name and the dot behind that.
 	latest       *lastPassed
@@ -68,9 +71,9 @@ type consumerName struct {
 	name  string
 }
 
-// lastPassed is a delivery, and the highest number among the pull requests that have been served up to it.
+// lastPassed is the latest deliveries of a consumer, and the highest number among the pull requests that have been served so far.
 type lastPassed struct {
-	at      consumer.Position
+	consumer.Passed
 	request uint64
 }
 
@@ -86,8 +89,8 @@ func (p *passedOn) note(group ident.Group, request uint64, ackSubject []byte) {
 	// A lower sequence for a later request follows a reset of the consumer. For an earlier request it may be a former leader's straggler.
 	last := p.latest
 	at := positionOf(ackSubject[len(p.latestPrefix):])
-	if at.Consumer > last.at.Consumer || request > last.request {
-		last.at = at
+	if at.Consumer > last.Last.Consumer || request > last.request {
+		p.advance(last, at)
 	}
 	last.request = max(last.request, request)
 }
@@ -148,22 +151,22 @@ func (p *passedOn) beginGeneration() {
 		p.forgotten = map[ident.Group]uint64{}
 	}
 	for key, last := range p.older { // order-free: a maximum
-		p.forgotten[key.group] = max(p.forgotten[key.group], last.at.Consumer)
+		p.forgotten[key.group] = max(p.forgotten[key.group], last.Last.Consumer)
 	}
 	p.older = p.recent
 	p.recent = map[consumerName]*lastPassed{}
 	p.latest = nil
 }
 
-// through returns the last delivery of a consumer that has been passed on. For a forgotten consumer, it returns an upper bound of the
+// through returns the latest deliveries of a consumer that were passed on. For a forgotten consumer, it returns an upper bound of the
 // consumer sequence, and no stream sequence.
-func (p *passedOn) through(key consumerName) consumer.Position {
+func (p *passedOn) through(key consumerName) consumer.Passed {
 	for _, generation := range [...]map[consumerName]*lastPassed{p.recent, p.older} {
 		if last := generation[key]; last != nil {
-			return last.at
+			return last.Passed
 		}
 	}
-	return consumer.Position{Consumer: p.forgotten[key.group]}
+	return consumer.Passed{Last: consumer.Position{Consumer: p.forgotten[key.group]}}
 }
 
 // Of returns the process that is to pass on what this server sends to the reply subject of a pull request.
@@ -184,7 +187,8 @@ func (o *Outlets) Bypasses(outlet consumer.Outlet) bool {
 // the server passes a pull request to the next leader.
 func (o *Outlets) NoteSent(id ident.Group, name string, at consumer.Position) {
 	last := o.passed.entry(id, []byte(name))
-	last.at = at
+	last.Last = at
+	last.Ranges = last.Ranges[:0]
 	if number, known := o.relay.newestNumber(id); known {
 		last.request = number
 	}
@@ -201,7 +205,7 @@ func (o *Outlets) forget(group ident.Group) { delete(o.passed.forgotten, group) 
 // Ask asks a process how far it has passed on the deliveries of some consumers, whose stream this server has just begun to lead in
 // term. It calls done once for each consumer, possibly at once, with its index in names. known is false if the process has not told.
 func (o *Outlets) Ask(
-	id ident.Group, term uint64, outlet consumer.Outlet, names []string, done func(i int, passed consumer.Position, known bool),
+	id ident.Group, term uint64, outlet consumer.Outlet, names []string, done func(i int, passed consumer.Passed, known bool),
 ) {
 	first := 0
 	for part := range slices.Chunk(names, passedNamesMax) {
@@ -225,28 +229,34 @@ func (o *Outlets) Ask(
 
 // answer encodes the answer to a passedQuery.
 func (p *passedOn) answer(group ident.Group, names []string) []byte {
-	var consumerSeqs, streamSeqs []byte
-	for _, name := range names {
-		at := p.through(consumerName{group, name})
-		consumerSeqs = binary.AppendUvarint(consumerSeqs, at.Consumer)
-		streamSeqs = binary.AppendUvarint(streamSeqs, at.Stream)
+	all := make([]consumer.Passed, len(names))
+	for i, name := range names {
+		all[i] = p.through(consumerName{group, name})
 	}
-	return append(consumerSeqs, streamSeqs...)
+
+	share := rangesShare(all)
+	var consumerSeqs, streamSeqs, ranges []byte
+	for _, passed := range all {
+		consumerSeqs = binary.AppendUvarint(consumerSeqs, passed.Last.Consumer)
+		streamSeqs = binary.AppendUvarint(streamSeqs, passed.Last.Stream)
+		ranges = appendRanges(ranges, passed.Ranges[max(len(passed.Ranges)-share, 0):])
+	}
+	return slices.Concat(consumerSeqs, streamSeqs, ranges)
 }
 
-// parsePassed decodes the answer to a passedQuery about count consumers. Stream sequences that the answer lacks are consumer.Unreported.
-func parsePassed(answer []byte, count int) (passed []consumer.Position, known bool) {
+// parsePassed decodes the answer to a passedQuery about count consumers. What the answer of an older server lacks stays zero.
+func parsePassed(answer []byte, count int) (passed []consumer.Passed, known bool) {
 	r := fields.NewReader(answer)
-	passed = make([]consumer.Position, count)
+	passed = make([]consumer.Passed, count)
 	for i := range passed {
-		passed[i].Consumer = r.Uvarint()
+		passed[i].Last.Consumer = r.Uvarint()
 	}
 	known = !r.Failed()
 	for i := range passed {
-		passed[i].Stream = r.Uvarint()
-		if r.Failed() {
-			passed[i].Stream = consumer.Unreported
-		}
+		passed[i].Last.Stream = r.Uvarint()
+	}
+	for i := range passed {
+		passed[i].Ranges = readRanges(&r)
 	}
 	return passed, known
 }

@@ -29,11 +29,11 @@ func TestPassedOnFollowsEachConsumer(t *testing.T) {
 		{what: "the long form", stream: "hub.hash.S", name: "C", request: 7, seq: 2, want: 2},
 	} {
 		p.note(1, tc.request, ackSubjectFor(tc.stream, tc.name, tc.seq))
-		if got := p.through(consumerName{1, tc.name}).Consumer; got != tc.want {
+		if got := p.through(consumerName{1, tc.name}).Last.Consumer; got != tc.want {
 			t.Errorf("after %s: %d, want %d", tc.what, got, tc.want)
 		}
 	}
-	if got := p.through(consumerName{2, "C"}).Consumer; got != 0 {
+	if got := p.through(consumerName{2, "C"}).Last.Consumer; got != 0 {
 		t.Errorf("a consumer of another stream is at %d", got)
 	}
 
@@ -54,7 +54,7 @@ func TestForgottenConsumerIsNeverReportedTooLow(t *testing.T) {
 	if kept := len(p.recent) + len(p.older); kept > passedConsumersMax {
 		t.Errorf("%d consumers are remembered", kept)
 	}
-	if got := p.through(consumerName{1, "old"}); got != (consumer.Position{Consumer: 500}) {
+	if got := p.through(consumerName{1, "old"}).Last; got != (consumer.Position{Consumer: 500}) {
 		t.Errorf("the forgotten consumer is at %+v, want 500 and no stream sequence", got)
 	}
 }
@@ -65,13 +65,13 @@ func TestAnswerOfAnOutletSuitsEarlierReleases(t *testing.T) {
 	p.note(1, 1, ackSubjectFor("S", "A", 5))
 	p.note(1, 2, ackSubjectFor("S", "B", 6))
 	answer := p.answer(1, []string{"A", "B"})
-	if want := []byte{5, 6, 77, 77}; !slices.Equal(answer, want) {
+	if want := []byte{5, 6, 77, 77}; !slices.Equal(answer[:4], want) {
 		t.Fatalf("the answer is %v, want %v", answer, want)
 	}
 
-	for length, streamSeq := range map[int]uint64{2: consumer.Unreported, 4: 77} {
+	for length, streamSeq := range map[int]uint64{2: 0, 4: 77, len(answer): 77} {
 		want := []consumer.Position{{Consumer: 5, Stream: streamSeq}, {Consumer: 6, Stream: streamSeq}}
-		if got, known := parsePassed(answer[:length], 2); !known || !slices.Equal(got, want) {
+		if got, known := parsePassed(answer[:length], 2); !known || got[0].Last != want[0] || got[1].Last != want[1] {
 			t.Errorf("%v is read as %+v, known: %t", answer[:length], got, known)
 		}
 	}
@@ -83,7 +83,7 @@ func TestOutletThatCannotTell(t *testing.T) {
 	for what, o := range map[string]consumer.Outlet{"an earlier run": {Server: 1, Boot: 1}, "a server without a route": {Server: 2, Boot: 1}} {
 		names := make([]string, passedNamesMax+1)
 		next := 0
-		outlets.Ask(1, 1, o, names, func(i int, _ consumer.Position, known bool) {
+		outlets.Ask(1, 1, o, names, func(i int, _ consumer.Passed, known bool) {
 			if known || i != next {
 				t.Fatalf("%s: answer %d is for consumer %d, known: %v", what, next, i, known)
 			}

@@ -2,6 +2,7 @@ package workers
 
 import (
 	"fmt"
+	"slices"
 
 	"weir/disk/memfs"
 	"weir/sim/internal/keyed"
@@ -14,7 +15,7 @@ import (
 // stream's limit, the producer, the worker, and where the worker is connected.
 //
 // The worker keeps up, and the crash falls between two of its fetches, so it must get every job. No job may come again before its ack wait
-// has ended if the worker's server has survived, or if the stream is far from its limits.
+// has ended if the worker has got it from a server that survives, or if no limit can remove it within a day.
 
 const (
 	shortStream = "SHORT"
@@ -31,13 +32,15 @@ const (
 	workFor         = 45 * second
 )
 
-// The limits of the stream.
+// The limits of the stream. farLimits are a max_age of a week, and limits that refuse new messages.
 const (
 	farLimits = iota
 	ageLimit
 	ttlLimit
 	msgsLimit
 	bytesLimit
+	subjectLimit
+	noLimit
 )
 
 // Where the worker is connected. With two servers, it fetches from them in turn.
@@ -45,18 +48,19 @@ const (
 	atLeader = iota
 	atFollower
 	atBoth
+	atTwoFollowers
 )
 
 func drawReserved(d *scenario.Draw) {
 	p, r := d.Plan, d.Rand
-	d.Values["limit"] = keyed.Pick[int64](r, farLimits, ageLimit, ttlLimit, msgsLimit, bytesLimit)
+	d.Values["limit"] = keyed.Pick[int64](r, farLimits, ageLimit, ttlLimit, msgsLimit, bytesLimit, subjectLimit, noLimit)
 	for _, choice := range []string{"batches", "polls", "holds"} {
 		d.Values[choice] = int64(r.Below(2))
 	}
 	d.Values["fetch"] = int64(r.Between(4, 10))
 	d.Values["crash_after"] = int64(r.Between(cycleJobs/5, cycleJobs*3/5))
 	if p.Nodes > 2 {
-		d.Values["place"] = keyed.Pick[int64](r, atLeader, atLeader, atFollower, atFollower, atFollower, atBoth)
+		d.Values["place"] = keyed.Pick[int64](r, atLeader, atFollower, atBoth, atBoth, atTwoFollowers, atTwoFollowers)
 		d.Values["step_down"] = int64(r.Below(2))
 	}
 }
@@ -72,6 +76,8 @@ type reservedRun struct {
 	// began is when the worker began, and seen has the jobs that it has got.
 	began int64
 	seen  map[uint64]bool
+	// fromSurvivor has the jobs that it has got from a server that does not crash.
+	fromSurvivor map[uint64]bool
 }
 
 // runReserved ends the run. It skips this part under random faults, which could leave any worker behind, and in a plan without its values.
@@ -81,7 +87,7 @@ func runReserved(whole *run) {
 		return
 	}
 
-	r := &reservedRun{run: whole, seen: map[uint64]bool{}}
+	r := &reservedRun{run: whole, seen: map[uint64]bool{}, fromSurvivor: map[uint64]bool{}}
 	r.job = scenario.Request{Subject: shortStream, Body: []byte("job")}
 	if r.Values["limit"] == ttlLimit {
 		_, age := r.keeps()
@@ -111,8 +117,13 @@ func (r *reservedRun) keeps() (msgs int, age int64) {
 
 func (r *reservedRun) streamConfig() string {
 	msgs, age := r.keeps()
-	limit := fmt.Sprintf(`"max_age":%d,"max_msgs":%d,"max_bytes":%d`, 20*age, 20*msgs, 20*msgs*jobBytes)
+	limit := `"max_msgs":-1`
 	switch r.Values["limit"] {
+	case farLimits:
+		const week = 7 * 24 * 3600 * second
+		limit = fmt.Sprintf(`"max_age":%d,"discard":"new","max_msgs":%d,"max_bytes":%d`, week, 20*msgs, 20*msgs*jobBytes)
+	case subjectLimit:
+		limit = fmt.Sprintf(`"discard":"new","max_msgs_per_subject":%d`, msgs)
 	case ageLimit:
 		limit = fmt.Sprintf(`"max_age":%d`, age)
 	case ttlLimit:
@@ -151,12 +162,14 @@ func (r *reservedRun) startProducer(filled func()) {
 	r.At(timeOf(cycleJobs-atOnce)+200*millisecond, filled)
 }
 
+// servers returns the server of each connection of the worker, counted from the leader.
+func (r *reservedRun) servers() []int {
+	return [...][]int{atLeader: {0}, atFollower: {1}, atBoth: {0, 1}, atTwoFollowers: {1, 2}}[r.Values["place"]]
+}
+
 func (r *reservedRun) startWorker() {
-	if r.Values["place"] != atFollower {
-		r.connections = append(r.connections, r.ConnectTo(r.leader, ""))
-	}
-	if r.Values["place"] != atLeader {
-		r.connections = append(r.connections, r.ConnectTo((r.leader+1)%r.World.Machines(), ""))
+	for _, distance := range r.servers() {
+		r.connections = append(r.connections, r.ConnectTo((r.leader+distance)%r.World.Machines(), ""))
 	}
 	r.began = r.World.Now()
 	r.fetch()
@@ -173,12 +186,13 @@ func (r *reservedRun) fetch() {
 	}
 
 	r.fetches++
-	client := r.connections[r.fetches%len(r.connections)]
+	turn := r.fetches % len(r.connections)
+	client, survives := r.connections[turn], r.servers()[turn] != 0
 	pull := scenario.Pull{Consumer: shortStream + ".w", Inbox: "_W.r", Batch: int(r.Values["fetch"]), ExpiresNanos: second}
 	if r.drawn("polls") {
 		pull.ExpiresNanos = 100 * millisecond
 	}
-	pull.Each = func(m *scenario.Answer) { r.take(client, m) }
+	pull.Each = func(m *scenario.Answer) { r.take(client, survives, m) }
 	client.Pull(pull, func(last *scenario.Answer) {
 		const timedOut = 408
 		switch {
@@ -202,15 +216,18 @@ func (r *reservedRun) crash() {
 	}
 }
 
-// take judges a delivery, and acknowledges it.
-func (r *reservedRun) take(client scenario.Client, m *scenario.Answer) {
+// take judges a delivery, and acknowledges it. survives says that the client's server does not crash.
+func (r *reservedRun) take(client scenario.Client, survives bool, m *scenario.Answer) {
 	d, _ := response.ParseDelivery(m.Reply)
 	again := d.Count > 1 || r.seen[d.StreamSeq]
-	mustWait := r.Values["place"] == atFollower || r.Values["limit"] == farLimits
+	allSurvive := !slices.Contains(r.servers(), 0)
+	stays := r.Values["limit"] == farLimits || r.Values["limit"] == noLimit
+	mustWait := allSurvive || r.fromSurvivor[d.StreamSeq] || stays
 	if again && mustWait && r.World.Now() < r.began+reservedAckWait {
 		r.Wrong("consumer-redelivered", "job %d was delivered again before its ack wait had ended", d.StreamSeq)
 	}
 	r.seen[d.StreamSeq] = true
+	r.fromSurvivor[d.StreamSeq] = survives
 
 	if !r.drawn("holds") {
 		client.Respond(m, "+ACK")
