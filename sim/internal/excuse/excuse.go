@@ -35,6 +35,7 @@ const (
 	FetchDiffers      Name = "fetch-differs"
 	DeliveryRecalled  Name = "delivery-recalled"
 	StatusAfterEnd    Name = "status-after-pull-ended"
+	PullLapsed        Name = "pull-lapsed"
 	WatchRestarts     Name = "watch-restarts"
 	WatchSkips        Name = "watch-skips"
 	ProgressDropped   Name = "progress-under-faults"

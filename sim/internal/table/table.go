@@ -16,6 +16,7 @@ import (
 	"weir/sim/internal/scenarios/graph"
 	"weir/sim/internal/scenarios/handovers"
 	"weir/sim/internal/scenarios/lastvalue"
+	"weir/sim/internal/scenarios/outages"
 	"weir/sim/internal/scenarios/outsiders"
 	"weir/sim/internal/scenarios/overload"
 	"weir/sim/internal/scenarios/queuegroups"
@@ -104,4 +105,5 @@ var Rows = []*scenario.Row{
 	&disks.RotRow,
 	&failover.Row,
 	&fleet.Row,
+	&outages.Row,
 }

@@ -133,8 +133,22 @@ func (a *API) Unavailable(r *Request) Outcome {
 	}
 	c := a.call(e, args, r)
 	c.begin(r)
-	c.refuse(c.unavailable())
+	err := c.unavailable()
+	// nats.go ends a watcher for good if its stream is "offline", and tries again if JetStream is "temporarily unavailable".
+	if jsapi.CodeStreamOffline.Is(err) && e.kind == jsapi.TypeConsumerCreate && replacesWatcher(r.Body) {
+		err = jsapi.CodeClusterNotAvail.Err()
+	}
+	c.refuse(err)
 	return Handled
+}
+
+// replacesWatcher reports whether a request creates an ordered push consumer at a sequence, as a library does after missed heartbeats.
+func replacesWatcher(body []byte) bool {
+	var request jsapi.ConsumerCreateRequest
+	if jsapi.Decode(body, &request, false) != nil {
+		return false
+	}
+	return request.Config.Ordered() && request.Config.Push() && request.Config.OptStartSeq != 0
 }
 
 // unavailable returns the error for a request that cannot be served: the catalog or the stream has no known leader, or all of the stream's

@@ -33,6 +33,10 @@ func (r *Relay) Audit() {
 	same := r.waiting == want.waiting && r.bytes == want.bytes && maps.Equal(r.accounts, want.accounts)
 	assert.True(same, "the relay counts the messages of its queues", uint64(r.waiting), uint64(want.waiting))
 
+	for group, o := range r.outages { // order-free: a sum
+		assert.True(r.queues[group] != nil && o.bytes > 0 && o.bytes == o.pulls.cost(), "an outage counts its pull requests", uint64(group))
+		want.kept.requestBytes += o.bytes
+	}
 	want.kept.requestBytes += r.kept.local.cost()
 	same = r.kept.publishBytes == want.kept.publishBytes && r.kept.requestBytes == want.kept.requestBytes
 	assert.True(same, "the relay counts what it keeps", uint64(r.kept.publishBytes), uint64(r.kept.requestBytes))

@@ -55,6 +55,7 @@ func (r *Relay) Tick(now int64) {
 		}
 		r.forward(group, l)
 	}
+	r.tickOutages()
 }
 
 // RefusePublishes rejects the queued publishes of a stream that is down, if their senders wait for an answer. The others lose nothing by
@@ -85,13 +86,21 @@ func (r *Relay) RefusePublishes(group ident.Group) {
 	}
 }
 
-// refuseRepeatedPulls ends the pull requests that have lost their leader, since no other can be elected.
+// refuseRepeatedPulls ends or suspends the pull requests that have lost their leader, since no other can be elected.
 func (r *Relay) refuseRepeatedPulls(group ident.Group, l *queue) {
 	if l.repeatedPulls == 0 {
 		return
 	}
 	for _, m := range r.remove(l, (*Message).isRepeatedPull) {
-		r.env.Refuse(group, &m, groupDown)
+		r.refuseOrSuspend(group, &m, groupDown)
+	}
+}
+
+// refuseOrSuspend refuses a message that has been queued in vain, unless it is a pull request that outlasts an outage.
+func (r *Relay) refuseOrSuspend(group ident.Group, m *Message, why refusal) {
+	suspended := r.suspend(group, m, m.queuedAt)
+	if !suspended {
+		r.env.Refuse(group, m, why)
 	}
 }
 
@@ -119,9 +128,9 @@ func (r *Relay) expire(now int64, group ident.Group, l *queue) {
 	leaderless := r.env.Leader(group) == 0
 	for i := range late {
 		if m := &late[i]; leaderless && failed[m.From] == 1 && m.repeatable() {
-			r.env.Refuse(group, m, groupDown)
+			r.refuseOrSuspend(group, m, groupDown)
 		} else {
-			r.env.Refuse(group, m, tooLate)
+			r.refuseOrSuspend(group, m, tooLate)
 		}
 	}
 }
@@ -136,6 +145,7 @@ func (r *Relay) Forget(group ident.Group) {
 
 	delete(r.queues, group)
 	delete(r.busy, group)
+	r.forgetSuspended(group)
 	r.forgetOutstanding(group, l)
 	for _, f := range l.formers {
 		r.unpark(l, f, math.MaxInt64)

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 
@@ -30,7 +31,7 @@ import (
 //
 // If no report comes in time, pull requests end with the status "Leadership Change", and the publishes that are known not to be stored get
 // an error. The other messages get no answer, and their clients time out. The error (JetStream's code 10008) would tell a client that its
-// message is not stored, and nobody knows that.
+// message is not stored, and nobody knows that. Pull requests with heartbeats do not end, but are suspended (outage.go).
 //
 // All of this needs the client's own server to survive. A client that was connected to the dead leader has to reconnect, and to repeat its
 // requests itself.
@@ -262,13 +263,13 @@ func (r *Relay) pursueInquiry(now int64, group ident.Group, l *queue) {
 	case r.env.Down(group):
 		// Too few servers are online for an election. The pull requests end at once. The other messages go on waiting for a report until
 		// the inquiry times out.
-		r.endPulls(l, jsapi.StatusLeadershipChange)
+		r.endOrSuspendPulls(group, l)
 	}
 }
 
 // abandonInquiry answers what can be answered without a report, and forgets the rest.
 func (r *Relay) abandonInquiry(group ident.Group, l *queue) {
-	r.endPulls(l, jsapi.StatusLeadershipChange)
+	r.endOrSuspendPulls(group, l)
 	r.takeRequests(&l.sent)
 	r.refuseDropped(group, &l.sent, tooLate)
 	r.endInquiry(group, l)
@@ -284,27 +285,45 @@ func (r *Relay) refuseDropped(group ident.Group, o *outstanding, why refusal) {
 	}
 }
 
-// endPulls ends the outstanding pull requests with a status.
-func (r *Relay) endPulls(l *queue, status string) {
-	o := &l.sent
+// endOrSuspendPulls deals with the outstanding pull requests when an outage begins.
+func (r *Relay) endOrSuspendPulls(group ident.Group, l *queue) {
 	var ended []*keptRequest
+	for _, k := range r.takePulls(l) {
+		if outlastsOutages(k.Subject, &k.owed) && !r.abandoned(k) {
+			r.addSuspended(group, k, l.sent.term)
+			k.repeated = true // a leader may have had it
+		} else {
+			ended = append(ended, k)
+		}
+	}
+	r.endPulls(ended, jsapi.StatusLeadershipChange)
+}
+
+// takePulls takes the outstanding pull requests away from their leader, and returns them in order.
+func (r *Relay) takePulls(l *queue) (taken []*keptRequest) {
+	o := &l.sent
 	for _, number := range o.requests.numbers() {
 		if o.requests.byNumber[number].isPull {
 			k := r.takeRequest(&o.requests, number)
 			o.requestBytes -= k.cost()
 			k.interrupt()
-			ended = append(ended, k)
+			taken = append(taken, k)
 		}
 	}
-	if len(ended) == 0 {
-		return
+	if len(taken) == 0 {
+		return nil
 	}
 
 	// The leader may be alive behind a broken route, and still have these requests. Its deliveries for them are dropped from now on, and it
 	// is told to withdraw them once it can be reached.
 	o.endedPulls = o.newest
 	l.unwithdrawn = true
-	for _, k := range ended {
+	return taken
+}
+
+// endPulls sends a status to the pull requests whose clients still wait.
+func (r *Relay) endPulls(pulls []*keptRequest, status string) {
+	for _, k := range pulls {
 		if !r.abandoned(k) {
 			r.env.SendStatus(&k.Message, header.AppendEnd(statusLine(status)))
 		}
@@ -445,8 +464,9 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 	k := o.requests.byNumber[at.number]
 	switch {
 	case k == nil:
-	case lost:
-		// The request stays outstanding, and step 3 repeats it once the next leader has reported.
+	case lost, !isDelivery(m) && bytes.HasPrefix(m.Header, serverShutdown) && outlastsOutages(k.Subject, &k.owed):
+		// The request stays outstanding, and step 3 repeats it once the next leader has reported. If the only replica shuts down, that is
+		// the same server after its restart.
 		k.dismissed(m)
 		r.drain(at.group, l)
 		return false
@@ -454,6 +474,7 @@ func (r *Relay) Responded(at *address, applied uint64, m *bridge.Message, lost b
 		if l.phase.failingOver() {
 			k.correctPending(m) // the leader also counts the deliveries that were lost with a route
 		}
+		k.lapsesAt = lapseOf(r.env.Now(), &k.owed)
 		finished := k.count(m)
 		if finished {
 			o.requestBytes -= r.releaseRequest(&o.requests, at.number)
@@ -493,6 +514,7 @@ func (r *Relay) respondedLocally(at *address, m *bridge.Message, lost bool) (del
 		}
 		return false
 	default:
+		k.lapsesAt = lapseOf(r.env.Now(), &k.owed)
 		finished := k.count(m)
 		if finished {
 			r.releaseRequest(&r.kept.local, at.number)
@@ -533,7 +555,7 @@ func (r *Relay) forgetOutstanding(group ident.Group, l *queue) {
 
 	r.refuseDropped(group, &l.sent, groupDeleted)
 	if leaderLost {
-		r.endPulls(l, jsapi.StatusConsumerDeleted)
+		r.endPulls(r.takePulls(l), jsapi.StatusConsumerDeleted)
 	}
 	for _, k := range r.takeRequests(&l.sent) {
 		if leaderLost {

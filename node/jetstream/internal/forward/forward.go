@@ -11,6 +11,7 @@
 //	queue.go        the queue of one group, and its phases
 //	outstanding.go  the copies of the messages that the leader has not answered yet
 //	failover.go     how these copies reach the next leader
+//	outage.go       the pull requests that wait when there is no next leader
 //	readers.go      the Readers, which know the last delivery that the client of each ordered consumer has received
 //	resume.go       how the next leader continues there
 //	timeouts.go     when it is too late for that, because the client has given up
@@ -208,6 +209,9 @@ var auditSubject = []byte(advisory.SubjectAPIAudit)
 func (fw *Forwarder) Request(g *multiraft.Group, a *multiraft.Account, m *bridge.Message, path Path) bool {
 	servedHere := path.Taken == g.ID || fw.Local(g)
 	fw.Readers.noteRequest(g, a, m, path, servedHere)
+	if path.Taken == 0 {
+		fw.Relay.noteAsked(g.ID, m.From, m.Subject)
+	}
 	if servedHere {
 		return false
 	}
@@ -236,6 +240,9 @@ func (fw *Forwarder) Pull(g *multiraft.Group, r *api.Request) (reply string) {
 		Subject: fw.subjects[:len(r.Subject)], Reply: fw.subjects[len(r.Subject):], Header: r.Header, Payload: r.Body,
 	})
 	defer fw.outgoing.Put(m)
+	if !fw.Clustered && !r.Repeated {
+		fw.Relay.noteAsked(g.ID, m.From, m.Subject) // in a cluster, Request has seen it
+	}
 	if g.Leads() {
 		m.reader = fw.Readers.puller(g.ID, m.Subject, m.From)
 		return string(fw.Relay.KeepLocal(g.ID, m))

@@ -297,21 +297,20 @@ func (r *Relay) countCommand(o *outstanding, c *keptCommand, sign int) {
 // keepRequest adds a copy of a read or a pull request to q, and returns its cost.
 func (r *Relay) keepRequest(q *requests, number uint64, isPull bool, m *Message) (cost int) {
 	owed := jsapi.PullRequest{}
-	expiresAt := m.Until
 	if isPull {
 		var refusal string
 		owed, refusal = r.kept.pulls.Parse(pullBody(m))
 		if refusal != "" {
 			return 0 // every leader would refuse the request, so it needs no copy
 		}
-		expiresAt = expiryOf(r.env.Now(), &owed)
 	}
 
 	k := r.spareRequest()
 	k.copyFrom(m)
-	k.isPull = isPull
-	k.owed = owed
-	k.expiresAt = expiresAt
+	k.expiresAt = m.Until
+	if isPull {
+		k.setPull(r.env.Now(), owed)
+	}
 	if k.reader != nil {
 		k.reader.notePull(k)
 	}

@@ -64,6 +64,7 @@ type reader struct {
 type readersEnv interface {
 	Query(q *api.Query, done func([]byte))
 	Heard(server ident.Server) int64
+	ConnectedSince(group ident.Group) int64
 	speaks(server ident.Server, change rules.Change) bool
 	// armRetry has Readers.retry called soon.
 	armRetry()

@@ -68,6 +68,8 @@ type Message struct {
 	slowBefore int64
 	// queuedAt is when the message last entered a queue; see lessHeldTime.
 	queuedAt int64
+	// lapsesAt is when a pull request will have missed two heartbeats (outage.go). It is 0 until the request has been kept.
+	lapsesAt int64
 	// repeated and after are Repeated and After of Path.
 	repeated bool
 	after    uint64
@@ -157,6 +159,8 @@ type failoverEnv interface {
 	Captures(group ident.Group, m *Message) bool
 	// HasInterest reports whether anybody listens on the reply subject of a request.
 	HasInterest(m *Message) bool
+	// Connected reports whether a connection of this server is still open.
+	Connected(conn ident.Conn) bool
 	// ResumePuller must precede a pull request of a connection of this server. If the request is for an ordered consumer, it tells the leader
 	// where the client is, unless that leader knows it, and returns the reader.
 	ResumePuller(leader ident.Server, group ident.Group, subject []byte, conn ident.Conn) *reader
@@ -183,6 +187,8 @@ type Relay struct {
 	// boot is Config.Boot.
 	boot uint64
 	kept keeping
+	// outages has the groups with suspended pull requests.
+	outages map[ident.Group]*suspension
 	// deleted are the latest groups that were deleted after a failover, oldest first.
 	deleted []deletedGroup
 }
@@ -191,7 +197,7 @@ type Relay struct {
 func newRelay(w relayEnv) *Relay {
 	return &Relay{
 		env: w, queues: map[ident.Group]*queue{}, busy: map[ident.Group]bool{}, accounts: map[string]int{},
-		senders: map[ident.Group][]sender{}, kept: keeping{unsettled: map[ident.Group]bool{}},
+		senders: map[ident.Group][]sender{}, kept: keeping{unsettled: map[ident.Group]bool{}}, outages: map[ident.Group]*suspension{},
 	}
 }
 
@@ -202,7 +208,9 @@ func (r *Relay) Waiting() int { return r.waiting }
 func (r *Relay) Bytes() int { return r.bytes + r.kept.publishBytes + r.kept.requestBytes }
 
 // NeedsTicks reports whether Tick has anything to do.
-func (r *Relay) NeedsTicks() bool { return r.waiting > 0 || len(r.kept.unsettled) > 0 }
+func (r *Relay) NeedsTicks() bool {
+	return r.waiting > 0 || len(r.kept.unsettled) > 0 || len(r.outages) > 0
+}
 
 // Sending reports whether messages wait that are expected to leave soon, so that a server which stops should let them.
 func (r *Relay) Sending() bool {
@@ -234,6 +242,10 @@ func (r *Relay) Send(now int64, group ident.Group, m *Message) {
 	isNext := !r.Busy(group) || l.letsPass(now, m)
 	delivered := isNext && r.deliver(group, l, m)
 	if delivered {
+		return
+	}
+	suspended := m.Request && r.inOutage(group) && r.suspend(group, m, now)
+	if suspended {
 		return
 	}
 

@@ -52,6 +52,16 @@ func (k *keptRequest) copyFrom(m *Message) {
 	}
 }
 
+// setPull makes k a pull request whose time begins now. One that is repeated goes on counting its missed heartbeats.
+func (k *keptRequest) setPull(now int64, pull jsapi.PullRequest) {
+	k.isPull = true
+	k.owed = pull
+	k.expiresAt = expiryOf(now, &pull)
+	if k.lapsesAt == 0 {
+		k.lapsesAt = lapseOf(now, &pull)
+	}
+}
+
 func (k *keptRequest) overdue(now int64) bool {
 	return k.expiresAt != 0 && now-overdueNanos > k.expiresAt
 }

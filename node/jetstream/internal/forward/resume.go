@@ -78,6 +78,8 @@ type resumption struct {
 	renumbered bool
 	// due says that the leader of a push consumer has to be asked again.
 	due bool
+	// checkedAt is when checkAfterOutage has last asked.
+	checkedAt int64
 }
 
 // unrecordedNanos is how long after its creation a consumer may still lack a record. The leader proposes one within 400 ms, but can
@@ -313,11 +315,35 @@ func (rs *Readers) leaderChanged(group ident.Group) {
 		case r.dropping && (newTerm || r.due):
 			rs.resumePushed(r)
 		case !newTerm && !r.due:
+			rs.checkAfterOutage(r)
 		case !rs.mayBeUnrecorded(r) || rs.deserted(r):
 			r.config = nil
+			rs.checkAfterOutage(r)
 		default:
 			r.giveUpAt = rs.Step.Mono + RelayWaitNanos
 			rs.resumePushed(r)
 		}
 	}
+}
+
+// checkAfterOutage asks whether a push consumer still exists, if this server has been without a session with the leader. The leader has seen
+// no subscriber during that time, and deletes a watcher's consumer after five seconds. Its client would need up to twenty to notice.
+func (rs *Readers) checkAfterOutage(r *reader) {
+	leader := rs.Groups.Leader(r.group)
+	wasCutOff := rs.env.ConnectedSince(r.group) > max(r.createdAt, r.checkedAt)
+	// A second question would void the answer that a consumer which is being resumed waits for.
+	beingResumed := r.dropping || r.due || rs.Step.Mono < r.giveUpAt
+	if leader == 0 || !wasCutOff || beingResumed || rs.deserted(r) {
+		return
+	}
+
+	r.checkedAt = rs.Step.Mono
+	rs.askToResume(leader, r, ResumeRequest{CheckOnly: true}, func(outcome ResumeOutcome) {
+		switch outcome {
+		case ResumeRefused:
+			rs.showGap(r)
+		case ResumeLater:
+			r.checkedAt = 0 // the next announcement of a leader asks again
+		}
+	})
 }

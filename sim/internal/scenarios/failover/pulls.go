@@ -106,7 +106,8 @@ const passingTime = 200 * time.Millisecond
 
 // checkDeadlines reports whether the request has ended, with an answer or without.
 //
-// A client relies on its pull requests for as long as it is connected. So an outage excuses an error or a late expiry, but never silence.
+// A client relies on its pull requests for as long as it is connected. So an outage excuses an error or a late expiry, but not silence,
+// unless the client has missed two heartbeats during the outage.
 func (p *pull) checkDeadlines() (ended bool) {
 	c, now := p.client, p.client.Now()
 	if p.ended() {
@@ -140,8 +141,17 @@ func (p *pull) checkDeadlines() (ended bool) {
 	default:
 		return false
 	}
+	if c.excused(p.sentAt) && p.lapsedBy(servedAt+passingTime) {
+		c.trace.CountExcuse(excuse.PullLapsed)
+		return true
+	}
 	c.Fail(unanswered, "%v has got %d messages, and still waits for %s", p, p.messages, missing)
 	return true
+}
+
+// lapsedBy reports whether a server may assume at a time that the client misses its second heartbeat. It may be half an interval early.
+func (p *pull) lapsedBy(at time.Duration) bool {
+	return p.Heartbeat > 0 && at-p.heardAt >= p.Heartbeat*3/2
 }
 
 // checkStatus judges the status that has ended the request, if any.

@@ -1,0 +1,92 @@
+package integration
+
+import (
+	"testing"
+	"time"
+)
+
+// pullWithHeartbeats lapses after ten seconds.
+const pullWithHeartbeats = `{"batch":2,"expires":60000000000,"idle_heartbeat":5000000000}`
+
+const firstHeartbeat = "100 Idle Heartbeat Nats-Last-Consumer: 0 Nats-Last-Stream: 0"
+
+// loseMajority kills the two other servers, and returns the function that brings the stream back.
+func (f *failover) loseMajority() (end func()) {
+	third := f.bystander()
+	f.kill(third)
+	f.kill(f.leader)
+	f.run(15)
+	return func() {
+		f.finish()
+		f.restart(third)
+		f.restart(f.leader)
+		f.run(25)
+		f.finish()
+	}
+}
+
+func TestPullsInAnOutage(t *testing.T) {
+	const unserved = " Nats-Pending-Messages: 2 Nats-Pending-Bytes: 0"
+	for _, c := range []struct {
+		name string
+		// before and during are the bodies of pull requests. then is done when the outage has lasted.
+		before, during string
+		lasts          time.Duration
+		then           func(f *failover)
+		// wantDuring and wantAfter are what the client gets, and wantDelivered counts the messages that the consumer has delivered.
+		wantDuring, wantAfter []string
+		wantDelivered         int
+	}{
+		{name: "waiting", before: pullWithHeartbeats, lasts: 4 * time.Second, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
+		{name: "new", during: pullWithHeartbeats, lasts: 5 * time.Second, wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2},
+		{name: "without heartbeats", before: "2", during: "2", lasts: 5 * time.Second, wantDuring: []string{"409 Leadership Change", "503"}},
+		{
+			name: "no_wait", during: `{"no_wait":true,"expires":60000000000,"idle_heartbeat":5000000000}`, lasts: 5 * time.Second,
+			wantDuring: []string{"503"},
+		},
+		{name: "waiting, lapsed", before: pullWithHeartbeats, lasts: 11 * time.Second, wantAfter: []string{"408 Request Timeout" + unserved}},
+		{name: "new, lapsed", during: pullWithHeartbeats, lasts: 11 * time.Second, wantAfter: []string{"409 Batch Completed" + unserved}},
+		{
+			name: "replaced", before: pullWithHeartbeats, lasts: 9 * time.Second, then: func(f *failover) { f.pull(pullWithHeartbeats) },
+			wantAfter: []string{firstHeartbeat, "a", "b"}, wantDelivered: 2,
+		},
+		{
+			name: "followed by a request for info", before: pullWithHeartbeats, lasts: 9 * time.Second,
+			then: func(f *failover) { f.pub("$JS.API.CONSUMER.INFO.S.W", "unheard", "") },
+		},
+		{name: "unsubscribed", before: pullWithHeartbeats, then: func(f *failover) { f.rigs[f.origin].send(failoverClient, "UNSUB 1\r\n") }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFailover(t, 3, "")
+			if c.before != "" {
+				f.pull(c.before)
+			}
+			end := f.loseMajority()
+			if c.during != "" {
+				f.pull(c.during)
+			}
+			f.runFor(c.lasts)
+			if c.then != nil {
+				c.then(f)
+			}
+			f.expectReceived(c.wantDuring...)
+
+			end()
+			f.store("a", "b", "c")
+			f.expectReceived(c.wantAfter...)
+			if delivered := int(f.consumerInfo().Delivered.Consumer); delivered != c.wantDelivered {
+				t.Errorf("the consumer has made %d deliveries, want %d", delivered, c.wantDelivered)
+			}
+		})
+	}
+}
+
+func TestSuspendedPullForAMissingConsumerGetsNoResponders(t *testing.T) {
+	f := newFailover(t, 3, "")
+	end := f.loseMajority()
+	f.pub("$JS.API.CONSUMER.MSG.NEXT.S.gone", "in.pull", pullWithHeartbeats)
+	f.runFor(5 * time.Second)
+	f.expectReceived()
+	end()
+	f.expectReceived("503")
+}

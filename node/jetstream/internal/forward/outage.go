@@ -1,0 +1,234 @@
+package forward
+
+import (
+	"bytes"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"weir/model/jsapi"
+	"weir/spec/ident"
+)
+
+// An outage is a time without a leader that outlasts an election. Requests fail during an outage, but no error makes every library's
+// worker ask again. Consume of nats.go does nothing after "no responders", and consume of nats.js does nothing after a 409. Both wait until
+// they have missed two heartbeats, which takes 30 seconds or more, however short the outage is.
+//
+// So a pull request with heartbeats is suspended instead: it stays on this server without an answer, and goes on when a leader is back. The
+// missing heartbeats tell its client of the outage. A request without heartbeats still fails, because its client would take the silence
+// for an empty queue.
+//
+// A request that has missed two heartbeats has lapsed. It gets no more messages, because its client may have written it off. But the client
+// may also still count on it: nats.go looks for heartbeats only once it has handled the messages in its buffer. A library that writes a
+// request off unsubscribes, pulls again, or asks for the consumer's info, and the request is then dropped silently. Otherwise the request
+// ends after the outage, with a status that makes the library ask for the missing messages again.
+
+const (
+	// lapseMargin is how much earlier a request lapses here than at its client, so that no answer crosses the client's next request.
+	lapseMargin = 250 * time.Millisecond
+	// writeOffNanos is the time that a client gets to show that it has written a lapsed request off.
+	writeOffNanos = int64(1500e6)
+	// outageSweepNanos is the time between two searches for suspended requests that nobody waits for.
+	outageSweepNanos = int64(1e9)
+)
+
+// suspension has the suspended pull requests of one group. They count as kept requests, and share their bound.
+type suspension struct {
+	// pulls are numbered up to newest, and take bytes of memory.
+	pulls  requests
+	newest uint64
+	bytes  int
+	// askedAt is when each worker with suspended requests has last pulled, or asked for its consumer's info.
+	askedAt map[worker]int64
+	// term is that of the last leader before the outage.
+	term    uint64
+	sweepAt int64
+}
+
+// worker is a connection that pulls from a consumer. The inbox would not identify it, because an import gives each request another one.
+type worker struct {
+	conn     ident.Conn
+	consumer string
+}
+
+func workerOf(pull *Message) worker {
+	return worker{conn: pull.From, consumer: string(consumerOf(pull.Subject, pullPrefix))}
+}
+
+// outlastsOutages reports whether a request with this subject and body is a pull request that may be suspended.
+func outlastsOutages(subject []byte, pull *jsapi.PullRequest) bool {
+	return pull.IdleHeartbeat > 0 && !pull.NoWait && bytes.HasPrefix(subject, pullPrefix)
+}
+
+// lapseOf returns when a pull request lapses if its client hears nothing after heardAt.
+func lapseOf(heardAt int64, pull *jsapi.PullRequest) int64 {
+	silence := 2*pull.IdleHeartbeat - min(lapseMargin, pull.IdleHeartbeat/2)
+	return heardAt + min(int64(silence), math.MaxInt64-heardAt)
+}
+
+// inOutage reports whether it is known that a group will have no leader after an election's time.
+func (r *Relay) inOutage(group ident.Group) bool {
+	return r.env.Leader(group) == 0 && (r.outages[group] != nil || r.env.Down(group))
+}
+
+// suspend suspends a message that is with no leader, and reports whether it did. since is the time from which the expiry in its body counts.
+func (r *Relay) suspend(group ident.Group, m *Message, since int64) bool {
+	if !m.Request || !isPull(m) || len(m.Reply) == 0 || isAddress(m.Reply) {
+		return false
+	}
+	pull, refusal := r.kept.pulls.Parse(pullBody(m))
+	if refusal != "" || !outlastsOutages(m.Subject, &pull) {
+		return false
+	}
+	groupBytes := 0
+	if o := r.outages[group]; o != nil {
+		groupBytes = o.bytes
+	}
+	if !r.hasRoomForRequest(groupBytes, m) {
+		return false
+	}
+
+	k := r.spareRequest()
+	k.copyFrom(m)
+	k.setPull(since, pull)
+	r.addSuspended(group, k, r.env.LeaderTerm(group))
+	return true
+}
+
+// addSuspended takes over a request that is not counted in the usage. term is that of the last leader.
+func (r *Relay) addSuspended(group ident.Group, k *keptRequest, term uint64) {
+	o := r.outages[group]
+	if o == nil {
+		o = &suspension{askedAt: map[worker]int64{}, term: term}
+		r.outages[group] = o
+	}
+	o.newest++
+	o.pulls.put(o.newest, k)
+	o.bytes += k.cost()
+	r.kept.requestBytes += k.cost()
+
+	// The request may have replaced an earlier one before this server knew of the outage.
+	w := workerOf(&k.Message)
+	askedAt := o.askedAt[w]
+	if !k.repeated {
+		askedAt = max(askedAt, k.receivedAt())
+	}
+	o.askedAt[w] = askedAt
+}
+
+var consumerInfoPrefix = []byte("$JS.API.CONSUMER.INFO.")
+
+// noteAsked must see each API request for a group when it comes from a client of this server.
+func (r *Relay) noteAsked(group ident.Group, conn ident.Conn, subject []byte) {
+	o := r.outages[group]
+	if o == nil {
+		return
+	}
+	for _, prefix := range [...][]byte{pullPrefix, consumerInfoPrefix} {
+		if !bytes.HasPrefix(subject, prefix) {
+			continue
+		}
+		w := worker{conn: conn, consumer: string(consumerOf(subject, prefix))}
+		if _, suspended := o.askedAt[w]; suspended {
+			o.askedAt[w] = r.env.Now()
+		}
+	}
+}
+
+// tickOutages calls reviewSuspended for all groups.
+func (r *Relay) tickOutages() {
+	if len(r.outages) == 0 {
+		return
+	}
+	for _, group := range slices.Sorted(maps.Keys(r.outages)) {
+		r.reviewSuspended(group)
+	}
+}
+
+// reviewSuspended drops the suspended requests that their clients have written off, and lets the others go on if the group has a leader.
+func (r *Relay) reviewSuspended(group ident.Group) {
+	o, l, now := r.outages[group], r.queues[group], r.env.Now()
+	if o == nil {
+		return // answering the clients of an earlier group has removed this one
+	}
+	served := r.env.Leader(group) != 0 && !l.phase.failingOver()
+	if !served && now < o.sweepAt {
+		return
+	}
+	o.sweepAt = now + outageSweepNanos
+
+	var due []*keptRequest
+	remaining := map[worker]int64{}
+	for _, number := range o.pulls.numbers() {
+		k := o.pulls.byNumber[number]
+		w := workerOf(&k.Message)
+		justLapsed := now >= k.lapsesAt && now-k.lapsesAt < writeOffNanos
+		switch {
+		case r.writtenOff(group, k, o.askedAt[w]):
+			o.bytes -= r.releaseRequest(&o.pulls, number)
+		case served && !justLapsed:
+			o.bytes -= k.cost()
+			due = append(due, r.takeRequest(&o.pulls, number))
+		default:
+			remaining[w] = o.askedAt[w]
+		}
+	}
+	o.askedAt = remaining
+	if len(remaining) == 0 {
+		delete(r.outages, group)
+	}
+
+	// A leader that was only out of reach still has the first attempts.
+	r.withdrawEndedPulls(group, l)
+	for _, k := range due {
+		r.continueSuspended(group, k, o.term == r.env.LeaderTerm(group))
+	}
+}
+
+// writtenOff reports whether a client no longer counts on a suspended request. askedAt is suspension.askedAt of its worker.
+func (r *Relay) writtenOff(group ident.Group, k *keptRequest, askedAt int64) bool {
+	// A library that reconnects keeps its inbox, but asks for a whole batch again.
+	disconnected := k.From != 0 && !r.env.Connected(k.From)
+	if disconnected || !r.env.HasInterest(&k.Message) {
+		return true
+	}
+	if kindOf(group, &k.Message) != kindPull {
+		return r.env.Now() >= k.lapsesAt // the client's next request may take another way, and not be seen here
+	}
+	return askedAt >= k.lapsesAt
+}
+
+// continueSuspended sends the rest of a request to the leader, or ends the request if it has expired or lapsed.
+func (r *Relay) continueSuspended(group ident.Group, k *keptRequest, sameTerm bool) {
+	now := r.env.Now()
+	rest, owed := k.remainder(now, sameTerm, r.env.ClusterVersion())
+	switch {
+	case owed && now < k.lapsesAt:
+		r.Send(now, group, &rest)
+	case k.repeated:
+		r.env.SendStatus(&k.Message, k.timeoutStatus())
+	default:
+		// No leader has had the request, so a timeout would claim an empty queue that nobody has seen. This status is an error to a fetch,
+		// and Consume of nats.go counts it like a timeout.
+		r.env.SendStatus(&k.Message, k.withPending(statusLine(jsapi.StatusBatchCompleted)))
+	}
+}
+
+// forgetSuspended answers the suspended requests of a deleted group, as a new request for it would be answered.
+func (r *Relay) forgetSuspended(group ident.Group) {
+	o := r.outages[group]
+	if o == nil {
+		return
+	}
+	delete(r.outages, group)
+	for _, number := range o.pulls.numbers() {
+		k := r.takeRequest(&o.pulls, number)
+		if !r.writtenOff(group, k, o.askedAt[workerOf(&k.Message)]) {
+			r.env.SendStatus(&k.Message, noResponders)
+		}
+	}
+}
+
+// Connected implements relayEnv.
+func (fw *Forwarder) Connected(conn ident.Conn) bool { return fw.Readers.connected(conn) }

@@ -1,0 +1,75 @@
+package forward
+
+import (
+	"bytes"
+	"testing"
+
+	"weir/spec/ident"
+)
+
+// stranded is a server whose streams are all down. It counts what becomes of the requests of its clients.
+type stranded struct {
+	node
+	disconnected                    bool
+	notKept, refusals, noResponders int
+}
+
+func (s *stranded) Now() int64                            { return s.mesh.now }
+func (s *stranded) Down(ident.Group) bool                 { return true }
+func (s *stranded) LeaderTerm(ident.Group) uint64         { return 1 }
+func (s *stranded) HasInterest(*Message) bool             { return true }
+func (s *stranded) Connected(ident.Conn) bool             { return !s.disconnected }
+func (s *stranded) NotKept(*Message)                      { s.notKept++ }
+func (s *stranded) Refuse(ident.Group, *Message, refusal) { s.refusals++ }
+
+func (s *stranded) SendStatus(_ *Message, hdr []byte) {
+	if bytes.Equal(hdr, noResponders) {
+		s.noResponders++
+	}
+}
+
+// strand sends pull requests with heartbeats, and lets the wait for an election pass.
+func strand(pulls, headerBytes int) *stranded {
+	s := &stranded{node: node{id: 1, mesh: &mesh{now: 1}}}
+	s.relay = newRelay(s)
+	hdr := make([]byte, headerBytes)
+	for range pulls {
+		s.relay.Send(s.Now(), group, &Message{
+			Request: true, From: 1, Subject: []byte("$JS.API.CONSUMER.MSG.NEXT.S.c"), Reply: []byte("inbox"), Header: hdr,
+			Payload: []byte(`{"expires":30000000000,"idle_heartbeat":15000000000}`),
+		})
+	}
+	s.wait()
+	return s
+}
+
+func (s *stranded) wait() {
+	s.mesh.now += 2 * RelayWaitNanos
+	s.relay.Tick(s.Now())
+	s.relay.Audit()
+}
+
+func TestPullsBeyondTheBoundAreNotSuspended(t *testing.T) {
+	const fit = 64
+	s := strand(fit+2, KeptBytesMax/fit)
+	if s.refusals != 2 || s.notKept == 0 {
+		t.Errorf("%d requests are refused, want 2, and the limit is reported %d times", s.refusals, s.notKept)
+	}
+}
+
+func TestSuspendedPullsOfADeletedStreamGetNoResponders(t *testing.T) {
+	s := strand(3, 0)
+	s.relay.Forget(group)
+	if s.noResponders != 3 || s.relay.Bytes() != 0 || s.relay.NeedsTicks() {
+		t.Errorf("%d of 3 requests get the status, and %d bytes stay", s.noResponders, s.relay.Bytes())
+	}
+}
+
+func TestSuspendedPullsEndWithTheirConnection(t *testing.T) {
+	s := strand(3, 0)
+	s.disconnected = true
+	s.wait()
+	if s.refusals != 0 || s.relay.Bytes() != 0 || s.relay.NeedsTicks() {
+		t.Errorf("%d requests are refused, and %d bytes stay", s.refusals, s.relay.Bytes())
+	}
+}
