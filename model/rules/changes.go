@@ -389,6 +389,10 @@ const (
 
 // Version 12.
 const (
+	// CopiesInRounds: the request of a mirror or source can name a window, which the origin fills with several responses. A response also
+	// says what the origin has removed. Before, a request had one response.
+	CopiesInRounds Change = 12
+
 	// FollowerConfirmsRead: in a group of three voters, a follower that forwards a read names its term, which confirms the leader for that
 	// read. Before, the leader confirmed every read with a round of heartbeats.
 	FollowerConfirmsRead Change = 12

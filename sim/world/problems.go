@@ -24,3 +24,13 @@ func (w *World) Responds(server int) bool {
 
 // Name returns the name of a server.
 func (w *World) Name(server int) string { return w.machines[server].Name }
+
+// TimesReached returns how often a running server has reported a limit since its start.
+func (w *World) TimesReached(server int, limit string) uint64 {
+	for _, l := range (*monitored)(w.machines[server]).Snapshot(monitor.Want{}).Limits {
+		if l.Name == limit {
+			return l.Count
+		}
+	}
+	return 0
+}

@@ -45,6 +45,7 @@ const (
 	TerminatedAdvisories
 	DeletedDetails
 	FollowerBacklog
+	OriginRetention
 
 	MQTTQueue
 	MQTTState
@@ -93,6 +94,7 @@ var descriptions = [Count]struct{ name, effect string }{
 	TerminatedAdvisories: {"terminated_advisories", "some unacknowledged messages were removed without a \"terminated\" advisory"},
 	DeletedDetails:       {"deleted_details", "a stream's info lists only the first of its deleted messages"},
 	FollowerBacklog:      {"follower_backlog", "replicas on this server fall behind their leaders because its disk does not keep up"},
+	OriginRetention:      {"origin_retention", "messages were removed from an origin before a mirror or source had copied them; raise the origin's limits"},
 
 	MQTTQueue:         {"mqtt_queue", "messages for an MQTT session are dropped because too many wait or storage is short; `weir mqtt sessions` lists them"},
 	MQTTState:         {"mqtt_state", "MQTT connects, subscriptions or publishes are refused because the sessions are too large, or storage is full"},
@@ -112,11 +114,11 @@ func (l Limit) String() string { return descriptions[l].name }
 // Effect says what happens at the limit.
 func (l Limit) Effect() string { return descriptions[l].effect }
 
-// Harmless reports whether the limit only slows clients down or shortens a report, so that reaching it is no problem.
+// Harmless reports whether the limit only slows clients down, shortens a report or is the user's choice, so that reaching it is no problem.
 func (l Limit) Harmless() bool {
 	switch l {
 	case AccountBacklog, Backpressure, LargeMessages, TraceEvents, TerminatedAdvisories, DeletedDetails, FollowerBacklog, KeptRequests,
-		OrderedPositions, MQTTPending, MQTTSlowRoute, MQTTWindow:
+		OrderedPositions, OriginRetention, MQTTPending, MQTTSlowRoute, MQTTWindow:
 		return true
 	default:
 		return false

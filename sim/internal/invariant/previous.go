@@ -134,6 +134,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 	switch {
 	case f.Kind > previousLastFrame:
 		return fmt.Sprintf("a frame of kind %v", f.Kind)
+	case (f.Kind == peerwire.Follow || f.Kind == peerwire.Copies) && len(f.Header) > 0:
+		return fmt.Sprintf("a frame of kind %v with a header", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
 	case f.Kind == peerwire.Propose:

@@ -11,6 +11,7 @@ import (
 	"weir/sim/internal/scenarios/disks"
 	"weir/sim/internal/scenarios/exchanges"
 	"weir/sim/internal/scenarios/failover"
+	"weir/sim/internal/scenarios/fastcopy"
 	"weir/sim/internal/scenarios/features"
 	"weir/sim/internal/scenarios/fleet"
 	"weir/sim/internal/scenarios/graph"
@@ -83,6 +84,7 @@ var Rows = []*scenario.Row{
 	&aimed.CallsRow,
 	&features.LeasesRow,
 	&features.CheckedReadsRow,
+	&fastcopy.Row,
 
 	// Alone in their run, by name.
 	&clocksteps.Row,

@@ -1,7 +1,8 @@
 // Package mirror copies the messages of streams to their mirrors, and to the streams that have them as sources.
 //
 // The mirror's leader requests the next messages from the origin's leader, proposes them to its own group, and repeats once they are
-// applied. A request waits at the origin until there are new messages, so an up-to-date mirror causes no traffic.
+// applied. A request waits at the origin until there are new messages, so an up-to-date mirror causes no traffic. A mirror that is
+// behind gets many responses to one request; see round.go.
 //
 // Messages are copied in order, without gaps and exactly once, and a stuck mirror reports why. Only committed messages are sent.
 //
@@ -23,6 +24,7 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/command"
+	"weir/model/cost"
 	"weir/model/effect"
 	"weir/model/heap"
 	"weir/model/meta"
@@ -113,10 +115,14 @@ type Copier struct {
 	requests  map[uint64]*follower // by the token of the open request
 	lastToken uint64
 	keptBytes int // in the buffers of all followers of external origins
+	// windowsBytes is the sum of the windows of all followers.
+	windowsBytes int
 
 	due      []*request                 // requests to be answered, the oldest first
 	waiting  map[ident.Group][]*request // requests that wait for new messages, by the group of the origin
-	reads    int                        // responses whose messages are being read
+	rounds   []*request                 // requests whose next response is due, the oldest first
+	spent    cost.Work                  // on responses in this step
+	reads    int                        // first responses of rounds whose messages are being read
 	releases map[ident.Group]int        // open releases of external copies, by the group of the origin
 	armed    bool                       // a timer is set for the requests that were postponed
 
@@ -254,6 +260,9 @@ func (c *Copier) ServerLost(id ident.Server) {
 			}
 		}
 	}
+	inRound := func(q *request) bool { return q.from == id && q.follows != 0 }
+	c.rounds = slices.DeleteFunc(c.rounds, inRound)
+	c.due = slices.DeleteFunc(c.due, inRound)
 	for group, waiting := range c.waiting { // order-free: each list is filtered by itself
 		c.waiting[group] = slices.DeleteFunc(waiting, func(q *request) bool { return q.from == id })
 	}
@@ -261,14 +270,18 @@ func (c *Copier) ServerLost(id ident.Server) {
 
 // Deadline is the time at which the Copier wants a Tick; 0 when it does not.
 func (c *Copier) Deadline() int64 {
+	if len(c.rounds) > 0 {
+		return c.step.Mono // a delivery from an external origin can begin a round after Flush
+	}
 	if c.timers.Len() == 0 {
 		return 0
 	}
 	return c.timers.Top().at
 }
 
-// Tick acts on the deadlines that have passed.
+// Tick acts on the deadlines that have passed. Call it once in each step, before Flush.
 func (c *Copier) Tick() {
+	c.spent = 0
 	for c.timers.Len() > 0 && c.timers.Top().at <= c.step.Mono {
 		switch t := c.timers.Pop(); t.group {
 		case postponed:

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"sort"
 	"strconv"
 
 	"weir/model/command"
@@ -8,6 +9,7 @@ import (
 	"weir/model/stream"
 	"weir/model/subject"
 	"weir/node/broker/bridge"
+	"weir/spec/assert"
 )
 
 // An external origin, in another account or domain, is read through the JetStream API as a client would. A push consumer delivers its
@@ -45,6 +47,7 @@ type external struct {
 	// began is the time of the first API request, and responseNanos how long the last one took.
 	began, responseNanos int64
 	probe                probe
+	gap                  gapCheck
 
 	// incarnation identifies the origin; 0 until it has responded. recreated is set while the copy's position belongs to an earlier one.
 	incarnation uint64
@@ -120,6 +123,7 @@ func (c *Copier) requestExternal(f *follower, q *request) {
 		c.drop(a, q.after)
 	}
 	c.setAlarm(f, silenceNanos)
+	c.checkMissing(a)
 	c.answerFlow(a)
 	if f.token != q.token {
 		return // publishing has led to a response
@@ -206,6 +210,7 @@ func (c *Copier) delivered(a *external, m *bridge.Message) {
 		c.failExternal(a, "message "+strconv.FormatUint(at.StreamSeq, 10)+" of the origin has a malformed subject; delete it there to continue")
 		return
 	}
+	c.noteMissing(a, at.StreamSeq)
 	a.through = at.StreamSeq
 	message := command.Append(nil, &command.Command{
 		Kind:    command.Copy,
@@ -268,16 +273,37 @@ func (c *Copier) serveBuffered(a *external) {
 		}
 		return
 	}
-	out := response{incarnation: a.incarnation, withheld: a.ackFloor, batch: command.AppendHeader(nil, 0, 0)}
-	for _, k := range a.kept[:min(len(a.kept), CountMax)] {
-		if len(out.batch) > BytesMax {
-			break
-		}
-		out.batch = append(out.batch, k.command...)
-		out.through, out.lag = k.seq, k.lag
-	}
 	a.waiting = nil
-	c.respond(q, &out)
+	q.external = a
+	c.respondFromBuffer(a, q)
+}
+
+// respondFromBuffer sends the next response of a round. The buffer only grows during a round, because only a request drops messages.
+func (c *Copier) respondFromBuffer(a *external, q *request) {
+	if a.f.token != q.token {
+		return // the follower has given the round up
+	}
+	if a.incarnation != q.incarnation {
+		c.respond(q, &response{unknown: true})
+		return
+	}
+
+	rest := a.kept[sort.Search(len(a.kept), func(i int) bool { return a.kept[i].seq > q.follows }):]
+	assert.True(len(rest) > 0, "the buffer keeps the rest of a round", uint64(a.f.group))
+	countMax := min(len(rest), c.env.Stream(a.f.group).Scale().Of(CountMax))
+	count, bytes := 0, command.HeaderSize
+	for ; count < countMax && bytes <= BytesMax; count++ {
+		bytes += len(rest[count].command)
+	}
+
+	out := response{incarnation: a.incarnation, withheld: a.ackFloor, through: rest[count-1].seq}
+	out.lag = uint64(len(rest)-count) + rest[len(rest)-1].lag
+	out.batch = command.AppendHeader(make([]byte, 0, bytes), 0, 0)
+	for _, k := range rest[:count] {
+		out.batch = append(out.batch, k.command...)
+	}
+	c.charge(count, bytes)
+	c.respondInRound(q, &out, count, count < len(rest))
 }
 
 // drop forgets messages that have been copied.

@@ -44,22 +44,30 @@ type follower struct {
 	// token identifies the open request, 0: none; to is the server that it was sent to.
 	token uint64
 	to    ident.Server
-	// askedAt is when it was first sent. repeats counts the requests that were sent again since the copy was last up to date.
+	// askedAt is when it was first sent, or got its latest response. repeats counts the requests that were sent again since the copy was
+	// last up to date.
 	askedAt int64
 	repeats int
 	// responseBytes is the size of response that it asks of another server; see pace.go.
 	responseBytes int
+	round         round
+	throughput    throughput
 	// leaderlessSince is when the origin was first found without a leader that can be reached, or 0 if it has one.
 	leaderlessSince int64
 	// proposed counts the commands that are proposed and not applied; refused is the error of the first that was refused.
 	proposed int
 	refused  *jsapi.Error
+	// proposedThrough is the position that the copy has once they are applied.
+	proposedThrough uint64
 	// origin, incarnation and identity are the group, the incarnation and the client-visible identity of the stream asked last.
 	incarnation uint64
 	origin      ident.Group
 	identity    string
 	// scanned is the sequence up to which the origin has no further message for the mirror.
 	scanned uint64
+	// starting is set until the first message, if the origin had messages when the copy began. gapThrough is the end of the last gap.
+	starting   bool
+	gapThrough uint64
 	// stopped says that nothing can be copied before the mirror or its origin changes.
 	stopped bool
 	// diverged is set from when a mirror learns of another incarnation of its origin until it follows that.
@@ -100,11 +108,13 @@ func (c *Copier) unfollow(group ident.Group) {
 
 func (c *Copier) end(f *follower) {
 	c.closeRequest(f)
+	c.finishRound(f)
 	f.ended = true
 	f.departure.cancel()
 	if f.external != nil {
 		f.external.waiting = nil
 		f.external.disconnect()
+		f.external.gap.cancel()
 		c.drop(f.external, f.external.through)
 	}
 }
@@ -125,6 +135,7 @@ func (c *Copier) request(f *follower) {
 func (c *Copier) ask(f *follower) {
 	token, askedOf, askedFor := f.token, f.to, f.origin
 	c.closeRequest(f)
+	c.finishRound(f)
 	if c.unsettled[f.group] > 0 {
 		return // settled resumes it
 	}
@@ -217,6 +228,10 @@ func (c *Copier) ask(f *follower) {
 	if mirror.Version().Has(rules.FollowNamesSize) {
 		q.bytes = f.responseBytes
 	}
+	if (f.lag > 0 || f.throughput.busy) && mirror.Version().Has(rules.CopiesInRounds) {
+		q.window = c.openWindow(f)
+		q.behind = true // a request that waited for a publish would keep the window from other followers
+	}
 	c.env.Send(leader, q.frame())
 }
 
@@ -241,6 +256,7 @@ func (c *Copier) setAlarm(f *follower, nanos int64) {
 // retry sends the request again after a delay.
 func (c *Copier) retry(f *follower) {
 	c.closeRequest(f)
+	c.finishRound(f)
 	delay := min(retryNanos<<min(f.failures, failuresMax), retryMaxNanos)
 	f.failures++
 	c.setAlarm(f, delay)
@@ -261,6 +277,9 @@ func (c *Copier) tick(t timer) {
 		return
 	}
 	f.alarm, f.stopped = 0, false
+	if f.round.through != 0 {
+		c.closeRequest(f) // the position has moved, so the request cannot be repeated
+	}
 	if f.proposed == 0 && !f.ended {
 		c.ask(f)
 	}
@@ -272,8 +291,26 @@ func (c *Copier) receive(from ident.Server, r *response) {
 	if f == nil || f.to != from {
 		return
 	}
-	c.closeRequest(f)
-	f.alarm = 0
+	// A repeated request can be answered twice, and a purge can make a mirror start over between two responses.
+	startedOver := (r.more || r.follows != 0) && r.incarnation != f.copied(c.env.Stream(f.group)).Incarnation
+	if r.follows != f.round.through || startedOver {
+		c.retry(f)
+		return
+	}
+
+	defer c.finishRound(f)
+	c.noteResponse(f, from == c.config.Server)
+	waited := time.Duration(c.step.Mono - f.askedAt)
+	if r.more {
+		f.round.through = r.through
+		f.askedAt = c.step.Mono
+		c.setAlarm(f, requestNanos<<f.repeats)
+	} else {
+		f.round.through = 0
+		c.closeRequest(f)
+		f.alarm = 0
+	}
+
 	if f.releases() && !r.unknown {
 		c.released(f)
 		return
@@ -289,8 +326,8 @@ func (c *Copier) receive(from ident.Server, r *response) {
 		c.retry(f)
 		return
 	}
-	if f.lag > 0 && r.lag > 0 && from != c.config.Server { // the response is full, and has not waited for a publish
-		f.responseBytes = responseSize.Next(f.responseBytes, time.Duration(c.step.Mono-f.askedAt), true)
+	if f.lag > 0 && r.lag > 0 && r.follows == 0 && from != c.config.Server { // the response is full, and has not waited for a publish
+		f.responseBytes = responseSize.Next(f.responseBytes, waited, true)
 	}
 	f.lag, f.failures = r.lag, 0
 	if r.incarnation != f.copied(c.env.Stream(f.group)).Incarnation {
@@ -339,6 +376,8 @@ func (c *Copier) begin(f *follower, r *response) {
 	}
 	f.scanned = 0
 	f.diverged = false
+	f.starting = r.lag > 0
+	f.gapThrough = 0
 	f.taken = nil
 	if !into.Version().Has(rules.SourcesKeepHistory) {
 		r.shared = 0
@@ -367,6 +406,9 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		f.taken = c.env.Stream(f.group).SourceTaken(f.source, c.hasFeed(f) || f.config.Consumer != nil)
 	}
 	through := f.copied(c.env.Stream(f.group)).Through
+	if f.proposed > 0 {
+		through = f.proposedThrough
+	}
 	var batch command.Reader
 	if len(r.batch) > 0 {
 		var err error
@@ -386,10 +428,13 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 	if f.source != "" && r.withheld > through {
 		passOver(r.withheld) // or its history would claim these messages
 	}
-	for m := (command.Command{}); batch.Next(&m); {
+	messages := 0
+	for m := (command.Command{}); batch.Next(&m); messages++ {
 		if m.Kind != command.Copy || m.Origin.Seq <= through || m.Origin.Seq > r.through || m.Origin.Incarnation != r.incarnation {
 			continue // a purge has moved the mirror beyond it, or it is not what was asked for
 		}
+		c.skipped(f, through, m.Origin.Seq-1, r.removed)
+		f.starting = false
 		// The origin has checked expectations, and that batches are whole. They mean nothing in the mirror.
 		m.Header = header.DeletePrefix(header.DeletePrefix(m.Header, "Nats-Expected-"), "Nats-Batch-")
 		m.Origin.After, through = through, m.Origin.Seq
@@ -403,8 +448,14 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 		}
 		c.propose(f, &m, done)
 	}
+	f.round.messages += messages
+	f.round.weight += weight(r.batch, messages)
 	if batch.Err() != nil {
-		f.scanned = 0 // the rest of the batch has to be requested again
+		// The rest of the batch has to be requested again, before any later response.
+		f.scanned = 0
+		c.closeRequest(f)
+	} else {
+		c.skipped(f, through, r.through, r.removed)
 	}
 	switch {
 	case f.proposed > 0:
@@ -421,6 +472,7 @@ func (c *Copier) proposeMessages(f *follower, r *response) {
 
 func (c *Copier) propose(f *follower, m *command.Command, done func(*effect.Effect)) {
 	f.proposed++
+	f.proposedThrough = m.Origin.Seq
 	c.env.Propose(f.group, m, done)
 }
 
@@ -436,9 +488,13 @@ func (c *Copier) applied(f *follower) func(*effect.Effect) {
 		case result.Err != nil && f.refused == nil:
 			f.refused = result.Err
 		}
+		if f.refused != nil {
+			c.closeRequest(f) // further responses would leave out what was refused
+		}
 		if f.proposed > 0 {
 			return
 		}
+		c.finishRound(f)
 		if f.ended {
 			c.settled(f)
 			return

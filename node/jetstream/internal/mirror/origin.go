@@ -6,7 +6,6 @@ import (
 
 	"weir/disk/msgstore"
 	"weir/model/command"
-	"weir/model/consumer"
 	"weir/model/rules"
 	"weir/model/stream"
 	"weir/model/subject"
@@ -18,7 +17,7 @@ const (
 	CountMax = 1024
 	// scanMax bounds the messages scanned for one request in one step.
 	scanMax = 4096
-	// ReadsMax is how many responses are read at a time.
+	// ReadsMax is for how many requests the first response is read at a time.
 	ReadsMax = 16
 	// busyNanos is the delay for a request while its server or the disk is overloaded.
 	busyNanos = int64(50e6)
@@ -44,6 +43,7 @@ func (c *Copier) forget(group ident.Group, matches func(*request) bool) {
 		c.waiting[group] = slices.DeleteFunc(waiting, matches)
 	}
 	c.due = slices.DeleteFunc(c.due, matches)
+	c.rounds = slices.DeleteFunc(c.rounds, matches)
 }
 
 // wait keeps a request until its origin has changed; see Stored.
@@ -55,13 +55,17 @@ func (c *Copier) Flush() (more bool) {
 		q := c.due[0]
 		c.due[0] = nil
 		c.due = c.due[1:]
+		if q.follows != 0 { // it was postponed
+			c.rounds = append(c.rounds, q)
+			continue
+		}
 		if q.from != c.config.Server && !c.env.KeepsUp(q.from) || !c.env.Synced(q.group) {
 			c.postpone(q)
 			continue
 		}
 		more = c.answer(q) || more
 	}
-	return more
+	return c.continueRounds() || more
 }
 
 // postpone answers a request a little later.
@@ -113,17 +117,18 @@ func (c *Copier) answer(q *request) (more bool) {
 		c.respond(q, &response{incarnation: formerIncarnation, through: q.position})
 		return false
 	}
-	r := &reading{request: q, term: term, incarnation: incarnation, feed: feed}
+	q.term, q.feedState, q.synced = term, feed, origin.State().LastSeq
 	if feed != nil {
+		q.feedFilters = feed.Filters()
 		c.ackCopied(q, feed)
 		if feed.Paused() {
 			c.wait(q)
 			return false
 		}
 	}
-	r.through = origin.Scan(q.patterns, q.after+1, origin.Scale().Of(scanMax), r.add)
+	r := scan(q, origin, q.after)
 	switch {
-	case len(r.known) > 0:
+	case len(r.known) > 0, removedThrough(q, origin) > q.after:
 		c.read(r)
 	case r.through > q.after && origin.Behind(r.through) > 0:
 		q.after = r.through
@@ -141,15 +146,12 @@ func (c *Copier) answer(q *request) (more bool) {
 // reading is a response whose messages are being read.
 type reading struct {
 	request *request
-	term    uint64 // in which the origin is led here
-	// incarnation is the one to which known belongs.
-	incarnation uint64
-	feed        *consumer.State
-	known       []stream.Meta
-	msgs        []read
-	bytes       int
-	open        int    // reads that have not ended
-	through     uint64 // the sequence up to which the response is complete
+	known   []stream.Meta
+	msgs    []read
+	bytes   int
+	open    int    // reads that have not ended
+	through uint64 // the sequence up to which the response is complete
+	done    func() // if not nil, it is called after the last read
 }
 
 // read is the result of reading one message. With neither a message nor an error, it has been removed.
@@ -159,10 +161,21 @@ type read struct {
 	err   error
 }
 
+// scan chooses the messages of the response that follows a sequence.
+func scan(q *request, origin *stream.Machine, after uint64) *reading {
+	r := &reading{request: q}
+	through := origin.Scan(q.patterns, after+1, origin.Scale().Of(scanMax), r.add)
+	r.through = max(min(through, q.synced), after)
+	return r
+}
+
 // add adds a message to the response and reports false if the response is full.
 func (r *reading) add(m stream.Meta) bool {
+	if m.Seq > r.request.synced {
+		return false
+	}
 	// A run has no gaps, even if the source has changed to a feed that is ahead of it.
-	if r.feed != nil && r.request.runFirst == 0 && !r.feed.Owes(m.Seq) {
+	if feed := r.request.feedState; feed != nil && r.request.runFirst == 0 && !feed.Owes(m.Seq) {
 		return true // before the consumer's start, or already acknowledged
 	}
 	if len(r.known) >= CountMax || len(r.known) > 0 && r.bytes+m.Size > cmp.Or(r.request.bytes, BytesMax) {
@@ -173,13 +186,22 @@ func (r *reading) add(m stream.Meta) bool {
 	return true
 }
 
-// read reads the messages of a response.
+// read reads the first response to a request, and sends it.
 func (c *Copier) read(r *reading) {
 	if !c.env.CanFetch(r.request.group) {
 		c.postpone(r.request)
 		return
 	}
 	c.reads++
+	r.done = func() {
+		c.reads--
+		c.sendRead(r)
+	}
+	c.fetch(r)
+}
+
+// fetch reads the messages of a response.
+func (c *Copier) fetch(r *reading) {
 	r.msgs = make([]read, len(r.known))
 	r.open = len(r.known) + 1 // this call holds one count, since reads may complete immediately
 	for i := range r.known {
@@ -188,26 +210,30 @@ func (c *Copier) read(r *reading) {
 			if m != nil {
 				r.msgs[i].msg, r.msgs[i].found = *m, true
 			}
-			c.wasRead(r)
+			r.wasRead()
 		})
 	}
-	c.wasRead(r)
+	r.wasRead()
 }
 
-// wasRead notes the end of one read, and sends the response after the last one.
-func (c *Copier) wasRead(r *reading) {
+// wasRead notes the end of one read.
+func (r *reading) wasRead() {
 	r.open--
-	if r.open > 0 {
-		return
+	if r.open == 0 && r.done != nil {
+		r.done()
 	}
-	c.reads--
-	group := r.request.group
-	if c.env.Term(group) != r.term || c.env.Incarnation(group) != r.incarnation {
+}
+
+// sendRead sends a response whose messages have been read.
+func (c *Copier) sendRead(r *reading) {
+	c.charge(len(r.known), r.bytes)
+	q, group := r.request, r.request.group
+	if c.env.Term(group) != q.term || c.env.Incarnation(group) != q.incarnation {
 		// The stream has left this server meanwhile, or has started over. What was not found here may well exist elsewhere.
-		c.respond(r.request, &response{unknown: true})
+		c.respond(q, &response{unknown: true})
 		return
 	}
-	out := response{incarnation: r.incarnation, through: r.through}
+	out := response{incarnation: q.incarnation, through: r.through}
 	out.batch = command.AppendHeader(make([]byte, 0, command.HeaderSize+r.bytes+len(r.known)*messageOverhead), 0, 0)
 	for i := range r.msgs {
 		read, known := &r.msgs[i], &r.known[i]
@@ -228,22 +254,28 @@ func (c *Copier) wasRead(r *reading) {
 		})
 	}
 	out.lag = c.env.Stream(group).Behind(out.through)
-	c.respond(r.request, &out)
+	if removed := removedThrough(q, c.env.Stream(group)); removed > q.after {
+		out.removed = removed
+	}
+	complete := len(r.known) > 0 && out.through == r.through
+	c.respondInRound(q, &out, len(r.known), complete && out.lag > 0)
 }
 
-// respond gives a response to the server that asked.
-func (c *Copier) respond(q *request, r *response) {
+// respond gives a response to the server that asked. If the route has no room, it postpones the request and reports false.
+func (c *Copier) respond(q *request, r *response) (sent bool) {
 	if q.done != nil {
 		q.done(!r.unknown)
-		return
+		return true
 	}
 
 	r.token = q.token
 	if q.from == c.config.Server {
 		c.receive(q.from, r)
-		return
+		return true
 	}
 	if !c.env.Send(q.from, r.frame()) {
 		c.postpone(q)
+		return false
 	}
+	return true
 }

@@ -6,8 +6,8 @@ import (
 	"weir/node/jetstream/internal/pacing"
 )
 
-// Within a cluster a follower has one response under way. Other messages and requests on the route wait behind it, so its size follows
-// the time that responses take.
+// Within a cluster other messages and requests on the route wait behind a response. So its size follows the time that the first
+// response of each round takes.
 
 // firstResponseBytes is the first size that a follower asks of another server.
 const firstResponseBytes = 32 << 10

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"weir/model/consumer"
 	"weir/model/fields"
 	"weir/model/stream"
 	"weir/model/subject"
@@ -37,6 +38,8 @@ type request struct {
 	copiedAt int64
 	// bytes lowers BytesMax for the response, unless it is 0.
 	bytes int
+	// window is how many more bytes may follow the first response; see round.go.
+	window int
 	// runFirst is the sequence from which a source has taken all that it selects, or 0.
 	runFirst uint64
 	// lineage is that of the incarnation whose messages the copy has up to the sequence held; see lineage.go.
@@ -55,6 +58,19 @@ type request struct {
 	removing int
 	// done takes the outcome of a release that has come through the API, and is nil otherwise.
 	done func(ok bool)
+
+	// follows is the sequence up to which the responder has answered, or 0 before the first response of the round.
+	follows uint64
+	// term, feedState and feedFilters are the origin's term, the feed (or nil) and its filters at the first response.
+	term        uint64
+	feedState   *consumer.State
+	feedFilters []string
+	// synced is the last sequence of the origin that no crash can take back.
+	synced uint64
+	// ahead holds the next responses, whose messages are being read or have been.
+	ahead []*reading
+	// external is set if the responses come from the buffer of an external origin.
+	external *external
 }
 
 // response answers a request.
@@ -71,6 +87,11 @@ type response struct {
 	through, lag uint64
 	// batch has the messages as Copy commands in a batch of package command.
 	batch []byte
+	// follows is through of the previous response to the same request, or 0 for the first. more says that another response will come.
+	follows uint64
+	more    bool
+	// removed is the sequence before the origin's first message if the response may lack messages for that reason, and otherwise 0.
+	removed uint64
 	// continues says that the new incarnation has the same messages up to through as the one that the request named.
 	continues bool
 	// shared is the sequence up to which the new incarnation may have messages of earlier ones.
@@ -111,9 +132,13 @@ func (q *request) frame() *peerwire.Frame {
 		body = strconv.AppendUint(append(body, '\n'), q.held, 10)
 		body = append(append(body, '\n'), q.lineage...)
 	}
+	var header []byte
+	if q.window != 0 { // only once they have rules.CopiesInRounds
+		header = binary.AppendUvarint(nil, uint64(q.window))
+	}
 	return &peerwire.Frame{
 		Kind: peerwire.Follow, Token: q.token, Group: q.group, Mirror: peerwire.MirrorPosition{Seq: q.after, NoWait: q.behind},
-		Payload: body, Filters: []byte(strings.Join(q.filters, " ")),
+		Header: header, Payload: body, Filters: []byte(strings.Join(q.filters, " ")),
 	}
 }
 
@@ -145,6 +170,8 @@ func (c *Copier) HandleRequest(from ident.Server, f *peerwire.Frame) error {
 	if held != "" && err == nil {
 		q.held, err = strconv.ParseUint(held, 10, 64)
 	}
+	header := fields.NewReader(f.Header)
+	q.window = int(min(header.Uvarint(), windowsBytesMax)) // 0 if there is none
 	if !r.Done() || err != nil || q.bytes < 0 {
 		return fmt.Errorf("%w: request of a mirror", peerwire.ErrMalformed)
 	}
@@ -163,9 +190,16 @@ func (r *response) frame() *peerwire.Frame {
 	if r.shared != 0 || r.lineage != "" {
 		payload = append(binary.AppendUvarint(payload, r.shared), r.lineage...)
 	}
+	var header []byte
+	if r.follows != 0 || r.removed != 0 || r.more { // only once all servers have rules.CopiesInRounds
+		header = binary.AppendUvarint(binary.AppendUvarint(nil, r.follows), r.removed)
+	}
+	if r.more {
+		header = binary.AppendUvarint(header, 1)
+	}
 	return &peerwire.Frame{
 		Kind: peerwire.Copies, Token: r.token, OK: !r.unknown, Reason: []byte(r.failed), Group: ident.Group(r.incarnation),
-		Mirror: peerwire.MirrorPosition{Seq: r.through, Lag: r.lag}, Payload: payload,
+		Mirror: peerwire.MirrorPosition{Seq: r.through, Lag: r.lag}, Header: header, Payload: payload,
 	}
 }
 
@@ -174,6 +208,10 @@ func (c *Copier) HandleResponse(from ident.Server, f *peerwire.Frame) {
 	r := response{
 		token: f.Token, unknown: !f.OK, failed: string(f.Reason), incarnation: uint64(f.Group), through: f.Mirror.Seq, lag: f.Mirror.Lag, batch: f.Payload,
 	}
+	header := fields.NewReader(f.Header) // missing fields are 0
+	r.follows = header.Uvarint()
+	r.removed = header.Uvarint()
+	r.more = header.Uvarint() != 0
 	if p := f.Payload; len(p) > 0 && (p[0] == continuesMark || p[0] == beginsMark) {
 		r.continues = p[0] == continuesMark
 		rest := fields.NewReader(p[1:])

@@ -11,6 +11,7 @@ import (
 	"weir/model/effect"
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/model/rules"
 	"weir/model/stream"
 	"weir/node/internal/step"
 	"weir/spec/ident"
@@ -42,6 +43,7 @@ type fakeWorld struct {
 	slow     bool     // no server keeps up
 	unread   []func()
 	external foreign
+	version  rules.Version // of new streams
 
 	garble func(batch []byte) []byte // if not nil, it changes the next batch of copies
 }
@@ -304,7 +306,7 @@ func (w *fakeWorld) create(config *jsapi.StreamConfig, leader ident.Server) {
 	w.streams = append(w.streams, &fakeStream{
 		entry: &meta.Stream{Account: "A", Name: config.Name, Group: w.groups, Version: 1, Config: config, InitialJSON: config.AppendJSON(nil)},
 		group: w.groups, stored: map[uint64]msgstore.Msg{},
-		machine: stream.New(stream.Options{Account: "A", Name: config.Name, Config: config, Incarnation: uint64(w.groups)}),
+		machine: stream.New(stream.Options{Account: "A", Name: config.Name, Config: config, Incarnation: uint64(w.groups), Version: w.version}),
 	})
 	w.lead(config.Name, leader)
 	w.reconcile()

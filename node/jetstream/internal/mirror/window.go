@@ -1,0 +1,110 @@
+package mirror
+
+import (
+	"time"
+
+	"weir/node/internal/budget"
+	"weir/spec/assert"
+)
+
+// The window of a round is how many bytes may follow its first response; see round.go. Other clients wait behind these bytes for the disk
+// and the routes. So the window is only what the copy needs to gain on its origin, as far as it stores that in a short time, and within
+// its share of the server's memory.
+
+const (
+	// catchUpBytes is the window of a copy whose origin gets no new messages.
+	catchUpBytes = 4 << 20
+	// roundTime is how long a round may take for a backlog. New messages may add twice as much.
+	roundTime = time.Second
+	// windowsBytesMax bounds the windows of all followers of a server together.
+	windowsBytesMax = 64 << 20
+)
+
+// round is what a follower knows of its current round. The zero value is one without a window or a response.
+type round struct {
+	window int
+	// through is that of the last response if another is to follow, and otherwise 0.
+	through uint64
+	// began is the monotonic time since which its messages have been on their way, or 0 if that is not known.
+	began int64
+	// lagBefore is the follower's lag before the first response.
+	lagBefore uint64
+
+	responses, messages, weight int
+}
+
+// throughput is what a follower has learned from its earlier rounds. Sizes are weights.
+type throughput struct {
+	// capacity is how much the copy stores in roundTime.
+	capacity int
+	// arrived is how much the origin has got during the last round.
+	arrived int
+	// busy says that the last round had several responses.
+	busy bool
+}
+
+// openWindow reserves the window of a follower's round, and returns its size.
+func (c *Copier) openWindow(f *follower) int {
+	assert.True(f.round.window == 0, "a round has one window", uint64(f.group))
+
+	// On a low-bandwidth link, the first response alone takes all the time.
+	inTime := f.throughput.capacity - c.env.Stream(f.group).Scale().Of(BytesMax)
+	forBacklog := min(catchUpBytes, inTime)
+	// Twice, because a publisher keeps its queue full, while that of a round fills and drains.
+	forNew := 2 * min(f.throughput.arrived, inTime)
+	// The rest of what is free leaves room for publishers, and leads to equal shares as the followers take turns.
+	share := (c.step.Budget.Fit(budget.Publishes, windowsBytesMax) - c.windowsBytes) * 3 / 4
+
+	f.round.window = max(min(forBacklog+forNew, share), 0)
+	c.windowsBytes += f.round.window
+	return f.round.window
+}
+
+// noteResponse adds a response to the follower's round. Call it before the follower takes over its lag.
+func (c *Copier) noteResponse(f *follower, local bool) {
+	f.round.responses++
+	if f.round.responses > 1 {
+		return
+	}
+
+	f.round.lagBefore = f.lag
+	switch {
+	case local:
+		f.round.began = c.step.Mono
+	case f.lag > 0: // otherwise the request may have waited for a publish
+		f.round.began = f.askedAt
+	}
+}
+
+// finishRound frees the window of a round and learns from it, unless a response or the result of a proposal is still to come.
+func (c *Copier) finishRound(f *follower) {
+	if f.token != 0 || f.proposed > 0 {
+		return
+	}
+	r, t := f.round, &f.throughput
+	f.round = round{}
+	c.windowsBytes -= r.window
+	assert.True(c.windowsBytes >= 0, "a window is freed once", uint64(f.group))
+
+	t.busy = r.responses > 1
+	if r.messages == 0 {
+		return
+	}
+	if f.refused != nil {
+		*t = throughput{} // a copy that is full would fetch a whole window for each message that fits
+		return
+	}
+
+	arrived := max(int64(f.lag-r.lagBefore)+int64(r.messages), 0)
+	t.arrived = int(min(min(arrived, windowsBytesMax)*int64(r.weight/r.messages), windowsBytesMax))
+	if r.began == 0 {
+		return
+	}
+
+	took := max(time.Duration(c.step.Mono-r.began), 1)
+	capacity := int(min(int64(r.weight)*int64(roundTime)/int64(took), windowsBytesMax))
+	// A short round spends most of its time on the sync, so it does not show that the capacity has fallen.
+	if capacity > t.capacity || took > roundTime {
+		t.capacity = capacity
+	}
+}
