@@ -116,6 +116,26 @@ func (p *pair) reset() {
 	}
 }
 
+// deliverAsPreviewed applies a Deliver, and checks that AppendPreviews has foretold its messages.
+func (p *pair) deliverAsPreviewed(req Request) {
+	previews := p.state.AppendPreviews(nil, int(req.Count))
+	before := len(p.batch.Out.Effects)
+	p.state.Deliver(&p.batch, req)
+
+	for _, e := range p.batch.Out.Effects[before:] {
+		if e.Kind != effect.Handoff {
+			continue
+		}
+		meta, _ := p.state.log.Meta(e.Seq)
+		reply := jsapi.AckReply{Delivered: e.Deliveries, StreamSeq: e.Seq, ConsumerSeq: e.ConsumerSeq, TimeNanos: e.Time, Pending: e.Pending}
+		want := Preview{Seq: e.Seq, Time: e.Time, Envelope: len(meta.Subject) + p.state.replySize(&reply), Contents: meta.Size}
+		if len(previews) == 0 || previews[0] != want {
+			p.t.Fatalf("the previews are %v, and the delivery is %v", previews, want)
+		}
+		previews = previews[1:]
+	}
+}
+
 func (p *pair) step() {
 	b, now := &p.batch, p.batch.Time
 	switch rapid.IntRange(0, 17).Draw(p.t, "op") {
@@ -124,7 +144,7 @@ func (p *pair) step() {
 	case 4, 5, 6:
 		req := Request{Token: 3, Count: rapid.Uint64Range(0, 6).Draw(p.t, "count")}
 		req.MaxBytes = rapid.SampledFrom([]uint64{0, 0, 40, 120}).Draw(p.t, "max bytes")
-		p.state.Deliver(b, req)
+		p.deliverAsPreviewed(req)
 		p.twin.deliver(now, req)
 	case 7, 8:
 		d := p.delivery()

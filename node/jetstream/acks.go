@@ -85,10 +85,13 @@ func (r *requests) acknowledge(account *multiraft.Account, m *bridge.Message, pa
 	default:
 		r.groups.Propose(g, &c, done)
 	}
+	if c.Kind == command.Nak && c.Delay == 0 {
+		r.noteWrite(g, m.Sender(), c.Consumer)
+	}
 	if next && len(m.Reply) > 0 {
 		pull := api.Request{Account: account.Name(), Subject: string(m.Subject), Reply: string(m.Reply), Body: m.Payload, From: m.From}
 		if reply := r.forwarder.Pull(g, &pull); reply != "" {
-			r.dispatcher.Pull(r.step.Mono, delivery.PullRequest{Group: g.ID, Consumer: consumer.ID(), Reply: reply, Body: body.Next})
+			r.dispatcher.Pull(r.step.Mono, delivery.PullRequest{Group: g.ID, Consumer: consumer.ID(), Reply: reply, Body: body.Next, Client: m.Sender()})
 		}
 	}
 	return true

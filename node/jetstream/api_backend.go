@@ -195,7 +195,7 @@ func (b *apiBackend) Pull(id ident.Group, consumer uint64, r *api.Request) {
 		return
 	}
 	if reply := b.forwarder.Pull(g, r); reply != "" {
-		b.deliveries.pull(g, r, delivery.PullRequest{Group: id, Consumer: consumer, Reply: reply, Body: r.Body})
+		b.deliveries.pull(g, r, delivery.PullRequest{Group: id, Consumer: consumer, Reply: reply, Body: r.Body, Client: r.Sender})
 	}
 }
 

@@ -132,6 +132,7 @@ func (o *observer) Applied(g *multiraft.Group, stored, changed bool) {
 	}
 	if g.Stream != nil {
 		o.locals.wake(g)
+		o.dispatcher.Applied(g.ID)
 	}
 	o.ingest.recountFast(g)
 

@@ -98,7 +98,8 @@ type shared struct {
 	callbacks *bridge.Callbacks
 	awaits    step.Awaits
 	// apiWaits counts what API requests are waiting for; see api_waits.go.
-	apiWaits int
+	apiWaits  int
+	ownWrites ownWrites
 }
 
 func (s *shared) clustered() bool { return s.config.Cluster != "" }

@@ -63,6 +63,10 @@ func (c *activeConsumer) queue(e *effect.Effect) bool {
 		c.rate.handed(e.Seq, e.Time)
 	}
 
+	if c.config.HeadersOnly {
+		delete(c.pull.measured.sizes, messageID{e.Seq, e.Time})
+	}
+
 	it := item{streamSeq: e.Seq, consumerSeq: e.ConsumerSeq, deliveries: e.Deliveries, pending: e.Pending, timeNanos: e.Time}
 	it.proposedAt = c.now
 	it.handedAt = c.now
@@ -114,10 +118,14 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 
 	r := p.exclusive
 	missing := p.count
-	if p.recalled {
+	measuredTooLarge := p.lastTooLarge && missing == 1
+	if p.recalled || p.void {
 		r = nil // its messages were taken back, so the request has not used the bytes that the state machine has counted
 	}
 	c.withdraw(e.Token)
+	if r != nil && (r.lost || r.overflowed) && e.Count > 0 {
+		c.voidProposals()
+	}
 	if e.Count == 0 {
 		c.unblocked = unblocked{} // the estimate was wrong, and must not lead to one empty Deliver after another
 	}
@@ -128,7 +136,8 @@ func (d *Dispatcher) deliverEnded(group ident.Group, e *effect.Effect) {
 	// A request ends if the next message exceeds what is left of its max_bytes. But the leader may have given the Deliver too low a limit
 	// (headers.go, scope.go), and then it tries again.
 	stoppedAtLimit := r != nil && e.Stop == effect.StopBytes && !r.ended && !r.lost
-	nextTooLarge := stoppedAtLimit && !c.pull.mismeasured() && !c.pull.askAgain(r, missing)
+	mismeasured := c.config.HeadersOnly && !measuredTooLarge
+	nextTooLarge := stoppedAtLimit && !mismeasured && !c.pull.askAgain(r, missing)
 	if nextTooLarge {
 		c.pull.remove(r)
 		// A client that was pinned for this very message, and cannot take it, must not keep the other clients waiting.

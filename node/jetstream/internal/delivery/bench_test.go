@@ -97,7 +97,7 @@ func BenchmarkPullBatch(b *testing.B) {
 	body := []byte(`{"batch":500,"expires":30000000000}`)
 	b.ReportAllocs()
 	for w.sends < b.N {
-		d.Pull(batch.Time, PullRequest{testGroup, 1, "_INBOX.abcdefghijklmnop.1", body})
+		d.Pull(batch.Time, PullRequest{Group: testGroup, Consumer: 1, Reply: "_INBOX.abcdefghijklmnop.1", Body: body})
 		w.round(d, batch)
 	}
 }

@@ -32,7 +32,7 @@ func TestRedeliveriesBringNoNewMessagesBeyondAckPendingMax(t *testing.T) {
 		}
 		w.listen("inbox", 1)
 		if c.pull != "" {
-			w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.pull)})
+			w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: []byte(c.pull)})
 		}
 		for seq := uint64(1); seq <= 3; seq++ {
 			w.entry = append(w.entry, command.Command{Kind: command.Nak, Consumer: 1, StreamSeq: seq, ConsumerSeq: seq})
@@ -50,7 +50,7 @@ func TestWaitingRequestsAroundTheirBound(t *testing.T) {
 	w.listen("a", 1)
 	w.listen("b", 1)
 	for range WaitingMax {
-		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "a", nil})
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "a", Body: nil})
 	}
 	w.pull("b", "")
 	expect(t, w.took(), "b 409")

@@ -124,12 +124,15 @@ type proposal struct {
 	token uint64
 	// count is how many more messages it may bring.
 	count int
-	// exclusive is the only request that the proposal serves, or nil if all waiting requests share its messages. An exclusive proposal is
-	// the only one in flight.
+	// exclusive is the only request that the proposal serves, or nil if the waiting requests without max_bytes share its messages.
 	exclusive  *request
 	proposedAt int64
 	// recalled says that its deliveries are to be taken back as soon as they are applied.
 	recalled bool
+	// void says that its messages are to be released; see voidProposals.
+	void bool
+	// lastTooLarge says that the leader has measured its last message, which does not fit into the request (headers.go).
+	lastTooLarge bool
 	// onCredit says that the proposal is not in the log, and waits only until a majority confirms that this server still leads.
 	onCredit bool
 }
@@ -146,6 +149,9 @@ func (c *activeConsumer) proposed(token uint64) *proposal {
 
 // withdraw forgets the proposal with the token.
 func (c *activeConsumer) withdraw(token uint64) {
+	if p := c.proposed(token); p != nil && p.exclusive != nil {
+		p.exclusive.proposed = false
+	}
 	c.proposals = slices.DeleteFunc(c.proposals, func(p proposal) bool { return p.token == token })
 }
 
@@ -164,16 +170,11 @@ func (c *activeConsumer) saturated() bool {
 	if n == InFlightMax {
 		return true
 	}
+	if c.pull.waiting.bounded > 0 {
+		return c.promised() >= dividedMessages
+	}
 	// Two are allowed whatever their size, so that the next Deliver can be proposed while the first is being committed.
 	return n >= 2 && c.promised() >= DeliverBatchMax
-}
-
-// exclusive returns the request that has a proposal of its own under way, or nil.
-func (c *activeConsumer) exclusive() *request {
-	if len(c.proposals) == 0 {
-		return nil
-	}
-	return c.proposals[0].exclusive
 }
 
 // pump proposes a Deliver if a client is waiting and messages are available. expected is 0, except when Dispatcher.Closing calls: it is
@@ -182,9 +183,12 @@ func (c *activeConsumer) pump(expected int) {
 	if c.withoutAcks() {
 		c.out.confirmSent()
 	}
+	if !c.pull.awaitsEntry {
+		c.pull.unpark()
+	}
 
 	switch {
-	case c.saturated() || c.exclusive() != nil:
+	case c.saturated():
 		return // the end of a proposal pumps again
 	case c.rate.waitUntil > c.now && !c.rate.inGap:
 		// The rate limit holds the consumer back. A gap of the replay policy "original" is measured again instead, because another
@@ -276,7 +280,10 @@ func (c *activeConsumer) propose(exclusive *request, count, maxBytes int) bool {
 
 // addProposal notes a proposal that is made now, and returns its token. The effects of the Deliver carry that token back.
 func (c *activeConsumer) addProposal(p proposal) uint64 {
-	assert.True(p.exclusive == nil || len(c.proposals) == 0, "a request with its own Deliver is served alone")
+	if r := p.exclusive; r != nil {
+		assert.True(!r.busy(), "the bytes that a request has left are promised once")
+		r.proposed = true
+	}
 	c.lastToken++
 	p.token = c.lastToken
 	p.proposedAt = c.now
@@ -345,6 +352,7 @@ func (c *activeConsumer) tick() {
 	c.out.recallIfDue()
 	c.checkCredit()
 	c.pull.expirePin()
+	c.pull.unpark()
 
 	// A Deliver in flight counts on the waiting requests. If they ended now, its messages would be recorded with nobody to take them.
 	if len(c.proposals) > 0 {
@@ -382,6 +390,9 @@ func (c *activeConsumer) deadline() int64 {
 			consider(r.expiresAt)
 		}
 		consider(r.heartbeatAt)
+	}
+	for _, r := range c.pull.parked {
+		consider(r.write.until)
 	}
 	if c.push != nil {
 		consider(c.push.heartbeatAt)
@@ -437,7 +448,7 @@ func (c *activeConsumer) retire() {
 			return
 		}
 		c.pull.dropUninterested(c.pull.waiting.len())
-		if c.pull.waiting.len() > 0 || len(c.credit.unapplied) > 0 {
+		if c.pull.waiting.len() > 0 || len(c.pull.parked) > 0 || len(c.credit.unapplied) > 0 {
 			c.active = c.now // there is interest: the threshold counts from when it ends
 			return
 		}

@@ -30,7 +30,7 @@ func newCreditWorld(commitTakes time.Duration) creditWorld {
 }
 
 func (w creditWorld) fetch(batch int) {
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in", fmt.Append(nil, batch)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: fmt.Append(nil, batch)})
 	w.dispatcher.Flush(w.now)
 	w.now += int64(w.commitTakes)
 	w.commit()
@@ -83,7 +83,7 @@ func sendOnCredit(t *testing.T) creditWorld {
 	w.fetch(100)
 	w.fetch(100)
 
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in", []byte("10")})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in", Body: []byte("10")})
 	w.dispatcher.Flush(w.now)
 	if len(w.sent) != 210 || len(w.entry) != 1 || w.entry[0].Kind != command.Sent {
 		t.Fatalf("%d messages have left, and the entry is %+v", len(w.sent), w.entry)

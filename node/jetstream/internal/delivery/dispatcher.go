@@ -108,6 +108,7 @@ const (
 // Env is the part of the server that a Dispatcher uses.
 type Env interface {
 	OutletEnv
+	WritesEnv
 	// Consumer returns the applied state of a consumer, for reading; nil when there is none.
 	Consumer(group ident.Group, id uint64) *consumer.State
 	// Consumers returns the states of all consumers of a stream, in an order that depends on the stream alone.
@@ -190,6 +191,8 @@ type shared struct {
 	ready   []*activeConsumer          // consumers that may have something to propose, each once
 	tickets map[uint64]*activeConsumer // by the ticket of a read in progress
 	flows   map[string]*activeConsumer // by the reply subject of an unanswered flow control request
+	// parking has the consumers whose parked requests wait for the next entry of their stream.
+	parking map[ident.Group][]*activeConsumer
 
 	uncheckedMax          int // UncheckedBytesMax, except in tests
 	lastToken, lastTicket uint64
@@ -200,6 +203,7 @@ type shared struct {
 	subjects [][]byte
 	pulls    jsapi.PullParser
 	spare    []*request
+	shares   []share
 	command  command.Command
 	message  bridge.Message
 	reply    []byte
@@ -213,6 +217,7 @@ func New(env Env, random *step.Random, config Config) *Dispatcher {
 		groups: make(map[ident.Group]*ledStream), consumers: make(map[key]*activeConsumer),
 		shared: shared{
 			env: env, random: random, tickets: make(map[uint64]*activeConsumer), flows: make(map[string]*activeConsumer),
+			parking:   make(map[ident.Group][]*activeConsumer),
 			lastToken: config.Boot << 32, uncheckedMax: UncheckedBytesMax, self: consumer.Outlet{Server: config.Server, Boot: config.Boot},
 		},
 	}
@@ -266,6 +271,7 @@ func (d *Dispatcher) closeStream(now int64, group ident.Group, why status) {
 		return
 	}
 	delete(d.groups, group)
+	delete(d.parking, group)
 	for _, c := range g.consumers {
 		if c.outlets.sentSelf.Consumer > 0 {
 			d.env.NoteSent(group, c.name, c.outlets.sentSelf)
@@ -334,7 +340,9 @@ func (d *Dispatcher) close(c *activeConsumer, why status) {
 	c.closedWith = why
 
 	// Reads that are under way cannot be cancelled. Without their tickets, Fetched ignores them.
-	delete(d.tickets, c.pull.measured.ticket)
+	for ticket := range c.pull.measured.reads { // order-free: all are deleted
+		delete(d.tickets, ticket)
+	}
 	for _, it := range c.out.items[c.out.head:] {
 		if it.phase == itemReading {
 			delete(d.tickets, it.ticket)
@@ -362,7 +370,7 @@ func (d *Dispatcher) Flush(now int64) {
 		if c.closed {
 			d.sendText(c.key.group, []byte(p.reply), statuses[c.closedWith].text)
 		} else {
-			d.Pull(now, PullRequest{Group: c.key.group, Consumer: c.key.id, Reply: p.reply, Body: []byte(p.body)})
+			d.Pull(now, PullRequest{Group: c.key.group, Consumer: c.key.id, Reply: p.reply, Body: []byte(p.body), Client: p.client})
 		}
 	}
 	d.postponed = append(d.postponed[:0], d.postponed[due:]...)

@@ -19,7 +19,7 @@ func newPulled(maxAckPending int) (w *fakeWorld, pull func(inbox, body string)) 
 	})
 	return w, func(inbox, body string) {
 		w.listeners[inbox] = 1
-		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(body)})
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: []byte(body)})
 		w.commit()
 	}
 }
@@ -104,7 +104,7 @@ func TestOversizedRequestDoesNotWait(t *testing.T) {
 	w := newWorld()
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit})
 	w.listeners["inbox"] = 1
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(`{"group":"` + strings.Repeat("x", 1<<20) + `"}`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: []byte(`{"group":"` + strings.Repeat("x", 1<<20) + `"}`)})
 	if l := w.dispatcher.find(testGroup, 1); l != nil && len(l.pull.waiting.all()) > 0 {
 		t.Error("the request waits")
 	}
@@ -119,7 +119,7 @@ func TestWaitingRequestsKeepNoLongTexts(t *testing.T) {
 		w := newWorld()
 		w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, PriorityPolicy: c.policy, PriorityGroups: []string{"g"}})
 		w.listeners["inbox"] = 1
-		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(c.body)})
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: []byte(c.body)})
 		if kept := w.dispatcher.find(testGroup, 1).pull.waiting.all()[0].terms; len(kept.group)+len(kept.pin) > 100 {
 			t.Errorf("%v: a request keeps %d and %d bytes", c.policy, len(kept.group), len(kept.pin))
 		}

@@ -271,11 +271,9 @@ func (d *Dispatcher) Fetched(now int64, ticket uint64, m *msgstore.Msg) {
 	if m != nil {
 		stored = *m
 	}
-	if c.pull.measured.ticket == ticket {
-		// This read was not for the outbox. It measures the next message of a headers_only consumer (headers.go).
-		c.pull.finishMeasurement(stored)
-		c.mark()
-		return
+	measured := c.pull.finishMeasurement(ticket, stored)
+	if measured {
+		return // this read was not for the outbox (headers.go)
 	}
 
 	c.out.reading--
@@ -319,7 +317,7 @@ func (o *outbox) deliver(it *item, stored msgstore.Msg) {
 	// With headers_only, the state machine cannot enforce max_bytes exactly (headers.go). A message that is too large is released. Without
 	// acks that is impossible, and exceeding max_bytes is better than losing the message.
 	recipient := it.request
-	oversized := o.consumer.config.HeadersOnly && recipient != nil && recipient.bounded && size > recipient.bytesLeft
+	oversized := o.consumer.config.HeadersOnly && recipient != nil && recipient.bounded && (size > recipient.bytesLeft || recipient.overflowed)
 	if oversized && o.consumer.config.AckPolicy != jsapi.AckNone {
 		o.release(it)
 		o.consumer.pull.refuseOversized(recipient)

@@ -53,7 +53,7 @@ func newClusterWorld(t *testing.T, config jsapi.ConsumerConfig) clusterWorld {
 }
 
 func (w clusterWorld) pull(inbox string, batch int) {
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, fmt.Append(nil, batch)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch)})
 	w.dispatcher.Flush(w.now)
 }
 
@@ -227,7 +227,7 @@ func TestOutletOfASlowWorkerOnCreditStays(t *testing.T) {
 func TestSubstituteNeedsANamedOutlet(t *testing.T) {
 	w := newClusterWorld(t, jsapi.ConsumerConfig{})
 	w.pull("a", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "own", []byte("1")})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "own", Body: []byte("1")})
 	w.listeners["a"] = 0
 	w.applyEntry()
 	if len(w.sent) > 0 {

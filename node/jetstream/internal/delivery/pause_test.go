@@ -15,7 +15,7 @@ func TestPausedConsumerKeepsRequestsWaiting(t *testing.T) {
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, PauseUntil: &until})
 	w.publish(fakeMessage{subject: "a"})
 	w.listen("inbox", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", nil})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: nil})
 	w.tick(int64(time.Minute) - 1)
 	if len(w.sent) > 0 {
 		t.Fatalf("paused, and sent %s", w.sent[0].text())
@@ -33,7 +33,7 @@ func TestPausedConsumerAnswersNoWaitPulls(t *testing.T) {
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, PauseUntil: &until})
 	w.publish(fakeMessage{subject: "a"})
 	w.listen("inbox", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte(`{"no_wait":true}`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: []byte(`{"no_wait":true}`)})
 	w.tick(1)
 	if len(w.sent) != 1 || !strings.Contains(w.sent[0].text(), "404 No Messages") {
 		t.Fatalf("%d answers", len(w.sent))

@@ -12,7 +12,8 @@ import (
 
 // Requests of a consumer with a priority policy (ADR-42) are not equal: overflow serves some only while much waits,
 // prioritized serves the most urgent first, and pinned_client serves one client alone. One Deliver is in flight at a
-// time, for no more messages than the requests that qualify can take. Requests of equal rank take turns, message by message.
+// time, for no more messages than the requests that qualify can take. Requests of equal rank take turns, message by message. While a request
+// with max_bytes waits, each request gets a run of messages from a Deliver of its own instead, and these Delivers share a sync.
 
 // groupScanMax bounds the requests that are examined to assign the messages of one Deliver.
 const groupScanMax = 1 << 16
@@ -98,25 +99,96 @@ func (p *puller) pumpGroup(state consumer.Ahead, available uint64) {
 		p.endNoWait() // the messages are not for any of these requests
 		return
 	}
-	if next.bounded && next.unsent > 0 {
+	if next.busy() {
 		return // How many bytes are left is known once these are sent, which pumps again.
 	}
 	if pins && p.pin.id == "" && next.terms.group != "" { // the client of a plain request could not name its pin
 		p.pinClient(next)
 	}
-	// Messages are measured for one request at a time, so they can not be shared while any has a bound of bytes.
-	alone := pins || slices.ContainsFunc(p.waiting.all(), func(r *request) bool { return r.bounded })
+	if p.waiting.bounded > 0 {
+		p.proposeRuns(state, p.divisible(state, available))
+		return
+	}
 	most := min(uint64(next.left), p.allowance(next))
-	if !alone {
+	if !pins {
 		most = p.groupAllowance()
 	}
 	switch count := p.consumer.allowed(state, int(min(most, available, DeliverBatchMax))); {
 	case count == 0:
-	case alone:
+	case pins:
 		p.proposeAlone(next, count)
 	default:
 		p.consumer.propose(nil, count, 0)
 	}
+}
+
+// proposeRuns divides messages among the requests that the priority policy serves, and proposes a Deliver for each of them.
+func (p *puller) proposeRuns(state consumer.Ahead, messages int) {
+	c := p.consumer
+	if !p.measureHeaders(state, messages) {
+		return
+	}
+	messages = c.allowed(state, messages)
+
+	var short *request // the latest request that wants more than its run
+	for range min(max(groupScanMax/p.waiting.len(), 1), InFlightMax) {
+		if messages <= 0 {
+			return
+		}
+		r, equals := p.nextForRun()
+		if r == nil || r.busy() || short != nil && p.outranks(short, r) {
+			return
+		}
+
+		equals = min(equals, InFlightMax-len(c.proposals))
+		count := min((messages+equals-1)/equals, p.appetite(r), int(min(p.allowance(r), DeliverBatchMax)))
+		before := c.promised()
+		goOn := p.proposeAlone(r, count)
+		if !goOn || !r.proposed {
+			return
+		}
+
+		count = c.promised() - before
+		if count < r.left {
+			short = r
+		}
+		messages -= count
+		for range count {
+			p.backlog.deliver(c.withoutAcks())
+		}
+	}
+}
+
+// nextForRun is choose among the requests that have no Deliver yet. It also counts those of them that have the rank of the chosen one.
+func (p *puller) nextForRun() (chosen *request, equals int) {
+	passed := p.shares[:0]
+	for _, r := range p.waiting.all() {
+		switch {
+		case r.proposed: // it keeps its place, because its Deliver may find nothing
+		case p.allowance(r) == 0:
+			if chosen == nil {
+				passed = append(passed, share{request: r})
+			}
+		case chosen == nil || p.outranks(r, chosen):
+			chosen, equals = r, 1
+		case !p.outranks(chosen, r):
+			equals++
+		}
+	}
+	p.shares = passed
+
+	if chosen != nil {
+		for _, s := range passed {
+			p.waiting.remove(s.request)
+			p.waiting.push(s.request)
+		}
+	}
+	return chosen, equals
+}
+
+// outranks reports whether request a has to be satisfied before b gets a message.
+func (p *puller) outranks(a, b *request) bool {
+	return p.consumer.config.PriorityPolicy == jsapi.PriorityPrioritized && a.terms.priority < b.terms.priority
 }
 
 // choose returns the request to be served next, or nil if all have to wait. Requests that do not qualify lose their turn.
@@ -180,15 +252,20 @@ func (p *puller) nextInGroup() *request {
 		return nil
 	}
 	p.remove(r)
-	if b := &p.backlog; b.queued > 0 {
+	p.backlog.deliver(p.consumer.withoutAcks())
+	return r
+}
+
+// deliver advances the backlog by one delivery.
+func (b *backlog) deliver(withoutAcks bool) {
+	if b.queued > 0 {
 		b.queued--
 	} else if b.pending > 0 {
 		b.pending--
-		if !p.consumer.withoutAcks() {
+		if !withoutAcks {
 			b.unacked++
 		}
 	}
-	return r
 }
 
 // pinClient pins the client of a request.

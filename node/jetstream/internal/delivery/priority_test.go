@@ -24,7 +24,7 @@ func grouped(policy jsapi.PriorityPolicy) *fakeWorld {
 }
 
 func (w *fakeWorld) pull(inbox, body string) {
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(body)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: []byte(body)})
 	w.commit()
 }
 
@@ -140,7 +140,7 @@ func TestDismissedRequestGetsNoMessage(t *testing.T) {
 	w.listen("a", 1)
 	w.publish(fakeMessage{subject: "s"})
 	w.commit()
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "a", []byte(`{"batch":2,"max_bytes":1000}`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "a", Body: []byte(`{"batch":2,"max_bytes":1000}`)})
 	if w.dispatcher.Flush(w.now); len(w.entry) == 0 {
 		t.Fatal("no delivery is proposed")
 	}

@@ -3,6 +3,7 @@ package delivery
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,7 @@ type watcher struct {
 	lastSeq uint64            // consumer sequence sent last
 	counts  map[uint64]uint64 // deliveries of each message
 	acked   map[uint64]bool
+	bounded int  // how many requests in four have max_bytes
 	again   bool // messages are due again after a while, also those that are still on their way
 }
 
@@ -92,13 +94,17 @@ func (p *watcher) judgeStatus(c *client, m *sent) {
 	if c.over {
 		p.t.Fatalf("%s follows the end of the request", m.text())
 	}
+	rest := fmt.Sprintf("Messages: %d\r\nNats-Pending-Bytes: %d\r\n", c.batch-c.got, c.maxBytes-c.bytes)
+	if c.bytes < c.maxBytes && strings.Contains(m.header, "Nats-Pending") && !strings.Contains(m.header, rest) {
+		p.t.Fatalf("%s, want %q", m.text(), rest)
+	}
 	c.over = true
 }
 
 func (p *watcher) pull(number int) {
 	c := &client{batch: rapid.IntRange(1, 5).Draw(p.t, "batch"), heard: p.w.now}
 	body := fmt.Sprintf(`{"batch":%d`, c.batch)
-	if rapid.IntRange(0, 3).Draw(p.t, "bounded") == 0 {
+	if rapid.IntRange(0, 3).Draw(p.t, "bounded") < p.bounded {
 		c.maxBytes = rapid.IntRange(20, 200).Draw(p.t, "max bytes")
 		body += fmt.Sprintf(`,"max_bytes":%d`, c.maxBytes)
 	}
@@ -117,7 +123,7 @@ func (p *watcher) pull(number int) {
 	p.clients[inbox] = c
 	p.w.listeners[inbox] = 1
 	before := len(p.w.sent)
-	p.w.dispatcher.Pull(p.w.now, PullRequest{testGroup, 1, inbox, []byte(body + "}")})
+	p.w.dispatcher.Pull(p.w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: []byte(body + "}")})
 	// An excess request with heartbeats gets no status, though others may: its client notices the missing heartbeats.
 	told := slices.ContainsFunc(p.w.sent[before:], func(m sent) bool { return m.to == inbox })
 	tookOver := slices.ContainsFunc(p.w.dispatcher.consumers[key{testGroup, 1}].out.items, func(it item) bool { // from a congested client
@@ -213,7 +219,7 @@ func (p *watcher) askForAll(inbox string) {
 	w := p.w
 	p.clients[inbox] = &client{batch: 100_000}
 	w.listeners[inbox] = 1
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, []byte(`100000`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: []byte(`100000`)})
 	w.commit()
 	w.tick(200_000_000)
 	p.judge()
@@ -278,7 +284,7 @@ func (p *watcher) earnCredit() {
 	for i, batch := range []int{25, 1} {
 		inbox := fmt.Sprint("first", i)
 		p.clients[inbox], w.listeners[inbox] = &client{batch: batch}, 1
-		w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, inbox, fmt.Append(nil, batch)})
+		w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: inbox, Body: fmt.Append(nil, batch)})
 		w.dispatcher.Flush(w.now)
 		w.now += 20_000_000
 		w.commit()
@@ -292,12 +298,13 @@ func checkDesk(t *rapid.T, credit bool) {
 	w := newWorld()
 	w.dispatcher.uncheckedMax = 0
 	p := &watcher{t: t, w: w, clients: map[string]*client{}, counts: map[uint64]uint64{}, acked: map[uint64]bool{}}
+	p.bounded = rapid.SampledFrom([]int{1, 1, 3}).Draw(t, "bounded of four")
 	wait := time.Hour
 	if p.again = rapid.Bool().Draw(t, "again"); p.again {
 		wait = 60 * time.Millisecond
 	}
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: wait,
-		MaxDeliver: -1, MaxWaiting: 4})
+		MaxDeliver: -1, MaxWaiting: 4, HeadersOnly: rapid.IntRange(0, 3).Draw(t, "headers only") == 3})
 	if credit {
 		p.earnCredit()
 	}
@@ -320,11 +327,11 @@ func TestMessageForALostRequestGoesToTheNext(t *testing.T) {
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: time.Hour, MaxDeliver: -1, MaxWaiting: 1})
 	w.listen("in1", 1)
 	w.listen("in2", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in1", []byte(`{"batch":1,"max_bytes":500}`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in1", Body: []byte(`{"batch":1,"max_bytes":500}`)})
 	w.publish(fakeMessage{subject: "a.b", size: 3})
 	w.dispatcher.Flush(w.now)
 	w.listen("in1", 0)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in2", []byte(`{"batch":1}`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in2", Body: []byte(`{"batch":1}`)})
 	w.commit()
 	if len(w.sent) != 1 || w.sent[0].to != "in2" {
 		t.Fatalf("sent:%s", w.history())
@@ -339,7 +346,7 @@ func TestMessageAcknowledgedWhileItIsReadIsNotSentAgain(t *testing.T) {
 	w := newWorld()
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckExplicit, AckWait: 60 * time.Millisecond, MaxDeliver: -1, MaxWaiting: 4})
 	w.listen("in1", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "in1", []byte(`{"batch":3}`)})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "in1", Body: []byte(`{"batch":3}`)})
 	w.publish(fakeMessage{subject: "a.b", size: 3})
 	w.commit()
 	w.cold = true

@@ -15,10 +15,10 @@ import (
 //
 // One Deliver serves all waiting requests, and its messages are assigned to them only when it has been applied. The exception is a request
 // with max_bytes, which this file calls bounded. The state machine has to measure the messages against that request's limit, so the request
-// gets a Deliver of its own.
+// gets a Deliver of its own (bounded.go).
 //
 // A request ends when it has all its messages, when it expires, when its inbox has no subscriber, or when the consumer is no longer served
-// here. A request with no_wait also ends when nothing is left to deliver.
+// here. A request with no_wait also ends when nothing is left to deliver, once its client's own writes are applied (nowait.go).
 
 // PullRequest is a message that asks for messages of a consumer.
 type PullRequest struct {
@@ -29,6 +29,8 @@ type PullRequest struct {
 	Reply string
 	// Body is the body of CONSUMER.MSG.NEXT, or what follows +NXT in an acknowledgement. Nothing is kept of it.
 	Body []byte
+	// Client identifies the connection that asks, for Env.LastWrite. It is 0 if that is unknown.
+	Client uint64
 }
 
 // Pull queues a pull request, or refuses it with a status. The next Flush proposes its deliveries.
@@ -48,11 +50,11 @@ func (d *Dispatcher) take(now int64, r PullRequest, resumed bool) {
 	// Sending a message can route a pull request to this server within the same call. Handling that request now would change the queues and
 	// buffers that the send is using.
 	if d.sending > 0 {
-		d.postponed = append(d.postponed, postponed{c, r.Reply, string(r.Body)})
+		d.postponed = append(d.postponed, postponed{c, r.Reply, string(r.Body), r.Client})
 		return
 	}
 
-	if refusal := c.pull.admit(r.Reply, r.Body, resumed); refusal != "" {
+	if refusal := c.pull.admit(r, resumed); refusal != "" {
 		d.sendText(r.Group, []byte(r.Reply), refusal)
 		return
 	}
@@ -63,6 +65,7 @@ func (d *Dispatcher) take(now int64, r PullRequest, resumed bool) {
 type postponed struct {
 	consumer    *activeConsumer
 	reply, body string
+	client      uint64
 }
 
 // puller holds the waiting requests of a pull consumer and assigns messages to them.
@@ -82,16 +85,21 @@ type puller struct {
 	pin pin
 	// backlog is the state of the consumer before the next message of a priority group.
 	backlog backlog
-	// measured is the next message of a headers_only consumer, for requests with max_bytes.
-	measured measurement
+	// measured are the next messages of a headers_only consumer, for requests with max_bytes.
+	measured measurements
+	// meanSize is a moving average of the sizes of the messages that such requests have got, or 0.
+	meanSize int
+	// parked are the no_wait requests that wait for their clients' writes. awaitsEntry says that the consumer is in shared.parking.
+	parked      []*request
+	awaitsEntry bool
 }
 
 // admit queues a request, or returns the status that refuses it.
-func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string) {
+func (p *puller) admit(pull PullRequest, resumed bool) (refusal string) {
 	if p.consumer.config.Push() {
 		return statuses[statusPushBased].text
 	}
-	parsed, refusal := p.pulls.Parse(body)
+	parsed, refusal := p.pulls.Parse(pull.Body)
 	if refusal == "" {
 		refusal = parsed.Check(p.consumer.config)
 	}
@@ -104,13 +112,19 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	}
 
 	p.consumer.active = p.now
+
+	var write ownWrite
+	parks := false
 	if parsed.NoWait {
-		if s := p.refuseNoWait(&parsed); s != statusNone {
+		write = p.ownWriteOf(pull.Client)
+		s := p.refuseNoWait(&parsed)
+		parks = s == statusNoMessages && p.mayPark(write)
+		if s != statusNone && !parks {
 			return statuses[s].text
 		}
 	}
 
-	r := p.claim(reply)
+	r := p.claim(pull.Reply)
 	r.outlet = p.env.OutletOf(r.inbox)
 	p.consumer.outlets.requested(p.now, r.outlet)
 	r.terms = termsOf(&parsed)
@@ -118,12 +132,13 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 	r.bytesLeft = parsed.MaxBytes
 	r.bounded = parsed.MaxBytes > 0
 	r.noWait = parsed.NoWait
+	r.write = write
 	r.got = parsed.Served
 	if parsed.Expires < 0 {
 		p.end(r, statusRequestTimeout)
 		return ""
 	}
-	if p.full() {
+	if !parks && p.full() {
 		p.recycle(r)
 		if parsed.IdleHeartbeat > 0 {
 			return "" // The client notices the missing heartbeats. An answer would make it ask again at once.
@@ -143,12 +158,21 @@ func (p *puller) admit(reply string, body []byte, resumed bool) (refusal string)
 		}
 	}
 
+	if parks {
+		p.park(r)
+	} else {
+		p.enqueue(r)
+	}
+	return ""
+}
+
+// enqueue lets a request wait for messages.
+func (p *puller) enqueue(r *request) {
 	p.impatient = p.impatient || r.impatient()
 	p.waiting.push(r)
 	p.consumer.arm(r.expiresAt)
 	p.consumer.arm(r.heartbeatAt)
 	p.consumer.mark()
-	return ""
 }
 
 // refuseNoWait checks a no_wait request against the available messages and the requests queued ahead of it.
@@ -238,22 +262,8 @@ func (p *puller) pump(state consumer.Ahead, expected int) {
 		return
 	}
 
-	head := p.waiting.all()[0]
-	if head.bounded {
-		if head.unsent > 0 || len(p.consumer.proposals) > 0 {
-			// Earlier messages are still under way. Only when they are sent is it known whose turn it is, and how many bytes this request
-			// has left. The consumer is pumped again then.
-			return
-		}
-		// Requests take turns message by message. Only a request that waits alone can have all its messages from one Deliver.
-		count := 1
-		if p.waiting.len() == 1 {
-			count = head.left
-		}
-		count = p.consumer.allowed(state, count)
-		if count > 0 {
-			p.proposeAlone(head, count)
-		}
+	if p.waiting.bounded > 0 {
+		p.pumpBounded(state, available)
 		return
 	}
 
@@ -282,28 +292,12 @@ func (p *puller) recheckIfImpatient() {
 	p.consumer.arm(p.recheckAt)
 }
 
-// proposeAlone proposes a Deliver for one request.
-func (p *puller) proposeAlone(r *request, count int) {
-	switch {
-	case r.bounded && p.consumer.config.HeadersOnly:
-		p.proposeHeaders(r)
-	case r.bounded && p.consumer.scopeBytes > 0:
-		p.proposeScoped(r, count)
-	default:
-		p.consumer.propose(r, count, r.bytesLeft)
-	}
-}
-
-// sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take before it is the turn of one
-// with max_bytes.
+// sharedCount returns how many messages, beyond those promised, the requests at the head of the queue can take.
 func (p *puller) sharedCount(promised int) int {
 	most := DeliverBatchMax + promised
 	total := 0
 	all := p.waiting.all()
-	for i, r := range all[:min(len(all), most)] { // each can take one at least
-		if r.bounded {
-			return i - promised
-		}
+	for _, r := range all[:min(len(all), most)] { // each can take one at least
 		total = min(total+min(r.left, most), most)
 	}
 	return total - promised
@@ -313,6 +307,8 @@ func (p *puller) sharedCount(promised int) int {
 func (p *puller) assign(from *proposal) *request {
 	r := from.exclusive
 	switch {
+	case from.void:
+		return nil
 	case r != nil && (r.ended || r.lost || r.left == 0):
 		return nil // the messages were chosen for this request alone, and it takes no more
 	case r != nil:
@@ -366,6 +362,7 @@ func (p *puller) giveTurnBack(r *request) (joined bool) {
 func (p *puller) reopen(r *request) {
 	if !r.lost && r.left > 0 {
 		r.ended = false
+		r.overflowed = false
 		p.waiting.push(r)
 	}
 }
@@ -429,7 +426,11 @@ func (p *puller) endNoWait() {
 			return true
 		}
 		p.consumer.active = p.now
-		p.end(r, statusNoMessages)
+		if r.unsent == 0 && p.mayPark(r.write) {
+			p.park(r)
+		} else {
+			p.end(r, statusNoMessages)
+		}
 		return false
 	})
 }
@@ -466,7 +467,7 @@ func (p *puller) dropUninterested(n int) {
 
 	p.waiting.filter(func(r *request) bool {
 		// The memory of a request can be reused only if neither the outbox nor a proposal refers to it.
-		reusable := r.lost && r.unsent == 0 && p.consumer.exclusive() != r
+		reusable := r.lost && r.unsent == 0 && !r.proposed
 		if reusable {
 			p.recycle(r)
 			return false
@@ -477,6 +478,7 @@ func (p *puller) dropUninterested(n int) {
 
 // dismiss ends every waiting request at once.
 func (p *puller) dismiss(s status) {
+	p.dismissParked(s)
 	p.waiting.filter(func(r *request) bool {
 		r.ended = true
 		p.sendStatus(r, s)
@@ -549,6 +551,7 @@ func (p *puller) sent(r *request, size int) {
 		r.heartbeatAt = after(p.now, r.heartbeatNanos)
 	}
 	if r.bounded {
+		p.noteSize(size)
 		r.bytesLeft = max(r.bytesLeft-size, 0)
 		if r.bytesLeft == 0 && r.left > 0 {
 			p.remove(r) // before left changes: the queue subtracts it from its sum
@@ -564,7 +567,5 @@ func (p *puller) sent(r *request, size int) {
 	if r.bounded && r.bytesLeft > 0 {
 		p.sendStatus(r, statusBatchCompleted)
 	}
-	if p.consumer.exclusive() != r {
-		p.recycle(r)
-	}
+	p.recycle(r)
 }

@@ -18,6 +18,10 @@ type request struct {
 	// bytesLeft is how many more bytes may be sent when bounded.
 	bytesLeft int
 	bounded   bool
+	// proposed says that a Deliver of its own is in flight.
+	proposed bool
+	// overflowed says that one of its messages was released because it did not fit. The later ones must not overtake that message.
+	overflowed bool
 	// atOnce, unless it is 0, bounds the messages of the next Deliver; see proposeScoped.
 	atOnce int
 	// unchecked counts the bytes sent since its client was last found to keep up.
@@ -27,6 +31,7 @@ type request struct {
 	got bool
 	// noWait ends the request when nothing is left to deliver; with expiresAt it first waits for something.
 	noWait bool
+	write  ownWrite
 	// expiresAt is when the request times out, 0 for never; heartbeatAt when the next heartbeat is due, each
 	// heartbeatNanos long, 0 for none.
 	expiresAt, heartbeatAt, heartbeatNanos int64
@@ -39,6 +44,10 @@ type request struct {
 
 // impatient reports whether a no_wait request should end now: it has no expiry, or has received a message.
 func (r *request) impatient() bool { return r.noWait && (r.expiresAt == 0 || r.got) }
+
+// busy reports whether a request cannot have a Deliver of its own now. How many bytes it has left is known only once its earlier messages
+// are sent, and the consumer is pumped again then.
+func (r *request) busy() bool { return r.proposed || r.bounded && r.unsent > 0 }
 
 func (r *request) expired(now int64) bool { return r.expiresAt != 0 && now >= r.expiresAt }
 
@@ -53,6 +62,8 @@ type queue struct {
 	head  int
 	// wanted is the sum of request.left.
 	wanted uint64
+	// bounded counts the requests with max_bytes.
+	bounded int
 	// anyNoWait is set if a request with no_wait may be queued.
 	anyNoWait bool
 }
@@ -73,13 +84,24 @@ func (q *queue) push(r *request) {
 	}
 	q.items = append(q.items, r)
 	q.wanted += uint64(r.left)
+	if r.bounded {
+		q.bounded++
+	}
 	r.queued = true
+}
+
+// deduct accounts for a request that has left the queue, in which it wanted that many messages.
+func (q *queue) deduct(r *request, wanted int) {
+	q.wanted -= uint64(wanted)
+	if r.bounded {
+		q.bounded--
+	}
+	r.queued = false
 }
 
 func (q *queue) pop() *request {
 	r := q.items[q.head]
-	q.wanted -= uint64(r.left)
-	r.queued = false
+	q.deduct(r, r.left)
 	q.items[q.head] = nil
 	q.head++
 	if q.head == len(q.items) {
@@ -104,8 +126,7 @@ func (q *queue) remove(r *request) {
 		}
 		if all[back] == r {
 			q.items = slices.Delete(q.items, q.head+back, q.head+back+1)
-			q.wanted -= uint64(r.left)
-			r.queued = false
+			q.deduct(r, r.left)
 			return
 		}
 	}
@@ -130,17 +151,16 @@ func (q *queue) dropLost(n int) {
 func (q *queue) filter(keep func(*request) bool) {
 	kept := q.items[:0]
 	for _, r := range q.items[q.head:] {
-		left := uint64(r.left)
+		left := r.left
 		if keep(r) {
 			kept = append(kept, r)
 		} else {
-			q.wanted -= left
-			r.queued = false
+			q.deduct(r, left)
 		}
 	}
 	clear(q.items[len(kept):])
 	q.items, q.head = kept, 0
-	assert.True(len(kept) > 0 || q.wanted == 0, "an empty queue wants no messages", q.wanted)
+	assert.True(len(kept) > 0 || q.wanted == 0 && q.bounded == 0, "an empty queue wants no messages", q.wanted)
 }
 
 // claim returns an empty request.
@@ -156,9 +176,9 @@ func (s *shared) claim(inbox string) *request {
 // spareMax bounds the requests that are kept for reuse.
 const spareMax = 1024
 
-// recycle gives a request back that is neither queued nor referred to by an outgoing message.
+// recycle gives a request back that is neither queued nor referred to by an outgoing message. It is not reused if a proposal refers to it.
 func (s *shared) recycle(r *request) {
-	if len(s.spare) < spareMax {
+	if len(s.spare) < spareMax && !r.proposed {
 		s.spare = append(s.spare, r)
 	}
 }

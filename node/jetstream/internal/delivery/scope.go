@@ -4,13 +4,13 @@ package delivery
 // keeps back the bytes of one scope for each message that it asks for. If fewer messages fit, it has kept back too much and asks again.
 
 // proposeScoped proposes a Deliver of up to count messages for a request with max_bytes.
-func (p *puller) proposeScoped(r *request, count int) {
+func (p *puller) proposeScoped(r *request, count int) bool {
 	scope := p.consumer.scopeBytes
 	count = min(count, DeliverBatchMax, max(r.bytesLeft/(2*scope), 1))
 	if r.atOnce > 0 {
 		count = min(count, r.atOnce)
 	}
-	p.consumer.propose(r, count, max(r.bytesLeft-count*scope, 1))
+	return p.consumer.propose(r, count, max(r.bytesLeft-count*scope, 1))
 }
 
 // askAgain reports whether the next message may fit after all, when a Deliver has reached its limit of bytes with missing messages to go.

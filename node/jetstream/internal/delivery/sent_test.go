@@ -17,7 +17,7 @@ func TestMessagesWithoutAcksStayUntilTheyAreSent(t *testing.T) {
 		w.publish(fakeMessage{subject: "a"})
 	}
 	w.listen("inbox", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", []byte("3")})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: []byte("3")})
 	w.commit()
 	if len(w.sent) > 0 || len(w.settled) > 0 {
 		t.Fatalf("%d messages sent, %v settled before any was read", len(w.sent), w.settled)
@@ -36,7 +36,7 @@ func TestNewLeaderSettlesWhatTheOldOneHandedOut(t *testing.T) {
 	w.createConsumer(1, &jsapi.ConsumerConfig{Name: "C", AckPolicy: jsapi.AckNone})
 	w.publish(fakeMessage{subject: "a"})
 	w.listen("inbox", 1)
-	w.dispatcher.Pull(w.now, PullRequest{testGroup, 1, "inbox", nil})
+	w.dispatcher.Pull(w.now, PullRequest{Group: testGroup, Consumer: 1, Reply: "inbox", Body: nil})
 	w.commit()
 	w.dispatcher.StreamLost(w.now, testGroup)
 	w.dispatcher.StreamLed(w.now, testGroup)

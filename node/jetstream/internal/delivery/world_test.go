@@ -119,6 +119,9 @@ type fakeWorld struct {
 	limited       bool // a limit of the stream can remove any message
 	rules         rules.Version
 
+	writes  map[uint64]uint64 // the latest batch of each client
+	decided uint64            // the latest of these batches that is applied
+
 	cluster *fakeCluster // nil for a standalone server
 }
 
@@ -175,6 +178,10 @@ func (w *fakeWorld) ProposeLazily(group ident.Group, c *command.Command) bool {
 }
 
 func (w *fakeWorld) NewestBatch(ident.Group) uint64 { return w.index + 1 }
+
+func (w *fakeWorld) LastWrite(_ ident.Group, _, client uint64) uint64 { return w.writes[client] }
+
+func (w *fakeWorld) Undecided(_ ident.Group, batch uint64) bool { return batch > w.decided }
 
 func (w *fakeWorld) SyncingBatch(ident.Group) uint64 { return 0 }
 

@@ -1,6 +1,7 @@
 package exchanges
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -132,13 +133,21 @@ func (p *pullModel) nextSize() int {
 func (p *pullModel) serve() {
 	defer func() { p.calm = true }()
 
-	for !p.paused && p.backlog() > 0 && !p.Failed() {
+	// Beside a request with max_bytes, the requests may get a backlog in runs. The first message still goes by turn.
+	inRuns := p.policy == "none" && p.backlog() > 1 && slices.ContainsFunc(p.waiting, func(w *waiter) bool { return w.bounded })
+	if inRuns {
+		p.sleepUntil(p.Now() + prompt/2) // a status may take longer through its server than the next request's messages
+	}
+	for first := true; !p.paused && p.backlog() > 0 && !p.Failed(); first = false {
 		if p.refused == nil && p.ackPending() >= p.maxAckPending {
 			return // even a request with no_wait waits for an ack
 		}
 		w := p.choose()
 		if w == nil {
 			break
+		}
+		if inRuns && !first {
+			w = cmp.Or(p.recipient(), w)
 		}
 		p.deliver(w)
 	}
@@ -148,6 +157,25 @@ func (p *pullModel) serve() {
 			p.end(w, "404 No Messages")
 		}
 	}
+}
+
+// recipient returns the request that has got the next message, or has ended because that message is too large. It returns nil if no
+// request hears either promptly.
+func (p *pullModel) recipient() (found *waiter) {
+	heard := func(w *waiter, what string) bool { return len(w.queue) > 0 && w.queue[0].String() == what }
+	p.Await(prompt, func() bool {
+		for _, w := range p.waiting {
+			if w.bounded && p.nextSize() > w.bytesLeft && heard(w, w.remainder("409 Message Size Exceeds MaxBytes")) {
+				found = w
+				return true
+			}
+			if heard(w, describeDelivery(p.upcoming())) {
+				found = w
+			}
+		}
+		return found != nil
+	})
+	return found
 }
 
 // choose returns the request whose turn it is, or nil. The requests that it passes over for their thresholds lose their turn.

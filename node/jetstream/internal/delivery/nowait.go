@@ -1,0 +1,124 @@
+package delivery
+
+import (
+	"slices"
+	"time"
+
+	"weir/model/deadline"
+	"weir/spec/ident"
+)
+
+// A client that publishes a message, or gives one back with a NAK, expects its next fetch to find that message. But the consumer shows the
+// message only after a sync, so a request with no_wait would get "No Messages", and a program that drains a queue would stop early.
+//
+// Such a request is therefore parked until the earlier writes of its own connection are applied. A parked request is not in the queue, and
+// no Deliver counts on it. So it can still get "No Messages" at any moment, without leaving a delivery behind that nobody takes.
+
+// ownWriteWait is how long after its arrival a request may be parked. Client libraries wait about a second for the answer, and the
+// delivery takes a further sync.
+const ownWriteWait = 300 * time.Millisecond
+
+// WritesEnv is the part of Env that knows which writes are not applied yet.
+type WritesEnv interface {
+	// LastWrite returns the latest batch with a publish of a client, or with its undelayed NAK for the consumer. It may return 0 for a
+	// batch that is decided.
+	LastWrite(group ident.Group, id, client uint64) (batch uint64)
+	// Undecided reports whether a batch has yet to be applied or dropped.
+	Undecided(group ident.Group, batch uint64) bool
+}
+
+// ownWrite is the write that a request with no_wait has to see.
+type ownWrite struct {
+	batch uint64 // 0 for none
+	until int64  // when the request stops waiting for the batch
+}
+
+// ownWriteOf returns the write for a request that a client makes now.
+func (p *puller) ownWriteOf(client uint64) ownWrite {
+	k := p.consumer.key
+	return ownWrite{batch: p.env.LastWrite(k.group, k.id, client), until: after(p.now, int64(ownWriteWait))}
+}
+
+// awaits reports whether a write is still worth waiting for.
+func (p *puller) awaits(w ownWrite) bool {
+	return w.batch != 0 && p.now < w.until && p.env.Undecided(p.consumer.key.group, w.batch)
+}
+
+// mayPark reports whether a request that has found no message is to wait for a write.
+func (p *puller) mayPark(w ownWrite) bool {
+	if !p.awaits(w) || len(p.parked) >= WaitingDefaultMax || p.stopping {
+		return false
+	}
+	state := p.consumer.state()
+	return state != nil && !state.Paused()
+}
+
+// park sets a request aside, which is neither queued nor referred to by an outgoing message.
+func (p *puller) park(r *request) {
+	r.write.until = deadline.Earliest(r.write.until, deadline.Earliest(r.expiresAt, r.heartbeatAt))
+	p.parked = append(p.parked, r)
+	p.consumer.arm(r.write.until)
+	p.awaitEntry()
+}
+
+// awaitEntry has unpark called after the next entry of the stream.
+func (p *puller) awaitEntry() {
+	if !p.awaitsEntry {
+		p.awaitsEntry = true
+		group := p.consumer.key.group
+		p.parking[group] = append(p.parking[group], p.consumer)
+	}
+}
+
+// Applied follows the last effect of each entry of a stream.
+func (d *Dispatcher) Applied(group ident.Group) {
+	for _, c := range d.parking[group] {
+		c.pull.awaitsEntry = false
+		c.mark()
+	}
+	delete(d.parking, group)
+}
+
+// unpark queues the parked requests whose writes have brought messages, and ends those that have waited in vain.
+func (p *puller) unpark() {
+	if len(p.parked) == 0 {
+		return
+	}
+	state, exists := p.consumer.ahead()
+	// If max_ack_pending blocked a request in the queue, its client would time out instead of getting an answer.
+	deliverable := exists && p.consumer.available(state) > 0
+
+	p.parked = slices.DeleteFunc(p.parked, func(r *request) bool {
+		if p.awaits(r.write) {
+			return false
+		}
+		p.consumer.active = p.now
+		if deliverable && p.now < r.write.until && !p.full() {
+			p.enqueue(r)
+		} else {
+			p.endParked(r, statusNoMessages)
+		}
+		return true
+	})
+	if len(p.parked) > 0 {
+		p.awaitEntry()
+	}
+}
+
+// dismissParked ends the parked requests of a consumer that is no longer served here.
+func (p *puller) dismissParked(why status) {
+	// With a status about the leader, the request would go to the next leader, and an election can outlast the client's patience.
+	if why != statusConsumerDeleted {
+		why = statusNoMessages
+	}
+	for _, r := range p.parked {
+		p.endParked(r, why)
+	}
+	p.parked = nil
+}
+
+// endParked answers a parked request. The request has no message in the outbox, so its status need not wait there.
+func (p *puller) endParked(r *request, s status) {
+	p.sendStatus(r, s)
+	p.recycle(r)
+}
