@@ -169,3 +169,21 @@ func TestReadsFromTheDevicePassThrough(t *testing.T) {
 		t.Errorf("got %v, want the error of the device", err)
 	}
 }
+
+// hintedFile records the range of the last StartWriteback.
+type hintedFile struct {
+	vfs.File
+	from, to int64
+}
+
+func (f *hintedFile) StartWriteback(off, size int64) { f.from, f.to = off, off+size }
+
+func TestWritebackCoversTheCellsOfItsRange(t *testing.T) {
+	stored := &hintedFile{}
+	vfs.StartWriteback(&file{File: stored}, 2*pageBytes, 3*pageBytes)
+
+	const storedPage = cellsPerPage * CellBytes
+	if stored.from != 2*storedPage || stored.to != 5*storedPage {
+		t.Errorf("the bytes [%d, %d) are written back, want [%d, %d)", stored.from, stored.to, 2*storedPage, 5*storedPage)
+	}
+}

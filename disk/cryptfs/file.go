@@ -176,3 +176,10 @@ func (f *file) Punch(off, size int64) error {
 	}
 	return vfs.Punch(f.File, first*CellBytes, (end-first)*CellBytes)
 }
+
+// StartWriteback implements vfs.WritebackStarter for the cells that hold the range.
+func (f *file) StartWriteback(off, size int64) {
+	first := cellAt(off)
+	end := cellAt(off+size-1) + 1
+	vfs.StartWriteback(f.File, first*CellBytes, (end-first)*CellBytes)
+}
