@@ -84,6 +84,8 @@ type Config struct {
 	// Reads, if not nil, is called when a read starts, and its result when the read is answered. The simulator uses it to detect stale
 	// reads.
 	Reads func(r *replica.Replica) (answered func())
+	// ForwardedReads, if not nil, tells the simulator which of these reads have begun at a follower.
+	ForwardedReads multiraft.ForwardedReads
 	// Roles, if not nil, is called when a replica's role or leader changes. It is for the simulator.
 	Roles func(r *replica.Replica)
 	// Panicked, if not nil, is called when a state machine panics, before the stack unwinds. The simulator fails the run; a server logs it.
@@ -266,6 +268,7 @@ func (c *Config) groups() multiraft.Config {
 		CheckpointBytes: cmp.Or(c.JetStream.CheckpointBytes, CheckpointBytesDefault), BlockBytes: c.JetStream.BlockBytes, BlockSecrets: c.BlockSecrets,
 		CheckpointLagBytes: c.JetStream.CheckpointLagBytes, DraftBytes: c.JetStream.DraftBytes, Slices: c.JetStream.Slices, Scale: c.JetStream.Scale,
 		Hidden: c.Hidden, Witnessed: c.Witnessed, Panicked: c.Panicked, Observe: c.Observe, Reads: c.Reads, Roles: c.Roles, Pin: c.electionTimeouts(),
+		ForwardedReads: c.ForwardedReads,
 	}
 }
 

@@ -101,7 +101,8 @@ func (b *apiBackend) ReadBarrier(id ident.Group, read api.Read, then func(*jsapi
 			return
 		}
 		*held += size
-		b.groups.ClientReadBarrier(g, scopeOf(g, read), func(ok bool) {
+		request := multiraft.ClientRead{Scope: scopeOf(g, read), Confirmation: read.Confirmation, Reply: read.Reply}
+		b.groups.ClientReadBarrier(g, request, func(ok bool) {
 			*held -= size
 			if !ok {
 				then(jsapi.CodeClusterNotAvail.Err())

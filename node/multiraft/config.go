@@ -82,6 +82,8 @@ type Config struct {
 	Reads   func(r *replica.Replica) (answered func())
 	Roles   func(r *replica.Replica)
 	Pin     func(group ident.Group, term uint64, role uint8) int
+	// ForwardedReads is for the simulator too, and may be nil.
+	ForwardedReads ForwardedReads
 }
 
 // digestEveryDefault is the default of DigestEvery.

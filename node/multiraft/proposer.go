@@ -33,6 +33,8 @@ type proposer struct {
 	journal  *journal.Journal
 	usage    *usage
 
+	forwarded ForwardedReads // may be nil
+
 	dirty      []*Group // groups with commands to propose or reads to start
 	dirtySpare []*Group // reused as the next dirty
 }
@@ -209,9 +211,9 @@ func (p *proposer) ReadBarrier(g *Group, then func(ok bool)) {
 }
 
 // ClientReadBarrier is ReadBarrier for the requests of clients, such as a get or a stream info. ReadBarrier also waits for all commands
-// that are proposed here and not yet applied. ClientReadBarrier waits only for those that this client expects to see, which scope
+// that are proposed here and not yet applied. ClientReadBarrier waits only for those that this client expects to see, which read.Scope
 // describes.
-func (p *proposer) ClientReadBarrier(g *Group, scope replica.Scope, then func(ok bool)) {
+func (p *proposer) ClientReadBarrier(g *Group, read ClientRead, then func(ok bool)) {
 	aloneOnFullDisk := p.journal.Full() != nil && g.Replica.Serving() && len(g.Replica.Members()) == 1
 	if aloneOnFullDisk {
 		// The entries that wait for disk space may wait for long. They are not acknowledged, and there is no other replica that could
@@ -221,9 +223,12 @@ func (p *proposer) ClientReadBarrier(g *Group, scope replica.Scope, then func(ok
 	}
 
 	if g.Replica.Reads.Full() {
-		g.Reached(p.step, limits.PendingReads) // this only reports the limit; ReadIn fails the read
+		g.Reached(p.step, limits.PendingReads) // this only reports the limit; the replica fails the read
 	}
-	g.Replica.Reads.ReadIn(scope, then)
+	if p.forwarded != nil && read.Confirmation != (replica.Confirmation{}) {
+		p.forwarded.ReadArrived(g.Replica, read.Reply)
+	}
+	g.Replica.ReadConfirmed(read.Confirmation, read.Scope, then)
 	if g.Replica.Reads.Pending() {
 		p.markIfDirty(g)
 	}

@@ -20,13 +20,14 @@ import (
 //  4. The read is answered once the state machine has applied the read index.
 //
 // Steps 2 and 3 are called a round, and the Raft library carries them out. One round serves all reads that started before it. A follower
-// asks its leader for a round, and does step 4 itself. A sole voter needs no round, because no other replica can be elected.
+// asks its leader for a round, and does step 4 itself. A sole voter needs no round, because no other replica can be elected. Neither does
+// a read that one of three voters has forwarded to the leader; see confirmation.go.
 //
 // Clients also expect a read to see the commands that they have sent before it, even if those are not acknowledged yet. So a read may wait
 // for batches of this replica too; readscope.go says for which.
 //
 // A client's read, such as a get, arrives here through ClientReadBarrier in package multiraft. Reads only decides when the state machine is
-// recent enough. The callback then reads the state and answers the client. The usual path is ReadIn, nextRound, confirm, answerReady.
+// recent enough. The callback then reads the state and answers the client. The usual path is add, nextRound, confirm, answerReady.
 
 // ReadsMax bounds the pending reads of one group.
 const ReadsMax = 1 << 17
@@ -60,6 +61,7 @@ type progress struct {
 
 // read is a pending read.
 type read struct {
+	client      uint64 // see Scope
 	after       uint64 // token of the last batch that must be applied first
 	round       uint64 // first round that started after the read, or 0
 	index       uint64 // the read index, if confirmed
@@ -76,7 +78,12 @@ func (q *Reads) Read(done func(ok bool)) { q.ReadIn(Scope{}, done) }
 
 // ReadIn is like Read, but of the commands that were proposed here it waits only for those in a scope. It may overtake other reads.
 func (q *Reads) ReadIn(scope Scope, done func(ok bool)) {
-	q.add(read{done: done, after: q.proposals.lastIn(scope)})
+	q.add(q.inScope(scope, done))
+}
+
+// inScope returns an unconfirmed read that waits for the commands in a scope.
+func (q *Reads) inScope(scope Scope, done func(ok bool)) read {
+	return read{client: scope.Client, after: q.proposals.lastIn(scope), done: done}
 }
 
 // ReadQuorum is like Read but never uses the lease, so success proves that a quorum is reachable.
@@ -124,6 +131,10 @@ func (q *Reads) add(rd read) {
 		rd.done(true)
 	case q.Full() || cannotConfirm:
 		rd.done(false)
+	case rd.confirmed:
+		q.queue = append(q.queue, rd)
+		q.examined = progress{}
+		q.answerReady()
 	default:
 		if len(q.queue) == 0 && rd.after != 0 {
 			q.examined = q.progress() // the only read waits for a batch, so a search would find nothing yet

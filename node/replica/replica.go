@@ -11,7 +11,7 @@
 //	peers.go       messages from and to other replicas
 //	apply.go       how committed entries reach the state machine
 //	leadership.go  ticks, elections and transfers of leadership
-//	reads.go       why a read is not stale; lease.go has an optional shortcut
+//	reads.go       why a read is not stale; confirmation.go and lease.go have shortcuts
 //
 // The package guarantees that:
 //

@@ -34,7 +34,7 @@ func (l *local) permits(e Event) bool {
 		return l.serving
 	case Heartbeat, Pause:
 		return l.leader
-	case Timeout, Lapse:
+	case Timeout, Lapse, Forward:
 		return !l.leader
 	}
 	return e == Read || e == Crash

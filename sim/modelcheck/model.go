@@ -113,7 +113,7 @@ func (m *model) enabled(c *cluster, steps []step) []step {
 	offer(true, step{kind: Rollback})
 	for lane := range uint8(servers) {
 		l := m.locals[c.servers[lane]]
-		for _, e := range [...]Event{Propose, Read, Heartbeat, Timeout, Crash, Pause, Lapse} {
+		for _, e := range [...]Event{Propose, Read, Heartbeat, Timeout, Crash, Pause, Lapse, Forward} {
 			offer(l.permits(e), step{kind: e, lane: lane})
 		}
 		for change := range uint8(len(changes)) {
@@ -154,8 +154,8 @@ func (m *model) take(c *cluster, s step) {
 			m.feed(c, server, input{kind: wait})
 		}
 		m.feed(c, s.lane, input{kind: Lapse})
-	case Read:
-		m.feed(c, s.lane, input{Read, uint32(c.applied)})
+	case Read, Forward:
+		m.feed(c, s.lane, input{s.kind, uint32(c.applied)})
 	default:
 		m.feed(c, s.lane, input{s.kind, uint32(s.change)})
 	}

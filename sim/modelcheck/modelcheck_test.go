@@ -4,6 +4,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"weir/sim/internal/keyed"
@@ -21,6 +22,17 @@ func TestSmallScopesPassWithEqualCounts(t *testing.T) {
 		first, second := must(Search(scope, statesMax, nil)), must(Search(scope, statesMax, nil))
 		if first.Violation != "" || first.States < 100 || !reflect.DeepEqual(first, second) {
 			t.Errorf("%s: %+v, then %+v", text, first, second)
+		}
+	}
+}
+
+func TestForwardedReadsAreNeverStale(t *testing.T) {
+	gate.Only(t, "searches many states")
+
+	for _, text := range []string{"forward,timeout", "forward,propose", "forward,read,timeout,delay,in-order"} {
+		r := must(Search(must(ParseScope(text)), statesMax, nil))
+		if r.Violation != "" {
+			t.Errorf("%s: %s, after these steps:\n%s", text, r.Violation, strings.Join(r.Plan, "\n"))
 		}
 	}
 }

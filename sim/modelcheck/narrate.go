@@ -30,7 +30,7 @@ var serverSteps = map[Event]string{
 	Propose: "proposes a command", Read: "starts a read", Heartbeat: "sends heartbeats", Timeout: "times out and campaigns",
 	Crash: "loses its power and restarts", Pause: "is paused while its wall clock stands still", Delay: "has a stalled disk",
 	sync: "syncs a write", Rollback: "and server 2 lose their newest entries in a power failure of the cluster",
-	Lapse: "campaigns after all leases have ended",
+	Lapse: "campaigns after all leases have ended", Forward: "confirms and forwards a read",
 }
 
 var linkSteps = map[Event]string{
@@ -52,6 +52,9 @@ func (m *model) describe(c *cluster, s step) string {
 }
 
 func (p *packet) describe() string {
+	if p.request != nil {
+		return fmt.Sprintf("a read (confirmed for term %d)", p.request.confirmation.Term)
+	}
 	if b := (raftwire.Beat{}); p.beat {
 		if must(raftwire.NextBeat(p.data, &b)); b.Response {
 			return fmt.Sprintf("MsgHeartbeatResp (term %d)", b.Term)

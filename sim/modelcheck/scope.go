@@ -40,12 +40,14 @@ const (
 	// Lapse lets an election timeout pass without a heartbeat, so that all leases and the promises behind them end, and one server
 	// campaigns. It turns leases on, with which no follower gives up on its leader in a Timeout.
 	Lapse
+	// Forward starts a linearizable read at a follower, which sends it to the leader together with its confirmation.
+	Forward
 
 	events
 )
 
 var eventNames = [events]string{
-	"propose", "read", "change", "heartbeat", "timeout", "crash", "drop", "duplicate", "pause", "delay", "rollback", "lapse",
+	"propose", "read", "change", "heartbeat", "timeout", "crash", "drop", "duplicate", "pause", "delay", "rollback", "lapse", "forward",
 }
 
 // String returns the name that ParseScope takes.
@@ -63,7 +65,7 @@ type Scope struct {
 	// InOrder takes deliveries and syncs in a fixed order, except where a Delay intervenes; events still happen between any two of them.
 	// Otherwise they are taken in every order that keeps each link and each disk first in, first out.
 	InOrder bool
-	// Symbolic searches sets of states, which reaches much larger scopes. It excludes InOrder, Read, Change, Rollback and Lapse.
+	// Symbolic searches sets of states, which reaches much larger scopes. It excludes InOrder, Read, Forward, Change, Rollback and Lapse.
 	Symbolic bool
 	// Lossy allows any number of Drops.
 	Lossy bool
@@ -84,6 +86,9 @@ var Scopes = []string{
 	"propose,read=2,pause",
 	"read,lapse=2,delay,in-order",
 	"propose,read,timeout,delay=2,in-order",
+	"forward,propose,timeout",
+	"forward,read,timeout,crash,delay,in-order",
+	"forward,change,timeout,delay=2,in-order",
 	"change=2,crash",
 	"spare,change=2,heartbeat,propose,delay,in-order",
 }
@@ -115,8 +120,8 @@ func ParseScope(text string) (Scope, error) {
 			s.Counts[e] = uint8(n)
 		}
 	}
-	if s.Symbolic && (s.InOrder || s.Counts[Read]+s.Counts[Change]+s.Counts[Rollback]+s.Counts[Lapse] > 0) {
-		return s, errors.New("a symbolic scope cannot have read, change, rollback, lapse or in-order")
+	if s.Symbolic && (s.InOrder || s.Counts[Read]+s.Counts[Forward]+s.Counts[Change]+s.Counts[Rollback]+s.Counts[Lapse] > 0) {
+		return s, errors.New("a symbolic scope cannot have read, forward, change, rollback, lapse or in-order")
 	}
 	return s, nil
 }

@@ -35,7 +35,7 @@ const (
 // input is an event for a server.
 type input struct {
 	kind Event
-	// arg is the number of the packet that is delivered, the index that a Read must see, or the position of a Change in changes.
+	// arg is the number of the packet that is delivered, the index that a read must see, or the position of a Change in changes.
 	arg uint32
 }
 
@@ -51,7 +51,8 @@ type packet struct {
 	from, to uint64
 	beat     bool
 	data     []byte
-	snapshot []entry // the content of the snapshot that the message offers
+	snapshot []entry  // the content of the snapshot that the message offers
+	request  *request // a forwarded read, in place of data
 }
 
 // saved is a durable checkpoint.
@@ -171,7 +172,9 @@ func (s *server) handle(in input, packets []packet) {
 	case Propose:
 		s.propose()
 	case Read:
-		s.read(in.arg)
+		s.read(request{mustSee: in.arg})
+	case Forward:
+		s.forward(in.arg)
 	case Change:
 		c := changes[in.arg]
 		err := r.ChangeMembers(replica.Change{Kind: c.kind, Member: replica.Member{ID: c.id, Server: ident.Server(c.id)}}, s)
@@ -223,6 +226,12 @@ func (s *server) handle(in input, packets []packet) {
 }
 
 func (s *server) receive(p *packet) {
+	if p.request != nil {
+		if s.replica.IsLeader() { // any other server returns the request
+			s.read(*p.request)
+		}
+		return
+	}
 	if p.beat {
 		var b raftwire.Beat
 		must(raftwire.NextBeat(p.data, &b))
@@ -313,15 +322,6 @@ func (s *server) propose() {
 		if result == nil && s.undoing > 0 {
 			s.undoing--
 			s.undone |= 1 << number
-		}
-	})
-}
-
-func (s *server) read(index uint32) {
-	s.reads = append(s.reads, index)
-	s.replica.Reads.Read(func(ok bool) {
-		if s.reads = s.reads[1:]; ok && s.machine.Applied() < uint64(index) {
-			s.fail("answers a read at entry %d, though entry %d was applied before the read began", s.machine.Applied(), index)
 		}
 	})
 }

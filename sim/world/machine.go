@@ -269,7 +269,7 @@ func (m *machine) config() node.Config {
 			Boot:   uint64(m.Gen),
 			Server: m.ID, HoldVersion: m.hold(), MemoryBytes: int64(sizes.MemoryBytes),
 			Observe: m.monitor.Applied,
-			Reads:   m.monitor.ReadStarted,
+			Reads:   m.monitor.ReadStarted, ForwardedReads: m.monitor,
 			// A panic fails the run, even where production would contain it.
 			Panicked:     func(fault *replica.Fault) { panic(fault.Cause) },
 			ReadPanicked: func(cause any) { panic(cause) },

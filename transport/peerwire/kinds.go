@@ -29,7 +29,7 @@ const (
 	// Index is the newest term of the group that the sender knows, or 0.
 	Publish Kind = 7
 	// Request forwards a JetStream API request to the leader that handles it: the fields of Publish except MsgSubject, and Client.
-	// Index is 0 unless Reply is a return address (defined by node/jetstream/internal/forward).
+	// Index is 0 unless Reply is a return address (defined by node/jetstream/internal/forward). A read may have a Confirmation.
 	Request Kind = 8
 	// Reply is a response that the receiver publishes once its catalog has applied Index: Account, Subject, Header, Payload, Index.
 	Reply Kind = 9
@@ -130,6 +130,8 @@ type Frame struct {
 	Queues [][]byte
 	// Client describes the requesting client in JSON, or is empty.
 	Client []byte
+	// Confirmation is the word of the sender's replica for a read that it forwards (encoded by node/multiraft), or is empty.
+	Confirmation []byte
 	// Conn tells the clients of the sending server apart, and is 0 if the client is not known. Older servers send 1.
 	Conn uint64
 	// Hops is how often the message has been forwarded.
@@ -221,7 +223,7 @@ func (f *Frame) slots() slots {
 	case Response:
 		s.text = &f.MsgSubject
 	case Request:
-		s.count = &f.Conn
+		s.count, s.text = &f.Conn, &f.Confirmation
 	case NotLeader:
 		s.count, s.text = &f.ReturnedKind, &f.MsgSubject
 	case Ask:

@@ -20,6 +20,7 @@ func TestFieldsKeepTheirPositionsOnTheWire(t *testing.T) {
 		{Frame{Kind: Interest, Interest: InterestState{Behind: true, Count: 5, Marks: 2}}, "15200 00000000"},
 		{Frame{Kind: Msg, Plain: true, MsgFlags: 1, MsgSubject: x}, "10100 00001x000"},
 		{Frame{Kind: Request, Conn: 1, Token: 3, Group: 4, Client: x}, "01034 0000001x0"},
+		{Frame{Kind: Request, Confirmation: x}, "00000 00001x000"},
 		{Frame{Kind: Reply, Index: 2, Subject: x}, "00200 01x000000"},
 		{Frame{Kind: Response, Index: 2, MsgSubject: x}, "00200 00001x000"},
 		{Frame{Kind: NotLeader, ReturnedKind: 7}, "07000 00000000"},

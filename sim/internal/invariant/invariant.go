@@ -113,6 +113,7 @@ type Checker struct {
 
 	ledgers      ledgers
 	raft         raftState
+	forwarded    map[forwardedRead][]readStart // oldest first
 	digests      digests
 	shadows      map[ident.Group]*followed
 	incarnations incarnations
@@ -136,7 +137,7 @@ func New(p *plan.Plan, tr *trace.Trace, world Env) *Checker {
 	n := p.Machines()
 	return &Checker{
 		world: world, plan: p, trace: tr, servers: map[ident.Server]int{}, disks: map[ident.Server]uint64{},
-		ledgers: newLedgers(), raft: newRaftState(n),
+		ledgers: newLedgers(), raft: newRaftState(n), forwarded: map[forwardedRead][]readStart{},
 		digests: digests{
 			seen: map[applied]uint64{}, consumers: map[applied]uint64{}, restored: map[uint64]bool{}, twins: map[ident.Group]*twin{},
 		},
@@ -202,6 +203,8 @@ type Monitor struct {
 	}
 
 	fetchedBytes int // see FetchedBytes
+
+	arrived *readStart // passes from ReadArrived to ReadStarted
 
 	// lockedLife is the latest incarnation whose directory was seen to lock out the previous release.
 	lockedLife uint64

@@ -138,6 +138,8 @@ func tooNewFrame(f *peerwire.Frame) string {
 		return fmt.Sprintf("a frame of kind %v with a header", f.Kind)
 	case f.Kind == peerwire.MQTT && f.Hops > previousLastMQTTLink:
 		return fmt.Sprintf("a message of kind %d between MQTT gateways", f.Hops)
+	case len(f.Confirmation) > 0:
+		return "a request with a confirmation"
 	case f.Kind == peerwire.Propose:
 		if c, err := command.Parse(f.Payload); err == nil {
 			return tooNewCommand(&c)

@@ -24,6 +24,7 @@ import (
 	"weir/node/internal/limits"
 	"weir/node/internal/step"
 	"weir/node/jetstream/internal/backup"
+	"weir/node/replica"
 	"weir/spec/ident"
 )
 
@@ -127,6 +128,8 @@ type Request struct {
 	Sender uint64
 	// Repeated says that an earlier leader may have had the request.
 	Repeated bool
+	// Confirmation is that of the follower that has forwarded the request, or zero.
+	Confirmation replica.Confirmation
 	// Client describes the requester for the audit; nil leaves it out.
 	Client func() *advisory.ClientInfo
 }
@@ -326,6 +329,7 @@ func (a *API) endpoint(r *Request) (*endpoint, arguments, bool) {
 
 func (a *API) call(e *endpoint, args arguments, r *Request) *call {
 	c := &call{api: a, backend: &a.backend, endpoint: e, account: r.Account, subject: r.Subject, reply: r.Reply, sender: r.Sender}
+	c.confirmation = r.Confirmation
 	c.bytes = len(r.Header) + len(r.Body)
 	c.stream, c.consumer, c.tail = args.stream, args.consumer, args.tail
 	return c

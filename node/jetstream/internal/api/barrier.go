@@ -3,6 +3,7 @@ package api
 import (
 	"weir/model/jsapi"
 	"weir/model/meta"
+	"weir/node/replica"
 	"weir/spec/ident"
 )
 
@@ -12,8 +13,10 @@ type Read struct {
 	// Account and Bytes are as for Groups.Barrier.
 	Account string
 	Bytes   int
-	// Sender is that of the Request.
-	Sender uint64
+	// Sender, Reply and Confirmation are those of the Request.
+	Sender       uint64
+	Reply        string
+	Confirmation replica.Confirmation
 	// Consumer names the consumer whose deliveries and acks show in the answer, if any. AllConsumers is set if those of all do.
 	Consumer     string
 	AllConsumers bool
@@ -22,6 +25,8 @@ type Read struct {
 // barrier calls then once the state of a stream is recent enough for the request.
 func (c *call) barrier(group ident.Group, then func(*jsapi.Error)) {
 	read := Read{Account: c.account, Bytes: c.bytes, Sender: c.sender, Consumer: c.consumer, AllConsumers: c.showsConsumers}
+	read.Reply, read.Confirmation = c.reply, c.confirmation
+	c.confirmation = replica.Confirmation{} // a second barrier would ask about a later time than the start of the request
 	c.backend.ReadBarrier(group, read, then)
 }
 

@@ -12,6 +12,7 @@ import (
 	"weir/model/meta"
 	"weir/model/readrules"
 	"weir/node/jetstream/internal/api/msgget"
+	"weir/node/replica"
 	"weir/spec/assert"
 	"weir/spec/ident"
 )
@@ -29,6 +30,8 @@ type call struct {
 	// sender is Request.Sender. showsConsumers is set if the answer depends on the progress of all consumers of the stream.
 	sender         uint64
 	showsConsumers bool
+	// confirmation is Request.Confirmation, until a barrier has used it.
+	confirmation replica.Confirmation
 	// reader says what the requester may read. It is nil unless the requester is a checked user.
 	reader *readrules.Rules
 	// limits are the limits of the account, once admitted.

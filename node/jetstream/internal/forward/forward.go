@@ -152,6 +152,8 @@ type Path struct {
 	// applied before the client's server first passed it on.
 	Repeated bool
 	After    uint64
+	// Confirmation is that of the follower that has forwarded the request, or zero.
+	Confirmation replica.Confirmation
 }
 
 // Local reports whether a message for the group can be proposed here. Being the leader is not enough: messages from before the election
@@ -339,7 +341,9 @@ func (fw *Forwarder) HandleForwarded(p *peers.Peer, f *peerwire.Frame) {
 	switch {
 	case f.Kind == peerwire.Request:
 		fw.noteOrigin(p.ID, f)
-		taken = fw.Handler.Dispatch(a, m, Path{Taken: g.ID, Client: clientOf(f.Client), Repeated: at.repeated, After: at.after})
+		path := Path{Taken: g.ID, Client: clientOf(f.Client), Repeated: at.repeated, After: at.after}
+		path.Confirmation = fw.Groups.ParseConfirmation(f.Confirmation, g.ID, p.ID)
+		taken = fw.Handler.Dispatch(a, m, path)
 	case g == fw.Groups.CatalogGroup() || g.Account != a:
 		// A message can be stored only in a stream, and only in one of its own account.
 	default:

@@ -1,10 +1,12 @@
 package forward
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 
 	"weir/model/jsapi/advisory"
+	"weir/model/meta"
 	"weir/model/rules"
 	"weir/node/broker/bridge"
 	"weir/node/internal/backpressure"
@@ -93,6 +95,7 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 	f.Account, f.Subject, f.MsgSubject, f.Reply = fw.account, m.Subject, m.MsgSubject, fw.replyFor(to, id, m)
 	f.Header, f.Payload, f.Client = m.Header, m.Payload, m.Client
 	f.Conn, f.Index = 1, 0
+	f.Confirmation = f.Confirmation[:0]
 
 	if fw.speaks(to, rules.ForwardNamesConn) {
 		f.Conn = uint64(m.From)
@@ -100,10 +103,22 @@ func (fw *Forwarder) Pass(to ident.Server, id ident.Group, m *Message) bool {
 	if m.Request {
 		f.Kind = peerwire.Request
 	}
+	if confirmable(id, m) && fw.speaks(to, rules.FollowerConfirmsRead) {
+		f.Confirmation = fw.Groups.AppendConfirmation(f.Confirmation, id, to, f.Reply)
+	}
 	if isAddress(m.Reply) || !m.Request && fw.speaks(to, rules.PublishNamesTerm) {
 		f.Index = fw.Groups.NewestTerm(id)
 	}
 	return fw.passFrame(to, f, m.From)
+}
+
+// confirmable reports whether a message only reads a stream, so that this server's replica may confirm it. A request that changes something
+// takes a round, from which a replaced leader learns in time to pass the request on.
+func confirmable(id ident.Group, m *Message) bool {
+	if !m.Request || id == meta.Group {
+		return false
+	}
+	return bytes.HasPrefix(m.Subject, []byte(directGets)) || isRead(m)
 }
 
 // passFrame sends one of the Forwarder's scratch frames, and then drops its references to the memory of the message.
