@@ -446,20 +446,14 @@ func (h *Host) advance(in ...event.Input) touched {
 	h.touched = nil
 	peers := h.mesh.TakeTouched()
 	h.mu.Unlock()
-	for _, p := range peers {
-		p.Flush()
-	}
+	tcp.FlushAll(peers)
 	return conns
 }
 
 // touched lists connections with queued output.
 type touched []*tcp.Conn
 
-func (t touched) flush() {
-	for _, c := range t {
-		c.Flush()
-	}
-}
+func (t touched) flush() { tcp.FlushAll(t) }
 
 // takeWritten appends a Flushed input for each connection that has sent bytes since the last step.
 func (h *Host) takeWritten(inputs []event.Input) []event.Input {

@@ -71,7 +71,7 @@ type Conn struct {
 	control func(*wire.Parser) // applied by the reader before it parses more
 	stall   time.Duration      // delay before the next read
 	paused  chan struct{}      // if not nil, the reader waits until it is closed
-	// protected is set if sock is a pipe, or a TLS or WebSocket layer, which only supports blocking writes.
+	// protected is set if sock is a pipe, or a TLS or WebSocket layer; see layers.go.
 	protected bool
 
 	begun []byte // read before Serve and not parsed yet
@@ -185,7 +185,7 @@ func (c *Conn) ServeThen(ended func()) {
 		ended()
 		return
 	}
-	reader, err := newDirectReader(c.sock)
+	reader, err := newReader(c.sock, c.base)
 	if err != nil {
 		c.readFailed(err)
 		ended()
@@ -437,7 +437,7 @@ func (c *Conn) end(reason wire.Reason) {
 	}
 	c.queue = nil
 	c.resumeLocked()
-	sock, protected := c.sock, c.protected
+	sock, protected, writing := c.sock, c.protected, c.writing
 	c.mu.Unlock()
 	// The peer may be gone already; there is nothing to do about an error here.
 	frames, web := sock.(*framed)
@@ -449,10 +449,10 @@ func (c *Conn) end(reason wire.Reason) {
 			linger(sock)
 			_ = sock.Close()
 		}()
-	case protected:
+	case protected && !writing:
 		go func() { _ = sock.Close() }() // it may block on the TLS close_notify
 	default:
-		_ = sock.Close()
+		_ = c.base.Close() // a close_notify would wait behind the unfinished write
 	}
 	c.handler.Closed(c.id, reason)
 }

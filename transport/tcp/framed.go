@@ -24,8 +24,8 @@ const (
 	InflatedBytesMax = 64 << 20
 	// compressedBytesMin is the smallest payload worth compressing.
 	compressedBytesMin = 64
-	// joinedBytesMax bounds the payload that is copied behind its header, to be written by one call.
-	joinedBytesMax = 16 << 10
+	// joinedBytesMax bounds the payload that is copied behind its header, to be written by one call. A direct write needs that.
+	joinedBytesMax = max(16<<10, layeredBytesMax)
 	// closeTimeout bounds the close handshake.
 	closeTimeout = time.Second
 )
@@ -269,11 +269,19 @@ func (f *framed) handleClose(payload []byte) error {
 func (f *framed) Write(p []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.writeMessage(p)
+}
+
+// deflates reports whether a message is sent compressed.
+func (f *framed) deflates(p []byte) bool { return f.compresses && len(p) >= compressedBytesMin }
+
+// writeMessage is Write with f.mu held.
+func (f *framed) writeMessage(p []byte) (int, error) {
 	if f.ended {
 		return 0, net.ErrClosed
 	}
 	h, payload := ws.Header{Fin: true, OpCode: ws.OpBinary}, p
-	if f.compresses && len(p) >= compressedBytesMin {
+	if f.deflates(p) {
 		if err := f.compress(p); err != nil {
 			return 0, err
 		}
@@ -337,6 +345,8 @@ func (f *framed) writeFrame(h ws.Header, payload []byte) error {
 		} else {
 			_, err = f.Conn.Write(f.joined)
 		}
+	} else if plain, ok := f.Conn.(*resumable); ok {
+		err = plain.writeVector(net.Buffers{f.joined, payload})
 	} else {
 		parts := net.Buffers{f.joined, payload}
 		_, err = parts.WriteTo(f.Conn)

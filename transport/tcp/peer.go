@@ -84,7 +84,7 @@ type PeerConn struct {
 
 	taken  peerQueue // owned by the writer
 	joined []byte    // owned by the writer
-	direct direct    // owned by the writer; unused with TLS
+	direct direct    // owned by the writer
 
 	raw       syscall.RawConn // of base
 	borrower  Borrower        // may be nil
@@ -135,7 +135,7 @@ func newPeer(sock net.Conn, o PeerOptions) (*PeerConn, error) {
 	p := &PeerConn{sock: sock, base: sock, options: o}
 	err := sock.SetDeadline(time.Now().Add(o.Timeout))
 	if plain, ok := sock.(*net.TCPConn); ok && err == nil {
-		if p.raw, err = plain.SyscallConn(); err == nil && o.TLS == nil {
+		if p.raw, err = plain.SyscallConn(); err == nil {
 			err = p.direct.open(plain)
 		}
 	}
@@ -213,7 +213,7 @@ func (p *PeerConn) Start(last *peerwire.Greeting) error {
 // Run passes batches of complete frames to take, valid until it returns. While a frame is slow to arrive, it passes an empty batch
 // every peerwire.ProgressNanos. Run returns the error that ended the connection.
 func (p *PeerConn) Run(take func(frames []byte)) error {
-	reader, err := newDirectReader(p.sock)
+	reader, err := newReader(p.sock, p.base)
 	if err != nil {
 		p.Close(err)
 		return p.Err()

@@ -121,18 +121,63 @@ func count(frames []byte) (n int) {
 }
 
 // Flush writes as much as possible without blocking and leaves the rest to a new goroutine. It is safe for concurrent use.
-func (p *PeerConn) Flush() {
+func (p *PeerConn) Flush() { p.flush(true) }
+
+func (p *PeerConn) flush(mayEncrypt bool) {
 	p.mu.Lock()
 	if p.writing || p.closed || len(p.queue.buffers) == 0 {
 		p.mu.Unlock()
 		return
 	}
 	p.writing = true
+	small := p.queued <= layeredBytesMax
 	p.mu.Unlock()
-	if p.direct.raw == nil {
+
+	switch {
+	case p.options.TLS == nil && p.direct.raw != nil:
+		p.flushPlain()
+	case small && mayEncrypt:
+		p.flushLayered()
+	default:
 		go p.writeBlocked(nil)
+	}
+}
+
+// flushLayered is Flush for the writer of a connection with TLS.
+func (p *PeerConn) flushLayered() {
+	taken := p.take()
+	if taken == nil {
 		return
 	}
+
+	n, remains, err := writeLayered(p.sock, &p.direct, p.nextChunk(taken))
+	taken = p.advance(taken, n)
+	switch {
+	case err != nil:
+		p.Close(err)
+		return
+	case remains:
+		go p.resumeLayered(taken)
+		return
+	case len(taken) == 0:
+		taken = p.take()
+	}
+	if len(taken) > 0 {
+		go p.writeBlocked(taken)
+	}
+}
+
+// resumeLayered writes the remainder of flushLayered, then taken, and then the queue, with blocking writes.
+func (p *PeerConn) resumeLayered(taken [][]byte) {
+	if err := writeRemainder(p.sock, p.options.WritePolicy, p.extendDeadline); err != nil {
+		p.Close(err)
+		return
+	}
+	p.writeBlocked(taken)
+}
+
+// flushPlain is Flush for the writer of a socket without TLS.
+func (p *PeerConn) flushPlain() {
 	for range FlushTurnsMax {
 		taken := p.take()
 		for len(taken) > 0 {
@@ -222,6 +267,11 @@ func (p *PeerConn) writeChunk(buffers [][]byte, first bool) (int, error) {
 	if first || policy != WriteOrClose {
 		p.extendDeadline()
 	}
+	return policy.writer(p.sock, p.extendDeadline).Write(p.nextChunk(buffers))
+}
+
+// nextChunk returns the start of the buffers as one slice, which is valid until the next call.
+func (p *PeerConn) nextChunk(buffers [][]byte) []byte {
 	chunk := buffers[0]
 	if len(buffers) > 1 && len(chunk) < joinedBelowBytes {
 		p.joined = p.joined[:0]
@@ -233,7 +283,7 @@ func (p *PeerConn) writeChunk(buffers [][]byte, first bool) (int, error) {
 		}
 		chunk = p.joined
 	}
-	return policy.writer(p.sock, p.extendDeadline).Write(chunk[:min(len(chunk), ChunkBytesMax)])
+	return chunk[:min(len(chunk), ChunkBytesMax)]
 }
 
 // extendDeadline begins a new write deadline. It reports false for a closing connection, whose deadline stays, and for a closed socket.

@@ -1,12 +1,10 @@
 package tcp
 
 import (
-	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"os"
-	"sync/atomic"
 )
 
 // WritePolicy says when a peer that reads slowly has missed the write deadline.
@@ -31,51 +29,15 @@ func (p WritePolicy) writer(sock net.Conn, extend func() bool) io.Writer {
 	if _, plain := sock.(*net.TCPConn); plain {
 		return retryingWriter{sock, extend}
 	}
-	if r, ok := belowLayers(sock).(*resumable); ok && r.retrying.Load() == nil {
+	p.applyBelowLayers(sock, extend)
+	return sock
+}
+
+// applyBelowLayers makes the Resumable socket below sock, if there is one, follow the policy.
+func (p WritePolicy) applyBelowLayers(sock net.Conn, extend func() bool) {
+	if r, ok := belowLayers(sock).(*resumable); ok && p == WriteAndRetry && r.retrying.Load() == nil {
 		r.retrying.Store(&retryingWriter{r.Conn, extend})
 	}
-	return sock
-}
-
-// belowLayers returns what lies below WebSocket frames and TLS.
-func belowLayers(sock net.Conn) net.Conn {
-	switch layer := sock.(type) {
-	case *framed:
-		return belowLayers(layer.Conn)
-	case *tls.Conn:
-		return belowLayers(layer.NetConn())
-	}
-	return sock
-}
-
-// Resumable returns the socket on which to put TLS or WebSocket frames, so that WriteAndRetry can retry below them.
-func Resumable(sock net.Conn) net.Conn {
-	if _, already := belowLayers(sock).(*resumable); already {
-		return sock
-	}
-	return &resumable{Conn: sock}
-}
-
-type resumable struct {
-	net.Conn
-	// retrying is nil until the first write with WriteAndRetry, so handshakes keep their own deadlines.
-	retrying atomic.Pointer[retryingWriter]
-}
-
-// Write implements net.Conn.
-func (r *resumable) Write(p []byte) (int, error) {
-	if w := r.retrying.Load(); w != nil {
-		return w.Write(p)
-	}
-	return r.Conn.Write(p)
-}
-
-// CloseWrite shuts down the write side of the socket.
-func (r *resumable) CloseWrite() error {
-	if plain, ok := r.Conn.(*net.TCPConn); ok {
-		return plain.CloseWrite()
-	}
-	return errors.ErrUnsupported
 }
 
 type retryingWriter struct {

@@ -141,14 +141,13 @@ func (c *Conn) upgrade(w *WebSockets) (Credentials, error) {
 		// If this fails, so does the write, which closes the connection.
 		_ = sock.SetWriteDeadline(limit)
 	}
-	frames := newFramed(sock, compresses, !unmasked)
+	frames := newFramed(Resumable(sock), compresses, !unmasked)
 	c.sock, c.protected, c.held = frames, true, false
 	switch {
 	case w.carriesMQTT(request):
 		frames.binaryOnly = true
 		c.UseMQTT()
 	case strings.HasSuffix(request.URL.EscapedPath(), LeafPath):
-		frames.Conn = Resumable(sock) // not for clients, whose large frames would lose their vectored writes
 		c.UseLeafProtocol()
 	}
 	return w.credentials(request), nil

@@ -2,6 +2,7 @@ package tcp
 
 import (
 	"errors"
+	"net"
 	"os"
 	"syscall"
 	"time"
@@ -45,15 +46,71 @@ func (c *Conn) Queue(b []byte) {
 }
 
 // Flush writes as much as possible without blocking and leaves the rest to a new goroutine. It is safe for concurrent use.
-func (c *Conn) Flush() {
-	starts, waits := c.startWriting()
-	if !starts {
-		return
-	}
-	if waits {
+func (c *Conn) Flush() { c.flush(true) }
+
+func (c *Conn) flush(mayEncrypt bool) {
+	switch starts, protected := c.startWriting(); {
+	case !starts:
+	case !protected:
+		c.flushPlain()
+	case mayEncrypt:
+		c.flushLayered()
+	default:
 		go c.writeBlocked(nil)
+	}
+}
+
+// flushLayered is Flush for the writer of a connection with TLS or WebSocket frames.
+func (c *Conn) flushLayered() {
+	c.mu.Lock()
+	sock, policy := c.sock, c.policy
+	small := len(c.queue) == 1 && len(c.queue[0]) <= layeredBytesMax
+	c.mu.Unlock()
+	if !small || c.piped || c.compressor.active() {
+		go c.writeBlocked(nil) // it also takes what is queued until it runs
 		return
 	}
+
+	taken := c.take()
+	if len(taken) == 1 && !c.compressor.active() { // both may have changed
+		n, remains, err := writeLayered(sock, &c.direct, taken[0])
+		taken = c.advance(taken, n)
+		switch {
+		case err != nil:
+			c.writeFailed(err)
+			return
+		case remains:
+			go c.resumeLayered(sock, policy)
+			return
+		case len(taken) == 0:
+			taken = c.take()
+		}
+	}
+	if len(taken) > 0 {
+		go c.writeBlocked(taken)
+	}
+}
+
+// resumeLayered writes the remainder of flushLayered, and then the queue, with blocking writes.
+func (c *Conn) resumeLayered(sock net.Conn, policy WritePolicy) {
+	if err := writeRemainder(sock, policy, c.extendDeadline); err != nil {
+		c.writeFailed(err)
+		return
+	}
+	c.writeBlocked(nil)
+}
+
+// writeFailed ends the connection.
+func (c *Conn) writeFailed(err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.end(wire.SlowConsumerWriteDeadline)
+	} else {
+		c.end(wire.WriteError)
+	}
+}
+
+// flushPlain is Flush for the writer of a socket without layers.
+func (c *Conn) flushPlain() {
 	for range FlushTurnsMax {
 		taken := c.take()
 		if len(taken) == 0 {
@@ -77,9 +134,8 @@ func (c *Conn) Flush() {
 	go c.writeBlocked(nil)
 }
 
-// startWriting makes the caller the writer if output is queued and there is none. waits is set if the connection only supports blocking
-// writes.
-func (c *Conn) startWriting() (starts, waits bool) {
+// startWriting makes the caller the writer if output is queued and there is none. It also returns c.protected.
+func (c *Conn) startWriting() (starts, protected bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.writing || c.held || c.closed || len(c.queue) == 0 {
@@ -110,7 +166,7 @@ func (c *Conn) take() [][]byte {
 	case closing:
 		c.end(reason)
 	case parting:
-		c.endWriting()
+		go c.endWriting() // it may block on the TLS close_notify
 	}
 	return nil
 }
@@ -153,11 +209,7 @@ func (c *Conn) writeBlocked(taken [][]byte) {
 				taken = c.advance(taken, n)
 			}
 			if err != nil {
-				reason := wire.WriteError
-				if errors.Is(err, os.ErrDeadlineExceeded) {
-					reason = wire.SlowConsumerWriteDeadline
-				}
-				c.end(reason)
+				c.writeFailed(err)
 				return
 			}
 		}

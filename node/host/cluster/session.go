@@ -176,7 +176,9 @@ func (m *Mesh) Send(out []event.PeerOut) {
 			} else {
 				s.conn.Queue(out[i].Frames)
 			}
-			m.touched = append(m.touched, s.conn)
+			if i == 0 || out[i-1].To != out[i].To {
+				m.touched = append(m.touched, s.conn)
+			}
 			if out[i].Close {
 				go s.conn.Close(errDismissed)
 			}
