@@ -222,7 +222,7 @@ type LogLine struct {
 
 // Outputs collects the output of one or more steps. The caller resets and reuses it.
 type Outputs struct {
-	// Conns is the output for connections; at most one element per connection and step.
+	// Conns is the output for connections, in order. A large output for one connection takes several adjacent elements.
 	Conns []ConnOut
 	// Peers is the output for other servers, in order.
 	Peers []PeerOut

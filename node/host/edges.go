@@ -85,7 +85,9 @@ func (n *network) Send(out []event.ConnOut) {
 				n.tracer.Load().sent(o.Conn, o.Bytes)
 			}
 			c.Queue(o.Bytes)
-			n.touched = append(n.touched, c.Conn)
+			if i == 0 || out[i-1].Conn != o.Conn {
+				n.touched = append(n.touched, c.Conn)
+			}
 		}
 		if o.Close {
 			go c.Close(o.Reason, o.Abort)
@@ -99,14 +101,14 @@ const (
 	SpareBytesMax = 512 << 10
 )
 
-// routersSpare is how many buffers the node leaves to routers.
+// routersSpare bounds the buffers that the node leaves to routers.
 const routersSpare = 64
 
 // Spare gives written buffers back to the node.
 func (n *network) Spare(dst [][]byte) [][]byte {
 	n.writtenMu.Lock()
 	defer n.writtenMu.Unlock()
-	left := min(len(n.spare), routersSpare)
+	left := min(len(n.spare), n.routersNeed)
 	dst = append(dst, n.spare[left:]...)
 	clear(n.spare[left:])
 	n.spare = n.spare[:left]
@@ -119,6 +121,7 @@ func (h *Host) buffer() []byte {
 	defer h.writtenMu.Unlock()
 	last := len(h.spare) - 1
 	if last < 0 {
+		h.routersNeed = min(h.routersNeed+1, routersSpare)
 		return nil
 	}
 	buffer := h.spare[last]

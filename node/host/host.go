@@ -123,9 +123,11 @@ type Host struct {
 	// Shutdown stages (stop.go): Shutdown has been called; client input is ignored; the node accepts only disk completions.
 	ending, ended, sealed bool
 
-	writtenMu sync.Mutex // guards written and spare
+	writtenMu sync.Mutex // guards the following three fields
 	written   []*connection
 	spare     [][]byte
+	// routersNeed is how many spare buffers are withheld from the node. It grows whenever a router finds none.
+	routersNeed int
 
 	tracer    atomic.Pointer[tracer]
 	mesh      *cluster.Mesh // nil without cluster

@@ -88,9 +88,10 @@ type Conn struct {
 	// unread is set if the client may still be sending an MQTT packet or an HTTP request that was refused.
 	unread atomic.Bool
 
-	taken      [][]byte   // owned by the writer
-	direct     direct     // owned by the writer
-	compressor compressor // owned by the writer
+	taken      [][]byte     // owned by the writer
+	partial    partialWrite // owned by the writer
+	direct     direct       // owned by the writer
+	compressor compressor   // owned by the writer
 }
 
 // Protect enables TLS unless g is nil. It must be called before Serve. Output that is queued before Handler.Secured is sent in the clear.

@@ -82,9 +82,10 @@ type PeerConn struct {
 	closed  bool
 	err     error // why it is closed
 
-	taken  peerQueue // owned by the writer
-	joined []byte    // owned by the writer
-	direct direct    // owned by the writer
+	taken   peerQueue    // owned by the writer
+	partial partialWrite // owned by the writer
+	joined  []byte       // owned by the writer
+	direct  direct       // owned by the writer
 
 	raw       syscall.RawConn // of base
 	borrower  Borrower        // may be nil

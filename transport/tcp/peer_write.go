@@ -229,13 +229,14 @@ func (p *PeerConn) advance(buffers [][]byte, n int) [][]byte {
 	p.mu.Unlock()
 	for len(buffers) > 0 && n >= len(buffers[0]) {
 		n -= len(buffers[0])
+		whole := p.partial.finish(buffers[0])
 		if p.taken.owned[len(p.taken.owned)-len(buffers)] {
-			p.options.Release(buffers[0])
+			p.options.Release(whole)
 		}
 		buffers = buffers[1:]
 	}
 	if n > 0 {
-		buffers[0] = buffers[0][n:]
+		buffers[0] = p.partial.skip(buffers[0], n)
 	}
 	return buffers
 }

@@ -186,15 +186,36 @@ func (c *Conn) tryWrite(buffers [][]byte) ([][]byte, error) {
 	return nil, nil
 }
 
+// partialWrite remembers the beginning of a buffer that takes several writes. If only its tail were reused, the buffer would shrink with
+// each use, and would keep more memory alive than its capacity shows.
+type partialWrite struct{ whole []byte }
+
+// skip returns what is left of a buffer after n more bytes have been written.
+func (w *partialWrite) skip(buffer []byte, n int) []byte {
+	if w.whole == nil {
+		w.whole = buffer
+	}
+	return buffer[n:]
+}
+
+// finish returns the whole buffer whose tail has been written.
+func (w *partialWrite) finish(tail []byte) (whole []byte) {
+	if w.whole == nil {
+		return tail
+	}
+	whole, w.whole = w.whole, nil
+	return whole
+}
+
 // advance reports n bytes as written and drops them from the front of buffers.
 func (c *Conn) advance(buffers [][]byte, n int) [][]byte {
 	for len(buffers) > 0 && n >= len(buffers[0]) {
-		c.handler.Written(c.id, len(buffers[0]), buffers[0])
+		c.handler.Written(c.id, len(buffers[0]), c.partial.finish(buffers[0]))
 		n -= len(buffers[0])
 		buffers = buffers[1:]
 	}
 	if n > 0 {
-		buffers[0] = buffers[0][n:]
+		buffers[0] = c.partial.skip(buffers[0], n)
 		c.handler.Written(c.id, n, nil)
 	}
 	return buffers

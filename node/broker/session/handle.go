@@ -165,8 +165,8 @@ func (s *Session) Deliver(sub *subs.Sub, m *subs.Message) bool {
 	}
 	assert.True(sub.Max == 0 || sub.Delivered < sub.Max, "deliveries < max of an active subscription", sub.Delivered, sub.Max)
 	sub.Delivered++
-	s.begin()
 	msg := wire.Msg{Subject: m.Subject, Sid: sub.Sid, Reply: m.Reply, Header: m.Header, Payload: m.Payload}
+	s.beginMessage(encodedBytes(&msg))
 	s.out = wire.AppendMsg(s.out, &msg, s.headers)
 	bytes := len(m.Payload)
 	if s.headers {

@@ -139,7 +139,7 @@ func (b *broker) drain() {
 		if c == nil {
 			c = &client{} // Still being opened.
 		}
-		out := s.Take()
+		out := takeWhole(s)
 		c.received = append(c.received, out.Bytes...)
 		if !c.holds {
 			s.Flushed(len(out.Bytes))
@@ -158,6 +158,16 @@ func (b *broker) drain() {
 		}
 	}
 	b.outbox.ready = b.outbox.ready[:0]
+}
+
+// takeWhole joins all buffers of a session's output.
+func takeWhole(s *Session) event.ConnOut {
+	out := s.Take()
+	for s.ready {
+		next := s.Take()
+		out.Bytes, out.Close, out.Reason = append(out.Bytes, next.Bytes...), next.Close, next.Reason
+	}
+	return out
 }
 
 // advance moves the clock and ticks every session that is due.

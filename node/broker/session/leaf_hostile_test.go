@@ -237,7 +237,7 @@ func TestInterestCountsAgainstPendingBytes(t *testing.T) {
 		s.table.Unsubscribe(sub)
 	}
 	pending := s.PendingBytes()
-	s.Flushed(len(s.Take().Bytes))
+	s.Flushed(len(takeWhole(s).Bytes))
 	if pending > s.config.PendingBytesMax+100 || s.Closed() != wire.SlowConsumerPendingBytes {
 		t.Errorf("%d bytes were pending; reason for closing: %v", pending, s.Closed())
 	}

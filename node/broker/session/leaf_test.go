@@ -42,7 +42,7 @@ func newEnd(t *testing.T, name string, uplink *event.Uplink) *end {
 // take hands the other side what waits for it, and reports whether there was anything.
 func (e *end) take(t *testing.T, from *end) bool {
 	t.Helper()
-	out := from.session.Take()
+	out := takeWhole(from.session)
 	from.session.Flushed(len(out.Bytes))
 	for rest := out.Bytes; len(rest) > 0; {
 		ops, n, err := e.parser.Feed(rest, nil)

@@ -287,7 +287,7 @@ func (l *leaf) send(o *outgoing) {
 	if !l.fits("a message with long subjects", len(msg.Subject)+len(o.reply), leafSendLineBytes) {
 		return
 	}
-	s.begin()
+	s.beginMessage(encodedBytes(&msg) + len(o.queues))
 	s.out = wire.AppendLeafMsg(s.out, &msg, o.queues[min(1, len(o.queues)):], s.headers)
 	s.sent(m, size)
 	l.chargeRequester(m, o.queues, size)

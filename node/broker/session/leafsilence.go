@@ -123,7 +123,7 @@ func (l *leaf) checkSilence() {
 	switch lasted := time.Duration(q.missed) * q.interval; {
 	case lasted >= q.limit():
 		l.order().Warning = fmt.Sprintf("Leafnode connection to %q has been silent for %v, and is closed so that another can take over", l.remote.name, lasted)
-		s.orders.Abort = true // a flush would delay the next attempt by the write deadline
+		s.abort() // a flush would delay the next attempt by the write deadline
 		s.Close(wire.StaleConnection, "")
 	case q.heartbeats:
 		s.begin()
@@ -132,7 +132,7 @@ func (l *leaf) checkSilence() {
 		s.begin()
 		s.out = wire.AppendPing(s.out)
 		s.timers.pinged = s.step.Mono
-		q.ping(len(s.out))
+		q.ping(s.untakenBytes())
 	}
 }
 

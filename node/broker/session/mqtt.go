@@ -149,7 +149,7 @@ func (q *MQTT) ended() {
 // Send queues a packet, unless the session has ended.
 func (q *MQTT) Send(p *mqttwire.Packet) {
 	if s := q.session; !q.gone {
-		s.begin()
+		s.beginMessage(framingBytes + len(p.Topic) + len(p.Properties) + len(p.Payload))
 		s.out = mqttwire.Append(s.out, q.version, p)
 		s.checkPending()
 	}

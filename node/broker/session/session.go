@@ -90,6 +90,9 @@ type Session struct {
 	// out holds the bytes for Take. ready is set while the session is in the Outbox.
 	out   []byte
 	ready bool
+	// filled holds the buffers that precede out, and filledBytes is their total length.
+	filled      [][]byte
+	filledBytes int
 	// flushedBytes is the sum of Flushed.
 	flushedBytes uint64
 	// flightBytes were taken and have not been reported as flushed.
@@ -173,7 +176,7 @@ func (s *Session) Subs() []*subs.Sub { return s.subs }
 func (s *Session) LastSubs() []*subs.Sub { return s.lastSubs }
 
 // PendingBytes counts bytes that wait to be sent, here and at the host.
-func (s *Session) PendingBytes() int { return len(s.out) + s.flightBytes }
+func (s *Session) PendingBytes() int { return s.untakenBytes() + s.flightBytes }
 
 // Closed returns the reason for closing, or 0. A closed session ignores all input.
 func (s *Session) Closed() wire.Reason { return s.reason }
@@ -215,21 +218,23 @@ func (s *Session) setLimits() {
 // Refusal returns a detail for the log about why the connection was refused, or nil.
 func (s *Session) Refusal() error { return s.refusal }
 
-// Take returns the output since Ready. The host owns the bytes and reports their progress with Flushed.
+// Take returns the next buffer of the output. The host owns the bytes and reports their progress with Flushed. If there are several
+// buffers, the order to close comes with the last, and all other orders come with the first.
 func (s *Session) Take() event.ConnOut {
 	out := s.orders
 	out.Conn = s.params.ID
-	if s.reason != 0 {
+	buffer := s.takeBuffer()
+	if s.reason != 0 && !s.ready {
 		out.Close, out.Reason = true, s.reason
 	}
-	if !out.Abort && len(s.out) > 0 {
-		out.Bytes = s.out
-		s.flightBytes += len(s.out)
+	if !out.Abort && len(buffer) > 0 {
+		out.Bytes = buffer
+		s.flightBytes += len(buffer)
 	}
 	if s.leaf != nil {
 		s.leaf.silence.taken(&out, s.step.Mono)
 	}
-	s.out, s.orders, s.ready = nil, event.ConnOut{}, false
+	s.orders = event.ConnOut{}
 	return out
 }
 
@@ -316,7 +321,7 @@ func (s *Session) bind(identity auth.Identity) {
 	s.admitted = true
 }
 
-// begin must precede any output. It registers with the outbox and obtains a buffer, once per Take.
+// begin must precede any output. It registers with the outbox and obtains a buffer, once per step.
 func (s *Session) begin() {
 	if s.ready {
 		return
@@ -344,9 +349,7 @@ func (s *Session) acknowledge() {
 // checkPending closes a slow consumer.
 func (s *Session) checkPending() {
 	if (s.PendingBytes() > s.config.PendingBytesMax || s.leaf != nil && s.leaf.overflowed) && s.reason == 0 {
-		s.begin()
-		s.out = s.out[:0]
-		s.orders.Abort = true
+		s.abort()
 		s.end(wire.SlowConsumerPendingBytes)
 	}
 }

@@ -139,7 +139,7 @@ func (s *Session) sendPing(now int64) {
 	s.timers.outstanding++
 	s.timers.pinged = now
 	if s.leaf != nil {
-		s.leaf.silence.ping(len(s.out))
+		s.leaf.silence.ping(s.untakenBytes())
 	}
 }
 

@@ -74,8 +74,7 @@ func (t *Table) Pass(p *Peer, f *peerwire.Frame) bool {
 		return false
 	}
 	p.flow.sent += peerwire.MsgCost(f)
-	out := t.Frames(p.ID)
-	*out = peerwire.Append(*out, f)
+	t.appendMessage(p.ID, f)
 	return true
 }
 
@@ -85,9 +84,18 @@ func (t *Table) PassOwn(p *Peer, f *peerwire.Frame) bool {
 		return t.Pass(p, f)
 	}
 	p.Count(f)
-	out := t.Frames(p.ID)
-	*out = peerwire.Append(*out, f)
+	t.appendMessage(p.ID, f)
 	return true
+}
+
+// appendMessage adds a frame with a message to the output for a server. It fills a large buffer, but does not grow it.
+func (t *Table) appendMessage(to ident.Server, f *peerwire.Frame) {
+	out := t.Frames(to)
+	bytes := int(peerwire.MsgCost(f)) + len(f.Account) + len(f.Queue)
+	if len(*out) >= bufferBytes && len(*out)+bytes > cap(*out) {
+		t.byID[to].open()
+	}
+	*out = peerwire.Append(*out, f)
 }
 
 // Count counts a frame with a message that this server sends at its own pace, by Send.

@@ -380,3 +380,21 @@ func TestParsedMessagesGoWithWholeRaftFrames(t *testing.T) {
 		t.Errorf("the frames have the messages %#v, want %#v", got, want)
 	}
 }
+
+func TestManyMessagesGrowNoBuffer(t *testing.T) {
+	for name, pass := range map[string]func(*Table, *Peer, *peerwire.Frame) bool{"Pass": (*Table).Pass, "PassOwn": (*Table).PassOwn} {
+		r := newRoute(rules.Latest)
+		const capacity = 4 * bufferBytes
+		r.peer.buffer = func() []byte { return make([]byte, 0, capacity) }
+
+		var want []ident.Group
+		for group := range ident.Group(200) {
+			pass(r.sender, r.peer, &peerwire.Frame{Kind: peerwire.Msg, Group: group, Payload: bytes.Repeat([]byte{byte(group)}, 4<<10)})
+			want = append(want, group)
+			if cap(r.peer.frames) != capacity {
+				t.Fatalf("%s has grown a buffer to %d bytes", name, cap(r.peer.frames))
+			}
+		}
+		r.expect(t, want...)
+	}
+}
