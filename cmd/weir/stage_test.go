@@ -8,14 +8,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"strings"
 	"testing"
+
+	"weir/spec/gate"
 )
 
 // localLink finds the file that a Markdown link leads to, unless it is on the web.
 var localLink = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
 
-func TestInstalledManualHasNoDeadLinks(t *testing.T) {
+// staged returns a directory with the files of an installation.
+func staged(t *testing.T) string {
 	dir := t.TempDir()
 	stage := exec.Command("deploy/package/stage", must(os.Executable())(t), t.TempDir(), dir)
 	stage.Dir = "../.."
@@ -23,6 +27,28 @@ func TestInstalledManualHasNoDeadLinks(t *testing.T) {
 	if out, err := stage.CombinedOutput(); err != nil {
 		t.Fatalf("%v:\n%s", err, out)
 	}
+	return dir
+}
+
+func TestInstallationHasTheLicensesOfItsLibraries(t *testing.T) {
+	gate.Only(t, "searches the source of all modules")
+	text := string(must(os.ReadFile(filepath.Join(staged(t), "share/doc/weir/THIRD-PARTY-LICENSES")))(t))
+
+	wanted := []string{"The Go Authors", "Anish Athalye", ": NOTICE ="}
+	build, _ := debug.ReadBuildInfo()
+	for _, module := range build.Deps {
+		wanted = append(wanted, module.Path+" "+module.Version+": ")
+	}
+	for _, want := range wanted {
+		if !strings.Contains(text, want) {
+			t.Errorf("the licences lack %q", want)
+		}
+	}
+}
+
+func TestInstalledManualHasNoDeadLinks(t *testing.T) {
+	gate.Only(t, "searches the source of all modules")
+	dir := staged(t)
 
 	pictures := 0
 	succeed(t, filepath.WalkDir(dir, func(page string, _ fs.DirEntry, err error) error {
