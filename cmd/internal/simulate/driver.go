@@ -6,6 +6,7 @@
 package simulate
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -188,6 +189,9 @@ func runSeed(o *Options, seed uint64) outcome {
 		out.differs = second.Hash != out.result.Hash
 	}
 	out.counts, out.answer = summarize(out.result), answerOf(out.result)
+	if out.differs {
+		out.counts.failed = 1
+	}
 	out.result.Seen = nil // A sweep keeps verdicts, not observations.
 	return out
 }
@@ -332,8 +336,12 @@ func describe(out *outcome) string {
 	if out.answer != nil {
 		return f.Class + ": " + f.Detail // the time is not that of the question's clock
 	}
-	return fmt.Sprintf("%s at %d.%03ds: %s", f.Class, f.At/1_000_000_000, f.At/1_000_000%1000, f.Detail)
+	at := foundAt(out.result, 0)
+	return fmt.Sprintf("%s at %d.%03ds: %s", f.Class, at/1_000_000_000, at/1_000_000%1000, f.Detail)
 }
+
+// foundAt returns the virtual time of a run's finding in nanoseconds. A finding without a time is about the final state.
+func foundAt(r *sim.Result, finding int) int64 { return cmp.Or(r.Findings[finding].At, r.VirtualNanos) }
 
 // command is the one command that replays a seed.
 func command(o *Options, seed uint64) string {

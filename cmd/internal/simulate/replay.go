@@ -68,8 +68,8 @@ func printRun(stdout io.Writer, result *sim.Result) {
 		summarize(result).print(stdout)
 	}
 	for i := range result.Findings {
-		f := &result.Findings[i]
-		fmt.Fprintf(stdout, "%s at %d.%09ds: %s\n", f.Class, f.At/1_000_000_000, f.At%1_000_000_000, f.Detail)
+		f, at := &result.Findings[i], foundAt(result, i)
+		fmt.Fprintf(stdout, "%s at %d.%09ds: %s\n", f.Class, at/1_000_000_000, at%1_000_000_000, f.Detail)
 	}
 	fmt.Fprintf(stdout, "seed %d, %d operations, %d faults, %d events, %d ms of virtual time, hash %016x\n", p.Seed, len(p.Ops),
 		len(p.Faults), result.Events, result.VirtualNanos/1_000_000, result.Hash)

@@ -50,8 +50,8 @@ const summaryWidth = 100
 
 // summary adds up what runs have simulated and checked.
 type summary struct {
-	runs    int
-	virtual time.Duration
+	runs, failed int
+	virtual      time.Duration
 	// operations are those in the histories, of which unanswered have no known outcome.
 	operations, unanswered int
 	deliveries             int
@@ -77,6 +77,9 @@ func newSummary() *summary {
 func summarize(r *sim.Result) *summary {
 	s := newSummary()
 	s.runs = 1
+	if r.Class() != "" {
+		s.failed = 1
+	}
 	s.virtual = time.Duration(r.VirtualNanos)
 	s.elections = r.Trace.Tally.Elections
 	s.trialCuts = r.Trace.Tally.TrialCuts
@@ -112,6 +115,7 @@ func summarize(r *sim.Result) *summary {
 
 func (s *summary) add(other *summary) {
 	s.runs += other.runs
+	s.failed += other.failed
 	s.virtual += other.virtual
 	s.operations += other.operations
 	s.unanswered += other.unanswered
@@ -146,6 +150,34 @@ func sumOf(counts map[string]int) (sum int) {
 // percent returns a share in whole per cent. It rounds down, so that 100 means all.
 func percent(part, whole int) int { return 100 * part / max(whole, 1) }
 
+// printVerdict says whether the runs have passed, and which of the main checks had something to examine.
+func (s *summary) printVerdict(w io.Writer) {
+	if s.failed == 0 {
+		fmt.Fprintf(w, "No violation was found in %s with %s.\n", counted(s.runs, "run"), counted(sumOf(s.faults), "fault"))
+	} else {
+		fmt.Fprintf(w, "Violations were found in %d of %s.\n", s.failed, counted(s.runs, "run"))
+	}
+
+	var checked []string
+	for _, check := range []struct {
+		name  string
+		cases int
+	}{
+		{name: "linearizability", cases: s.histories.Searched},
+		{name: "durability", cases: s.trialCuts},
+		{name: "deliveries", cases: s.deliveries},
+		{name: "the safety of Raft", cases: s.elections},
+		{name: "timely answers", cases: s.judged},
+	} {
+		if check.cases > 0 {
+			checked = append(checked, check.name)
+		}
+	}
+	if len(checked) > 0 {
+		fmt.Fprintf(w, "Checked: %s.\n", strings.Join(checked, ", "))
+	}
+}
+
 func (s *summary) print(w io.Writer) {
 	row := func(name, format string, args ...any) {
 		fmt.Fprintf(w, "  %-20s %s\n", name, fmt.Sprintf(format, args...))
@@ -157,6 +189,7 @@ func (s *summary) print(w io.Writer) {
 	}
 	injected := sumOf(s.faults)
 
+	s.printVerdict(w)
 	fmt.Fprintf(w, "Simulated %s of virtual time in %s:\n", s.virtual.Round(time.Second), counted(s.runs, "run"))
 	if s.triggered == 0 {
 		row("injected faults", "%d", injected)

@@ -52,7 +52,8 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 	var out strings.Builder
 	total.print(&out)
 	for _, want := range []string{
-		`^Simulated \w+ of virtual time in 2 runs:\n`,
+		`^No violation was found in 2 runs with 5 faults.\nChecked: linearizability, durability, the safety of Raft, timely answers.\n`,
+		`\nSimulated \w+ of virtual time in 2 runs:\n`,
 		`\n  injected faults +5\n    power failure 3, kill -9 1, partition 1\n`,
 		`\n  stream histories +2 linearizable by Porcupine, 0 not linearizable, 0 undecided\n`,
 		`\n  requests +\d+, of which \d\d% had to be served within 4 s for the run to pass\n`,
@@ -63,6 +64,18 @@ func TestSummaryCountsOnlyFaultsThatStruck(t *testing.T) {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("the summary lacks %s:\n%s", want, &out)
 		}
+	}
+}
+
+func TestSummaryLeadsWithItsFailures(t *testing.T) {
+	total := newSummary()
+	total.add(&summary{runs: 1, failed: 1, deliveries: 1})
+	total.add(&summary{runs: 1})
+
+	var out strings.Builder
+	total.print(&out)
+	if want := "Violations were found in 1 of 2 runs.\nChecked: deliveries.\n"; !strings.HasPrefix(out.String(), want) {
+		t.Errorf("the summary does not begin with %q:\n%s", want, &out)
 	}
 }
 
