@@ -2,7 +2,7 @@
 #
 # Checks of the source, and random tests with more cases:
 #
-#   make check                                           vet, staticcheck and the architecture test alone
+#   make check                                           vet, staticcheck, generated files and the architecture test alone
 #   make race                                            test the concurrent packages with the race detector; needs a C compiler
 #   make plants [SEEDS=100]                              plant deliberate bugs and report which are caught
 #   make mutants [SEED=] [MUTANTS=240]                   count how many of a new sample of random one-line bugs the simulator catches,
@@ -54,6 +54,7 @@ check:
 
 race:
 	WEIR_SOAK=1 $(GO) test -race -timeout 30m -run . ./node/host/... ./transport/tcp ./disk/osfs ./sim/weirtest
+	$(GO) test -race -timeout 1h ./node/embedded/... ./cmd/...
 	$(GO) test -race -run MonitoringWhile ./node/embedded
 
 plants: build
